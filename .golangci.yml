@@ -1,5 +1,5 @@
 # Settings of golangci-lint v2; the version is pinned in the Makefile.
-# The walls between packages, purity and forbidden names are held by
+# The walls between packages and purity are checked by
 # layers_test.go and style_test.go, not here.
 version: "2"
 

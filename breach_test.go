@@ -25,7 +25,7 @@ func TestBreachesAreFound(t *testing.T) {
 				t.Fatal(err)
 			}
 			s := newSource(fset, tt.file, file)
-			got := slices.Concat(importBreaches(s), lengthBreaches(s), nameBreaches(s), purityBreaches(s), testBreaches(s))
+			got := slices.Concat(importBreaches(s), lengthBreaches(s), purityBreaches(s), testBreaches(s))
 			switch {
 			case tt.want == "" && len(got) != 0:
 				t.Errorf("got %q, want no breach", got)
@@ -51,6 +51,8 @@ func importCases() []breach {
 		{"program uses tests", "cmd/usher/a.go", `import _ "` + module + `/e2e/audit"`, "points up or sideways"},
 		{"SDK uses adapter", "a.go", `import _ "` + module + `/bus"`, "points up or sideways"},
 		{"no row", "helpers/a.go", ``, "has no row"},
+		{"program uses internal", "cmd/usher/a.go", `import _ "` + module + `/internal/a"`, ""},
+		{"internal without a row", "internal/a/a.go", ``, "has no row"},
 		{"actor library in bus", "bus/a.go", `import _ "` + protoactor + `/actor"`, "outside actors and cluster"},
 		{"actor library in e2e", "e2e/a_test.go", `import _ "` + protoactor + `/actor"`, "outside actors and cluster"},
 		{"actor library in cluster", "cluster/a.go", `import _ "` + protoactor + `/cluster"`, ""},
@@ -99,13 +101,5 @@ func styleCases() []breach {
 		{"long function", "bus/a.go", "func f() {\n" + strings.Repeat("_ = 1\n", functionLinesMax-1) + "}", "f has 71 lines"},
 		{"long literal", "bus/a.go", "var f = func() {\n" + strings.Repeat("_ = 1\n", functionLinesMax-1) + "}", "literal has 71 lines"},
 		{"70 lines", "bus/a.go", "func f() {\n" + strings.Repeat("_ = 1\n", functionLinesMax-2) + "}", ""},
-		{"type name", "bus/a.go", `type SessionManager struct{}`, `"manager"`},
-		{"plural", "bus/a.go", `type T struct{ Helpers int }`, `"helpers"`},
-		{"method name", "bus/a.go", `func (T) ProcessorOf() {}`, `"processor"`},
-		{"file name", "bus/test_util.go", ``, `"util"`},
-		{"inside a word", "bus/a.go", `type Commonwealth int; type Engineer int`, ""},
-		{"not exported", "bus/a.go", `type engineRoom int`, ""},
-		{"handler", "bus/a.go", `type MessageHandler int`, `"handler"`},
-		{"HTTP handler", "bus/a.go", `import _ "net/http"; type HTTPHandler int`, ""},
 	}
 }

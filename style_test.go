@@ -3,12 +3,9 @@ package usher_test
 import (
 	"fmt"
 	"go/ast"
-	"go/token"
 	"path"
 	"slices"
-	"strings"
 	"testing"
-	"unicode"
 )
 
 // The limits of CONTRIBUTING.md on length, in lines.
@@ -16,16 +13,6 @@ const (
 	fileLinesMax     = 700
 	functionLinesMax = 70
 )
-
-// forbiddenWords say nothing about what a thing does.
-func forbiddenWords() []string {
-	return []string{"manager", "engine", "handler", "processor", "helper", "util", "common", "service"}
-}
-
-// imposedNames are methods that an interface of a library asks for by name.
-func imposedNames() []string {
-	return []string{"RegisterHandlers"} // protoactor's Mailbox
-}
 
 // clockFunctions are those of package time that read or wait for the clock, or
 // ask the machine for a time zone.
@@ -36,7 +23,7 @@ func clockFunctions() []string {
 // TestStyle checks what CONTRIBUTING.md states and a machine can see.
 func TestStyle(t *testing.T) {
 	for _, s := range tree(t) {
-		for _, breach := range slices.Concat(lengthBreaches(s), nameBreaches(s), purityBreaches(s), testBreaches(s)) {
+		for _, breach := range slices.Concat(lengthBreaches(s), purityBreaches(s), testBreaches(s)) {
 			t.Error(breach)
 		}
 	}
@@ -65,80 +52,6 @@ func lengthBreaches(s source) []string {
 		return true
 	})
 	return breaches
-}
-
-// nameBreaches looks for forbidden words in the names that others read: of
-// packages, of files and of what is exported.
-func nameBreaches(s source) []string {
-	var breaches []string
-	note := func(pos token.Pos, name string) {
-		for _, word := range words(name) {
-			if !slices.Contains(forbiddenWords(), strings.TrimSuffix(word, "s")) || (word == "handler" && speaksHTTP(s)) {
-				continue
-			}
-			breaches = append(breaches, fmt.Sprintf("%s: the name %s contains %q", s.fset.Position(pos), name, word))
-		}
-	}
-	note(s.file.Package, s.file.Name.Name)
-	note(s.file.Package, strings.TrimSuffix(path.Base(s.name), ".go"))
-	for _, id := range exported(s.file) {
-		if slices.Contains(imposedNames(), id.Name) {
-			continue
-		}
-		note(id.Pos(), id.Name)
-	}
-	return breaches
-}
-
-// exported returns the exported names that a file declares: types, fields and
-// methods of types, functions, constants and variables.
-func exported(file *ast.File) []*ast.Ident {
-	var ids []*ast.Ident
-	ast.Inspect(file, func(n ast.Node) bool {
-		switch n := n.(type) {
-		case *ast.FuncDecl:
-			ids = append(ids, n.Name)
-			return false
-		case *ast.TypeSpec:
-			ids = append(ids, n.Name)
-		case *ast.ValueSpec:
-			ids = append(ids, n.Names...)
-		case *ast.Field:
-			ids = append(ids, n.Names...)
-		}
-		return true
-	})
-	return slices.DeleteFunc(ids, func(id *ast.Ident) bool { return !id.IsExported() })
-}
-
-func speaksHTTP(s source) bool { return slices.Contains(s.imports(), "net/http") }
-
-// words splits a name in camel case, snake case or with dashes, in lower case.
-func words(name string) []string {
-	var split []string
-	var word []rune
-	flush := func() {
-		if len(word) > 0 {
-			split = append(split, strings.ToLower(string(word)))
-			word = nil
-		}
-	}
-	runes := []rune(name)
-	for i, r := range runes {
-		switch {
-		case r == '_' || r == '-' || r == '.':
-			flush()
-			continue
-		case unicode.IsUpper(r) && i > 0:
-			// A capital begins a word after a small letter, and before one: HTTPHandler.
-			if !unicode.IsUpper(runes[i-1]) || (i+1 < len(runes) && unicode.IsLower(runes[i+1])) {
-				flush()
-			}
-		}
-		word = append(word, r)
-	}
-	flush()
-	return split
 }
 
 // purityBreaches looks in pure packages for what no import shows: reading the

@@ -122,7 +122,7 @@ func (w *replayWants) set() *RuleSet {
 	if err != nil {
 		panic("rules: some of the definitions that were compiled do not compile: " + err.Error())
 	}
-	return set
+	return set.WithPlaceholders(w.to.placeholders)
 }
 
 // definitions are the audiences that want something, and those they refer to.

@@ -32,6 +32,8 @@ type RuleSet struct {
 	keys       []membership.AudienceKey
 	defs       map[membership.AudienceKey]audience.Versioned
 
+	placeholders membership.Placeholders
+
 	conds          []condition // by id
 	kins           map[uint64][]condIndex
 	decisions      []decision // in the order of evaluation

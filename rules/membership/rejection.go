@@ -26,6 +26,8 @@ const (
 	// ReasonSignIn is that of a call which signs nobody in though it names somebody. What
 	// else it says counts.
 	ReasonSignIn = "sign_in_refused"
+	// ReasonPlaceholder is that of a message whose key is one of the [Placeholders].
+	ReasonPlaceholder = "placeholder_id"
 )
 
 // Rejection is the error of a message that cannot be used. It is stored in

@@ -1,77 +1,52 @@
 package session_test
 
-import "strings"
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
 
-// specClause is a sentence of SPEC.md, or the part of one up to a semicolon.
-type specClause struct{ section, text string }
+// introID marks a block of SPEC.md that states no rule. It may repeat.
+const introID = "intro"
 
-// splitSpec takes SPEC.md apart: every sentence of its paragraphs, lists and
-// tables, in order. What stands in fences is left out, as are the heads of
-// tables.
-func splitSpec(text string) []specClause {
-	var out []specClause
-	section, fenced, block := "", false, ""
-	flush := func() {
-		for _, c := range clauses(block) {
-			out = append(out, specClause{section, c})
-		}
-		block = ""
-	}
-	for line := range strings.Lines(text) {
-		line = strings.TrimSpace(line)
-		if strings.HasPrefix(line, "```") {
-			flush()
-			fenced = !fenced
-			continue
-		}
-		switch {
-		case fenced:
-		case line == "", strings.HasPrefix(line, "|---"):
-			flush()
-		case strings.HasPrefix(line, "#"):
-			flush()
-			section = strings.TrimSpace(strings.TrimLeft(line, "#"))
-		case strings.HasPrefix(line, "|"):
-			flush()
-			block = strings.TrimSpace(strings.Trim(line, "|"))
-		case strings.HasPrefix(line, "* "):
-			flush()
-			block = strings.TrimPrefix(line, "* ")
-		default:
-			block = strings.TrimSpace(block + " " + line)
-		}
-	}
-	flush()
-	return out
+// specBlock is a paragraph, list item or table of SPEC.md.
+type specBlock struct {
+	line int      // of its first line, from 1
+	ids  []string // from comments such as <!-- value.date -->
 }
 
-// clauses splits where a full stop or a semicolon and a space stand outside
-// of code and parentheses.
-func clauses(block string) []string {
-	var out []string
-	begin, depth, code := 0, 0, false
-	for i := range len(block) {
-		switch block[i] {
-		case '`':
-			code = !code
-		case '(':
-			if !code {
-				depth++
-			}
-		case ')':
-			if !code {
-				depth--
-			}
-		case '.', ';':
-			ends := i+2 < len(block) && block[i+1] == ' ' && !strings.HasSuffix(block[:i], "..")
-			if ends && !code && depth == 0 {
-				out = append(out, block[begin:i+1])
-				begin = i + 2
-			}
+// splitSpec returns the blocks of SPEC.md. Headings and fenced code are not blocks.
+func splitSpec(text string) []specBlock {
+	comment := regexp.MustCompile(`<!-- ([a-z0-9.-]+) -->`)
+	var blocks []specBlock
+	fenced, open := false, false
+	for i, line := range strings.Split(text, "\n") {
+		fence := strings.HasPrefix(strings.TrimSpace(line), "```")
+		if fence {
+			fenced = !fenced
+		}
+		if fence || fenced || strings.TrimSpace(line) == "" || strings.HasPrefix(line, "#") {
+			open = false
+			continue
+		}
+		if !open || strings.HasPrefix(line, "* ") {
+			blocks, open = append(blocks, specBlock{line: i + 1}), true
+		}
+		last := &blocks[len(blocks)-1]
+		for _, m := range comment.FindAllStringSubmatch(line, -1) {
+			last.ids = append(last.ids, m[1])
 		}
 	}
-	if rest := strings.TrimSpace(block[min(begin, len(block)):]); rest != "" {
-		out = append(out, rest)
+	return blocks
+}
+
+func TestSplitSpec(t *testing.T) {
+	const text = "# Title\n\nOne\ntwo. <!-- a -->\n\n* Item <!-- b.c --> <!-- d -->\n* No id\n\n" +
+		"```\n<!-- code -->\n```\n\n| x |\n|---|\n<!-- e -->\n"
+	want := []specBlock{{3, []string{"a"}}, {6, []string{"b.c", "d"}}, {7, nil}, {13, []string{"e"}}}
+	got := splitSpec(text)
+	if !slices.EqualFunc(got, want, func(a, b specBlock) bool { return a.line == b.line && slices.Equal(a.ids, b.ids) }) {
+		t.Errorf("got %v, want %v", got, want)
 	}
-	return out
 }

@@ -8,100 +8,78 @@ import (
 	"testing"
 )
 
-// indexed is a sentence of the index with what stands for it.
-type indexed struct {
-	specClause
-	evidence []string
-}
-
-// TestSpecIndex holds testdata/spec/index against SPEC.md: every sentence of
-// the one is a sentence of the other, in the same order, and each that states
-// a rule names a case, a script or a test that exists. Every case stands for
-// some sentence.
+// TestSpecIndex compares testdata/spec/index with SPEC.md by clause id, so
+// rewording a clause does not fail it. Every clause names at least one case,
+// script or test that exists, and every case belongs to a clause.
 func TestSpecIndex(t *testing.T) {
-	text, err := os.ReadFile("../../rules/SPEC.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	stated, index := splitSpec(string(text)), readIndex(t)
-	if len(stated) < 250 {
-		t.Fatalf("SPEC.md has only %d sentences: they are not read well", len(stated))
-	}
-	compareSentences(t, stated, index)
-	known := newEvidence(t)
-	rules := 0
-	for _, entry := range index {
-		if len(entry.evidence) == 0 {
-			t.Errorf("nothing stands for %q", entry.text)
+	clauses, index, known := readClauses(t), readIndex(t), newEvidence(t)
+	for id, line := range clauses {
+		if len(index[id]) == 0 {
+			t.Errorf("SPEC.md:%d: the index lists no test for clause %s", line, id)
 		}
-		for _, e := range entry.evidence {
-			if strings.HasPrefix(e, "no rule: ") {
-				continue
-			}
-			rules++
+	}
+	references := 0
+	for id, evidence := range index {
+		if clauses[id] == 0 {
+			t.Errorf("the index lists clause %s, which is not in SPEC.md", id)
+		}
+		for _, e := range evidence {
+			references++
 			if why := known.find(e); why != "" {
-				t.Errorf("%q: %s: %s", entry.text, e, why)
+				t.Errorf("%s: %s: %s", id, e, why)
 			}
 		}
 	}
 	for name, used := range known.cases {
 		if !used {
-			t.Errorf("the case %q stands for no sentence", name)
+			t.Errorf("the case %q is listed under no clause", name)
 		}
 	}
-	t.Logf("%d sentences, %d references, %d cases", len(stated), rules, len(known.cases))
+	t.Logf("%d clauses, %d references, %d cases", len(clauses), references, len(known.cases))
 }
 
-// compareSentences reports what one side has and the other lacks.
-func compareSentences(t *testing.T, stated []specClause, index []indexed) {
-	t.Helper()
-	inSpec, inIndex := make(map[specClause]int), make(map[specClause]int)
-	for _, s := range stated {
-		inSpec[s]++
+// readClauses returns the line of each clause of SPEC.md, by id.
+func readClauses(t *testing.T) map[string]int {
+	text, err := os.ReadFile("../../rules/SPEC.md")
+	if err != nil {
+		t.Fatal(err)
 	}
-	for _, s := range index {
-		inIndex[s.specClause]++
-	}
-	for _, s := range stated {
-		if inIndex[s] != inSpec[s] {
-			t.Errorf("SPEC.md, %s: %q stands %d times, and in the index %d times", s.section, s.text, inSpec[s], inIndex[s])
+	clauses := make(map[string]int)
+	for _, block := range splitSpec(string(text)) {
+		if len(block.ids) == 0 {
+			t.Errorf("SPEC.md:%d: no clause id: end the block with <!-- ID -->, or <!-- %s --> if it states no rule", block.line, introID)
+		}
+		for _, id := range block.ids {
+			if id == introID {
+				continue
+			}
+			if first := clauses[id]; first != 0 {
+				t.Errorf("SPEC.md:%d: clause id %s is already used at line %d", block.line, id, first)
+			}
+			clauses[id] = block.line
 		}
 	}
-	for _, s := range index {
-		if inSpec[s.specClause] == 0 {
-			t.Errorf("the index, %s: %q stands in SPEC.md no longer", s.section, s.text)
-		}
-	}
-	for i := range min(len(stated), len(index)) {
-		if stated[i] != index[i].specClause {
-			t.Errorf("from %q on the index is in another order", stated[i].text)
-			return
-		}
-	}
+	return clauses
 }
 
-func readIndex(t *testing.T) []indexed {
+// readIndex returns the references of each clause, by id.
+func readIndex(t *testing.T) map[string][]string {
 	text, err := os.ReadFile("testdata/spec/index")
 	if err != nil {
 		t.Fatal(err)
 	}
-	var out []indexed
-	section := ""
-	for line := range strings.Lines(string(text)) {
-		line = strings.TrimRight(line, "\n")
-		if name, begins := strings.CutPrefix(line, "## "); begins {
-			section = name
-		} else if sentence, is := strings.CutPrefix(line, "- "); is {
-			out = append(out, indexed{specClause: specClause{section, sentence}})
-		} else if evidence, is := strings.CutPrefix(line, "  "); is && len(out) > 0 {
-			last := &out[len(out)-1]
-			last.evidence = append(last.evidence, evidence)
+	index, id := make(map[string][]string), ""
+	for line := range strings.SplitSeq(string(text), "\n") {
+		if next, is := strings.CutPrefix(line, "- "); is {
+			id = next
+		} else if evidence, is := strings.CutPrefix(line, "  "); is {
+			index[id] = append(index[id], evidence)
 		}
 	}
-	return out
+	return index
 }
 
-// evidence is what may stand for a sentence.
+// evidence is what the index may refer to.
 type evidence struct {
 	cases map[string]bool // used, by "FILE: NAME"
 	files map[string]string

@@ -18,6 +18,7 @@ import (
 
 // TestAccess: a token, and a user and password, keep others out.
 func TestAccess(t *testing.T) {
+	t.Parallel()
 	tests := []struct{ name, serve, wrong, right string }{
 		{"token", "--token secret", "--token guess", "--token secret"},
 		{"user", "--user ada --password secret", "--user ada --password guess", "--user ada --password secret"},
@@ -47,6 +48,7 @@ func TestAccess(t *testing.T) {
 // TestTLS: with a certificate the server may listen on every address, and a
 // client that does not trust it is told so.
 func TestTLS(t *testing.T) {
+	t.Parallel()
 	cert, key := certificate(t)
 	i := serveForTest(t, "--listen", "0.0.0.0:0", "--token", "secret", "--tls-cert", cert, "--tls-key", key)
 	_, port, err := net.SplitHostPort(strings.TrimPrefix(strings.TrimPrefix(i.url, "nats://"), "tls://"))
@@ -70,6 +72,7 @@ func TestTLS(t *testing.T) {
 
 // TestRoles: each may do its own, out of the box.
 func TestRoles(t *testing.T) {
+	t.Parallel()
 	i := serveForTest(t, "--user", "ada", "--password", "a", "--producer-password", "p", "--subscriber-password", "s")
 	as := func(user, password string, command ...string) []string {
 		return append(command, "--user", user, "--password", password, "--nats", i.url)

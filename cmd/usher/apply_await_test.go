@@ -8,6 +8,7 @@ import (
 )
 
 func TestHowFar(t *testing.T) {
+	t.Parallel()
 	s := &node.ClusterStatus{Partitions: []node.OwnedPartition{
 		{PartitionStatus: actors.PartitionStatus{Revision: 2}},
 		{PartitionStatus: actors.PartitionStatus{Revision: 1, Replay: &actors.ReplayStatus{Seq: 50, Below: 100}}},

@@ -21,6 +21,7 @@ backfill: {replay: 24h}
 // TestBackfillLive applies an audience that begins with what was recorded
 // before there was any, and looks back at it.
 func TestBackfillLive(t *testing.T) {
+	t.Parallel()
 	i := serveForTest(t)
 	then := time.Now().UTC().Format(time.RFC3339Nano)
 	for range 2 {
@@ -87,6 +88,7 @@ func purgeOne(t *testing.T, url string) {
 // remembered, and the window: who was in stays in, and apply has told before who is
 // not.
 func TestEditKeepsMembers(t *testing.T) {
+	t.Parallel()
 	i := serveForTest(t)
 	const cart = "audience: big-cart\nwhen: {event: Product Added, where: {price: {gte: %d}}, within: %s}\n"
 	edit := func(price int, within string, flags ...string) ended {

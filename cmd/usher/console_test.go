@@ -10,6 +10,7 @@ import (
 // TestConsole: a node shows its pages and answers look-ups under this machine's
 // names only. What others ask, whoever is told the address, is as before.
 func TestConsole(t *testing.T) {
+	t.Parallel()
 	i := serveForTest(t)
 	for _, tt := range []struct {
 		path, host string

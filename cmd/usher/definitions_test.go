@@ -14,6 +14,7 @@ import (
 
 // TestDefinitions: apply, change, get, prune and delete, each as one revision.
 func TestDefinitions(t *testing.T) {
+	t.Parallel()
 	i := serveForTest(t)
 	nats := []string{"--nats", i.url}
 	file := write(t, "all.yaml", buyersText+"---\n"+viewers(2))
@@ -82,6 +83,7 @@ func TestDefinitions(t *testing.T) {
 // TestGetQuiet: get names an audience that nobody has entered for a day, as stored by the
 // nodes from before a restart, unless it is paused.
 func TestGetQuiet(t *testing.T) {
+	t.Parallel()
 	i := serveForTest(t)
 	mustRun(t, "apply", write(t, "all.yaml", buyersText+"---\n"+viewers(2)+"status: paused\n"), "--nats", i.url)
 	nc, err := nats.Connect(i.url)
@@ -117,6 +119,7 @@ func (a answering) Read(p []byte) (int, error) {
 // TestApplyMeanwhile has somebody else change the audiences while apply waits for an
 // answer: it says so, counts again, and neither change is lost.
 func TestApplyMeanwhile(t *testing.T) {
+	t.Parallel()
 	i := serveForTest(t)
 	mustRun(t, "apply", write(t, "buyers.yaml", buyersText), "--nats", i.url)
 	mustRun(t, "publish", "u", `{"event": "Order Completed"}`, "--nats", i.url)
@@ -141,6 +144,7 @@ func TestApplyMeanwhile(t *testing.T) {
 // answer: it asks before it replaces that, and who interrupts it there is told that
 // nothing was changed.
 func TestApplyReplaces(t *testing.T) {
+	t.Parallel()
 	i := serveForTest(t)
 	mustRun(t, "apply", write(t, "viewers.yaml", viewers(1)), "--nats", i.url)
 	mustRun(t, "publish", "u", `{"event": "Product Viewed"}`, "--nats", i.url)
@@ -178,6 +182,7 @@ func TestApplyReplaces(t *testing.T) {
 // TestPruneNeedsDefinitions: an empty file, such as a template that came to
 // nothing leaves, does not delete everything.
 func TestPruneNeedsDefinitions(t *testing.T) {
+	t.Parallel()
 	i := serveForTest(t)
 	nats := []string{"--nats", i.url}
 	mustRun(t, append(nats, "apply", write(t, "buyers.yaml", buyersText))...)
@@ -196,6 +201,7 @@ func TestPruneNeedsDefinitions(t *testing.T) {
 
 // TestRefusedWhole: one wrong document, and nothing changes.
 func TestRefusedWhole(t *testing.T) {
+	t.Parallel()
 	i := serveForTest(t)
 	nats := []string{"--nats", i.url}
 	wrong := write(t, "wrong.yaml", buyersText+"---\naudience: viewers\nwhen: {event: Product Viewed, cuont: 2}\n")

@@ -15,6 +15,7 @@ import (
 // TestDoctor examines a node's own server; e2e/servers examines clusters, and
 // broken ones.
 func TestDoctor(t *testing.T) {
+	t.Parallel()
 	i := serveForTest(t)
 	out, _ := mustRun(t, "doctor", "--nats", i.url)
 	for _, want := range []string{
@@ -65,6 +66,7 @@ func doctorTellsOfStrays(t *testing.T, i *installation) {
 
 // TestDoctorSumsUp: sixty-four logs with one fault are not sixty-four lines.
 func TestDoctorSumsUp(t *testing.T) {
+	t.Parallel()
 	var findings []bus.Finding
 	for _, stream := range []string{"LOG_0", "LOG_1", "LOG_2", "LOG_3", "LOG_10"} {
 		findings = append(findings, bus.Finding{Severity: bus.Failure, Check: "streams", About: stream, Found: "it does not exist", Remedy: "start a node for " + stream})

@@ -15,6 +15,7 @@ import (
 const evil = "x\x1b]0;owned\x07\x7f\u009b31m\r\nFAKE \u202eline"
 
 func TestVisible(t *testing.T) {
+	t.Parallel()
 	const shown = `x\u001b]0;owned\u0007\u007f\u009b31m\u000d`
 	if got, want := oneLine(evil), shown+`\u000aFAKE \u202eline`; got != want {
 		t.Errorf("oneLine gives %q, want %q", got, want)
@@ -31,6 +32,7 @@ func TestVisible(t *testing.T) {
 
 // TestVisibleWriter writes JSON a byte at a time: it must mean the same.
 func TestVisibleWriter(t *testing.T) {
+	t.Parallel()
 	line, err := json.Marshal(evil + "日本")
 	if err != nil {
 		t.Fatal(err)
@@ -63,6 +65,7 @@ func harmless(t *testing.T, what, text string) {
 // TestTerminalIsSafe has every command that shows something of events, traits
 // or keys show what is evil.
 func TestTerminalIsSafe(t *testing.T) {
+	t.Parallel()
 	i := serveForTest(t)
 	file := write(t, "evil.yaml", `audience: evil
 when:

@@ -33,6 +33,7 @@ const explainedLog = `{"t":"2026-01-01T00:00:00.000Z","kind":"traits","body":{"u
 
 // TestExplainOffline explains one person at several instants of a log.
 func TestExplainOffline(t *testing.T) {
+	t.Parallel()
 	audiences, log := write(t, "a.yaml", explainedYAML), write(t, "l.jsonl", explainedLog)
 	for _, c := range []struct{ at, want string }{
 		{"2026-01-01T00:04:30Z", `
@@ -104,6 +105,7 @@ const explainedStepsLog = `{"type":"track","event":"Viewed","userId":"u","messag
 // TestExplainSteps goes through a sequence as it comes along: the steps with
 // their events, the one that is waited for, and until when.
 func TestExplainSteps(t *testing.T) {
+	t.Parallel()
 	audiences, log := write(t, "a.yaml", explainedStepsYAML), write(t, "l.jsonl", explainedStepsLog)
 	for _, c := range []struct{ at, want string }{
 		{"2026-01-01T00:00:30Z", `
@@ -153,6 +155,7 @@ what is missing:
 }
 
 func TestExplainOfflineJSON(t *testing.T) {
+	t.Parallel()
 	audiences, log := write(t, "a.yaml", explainedYAML), write(t, "l.jsonl", "nonsense\n"+explainedLog)
 	var x membership.Explanation
 	got := runWith(t, "", "explain", "other", "u", "--audiences", audiences, "--log", log, "--json")
@@ -170,6 +173,7 @@ func TestExplainOfflineJSON(t *testing.T) {
 }
 
 func TestExplainUsage(t *testing.T) {
+	t.Parallel()
 	audiences, log := write(t, "a.yaml", explainedYAML), write(t, "l.jsonl", explainedLog)
 	for _, args := range [][]string{
 		{"keen"}, {"keen", ""}, {"keen", "u", "--log", log}, {"keen", "u", "--at", "soon"},
@@ -184,6 +188,7 @@ func TestExplainUsage(t *testing.T) {
 // TestExplainTellsOfNoNumbers has prices and traits that cannot be compared, in
 // a log and at a node.
 func TestExplainTellsOfNoNumbers(t *testing.T) {
+	t.Parallel()
 	audiences := write(t, "a.yaml", `audience: dear
 when:
   all:

@@ -28,6 +28,7 @@ when:
 // people did they did before they signed in, under an id of any partition. Who is in before
 // and after an edit has never left.
 func TestForetold(t *testing.T) {
+	t.Parallel()
 	i := serveForTest(t)
 	client, err := usher.Connect(i.url)
 	if err != nil {
@@ -91,6 +92,7 @@ func movesOf(said, audience string) string {
 // TestForetoldOnTop changes definitions again while the first change may not be in force yet:
 // what is said of the second comes after the first.
 func TestForetoldOnTop(t *testing.T) {
+	t.Parallel()
 	i := serveForTest(t)
 	client, err := usher.Connect(i.url)
 	if err != nil {

@@ -18,6 +18,7 @@ import (
 // TestForgetIsNoLoss erases whose message stands where a node would begin, and
 // starts another: what it does not find was erased, not lost.
 func TestForgetIsNoLoss(t *testing.T) {
+	t.Parallel()
 	data := t.TempDir()
 	first := serveOn(t, data, "--audiences", filepath.Dir(write(t, "buyers.yaml", buyersText)))
 	for range 3 {
@@ -45,6 +46,7 @@ func TestForgetIsNoLoss(t *testing.T) {
 // TestForgetLinked: which ids signed in as a person is forgotten with the person. Whoever
 // asks for them too late is told.
 func TestForgetLinked(t *testing.T) {
+	t.Parallel()
 	url := serveOn(t, t.TempDir()).url
 	mustRun(t, "publish", "anon_9", `{"event": "Secret Viewed", "anonymousId": "anon_9"}`, "--nats", url)
 	mustRun(t, "publish", "u_9", `{"type": "identify", "anonymousId": "anon_9"}`, "--nats", url)
@@ -69,6 +71,7 @@ func TestForgetLinked(t *testing.T) {
 // TestForgetLeavesNoCopy: a session is stored again and again, and the server's files keep
 // what it was before. When a person is forgotten that goes as well, and nobody else does.
 func TestForgetLeavesNoCopy(t *testing.T) {
+	t.Parallel()
 	const address, other = "ann@example.com", "bob@example.com"
 	data := t.TempDir()
 	for range 2 { // a node that ends saves everybody
@@ -110,6 +113,7 @@ func TestForgetLeavesNoCopy(t *testing.T) {
 // TestForgetLeavesNoKey: the server keeps an index of subjects beside its messages, with the
 // keys. What a node says of the disk when somebody was forgotten is true of that as well.
 func TestForgetLeavesNoKey(t *testing.T) {
+	t.Parallel()
 	const key, other = "ann@example.com", "bob@example.com"
 	data := t.TempDir()
 	first := serveOn(t, data, "--audiences", filepath.Dir(write(t, "buyers.yaml", buyersText)))

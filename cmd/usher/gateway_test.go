@@ -11,6 +11,7 @@ import (
 // TestGatewayHealth: a balancer is told of a gateway that cannot store events, and
 // when it can again.
 func TestGatewayHealth(t *testing.T) {
+	t.Parallel()
 	data := t.TempDir()
 	i := serveOn(t, data)
 	g := begin(t, "", nil, "gateway", "--nats", i.url, "--listen", "127.0.0.1:0", "--any-key", "--notice", "0")

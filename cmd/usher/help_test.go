@@ -14,6 +14,7 @@ var rewrite = flag.Bool("rewrite", false, "write testdata/help anew; read the di
 
 // TestHelp holds every help text to the one in testdata/help.
 func TestHelp(t *testing.T) {
+	t.Parallel()
 	names := []string{""}
 	for _, cmd := range newRoot(systemConsole()).Commands() {
 		names = append(names, cmd.Name())
@@ -43,6 +44,7 @@ func TestHelp(t *testing.T) {
 // TestEveryCommandTeaches wants a long text and an example of each command,
 // and of each flag a description.
 func TestEveryCommandTeaches(t *testing.T) {
+	t.Parallel()
 	for _, cmd := range newRoot(systemConsole()).Commands() {
 		if cmd.Name() == "help" {
 			continue

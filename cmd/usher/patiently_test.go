@@ -10,6 +10,7 @@ import (
 // TestInterruptedWhileReading: nobody who interrupts a command waits until all definitions
 // are read.
 func TestInterruptedWhileReading(t *testing.T) {
+	t.Parallel()
 	endless, end := io.Pipe()
 	defer end.Close()
 	for _, command := range []string{"validate", "apply", "test"} {

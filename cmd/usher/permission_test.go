@@ -10,6 +10,7 @@ import (
 
 // TestAskIsRefused: who may not ask is told so, and at once.
 func TestAskIsRefused(t *testing.T) {
+	t.Parallel()
 	srv, err := natsserver.NewServer(&natsserver.Options{
 		Host: "127.0.0.1", Port: -1, NoSigs: true, NoLog: true,
 		Users: []*natsserver.User{{Username: "free", Password: "p"}, {Username: "u", Password: "p", Permissions: &natsserver.Permissions{Publish: &natsserver.SubjectPermission{Deny: []string{"usher.status"}}}}},

@@ -14,6 +14,7 @@ import (
 // TestConsolePreview: the console tells what apply tells, condition by condition,
 // and says how far it has counted.
 func TestConsolePreview(t *testing.T) {
+	t.Parallel()
 	i := serveForTest(t)
 	mustRun(t, "apply", write(t, "viewers.yaml", viewers(2)), "--nats", i.url)
 	for person := range 9 {
@@ -48,6 +49,7 @@ when:
 
 // TestCommentsAreKept: the console shows an audience as its file had it.
 func TestCommentsAreKept(t *testing.T) {
+	t.Parallel()
 	i := serveForTest(t)
 	second := "audience: second\nwhen: {event: Y} # why\n"
 	mustRun(t, "apply", write(t, "two.yaml", buyersText+"---\n"+second), "--nats", i.url)

@@ -7,6 +7,7 @@ import (
 
 // TestProfiles: they are there when asked for, and else not.
 func TestProfiles(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct {
 		name string
 		args []string

@@ -16,6 +16,7 @@ import (
 // TestPowerCut takes back what one stream stored last and another did not, as a
 // loss of power does. No event comes later that would have the difference end.
 func TestPowerCut(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		lost func(stream string) bool
 		want int // memberships of u_2
@@ -72,6 +73,7 @@ func TestPowerCut(t *testing.T) {
 // TestPurgedWhileServed purges the stream of transitions under a node that has saved nothing
 // yet, and to which nothing comes any more.
 func TestPurgedWhileServed(t *testing.T) {
+	t.Parallel()
 	on := serveOn(t, t.TempDir(), "--audiences", filepath.Dir(write(t, "buyers.yaml", buyersText)))
 	const people = 20 // in several partitions
 	for i := range people {

@@ -25,6 +25,7 @@ not an event
 {"type":"track","event":"Product Viewed","userId":"u1","messageId":"5"}`
 
 func TestSource(t *testing.T) {
+	t.Parallel()
 	var zipped bytes.Buffer
 	w := gzip.NewWriter(&zipped)
 	if _, err := io.WriteString(w, recordingText); err != nil {
@@ -67,6 +68,7 @@ func readSource(t *testing.T, s *source) []string {
 }
 
 func TestSourceBounds(t *testing.T) {
+	t.Parallel()
 	large := `{"userId":"u","x":"` + strings.Repeat("x", 33<<10) + `"}`
 	endless := `{"userId":"u","x":"` + strings.Repeat("x", 3<<20) + `"}`
 	text := large + "\n" + endless + "\n" + `{"userId":"after"}`
@@ -103,6 +105,7 @@ func gzipped(t *testing.T, text string) []byte {
 }
 
 func TestWithTimestamp(t *testing.T) {
+	t.Parallel()
 	got, err := withTimestamp([]byte(`{"userId":"u","timestamp":"2019-10-01T02:17:02Z","properties":{"id":12345678901234567890,"x":[1.50]}}`), time.UnixMilli(0))
 	want := `{"properties":{"id":12345678901234567890,"x":[1.50]},"timestamp":"1970-01-01T00:00:00.000Z","userId":"u"}`
 	if err != nil || string(got) != want {
@@ -111,6 +114,7 @@ func TestWithTimestamp(t *testing.T) {
 }
 
 func TestReplay(t *testing.T) {
+	t.Parallel()
 	i := serveForTest(t)
 	mustRun(t, "apply", write(t, "viewers.yaml", viewers(1)), "--nats", i.url)
 	file := filepath.Join(t.TempDir(), "events.jsonl.gz")
@@ -150,6 +154,7 @@ func TestReplay(t *testing.T) {
 // event in an envelope keeps the instant at which it was recorded, and a tick is
 // nothing to publish.
 func TestReplayTakesWhatSimulateTakes(t *testing.T) {
+	t.Parallel()
 	i := serveForTest(t)
 	mustRun(t, "apply", write(t, "pro.yaml", "audience: pro\nwhen: {trait: plan, eq: pro}\n"), "--nats", i.url)
 	watching := begin(t, "", nil, "watch", "--nats", i.url)
@@ -179,6 +184,7 @@ func TestReplayTakesWhatSimulateTakes(t *testing.T) {
 
 // TestReplayKeepsThePace: half a second of a recording takes as long.
 func TestReplayKeepsThePace(t *testing.T) {
+	t.Parallel()
 	r := &replay{start: time.Now(), flags: replayFlags{speed: 2}}
 	first := time.Date(2019, 10, 1, 2, 17, 2, 0, time.UTC)
 	for _, at := range []time.Time{first, {}, first.Add(100 * time.Millisecond), first.Add(-time.Hour)} {

@@ -15,6 +15,7 @@ import (
 // TestRestoreLeavesNoHalf: after a backup that cannot be restored the next one goes into
 // the same directory, and with --replace on the same servers.
 func TestRestoreLeavesNoHalf(t *testing.T) {
+	t.Parallel()
 	i := serveForTest(t)
 	dir := t.TempDir()
 	good, damaged, wrong := filepath.Join(dir, "good.zip"), filepath.Join(dir, "damaged.zip"), filepath.Join(dir, "wrong.zip")
@@ -48,6 +49,7 @@ func TestRestoreLeavesNoHalf(t *testing.T) {
 // TestRestoreChecksMapping: a backup of two partitions changes nothing on a server that maps
 // producers' subjects to three, whether there is an installation or not.
 func TestRestoreChecksMapping(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "two.zip")
 	mustRun(t, "backup", file, "--nats", serveForTest(t).url)
 	url := natsForTest(t, 3)

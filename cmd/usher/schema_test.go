@@ -6,6 +6,7 @@ import (
 )
 
 func TestSchema(t *testing.T) {
+	t.Parallel()
 	got := runWith(t, "", "schema")
 	var schema map[string]any
 	if err := json.Unmarshal([]byte(got.out), &schema); err != nil || got.code != exitOK || schema["title"] != "Usher audience" {

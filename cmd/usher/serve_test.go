@@ -16,6 +16,7 @@ import (
 
 // TestFirstLight goes the way of the README: serve, apply, publish, watch.
 func TestFirstLight(t *testing.T) {
+	t.Parallel()
 	i := serveForTest(t)
 	if said := i.err.String(); strings.Contains(said, "taken over") {
 		t.Errorf("a first start tells of partitions that were taken over:\n%s", said)
@@ -77,6 +78,7 @@ func interrupt(t *testing.T, c *call) int {
 // TestServeAgain: a second start on the same directory knows everything, and
 // what was fixed by the first.
 func TestServeAgain(t *testing.T) {
+	t.Parallel()
 	data, definitions := t.TempDir(), t.TempDir()
 	if err := os.WriteFile(filepath.Join(definitions, "buyers.yaml"), []byte(buyersText), 0o600); err != nil {
 		t.Fatal(err)
@@ -108,6 +110,7 @@ func TestServeAgain(t *testing.T) {
 
 // TestServeRefusesWhatIsTaken: a port or a directory in use is named.
 func TestServeRefusesWhatIsTaken(t *testing.T) {
+	t.Parallel()
 	i := serveForTest(t)
 	address := strings.TrimPrefix(i.url, "nats://")
 	code, _, said := usherRun(t, "serve", "--listen", address, "--http", "", "--data", t.TempDir())
@@ -126,6 +129,7 @@ func TestServeRefusesWhatIsTaken(t *testing.T) {
 
 // TestServeRefusesWrongDefinitions, before it starts anything.
 func TestServeRefusesWrongDefinitions(t *testing.T) {
+	t.Parallel()
 	file := write(t, "wrong.yaml", "audience: a\nwhen: {evnt: x}\n")
 	data := filepath.Join(t.TempDir(), "data")
 	code, _, said := usherRun(t, "serve", "--listen", "127.0.0.1:0", "--http", "", "--data", data, "--audiences", filepath.Dir(file))
@@ -139,6 +143,7 @@ func TestServeRefusesWrongDefinitions(t *testing.T) {
 
 // TestOperators: what a load balancer and Prometheus ask.
 func TestOperators(t *testing.T) {
+	t.Parallel()
 	i := serveForTest(t)
 	for path, want := range map[string]string{
 		"/healthz": "ok\n", "/readyz": "ok\n", "/metrics": "usher_ready 1\n",
@@ -167,6 +172,7 @@ func TestOperators(t *testing.T) {
 // TestLogFormatJSON: every line of the log is an object, also that it is
 // ready.
 func TestLogFormatJSON(t *testing.T) {
+	t.Parallel()
 	c := begin(t, "", nil, "serve", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--data", t.TempDir(), "--partitions", "1", "--log-format", "json")
 	c.err.await(t, `"msg":"ready","nats":"nats://127\.0\.0\.1:\d+"`)
 	c.cancel(&interruption{syscall.SIGTERM})

@@ -10,6 +10,7 @@ const cartText = "audience: cart\nwhen: {event: Product Added, within: lifetime}
 // TestSignedIn asks about an anonymous id that signed in as somebody who was renamed:
 // each command names who the person is now, and what is erased with whom.
 func TestSignedIn(t *testing.T) {
+	t.Parallel()
 	i := serveForTest(t)
 	mustRun(t, "apply", write(t, "cart.yaml", cartText), "--nats", i.url)
 	watched := begin(t, "", nil, "watch", "cart", "--members", "--nats", i.url).out
@@ -47,6 +48,7 @@ func TestSignedIn(t *testing.T) {
 // TestRenamedBack renames somebody and back, and erases another who signed in: who has
 // the past is named, and nobody who has nothing.
 func TestRenamedBack(t *testing.T) {
+	t.Parallel()
 	i := serveForTest(t)
 	mustRun(t, "apply", write(t, "cart.yaml", cartText), "--nats", i.url)
 	watched := begin(t, "", nil, "watch", "cart", "--members", "--nats", i.url).out
@@ -76,6 +78,7 @@ func TestRenamedBack(t *testing.T) {
 // TestLateForTheErased has something come late that was an erased user's: a run over the
 // recorded log gives it to nobody either.
 func TestLateForTheErased(t *testing.T) {
+	t.Parallel()
 	i := serveForTest(t)
 	mustRun(t, "apply", write(t, "cart.yaml", cartText), "--nats", i.url)
 	watched := begin(t, "", nil, "watch", "cart", "--members", "--nats", i.url).out
@@ -98,6 +101,7 @@ func TestLateForTheErased(t *testing.T) {
 
 // TestExplainSignedInOffline explains by a log in which somebody signs in.
 func TestExplainSignedInOffline(t *testing.T) {
+	t.Parallel()
 	log := `{"type":"track","event":"Product Added","anonymousId":"anon","timestamp":"2026-01-01T10:00:00Z"}
 {"type":"track","event":"Product Added","userId":"other","timestamp":"2026-01-01T10:00:30Z"}
 {"type":"identify","userId":"u","anonymousId":"anon","timestamp":"2026-01-01T10:01:00Z"}

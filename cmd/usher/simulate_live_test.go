@@ -17,6 +17,7 @@ import (
 // TestLiveTools asks of one running installation what explain and simulate
 // say about what it recorded.
 func TestLiveTools(t *testing.T) {
+	t.Parallel()
 	i := serveForTest(t)
 	mustRun(t, "apply", write(t, "all.yaml", buyersText+"---\n"+viewers(3)), "--nats", i.url)
 	for _, user := range []string{"u.1", "u 2"} {

@@ -29,6 +29,7 @@ when: {trait: plan, eq: pro}
 // TestPeopleOnAnyCores runs a log in which people sign in, onwards and from
 // shared devices, on one core and on several: the same comes of it, byte for byte.
 func TestPeopleOnAnyCores(t *testing.T) {
+	t.Parallel()
 	merged := 0
 	for seed := range uint64(30) {
 		log := signInLog(rand.New(rand.NewPCG(seed, 5))) //nolint:gosec // a seed is meant to repeat

@@ -35,6 +35,7 @@ const seenEntered = `{"key":"u","audience":"seen","n":1,"type":"entered","at":"2
 	`"expiresAt":"2026-01-01T00:00:10.000Z","because":[{"condition":"event A within 10s","observed":1,"needs":">= 1","true":true}]}`
 
 func TestSimulate(t *testing.T) {
+	t.Parallel()
 	audiences, log := write(t, "a.yaml", seenYAML), write(t, "log.jsonl", seenLog)
 	got := runWith(t, "", "simulate", "--audiences", audiences, "--log", log)
 	if got.code != exitOK || got.out != seenEntered+"\n" {
@@ -52,6 +53,7 @@ func TestSimulate(t *testing.T) {
 }
 
 func TestSimulateIdle(t *testing.T) {
+	t.Parallel()
 	audiences := "[{audience: visiting, when: {event: A}}]"
 	log := write(t, "log.jsonl", seenLog)
 	got := runWith(t, audiences, "simulate", "--audiences", "-", "--log", log, "--idle", "3s", "--end", "2026-01-01T00:01:00Z")
@@ -61,6 +63,7 @@ func TestSimulateIdle(t *testing.T) {
 }
 
 func TestSimulateOut(t *testing.T) {
+	t.Parallel()
 	to := filepath.Join(t.TempDir(), "out.jsonl")
 	got := runWith(t, "", "simulate", "--audiences", write(t, "a.yaml", seenYAML), "--log", write(t, "l", seenLog), "--out", to)
 	written, err := os.ReadFile(to)
@@ -85,6 +88,7 @@ func TestSimulateOut(t *testing.T) {
 
 // TestSimulateNoActivity: a sign of life that is named so keeps no visit open.
 func TestSimulateNoActivity(t *testing.T) {
+	t.Parallel()
 	audiences := write(t, "here.yaml", "audience: here\nwhen: {session: events, gte: 1}\n")
 	log := `{"event":"A","userId":"u","timestamp":"2026-01-01T00:00:00Z"}` + "\n" + `{"event":"Tab Open","userId":"u","timestamp":"2026-01-01T00:20:00Z"}` + "\n"
 	for at, args := range map[string][]string{"00:50:00": nil, "00:30:00": {"--no-activity", "Tab *"}} {
@@ -97,6 +101,7 @@ func TestSimulateNoActivity(t *testing.T) {
 
 // TestSimulateLinkCalls: a track call with both ids signs in if that is said.
 func TestSimulateLinkCalls(t *testing.T) {
+	t.Parallel()
 	audiences := write(t, "both.yaml", "audience: both\nwhen: {event: A, count: 2}\n")
 	log := `{"event":"A","anonymousId":"a","timestamp":"2026-01-01T00:00:00Z"}` + "\n" + `{"event":"A","userId":"u","anonymousId":"a","timestamp":"2026-01-01T00:00:01Z"}` + "\n"
 	for want, args := range map[string][]string{"": nil, `"cause":"merge"`: {"--link-calls"}} {
@@ -110,6 +115,7 @@ func TestSimulateLinkCalls(t *testing.T) {
 // TestSimulateBadLines tells unusable lines by their number and goes on,
 // unless it is to be strict.
 func TestSimulateBadLines(t *testing.T) {
+	t.Parallel()
 	audiences := write(t, "a.yaml", seenYAML)
 	log := "oops\n" + seenLog + `{"t":"2026-01-01T00:00:06Z","kind":"evnt","body":{}}` + "\n"
 	got := runWith(t, log, "simulate", "--audiences", audiences, "--log", "-")
@@ -127,6 +133,7 @@ func TestSimulateBadLines(t *testing.T) {
 }
 
 func TestSimulateUsage(t *testing.T) {
+	t.Parallel()
 	audiences, log := write(t, "a.yaml", seenYAML), write(t, "l", seenLog)
 	wrong := write(t, "wrong.yaml", "audience: seen\nwhen: {evnt: A}\n")
 	for _, args := range [][]string{
@@ -162,6 +169,7 @@ func zipped(t *testing.T, text string) string {
 // TestSimulateDirectory takes YAML and JSON of a directory and those below it,
 // and neither a schema nor what is hidden. The directory is named by a link.
 func TestSimulateDirectory(t *testing.T) {
+	t.Parallel()
 	dir, link := t.TempDir(), filepath.Join(t.TempDir(), "current")
 	if err := os.Symlink(dir, link); err != nil {
 		t.Fatal(err)

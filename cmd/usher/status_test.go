@@ -28,6 +28,7 @@ func ownedBy(owner string) node.OwnedPartition {
 }
 
 func TestPrintCluster(t *testing.T) {
+	t.Parallel()
 	leaving := wellMember("b")
 	leaving.Leaving = true
 	text := printed(&node.ClusterStatus{
@@ -55,6 +56,7 @@ func TestPrintCluster(t *testing.T) {
 }
 
 func TestPrintStuck(t *testing.T) {
+	t.Parallel()
 	s := &node.ClusterStatus{Members: []node.MemberStatus{wellMember("a")}, Partitions: []node.OwnedPartition{ownedBy("a"), ownedBy("a"), ownedBy("a")}}
 	for p := range s.Partitions {
 		s.Partitions[p].Partition = p
@@ -68,6 +70,7 @@ func TestPrintStuck(t *testing.T) {
 
 // TestPrintUpgrade: before it is known who there is, nobody is said to be left.
 func TestPrintUpgrade(t *testing.T) {
+	t.Parallel()
 	for want, u := range map[string]actors.UpgradeStatus{"finds out who there is": {}, "2 of 9 users left": {Keys: 9, Left: 2}} {
 		p := ownedBy("a")
 		p.Upgrade = &u
@@ -79,6 +82,7 @@ func TestPrintUpgrade(t *testing.T) {
 }
 
 func TestPrintReplay(t *testing.T) {
+	t.Parallel()
 	p := ownedBy("a")
 	p.Replay = &actors.ReplayStatus{Revision: 4, Seq: 300, Below: 900, Keys: 0.25}
 	s := &node.ClusterStatus{Members: []node.MemberStatus{wellMember("a")}, Partitions: []node.OwnedPartition{p}}
@@ -94,6 +98,7 @@ func TestPrintReplay(t *testing.T) {
 
 // TestColumns: a name may be longer than most.
 func TestColumns(t *testing.T) {
+	t.Parallel()
 	const long = "ip-10-0-0-17.eu-central-1.compute.internal-abc123"
 	text := printed(&node.ClusterStatus{
 		Members:    []node.MemberStatus{wellMember("a"), wellMember(long)},

@@ -18,6 +18,7 @@ import (
 // written. The node cannot mend that, so the process ends at once and says why: that a
 // session is still to be saved does not keep it.
 func TestServeEndsWithItsStorage(t *testing.T) {
+	t.Parallel()
 	i := serveForTest(t, "--audiences", filepath.Dir(write(t, "buyers.yaml", buyersText)))
 	mustRun(t, "publish", "u_1", `{"event": "Order Completed"}`, "--nats", i.url)
 	begin(t, "", nil, "watch", "--members", "--nats", i.url).out.await(t, `entered +buyers +u_1 `)
@@ -57,6 +58,7 @@ func TestServeEndsWithItsStorage(t *testing.T) {
 // TestHalfAnInstallation is not made whole without a word: member lists would be
 // empty, and nobody would know why.
 func TestHalfAnInstallation(t *testing.T) {
+	t.Parallel()
 	data := t.TempDir()
 	first := serveOn(t, data, "--audiences", filepath.Dir(write(t, "buyers.yaml", buyersText)))
 	buy(t, first, "u_1")
@@ -73,6 +75,7 @@ func TestHalfAnInstallation(t *testing.T) {
 // TestLostSettings: a power cut may empty the files that say what a stream is. Its messages are
 // there, and so is everything at the next start.
 func TestLostSettings(t *testing.T) {
+	t.Parallel()
 	data := t.TempDir()
 	buy(t, serveOn(t, data, "--audiences", filepath.Dir(write(t, "buyers.yaml", buyersText))), "u_1")
 	for _, lost := range []string{"KV_" + subject.BucketDefinitions + "/meta.inf", "KV_" + subject.BucketInstallation + "/meta.inf", "TRANSITIONS/meta.sum"} {
@@ -92,6 +95,7 @@ func TestLostSettings(t *testing.T) {
 
 // TestLostRecord goes on with the partitions that are there, and makes up nothing else.
 func TestLostRecord(t *testing.T) {
+	t.Parallel()
 	data := t.TempDir()
 	buy(t, serveOn(t, data, "--idle", "10m", "--audiences", filepath.Dir(write(t, "buyers.yaml", buyersText))), "u_1")
 	if err := os.RemoveAll(filepath.Join(data, "jetstream", "$G", "streams", "KV_"+subject.BucketInstallation)); err != nil {
@@ -110,6 +114,7 @@ func TestLostRecord(t *testing.T) {
 // TestServeEndsWithoutAStream: nothing that is decided could be stored, and health
 // checks would not know.
 func TestServeEndsWithoutAStream(t *testing.T) {
+	t.Parallel()
 	i := serveForTest(t)
 	nc, err := nats.Connect(i.url)
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 // others who sign in go on, status and an alarm name the log, and when it takes messages
 // again nothing is missing.
 func TestFullLogIsNamed(t *testing.T) {
+	t.Parallel()
 	i := serveForTest(t)
 	mustRun(t, "apply", write(t, "cart.yaml", cartText), "--nats", i.url)
 	watched := begin(t, "", nil, "watch", "cart", "--members", "--nats", i.url).out

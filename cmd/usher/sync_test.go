@@ -32,6 +32,7 @@ removed: unset
 }
 
 func TestSync(t *testing.T) {
+	t.Parallel()
 	i := serveForTest(t)
 	mustRun(t, "apply", write(t, "pro.yaml", "audience: pro\nwhen: {all: [{trait: plan, eq: pro}, {trait: value, gte: 10}]}\n"), "--nats", i.url)
 	watching := begin(t, "", nil, "watch", "--nats", i.url)
@@ -77,6 +78,7 @@ func TestSync(t *testing.T) {
 }
 
 func TestNonsenseForSync(t *testing.T) {
+	t.Parallel()
 	people := write(t, "people.csv", "id,plan\nu1,pro\n")
 	wantNamed(t, []nonsense{
 		{"sync", exitUsage, "accepts 1 arg"},
@@ -99,6 +101,7 @@ func TestNonsenseForSync(t *testing.T) {
 }
 
 func TestSchedule(t *testing.T) {
+	t.Parallel()
 	at := time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 	for text, want := range map[string]time.Duration{"90s": 90 * time.Second, "250ms": 250 * time.Millisecond, "30 12 * * *": 30 * time.Minute, "@hourly": time.Hour} {
 		next, err := parseSchedule(text)

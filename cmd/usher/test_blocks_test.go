@@ -8,6 +8,7 @@ import (
 // TestTestBlocks runs blocks that must pass and blocks that must fail, one for
 // each sentence of SPEC.md on test blocks.
 func TestTestBlocks(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		block string
 		code  int

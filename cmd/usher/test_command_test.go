@@ -33,6 +33,7 @@ tests:
 `
 
 func TestTestPasses(t *testing.T) {
+	t.Parallel()
 	got := runWith(t, "", "test", write(t, "keen.yaml", testedYAML))
 	if got.code != exitOK || got.out != "2 tests: 2 passed, 0 failed\n" || got.err != "" {
 		t.Errorf("got code %d, out %q, err %q", got.code, got.out, got.err)
@@ -42,6 +43,7 @@ func TestTestPasses(t *testing.T) {
 // TestTestSaysWhatCouldNotBeCompared helps with a price that is no number, and with a
 // trait that is no date.
 func TestTestSaysWhatCouldNotBeCompared(t *testing.T) {
+	t.Parallel()
 	got := runWith(t, "", "test", write(t, "big.yaml", `audience: big
 when: {all: [{event: A, where: {price: {gte: 100}}}, {trait: since, within_last: 3d}, {event: A, where: "properties.price > 9.0"}]}
 tests:
@@ -61,6 +63,7 @@ tests:
 
 // TestTestDifference shows each kind of first difference.
 func TestTestDifference(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct{ name, from, to, want string }{
 		{"surplus", "      - {at: 10s, entered: true}\n      - {at: 90s", "      - {at: 90s", `
 FAIL keen: enters on the second, leaves a minute and the linger after the first (FILE:8:5)
@@ -113,6 +116,7 @@ FAIL keen: free plans never do (FILE:16:5)
 }
 
 func TestTestReports(t *testing.T) {
+	t.Parallel()
 	path := write(t, "keen.yaml", strings.Replace(testedYAML, "at: 90s, exited", "at: 91s, exited", 1)+`  - name: no year
     timeline: [{at: 0s, track: "<A>", timestamp: "1930-01-01T00:00:00Z"}]
     expect: []
@@ -153,6 +157,7 @@ func TestTestReports(t *testing.T) {
 // TestTestUsers gives lines without a user to the first that is named, with
 // the traits of the beginning.
 func TestTestUsers(t *testing.T) {
+	t.Parallel()
 	named := strings.ReplaceAll(testedYAML, "{at: 10s, track: A}", "{at: 10s, track: A, userId: someone}")
 	if got := runWith(t, "", "test", write(t, "keen.yaml", named)); got.code != exitOK {
 		t.Errorf("got code %d, out\n%s", got.code, got.out)
@@ -164,6 +169,7 @@ func TestTestUsers(t *testing.T) {
 }
 
 func TestTestNothing(t *testing.T) {
+	t.Parallel()
 	got := runWith(t, "", "test", write(t, "a.yaml", seenYAML))
 	if got.code != exitOK || got.out != "" || got.err != "no tests in 1 audience\n" {
 		t.Errorf("got code %d, out %q, err %q", got.code, got.out, got.err)

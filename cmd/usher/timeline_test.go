@@ -7,6 +7,7 @@ import (
 
 // TestTimeline: what somebody did stands in order, each change behind its event.
 func TestTimeline(t *testing.T) {
+	t.Parallel()
 	i := serveForTest(t, "--audiences", write(t, "buyers.yaml", buyersText))
 	for _, ev := range []string{`{"type": "page", "name": "Home"}`, `{"event": "Order Completed", "properties": {"total": 7}}`} {
 		mustRun(t, "publish", "ann", ev, "--nats", i.url)
@@ -22,6 +23,7 @@ func TestTimeline(t *testing.T) {
 
 // TestEvents: what came in last is printed, and then what comes.
 func TestEvents(t *testing.T) {
+	t.Parallel()
 	i := serveForTest(t)
 	mustRun(t, "publish", "ann", `{"event": "Viewed it"}`, "--nats", i.url)
 	mustRun(t, "publish", "ann", `{"event": "Bought it"}`, "--nats", i.url)

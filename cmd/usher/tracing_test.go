@@ -116,6 +116,7 @@ func producing(t *testing.T, flags string) context.Context {
 // node continues it with spans that a collector receives, and a consumer gets
 // it with the transition.
 func TestTraceFromProducerToConsumer(t *testing.T) {
+	t.Parallel()
 	c := newCollector(t)
 	began := time.Now()
 	i := serveForTest(t, "--otlp-endpoint", c.URL)
@@ -246,6 +247,7 @@ func describeAttributes(s *spans.Span) string {
 // TestTracingFlags: what would be without effect is refused, and so is what
 // cannot be.
 func TestTracingFlags(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct {
 		name  string
 		flags tracingFlags

@@ -30,6 +30,7 @@ func wantNamed(t *testing.T, tests []nonsense) {
 }
 
 func TestNonsenseForServe(t *testing.T) {
+	t.Parallel()
 	wantNamed(t, []nonsense{
 		{"serve extra", exitUsage, `unknown command "extra"`},
 		{"serve --no-such-flag", exitUsage, "unknown flag: --no-such-flag"},
@@ -66,6 +67,7 @@ func TestNonsenseForServe(t *testing.T) {
 }
 
 func TestNonsense(t *testing.T) {
+	t.Parallel()
 	wantNamed(t, []nonsense{
 		{"nonsense", exitUsage, `unknown command "nonsense"`},
 		{"members --nats x", exitUsage, `unknown command "members"`},
@@ -106,6 +108,7 @@ func TestNonsense(t *testing.T) {
 }
 
 func TestFlagsFromTheEnvironment(t *testing.T) {
+	t.Parallel()
 	c := begin(t, "", map[string]string{"USHER_JSON": "true"}, "version")
 	if code := c.end(t); code != exitOK || !strings.HasPrefix(c.out.String(), "{") {
 		t.Errorf("USHER_JSON=true usher version: %d\n%s%s", code, c.out, c.err)
@@ -127,6 +130,7 @@ func TestFlagsFromTheEnvironment(t *testing.T) {
 // TestFlagsBeforeTheEnvironment: what is on the command line comes before what the
 // environment says of flags that are given in its place, and of what counts is spoken.
 func TestFlagsBeforeTheEnvironment(t *testing.T) {
+	t.Parallel()
 	env := map[string]string{
 		"USHER_NATS": "nats://127.0.0.1:1", "USHER_REPLICAS": "3", "USHER_CREDS": "no-such-file",
 		"USHER_LISTEN": "127.0.0.1:0", "USHER_HTTP": "127.0.0.1:0", "USHER_PARTITIONS": "1",
@@ -160,6 +164,7 @@ func TestFlagsBeforeTheEnvironment(t *testing.T) {
 }
 
 func TestValidate(t *testing.T) {
+	t.Parallel()
 	good := write(t, "good.yaml", buyersText+"---\n"+viewers(2))
 	out, said := mustRun(t, "validate", good)
 	if out != "2 audiences in 1 file: valid, 0 warnings\n" || said != "" {
@@ -186,6 +191,7 @@ func TestValidate(t *testing.T) {
 }
 
 func TestTooManyAudiences(t *testing.T) {
+	t.Parallel()
 	if err := audience.CheckCount(audience.AudiencesMax); err != nil {
 		t.Errorf("as many as may be: %v", err)
 	}

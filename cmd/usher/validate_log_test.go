@@ -7,6 +7,7 @@ import (
 
 // TestValidateFindings names what is legal and surely wrong, once each.
 func TestValidateFindings(t *testing.T) {
+	t.Parallel()
 	path := write(t, "a.yaml", `audience: never
 when: {event: A, count: {gte: 3, lt: 3}}
 ---
@@ -39,6 +40,7 @@ when:
 }
 
 func TestValidateLog(t *testing.T) {
+	t.Parallel()
 	path := write(t, "a.yaml", seenYAML+"---\naudience: typo\nwhen: {event: Prodct}\n---\naudience: rare\nwhen: {event: Product, where: {x: 1}}\n")
 	log := seenLog + "oops\n" + `{"type":"track","event":"Product","userId":"v","properties":{"x":2},"timestamp":"2026-01-01T00:00:06Z"}` + "\n"
 	file := write(t, "log.jsonl", log)
@@ -64,6 +66,7 @@ func TestValidateLog(t *testing.T) {
 // TestValidateStrict makes warnings fail, and warns of files that define
 // nothing and expressions that decide nothing.
 func TestValidateStrict(t *testing.T) {
+	t.Parallel()
 	path := write(t, "a.yaml", "audience: a\nwhen: {event: A, where: 'properties.x > 1.0 && false'}\n---\n")
 	empty := write(t, "empty.yaml", "# nothing yet\n")
 	got := runWith(t, "", "validate", path, empty)

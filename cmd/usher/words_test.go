@@ -9,6 +9,7 @@ import (
 )
 
 func TestLine(t *testing.T) {
+	t.Parallel()
 	at := time.Date(2026, 11, 23, 10, 0, 0, 123e6, time.Local)
 	tests := []struct {
 		transition usher.Transition
@@ -45,6 +46,7 @@ func TestLine(t *testing.T) {
 }
 
 func TestShortDuration(t *testing.T) {
+	t.Parallel()
 	for d, want := range map[time.Duration]string{
 		0: "0.00 ms", 420 * time.Microsecond: "0.42 ms", 1250 * time.Microsecond: "1.2 ms", 99 * time.Millisecond: "99.0 ms",
 		1500 * time.Millisecond: "1500 ms", 61 * time.Second: "1m1s",
@@ -57,6 +59,7 @@ func TestShortDuration(t *testing.T) {
 
 // TestTally: what the demo's summary says.
 func TestTally(t *testing.T) {
+	t.Parallel()
 	n := newTally()
 	n.introduce(definition(t, buyersText))
 	now := time.Now()
@@ -78,6 +81,7 @@ func TestTally(t *testing.T) {
 }
 
 func TestPercentiles(t *testing.T) {
+	t.Parallel()
 	var d []time.Duration
 	for i := 1000; i > 0; i-- {
 		d = append(d, time.Duration(i))
@@ -92,6 +96,7 @@ func TestPercentiles(t *testing.T) {
 
 // TestTerminalView draws the demo's screen without a terminal.
 func TestTerminalView(t *testing.T) {
+	t.Parallel()
 	n := newTally()
 	n.introduce(definition(t, buyersText))
 	m := &demoModel{tally: n, length: time.Minute, pages: demoPages{"http://x", "http://y"}, width: 80, height: 24}

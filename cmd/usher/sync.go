@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,7 +22,7 @@ type syncFlags struct {
 	columns           []string
 	unset             bool
 	every             string
-	state             string
+	state, stateName  string
 	dryRun            bool
 	accept, again     bool
 	asJSON            bool
@@ -31,35 +32,34 @@ func newSync(con *console) *cobra.Command {
 	var flags syncFlags
 	cmd := &cobra.Command{
 		Use:   "sync SOURCE|FILE.yaml",
-		Short: "Bring customers' data into traits",
-		Long: `Read what is known of customers, and publish as traits what changed since the
-run before. SOURCE is a database, of which --table or --query says what to read,
+		Short: "Sync a database table or a file into traits",
+		Long: `Read customer data and publish the values that changed since the last run as
+traits (reverse ETL). SOURCE is a database, read with --table or --query,
 
-  postgres://user:password@host/name   PostgreSQL; redshift://... is Redshift
+  postgres://user:password@host/name   PostgreSQL; redshift://... for Redshift
   mysql://user:password@host/name      MySQL and MariaDB
 
-or a file that ends in .csv, .tsv, .jsonl, .ndjson (each with .gz, too) or
-.parquet. --key is the column that holds the user id; every other column is a
-trait of its name, unless --columns says which.
+or a .csv, .tsv, .jsonl, .ndjson (optionally .gz) or .parquet file. --key names
+the column that holds the user id. Every other column becomes a trait, unless
+--columns selects some.
 
-FILE.yaml says the same, and which tables have several rows for one person:
-each is a trait that holds them as a list of objects.
+FILE.yaml holds the same settings, plus tables with several rows per person.
+Each of those becomes one trait with a list of objects.
 
-  from: ${DATABASE_URL}        # ${NAME} is taken from the environment
+  from: ${DATABASE_URL}        # ${NAME} is read from the environment
   table: customers
   key: id
-  columns: [plan, mrr, {seats: seat_count}]    # seats is column seat_count
+  columns: [plan, mrr, {seats: seat_count}]    # trait seats from column seat_count
   lists:
     tickets: {table: tickets, key: customer_id, columns: [status, priority]}
-  removed: unset               # traits of a person whose row is gone; or keep
+  removed: unset               # for a person whose row is gone; default: keep
   every: 5m
+  state_name: crm              # optional, as --state-name
 
-All tables are read before anything is sent. --state keeps a hash of what was
-sent for each person: a run that was killed goes on where it was. Where a table
-has lost a column or most of its rows nothing is sent, unless --accept says that
-it is meant. --again sends everything, as after a new installation.
-
---every 5m, or --every "0 3 * * *" as cron has it, goes on until it is stopped.`,
+All tables are read before anything is sent, and an interrupted run resumes.
+Each source and query has its own state under --state. Set --state-name to keep
+the state when the path, host or query changes. If a table has lost a column or
+most of its rows, nothing is sent unless you pass --accept.`,
 		Example: `  usher sync customers.csv --key email --dry-run
   usher sync "$DATABASE_URL" --table customers --key id --columns plan,mrr
   usher sync customers.yaml --every 1m`,
@@ -71,15 +71,16 @@ it is meant. --again sends everything, as after a new installation.
 	flags.addClientFlags(cmd)
 	f := cmd.Flags()
 	f.StringVar(&flags.table, "table", "", "`NAME` of the table to read")
-	f.StringVar(&flags.query, "query", "", "`SELECT` to read in place of a table")
+	f.StringVar(&flags.query, "query", "", "`SELECT` statement to read instead of a table")
 	f.StringVar(&flags.key, "key", "", "`COLUMN` that holds the user id")
-	f.StringSliceVar(&flags.columns, "columns", nil, "`NAMES` of the columns that are traits, with commas between them")
-	f.BoolVar(&flags.unset, "unset-removed", false, "take away the traits of a person whose row is gone")
-	f.StringVar(&flags.every, "every", "", "run again after this `DURATION`, or at the times of a cron expression")
-	f.StringVar(&flags.state, "state", "usher-sync", "`DIR` that keeps what was sent")
+	f.StringSliceVar(&flags.columns, "columns", nil, "comma-separated `NAMES` of the columns to sync")
+	f.BoolVar(&flags.unset, "unset-removed", false, "unset the synced traits of a person whose row was deleted")
+	f.StringVar(&flags.every, "every", "", "repeat after this `DURATION`, or on a cron schedule such as \"0 3 * * *\"")
+	f.StringVar(&flags.state, "state", "usher-sync", "`DIR` that records what was sent")
+	f.StringVar(&flags.stateName, "state-name", "", "`NAME` of this sync's state under --state (default: derived from the source and query)")
 	f.BoolVar(&flags.dryRun, "dry-run", false, "send nothing: print the first updates, and count the others")
-	f.BoolVar(&flags.accept, "accept", false, "accept that a table has lost a column or most of its rows")
-	f.BoolVar(&flags.again, "again", false, "send everything, whatever was sent before")
+	f.BoolVar(&flags.accept, "accept", false, "proceed although a table lost a column or most of its rows, or a list has unreadable rows")
+	f.BoolVar(&flags.again, "again", false, "resend unchanged values too, for example after a restore")
 	f.BoolVar(&flags.asJSON, "json", false, "print the result of each run as a JSON object")
 	return cmd
 }
@@ -93,13 +94,13 @@ func parseSchedule(text string) (schedule, error) {
 	}
 	if pause, err := time.ParseDuration(text); err == nil {
 		if pause <= 0 {
-			return nil, usagef("every %q: want more than nothing", text)
+			return nil, usagef("every %q: the interval must be positive", text)
 		}
 		return func(ended time.Time) time.Time { return ended.Add(pause) }, nil
 	}
 	times, err := cron.ParseStandard(text)
 	if err != nil {
-		return nil, usagef("every %q: want a duration, such as 5m, or a cron expression, such as \"0 3 * * *\": %w", text, err)
+		return nil, usagef("every %q: expected a duration, such as 5m, or a cron expression, such as \"0 3 * * *\": %w", text, err)
 	}
 	return times.Next, nil
 }
@@ -133,7 +134,7 @@ func syncTraits(ctx context.Context, con *console, flags syncFlags, source strin
 			return err
 		}
 		if err := s.run(ctx, client); err != nil && ctx.Err() == nil {
-			con.say("usher: %v\n  the next run tries again", err)
+			con.say("usher: %v\n  the next run will retry", err)
 		}
 	}
 }
@@ -155,7 +156,7 @@ func (f *syncFlags) feed(con *console, source string) (*syncing, error) {
 	name := f.table
 	if ext := filepath.Ext(source); ext == ".yaml" || ext == ".yml" {
 		if f.table+f.query+f.key != "" || len(f.columns) > 0 || f.unset {
-			return nil, usagef("%s says what to read: --table, --query, --key, --columns and --unset-removed are for a SOURCE", source)
+			return nil, usagef("%s already defines the source: remove --table, --query, --key, --columns and --unset-removed", source)
 		}
 		file, err := readSyncFile(con, source)
 		if err != nil {
@@ -165,6 +166,7 @@ func (f *syncFlags) feed(con *console, source string) (*syncing, error) {
 		if f.every == "" {
 			f.every = file.Every
 		}
+		f.stateName = cmp.Or(f.stateName, file.StateName)
 		name = strings.TrimSuffix(filepath.Base(source), ext)
 	} else {
 		s.People = table.Table{From: source, Name: f.table, Query: f.query, Key: f.key}
@@ -182,21 +184,22 @@ func (f *syncFlags) feed(con *console, source string) (*syncing, error) {
 	if err := s.Validate(); err != nil {
 		return nil, usagef("%w", err)
 	}
-	s.Dir = filepath.Join(f.state, strings.ReplaceAll(name, string(filepath.Separator), "-"))
-	return s, nil
+	return s, s.locateState(name)
 }
 
 // remedied adds what to do about an error of a run.
 func remedied(err error) error {
 	switch {
 	case errors.Is(err, customer.ErrInUse):
-		return &problem{err, "wait until it has ended, or give this one another directory with --state"}
+		return &problem{err, "wait for it to finish, or give this sync its own --state-name"}
 	case errors.Is(err, customer.ErrShape):
-		return &problem{err, "nothing was sent; if it is meant, run it once with --accept, and see before with --accept --dry-run what that sends"}
+		return &problem{err, "nothing was sent; if the change is intended, preview it with --accept --dry-run, then run once with --accept; if this is a second sync of the same source, give it a --state-name"}
+	case errors.Is(err, customer.ErrBadRows):
+		return &problem{err, "nothing was sent; repair the rows, and check that --key names the user id"}
 	case errors.Is(err, customer.ErrNotSent):
-		return &problem{err, "run it again: it sends what is missing"}
+		return &problem{err, "run the sync again to send the rest"}
 	case errors.Is(err, table.ErrColumn):
-		return &problem{err, "--key and --columns, or key and columns in the file, name columns of the table"}
+		return &problem{err, "check --key and --columns, or key and columns in the YAML file"}
 	default:
 		return err
 	}
@@ -214,7 +217,7 @@ func (s *syncing) preview(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.con.say("dry run: nothing was sent; it would be %s, and %d are unchanged", count(int(result.Updated+result.Removed), "update"), result.Unchanged)
+	s.con.say("dry run: nothing was sent; %s pending, %d unchanged", count(int(result.Updated+result.Removed), "update"), result.Unchanged)
 	return nil
 }
 

@@ -20,6 +20,7 @@ type syncFile struct {
 	Lists     map[string]syncTable `yaml:"lists"`
 	Removed   string               `yaml:"removed"`
 	Every     string               `yaml:"every"`
+	StateName string               `yaml:"state_name"`
 }
 
 type syncTable struct {
@@ -41,7 +42,7 @@ func (c *syncColumn) UnmarshalYAML(node *yaml.Node) error {
 	}
 	var renamed map[string]string
 	if err := node.Decode(&renamed); err != nil || len(renamed) != 1 {
-		return fmt.Errorf("line %d: want the name of a column, or {trait: column}", node.Line)
+		return fmt.Errorf("line %d: expected a column name or {trait: column}", node.Line)
 	}
 	for as, name := range renamed {
 		c.Name, c.As = name, as
@@ -62,7 +63,7 @@ func readSyncFile(con *console, path string) (*syncFile, error) {
 		return nil, usagef("%s: %s", path, strings.ReplaceAll(err.Error(), " in type main.syncFile", ""))
 	}
 	if f.Removed != "" && f.Removed != "keep" && f.Removed != "unset" {
-		return nil, usagef("%s: removed: %q: want keep or unset", path, f.Removed)
+		return nil, usagef("%s: removed: %q: expected keep or unset", path, f.Removed)
 	}
 	if f.From, err = resolved(con, path, f.From); err != nil {
 		return nil, usagef("%s: from: %w", path, err)

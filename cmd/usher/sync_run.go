@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -49,13 +50,17 @@ func (s *syncing) once(ctx context.Context, to customer.Publisher, preview func(
 				shown.say(err.Error())
 			}
 			if bad == badLinesShown {
-				shown.say("further ones are only counted")
+				shown.say("further bad rows are counted but not listed")
 			}
 		},
 	})
 	shown.done()
 	if result.Orphans > 0 {
-		s.con.say("%s in lists of nobody who has a row in %s", count(int(result.Orphans), "key"), s.People)
+		s.con.say("%s in list tables without a matching row in %s", count(int(result.Orphans), "key"), s.People)
+	}
+	if result.Unclaimed > 0 && s.Unset {
+		s.con.say("%d people in the older state %s are not in this source and may belong to another sync, so their traits stay; to use that state for this sync, pass --state-name %s",
+			result.Unclaimed, s.Legacy, filepath.Base(s.Legacy))
 	}
 	took := time.Since(start).Seconds()
 	return syncResult{Result: result, Seconds: took, Rate: float64(result.Rows) / took}, remedied(err)

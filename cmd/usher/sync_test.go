@@ -49,7 +49,7 @@ func TestSync(t *testing.T) {
 	}
 	out, said := sync(exitOK, file, "--dry-run")
 	want := `{"userId":"u1","traits":{"plan":"pro","value":"12","tickets":[{"status":"open"}]}}` + "\n" + `{"userId":"u2","traits":{"plan":"free","value":null,"tickets":[]}}` + "\n"
-	if out != want || !strings.Contains(said, "it would be 2 updates") {
+	if out != want || !strings.Contains(said, "2 updates pending") {
 		t.Errorf("a dry run:\n%s%s\nwant:\n%s", out, said, want)
 	}
 	out, _ = sync(exitOK, file, "--json")
@@ -74,7 +74,7 @@ func TestSync(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "customers.csv"), []byte("id,plan\nu1,free\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	ongoing.err.await(t, `no such column: "mrr"; there are id, plan\n.*\n +the next run tries again`)
+	ongoing.err.await(t, `no such column: "mrr"; available columns: id, plan\n.*\n +the next run will retry`)
 }
 
 func TestNonsenseForSync(t *testing.T) {
@@ -82,20 +82,20 @@ func TestNonsenseForSync(t *testing.T) {
 	people := write(t, "people.csv", "id,plan\nu1,pro\n")
 	wantNamed(t, []nonsense{
 		{"sync", exitUsage, "accepts 1 arg"},
-		{"sync customers.doc --key id", exitUsage, "want the URL of a database"},
-		{"sync oracle://h/d --key id", exitUsage, "oracle://: want the URL"},
-		{"sync postgres://h/d --key id", exitUsage, "a table, or a query"},
+		{"sync customers.doc --key id", exitUsage, "expected a database URL"},
+		{"sync oracle://h/d --key id", exitUsage, "oracle://: expected a database URL"},
+		{"sync postgres://h/d --key id", exitUsage, "a table or a query"},
 		{"sync " + people, exitUsage, "no key"},
-		{"sync " + people + " --key id --table t", exitUsage, "neither table nor query"},
-		{"sync " + people + " --key id --every soon", exitUsage, "want a duration"},
-		{"sync " + people + " --key id --every -1s", exitUsage, "more than nothing"},
-		{"sync " + people + " --key email --dry-run --state " + t.TempDir(), exitFailed, `no such column: "email"; there are id, plan`},
+		{"sync " + people + " --key id --table t", exitUsage, "no table or query"},
+		{"sync " + people + " --key id --every soon", exitUsage, "expected a duration"},
+		{"sync " + people + " --key id --every -1s", exitUsage, "must be positive"},
+		{"sync " + people + " --key email --dry-run --state " + t.TempDir(), exitFailed, `no such column: "email"; available columns: id, plan`},
 		{"sync " + people + " --key id --nats nats://127.0.0.1:1", exitFailed, "is `usher serve` running?"},
 		{"sync no-such.yaml", exitUsage, "no-such.yaml"},
 		{"sync " + write(t, "a.yaml", "from: ${NOT_SET}\nkey: id\n"), exitUsage, "${NOT_SET} is not set"},
 		{"sync " + write(t, "b.yaml", "form: x.csv\n"), exitUsage, "field form not found"},
-		{"sync " + write(t, "c.yaml", "from: x.csv\nkey: id\nremoved: maybe\n"), exitUsage, "want keep or unset"},
-		{"sync " + write(t, "d.yaml", "from: x.csv\nkey: id\n") + " --key id", exitUsage, "are for a SOURCE"},
+		{"sync " + write(t, "c.yaml", "from: x.csv\nkey: id\nremoved: maybe\n"), exitUsage, "expected keep or unset"},
+		{"sync " + write(t, "d.yaml", "from: x.csv\nkey: id\n") + " --key id", exitUsage, "already defines the source"},
 		{"sync postgres://u:secret@127.0.0.1:1/d --table t --key id --dry-run --state " + t.TempDir(), exitFailed, "127.0.0.1"},
 	})
 }

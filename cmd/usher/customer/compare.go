@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -15,11 +16,12 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// change is one update that is to be sent.
+// change is one person's update.
 type change struct {
-	key     string
-	payload []byte
-	hash    hash // to remember once it is stored
+	key      string
+	payloads [][]byte
+	pending  cellDigests // to remember while it is in flight
+	settled  sent        // to remember once it is stored
 }
 
 // batchMax bounds the changes that are under way, and batchBytes their size.
@@ -36,7 +38,9 @@ type comparison struct {
 	to     Publisher
 
 	seed  uint64
-	whole bool // every row of every table could be read
+	whole bool     // every row of every table could be read
+	names []string // of all traits that anyone may have from this sync
+	dirty bool     // the ledger has changed
 	next  *rewriting
 	batch []change
 	bytes int
@@ -50,6 +54,7 @@ func (c *comparison) run(ctx context.Context) error {
 	c.whole = c.result.Bad == 0
 	c.options.Progress.Whole.Store(max(c.shape.Rows[""], 1))
 	c.seed = xxhash.Sum64String(strings.Join(c.shape.Names, "\x00"))
+	c.names = slices.Concat(c.shape.Names, c.shape.Gone)
 	old, err := c.ledger.sent()
 	if err != nil {
 		return err
@@ -62,7 +67,7 @@ func (c *comparison) run(ctx context.Context) error {
 	if err := c.people(ctx, newPeople(rows, c.listNames()), old); err != nil {
 		return err
 	}
-	if err := c.send(ctx); err != nil || c.result.Updated+c.result.Removed == 0 || c.options.Preview != nil {
+	if err := c.send(ctx); err != nil || !c.dirty || c.options.Preview != nil {
 		return err
 	}
 	// What the journal says is in the new file, too.
@@ -70,7 +75,7 @@ func (c *comparison) run(ctx context.Context) error {
 }
 
 func (c *comparison) people(ctx context.Context, people *people, old *entries) error {
-	gone := func(key []byte, h hash) error { return c.gone(ctx, key, h) }
+	gone := func(key []byte, s sent) error { return c.gone(ctx, key, s) }
 	for ctx.Err() == nil {
 		p, err := people.next()
 		if errors.Is(err, io.EOF) {
@@ -86,12 +91,15 @@ func (c *comparison) people(ctx context.Context, people *people, old *entries) e
 		if err := old.upTo(p.key, gone); err != nil {
 			return err
 		}
-		known, before := old.at(p.key), old.hash
-		if known {
-			old.advance()
+		var before *sent
+		if old.at(p.key) {
+			before = &old.sent
 		}
-		if err := c.person(ctx, p, known, before); err != nil {
+		if err := c.person(ctx, p, before); err != nil {
 			return err
+		}
+		if before != nil {
+			old.advance()
 		}
 		c.result.People++
 		c.options.Progress.Compared.Store(c.result.People)
@@ -99,56 +107,133 @@ func (c *comparison) people(ctx context.Context, people *people, old *entries) e
 	return ctx.Err()
 }
 
-// person sends a person's traits unless they are as before.
-func (c *comparison) person(ctx context.Context, p *person, known bool, before hash) error {
+// person sends the cells that changed. Before is nil for a person who was never sent.
+func (c *comparison) person(ctx context.Context, p *person, before *sent) error {
 	now := p.hash(c.seed)
-	if known && now == before && !c.options.Again {
+	same := before != nil && now == before.hash
+	if same && len(before.cells) > 0 && !c.options.Again {
 		c.result.Unchanged++
-		return c.next.add(p.key, now)
+		return c.next.add(p.key, *before)
 	}
-	var names []string
-	if known {
-		names = slices.Concat(c.shape.Names, c.shape.Gone)
+	names := c.names
+	if before == nil {
+		names = nil
 	}
-	payload, err := p.update(c.listNames(), names)
-	if err == nil && p.rows > 1 {
-		err = fmt.Errorf("%d rows of %s have this key: a table with several belongs under lists", p.rows, c.People)
-	}
-	if err == nil {
-		_, err = rules.DecodeTraits(payload, membership.JSON) // as the log will
-	}
+	cells, err := c.usableCells(p, names)
 	if err != nil {
 		c.bad(fmt.Errorf("%s: %w", p.key, err))
-		if !known {
+		if before == nil {
 			return nil
 		}
-		return c.next.add(p.key, before)
+		return c.next.add(p.key, *before)
 	}
-	return c.change(ctx, change{string(p.key), payload, now})
+	c.dirty = true
+	one := c.update(p.key, cells, before)
+	one.settled.hash = now
+	if len(one.payloads) == 0 || same && !c.options.Again {
+		c.result.Unchanged++
+		return c.next.add(p.key, one.settled)
+	}
+	return c.change(ctx, one)
+}
+
+// update builds the messages that bring a person from the ledger's entry to the cells.
+func (c *comparison) update(key []byte, cells []cell, before *sent) change {
+	one := change{key: string(key)}
+	add := func(cells []cell, at time.Time) {
+		if len(cells) > 0 {
+			one.payloads = append(one.payloads, message(key, cells, at))
+		}
+	}
+	which, was := changedCells, cellDigests(nil)
+	if before == nil {
+		which = allCells
+	} else if was = before.cells; c.options.Again {
+		which = ownedCells
+	}
+	var send []cell
+	send, one.pending, one.settled.cells = diff(cells, was, which)
+	add(send, time.Time{})
+	if before != nil && len(was) == 0 {
+		// The first ledger format does not say which cells had a value. Dated at its
+		// last run, a null clears what that run sent and leaves anything newer.
+		add(slices.DeleteFunc(cells, func(c cell) bool { return c.value != nil }), c.shape.LegacyRun)
+		one.pending = nil
+	}
+	return one
+}
+
+// usableCells returns a person's cells, or the reason why the person cannot be sent.
+func (r *reading) usableCells(p *person, names []string) ([]cell, error) {
+	if p.rows > 1 {
+		return nil, fmt.Errorf("%d rows of %s have this key: put a table with several rows per person under lists", p.rows, r.People)
+	}
+	cells, err := p.cells(r.listNames(), names)
+	if err == nil {
+		_, err = rules.DecodeTraits(message(p.key, cells, time.Time{}), membership.JSON) // as the log will
+	}
+	return cells, err
+}
+
+// anyUsable returns [ErrBadRows] if the source has people and none of them can be sent.
+func (r *reading) anyUsable() error {
+	rows, err := r.rows.sorted()
+	if err != nil {
+		return err
+	}
+	var failed error
+	for people := newPeople(rows, r.listNames()); ; {
+		p, err := people.next()
+		if errors.Is(err, io.EOF) {
+			return failed
+		}
+		if err != nil {
+			return err
+		}
+		if p.rows == 0 {
+			continue
+		}
+		if _, err = r.usableCells(p, nil); err == nil {
+			return nil
+		}
+		if failed == nil {
+			failed = fmt.Errorf("%w: no person can be sent; the first is %s: %w", ErrBadRows, p.key, err)
+		}
+	}
 }
 
 // gone is told of every key in the ledger that has no row any more.
-func (c *comparison) gone(ctx context.Context, key []byte, before hash) error {
+func (c *comparison) gone(ctx context.Context, key []byte, before sent) error {
 	if !c.Unset || !c.whole { // a row that cannot be read may be this one
 		return c.next.add(key, before)
 	}
-	traits := []byte{'{'}
-	for _, name := range slices.Concat(c.shape.Names, c.shape.Gone) {
-		traits = appendMember(traits, name, 'n', []byte("ul"), 'l')
+	cells := make([]cell, len(c.names))
+	for i, name := range c.names {
+		cells[i].name = name
 	}
-	return c.change(ctx, change{string(key), message(key, append(traits, '}')), unset})
+	c.dirty = true
+	one := c.update(key, cells, &before)
+	one.settled = sent{hash: unset}
+	return c.change(ctx, one)
 }
 
 func (c *comparison) change(ctx context.Context, one change) error {
 	if c.options.Preview != nil {
 		c.count(one)
-		return c.options.Preview(one.payload)
+		for _, payload := range one.payloads {
+			if err := c.options.Preview(payload); err != nil {
+				return err
+			}
+		}
+		return nil
 	}
-	if err := c.next.add([]byte(one.key), one.hash); err != nil {
+	if err := c.next.add([]byte(one.key), one.settled); err != nil {
 		return err
 	}
 	c.batch = append(c.batch, one)
-	c.bytes += len(one.payload)
+	for _, payload := range one.payloads {
+		c.bytes += len(payload)
+	}
 	if len(c.batch) < batchMax && c.bytes < batchBytes {
 		return nil
 	}
@@ -164,8 +249,10 @@ func (c *comparison) send(ctx context.Context) error {
 		return err
 	}
 	for _, one := range c.batch {
-		if err := c.to.UpdateTraitsRawAsync(ctx, usher.UserKey(one.key), one.payload); err != nil {
-			return fmt.Errorf("%w: %w", ErrNotSent, err)
+		for _, payload := range one.payloads {
+			if err := c.to.UpdateTraitsRawAsync(ctx, usher.UserKey(one.key), payload); err != nil {
+				return fmt.Errorf("%w: %w", ErrNotSent, err)
+			}
 		}
 	}
 	if err := c.to.Flush(ctx); err != nil {
@@ -183,7 +270,7 @@ func (c *comparison) send(ctx context.Context) error {
 }
 
 func (c *comparison) count(one change) {
-	if one.hash == unset {
+	if one.settled.hash == unset {
 		c.result.Removed++
 	} else {
 		c.result.Updated++

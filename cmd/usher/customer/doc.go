@@ -6,7 +6,7 @@
 // lock of a database is held while Usher's log takes its time, and memory does not
 // grow with the tables. Then it walks over the people in the order of their keys,
 // beside the ledger, which holds a hash of what each was sent last, and publishes
-// what differs.
+// the cells that differ.
 //
 // A run can be killed at any instant. Before a batch is published the ledger notes
 // its keys as being in doubt, and once the log has stored it, what was sent. So the

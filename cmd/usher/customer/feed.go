@@ -23,6 +23,9 @@ type Feed struct {
 	Unset bool
 	// Dir keeps what was sent, and, while a run reads, the tables.
 	Dir string
+	// Legacy is the directory that this feed would have used in the first ledger format.
+	// While Dir is empty, the feed adopts the part of it that describes its own people.
+	Legacy string
 }
 
 // Publisher takes trait updates; [usher.Client] is one.
@@ -35,7 +38,7 @@ type Publisher interface {
 type Options struct {
 	// Accept takes tables that have lost a column or most of their rows as they are.
 	Accept bool
-	// Again sends everything, whatever was sent before.
+	// Again resends every trait that this feed has set, changed or not.
 	Again bool
 	// Preview is given each update, as it would be published, in place of the log.
 	// Nothing is remembered of such a run. An error ends it.
@@ -64,6 +67,8 @@ type Result struct {
 	Removed   int64 `json:"removed"`   // traits taken away, because the row is gone
 	Bad       int64 `json:"bad"`       // rows and people that cannot be used
 	Orphans   int64 `json:"orphans"`   // keys in a list's table that no person has
+	// Unclaimed counts the people in Feed.Legacy who may be another source's, and were not adopted.
+	Unclaimed int64 `json:"unclaimed,omitempty"`
 }
 
 // Validate returns what can be seen to be wrong without reading.
@@ -89,7 +94,7 @@ func (f Feed) listNames() []string { return slices.Sorted(maps.Keys(f.Lists)) }
 
 // Run reads the tables, and publishes what is not as it was sent before.
 //
-// It returns [ErrInUse], [ErrShape], [ErrNotSent], or what kept it from reading;
+// It returns [ErrInUse], [ErrShape], [ErrBadRows], [ErrNotSent], or what kept it from reading;
 // the result counts what was done until then.
 func (f Feed) Run(ctx context.Context, to Publisher, options Options) (result Result, err error) {
 	if options.Progress == nil {
@@ -109,18 +114,12 @@ func (f Feed) Run(ctx context.Context, to Publisher, options Options) (result Re
 	if err != nil {
 		return result, err
 	}
-	before, err := l.shape()
-	if err != nil {
+	if err := r.anyUsable(); err != nil {
 		return result, err
 	}
-	now, err := before.become(found, options.Accept)
+	now, err := r.reshape(l, found)
 	if err != nil {
 		return result, err
-	}
-	if options.Preview == nil {
-		if err := l.setShape(now); err != nil {
-			return result, err
-		}
 	}
 	c := &comparison{reading: r, ledger: l, shape: now, to: to}
 	if err := c.run(ctx); err != nil || options.Preview != nil {
@@ -128,4 +127,29 @@ func (f Feed) Run(ctx context.Context, to Publisher, options Options) (result Re
 	}
 	now.Gone = nil // nobody has them any more
 	return result, l.setShape(now)
+}
+
+// reshape compares the tables with the previous run's and, unless this is a preview,
+// records them as they are now.
+func (r *reading) reshape(l *ledger, found shape) (shape, error) {
+	before, err := l.shape()
+	var adopted adoption
+	if err == nil && before.Rows == nil && r.Legacy != "" {
+		adopted, err = r.adopt(l, found)
+		before = adopted.shape
+	}
+	if err == nil {
+		found.LegacyRun, err = l.legacyTime(before)
+	}
+	if err != nil {
+		return found, err
+	}
+	now, err := before.become(found, r.options.Accept)
+	if err != nil || r.options.Preview != nil {
+		return now, err
+	}
+	if err := l.setShape(now); err != nil || !adopted.whole {
+		return now, err
+	}
+	return now, removeLedger(r.Legacy)
 }

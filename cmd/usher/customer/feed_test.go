@@ -194,10 +194,10 @@ func TestBadRows(t *testing.T) {
 	s.run(t, l, Options{})
 	var said []string
 	bad := Options{Bad: func(err error) { said = append(said, err.Error()) }}
-	s.write(t, `{"id":"a","x":2}`+"\n"+`{"id":"a","x":3}`+"\n"+`{"id":"b","x":2}`+"\n"+`{"id":"go`+"\n"+`{"id":"c","x":"`+strings.Repeat("x", usher.MessageMax)+`"}`,
+	s.write(t, `{"id":"a","x":2}`+"\n"+`{"id":"a","x":3}`+"\n"+`{"id":"b","x":2}`+"\n"+`{"id":"go`+"\n"+`{"id":"c","x":"`+strings.Repeat("x", usher.MessageMax)+`"}`+"\n"+`{"id":"d","x":1}`,
 		strings.Repeat(`{"id":"b","text":"`+strings.Repeat("x", 1000)+`"}`+"\n", 40)+`{"id":"nobody"}`)
 	got := s.run(t, l, bad)
-	if want := (Result{Rows: 46, People: 3, Bad: 4, Orphans: 1}); got != want {
+	if want := (Result{Rows: 47, People: 4, Updated: 1, Bad: 4, Orphans: 1}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 	for i, want := range []string{"line 4: not a JSON object", "a: 2 rows of", "b: the message is larger", "c: too_large"} {
@@ -219,9 +219,9 @@ func TestShape(t *testing.T) {
 	s.write(t, `{"id":"a","x":1,"plan":"pro"}`+"\n"+`{"id":"b","x":1}`, `{"id":"a","n":1}`)
 	s.run(t, l, Options{})
 	for _, tt := range []struct{ people, carts, want string }{
-		{"", `{"id":"a","n":1}`, "no plan, x any more; the people's table had 2 rows and has 0"},
-		{`{"id":"a","x":1,"plan":"pro"}`, "", "carts had 1 rows and has 0"},
-		{`{"id":"a","x":1,"tariff":"pro"}`, `{"id":"a","n":1}`, "no plan any more"},
+		{"", `{"id":"a","n":1}`, "missing columns: plan, x; the main table had 2 usable rows and now has 0"},
+		{`{"id":"a","x":1,"plan":"pro"}`, "", "carts had 1 usable rows and now has 0"},
+		{`{"id":"a","x":1,"tariff":"pro"}`, `{"id":"a","n":1}`, "missing columns: plan"},
 	} {
 		s.write(t, tt.people, tt.carts)
 		if _, err := s.Run(t.Context(), l, Options{}); !errors.Is(err, ErrShape) || !strings.Contains(err.Error(), tt.want) {
@@ -261,20 +261,20 @@ func TestDamage(t *testing.T) {
 	s, l := newShop(t.TempDir()), newLog()
 	s.write(t, `{"id":"a","x":1}`+"\n"+`{"id":"b","x":1}`, "")
 	s.run(t, l, Options{})
-	sent, journal := filepath.Join(s.Dir, sentFile), filepath.Join(s.Dir, journalFile)
-	torn := appendRecord(appendRecord(nil, []byte("a"), entry([]byte("a"), doubtful)), []byte("b"), entry([]byte("b"), doubtful))
+	file, journal := filepath.Join(s.Dir, sentFile), filepath.Join(s.Dir, journalFile)
+	torn := appendRecord(appendRecord(nil, []byte("a"), entry([]byte("a"), sent{hash: doubtful})), []byte("b"), entry([]byte("b"), sent{hash: doubtful}))
 	if err := os.WriteFile(journal, torn[:len(torn)-3], 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if got := s.run(t, l, Options{}); got.Updated != 1 || got.Unchanged != 1 {
 		t.Errorf("a torn journal: got %+v, want one update", got)
 	}
-	whole, err := os.ReadFile(sent)
+	whole, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, size := range []int{0, 10, len(whole) - 1} {
-		if err := os.WriteFile(sent, whole[:size], 0o600); err != nil {
+		if err := os.WriteFile(file, whole[:size], 0o600); err != nil {
 			t.Fatal(err)
 		}
 		if got, err := s.Run(t.Context(), l, Options{}); err == nil {

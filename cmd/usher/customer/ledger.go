@@ -21,6 +21,12 @@ const (
 	unset    hash = 1 // the traits were taken away
 )
 
+// sent is the ledger's entry for one person.
+type sent struct {
+	hash  hash
+	cells cellDigests
+}
+
 // The files of a ledger.
 const (
 	sentFile    = "sent"    // a hash for each key, sorted by key
@@ -71,16 +77,16 @@ func (l *ledger) close() error {
 // doubt notes that something is about to be sent, and returns once that is on the
 // disk.
 func (l *ledger) doubt(changes []change) error {
-	return errors.Join(l.note(changes, func(change) hash { return doubtful }), l.journal.Sync())
+	return errors.Join(l.note(changes, func(c change) sent { return sent{doubtful, c.pending} }), l.journal.Sync())
 }
 
 // settle notes what the log has stored. If a power cut takes that back, it is in
 // doubt again.
 func (l *ledger) settle(changes []change) error {
-	return l.note(changes, func(c change) hash { return c.hash })
+	return l.note(changes, func(c change) sent { return c.settled })
 }
 
-func (l *ledger) note(changes []change, as func(change) hash) error {
+func (l *ledger) note(changes []change, as func(change) sent) error {
 	l.buffer = l.buffer[:0]
 	for _, c := range changes {
 		l.buffer = appendRecord(l.buffer, []byte(c.key), entry([]byte(c.key), as(c)))
@@ -89,21 +95,19 @@ func (l *ledger) note(changes []change, as func(change) hash) error {
 	return err
 }
 
-// entry is the value of a record: the hash, and a check of all of it.
-func entry(key []byte, h hash) []byte {
-	value := binary.BigEndian.AppendUint64(make([]byte, 0, 16), uint64(h))
+// entry is the value of a record: the hash, the cells, and a check of all of it.
+func entry(key []byte, s sent) []byte {
+	value := binary.BigEndian.AppendUint64(make([]byte, 0, 16+len(s.cells)), uint64(s.hash))
+	value = append(value, s.cells...)
 	return binary.BigEndian.AppendUint64(value, xxhash.Sum64(key)^xxhash.Sum64(value))
 }
 
-func readEntry(key, value []byte) (hash, error) {
-	h := hash(0)
-	if len(value) == 16 {
-		h = hash(binary.BigEndian.Uint64(value))
+func readEntry(key, value []byte) (sent, error) {
+	end := len(value) - 8
+	if end < 8 || binary.BigEndian.Uint64(value[end:]) != xxhash.Sum64(key)^xxhash.Sum64(value[:end]) {
+		return sent{}, errRecord
 	}
-	if !bytes.Equal(value, entry(key, h)) {
-		return 0, errRecord
-	}
-	return h, nil
+	return sent{hash(binary.BigEndian.Uint64(value)), value[8:end]}, nil
 }
 
 // compact merges the journal into the sorted file. A crash in its midst leaves the
@@ -146,9 +150,9 @@ func (l *ledger) merge(news *merged) error {
 	defer next.discard()
 	key, value, err := news.next()
 	for err == nil {
-		last, h := bytes.Clone(key), hash(0)
+		last, s := bytes.Clone(key), sent{}
 		for err == nil && bytes.Equal(key, last) {
-			h, _ = readEntry(key, value) // checked when it was sorted
+			s, _ = readEntry(key, bytes.Clone(value)) // checked when it was sorted
 			key, value, err = news.next()
 		}
 		if err := old.upTo(last, next.add); err != nil {
@@ -157,7 +161,7 @@ func (l *ledger) merge(news *merged) error {
 		if old.at(last) {
 			old.advance()
 		}
-		if err := next.add(last, h); err != nil {
+		if err := next.add(last, s); err != nil {
 			return err
 		}
 	}
@@ -174,7 +178,7 @@ func (l *ledger) merge(news *merged) error {
 type entries struct {
 	file *os.File
 	*records
-	hash  hash
+	sent  sent // valid until advance
 	count uint64
 	done  bool
 	err   error
@@ -200,24 +204,24 @@ func (e *entries) advance() {
 		e.err = fmt.Errorf("%s: %w", e.file.Name(), e.err)
 		return
 	}
-	if e.hash, e.err = readEntry(e.key, e.value); e.err != nil {
+	if e.sent, e.err = readEntry(e.key, e.value); e.err != nil {
 		return
 	}
 	if len(e.key) > 0 {
 		e.count++
 		return
 	}
-	if e.done = true; uint64(e.hash) != e.count {
-		e.err = fmt.Errorf("%s: %w: %d entries, not %d", e.file.Name(), errRecord, e.count, e.hash)
+	if e.done = true; uint64(e.sent.hash) != e.count {
+		e.err = fmt.Errorf("%s: %w: %d entries, not %d", e.file.Name(), errRecord, e.count, e.sent.hash)
 	}
 }
 
 func (e *entries) at(key []byte) bool { return !e.done && e.err == nil && bytes.Equal(e.key, key) }
 
 // upTo gives every entry before a key, and stops at the first that is not.
-func (e *entries) upTo(key []byte, each func([]byte, hash) error) error {
+func (e *entries) upTo(key []byte, each func([]byte, sent) error) error {
 	for !e.done && e.err == nil && bytes.Compare(e.key, key) < 0 {
-		if err := each(e.key, e.hash); err != nil {
+		if err := each(e.key, e.sent); err != nil {
 			return err
 		}
 		e.advance()
@@ -225,9 +229,9 @@ func (e *entries) upTo(key []byte, each func([]byte, hash) error) error {
 	return e.err
 }
 
-func (e *entries) rest(each func([]byte, hash) error) error {
+func (e *entries) rest(each func([]byte, sent) error) error {
 	for !e.done && e.err == nil {
-		if err := each(e.key, e.hash); err != nil {
+		if err := each(e.key, e.sent); err != nil {
 			return err
 		}
 		e.advance()
@@ -260,22 +264,22 @@ func (l *ledger) rewrite() (*rewriting, error) {
 
 // add appends an entry; keys come in order. Of whom the traits were taken away,
 // nothing is kept.
-func (w *rewriting) add(key []byte, h hash) error {
-	if h == unset {
+func (w *rewriting) add(key []byte, s sent) error {
+	if s.hash == unset {
 		return nil
 	}
 	w.count++
-	return w.write(key, h)
+	return w.write(key, s)
 }
 
-func (w *rewriting) write(key []byte, h hash) error {
-	w.buffer = appendRecord(w.buffer[:0], key, entry(key, h))
+func (w *rewriting) write(key []byte, s sent) error {
+	w.buffer = appendRecord(w.buffer[:0], key, entry(key, s))
 	_, err := w.out.Write(w.buffer)
 	return err
 }
 
 func (w *rewriting) commit() error {
-	if err := w.write(nil, hash(w.count)); err != nil {
+	if err := w.write(nil, sent{hash: hash(w.count)}); err != nil {
 		return err
 	}
 	if err := errors.Join(w.out.Flush(), w.file.Sync(), w.file.Close()); err != nil {

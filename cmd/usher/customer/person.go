@@ -3,13 +3,12 @@ package customer
 import (
 	"bytes"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
-	"slices"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
+	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/usher-audiences/usher"
 )
@@ -91,43 +90,26 @@ func (p *person) hash(seed uint64) hash {
 	return max(hash(xxhash.Sum64(words)), unset+1)
 }
 
-// update returns the message that sets all traits. Names are those that are to be
-// unset where the row does not have them.
-func (p *person) update(lists, names []string) ([]byte, error) {
-	if p.large {
-		return nil, fmt.Errorf("%w: take fewer columns of its lists, or a query that gives fewer rows", usher.ErrTooLarge)
+// message returns the trait update that sets the cells. A zero time leaves it undated.
+func message(key []byte, cells []cell, at time.Time) []byte {
+	m := appendString([]byte(`{"userId":`), string(key))
+	if !at.IsZero() {
+		m = appendString(append(m, `,"timestamp":`...), at.UTC().Format(time.RFC3339Nano))
 	}
-	traits := append([]byte(nil), p.row[:len(p.row)-1]...)
-	var has map[string]json.RawMessage
-	if len(names) > 0 {
-		if err := json.Unmarshal(p.row, &has); err != nil {
-			return nil, err
+	m = append(m, `,"traits":{`...)
+	for i, c := range cells {
+		if i > 0 {
+			m = append(m, ',')
+		}
+		m = append(append(appendString(m, c.name), ':'), c.value...)
+		if c.value == nil {
+			m = append(m, "null"...)
 		}
 	}
-	for i, name := range lists {
-		traits = appendMember(traits, name, '[', p.lists[i], ']')
-	}
-	for _, name := range names {
-		if _, ok := has[name]; !ok && !slices.Contains(lists, name) {
-			traits = appendMember(traits, name, 'n', []byte("ul"), 'l')
-		}
-	}
-	return message(p.key, append(traits, '}')), nil
+	return append(m, "}}"...)
 }
 
-func appendMember(to []byte, name string, first byte, value []byte, last byte) []byte {
-	if len(to) > 1 {
-		to = append(to, ',')
-	}
-	label, _ := json.Marshal(name) // a string always can be
-	to = append(append(to, label...), ':', first)
-	return append(append(to, value...), last)
-}
-
-func message(key, traits []byte) []byte {
-	id, _ := json.Marshal(string(key)) // a string always can be
-	m := make([]byte, 0, len(id)+len(traits)+24)
-	m = append(append(m, `{"userId":`...), id...)
-	m = append(append(m, `,"traits":`...), traits...)
-	return append(m, '}')
+func appendString(to []byte, text string) []byte {
+	to, _ = jsontext.AppendQuote(to, text) // invalid UTF-8 is replaced
+	return to
 }

@@ -2,6 +2,7 @@ package customer
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -18,48 +19,86 @@ type reading struct {
 	rows    *sorter
 }
 
+// tally counts the rows of one table.
+type tally struct {
+	rows, usable int64
+	unreadable   int64 // rows that may belong to anyone
+}
+
 func (r *reading) read(ctx context.Context) (shape, error) {
-	found := shape{Rows: make(map[string]int64)}
-	names, count, err := r.table(ctx, 0, r.People)
-	if err != nil {
-		return found, err
+	found := shape{
+		Format: shapeFormat, Rows: make(map[string]int64), Usable: make(map[string]int64),
+		Columns: make(map[string][]string), Absent: make(map[string][]string),
 	}
-	found.Rows[""] = count
-	found.Names = slices.Clone(names)
-	for i, name := range r.listNames() {
-		if slices.Contains(names, name) {
-			return found, fmt.Errorf("trait %s is a list and a column of %s: give one of them another name", name, r.People)
+	for number, name := range append([]string{""}, r.listNames()...) {
+		t := r.People
+		if number > 0 {
+			t = r.Lists[name]
 		}
-		if _, found.Rows[name], err = r.table(ctx, byte(i+1), r.Lists[name]); err != nil {
+		if number > 0 && slices.Contains(found.Names, name) {
+			return found, fmt.Errorf("trait %s is both a list and a column of %s: rename one of them", name, r.People)
+		}
+		names, n, err := r.table(ctx, byte(number), t)
+		if err == nil {
+			err = r.check(t, number, n)
+		}
+		if err != nil {
 			return found, err
 		}
-		found.Names = append(found.Names, name)
+		found.Rows[name], found.Usable[name] = n.rows, n.usable
+		for _, c := range t.Columns {
+			if !slices.Contains(names, c.As) {
+				found.Absent[name], names = append(found.Absent[name], c.Name), append(names, c.As)
+			}
+		}
+		if number == 0 {
+			found.Names = names
+		} else {
+			found.Names, found.Columns[name] = append(found.Names, name), names
+		}
 	}
 	slices.Sort(found.Names)
 	return found, nil
 }
 
-func (r *reading) table(ctx context.Context, number byte, t table.Table) (names []string, count int64, err error) {
+// check refuses a table whose bad rows would be mistaken for deleted ones. A list is
+// sent whole, so a row that cannot be read would disappear from somebody's list.
+func (r *reading) check(t table.Table, number int, n tally) error {
+	switch {
+	case number > 0 && r.options.Accept:
+		return nil
+	case n.rows > 0 && n.usable == 0:
+		return fmt.Errorf("%s: %w: all %d are bad", t, ErrBadRows, n.rows)
+	case number > 0 && n.unreadable > 0:
+		return fmt.Errorf("%s: %w: %d of %d cannot be read, so lists would be incomplete", t, ErrBadRows, n.unreadable, n.rows)
+	}
+	return nil
+}
+
+func (r *reading) table(ctx context.Context, number byte, t table.Table) (names []string, n tally, err error) {
 	mark := []byte{number}
 	names, err = t.Read(ctx, func(row table.Row) error {
-		count++
+		n.rows++
 		r.result.Rows++
 		r.options.Progress.Rows.Store(r.result.Rows)
 		err := row.Bad
+		if err == nil && len(row.Object) > recordMax {
+			err = fmt.Errorf("the row has %d bytes, at most %d", len(row.Object), recordMax)
+		}
+		if err != nil && !errors.Is(err, table.ErrNoKey) {
+			n.unreadable++
+		}
 		if err == nil {
 			_, err = subject.Encode(string(row.Key))
 		}
 		if err != nil {
-			r.bad(fmt.Errorf("%s, row %d: %w", t, count, err))
+			r.bad(fmt.Errorf("%s, row %d: %w", t, n.rows, err))
 			return nil
 		}
-		if len(row.Object) > recordMax {
-			r.bad(fmt.Errorf("%s, row %d: %d bytes", t, count, len(row.Object)))
-			return nil
-		}
+		n.usable++
 		return r.rows.add(row.Key, mark, row.Object)
 	})
-	return names, count, err
+	return names, n, err
 }
 
 func (r *reading) bad(err error) {

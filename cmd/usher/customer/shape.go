@@ -8,14 +8,27 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 )
 
-// shape is what is remembered of the tables themselves.
+// shape is what is remembered of the tables themselves. Its maps are keyed by the name
+// of a list, and by "" for the people's table.
 type shape struct {
-	Names []string         `json:"names"`          // of the traits, sorted
-	Gone  []string         `json:"gone,omitempty"` // names of which some may still have traits
-	Rows  map[string]int64 `json:"rows"`           // by the name of the list; people have none
+	Format int              `json:"format,omitempty"` // 0 in the first ledger format
+	Names  []string         `json:"names"`            // of the traits, sorted
+	Gone   []string         `json:"gone,omitempty"`   // names of which some may still have traits
+	Rows   map[string]int64 `json:"rows"`
+	// Usable counts the rows that could be read and had a key.
+	Usable map[string]int64 `json:"usable,omitempty"`
+	// Columns are those of each list.
+	Columns map[string][]string `json:"columns,omitempty"`
+	// Absent are the selected fields that no row of a JSON Lines file had.
+	Absent map[string][]string `json:"absent,omitempty"`
+	// LegacyRun is when the last run of the first ledger format ended, if there was one.
+	LegacyRun time.Time `json:"legacyRun,omitzero"`
 }
+
+const shapeFormat = 2
 
 func (l *ledger) shape() (shape, error) {
 	var s shape
@@ -48,32 +61,56 @@ func (l *ledger) setShape(s shape) error {
 // of them to be refused. That of all of them always is.
 const shrunkMin = 100
 
-// become returns the shape that follows. A table that is being loaded anew looks
+// become returns the shape that follows. A table that is being reloaded looks
 // empty, and a renamed column is missing: what follows from either would take
 // everybody out of their audiences.
 func (s shape) become(found shape, accept bool) (shape, error) {
 	var wrong []string
-	lost := slices.DeleteFunc(slices.Clone(s.Names), func(name string) bool { return slices.Contains(found.Names, name) })
+	lost := missingFrom(found.Names, s.Names)
 	if len(lost) > 0 {
-		wrong = append(wrong, "no "+strings.Join(lost, ", ")+" any more")
+		wrong = append(wrong, "missing columns: "+strings.Join(lost, ", "))
 	}
-	for _, name := range slices.Sorted(maps.Keys(s.Rows)) {
-		before, now := s.Rows[name], found.Rows[name]
-		if _, same := found.Rows[name]; !same { // it is among the lost
-			continue
-		}
-		if now == 0 && before > 0 || before >= shrunkMin && now < before/2 {
-			if name == "" {
-				name = "the people's table"
-			}
-			wrong = append(wrong, fmt.Sprintf("%s had %d rows and has %d", name, before, now))
-		}
+	for _, name := range slices.Sorted(maps.Keys(found.Rows)) {
+		wrong = append(wrong, s.tableLosses(found, name, lost)...)
 	}
 	if len(wrong) > 0 && !accept {
 		return s, fmt.Errorf("%w: %s", ErrShape, strings.Join(wrong, "; "))
 	}
-	found.Gone = slices.DeleteFunc(append(lost, s.Gone...), func(name string) bool { return slices.Contains(found.Names, name) })
+	found.Gone = missingFrom(found.Names, append(lost, s.Gone...))
 	slices.Sort(found.Gone)
 	found.Gone = slices.Compact(found.Gone)
 	return found, nil
+}
+
+// tableLosses describes what one table has lost, apart from the columns already reported.
+func (s shape) tableLosses(found shape, name string, reported []string) (wrong []string) {
+	label := "list " + name
+	if name == "" {
+		label = "the main table"
+	}
+	before, now := s.Usable[name], found.Usable[name]
+	if s.Usable == nil {
+		before, now = s.Rows[name], found.Rows[name]
+	}
+	if now == 0 && before > 0 || before >= shrunkMin && now < before/2 {
+		wrong = append(wrong, fmt.Sprintf("%s had %d usable rows and now has %d", label, before, now))
+	}
+	if found.Usable[name] == 0 {
+		return wrong // its columns are unknown
+	}
+	absent := missingFrom(s.Absent[name], found.Absent[name])
+	if name == "" {
+		absent = missingFrom(reported, absent)
+	}
+	if len(absent) > 0 {
+		wrong = append(wrong, fmt.Sprintf("no row of %s has the field %s", label, strings.Join(absent, ", ")))
+	} else if lost := missingFrom(found.Columns[name], s.Columns[name]); len(lost) > 0 {
+		wrong = append(wrong, fmt.Sprintf("missing columns of %s: %s", label, strings.Join(lost, ", ")))
+	}
+	return wrong
+}
+
+// missingFrom returns the names that are not in have.
+func missingFrom(have, names []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(have, name) })
 }

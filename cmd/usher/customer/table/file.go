@@ -130,7 +130,7 @@ func (t Table) csvReader(from io.Reader) (*csv.Reader, error) {
 func (t Table) csvRows(ctx context.Context, r *csv.Reader, held *leash, each func(Row) error) ([]string, error) {
 	header, err := r.Read()
 	if err != nil {
-		return nil, fmt.Errorf("the first row names the columns: %w", err)
+		return nil, fmt.Errorf("cannot read the header row: %w", err)
 	}
 	header = slices.Clone(header)
 	header[0] = strings.TrimPrefix(header[0], "\ufeff")
@@ -160,6 +160,9 @@ func (t Table) csvRows(ctx context.Context, r *csv.Reader, held *leash, each fun
 			return o.names, nil
 		case err != nil && !errors.As(err, &wrong):
 			return nil, err
+		case err != nil && errors.Is(err, csv.ErrQuote) && wrong.Line > wrong.StartLine:
+			// The rows in between were read as part of one field.
+			return nil, fmt.Errorf("line %d: a quote is not closed, which hides the rows up to line %d", wrong.StartLine, wrong.Line)
 		case err == nil:
 			row = o.row([]byte(record[o.key]), value)
 		}
@@ -193,7 +196,7 @@ func readLines(ctx context.Context, t Table, each func(Row) error) (names []stri
 				return err
 			}
 			if len(o.names) > namesMax {
-				return fmt.Errorf("the rows have more than %d different names: say which are wanted", namesMax)
+				return fmt.Errorf("the rows have more than %d different field names: select some with --columns", namesMax)
 			}
 		}
 		names = slices.Sorted(maps.Keys(o.names))
@@ -221,7 +224,7 @@ func (o *objects) row(line []byte) Row {
 	key := members[o.Key]
 	switch {
 	case len(key) == 0 || key.Kind() == 'n':
-		return Row{Bad: errNoKey}
+		return Row{Bad: ErrNoKey}
 	case key.Kind() == '"':
 		key, _ = jsontext.AppendUnquote(nil, key) // it was read as JSON a moment ago
 	case key.Kind() != '0':
@@ -245,9 +248,9 @@ func (o *objects) assemble(key []byte, members map[string]jsontext.Value) Row {
 		if i > 0 {
 			b = append(b, ',')
 		}
-		o.names[c.As] = true
 		b = append(appendText(b, []byte(c.As)), ':')
 		if v := members[c.Name]; len(v) > 0 {
+			o.names[c.As] = true
 			b = appendJSON(b, v)
 		} else {
 			b = appendNull(b)

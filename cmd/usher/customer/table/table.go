@@ -42,9 +42,11 @@ type Row struct {
 
 var (
 	// ErrSource is returned when From names nothing that can be read.
-	ErrSource = errors.New("want the URL of a database, such as postgres://user@host/name or mysql://user@host/name, or a file that ends in .csv, .tsv, .jsonl, .ndjson (.gz too) or .parquet")
+	ErrSource = errors.New("expected a database URL, such as postgres://user@host/name or mysql://user@host/name, or a file that ends in .csv, .tsv, .jsonl, .ndjson (.gz too) or .parquet")
 	// ErrColumn is returned when a table has no column of a wanted name.
 	ErrColumn = errors.New("no such column")
+	// ErrNoKey marks a row whose key is empty or null.
+	ErrNoKey = errors.New("the key is empty")
 	// ErrChanged is returned when a file was written to while it was read.
 	ErrChanged = errors.New("the file changed while it was read: write a new file and rename it")
 )
@@ -86,11 +88,11 @@ func (t Table) Validate() error {
 	case err != nil:
 		return err
 	case t.Key == "":
-		return errors.New("no key: name the column that says whose row it is")
+		return errors.New("no key: name the column that holds the user id")
 	case t.Database() && (t.Name == "") == (t.Query == ""):
-		return errors.New("a database needs the name of a table, or a query")
+		return errors.New("a database source needs either a table or a query")
 	case !t.Database() && t.Name+t.Query != "":
-		return errors.New("a file has neither table nor query")
+		return errors.New("a file source takes no table or query")
 	}
 	return nil
 }
@@ -153,7 +155,7 @@ func (t Table) layout(columns []string) (layout, error) {
 			return l, missing(c.Name, columns)
 		}
 		if l.labels[i] != nil {
-			return l, fmt.Errorf("column %q is there twice", c.Name)
+			return l, fmt.Errorf("column %q appears twice", c.Name)
 		}
 		l.labels[i] = append(appendText(nil, []byte(c.As)), ':')
 		l.names = append(l.names, c.As)
@@ -162,7 +164,7 @@ func (t Table) layout(columns []string) (layout, error) {
 }
 
 func missing(name string, columns []string) error {
-	return fmt.Errorf("%w: %q; there are %s", ErrColumn, name, strings.Join(columns, ", "))
+	return fmt.Errorf("%w: %q; available columns: %s", ErrColumn, name, strings.Join(columns, ", "))
 }
 
 // object puts rows together, in one piece of memory.
@@ -174,7 +176,7 @@ type object struct {
 // row appends what value gives for each wanted column.
 func (o *object) row(key []byte, value func(to []byte, column int) []byte) Row {
 	if len(key) == 0 {
-		return Row{Bad: errNoKey}
+		return Row{Bad: ErrNoKey}
 	}
 	b := o.buffer[:0]
 	b = append(b, '{')
@@ -191,5 +193,3 @@ func (o *object) row(key []byte, value func(to []byte, column int) []byte) Row {
 	o.buffer = b
 	return Row{Key: key, Object: o.buffer}
 }
-
-var errNoKey = errors.New("the key is empty")

@@ -1,0 +1,138 @@
+package customer
+
+import (
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"time"
+)
+
+// The first ledger format named its directory after the table or file alone, so several
+// sources could share one. A feed that has no state yet takes over such a directory only
+// as far as the directory describes this feed's people.
+
+// adoption is what a feed took over.
+type adoption struct {
+	shape shape
+	whole bool // the old directory was this feed's alone, and is removed afterwards
+}
+
+// adopt fills an empty ledger from Feed.Legacy and returns the shape that goes with it.
+func (r *reading) adopt(l *ledger, found shape) (a adoption, err error) {
+	if err := os.Remove(l.path(sentFile)); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return a, err // a dry run leaves the file behind
+	}
+	info, err := os.Stat(filepath.Join(r.Legacy, shapeFile))
+	if errors.Is(err, os.ErrNotExist) {
+		return a, nil
+	}
+	if err != nil {
+		return a, err
+	}
+	old, err := openLedger(r.Legacy)
+	if err != nil {
+		return a, err
+	}
+	defer func() { err = errors.Join(err, old.close()) }()
+	before, err := old.shape()
+	if err != nil || before.Format != 0 {
+		return a, err // a named sync owns it
+	}
+	var shared, total int64
+	err = r.overlap(old, func(_ []byte, _ sent, present bool) error {
+		if total++; present {
+			shared++
+		}
+		return nil
+	})
+	if err != nil {
+		return a, err
+	}
+	sameColumns := len(missingFrom(found.Names, before.Names)) == 0
+	a.whole = sameColumns && shared > 0 && 2*shared >= total && total <= before.Rows[""]
+	if !a.whole {
+		r.result.Unclaimed = total - shared
+	}
+	if shared == 0 || !sameColumns {
+		return a, nil
+	}
+	if a.whole {
+		a.shape = before
+	}
+	a.shape.LegacyRun = info.ModTime()
+	return a, r.copyEntries(old, l, a)
+}
+
+func (r *reading) copyEntries(from, to *ledger, a adoption) error {
+	next, err := to.rewrite()
+	if err != nil {
+		return err
+	}
+	defer next.discard()
+	err = r.overlap(from, func(key []byte, s sent, present bool) error {
+		if present || a.whole {
+			return next.add(key, s)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return next.commit()
+}
+
+// overlap calls each for every entry of a ledger, and says whether the source has a row
+// for it.
+func (r *reading) overlap(l *ledger, each func(key []byte, s sent, present bool) error) error {
+	rows, err := r.rows.sorted()
+	if err != nil {
+		return err
+	}
+	entries, err := l.sent()
+	if err != nil {
+		return err
+	}
+	defer entries.close()
+	absent := func(key []byte, s sent) error { return each(key, s, false) }
+	for people := newPeople(rows, r.listNames()); ; {
+		p, err := people.next()
+		if errors.Is(err, io.EOF) {
+			return entries.rest(absent)
+		}
+		if err == nil {
+			err = entries.upTo(p.key, absent)
+		}
+		if err == nil && p.rows > 0 && entries.at(p.key) {
+			err = each(p.key, entries.sent, true)
+			entries.advance()
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// removeLedger deletes a ledger's files, and its directory if nothing else is in it.
+func removeLedger(dir string) error {
+	for _, name := range []string{shapeFile, sentFile, journalFile, lockFile} {
+		if err := os.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return err
+		}
+	}
+	_ = os.Remove(dir) // other files stay
+	return nil
+}
+
+// legacyTime returns when the last run of the first format ended. For a ledger that is
+// opened in place, that is when its shape was last written.
+func (l *ledger) legacyTime(s shape) (time.Time, error) {
+	if s.Format != 0 || s.Rows == nil || !s.LegacyRun.IsZero() {
+		return s.LegacyRun, nil
+	}
+	info, err := os.Stat(l.path(shapeFile))
+	if err != nil {
+		return time.Time{}, err
+	}
+	return info.ModTime(), nil
+}

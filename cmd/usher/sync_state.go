@@ -1,0 +1,56 @@
+package main
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"net/url"
+	"path/filepath"
+	"strings"
+
+	"github.com/usher-audiences/usher/cmd/usher/customer/table"
+)
+
+// locateState chooses the sync's state directory: the explicit name, or else the label
+// (its file or table name) with a hash of the source.
+func (s *syncing) locateState(label string) error {
+	if name := s.flags.stateName; name != "" {
+		if !filepath.IsLocal(name) || name != filepath.Base(name) || name == "." {
+			return usagef("state name %q: expected a plain name without path separators", name)
+		}
+		s.Dir = filepath.Join(s.flags.state, name)
+		return nil
+	}
+	source, err := sourceIdentity(s.People, s.con.env)
+	if err != nil {
+		return err
+	}
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q", []string{source, s.People.Name, strings.TrimSpace(s.People.Query), s.People.Key}))
+	s.Legacy = filepath.Join(s.flags.state, strings.ReplaceAll(label, string(filepath.Separator), "-"))
+	s.Dir = fmt.Sprintf("%s-%x", s.Legacy, sum[:8])
+	return nil
+}
+
+// sourceIdentity returns a file's absolute path, or what selects the data of a database.
+// Passwords and transport options are left out, so that rotating them keeps the state.
+func sourceIdentity(t table.Table, env func(string) (string, bool)) (string, error) {
+	if !t.Database() {
+		return filepath.Abs(t.From)
+	}
+	u, err := url.Parse(t.From)
+	if err != nil {
+		return "", table.ErrSource // the cause may quote the password
+	}
+	parts := []string{u.User.Username(), strings.ToLower(u.Host), u.Path}
+	postgres := u.Scheme != "mysql" && u.Scheme != "mariadb"
+	for _, setting := range [][2]string{
+		{"host", "PGHOST"}, {"port", "PGPORT"}, {"dbname", "PGDATABASE"}, {"user", "PGUSER"},
+		{"service", "PGSERVICE"}, {"options", "PGOPTIONS"}, {"search_path"},
+	} {
+		value := u.Query().Get(setting[0])
+		if value == "" && postgres && setting[1] != "" {
+			value, _ = env(setting[1])
+		}
+		parts = append(parts, value)
+	}
+	return fmt.Sprintf("%q", parts), nil
+}

@@ -138,16 +138,20 @@ func readConsumerRequest(data []byte, owner string) (*consumerRequest, error) {
 	if err := json.Unmarshal(data, &r); err != nil {
 		return nil, &apiError{Code: 400, ErrCode: refusedSetting, Description: "the request cannot be read: " + err.Error()}
 	}
-	for setting := range r.Config {
-		if !slices.Contains(offeredSettings(), setting) {
+	for setting, value := range r.Config {
+		switch {
+		case slices.Contains(offeredSettings(), setting):
+		case isUnset(value):
+			delete(r.Config, setting)
+		default:
 			return nil, &apiError{
 				Code: 400, ErrCode: refusedSetting,
-				Description: fmt.Sprintf("%s is not offered to other accounts: use a pull consumer", setting),
+				Description: fmt.Sprintf("%s is not offered to other accounts: use a pull consumer without it", setting),
 			}
 		}
 	}
 	metadata := make(map[string]string)
-	if given, ok := r.Config["metadata"]; ok {
+	if given, ok := r.Config["metadata"]; ok && !isUnset(given) {
 		if err := json.Unmarshal(given, &metadata); err != nil {
 			return nil, &apiError{Code: 400, ErrCode: refusedSetting, Description: "metadata: " + err.Error()}
 		}
@@ -159,6 +163,12 @@ func readConsumerRequest(data []byte, owner string) (*consumerRequest, error) {
 	var err error
 	r.Config["metadata"], err = json.Marshal(metadata)
 	return &r, err
+}
+
+// isUnset reports whether a setting has its zero value. Some clients send such
+// settings instead of omitting them: the NATS CLI sends a zero pause_until.
+func isUnset(value json.RawMessage) bool {
+	return slices.Contains([]string{`null`, `false`, `0`, `""`, `[]`, `{}`, `"0001-01-01T00:00:00Z"`}, string(value))
 }
 
 // belongs refuses who is not the owner of a consumer. One that no node has made

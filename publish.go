@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -20,12 +21,18 @@ const (
 	// doubles each time.
 	retryWaitMin = 20 * time.Millisecond
 	retryWaitMax = time.Second
+	// The server reports a denied publish as an error of the connection, not as a
+	// reply. These bound the interval at which an attempt checks for one; it starts
+	// at the minimum if the connection has been denied before.
+	denialPollMin = 200 * time.Microsecond
+	denialPollMax = 100 * time.Millisecond
 )
 
 // Publish stores one event in the log and returns once that is done. It
 // retries until then, or until ctx ends or, if ctx has no deadline, 30
 // seconds have passed: then it returns [ErrNotStored]. An event that was sent
-// more than once counts once.
+// more than once counts once. If the credentials may not publish the event, it
+// does not retry, and the error also wraps [nats.ErrPermissionViolation].
 func (c *Client) Publish(ctx context.Context, e Event) error {
 	key, data, err := e.encode()
 	if err != nil {
@@ -90,6 +97,9 @@ func (c *Client) store(ctx context.Context, m nats.Msg) error {
 		if err == nil || isFinal(err) {
 			return err
 		}
+		if errors.Is(err, nats.ErrPermissionViolation) {
+			return fmt.Errorf("publish on %s: %w", m.Subject, deniedError{err})
+		}
 		if ctx.Err() == nil || last == nil {
 			last = err
 		}
@@ -107,19 +117,47 @@ func (c *Client) store(ctx context.Context, m nats.Msg) error {
 // It is the library's asynchronous publish because that one is told at once
 // when the connection breaks; a request would wait for its answer in vain.
 func (c *Client) attempt(ctx context.Context, m nats.Msg) error {
+	before := c.nc.LastError()
 	future, err := c.js.PublishMsgAsync(&m, jetstream.WithRetryAttempts(0))
 	if err != nil {
 		return classify(err)
 	}
-	select {
-	case <-future.Ok():
-		return nil
-	case err := <-future.Err():
-		return classify(err)
-	case <-ctx.Done():
-		return ctx.Err()
+	wait := denialPollMax
+	if errors.Is(before, nats.ErrPermissionViolation) {
+		wait = denialPollMin
+	}
+	for ; ; wait = min(2*wait, denialPollMax) {
+		select {
+		case <-future.Ok():
+			return nil
+		case err := <-future.Err():
+			return classify(err)
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(wait):
+		}
+		if last := c.nc.LastError(); last != before && denies(last, m.Subject) { //nolint:errorlint // identity: is it a new error?
+			return last
+		}
 	}
 }
+
+// denies reports whether err is the server's refusal to publish on subj. A
+// server that maps the subject to a partition's log names the log's subject.
+func denies(err error, subj string) bool {
+	if !errors.Is(err, nats.ErrPermissionViolation) {
+		return false
+	}
+	_, denied, _ := strings.Cut(err.Error(), `Publish to "`)
+	denied, _, _ = strings.Cut(denied, `"`)
+	_, kind, mapped := subject.ParseLog(denied)
+	return denied == subj || mapped && strings.HasPrefix(subj, string(kind)+".")
+}
+
+// deniedError is a permission violation that also matches [ErrNotStored].
+type deniedError struct{ error }
+
+func (e deniedError) Unwrap() []error { return []error{e.error, ErrNotStored} }
 
 // classify turns the library's errors into this package's where the caller
 // can do something about them.

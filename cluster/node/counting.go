@@ -21,7 +21,8 @@ import (
 // again how far it has come: that is answered within a moment, or asked again.
 
 const (
-	// countingsMax bounds those that a node has under way.
+	// countingsMax bounds the countings that a node holds. A finished one is
+	// evicted to make room, so only running ones can exhaust the limit.
 	countingsMax = 16
 	// countingRest is for how long one goes on that nobody asks about.
 	countingRest = 30 * time.Second
@@ -30,6 +31,8 @@ const (
 // counting is what a draft would change, as far as it is counted.
 type counting struct {
 	leave *time.Timer // ends it
+	asked time.Time   // of the last request; guarded by services.stopping
+	stop  context.CancelFunc
 
 	mu   sync.Mutex
 	all  *recorded.Forecast // not changed in place
@@ -116,19 +119,25 @@ func (s *services) counting(r *previewRequest) (*counting, error) {
 	s.stopping.Lock()
 	defer s.stopping.Unlock()
 	if c := s.countings[r.Count]; c != nil {
+		c.asked = time.Now()
 		c.leave.Reset(countingRest)
 		return c, nil
 	}
-	if s.ctx.Err() != nil || len(s.countings) == countingsMax {
-		return nil, fmt.Errorf("%w: %d changes of definitions are being counted", actors.ErrUnavailable, len(s.countings))
+	if s.ctx.Err() != nil {
+		return nil, fmt.Errorf("%w: the node is stopping", actors.ErrUnavailable)
+	}
+	if len(s.countings) == countingsMax && !s.evictFinishedCounting() {
+		return nil, fmt.Errorf("%w: %d impact previews are already running", actors.ErrUnavailable, len(s.countings))
 	}
 	ctx, cancel := context.WithCancel(s.ctx)
-	c := &counting{all: &recorded.Forecast{Of: s.node.installation.Partitions}, more: make(chan struct{})}
+	c := &counting{all: &recorded.Forecast{Of: s.node.installation.Partitions}, more: make(chan struct{}), asked: time.Now(), stop: cancel}
 	c.leave = time.AfterFunc(countingRest, func() {
 		cancel()
 		s.stopping.Lock()
-		delete(s.countings, r.Count)
-		s.stopping.Unlock()
+		defer s.stopping.Unlock()
+		if s.countings[r.Count] == c {
+			delete(s.countings, r.Count)
+		}
 	})
 	s.countings[r.Count] = c
 	s.running.Go(func() {
@@ -137,6 +146,27 @@ func (s *services) counting(r *previewRequest) (*counting, error) {
 		}
 	})
 	return c, nil
+}
+
+// evictFinishedCounting drops the least recently requested counting that has
+// finished, and reports whether there was one. A client that asks for it again
+// restarts it. The caller holds s.stopping.
+func (s *services) evictFinishedCounting() bool {
+	var oldest *counting
+	var name string
+	for n, c := range s.countings {
+		all, _, err := c.told()
+		if finished := err != nil || all.Done == all.Of; finished && (oldest == nil || c.asked.Before(oldest.asked)) {
+			oldest, name = c, n
+		}
+	}
+	if oldest == nil {
+		return false
+	}
+	oldest.leave.Stop()
+	oldest.stop()
+	delete(s.countings, name)
+	return true
 }
 
 // countAll counts one partition after the other, and lets others count in between.

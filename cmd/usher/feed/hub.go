@@ -43,6 +43,7 @@ type hub struct {
 	due     []*stream  // with something to do, each once at most
 	ended   bool
 	gaps    uint64 // when the connection was lost, and messages dropped, so far
+	heard   uint64 // sequence of the last transition heard
 	streams map[subject.Token]map[*stream]struct{}
 	count   int // of all streams
 }
@@ -92,11 +93,15 @@ func (h *hub) hear(m *nats.Msg) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.lookForGap()
+	sequence, _ := strconv.ParseUint(m.Header.Get("Nats-Sequence"), 10, 64)
+	if sequence <= h.heard { // a restore has rewound the stream
+		h.resumeAll()
+	}
+	h.heard = sequence
 	listening := h.streams[person]
 	if len(listening) == 0 {
 		return
 	}
-	sequence, _ := strconv.ParseUint(m.Header.Get("Nats-Sequence"), 10, 64)
 	stored, _ := time.Parse(time.RFC3339Nano, m.Header.Get("Nats-Time-Stamp"))
 	for s := range listening {
 		if len(s.errands.changes) == pendingMax {
@@ -143,6 +148,11 @@ func (h *hub) lookForGap() {
 		return
 	}
 	h.gaps = gaps
+	h.resumeAll()
+}
+
+// resumeAll makes every stream verify its position and catch up. The caller holds the lock.
+func (h *hub) resumeAll() {
 	for _, listening := range h.streams {
 		for s := range listening {
 			s.errands.changes, s.errands.behind = nil, true

@@ -9,7 +9,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"strconv"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -75,7 +75,8 @@ type Change struct {
 
 // ServeStream answers GET /v1/me/stream: an event "memberships" with the list of
 // audiences that the visitor is in, then an event "entered" or "exited" each time
-// that changes. After a Last-Event-ID it goes on there. The token comes in the
+// that changes. It resumes after a Last-Event-ID, or starts with "memberships" again
+// if that transition is no longer stored, as after a restore. The token comes in the
 // query: a browser's EventSource sets no headers.
 func (f *Feed) ServeStream(w http.ResponseWriter, r *http.Request, site Site) {
 	v, err := verify(site.Secret, r.URL.Query().Get("token"))
@@ -94,9 +95,8 @@ func (f *Feed) ServeStream(w http.ResponseWriter, r *http.Request, site Site) {
 		refuse(w, err)
 		return
 	}
-	s.last, err = strconv.ParseUint(r.Header.Get("Last-Event-ID"), 10, 64)
 	var shared *response
-	if err = s.begin(r.Context(), err == nil); err == nil {
+	if err = s.begin(r.Context(), r.Header.Get("Last-Event-ID")); err == nil {
 		shared, err = s.takeOver(h, w)
 	}
 	if err != nil {
@@ -132,8 +132,8 @@ type stream struct {
 	valid   func(context.Context) bool // the key; nil is always
 	visitor visitor
 	person  subject.Token
-	last    uint64  // sequence of the last change that the browser has
-	errands errands // the hub's
+	last    position // of the last change that the browser has
+	errands errands  // the hub's
 
 	early      []byte // what is told before there is a connection
 	connection net.Conn
@@ -179,8 +179,9 @@ func (s *stream) takeOver(to *hub, w http.ResponseWriter) (*response, error) {
 
 // do tells the browser what there is to tell.
 func (s *stream) do(ctx context.Context, now *errands) error {
-	if now.behind {
-		if err := s.catchUp(ctx); err != nil {
+	if now.behind || slices.ContainsFunc(now.changes, s.last.isOverwrittenBy) {
+		now.changes = nil // resume reads them
+		if err := s.resume(ctx, s.last.id()); err != nil {
 			return err
 		}
 	}
@@ -199,14 +200,24 @@ func (s *stream) do(ctx context.Context, now *errands) error {
 }
 
 // begin tells the memberships, or what has happened since the browser was here.
-func (s *stream) begin(ctx context.Context, resumed bool) error {
+func (s *stream) begin(ctx context.Context, lastEventID string) error {
 	select {
 	case s.feed.reading <- struct{}{}:
 		defer func() { <-s.feed.reading }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	if !resumed {
+	return s.resume(ctx, lastEventID)
+}
+
+// resume sends the changes after an event ID. If the ID names no stored transition
+// of the visitor, the browser's state is unknown, so the memberships come first.
+func (s *stream) resume(ctx context.Context, eventID string) error {
+	last, found, err := s.locate(ctx, eventID)
+	if err != nil {
+		return err
+	}
+	if s.last = last; !found {
 		if err := s.tellMemberships(ctx); err != nil {
 			return err
 		}
@@ -236,7 +247,9 @@ func (s *stream) tellMemberships(ctx context.Context) error {
 		if c.Type == usher.Entered {
 			memberships = append(memberships, c)
 		}
-		s.last = max(s.last, m.Sequence)
+		if m.Sequence > s.last.sequence {
+			s.last = position{m.Sequence, m.Time}
+		}
 	}
 	return s.send("memberships", memberships)
 }
@@ -245,7 +258,7 @@ func (s *stream) tellMemberships(ctx context.Context) error {
 // the browser has. It asks the stream's leader, which lacks nothing.
 func (s *stream) catchUp(ctx context.Context) error {
 	for {
-		c, err := s.next(ctx)
+		c, err := s.next(ctx, s.last.sequence+1)
 		if err != nil || c == nil {
 			return err
 		}
@@ -255,11 +268,11 @@ func (s *stream) catchUp(ctx context.Context) error {
 	}
 }
 
-// next reads the visitor's next transition, nil if there is none.
-func (s *stream) next(ctx context.Context) (*change, error) {
+// next reads the visitor's first transition at or after a sequence, nil if there is none.
+func (s *stream) next(ctx context.Context, from uint64) (*change, error) {
 	ctx, cancel := context.WithTimeout(ctx, readMax)
 	defer cancel()
-	query, err := json.Marshal(map[string]any{"seq": s.last + 1, "next_by_subj": subject.UserTransitions(s.person)})
+	query, err := json.Marshal(map[string]any{"seq": from, "next_by_subj": subject.UserTransitions(s.person)})
 	if err != nil {
 		return nil, err
 	}
@@ -288,14 +301,14 @@ func (s *stream) next(ctx context.Context) (*change, error) {
 
 // tell tells of a change, once.
 func (s *stream) tell(c change) error {
-	if c.sequence <= s.last {
+	if c.sequence <= s.last.sequence {
 		return nil
 	}
 	told, err := s.read(c)
 	if err != nil {
 		return err
 	}
-	s.last = c.sequence
+	s.last = position{c.sequence, c.stored}
 	return s.send(string(told.Type), told)
 }
 
@@ -324,7 +337,7 @@ func (s *stream) send(event string, data any) error {
 	if err != nil {
 		return err
 	}
-	return s.write(fmt.Appendf(nil, "event: %s\nid: %d\ndata: %s\n\n", event, s.last, text))
+	return s.write(fmt.Appendf(nil, "event: %s\nid: %s\ndata: %s\n\n", event, s.last.id(), text))
 }
 
 func (s *stream) write(text []byte) error {

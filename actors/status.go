@@ -65,7 +65,10 @@ type PartitionStatus struct {
 
 	// Stuck are partitions whose logs take no messages, and so nothing of what
 	// people of this one did before they signed in.
-	Stuck   []int          `json:"stuck,omitempty"`
+	Stuck []int `json:"stuck,omitempty"`
+	// Stalled is true while the partition's own log rejects writes, for example
+	// because it is full. Timed entries and exits wait until it accepts them again.
+	Stalled bool           `json:"stalled,omitempty"`
 	Upgrade *UpgradeStatus `json:"upgrade,omitempty"` // nil unless one is under way
 	Replay  *ReplayStatus  `json:"replay,omitempty"`  // nil unless the log is being read again
 }
@@ -129,6 +132,7 @@ type gauge struct {
 
 	roster  roster
 	present presence
+	stall   stall
 
 	mu       sync.Mutex
 	machine  partition.Status
@@ -164,6 +168,7 @@ func (g *gauge) leave() {
 func (g *gauge) reset() {
 	g.roster.reset()
 	g.present.clear()
+	g.stall.clear()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.machine, g.sessions, g.saved, g.reader = partition.Status{}, 0, time.Time{}, nil
@@ -187,6 +192,8 @@ func (g *gauge) count(in partition.Input) {
 		if in.Kind == partition.EventMessage || in.Kind == partition.TraitsMessage {
 			g.messages.Add(1)
 		}
+	case partition.TickAppended:
+		g.stall.observe(in, time.Now())
 	case partition.Published:
 		g.published(in.Outcome)
 	case partition.RegisterRead:
@@ -232,7 +239,7 @@ func (g *gauge) status(number int, owner string) PartitionStatus {
 	s := PartitionStatus{
 		Partition: number, Owner: owner, State: State(g.state.Load()).String(),
 		Seq: m.Seq, End: max(m.Goal, m.Seq), LogTime: m.LogTime, Revision: m.Revision,
-		CheckpointSeq: m.Checkpoint.Seq, CheckpointAge: -1, TakeoverTook: -1, Stuck: m.Stuck,
+		CheckpointSeq: m.Checkpoint.Seq, CheckpointAge: -1, TakeoverTook: -1, Stuck: m.Stuck, Stalled: g.stall.active(time.Now()),
 		PartitionCounts: PartitionCounts{
 			Sessions: sessions + m.Packed, Present: g.present.count(time.Now().UnixMilli()), Held: m.Held, Unacknowledged: m.Unacknowledged, Giving: m.Giving,
 			Messages: g.messages.Load(), Transitions: g.transitions.Load(), Rejected: g.rejected.Load(), Duplicates: g.duplicates.Load(),
@@ -298,6 +305,7 @@ func (n *Node) Status() Status {
 	for p := range n.gauges {
 		ps := n.gauges[p].status(p, s.Member)
 		s.Total.Add(ps.PartitionCounts)
+		s.Ready = s.Ready && !ps.Stalled
 		if !n.gauges[p].is(elsewhere) {
 			s.Partitions = append(s.Partitions, ps)
 		}

@@ -108,11 +108,11 @@ func (b *Bus) Retain(ctx context.Context, r Retention) error {
 // forget forgets p's keys, and exits with the first partition.
 func (b *Bus) forget(ctx context.Context, r Retention, p int) {
 	if p == 0 {
-		if n, err := b.ForgetExits(ctx, time.Now().Add(-r.ForgetExits)); err != nil {
+		if n, err := b.ForgetExits(ctx, time.Now().Add(-r.ForgetExits)); err != nil && ctx.Err() == nil {
 			b.log.Error("exits were not forgotten; again tomorrow", "forgotten", n, "err", err)
 		}
 	}
-	if n, err := b.ForgetKeys(ctx, p, b.inst.ForgetKeys); err != nil {
+	if n, err := b.ForgetKeys(ctx, p, b.inst.ForgetKeys); err != nil && ctx.Err() == nil {
 		b.log.Error("silent keys were not forgotten; again tomorrow", "partition", p, "forgotten", n, "err", err)
 	}
 }
@@ -126,7 +126,7 @@ func (b *Bus) purgeLogs(ctx context.Context, r Retention) {
 			continue
 		}
 		margin := 2 * time.Duration(rules.Margin(audience.Millis(r.Keep.Milliseconds()))) * time.Millisecond
-		if _, err := b.PurgeLog(ctx, p, time.Now().Add(-r.Keep-margin-clockStepMax)); err != nil {
+		if _, err := b.PurgeLog(ctx, p, time.Now().Add(-r.Keep-margin-clockStepMax)); err != nil && ctx.Err() == nil {
 			b.log.Error("a log was not purged; again later", "partition", p, "err", err)
 		}
 	}

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -218,9 +219,9 @@ func (p *provider) start(c *cluster.Cluster) {
 // greetMax bounds the wait for the library's listener.
 const greetMax = 10 * time.Second
 
-// greeted waits for the first byte that the library's listener sends. Its
-// start goes on in a goroutine that nobody can wait for otherwise, and that
-// reads a variable which the next member of this process sets.
+// greeted waits until the library's listener has accepted a connection, which
+// [refusal] closes at once. The listener starts in a goroutine that cannot be
+// awaited otherwise and reads a variable that this process's next member sets.
 func greeted(address string) error {
 	conn, err := net.DialTimeout("tcp", address, greetMax)
 	if err != nil {
@@ -230,6 +231,8 @@ func greeted(address string) error {
 	if err := conn.SetReadDeadline(time.Now().Add(greetMax)); err != nil {
 		return err
 	}
-	_, err = conn.Read(make([]byte, 1))
+	if _, err = conn.Read(make([]byte, 1)); errors.Is(err, io.EOF) {
+		return nil
+	}
 	return err
 }

@@ -21,7 +21,7 @@ type provider struct {
 // StartMember announces this member and waits until it knows the others.
 func (p *provider) StartMember(c *cluster.Cluster) error {
 	if err := greeted(p.member.system.Address()); err != nil {
-		p.member.config.Logger.Warn("the actor library's listener does not answer; nothing here needs it", "err", err)
+		p.member.config.Logger.Warn("the actor library's listener did not start; Usher does not use it", "err", err)
 	}
 	self, err := p.member.join(p.ctx)
 	if err == nil {

@@ -255,7 +255,7 @@ func (n *Node) run(ctx context.Context) {
 			n.fail(fmt.Errorf("%w: %s", ErrStorage, why))
 			return
 		case <-look.C:
-			if n.Ready() == nil {
+			if n.caughtUp() == nil { // not Ready: retention must start even if a log is full
 				look.Stop()
 				close(n.caught)
 				keeping.Go(func() { n.retain(ctx) })
@@ -498,6 +498,19 @@ func (n *Node) Status() actors.Status {
 
 // Ready says why not every partition of the node is served now, or nil.
 func (n *Node) Ready() error {
+	if err := n.caughtUp(); err != nil {
+		return err
+	}
+	for _, p := range n.Status().Partitions {
+		if p.Stalled {
+			return fmt.Errorf("the log of partition %d rejects writes (full or unavailable): timed entries and exits are delayed", p.Partition)
+		}
+	}
+	return nil
+}
+
+// caughtUp returns nil once the node has read the logs of all its partitions.
+func (n *Node) caughtUp() error {
 	if err := n.Err(); err != nil {
 		return err
 	}

@@ -117,6 +117,9 @@ func printCluster(con *console, s *node.ClusterStatus) {
 func printStuck(con *console, s *node.ClusterStatus) {
 	waiting := make(map[int][]string)
 	for _, p := range s.Partitions {
+		if p.Stalled {
+			con.print("the log of partition %d rejects writes (full or unavailable): timed entries and exits are delayed; run `usher doctor`", p.Partition)
+		}
 		for _, to := range p.Stuck {
 			waiting[to] = append(waiting[to], strconv.Itoa(p.Partition))
 		}

@@ -1,0 +1,221 @@
+//go:build compat
+
+package compat
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/usher-audiences/usher/cluster/testnet"
+	"github.com/usher-audiences/usher/e2e/program"
+)
+
+const (
+	// releaseCommit is the last release.
+	releaseCommit = "5b0725c"
+	module        = "github.com/usher-audiences/usher"
+	root          = "../.."
+	audiences     = "testdata/audiences.yaml"
+	waitMax       = 2 * time.Minute
+)
+
+// scratch holds the release's source and both binaries while the tests run.
+var scratch string
+
+func TestMain(m *testing.M) {
+	var err error
+	if scratch, err = os.MkdirTemp("", "usher-compat-"); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+	code := m.Run()
+	if err := os.RemoveAll(scratch); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+	}
+	os.Exit(code)
+}
+
+// artifact returns the path of something that is produced once for all tests.
+type artifact func() (string, error)
+
+func (a artifact) path(t *testing.T) string {
+	t.Helper()
+	path, err := a()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+var (
+	releaseSource artifact = sync.OnceValues(func() (string, error) {
+		dir, tar := filepath.Join(scratch, "source"), filepath.Join(scratch, "source.tar")
+		if err := os.Mkdir(dir, 0o700); err != nil {
+			return "", err
+		}
+		if _, err := command(root, "git", "archive", "-o", tar, releaseCommit); err != nil {
+			return "", fmt.Errorf("%w\nin a shallow clone, run `git fetch --unshallow` first", err)
+		}
+		_, err := command(dir, "tar", "-xf", tar)
+		return dir, err
+	})
+	release artifact = sync.OnceValues(func() (string, error) {
+		source, err := releaseSource()
+		if err != nil {
+			return "", err
+		}
+		return build(source, "release")
+	})
+	current artifact = sync.OnceValues(func() (string, error) { return build(root, "current") })
+)
+
+func build(source, name string) (string, error) {
+	path := filepath.Join(scratch, name)
+	_, err := command(source, "go", "build", "-o", path, "./cmd/usher")
+	return path, err
+}
+
+// install builds a Go program at a fixed version into the repository's bin
+// directory, unless it is already there.
+func install(t *testing.T, pkg, name, version string) string {
+	t.Helper()
+	bin, err := filepath.Abs(filepath.Join(root, "bin", name+"-"+version))
+	if err != nil {
+		t.Fatal(err)
+	}
+	path := filepath.Join(bin, name)
+	if _, err := os.Stat(path); err != nil {
+		mustCommand(t, root, "env", "GOBIN="+bin, "go", "install", pkg+"@"+version)
+	}
+	return path
+}
+
+// command runs a tool in dir and returns its standard output.
+func command(dir, name string, args ...string) (string, error) {
+	var stderr strings.Builder
+	cmd := exec.Command(name, args...)
+	cmd.Dir, cmd.Stderr = dir, &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("%s %s: %w\n%s%s", name, strings.Join(args, " "), err, out, &stderr)
+	}
+	return string(out), nil
+}
+
+func mustCommand(t *testing.T, dir, name string, args ...string) string {
+	t.Helper()
+	out, err := command(dir, name, args...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out
+}
+
+func start(t *testing.T, usher artifact, args ...string) *program.Program {
+	t.Helper()
+	p := program.Start(t, exec.Command(usher.path(t), args...))
+	p.Patience = waitMax
+	return p
+}
+
+// run runs an usher command that must succeed and returns its standard output.
+func run(t *testing.T, usher artifact, args ...string) string {
+	t.Helper()
+	p := start(t, usher, args...)
+	if code := p.End(t); code != 0 {
+		t.Fatalf("usher %s: exit code %d\n%s%s", strings.Join(args, " "), code, p.Out, p.Err)
+	}
+	return p.Out.String()
+}
+
+// node is a running `usher serve`.
+type node struct {
+	*program.Program
+	usher         artifact
+	nats          string   // URL
+	login         []string // flags that authenticate commands
+	http, gateway string   // base URLs
+}
+
+// serveData starts a node with an embedded server.
+func serveData(t *testing.T, usher artifact, data string) *node {
+	t.Helper()
+	return serve(t, usher, "--listen", "127.0.0.1:0", "--data", data, "--partitions", "2")
+}
+
+func serve(t *testing.T, usher artifact, args ...string) *node {
+	t.Helper()
+	usher.path(t) // build before reserving ports
+	web, gateway := testnet.FreeAddress(t), testnet.FreeAddress(t)
+	p := start(t, usher, append([]string{"serve", "--http", web, "--gateway", gateway, "--lease", "10s"}, args...)...)
+	url := p.Await(t, p.Err, `(?s)NATS +(\S+)\n.*Ctrl-C`)[1]
+	return &node{Program: p, usher: usher, nats: url, http: "http://" + web, gateway: "http://" + gateway}
+}
+
+// run runs a command of the node's own build against the node.
+func (n *node) run(t *testing.T, args ...string) string {
+	t.Helper()
+	return run(t, n.usher, append(append(args, "--nats", n.nats), n.login...)...)
+}
+
+func (n *node) stop(t *testing.T) {
+	t.Helper()
+	n.Signal(t, syscall.SIGTERM)
+	if code := n.End(t); code != 0 {
+		t.Fatalf("shutdown: exit code %d\n%s", code, n.Err)
+	}
+}
+
+// request sends an HTTP request, with a write key unless that is empty, and
+// returns the status. It does not read the body, which may be an endless stream.
+func request(t *testing.T, method, url, key, body string) int {
+	t.Helper()
+	req, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body))
+	if err != nil {
+		t.Fatal(err)
+	}
+	req.Header.Set("Content-Type", "application/json")
+	if key != "" {
+		req.SetBasicAuth(key, "")
+	}
+	resp, err := (&http.Client{Timeout: waitMax}).Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := resp.Body.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return resp.StatusCode
+}
+
+// eventually polls until check returns nil.
+func eventually(t *testing.T, check func() error) {
+	t.Helper()
+	tick := time.NewTicker(100 * time.Millisecond)
+	defer tick.Stop()
+	deadline := time.After(waitMax)
+	for err := check(); err != nil; err = check() {
+		select {
+		case <-tick.C:
+		case <-deadline:
+			t.Fatal(err)
+		}
+	}
+}
+
+func readFile(t *testing.T, path ...string) string {
+	t.Helper()
+	data, err := os.ReadFile(filepath.Join(path...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(data)
+}

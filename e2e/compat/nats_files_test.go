@@ -1,0 +1,141 @@
+//go:build compat
+
+package compat
+
+import (
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/cluster/testnet"
+	"github.com/usher-audiences/usher/e2e/servers"
+)
+
+// TestNATSFilesGrantNothingNew fails when deploy/nats names a subject that the
+// release's files do not. Installations keep their files across an upgrade, so a
+// feature that needs such a subject must either move to one that is already
+// permitted, or be refused up front (by `usher apply`, for definitions) with the
+// missing lines. No feature needs one, so there is no such refusal yet.
+func TestNATSFilesGrantNothingNew(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"nodes.conf", "users.conf", "system.conf", "account.conf"} {
+		before := grants(readFile(t, releaseSource.path(t), "deploy/nats", name))
+		for _, line := range grants(readFile(t, root, "deploy/nats", name)) {
+			i := slices.Index(before, line)
+			if i < 0 {
+				t.Errorf("%s has a line that the release lacks: %s", name, line)
+				continue
+			}
+			before = slices.Delete(before, i, i+1) // the same line for another role is new
+		}
+	}
+}
+
+// grants returns the lines of a configuration file without comments and indentation.
+func grants(text string) (lines []string) {
+	for line := range strings.Lines(text) {
+		line, _, _ = strings.Cut(line, "#")
+		if line = strings.Join(strings.Fields(line), " "); line != "" {
+			lines = append(lines, line)
+		}
+	}
+	return lines
+}
+
+// TestReleaseNATSFiles runs this build under the release's deploy/nats files.
+func TestReleaseNATSFiles(t *testing.T) {
+	t.Parallel()
+	source := releaseSource.path(t)
+	c := servers.Start(t, servers.Config{Edit: func(name, text string) string {
+		old, err := os.ReadFile(filepath.Join(source, "deploy/nats", name))
+		if err != nil {
+			return text // the release includes no such file
+		}
+		return strings.ReplaceAll(string(old), "partition(16,", "partition(2,")
+	}})
+	n := serveBackupRestore(t, c)
+	useRoles(t, c, n)
+	useCommands(t, n)
+	n.stop(t) // writes the final checkpoints
+
+	// `usher doctor` confirms that an operator may not subscribe to transitions.>.
+	for _, line := range regexp.MustCompile(`.*Violation.*`).FindAllString(c.Server(0).Log(), -1) {
+		if !strings.Contains(line, `Subscription Violation`) || !strings.Contains(line, `"transitions.>"`) {
+			t.Errorf("the server denied a request: %s", line)
+		}
+	}
+}
+
+// serveBackupRestore populates an installation on external servers, backs it up,
+// replaces it with the backup, and returns a node that serves the result.
+func serveBackupRestore(t *testing.T, c *servers.Cluster) *node {
+	t.Helper()
+	asNode := []string{"--nats", c.URL(), "--user", "usher", "--password", "usher"}
+	serveExternal := func() *node {
+		n := serve(t, current, append([]string{"--partitions", "2"}, asNode...)...)
+		n.nats, n.login = c.URL(), []string{"--user", "operator", "--password", "operator"}
+		return n
+	}
+	n := serveExternal()
+	stored := populate(t, n)
+	backup := filepath.Join(t.TempDir(), "backup.zip")
+	n.run(t, "backup", backup)
+	n.stop(t)
+	run(t, current, append([]string{"restore", backup, "--replace"}, asNode...)...)
+	n = serveExternal()
+	stored.verify(t, n)
+	return n
+}
+
+// useRoles does the work of a producer, a subscriber and a separate gateway.
+func useRoles(t *testing.T, c *servers.Cluster, n *node) {
+	t.Helper()
+	producer, subscriber := client(t, c.Connect(t, "producer")), client(t, c.Connect(t, "subscriber"))
+	publish(t, producer, usher.Event{UserID: "produced", Event: "Bought", Properties: map[string]any{"price": 100}})
+	key, address := strings.TrimSpace(n.run(t, "keys", "create", "site", "--public")), testnet.FreeAddress(t)
+	gateway := start(t, current, "gateway", "--listen", address, "--nats", c.URL(), "--user", "gateway", "--password", "gateway")
+	gateway.Await(t, gateway.Err, regexp.QuoteMeta(address))
+	const purchase = `{"userId": "visitor", "event": "Bought", "properties": {"price": 100}}`
+	if got := request(t, http.MethodPost, "http://"+address+"/v1/track", key, purchase); got != http.StatusOK {
+		t.Errorf("gateway: status %d, want 200", got)
+	}
+	awaitMembers(t, subscriber, "big-spender", "produced spender visitor")
+	if is, err := subscriber.IsMember(t.Context(), "big-spender", "visitor"); err != nil || !is {
+		t.Errorf("IsMember = %t, %v; want true", is, err)
+	}
+	if _, err := subscriber.Explain(t.Context(), "big-spender", "visitor"); err != nil {
+		t.Error(err)
+	}
+}
+
+// useCommands runs the release's operator commands that populate does not.
+func useCommands(t *testing.T, n *node) {
+	t.Helper()
+	dir := t.TempDir()
+	table, log := filepath.Join(dir, "customers.csv"), filepath.Join(dir, "events.jsonl")
+	for path, text := range map[string]string{table: "id,plan\nsynced,pro\n", log: `{"userId": "replayed", "event": "Viewed", "timestamp": "2026-01-01T00:00:00Z"}` + "\n"} {
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, args := range [][]string{
+		{"sync", table, "--key", "id", "--state", filepath.Join(dir, "state")},
+		{"replay", log, "--shift-to-now"},
+		{"publish", "published", "--traits", `{"plan": "pro"}`},
+		{"status"}, {"doctor"}, {"cost"}, {"reconcile"}, {"keys", "list"}, {"accounts", "list"},
+		{"versions", "viewer"}, {"timeline", "merged"}, {"explain", "viewer", "merged"}, {"events", "--names", "1h"},
+		{"simulate", "--audiences", audiences, "--from", "1h"},
+		{"forget", "merged", "--linked"},
+		{"delete", "abandoned", "--yes"},
+	} {
+		n.run(t, args...)
+	}
+	c := connect(t, n)
+	awaitMembers(t, c, "pro", "paying published synced waiting")
+	awaitMembers(t, c, "viewer", "halfway leaver replayed saver")
+}

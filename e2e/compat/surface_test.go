@@ -1,0 +1,267 @@
+//go:build compat
+
+package compat
+
+import (
+	"errors"
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"io"
+	"io/fs"
+	"net/http"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v4"
+)
+
+const apidiffVersion = "v0.0.0-20261211212107-2c960c75c82f"
+
+// TestGoAPI fails on an incompatible change to an exported name outside e2e/.
+func TestGoAPI(t *testing.T) {
+	t.Parallel()
+	apidiff := install(t, "golang.org/x/exp/cmd/apidiff", "apidiff", apidiffVersion)
+	before, after := filepath.Join(t.TempDir(), "before"), filepath.Join(t.TempDir(), "after")
+	mustCommand(t, releaseSource.path(t), apidiff, "-m", "-w", before, module)
+	mustCommand(t, root, apidiff, "-m", "-w", after, module)
+	exempt := regexp.MustCompile(`^- (package ` + regexp.QuoteMeta(module) + `/e2e\b|\./e2e\b|\S*(Version|\.EvaluationOldest): value changed)`)
+	for line := range strings.Lines(mustCommand(t, root, apidiff, "-m", "-incompatible", before, after)) {
+		if !exempt.MatchString(line) {
+			t.Error(strings.TrimSpace(line))
+		}
+	}
+}
+
+// TestFlags fails if a command or flag is gone, or a flag changed its shorthand,
+// its default or whether it takes a value.
+func TestFlags(t *testing.T) {
+	t.Parallel()
+	compared := 0
+	for queue := [][]string{nil}; len(queue) > 0; queue = queue[1:] {
+		cmd := queue[0]
+		for line := range strings.Lines(run(t, release, slices.Concat([]string{"__complete"}, cmd, []string{""})...)) {
+			if name, _, isCommand := strings.Cut(line, "\t"); isCommand && name != "help" {
+				queue = append(queue, append(slices.Clone(cmd), name))
+			}
+		}
+		now := flags(t, current, cmd)
+		for name, want := range flags(t, release, cmd) {
+			compared++
+			got, ok := now[name]
+			if !ok || got.takesValue != want.takesValue || got.byDefault != want.byDefault || want.short != "" && got.short != want.short {
+				t.Errorf("usher %s --%s: was %+v, is %+v (exists: %t)", strings.Join(cmd, " "), name, want, got, ok)
+			}
+		}
+	}
+	if compared < 300 {
+		t.Errorf("compared only %d flags: the help text was not parsed", compared)
+	}
+}
+
+type flagSpec struct {
+	short, byDefault string
+	takesValue       bool
+}
+
+var flagLine = regexp.MustCompile(`(?m)^  (?:-(\w), |    )--([\w-]+)( \S+)?.*?(?: \(default (.*)\))?$`)
+
+func flags(t *testing.T, usher artifact, cmd []string) map[string]flagSpec {
+	t.Helper()
+	_, help, _ := strings.Cut(run(t, usher, append(slices.Clone(cmd), "--help")...), "\nFlags:\n")
+	all := make(map[string]flagSpec)
+	for _, m := range flagLine.FindAllStringSubmatch(help, -1) {
+		all[m[2]] = flagSpec{short: m[1], takesValue: m[3] != "", byDefault: m[4]}
+	}
+	return all
+}
+
+// TestRoutes sends the same requests to both builds and compares the statuses.
+func TestRoutes(t *testing.T) {
+	t.Parallel()
+	before, after := statuses(t, release), statuses(t, current)
+	for route, want := range before {
+		if want == http.StatusNotFound || want == http.StatusMethodNotAllowed {
+			t.Errorf("%s: the release responds %d, so the request tests nothing", route, want)
+		}
+		if after[route] != want {
+			t.Errorf("%s: status %d, was %d", route, after[route], want)
+		}
+	}
+}
+
+// statuses requests every route of the release.
+func statuses(t *testing.T, usher artifact) map[string]int {
+	t.Helper()
+	n := serveData(t, usher, t.TempDir())
+	defer n.stop(t)
+	n.run(t, "apply", audiences)
+	n.run(t, "publish", "ann", `{"event": "Viewed"}`)
+	awaitMembers(t, connect(t, n), "viewer", "ann")
+	key := strings.TrimSpace(n.run(t, "keys", "create", "site", "--public"))
+	got := make(map[string]int)
+	try := func(method, base, key, body, paths string) {
+		for path := range strings.FieldsSeq(paths) {
+			got[method+" "+path] = request(t, method, base+strings.Replace(path, "KEY", key, 1), key, body)
+		}
+	}
+	try(http.MethodGet, n.http, "", "", `/ /healthz /readyz /metrics /v1/audiences /v1/audiences/viewer
+		/v1/audiences/viewer/members /v1/audiences/viewer/members/ann /console/v1/audiences /console/live
+		/console/audiences /console/definition?audience=viewer /console/session /console/words /console/recipes`)
+	try(http.MethodPost, n.http, "", `{}`, `/v1/catalog /v1/cost /v1/doctor /v1/events /v1/preview /v1/sizes /v1/status
+		/console/check /console/change/apply /console/change/delete`)
+	try(http.MethodPost, n.http, "", `{"key": "ann"}`, `/v1/session /v1/timeline`)
+	try(http.MethodPost, n.http, "", `{"audience": "viewer"}`, `/v1/members /v1/versions`)
+	try(http.MethodPost, n.http, "", `{"audience": "viewer", "key": "ann"}`, `/v1/explain`)
+	try(http.MethodPost, n.http, "", `not JSON`, `/console/session`)
+	try(http.MethodDelete, n.http, "", "", `/console/session`)
+
+	const event = `{"type": "track", "event": "Viewed", "userId": "bo", "anonymousId": "a1", "previousId": "a1", "groupId": "g"}`
+	try(http.MethodPost, n.gateway, key, `{"batch": [`+event+`]}`, `/v1/batch /v1/b /v1/import /v1/m`)
+	for _, call := range []string{"track", "page", "screen", "identify", "group", "alias"} {
+		try(http.MethodPost, n.gateway, key, event, fmt.Sprintf("/v1/%s /v1/%s /api/s/%[1]s", call, call[:1]))
+	}
+	try(http.MethodPost, n.gateway, key, `{"anonymousId": "0b8f6c1e-52d3-4c7a-9e41-7a3d5f2b8c90"}`, `/v1/me/token`)
+	try(http.MethodGet, n.gateway, key, "", `/v1/projects/KEY/settings /sourceConfig /v1/usher.js /v1/me/stream`)
+	return got
+}
+
+// TestOpenAPI fails if a documented path, parameter, response or field is gone
+// or has another type.
+func TestOpenAPI(t *testing.T) {
+	t.Parallel()
+	before, after := readFile(t, releaseSource.path(t), "docs/openapi.yaml"), readFile(t, root, "docs/openapi.yaml")
+	for _, lost := range missing("openapi", decode(t, before), decode(t, after)) {
+		t.Error(lost)
+	}
+}
+
+// decode parses a stream of YAML documents.
+func decode(t *testing.T, text string) any {
+	t.Helper()
+	var docs []any
+	for decoder := yaml.NewDecoder(strings.NewReader(text)); ; {
+		var doc any
+		err := decoder.Decode(&doc)
+		if errors.Is(err, io.EOF) && len(docs) == 1 {
+			return docs[0]
+		}
+		if errors.Is(err, io.EOF) && len(docs) > 1 {
+			return docs
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		docs = append(docs, doc)
+	}
+}
+
+// missing lists the parts of before that after lacks. It ignores additions and prose.
+func missing(path string, before, after any) (lost []string) {
+	switch before := before.(type) {
+	case map[string]any:
+		after, _ := after.(map[string]any)
+		for key, value := range before {
+			_, isText := value.(string)
+			if isText && slices.Contains([]string{"description", "summary", "title", "version"}, key) {
+				continue
+			}
+			if now, ok := after[key]; ok {
+				lost = append(lost, missing(path+"."+key, value, now)...)
+			} else {
+				lost = append(lost, path+"."+key+" is gone")
+			}
+		}
+	case []any:
+		after, _ := after.([]any)
+		for _, value := range before {
+			if !slices.ContainsFunc(after, func(now any) bool { return missing(path, value, now) == nil }) {
+				lost = append(lost, fmt.Sprintf("%s lost %v", path, value))
+			}
+		}
+	default:
+		if before != after {
+			lost = append(lost, fmt.Sprintf("%s is %v, was %v", path, after, before))
+		}
+	}
+	return lost
+}
+
+// TestJSONFields fails if a struct lost a JSON field. It covers what OpenAPI does
+// not: NATS messages, stored records and the output of --json. A struct may be
+// renamed or moved.
+func TestJSONFields(t *testing.T) {
+	t.Parallel()
+	before, after := jsonStructs(t, releaseSource.path(t)), jsonStructs(t, root)
+	if len(before) < 100 {
+		t.Fatalf("found only %d structs with JSON fields", len(before))
+	}
+	for _, old := range before {
+		candidates := after
+		if i := slices.IndexFunc(after, func(s jsonStruct) bool { return s.name == old.name }); i >= 0 && old.name != "" {
+			candidates = slices.DeleteFunc(slices.Clone(after), func(s jsonStruct) bool { return s.name != old.name })
+		}
+		if !slices.ContainsFunc(candidates, func(s jsonStruct) bool { return missing("", old.fields, s.fields) == nil }) {
+			t.Errorf("%s: no struct %s has all of the JSON fields %v", old.file, old.name, old.fields)
+		}
+	}
+}
+
+type jsonStruct struct {
+	file, name string // name is package.Type, or empty for an anonymous struct
+	fields     []any
+}
+
+func jsonStructs(t *testing.T, dir string) (all []jsonStruct) {
+	t.Helper()
+	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		if entry.IsDir() && slices.Contains([]string{"e2e", "bin", "testdata", "node_modules", ".git"}, entry.Name()) {
+			return fs.SkipDir
+		}
+		if !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
+			return nil
+		}
+		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
+		if err != nil {
+			return err
+		}
+		names := make(map[ast.Node]string)
+		for node := range ast.Preorder(file) {
+			switch node := node.(type) {
+			case *ast.TypeSpec:
+				names[node.Type] = file.Name.Name + "." + node.Name.Name
+			case *ast.StructType:
+				if fields := jsonFields(node); fields != nil {
+					all = append(all, jsonStruct{file: strings.TrimPrefix(path, dir+"/"), name: names[node], fields: fields})
+				}
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return all
+}
+
+func jsonFields(s *ast.StructType) (names []any) {
+	for _, field := range s.Fields.List {
+		if field.Tag == nil {
+			continue
+		}
+		tag, _ := strconv.Unquote(field.Tag.Value) // the parser has validated the literal
+		if name, _, _ := strings.Cut(reflect.StructTag(tag).Get("json"), ","); name != "" && name != "-" {
+			names = append(names, name)
+		}
+	}
+	return names
+}

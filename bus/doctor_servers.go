@@ -15,11 +15,11 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// The oldest server that has all that Usher uses: records with a time to live
-// of their own, and markers of their expiry.
+// The oldest supported nats-server. Backups use the stream archive format that
+// 2.15 introduced, which older servers cannot restore.
 const (
 	majorNeeded = 2
-	minorNeeded = 11
+	minorNeeded = 15
 )
 
 // Clocks are compared to within half the time that the answer took. Beyond
@@ -131,7 +131,7 @@ func (e *examination) askAll(subj string, data []byte) []heard {
 func (e *examination) version(name, version string) {
 	needed := fmt.Sprintf("%d.%d", majorNeeded, minorNeeded)
 	if !atLeast(version, majorNeeded, minorNeeded) {
-		e.add(Failure, checkVersion, name, "nats-server "+version+" is older than "+needed, "update it to "+needed+" or later, one server after the other")
+		e.add(Failure, checkVersion, name, "nats-server "+version+" is older than "+needed+" and cannot restore backups", "upgrade to "+needed+" or later, one server at a time")
 		return
 	}
 	e.add(Fine, checkVersion, name, "nats-server "+version+", "+needed+" or later is needed", "")

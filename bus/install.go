@@ -91,8 +91,11 @@ func (i *Installation) validate() error {
 // held events, sessions or memberships.
 //
 // The error wraps [ErrFixed], [ErrIncomplete], [ErrNoDefinitions], [ErrNoRecord],
-// [ErrIncompatible] or [ErrMapping].
+// [ErrIncompatible], [ErrMapping] or [ErrRestoreIncomplete].
 func (c *Conn) Install(ctx context.Context, want Installation) (Installation, error) {
+	if err := c.Restoration().Check(ctx); err != nil {
+		return Installation{}, err
+	}
 	want.NoActivity = slices.Compact(slices.Sorted(slices.Values(want.NoActivity)))
 	have, err := c.Installation(ctx)
 	switch {

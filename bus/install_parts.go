@@ -238,7 +238,8 @@ func (c *Conn) Parts(ctx context.Context) ([]string, error) {
 		if err != nil {
 			return nil, fmt.Errorf("look up stream %s: %w", want.Name, err)
 		}
-		if slices.Equal(s.CachedInfo().Config.Subjects, want.Subjects) { // else it is somebody else's
+		have := s.CachedInfo().Config.Subjects
+		if slices.Equal(have, want.Subjects) || slices.Equal(have, c.Restoration().PausedSubjects(want.Name)) { // else it is somebody else's
 			parts = append(parts, want.Name)
 		}
 	}
@@ -257,8 +258,8 @@ func (c *Conn) Uninstall(ctx context.Context) error {
 		return err
 	}
 	for _, name := range parts {
-		if err := c.js.DeleteStream(ctx, name); err != nil && !isMissing(err) {
-			return fmt.Errorf("delete stream %s: %w", name, err)
+		if err := c.Restoration().DeleteStream(ctx, name); err != nil {
+			return err
 		}
 	}
 	return nil

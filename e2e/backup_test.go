@@ -41,7 +41,7 @@ func TestBackup(t *testing.T) {
 	if err := <-publishing; err != nil {
 		t.Fatalf("publish: %v", err)
 	}
-	if code, _, said := run(t, "backup", "--nats", k.url(), file); code != 1 || !strings.Contains(said, "is there already") {
+	if code, _, said := run(t, "backup", "--nats", k.url(), file); code != 1 || !strings.Contains(said, "already exists") {
 		t.Errorf("over another backup: exit code %d, %s", code, said)
 	}
 	if code, _, said := run(t, "restore", "--data", k.data, file); code != 1 || !strings.Contains(said, "is not empty") {
@@ -93,7 +93,7 @@ func TestRestoreOnServers(t *testing.T) {
 	n := serveOn(second)
 	page(second) // the second one: the first is in the backup
 	over := as(second, "usher", "restore", file, "--replace")
-	if code, _, said := run(t, over...); code != 1 || !strings.Contains(said, "end all of them first") {
+	if code, _, said := run(t, over...); code != 1 || !strings.Contains(said, "stop all nodes first") {
 		t.Errorf("restore below a node: exit code %d, %s", code, said)
 	}
 	n.Signal(t, syscall.SIGTERM)

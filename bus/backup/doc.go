@@ -1,12 +1,15 @@
-// Package backup writes an installation into a file while it runs, and makes it
-// anew from there, on the same servers or on others.
+// Package backup writes a running installation to a file and restores it, on the
+// same servers or on others.
 //
-// The file is a zip archive. It has a file for each stream, in the server's own
-// format for backups, with sequences and times as they were: registers,
-// checkpoints and log time rest on them. A manifest comes last, so that a file
-// that was not finished is none.
+// The file is a zip archive with one entry per stream, in the archive format of
+// nats-server 2.15. It preserves sequences and timestamps, on which membership
+// records, checkpoints and ingestion time depend. The manifest is written last, so
+// an unfinished file is never mistaken for a backup.
 //
-// What is restored is what a crash would have left at about the time when the
-// logs were read: owners go on from the checkpoints, and nothing that was
-// published before is published again.
+// A restored installation is in the state that a crash would have left at about the
+// time the logs were read: partition owners resume from their checkpoints, and no
+// transition is published twice.
+//
+// A restore succeeds, leaves the previous installation in place, or leaves a marker
+// on the servers that keeps nodes from starting. See [File.ReplaceWith].
 package backup

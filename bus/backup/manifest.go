@@ -2,19 +2,8 @@ package backup
 
 import (
 	"encoding/json"
-	"errors"
 	"time"
 )
-
-// ErrNoBackup is returned when a file is no backup, or not a whole one.
-var ErrNoBackup = errors.New("this is no whole backup")
-
-// ErrDamaged is returned when a part of a backup is not as it was written.
-var ErrDamaged = errors.New("the backup is damaged")
-
-// ErrNotEmpty is returned when there is something already where a backup is to be
-// restored.
-var ErrNotEmpty = errors.New("there is an installation already, or a part of one")
 
 const (
 	manifestName = "backup.json"
@@ -28,6 +17,8 @@ type Manifest struct {
 	Ended      time.Time `json:"ended"`
 	Partitions int       `json:"partitions"`
 	Streams    []Stream  `json:"streams"` // in the order in which they were read
+	// Partial marks the safety copy of an installation that already lacked streams.
+	Partial bool `json:"partial,omitempty"`
 }
 
 // Stream is one stream of a backup.
@@ -46,11 +37,23 @@ func (m *Manifest) Messages() (n uint64) {
 	return n
 }
 
-// Progress is how far a stream has been copied.
+// Progress reports how much of a stream has been copied.
 type Progress struct {
 	Stream   string
-	Done, Of uint64 // messages when a backup is written, bytes when it is restored
+	Done, Of uint64 // messages when a stream is saved, bytes otherwise
+	Phase    Phase  // empty while [Write] runs
 }
+
+// Phase is a step of a restore.
+type Phase string
+
+// The phases of a restore, in order. Only a replacement verifies and saves.
+const (
+	Verifying   Phase = "verifying"
+	Saving      Phase = "saving"
+	Restoring   Phase = "restoring"
+	RollingBack Phase = "rolling back"
+)
 
 // fileName is that of a stream in the archive.
 func fileName(stream string) string { return "streams/" + stream + ".s2" }

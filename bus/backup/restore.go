@@ -1,7 +1,7 @@
 package backup
 
 import (
-	"archive/zip"
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,226 +9,151 @@ import (
 	"io"
 	"time"
 
-	"github.com/nats-io/nats.go"
-
 	"github.com/usher-audiences/usher/bus"
 )
 
-// File is a backup.
-type File struct {
-	Manifest Manifest
-
-	zip *zip.ReadCloser
-}
-
-// Open opens a backup and reads all of it, so that a damaged one changes nothing. The
-// error wraps [ErrNoBackup] if the file is none, or [ErrDamaged].
-func Open(path string) (*File, error) {
-	z, err := zip.OpenReader(path)
-	if errors.Is(err, zip.ErrFormat) {
-		return nil, fmt.Errorf("%s: %w", path, ErrNoBackup)
+// Restore restores the backup onto servers that have no installation and reports its
+// progress. It needs a node's credentials.
+//
+// The error wraps [ErrUnchanged] with a cause such as [ErrNotEmpty], [bus.ErrMapping],
+// [bus.ErrServerVersion] or nats.ErrPermissionViolation, or else [ErrUnfinished].
+func (f *File) Restore(ctx context.Context, conn *bus.Conn, tell func(Progress)) error {
+	r := newRestorer(f, conn, tell)
+	parts, err := r.inspect(ctx)
+	if err == nil && len(parts) > 0 {
+		err = fmt.Errorf("%w (stream %s)", ErrNotEmpty, parts[0])
 	}
 	if err != nil {
+		return fmt.Errorf("%w: %w", ErrUnchanged, err)
+	}
+	return r.restoreEmpty(ctx)
+}
+
+// restorer restores one file over one connection.
+type restorer struct {
+	file      *File
+	conn      *bus.Conn
+	tell      func(Progress)
+	clustered bool
+}
+
+func newRestorer(f *File, conn *bus.Conn, tell func(Progress)) *restorer {
+	if tell == nil {
+		tell = func(Progress) {}
+	}
+	return &restorer{file: f, conn: conn, tell: tell, clustered: conn.NATS().ConnectedClusterName() != ""}
+}
+
+// inspect makes the checks that write nothing and returns the installation's streams.
+func (r *restorer) inspect(ctx context.Context) (parts []string, err error) {
+	if err := checkPermission(r.conn.NATS()); err != nil {
 		return nil, err
 	}
-	f := &File{zip: z}
-	manifest, err := z.Open(manifestName)
-	if err == nil {
-		err = errors.Join(json.NewDecoder(manifest).Decode(&f.Manifest), manifest.Close())
+	if err := r.conn.CheckServerVersion(); err != nil {
+		return nil, err
 	}
-	if err != nil || f.Manifest.Format != format {
-		return nil, errors.Join(fmt.Errorf("%s: %w", path, ErrNoBackup), err, z.Close())
-	}
-	for _, part := range z.File {
-		if err := check(part); err != nil {
-			return nil, errors.Join(fmt.Errorf("%s: %w: %s: %w", path, ErrDamaged, part.Name, err), z.Close())
+	if !r.file.Manifest.Partial { // it may lack logs
+		if err := r.conn.CheckMapping(ctx, r.file.Manifest.Partitions); err != nil {
+			return nil, err
 		}
 	}
-	return f, nil
+	return r.conn.Parts(ctx)
 }
 
-// check reads a part to its end, where its checksum is compared.
-func check(part *zip.File) error {
-	r, err := part.Open()
-	if err != nil {
-		return err
+// restoreEmpty restores where there is nothing to save. After a failure it deletes the
+// partial streams and leaves the marker, so that no node starts an empty installation.
+func (r *restorer) restoreEmpty(ctx context.Context) error {
+	if err := r.begin(ctx, ""); err != nil {
+		return fmt.Errorf("%w: %w", ErrUnfinished, err)
 	}
-	_, err = io.Copy(io.Discard, r)
-	return errors.Join(err, r.Close())
+	if err := r.overwrite(ctx, r.file, Restoring); err != nil {
+		return errors.Join(fmt.Errorf("%w: %w", ErrUnfinished, err), r.conn.Uninstall(context.WithoutCancel(ctx)))
+	}
+	return r.commit(context.WithoutCancel(ctx))
 }
 
-// Close closes the file.
-func (f *File) Close() error { return f.zip.Close() }
-
-const (
-	apiRestore = "$JS.API.STREAM.RESTORE."
-	// chunkMax is how much is sent at a time; a server takes at least a
-	// megabyte.
-	chunkMax = 512 << 10
-	// answerMax is how long the server may take for a part of a stream, and
-	// for its end: in a cluster it then brings up the other replicas.
-	answerMax = 10 * time.Minute
-	// heardMax is how often a part is sent to nobody, and heardPause how long
-	// apart.
-	heardMax   = 100
-	heardPause = 50 * time.Millisecond
-)
-
-// Restore makes the installation anew where there is none, and tells how far it
-// is. Only a node's credentials permit it. The installation's own record comes
-// last, so that nobody starts on a part. The error wraps [ErrNotEmpty],
-// [bus.ErrMapping], or [nats.ErrPermissionViolation] if these credentials may
-// not; then nothing was changed.
-func (f *File) Restore(ctx context.Context, conn *bus.Conn, tell func(Progress)) error {
-	if err := f.fits(ctx, conn); err != nil {
-		return err
-	}
-	return f.restore(ctx, conn, tell)
+// begin sets the marker that keeps nodes from starting.
+func (r *restorer) begin(ctx context.Context, detail string) error {
+	note := "started at " + time.Now().UTC().Format(time.RFC3339) + detail
+	return r.conn.Restoration().Begin(context.WithoutCancel(ctx), note, r.replicas(r.file))
 }
 
-func (f *File) restore(ctx context.Context, conn *bus.Conn, tell func(Progress)) error {
-	parts, err := conn.Parts(ctx)
-	if err != nil {
+// overwrite deletes the installation's streams and creates those of a file. The logs
+// stay paused, so that they acknowledge no event that a rollback would delete.
+func (r *restorer) overwrite(ctx context.Context, f *File, phase Phase) error {
+	if err := r.conn.Uninstall(context.WithoutCancel(ctx)); err != nil { // an abandoned delete could hit a restored stream
 		return err
 	}
-	if len(parts) > 0 {
-		return fmt.Errorf("%w: the stream %s", ErrNotEmpty, parts[0])
-	}
-	clustered := conn.NATS().ConnectedClusterName() != ""
 	for i := range f.Manifest.Streams {
 		s := &f.Manifest.Streams[i]
-		if err := f.stream(ctx, conn, s, clustered, tell); err != nil {
+		config, err := r.config(s)
+		if err == nil {
+			if isLog(s.Name) {
+				config["subjects"] = r.conn.Restoration().PausedSubjects(s.Name)
+			}
+			err = upload(ctx, r.conn.NATS(), s.Name, config, func(to io.Writer) error { return r.read(f, s, phase, to, copyRaw) })
+		}
+		if err != nil {
 			return fmt.Errorf("restore %s: %w", s.Name, err)
 		}
 	}
-	replicas := 0 // as they were
-	if !clustered {
-		replicas = 1
-	}
-	_, err = conn.Install(ctx, bus.Installation{Replicas: replicas})
-	return err
+	return r.conn.Restoration().CreateClusterBuckets(ctx, r.replicas(f))
 }
 
-// Replace is [File.Restore] where there may be an installation, which it deletes. No node may
-// run on it.
-func (f *File) Replace(ctx context.Context, conn *bus.Conn, tell func(Progress)) error {
-	if err := f.fits(ctx, conn); err != nil {
-		return err
+// commit opens the restored installation to producers and nodes. There is no rollback
+// from here on, because the logs accept events.
+func (r *restorer) commit(ctx context.Context) error {
+	if err := r.reopen(ctx); err != nil {
+		return fmt.Errorf("%w: %w", ErrUnfinished, err)
 	}
-	if err := conn.Uninstall(ctx); err != nil {
-		return err
+	if r.file.Manifest.Partial {
+		return nil
 	}
-	return f.restore(ctx, conn, tell)
-}
-
-// fits checks what can be known of the servers before anything is deleted or written.
-func (f *File) fits(ctx context.Context, conn *bus.Conn) error {
-	if err := permitted(conn.NATS()); err != nil {
-		return err
-	}
-	return conn.CheckMapping(ctx, f.Manifest.Partitions)
-}
-
-// permitted asks for nothing. A server does not answer what it refuses to permit: it says so
-// beside, and before the answer to the ping that is sent after it.
-func permitted(nc *nats.Conn) error {
-	if err := nc.Publish(apiRestore+"nothing", nil); err != nil {
-		return err
-	}
-	if err := nc.FlushTimeout(answerMax); err != nil {
-		return err
-	}
-	if err := nc.LastError(); errors.Is(err, nats.ErrPermissionViolation) {
-		return err
+	if _, err := r.conn.Install(ctx, bus.Installation{Replicas: r.replicas(r.file)}); err != nil {
+		return fmt.Errorf("all streams are restored, but checking the installation failed: %w", err)
 	}
 	return nil
 }
 
-func (f *File) stream(ctx context.Context, conn *bus.Conn, s *Stream, clustered bool, tell func(Progress)) error {
-	var config map[string]any
-	if err := json.Unmarshal(s.Config, &config); err != nil {
+func (r *restorer) reopen(ctx context.Context) error {
+	if err := r.conn.Restoration().ResumeLogs(ctx); err != nil {
 		return err
 	}
-	if !clustered {
+	return r.conn.Restoration().End(ctx)
+}
+
+// replicas is the number of replicas that a file's streams get on these servers.
+func (r *restorer) replicas(f *File) int {
+	if !r.clustered {
+		return 1
+	}
+	return max(f.Manifest.Streams[0].settings().Replicas, 1)
+}
+
+// config returns a stream's configuration for these servers.
+func (r *restorer) config(s *Stream) (config streamConfig, err error) {
+	decoder := json.NewDecoder(bytes.NewReader(s.Config))
+	decoder.UseNumber()
+	if err := decoder.Decode(&config); err != nil || config == nil {
+		return nil, errors.Join(fmt.Errorf("%w: invalid stream configuration", ErrDamaged), err)
+	}
+	if !r.clustered {
 		config["num_replicas"] = 1
 	}
-	file, err := f.zip.Open(fileName(s.Name))
+	return config, nil
+}
+
+// read passes a stream's archive to transfer and reports the progress.
+func (r *restorer) read(f *File, s *Stream, phase Phase, to io.Writer, transfer func(io.Writer, io.Reader) error) error {
+	entry, err := f.zip.Open(fileName(s.Name))
 	if err != nil {
 		return err
 	}
-	defer func() { _ = file.Close() }() // it was only read
-	to := sender{conn: conn}
-	if err := to.begin(ctx, s.Name, config); err != nil {
-		return err
-	}
-	buffer, sent := make([]byte, chunkMax), uint64(0)
-	for {
-		n, err := io.ReadFull(file, buffer)
-		if n > 0 {
-			if err := to.send(ctx, buffer[:n]); err != nil {
-				return err
-			}
-			sent += uint64(n)
-			tell(Progress{Stream: s.Name, Done: sent, Of: uint64(s.Bytes)})
-		}
-		switch {
-		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-			return to.send(ctx, nil)
-		case err != nil:
-			return err
-		}
-	}
+	from := &progressReader{from: entry, tell: r.tell, at: Progress{Stream: s.Name, Of: uint64(s.Bytes), Phase: phase}}
+	return errors.Join(transfer(to, from), entry.Close())
 }
 
-// sender gives a stream to the server, which says where it wants it.
-type sender struct {
-	conn *bus.Conn
-	to   string
-}
-
-func (s *sender) begin(ctx context.Context, stream string, config map[string]any) error {
-	body, err := json.Marshal(map[string]any{"config": config, "state": struct{}{}})
-	if err != nil {
-		return err
-	}
-	var answer struct {
-		Deliver string `json:"deliver_subject"`
-	}
-	err = s.ask(ctx, apiRestore+stream, body, &answer)
-	s.to = answer.Deliver
+func copyRaw(to io.Writer, from io.Reader) error {
+	_, err := io.Copy(to, from)
 	return err
-}
-
-func (s *sender) send(ctx context.Context, part []byte) error { return s.ask(ctx, s.to, part, nil) }
-
-// ask sends a request and reads the answer, which is empty if all is well and
-// there is nothing to say.
-func (s *sender) ask(ctx context.Context, to string, body []byte, into any) error {
-	ctx, cancel := context.WithTimeout(ctx, answerMax)
-	defer cancel()
-	m, err := s.conn.NATS().RequestWithContext(ctx, to, body)
-	// Where the server wants a stream is told to the others of a cluster a moment
-	// after it is told here.
-	for attempts := 0; errors.Is(err, nats.ErrNoResponders) && attempts < heardMax; attempts++ {
-		time.Sleep(heardPause)
-		m, err = s.conn.NATS().RequestWithContext(ctx, to, body)
-	}
-	if err != nil || len(m.Data) == 0 {
-		return err
-	}
-	var refused struct {
-		Error *struct {
-			Description string `json:"description"`
-		} `json:"error"`
-	}
-	if err := json.Unmarshal(m.Data, &refused); err != nil {
-		return err
-	}
-	if refused.Error != nil {
-		return errors.New(refused.Error.Description)
-	}
-	if into == nil {
-		return nil
-	}
-	return json.Unmarshal(m.Data, into)
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/klauspost/compress/s2"
@@ -16,24 +17,33 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// Write writes the installation into a file, and tells how far it is. Whoever may
-// read the streams may do it, so an operator may.
+// Write writes a backup of a running installation and reports its progress. It only
+// reads streams, so an operator's credentials are enough.
 func Write(ctx context.Context, conn *bus.Conn, to io.Writer, tell func(Progress)) (*Manifest, error) {
 	inst, err := conn.Installation(ctx)
 	if err != nil {
 		return nil, err
 	}
+	m := &Manifest{Partitions: inst.Partitions}
+	if err := write(ctx, conn, to, m, bus.Streams(inst.Partitions), tell); err != nil {
+		return nil, err
+	}
+	return m, nil
+}
+
+// write writes the named streams in order and completes the manifest.
+func write(ctx context.Context, conn *bus.Conn, to io.Writer, m *Manifest, names []string, tell func(Progress)) error {
 	w := &writer{conn: conn, zip: zip.NewWriter(to), tell: tell, ends: make(map[string]bus.StreamState)}
-	m := &Manifest{Format: format, Begun: time.Now().UTC(), Partitions: inst.Partitions}
-	for _, name := range bus.Streams(inst.Partitions) {
-		if name == subject.LogStream(0) {
-			if err := w.noteEnds(ctx, inst.Partitions); err != nil {
-				return nil, err
+	m.Format, m.Begun = format, time.Now().UTC()
+	for _, name := range names {
+		if isLog(name) && len(w.ends) == 0 {
+			if err := w.noteEnds(ctx, names); err != nil {
+				return err
 			}
 		}
 		s, err := w.stream(ctx, name)
 		if err != nil {
-			return nil, fmt.Errorf("back up %s: %w", name, err)
+			return fmt.Errorf("back up %s: %w", name, err)
 		}
 		m.Streams = append(m.Streams, s)
 	}
@@ -45,7 +55,7 @@ func Write(ctx context.Context, conn *bus.Conn, to io.Writer, tell func(Progress
 	if err == nil {
 		err = w.zip.Close()
 	}
-	return m, err
+	return err
 }
 
 type writer struct {
@@ -55,24 +65,31 @@ type writer struct {
 	ends map[string]bus.StreamState // of the logs
 }
 
-// noteEnds asks where all logs end at one time. What people did before they
-// signed in passes from log to log, so that one that was read further than the
-// others would know of what those do not.
-func (w *writer) noteEnds(ctx context.Context, partitions int) error {
-	for p := range partitions {
-		name := subject.LogStream(p)
+// noteEnds records where all logs end at one moment. An identity merge moves history
+// from one log to another, so a log that was copied further than the others would
+// refer to messages that they lack.
+func (w *writer) noteEnds(ctx context.Context, names []string) error {
+	for _, name := range names {
+		if !isLog(name) {
+			continue
+		}
 		state, err := w.conn.StreamState(ctx, name)
 		if err != nil {
-			return err
+			return fmt.Errorf("back up %s: %w", name, err)
 		}
 		w.ends[name] = state
 	}
 	return nil
 }
 
+// isLog reports whether a stream of an installation is a partition's log.
+func isLog(stream string) bool {
+	return strings.HasPrefix(stream, strings.TrimSuffix(subject.LogStream(0), "0"))
+}
+
 func (w *writer) stream(ctx context.Context, name string) (Stream, error) {
-	state, isLog := w.ends[name]
-	if !isLog {
+	state, noted := w.ends[name]
+	if !noted {
 		var err error
 		if state, err = w.conn.StreamState(ctx, name); err != nil {
 			return Stream{}, err
@@ -94,7 +111,7 @@ func (w *writer) stream(ctx context.Context, name string) (Stream, error) {
 		w.tell(Progress{Stream: name, Done: out.Messages, Of: max(state.Messages, out.Messages)})
 		return a.message(m)
 	}
-	if isLog || name == subject.StreamTransitions { // a register keeps its last 64
+	if noted || name == subject.StreamTransitions { // a register keeps its last 64
 		err = w.conn.CopyTo(ctx, name, state.Last, each)
 	} else {
 		err = w.conn.Copy(ctx, name, each)

@@ -18,17 +18,16 @@ func newBackup(con *console) *cobra.Command {
 	var flags access
 	cmd := &cobra.Command{
 		Use:   "backup FILE",
-		Short: "Write everything into one file, while it runs",
-		Long: `Write the whole installation into FILE: events, sessions, memberships,
-definitions, and where durable consumers are. Nodes and producers go on
-meanwhile. ` + "`usher restore`" + ` makes an installation of it, here or elsewhere.
+		Short: "Back up a running installation to one file",
+		Long: `Write the whole installation to FILE: events, user state, memberships,
+definitions, write keys, accounts and the positions of durable consumers. Nodes
+and producers keep running. 'usher restore' reads the file.
 
-What is restored is as after a crash at about the time when this command reads
-the logs: nobody is lost, and no transition is published twice. FILE appears
-when it is whole. Whoever has it can read everything that users did, also those
-who are forgotten later.
+The backup is crash-consistent as of the moment the logs are read. FILE appears
+only when it is complete. It contains personal data, including that of users
+who are erased later, so only its owner can read it.
 
-On separate NATS servers an operator may do it.`,
+On external NATS servers, an operator's credentials are enough.`,
 		Example: `  usher backup usher-monday.zip
   usher backup --nats nats://n1:4222 --user operator --password "$PASSWORD" usher-monday.zip`,
 		Args: cobra.ExactArgs(1),
@@ -41,8 +40,12 @@ On separate NATS servers an operator may do it.`,
 }
 
 func writeBackup(ctx context.Context, con *console, flags access, path string) error {
-	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
-		return &problem{fmt.Errorf("%s is there already", path), "choose another name; a backup never takes the place of one"}
+	_, err := os.Stat(path)
+	if err == nil {
+		return &problem{fmt.Errorf("%s already exists", path), "choose another name: a backup never overwrites a file"}
+	}
+	if !errors.Is(err, fs.ErrNotExist) {
+		return err
 	}
 	conn, err := flags.bus(ctx)
 	if err != nil {
@@ -55,7 +58,7 @@ func writeBackup(ctx context.Context, con *console, flags access, path string) e
 		return err
 	}
 	begun := time.Now()
-	m, err := backup.Write(ctx, conn, file, newCopying(con, "messages"))
+	m, err := backup.Write(ctx, conn, file, newCopying(con))
 	if err == nil {
 		err = file.Sync()
 	}
@@ -63,7 +66,7 @@ func writeBackup(ctx context.Context, con *console, flags access, path string) e
 		err = os.Rename(part, path)
 	}
 	if bus.Passes(err) {
-		err = &problem{err, "the servers did not answer in time, as when one has just ended: try again; no part of this backup is left"}
+		err = &problem{err, "the servers did not respond in time, perhaps during a failover: try again (the partial file was removed)"}
 	}
 	if err != nil {
 		return errors.Join(err, os.Remove(part))
@@ -73,16 +76,33 @@ func writeBackup(ctx context.Context, con *console, flags access, path string) e
 		size += m.Streams[i].Bytes
 	}
 	con.print("%s: %s in %d streams, %.1f MB, in %v", path, count(m.Messages(), "message"), len(m.Streams), float64(size)/1e6, time.Since(begun).Round(time.Millisecond))
+	if err := conn.CheckServerVersion(); err != nil {
+		con.say("warning: these servers cannot restore this backup: %v", err)
+	}
 	return nil
 }
 
-// newCopying says now and then how far a copy is.
-func newCopying(con *console, what string) func(backup.Progress) {
-	last := time.Now()
+// newCopying returns a callback that announces each phase and reports progress periodically.
+func newCopying(con *console) func(backup.Progress) {
+	phases := map[backup.Phase]string{
+		backup.Verifying:   "verifying that the servers accept the backup",
+		backup.Saving:      "saving the current installation",
+		backup.Restoring:   "restoring the backup",
+		backup.RollingBack: "rolling back to the previous installation; do not interrupt",
+	}
+	last, phase := time.Now(), backup.Phase("")
 	return func(p backup.Progress) {
+		if p.Phase != phase {
+			phase = p.Phase
+			con.say("%s", phases[phase])
+		}
+		unit := "bytes"
+		if phase == "" || phase == backup.Saving {
+			unit = "messages"
+		}
 		if now := time.Now(); now.Sub(last) >= plainInterval {
 			last = now
-			con.say("%s: %d of %d %s", p.Stream, p.Done, p.Of, what)
+			con.say("%s: %d of %d %s", p.Stream, p.Done, p.Of, unit)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -22,113 +23,191 @@ type restoreFlags struct {
 	access
 	data    string
 	replace bool
+	save    string
 }
 
 func newRestore(con *console) *cobra.Command {
 	var flags restoreFlags
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
-		Short: "Make an installation of a backup",
-		Long: `Make an installation of the FILE that ` + "`usher backup`" + ` wrote, where there is
-none yet: in a new directory for ` + "`usher serve --data`" + `, or on separate NATS
-servers, which may be others than before. Start the nodes when it has ended.
+		Short: "Restore an installation from a backup",
+		Long: `Restore a FILE written by 'usher backup', either into a new directory for
+'usher serve --data' or onto external NATS servers (2.15 or later, with the
+nodes' credentials). Start the nodes afterwards.
 
-What was stored after the backup is lost. Producers can send it again: events
-that the backup has count once, by their messageId. Exits that are due by now
-come at once.
+Everything stored after the backup is lost, and write keys revoked or accounts
+removed since then work again. Producers can resend events: those already in the
+backup are deduplicated by messageId. Overdue exits are published at once.
 
-Separate servers take it from the nodes' user only. With --replace the
-installation that is there is deleted first: the way back when all nodes have
-ended.`,
+--replace overwrites an existing installation; stop all nodes first. It verifies
+that the servers accept the backup, saves the current installation to a file,
+and rolls back to that file if the restore fails or is interrupted.`,
 		Example: `  usher restore usher-monday.zip --data ./usher-data
   usher restore usher-monday.zip --nats nats://n1:4222 --user usher --password "$PASSWORD"`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if (flags.data != "") == cmd.Flags().Changed("nats") {
-				return usagef("restore to where? --data DIR for `usher serve`, or --nats URL for separate servers")
+				return usagef("give exactly one target: --data DIR for `usher serve`, or --nats URL for external servers")
 			}
 			if flags.data != "" && flags.replace {
-				return usagef("--replace is for separate servers; give --data another directory")
+				return usagef("--replace needs --nats; with --data, restore into a new directory")
+			}
+			if flags.save != "" && !flags.replace {
+				return usagef("--save needs --replace")
 			}
 			return restore(cmd.Context(), con, flags, args[0])
 		},
 	}
 	flags.addClientFlags(cmd)
-	cmd.Flags().Lookup("nats").DefValue = "" // it is this or --data
-	cmd.Flags().BoolVar(&flags.replace, "replace", false, "with --nats: delete the installation that is there, with all that it has stored")
-	cmd.Flags().StringVar(&flags.data, "data", "", "new `DIR` for the embedded server of `usher serve`")
-	instead(cmd.Flags(), []string{"nats", "replace"}, []string{"data"})
+	f := cmd.Flags()
+	f.Lookup("nats").DefValue = "" // either this or --data is required
+	f.BoolVar(&flags.replace, "replace", false, "with --nats: replace the existing installation and all of its data")
+	f.StringVar(&flags.save, "save", "", "with --replace: new `FILE` for the safety copy; by default next to the backup")
+	f.StringVar(&flags.data, "data", "", "new `DIR` for the embedded server of 'usher serve'")
+	instead(f, []string{"nats", "replace", "save"}, []string{"data"})
 	return cmd
 }
 
 func restore(ctx context.Context, con *console, flags restoreFlags, path string) error {
 	file, err := backup.Open(path)
 	if errors.Is(err, backup.ErrNoBackup) {
-		return &problem{err, "`usher backup` writes them; one that was interrupted ends in .part and is of no use"}
+		return &problem{err, "use a file written by `usher backup`; a .part file is an interrupted backup and cannot be restored"}
 	}
 	if errors.Is(err, backup.ErrDamaged) {
-		return &problem{err, "nothing was changed; take another copy of it, or another backup"}
+		return &problem{err, "nothing was changed; use another copy or another backup"}
 	}
 	if err != nil {
 		return err
 	}
-	defer func() { _ = file.Close() }() // it is only read
+	defer func() { _ = file.Close() }() // read only
 	begun := time.Now()
 	if flags.data != "" {
 		err = restoreInto(ctx, con, file, flags.data)
 	} else {
-		err = restoreOn(ctx, con, file, flags)
-	}
-	if errors.Is(err, backup.ErrNotEmpty) {
-		return &problem{err, "a backup is restored as a whole, where there is nothing yet: another directory, or other servers; with --nats --replace deletes what is there"}
+		err = restoreOn(ctx, con, file, flags, path)
 	}
 	if err != nil {
+		err = explainRestore(err)
+		if ctx.Err() != nil { // an interruption is not reported otherwise
+			con.say("usher: %v", err)
+			return context.Cause(ctx)
+		}
 		return err
 	}
-	con.print("%s of %s restored in %v", count(file.Manifest.Messages(), "message"),
+	con.print("restored %s from the backup of %s in %v", count(file.Manifest.Messages(), "message"),
 		file.Manifest.Ended.Local().Format(time.DateTime), time.Since(begun).Round(time.Millisecond))
+	if file.Manifest.Partial {
+		con.say("warning: this file is the safety copy of an incomplete installation; `usher serve` names the missing streams")
+	}
 	return nil
 }
 
-// restoreOn restores on separate servers.
-func restoreOn(ctx context.Context, con *console, file *backup.File, flags restoreFlags) error {
+// explainRestore adds the remedy for a failed restore.
+func explainRestore(err error) error {
+	switch {
+	case errors.Is(err, nats.ErrPermissionViolation):
+		return &problem{err, "only the nodes' user may restore, as in deploy/nats/nodes.conf"}
+	case errors.Is(err, backup.ErrUnfinished):
+		return &problem{err, "nodes refuse to start until a restore succeeds: fix the cause and restore again (docs/backup.md)"}
+	case errors.Is(err, backup.ErrRolledBack):
+		return &problem{err, "the previous installation is back in place, and nodes can start on it"}
+	case errors.Is(err, context.Canceled):
+		return err
+	case errors.Is(err, backup.ErrNotEmpty):
+		return &problem{err, "restore onto empty servers, or add --replace to overwrite this installation"}
+	case errors.Is(err, backup.ErrTrial):
+		return &problem{err, "if storage is short, free disk space or raise max_file_store: the trial needs room for the backup's largest stream beside the installation"}
+	case errors.Is(err, backup.ErrSave):
+		return &problem{err, "--save FILE chooses another location for the safety copy"}
+	default:
+		return err
+	}
+}
+
+// restoreOn restores onto external servers.
+func restoreOn(ctx context.Context, con *console, file *backup.File, flags restoreFlags, path string) error {
 	conn, err := flags.bus(ctx)
 	if err != nil {
 		return flags.explain(err)
 	}
 	defer conn.Close()
-	into := file.Restore
 	if flags.replace {
-		if _, err := node.Status(ctx, conn.NATS()); !errors.Is(err, node.ErrNobody) {
-			return &problem{errors.Join(errors.New("nodes are running on this installation"), err), "end all of them first: what they have in memory would go into the restored one"}
+		err = replace(ctx, con, conn, file, safetyPath(flags.save, path))
+	} else {
+		err = file.Restore(ctx, conn, newCopying(con))
+	}
+	if err != nil {
+		return err
+	}
+	ctx = context.WithoutCancel(ctx) // the restore has succeeded
+	reportCredentials(ctx, con, conn)
+	if inst, err := conn.Installation(ctx); err == nil && inst.Replicas == 1 && conn.NATS().ConnectedClusterName() != "" {
+		con.say("the backup has one replica, so each stream is on one server only: start a node with --replicas 3 to replicate them")
+	}
+	return nil
+}
+
+func replace(ctx context.Context, con *console, conn *bus.Conn, file *backup.File, save string) error {
+	err := file.ReplaceWith(ctx, conn, backup.ReplaceOptions{SavePath: save, Progress: newCopying(con), CheckIdle: func(ctx context.Context) error {
+		switch _, err := node.Status(ctx, conn.NATS()); {
+		case errors.Is(err, node.ErrNobody):
+			return nil
+		case ctx.Err() != nil:
+			return ctx.Err()
+		default:
+			return &problem{errors.Join(errors.New("nodes are running on this installation"), err), "stop all nodes first: they would write their in-memory state into the restored installation"}
 		}
-		into = file.Replace
-	}
-	err = into(ctx, conn, newCopying(con, "bytes"))
-	switch {
-	case errors.Is(err, nats.ErrPermissionViolation):
-		return &problem{err, "only the nodes' user may restore, as in deploy/nats/nodes.conf"}
-	case errors.Is(err, bus.ErrMapping):
-		return fmt.Errorf("the backup does not fit these servers, and nothing was changed: %w", err)
-	case err != nil:
-		return flags.explain(err)
-	}
-	inst, err := conn.Installation(ctx)
-	if err == nil && inst.Replicas == 1 && conn.NATS().ConnectedClusterName() != "" {
-		con.say("everything is stored on one server of the cluster only, as the backup has it: start a node with --replicas 3, which changes every stream")
+	}})
+	if _, missing := os.Stat(save); missing == nil && !errors.Is(err, backup.ErrUnchanged) {
+		con.say("the previous installation is saved in %s; it contains personal data, so delete it when you no longer need it", save)
 	}
 	return err
 }
 
-// restoreInto runs an embedded server on a new directory for as long as it takes, and
-// leaves it empty if it fails.
+// safetyPath returns the given path, or a new name next to the backup, or one in the
+// temporary directory if the backup is on read-only storage.
+func safetyPath(given, backupPath string) string {
+	if given != "" {
+		return given
+	}
+	dir := filepath.Dir(backupPath)
+	if probe, err := os.CreateTemp(dir, ".usher-"); err != nil || errors.Join(probe.Close(), os.Remove(probe.Name())) != nil {
+		dir = os.TempDir()
+	}
+	return filepath.Join(dir, "usher-before-restore-"+time.Now().UTC().Format("20060102-150405.000")+".zip")
+}
+
+// reportCredentials warns that write keys and accounts are those of the backup, and names them.
+func reportCredentials(ctx context.Context, con *console, conn *bus.Conn) {
+	con.say("credentials are as they were in the backup: write keys and look-up tokens revoked since then work again, and so do removed accounts and old passwords")
+	if keys, err := conn.WriteKeys().List(ctx); err == nil {
+		for i := range keys {
+			con.say("  write key  %s", oneLine(keys[i].Name))
+		}
+	}
+	if accounts, err := conn.Accounts().List(ctx); err == nil {
+		for i := range accounts {
+			con.say("  account    %s", oneLine(accounts[i].Name))
+		}
+	}
+	con.say("review them with `usher keys`, `usher tokens` and `usher accounts`")
+}
+
+// failedRestoreFile is all that a failed restore leaves in a data directory. A node
+// refuses a directory that has files but no installation; the next restore accepts it.
+const failedRestoreFile = "RESTORE-FAILED"
+
+// restoreInto restores into a new data directory, through an embedded server.
 func restoreInto(ctx context.Context, con *console, file *backup.File, data string) (err error) {
-	found, err := os.ReadDir(data)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	found, err := dataEntries(data)
+	if err != nil {
 		return err
 	}
 	if len(found) > 0 {
-		return &problem{fmt.Errorf("%s is not empty: %s is in it", data, found[0].Name()), "a backup is restored as a whole, into a new directory"}
+		return &problem{fmt.Errorf("%s is not empty: it contains %s", data, found[0].Name()), "restore into a new or empty directory"}
+	}
+	if err := os.RemoveAll(filepath.Join(data, failedRestoreFile)); err != nil {
+		return err
 	}
 	log := newLogger(con, "text")
 	server, err := embedded.Start(embedded.Config{Data: data, Partitions: file.Manifest.Partitions, Logger: log})
@@ -138,7 +217,7 @@ func restoreInto(ctx context.Context, con *console, file *backup.File, data stri
 	defer func() {
 		failed := err != nil
 		if err = errors.Join(err, server.Shutdown()); failed {
-			err = errors.Join(err, empty(data))
+			err = errors.Join(err, discardRestore(data))
 		}
 	}()
 	conn, err := bus.Connect(ctx, bus.Config{InProcess: server.InProcess(), Logger: log})
@@ -146,12 +225,29 @@ func restoreInto(ctx context.Context, con *console, file *backup.File, data stri
 		return err
 	}
 	defer conn.Close()
-	return file.Restore(ctx, conn, newCopying(con, "bytes"))
+	if err := file.Restore(ctx, conn, newCopying(con)); err != nil {
+		return err
+	}
+	reportCredentials(context.WithoutCancel(ctx), con, conn)
+	return nil
 }
 
-// empty removes what is in a directory.
-func empty(dir string) error {
+// dataEntries lists a data directory, without the entries that a restore ignores.
+func dataEntries(dir string) ([]os.DirEntry, error) {
 	found, err := os.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return slices.DeleteFunc(found, func(e os.DirEntry) bool { return e.Name() == failedRestoreFile || e.Name() == "lost+found" }), err
+}
+
+// discardRestore replaces a partly restored directory's contents with failedRestoreFile,
+// which is empty so that it fits on a full disk.
+func discardRestore(dir string) error {
+	if err := os.WriteFile(filepath.Join(dir, failedRestoreFile), nil, 0o600); err != nil {
+		return err // the partial streams stay, and their marker keeps nodes from starting
+	}
+	found, err := dataEntries(dir)
 	for _, entry := range found {
 		err = errors.Join(err, os.RemoveAll(filepath.Join(dir, entry.Name())))
 	}

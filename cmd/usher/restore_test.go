@@ -9,16 +9,19 @@ import (
 	"testing"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/backup"
 	"github.com/usher-audiences/usher/bus/embedded"
 )
 
-// TestRestoreLeavesNoHalf: after a backup that cannot be restored the next one goes into
-// the same directory, and with --replace on the same servers.
+// TestRestoreLeavesNoHalf: after a failed restore no node starts, and the next restore
+// into the same directory or onto the same servers succeeds.
 func TestRestoreLeavesNoHalf(t *testing.T) {
 	t.Parallel()
 	i := serveForTest(t)
 	dir := t.TempDir()
 	good, damaged, wrong := filepath.Join(dir, "good.zip"), filepath.Join(dir, "damaged.zip"), filepath.Join(dir, "wrong.zip")
+	mustRun(t, "keys", "create", "leaked", "--nats", i.url)
+	mustRun(t, "accounts", "create", "former", "--nats", i.url)
 	mustRun(t, "backup", good, "--nats", i.url)
 	text, err := os.ReadFile(good)
 	if err != nil {
@@ -33,17 +36,28 @@ func TestRestoreLeavesNoHalf(t *testing.T) {
 	wantNamed(t, []nonsense{
 		{"restore " + damaged + " --data " + data, exitFailed, "the backup is damaged"},
 		{"restore " + wrong + " --data " + data, exitFailed, "restore TRANSITIONS"},
-		{"restore " + good + " --data " + dir, exitFailed, "is not empty: damaged.zip is in it"},
+		{"serve --http= --listen 127.0.0.1:0 --data " + data, exitFailed, failedRestoreFile},
+		{"restore " + good + " --data " + dir, exitFailed, "is not empty"},
 	})
-	mustRun(t, "restore", good, "--data", data)
+	_, said := mustRun(t, "restore", good, "--data", data)
+	if strings.Contains(said, "WARN") || !strings.Contains(said, "revoked") || !strings.Contains(said, "leaked") || !strings.Contains(said, "former") {
+		t.Errorf("want a notice that names the key and the account, and no warning:\n%s", said)
+	}
 
 	url := natsForTest(t, 2)
 	wantNamed(t, []nonsense{
 		{"restore " + wrong + " --nats " + url, exitFailed, "restore TRANSITIONS"},
-		{"serve --http= --nats " + url, exitFailed, "`usher restore FILE --nats URL --replace`, also where a restoration broke off"},
-		{"restore " + good + " --nats " + url, exitFailed, "--replace deletes what is there"},
+		{"serve --http= --nats " + url, exitFailed, bus.ErrRestoreIncomplete.Error()},
+	})
+	mustRun(t, "restore", good, "--nats", url)
+	wantNamed(t, []nonsense{
+		{"restore " + good + " --nats " + url, exitFailed, "--replace"},
+		{"restore " + wrong + " --replace --nats " + url, exitFailed, backup.ErrUnchanged.Error()},
 	})
 	mustRun(t, "restore", good, "--nats", url, "--replace")
+	if saved, err := filepath.Glob(filepath.Join(dir, "usher-before-restore-*.zip")); err != nil || len(saved) != 1 {
+		t.Errorf("safety copies = %v, %v; want one", saved, err)
+	}
 }
 
 // TestRestoreChecksMapping: a backup of two partitions changes nothing on a server that maps

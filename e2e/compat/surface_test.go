@@ -113,7 +113,7 @@ func statuses(t *testing.T, usher artifact) map[string]int {
 	}
 	try(http.MethodGet, n.http, "", "", `/ /healthz /readyz /metrics /v1/audiences /v1/audiences/viewer
 		/v1/audiences/viewer/members /v1/audiences/viewer/members/ann /console/v1/audiences /console/live
-		/console/audiences /console/definition?audience=viewer /console/session /console/words /console/recipes`)
+		/console/audiences /console/definition?key=viewer /console/session /console/words /console/recipes`)
 	try(http.MethodPost, n.http, "", `{}`, `/v1/catalog /v1/cost /v1/doctor /v1/events /v1/preview /v1/sizes /v1/status
 		/console/check /console/change/apply /console/change/delete`)
 	try(http.MethodPost, n.http, "", `{"key": "ann"}`, `/v1/session /v1/timeline`)

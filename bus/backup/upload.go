@@ -1,0 +1,154 @@
+package backup
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+const (
+	apiRestore = "$JS.API.STREAM.RESTORE."
+	// chunkMax fits the default max_payload of 1 MB.
+	chunkMax = 512 << 10
+	// requestTimeout bounds the response to a chunk. finishTimeout bounds the last
+	// response, which a cluster sends after it has filled the other replicas.
+	requestTimeout = time.Minute
+	finishTimeout  = 10 * time.Minute
+	// In a cluster, the subject for chunks reaches the other servers shortly after the
+	// client learns it. Until then a request has no responders and is retried.
+	respondersAttemptsMax = 100
+	respondersPause       = 50 * time.Millisecond
+)
+
+// streamConfig is a stream's configuration as JSON fields, so that fields unknown to
+// the client library survive.
+type streamConfig map[string]any
+
+// checkPermission sends a restore request without a reply subject. The server reports
+// a denied publish asynchronously, before it answers the flush that follows.
+func checkPermission(nc *nats.Conn) error {
+	if err := nc.Publish(apiRestore+"nothing", nil); err != nil {
+		return err
+	}
+	if err := nc.FlushTimeout(requestTimeout); err != nil {
+		return err
+	}
+	if err := nc.LastError(); errors.Is(err, nats.ErrPermissionViolation) {
+		return err
+	}
+	return nil
+}
+
+// upload creates a stream from the archive that produce writes. If it fails or ctx
+// ends, the server has stopped writing when it returns, so the caller can delete the
+// partial stream.
+func upload(ctx context.Context, nc *nats.Conn, name string, config streamConfig, produce func(io.Writer) error) error {
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	config["name"] = name
+	body, err := json.Marshal(map[string]any{"config": config, "state": struct{}{}})
+	if err != nil {
+		return err
+	}
+	uncancelled := context.WithoutCancel(ctx)
+	to, err := request(uncancelled, nc, apiRestore+name, body, requestTimeout)
+	if err != nil {
+		return err
+	}
+	w := bufio.NewWriterSize(chunker(func(chunk []byte) error {
+		_, err := request(ctx, nc, to, chunk, requestTimeout)
+		return err
+	}), chunkMax)
+	if err = produce(w); err == nil {
+		err = w.Flush()
+	}
+	var refused *jetstream.APIError
+	switch {
+	case err == nil:
+		_, err = request(uncancelled, nc, to, nil, finishTimeout)
+	case !errors.As(err, &refused):
+		_, _ = request(uncancelled, nc, to, nil, requestTimeout) // aborts: the server reports a truncated archive
+	}
+	return err
+}
+
+// chunker is a writer that passes its input on in pieces of at most chunkMax.
+type chunker func(chunk []byte) error
+
+func (send chunker) Write(p []byte) (n int, err error) {
+	for n < len(p) {
+		end := min(n+chunkMax, len(p))
+		if err := send(p[n:end]); err != nil {
+			return n, err
+		}
+		n = end
+	}
+	return n, nil
+}
+
+// request sends one request of the restore protocol and returns the subject for chunks,
+// if the response names one. It gives up when the connection drops, because the
+// response is then lost.
+func request(ctx context.Context, nc *nats.Conn, to string, body []byte, timeout time.Duration) (deliver string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	dropped, watched := nc.StatusChanged(nats.RECONNECTING), make(chan struct{})
+	var lost bool
+	go func() {
+		defer close(watched)
+		select {
+		case <-dropped:
+			lost = true
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	m, err := nc.RequestWithContext(ctx, to, body)
+	for attempts := 0; errors.Is(err, nats.ErrNoResponders) && attempts < respondersAttemptsMax; attempts++ {
+		time.Sleep(respondersPause)
+		m, err = nc.RequestWithContext(ctx, to, body)
+	}
+	cancel()
+	<-watched
+	nc.RemoveStatusListener(dropped)
+	if err != nil && lost {
+		return "", nats.ErrDisconnected
+	}
+	if err != nil || len(m.Data) == 0 {
+		return "", err
+	}
+	var response struct {
+		Deliver string              `json:"deliver_subject"`
+		Error   *jetstream.APIError `json:"error"`
+	}
+	if err := json.Unmarshal(m.Data, &response); err != nil {
+		return "", fmt.Errorf("read the server's response: %w", err)
+	}
+	if response.Error != nil {
+		return "", response.Error
+	}
+	return response.Deliver, nil
+}
+
+// progressReader reports how much has been read.
+type progressReader struct {
+	from io.Reader
+	at   Progress
+	tell func(Progress)
+}
+
+func (r *progressReader) Read(p []byte) (int, error) {
+	n, err := r.from.Read(p)
+	if n > 0 {
+		r.at.Done += uint64(n)
+		r.tell(r.at)
+	}
+	return n, err
+}

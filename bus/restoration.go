@@ -1,0 +1,150 @@
+package bus
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/usher-audiences/usher/bus/subject"
+)
+
+var (
+	// ErrRestoreIncomplete is returned by [Conn.Install] while a restore is running
+	// and after one has failed without a rollback.
+	ErrRestoreIncomplete = errors.New("a restore is in progress or did not finish")
+	// ErrServerVersion is returned when nats-server is older than Usher supports.
+	ErrServerVersion = errors.New("unsupported nats-server version")
+)
+
+// restoreMarker is an empty stream that exists for the duration of a restore. It
+// is stored on the servers so that it outlives the restoring process.
+const restoreMarker = "USHER_RESTORE"
+
+// CheckServerVersion checks the server that the connection uses. The error wraps
+// [ErrServerVersion].
+func (c *Conn) CheckServerVersion() error {
+	if version := c.nc.ConnectedServerVersion(); !atLeast(version, majorNeeded, minorNeeded) {
+		return fmt.Errorf("%w: %s; upgrade to %d.%d or later", ErrServerVersion, version, majorNeeded, minorNeeded)
+	}
+	return nil
+}
+
+// Restoration holds the operations that keep nodes and producers away from an
+// installation while package backup replaces it. They need a node's credentials.
+type Restoration struct{ conn *Conn }
+
+// Restoration returns the operations of a restore.
+func (c *Conn) Restoration() *Restoration { return &Restoration{conn: c} }
+
+// Check returns an error that wraps [ErrRestoreIncomplete] between Begin and End.
+func (r *Restoration) Check(ctx context.Context) error {
+	var marker jetstream.Stream
+	err := r.retry(ctx, "check for an unfinished restore", func() (err error) {
+		marker, err = r.conn.js.Stream(ctx, restoreMarker)
+		return err
+	})
+	if isMissing(err) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return fmt.Errorf("%w (%s): wait for it, or run `usher restore FILE` again, with --replace on external servers or into an empty --data directory (docs/backup.md)",
+		ErrRestoreIncomplete, marker.CachedInfo().Config.Description)
+}
+
+// Begin makes nodes refuse to start until End, with note in their error. If an
+// earlier restore did not end, its note stays.
+func (r *Restoration) Begin(ctx context.Context, note string, replicas int) error {
+	return r.conn.ensureStream(ctx, jetstream.StreamConfig{
+		Name: restoreMarker, Description: note, Subjects: []string{"usher.restore.marker"}, Replicas: replicas, MaxMsgsPerSubject: 1,
+	})
+}
+
+// End lets nodes start again.
+func (r *Restoration) End(ctx context.Context) error { return r.DeleteStream(ctx, restoreMarker) }
+
+// DeleteStream deletes a stream if it exists.
+func (r *Restoration) DeleteStream(ctx context.Context, name string) error {
+	err := r.retry(ctx, "delete stream "+name, func() error { return r.conn.js.DeleteStream(ctx, name) })
+	if isMissing(err) {
+		return nil
+	}
+	return err
+}
+
+// StreamNames lists every stream of the account.
+func (r *Restoration) StreamNames(ctx context.Context) (names []string, err error) {
+	err = r.retry(ctx, "list streams", func() (err error) {
+		names, err = r.conn.streamNames(ctx)
+		return err
+	})
+	return names, err
+}
+
+// Reserve creates an empty stream that reserves storage, to test whether the
+// servers can. The caller deletes it.
+func (r *Restoration) Reserve(ctx context.Context, name string, bytes int64, replicas int) error {
+	return r.conn.ensureStream(ctx, jetstream.StreamConfig{Name: name, Subjects: r.PausedSubjects(name), MaxBytes: bytes, Replicas: replicas})
+}
+
+// PausedSubjects returns subjects for a stream that nobody publishes to.
+func (*Restoration) PausedSubjects(stream string) []string {
+	return []string{"usher.restore.paused." + stream}
+}
+
+// PauseLogs detaches the logs from their subjects. Producers then get no
+// acknowledgement, so no acknowledged event is missing from a copy made afterwards.
+// ResumeLogs undoes it, and so does the start of a node.
+func (r *Restoration) PauseLogs(ctx context.Context) error {
+	return r.moveLogs(ctx, func(live, paused []string) (from, to []string) { return live, paused })
+}
+
+// ResumeLogs attaches paused logs to their subjects.
+func (r *Restoration) ResumeLogs(ctx context.Context) error {
+	return r.moveLogs(ctx, func(live, paused []string) (from, to []string) { return paused, live })
+}
+
+func (r *Restoration) moveLogs(ctx context.Context, direction func(live, paused []string) (from, to []string)) error {
+	there, err := r.StreamNames(ctx)
+	if err != nil {
+		return err
+	}
+	for p := range subject.PartitionsMax {
+		name := subject.LogStream(p)
+		if !slices.Contains(there, name) {
+			continue
+		}
+		from, to := direction([]string{subject.LogAll(p)}, r.PausedSubjects(name))
+		err := r.retry(ctx, "change the subjects of "+name, func() error {
+			s, err := r.conn.js.Stream(ctx, name)
+			if err != nil || !slices.Equal(s.CachedInfo().Config.Subjects, from) {
+				return err
+			}
+			config := s.CachedInfo().Config
+			config.Subjects = to
+			_, err = r.conn.js.UpdateStream(ctx, config)
+			return err
+		})
+		if err != nil && !isMissing(err) {
+			return err
+		}
+	}
+	return nil
+}
+
+// CreateClusterBuckets creates the buckets of nodes and partition owners, which no
+// backup contains.
+func (r *Restoration) CreateClusterBuckets(ctx context.Context, replicas int) error {
+	return r.conn.ensureStreams(ctx, []jetstream.StreamConfig{membersConfig(replicas), partitionsConfig(replicas)})
+}
+
+func (r *Restoration) retry(ctx context.Context, what string, try func() error) error {
+	if err := r.conn.persevere(ctx, r.conn.cfg.Patience, what, try); err != nil {
+		return fmt.Errorf("%s: %w", what, err)
+	}
+	return nil
+}

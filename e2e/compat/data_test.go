@@ -104,6 +104,9 @@ func (s *state) verify(t *testing.T, n *node) {
 	if err := json.Unmarshal([]byte(n.run(t, "inspect", "paying", "--json")), &profile); err != nil || !strings.Contains(string(profile.Traits), "seats") {
 		t.Errorf("traits = %s, %v; want seats", profile.Traits, err)
 	}
+	if anon := n.run(t, "inspect", "anon", "--json"); !strings.Contains(anon, `"merged"`) {
+		t.Errorf("the anonymous ID no longer names its user: %s", anon)
+	}
 	awaitMembers(t, c, "abandoned", "leaver")
 	now := transitions(t, n)
 	if len(now) != len(s.transitions)+1 || !slices.Equal(now[:len(s.transitions)], s.transitions) {
@@ -114,7 +117,7 @@ func (s *state) verify(t *testing.T, n *node) {
 		usher.Event{UserID: "saver", Event: "Bought", MessageID: "once", Properties: map[string]any{"price": 60}}, // a duplicate
 		usher.Event{UserID: "saver", Event: "Viewed"},
 		usher.Event{UserID: "halfway", Event: "Bought", Properties: map[string]any{"sku": "hat"}},
-		usher.Event{AnonymousID: "anon", Event: "Bought", Properties: map[string]any{"sku": "scarf"}})
+		usher.Event{UserID: "merged", Event: "Bought", Properties: map[string]any{"sku": "scarf"}})
 	const purchase = `{"userId": "spender", "event": "Bought", "properties": {"price": 40}}`
 	for key, want := range map[string]int{s.key: http.StatusOK, s.revokedKey: http.StatusUnauthorized} {
 		if got := request(t, http.MethodPost, n.gateway+"/v1/track", key, purchase); got != want {

@@ -24,7 +24,7 @@ const (
 	module        = "github.com/usher-audiences/usher"
 	root          = "../.."
 	audiences     = "testdata/audiences.yaml"
-	waitMax       = 2 * time.Minute
+	waitMax       = time.Minute
 )
 
 // scratch holds the release's source and both binaries while the tests run.

@@ -75,20 +75,27 @@ func TestReleaseNATSFiles(t *testing.T) {
 // replaces it with the backup, and returns a node that serves the result.
 func serveBackupRestore(t *testing.T, c *servers.Cluster) *node {
 	t.Helper()
-	asNode := []string{"--nats", c.URL(), "--user", "usher", "--password", "usher"}
-	serveExternal := func() *node {
-		n := serve(t, current, append([]string{"--partitions", "2"}, asNode...)...)
-		n.nats, n.login = c.URL(), []string{"--user", "operator", "--password", "operator"}
-		return n
-	}
-	n := serveExternal()
+	n := serveOn(t, c)
 	stored := populate(t, n)
 	backup := filepath.Join(t.TempDir(), "backup.zip")
 	n.run(t, "backup", backup)
 	n.stop(t)
-	run(t, current, append([]string{"restore", backup, "--replace"}, asNode...)...)
-	n = serveExternal()
+	run(t, current, asNode(c, "restore", backup, "--replace")...)
+	n = serveOn(t, c)
 	stored.verify(t, n)
+	return n
+}
+
+// asNode adds the servers' address and the nodes' credentials to a command.
+func asNode(c *servers.Cluster, args ...string) []string {
+	return append(args, "--nats", c.URL(), "--user", "usher", "--password", "usher")
+}
+
+// serveOn starts this build on external servers. Its commands run as the operator.
+func serveOn(t *testing.T, c *servers.Cluster) *node {
+	t.Helper()
+	n := serve(t, current, asNode(c, "--partitions", "2")...)
+	n.nats, n.login = c.URL(), []string{"--user", "operator", "--password", "operator"}
 	return n
 }
 

@@ -64,8 +64,10 @@ func New(t testing.TB, config Config) *Cluster {
 		t.Fatal(err)
 	}
 	c := &Cluster{config: config, routes: make(map[[2]int]*Proxy)}
-	if c.binary, err = Binary(); err != nil {
-		t.Fatal(err)
+	if c.binary = config.Binary; c.binary == "" {
+		if c.binary, err = Binary(); err != nil {
+			t.Fatal(err)
+		}
 	}
 	work := t.TempDir() // before the cleanup below: it is removed after that
 	folder := config.folder(t, root)

@@ -26,6 +26,8 @@ type Config struct {
 	// Edit, if not nil, may change the text of each file before it is used:
 	// for tests of what is wrong with a configuration.
 	Edit func(name, text string) string
+	// Binary is the path of nats-server. Default: the version in go.mod.
+	Binary string
 }
 
 func (c *Config) validate() error {

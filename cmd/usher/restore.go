@@ -30,12 +30,12 @@ func newRestore(con *console) *cobra.Command {
 	var flags restoreFlags
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
-		Short: "Restore an installation from a backup",
+		Short: "Make an installation of a backup",
 		Long: `Restore a FILE written by 'usher backup', either into a new directory for
 'usher serve --data' or onto external NATS servers (2.15 or later, with the
 nodes' credentials). Start the nodes afterwards.
 
-Everything stored after the backup is lost, and write keys revoked or accounts
+Everything stored after the backup is lost, and credentials revoked or accounts
 removed since then work again. Producers can resend events: those already in the
 backup are deduplicated by messageId. Overdue exits are published at once.
 

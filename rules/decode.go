@@ -17,6 +17,7 @@ type extractor struct {
 	found []value  // each path at most once
 
 	seen         [3]bool     // properties, context, traits
+	propertiesAt int         // where the last properties member begins, 0 if none
 	contextAt    int         // where the last context member begins, 0 if none
 	traitsAt     int         // where the last traits member begins, 0 if none
 	flat         []*pathNode // of values in found that stand at a member named like a whole path
@@ -91,6 +92,7 @@ func (x *extractor) field(name string) bool {
 func (x *extractor) eventField(name string) bool {
 	switch name {
 	case "properties":
+		x.propertiesAt = x.sc.i
 		return x.top(&x.paths.properties, 0)
 	case "context":
 		x.sc.peek()
@@ -311,6 +313,9 @@ func (x *extractor) finishCall() bool {
 		x.ev.Call, x.ev.Name = audience.Track, x.eventName
 	case "page":
 		x.ev.Call, x.ev.Name = audience.Page, x.pageName
+		if x.pageName == "" {
+			x.ev.Name = x.pagePath()
+		}
 	case "screen":
 		x.ev.Call, x.ev.Name = audience.Screen, x.pageName
 	case "identify":

@@ -29,7 +29,7 @@ const userKeyMax = 256
 type Event struct {
 	Call        audience.CallType
 	Untyped     bool   // it had the name of an event and no type, which makes it a track call
-	Name        string // event of a track call, name of a page or screen call
+	Name        string // event of a track call, name of a page or screen call; the path of a page call without a name
 	Key         membership.UserKey
 	UserID      string
 	AnonymousID string

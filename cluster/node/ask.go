@@ -243,23 +243,4 @@ func next(ctx context.Context, sub *nats.Subscription, wait time.Duration) (*nat
 // refusal is an error that a node answered with.
 type refusal struct{ code, text string }
 
-// refusalOf returns nil for an answer that is none.
-func refusalOf(m *nats.Msg) error {
-	if code := m.Header.Get(micro.ErrorCodeHeader); code != "" {
-		return &refusal{code, m.Header.Get(micro.ErrorHeader)}
-	}
-	return nil
-}
-
 func (r *refusal) Error() string { return r.text }
-
-// Unwrap finds the errors that programs look for: of an error only its text
-// comes over NATS.
-func (r *refusal) Unwrap() error {
-	for _, known := range []error{actors.ErrAudience, past.ErrThen} {
-		if strings.Contains(r.text, known.Error()) {
-			return known
-		}
-	}
-	return nil
-}

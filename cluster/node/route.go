@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/micro"
 
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/bus"
@@ -310,8 +309,7 @@ func respond(ctx context.Context, r *nats.Msg, answer answerFunc) error {
 		reply.Data, err = json.Marshal(value)
 	}
 	if err != nil {
-		reply.Header.Set(micro.ErrorCodeHeader, errorStatus(err))
-		reply.Header.Set(micro.ErrorHeader, err.Error())
+		setError(reply.Header, err)
 	}
 	return bus.Answer(r, reply)
 }

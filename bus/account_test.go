@@ -11,6 +11,7 @@ import (
 )
 
 func TestAccounts(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 1)
 	s.define(definition(t, "a", "X")) // lies in the same bucket
 	accounts := s.conn.Accounts()
@@ -43,6 +44,7 @@ func TestAccounts(t *testing.T) {
 }
 
 func TestWritten(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 1)
 	d := s.conn.Definitions()
 	a, b := definition(t, "a", "X"), definition(t, "a", "Y")

@@ -12,6 +12,7 @@ import (
 // TestAnswersGoToInboxes asks for answers on subjects that a stream stores, and
 // on those where somebody waits.
 func TestAnswersGoToInboxes(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 1)
 	conn := s.connect()
 	defer conn.Close()

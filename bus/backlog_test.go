@@ -14,6 +14,7 @@ import (
 // they may be. What is on its way together must not be more than the server keeps for one
 // connection, or that ends, and the next one in the same way.
 func TestLargeBacklog(t *testing.T) {
+	t.Parallel()
 	const partitions, messages = 16, 300
 	s := newSite(t, partitions)
 	event := make([]byte, 31<<10)

@@ -11,6 +11,7 @@ import (
 // TestCheckpointFormat: builds of one evaluation version go on from each other's
 // checkpoints. Whoever changes this text raises [rules.EvaluationVersion].
 func TestCheckpointFormat(t *testing.T) {
+	t.Parallel()
 	const stored = `{"format":1,"seq":1,"time":2,"logTime":3,"revision":4,"evaluation":5,"uncompared":true,` +
 		`"transition":{"seq":5,"audience":"a","key":"u","shadow":true,"position":"6-7-8"},"losses":9,` +
 		`"erasing":[{"key":"v","before":"10-11-0"}],"taken":{"12":"13-14-15"},"nobody":{"16":17}}`

@@ -7,6 +7,7 @@ import (
 
 // TestAhead: an answer that was under way for long proves little.
 func TestAhead(t *testing.T) {
+	t.Parallel()
 	sent := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	for _, c := range []struct {
 		name            string

@@ -10,6 +10,7 @@ import (
 // TestCloseAnswers closes a connection in which questions wait for the one
 // before them: all are answered, since nobody else has got them.
 func TestCloseAnswers(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 1)
 	asker := s.connect()
 	defer asker.Close()

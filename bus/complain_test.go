@@ -6,6 +6,7 @@ import (
 )
 
 func TestComplaintsAreFew(t *testing.T) {
+	t.Parallel()
 	var c complaints
 	now := time.Unix(1_795_428_000, 0)
 	logged := 0

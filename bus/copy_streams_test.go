@@ -9,6 +9,7 @@ import (
 
 // TestStreamsAreAll: a stream that is new here belongs into a backup, too.
 func TestStreamsAreAll(t *testing.T) {
+	t.Parallel()
 	names := Streams(2)
 	for _, cfg := range streamConfigs(&Installation{Partitions: 2, Replicas: 1}) {
 		now := cfg.Name == bucketStream(subject.BucketMembers) || cfg.Name == bucketStream(subject.BucketPartitions)

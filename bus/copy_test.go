@@ -10,6 +10,7 @@ import (
 // TestCopyOfABucketThatIsWritten has every key, though each is stored anew all the
 // time: what stood at the beginning has gone by the time it is read.
 func TestCopyOfABucketThatIsWritten(t *testing.T) {
+	t.Parallel()
 	const keys, rounds = 2000, 40
 	s := newSite(t, 1)
 	ctx := t.Context()

@@ -31,6 +31,7 @@ func describe(c *bus.Change) string {
 }
 
 func TestApply(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 1)
 	d := s.conn.Definitions()
 	for _, step := range []struct {
@@ -60,6 +61,7 @@ func TestApply(t *testing.T) {
 }
 
 func TestApplyIsRefusedWhole(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 1)
 	d := s.conn.Definitions()
 	refers, err := rules.Parse("refers.yaml", []byte("audience: refers\nwhen:\n  audience: nobody\n"))
@@ -81,6 +83,7 @@ func TestApplyIsRefusedWhole(t *testing.T) {
 }
 
 func TestDelete(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 1)
 	d := s.conn.Definitions()
 	s.define(definition(t, "a", "X"), definition(t, "b", "X"))
@@ -96,6 +99,7 @@ func TestDelete(t *testing.T) {
 // TestApplyRace applies from many sides at once: nothing is lost and no
 // revision is skipped.
 func TestApplyRace(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 1)
 	const sides = 6
 	var wg sync.WaitGroup
@@ -116,6 +120,7 @@ func TestApplyRace(t *testing.T) {
 
 // TestHeadIsMovedOn: whoever stored a manifest may not live to move the head.
 func TestHeadIsMovedOn(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 1)
 	s.define(definition(t, "a", "X"))
 	s.define(definition(t, "b", "X"))
@@ -142,6 +147,7 @@ func TestHeadIsMovedOn(t *testing.T) {
 // TestRevisionIsToldWithoutHead: a revision whose writer died before it moved the
 // head is in force, and not at some later time, when somebody else looks.
 func TestRevisionIsToldWithoutHead(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 1)
 	s.define(definition(t, "a", "X"))
 	told := make(chan uint64, 10)
@@ -173,6 +179,7 @@ func TestRevisionIsToldWithoutHead(t *testing.T) {
 
 // TestManyDefinitions needs more than one record for the manifest.
 func TestManyDefinitions(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 1)
 	var docs []*audience.Definition
 	for i := range 2100 {
@@ -187,6 +194,7 @@ func TestManyDefinitions(t *testing.T) {
 }
 
 func TestOtherEvaluation(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 1)
 	data := fmt.Appendf(nil, `{"revision":1,"evaluation":%d,"digest":"x"}`, rules.EvaluationVersion+1)
 	kv, err := s.js.KeyValue(t.Context(), subject.BucketDefinitions)

@@ -17,6 +17,7 @@ import (
 )
 
 func TestAtLeast(t *testing.T) {
+	t.Parallel()
 	for version, want := range map[string]bool{
 		"2.11.0": true, "v2.11": true, "2.15.2": true, "3.0.0": true, "2.12.0-RC.1": true,
 		"2.10.29": false, "1.99.0": false, "": false, "next": false,
@@ -29,6 +30,7 @@ func TestAtLeast(t *testing.T) {
 
 // TestAlarmFindings: every alarm is an error, also of what has been mended since.
 func TestAlarmFindings(t *testing.T) {
+	t.Parallel()
 	e := &examination{}
 	e.alarms(map[string]uint64{"log_gap": 1, "register_differed": 6000, "step_panicked": 0, "transitions_lost": 2})
 	var got []string
@@ -41,6 +43,7 @@ func TestAlarmFindings(t *testing.T) {
 }
 
 func TestClockFindings(t *testing.T) {
+	t.Parallel()
 	sent := time.Unix(1000, 0)
 	heard := sent.Add(20 * time.Millisecond)
 	for skew, want := range map[time.Duration]Severity{
@@ -67,6 +70,7 @@ func TestClockFindings(t *testing.T) {
 
 // TestMissingStream: the remedy is one that a node's start does not refuse.
 func TestMissingStream(t *testing.T) {
+	t.Parallel()
 	for name, want := range map[string]string{
 		subject.StreamTransitions:               "--recreate",
 		subject.LogStream(1):                    "--recreate",
@@ -84,6 +88,7 @@ func TestMissingStream(t *testing.T) {
 // TestMappedPartitions finds by what number a mapping was made, from where it
 // leads the keys that are tried.
 func TestMappedPartitions(t *testing.T) {
+	t.Parallel()
 	const installed = 16
 	for _, mapped := range []int{1, 2, 15, 16, 17, 32, 64} {
 		reached := make(map[subject.Token]string)
@@ -109,6 +114,7 @@ func TestMappedPartitions(t *testing.T) {
 
 // TestPasses: what is repeated, and what has to be told at once.
 func TestPasses(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct {
 		err  error
 		want bool

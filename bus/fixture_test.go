@@ -197,6 +197,7 @@ func (s *site) fixture() *bustest.Fixture {
 }
 
 func TestConformance(t *testing.T) {
+	t.Parallel()
 	bustest.Run(t, func(t *testing.T) *bustest.Fixture { return newSite(t, bustest.Partitions).fixture() })
 }
 

@@ -10,6 +10,7 @@ import (
 // examples. Whoever changes one goes on reading what is here, and adds another: builds of
 // all evaluations read them, before they know by which they are.
 func TestRecordFormats(t *testing.T) {
+	t.Parallel()
 	for _, f := range []struct {
 		stored string
 		as     any

@@ -17,6 +17,7 @@ import (
 )
 
 func TestInstallIsIdempotent(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 3)
 	want, err := s.conn.Installation(t.Context())
 	if err != nil {
@@ -39,6 +40,7 @@ func TestInstallIsIdempotent(t *testing.T) {
 
 // TestInstallRepairs changes settings that Usher relies on behind its back.
 func TestInstallRepairs(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 1)
 	stream, err := s.js.Stream(t.Context(), subject.StreamTransitions)
 	if err != nil {
@@ -65,6 +67,7 @@ func TestInstallRepairs(t *testing.T) {
 // TestMembersExpire: a member that does not renew its record is gone, and who
 // watches is told.
 func TestMembersExpire(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 1)
 	members, err := s.js.KeyValue(t.Context(), subject.BucketMembers)
 	if err != nil {
@@ -94,6 +97,7 @@ func TestMembersExpire(t *testing.T) {
 
 // TestOwnersHistory keeps who had a partition before.
 func TestOwnersHistory(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 1)
 	partitions, err := s.js.KeyValue(t.Context(), subject.BucketPartitions)
 	if err != nil {
@@ -111,6 +115,7 @@ func TestOwnersHistory(t *testing.T) {
 }
 
 func TestInstallRefusesIncompatible(t *testing.T) {
+	t.Parallel()
 	s := newPlain(t, "")
 	js, err := jetstream.New(s.NATS())
 	if err != nil {
@@ -129,6 +134,7 @@ func TestInstallRefusesIncompatible(t *testing.T) {
 // TestInstallRefusesParts: nothing that was lost is made anew without a word, and
 // definitions never are.
 func TestInstallRefusesParts(t *testing.T) {
+	t.Parallel()
 	bucket := func(name string) string { return "KV_" + name }
 	buckets := []string{bucket(subject.BucketInstallation), bucket(subject.BucketDefinitions), bucket(subject.BucketSnapshots), bucket(subject.BucketCheckpoints),
 		bucket(subject.BucketKeys), bucket(subject.BucketMembers), bucket(subject.BucketPartitions)}
@@ -164,6 +170,7 @@ func TestInstallRefusesParts(t *testing.T) {
 // TestInstallWithoutRecord: what the streams do not tell of a lost record has to be
 // given, and nothing may contradict them.
 func TestInstallWithoutRecord(t *testing.T) {
+	t.Parallel()
 	const idle, year = 10 * 60 * 1000, 365 * 24 * 60 * 60 * 1000
 	s := newSite(t, 3)
 	partitions, err := s.js.KeyValue(t.Context(), subject.BucketPartitions)
@@ -233,6 +240,7 @@ func newPlain(t *testing.T, lines string) *bus.Conn {
 // the lines that the error names is not, and one with those of another number
 // of partitions is.
 func TestMapping(t *testing.T) {
+	t.Parallel()
 	without := newPlain(t, "")
 	_, err := without.Install(t.Context(), bus.Installation{Partitions: 5})
 	if !errors.Is(err, bus.ErrMapping) || !strings.Contains(err.Error(), bus.MappingLines(5)) {
@@ -267,6 +275,7 @@ func TestMapping(t *testing.T) {
 }
 
 func TestNotInstalled(t *testing.T) {
+	t.Parallel()
 	conn := newPlain(t, "")
 	if _, err := conn.Open(t.Context()); !errors.Is(err, bus.ErrNotInstalled) {
 		t.Errorf("open: %v, want %v", err, bus.ErrNotInstalled)
@@ -279,6 +288,7 @@ func TestNotInstalled(t *testing.T) {
 // TestPlainPublish publishes as any NATS client would and finds the message
 // in its key's partition.
 func TestPlainPublish(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 4)
 	for _, key := range []string{"u_42", "ada@example.org", "Zoë", "a b>*"} {
 		token, err := subject.Encode(key)
@@ -297,6 +307,7 @@ func TestPlainPublish(t *testing.T) {
 
 // TestRepublish: subscribers are told of stored transitions and of no others.
 func TestRepublish(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 1)
 	sub, err := s.conn.NATS().SubscribeSync(subject.AudiencesAll)
 	if err != nil {

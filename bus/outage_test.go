@@ -16,6 +16,7 @@ import (
 // TestOutage asks while no server runs: a write is in doubt at once, and what
 // has no outcome is answered when the server is back.
 func TestOutage(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 1)
 	revisions := make(chan uint64, 10)
 	defer s.bus.Watch(func(r partition.RevisionAvailable) { revisions <- r.Revision })()
@@ -54,6 +55,7 @@ func TestOutage(t *testing.T) {
 // TestRejectCutsPayload: a message as large as the server takes leaves no
 // room for the headers that say why it was rejected.
 func TestRejectCutsPayload(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 1)
 	payload := bytes.Repeat([]byte("x"), int(s.conn.NATS().MaxPayload()))
 	done := make(chan partition.RejectStored, 1)
@@ -84,6 +86,7 @@ func TestRejectCutsPayload(t *testing.T) {
 // connection has been gone for 100 ms, so nothing may be waited for before the
 // servers have been tried once more.
 func TestCutConnectionIsBackAtOnce(t *testing.T) {
+	t.Parallel()
 	conn, err := bus.Connect(t.Context(), bus.Config{InProcess: newSite(t, 1)})
 	if err != nil {
 		t.Fatal(err)
@@ -98,6 +101,7 @@ func TestCutConnectionIsBackAtOnce(t *testing.T) {
 // TestTransitionIsCutToSize: what was observed may be as large as an event, once
 // for each condition.
 func TestTransitionIsCutToSize(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 1)
 	entered := &membership.Transition{Kind: membership.Entered, Audience: "vip", Key: "u", Position: membership.Position{At: 1}, ExpiresAt: membership.Never}
 	large := strings.Repeat("é", rules.EventMax/2)

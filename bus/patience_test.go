@@ -6,6 +6,7 @@ import (
 )
 
 func TestPatience(t *testing.T) {
+	t.Parallel()
 	start := time.Now()
 	p := patience{most: 5 * time.Second}
 	if got := p.now(); got != 5*time.Second {

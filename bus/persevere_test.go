@@ -54,6 +54,7 @@ func TestPerseverance(t *testing.T) {
 
 // TestRoomWithin: the server inside the process has no configuration to change.
 func TestRoomWithin(t *testing.T) {
+	t.Parallel()
 	conn := &Conn{cfg: Config{InProcess: new(server.Server)}}
 	got := conn.placementError(placement(10047, 500, "insufficient storage resources available"), 1).Error()
 	if !strings.Contains(got, "the disk of the data directory has too little room") || strings.Contains(got, "max_file_store") {

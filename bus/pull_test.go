@@ -9,6 +9,7 @@ import (
 )
 
 func TestParseMetadata(t *testing.T) {
+	t.Parallel()
 	want := metadata{seq: 20, delivery: 30, time: 1_795_428_000_123_456_789, pending: 40}
 	for _, reply := range []string{
 		"$JS.ACK.LOG_1.usher-x.1.20.30.1795428000123456789.40",
@@ -40,6 +41,7 @@ func FuzzParseMetadata(f *testing.F) {
 }
 
 func TestGoneError(t *testing.T) {
+	t.Parallel()
 	for want, said := range map[string][2]string{
 		"the consumer is gone: 503 no responders":     {"503", ""},
 		"the consumer is gone: 409 Consumer Deleted":  {"409", "Consumer Deleted"},
@@ -55,6 +57,7 @@ func TestGoneError(t *testing.T) {
 // TestGate lets no more through than it should, in order, and forgets those
 // that are gone.
 func TestGate(t *testing.T) {
+	t.Parallel()
 	g := gate{free: 2}
 	const n = 5 * compactMin
 	through := 0
@@ -88,6 +91,7 @@ func TestGate(t *testing.T) {
 // TestSilence: a consumer is silent that has messages to deliver and says
 // nothing, and not one whose last message is still being taken.
 func TestSilence(t *testing.T) {
+	t.Parallel()
 	now := time.Now()
 	for _, tt := range []struct {
 		name    string

@@ -10,6 +10,7 @@ import (
 // TestRangeAsksForNoMore reads a part of a log, as an edit does: the server finds and sends
 // that part, and nothing that would be thrown away.
 func TestRangeAsksForNoMore(t *testing.T) {
+	t.Parallel()
 	const stored, wanted = 1000, 200
 	s := newSite(t, 1)
 	for range stored {

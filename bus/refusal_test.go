@@ -29,6 +29,7 @@ func attemptsWithin(t *testing.T, while time.Duration, ask func(done func(partit
 // TestRefusalIsNoSpin: a server that has no room refuses at once, and goes on
 // refusing. Who asks again does not keep it busy with that.
 func TestRefusalIsNoSpin(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 1)
 	for _, name := range []string{subject.StreamTransitions, subject.LogStream(0)} {
 		stream, err := s.js.Stream(t.Context(), name)

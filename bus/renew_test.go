@@ -26,6 +26,7 @@ func (s saying) Write(line []byte) (int, error) {
 // message of the stream, and its server keeps the index of subjects. So a node does not say
 // that all has left the disk.
 func TestSaysWhereErasedMayBe(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 1)
 	stream, err := s.js.Stream(t.Context(), subject.StreamTransitions)
 	if err != nil {

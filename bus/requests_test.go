@@ -66,6 +66,7 @@ func question(t *testing.T, c *Conn, g *gate, how string) error {
 // TestLongRequest: what is known to take long is waited for, however quick
 // all other answers are, and does not make those wait longer.
 func TestLongRequest(t *testing.T) {
+	t.Parallel()
 	c := questioned(t)
 	patience := func() time.Duration {
 		c.req.mu.Lock()
@@ -85,6 +86,7 @@ func TestLongRequest(t *testing.T) {
 // takes, however quick all other answers are, and a request that is lost, as
 // when a stream changes its leader, is sent again meanwhile.
 func TestLargeRecord(t *testing.T) {
+	t.Parallel()
 	c := questioned(t)
 	for name, g := range map[string]*gate{"direct": &c.gates.direct, "records": &c.gates.records, "parts": &c.gates.parts} {
 		for _, how := range []string{"slow", "twice"} {

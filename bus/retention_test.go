@@ -32,6 +32,7 @@ func (s *site) firstSeq(stream string) uint64 {
 }
 
 func TestPurgeLog(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 1)
 	var times []time.Time
 	for n := range 6 {
@@ -69,6 +70,7 @@ func TestPurgeLog(t *testing.T) {
 }
 
 func TestForgetExits(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 1)
 	publish := func(key membership.UserKey, expected, n uint64) uint64 {
 		kind := membership.Entered
@@ -104,6 +106,7 @@ func TestForgetExits(t *testing.T) {
 // TestForgetKeysLeavesTheSaved saves snapshots anew while the old ones are found
 // and removed: each is either refused or there afterwards.
 func TestForgetKeysLeavesTheSaved(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 1)
 	const many = 500
 	save := func(i int, silent int64, revision uint64) partition.SnapshotSaved {
@@ -139,6 +142,7 @@ func TestForgetKeysLeavesTheSaved(t *testing.T) {
 }
 
 func TestRetentionIsChecked(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 1)
 	for what, r := range map[string]bus.Retention{
 		"exits": {Keep: 100 * time.Hour, ForgetExits: 101 * time.Hour},

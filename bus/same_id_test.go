@@ -13,6 +13,7 @@ import (
 // TestSameMessageID: another event that a client sends with an id that it has used
 // before is stored, and not only acknowledged.
 func TestSameMessageID(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 1)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()

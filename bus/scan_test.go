@@ -15,6 +15,7 @@ import (
 // TestScanOutlastsSlowServer: a server that makes a consumer only when it has been asked for
 // the same one three times takes longer than anybody waits at first.
 func TestScanOutlastsSlowServer(t *testing.T) {
+	t.Parallel()
 	s, c := served(t)
 	if _, err := c.Install(t.Context(), Installation{Partitions: 1}); err != nil {
 		t.Fatal(err)

@@ -35,6 +35,7 @@ func (s *site) parts() int {
 // from making a checkpoint. Messages are small here, so that the race detector
 // does not have to watch hundreds of megabytes.
 func TestSnapshotLargerThanAMessage(t *testing.T) {
+	t.Parallel()
 	s := newSiteOn(t, embedded.Config{Partitions: 1, PayloadMax: 64 << 10})
 	payload := int(s.conn.NATS().MaxPayload())
 	snapshot := func(seq uint64, size int) []byte {
@@ -77,6 +78,7 @@ func TestSnapshotLargerThanAMessage(t *testing.T) {
 }
 
 func TestForgottenSnapshotLeavesNoParts(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 1)
 	data := partition.EncodeSnapshot(&partition.Snapshot{
 		AppliedAt: 1, AppliedSeq: 1, Next: membership.Never, Silent: 1, State: make([]byte, s.conn.NATS().MaxPayload()),

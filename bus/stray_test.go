@@ -19,6 +19,7 @@ import (
 // stored with what to write instead, where it is found when the key is to be forgotten,
 // and its producer is refused.
 func TestStrays(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 4)
 	counted := make(chan struct{}, 10)
 	if err := s.conn.NATS().Publish("events.ann@example.com", []byte(`{"userId": "ann@example.com"}`)); err != nil {
@@ -90,6 +91,7 @@ func TestStrays(t *testing.T) {
 // TestErasesWhatWasRejected wherever it came: on the subject of somebody in another partition,
 // or of no key. What cannot be read there is anybody's.
 func TestErasesWhatWasRejected(t *testing.T) {
+	t.Parallel()
 	const ann = "ann@example.com"
 	s := newSite(t, 4)
 	p := partitionOf(t, ann, 4)

@@ -14,6 +14,7 @@ import (
 // TestTail: who takes a partition over knows what was published since its checkpoint
 // without asking for each register, and believes the server where that says otherwise.
 func TestTail(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 1)
 	registers := make([]partition.RegisterKey, 1100)
 	done := make(chan partition.Published, len(registers))

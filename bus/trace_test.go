@@ -56,6 +56,7 @@ func (s *site) traced(cfg bus.Config) *bus.Bus {
 // TestTraceOfAnEvent sends events with and without a sampled trace through the
 // log, in either spelling of the header.
 func TestTraceOfAnEvent(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 1)
 	tr := &tracer{}
 	b := s.traced(bus.Config{Tracer: tr})
@@ -105,6 +106,7 @@ func equal[T comparable](a, b []T) bool {
 // TestTraceOfATransition publishes a transition of a traced event and reads
 // its headers where subscribers do.
 func TestTraceOfATransition(t *testing.T) {
+	t.Parallel()
 	const partitions = 4
 	s := newSite(t, partitions)
 	tr := &tracer{ended: make(chan partition.Outcome, 1)}

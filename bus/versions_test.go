@@ -12,6 +12,7 @@ import (
 
 // TestVersions tells what became of an audience, whatever others did meanwhile, in parts.
 func TestVersions(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, 1)
 	d := s.conn.Definitions()
 	apply := func(def *audience.Definition) {

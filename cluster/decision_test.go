@@ -80,6 +80,7 @@ func other(t *testing.T) string {
 // TestBounced: a member that is given what it would give back, since the two
 // see different members, serves it for a while.
 func TestBounced(t *testing.T) {
+	t.Parallel()
 	b := other(t)
 	s := newScript(t, []string{b}, owned("c1"), owned(b+"1"))
 	s.want(0, "cluster.take {0}")
@@ -99,6 +100,7 @@ func TestBounced(t *testing.T) {
 // TestOtherEvaluationGetsNothing: who evaluates in another way could not go on
 // with a partition, and is not placed on.
 func TestOtherEvaluationGetsNothing(t *testing.T) {
+	t.Parallel()
 	b := other(t)
 	s := newScript(t, nil)
 	s.want(0, "claim 0 for c1 at 0 by first", "claim 1 for c1 at 0 by first")
@@ -114,6 +116,7 @@ func TestOtherEvaluationGetsNothing(t *testing.T) {
 // TestOtherEvaluationIsRefused: a member does not begin beside one that
 // evaluates in another way. That one may be about to go.
 func TestOtherEvaluationIsRefused(t *testing.T) {
+	t.Parallel()
 	b := other(t)
 	joining := func() *script {
 		s := newScript(t, []string{b})
@@ -146,6 +149,7 @@ func TestOtherEvaluationIsRefused(t *testing.T) {
 func owned(id string) Ownership { return Ownership{Owner: id[:len(id)-1], ID: id, Epoch: 1} }
 
 func TestClaimsWhatNobodyHas(t *testing.T) {
+	t.Parallel()
 	s := newScript(t, nil)
 	s.want(0, "claim 0 for c1 at 0 by first", "claim 1 for c1 at 0 by first")
 	s.want(time.Hour)
@@ -161,6 +165,7 @@ func TestClaimsWhatNobodyHas(t *testing.T) {
 }
 
 func TestHandsOverWhatBelongsToAnother(t *testing.T) {
+	t.Parallel()
 	b := other(t)
 	s := newScript(t, nil, owned("c1"), owned("c1"))
 	s.want(0, "cluster.take {0}", "cluster.take {1}")
@@ -176,6 +181,7 @@ func TestHandsOverWhatBelongsToAnother(t *testing.T) {
 }
 
 func TestDropsWhatAnotherHas(t *testing.T) {
+	t.Parallel()
 	s := newScript(t, nil, owned("c1"), owned("c1"))
 	s.want(0, "cluster.take {0}", "cluster.take {1}")
 	s.d.learn(s.now, record{1, owned("x1"), 9})
@@ -186,6 +192,7 @@ func TestDropsWhatAnotherHas(t *testing.T) {
 
 // TestWhenAnotherHasIt: how long is waited depends on what is known of it.
 func TestWhenAnotherHasIt(t *testing.T) {
+	t.Parallel()
 	b := other(t)
 	const first = "claim 0 for c1 at 1 by "
 	t.Run("live", func(t *testing.T) {
@@ -248,6 +255,7 @@ func TestWhenAnotherHasIt(t *testing.T) {
 // TestClaimsNothingWithoutALease: a member that was paused for long does not
 // count that as having waited.
 func TestClaimsNothingWithoutALease(t *testing.T) {
+	t.Parallel()
 	b := other(t)
 	s := newScript(t, []string{b}, owned(b+"1"), owned(b+"1"))
 	s.want(0)
@@ -259,6 +267,7 @@ func TestClaimsNothingWithoutALease(t *testing.T) {
 }
 
 func TestRetires(t *testing.T) {
+	t.Parallel()
 	b := other(t)
 	s := newScript(t, []string{b}, owned("c1"), owned(b+"1"))
 	s.want(0, "cluster.take {0}")
@@ -275,6 +284,7 @@ func TestRetires(t *testing.T) {
 }
 
 func TestRetiresAlone(t *testing.T) {
+	t.Parallel()
 	s := newScript(t, nil, owned("c1"), owned("c1"))
 	s.want(0, "cluster.take {0}", "cluster.take {1}")
 	s.d.leave(s.now)
@@ -291,6 +301,7 @@ func TestRetiresAlone(t *testing.T) {
 
 // TestNothingAfterTheEnd: who is fenced asks for nothing any more.
 func TestNothingAfterTheEnd(t *testing.T) {
+	t.Parallel()
 	s := newScript(t, nil, owned("c1"), owned("c1"))
 	s.want(0, "cluster.take {0}", "cluster.take {1}")
 	s.d.roster.see(s.now, entry{"c", nil, 9})
@@ -304,6 +315,7 @@ func TestNothingAfterTheEnd(t *testing.T) {
 
 // TestBucketThatLostItsEnd: what was known of the records may not be so.
 func TestBucketThatLostItsEnd(t *testing.T) {
+	t.Parallel()
 	s := newScript(t, nil, owned("c1"), owned("c1"))
 	s.want(0, "cluster.take {0}", "cluster.take {1}")
 	s.d.list(s.now, nil, 1)
@@ -317,6 +329,7 @@ func TestBucketThatLostItsEnd(t *testing.T) {
 // TestFailedClaimIsNoSpin: servers that refuse everything at once are not asked
 // again at once.
 func TestFailedClaimIsNoSpin(t *testing.T) {
+	t.Parallel()
 	s := newScript(t, []string{other(t)})
 	s.want(0, "claim 0 for c1 at 0 by first")
 	s.d.doubted(s.now, 0)

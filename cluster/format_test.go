@@ -8,6 +8,7 @@ import (
 // TestRecordFormats holds the records by which members find each other against
 // examples: builds of all evaluations read them, to tell by which the others are.
 func TestRecordFormats(t *testing.T) {
+	t.Parallel()
 	for _, f := range []struct {
 		stored string
 		as     any

@@ -8,6 +8,7 @@ import (
 )
 
 func TestWarningsOnly(t *testing.T) {
+	t.Parallel()
 	var b bytes.Buffer
 	l := slog.New(warnings{slog.NewTextHandler(&b, nil)}).With("lib", "actors").WithGroup("g")
 	l.Info("quiet")

@@ -47,6 +47,7 @@ func join(t *testing.T, c cluster.Config) *cluster.Member {
 }
 
 func TestAloneOwnsAll(t *testing.T) {
+	t.Parallel()
 	m := join(t, cluster.Config{Name: "one"})
 	want := slices.Repeat([]string{"one"}, partitions)
 	if got := m.Owners(); !slices.Equal(got, want) {
@@ -71,6 +72,7 @@ func TestAloneOwnsAll(t *testing.T) {
 }
 
 func TestListensOnLoopbackUntilItLeaves(t *testing.T) {
+	t.Parallel()
 	m := join(t, cluster.Config{})
 	address := m.System().Address()
 	host, _, err := net.SplitHostPort(address)
@@ -130,6 +132,7 @@ func (h *hands) Drop(p int) {
 func (h *hands) Fenced(error) {}
 
 func TestAloneHoldsAllUntilItRetires(t *testing.T) {
+	t.Parallel()
 	m := join(t, cluster.Config{Name: "one"})
 	if !m.Leased() {
 		t.Error("alone it has no lease")
@@ -153,6 +156,7 @@ func TestAloneHoldsAllUntilItRetires(t *testing.T) {
 }
 
 func TestConfigRefused(t *testing.T) {
+	t.Parallel()
 	for _, c := range []cluster.Config{{}, {Partitions: -1}, {Partitions: subject.PartitionsMax + 1}} {
 		if m, err := cluster.New(c); err == nil {
 			t.Errorf("new %+v: got %v, want an error", c, m)
@@ -163,6 +167,7 @@ func TestConfigRefused(t *testing.T) {
 // TestLeaseLeft: a member alone needs no heartbeats; one that has left, or has
 // not joined, has no lease.
 func TestLeaseLeft(t *testing.T) {
+	t.Parallel()
 	m, err := cluster.New(cluster.Config{Partitions: partitions})
 	if err != nil {
 		t.Fatal(err)
@@ -184,6 +189,7 @@ func TestLeaseLeft(t *testing.T) {
 // reaches its listener. There, ListProcesses ends the process, and a stream
 // brings messages for any actor.
 func TestRefusesEveryCall(t *testing.T) {
+	t.Parallel()
 	m := join(t, cluster.Config{})
 	conn, err := grpc.NewClient(m.System().Address(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {

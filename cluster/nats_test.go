@@ -16,6 +16,7 @@ import (
 )
 
 func TestMembersShareOut(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	a := s.sit("a", nil)
 	await(t, "one holds all", func() bool { return s.board.placed(a) })
@@ -56,6 +57,7 @@ func TestMembersShareOut(t *testing.T) {
 }
 
 func TestDeadMemberIsEvicted(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	a, b := s.sit("a", nil), s.sit("b", nil)
 	await(t, "two share", func() bool { return s.board.placed(a, b) })
@@ -78,6 +80,7 @@ func (m *seat) pause() (resume func()) {
 }
 
 func TestPausedMemberIsFenced(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	a, b := s.sit("a", nil), s.sit("b", nil)
 	await(t, "two share", func() bool { return s.board.placed(a, b) })
@@ -102,6 +105,7 @@ func TestPausedMemberIsFenced(t *testing.T) {
 
 // TestLeaseRunsOutAlone: a lease that ran out is renewed if nobody evicted.
 func TestLeaseRunsOutAlone(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	a := s.sit("a", nil)
 	await(t, "one holds all", func() bool { return s.board.placed(a) })
@@ -115,6 +119,7 @@ func TestLeaseRunsOutAlone(t *testing.T) {
 }
 
 func TestServerRestartEvictsNobody(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	a, b, c := s.sit("a", nil), s.sit("b", nil), s.sit("c", nil)
 	seats := []*seat{a, b, c}
@@ -149,6 +154,7 @@ func TestServerRestartEvictsNobody(t *testing.T) {
 // members' records, then that of the partitions'. Nobody is evicted, and
 // members come and go as before.
 func TestServersOfACluster(t *testing.T) {
+	t.Parallel()
 	s := newClusteredSite(t)
 	seats := []*seat{s.sit("a", nil), s.sit("b", nil)}
 	await(t, "two share", func() bool { return s.board.placed(seats...) && seats[0].knows(seats...) })
@@ -190,6 +196,7 @@ func TestServersOfACluster(t *testing.T) {
 // TestCutMemberIsNoticed: with the server's events a member that is cut off is
 // evicted long before its lease would have run out.
 func TestCutMemberIsNoticed(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	const lease = time.Hour
 	a := s.sit("a", &NATS{Lease: lease})
@@ -208,6 +215,7 @@ func TestCutMemberIsNoticed(t *testing.T) {
 // TestDeletionsAreNotMissed: what happened while a member was cut off is seen
 // when it is back.
 func TestDeletionsAreNotMissed(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	p := newProxy(t, s.servers[0].Addr().String())
 	const lease = time.Hour
@@ -233,6 +241,7 @@ func TestDeletionsAreNotMissed(t *testing.T) {
 }
 
 func TestNameIsTaken(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	a := s.sit("a", nil)
 	_, err := s.trySit(t.Context(), "a", &NATS{nameWait: 3 * testLease})
@@ -246,6 +255,7 @@ func TestNameIsTaken(t *testing.T) {
 
 // TestNotEntered: only a name that another has is called taken.
 func TestNotEntered(t *testing.T) {
+	t.Parallel()
 	s := &records{name: "a"}
 	ctx, cancel := context.WithTimeoutCause(t.Context(), 0, ErrNameTaken)
 	defer cancel()
@@ -260,6 +270,7 @@ func TestNotEntered(t *testing.T) {
 // TestOtherEvaluation: a build that evaluates in another way is refused, takes
 // nothing from those who are there, and leaves no trace.
 func TestOtherEvaluation(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	a := s.sit("a", nil)
 	await(t, "one holds all", func() bool { return s.board.placed(a) })
@@ -295,6 +306,7 @@ func TestOtherEvaluation(t *testing.T) {
 
 // TestFresh: after a start of everything nobody waits for members of before.
 func TestFresh(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	const lease = time.Hour
 	a := s.sit("a", &NATS{Lease: lease})
@@ -305,6 +317,7 @@ func TestFresh(t *testing.T) {
 }
 
 func TestNoBuckets(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	nc := s.connect(s.url("app"))
 	js, err := jetstream.New(nc)
@@ -320,6 +333,7 @@ func TestNoBuckets(t *testing.T) {
 }
 
 func TestJoinEndsWithItsContext(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	a := s.sit("a", nil)
 	ctx, cancel := context.WithCancelCause(t.Context())
@@ -334,6 +348,7 @@ func TestJoinEndsWithItsContext(t *testing.T) {
 // TestJoinPastALostAnswer: a stream that changes its leader answers some
 // requests never. Joining does not hang on one.
 func TestJoinPastALostAnswer(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	js, err := jetstream.New(s.connect(s.url("app")))
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 // TestChangesOfOwnerAreTold records three changes, two of them in one turn,
 // and wants each told once.
 func TestChangesOfOwnerAreTold(t *testing.T) {
+	t.Parallel()
 	var told []HandOver
 	m, err := New(Config{Name: "a", Partitions: 2, Recorded: func(h HandOver) { told = append(told, h) }})
 	if err != nil {

@@ -38,6 +38,7 @@ func (r *roster) alive(from, to time.Duration) {
 const evictB = "cluster.evict {b b1 2}"
 
 func TestEviction(t *testing.T) {
+	t.Parallel()
 	at := 1250 * time.Millisecond
 	t.Run("silent", func(t *testing.T) {
 		r := watching()
@@ -79,6 +80,7 @@ func TestEviction(t *testing.T) {
 }
 
 func TestEvictionOfWhoIsCutOff(t *testing.T) {
+	t.Parallel()
 	t.Run("for its grace", func(t *testing.T) {
 		r := watching()
 		r.disconnected(0, "S", 8)
@@ -122,6 +124,7 @@ func TestEvictionOfWhoIsCutOff(t *testing.T) {
 // TestSilenceAfterAnOutage: when heartbeats are stored again, each member has
 // as long for its next as it always has.
 func TestSilenceAfterAnOutage(t *testing.T) {
+	t.Parallel()
 	r := watching()
 	back := 10 * time.Second
 	r.alive(back, back+time.Second)
@@ -136,6 +139,7 @@ func TestSilenceAfterAnOutage(t *testing.T) {
 
 // TestListingCountsAsAWhole: who comes after the own record on a list is on it.
 func TestListingCountsAsAWhole(t *testing.T) {
+	t.Parallel()
 	r := watching()
 	r.alive(0, time.Second)
 	r.list(time.Second, []entry{{"a", &Peer{Name: "a", ID: "a1"}, r.revision}, {"b", &Peer{Name: "b", ID: "b1"}, 2}}, r.revision)
@@ -150,6 +154,7 @@ func TestListingCountsAsAWhole(t *testing.T) {
 // TestListingThatIsBehind: a replica that does not have the own record yet
 // does not say who is gone.
 func TestListingThatIsBehind(t *testing.T) {
+	t.Parallel()
 	r := watching()
 	r.beaten(beat{sent: 1}, 5)
 	r.changed = false
@@ -174,6 +179,7 @@ func TestListingThatIsBehind(t *testing.T) {
 }
 
 func TestFencing(t *testing.T) {
+	t.Parallel()
 	own, another := &Peer{Name: "a", ID: "a1"}, &Peer{Name: "a", ID: "a2"}
 	tests := []struct {
 		name string
@@ -198,6 +204,7 @@ func TestFencing(t *testing.T) {
 
 // TestRefusedHeartbeat: the own record is read before it is written again.
 func TestRefusedHeartbeat(t *testing.T) {
+	t.Parallel()
 	r := watching()
 	now := time.Second
 	if got := r.advance(now); len(got) != 1 || got[0].(beat).expected != 1 {
@@ -218,6 +225,7 @@ func TestRefusedHeartbeat(t *testing.T) {
 }
 
 func TestLease(t *testing.T) {
+	t.Parallel()
 	r := watching()
 	r.beaten(beat{sent: 5 * time.Second}, 2)
 	r.beaten(beat{sent: 4 * time.Second}, 3)
@@ -228,6 +236,7 @@ func TestLease(t *testing.T) {
 
 // TestStaleWatch: heartbeats that are stored and never seen.
 func TestStaleWatch(t *testing.T) {
+	t.Parallel()
 	r := watching()
 	r.beaten(beat{sent: 2 * time.Second}, 5)
 	if got := fmt.Sprint(due(r, 2*time.Second)); got != "[cluster.rewatch {}]" {
@@ -236,6 +245,7 @@ func TestStaleWatch(t *testing.T) {
 }
 
 func TestVigil(t *testing.T) {
+	t.Parallel()
 	var v vigil
 	at := time.Duration(0)
 	look := func(m *stored) error {

@@ -16,6 +16,7 @@ var (
 // or begin again at a replica that is behind, and requests be lost, late or
 // refused. Afterwards every partition is held by its member and nobody else.
 func TestSimulation(t *testing.T) {
+	t.Parallel()
 	first, last := uint64(1), *simSeeds
 	if *simSeed != 0 {
 		first, last = *simSeed, *simSeed
@@ -65,6 +66,7 @@ func (w *world) simulate() {
 // stored. An election takes them up to 9 s, and is repeated when votes are
 // split; no membership ends by it.
 func TestElectionFencesNobody(t *testing.T) {
+	t.Parallel()
 	w := newWorld(1)
 	w.calm = true
 	for i := range 3 {
@@ -86,6 +88,7 @@ func TestElectionFencesNobody(t *testing.T) {
 // still, so that the next heartbeat is refused, and the answer to what stands
 // there instead is lost too.
 func TestLostAnswersFenceNobody(t *testing.T) {
+	t.Parallel()
 	w := newWorld(1)
 	w.calm = true
 	for i := range 3 {

@@ -83,6 +83,7 @@ func consume(t *testing.T, c *usher.Client, do func(context.Context, usher.Trans
 // TestConsume: replicas get each transition once between them and each person's
 // in order, whatever fails, and go on from where the last one ended.
 func TestConsume(t *testing.T) {
+	t.Parallel()
 	i := ushertest.Start(t)
 	i.Apply(inAndOut)
 	publish(t, i, "Added", "before")
@@ -129,6 +130,7 @@ func TestConsume(t *testing.T) {
 // TestConsumeParks: what fails for good is parked, holds up nobody, and is given
 // out again when asked for.
 func TestConsumeParks(t *testing.T) {
+	t.Parallel()
 	i := ushertest.Start(t)
 	i.Apply(inAndOut)
 	told := newTold()
@@ -182,6 +184,7 @@ func TestConsumeParks(t *testing.T) {
 // TestConsumeTakesOver: what a replica had in hand that is gone comes to
 // another, before the person's next transition.
 func TestConsumeTakesOver(t *testing.T) {
+	t.Parallel()
 	i := ushertest.Start(t)
 	i.Apply(inAndOut)
 	const takeover = 3 * time.Second
@@ -225,6 +228,7 @@ func TestConsumeTakesOver(t *testing.T) {
 
 // TestLookups asks as a service does that decides by audiences.
 func TestLookups(t *testing.T) {
+	t.Parallel()
 	i := ushertest.Start(t)
 	i.Apply(inAndOut)
 	ctx, c := t.Context(), i.Client

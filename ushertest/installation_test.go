@@ -12,6 +12,7 @@ import (
 
 // TestExample: what the documentation shows is what TestBigCart does.
 func TestExample(t *testing.T) {
+	t.Parallel()
 	doc, err := os.ReadFile("doc.go")
 	if err != nil {
 		t.Fatal(err)
@@ -34,6 +35,7 @@ func TestExample(t *testing.T) {
 // TestApart: two installations know nothing of each other, and time goes by as
 // it is told to.
 func TestApart(t *testing.T) {
+	t.Parallel()
 	const visitors = "audience: visitors\nwhen: {event: \"*\", within: session}\n"
 	short := ushertest.Start(t, func(c *node.Config) { c.Installation.Idle = 100 })
 	other := ushertest.Start(t)

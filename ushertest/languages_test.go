@@ -15,6 +15,7 @@ import (
 // TestAnyLanguage runs the programs of docs/any-language.md, which are told that
 // somebody has entered.
 func TestAnyLanguage(t *testing.T) {
+	t.Parallel()
 	page, err := os.ReadFile("../docs/any-language.md")
 	if err != nil {
 		t.Fatal(err)

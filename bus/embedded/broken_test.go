@@ -16,6 +16,7 @@ import (
 // TestBrokenStorage takes a stream's directory away. From then on the server
 // refuses what is published, and would do so until it is started anew.
 func TestBrokenStorage(t *testing.T) {
+	t.Parallel()
 	cfg := embedded.Config{Data: t.TempDir(), Listen: "127.0.0.1:0"}
 	s := start(t, cfg)
 	defer shutdown(t, s)

@@ -3,6 +3,7 @@ package embedded
 import "testing"
 
 func TestConnectionsMax(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		files, partitions int
 		elsewhere         float64

@@ -41,6 +41,7 @@ func shutdown(t *testing.T, s *embedded.Server) {
 
 // TestStrangeFolder: nothing is begun, or left, among somebody else's files.
 func TestStrangeFolder(t *testing.T) {
+	t.Parallel()
 	data := t.TempDir()
 	notes := filepath.Join(data, "notes.txt")
 	if err := os.WriteFile(notes, nil, 0o600); err != nil {
@@ -67,6 +68,7 @@ func TestStrangeFolder(t *testing.T) {
 
 // TestKeepsData stores through the mapping, restarts and finds it again.
 func TestKeepsData(t *testing.T) {
+	t.Parallel()
 	cfg := embedded.Config{Data: filepath.Join(t.TempDir(), "new", "data"), Listen: "127.0.0.1:0", Partitions: 2}
 	s := start(t, cfg)
 	nc, err := nats.Connect(s.ClientURL())
@@ -112,6 +114,7 @@ func TestKeepsData(t *testing.T) {
 // TestRolesKeepStreams begins with a server on which everybody may do everything,
 // and finds the streams again when clients are told apart.
 func TestRolesKeepStreams(t *testing.T) {
+	t.Parallel()
 	cfg := embedded.Config{Data: t.TempDir()}
 	for before, password := range []string{"", "p", ""} {
 		cfg.ProducerPassword = password
@@ -142,6 +145,7 @@ func TestRolesKeepStreams(t *testing.T) {
 }
 
 func TestSecondProcessIsRefused(t *testing.T) {
+	t.Parallel()
 	cfg := embedded.Config{Data: t.TempDir()}
 	s := start(t, cfg)
 	if _, err := embedded.Start(cfg); !errors.Is(err, embedded.ErrInUse) || !strings.Contains(err.Error(), cfg.Data) {
@@ -152,6 +156,7 @@ func TestSecondProcessIsRefused(t *testing.T) {
 }
 
 func TestExposureIsRefused(t *testing.T) {
+	t.Parallel()
 	cert, key := certificate(t)
 	for name, tt := range map[string]struct {
 		cfg  embedded.Config
@@ -177,6 +182,7 @@ func TestExposureIsRefused(t *testing.T) {
 }
 
 func TestConfigIsChecked(t *testing.T) {
+	t.Parallel()
 	for name, cfg := range map[string]embedded.Config{
 		"no directory":     {},
 		"address":          {Data: t.TempDir(), Listen: "4222"},
@@ -197,6 +203,7 @@ func TestConfigIsChecked(t *testing.T) {
 
 // TestAuthentication lets in who knows the token or the password, over TLS.
 func TestAuthentication(t *testing.T) {
+	t.Parallel()
 	cert, key := certificate(t)
 	pool := x509.NewCertPool()
 	text, err := os.ReadFile(cert)
@@ -230,6 +237,7 @@ func TestAuthentication(t *testing.T) {
 }
 
 func TestUsedPortIsReported(t *testing.T) {
+	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

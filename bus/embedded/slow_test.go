@@ -41,6 +41,7 @@ func (n *notes) String() string {
 // TestDeafSubscriber: whoever subscribes and reads nothing is soon cut off, since all
 // that it is sent is kept for it.
 func TestDeafSubscriber(t *testing.T) {
+	t.Parallel()
 	var said notes
 	log := slog.New(slog.NewTextHandler(&said, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	s := start(t, embedded.Config{Data: t.TempDir(), Listen: "127.0.0.1:0", Logger: log})

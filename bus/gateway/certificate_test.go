@@ -56,6 +56,7 @@ func (h heard) Write(p []byte) (int, error) {
 // TestCertificate: one that was renewed is used without a restart, and one that
 // cannot be used is not.
 func TestCertificate(t *testing.T) {
+	t.Parallel()
 	cert, key := filepath.Join(t.TempDir(), "cert.pem"), filepath.Join(t.TempDir(), "key.pem")
 	if _, err := gateway.Certificate(cert, key, slog.New(slog.DiscardHandler)); err == nil {
 		t.Error("a certificate that is not there is taken")

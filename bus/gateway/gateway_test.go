@@ -13,6 +13,7 @@ import (
 
 // TestTransition: a batch that comes over HTTP makes somebody enter.
 func TestTransition(t *testing.T) {
+	t.Parallel()
 	i := ushertest.Start(t)
 	i.Apply(`
 audience: big-cart

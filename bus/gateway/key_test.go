@@ -62,6 +62,7 @@ const seen = `{"event": "Seen", "userId": "ann"}`
 
 // TestKeys: who may send what, with which key and from where.
 func TestKeys(t *testing.T) {
+	t.Parallel()
 	k := startKeyed(t)
 	shop := k.create(&bus.WriteKey{Name: "shop", Public: true, Origins: []string{"https://shop.example", "https://*.shop.example"}})
 	backend := k.create(&bus.WriteKey{Name: "backend"})
@@ -96,6 +97,7 @@ func TestKeys(t *testing.T) {
 
 // TestRevokedKey: it is refused once it is revoked, and can be made anew.
 func TestRevokedKey(t *testing.T) {
+	t.Parallel()
 	k := startKeyed(t)
 	old := k.create(&bus.WriteKey{Name: "shop"})
 	if got := k.send(old, "", "/v1/track", seen); got.Code != http.StatusOK {
@@ -123,6 +125,7 @@ func TestRevokedKey(t *testing.T) {
 
 // TestRate: beyond it an SDK is told when to come again.
 func TestRate(t *testing.T) {
+	t.Parallel()
 	k := startKeyed(t)
 	key := k.create(&bus.WriteKey{Name: "slow", Rate: 1})
 	batch := `{"batch": [` + strings.Repeat(seen+",", 999) + seen + `]}`
@@ -142,6 +145,7 @@ func TestRate(t *testing.T) {
 // TestPublicTraits: no visitor makes himself a customer, whatever he writes into
 // the event.
 func TestPublicTraits(t *testing.T) {
+	t.Parallel()
 	k := startKeyed(t)
 	k.Apply(`
 audience: pro

@@ -149,6 +149,7 @@ func (k oneKey) Check(_ context.Context, sent string) (gateway.Key, error) {
 // TestRecordedRequests: what the SDKs send is stored, each event with all that it
 // says, at the key of its person.
 func TestRecordedRequests(t *testing.T) {
+	t.Parallel()
 	log := &store{}
 	for name, r := range recordings(t) {
 		key := "demo-write-key"

@@ -37,6 +37,7 @@ func post(t *testing.T, g http.Handler, path, body string, headers ...string) *h
 
 // TestBodyIsWhatItIs: whatever the headers say of it, and without a length.
 func TestBodyIsWhatItIs(t *testing.T) {
+	t.Parallel()
 	log := &store{}
 	server := httptest.NewServer(newGateway(t, gateway.Config{Log: log}))
 	defer server.Close()
@@ -68,6 +69,7 @@ func TestBodyIsWhatItIs(t *testing.T) {
 // TestErrorsAreUnderstood: every refusal has the status by which SDKs do the right
 // thing, and a body with a code and a message.
 func TestErrorsAreUnderstood(t *testing.T) {
+	t.Parallel()
 	down := newGateway(t, gateway.Config{Log: &store{err: context.DeadlineExceeded}})
 	g := newGateway(t, gateway.Config{Log: &store{}, Keys: oneKey("good")})
 	large := `{"batch": [` + seen + strings.Repeat(" ", 5<<20) + `]}`
@@ -103,6 +105,7 @@ func TestErrorsAreUnderstood(t *testing.T) {
 // TestBadEvent: it goes where rejected events go, and does not cost its batch. So does one
 // of which only the other id is wrong, which counts nevertheless.
 func TestBadEvent(t *testing.T) {
+	t.Parallel()
 	i := ushertest.Start(t)
 	i.Apply("audience: seen\nwhen: {event: Seen, count: 2, within: lifetime}\n")
 	rejected, err := i.Node.Conn().NATS().SubscribeSync(subject.RejectedAll)
@@ -151,6 +154,7 @@ func connected() error { return nil }
 // TestRestartDoesNotShow: who is connected is answered to the end, and told to
 // connect elsewhere.
 func TestRestartDoesNotShow(t *testing.T) {
+	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -187,6 +191,7 @@ func TestRestartDoesNotShow(t *testing.T) {
 
 // TestFilledIn: what SDKs write in other places, or nowhere.
 func TestFilledIn(t *testing.T) {
+	t.Parallel()
 	log := &store{}
 	g := newGateway(t, gateway.Config{Log: log})
 	for _, c := range []struct{ name, path, body, member, want string }{
@@ -244,6 +249,7 @@ func TestClocks(t *testing.T) {
 // TestEveryAnonymousId: one that stands beside a userId signs nobody in by itself:
 // an SDK makes up a new one for each event.
 func TestEveryAnonymousID(t *testing.T) {
+	t.Parallel()
 	i := ushertest.Start(t)
 	i.Apply("audience: twice\nwhen: {event: Seen, count: 2, within: lifetime}\n---\naudience: left\nwhen: {event: Left, within: lifetime}\n")
 	g := newGateway(t, gateway.Config{Log: i.Node.Conn()})
@@ -260,6 +266,7 @@ func TestEveryAnonymousID(t *testing.T) {
 
 // TestPaths: with a slash at the end, and below a path of the site's own.
 func TestPaths(t *testing.T) {
+	t.Parallel()
 	log := &store{}
 	g := newGateway(t, gateway.Config{Log: log})
 	for _, path := range []string{"/v1/import/", "/v1/b", "/usher/v1/batch", "/a/b/v1/batch/", "/beacon/v1/batch", "/api/s/track", "/v1/v1/t"} {
@@ -272,6 +279,7 @@ func TestPaths(t *testing.T) {
 // TestPreflight: a browser may send whatever headers the SDK has, and asks before
 // there is a key.
 func TestPreflight(t *testing.T) {
+	t.Parallel()
 	g := newGateway(t, gateway.Config{Log: &store{}, Keys: oneKey("good")})
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodOptions, "/v1/track", nil)
 	asked := "anonymousid,authorization,content-type,rsa-retry-attempt,sentat"
@@ -291,6 +299,7 @@ func TestPreflight(t *testing.T) {
 
 // TestWhereTheKeyStands: in any of five places, of which headers count first.
 func TestWhereTheKeyStands(t *testing.T) {
+	t.Parallel()
 	g := newGateway(t, gateway.Config{Log: &store{}, Keys: oneKey("good")})
 	keyed := strings.Replace(seen, "{", `{"writeKey": "good", `, 1)
 	masked := strings.Replace(seen, "{", `{"writeKey": "***", `, 1)
@@ -314,6 +323,7 @@ func TestWhereTheKeyStands(t *testing.T) {
 // TestSettings: with them Segment's browser SDK sends to where it asked, one event
 // after the other, and nothing to its vendor.
 func TestSettings(t *testing.T) {
+	t.Parallel()
 	g := newGateway(t, gateway.Config{Log: &store{}})
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://shop.example/usher/v1/projects/KEY/settings", nil)
 	r.Header.Set("X-Forwarded-Proto", "https")
@@ -328,6 +338,7 @@ func TestSettings(t *testing.T) {
 
 // TestAddresses: those of visitors are stored only where that is asked for.
 func TestAddresses(t *testing.T) {
+	t.Parallel()
 	const sent = `{"event": "E", "userId": "u", "context": {"ip": "192.0.2.1", "page": {}}}`
 	for _, c := range []struct {
 		asked     bool

@@ -14,6 +14,7 @@ import (
 
 // TestAnswers asks a node as any NATS client can.
 func TestAnswers(t *testing.T) {
+	t.Parallel()
 	n := startForTest(t, func(c *Config) { c.Audiences = definitions(t, buyersText) })
 	nc := connect(t, n)
 	client, err := usher.FromConn(nc)

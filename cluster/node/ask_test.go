@@ -18,6 +18,7 @@ import (
 // TestBetweenMemberships: a node that has lost its membership says what is the
 // matter, and that it may be asked again.
 func TestBetweenMemberships(t *testing.T) {
+	t.Parallel()
 	s := &services{node: &Node{config: Config{Name: "a"}}}
 	_, err := s.status(t.Context(), nil)
 	if err == nil || errorStatus(err) != codeUnavailable || !strings.Contains(err.Error(), "not a member") {
@@ -28,6 +29,7 @@ func TestBetweenMemberships(t *testing.T) {
 // TestAsk has answers come one after the other: none, as from a node that is
 // frozen, a code and a text, or an object.
 func TestAsk(t *testing.T) {
+	t.Parallel()
 	nc := connect(t, startForTest(t, nil))
 	for _, tt := range []struct {
 		name    string
@@ -74,6 +76,7 @@ func TestAsk(t *testing.T) {
 // TestAskAmongOthers: what the server refuses to somebody else on the connection
 // does not end a question, and is told to whom the connection belongs.
 func TestAskAmongOthers(t *testing.T) {
+	t.Parallel()
 	srv, err := natsserver.NewServer(&natsserver.Options{
 		Host: "127.0.0.1", Port: -1, NoSigs: true, NoLog: true,
 		Users: []*natsserver.User{{Username: "u", Password: "p", Permissions: &natsserver.Permissions{Publish: &natsserver.SubjectPermission{Deny: []string{"forbidden", "usher.status"}}}}},

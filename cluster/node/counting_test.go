@@ -15,6 +15,7 @@ import (
 // TestPreviewBesideFrozen has a node that says nothing get some of the questions, as one does
 // that is frozen: whom a change lets in is counted all the same.
 func TestPreviewBesideFrozen(t *testing.T) {
+	t.Parallel()
 	n := startForTest(t, func(c *Config) { c.Audiences = definitions(t, buyersText) })
 	nc := connect(t, n)
 	for i := range 9 {
@@ -40,6 +41,7 @@ func TestPreviewBesideFrozen(t *testing.T) {
 
 // TestCounter: all find the same member, another when that is gone, and none that leaves.
 func TestCounter(t *testing.T) {
+	t.Parallel()
 	peers := []cluster.Peer{{ID: "a"}, {ID: "b"}, {ID: "c", Leaving: true}}
 	found := make(map[string]int)
 	for i := range 100 {

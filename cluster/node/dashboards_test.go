@@ -117,6 +117,7 @@ func family(name string) string {
 // TestDashboard: the dashboard asks only for metrics that there are, and shows
 // every one of Usher's.
 func TestDashboard(t *testing.T) {
+	t.Parallel()
 	text, err := os.ReadFile(filepath.FromSlash(dashboardFile))
 	if err != nil {
 		t.Fatal(err)
@@ -211,6 +212,7 @@ type alertRules struct {
 // TestAlerts: every alert can be computed from what nodes show, and leads to where the page
 // on operations says what it means. So does every kind of alarm, and nothing that is not there.
 func TestAlerts(t *testing.T) {
+	t.Parallel()
 	text, err := os.ReadFile(filepath.FromSlash(rulesFile))
 	if err != nil {
 		t.Fatal(err)
@@ -267,6 +269,7 @@ func explained(t *testing.T) (names []string) {
 
 // TestExpressionsAreChecked gives the check expressions that are wrong.
 func TestExpressionsAreChecked(t *testing.T) {
+	t.Parallel()
 	known := labelsOf(t, registryForTest())
 	for expression, ok := range map[string]bool{
 		`sum by (instance) (rate(usher_messages_total{job=~"$job"}[$__rate_interval]))`: true,

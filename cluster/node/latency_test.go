@@ -7,6 +7,7 @@ import (
 
 // TestLatency: quantiles of two nodes together, to within a fifth.
 func TestLatency(t *testing.T) {
+	t.Parallel()
 	var a, b waitCounts
 	before := a.look(time.Now())
 	for i := range 980 {

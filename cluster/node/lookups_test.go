@@ -21,6 +21,7 @@ var rewrite = flag.Bool("rewrite", false, "write the OpenAPI document anew")
 
 // TestOpenAPI: the document that is published is what the node answers.
 func TestOpenAPI(t *testing.T) {
+	t.Parallel()
 	const published = "../../docs/openapi.yaml"
 	got, err := lookups(http.NewServeMux(), nil).OpenAPI().YAML()
 	if err != nil {
@@ -40,6 +41,7 @@ func TestOpenAPI(t *testing.T) {
 // TestLookups: pages and counts are exact, also after a restart and when somebody
 // is erased.
 func TestLookups(t *testing.T) {
+	t.Parallel()
 	const people = 1203 // three pages
 	data := t.TempDir()
 	config := Config{

@@ -59,6 +59,7 @@ func registryForTest() *prometheus.Registry {
 // TestMetricsLint holds names, units, types and texts to the conventions of
 // Prometheus.
 func TestMetricsLint(t *testing.T) {
+	t.Parallel()
 	problems, err := testutil.GatherAndLint(registryForTest())
 	if err != nil {
 		t.Fatal(err)
@@ -70,6 +71,7 @@ func TestMetricsLint(t *testing.T) {
 
 // TestMetrics compares what a node shows with what its status is.
 func TestMetrics(t *testing.T) {
+	t.Parallel()
 	want := `
 # HELP usher_alarms_total Things that should not happen and were survived, by kind.
 # TYPE usher_alarms_total counter
@@ -116,6 +118,7 @@ usher_publish_refusals_total 8
 // TestMetricsAreBounded: one more user, audience or reason that a stranger
 // thinks of is not one more series.
 func TestMetricsAreBounded(t *testing.T) {
+	t.Parallel()
 	families, err := registryForTest().Gather()
 	if err != nil {
 		t.Fatal(err)
@@ -143,6 +146,7 @@ func TestMetricsAreBounded(t *testing.T) {
 
 // TestLatencyIsMeasured tells what moves which histogram.
 func TestLatencyIsMeasured(t *testing.T) {
+	t.Parallel()
 	now := time.Now()
 	for _, tt := range []struct {
 		name              string
@@ -201,6 +205,7 @@ func TestObservingIsFree(t *testing.T) {
 // TestKindsAreComplete compares the kinds that are shown with the constants
 // that there are.
 func TestKindsAreComplete(t *testing.T) {
+	t.Parallel()
 	var kinds []string
 	for _, k := range alarmKinds() {
 		kinds = append(kinds, string(k))

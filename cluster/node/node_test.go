@@ -75,11 +75,13 @@ func connect(t *testing.T, n *Node) *nats.Conn {
 // TestEvictedWhileStopping deletes a node's record, as others do that take it
 // for dead, and has it stop: others have the partitions, which is no error.
 func TestEvictedWhileStopping(t *testing.T) {
+	t.Parallel()
 	n := startForTest(t, func(c *Config) { c.Name = "a" })
 	evict(t, n, "a") // it may notice before it begins to hand over, or in the midst of it
 }
 
 func TestEvicted(t *testing.T) {
+	t.Parallel()
 	handOver := fmt.Errorf("%w: %w", actors.ErrNotDrained, fmt.Errorf("hand over the partitions: %w", cluster.ErrFenced))
 	for _, tt := range []struct {
 		err  error

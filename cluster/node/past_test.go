@@ -31,6 +31,7 @@ when: {sequence: [{event: Viewed}, {absent: Bought, for: 5s}]}
 // TestPast: what was said of a person at an instant is said again of it later, by
 // the log alone; and what was foretold has come, to the millisecond.
 func TestPast(t *testing.T) {
+	t.Parallel()
 	n := startForTest(t, func(c *Config) { c.Audiences = definitions(t, keenText) })
 	nc := connect(t, n)
 	client, err := usher.FromConn(connect(t, n))
@@ -124,6 +125,7 @@ func awaitTimed(t *testing.T, nc *nats.Conn, audience membership.AudienceKey) {
 // TestPastOfMany: an instant among the latest events of one who had very many is explained
 // from what was known before them: what lies further back the log need not have any more.
 func TestPastOfMany(t *testing.T) {
+	t.Parallel()
 	n := startForTest(t, func(c *Config) {
 		c.Installation.Partitions = 1
 		c.Audiences = definitions(t, "audience: faithful\nwhen: {sum: points, of: Viewed, within: lifetime, gte: 1295}\n")

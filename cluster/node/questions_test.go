@@ -27,6 +27,7 @@ const carts = "audience: carts\nwhen: {event: Product Added, within: 1h}\n"
 // TestQuestions: each question is answered over NATS and over HTTP, with the same fields,
 // and is in the documentation for any language.
 func TestQuestions(t *testing.T) {
+	t.Parallel()
 	n := startForTest(t, func(c *Config) { c.Audiences = definitions(t, buyersText) })
 	nc := connect(t, n)
 	if _, err := nc.Request("events.ann", []byte(`{"userId": "ann", "event": "Order Completed"}`), waitMax); err != nil {
@@ -96,6 +97,7 @@ func fields(t *testing.T, answer []byte) []string {
 
 // TestHindsight: a stricter rule would have let in fewer of those who were in it.
 func TestHindsight(t *testing.T) {
+	t.Parallel()
 	n := startForTest(t, func(c *Config) { c.Audiences = definitions(t, carts) })
 	nc := connect(t, n)
 	client, err := usher.FromConn(connect(t, n))
@@ -146,6 +148,7 @@ func TestHindsight(t *testing.T) {
 // TestTrailSurvives: where somebody's events lie is known after a restart, so that to
 // look back takes reading these alone, whatever others did.
 func TestTrailSurvives(t *testing.T) {
+	t.Parallel()
 	config := Config{
 		Server: embedded.Config{Data: t.TempDir(), Listen: "127.0.0.1:0"}, Installation: bus.Installation{Partitions: 1},
 		Audiences: definitions(t, "audience: thrice\nwhen: {event: Order Completed, count: {eq: 3}, within: lifetime}\n"),

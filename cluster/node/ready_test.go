@@ -11,6 +11,7 @@ import (
 // TestReadyWithPartitions: a node that has just joined has no partition yet, and is not
 // ready, in a new installation and in one that knows its name from before.
 func TestReadyWithPartitions(t *testing.T) {
+	t.Parallel()
 	const partitions = 64
 	c := Config{
 		Name: "a", Server: embedded.Config{Data: t.TempDir(), Listen: "127.0.0.1:0", Partitions: partitions},
@@ -37,6 +38,7 @@ func TestReadyWithPartitions(t *testing.T) {
 
 // TestReadyWithoutPartitions: who joins where others have all there is gets ready.
 func TestReadyWithoutPartitions(t *testing.T) {
+	t.Parallel()
 	first := startForTest(t, func(c *Config) { c.Name, c.Installation.Partitions = "a", 1 })
 	second := startForTest(t, func(c *Config) {
 		c.Name, c.NATS, c.Installation.Partitions = "b", &bus.Config{URL: first.URL()}, 1

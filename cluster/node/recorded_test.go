@@ -18,6 +18,7 @@ import (
 // TestRecorded: a person's events are found in parts among those of others, with
 // what changed by them; and what comes in is told once.
 func TestRecorded(t *testing.T) {
+	t.Parallel()
 	n := startForTest(t, func(c *Config) { c.Audiences = definitions(t, buyersText) })
 	nc := connect(t, n)
 	client, err := usher.FromConn(connect(t, n))
@@ -108,6 +109,7 @@ func wantCatalog(t *testing.T, nc *nats.Conn, noise int) {
 
 // TestNobody: nothing is known of somebody, also where no message has ever come.
 func TestNobody(t *testing.T) {
+	t.Parallel()
 	nc := connect(t, startForTest(t, func(*Config) {}))
 	if line, err := Timeline(t.Context(), nc, "nobody", 0, 3); err != nil || len(line.Events) > 0 || line.Next > 0 {
 		t.Errorf("got %+v, %v", line, err)

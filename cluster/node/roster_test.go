@@ -22,6 +22,7 @@ when: {event: Product Added, where: {price: {lte: 150}}}
 // TestShadows: who is in a shadow is told to who asks for shadows and to nobody else, and
 // can be compared with another audience, also after a restart.
 func TestShadows(t *testing.T) {
+	t.Parallel()
 	config := Config{
 		Server: embedded.Config{Data: t.TempDir(), Listen: "127.0.0.1:0"}, Installation: bus.Installation{Partitions: 2},
 		Audiences: definitions(t, comparedText),

@@ -12,6 +12,7 @@ import (
 // TestSignInMessages signs in somebody who has done something: that takes the call,
 // the news for the anonymous id, and what that did before; and the id is named.
 func TestSignInMessages(t *testing.T) {
+	t.Parallel()
 	n := startForTest(t, func(c *Config) {
 		c.Audiences = definitions(t, "audience: cart\nwhen: {event: Product Added, within: lifetime}\n")
 	})

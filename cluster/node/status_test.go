@@ -28,6 +28,7 @@ func owned(by string, at int64) cluster.Ownership {
 }
 
 func TestClusterStatus(t *testing.T) {
+	t.Parallel()
 	peers := []cluster.Peer{{Name: "a", ID: "id-a"}, {Name: "b", ID: "id-b"}}
 	whole := []cluster.Ownership{owned("a", 1), owned("b", 5), owned("a", 3)}
 	tests := []struct {
@@ -72,6 +73,7 @@ func TestClusterStatus(t *testing.T) {
 }
 
 func TestRates(t *testing.T) {
+	t.Parallel()
 	start := time.Now()
 	r := &rates{}
 	if got := r.perSecond(); got != (Rates{}) {

@@ -12,6 +12,7 @@ import (
 // TestTrend looks whenever a look is due, for two days, at an audience that somebody
 // enters each second and somebody leaves every other. Half-way the node starts anew.
 func TestTrend(t *testing.T) {
+	t.Parallel()
 	p, start := newTrend(), time.UnixMilli(1_000_000)
 	at := func(now time.Time) *AllCounts {
 		s := uint64(now.Sub(start) / time.Second)
@@ -67,6 +68,7 @@ func TestTrend(t *testing.T) {
 // TestQuiet: an audience is quiet a day after somebody last entered it, also if the node
 // started anew meanwhile, and until somebody does again. One that nobody ever entered is not.
 func TestQuiet(t *testing.T) {
+	t.Parallel()
 	p, start := newTrend(), time.UnixMilli(1_000_000)
 	look := func(after time.Duration, entered uint64) map[membership.AudienceKey]int64 {
 		p.take(start.Add(after), &AllCounts{map[membership.AudienceKey]actors.AudienceCounts{"sale": {Entered: entered}, "never": {}}}, 0)
@@ -95,6 +97,7 @@ func TestQuiet(t *testing.T) {
 // TestTrendOfMany: of more audiences than are followed one by one it is known who came and
 // went over some minutes.
 func TestTrendOfMany(t *testing.T) {
+	t.Parallel()
 	p, start := newTrend(), time.UnixMilli(1_000_000)
 	at := func(minute int) *AllCounts {
 		all := make(map[membership.AudienceKey]actors.AudienceCounts)

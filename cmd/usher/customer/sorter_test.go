@@ -13,6 +13,7 @@ import (
 
 // TestSorter compares with a stable sort in memory, over as many runs as it takes.
 func TestSorter(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	rapid.Check(t, func(t *rapid.T) {
 		keys := rapid.SliceOf(rapid.StringMatching(`[a-c]{0,3}`)).Draw(t, "keys")

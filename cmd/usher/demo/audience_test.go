@@ -47,6 +47,7 @@ func compiled(t *testing.T) *rules.RuleSet {
 // audience has an entry and an exit, and time alone makes two kinds of exit,
 // the first entry in the first seconds. Any seed will do.
 func TestEveryAudienceLives(t *testing.T) {
+	t.Parallel()
 	set := compiled(t)
 	for seed := range uint64(10) {
 		lived := live(t, set, seed)

@@ -18,6 +18,7 @@ func play(seed uint64, length time.Duration) []Action {
 }
 
 func TestSameSeedSameShop(t *testing.T) {
+	t.Parallel()
 	one, two := play(7, time.Minute), play(7, time.Minute)
 	if !reflect.DeepEqual(one, two) {
 		t.Error("the same seed gave two different minutes")
@@ -28,6 +29,7 @@ func TestSameSeedSameShop(t *testing.T) {
 }
 
 func TestShopIsBusyAndInOrder(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(10) {
 		actions := play(seed, time.Minute)
 		if rate := len(actions) / 60; rate < 50 || rate > 100 {

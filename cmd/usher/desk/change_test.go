@@ -56,6 +56,7 @@ type done struct {
 // TestApply: what somebody wrote is in force, and comes back as it was written. Who
 // did not see the newest is told of it, and changes nothing.
 func TestApply(t *testing.T) {
+	t.Parallel()
 	n, server := start(t)
 	p := openPage(t, server.URL)
 	apply := func(text string, version uint64, status int) (d done) {

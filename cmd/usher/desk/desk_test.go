@@ -69,6 +69,7 @@ func await(t *testing.T, lines *bufio.Scanner, event string, is func(data string
 // TestLive: a browser that watches hears of somebody who enters, and how many are
 // in; who comes later is told the same.
 func TestLive(t *testing.T) {
+	t.Parallel()
 	n, server := start(t)
 	watch := func() *bufio.Scanner {
 		response, err := http.Get(server.URL + "/console/live")
@@ -98,6 +99,7 @@ func TestLive(t *testing.T) {
 
 // TestAnswers: what the pages ask for, and what they are told of a mistake.
 func TestAnswers(t *testing.T) {
+	t.Parallel()
 	_, server := start(t)
 	for path, want := range map[string]struct {
 		status int
@@ -136,6 +138,7 @@ func TestAnswers(t *testing.T) {
 // TestCheck: a draft is judged beside the audiences there are, and nothing is
 // stored.
 func TestCheck(t *testing.T) {
+	t.Parallel()
 	_, server := start(t)
 	token := openPage(t, server.URL).token
 	for draft, want := range map[string]string{

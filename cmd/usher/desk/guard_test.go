@@ -30,6 +30,7 @@ func entranceFor(t *testing.T, accounts ...bus.Account) *entrance {
 
 // TestGuard: who is on this machine comes in, by this machine's own name.
 func TestGuard(t *testing.T) {
+	t.Parallel()
 	answers := entranceFor(t).guarded(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusOK) }))
 	for _, tt := range []struct {
 		what, from, host, header string
@@ -87,6 +88,7 @@ func (a *asked) ask(t *testing.T, answers http.Handler) *httptest.ResponseRecord
 // TestRoles: with accounts everybody signs in; who reads changes nothing, and who
 // edits does so from a page of this node alone.
 func TestRoles(t *testing.T) {
+	t.Parallel()
 	e := entranceFor(t, bus.Account{Name: "reader"}, bus.Account{Name: "editor", Editor: true})
 	mux := http.NewServeMux()
 	mux.HandleFunc("/", func(http.ResponseWriter, *http.Request) {})
@@ -140,6 +142,7 @@ func TestRoles(t *testing.T) {
 
 // TestSessionsEnd: with the account, with a new password, and after a day's work.
 func TestSessionsEnd(t *testing.T) {
+	t.Parallel()
 	e := entranceFor(t, bus.Account{Name: "ann"})
 	accounts, err := e.known(t.Context())
 	if err != nil {
@@ -171,6 +174,7 @@ func TestSessionsEnd(t *testing.T) {
 
 // TestTries: passwords cannot be tried as fast as a machine can.
 func TestTries(t *testing.T) {
+	t.Parallel()
 	e := entranceFor(t, bus.Account{Name: "ann"})
 	e.tries = rate.NewLimiter(0, triesMax)
 	answers := e.guarded(http.HandlerFunc(e.enter))

@@ -15,6 +15,7 @@ var rewrite = flag.Bool("rewrite", false, "write the recipes anew")
 
 // TestRecipes: what the console offers to begin with are the recipes of the documentation.
 func TestRecipes(t *testing.T) {
+	t.Parallel()
 	page, err := os.ReadFile("../../../docs/audiences.md")
 	if err != nil {
 		t.Fatal(err)

@@ -18,6 +18,7 @@ func defined(t *testing.T, when string) *audience.Definition {
 }
 
 func TestInShort(t *testing.T) {
+	t.Parallel()
 	for when, want := range map[string]string{
 		"{all: [{page: Pricing, count: 3, within: 2m, since: Order Completed}, {trait: plan, in: [free, trial]}]}": "who looked at the page Pricing 3 times or more within 2 minutes since the last Order Completed and whose plan is free or trial",
 		"{event: Product Added, where: {price: {gte: 49.5}}, count: 2}":                                            "who did Product Added 2 times or more where price is 49.5 or more in this session",
@@ -36,6 +37,7 @@ func TestInShort(t *testing.T) {
 // TestEveryKindInWords: no kind of condition is left without words, nor an
 // operand without its value.
 func TestEveryKindInWords(t *testing.T) {
+	t.Parallel()
 	for _, example := range audience.Examples() {
 		got := inShort(defined(t, example))
 		if strings.Contains(got, "%!") || strings.Contains(got, "  ") || strings.HasSuffix(got, " ") || strings.Contains(got, "<nil>") {

@@ -165,6 +165,7 @@ func serveHTTP2(answers http.Handler) *httptest.Server {
 // TestAnonymousVisitor tells a visitor of an entry and an exit, and after a lost
 // connection what happened meanwhile, once.
 func TestAnonymousVisitor(t *testing.T) {
+	t.Parallel()
 	for name, serve := range map[string]func(http.Handler) *httptest.Server{
 		"HTTP/1.1": httptest.NewServer, "HTTPS": httptest.NewTLSServer, "HTTP/2": serveHTTP2,
 	} {
@@ -198,6 +199,7 @@ func testAnonymousVisitor(t *testing.T, s *site) {
 
 // TestNobodyHearsOfSomebodyElse gives tokens that must not open a user's stream.
 func TestNobodyHearsOfSomebodyElse(t *testing.T) {
+	t.Parallel()
 	const user = "u_42 with a long id"
 	s := start(t)
 	s.track("Product Added", user, "")
@@ -224,6 +226,7 @@ func TestNobodyHearsOfSomebodyElse(t *testing.T) {
 
 // TestScriptIsSmall: as docs/browser.md promises.
 func TestScriptIsSmall(t *testing.T) {
+	t.Parallel()
 	w := httptest.NewRecorder()
 	new(feed.Feed).ServeScript(w, nil)
 	if size := w.Body.Len(); size == 0 || size >= 3000 {

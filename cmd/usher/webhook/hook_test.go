@@ -101,6 +101,7 @@ func began(t *testing.T, i *ushertest.Installation, r *receiver) {
 // TestSigned: each transition comes signed, in order, and again with the same id
 // if it was not taken.
 func TestSigned(t *testing.T) {
+	t.Parallel()
 	i := ushertest.Start(t)
 	i.Apply(cart)
 	r := receive(t, func(n int) int { return []int{http.StatusOK, http.StatusBadGateway}[n%2] })
@@ -137,6 +138,7 @@ func TestSigned(t *testing.T) {
 
 // TestHangingReceiver: it holds up nobody else.
 func TestHangingReceiver(t *testing.T) {
+	t.Parallel()
 	i := ushertest.Start(t)
 	i.Apply(cart)
 	hang := make(chan struct{})
@@ -165,6 +167,7 @@ func TestHangingReceiver(t *testing.T) {
 
 // TestParked: what was given up is sent again by command, once.
 func TestParked(t *testing.T) {
+	t.Parallel()
 	i := ushertest.Start(t)
 	i.Apply(cart)
 	status := http.StatusGone
@@ -185,6 +188,7 @@ func TestParked(t *testing.T) {
 
 // TestPrivateAddresses: nobody has Usher call what only Usher can reach.
 func TestPrivateAddresses(t *testing.T) {
+	t.Parallel()
 	i := ushertest.Start(t)
 	i.Apply(cart)
 	r := receive(t, always(http.StatusOK))

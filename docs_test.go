@@ -36,11 +36,17 @@ func TestLinks(t *testing.T) {
 				t.Errorf("%s: link %s: %v", name, m[1], err)
 				continue
 			}
-			if target.IsAbs() || target.Path == "" {
+			if target.IsAbs() {
 				continue
 			}
-			if _, err := os.Stat(filepath.Join(filepath.Dir(name), filepath.FromSlash(target.Path))); err != nil {
+			file := name
+			if target.Path != "" {
+				file = filepath.Join(filepath.Dir(name), filepath.FromSlash(target.Path))
+			}
+			if _, err := os.Stat(file); err != nil {
 				t.Errorf("%s: link %s: %v", name, m[1], err)
+			} else if target.Fragment != "" && !hasAnchor(t, file, target.Fragment) {
+				t.Errorf("%s: link %s: no such heading", name, m[1])
 			}
 		}
 		return nil
@@ -51,4 +57,21 @@ func TestLinks(t *testing.T) {
 	if pages == 0 {
 		t.Error("found no page: the test must run at the repository's root")
 	}
+}
+
+// hasAnchor reports whether a page has an explicit anchor, or a heading that GitHub
+// gives that anchor.
+func hasAnchor(t *testing.T, page, anchor string) bool {
+	t.Helper()
+	text, err := os.ReadFile(page)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, heading := range regexp.MustCompile(`(?m)^#+ (.+)$`).FindAllStringSubmatch(string(text), -1) {
+		words := regexp.MustCompile(`[^\w -]`).ReplaceAllString(strings.ToLower(heading[1]), "")
+		if strings.ReplaceAll(words, " ", "-") == anchor {
+			return true
+		}
+	}
+	return strings.Contains(string(text), `<a id="`+anchor+`">`)
 }

@@ -14,10 +14,10 @@ import (
 	"github.com/usher-audiences/usher/rules"
 )
 
-// readme returns the text of every block of the README in a language.
-func readme(t *testing.T, language string) []string {
+// codeBlocks returns the text of every block of a page in a language.
+func codeBlocks(t *testing.T, page, language string) []string {
 	t.Helper()
-	text, err := os.ReadFile("../README.md")
+	text, err := os.ReadFile(filepath.Join("..", page))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -26,7 +26,7 @@ func readme(t *testing.T, language string) []string {
 		blocks = append(blocks, found[1])
 	}
 	if len(blocks) == 0 {
-		t.Fatalf("the README has no %s block", language)
+		t.Fatalf("%s has no %s block", page, language)
 	}
 	return blocks
 }
@@ -36,7 +36,7 @@ func readme(t *testing.T, language string) []string {
 // command is shown to print, it must print.
 func TestReadme(t *testing.T) {
 	dir, address := t.TempDir(), testnet.FreeAddress(t)
-	definition := readme(t, "yaml")[0]
+	definition := codeBlocks(t, "README.md", "yaml")[0]
 	if parsed, err := rules.Parse("big-cart.yaml", []byte(definition)); err != nil || len(parsed) != 1 {
 		t.Fatalf("the README's audience: %v", err)
 	}
@@ -44,7 +44,7 @@ func TestReadme(t *testing.T) {
 		t.Fatal(err)
 	}
 	steps := 0
-	for _, block := range readme(t, "console") {
+	for _, block := range codeBlocks(t, "README.md", "console") {
 		for _, s := range readmeSteps(block) {
 			if s.args[0] != "usher" {
 				continue // git, go run, go install and make are the reader's
@@ -126,12 +126,12 @@ func (s readmeStep) run(t *testing.T, dir, address string) {
 	}
 }
 
-// runReadmeProgram runs the README's Go program until it prints the entry of
+// runReadmeProgram runs the SDK guide's Go program until it prints the entry of
 // the person that it publishes for.
 func runReadmeProgram(t *testing.T, url string) {
 	t.Helper()
 	dir := t.TempDir()
-	text := strings.ReplaceAll(readme(t, "go")[0], "nats://127.0.0.1:4222", url)
+	text := strings.ReplaceAll(codeBlocks(t, "docs/go-sdk.md", "go")[0], "nats://127.0.0.1:4222", url)
 	source, binary := filepath.Join(dir, "main.go"), filepath.Join(dir, "program")
 	if err := os.WriteFile(source, []byte(text), 0o600); err != nil {
 		t.Fatal(err)

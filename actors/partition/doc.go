@@ -14,7 +14,7 @@
 // no clock (the caller tells it, [Clock]) and starts nothing. The same inputs
 // give the same effects, so a seed gives the same trace.
 //
-// What it promises, and why, is section 8 of docs/architecture.md. The rules
+// What it promises, and why, is docs/protocol.md. The rules
 // are named there by number and in this package as [Rule] values, so that the
 // simulation can take one out and see seeds break.
 package partition

@@ -28,7 +28,7 @@
 // but for registers that depend on what a key could not give away whole (see
 // audit.Verdict.Certain). TestLosses takes the tail of
 // a stream away and demands what is then left to demand. TestEachRuleMatters
-// takes the rules of section 8 of docs/architecture.md out one at a time and
+// takes the rules of docs/protocol.md out one at a time and
 // demands that a seed turns red. Of rule 11 (forgetting) that is the erasing
 // of a key and the forgetting of silent ones, not that of old exits, and of rule
 // 13 (bounds) the damaged snapshot, not the length of queues.

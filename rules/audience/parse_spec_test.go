@@ -31,7 +31,7 @@ func TestSpecShowsAnErrorAsItIs(t *testing.T) {
 }
 
 func TestSpecNamesTheLimits(t *testing.T) {
-	spec, err := os.ReadFile("../SPEC.md")
+	spec, err := os.ReadFile("../../docs/limits.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func TestSpecNamesTheLimits(t *testing.T) {
 		"Of one file " + specNumber(diagnosticsMax) + " errors",
 	} {
 		if !strings.Contains(string(spec), row) {
-			t.Errorf("SPEC.md does not say %q", row)
+			t.Errorf("docs/limits.md does not say %q", row)
 		}
 	}
 }

@@ -21,11 +21,13 @@ func (e *Evaluator) Cut(since, at int64) *State {
 	past := e.cut(at)
 	if e.left = left; past != nil {
 		past.members, past.lives = older.members, older.lives
-		older.members, older.lives = nil, nil
 		if len(past.sums) == 0 { // totals cannot be divided
 			past.sums, older.sums = older.sums, nil
 		}
+	} else {
+		e.state.members, e.state.lives = older.members, older.lives
 	}
+	older.members, older.lives = nil, nil
 	_ = e.Join(&Transfer{past: older}) // every trait has room: it was here
 	return past
 }
@@ -135,6 +137,7 @@ func (e *Evaluator) renew(before Traits) {
 func (e *Evaluator) Join(t *Transfer) *membership.Rejection {
 	past := t.past
 	st, before := e.state, e.state.Traits
+	plausible := e.plausibleLingers(past)
 	e.Greet()
 	e.joinConditions(t)
 	for _, rec := range past.sums {
@@ -153,7 +156,7 @@ func (e *Evaluator) Join(t *Transfer) *membership.Rejection {
 	if past.latest != (place{}) && (st.latest == place{} || st.latest.before(&past.latest)) {
 		st.latest, st.context = past.latest, slices.Clone(past.context)
 	}
-	e.joinMemberships(past)
+	e.joinLifecycles(past, plausible)
 	e.renew(before)
 	if len(left) == 0 {
 		return nil
@@ -247,56 +250,6 @@ func (ts Traits) join(others Traits) (joined Traits, left []string) {
 	return ts, left
 }
 
-// joinMemberships takes over how far the other's audiences have come: who is in
-// stays in, a truth that waits goes on from the earlier beginning of the two,
-// and entries count together.
-func (e *Evaluator) joinMemberships(past *State) {
-	st := e.state
-	for _, theirs := range past.members {
-		i, ok := searchMember(st.members, theirs.decision)
-		if !ok {
-			st.members = slices.Insert(st.members, i, memberRecord{decision: theirs.decision, since: e.now, wake: membership.Never})
-		}
-		own := &st.members[i]
-		dec := &e.set.decisions[theirs.decision]
-		over := dec.exitsWithSession() && e.openVisit() == nil // since they left
-		if theirs.member && !own.member && dec.audience.Definition != nil && !over {
-			e.granted = append(e.granted, theirs.decision)
-			own.member, own.since = true, theirs.since
-		}
-		if theirs.raw && (!own.raw || theirs.since < own.since) && dec.audience.Definition == nil {
-			own.since = theirs.since
-		}
-		own.raw = own.raw || theirs.raw
-	}
-	for _, theirs := range past.lives {
-		i, ok := searchLife(st.lives, theirs.decision)
-		if !ok {
-			st.lives = slices.Insert(st.lives, i, theirs)
-			continue
-		}
-		own := &st.lives[i]
-		own.turned = st.turnedFirst(own, &theirs)
-		if theirs.exited && (!own.exited || theirs.exitAt > own.exitAt) {
-			own.exited, own.exitAt = true, theirs.exitAt
-		}
-		own.entries = slices.Sorted(slices.Values(slices.Concat(own.entries, theirs.entries)))
-		if a := e.set.decisions[theirs.decision].audience.Definition; a != nil && a.MaxEntries != nil {
-			own.entries = own.entries[max(0, len(own.entries)-a.MaxEntries.Count):]
-		}
-	}
-}
-
-// turnedFirst returns since when a truth that was found of either of two keys
-// waits; one that is found of neither lingers as long as of either.
-func (s *State) turnedFirst(a, b *lifeRecord) int64 {
-	first, last := min(a.turned, b.turned), max(a.turned, b.turned)
-	if i, ok := searchMember(s.members, a.decision); last == membership.Never || ok && s.members[i].raw {
-		return first
-	}
-	return last
-}
-
 // Alone returns what the event at hand, or an update of traits, leaves of a key
 // of which nothing else is known: the past of something that came late.
 func (e *Evaluator) Alone(happen func()) *State {
@@ -344,7 +297,7 @@ func (e *Evaluator) Halve(t *Transfer) (halved bool) {
 // apart lets something happen to another state. Nothing is decided there. If it
 // panics, the evaluator is back at its own, which [Evaluator.Restore] restores.
 func (e *Evaluator) apart(st *State, happen func()) *State {
-	defer func(own *State, granted int) { e.state, e.granted = own, e.granted[:granted] }(e.state, len(e.granted))
+	defer func(own *State) { e.state = own }(e.state)
 	e.state = st
 	happen()
 	for _, c := range e.touched {

@@ -41,10 +41,8 @@ type Evaluator struct {
 	telling bool // a person is told: see outlasts
 
 	visitEnded bool // a visit ended since the last evaluation
-	// left are the decisions of a key whose past was cut, as they were; granted
-	// those that another key, which is this one now, was in.
-	left    []memberRecord
-	granted []decisionIndex
+	// left are the decisions of a key whose past was cut, as they were.
+	left []memberRecord
 
 	missing  value
 	recalled []occurrence // see remembered
@@ -82,7 +80,7 @@ func (e *Evaluator) Begin(st *State, key membership.UserKey, rs *RuleSet, idle a
 	e.saved.copyFrom(st)
 	e.visitEnded = false
 	e.recalled = e.recalled[:0]
-	e.left, e.granted = e.left[:0], e.granted[:0]
+	e.left = e.left[:0]
 	e.changes = e.changes[:0]
 }
 

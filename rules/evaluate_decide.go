@@ -69,7 +69,7 @@ func (e *Evaluator) Evaluate() []Change {
 	}
 	e.leaveDeleted(func(membership.AudienceKey) bool { return true })
 	e.replaced, e.visitEnded = nil, false
-	e.left, e.granted = e.left[:0], e.granted[:0]
+	e.left = e.left[:0]
 	return e.changes
 }
 
@@ -143,13 +143,14 @@ func (e *Evaluator) decideAudience(d decisionIndex) {
 	}
 	life := e.life(d, rec.raw != was.raw)
 	due := membership.Never
-	if was.member {
+	granted := rec.granted()
+	if rec.grant = noGrant; was.member || granted {
 		rec.member, due = e.stay(dec, rec, life)
 	} else if rec.raw {
 		rec.member, due = e.admit(dec, &life)
 	}
 	rec.wake = min(rec.wake, due)
-	if rec.member != was.member {
+	if rec.member != was.member && !granted {
 		rec.since = e.now
 	}
 	published := e.published(d, was)
@@ -165,14 +166,10 @@ func (e *Evaluator) decideAudience(d decisionIndex) {
 }
 
 // published returns what others know of a decision, subscribers and those that
-// refer to it, which is not what it was decided by if the key's past was cut or
-// joined.
+// refer to it, which is not what it was decided by if the key's past was cut.
 func (e *Evaluator) published(d decisionIndex, was memberRecord) memberRecord {
 	if i, ok := searchMember(e.left, d); ok {
 		return e.left[i]
-	}
-	if slices.Contains(e.granted, d) {
-		was.member = false
 	}
 	return was
 }

@@ -63,6 +63,7 @@ type memberRecord struct {
 	decision decisionIndex
 	raw      bool // the truth of when
 	member   bool
+	grant    grant
 	since    int64 // when member last changed; of a held condition: raw
 	wake     int64 // when to decide again though no condition's record says so
 }

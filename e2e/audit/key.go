@@ -285,10 +285,14 @@ func (k *keyAudit) evaluateOne(key membership.AudienceKey, why cause) {
 	}
 	flipped := a.flip(truth, k.now)
 	was, is := a.member, a.decide(d.Definition, k, why.ended != nil)
+	carried := a.carried()
+	a.offered, a.inherits = false, false
 	switch {
 	case is && !was:
 		a.shadow = d.Status == audience.Shadow
-		a.enter(d.Definition, k.now)
+		if a.member = true; !carried {
+			a.enter(d.Definition, k.now)
+		}
 		k.emit(key, a, membership.Entered, d.Version, why, flipped)
 	case was && !is:
 		k.emit(key, a, membership.Exited, d.Version, why, flipped)

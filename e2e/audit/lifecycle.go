@@ -1,6 +1,9 @@
 package audit
 
-import "github.com/usher-audiences/usher/rules/audience"
+import (
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
 
 const dayMillis = 24 * 60 * 60 * 1000
 
@@ -16,12 +19,22 @@ type lifecycle struct {
 	exited     bool    // lastExit is set
 	entries    []int64 // when, the newest that max_entries may need
 	doubtful   bool    // it rests on something that may be lacking
+	// Until the next evaluation: a merged id was a member; its linger goes on here.
+	offered, inherits bool
 }
 
 func (a *lifecycle) isMember() bool { return a != nil && a.member }
 
+func (a *lifecycle) lingers() bool { return a.member && !a.truth || a.inherits }
+
+// carried reports whether the membership of a merged id goes on.
+func (a *lifecycle) carried() bool { return a.inherits || a.offered && a.truth }
+
 // flip notes the raw truth found at now, and reports whether it changed.
 func (a *lifecycle) flip(truth bool, now int64) (changed bool) {
+	if a.trueSince == membership.Never { // nothing counted from it until now
+		a.trueSince = now
+	}
 	if truth == a.truth {
 		return false
 	}
@@ -38,7 +51,7 @@ func (a *lifecycle) flip(truth bool, now int64) (changed bool) {
 // member now?
 func (a *lifecycle) decide(d *audience.Definition, k *keyAudit, ended bool) bool {
 	mustLeave := d.OnSessionEnd == audience.ExitOnSessionEnd
-	if a.member {
+	if a.member || a.carried() {
 		if mustLeave && ended {
 			return false
 		}

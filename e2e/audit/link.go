@@ -318,8 +318,9 @@ func (k *keyAudit) join(from membership.UserKey, p *past) []gift {
 		}
 	}
 	k.crossed(p, stays.entries, len(out) > 0)
+	ruledOut := k.ruledOut()
 	k.takeIn(&stays)
-	k.merge(from, stays.lifecycles)
+	k.merge(from, stays.lifecycles, ruledOut)
 	return out
 }
 
@@ -337,7 +338,7 @@ func (k *keyAudit) heardOf(ids []string) {
 func (p *past) goAlong(parts []*past, given *keyAudit) {
 	doubted := make(map[membership.AudienceKey]*lifecycle)
 	for key, a := range p.lifecycles {
-		if a.truth || a.member || a.exited || len(a.entries) > 0 {
+		if a.truth || a.member || a.offered || a.exited || len(a.entries) > 0 {
 			doubt := *a
 			doubt.doubtful = true
 			doubted[key] = &doubt
@@ -391,66 +392,6 @@ func (k *keyAudit) takeIn(p *past) {
 	k.lack(maps.Clone(p.lacks))
 	k.lack(k.letGo(p))
 	k.adopt(k.force)
-}
-
-// merge evaluates every audience once on the joined list. Who was in on either
-// side, and of whom it is still true or would still linger, is in at once.
-func (k *keyAudit) merge(from membership.UserKey, others map[membership.AudienceKey]*lifecycle) {
-	why := cause{word: membership.CauseMerge, with: from}
-	for _, key := range k.force.order {
-		a, d, other := k.audiences[key], k.force.defs[key], others[key]
-		was := a.member
-		if other != nil {
-			a.unite(other, d.Definition)
-			a.trueSince = min(a.trueSince, k.now)
-			if other.doubtful {
-				k.doubtOf(key)
-			}
-		}
-		truth := k.truth(d.When)
-		if !k.force.active(key) {
-			a.member, a.truth = was, false
-			continue
-		}
-		a.flip(truth, k.now)
-		wasIn := a.member
-		is := a.decide(d.Definition, k, !was && k.open(k.now) == nil)
-		a.member = was
-		switch {
-		case is && !was:
-			a.shadow = d.Status == audience.Shadow
-			if a.member = true; !wasIn {
-				a.enter(d.Definition, k.now)
-			}
-			k.emit(key, a, membership.Entered, d.Version, why, false)
-		case was && !is:
-			k.emit(key, a, membership.Exited, d.Version, why, false)
-			a.leave(d.Definition, k.now)
-		}
-	}
-}
-
-// unite joins what two lifecycles remember; a member of either is one.
-func (a *lifecycle) unite(b *lifecycle, d *audience.Definition) {
-	switch {
-	case a.truth && b.truth:
-		a.trueSince = min(a.trueSince, b.trueSince)
-	case b.truth:
-		a.truth, a.trueSince = true, b.trueSince
-	case a.member && b.member:
-		a.falseSince = max(a.falseSince, b.falseSince)
-	case b.member:
-		a.falseSince = b.falseSince
-	}
-	a.member = a.member || b.member
-	if b.exited {
-		a.lastExit = max(b.lastExit, a.lastExit)
-		a.exited = true
-	}
-	if d.MaxEntries != nil {
-		a.entries = slices.Sorted(slices.Values(append(slices.Clone(a.entries), b.entries...)))
-		a.entries = a.entries[max(0, len(a.entries)-d.MaxEntries.Count):]
-	}
 }
 
 // joinLate takes an event that happened before somebody signed in and came after

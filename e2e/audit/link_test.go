@@ -238,7 +238,7 @@ func TestDeletedOnTheWay(t *testing.T) {
 		gifts := guest.join("browser", &past{
 			rank: 1, entries: list{{body: &body{}, o: 1, at: 1}}, under: first,
 			heldSince:  map[string]int64{first.identity[held]: 1},
-			lifecycles: map[membership.AudienceKey]*lifecycle{"lingers": {truth: true, member: true}},
+			lifecycles: map[membership.AudienceKey]*lifecycle{"lingers": {member: true, falseSince: 2 * minute}},
 		})
 		if len(gifts) != 1 {
 			t.Fatalf("got %+v, want something for ada", gifts)

@@ -67,6 +67,31 @@ func (r *Restoration) Begin(ctx context.Context, note string, replicas int) erro
 // End lets nodes start again.
 func (r *Restoration) End(ctx context.Context) error { return r.DeleteStream(ctx, restoreMarker) }
 
+// Clear deletes the installation's streams. That includes streams whose restore failed
+// in a cluster: they cannot be looked up, but their names stay taken until deleted.
+func (r *Restoration) Clear(ctx context.Context) error {
+	there, err := r.StreamNames(ctx) // waits for a server that is restarting
+	if err != nil {
+		return err
+	}
+	for _, name := range Streams(subject.PartitionsMax) {
+		if !slices.Contains(there, name) {
+			continue
+		}
+		err := r.retry(ctx, "look up stream "+name, func() error {
+			_, err := r.conn.js.Stream(ctx, name)
+			return err
+		})
+		if isMissing(err) {
+			err = r.DeleteStream(ctx, name)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return r.conn.Uninstall(ctx)
+}
+
 // DeleteStream deletes a stream if it exists.
 func (r *Restoration) DeleteStream(ctx context.Context, name string) error {
 	err := r.retry(ctx, "delete stream "+name, func() error { return r.conn.js.DeleteStream(ctx, name) })

@@ -151,10 +151,7 @@ func (r *replacer) release(ctx context.Context) error {
 
 // rollBack restores the safety copy after cause has stopped the restore.
 func (r *replacer) rollBack(ctx context.Context, saved *File, cause error) error {
-	_, err := r.conn.Restoration().StreamNames(ctx) // waits for a server that is restarting
-	if err == nil {
-		err = r.overwrite(ctx, saved, RollingBack)
-	}
+	err := r.overwrite(ctx, saved, RollingBack)
 	if err == nil {
 		err = r.release(ctx)
 	}

@@ -267,6 +267,15 @@ func TestReplaceCrashes(t *testing.T) {
 	s.wantUsable("first", "second")
 }
 
+// TestNodeResumesPausedLogs covers a replacement that was killed while it saved.
+func TestNodeResumesPausedLogs(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, roomy, "old")
+	must(t, s.conn.Restoration().PauseLogs(t.Context()))
+	must(t, s.start(bus.Installation{}))
+	s.wantUsable("old")
+}
+
 func TestReplaceStopsForANodeThatStarted(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, roomy, "old")

@@ -67,7 +67,7 @@ func (r *restorer) restoreEmpty(ctx context.Context) error {
 		return fmt.Errorf("%w: %w", ErrUnfinished, err)
 	}
 	if err := r.overwrite(ctx, r.file, Restoring); err != nil {
-		return errors.Join(fmt.Errorf("%w: %w", ErrUnfinished, err), r.conn.Uninstall(context.WithoutCancel(ctx)))
+		return errors.Join(fmt.Errorf("%w: %w", ErrUnfinished, err), r.conn.Restoration().Clear(context.WithoutCancel(ctx)))
 	}
 	return r.commit(context.WithoutCancel(ctx))
 }
@@ -81,7 +81,7 @@ func (r *restorer) begin(ctx context.Context, detail string) error {
 // overwrite deletes the installation's streams and creates those of a file. The logs
 // stay paused, so that they acknowledge no event that a rollback would delete.
 func (r *restorer) overwrite(ctx context.Context, f *File, phase Phase) error {
-	if err := r.conn.Uninstall(context.WithoutCancel(ctx)); err != nil { // an abandoned delete could hit a restored stream
+	if err := r.conn.Restoration().Clear(context.WithoutCancel(ctx)); err != nil { // an abandoned delete could hit a restored stream
 		return err
 	}
 	for i := range f.Manifest.Streams {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/e2e/servers"
 )
 
 // TestStoredData has the release write a data directory and a backup, and
@@ -43,6 +44,27 @@ func TestStoredData(t *testing.T) {
 		run(t, current, "restore", backup, "--data", restored)
 		stored.verify(t, serveData(t, current, restored))
 	})
+}
+
+// TestRollBackUpgrade follows docs/upgrade.md on external servers: this build takes
+// over and then restores the release's backup, and the release continues from it.
+func TestRollBackUpgrade(t *testing.T) {
+	t.Parallel()
+	current.path(t)
+	c, backup := servers.Start(t, servers.Config{Partitions: 2}), filepath.Join(t.TempDir(), "before.zip")
+	n := serveOn(t, release, c)
+	stored := populate(t, n)
+	n.run(t, "backup", backup)
+	n.stop(t)
+
+	n = serveOn(t, current, c)
+	n.run(t, "publish", "late", `{"event": "Viewed"}`)
+	awaitMembers(t, connect(t, n), "viewer", "halfway late leaver merged")
+	n.run(t, "forget", "late")
+	n.stop(t)
+
+	run(t, current, asNode(c, "restore", backup, "--replace")...)
+	stored.verify(t, serveOn(t, release, c))
 }
 
 // state is what populate stored, as the build that stored it reported it.

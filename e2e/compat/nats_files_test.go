@@ -75,13 +75,13 @@ func TestReleaseNATSFiles(t *testing.T) {
 // replaces it with the backup, and returns a node that serves the result.
 func serveBackupRestore(t *testing.T, c *servers.Cluster) *node {
 	t.Helper()
-	n := serveOn(t, c)
+	n := serveOn(t, current, c)
 	stored := populate(t, n)
 	backup := filepath.Join(t.TempDir(), "backup.zip")
 	n.run(t, "backup", backup)
 	n.stop(t)
 	run(t, current, asNode(c, "restore", backup, "--replace")...)
-	n = serveOn(t, c)
+	n = serveOn(t, current, c)
 	stored.verify(t, n)
 	return n
 }
@@ -91,10 +91,10 @@ func asNode(c *servers.Cluster, args ...string) []string {
 	return append(args, "--nats", c.URL(), "--user", "usher", "--password", "usher")
 }
 
-// serveOn starts this build on external servers. Its commands run as the operator.
-func serveOn(t *testing.T, c *servers.Cluster) *node {
+// serveOn starts a node on external servers. Its commands run as the operator.
+func serveOn(t *testing.T, binary artifact, c *servers.Cluster) *node {
 	t.Helper()
-	n := serve(t, current, asNode(c, "--partitions", "2")...)
+	n := serve(t, binary, asNode(c, "--partitions", "2")...)
 	n.nats, n.login = c.URL(), []string{"--user", "operator", "--password", "operator"}
 	return n
 }

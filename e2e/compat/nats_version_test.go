@@ -34,7 +34,7 @@ func TestOldestSupportedNATS(t *testing.T) {
 func TestUnsupportedNATS(t *testing.T) {
 	t.Parallel()
 	c := startNATS(t, unsupportedNATS)
-	n := serveOn(t, c)
+	n := serveOn(t, current, c)
 	n.run(t, "apply", audiences)
 	n.run(t, "publish", "ann", `{"event": "Viewed"}`)
 	awaitMembers(t, connect(t, n), "viewer", "ann")
@@ -54,7 +54,7 @@ func TestUnsupportedNATS(t *testing.T) {
 	if code := restore.End(t); code != 1 || !strings.Contains(restore.Err.String(), bus.ErrServerVersion.Error()) {
 		t.Errorf("restore: exit code %d, want 1 and %v\n%s", code, bus.ErrServerVersion, restore.Err)
 	}
-	awaitMembers(t, connect(t, serveOn(t, c)), "viewer", "ann")
+	awaitMembers(t, connect(t, serveOn(t, current, c)), "viewer", "ann")
 
 	// The backup itself is good.
 	data := t.TempDir()

@@ -271,6 +271,7 @@ func (ix *sessionIndex) pass(e *Evaluator) {
 // whether it began the one that is open.
 func (e *Evaluator) visited(ev *Event, active bool) (began bool) {
 	st, ix := e.state, e.set.session
+	active = active && !ev.Inactive()
 	was, count := visit{last: firstInstant}, st.number()
 	if v := e.openVisit(); v != nil {
 		was = *v

@@ -27,10 +27,10 @@ func newTraitLeaf(path string, compare comparison) *traitLeaf {
 // value returns the trait that is named like the whole path, or else what the
 // path leads to step by step.
 func (l *traitLeaf) value(ts Traits) value {
-	if flat := ts.value(l.path); flat != nil {
+	if flat := ts.valueFor(l.path, l.path); flat != nil || len(l.rest) == 0 {
 		return valueOf(flat)
 	}
-	return stepwise(ts.value(l.name), l.rest)
+	return stepwise(ts.valueFor(l.name, l.path), l.rest)
 }
 
 func (l *traitLeaf) holds(e *Evaluator, _ condIndex) bool {
@@ -58,7 +58,7 @@ func (l *traitLeaf) comparison() comparison { return l.compare }
 
 // traitIndex finds the trait conditions that a change of traits can flip.
 type traitIndex struct {
-	byName map[string][]*traitPath // by the top-level trait
+	byName map[string][]*traitPath // by the name of each trait at or above the path
 }
 
 // traitPath is the conditions that read one path.
@@ -79,9 +79,8 @@ func newTraitIndex(conds []condition) *traitIndex {
 		if p == nil {
 			p = &traitPath{way: l}
 			byPath[l.path] = p
-			ix.byName[l.name] = append(ix.byName[l.name], p)
-			if l.path != l.name {
-				ix.byName[l.path] = append(ix.byName[l.path], p)
+			for end := len(l.path); end >= 0; end = strings.LastIndexByte(l.path[:end], '.') {
+				ix.byName[l.path[:end]] = append(ix.byName[l.path[:end]], p)
 			}
 		}
 		p.add(condIndex(i), l)

@@ -30,13 +30,14 @@ const kidsScanMax = 8
 // an event.
 type pathSet struct {
 	properties, context, traits pathNode
-	sessionID                   *pathNode
+	sessionID, active           *pathNode
 	slots                       int32 // of all but the flat ones, which come last
 }
 
 func newPathSet() *pathSet {
 	ps := &pathSet{}
 	ps.sessionID = ps.add("context.sessionId")
+	ps.active = ps.add("context.active")
 	return ps
 }
 

@@ -45,26 +45,17 @@ func (t *trait) spare(public bool) bool {
 // never changed in place: merging makes a new one.
 type Traits []trait
 
-// value returns a trait, nil if there is none.
-func (ts Traits) value(name string) any {
-	for i := range ts {
-		if ts[i].name == name {
-			return ts[i].value
+// search finds a trait by name, or the place where it belongs.
+func (ts Traits) search(name string) (int, bool) {
+	at, end := 0, len(ts)
+	for at < end {
+		if middle := int(uint(at+end) / 2); ts[middle].name < name {
+			at = middle + 1
+		} else {
+			end = middle
 		}
 	}
-	return nil
-}
-
-// Map returns the traits in plain form. The caller must not change the
-// values.
-func (ts Traits) Map() map[string]any {
-	out := make(map[string]any, len(ts))
-	for _, t := range ts {
-		if t.value != nil {
-			out[t.name] = t.value
-		}
-	}
-	return out
+	return at, at < len(ts) && ts[at].name == name
 }
 
 // merge returns the traits with an update applied, which stands at a place in the
@@ -75,19 +66,18 @@ func (ts Traits) merge(update map[string]any, p place, public bool) (Traits, *me
 		return ts, nil
 	}
 	out := make(Traits, 0, len(ts)+len(update))
-	kept := make(map[string]bool)
-	for _, t := range ts {
-		if _, named := update[t.name]; !named || !t.yields(&p, public) {
-			out = append(out, t)
-			kept[t.name] = true
-		}
-	}
 	for _, name := range slices.Sorted(maps.Keys(update)) {
-		if !kept[name] {
-			out = append(out, trait{strings.Clone(name), clonePlain(update[name]), p, public})
+		i, known := ts.search(name)
+		out, ts = append(out, ts[:i]...), ts[i:]
+		if known && !ts[0].yields(&p, public) {
+			continue
 		}
+		if known {
+			ts = ts[1:]
+		}
+		out = append(out, trait{strings.Clone(name), clonePlain(update[name]), p, public})
 	}
-	slices.SortFunc(out, func(a, b trait) int { return cmp.Compare(a.name, b.name) })
+	out = append(out, ts...)
 	if out = out.bounded(public); out == nil {
 		return nil, &membership.Rejection{Reason: membership.ReasonTooLarge,
 			Detail: "the user's traits would be more than " + strconv.Itoa(TraitsMax) + " bytes"}
@@ -98,20 +88,40 @@ func (ts Traits) merge(update map[string]any, p place, public bool) (Traits, *me
 // bounded drops what can be spared for an update as long as all are too large:
 // what pages said first, then the oldest. It returns nil if that does not help.
 func (ts Traits) bounded(public bool) Traits {
-	for ts.size() > TraitsMax {
-		first := -1
-		for i := range ts {
-			t := &ts[i]
-			if t.spare(public) && (first < 0 || t.public && !ts[first].public || t.public == ts[first].public && t.at < ts[first].at) {
-				first = i
-			}
+	excess := ts.size() - TraitsMax
+	if excess <= 0 {
+		return ts
+	}
+	var spare []int
+	for i := range ts {
+		if ts[i].spare(public) {
+			spare = append(spare, i)
 		}
-		if first < 0 {
+	}
+	slices.SortFunc(spare, func(i, j int) int {
+		switch a, b := &ts[i], &ts[j]; {
+		case a.public == b.public:
+			return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(i, j))
+		case a.public:
+			return -1
+		}
+		return 1
+	})
+	dropped := make([]bool, len(ts))
+	for ; excess > 0; spare = spare[1:] {
+		if len(spare) == 0 {
 			return nil
 		}
-		ts = slices.Delete(ts, first, first+1)
+		dropped[spare[0]] = true
+		excess -= ts[spare[0] : spare[0]+1].size()
 	}
-	return ts
+	kept := make(Traits, 0, len(ts))
+	for i := range ts {
+		if !dropped[i] {
+			kept = append(kept, ts[i])
+		}
+	}
+	return kept
 }
 
 // size is what the traits count against TraitsMax: the bytes of all names and

@@ -38,6 +38,9 @@ func (s *Session) StepIn(m *Scratch, ev *rules.Evaluator, in rules.Input) (out O
 	if in.At < s.at || in.At == s.at && in.Seq <= s.seq && !in.Follows {
 		return Output{Next: s.next, Skipped: true}, nil
 	}
+	if rejection := s.set.Admit(&in); rejection != nil {
+		return Output{Next: s.next}, rejection
+	}
 	before := s.register
 	oldest := before.counted.oldest()
 	ev.Begin(&s.state, s.key, s.set, s.idle)

@@ -29,7 +29,7 @@ func (k *keyAudit) truth(c audience.Condition) bool {
 	case *audience.Sequence:
 		return k.sequence(c)
 	case *audience.Trait:
-		return holds(at(k.traits, c.Path), &c.Comparison, k.now)
+		return holds(k.trait(c.Path), &c.Comparison, k.now)
 	case *audience.SessionProperty:
 		open := k.open(k.now)
 		return open != nil && holds(k.property(open, c.Path, k.now), &c.Comparison, k.now)

@@ -75,6 +75,8 @@ type history struct {
 	traits     map[string]any
 	messageIDs []string
 
+	serverTraits map[string]any // those of traits that no page has set
+
 	userID, anonymousID string // the latest that a message carried
 }
 
@@ -98,7 +100,7 @@ func (h *history) learn(e *entry) {
 		h.visits = h.runs()
 	}
 	if e.update || e.call == audience.Identify {
-		h.traits = h.list.traits()
+		h.readTraits()
 	}
 }
 
@@ -110,7 +112,8 @@ func (h *history) know(l list) {
 			h.events = append(h.events, e)
 		}
 	}
-	h.visits, h.traits = h.runs(), l.traits()
+	h.visits = h.runs()
+	h.readTraits()
 }
 
 // traits are, name by name, what was set last.
@@ -141,7 +144,7 @@ func (l list) setters() map[string]*entry {
 
 // active reports whether an event is an activity, that visits are made of.
 func (h *history) active(e *entry) bool {
-	if e.update || e.at-e.o >= h.idle {
+	if e.update || e.at-e.o >= h.idle || e.context["active"] == false || e.context["active"] == "false" {
 		return false
 	}
 	return e.call != audience.Track || len(h.noActivity) == 0 || !named(e.name, h.noActivity)

@@ -47,7 +47,7 @@ func (k *keyAudit) instants(c audience.Condition, consider func(int64)) {
 	case *audience.Sequence:
 		k.sequenceInstants(c, consider)
 	case *audience.Trait:
-		dateInstants(at(k.traits, c.Path), &c.Comparison, consider)
+		dateInstants(k.trait(c.Path), &c.Comparison, consider)
 	case *audience.ContextProperty:
 		if len(k.events) > 0 {
 			dateInstants(k.latestContext(c), &c.Comparison, consider)

@@ -32,14 +32,14 @@ func (rs *RuleSet) Admit(in *Input) *membership.Rejection {
 	p := rs.placeholders
 	switch {
 	case rs.evaluation < placeholdersSince:
-	case in.Kind == EventInput && in.Event.HasPlaceholder(p):
+	case in.Kind == EventInput && in.Event != nil && in.Event.HasPlaceholder(p):
 		if p.Has(string(in.Event.Key)) {
 			return placeholderKey(in.Event.Key)
 		}
 		ev := *in.Event
 		ev.AnonymousID, ev.PreviousID = realID(ev.AnonymousID, p), realID(ev.PreviousID, p)
 		in.Event = &ev
-	case in.Kind == TraitsInput && in.Traits.HasPlaceholder(p):
+	case in.Kind == TraitsInput && in.Traits != nil && in.Traits.HasPlaceholder(p):
 		if p.Has(string(in.Traits.Key)) {
 			return placeholderKey(in.Traits.Key)
 		}

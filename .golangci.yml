@@ -6,6 +6,7 @@ version: "2"
 run:
   timeout: 10m
   tests: true
+  build-tags: [clocks, compat, databases, languages, nginx, sdks]
 
 linters:
   default: none

@@ -5,13 +5,17 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
 GO ?= go
-GOLANGCI_VERSION := 2.15.0
+GOLANGCI_VERSION := 2.12.2
 GOLANGCI := bin/golangci-lint-$(GOLANGCI_VERSION)
+
+# All builds share one cache, whichever directory the repository is cloned into.
+export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
+export GO
 
 # What the longer targets take from the command line.
 SEEDS ?= 100
 CASES ?= 10000
-RACE ?= -race
+RACE ?=
 BENCH ?= .
 PKG ?= ./...
 FUZZTIME ?= 30s
@@ -24,85 +28,143 @@ RATE ?= 1000
 EVENTS ?= 1
 FAULTS ?= 0
 PARTITIONS ?= 64
-RETRY ?=
+export RETRY ?=
 CALM ?= 25s
 ROUNDS ?= 5
 
-# Sets packages to every one but those of e2e, which start real programs.
-UNIT = packages=$$($(GO) list ./... | grep -v '/e2e\(/\|$$\)')
+WEB := cmd/usher/web
+TEST := .ci/go-test
+LANES := .ci/lanes
 
-# What `make test` runs, in this order: the quick refusals first, and last
-# what takes longest and says most.
-STEPS := fmt-check vet lint bench-once unit sim e2e
+# Package lists. Those of e2e start real programs, except for sim and audit.
+UNIT = $(shell $(GO) list ./... | grep -v '/e2e\(/\|$$\)')
+E2E = $(shell $(GO) list ./e2e/... | grep -v '/e2e/\(sim\|audit\)$$' | grep -v '/e2e$$')
+# The pure packages have no goroutines (TestStyle), so they cannot race.
+CONCURRENT = $(filter-out %/rules %/audience %/membership %/session %/partition %/dryrun %/subject %/placement,$(UNIT))
+BENCHMARKED = $(sort $(dir $(shell grep -rl --include='*_test.go' --exclude-dir=bin --exclude-dir=node_modules --exclude-dir=sdks '^func Benchmark' .)))
+
+# The tests of package e2e that `make test` runs.
+SMOKE := '^Test(Readme|Kill)$$'
 
 .PHONY: help
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "%-12s %s\n", $$1, $$2}'
 
+# The flags are those of e2e/program.Build, which reuses this binary.
 .PHONY: build
 build: ## build bin/usher, without symbols for a debugger
-	$(GO) build -trimpath -ldflags='-s -w' -o bin/usher ./cmd/usher
+	$(GO) build -ldflags='-s -w' -o bin/usher ./cmd/usher
 
 .PHONY: test
-test: ## everything a change must pass; needs no file outside the repository
-	@for step in $(STEPS); do \
-		echo "== $$step, $$SECONDS s after the start"; \
-		$(MAKE) --no-print-directory $$step; \
-	done
+test: ## unit tests, simulation, differential test, README test and a kill test; needs only Go
+	@$(LANES) 'fmt-check build' 'unit smoke | idle: sim'
 
-.PHONY: test-sdks
-test-sdks: databases languages event-sdks ## tests with programs of others: real databases, other languages; installs what is missing (Debian, as root)
-	$(GO) vet -tags databases ./cmd/usher/customer/...
-	$(GO) test -count=1 -timeout 10m -tags databases ./cmd/usher/customer/table
+# Each line is a stage that pairs suites that mostly wait with work that needs CPU.
+# web-check rewrites files that Go embeds, so nothing compiles beside it.
+.PHONY: test-all
+test-all: test ## make test, then linter, race detector, chaos, browsers, SDKs, databases; installs what is missing (Debian, as root)
+	@$(LANES) \
+		'e2e | idle: install lint' \
+		'web-check | alerts' \
+		'browser | event-sdks databases languages nginx | idle: race-build' \
+		'race compat | bench-once'
 
-.PHONY: languages
-languages: ## the programs of docs/any-language.md; needs Python and Node
-	@test -x bin/python/bin/python || python3 -m venv bin/python
-	bin/python/bin/pip install -q nats-py==2.17.0
-	npm install --silent --no-save --prefix bin/node @nats-io/transport-node@3.4.0
-	$(GO) test -count=1 -timeout 10m -tags languages ./ushertest -run '^TestAnyLanguage$$'
-
-.PHONY: event-sdks
-event-sdks: chromium ## event SDKs of others against gateways that fail and restart; needs Python and Node
-	@test -x bin/python/bin/python || python3 -m venv bin/python
-	bin/python/bin/pip install -q segment-analytics-python==2.4.0 rudder-sdk-python==2.1.9
-	npm install --silent --no-save --prefix bin/events @segment/analytics-node@3.1.0 @rudderstack/rudder-sdk-node@3.1.1 \
-		@segment/analytics-next@1.84.3 @rudderstack/analytics-js@3.34.1 playwright-core@1.66.0
-	$(GO) build -C e2e/sdks/testdata/segment-go -o $(CURDIR)/bin/events/segment-go .
-	@command -v javac >/dev/null && command -v mvn >/dev/null || { apt-get update -qq; apt-get install -y -qq --no-install-recommends default-jdk-headless maven; }
-	mvn -q -B -f e2e/sdks/testdata/segment-java dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/bin/java
-	CHROMIUM=$$(command -v chromium) $(GO) test -count=1 -timeout 10m -tags sdks ./e2e/sdks
-
-.PHONY: chromium
-chromium:
-	@command -v chromium >/dev/null || { apt-get update -qq; apt-get install -y -qq --no-install-recommends chromium; }
-
-.PHONY: databases
-databases:
-	@if ! command -v mariadbd >/dev/null || ! ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1; then \
-		apt-get update -qq; \
-		RUNLEVEL=1 DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends postgresql mariadb-server; \
-	fi
+# Steps of `make test`.
 
 .PHONY: fmt-check
 fmt-check: ## fail if gofmt would change a file
-	@files=$$(gofmt -l .); if [ -n "$$files" ]; then echo "not formatted by gofmt:"; echo "$$files"; exit 1; fi
+	@files=$$(find . \( -name node_modules -o -path ./bin \) -prune -o -name '*.go' -exec "$$($(GO) env GOROOT)/bin/gofmt" -l {} +); \
+	if [ -n "$$files" ]; then echo "not formatted by gofmt:"; echo "$$files"; exit 1; fi
+
+.PHONY: unit
+unit: ## every test outside e2e
+	@$(TEST) $(UNIT) -- -p 3 -parallel 8
+
+.PHONY: sim
+sim: ## the simulation and the differential and property tests: SEEDS=10000 for a long run, RACE=-race
+	$(TEST) ./e2e/sim -- $(RACE) -timeout 4h -seeds=$(SEEDS) -links=$(SEEDS)
+	$(TEST) ./e2e/audit -- $(RACE)
+
+.PHONY: smoke
+smoke: ## the README's commands and one kill test, with the real binary
+	$(TEST) ./e2e -- -run $(SMOKE)
+
+# Steps of `make test-all`.
+
+.PHONY: lint
+lint: $(GOLANGCI) ## golangci-lint at the pinned version; includes go vet and files behind build tags
+	$(GOLANGCI) run ./...
+
+.PHONY: e2e
+e2e: ## the other tests with real binaries and servers: faults, failover, upgrades, a short chaos run
+	$(TEST) ./e2e -- -parallel 4 -skip $(SMOKE)
+	@$(TEST) $(E2E) -- -p 2 -parallel 3 -timeout 15m
+
+.PHONY: race
+race: ## the tests of concurrent packages with the race detector; needs a C compiler
+	@$(TEST) $(CONCURRENT) -- -race -p 2 -parallel 4
+
+.PHONY: race-build
+race-build:
+	@$(GO) list -race -export -deps -test $(CONCURRENT) >/dev/null
+
+.PHONY: bench-once
+bench-once: ## one iteration of every benchmark, to see that each still works
+	$(TEST) $(BENCHMARKED) -- -run '^$$' -bench . -benchtime 1x
+
+.PHONY: compat
+compat: ## compatibility with the last release and with older NATS servers; needs the git history
+	$(TEST) ./e2e/compat -- -tags compat -timeout 20m
+
+.PHONY: alerts
+alerts: bin/promtool ## the tests of the Prometheus alert rules
+	bin/promtool check rules deploy/prometheus/rules.yml
+	bin/promtool test rules deploy/prometheus/rules_test.yml
+
+.PHONY: nginx
+nginx: bin/installed/nginx ## the console and the gateway behind nginx
+	$(TEST) ./cmd/usher -- -tags nginx -run '^TestBehindNginx'
+
+.PHONY: test-sdks
+test-sdks: databases languages event-sdks ## databases, languages and event-sdks
+
+.PHONY: databases
+databases: bin/installed/databases ## table sync against PostgreSQL and MariaDB
+	$(TEST) ./cmd/usher/customer/table -- -tags databases
+
+.PHONY: languages
+languages: bin/installed/python bin/installed/node ## the programs of docs/any-language.md; needs Python and Node
+	$(TEST) ./ushertest -- -tags languages -run '^TestAnyLanguage$$'
+
+.PHONY: event-sdks
+event-sdks: $(addprefix bin/installed/,chromium python node java) bin/events/segment-go ## third-party event SDKs against gateways that fail and restart
+	CHROMIUM=$$(command -v chromium) $(TEST) ./e2e/sdks -- -tags sdks
+
+.PHONY: test-web
+test-web: web-check browser ## web-check and browser
+
+.PHONY: web
+web: bin/installed/web ## check and build the web pages; the output is committed
+	cd $(WEB) && npm run check && npm run build
+
+.PHONY: web-check
+web-check: web ## fail if the committed web pages differ from what the sources build
+	@changed=$$(git status --porcelain -- $(WEB)/dist cmd/usher/feed/usher.js); \
+	if [ -n "$$changed" ]; then echo "commit the output of 'make web':"; echo "$$changed"; exit 1; fi
+
+.PHONY: browser
+browser: build bin/installed/web bin/installed/chromium ## the web pages in Chromium
+	cd $(WEB) && USHER=$(CURDIR)/bin/usher CHROMIUM=$$(command -v chromium) npm test
+
+# Longer runs and tools that no tier includes.
+
+.PHONY: pictures
+pictures: build bin/installed/web bin/installed/chromium ## regenerate the screenshots in the documentation
+	cd $(WEB) && USHER=$(CURDIR)/bin/usher CHROMIUM=$$(command -v chromium) PICTURES=$(CURDIR)/docs/pictures npm test
 
 .PHONY: vet
 vet: ## go vet
 	$(GO) vet ./...
-
-.PHONY: lint
-lint: $(GOLANGCI) ## golangci-lint, at the pinned version
-	$(GOLANGCI) run ./...
-
-.PHONY: unit
-unit: ## every test outside e2e, with the race detector
-	@$(UNIT); $(GO) test -race -timeout 10m $$packages
-
-.PHONY: sim
-sim: ## the simulation: SEEDS=10000 RACE= for a long run without the race detector
-	$(GO) test $(RACE) -count=1 -timeout 4h ./e2e/sim -run '^Test(Simulation|SignIns)$$' -seeds=$(SEEDS) -links=$(SEEDS)
 
 .PHONY: twin
 twin: ## sessions against the auditor, random audiences and logs: CASES=100000
@@ -112,34 +174,8 @@ twin: ## sessions against the auditor, random audiences and logs: CASES=100000
 laws: ## what holds for any audiences and events, of sessions and auditor: CASES=100000
 	GOGC=1000 $(GO) test -count=1 -v -timeout 12h ./e2e/sim -run '^TestLaw' -laws=$(CASES)
 
-E2E := $(GO) test -p 1 -count=1 -timeout 15m -skip '^Test(Simulation|SignIns)$$'
-
-.PHONY: e2e
-e2e: ## tests from outside: real programs, real servers, faults; with RETRY=true a package that failed runs once more
-	@mkdir -p bin; if $(E2E) ./e2e/... | tee bin/e2e.log; then exit; fi; \
-	failed=$$(awk '$$1 == "FAIL" && NF > 1 { print $$2 }' bin/e2e.log); \
-	test -n "$(RETRY)" && test -n "$$failed" && $(E2E) $$failed && printf 'flaky: %s\n' $$failed
-
-WEB := cmd/usher/web
-
-.PHONY: web
-web: ## build the pages that a browser shows, with Node; what is built is committed
-	cd $(WEB) && npm ci --no-audit --no-fund && npm run check && npm run build
-
-.PHONY: test-web
-test-web: web chromium ## the pages in a real browser, and that what is committed is what is built
-	@changed=$$(git status --porcelain -- $(WEB)/dist); if [ -n "$$changed" ]; then echo "not as built, commit it:"; echo "$$changed"; exit 1; fi
-	$(GO) build -o bin/usher ./cmd/usher
-	cd $(WEB) && USHER=$(CURDIR)/bin/usher CHROMIUM=$$(command -v chromium) npm test
-
-.PHONY: pictures
-pictures: ## draw the documentation's pictures of the pages anew
-	$(GO) build -o bin/usher ./cmd/usher
-	cd $(WEB) && USHER=$(CURDIR)/bin/usher CHROMIUM=$$(command -v chromium) PICTURES=$(CURDIR)/docs/pictures npm test
-
 .PHONY: clocks
 clocks: ## the real program with clocks that are wrong; compiles the standard library anew for it
-	$(GO) vet -tags clocks ./e2e
 	$(GO) test -count=1 -v -timeout 20m -tags clocks ./e2e -run '^TestClocks$$'
 
 .PHONY: kill-test
@@ -163,10 +199,6 @@ bench: ## benchmarks: BENCH=regexp PKG=./rules
 bench-floor: ## Usher beside a consumer that decides nothing, in turns: ROUNDS=5
 	$(GO) test -count=1 -v -timeout 2h ./e2e/bench -run '^$$' -bench '^BenchmarkFloor$$' -benchtime 1x -floor.rounds=$(ROUNDS) -floor.seconds=10
 
-.PHONY: bench-once
-bench-once: ## one iteration of every benchmark, to see that each still works
-	$(GO) test -run '^$$' -bench . -benchtime 1x -timeout 10m ./...
-
 .PHONY: fuzz
 fuzz: ## every fuzz test for FUZZTIME=30s each
 	@packages=$$($(GO) list ./...); \
@@ -180,12 +212,7 @@ fuzz: ## every fuzz test for FUZZTIME=30s each
 
 .PHONY: cover
 cover: ## statement coverage of the tests outside e2e, into coverage.out
-	@$(UNIT); $(GO) test -coverprofile=coverage.out -coverpkg=./... $$packages
+	@$(GO) test -coverprofile=coverage.out -coverpkg=./... $(UNIT)
 	$(GO) tool cover -func=coverage.out | tail -1
 
-.PHONY: tools
-tools: $(GOLANGCI) ## install the linter into bin (compiles for minutes, once a version)
-
-$(GOLANGCI):
-	GOBIN=$(CURDIR)/bin $(GO) install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(GOLANGCI_VERSION)
-	mv bin/golangci-lint $@
+include .ci/install.mk

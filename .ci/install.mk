@@ -1,0 +1,76 @@
+# What `make test-all` needs besides Go. Debian packages are installed only if
+# their program is missing, which needs root; everything else goes into bin.
+# A file in bin/installed records each completed step.
+
+INSTALLED := $(addprefix bin/installed/,chromium databases nginx java python node web)
+
+# $(call apt,CONDITION,PACKAGES) installs PACKAGES unless the shell CONDITION holds.
+# RUNLEVEL=1 keeps their services from starting.
+apt = @if ! { $(1); } >/dev/null 2>&1; then \
+		apt-get update -qq; \
+		RUNLEVEL=1 DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $(2) >/dev/null; \
+	fi
+
+.PHONY: install
+install: $(INSTALLED) bin/promtool bin/events/segment-go $(GOLANGCI) ## install everything that test-all needs
+
+.PHONY: tools
+tools: $(GOLANGCI) ## install the linter into bin
+
+$(INSTALLED) bin/promtool $(GOLANGCI): | bin/installed
+$(INSTALLED): .ci/install.mk
+
+bin/installed:
+	@mkdir -p $@
+
+bin/installed/chromium:
+	$(call apt,command -v chromium,chromium)
+	@touch $@
+
+bin/installed/databases:
+	$(call apt,PATH=$$PATH:/usr/sbin command -v mariadbd && ls /usr/lib/postgresql/*/bin/initdb,postgresql mariadb-server)
+	@touch $@
+
+bin/installed/nginx:
+	$(call apt,PATH=$$PATH:/usr/sbin command -v nginx,nginx-light)
+	@touch $@
+
+bin/installed/java: e2e/sdks/testdata/segment-java/pom.xml
+	$(call apt,command -v javac && command -v mvn,default-jdk-headless maven)
+	mvn -q -B -f e2e/sdks/testdata/segment-java dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/bin/java
+	@touch $@
+
+bin/installed/python:
+	python3 -m venv bin/python
+	bin/python/bin/pip install -q nats-py==2.17.0 segment-analytics-python==2.4.0 rudder-sdk-python==2.1.9
+	@touch $@
+
+bin/installed/node:
+	npm install --silent --no-save --prefix bin/node @nats-io/transport-node@3.4.0
+	npm install --silent --no-save --prefix bin/events @segment/analytics-node@3.1.0 @rudderstack/rudder-sdk-node@3.1.1 \
+		@segment/analytics-next@1.84.3 @rudderstack/analytics-js@3.34.1 playwright-core@1.66.0
+	@touch $@
+
+bin/installed/web: $(WEB)/package-lock.json
+	cd $(WEB) && npm ci --no-audit --no-fund
+	@touch $@
+
+bin/events/segment-go: $(wildcard e2e/sdks/testdata/segment-go/*)
+	$(GO) build -C e2e/sdks/testdata/segment-go -o $(CURDIR)/$@ .
+
+# Debian ships promtool in the package of the Prometheus server, so the one file is unpacked.
+bin/promtool:
+	@if command -v promtool >/dev/null; then ln -sf "$$(command -v promtool)" $@; exit; fi; \
+	dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; chmod 777 "$$dir"; \
+	(cd "$$dir"; apt-get download -qq prometheus 2>/dev/null || { apt-get update -qq; apt-get download -qq prometheus; }); \
+	dpkg-deb -x "$$dir"/prometheus_*.deb "$$dir"/files; mv "$$dir"/files/usr/bin/promtool $@
+
+# conda-forge has a prebuilt linter. Compiling it takes minutes.
+$(GOLANGCI):
+	@if command -v micromamba >/dev/null && \
+		micromamba create -q -y -p $(CURDIR)/bin/conda -c conda-forge golangci-lint=$(GOLANGCI_VERSION); then \
+		cp bin/conda/bin/golangci-lint $@; rm -rf bin/conda; \
+	else \
+		GOBIN=$(CURDIR)/bin $(GO) install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(GOLANGCI_VERSION); \
+		mv bin/golangci-lint $@; \
+	fi

@@ -148,6 +148,10 @@ func restoreOn(ctx context.Context, con *console, file *backup.File, flags resto
 }
 
 func replace(ctx context.Context, con *console, conn *bus.Conn, file *backup.File, save string) error {
+	saved := "the previous installation is"
+	if errors.Is(conn.Restoration().Check(ctx), bus.ErrRestoreIncomplete) {
+		saved = "the partial streams of the unfinished restore are"
+	}
 	err := file.ReplaceWith(ctx, conn, backup.ReplaceOptions{SavePath: save, Progress: newCopying(con), CheckIdle: func(ctx context.Context) error {
 		switch _, err := node.Status(ctx, conn.NATS()); {
 		case errors.Is(err, node.ErrNobody):
@@ -159,7 +163,7 @@ func replace(ctx context.Context, con *console, conn *bus.Conn, file *backup.Fil
 		}
 	}})
 	if _, missing := os.Stat(save); missing == nil && !errors.Is(err, backup.ErrUnchanged) {
-		con.say("the previous installation is saved in %s; it contains personal data, so delete it when you no longer need it", save)
+		con.say("%s saved in %s; the file contains personal data, so delete it when you no longer need it", saved, save)
 	}
 	return err
 }

@@ -55,6 +55,8 @@ func layers() map[string][]string {
 		"bus/gateway": {"*"},
 		// and a copy of everything, and back
 		"bus/backup": {"bus", "bus/subject"},
+		// API tokens and proxy detection
+		"internal/auth": {},
 		// 5, the program
 		"cmd/usher":   {"*", "cmd/usher/*"},
 		"cmd/usher/*": {"*", "cmd/usher/*"},

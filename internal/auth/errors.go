@@ -1,0 +1,16 @@
+package auth
+
+import "errors"
+
+var (
+	// ErrInvalid is returned when a secret is unknown, revoked or expired.
+	ErrInvalid = errors.New("invalid, expired or revoked token")
+	// ErrNotFound is returned when no token has the given name.
+	ErrNotFound = errors.New("no such token")
+	// ErrName is returned when a new token's name is malformed.
+	ErrName = errors.New("a token name has 1 to 64 letters, digits, dots, dashes and underscores, and starts with a letter or digit")
+	// ErrNameTaken is returned when a new token's name is in use.
+	ErrNameTaken = errors.New("a token with this name already exists")
+	// ErrLimit is returned when the installation has the maximum number of tokens.
+	ErrLimit = errors.New("token limit reached")
+)

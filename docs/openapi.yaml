@@ -153,6 +153,11 @@ components:
         - count
         - members
       type: object
+  securitySchemes:
+    lookupToken:
+      description: A token from `usher tokens create`. A look-up needs one, or a console session, if it has a forwarding header or the node runs with `--require-auth`.
+      scheme: bearer
+      type: http
 info:
   description: Who is in which audience. Any node answers for the whole installation.
   title: Usher
@@ -175,6 +180,18 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: The token is missing, invalid, expired or revoked
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: The request has no token and is not accepted as local
         "404":
           content:
             application/problem+json:
@@ -193,6 +210,9 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Service Unavailable
+      security:
+        - lookupToken: []
+        - {}
       summary: How many people are in each audience
   /v1/audiences/{audience}:
     get:
@@ -216,6 +236,18 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: The token is missing, invalid, expired or revoked
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: The request has no token and is not accepted as local
         "404":
           content:
             application/problem+json:
@@ -240,6 +272,9 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Service Unavailable
+      security:
+        - lookupToken: []
+        - {}
       summary: How many people are in an audience
   /v1/audiences/{audience}/members:
     get:
@@ -279,6 +314,18 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: The token is missing, invalid, expired or revoked
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: The request has no token and is not accepted as local
         "404":
           content:
             application/problem+json:
@@ -303,6 +350,9 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Service Unavailable
+      security:
+        - lookupToken: []
+        - {}
       summary: The members of an audience, in pages
   /v1/audiences/{audience}/members/{key}:
     get:
@@ -333,6 +383,18 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: The token is missing, invalid, expired or revoked
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: The request has no token and is not accepted as local
         "404":
           content:
             application/problem+json:
@@ -357,6 +419,9 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Service Unavailable
+      security:
+        - lookupToken: []
+        - {}
       summary: Whether somebody is in an audience
   /v1/catalog:
     post:
@@ -381,6 +446,10 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Bad Request
+        "401":
+          description: A console session is required
+        "403":
+          description: The console's access rules refuse the request, or it has a look-up token
         "404":
           content:
             application/problem+json:
@@ -429,6 +498,10 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Bad Request
+        "401":
+          description: A console session is required
+        "403":
+          description: The console's access rules refuse the request, or it has a look-up token
         "404":
           content:
             application/problem+json:
@@ -477,6 +550,10 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Bad Request
+        "401":
+          description: A console session is required
+        "403":
+          description: The console's access rules refuse the request, or it has a look-up token
         "404":
           content:
             application/problem+json:
@@ -525,6 +602,10 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Bad Request
+        "401":
+          description: A console session is required
+        "403":
+          description: The console's access rules refuse the request, or it has a look-up token
         "404":
           content:
             application/problem+json:
@@ -573,6 +654,10 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Bad Request
+        "401":
+          description: A console session is required
+        "403":
+          description: The console's access rules refuse the request, or it has a look-up token
         "404":
           content:
             application/problem+json:
@@ -621,6 +706,10 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Bad Request
+        "401":
+          description: The token is missing, invalid, expired or revoked
+        "403":
+          description: The request has no token and is not accepted as local
         "404":
           content:
             application/problem+json:
@@ -645,6 +734,9 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Service Unavailable
+      security:
+        - lookupToken: []
+        - {}
       summary: Who is in an audience, whether somebody is, and how many are in each
   /v1/preview:
     post:
@@ -669,6 +761,10 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Bad Request
+        "401":
+          description: A console session is required
+        "403":
+          description: The console's access rules refuse the request, or it has a look-up token
         "404":
           content:
             application/problem+json:
@@ -717,6 +813,10 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Bad Request
+        "401":
+          description: A console session is required
+        "403":
+          description: The console's access rules refuse the request, or it has a look-up token
         "404":
           content:
             application/problem+json:
@@ -765,6 +865,10 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Bad Request
+        "401":
+          description: A console session is required
+        "403":
+          description: The console's access rules refuse the request, or it has a look-up token
         "404":
           content:
             application/problem+json:
@@ -813,6 +917,10 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Bad Request
+        "401":
+          description: A console session is required
+        "403":
+          description: The console's access rules refuse the request, or it has a look-up token
         "404":
           content:
             application/problem+json:
@@ -861,6 +969,10 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Bad Request
+        "401":
+          description: A console session is required
+        "403":
+          description: The console's access rules refuse the request, or it has a look-up token
         "404":
           content:
             application/problem+json:
@@ -909,6 +1021,10 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Bad Request
+        "401":
+          description: A console session is required
+        "403":
+          description: The console's access rules refuse the request, or it has a look-up token
         "404":
           content:
             application/problem+json:

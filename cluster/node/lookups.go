@@ -20,6 +20,8 @@ func lookups(mux *http.ServeMux, n *Node) huma.API {
 	c.Info.Description = "Who is in which audience. Any node answers for the whole installation."
 	c.OpenAPIPath, c.DocsPath, c.SchemasPath = "/v1/openapi", "", ""
 	c.CreateHooks = nil // they add fields to answers that say where their schema is
+	c.Components.SecuritySchemes = securitySchemes()
+	c.OnAddOperation = append(c.OnAddOperation, describeAccess)
 	api := humago.New(mux, c)
 	huma.Register(api, lookup("count-audiences", "/v1/audiences", "How many people are in each audience"),
 		func(ctx context.Context, _ *struct{}) (*answer[AllCounts], error) {

@@ -15,15 +15,15 @@ import (
 func newAccounts(con *console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "accounts",
-		Short: "Say who may use the console, and who may change audiences there",
-		Long: `The console of each node asks nobody for a password as long as there is no
-account, and is there on the node's own machine only. With the first account
-everybody signs in, on that machine too, and the console can be reached from
-others, through a proxy that speaks HTTPS.
+		Short: "Manage console accounts",
+		Long: `Without accounts, the console asks for no password and is available only on the
+node's own machine. Once an account exists, everybody signs in, and other
+machines can use the console through an HTTPS proxy. Behind a proxy, run
+"usher serve" with --require-auth.
 
-An account looks at everything. One made with --editor applies, pauses and
-deletes audiences as well. Accounts are the installation's: every node knows
-them. Passwords are stored as hashes.`,
+Every account can view everything. An account created with --editor can also
+apply, pause and delete audiences. Accounts are shared by all nodes, and
+passwords are stored as hashes.`,
 		Example: `  usher accounts create ann --editor
   usher accounts create wall-display
   usher accounts list
@@ -54,10 +54,9 @@ func newAccountsCreate(con *console) *cobra.Command {
 	var given bool
 	cmd := &cobra.Command{
 		Use:   "create NAME",
-		Short: "Make an account, or give one a new password",
-		Long: `Make an account, and show its password once. One that has this name already gets
-a new password and the role that is given now; who had signed in with the old
-one has to do so again.`,
+		Short: "Create an account, or reset its password",
+		Long: `Create an account and print its generated password once. If the account exists,
+its password and role are replaced and its console sessions end.`,
 		Example: `  usher accounts create ann --editor
   pass show usher | usher accounts create ann --editor --stdin`,
 		Args: cobra.ExactArgs(1),
@@ -74,19 +73,19 @@ one has to do so again.`,
 			return flags.withAccounts(cmd.Context(), func(accounts *bus.Accounts) error {
 				err := accounts.Put(cmd.Context(), &account, password)
 				if errors.Is(err, bus.ErrPassword) {
-					return &usageError{err: &problem{err, "without --stdin one is made up"}}
+					return &usageError{err: &problem{err, "omit --stdin to generate a password"}}
 				}
 				if err == nil && !given {
 					con.print("%s", password)
-					con.say("nobody can read it again: keep it now")
+					con.say("save this password now: it cannot be shown again")
 				}
 				return err
 			})
 		},
 	}
 	flags.addClientFlags(cmd)
-	cmd.Flags().BoolVar(&account.Editor, "editor", false, "the account may change audiences")
-	cmd.Flags().BoolVar(&given, "stdin", false, "read the password from standard input instead of making one up")
+	cmd.Flags().BoolVar(&account.Editor, "editor", false, "allow the account to change audiences")
+	cmd.Flags().BoolVar(&given, "stdin", false, "read the password from standard input instead of generating one")
 	return cmd
 }
 
@@ -94,7 +93,7 @@ func newAccountsList(con *console) *cobra.Command {
 	var flags access
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "List the accounts there are",
+		Short: "List accounts and their roles",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.withAccounts(cmd.Context(), func(accounts *bus.Accounts) error {
@@ -122,16 +121,16 @@ func newAccountsRemove(con *console) *cobra.Command {
 	var flags access
 	cmd := &cobra.Command{
 		Use:   "remove NAME",
-		Short: "End an account",
-		Long: `End an account, and within seconds whatever is open with it. When the last one
-is gone the console asks for no password again, and is there on each node's own
-machine only.`,
+		Short: "Remove an account",
+		Long: `Remove an account. Its console sessions end within seconds. After the last
+account is removed, the console asks for no password and is available only on
+each node's own machine; with --require-auth it is closed.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return flags.withAccounts(cmd.Context(), func(accounts *bus.Accounts) error {
 				err := accounts.Remove(cmd.Context(), args[0])
 				if errors.Is(err, bus.ErrNoAccount) {
-					return &problem{err, "`usher accounts list` names those there are"}
+					return &problem{err, "`usher accounts list` shows the existing accounts"}
 				}
 				if err == nil {
 					con.say("removed")

@@ -82,6 +82,7 @@ func TestHealthyRunLogsNoWarning(t *testing.T) {
 	second := serveOn(t, first.data, "--lease", "1m")
 	mustRun(t, "backup", file, "--nats", second.url)
 	stop("the restart", second)
-	mustRun(t, "restore", file, "--data", restored)
+	_, said := mustRun(t, "restore", file, "--data", restored)
+	check("the restore", said)
 	stop("the start after the restore", serveOn(t, restored, "--lease", "1m"))
 }

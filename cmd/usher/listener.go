@@ -39,7 +39,7 @@ type listener struct {
 func listen(flag, address string) (*listener, error) {
 	l, err := net.Listen("tcp", address)
 	if err != nil {
-		return nil, &problem{fmt.Errorf("--%s: %w", flag, err), fmt.Sprintf("another program may use the port; choose another with --%s, or --%s '' for none", flag, flag)}
+		return nil, &problem{fmt.Errorf("--%s: %w", flag, err), fmt.Sprintf("the port may be in use; choose another address with --%s, or disable it with --%s ''", flag, flag)}
 	}
 	return &listener{listener: l}, nil
 }
@@ -107,29 +107,4 @@ func withProfiles(operators http.Handler) http.Handler {
 func deskOf(n *node.Node, log *slog.Logger, at *listener, open bool) desk.Config {
 	_, port, _ := net.SplitHostPort(at.listener.Addr().String()) // it has one
 	return desk.Config{Node: n, Log: log, Port: port, Open: open}
-}
-
-// withConsole adds the pages that show the installation in a browser. Where only
-// this machine reaches the address, a page from elsewhere must not read the
-// look-ups either by having its own name point here.
-func withConsole(operators http.Handler, console *desk.Desk, private bool) http.Handler {
-	mux := http.NewServeMux()
-	mux.Handle("/", console)
-	for _, path := range []string{"/healthz", "/readyz", "/metrics", "/debug/pprof/"} {
-		mux.Handle(path, operators)
-	}
-	mux.HandleFunc("/v1/", func(w http.ResponseWriter, r *http.Request) {
-		if private && !desk.Named(r) {
-			http.Error(w, "ask by the name 127.0.0.1 or localhost", http.StatusForbidden)
-			return
-		}
-		if r.Method == http.MethodPost { // what tells all of somebody is for those who may look at the console
-			r = r.Clone(r.Context())
-			r.URL.Path = "/console" + r.URL.Path
-			console.ServeHTTP(w, r)
-			return
-		}
-		operators.ServeHTTP(w, r)
-	})
-	return mux
 }

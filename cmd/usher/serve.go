@@ -192,7 +192,9 @@ func (s *server) start(ctx context.Context) error {
 		if s.flags.pprof {
 			answers = withProfiles(answers)
 		}
-		s.desk = desk.New(deskOf(s.node, s.log, s.operators, s.flags.anonymous()))
+		console := deskOf(s.node, s.log, s.operators, s.flags.anonymous())
+		console.RequireAuth = s.flags.requireAuth
+		s.desk = desk.New(console)
 		s.operators.serve(withConsole(answers, s.desk, isLocal(s.flags.http)))
 	}
 	if s.door != nil {

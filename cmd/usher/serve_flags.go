@@ -43,6 +43,7 @@ type serveFlags struct {
 	gateway     string
 	gateways    gatewayFlags
 	pprof       bool
+	requireAuth bool
 	open        bool
 	producer    string // passwords
 	subscriber  string
@@ -59,6 +60,7 @@ func (s *serveFlags) add(cmd *cobra.Command) {
 	f.StringVar(&s.listen, "listen", "127.0.0.1:4222", "`ADDRESS` at which the embedded server takes clients; port 0 is any free one")
 	f.BoolVar(&s.open, "open", false, "let --listen be reached from other machines without TLS, and by anybody if there is no token and no user; the container's image has it set")
 	f.StringVar(&s.http, "http", "127.0.0.1:8081", "`ADDRESS` of /healthz, /readyz and /metrics, and of the console; empty is none")
+	f.BoolVar(&s.requireAuth, "require-auth", false, "require a token or console account for all data on --http, even from this machine; use it behind a reverse proxy")
 	f.StringVar(&s.data, "data", "./usher-data", "`DIR` in which the embedded server keeps everything")
 	f.IntVar(&s.partitions, "partitions", 16, "partitions of a new installation; fixed once it exists")
 	f.StringVar(&s.name, "name", "", "the node's name among the nodes, the same at each start; made up if not given")
@@ -143,6 +145,8 @@ func (s *serveFlags) check(cmd *cobra.Command) error {
 		return usagef("--user %s needs --password", s.user)
 	case s.pprof && s.http == "":
 		return usagef("--pprof is served on --http, which is empty: give it an address")
+	case s.pprof && s.requireAuth:
+		return usagef("--pprof cannot be combined with --require-auth: profiles have no authentication and expose the command line")
 	case s.pprof && !isLocal(s.http):
 		return usagef("--pprof: whoever reaches --http %s could read the program's memory and slow it down; listen on 127.0.0.1 and come by SSH or `kubectl port-forward`", s.http)
 	case s.external && (f.Changed("listen") || f.Changed("data") || f.Changed("sync")):

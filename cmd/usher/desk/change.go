@@ -53,7 +53,7 @@ func (d *Desk) apply(w http.ResponseWriter, r *http.Request) {
 	}
 	drafts, err := rules.Parse("", []byte(asked.Text))
 	if err == nil && len(drafts) != 1 {
-		err = fmt.Errorf("%w: %d audiences are written here, want one", errAsked, len(drafts))
+		err = fmt.Errorf("%w: the text defines %d audiences, want exactly one", errAsked, len(drafts))
 	}
 	if err != nil {
 		refuseChange(w, err)
@@ -74,7 +74,7 @@ func (d *Desk) apply(w http.ResponseWriter, r *http.Request) {
 	by := visitorOf(r.Context()).Name
 	d.sign(r.Context(), change, by)
 	if err := definitions.Keep(r.Context(), draft, bus.Written{Text: asked.Text, By: by, At: time.Now().UTC()}); err != nil {
-		d.Log.Warn("an audience is in force without its comments", "audience", draft.Audience, "err", err)
+		d.Log.Warn("audience applied, but its source text was not saved", "audience", draft.Audience, "err", err)
 	}
 	d.Log.Info("audience applied from the console", "audience", draft.Audience, "version", done.Version, "revision", done.Revision, "by", by)
 	d.finish(w, r, done)
@@ -103,7 +103,7 @@ func (d *Desk) sign(ctx context.Context, change *bus.Change, by string) {
 		return
 	}
 	if err := d.node.Conn().Definitions().Sign(ctx, change.Revision, by); err != nil {
-		d.Log.Warn("it is not noted who changed the audiences", "revision", change.Revision, "err", err)
+		d.Log.Warn("cannot record the author of a revision", "revision", change.Revision, "err", err)
 	}
 }
 
@@ -117,7 +117,7 @@ func (d *Desk) change(w http.ResponseWriter, r *http.Request, key membership.Aud
 			return nil, nil
 		}
 		if now == nil && seen > 0 || now != nil && now.Version != seen {
-			write(w, http.StatusConflict, overtaken{"somebody else changed this audience meanwhile, and nothing of yours was applied", now})
+			write(w, http.StatusConflict, overtaken{"someone else changed this audience in the meantime; your change was not applied", now})
 			return nil, nil
 		}
 		change, err := act(revision)

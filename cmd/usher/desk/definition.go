@@ -77,12 +77,12 @@ const draftMax = 256 << 10
 func (d *Desk) check(r *http.Request) (any, error) {
 	text, err := io.ReadAll(io.LimitReader(r.Body, draftMax+1))
 	if err != nil || len(text) > draftMax {
-		return nil, fmt.Errorf("%w: a draft has at most %d bytes", errAsked, draftMax)
+		return nil, fmt.Errorf("%w: a draft must not exceed %d bytes", errAsked, draftMax)
 	}
 	out := checked{Findings: []finding{}}
 	drafts, err := rules.Parse("", text)
 	if err == nil && len(drafts) == 0 {
-		out.Findings = append(out.Findings, finding{Severity: "error", Message: "nothing is defined here", Remedy: "begin with audience: and the key it shall have"})
+		out.Findings = append(out.Findings, finding{Severity: "error", Message: "nothing is defined here", Remedy: "start with \"audience: KEY\""})
 		return out, nil
 	}
 	if err == nil {

@@ -22,6 +22,8 @@ type Config struct {
 	Port string
 	// Open lets everybody who may look without an account change audiences, too.
 	Open bool
+	// RequireAuth treats no request as local: without an account the console is closed.
+	RequireAuth bool
 }
 
 // Desk is the console of one node. It is safe for concurrent use.
@@ -84,7 +86,7 @@ func strict(pages http.Handler) http.Handler {
 }
 
 // errAsked is returned for a question that makes no sense.
-var errAsked = errors.New("the question cannot be answered")
+var errAsked = errors.New("invalid request")
 
 // answering writes what a question returns as JSON.
 func answering(answer func(r *http.Request) (any, error)) http.HandlerFunc {

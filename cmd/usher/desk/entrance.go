@@ -6,13 +6,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/alexedwards/scs/v2"
 	"github.com/alexedwards/scs/v2/memstore"
-	"golang.org/x/crypto/bcrypt"
-	"golang.org/x/time/rate"
 
 	"github.com/usher-audiences/usher/bus"
 )
@@ -22,9 +21,6 @@ const (
 	signedInFor = 12 * time.Hour
 	// knownFor is how long an account that was removed may still be let in.
 	knownFor = 2 * time.Second
-	// Passwords are tried at triesRate a second after the first triesMax.
-	triesRate = 1
-	triesMax  = 10
 )
 
 // visitor is who has the page open, as the page is told.
@@ -45,7 +41,9 @@ type entrance struct {
 	token    string // of those who need not sign in
 	cookie   string
 	sessions *scs.SessionManager
-	tries    *rate.Limiter
+	attempts *attempts
+
+	requireAuth bool
 
 	mu   sync.Mutex
 	all  []bus.Account // nil before they were read once
@@ -55,7 +53,7 @@ type entrance struct {
 func newEntrance(list func(context.Context) ([]bus.Account, error), cfg *Config) *entrance {
 	e := &entrance{
 		list: list, open: cfg.Open, token: rand.Text(), cookie: "usher_" + cfg.Port,
-		tries: rate.NewLimiter(triesRate, triesMax),
+		attempts: newAttempts(), requireAuth: cfg.RequireAuth,
 	}
 	// Not by scs.New: its store is swept by a goroutine that cannot be ended without a
 	// race. One entry stays for each time that somebody signed in, until the node ends.
@@ -73,7 +71,7 @@ func (e *entrance) known(ctx context.Context) ([]bus.Account, error) {
 	if time.Since(e.read) < knownFor {
 		return e.all, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, knownFor)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), knownFor) // the result is shared
 	defer cancel()
 	all, err := e.list(ctx)
 	if err != nil && e.all == nil {
@@ -89,7 +87,7 @@ func (e *entrance) known(ctx context.Context) ([]bus.Account, error) {
 // visitor returns who asks.
 func (e *entrance) visitor(r *http.Request, accounts []bus.Account) *visitor {
 	if len(accounts) == 0 {
-		return &visitor{In: true, Editor: e.open, Token: e.token}
+		return &visitor{In: !e.requireAuth && Here(r), Editor: e.open, Token: e.token}
 	}
 	v := &visitor{Accounts: true}
 	ctx, err := e.session(r)
@@ -142,11 +140,7 @@ func (e *entrance) who(r *http.Request) (any, error) { return visitorOf(r.Contex
 func (e *entrance) enter(w http.ResponseWriter, r *http.Request) {
 	var shown struct{ Name, Password string }
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 4096)).Decode(&shown); err != nil {
-		refuse(w, http.StatusBadRequest, "want a name and a password")
-		return
-	}
-	if !e.tries.Allow() {
-		refuse(w, http.StatusTooManyRequests, "too many passwords were tried: wait a few seconds")
+		refuse(w, http.StatusBadRequest, "the body must be a JSON object with a name and a password")
 		return
 	}
 	accounts, err := e.known(r.Context())
@@ -154,8 +148,19 @@ func (e *entrance) enter(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusServiceUnavailable, err.Error())
 		return
 	}
-	account := matching(accounts, shown.Name, shown.Password)
-	if account == nil {
+	var account *bus.Account
+	if i := slices.IndexFunc(accounts, func(a bus.Account) bool { return a.Name == shown.Name }); i >= 0 {
+		account = &accounts[i]
+	}
+	switch {
+	case len(accounts) == 0:
+		refuse(w, http.StatusUnauthorized, "no account exists: create one with `usher accounts create NAME`")
+		return
+	case !e.attempts.allow(shown.Name, account, time.Now()):
+		w.Header().Set("Retry-After", "1")
+		refuse(w, http.StatusTooManyRequests, "too many sign-in attempts for this name: wait a few seconds")
+		return
+	case !e.attempts.matches(r.Context(), account, &accounts[0], shown.Password):
 		refuse(w, http.StatusUnauthorized, "no account has this name and password")
 		return
 	}
@@ -164,21 +169,6 @@ func (e *entrance) enter(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.WriteHeader(http.StatusNoContent)
-}
-
-// matching returns the account with a name and a password. It takes as long for a
-// name that nobody has.
-func matching(accounts []bus.Account, name, password string) *bus.Account {
-	found := &accounts[0]
-	for i := range accounts {
-		if accounts[i].Name == name {
-			found = &accounts[i]
-		}
-	}
-	if bcrypt.CompareHashAndPassword(found.Hash, []byte(password)) != nil || found.Name != name {
-		return nil
-	}
-	return found
 }
 
 func (e *entrance) admit(w http.ResponseWriter, r *http.Request, a *bus.Account) error {

@@ -7,25 +7,32 @@ import (
 	"net/http"
 	"net/netip"
 	"strings"
+
+	"github.com/usher-audiences/usher/internal/auth"
 )
 
-// refusal is what somebody is told who may not look.
-const refusal = `The console shows who is in which audience. Nobody has an account yet, so it
-asks for no password, and is there on the node's own machine only, under
-127.0.0.1 or localhost.
+// localOnly is the response to a request that is not local while no account exists.
+const localOnly = `No account exists, so the console is available only on the node's own machine,
+at 127.0.0.1 or localhost, and not through a proxy.
 
-From another machine come by SSH, and open http://127.0.0.1:8081 there:
+From another machine, open an SSH tunnel and browse to http://127.0.0.1:8081:
 
   ssh -L 8081:127.0.0.1:8081 HOST
 
-or make an account, and put a proxy that speaks HTTPS before the node:
+Or create an account and run the node with --require-auth behind an HTTPS proxy:
 
   usher accounts create NAME --editor
 `
 
-// readable is what somebody is told whose password others could read on its way.
-const readable = `The console asks for a password, which others could read on its way here. Come
-by HTTPS, through a proxy that says so with X-Forwarded-Proto, or by SSH:
+// accountRequired is the response with Config.RequireAuth while no account exists.
+const accountRequired = `This node runs with --require-auth, and no account exists yet. Create one:
+
+  usher accounts create NAME --editor
+`
+
+// httpsRequired is the response to a remote request that would expose the password.
+const httpsRequired = `Signing in to the console requires HTTPS. Use a proxy that sets
+"X-Forwarded-Proto: https", or an SSH tunnel:
 
   ssh -L 8081:127.0.0.1:8081 HOST
 `
@@ -35,7 +42,7 @@ by HTTPS, through a proxy that says so with X-Forwarded-Proto, or by SSH:
 // 127.0.0.1: a browser takes them for the same site.
 func Here(r *http.Request) bool {
 	from, err := netip.ParseAddrPort(r.RemoteAddr)
-	return err == nil && from.Addr().Unmap().IsLoopback() && Named(r) && !passedOn(r.Header)
+	return err == nil && from.Addr().Unmap().IsLoopback() && Named(r) && !auth.Forwarded(r)
 }
 
 // Named reports whether a request names this machine as only this machine does.
@@ -49,15 +56,9 @@ func Named(r *http.Request) bool {
 	return host == "localhost" || strings.HasSuffix(host, ".localhost") || err == nil && ip.Unmap().IsLoopback()
 }
 
-// passedOn reports whether a proxy stands between, which may be there for others.
-func passedOn(h http.Header) bool {
-	for _, name := range []string{"Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Real-Ip", "Via"} {
-		if h.Get(name) != "" {
-			return true
-		}
-	}
-	return false
-}
+// confidential reports whether a password may be sent with a request: over HTTPS, or
+// directly to a local name, which includes tunnels and a container's published port.
+func confidential(r *http.Request) bool { return encrypted(r) || Named(r) && !auth.Forwarded(r) }
 
 // encrypted reports whether the browser speaks HTTPS, to this node or to the proxy
 // before it.
@@ -89,13 +90,16 @@ func (e *entrance) guarded(answers http.Handler) http.Handler {
 		accounts, err := e.known(r.Context())
 		switch {
 		case err != nil:
-			refuse(w, http.StatusServiceUnavailable, "who may look cannot be read: "+err.Error())
+			refuse(w, http.StatusServiceUnavailable, "cannot read the accounts: "+err.Error())
+			return
+		case len(accounts) == 0 && e.requireAuth:
+			http.Error(w, accountRequired, http.StatusForbidden)
 			return
 		case len(accounts) == 0 && !Here(r):
-			http.Error(w, refusal, http.StatusForbidden)
+			http.Error(w, localOnly, http.StatusForbidden)
 			return
-		case len(accounts) > 0 && !Named(r) && !encrypted(r):
-			http.Error(w, readable, http.StatusForbidden)
+		case len(accounts) > 0 && !confidential(r):
+			http.Error(w, httpsRequired, http.StatusForbidden)
 			return
 		}
 		if !strings.HasPrefix(r.URL.Path, "/console/") { // the pages, which hold nothing of anybody
@@ -103,7 +107,7 @@ func (e *entrance) guarded(answers http.Handler) http.Handler {
 			return
 		}
 		if fromElsewhere(r) {
-			refuse(w, http.StatusForbidden, "the page of another site may not ask")
+			refuse(w, http.StatusForbidden, "cross-origin requests are not allowed")
 			return
 		}
 		v := e.visitor(r, accounts)
@@ -113,11 +117,18 @@ func (e *entrance) guarded(answers http.Handler) http.Handler {
 		}
 		ctx, cancel := context.WithCancel(context.WithValue(r.Context(), asking{}, v))
 		defer cancel()
-		if r.URL.Path == "/console/live" && len(accounts) > 0 {
+		if r.URL.Path == "/console/live" {
 			go e.attend(ctx, r, cancel)
 		}
 		answers.ServeHTTP(w, r.WithContext(ctx))
 	})
+}
+
+// SignedIn reports whether a request carries the session of an account, and does not
+// come from another site's page.
+func (d *Desk) SignedIn(r *http.Request) bool {
+	accounts, err := d.enter.known(r.Context())
+	return err == nil && len(accounts) > 0 && confidential(r) && !fromElsewhere(r) && d.enter.visitor(r, accounts).In
 }
 
 // refused says why a request is not answered; 0 is that it is.
@@ -127,13 +138,13 @@ func refused(r *http.Request, v *visitor) (status int, why string) {
 	case r.URL.Path == "/console/session" && r.Method != http.MethodDelete: // to sign in
 		return 0, ""
 	case !v.In:
-		return http.StatusUnauthorized, "sign in"
+		return http.StatusUnauthorized, "sign-in required"
 	case strings.HasPrefix(r.URL.Path, "/console/v1/"): // asks, and changes nothing
 		return 0, ""
 	case !reads && subtle.ConstantTimeCompare([]byte(r.Header.Get(tokenHeader)), []byte(v.Token)) == 0:
-		return http.StatusForbidden, "the page is older than the node's memory of it: load it again"
+		return http.StatusForbidden, "invalid or expired CSRF token: reload the page"
 	case strings.HasPrefix(r.URL.Path, "/console/change/") && !v.Editor:
-		return http.StatusForbidden, "to change audiences takes an account that may: usher accounts create NAME --editor"
+		return http.StatusForbidden, "changing audiences requires an editor account: usher accounts create NAME --editor"
 	default:
 		return 0, ""
 	}

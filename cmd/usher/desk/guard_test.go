@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"golang.org/x/crypto/bcrypt"
-	"golang.org/x/time/rate"
 
 	"github.com/usher-audiences/usher/bus"
 )
@@ -169,20 +168,5 @@ func TestSessionsEnd(t *testing.T) {
 	e.sessions.Lifetime = -time.Second
 	if v := e.visitor(admit(), accounts); v.In {
 		t.Errorf("after the time is over: %+v", v)
-	}
-}
-
-// TestTries: passwords cannot be tried as fast as a machine can.
-func TestTries(t *testing.T) {
-	t.Parallel()
-	e := entranceFor(t, bus.Account{Name: "ann"})
-	e.tries = rate.NewLimiter(0, triesMax)
-	answers := e.guarded(http.HandlerFunc(e.enter))
-	for i := range triesMax + 1 {
-		a := asked{method: "POST", path: "/console/session", body: `{"name": "ann", "password": "ben"}`, want: 401}
-		if i == triesMax {
-			a.want = 429
-		}
-		a.ask(t, answers)
 	}
 }

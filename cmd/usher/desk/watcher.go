@@ -44,13 +44,14 @@ func (p *pulse) watch(closing context.Context) http.HandlerFunc {
 		one := &watcher{make(chan message, pendingMax), cancel}
 		known, ok := p.join(one)
 		if !ok {
-			refuse(w, http.StatusServiceUnavailable, "too many browsers watch")
+			refuse(w, http.StatusServiceUnavailable, "too many console pages are open on this node")
 			return
 		}
 		defer p.leave(one)
 		h := w.Header()
 		h.Set("Content-Type", "text/event-stream")
 		h.Set("Cache-Control", "no-store")
+		h.Set("X-Accel-Buffering", "no") // nginx buffers the stream otherwise
 		s := stream{w, http.NewResponseController(w)}
 		_ = s.control.SetReadDeadline(time.Time{}) // a browser that watches sends nothing more
 		_ = s.run(ctx, known, one.news)            // it has gone, or connects again

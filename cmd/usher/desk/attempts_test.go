@@ -1,0 +1,54 @@
+package desk
+
+import (
+	"net/http"
+	"strconv"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/usher-audiences/usher/bus"
+)
+
+// TestAttemptsAreLimitedPerName: failures for one name, known or not, lock out no other.
+func TestAttemptsAreLimitedPerName(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		e := entranceFor(t, bus.Account{Name: "ann"}, bus.Account{Name: "ben"})
+		try := func(name, password string, want int) {
+			t.Helper()
+			a := asked{method: "POST", path: "/console/session", body: `{"name": "` + name + `", "password": "` + password + `"}`, want: want}
+			a.ask(t, e.guarded(http.HandlerFunc(e.enter)))
+		}
+		for _, name := range []string{"ann", "nobody"} {
+			for range attemptBurst {
+				try(name, "wrong", http.StatusUnauthorized)
+			}
+			try(name, name, http.StatusTooManyRequests)
+		}
+		try("ben", "ben", http.StatusNoContent)
+		<-time.After(attemptEvery)
+		try("ann", "ann", http.StatusNoContent)
+	})
+}
+
+// TestUnknownNamesAreBounded: a flood of names neither grows the table nor lifts
+// an account's limit.
+func TestUnknownNamesAreBounded(t *testing.T) {
+	t.Parallel()
+	a, now := newAttempts(), time.Now()
+	for i := range 2 * trackedNamesMax {
+		a.allow(strconv.Itoa(i), nil, now)
+	}
+	for i := range attemptBurst + 1 {
+		if got := a.allow("ann", &bus.Account{}, now); got != (i < attemptBurst) {
+			t.Errorf("attempt %d: allowed = %v", i+1, got)
+		}
+	}
+	if got := len(a.limiters); got != trackedNamesMax+1 {
+		t.Errorf("got %d limiters, want %d", got, trackedNamesMax+1)
+	}
+	if a.allow("ann", &bus.Account{}, now.Add(time.Minute)); len(a.limiters) != 1 {
+		t.Errorf("got %d limiters after a minute, want 1", len(a.limiters))
+	}
+}

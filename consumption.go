@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -26,6 +27,9 @@ type consumption struct {
 	slots    chan struct{}  // of people that are handled at the same time
 	ending   chan struct{}  // closed when nothing new is to begin
 	working  sync.WaitGroup // one for each person
+
+	stream    atomic.Pointer[jetstream.Stream] // of transitions, once it is opened
+	unchecked atomic.Bool                      // the client may not check for erased transitions
 
 	mu     sync.Mutex
 	people map[UserKey][]*delivery // in order of the stream; the first is in hand
@@ -209,12 +213,12 @@ func (c *consumption) attempt(ctx context.Context, d *delivery) error {
 			return errEnding
 		case c.slots <- struct{}{}:
 		}
-		err := c.do(ctx, d.transition)
+		err := c.try(ctx, d, n)
 		<-c.slots
 		switch {
-		case err == nil:
+		case err == nil, errors.Is(err, errErased):
 			return nil
-		case ctx.Err() != nil:
+		case ctx.Err() != nil, errors.Is(err, errEnding):
 			return errEnding
 		case n >= c.cfg.attempts || errors.Is(err, ErrPark):
 			return err

@@ -1,0 +1,87 @@
+package usher
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/usher-audiences/usher/bus/subject"
+)
+
+const (
+	// freshFor is how long after its arrival a transition gets its first attempt
+	// without a check that the stream still has it.
+	freshFor = 100 * time.Millisecond
+	// registerKept is how many transitions of one audience and user the stream keeps.
+	registerKept = 64
+)
+
+// errErased reports that the user was erased while the transition waited in memory.
+var errErased = errors.New("the user was erased")
+
+// try makes attempt n at a transition, unless its user has been erased. The error is
+// the callback's, [errErased] or [errEnding].
+func (c *consumption) try(ctx context.Context, d *delivery, n int) error {
+	if n > 1 || time.Since(d.came) >= freshFor {
+		if err := c.checkErased(ctx, d); err != nil {
+			return err
+		}
+	}
+	return c.do(ctx, d.transition)
+}
+
+// checkErased retries until the server answers. A client that is not permitted to read
+// single messages skips the check.
+func (c *consumption) checkErased(ctx context.Context, d *delivery) error {
+	for wait := retryWaitMin; !c.unchecked.Load(); wait = min(2*wait, retryWaitMax) {
+		erased, err := c.lookUp(ctx, d)
+		switch {
+		case err == nil && erased:
+			return errErased
+		case err == nil:
+			return nil
+		case lookUpDenied(c.client.nc.LastError()):
+			c.unchecked.Store(true)
+		case !c.rest(wait):
+			return errEnding
+		}
+	}
+	return nil
+}
+
+func lookUpDenied(err error) bool {
+	return errors.Is(err, nats.ErrPermissionViolation) && strings.Contains(err.Error(), ".GET."+subject.StreamTransitions)
+}
+
+// lookUp asks the stream. A missing transition was erased, unless enough later ones of
+// its register have displaced it.
+func (c *consumption) lookUp(ctx context.Context, d *delivery) (erased bool, err error) {
+	stream := c.stream.Load()
+	if stream == nil {
+		opened, err := c.client.js.Stream(bounded(ctx), subject.StreamTransitions)
+		if err != nil {
+			return false, err
+		}
+		stream = &opened
+		c.stream.Store(stream)
+	}
+	if _, err := (*stream).GetMsg(bounded(ctx), d.seq); !errors.Is(err, jetstream.ErrMsgNotFound) {
+		return false, err
+	}
+	c.mu.Lock()
+	register := d.msg.Subject()
+	c.mu.Unlock()
+	m, err := (*stream).GetLastMsgForSubject(bounded(ctx), register)
+	if errors.Is(err, jetstream.ErrMsgNotFound) {
+		return true, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	last, unreadable := c.client.decode(m.Subject, m.Data, m.Header)
+	return unreadable == nil && last.N < d.transition.N+registerKept, nil
+}

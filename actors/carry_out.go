@@ -55,7 +55,7 @@ func (a *partitionActor) answers() answers {
 // answers later; a session answers before the next effect is looked at.
 func (a *partitionActor) carryOut(ctx actor.Context, effects []partition.Effect) {
 	for _, e := range effects {
-		if !a.onSession(ctx, e) && !a.onStorage(e) && !a.onSelf(ctx, e) && !a.onReplay(ctx, e) {
+		if !a.onSession(ctx, e) && !a.onStorage(e) && !a.onSelf(ctx, e) && !a.onReplay(ctx, e) && !a.onErasureList(e) {
 			panic(fmt.Sprintf("unknown effect %T", e))
 		}
 	}

@@ -21,9 +21,10 @@ type Inspection struct {
 	// Known is what was known at some places among these, the latest last, where they are
 	// many: only the owner itself is told.
 	Known []Known `json:"-"`
-	// Erased is when the key was erased last, in Unix milliseconds, as long as the log
-	// is kept. What there is came later.
-	Erased int64 `json:"erased,omitempty"`
+	// Erased is when the key was erased last, in Unix milliseconds. What there is came
+	// later. TraitsBlocked reports that its trait updates have been dropped since.
+	Erased        int64 `json:"erased,omitempty"`
+	TraitsBlocked bool  `json:"traitsBlocked,omitempty"`
 }
 
 // RegisterView is one register's last message. A zero Sequence means that the
@@ -39,7 +40,7 @@ type RegisterView struct {
 }
 
 func inspection(v session.View, m *inspectSession) *Inspection {
-	in := &Inspection{Partition: m.partition, View: v, Registers: make([]RegisterView, len(m.registers)), Erased: m.erased}
+	in := &Inspection{Partition: m.partition, View: v, Registers: make([]RegisterView, len(m.registers)), Erased: m.erased, TraitsBlocked: m.blocked}
 	for i, r := range m.registers {
 		in.Registers[i] = registerView(r)
 	}

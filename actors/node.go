@@ -102,7 +102,9 @@ func (n *Node) start(ctx context.Context) error {
 
 func (n *Node) partitionMachine(number int) stepper {
 	c := n.config
+	_, erasureList := c.Bus.(partition.ErasureBus)
 	return partition.New(partition.Config{
+		ErasureList: erasureList, NoActivity: c.Session.NoActivity,
 		Partition: number, Partitions: c.Partitions,
 		SessionsMax: int(n.share.Load()), RestAfter: restAfter, Keep: audience.Millis(c.Keep.Milliseconds()),
 		Plan: n.plans.plan, Moved: n.gauges[number].roster.move, Reconcile: c.Reconcile,

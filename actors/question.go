@@ -30,7 +30,7 @@ type question struct {
 type unavailable struct{}
 
 // forgottenKey answers a question that was to forget its key.
-type forgottenKey struct{}
+type forgottenKey struct{ found bool }
 
 // Inspect returns what is known of a key, after every message that its
 // partition has read, as its owner knows it: the member's lease is valid when
@@ -52,10 +52,18 @@ func (n *Node) Inspect(ctx context.Context, key membership.UserKey) (*Inspection
 // Forget erases a key from log, registers and snapshots. It returns when all
 // is erased; [ErrUnavailable] is as for [Node.Inspect].
 func (n *Node) Forget(ctx context.Context, key membership.UserKey) error {
-	if _, err := n.ask(ctx, &question{key: key, forget: true}); err != nil {
-		return fmt.Errorf("forget %q: %w", key, err)
+	_, err := n.Erase(ctx, key)
+	return err
+}
+
+// Erase is [Node.Forget], and reports whether anything was stored of the key.
+func (n *Node) Erase(ctx context.Context, key membership.UserKey) (found bool, err error) {
+	answer, err := n.ask(ctx, &question{key: key, forget: true})
+	if err != nil {
+		return false, fmt.Errorf("forget %q: %w", key, err)
 	}
-	return nil
+	forgotten, _ := answer.(forgottenKey)
+	return forgotten.found, nil
 }
 
 // Reconcile compares the registers of a partition with its sessions, and returns
@@ -156,7 +164,7 @@ func (a *partitionActor) inspect(ctx actor.Context, e partition.Inspect) {
 		return
 	}
 	a.tell(ctx, e.Key, &actor.MessageEnvelope{
-		Message: &inspectSession{partition: a.number, read: q.read, registers: e.Registers, erased: e.Erased, explain: q.question.explain},
+		Message: &inspectSession{partition: a.number, read: q.read, registers: e.Registers, erased: e.Erased, blocked: e.Blocked, explain: q.question.explain},
 		Sender:  q.by,
 	})
 }
@@ -166,7 +174,7 @@ func (a *partitionActor) forgotten(ctx actor.Context, e partition.Forgotten) {
 		ctx.Send(a.question(e.ID).by, unavailable{})
 		return
 	}
-	ctx.Send(a.question(e.ID).by, forgottenKey{})
+	ctx.Send(a.question(e.ID).by, forgottenKey{e.Found})
 }
 
 // compare has the machine compare registers with sessions.

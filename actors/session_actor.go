@@ -73,6 +73,7 @@ type (
 		read      uint64 // by the partition, when the question came
 		registers []partition.Register
 		erased    int64
+		blocked   bool
 		explain   *explainQuestion // nil to inspect
 	}
 )

@@ -101,6 +101,8 @@ type PartitionCounts struct {
 	Transitions    uint64 `json:"transitions"`    // stored
 	Rejected       uint64 `json:"rejected"`       // messages stored as unusable
 	Duplicates     uint64 `json:"duplicates"`     // events dropped because their messageId was counted before
+	ErasedEvents   uint64 `json:"erasedEvents"`   // events dropped because their user was erased
+	ErasedTraits   uint64 `json:"erasedTraits"`   // trait updates dropped for the same reason
 	Refused        uint64 `json:"refused"`        // publishes refused because the register was not as known
 	Doubts         uint64 `json:"doubts"`         // publishes of which it is not known whether they were stored
 	RegisterReads  uint64 `json:"registerReads"`  // registers read again
@@ -120,6 +122,8 @@ type gauge struct {
 	transitions  atomic.Uint64
 	rejected     atomic.Uint64
 	duplicates   atomic.Uint64
+	erasedEvents atomic.Uint64
+	erasedTraits atomic.Uint64
 	refused      atomic.Uint64
 	doubts       atomic.Uint64
 	registers    atomic.Uint64
@@ -243,6 +247,7 @@ func (g *gauge) status(number int, owner string) PartitionStatus {
 		PartitionCounts: PartitionCounts{
 			Sessions: sessions + m.Packed, Present: g.present.count(time.Now().UnixMilli()), Held: m.Held, Unacknowledged: m.Unacknowledged, Giving: m.Giving,
 			Messages: g.messages.Load(), Transitions: g.transitions.Load(), Rejected: g.rejected.Load(), Duplicates: g.duplicates.Load(),
+			ErasedEvents: g.erasedEvents.Load(), ErasedTraits: g.erasedTraits.Load(),
 			Refused: g.refused.Load(), Doubts: g.doubts.Load(), RegisterReads: g.registers.Load(),
 			Loads: g.loads.Load(), Activations: g.activations.Load(), Passivations: g.passivations.Load(), Restarts: g.restarts.Load(),
 			Takeovers: g.takeovers.Load(), HandOvers: g.handOvers.Load(),
@@ -280,6 +285,8 @@ func (c *PartitionCounts) Add(d PartitionCounts) {
 	c.Transitions += d.Transitions
 	c.Rejected += d.Rejected
 	c.Duplicates += d.Duplicates
+	c.ErasedEvents += d.ErasedEvents
+	c.ErasedTraits += d.ErasedTraits
 	c.Refused += d.Refused
 	c.Doubts += d.Doubts
 	c.RegisterReads += d.RegisterReads

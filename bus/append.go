@@ -2,6 +2,7 @@ package bus
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"strconv"
 
@@ -9,6 +10,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 const (
@@ -52,8 +54,31 @@ func (b *Bus) AppendRules(p int, r partition.AppendRules, done func(partition.Ru
 
 // Reject stores a message that cannot be used, as it was but for its length:
 // what the server would not take is cut, and [headerTruncated] says so. The
-// message id only saves space when one is rejected again soon.
+// message id only saves space when one is rejected again soon. A misrouted message is
+// not stored if the erasure list of its key's partition drops it.
 func (b *Bus) Reject(p int, r partition.Reject, done func(partition.RejectStored)) {
+	if r.Reason != membership.ReasonMisrouted {
+		b.storeRejected(p, r, done)
+		return
+	}
+	msg := partition.Message{Kind: r.Kind, Payload: r.Payload}
+	if !json.Valid(r.Payload) {
+		msg.Encoding = membership.MessagePack
+	}
+	var erased bool
+	b.retrying("read the erasure list", p, func(ctx context.Context) (err error) {
+		erased, err = b.ofErased(ctx, &msg, b.inst.Partitions)
+		return err
+	}, func() {
+		if erased {
+			done(partition.RejectStored{Seq: r.Seq})
+			return
+		}
+		b.storeRejected(p, r, done)
+	})
+}
+
+func (b *Bus) storeRejected(p int, r partition.Reject, done func(partition.RejectStored)) {
 	b.persist("store a rejected message", func(end func(error)) {
 		m := rejected(p, &r, int(b.nc.MaxPayload()))
 		b.store(&b.gates.appends, m, func(outcome partition.Outcome, _ uint64) {

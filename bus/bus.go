@@ -36,6 +36,7 @@ type Bus struct {
 	tail        tail
 	scanning    chan struct{} // holds as many as are scanning snapshots
 	inParts     sync.Map      // the subjects of snapshots that were stored in parts when last seen
+	erasers     sync.Map      // *eraser, by partition
 }
 
 // Open gives the bus of the installation, until ctx ends or Close is

@@ -32,6 +32,7 @@ type checkpointRecord struct {
 	Erasing    []erasingRecord   `json:"erasing,omitempty"`
 	Taken      map[int]string    `json:"taken,omitempty"`  // position, by sender
 	Nobody     map[uint64]int64  `json:"nobody,omitempty"` // log time, by hash
+	Dropped    uint64            `json:"dropped,omitempty"`
 }
 
 type erasingRecord struct {
@@ -48,7 +49,7 @@ type transitionRecord struct {
 }
 
 func encodeCheckpoint(c *partition.Checkpoint) ([]byte, error) {
-	r := checkpointRecord{Format: checkpointFormat, Seq: c.Seq, Time: c.Time, LogTime: c.LogTime, Revision: c.Revision, Evaluation: c.Evaluation, Uncompared: c.Uncompared, Losses: c.Losses}
+	r := checkpointRecord{Format: checkpointFormat, Seq: c.Seq, Time: c.Time, LogTime: c.LogTime, Revision: c.Revision, Evaluation: c.Evaluation, Uncompared: c.Uncompared, Losses: c.Losses, Dropped: c.Dropped}
 	if t := c.Transition; t.Sequence != 0 {
 		r.Transition = &transitionRecord{
 			Sequence: t.Sequence, Audience: t.Register.Audience, Key: t.Register.Key, Shadow: t.Register.Shadow,
@@ -81,7 +82,7 @@ func decodeCheckpoint(data []byte) (*partition.Checkpoint, error) {
 	if r.Format != checkpointFormat {
 		return nil, fmt.Errorf("checkpoint of format %d, want %d: it was written by another version of usher", r.Format, checkpointFormat)
 	}
-	c := &partition.Checkpoint{Seq: r.Seq, Time: r.Time, LogTime: r.LogTime, Revision: r.Revision, Evaluation: r.Evaluation, Uncompared: r.Uncompared, Losses: r.Losses}
+	c := &partition.Checkpoint{Seq: r.Seq, Time: r.Time, LogTime: r.LogTime, Revision: r.Revision, Evaluation: r.Evaluation, Uncompared: r.Uncompared, Losses: r.Losses, Dropped: r.Dropped}
 	if t := r.Transition; t != nil {
 		pos, err := membership.ParsePosition(t.Position)
 		if err != nil {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -15,6 +17,35 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
+// erasing is one key that is being erased.
+type erasing struct {
+	partition.Erase
+	found bool // something of it was stored
+	done  func(partition.Erased)
+}
+
+// eraser batches the erasures of one partition, since each batch reads the whole log.
+type eraser struct {
+	mu      sync.Mutex
+	waiting []*erasing
+	busy    bool
+
+	deleted atomic.Uint64 // messages, since the bus was opened
+	left    atomic.Int64  // messages found and not yet deleted
+}
+
+func (b *Bus) eraser(p int) *eraser {
+	x, _ := b.erasers.LoadOrStore(p, new(eraser))
+	return x.(*eraser)
+}
+
+// ErasureProgress returns how many messages the erasures of a partition have deleted since
+// the bus was opened, and how many more they have found so far.
+func (b *Bus) ErasureProgress(p int) (deleted, left uint64) {
+	x := b.eraser(p)
+	return x.deleted.Load(), uint64(max(x.left.Load(), 0))
+}
+
 // Erase removes what there is of a key before a position from p's log, from the
 // rejected messages, from the registers and from the snapshots. It is
 // idempotent, and what lies at or after the position stays.
@@ -24,91 +55,150 @@ import (
 // [Bus.Retain].
 func (b *Bus) Erase(p int, e partition.Erase, done func(partition.Erased)) {
 	b.tail.forget()
-	b.start(func() {
-		for attempts := 1; ; attempts++ {
-			err := b.erase(b.ctx, p, e)
-			if b.ctx.Err() != nil {
-				return
-			}
-			if err == nil {
-				done(partition.Erased{Key: e.Key})
-				return
-			}
-			if !b.again(attempts, err, "erase a key", "partition", p) {
-				return
-			}
+	x := b.eraser(p)
+	x.mu.Lock()
+	x.waiting = append(x.waiting, &erasing{Erase: e, done: done})
+	idle := !x.busy
+	x.busy = true
+	x.mu.Unlock()
+	if idle {
+		b.eraseWaiting(p, x)
+	}
+}
+
+func (b *Bus) eraseWaiting(p int, x *eraser) {
+	x.mu.Lock()
+	batch := x.waiting
+	x.waiting, x.busy = nil, len(batch) > 0
+	x.mu.Unlock()
+	if len(batch) == 0 {
+		return
+	}
+	b.retrying("erase a key", p, func(ctx context.Context) error { return b.erase(ctx, p, batch) }, func() {
+		b.tail.forget()
+		for _, e := range batch {
+			e.done(partition.Erased{Key: e.Key, Found: e.found})
 		}
+		b.eraseWaiting(p, x)
 	})
 }
 
-func (b *Bus) erase(ctx context.Context, p int, e partition.Erase) error {
-	token := mustToken(e.Key)
-	for _, place := range []struct {
-		stream  string
-		filters []string
-		goes    func(*nats.Msg, metadata) bool
-	}{
-		{ // filters would cost more than they save
-			subject.LogStream(p), nil,
-			func(m *nats.Msg, meta metadata) bool { return meta.seq < e.Before.Seq && belongs(m, e.Key) },
-		},
-		{ // what came on another's subject is where that one belongs
-			subject.StreamRejected, nil,
-			func(m *nats.Msg, meta metadata) bool {
-				if m.Subject == subject.Rejected(p) && belongs(m, e.Key) {
-					return rejectedSeq(m) < e.Before.Seq
-				}
-				return names(m, e.Key) && meta.time/int64(time.Millisecond) <= e.Before.At
-			},
-		},
-		{
-			subject.StreamTransitions, []string{subject.UserTransitions(token), subject.UserShadow(token)},
-			func(m *nats.Msg, _ metadata) bool { return positionedBefore(m, e.Before) },
-		},
-	} {
-		if err := b.eraseFrom(ctx, place.stream, place.filters, place.goes); err != nil {
-			return fmt.Errorf("erase from %s: %w", place.stream, err)
+// erasures are those of one batch, by key.
+type erasures map[membership.UserKey][]*erasing
+
+// take reports whether an erasure of the key takes a message.
+func (es erasures) take(key membership.UserKey, before func(membership.Position) bool) (taken bool) {
+	for _, e := range es[key] {
+		if before(e.Before) {
+			e.found, taken = true, true
 		}
 	}
-	if err := b.eraseSnapshot(ctx, p, e); err != nil {
-		return fmt.Errorf("erase the snapshot: %w", err)
+	return taken
+}
+
+func (b *Bus) erase(ctx context.Context, p int, batch []*erasing) error {
+	byKey, latest := make(erasures, len(batch)), uint64(0)
+	for _, e := range batch {
+		byKey[e.Key], latest = append(byKey[e.Key], e), max(latest, e.Before.Seq)
+	}
+	err := b.eraseFrom(ctx, p, subject.LogStream(p), nil, func(m *nats.Msg, meta metadata) bool { // filters would cost more than they save
+		key, readable := ownerOf(m)
+		return !readable && meta.seq < latest || byKey.take(key, func(at membership.Position) bool { return meta.seq < at.Seq })
+	})
+	if err != nil {
+		return err
+	}
+	err = b.eraseFrom(ctx, p, subject.StreamRejected, nil, func(m *nats.Msg, meta metadata) bool { return byKey.takeRejected(p, latest, m, meta) })
+	if err != nil {
+		return err
+	}
+	for _, e := range batch {
+		token := mustToken(e.Key)
+		filters := []string{subject.UserTransitions(token), subject.UserShadow(token)}
+		err := b.eraseFrom(ctx, p, subject.StreamTransitions, filters, func(m *nats.Msg, _ metadata) bool {
+			return byKey.take(e.Key, func(at membership.Position) bool { return positionedBefore(m, at) })
+		})
+		if err != nil {
+			return err
+		}
+		if err := b.eraseSnapshot(ctx, p, e); err != nil {
+			return fmt.Errorf("erase the snapshot: %w", err)
+		}
 	}
 	return b.noteErased(ctx)
 }
 
-func (b *Bus) eraseFrom(ctx context.Context, stream string, filters []string, goes func(*nats.Msg, metadata) bool) error {
-	state, err := b.streamState(ctx, stream)
-	if err != nil {
-		return err
+// takeRejected reports whether a rejected message goes. One that came on another user's
+// subject is stored under that user's partition.
+func (es erasures) takeRejected(p int, latest uint64, m *nats.Msg, meta metadata) (taken bool) {
+	if m.Subject == subject.Rejected(p) {
+		key, readable := ownerOf(m)
+		if !readable {
+			return rejectedSeq(m) < latest
+		}
+		if es[key] != nil {
+			return es.take(key, func(at membership.Position) bool { return rejectedSeq(m) < at.Seq })
+		}
 	}
+	for _, key := range named(m) {
+		taken = es.take(key, func(at membership.Position) bool { return meta.time/int64(time.Millisecond) <= at.At }) || taken
+	}
+	return taken
+}
+
+func (b *Bus) eraseFrom(ctx context.Context, p int, stream string, filters []string, goes func(*nats.Msg, metadata) bool) error {
+	found, err := b.findAll(ctx, stream, filters, goes)
+	x := b.eraser(p)
+	defer x.left.Store(0)
+	for i := 0; err == nil && i < len(found); i++ {
+		x.left.Store(int64(len(found) - i))
+		if err = b.eraseMessage(ctx, stream, found[i]); err == nil {
+			x.deleted.Add(1)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("erase from %s: %w", stream, err)
+	}
+	return nil
+}
+
+// findAll returns the sequences of a stream's messages that match.
+func (c *Conn) findAll(ctx context.Context, stream string, filters []string, match func(*nats.Msg, metadata) bool) ([]uint64, error) {
+	state, err := c.streamState(ctx, stream)
+	if err != nil {
+		return nil, err
+	}
+	return c.find(ctx, stream, consumerConfig{Deliver: deliverAll, Filters: filters}, state.Last, match)
+}
+
+// find is findAll for the messages that cfg selects, up to the sequence end.
+func (c *Conn) find(ctx context.Context, stream string, cfg consumerConfig, end uint64, match func(*nats.Msg, metadata) bool) ([]uint64, error) {
 	var found []uint64
-	cfg := consumerConfig{Deliver: deliverAll, Filters: filters}
-	err = b.sweep(ctx, stream, cfg, state.Last, func(m *nats.Msg, meta metadata) error {
-		if goes(m, meta) {
+	err := c.sweep(ctx, stream, cfg, end, func(m *nats.Msg, meta metadata) error {
+		if meta.seq > end {
+			return errEnough
+		}
+		if match(m, meta) {
 			found = append(found, meta.seq)
 		}
 		return nil
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
-	for _, seq := range found {
-		if err := b.eraseMessage(ctx, stream, seq); err != nil {
-			return err
-		}
-	}
-	return nil
+	return found, nil
 }
 
 // eraseSnapshot purges the record that was found, and none stored after it, unless it is
 // the same one, renewed.
-func (b *Bus) eraseSnapshot(ctx context.Context, p int, e partition.Erase) error {
+func (b *Bus) eraseSnapshot(ctx context.Context, p int, e *erasing) error {
 	stream, subj := bucketStream(subject.BucketSnapshots), snapshotSubject(p, e.Key)
 	for {
 		data, seq, err := b.recordWait(ctx, stream, subj)
 		if err != nil || seq == 0 || !e.Takes(data) {
 			return err
 		}
+		e.found = true
 		if _, err := b.purge(ctx, stream, subj+".>", seq+1); err != nil { // its parts
 			return err
 		}
@@ -143,11 +233,22 @@ func rejectedSeq(m *nats.Msg) uint64 {
 	return n
 }
 
-// names reports whether a rejected message says that it is of key, or that it came on the
-// subject of it.
-func names(m *nats.Msg, key membership.UserKey) bool {
-	owner, err := rules.KeyOf(m.Data, encodingOf(m))
-	return err == nil && owner == key || strings.Contains(m.Header.Get(subject.HeaderDetail), strconv.Quote(string(key)))
+// named returns the keys that a rejected message names: its own, and those that its detail
+// quotes, such as the one on whose subject it came.
+func named(m *nats.Msg) []membership.UserKey {
+	var keys []membership.UserKey
+	if owner, err := rules.KeyOf(m.Data, encodingOf(m)); err == nil {
+		keys = append(keys, owner)
+	}
+	for detail := m.Header.Get(subject.HeaderDetail); strings.Contains(detail, `"`); {
+		detail = detail[strings.IndexByte(detail, '"'):]
+		quoted, err := strconv.QuotedPrefix(detail)
+		if text, invalid := strconv.Unquote(quoted); err == nil && invalid == nil {
+			keys = append(keys, membership.UserKey(text))
+		}
+		detail = detail[max(1, len(quoted)):]
+	}
+	return keys
 }
 
 // positionedBefore reports whether a transition lies before a position. One
@@ -157,17 +258,17 @@ func positionedBefore(m *nats.Msg, before membership.Position) bool {
 	return err != nil || pos.Compare(before) < 0
 }
 
-// belongs reports whether the message is of key. So is what nobody can read: it was set
-// aside and counts for nobody, its subject no longer says on whose it was published, and it
-// may hold anything about him.
-func belongs(m *nats.Msg, key membership.UserKey) bool {
+// ownerOf returns whose a message is, empty for an owner's own, such as a change of rules.
+// One that is not readable goes with every erasure: it was set aside and counts for nobody,
+// its subject no longer says on whose it was published, and it may hold anything about anybody.
+func ownerOf(m *nats.Msg) (key membership.UserKey, readable bool) {
 	switch _, kind, ok := subject.ParseLog(m.Subject); {
 	case !ok || kind == subject.KindEvents || kind == subject.KindTraits:
 	case kind == subject.KindTransfers:
-		return partition.GivenTo(m.Data) == key
-	default: // an owner's own, such as a change of rules
-		return false
+		return partition.GivenTo(m.Data), true
+	default:
+		return "", true
 	}
-	owner, err := rules.KeyOf(m.Data, encodingOf(m))
-	return err != nil || owner == key
+	key, err := rules.KeyOf(m.Data, encodingOf(m))
+	return key, err == nil
 }

@@ -119,7 +119,23 @@ func (s *strays) take(ctx context.Context, m jetstream.Msg) error {
 		return err
 	}
 	id := fmt.Sprintf("stray%d.%d", meta.Sequence.Stream, meta.Timestamp.UnixNano())
-	detail, again, err := s.reject(ctx, id, &nats.Msg{Subject: m.Subject(), Header: m.Headers(), Data: m.Data()})
+	if err := s.keep(ctx, id, &nats.Msg{Subject: m.Subject(), Header: m.Headers(), Data: m.Data()}); err != nil {
+		return err
+	}
+	if err := s.conn.eraseMessage(ctx, subject.StreamStrays, meta.Sequence.Stream); err != nil {
+		return err
+	}
+	return m.Ack()
+}
+
+// keep stores a message as rejected, unless the erasure list drops it.
+func (s *strays) keep(ctx context.Context, id string, m *nats.Msg) error {
+	root, _ := subject.SplitStray(m.Subject)
+	erased, err := s.conn.ofErased(ctx, &partition.Message{Kind: subject.Kind(root), Encoding: encodingOf(m), Payload: m.Data}, s.partitions)
+	if err != nil || erased {
+		return err
+	}
+	detail, again, err := s.reject(ctx, id, m)
 	if err != nil {
 		return err
 	}
@@ -129,10 +145,7 @@ func (s *strays) take(ctx context.Context, m jetstream.Msg) error {
 	if s.complaints.due("stray", time.Now()) {
 		s.conn.log.Warn("rejected: published on a subject that is no key's", "detail", detail)
 	}
-	if err := s.conn.eraseMessage(ctx, subject.StreamStrays, meta.Sequence.Stream); err != nil {
-		return err
-	}
-	return m.Ack()
+	return nil
 }
 
 // reject stores a message as rejected, with a detail. Again says that it was there:

@@ -23,7 +23,7 @@ const loadWorth = 16
 func (m *Machine) roundDue() {
 	above := int64(m.floor().seq - m.checkpoint.Seq) //nolint:gosec // less than nothing after a lost tail
 	replay := int64(len(m.dirty)) + above/loadWorth
-	if replay >= int64(m.cfg.RoundWorth) || m.now-m.roundAt >= int64(m.cfg.RoundWait) {
+	if replay >= int64(m.cfg.RoundWorth) || m.now-m.roundAt >= int64(m.cfg.RoundWait) || m.dropped.first > 0 {
 		m.startRound()
 	}
 }
@@ -86,7 +86,7 @@ func (m *Machine) wanted(at mark) bool {
 
 // mark is the checkpoint at a place of the log, but for what is being erased.
 func (m *Machine) mark(at mark) Checkpoint {
-	return Checkpoint{Seq: at.seq, Time: at.raw, LogTime: at.logTime, Revision: at.revision, Evaluation: at.evaluation, Uncompared: m.uncompared, Transition: m.last, Losses: m.losses, Taken: at.taken, Nobody: m.nobody}
+	return Checkpoint{Seq: at.seq, Time: at.raw, LogTime: at.logTime, Revision: at.revision, Evaluation: at.evaluation, Uncompared: m.uncompared, Transition: m.last, Losses: m.losses, Taken: at.taken, Nobody: m.nobody, Dropped: m.dropped.from(at.seq)}
 }
 
 // markDirty notes that the key's session differs from its snapshot.

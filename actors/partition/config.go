@@ -48,6 +48,12 @@ type Config struct {
 	// in any case.
 	Reconcile bool
 
+	// ErasureList records each erasure in the log and drops what arrives for the key
+	// afterwards: see [ErasureList]. The driver must then be an [ErasureBus].
+	ErasureList bool
+	// NoActivity names the events that do not end an erasure's block on trait updates.
+	NoActivity []string
+
 	// Without takes rules of section 8 out. Only the simulation sets it, to
 	// see that each of them matters.
 	Without Rule
@@ -149,4 +155,6 @@ const (
 	RuleRecall
 	// RuleTogether (23): a log gets a change of rules when its own owner is ready.
 	RuleTogether
+	// RuleTombstones (11): an erasure's tombstone is not stored, so it ends with its owner.
+	RuleTombstones
 )

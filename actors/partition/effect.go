@@ -136,6 +136,8 @@ type AppendTick struct {
 	At    int64
 	Place Place // zero unless a place is wanted
 	Now   int64 // what log time is to be at least; 0 to leave that to when it is stored
+
+	Erasures *ErasureRecord // nil unless the tick changes the erasure list
 }
 
 // Place tells a tick from others: the number that its machine gave it.
@@ -216,6 +218,7 @@ type Inspect struct {
 	ID          uint64
 	Registers   []Register
 	Erased      int64
+	Blocked     bool // trait updates are dropped, since the erasure
 	Unavailable bool
 }
 
@@ -234,10 +237,11 @@ func (e Erase) Takes(snapshot []byte) bool {
 	return err != nil || membership.Position{At: s.AppliedAt, Seq: s.AppliedSeq}.Compare(e.Before) < 0
 }
 
-// Forgotten answers [Forget]. Unavailable is as in [Inspect].
+// Forgotten answers [Forget]. Unavailable is as in [Inspect], and Found as in [Erased].
 type Forgotten struct {
 	ID          uint64
 	Unavailable bool
+	Found       bool
 }
 
 // CompareRegisters asks for the keys of which the stored snapshot tells other

@@ -105,7 +105,7 @@ func (m *Machine) askPlace() {
 	if m.placeAfter <= m.now {
 		m.places++
 		m.placeAfter = m.now + tickLost
-		m.emit(AppendTick{Place: Place{Life: m.life, Number: m.places}})
+		m.emit(AppendTick{Place: Place{Life: m.life, Number: m.places}, Erasures: m.record()})
 	}
 	m.arm(m.placeAfter)
 }
@@ -243,7 +243,7 @@ func (m *Machine) onErased(in Erased) {
 		m.drop(e)
 	}
 	for _, id := range x.ids {
-		m.emit(Forgotten{ID: id})
+		m.emit(Forgotten{ID: id, Found: in.Found})
 	}
 	if e.bars {
 		e.bars = false

@@ -264,8 +264,11 @@ type Forget struct {
 	ID  uint64
 }
 
-// Erased answers [Erase].
-type Erased struct{ Key membership.UserKey }
+// Erased answers [Erase]. Found reports that something was stored of the key.
+type Erased struct {
+	Key   membership.UserKey
+	Found bool
+}
 
 // Reconcile has the registers compared with the sessions, and what differs
 // ended. The answer is [Reconciled].

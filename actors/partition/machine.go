@@ -136,6 +136,11 @@ type Machine struct {
 	placeAfter   int64  // no other before this wall-clock time
 	erasureAfter int64  // no round for them before this wall-clock time: the last one is in doubt
 
+	list    *ErasureList // nil without Config.ErasureList
+	edited  uint64       // ErasuresRead.Edited
+	storing []*flight    // waiting for TombstonesStored
+	dropped dropped
+
 	rebuild  *rebuild
 	rebuilds []*entry // waiting for theirs
 
@@ -151,6 +156,7 @@ type phase uint8
 const (
 	idle phase = iota
 	readingCheckpoint
+	readingErasures
 	checkingTransitions
 	readingRules
 	running
@@ -287,7 +293,9 @@ func (m *Machine) applyRare(in Input) {
 	case Resize:
 		m.cfg.SessionsMax = max(1, in.SessionsMax)
 	default:
-		panic(fmt.Sprintf("partition: unknown input %T", in))
+		if !m.applyErasureList(in) {
+			panic(fmt.Sprintf("partition: unknown input %T", in))
+		}
 	}
 }
 
@@ -302,6 +310,7 @@ func (m *Machine) settle() {
 	m.pumpReplay()
 	m.pumpRebuild()
 	m.pumpErasures()
+	m.pumpDropped()
 	m.pumpReconciliation()
 	m.firstRound()
 	m.pumpRound()

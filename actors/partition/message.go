@@ -90,7 +90,12 @@ func (m *Machine) event(f *flight) {
 	}
 	if err != nil {
 		m.spareEvent(ev)
-		m.reject(f, err)
+		m.refuse(f, err)
+		return
+	}
+	if !m.admits(ev, f) {
+		m.spareEvent(ev)
+		m.discard(f)
 		return
 	}
 	ev.Timestamp = Occurred(ev.Timestamp, f.at.logTime, &f.message)
@@ -124,7 +129,11 @@ func (m *Machine) traits(f *flight) {
 		err = m.routed(tr.Key)
 	}
 	if err != nil {
-		m.reject(f, err)
+		m.refuse(f, err)
+		return
+	}
+	if m.list.dropsDated(&f.message, tr.Key, tr.Timestamp) {
+		m.discard(f)
 		return
 	}
 	tr.Timestamp = Occurred(tr.Timestamp, f.at.logTime, &f.message)
@@ -188,11 +197,13 @@ type tickBody struct {
 	At    int64 `json:"at"` // the deadline it was appended for, Unix milliseconds
 	Place Place `json:"place,omitzero"`
 	Now   int64 `json:"now,omitempty"`
+
+	Erasures *ErasureRecord `json:"erasures,omitempty"`
 }
 
 // EncodeTick writes the payload of a tick message.
 func EncodeTick(t AppendTick) []byte {
-	b, _ := json.Marshal(tickBody(t)) // cannot fail: integers
+	b, _ := json.Marshal(tickBody(t)) // cannot fail: numbers and strings
 	return b
 }
 

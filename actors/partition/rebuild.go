@@ -122,7 +122,7 @@ func (m *Machine) rebuildInput(set *rules.RuleSet, msg *Message, in *rules.Input
 		return m.recordedInput(set, msg, in)
 	}
 	t, err := DecodeTransfer(msg.Payload)
-	if err != nil {
+	if err != nil || m.list.Drops(msg) {
 		return "", false
 	}
 	in.Kind = rules.TransferInput
@@ -136,6 +136,7 @@ func (m *Machine) rebuildInput(set *rules.RuleSet, msg *Message, in *rules.Input
 // in says whose was what it did before.
 func (m *Machine) recordedInput(set *rules.RuleSet, msg *Message, in *rules.Input) (key membership.UserKey, ok bool) {
 	var err error
+	var dropped bool
 	in.Partition = m.cfg.Partition
 	switch msg.Kind {
 	case EventMessage:
@@ -144,17 +145,19 @@ func (m *Machine) recordedInput(set *rules.RuleSet, msg *Message, in *rules.Inpu
 			in.Event = new(rules.Event)
 		}
 		if err = set.DecodeEventInto(in.Event, msg.Payload, msg.Encoding); err == nil {
+			dropped = m.list.dropsDated(msg, in.Event.Key, in.Event.Timestamp)
 			key, in.Event.Timestamp = in.Event.Key, Occurred(in.Event.Timestamp, in.At, msg)
 		}
 	case TraitsMessage:
 		in.Kind = rules.TraitsInput
 		if in.Traits, err = rules.DecodeTraits(msg.Payload, msg.Encoding); err == nil {
+			dropped = m.list.dropsDated(msg, in.Traits.Key, in.Traits.Timestamp)
 			key, in.Traits.Timestamp = in.Traits.Key, Occurred(in.Traits.Timestamp, in.At, msg)
 		}
 	case TransferMessage:
 		in.Kind = rules.TransferInput
 		if in.Transfer, err = recorded(set, msg.Payload); err == nil {
-			key = in.Transfer.To
+			key, dropped = in.Transfer.To, m.list.DropsTransfer(in.Transfer, msg.Seq)
 		}
 	default:
 		return "", false
@@ -162,7 +165,7 @@ func (m *Machine) recordedInput(set *rules.RuleSet, msg *Message, in *rules.Inpu
 	if err == nil {
 		err = m.routed(key)
 	}
-	return key, err == nil
+	return key, err == nil && !dropped
 }
 
 // beginRebuilt starts the empty session under the rules that were in force

@@ -32,8 +32,13 @@ type Checkpoint struct {
 	// Taken are the last transfers taken from each partition, at or before Seq.
 	Taken []Taken
 
-	// Nobody are the keys that were erased, for as long as the log is kept.
+	// Nobody are the keys that were erased without an erasure list, for as long as the
+	// log is kept.
 	Nobody []Nobody
+
+	// Dropped is the first sequence at which the log may still hold a message that the
+	// erasure list drops, 0 if there is none at or before Seq.
+	Dropped uint64
 
 	// Erasing are the erasures under way. All of them lie at or before Seq,
 	// and whoever begins here goes on with them.

@@ -18,6 +18,9 @@ func (m *Machine) onQuery(in Query) {
 
 func (m *Machine) inspect(e *entry, id uint64) Inspect {
 	in := Inspect{Key: e.key, ID: id, Erased: ErasedAt(m.nobody, e.key)}
+	if t, erased := m.list.Find(e.key, m.read.seq); erased {
+		in.Erased, in.Blocked = max(in.Erased, t.LogTime), !t.Open
+	}
 	for i := range e.registers {
 		in.Registers = append(in.Registers, e.registers[i].Register)
 	}

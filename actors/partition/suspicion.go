@@ -99,7 +99,7 @@ func (m *Machine) onLogOpened(in LogOpened) {
 	if in.Reading != m.reading {
 		return
 	}
-	if in.Intact || m.read.seq == 0 || m.cfg.Without&RuleCursor != 0 {
+	if in.Intact || m.read.seq <= m.edited || m.cfg.Without&RuleCursor != 0 {
 		if !m.opened {
 			m.goal = in.Last
 			m.uncompared = m.uncompared || m.read.seq == 0 && in.Last > 0 // who knows by whom it was read before
@@ -117,7 +117,7 @@ func (m *Machine) onLogOpened(in LogOpened) {
 // gap reports whether messages between the last one read and the first one
 // that came are missing, which is looked into before it is read.
 func (m *Machine) gap(msg Message) bool {
-	if m.rewound || m.started || msg.Seq == m.read.seq+1 || m.cfg.Without&RuleCursor != 0 {
+	if m.rewound || m.started || msg.Seq <= max(m.read.seq, m.edited)+1 || m.cfg.Without&RuleCursor != 0 {
 		m.rewound, m.started = false, true
 		return false
 	}

@@ -32,9 +32,21 @@ func (m *Machine) onCheckpointRead(in CheckpointRead) {
 	m.read = mark{seq: c.Seq, raw: c.Time, logTime: c.LogTime, revision: c.Revision, taken: c.Taken, evaluation: c.Evaluation}
 	m.last, m.losses, m.nobody, m.uncompared = c.Transition, c.Losses, c.Nobody, c.Uncompared
 	m.goOnErasing()
-	if c.Transition.Sequence > 0 && m.cfg.Without&RuleTransitionsTail == 0 {
+	if !m.cfg.ErasureList {
+		m.checkTransitions()
+		return
+	}
+	if c.Dropped > 0 {
+		m.dropped = dropped{first: c.Dropped, last: c.Seq}
+	}
+	m.phase = readingErasures // after the checkpoint, so that the list is complete up to it
+	m.emit(ReadErasures{})
+}
+
+func (m *Machine) checkTransitions() {
+	if t := m.checkpoint.Transition; t.Sequence > 0 && m.cfg.Without&RuleTransitionsTail == 0 {
 		m.phase = checkingTransitions
-		m.emit(CheckTransition{Transition: c.Transition})
+		m.emit(CheckTransition{Transition: t})
 		return
 	}
 	m.readRulesInForce()

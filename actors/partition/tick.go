@@ -20,7 +20,7 @@ const appendRetry = 100
 // until the clock has come again to where it was.
 func (m *Machine) onClock(now int64) {
 	if back := m.now - now; back > 0 {
-		for _, at := range []*int64{&m.tickSent, &m.tickAfter, &m.placeAfter, &m.erasureAfter, &m.appendAt} {
+		for _, at := range []*int64{&m.tickSent, &m.tickAfter, &m.placeAfter, &m.erasureAfter, &m.appendAt, &m.dropped.tickAfter} {
 			*at = max(*at-back, 0)
 		}
 		m.lead = nil
@@ -89,6 +89,7 @@ func (m *Machine) onTickAppended(in TickAppended) {
 func (m *Machine) tickRead(f *flight) {
 	var b tickBody
 	err := json.Unmarshal(f.message.Payload, &b)
+	m.recordRead(b.Erasures, f)
 	if b.Place != (Place{}) {
 		m.placeRead(b.Place, f)
 		return

@@ -155,6 +155,10 @@ func (m *Machine) transferRead(f *flight) {
 		m.reject(f, err)
 		return
 	}
+	erased := m.cfg.Without&RuleNobody == 0 && m.list.Drops(&f.message)
+	if erased {
+		m.discard(f)
+	}
 	switch {
 	case t.Recalled() > m.rules.Revision():
 		return // the change reads it
@@ -173,7 +177,7 @@ func (m *Machine) transferRead(f *flight) {
 		m.reject(f, err)
 		return
 	}
-	if m.leadsToNobody(given, f.at.logTime) {
+	if erased || m.leadsToNobody(given, f.at.logTime) {
 		return
 	}
 	m.deliver(given.To, rules.Input{Kind: rules.TransferInput, At: f.at.logTime, Seq: f.at.seq, Transfer: given}, f)
@@ -199,9 +203,13 @@ func (m *Machine) leadToNobody(e *entry, x *erasure) {
 		return
 	}
 	n := Nobody{nobodyOf(e.key), x.at.logTime}
-	m.nobody = append(slices.DeleteFunc(slices.Clone(m.nobody), func(old Nobody) bool {
+	m.nobody = slices.DeleteFunc(slices.Clone(m.nobody), func(old Nobody) bool {
 		return old.Hash == n.Hash || m.cfg.Keep > 0 && old.At <= m.read.logTime-int64(m.cfg.Keep)
-	}), n)
+	})
+	if _, listed := m.list.Find(e.key, x.at.seq); listed {
+		return // the erasure list drops such transfers
+	}
+	m.nobody = append(m.nobody, n)
 	e.held = slices.DeleteFunc(e.held, func(h held) bool {
 		if h.ask || h.input.Kind != rules.TransferInput || !m.leadsToNobody(h.input.Transfer, h.input.At) {
 			return false

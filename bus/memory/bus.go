@@ -3,6 +3,7 @@ package memory
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/rules"
@@ -22,6 +23,8 @@ type Bus struct {
 	readers []*reader
 	watches []*watch
 	awaited []awaited
+
+	tombstones [][]partition.Tombstone // by partition
 }
 
 // store is all that is stored; a copy of it is what a power loss goes back to.
@@ -57,6 +60,7 @@ func New(partitions int, now func() int64) *Bus {
 	b.stored.registers = make(map[partition.RegisterKey]int)
 	b.stored.logs = make([]logStream, partitions)
 	b.stored.checkpoints = make([]*partition.Checkpoint, partitions)
+	b.tombstones = make([][]partition.Tombstone, partitions)
 	b.stored.prepared = make([]uint64, partitions)
 	for range partitions {
 		b.stored.rejected = append(b.stored.rejected, make(map[uint64]partition.Reject))
@@ -159,6 +163,10 @@ func without[T comparable](list []T, gone T) []T {
 // Erase removes what there is of a key before a position from log, registers
 // and snapshots.
 func (b *Bus) Erase(p int, e partition.Erase, done func(partition.Erased)) {
+	found := slices.ContainsFunc(b.stored.logs[p].messages, func(m partition.Message) bool {
+		key, err := rules.KeyOf(m.Payload, m.Encoding)
+		return m.Seq < e.Before.Seq && belongs(&m, e.Key) && (m.Kind == partition.TransferMessage || err == nil && key == e.Key)
+	})
 	b.stored.logs[p].erase(e.Key, e.Before.Seq)
 	kept := b.stored.transitions[:0:0]
 	for _, t := range b.stored.transitions {
@@ -166,10 +174,12 @@ func (b *Bus) Erase(p int, e partition.Erase, done func(partition.Erased)) {
 			kept = append(kept, t)
 		}
 	}
+	found = found || len(kept) < len(b.stored.transitions)
 	b.stored.transitions = kept
 	b.index()
 	if r, stored := b.stored.snapshots[p][e.Key]; stored && e.Takes(r.data) {
 		delete(b.stored.snapshots[p], e.Key)
+		found = true
 	}
-	done(partition.Erased{Key: e.Key})
+	done(partition.Erased{Key: e.Key, Found: found})
 }

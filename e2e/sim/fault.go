@@ -6,6 +6,7 @@ import (
 
 // breakSomething is one fault of the nodes, the clocks or the rules.
 func (w *world) breakSomething() {
+	w.afterErasure()
 	switch w.source.IntN(17) {
 	case 0, 1:
 		w.crash()

@@ -58,7 +58,7 @@ func (w *world) forget() {
 		key = at
 	}
 	w.asked++
-	o.forgets = append(o.forgets, key)
+	o.forgets, w.requested = append(o.forgets, key), append(w.requested, key)
 	o.step(partition.Forget{Key: key, ID: w.asked})
 }
 
@@ -200,8 +200,7 @@ func (w *world) erase(p int, e partition.Erase) {
 	}
 	for _, m := range w.whole(p) {
 		if goes(m) {
-			w.gone[logPlace{p, m.Seq}] = m
-			w.erased[p] = append(w.erased[p], partition.Message{Seq: m.Seq, Time: m.Time, Kind: partition.TickMessage, Payload: []byte("{}")})
+			w.blank(p, m)
 		}
 	}
 	w.purged[p] = slices.DeleteFunc(slices.Clone(w.purged[p]), goes)

@@ -220,7 +220,7 @@ func (w *world) checkLedger() []audit.Difference {
 		if !sure { // whose it is depends on which link came first
 			among = w.book.related(m.key)
 		}
-		if m.stale || slices.ContainsFunc(among, func(k membership.UserKey) bool { return w.loose[k] || len(w.erasures[k]) > 0 }) {
+		if m.stale || slices.ContainsFunc(among, func(k membership.UserKey) bool { return w.loose[k] || slices.Contains(w.listed, k) }) {
 			continue
 		}
 		w.faults["mark in the ledger"]++

@@ -54,6 +54,7 @@ func (w *world) begin(n *node, p int) *owner {
 		RoundTime:  audience.Millis(w.source.IntN(2) * w.source.IntN(5000)),
 		RoundWorth: w.turn / 2 % 2 * 5, RoundWait: 30_000,
 		RestAfter: audience.Millis(w.turn % 2 * 1000), RestMin: 1,
+		ErasureList: true, NoActivity: w.sessions().NoActivity,
 	}
 	o := &owner{
 		w: w, node: n, p: p, number: len(w.owners), machine: partition.New(cfg), scratch: rules.NewEvaluator(),
@@ -154,6 +155,7 @@ func (o *owner) carryOut(e partition.Effect) {
 		o.answer(partition.Rested{})
 	case partition.ReplayBegin, partition.ReplayStep, partition.ReplayChange, partition.ReplayDrop, partition.ReplayEnd:
 		o.replayed(e)
+	case partition.Dropped: // judged by what is stored
 	case partition.LossNoticed: // all are asked to compare when the world has healed
 	case partition.Reconciled:
 		if !e.Unavailable {

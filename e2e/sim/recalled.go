@@ -65,7 +65,7 @@ func (w *world) checkRecalled(threads []*thread) []audit.Difference {
 	var out []audit.Difference
 	for _, t := range threads {
 		for _, g := range t.recalled {
-			if w.loose[g.To] || len(w.erasures[g.To]) > 0 {
+			if w.loose[g.To] || slices.Contains(w.listed, g.To) {
 				continue
 			}
 			before, found := threads[partitionOf(string(g.To))].found[string(g.Payload)]

@@ -56,6 +56,9 @@ func (w *world) judge(r *Report) error {
 			r.ByTime++
 		}
 	}
+	for p := range partitions {
+		r.Differences = append(r.Differences, w.checkDropped(p)...)
+	}
 	var threads []*thread
 	for p := range partitions {
 		log := w.whole(p)

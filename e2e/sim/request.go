@@ -158,6 +158,12 @@ func (w *world) execute(p int, e partition.Effect, done func(partition.Input)) {
 	case partition.Erase:
 		w.erase(p, e)
 		b.Erase(p, e, func(in partition.Erased) { done(in) })
+	case partition.ReadErasures:
+		b.ReadErasures(p, func(in partition.ErasuresRead) { done(in) })
+	case partition.StoreTombstones:
+		b.StoreTombstones(p, e, func(in partition.TombstonesStored) { done(in) })
+	case partition.DeleteDropped:
+		w.deleteDropped(p, e, func(in partition.DroppedDeleted) { done(in) })
 	case partition.Reject:
 		b.Reject(p, e, func(in partition.RejectStored) { done(in) })
 	default:

@@ -132,11 +132,6 @@ func (t *thread) transfer(m *partition.Message) error {
 		t.from[transferPlace{x.Sender, t.p, x.Position}] = given.From
 		t.w.book.arrived(given)
 	}
-	for _, e := range t.w.erasures[given.To] {
-		if m.Seq > e.Before.Seq && given.Link.At <= e.Before.At && e.Before.At > t.at-int64(keep) {
-			return nil // to nobody
-		}
-	}
 	if given.Recalled = recalled; recalled {
 		t.found[string(x.Payload)] = t.found[string(x.Payload)] || x.Recalled() > t.revision
 		b := &t.w.book

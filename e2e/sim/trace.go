@@ -88,6 +88,8 @@ func brief(v any) string {
 		if v.Checkpoint != nil {
 			return fmt.Sprintf("%s %+v", name, *v.Checkpoint)
 		}
+	case partition.AppendTick:
+		return fmt.Sprintf("%s %s", name, partition.EncodeTick(v))
 	case partition.Activated:
 		return fmt.Sprintf("%s %q %v", name, v.Key, v.Err)
 	}

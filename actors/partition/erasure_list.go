@@ -1,0 +1,194 @@
+package partition
+
+import (
+	"cmp"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+	"hash"
+	"maps"
+	"slices"
+
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// Tombstone is the state of one erased key from one log sequence on. An erasure adds
+// one, and so does the end of its block on trait updates. It never changes, so a replay
+// may know of tombstones that lie ahead and still decide the same.
+type Tombstone struct {
+	Hash    string `json:"hash"`    // keyed hash of the key
+	Seq     uint64 `json:"seq"`     // first log message that it applies to
+	Time    int64  `json:"time"`    // when the log stored the erasure, Unix milliseconds
+	LogTime int64  `json:"logTime"` // log time there
+	// Open reports that trait updates are accepted again, after new activity or a lift.
+	Open bool `json:"open,omitempty"`
+	// Request identifies the erasure, whose record may be in the log more than once.
+	Request Place `json:"request,omitzero"`
+}
+
+// ErasureList holds the tombstones of one partition and decides which messages they
+// drop. A nil list drops nothing. It is not safe for concurrent use.
+type ErasureList struct {
+	macs   []hash.Hash            // one for each secret; the first hashes new erasures
+	byHash map[string][]Tombstone // by sequence
+	plain  *rules.RuleSet         // decodes events
+}
+
+// hashSize is how many bytes of a key's HMAC-SHA-256 are kept.
+const hashSize = 16
+
+// NewErasureList returns a list of tombstones whose hashes were made with any of the
+// secrets.
+func NewErasureList(secrets [][]byte, tombstones []Tombstone) *ErasureList {
+	l := &ErasureList{byHash: make(map[string][]Tombstone, len(tombstones))}
+	for _, secret := range secrets {
+		l.macs = append(l.macs, hmac.New(sha256.New, secret))
+	}
+	for _, t := range tombstones {
+		l.add(t)
+	}
+	return l
+}
+
+func (l *ErasureList) empty() bool { return l == nil || len(l.byHash) == 0 }
+
+func keyedHash(mac hash.Hash, key membership.UserKey) string {
+	var sum [sha256.Size]byte
+	mac.Reset()
+	_, _ = mac.Write([]byte(key)) // does not fail
+	return hex.EncodeToString(mac.Sum(sum[:0])[:hashSize])
+}
+
+// Hashes returns a key's hash under each secret.
+func (l *ErasureList) Hashes(key membership.UserKey) []string {
+	out := make([]string, len(l.macs))
+	for i, mac := range l.macs {
+		out[i] = keyedHash(mac, key)
+	}
+	return out
+}
+
+// search returns how many tombstones of a hash apply at a sequence.
+func (l *ErasureList) search(hash string, seq uint64) (n int, exact bool) {
+	n, exact = slices.BinarySearchFunc(l.byHash[hash], seq, func(t Tombstone, seq uint64) int { return cmp.Compare(t.Seq, seq) })
+	if exact {
+		n++
+	}
+	return n, exact
+}
+
+// add reports whether the tombstone is new. It replaces another of its hash and sequence.
+func (l *ErasureList) add(t Tombstone) bool {
+	n, exact := l.search(t.Hash, t.Seq)
+	all := l.byHash[t.Hash]
+	if !exact {
+		l.byHash[t.Hash] = slices.Insert(all, n, t)
+		return true
+	}
+	old := all[n-1]
+	all[n-1] = t
+	return old != t
+}
+
+// ByHash returns the tombstone of a hash that applies at a log sequence.
+func (l *ErasureList) ByHash(hash string, seq uint64) (Tombstone, bool) {
+	n, _ := l.search(hash, seq)
+	if n == 0 {
+		return Tombstone{}, false
+	}
+	return l.byHash[hash][n-1], true
+}
+
+// Find returns the tombstone of a key that applies at a log sequence.
+func (l *ErasureList) Find(key membership.UserKey, seq uint64) (latest Tombstone, found bool) {
+	if l.empty() {
+		return latest, false
+	}
+	for _, mac := range l.macs {
+		t, ok := l.ByHash(keyedHash(mac, key), seq)
+		if ok && (!found || cmp.Or(cmp.Compare(t.Time, latest.Time), cmp.Compare(t.Seq, latest.Seq)) > 0) {
+			latest, found = t, true
+		}
+	}
+	return latest, found
+}
+
+// Latest returns the last tombstone of each hash, in the order of hashes.
+func (l *ErasureList) Latest() []Tombstone {
+	out := make([]Tombstone, 0, len(l.byHash))
+	for _, hash := range slices.Sorted(maps.Keys(l.byHash)) {
+		all := l.byHash[hash]
+		out = append(out, all[len(all)-1])
+	}
+	return out
+}
+
+// drops reports whether the tombstone drops an event or trait update with a timestamp,
+// which is [membership.Never] if there is none.
+func (t Tombstone) drops(kind MessageKind, timestamp int64) bool {
+	return timestamp <= t.Time || kind == TraitsMessage && !t.Open
+}
+
+// dropsDated is [ErasureList.Drops] for an event or trait update that is already decoded.
+func (l *ErasureList) dropsDated(msg *Message, key membership.UserKey, timestamp int64) bool {
+	t, erased := l.Find(key, msg.Seq)
+	return erased && t.drops(msg.Kind, timestamp)
+}
+
+// DropsTransfer reports whether a transfer at a log sequence follows a link from before
+// its recipient was erased.
+func (l *ErasureList) DropsTransfer(given *rules.Transfer, seq uint64) bool {
+	t, erased := l.Find(given.To, seq)
+	return erased && given.Link.At <= t.LogTime
+}
+
+// Drops reports whether a log message belongs to an erased key and must not count: an
+// event or trait update dated before the erasure, any trait update while the key is
+// blocked, or a transfer by a link from before the erasure. A message that names the key
+// and is otherwise invalid is dropped while the key is blocked.
+func (l *ErasureList) Drops(msg *Message) bool {
+	if l.empty() {
+		return false
+	}
+	switch msg.Kind {
+	case TransferMessage:
+		t, err := DecodeTransfer(msg.Payload)
+		if err != nil {
+			return false
+		}
+		given, err := rules.DecodeHead(t.Payload)
+		return err == nil && l.DropsTransfer(given, msg.Seq)
+	case EventMessage, TraitsMessage:
+		key, err := rules.KeyOf(msg.Payload, msg.Encoding)
+		if err != nil {
+			return false
+		}
+		t, erased := l.Find(key, msg.Seq)
+		if !erased {
+			return false
+		}
+		timestamp, valid := l.timestamp(msg)
+		return valid && t.drops(msg.Kind, timestamp) || !valid && !t.Open
+	default:
+		return false
+	}
+}
+
+func (l *ErasureList) timestamp(msg *Message) (timestamp int64, valid bool) {
+	if msg.Kind == TraitsMessage {
+		u, err := rules.DecodeTraits(msg.Payload, msg.Encoding)
+		if err != nil {
+			return 0, false
+		}
+		return u.Timestamp, true
+	}
+	if l.plain == nil {
+		l.plain, _ = rules.Compile(0, nil) // cannot fail: no definitions
+	}
+	ev, err := l.plain.DecodeEvent(msg.Payload, msg.Encoding)
+	if err != nil {
+		return 0, false
+	}
+	return ev.Timestamp, true
+}

@@ -1,0 +1,152 @@
+package partition
+
+import (
+	"slices"
+	"time"
+
+	"github.com/usher-audiences/usher/rules"
+)
+
+// An erasure is a record in the log: the tick that gives it its place carries the keyed
+// hash of its key (rule 11). Every owner that reads the record derives the same
+// [Tombstone], and stores it before the message is done. So the stored tombstones are
+// complete up to the checkpoint, and outlive the log.
+
+// ErasureRecord is the part of a tick that changes the erasure list.
+type ErasureRecord struct {
+	Erase []RecordedErasure `json:"erase,omitempty"`
+	Lift  []string          `json:"lift,omitempty"` // hashes whose trait updates are accepted again
+}
+
+// RecordedErasure is one erased key in an [ErasureRecord].
+type RecordedErasure struct {
+	Hash    string `json:"hash"`
+	Request Place  `json:"request"` // the same in each repetition of the record
+}
+
+// ErasureBus is a [Bus] that stores erasure lists. A machine needs one if
+// [Config.ErasureList] is set.
+type ErasureBus interface {
+	ReadErasures(p int, done func(ErasuresRead))
+	StoreTombstones(p int, s StoreTombstones, done func(TombstonesStored))
+	DeleteDropped(p int, d DeleteDropped, done func(DroppedDeleted))
+}
+
+// ReadErasures asks for the partition's erasure list: [ErasuresRead].
+type ReadErasures struct{}
+
+// ErasuresRead answers [ReadErasures].
+type ErasuresRead struct {
+	Secrets    [][]byte // at least one; the first hashes new erasures
+	Tombstones []Tombstone
+	// Edited is the log's last sequence when an import deleted messages from it. Messages
+	// that are missing up to there are not lost.
+	Edited uint64
+}
+
+// StoreTombstones stores what the log message at Seq adds to the erasure list:
+// [TombstonesStored]. It is idempotent.
+type StoreTombstones struct {
+	Seq        uint64
+	Tombstones []Tombstone
+}
+
+// TombstonesStored answers [StoreTombstones].
+type TombstonesStored struct{ Seq uint64 }
+
+func (ReadErasures) isEffect()    {}
+func (StoreTombstones) isEffect() {}
+func (ErasuresRead) isInput()     {}
+func (TombstonesStored) isInput() {}
+
+// applyErasureList takes the inputs that concern the erasure list, and reports whether
+// this is one.
+func (m *Machine) applyErasureList(in Input) bool {
+	switch in := in.(type) {
+	case ErasuresRead:
+		if m.phase == readingErasures {
+			m.list, m.edited = NewErasureList(in.Secrets, in.Tombstones), in.Edited
+			m.checkTransitions()
+		}
+	case TombstonesStored:
+		m.onTombstonesStored(in)
+	case DroppedDeleted:
+		m.dropped.deleted(in.Below)
+	default:
+		return false
+	}
+	return true
+}
+
+// record returns the record of the erasures that wait for their place, nil if there is none.
+func (m *Machine) record() *ErasureRecord {
+	if m.list == nil {
+		return nil
+	}
+	var r ErasureRecord
+	for _, x := range m.sortedErasures() {
+		if unplaced(x) {
+			r.Erase = append(r.Erase, RecordedErasure{keyedHash(m.list.macs[0], x.key), Place{m.life, x.number}})
+		}
+	}
+	if len(r.Erase) == 0 {
+		return nil
+	}
+	return &r
+}
+
+// recordRead applies a record, whichever owner appended it.
+func (m *Machine) recordRead(r *ErasureRecord, f *flight) {
+	if r == nil || m.list == nil {
+		return
+	}
+	var added []Tombstone
+	for _, e := range r.Erase {
+		repeated := func(t Tombstone) bool { return t.Request == e.Request && t.Seq < f.at.seq }
+		if !slices.ContainsFunc(m.list.byHash[e.Hash], repeated) {
+			added = append(added, Tombstone{Hash: e.Hash, Seq: f.at.seq, Time: f.at.raw / int64(time.Millisecond), LogTime: f.at.logTime, Request: e.Request})
+		}
+	}
+	for _, hash := range r.Lift {
+		if t, erased := m.list.ByHash(hash, f.at.seq); erased && !t.Open {
+			t.Seq, t.Open = f.at.seq, true
+			added = append(added, t)
+		}
+	}
+	m.addTombstones(added, f)
+}
+
+// admits reports whether an event counts. The first activity after an erasure ends the
+// block on the key's trait updates.
+func (m *Machine) admits(ev *rules.Event, f *flight) bool {
+	t, erased := m.list.Find(ev.Key, f.at.seq)
+	if !erased {
+		return true
+	}
+	if t.drops(EventMessage, ev.Timestamp) {
+		return false
+	}
+	if !t.Open && !rules.Names(m.cfg.NoActivity).Has(ev.Name) {
+		t.Seq, t.Open = f.at.seq, true
+		m.addTombstones([]Tombstone{t}, f)
+	}
+	return true
+}
+
+// addTombstones applies tombstones at once; the flight waits until they are stored.
+func (m *Machine) addTombstones(all []Tombstone, f *flight) {
+	all = slices.DeleteFunc(all, func(t Tombstone) bool { return !m.list.add(t) })
+	if len(all) == 0 || m.cfg.Without&RuleTombstones != 0 {
+		return
+	}
+	f.hold()
+	m.storing = append(m.storing, f)
+	m.emit(StoreTombstones{Seq: f.at.seq, Tombstones: all})
+}
+
+func (m *Machine) onTombstonesStored(in TombstonesStored) {
+	if i := slices.IndexFunc(m.storing, func(f *flight) bool { return f.at.seq == in.Seq }); i >= 0 {
+		m.release(m.storing[i])
+		m.storing = slices.Delete(m.storing, i, i+1)
+	}
+}

@@ -1,0 +1,242 @@
+package bus
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"math"
+	"strconv"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// The erasure list is stored in the installation's bucket, which a backup copies after the
+// checkpoints:
+//
+//	erasures.secrets               the secrets of the keyed hashes
+//	erasures.<p>.<hash>.<seq>      one tombstone
+//	erasures.<p>.edited            see [partition.ErasuresRead]
+
+// secretSize is the length of a secret in bytes.
+const secretSize = 32
+
+var _ partition.ErasureBus = (*Bus)(nil)
+
+func erasuresStream() string { return bucketStream(subject.BucketInstallation) }
+func secretsSubject() string { return bucketSubject(subject.BucketInstallation, "erasures.secrets") }
+
+func erasuresSubject(p int, rest string) string {
+	return bucketSubject(subject.BucketInstallation, "erasures."+strconv.Itoa(p)+"."+rest)
+}
+
+// retrying runs try in the background until it succeeds, and then calls done.
+func (b *Bus) retrying(what string, p int, try func(context.Context) error, done func()) {
+	b.start(func() {
+		for attempts := 1; ; attempts++ {
+			err := try(b.ctx)
+			if b.ctx.Err() != nil {
+				return
+			}
+			if err == nil {
+				done()
+				return
+			}
+			if !b.again(attempts, err, what, "partition", p) {
+				return
+			}
+		}
+	})
+}
+
+// ReadErasures reads p's erasure list. It creates the installation's secret if there is none.
+func (b *Bus) ReadErasures(p int, done func(partition.ErasuresRead)) {
+	var in partition.ErasuresRead
+	b.retrying("read the erasure list", p, func(ctx context.Context) (err error) {
+		for in, err = b.readErasures(ctx, p); err == nil && len(in.Secrets) == 0; in, err = b.readErasures(ctx, p) {
+			secret := make([]byte, secretSize)
+			_, _ = rand.Read(secret) // does not fail
+			if err := b.storeSecrets(ctx, [][]byte{secret}, 0); err != nil {
+				return err
+			}
+		}
+		return err
+	}, func() { done(in) })
+}
+
+// StoreTombstones adds to p's erasure list.
+func (b *Bus) StoreTombstones(p int, s partition.StoreTombstones, done func(partition.TombstonesStored)) {
+	b.retrying("store an erasure", p,
+		func(ctx context.Context) error { return b.storeTombstones(ctx, p, s.Tombstones) },
+		func() { done(partition.TombstonesStored{Seq: s.Seq}) })
+}
+
+// DeleteDropped deletes the messages of p's log that its erasure list drops. The server
+// rewrites a file for each, so it pauses for as long as each deletion took.
+func (b *Bus) DeleteDropped(p int, d partition.DeleteDropped, done func(partition.DroppedDeleted)) {
+	b.retrying("delete the messages of erased users", p, func(ctx context.Context) error {
+		list, err := b.ErasureList(ctx, p)
+		if err != nil {
+			return err
+		}
+		cfg := consumerConfig{Deliver: deliverFrom, StartSeq: d.From}
+		found, err := b.find(ctx, subject.LogStream(p), cfg, d.Below-1, func(m *nats.Msg, meta metadata) bool {
+			msg := logMessage(m, meta)
+			return list.Drops(&msg)
+		})
+		for i := 0; err == nil && i < len(found); i++ {
+			begun := time.Now()
+			if err = b.eraseMessage(ctx, subject.LogStream(p), found[i]); err == nil {
+				err = pause(ctx, time.Since(begun))
+			}
+		}
+		return err
+	}, func() { done(partition.DroppedDeleted{Below: d.Below}) })
+}
+
+func pause(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// ErasureList reads a partition's erasure list.
+func (c *Conn) ErasureList(ctx context.Context, p int) (*partition.ErasureList, error) {
+	in, err := c.readErasures(ctx, p)
+	if err != nil {
+		return nil, fmt.Errorf("read the erasure list of partition %d: %w", p, err)
+	}
+	return partition.NewErasureList(in.Secrets, in.Tombstones), nil
+}
+
+func (c *Conn) readErasures(ctx context.Context, p int) (in partition.ErasuresRead, err error) {
+	if in.Secrets, _, err = c.readSecrets(ctx); err != nil {
+		return in, err
+	}
+	all := erasuresSubject(p, ">")
+	last, err := c.getMessageWait(ctx, erasuresStream(), getQuery{Last: all})
+	if err != nil || last == nil {
+		return in, err
+	}
+	// A tombstone that is stored again moves to the end, so the sweep goes on to there.
+	cfg := consumerConfig{Deliver: deliverAll, Filters: []string{all}}
+	err = c.sweep(ctx, erasuresStream(), cfg, math.MaxUint64, func(m *nats.Msg, _ metadata) error {
+		if m.Subject == erasuresSubject(p, "edited") {
+			return json.Unmarshal(m.Data, &in.Edited)
+		}
+		var t partition.Tombstone
+		err := json.Unmarshal(m.Data, &t)
+		in.Tombstones = append(in.Tombstones, t)
+		return err
+	})
+	return in, err
+}
+
+func (c *Conn) readSecrets(ctx context.Context) (secrets [][]byte, revision uint64, err error) {
+	m, err := c.getMessageWait(ctx, erasuresStream(), getQuery{Last: secretsSubject()})
+	if err != nil || m == nil {
+		return nil, 0, err
+	}
+	if err := json.Unmarshal(m.Data, &secrets); err != nil || len(secrets) == 0 {
+		return nil, 0, fmt.Errorf("%s is damaged: restore a backup", secretsSubject())
+	}
+	return secrets, m.Seq, nil
+}
+
+// storeSecrets does nothing if the record has another revision by now.
+func (c *Conn) storeSecrets(ctx context.Context, secrets [][]byte, revision uint64) error {
+	data, _ := json.Marshal(secrets) // cannot fail: bytes
+	return c.storeSurely(ctx, expecting(secretsSubject(), data, revision))
+}
+
+func (c *Conn) storeTombstones(ctx context.Context, p int, all []partition.Tombstone) error {
+	for _, t := range all {
+		data, _ := json.Marshal(t) // cannot fail: numbers and a string
+		m := &nats.Msg{Subject: erasuresSubject(p, t.Hash+"."+strconv.FormatUint(t.Seq, 10)), Data: data}
+		if err := c.storeSurely(ctx, m); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// erasuresOf reads the part of the erasure list that concerns one key, and returns the key's
+// partition with it.
+func (c *Conn) erasuresOf(ctx context.Context, key membership.UserKey, partitions int) (*partition.ErasureList, int, error) {
+	token, err := subject.Encode(string(key))
+	if err != nil {
+		return nil, 0, err
+	}
+	p := subject.Partition(token, partitions)
+	secrets, _, err := c.readSecrets(ctx)
+	if err != nil {
+		return nil, p, err
+	}
+	var found []partition.Tombstone
+	for _, hash := range partition.NewErasureList(secrets, nil).Hashes(key) {
+		for q := (getQuery{Seq: 1, Next: erasuresSubject(p, hash+".*")}); ; {
+			m, err := c.getMessageWait(ctx, erasuresStream(), q)
+			if err != nil {
+				return nil, p, err
+			}
+			if m == nil {
+				break
+			}
+			var t partition.Tombstone
+			if err := json.Unmarshal(m.Data, &t); err != nil {
+				return nil, p, fmt.Errorf("%s: %w", m.Subject, err)
+			}
+			found, q.Seq = append(found, t), m.Seq+1
+		}
+	}
+	return partition.NewErasureList(secrets, found), p, nil
+}
+
+// ofErased reports whether the erasure list drops a message that did not reach its key's
+// log, so that no owner has checked it.
+func (c *Conn) ofErased(ctx context.Context, msg *partition.Message, partitions int) (bool, error) {
+	key, unreadable := rules.KeyOf(msg.Payload, msg.Encoding)
+	if _, invalid := subject.Encode(string(key)); unreadable != nil || invalid != nil {
+		return false, nil //nolint:nilerr // it names no user
+	}
+	list, _, err := c.erasuresOf(ctx, key, partitions)
+	msg.Seq = math.MaxUint64
+	return err == nil && list.Drops(msg), err
+}
+
+// LiftErasure ends the block on an erased key's trait updates, and reports whether there was
+// one. It returns when the partition's owner has applied that.
+func (b *Bus) LiftErasure(ctx context.Context, key membership.UserKey) (lifted bool, err error) {
+	for {
+		list, p, err := b.erasuresOf(ctx, key, b.inst.Partitions)
+		if err != nil {
+			return false, fmt.Errorf("read the erasure list: %w", err)
+		}
+		t, erased := list.Find(key, math.MaxUint64)
+		if !erased || t.Open {
+			return lifted, nil
+		}
+		if !lifted {
+			if err := b.storeTick(ctx, p, &partition.ErasureRecord{Lift: []string{t.Hash}}); err != nil {
+				return false, err
+			}
+			lifted = true
+		}
+		if err := pause(ctx, backoffMin); err != nil {
+			return false, err
+		}
+	}
+}
+
+func (c *Conn) storeTick(ctx context.Context, p int, r *partition.ErasureRecord) error {
+	return c.storeSurely(ctx, &nats.Msg{Subject: subject.Log(p, subject.KindTick), Data: partition.EncodeTick(partition.AppendTick{Erasures: r})})
+}

@@ -1,0 +1,183 @@
+package sim
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/e2e/audit"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// The erasure list is judged by a model that reads each log once, with everything that was
+// ever in it. What the model drops counts as a tick for the other judges, so an owner that
+// applies such a message, or drops another, stores the wrong transitions. And exactly those
+// messages must have left the log.
+
+// erasedKey is the model's state of a key on the list.
+type erasedKey struct {
+	time, logTime int64
+	blocked       bool
+	requests      []partition.Place
+}
+
+// listModel is the erasure list of one partition.
+type listModel struct {
+	w       *world
+	plain   *rules.RuleSet
+	keys    map[string]membership.UserKey // by hash
+	erased  map[membership.UserKey]*erasedKey
+	logTime int64
+}
+
+// hashOf is a key's hash in the erasure list.
+func (w *world) hashOf(key membership.UserKey) (hash string) {
+	w.bus.ReadErasures(0, func(in partition.ErasuresRead) { hash = partition.NewErasureList(in.Secrets, nil).Hashes(key)[0] })
+	return hash
+}
+
+// afterErasure has a key that was to be erased get an old message again or, less often, has
+// an operator lift its block.
+func (w *world) afterErasure() {
+	if len(w.requested) == 0 {
+		return
+	}
+	key := w.requested[w.source.IntN(len(w.requested))]
+	p := partitionOf(string(key))
+	if w.chance(30) {
+		w.bus.AppendTick(p, partition.AppendTick{Erasures: &partition.ErasureRecord{Lift: []string{w.hashOf(key)}}}, func(partition.TickAppended) {})
+		return
+	}
+	old := slices.DeleteFunc(w.everything(p), func(m partition.Message) bool { return w.keyAt[logPlace{p, m.Seq}] != key })
+	if len(old) > 0 {
+		m := old[w.source.IntN(len(old))]
+		seq := w.bus.Append(p, m.Kind, m.Encoding, m.Payload)
+		w.keyAt[logPlace{p, seq}] = key
+		w.trace.line(w.turn, "p%d %d resends %d", p, seq, m.Seq)
+	}
+}
+
+// everything returns every message that a log has ever held.
+func (w *world) everything(p int) []partition.Message {
+	all := w.whole(p)
+	for at, m := range w.gone { // sorted below
+		if at.p == p {
+			all = append(all, m)
+		}
+	}
+	all = slices.Clone(all)
+	slices.SortFunc(all, func(a, b partition.Message) int { return cmp.Compare(a.Seq, b.Seq) })
+	return slices.CompactFunc(all, func(a, b partition.Message) bool { return a.Seq == b.Seq })
+}
+
+// deleteDropped notes what the bus deletes.
+func (w *world) deleteDropped(p int, e partition.DeleteDropped, done func(partition.DroppedDeleted)) {
+	before := w.bus.Log(p)
+	w.bus.DeleteDropped(p, e, done)
+	after := w.bus.Log(p)
+	for _, m := range before {
+		if len(after) > 0 && after[0].Seq == m.Seq {
+			after = after[1:]
+			continue
+		}
+		w.faults["dropped message deleted"]++
+		w.deleted[logPlace{p, m.Seq}] = true
+		w.blank(p, m)
+	}
+}
+
+// blank has the judges read a tick in the place of a message.
+func (w *world) blank(p int, m partition.Message) {
+	w.gone[logPlace{p, m.Seq}] = m
+	w.erased[p] = append(w.erased[p], partition.Message{Seq: m.Seq, Time: m.Time, Kind: partition.TickMessage, Payload: []byte("{}")})
+}
+
+// checkDropped demands that a log has lost the messages that the model drops, and no others.
+func (w *world) checkDropped(p int) (out []audit.Difference) {
+	if len(w.requested) == 0 {
+		return nil
+	}
+	plain, _ := rules.Compile(0, nil) // cannot fail: no definitions
+	l := listModel{w: w, plain: plain, keys: make(map[string]membership.UserKey), erased: make(map[membership.UserKey]*erasedKey)}
+	for _, key := range w.requested {
+		l.keys[w.hashOf(key)] = key
+	}
+	dropped := make(map[uint64]bool)
+	for _, m := range w.everything(p) {
+		if dropped[m.Seq] = l.drops(&m); dropped[m.Seq] {
+			w.faults["dropped after an erasure: "+string(m.Kind)]++
+		} else if w.deleted[logPlace{p, m.Seq}] {
+			out = append(out, audit.Difference{Kind: audit.Lost, Detail: fmt.Sprintf("message %d of partition %d was deleted, but counts", m.Seq, p)})
+		}
+	}
+	for _, m := range w.bus.Log(p) {
+		if dropped[m.Seq] {
+			out = append(out, audit.Difference{Kind: audit.Unexpected, Detail: fmt.Sprintf("message %d of partition %d is dropped, but still in the log", m.Seq, p)})
+		}
+	}
+	w.purged[p] = slices.DeleteFunc(slices.Clone(w.purged[p]), func(m partition.Message) bool {
+		if dropped[m.Seq] {
+			w.blank(p, m)
+		}
+		return dropped[m.Seq]
+	})
+	w.listed = append(w.listed, slices.Sorted(maps.Keys(l.erased))...)
+	return out
+}
+
+// drops takes the next message.
+func (l *listModel) drops(m *partition.Message) bool {
+	l.logTime = partition.LogTime(l.logTime, m)
+	switch m.Kind {
+	case partition.TickMessage:
+		l.record(m)
+	case partition.TransferMessage:
+		given, err := rules.DecodeHead(transferOf(m).Payload)
+		return err == nil && l.erased[given.To] != nil && given.Link.At <= l.erased[given.To].logTime
+	case partition.EventMessage, partition.TraitsMessage:
+		if key, err := rules.KeyOf(m.Payload, m.Encoding); err == nil && l.erased[key] != nil {
+			return l.dropsOwn(m, l.erased[key])
+		}
+	default:
+	}
+	return false
+}
+
+func (l *listModel) dropsOwn(m *partition.Message, e *erasedKey) bool {
+	if m.Kind == partition.TraitsMessage {
+		u, err := rules.DecodeTraits(m.Payload, m.Encoding)
+		return e.blocked || err == nil && u.Timestamp <= e.time
+	}
+	ev, err := l.plain.DecodeEvent(m.Payload, m.Encoding)
+	if err != nil {
+		return e.blocked
+	}
+	if e.blocked && ev.Timestamp > e.time && !rules.Names(l.w.sessions().NoActivity).Has(ev.Name) {
+		e.blocked = false
+		l.w.faults["erased key came back"]++
+	}
+	return ev.Timestamp <= e.time
+}
+
+func (l *listModel) record(m *partition.Message) {
+	var tick struct {
+		Erasures partition.ErasureRecord `json:"erasures"`
+	}
+	_ = json.Unmarshal(m.Payload, &tick) // else it records nothing
+	for _, r := range tick.Erasures.Erase {
+		e := cmp.Or(l.erased[l.keys[r.Hash]], &erasedKey{})
+		if !slices.Contains(e.requests, r.Request) {
+			l.erased[l.keys[r.Hash]] = &erasedKey{m.Time / millisecond, l.logTime, true, append(e.requests, r.Request)}
+		}
+	}
+	for _, hash := range tick.Erasures.Lift {
+		if e := l.erased[l.keys[hash]]; e != nil && e.blocked {
+			e.blocked = false
+			l.w.faults["block lifted"]++
+		}
+	}
+}

@@ -39,6 +39,7 @@ type services struct {
 
 	forecasts forecasts
 	examined  examination
+	erasures  erasureJobs
 
 	stopping  sync.Mutex           // excludes that something begins while stop waits
 	countings map[string]*counting // under stopping: by the asker's name for it
@@ -60,6 +61,7 @@ func startServices(n *Node) (*services, error) {
 	s := &services{
 		node: n, nc: nc, log: n.log,
 		slots: make(chan struct{}, questionsMax), passed: make(chan struct{}, questionsMax), countings: make(map[string]*counting),
+		erasures:  erasureJobs{byID: make(map[string]*erasureJob)},
 		forecasts: forecasts{free: make(chan struct{}, 1), past: make(chan struct{}, 1)}, examined: examination{free: make(chan struct{}, 1)},
 	}
 	var err error
@@ -69,7 +71,7 @@ func startServices(n *Node) (*services, error) {
 	s.past = past.New(n.conn.Definitions(), n.rules, s.logs, recorded.SessionConfig(&n.installation))
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	answers := map[string]answerFunc{
-		subject.RequestForget:    s.routed(forgetRequest()),
+		subject.RequestForget:    s.routed(s.erasureRequests()),
 		subject.RequestReconcile: s.routed(reconcileRequest()),
 	}
 	for _, q := range questions() {

@@ -167,6 +167,8 @@ func partitionMetrics() []numberOf[actors.PartitionStatus] {
 		gauge("held_inputs", "Messages and deadlines that wait for their session to be loaded or saved.", func(s p) float64 { return float64(s.Held) }),
 		gauge("unacknowledged_transitions", "Transitions on their way to the stream.", func(s p) float64 { return float64(s.Unacknowledged) }),
 		counter("messages_total", "Events and trait updates read from the log.", func(s p) float64 { return float64(s.Messages) }),
+		counter("erased_events_total", "Events that were dropped because their user had been erased.", func(s p) float64 { return float64(s.ErasedEvents) }),
+		counter("erased_traits_total", "Trait updates that were dropped because their user had been erased.", func(s p) float64 { return float64(s.ErasedTraits) }),
 		counter("duplicates_total", "Events that were dropped because their messageId had been counted before.", func(s p) float64 { return float64(s.Duplicates) }),
 		counter("transitions_total", "Transitions stored.", func(s p) float64 { return float64(s.Transitions) }),
 	}

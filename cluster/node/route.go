@@ -277,7 +277,7 @@ func (s *services) listen(m *tenure) error {
 		"count":  s.count,
 	}
 	maps.Copy(answers, rosterAnswers(m.actors))
-	for _, k := range []keyed{sessionRequest(), s.explanationRequest(), forgetRequest(), memberRequest(), reconcileRequest()} {
+	for _, k := range []keyed{sessionRequest(), s.explanationRequest(), s.erasureRequests(), memberRequest(), reconcileRequest()} {
 		answers[k.name] = func(ctx context.Context, body []byte) (any, error) {
 			q, err := k.read(body)
 			if err != nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -27,6 +28,13 @@ func (v *Preview) recall(ctx context.Context, from, to *rules.RuleSet) error {
 		if err := v.recallFrom(ctx, p, from, to, recalled); err != nil {
 			return fmt.Errorf("partition %d: %w", p, err)
 		}
+	}
+	for p := range recalled {
+		gone, err := v.recorded.erasures(ctx, p)
+		if err != nil {
+			return err
+		}
+		recalled[p] = slices.DeleteFunc(recalled[p], func(m dryrun.Message) bool { return gone.dropsTransfer(m.Body) })
 	}
 	v.recalled[to.Revision()] = recalled
 	return nil

@@ -64,14 +64,11 @@ func (r *Installation) LogFrom(ctx context.Context, p int, from int64, each func
 
 func (r *Installation) messages(ctx context.Context, p int, part extent, each func(*Message) error) error {
 	taken := make(map[int]membership.Position) // the last transfer, by sender: some are stored twice
-	checkpoint, err := r.conn.Checkpoint(ctx, p)
+	gone, err := r.erasures(ctx, p)
 	if err != nil {
 		return err
 	}
-	erased := func(t *partition.Transfer) bool { // by now, so that no session was given it
-		to, err := rules.DecodeHead(t.Payload)
-		return err == nil && checkpoint != nil && to.Link.At <= partition.ErasedAt(checkpoint.Nobody, to.To)
-	}
+	erased := func(t *partition.Transfer) bool { return gone.dropsTransfer(t.Payload) }
 	return r.read(ctx, subject.LogStream(p), part, func(m jetstream.Msg, meta *jetstream.MsgMetadata) error {
 		_, kind, ok := subject.ParseLog(m.Subject())
 		if !ok {
@@ -105,6 +102,9 @@ func (r *Installation) messages(ctx context.Context, p int, part extent, each fu
 		}
 		if strings.HasPrefix(m.Headers().Get("Content-Type"), "application/msgpack") {
 			in.Encoding = membership.MessagePack
+		}
+		if gone.list.Drops(&partition.Message{Seq: in.Seq, Kind: kind, Encoding: in.Encoding, Payload: m.Data()}) {
+			in.Kind, in.Body = rules.TickInput, nil
 		}
 		return each(in)
 	})

@@ -43,8 +43,7 @@ func TestForgetIsNoLoss(t *testing.T) {
 	}
 }
 
-// TestForgetLinked: which ids signed in as a person is forgotten with the person. Whoever
-// asks for them too late is told.
+// TestForgetLinked: merged ids are found even after their user was erased without them.
 func TestForgetLinked(t *testing.T) {
 	t.Parallel()
 	url := serveOn(t, t.TempDir()).url
@@ -54,9 +53,9 @@ func TestForgetLinked(t *testing.T) {
 		known, _ = mustRun(t, "inspect", "u_9", "--nats", url)
 	}
 	for _, step := range [][2]string{
-		{"u_9", "what is kept of these ids names u_9; `usher forget ID` erases all of it for each"},
-		{"u_9 --linked", "nobody is known to have signed in as u_9"},
-		{"anon_9", "erased anon_9 from log"},
+		{"u_9", "the merged ids anon_9 keep their events"},
+		{"u_9 --linked", "erased anon_9 from log"},
+		{"anon_9", "anon_9 is unknown"},
 	} {
 		args := append([]string{"forget", "--nats", url}, strings.Fields(step[0])...)
 		if _, out := mustRun(t, args...); !strings.Contains(out, step[1]) {

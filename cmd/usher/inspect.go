@@ -54,6 +54,9 @@ func inspect(ctx context.Context, con *console, flags access, key membership.Use
 }
 
 func printInspection(con *console, a *actors.Inspection) {
+	if a.TraitsBlocked {
+		defer con.print("erased %s; trait updates are dropped until new activity or `usher erasures lift`", instant(a.Erased))
+	}
 	if a.Seq == 0 {
 		con.print("%s: nothing is known (partition %d)", a.Key, a.Partition)
 		return

@@ -72,6 +72,9 @@ func printCluster(con *console, s *node.ClusterStatus) {
 	if l := s.Lateness; l != nil {
 		con.print("by time alone, after its instant: half within %s ms, 99 of 100 within %s ms", twoDigits(l.P50), twoDigits(l.P99))
 	}
+	if t.ErasedEvents+t.ErasedTraits > 0 {
+		con.print("dropped for erased users: %s, %s", count(t.ErasedEvents, "event"), count(t.ErasedTraits, "trait update"))
+	}
 	if len(s.RejectedBy) > 0 {
 		con.print("rejected: %s (the stream REJECTED has them; usher doctor shows the last)", reasons(s.RejectedBy))
 	}

@@ -1,0 +1,219 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nuid"
+
+	"github.com/usher-audiences/usher/actors"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// An erasure takes as long as the user has messages. So the partition's owner runs it as a
+// job, and answers each request within a second with the job's progress. The client repeats
+// the request until the job is done; after a failover the new owner starts it again.
+
+const (
+	// EraseBatchMax is how many keys [Erase] takes at once.
+	EraseBatchMax = 250
+	// jobsMax bounds a node's running jobs, and so the keys that a checkpoint names.
+	jobsMax = 8
+	// jobMax ends a job whose partition never answers.
+	jobMax = 24 * time.Hour
+	// jobKept is how long a finished job answers repeated requests.
+	jobKept = time.Minute
+	// progressEvery is how long a request waits for its job.
+	progressEvery = time.Second
+)
+
+// erasureRequest is a request on usher.forget. One with neither Erase nor Lift is a keyRequest.
+type erasureRequest struct {
+	Erase []membership.UserKey `json:"erase,omitempty"` // all of one partition
+	Job   string               `json:"job,omitempty"`   // the same in each repetition
+	Lift  membership.UserKey   `json:"lift,omitempty"`
+}
+
+// ErasureProgress is the state of an erasure.
+type ErasureProgress struct {
+	Done bool `json:"done"`
+	// Deleted counts the messages that the partition has deleted since the erasure began,
+	// and Left those that it has found and not yet deleted.
+	Deleted uint64 `json:"deleted"`
+	Left    uint64 `json:"left"`
+	// Unknown are the keys of which nothing was stored. It is set when Done is.
+	Unknown []membership.UserKey `json:"unknown,omitempty"`
+}
+
+type liftAnswer struct {
+	Lifted bool `json:"lifted"`
+}
+
+// Erase erases up to [EraseBatchMax] users of one partition, however long that takes, and
+// calls progress about once a second until then. It fails if no node answers for 30 s. It is
+// idempotent.
+func Erase(ctx context.Context, nc *nats.Conn, keys []membership.UserKey, progress func(ErasureProgress)) (*ErasureProgress, error) {
+	request := erasureRequest{Erase: keys, Job: nuid.Next()}
+	for {
+		p, err := ask[ErasureProgress](ctx, nc, subject.RequestForget, request, patience{attempt: 5 * progressEvery, all: 3 * eraseMax})
+		if err != nil || p.Done {
+			return p, err
+		}
+		progress(*p)
+	}
+}
+
+// Lift accepts trait updates for an erased user again, and reports whether they were blocked.
+// Messages dated before the erasure are still dropped.
+func Lift(ctx context.Context, nc *nats.Conn, key membership.UserKey) (lifted bool, err error) {
+	answer, err := ask[liftAnswer](ctx, nc, subject.RequestForget, erasureRequest{Lift: key}, patience{attempt: eraseMax + 2*time.Second, all: 3 * eraseMax})
+	return err == nil && answer.Lifted, err
+}
+
+// erasureRequests reads every form of request on usher.forget.
+func (s *services) erasureRequests() keyed {
+	single := forgetRequest()
+	return keyed{single.name, single.bound, func(body []byte) (question, error) {
+		var r erasureRequest
+		switch err := json.Unmarshal(body, &r); {
+		case err != nil || r.Lift == "" && len(r.Erase) == 0:
+			return single.read(body)
+		case r.Lift == "":
+			return question{key: r.Erase[0], ask: func(ctx context.Context, n *actors.Node) (any, error) { return s.erase(ctx, n, &r) }}, s.checkBatch(&r)
+		case len(r.Erase) > 0:
+			return question{}, fmt.Errorf("%w: want erase or lift, not both", errRequest)
+		}
+		_, err := subject.Encode(string(r.Lift))
+		return question{key: r.Lift, ask: func(ctx context.Context, _ *actors.Node) (any, error) {
+			m := s.node.current.Load()
+			if m == nil {
+				return nil, errNoMember
+			}
+			lifted, err := m.bus.LiftErasure(ctx, r.Lift)
+			return liftAnswer{lifted}, err
+		}}, err
+	}}
+}
+
+func (s *services) checkBatch(r *erasureRequest) error {
+	if r.Job == "" || len(r.Erase) > EraseBatchMax {
+		return fmt.Errorf("%w: want a job and at most %d keys", errRequest, EraseBatchMax)
+	}
+	for _, key := range r.Erase {
+		if _, err := subject.Encode(string(key)); err != nil {
+			return err
+		}
+		if s.partition(question{key: key}) != s.partition(question{key: r.Erase[0]}) {
+			return fmt.Errorf("%w: the keys belong to different partitions", errRequest)
+		}
+	}
+	return nil
+}
+
+// erasureJobs are a node's jobs, by id.
+type erasureJobs struct {
+	mu   sync.Mutex
+	byID map[string]*erasureJob
+}
+
+// erasureJob is one batch of keys. Its fields are guarded by erasureJobs.mu.
+type erasureJob struct {
+	before  uint64                      // messages deleted when it began
+	found   map[membership.UserKey]bool // of the keys that are done
+	running chan struct{}               // closed when the current attempt ends; nil between attempts
+	err     error                       // of the last attempt
+	ended   time.Time
+}
+
+// erase starts or resumes a job, and waits briefly for it.
+func (s *services) erase(ctx context.Context, n *actors.Node, r *erasureRequest) (*ErasureProgress, error) {
+	m := s.node.current.Load()
+	if m == nil {
+		return nil, errNoMember
+	}
+	p := s.partition(question{key: r.Erase[0]})
+	deleted, _ := m.bus.ErasureProgress(p)
+	job, running := s.resume(n, r, deleted)
+	select {
+	case <-running:
+	case <-time.After(progressEvery):
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	deleted, left := m.bus.ErasureProgress(p)
+	s.erasures.mu.Lock()
+	defer s.erasures.mu.Unlock()
+	out := &ErasureProgress{Deleted: deleted - min(job.before, deleted), Left: left, Done: len(job.pending(r)) == 0}
+	for _, key := range r.Erase {
+		if out.Done && !job.found[key] {
+			out.Unknown = append(out.Unknown, key)
+		}
+	}
+	return out, job.err
+}
+
+func (j *erasureJob) pending(r *erasureRequest) []membership.UserKey {
+	keys := slices.DeleteFunc(slices.Clone(r.Erase), func(key membership.UserKey) bool {
+		_, done := j.found[key]
+		return done
+	})
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}
+
+// resume begins an attempt at a job's pending keys, unless one is running or too many jobs
+// are. The channel is closed when there is news, and nil if the job has to wait.
+func (s *services) resume(n *actors.Node, r *erasureRequest, deleted uint64) (*erasureJob, <-chan struct{}) {
+	jobs := &s.erasures
+	jobs.mu.Lock()
+	defer jobs.mu.Unlock()
+	busy := 0
+	for id, job := range jobs.byID {
+		if job.running != nil {
+			busy++
+		} else if time.Since(job.ended) > jobKept {
+			delete(jobs.byID, id)
+		}
+	}
+	job := jobs.byID[r.Job]
+	if job == nil {
+		job = &erasureJob{before: deleted, found: make(map[membership.UserKey]bool), ended: time.Now()}
+		jobs.byID[r.Job] = job
+	}
+	if job.running != nil || busy >= jobsMax {
+		return job, job.running
+	}
+	running, keys := make(chan struct{}), job.pending(r)
+	job.running, job.err = running, nil
+	s.running.Go(func() { // the request that calls this is counted there, so stop still waits
+		defer close(running)
+		s.attemptJob(n, job, keys)
+	})
+	return job, running
+}
+
+func (s *services) attemptJob(n *actors.Node, job *erasureJob, keys []membership.UserKey) {
+	ctx, cancel := context.WithTimeout(s.ctx, jobMax)
+	defer cancel()
+	var all sync.WaitGroup
+	found, errs := make([]bool, len(keys)), make([]error, len(keys))
+	for i, key := range keys {
+		all.Go(func() { found[i], errs[i] = n.Erase(ctx, key) })
+	}
+	all.Wait()
+	s.erasures.mu.Lock()
+	defer s.erasures.mu.Unlock()
+	for i, key := range keys {
+		if errs[i] == nil {
+			job.found[key] = found[i]
+		}
+	}
+	job.running, job.ended, job.err = nil, time.Now(), cmp.Or(errs...)
+}

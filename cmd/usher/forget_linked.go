@@ -1,0 +1,93 @@
+package main
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/cluster/recorded"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// eraseLinked erases the ids that were merged into users, directly or through other ids. The
+// most distant go first, so that a second run still finds the rest.
+func (e *eraser) eraseLinked(ctx context.Context, flags access, users []membership.UserKey) error {
+	conn, err := flags.bus(ctx)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	installation, err := recorded.Of(ctx, conn)
+	if err != nil {
+		return err
+	}
+	into, err := installation.Merges(ctx, func(done, of int) { e.progress("looking for merged ids: %d of %d partitions", done, of) })
+	if err != nil {
+		return err
+	}
+	seen := make(map[membership.UserKey]bool, len(users))
+	for _, user := range users {
+		seen[user] = true
+	}
+	var levels [][]membership.UserKey
+	for level := users; len(level) > 0; {
+		if level, err = e.mergedInto(ctx, level, into, seen); err != nil {
+			return err
+		}
+		levels = append(levels, level)
+	}
+	if len(levels) == 1 {
+		e.con.say("no merged ids were found")
+	}
+	e.linked = true
+	for _, level := range slices.Backward(levels) {
+		if err := e.erase(ctx, level); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// mergedInto returns the ids that were merged directly into some users and are not yet seen.
+func (e *eraser) mergedInto(ctx context.Context, users []membership.UserKey, into map[membership.UserKey][]recorded.Merge, seen map[membership.UserKey]bool) ([]membership.UserKey, error) {
+	var ids []membership.UserKey
+	for _, user := range users {
+		for _, merge := range into[user] {
+			if seen[merge.From] {
+				continue
+			}
+			accepted, err := e.accepted(ctx, user, merge)
+			if err != nil {
+				return nil, err
+			}
+			if accepted {
+				seen[merge.From], ids = true, append(ids, merge.From)
+				e.progress("looking for merged ids: %d found", len(ids))
+			}
+		}
+	}
+	return ids, nil
+}
+
+// accepted asks the id's session whether a merge took place. A call with a public key may name
+// any user as an earlier id; that user refuses it, and must not be erased.
+func (e *eraser) accepted(ctx context.Context, user membership.UserKey, merge recorded.Merge) (bool, error) {
+	for {
+		id, err := node.Inspect(ctx, e.nc, merge.From)
+		if err != nil {
+			return false, err
+		}
+		if id.Read >= merge.Seq {
+			displaced := merge.At <= id.LinksSince && id.UserID == "" // by later merges of a shared device
+			return displaced || slices.ContainsFunc(id.Links, func(l rules.Link) bool { return l.User == user }), nil
+		}
+		e.progress("waiting for partition %d to catch up", id.Partition)
+		select {
+		case <-time.After(50 * time.Millisecond):
+		case <-ctx.Done():
+			return false, context.Cause(ctx)
+		}
+	}
+}

@@ -20,6 +20,7 @@ import (
 // TestClockWasAhead: the clock of the server was a day ahead when it stored one message,
 // and is right again. People enter by what they do now, and leave by time.
 func TestClockWasAhead(t *testing.T) {
+	t.Parallel()
 	n := serve(t, "--partitions", "1")
 	mustRun(t, "apply", write(t, "lately.yaml", "audience: lately\nwhen: {event: Seen, within: 5s}\n"), "--nats", n.url)
 	n.Signal(t, os.Interrupt)

@@ -15,6 +15,7 @@ import (
 // TestSubscriberConsumes does with the subscriber's permissions what a service
 // does that must miss nothing.
 func TestSubscriberConsumes(t *testing.T) {
+	t.Parallel()
 	c := startSingleConf(t)
 	conn, err := bus.Connect(t.Context(), bus.Config{URL: c.URL(), User: "usher", Password: "usher"})
 	if err != nil {

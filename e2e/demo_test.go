@@ -10,6 +10,7 @@ import (
 // TestDemo runs the demo as a pipe sees it: every audience has an entry and
 // an exit, and time alone makes at least two kinds of exit.
 func TestDemo(t *testing.T) {
+	t.Parallel()
 	p := start(t, "demo", "--for", "20s")
 	if code := p.End(t); code != 0 {
 		t.Fatalf("exit code %d\n%s%s", code, p.Out, p.Err)
@@ -44,6 +45,7 @@ func TestDemo(t *testing.T) {
 
 // TestDemoInterrupted ends with the summary, too.
 func TestDemoInterrupted(t *testing.T) {
+	t.Parallel()
 	p := start(t, "demo")
 	p.Await(t, p.Out, "entered")
 	p.Signal(t, os.Interrupt)

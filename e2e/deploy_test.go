@@ -21,6 +21,7 @@ import (
 const singleConfPartitions = 16
 
 func TestSingleConfMapsToPartitions(t *testing.T) {
+	t.Parallel()
 	c := startSingleConf(t)
 	node, producer := c.Connect(t, "usher"), c.Connect(t, "producer")
 	logs, err := node.SubscribeSync("usher.log.>")
@@ -55,6 +56,7 @@ func TestSingleConfMapsToPartitions(t *testing.T) {
 // TestSingleConfStores publishes as a producer does and wants the
 // acknowledgement of the partition's log.
 func TestSingleConfStores(t *testing.T) {
+	t.Parallel()
 	c := startSingleConf(t)
 	node := stream(t, c.Connect(t, "usher"))
 	p := subject.Partition("k1", singleConfPartitions)
@@ -71,6 +73,7 @@ func TestSingleConfStores(t *testing.T) {
 // TestSingleConfStray publishes on the subject of no key, with no node there and
 // with one.
 func TestSingleConfStray(t *testing.T) {
+	t.Parallel()
 	c := startSingleConf(t)
 	conn, err := bus.Connect(t.Context(), bus.Config{URL: c.URL(), User: "usher", Password: "usher"})
 	if err != nil {
@@ -115,6 +118,7 @@ func TestSingleConfStray(t *testing.T) {
 // TestSingleConfSubscriber does with the SDK what the subscriber's permissions
 // are there for.
 func TestSingleConfSubscriber(t *testing.T) {
+	t.Parallel()
 	c := startSingleConf(t)
 	conn, err := bus.Connect(t.Context(), bus.Config{URL: c.URL(), User: "usher", Password: "usher"})
 	if err != nil {
@@ -165,6 +169,7 @@ func TestSingleConfSubscriber(t *testing.T) {
 }
 
 func TestSingleConfRefuses(t *testing.T) {
+	t.Parallel()
 	c := startSingleConf(t)
 	for _, tt := range []struct{ user, verb, subject string }{
 		{"producer", "publish", "usher.log.0.events"},

@@ -13,6 +13,7 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/testnet"
+	"github.com/usher-audiences/usher/e2e/servers"
 )
 
 // plainServer is a NATS server that knows nothing of Usher, except what it is
@@ -47,6 +48,7 @@ func nested(levels int) string {
 // TestBadInput: what cannot be used ends in REJECTED with its reason, and the
 // one partition goes on to the next message.
 func TestBadInput(t *testing.T) {
+	t.Parallel()
 	n := serve(t, "--partitions", "1")
 	mustRun(t, "apply", write(t, "audiences.yaml", audiencesText), "--nats", n.url)
 	ctx, c := limited(t), connect(t, n.url)
@@ -143,6 +145,7 @@ func rejected(t *testing.T, js jetstream.JetStream, payload, reason string) {
 // TestKilledAndStartedAgain: nothing that was acknowledged is lost, nothing
 // comes twice.
 func TestKilledAndStartedAgain(t *testing.T) {
+	t.Parallel()
 	address, data := testnet.FreeAddress(t), t.TempDir()
 	n := serveAt(t, address, data)
 	mustRun(t, "apply", write(t, "audiences.yaml", audiencesText), "--nats", n.url)
@@ -174,18 +177,27 @@ func TestKilledAndStartedAgain(t *testing.T) {
 	}
 }
 
-// TestSecondSignal ends a node at once.
+// TestSecondSignal checks that a second signal ends a node that is draining. The
+// server is frozen so that the drain cannot finish first.
 func TestSecondSignal(t *testing.T) {
-	n := serve(t)
+	t.Parallel()
+	c := servers.Start(t, servers.Config{})
+	n := start(t, "serve", "--http", "", "--nats", c.URL(), "--user", "usher", "--password", "usher")
+	n.Await(t, n.Err, readyPattern)
+	c.FreezeAll()
 	n.Signal(t, syscall.SIGTERM)
-	n.Await(t, n.Err, "draining|stopped")
+	n.Await(t, n.Err, "draining")
 	n.Signal(t, syscall.SIGTERM)
-	n.End(t) // either the first was quick enough, or the second ended it
+	n.End(t)
+	if status := n.Cmd.ProcessState.Sys().(syscall.WaitStatus); !status.Signaled() || status.Signal() != syscall.SIGTERM {
+		t.Errorf("got %v, want termination by SIGTERM\n%s", n.Cmd.ProcessState, n.Err)
+	}
 }
 
 // TestConflicts: a port or a directory that is in use is named, with what to
 // do.
 func TestConflicts(t *testing.T) {
+	t.Parallel()
 	n := serve(t)
 	address := strings.TrimPrefix(n.url, "nats://")
 	code, _, said := run(t, "serve", "--listen", address, "--http", "", "--data", t.TempDir())
@@ -200,6 +212,7 @@ func TestConflicts(t *testing.T) {
 
 // TestExternalServer: a node on a server of somebody else's.
 func TestExternalServer(t *testing.T) {
+	t.Parallel()
 	url := plainServer(t, subject.Mappings(16)...)
 	n := start(t, "serve", "--nats", url, "--http", "")
 	n.Await(t, n.Err, `(?s)usher is ready.*NATS +`+url)
@@ -223,6 +236,7 @@ func TestExternalServer(t *testing.T) {
 // TestExternalServerWithoutMapping: producers' events would reach no log, so
 // the node does not start, and says which lines the server lacks.
 func TestExternalServerWithoutMapping(t *testing.T) {
+	t.Parallel()
 	code, _, said := run(t, "serve", "--nats", plainServer(t), "--http", "")
 	if code != 1 || !strings.Contains(said, "mapping") || !strings.Contains(said, "partition(16,1)") {
 		t.Errorf("serve on a server without the mapping: exit code %d\n%s", code, said)

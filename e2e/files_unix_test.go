@@ -18,6 +18,7 @@ import (
 // TestClientsLeaveFilesToTheServer: as many clients as like to come do not take the files
 // that the server needs to store events. It refuses the last ones.
 func TestClientsLeaveFilesToTheServer(t *testing.T) {
+	t.Parallel()
 	path, err := build()
 	if err != nil {
 		t.Fatal(err)
@@ -47,6 +48,7 @@ func TestClientsLeaveFilesToTheServer(t *testing.T) {
 // TestVisitorsLeaveFilesToTheServer: nor do those who connect to the gateway and say half of
 // what they want.
 func TestVisitorsLeaveFilesToTheServer(t *testing.T) {
+	t.Parallel()
 	path, err := build()
 	if err != nil {
 		t.Fatal(err)

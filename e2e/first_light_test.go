@@ -25,6 +25,7 @@ when: {page: "*", count: {gte: 2}, within: lifetime}
 // TestFirstLight is the README's story: a node, definitions, one hand-written
 // event published by a plain NATS client, and a plain subscription.
 func TestFirstLight(t *testing.T) {
+	t.Parallel()
 	n := serve(t)
 	mustRun(t, "apply", write(t, "audiences.yaml", audiencesText), "--nats", n.url)
 	nc, err := nats.Connect(n.url)
@@ -72,6 +73,7 @@ func TestFirstLight(t *testing.T) {
 
 // TestSDK goes through the whole SDK against a real node.
 func TestSDK(t *testing.T) {
+	t.Parallel()
 	n := serve(t)
 	mustRun(t, "apply", write(t, "audiences.yaml", audiencesText), "--nats", n.url)
 	ctx, c := limited(t), connect(t, n.url)
@@ -170,6 +172,7 @@ func expect(t *testing.T, w *usher.Watcher, kind usher.TransitionType, audience 
 
 // TestSDKWithoutUsher: a server without an installation, and then none at all.
 func TestSDKWithoutUsher(t *testing.T) {
+	t.Parallel()
 	url := plainServer(t)
 	c := connect(t, url)
 	ctx, cancel := context.WithTimeout(t.Context(), waitMax/100)

@@ -18,6 +18,7 @@ const idlers = 10_000
 // TestGatewayIsKeptWaiting: clients that say nothing, that stop in the midst of
 // their headers, or whose body trickles, hold up nobody and are ended.
 func TestGatewayIsKeptWaiting(t *testing.T) {
+	t.Parallel()
 	node := start(t, "serve", "--data", t.TempDir(), "--listen", "127.0.0.1:0", "--http", "", "--gateway", "127.0.0.1:0", "--gateway-any-key")
 	address := strings.TrimPrefix(node.Await(t, node.Err, `events +(\S+)`)[1], "http://")
 	connect := func(says string) net.Conn {

@@ -57,6 +57,7 @@ func newKillPlan(events int, seed uint64) killPlan {
 // stored to be what the auditor says of the stored logs: none lost, none
 // doubled, none wrong.
 func TestKill(t *testing.T) {
+	t.Parallel()
 	plan := newKillPlan(*killEvents, *killSeed)
 	t.Logf("seed %d, %d events, at least %d kills", plan.seed, plan.events, plan.kills+plan.inRecovery)
 	load := newKillLoad(t, plan, *killShop)

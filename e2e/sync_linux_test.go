@@ -21,6 +21,7 @@ import (
 // looks at the program's system calls, because nothing short of a power loss
 // would tell from outside.
 func TestSyncAlways(t *testing.T) {
+	t.Parallel()
 	const events = 20
 	for _, mode := range []string{"always", "interval"} {
 		t.Run(mode, func(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 // those of containers and of continuous integration do: the command writes its
 // line and asks the terminal for nothing that it would have to wait for.
 func TestTerminalIsLeftAlone(t *testing.T) {
+	t.Parallel()
 	binary, err := build()
 	if err != nil {
 		t.Fatal(err)

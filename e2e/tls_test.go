@@ -12,6 +12,7 @@ import (
 // TestClusterWithTLS runs the real program on three servers with TLS, where
 // clients must show certificates: the node, an operator's commands and doctor.
 func TestClusterWithTLS(t *testing.T) {
+	t.Parallel()
 	c := servers.Start(t, servers.Config{Servers: 3, TLS: true, Partitions: 4})
 	files := c.Certificates()
 	as := func(user string, args ...string) []string {

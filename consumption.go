@@ -201,7 +201,7 @@ func (c *consumption) early(ctx context.Context, d *delivery) bool {
 }
 
 // errEnding says that there is no more time to handle a transition.
-var errEnding = errors.New("the consumer ends")
+var errEnding = errors.New("the consumer is stopping")
 
 // attempt calls do until it succeeds, or has failed too often: then it returns
 // why the transition is to be parked.

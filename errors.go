@@ -12,7 +12,7 @@ var (
 	ErrClosed = errors.New("the client is closed")
 	// ErrNoKey is returned when an event or a trait update has neither a
 	// UserID nor an AnonymousID, or one that is too long to be a key.
-	ErrNoKey = errors.New("no usable user id or anonymous id")
+	ErrNoKey = errors.New("no valid user id or anonymous id")
 	// ErrEvent is returned when an event cannot be encoded, or its type is
 	// not one of the Segment spec's.
 	ErrEvent = errors.New("not a valid event")
@@ -26,11 +26,11 @@ var (
 	// installation: no stream takes events, or none holds transitions.
 	ErrNotInstalled = errors.New("this NATS server has no Usher installation (is `usher serve` running on it?)")
 	// ErrAudience is returned when a string cannot be an audience's key.
-	ErrAudience = errors.New("not an audience key: lower-case letters, digits and dashes")
+	ErrAudience = errors.New("invalid audience key: use lower-case letters, digits and dashes")
 	// ErrNoAudience is returned when the installation has no such audience.
 	ErrNoAudience = errors.New("there is no such audience")
 	// ErrConsumerName is returned when a string cannot be a consumer's name.
-	ErrConsumerName = errors.New("not a consumer's name: 1 to 64 letters, digits and dashes")
+	ErrConsumerName = errors.New("invalid consumer name: use 1 to 64 letters, digits and dashes")
 	// ErrPark is for the function that [Client.Consume] calls: an error that
 	// wraps it parks the transition at once, since no retry can mend it.
 	ErrPark = errors.New("parked")

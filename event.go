@@ -112,7 +112,7 @@ func (e Event) encode() (UserKey, []byte, error) {
 	switch e.Type {
 	case "", Track:
 		if e.Event == "" {
-			return "", nil, fmt.Errorf("%w: a track call without the name of its event", ErrEvent)
+			return "", nil, fmt.Errorf("%w: a track call needs an event name", ErrEvent)
 		}
 	case Page, Screen, Identify, Group, Alias:
 	default:

@@ -111,7 +111,7 @@ const (
 // long as ctx and lookupTimeout allow.
 func (c *Client) ask(ctx context.Context, on string, request lookupRequest, answer any) error {
 	if !validAudience(request.Audience) {
-		return fmt.Errorf("ask about %q: %w", request.Audience, ErrAudience)
+		return fmt.Errorf("look up %q: %w", request.Audience, ErrAudience)
 	}
 	body, err := json.Marshal(request)
 	if err != nil {
@@ -123,18 +123,18 @@ func (c *Client) ask(ctx context.Context, on string, request lookupRequest, answ
 		m, err := c.askOnce(ctx, on, body)
 		switch {
 		case err != nil:
-			return fmt.Errorf("ask about %s: %w", request.Audience, classify(err))
+			return fmt.Errorf("look up %s: %w", request.Audience, classify(err))
 		case m.Header.Get(headerErrorCode) == "":
 			return json.Unmarshal(m.Data, answer)
 		case m.Header.Get(headerErrorCode) == codeNoAudience:
 			return fmt.Errorf("%w: %s", ErrNoAudience, request.Audience)
 		case m.Header.Get(headerErrorCode) != codeAgain:
-			return fmt.Errorf("ask about %s: %s", request.Audience, m.Header.Get(headerError))
+			return fmt.Errorf("look up %s: %s", request.Audience, m.Header.Get(headerError))
 		}
 		select {
 		case <-time.After(retryWaitMin):
 		case <-ctx.Done():
-			return fmt.Errorf("ask about %s: %w: %s", request.Audience, ctx.Err(), m.Header.Get(headerError))
+			return fmt.Errorf("look up %s: %w: %s", request.Audience, ctx.Err(), m.Header.Get(headerError))
 		}
 	}
 }

@@ -183,7 +183,7 @@ func (a *partitionActor) compareClocks() {
 	s := a.machine.Status()
 	if lead, report := a.alarm.compare(s.LogTime); report {
 		a.report(partition.Alarm{Kind: partition.LogAhead, Seq: s.Seq, Detail: fmt.Sprintf(
-			"log time is %v ahead of the clock; it goes on at nine tenths of the clock's speed until that has caught up, about %s",
+			"ingestion time is %v ahead of the clock; it runs at 90%% speed until the clock catches up, at about %s",
 			lead.Round(time.Second), membership.FormatTime(s.LogTime+9*lead.Milliseconds()))})
 	}
 }

@@ -58,7 +58,7 @@ func (c Config) validate() (Config, error) {
 	case c.Cluster == nil:
 		return c, errors.New("actors: Config.Cluster is not set")
 	case c.Partitions < 1 || c.Partitions > subject.PartitionsMax:
-		return c, fmt.Errorf("actors: Config.Partitions is %d, want 1 to %d", c.Partitions, subject.PartitionsMax)
+		return c, fmt.Errorf("actors: Config.Partitions is %d, expected 1 to %d", c.Partitions, subject.PartitionsMax)
 	}
 	orDefault(&c.SessionsMax, 500_000)
 	orDefault(&c.MailboxMax, 1024)

@@ -84,7 +84,7 @@ func (d *door) Receive(ctx actor.Context) {
 
 func (d *door) failed() {
 	if r := recover(); r != nil {
-		d.node.fail(fmt.Errorf("the partitions' parent broke: %v\n%s", r, debug.Stack()))
+		d.node.fail(fmt.Errorf("the partition supervisor panicked: %v\n%s", r, debug.Stack()))
 	}
 }
 
@@ -258,7 +258,7 @@ func (d *door) terminated(ctx actor.Context, id string) {
 		l.release()
 		d.begin(ctx, l)
 	case l.failure == "":
-		panic(fmt.Sprintf("partition %d ended by itself", l.number))
+		panic(fmt.Sprintf("partition %d stopped unexpectedly", l.number))
 	default:
 		d.restartLater(l)
 	}
@@ -290,7 +290,7 @@ func (d *door) restart(ctx actor.Context, l *life) {
 		return
 	}
 	d.node.gauges[l.number].restarts.Add(1)
-	d.node.log.Warn("partition restarts from its checkpoint", "partition", l.number, "life", l.count+1)
+	d.node.log.Warn("restarting partition from its checkpoint", "partition", l.number, "life", l.count+1)
 	d.begin(ctx, l)
 }
 

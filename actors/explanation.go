@@ -42,7 +42,7 @@ func (n *Node) Explain(ctx context.Context, key membership.UserKey, audience mem
 	case noAudience:
 		return nil, fmt.Errorf("%w: %q", ErrAudience, audience)
 	default:
-		return nil, fmt.Errorf("explain %q for %q: the answer is a %T", audience, key, answer)
+		return nil, fmt.Errorf("explain %q for %q: unexpected response %T", audience, key, answer)
 	}
 }
 
@@ -61,7 +61,7 @@ func (n *Node) ExplainCopy(ctx context.Context, key membership.UserKey, audience
 	case error:
 		return nil, nil, fmt.Errorf("copy the session of %q: %w", key, answer)
 	default:
-		return nil, nil, fmt.Errorf("explain %q for %q: the answer is a %T", audience, key, answer)
+		return nil, nil, fmt.Errorf("explain %q for %q: unexpected response %T", audience, key, answer)
 	}
 }
 

@@ -22,7 +22,7 @@ func (a *partitionActor) handedOver() {
 		stood = now.Sub(a.stood)
 	}
 	a.node.lastHandOver.Store(&HandOver{Partition: a.number, At: now.UnixMilli(), Took: took.Milliseconds(), Stood: stood.Milliseconds()})
-	a.node.log.Info("partition saved and let go", "partition", a.number, "took", took.String(), "stood", stood.String())
+	a.node.log.Info("partition saved and released", "partition", a.number, "took", took.String(), "stood", stood.String())
 	if o := a.node.config.Observer; o != nil {
 		o.HandedOver(a.number, took, stood)
 	}

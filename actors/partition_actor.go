@@ -242,7 +242,7 @@ func (a *partitionActor) terminated(ctx actor.Context, id string) {
 	}
 	key, ok := a.leaving[id]
 	if !ok {
-		panic(fmt.Sprintf("session %s ended by itself", id))
+		panic(fmt.Sprintf("user actor %s stopped unexpectedly", id))
 	}
 	delete(a.leaving, id)
 	// The library's list of children is shorter by one and keeps what stood last, which

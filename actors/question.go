@@ -44,7 +44,7 @@ func (n *Node) Inspect(ctx context.Context, key membership.UserKey) (*Inspection
 	}
 	in, ok := answer.(*Inspection)
 	if !ok {
-		return nil, fmt.Errorf("inspect %q: the answer is a %T", key, answer)
+		return nil, fmt.Errorf("inspect %q: unexpected response %T", key, answer)
 	}
 	return in, nil
 }
@@ -76,7 +76,7 @@ func (n *Node) Reconcile(ctx context.Context, number int) (ended int, err error)
 	}
 	r, ok := answer.(reconciled)
 	if !ok {
-		return 0, fmt.Errorf("reconcile partition %d: the answer is a %T", number, answer)
+		return 0, fmt.Errorf("reconcile partition %d: unexpected response %T", number, answer)
 	}
 	return r.ended, nil
 }
@@ -110,7 +110,7 @@ func (n *Node) request(ctx context.Context, pid *actor.PID, q any) (any, error) 
 			return nil, ErrUnavailable
 		}
 		if !n.config.Cluster.Leased() {
-			return nil, fmt.Errorf("%w: the lease has run out", ErrUnavailable)
+			return nil, fmt.Errorf("%w: the lease has expired", ErrUnavailable)
 		}
 		return answer, nil
 	case <-n.ended:

@@ -23,7 +23,7 @@ func (a *partitionActor) onReplay(ctx actor.Context, e partition.Effect) bool {
 	case partition.ReadRange:
 		a.readRange(e)
 	case partition.ReplayBegin:
-		a.node.log.Info("the log is read again for a change of rules", "partition", a.number, "seq", a.machine.Status().Seq)
+		a.node.log.Info("backfilling for a definition change", "partition", a.number, "seq", a.machine.Status().Seq)
 		a.replay = session.NewReplay(e.Plan, e.Reach, a.node.config.Session)
 	case partition.ReplayDrop:
 		a.replay.Drop(e.Key)
@@ -44,10 +44,10 @@ func (a *partitionActor) onReplay(ctx actor.Context, e partition.Effect) bool {
 // superseded ends a life that cannot go on. The next one begins from the stored
 // checkpoint.
 func (a *partitionActor) superseded(ctx actor.Context) {
-	a.node.log.Warn("partition begins anew from its checkpoint: another owner is ahead, or the log lost what it waited for", "partition", a.number, "seq", a.machine.Status().Seq)
+	a.node.log.Warn("restarting partition from its checkpoint: another owner is ahead, or the log lost pending messages", "partition", a.number, "seq", a.machine.Status().Seq)
 	a.end()
 	a.gauge.set(broken)
-	ctx.Send(ctx.Parent(), partitionFailed{id: ctx.Self().Id, reason: "it has to begin anew from its checkpoint"})
+	ctx.Send(ctx.Parent(), partitionFailed{id: ctx.Self().Id, reason: "it must restart from its checkpoint"})
 }
 
 const (

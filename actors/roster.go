@@ -164,13 +164,13 @@ func (n *Node) roster(p int, audiences ...membership.AudienceKey) (*roster, erro
 	case !n.gauges[p].is(serving) && !n.gauges[p].is(draining):
 		return nil, ErrUnavailable
 	case !n.config.Cluster.Leased(): // it may be another's by now
-		return nil, fmt.Errorf("%w: the lease has run out", ErrUnavailable)
+		return nil, fmt.Errorf("%w: the lease has expired", ErrUnavailable)
 	}
 	r := &n.gauges[p].roster
 	r.mu.RLock()
 	if !r.complete || r.set == nil {
 		r.mu.RUnlock()
-		return nil, fmt.Errorf("%w: its members are being counted", ErrUnavailable)
+		return nil, fmt.Errorf("%w: its member index is still loading", ErrUnavailable)
 	}
 	for _, a := range audiences {
 		if _, ok := r.set.Definition(a); !ok {

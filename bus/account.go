@@ -51,7 +51,7 @@ func (a *Accounts) Put(ctx context.Context, account *Account, password string) e
 		return err
 	}
 	if len(all) >= accountsMax {
-		return fmt.Errorf("there are %d accounts, and no more can be", len(all))
+		return fmt.Errorf("the limit of %d accounts is reached", len(all))
 	}
 	name, err := subject.BucketKey(account.Name)
 	if err != nil {

@@ -121,7 +121,7 @@ func (b *Bus) complain(attempts int, err error, what string, attrs ...any) {
 	if bits.OnesCount(uint(attempts)) != 1 || !b.complaints.due(what, time.Now()) {
 		return
 	}
-	b.log.Warn("trying again", append([]any{slog.String("what", what), slog.Int("attempts", attempts), slog.Any("err", err)}, attrs...)...)
+	b.log.Warn("retrying", append([]any{slog.String("what", what), slog.Int("attempts", attempts), slog.Any("err", err)}, attrs...)...)
 }
 
 // persist tries until try ends without an error. Try starts its work without
@@ -182,14 +182,14 @@ func (b *Bus) complainOfDoubt(m *nats.Msg, err error) {
 	switch {
 	case errors.Is(err, nats.ErrMaxPayload):
 		if b.complaints.due("too large", time.Now()) {
-			b.log.Error("a write is too large for the server: raise max_payload in its configuration",
+			b.log.Error("write exceeds the server's max_payload: raise it in the NATS configuration",
 				"subject", m.Subject, "bytes", len(m.Data), "max_payload", b.nc.MaxPayload())
 		}
 	case isRefusal(err) && !isCode(err, codeConflict):
 		if b.complaints.due("refused: "+err.Error(), time.Now()) {
-			b.log.Warn("a write is in doubt", "subject", m.Subject, "err", err)
+			b.log.Warn("write not acknowledged; its outcome is unknown", "subject", m.Subject, "err", err)
 		}
 	default:
-		b.log.Debug("a write is in doubt", "subject", m.Subject, "err", err)
+		b.log.Debug("write not acknowledged; its outcome is unknown", "subject", m.Subject, "err", err)
 	}
 }

@@ -80,7 +80,7 @@ func decodeCheckpoint(data []byte) (*partition.Checkpoint, error) {
 		return nil, fmt.Errorf("checkpoint: %w", err)
 	}
 	if r.Format != checkpointFormat {
-		return nil, fmt.Errorf("checkpoint of format %d, want %d: it was written by another version of usher", r.Format, checkpointFormat)
+		return nil, fmt.Errorf("checkpoint has format %d, expected %d: it was written by another version of usher", r.Format, checkpointFormat)
 	}
 	c := &partition.Checkpoint{Seq: r.Seq, Time: r.Time, LogTime: r.LogTime, Revision: r.Revision, Evaluation: r.Evaluation, Uncompared: r.Uncompared, Losses: r.Losses, Dropped: r.Dropped}
 	if t := r.Transition; t != nil {
@@ -176,7 +176,7 @@ func readPubReply(data []byte) (pubReply, error) {
 		return r, errEmptyReply
 	}
 	if err := json.Unmarshal(data, &r); err != nil {
-		return r, fmt.Errorf("answer %q is not an acknowledgement: %w", data, err)
+		return r, fmt.Errorf("response %q is not an acknowledgement: %w", data, err)
 	}
 	return r, nil
 }

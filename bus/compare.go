@@ -58,7 +58,7 @@ func (b *Bus) compareWaiting() {
 			if err == nil {
 				break
 			}
-			if !b.again(attempts, err, "compare registers with snapshots") {
+			if !b.again(attempts, err, "compare memberships with snapshots") {
 				return
 			}
 		}
@@ -88,7 +88,7 @@ func (b *Bus) compareAll(batch []*comparison) error {
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("read the registers: %w", err)
+		return fmt.Errorf("read the membership records: %w", err)
 	}
 	for _, c := range batch {
 		if err := b.compareSnapshots(c); err != nil {

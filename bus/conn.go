@@ -65,7 +65,7 @@ func (c *Config) validate() error {
 		c.Patience = 30 * time.Second
 	}
 	if c.RequestTimeout < 0 || c.Patience < 0 || c.ConnectPatience < 0 {
-		return fmt.Errorf("request timeout %v, patience %v and %v: must not be negative", c.RequestTimeout, c.Patience, c.ConnectPatience)
+		return fmt.Errorf("request timeout %v, retry timeouts %v and %v: must not be negative", c.RequestTimeout, c.Patience, c.ConnectPatience)
 	}
 	return nil
 }
@@ -124,7 +124,7 @@ func Connect(ctx context.Context, cfg Config) (*Conn, error) {
 		nc.Close()
 		return nil, fmt.Errorf("connect to %s: %w", cfg.URL, err)
 	}
-	err = c.persevere(ctx, cfg.ConnectPatience, "ask for the JetStream account", func() error {
+	err = c.persevere(ctx, cfg.ConnectPatience, "get JetStream account info", func() error {
 		_, err := c.js.AccountInfo(ctx)
 		return err
 	})
@@ -191,7 +191,7 @@ func (c *Conn) options() []nats.Option {
 		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) { c.disconnected(err) }),
 		nats.ReconnectHandler(func(*nats.Conn) { c.reconnected() }),
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
-			c.log.Error("NATS reports an error", "err", err)
+			c.log.Error("NATS error", "err", err)
 		}),
 	}
 	if cfg.InProcess != nil {
@@ -231,7 +231,7 @@ func (c *Conn) disconnected(err error) {
 }
 
 func (c *Conn) reconnected() {
-	c.log.Info("connected to NATS again", "url", c.nc.ConnectedUrlRedacted())
+	c.log.Info("reconnected to NATS", "url", c.nc.ConnectedUrlRedacted())
 	c.noteCluster()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -266,12 +266,12 @@ func (c *Conn) untrack(p *pull) {
 }
 
 func connectError(cfg *Config, err error) error {
-	remedy := "is a server running there? `usher serve` without --nats starts one"
+	remedy := "check that the server is running; `usher serve` without --nats starts an embedded one"
 	switch {
 	case errors.Is(err, nats.ErrAuthorization), errors.Is(err, nats.ErrAuthExpired):
 		return fmt.Errorf("connect to NATS at %s: %w", cfg.URL, err)
 	case errors.Is(err, nats.ErrSecureConnRequired):
-		remedy = "the server wants TLS: use a tls:// URL"
+		remedy = "the server requires TLS: use a tls:// URL"
 	}
 	return fmt.Errorf("connect to NATS at %s: %w; %s", cfg.URL, err, remedy)
 }
@@ -282,9 +282,9 @@ func jetStreamError(cfg *Config, err error) error {
 		return fmt.Errorf("%w on %s; add `jetstream {}` to the server's configuration, and to the account's if it has accounts",
 			ErrNoJetStream, cfg.URL)
 	}
-	err = fmt.Errorf("ask %s for its JetStream account: %w", cfg.URL, err)
+	err = fmt.Errorf("get JetStream account info from %s: %w", cfg.URL, err)
 	if errors.Is(err, context.DeadlineExceeded) {
-		err = fmt.Errorf("%w; the cluster may be choosing a leader, as when a server has just ended: try again", err)
+		err = fmt.Errorf("%w; the NATS cluster may be electing a leader: retry", err)
 	}
 	return err
 }

@@ -86,7 +86,7 @@ func (o *offering) answer(m *nats.Msg) {
 		err = Answer(m, &nats.Msg{Data: answer})
 	}
 	if err != nil { // who asked will ask again
-		o.conn.log.Warn("consumer neither made nor deleted", "subject", m.Subject, "err", err)
+		o.conn.log.Warn("consumer request failed", "subject", m.Subject, "err", err)
 	}
 }
 
@@ -98,7 +98,7 @@ func (o *offering) do(ctx context.Context, m *nats.Msg) (json.RawMessage, error)
 	case err != nil:
 		return nil, err
 	case !ok:
-		return nil, &apiError{Code: 400, ErrCode: refusedSetting, Description: "a consumer of a stream needs a name"}
+		return nil, &apiError{Code: 400, ErrCode: refusedSetting, Description: "the consumer needs a name"}
 	case verb == subject.ConsumerCreate:
 		return o.create(ctx, m, stream, name, owner)
 	case verb == subject.ConsumerDelete:
@@ -107,7 +107,7 @@ func (o *offering) do(ctx context.Context, m *nats.Msg) (json.RawMessage, error)
 		}
 		return o.call(ctx, apiConsumerDelete+stream+"."+name, nil)
 	default:
-		return nil, &apiError{Code: 400, ErrCode: refusedSetting, Description: "consumers are made and deleted here, and nothing else"}
+		return nil, &apiError{Code: 400, ErrCode: refusedSetting, Description: "this subject only creates and deletes consumers"}
 	}
 }
 
@@ -136,7 +136,7 @@ func (o *offering) create(ctx context.Context, m *nats.Msg, stream, name, owner 
 func readConsumerRequest(data []byte, owner string) (*consumerRequest, error) {
 	var r consumerRequest
 	if err := json.Unmarshal(data, &r); err != nil {
-		return nil, &apiError{Code: 400, ErrCode: refusedSetting, Description: "the request cannot be read: " + err.Error()}
+		return nil, &apiError{Code: 400, ErrCode: refusedSetting, Description: "invalid request: " + err.Error()}
 	}
 	for setting, value := range r.Config {
 		switch {
@@ -146,7 +146,7 @@ func readConsumerRequest(data []byte, owner string) (*consumerRequest, error) {
 		default:
 			return nil, &apiError{
 				Code: 400, ErrCode: refusedSetting,
-				Description: fmt.Sprintf("%s is not offered to other accounts: use a pull consumer without it", setting),
+				Description: fmt.Sprintf("%s is not allowed for other accounts: use a pull consumer without it", setting),
 			}
 		}
 	}
@@ -183,7 +183,7 @@ func (o *offering) belongs(ctx context.Context, stream, name, owner string) erro
 		return err
 	}
 	if of := info.Config.Metadata[ownerKey]; of != "" && of != owner {
-		return &apiError{Code: 403, ErrCode: codeConsumerExists, Description: fmt.Sprintf("the consumer %s of %s belongs to somebody else", name, stream)}
+		return &apiError{Code: 403, ErrCode: codeConsumerExists, Description: fmt.Sprintf("consumer %s of %s belongs to another user", name, stream)}
 	}
 	return nil
 }
@@ -206,7 +206,7 @@ func requester(m *nats.Msg) (string, error) {
 		User    string `json:"user"`
 	}
 	if err := json.Unmarshal([]byte(text), &info); err != nil {
-		return "", fmt.Errorf("who asks: %w", err)
+		return "", fmt.Errorf("identify the caller: %w", err)
 	}
 	return info.Account + " " + info.User, nil
 }

@@ -43,7 +43,7 @@ func (c *Conn) StreamState(ctx context.Context, stream string) (StreamState, err
 			Bytes uint64 `json:"bytes"`
 		} `json:"state"`
 	}
-	err := c.persevere(ctx, c.cfg.Patience, "ask for the state of "+stream, func() error {
+	err := c.persevere(ctx, c.cfg.Patience, "get the state of "+stream, func() error {
 		return c.call(ctx, &c.gates.api, apiStreamInfo+stream, nil, &r)
 	})
 	return StreamState{Config: r.Config, Messages: r.State.Messages, Bytes: r.State.Bytes, First: r.State.First, Last: r.State.Last}, err

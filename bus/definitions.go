@@ -100,7 +100,7 @@ func (d *Definitions) Make(ctx context.Context, told Change) (Change, error) {
 		return Change{}, err
 	}
 	if !stored {
-		return Change{}, fmt.Errorf("revision %d is another: %w", told.planned.next.Revision, ErrConflict)
+		return Change{}, fmt.Errorf("revision %d has different content: %w", told.planned.next.Revision, ErrConflict)
 	}
 	told.Revision, told.planned = told.planned.next.Revision, nil
 	return told, nil
@@ -115,7 +115,7 @@ func (d *Definitions) newest(ctx context.Context, on *uint64) (headState, error)
 	case on != nil && *on != head.revision:
 		return headState{}, fmt.Errorf("revision %d came after %d: %w", head.revision, *on, ErrConflict)
 	case head.evaluation != 0 && head.evaluation != rules.EvaluationVersion:
-		return headState{}, fmt.Errorf("the installation has evaluation %d, this build has %d: %w; use the build that the nodes run, or start a node of this one first, which takes over (docs/operations.md, Upgrade)",
+		return headState{}, fmt.Errorf("the installation has evaluation %d, this build has %d: %w; use the build that the nodes run, or upgrade the nodes first (docs/upgrade.md)",
 			head.evaluation, rules.EvaluationVersion, ErrEvaluation)
 	}
 	return head, nil
@@ -236,7 +236,7 @@ func (d *Definitions) change(ctx context.Context, opts ApplyOptions, edit func(*
 			return change, nil
 		}
 	}
-	return Change{}, fmt.Errorf("%w, %d times: try again", ErrConflict, applyAttemptsMax)
+	return Change{}, fmt.Errorf("%w, %d times: retry", ErrConflict, applyAttemptsMax)
 }
 
 // definitionSet is a revision being edited.

@@ -147,24 +147,24 @@ func (e *examination) reach() bool {
 		return false
 	}
 	if cluster := e.nc.ConnectedClusterName(); cluster != "" && len(urls) == 1 {
-		e.add(Note, checkReach, cluster, "one server of a cluster was named, and only it was tried",
-			"name all in --nats, separated by commas, here and for nodes: they do not find one that they were not told of")
+		e.add(Note, checkReach, cluster, "only one server of the cluster was named and checked",
+			"list all servers in --nats, separated by commas, for nodes too: they do not discover others")
 	}
 	return true
 }
 
 func (e *examination) unreachable(url string, err error, named int) {
-	remedy := "is nats-server running there, and does a firewall let this machine through?"
+	remedy := "check that nats-server is running there and that no firewall blocks this machine"
 	severity := Failure
 	switch {
 	case errors.Is(err, nats.ErrAuthorization), errors.Is(err, nats.ErrAuthExpired):
-		remedy = "the server knows no such user, password, token or credentials: compare them with its configuration (deploy/nats/users.conf)"
+		remedy = "authentication failed: compare the credentials with the server's configuration (deploy/nats/users.conf)"
 	case errors.Is(err, nats.ErrSecureConnWanted):
-		remedy = "the server has no TLS: use a nats:// URL, without --tls-ca, --tls-cert and --tls-key; or encrypt it as deploy/nats/cluster-tls.conf does"
+		remedy = "the server does not use TLS: use a nats:// URL without --tls-ca, --tls-cert and --tls-key, or enable TLS as in deploy/nats/cluster-tls.conf"
 	case errors.Is(err, nats.ErrSecureConnRequired), strings.Contains(err.Error(), "tls:"), strings.Contains(err.Error(), "tls error:"), strings.Contains(err.Error(), "x509:"):
-		remedy = "the server wants TLS: use a tls:// URL, --tls-ca with the authority that signed its certificate, and --tls-cert and --tls-key if it asks for one"
+		remedy = "the server requires TLS: use a tls:// URL, --tls-ca with its CA, and --tls-cert and --tls-key if it verifies clients"
 	case named > 1:
-		remedy += " the others carry on without it as long as more than half of the cluster run"
+		remedy += " The cluster keeps working while a majority of its servers is up"
 	}
 	e.add(severity, checkReach, url, err.Error(), remedy)
 }
@@ -253,12 +253,12 @@ func (e *examination) jetStream(ctx context.Context) bool {
 		return err
 	})
 	if errors.Is(err, nats.ErrPermissionViolation) {
-		e.add(Failure, checkPermissions, "", "these credentials may not use JetStream: "+err.Error(),
-			"use those of an operator: deploy/nats/users.conf has such a user")
+		e.add(Failure, checkPermissions, "", "these credentials cannot use JetStream: "+err.Error(),
+			"use operator credentials (deploy/nats/users.conf)")
 		return false
 	}
 	if err != nil {
-		remedy := "may these credentials publish on $JS.API.INFO? does the cluster have a leader (more than half of its servers must run)?"
+		remedy := "check that these credentials can publish on $JS.API.INFO, and that a majority of the servers is up"
 		if wrapped := jetStreamError(&e.cfg, err); errors.Is(wrapped, ErrNoJetStream) {
 			err, remedy = ErrNoJetStream, "add `jetstream {}` to the server's configuration, and `jetstream: enabled` to the account's"
 		}
@@ -269,9 +269,9 @@ func (e *examination) jetStream(ctx context.Context) bool {
 	l := info.Limits
 	e.add(Fine, checkJetStream, "account", fmt.Sprintf("%d streams, %s stored; limits: storage %s, streams %s, consumers %s",
 		info.Streams, bytesWords(info.Store), limitWords(l.MaxStore, bytesWords[int64]), limitWords(int64(l.MaxStreams), plain), limitWords(int64(l.MaxConsumers), plain)), "")
-	e.full("account", info.Store, l.MaxStore, "raise the account's limit of storage, or keep events for a shorter time (--keep)")
+	e.full("account", info.Store, l.MaxStore, "raise the account's storage limit, or lower --retention")
 	if m := e.nc.MaxPayload(); m < payloadNeeded {
-		e.add(Warning, checkJetStream, "max_payload", fmt.Sprintf("the largest message is %s, and a busy user's snapshot may have %s", bytesWords(m), bytesWords(int64(payloadNeeded))),
+		e.add(Warning, checkJetStream, "max_payload", fmt.Sprintf("max_payload is %s, but a busy user's snapshot can reach %s", bytesWords(m), bytesWords(int64(payloadNeeded))),
 			"set max_payload: 1MB in every server's configuration")
 	}
 	return true
@@ -310,15 +310,15 @@ func (e *examination) installation(ctx context.Context) bool {
 		}
 	})
 	if errors.Is(err, jetstream.ErrBucketNotFound) {
-		e.add(Failure, checkInstalled, "", "there is none on these servers, or in this account", "start a node: `usher serve --nats ...` sets one up")
+		e.add(Failure, checkInstalled, "", "no installation exists on these servers, or in this account", "start a node: `usher serve --nats ...` creates one")
 		return false
 	}
 	if err != nil {
-		e.add(Failure, checkInstalled, subject.BucketInstallation, "it cannot be read: "+err.Error(),
-			"may these credentials publish on $JS.API.STREAM.INFO.* and $JS.API.DIRECT.GET.>? does the stream have a leader? see the streams")
+		e.add(Failure, checkInstalled, subject.BucketInstallation, "cannot read the installation record: "+err.Error(),
+			"check that these credentials can publish on $JS.API.STREAM.INFO.* and $JS.API.DIRECT.GET.>, and see the streams check")
 		return false
 	}
-	e.add(Fine, checkInstalled, "", fmt.Sprintf("%d partitions, %d replicas, sessions end after %v",
+	e.add(Fine, checkInstalled, "", fmt.Sprintf("%d partitions, %d replicas, session timeout %v",
 		e.inst.Partitions, e.inst.Replicas, time.Duration(e.inst.Idle)*time.Millisecond), "")
 	return true
 }

@@ -39,12 +39,12 @@ func (e *examination) mapping(ctx context.Context) {
 				continue // the streams are another check
 			}
 			if !led {
-				e.add(Warning, checkMapping, want, "the log has no leader now, so that nobody can tell what is mapped to it", "see the streams, and look again")
+				e.add(Warning, checkMapping, want, "the log has no leader, so its mapping cannot be checked", "see the streams check, then retry")
 				return
 			}
 			if before, ok := reached[token]; ok && before != stream {
-				e.add(Failure, checkMapping, from, fmt.Sprintf("it leads to %s, but %s to %s", streamWords(stream), subject.Events(token), streamWords(before)),
-					"both mappings must be there, for the same number of partitions:\n"+MappingLines(e.inst.Partitions))
+				e.add(Failure, checkMapping, from, fmt.Sprintf("it maps to %s, but %s to %s", streamWords(stream), subject.Events(token), streamWords(before)),
+					"both mappings must exist and use the same number of partitions:\n"+MappingLines(e.inst.Partitions))
 				return
 			}
 			reached[token] = stream
@@ -81,22 +81,22 @@ func (e *examination) isLed(ctx context.Context, name string) (there, led bool) 
 }
 
 func (e *examination) judgeMapping(reached map[subject.Token]string) {
-	remedy := "put these lines into the server's configuration (with accounts: into the account's block), on every server, and reload it:\n" + MappingLines(e.inst.Partitions)
+	remedy := "add these lines to every server's configuration (with accounts: to the account's block) and reload it:\n" + MappingLines(e.inst.Partitions)
 	none := true
 	for _, stream := range reached {
 		none = none && stream == ""
 	}
 	if none {
-		e.add(Failure, checkMapping, subject.EventsAll, "what is published on it is stored nowhere: the servers have no mapping", remedy)
+		e.add(Failure, checkMapping, subject.EventsAll, "messages on this subject are not stored: the servers have no mapping", remedy)
 		return
 	}
 	switch p := mappedPartitions(reached, e.inst.Partitions); p {
 	case e.inst.Partitions:
-		e.add(Fine, checkMapping, subject.EventsAll+", "+subject.TraitsAll, fmt.Sprintf("mapped to %d partitions, as installed; these credentials may publish on them", p), "")
+		e.add(Fine, checkMapping, subject.EventsAll+", "+subject.TraitsAll, fmt.Sprintf("mapped to %d partitions, as installed; these credentials can publish to them", p), "")
 	case 0:
-		e.add(Failure, checkMapping, subject.EventsAll, "it is mapped in a way that is no partitioning of Usher's", remedy)
+		e.add(Failure, checkMapping, subject.EventsAll, "the mapping does not match Usher's partitioning", remedy)
 	default:
-		e.add(Failure, checkMapping, subject.EventsAll, fmt.Sprintf("it is mapped to %d partitions, and the installation has %d", p, e.inst.Partitions), remedy)
+		e.add(Failure, checkMapping, subject.EventsAll, fmt.Sprintf("mapped to %d partitions, but the installation has %d", p, e.inst.Partitions), remedy)
 	}
 }
 
@@ -145,11 +145,11 @@ func (e *examination) follow(subj string) (string, error) {
 
 func (e *examination) unfollowed(subj string, err error) {
 	if errors.Is(err, nats.ErrPermissionViolation) {
-		e.add(Failure, checkPermissions, subj, "these credentials may not publish events: "+err.Error(),
-			"a producer and an operator need to publish on events.* and traits.*, and to import them from the nodes' account; deploy/nats/users.conf has such users")
+		e.add(Failure, checkPermissions, subj, "these credentials cannot publish events: "+err.Error(),
+			"producers and operators must import and be allowed to publish on events.* and traits.*, as in deploy/nats/users.conf")
 		return
 	}
-	e.add(Failure, checkMapping, subj, "what is published on it is not answered: "+err.Error(), "see the streams; may these credentials subscribe to "+subject.InboxPrefix+".>?")
+	e.add(Failure, checkMapping, subj, "a publish on this subject got no response: "+err.Error(), "see the streams check, and make sure that these credentials can subscribe to "+subject.InboxPrefix+".>?")
 }
 
 func streamWords(name string) string {

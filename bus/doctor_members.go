@@ -24,18 +24,18 @@ func (e *examination) members(ctx context.Context) {
 		owners, err = e.records(ctx, subject.BucketPartitions)
 	}
 	if err != nil {
-		e.add(Note, checkMembers, "", "the members cannot be read: "+err.Error(), "may these credentials publish on $JS.API.STREAM.INFO.*, $JS.API.STREAM.MSG.GET.* and $JS.API.DIRECT.GET.>? see the streams")
+		e.add(Note, checkMembers, "", "cannot read the node records: "+err.Error(), "check that these credentials can publish on $JS.API.STREAM.INFO.*, $JS.API.STREAM.MSG.GET.* and $JS.API.DIRECT.GET.>, and see the streams check")
 		return
 	}
 	if len(members) == 0 {
 		// A node with its own server inside is alone and leaves no record.
 		if told, err := e.askStatus(); err == nil {
-			e.add(Fine, checkMembers, "", "a node answers", "")
+			e.add(Fine, checkMembers, "", "a node responds", "")
 			e.alarms(told.Alarms)
 			e.rejected(ctx, told.RejectedBy)
 			return
 		}
-		e.add(Warning, checkMembers, "", "no node is running, so that events are stored and nobody decides on them", "start one: `usher serve --nats ...`")
+		e.add(Warning, checkMembers, "", "no node is running: events are stored but not evaluated", "start one: `usher serve --nats ...`")
 		return
 	}
 	alive := make(map[string]bool)
@@ -53,8 +53,8 @@ func (e *examination) members(ctx context.Context) {
 		}
 	}
 	if without > 0 {
-		e.add(Warning, checkMembers, "", fmt.Sprintf("%d of %d partitions have no owner that is alive; members: %s", without, e.inst.Partitions, strings.Join(names, ", ")),
-			"it passes within seconds after a node has started or ended; if it does not, `usher status` and the nodes' logs say more")
+		e.add(Warning, checkMembers, "", fmt.Sprintf("%d of %d partitions have no live owner; nodes: %s", without, e.inst.Partitions, strings.Join(names, ", ")),
+			"this clears within seconds after a node starts or stops; otherwise check `usher status` and the nodes' logs")
 		return
 	}
 	e.add(Fine, checkMembers, "", fmt.Sprintf("all %d partitions are owned, by %s", e.inst.Partitions, strings.Join(names, ", ")), "")
@@ -74,11 +74,11 @@ func (e *examination) evaluations(members []memberRecord) {
 	}
 	switch {
 	case len(names) > 1:
-		e.add(Failure, checkMembers, "evaluation", "nodes evaluate rules differently: "+strings.Join(words, " and "),
-			"stop those that came last: their build is no upgrade for this installation (docs/operations.md, Upgrade)")
+		e.add(Failure, checkMembers, "evaluation", "nodes run different evaluation versions: "+strings.Join(words, " and "),
+			"stop the nodes that joined last; all nodes must change version together (docs/upgrade.md)")
 	case len(names[rules.EvaluationVersion]) == 0:
-		e.add(Warning, checkMembers, "evaluation", fmt.Sprintf("the nodes have evaluation %s, and this command %d", words[0], rules.EvaluationVersion),
-			"use the build that the nodes run, also to apply definitions: `usher version` tells its evaluation")
+		e.add(Warning, checkMembers, "evaluation", fmt.Sprintf("the nodes have evaluation %s, but this command has %d", words[0], rules.EvaluationVersion),
+			"use the nodes' build, especially to apply definitions; `usher version` prints the evaluation version")
 	}
 }
 
@@ -109,23 +109,23 @@ func (e *examination) askStatus() (*servedAnswer, error) {
 
 // served asks the nodes whether they do what the records say.
 func (e *examination) served(ctx context.Context) {
-	const remedy = "it passes within seconds after a node has started or ended; if it does not, `usher status` and that node's log say more"
+	const remedy = "this clears within seconds after a node starts or stops; otherwise check `usher status` and that node's log"
 	told, err := e.askStatus()
 	if errors.Is(err, nats.ErrTimeout) { // it may have gone to one that is frozen
 		told, err = e.askStatus()
 	}
 	if errors.Is(err, nats.ErrPermissionViolation) {
-		e.add(Note, checkMembers, subject.RequestStatus, "these credentials may not ask the nodes how they are", "permit it to operators, as deploy/nats/users.conf does")
+		e.add(Note, checkMembers, subject.RequestStatus, "these credentials cannot query the nodes' status", "grant this permission to operators, as in deploy/nats/users.conf")
 		return
 	}
 	if err != nil {
-		e.add(Warning, checkMembers, "", "they do not answer: "+err.Error(), remedy)
+		e.add(Warning, checkMembers, "", "the nodes do not respond: "+err.Error(), remedy)
 		return
 	}
 	var wrong []string
 	for _, m := range told.Members {
 		if !m.Answers {
-			wrong = append(wrong, m.Name+" does not answer")
+			wrong = append(wrong, m.Name+" does not respond")
 		}
 	}
 	states, not, anew := make(map[string]int), 0, 0
@@ -149,8 +149,8 @@ func (e *examination) served(ctx context.Context) {
 		e.add(Warning, checkMembers, "", strings.Join(wrong, "; "), remedy)
 	}
 	if anew > 0 {
-		e.add(Note, checkMembers, "evaluation", fmt.Sprintf("an upgrade is under way: %d users are yet to be decided anew; who has an event is at once", anew),
-			"it goes on by itself, also after a restart; `usher status` shows how far it is")
+		e.add(Note, checkMembers, "evaluation", fmt.Sprintf("an upgrade is in progress: %d users are still to be re-evaluated; active users go first", anew),
+			"it continues automatically, even after a restart; `usher status` shows the progress")
 	}
 	e.alarms(told.Alarms)
 	e.rejected(ctx, told.RejectedBy)
@@ -160,8 +160,8 @@ func (e *examination) served(ctx context.Context) {
 func (e *examination) alarms(by map[string]uint64) {
 	for _, kind := range slices.Sorted(maps.Keys(by)) {
 		if by[kind] > 0 {
-			e.add(Failure, checkMembers, kind, fmt.Sprintf("%d alarms since the nodes joined; their logs have them", by[kind]),
-				"docs/operations.md#"+kind+" says what happened and what to do")
+			e.add(Failure, checkMembers, kind, fmt.Sprintf("%d alarms since the nodes joined; see their logs", by[kind]),
+				"docs/operations.md#"+kind+" explains the cause and the remedy")
 		}
 	}
 }

@@ -24,11 +24,11 @@ func (e *examination) rejected(ctx context.Context, by map[string]uint64) {
 		words = append(words, fmt.Sprintf("%d %s", by[reason], reason))
 	}
 	if len(words) == 0 {
-		e.add(Fine, checkRejected, "", "no message since the nodes joined", "")
+		e.add(Fine, checkRejected, "", "no message rejected since the nodes joined", "")
 		return
 	}
-	e.add(Warning, checkRejected, "", "messages that could not be used, or not wholly, since the nodes joined: "+strings.Join(words, ", ")+e.lastRejected(ctx),
-		"tell whoever sends them: the stream "+subject.StreamRejected+" has each, with "+subject.HeaderReason+" and "+subject.HeaderDetail+" in its headers")
+	e.add(Warning, checkRejected, "", "messages rejected, fully or partly, since the nodes joined: "+strings.Join(words, ", ")+e.lastRejected(ctx),
+		"fix the producers: the stream "+subject.StreamRejected+" holds each message, with "+subject.HeaderReason+" and "+subject.HeaderDetail+" in its headers")
 }
 
 // lastRejected says when and why a message was last set aside, if it can be
@@ -42,7 +42,7 @@ func (e *examination) lastRejected(ctx context.Context) string {
 		}
 		m, err := stream.GetMsg(ctx, stream.CachedInfo().State.LastSeq)
 		if err == nil {
-			text = fmt.Sprintf("; the last at %s: %s, %s", m.Time.UTC().Format(time.RFC3339), m.Header.Get(subject.HeaderReason), m.Header.Get(subject.HeaderDetail))
+			text = fmt.Sprintf("; the latest at %s: %s, %s", m.Time.UTC().Format(time.RFC3339), m.Header.Get(subject.HeaderReason), m.Header.Get(subject.HeaderDetail))
 		}
 		return err
 	})
@@ -64,8 +64,8 @@ func (e *examination) strays() {
 			err = json.Unmarshal(answer.Data, &pubReply{})
 		}
 		if errors.Is(err, nats.ErrNoResponders) || errors.Is(err, nats.ErrPermissionViolation) {
-			e.add(Warning, checkRejected, root+".*.>", "what is published on the subject of no key, such as "+root+".ann@example.com, is lost without a word: "+err.Error(),
-				"let nodes subscribe to events.*.> and traits.*.>, and others import and publish on events.> and traits.>, as deploy/nats does")
+			e.add(Warning, checkRejected, root+".*.>", "messages published with an unencoded key, such as "+root+".ann@example.com, are silently lost: "+err.Error(),
+				"allow nodes to subscribe to events.*.> and traits.*.>, and other accounts to import and publish on events.> and traits.>, as in deploy/nats")
 			return
 		}
 	}

@@ -58,8 +58,8 @@ func (e *examination) servers(ctx context.Context) {
 	e.statistics = e.askServers()
 	if len(e.statistics) == 0 {
 		e.version(e.nc.ConnectedServerName(), e.nc.ConnectedServerVersion())
-		e.add(Note, checkVersion, subject.Servers, "no server answers on it, so that only the one that is connected is looked at, and neither clocks nor disks",
-			"import it from the system account as deploy/nats/users.conf does, and permit it to operators")
+		e.add(Note, checkVersion, subject.Servers, "no server responds on this subject, so only the connected server is checked, without clocks and disks",
+			"import it from the system account and allow it for operators, as in deploy/nats/users.conf")
 		e.clockOfStream(ctx)
 		return
 	}
@@ -71,17 +71,17 @@ func (e *examination) servers(ctx context.Context) {
 		js := s.Statistics.JetStream
 		switch {
 		case js == nil:
-			e.add(Warning, checkJetStream, s.Server.Name, "the server has no JetStream", "add `jetstream {}` to its configuration")
+			e.add(Warning, checkJetStream, s.Server.Name, "JetStream is disabled on this server", "add `jetstream {}` to its configuration")
 		case js.Config.MaxStore > 0 && js.Config.MaxStore < rejectedBytesMax:
-			e.add(Failure, checkStorage, s.Server.Name, fmt.Sprintf("it may store %s, and the stream %s alone reserves %s",
+			e.add(Failure, checkStorage, s.Server.Name, fmt.Sprintf("its storage limit is %s, but the stream %s alone reserves %s",
 				bytesWords(js.Config.MaxStore), subject.StreamRejected, bytesWords(int64(rejectedBytesMax))), "raise max_file_store")
 		default:
 			e.full(strings.TrimSpace(s.Server.Name+" "+js.Config.StoreDir), max(js.Stats.Store, js.Stats.Reserved), js.Config.MaxStore,
-				"raise max_file_store if the disk has room, add disks, or keep events for a shorter time (--keep): when it is full producers are refused")
+				"raise max_file_store, add disk space or lower --retention: a full server refuses producers")
 		}
 	}
 	if len(versions) > 1 {
-		e.add(Warning, checkVersion, "cluster", "the servers are of different versions", "run one version on all; update one after the other")
+		e.add(Warning, checkVersion, "cluster", "the servers run different versions", "upgrade them to one version, one server at a time")
 	}
 	e.clocks()
 }
@@ -134,7 +134,7 @@ func (e *examination) version(name, version string) {
 		e.add(Failure, checkVersion, name, "nats-server "+version+" is older than "+needed+" and cannot restore backups", "upgrade to "+needed+" or later, one server at a time")
 		return
 	}
-	e.add(Fine, checkVersion, name, "nats-server "+version+", "+needed+" or later is needed", "")
+	e.add(Fine, checkVersion, name, "nats-server "+version+", "+needed+" or later is required", "")
 }
 
 func atLeast(version string, major, minor int) bool {
@@ -161,7 +161,7 @@ func (e *examination) clocks() {
 	}
 	if apart := most - least; apart >= skewWarn {
 		e.add(severityOfSkew(apart), checkClock, "servers", fmt.Sprintf("the servers' clocks are %v apart", apart.Round(time.Millisecond)),
-			"run NTP on every server: when a log changes its leader, its time stands still for as long")
+			"run NTP on every server: after a leader change, a log's time can stall for that long")
 	}
 }
 
@@ -189,7 +189,7 @@ func (e *examination) clock(about string, at, sent, heard time.Time) time.Durati
 		direction = "behind"
 	}
 	e.add(severityOfSkew(sure), checkClock, about, fmt.Sprintf("%v %s this machine's, to within %v", skew.Abs().Round(time.Millisecond), direction, (took/2).Round(time.Millisecond)+time.Millisecond),
-		"run NTP on both machines: nodes go by the servers' clock, so nothing is late by the difference, but the times in transitions are wrong if that clock is")
+		"run NTP on both machines: nodes use the servers' clock, so transition times are wrong if that clock is")
 	return skew
 }
 
@@ -207,7 +207,7 @@ func severityOfSkew(skew time.Duration) Severity {
 // access looks at what the credentials permit beyond what they should.
 func (e *examination) access() {
 	if !e.nc.AuthRequired() {
-		e.add(Note, checkPermissions, "", "the server asks nobody who they are", "beyond one machine give it accounts and users: deploy/nats has them")
+		e.add(Note, checkPermissions, "", "the server does not require authentication", "configure accounts and users before exposing it to other machines; see deploy/nats")
 		return
 	}
 	e.sharing()
@@ -220,9 +220,9 @@ func (e *examination) access() {
 		defer func() { _ = sub.Unsubscribe() }() // it fails only if the connection is closed
 	}
 	if errors.Is(err, nats.ErrPermissionViolation) {
-		e.add(Fine, checkPermissions, subject.TransitionsAll, "these credentials may not subscribe to it, as it should be", "")
+		e.add(Fine, checkPermissions, subject.TransitionsAll, "these credentials cannot subscribe to it, as intended", "")
 		return
 	}
-	e.add(Warning, checkPermissions, subject.TransitionsAll, "these credentials may subscribe to it: what passes there includes transitions that the stream then refuses",
-		"permit subscribers "+subject.AudiencesAll+" instead, as deploy/nats/users.conf does")
+	e.add(Warning, checkPermissions, subject.TransitionsAll, "these credentials can subscribe to it, and would see transitions that the stream then refuses",
+		"allow subscribers "+subject.AudiencesAll+" instead, as in deploy/nats/users.conf")
 }

@@ -13,21 +13,21 @@ import (
 )
 
 // separate is what to do about those who share the nodes' account.
-const separate = "only nodes may be in the account that Usher works in: give the others accounts of their own, as deploy/nats/users.conf does (docs/operations.md, Accounts)"
+const separate = "only nodes may use Usher's NATS account: give other clients their own accounts, as in deploy/nats/users.conf (docs/security.md)"
 
 // sharing finds who could write where only nodes may, because they are in one
 // account with them.
 func (e *examination) sharing() {
 	if e.makesConsumers() {
-		e.add(Warning, checkPermissions, "consumers", "these credentials may make one that delivers to any subject: who has them can write to every stream", separate)
+		e.add(Warning, checkPermissions, "consumers", "these credentials can create a push consumer to any subject, and so write to every stream", separate)
 		return
 	}
 	users := e.strangers()
 	if len(users) > 0 {
-		e.add(Warning, checkPermissions, "accounts", "connected to the nodes' account are also "+strings.Join(users, ", ")+": each can have its answers stored in every stream", separate)
+		e.add(Warning, checkPermissions, "accounts", "other clients are connected to the nodes' account: "+strings.Join(users, ", ")+"; each of them can write to every stream", separate)
 		return
 	}
-	e.add(Fine, checkPermissions, "accounts", "these credentials are kept apart from the nodes'", "")
+	e.add(Fine, checkPermissions, "accounts", "these credentials are isolated from the nodes' account", "")
 }
 
 // codeStreamMismatch is JetStream's for a request that names one stream in its

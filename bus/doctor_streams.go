@@ -59,7 +59,7 @@ func (e *examination) streams(ctx context.Context) {
 		}
 	}
 	if perfect && good > 0 {
-		e.add(Fine, checkStreams, "", fmt.Sprintf("%d of %d streams are as they should be, nothing missing", good, len(streamConfigs(&e.inst))), "")
+		e.add(Fine, checkStreams, "", fmt.Sprintf("%d of %d streams are healthy, none is missing", good, len(streamConfigs(&e.inst))), "")
 	}
 	e.spread(leaders)
 }
@@ -67,27 +67,27 @@ func (e *examination) streams(ctx context.Context) {
 func (e *examination) noStream(name string, err error) {
 	if isMissing(err) {
 		if name == bucketStream(subject.BucketDefinitions) {
-			e.add(Failure, checkStreams, name, "it does not exist, and without definitions nothing is decided", "restore the whole of one backup with `usher restore`; nothing can make it anew")
+			e.add(Failure, checkStreams, name, "the stream is missing, and nothing can be evaluated without definitions", "restore a backup with `usher restore`; this stream cannot be recreated")
 			return
 		}
-		remedy := "start a node again: it makes it anew"
+		remedy := "restart a node to recreate it"
 		if slices.Contains(keptStreams(e.inst.Partitions), name) {
-			remedy = "what it held is lost, and no node starts without it: restore the whole of one backup, or start a node with --recreate, which makes it anew, empty"
+			remedy = "its contents are lost and nodes will not start: restore a backup, or start a node with --recreate to recreate it empty"
 		}
-		e.add(Failure, checkStreams, name, "it does not exist", remedy)
+		e.add(Failure, checkStreams, name, "the stream is missing", remedy)
 		return
 	}
-	remedy := "more than half of the servers that keep it must run; `nats stream info " + name + "` says which those are"
+	remedy := "a majority of its servers must be up; `nats stream info " + name + "` lists them"
 	if errors.Is(err, nats.ErrPermissionViolation) {
-		remedy = "permit it to operators, as deploy/nats/users.conf does"
+		remedy = "grant this permission to operators, as in deploy/nats/users.conf"
 	}
-	e.add(Failure, checkStreams, name, "it cannot be looked at: "+err.Error(), remedy)
+	e.add(Failure, checkStreams, name, "cannot inspect the stream: "+err.Error(), remedy)
 }
 
 // settings names what differs from what Usher wants.
 func (e *examination) settings(have, want *jetstream.StreamConfig) {
 	if err := compatible(have, want); err != nil {
-		e.add(Failure, checkStreams, have.Name, err.Error(), "if it is not Usher's use another account, else back it up and remove it with `nats stream rm "+have.Name+"`")
+		e.add(Failure, checkStreams, have.Name, err.Error(), "if it is not Usher's, use another account; otherwise back it up and remove it with `nats stream rm "+have.Name+"`")
 		return
 	}
 	next := adjusted(*have, want)
@@ -100,7 +100,7 @@ func (e *examination) settings(have, want *jetstream.StreamConfig) {
 		}
 	}
 	if len(differ) > 0 {
-		e.add(Failure, checkStreams, have.Name, "somebody has changed its "+strings.Join(differ, ", "), "start a node again: it puts that right")
+		e.add(Failure, checkStreams, have.Name, "these settings were changed: "+strings.Join(differ, ", "), "restart a node to repair them")
 	}
 }
 
@@ -108,30 +108,30 @@ func (e *examination) settings(have, want *jetstream.StreamConfig) {
 func (e *examination) replicas(info *jetstream.StreamInfo, want int) {
 	name := info.Config.Name
 	if have := info.Config.Replicas; have != want {
-		e.add(Failure, checkReplicas, name, fmt.Sprintf("%d replicas, and the installation has %d", have, want),
-			fmt.Sprintf("start a node again, with --replicas %d: it changes the stream", want))
+		e.add(Failure, checkReplicas, name, fmt.Sprintf("%d replicas, but the installation has %d", have, want),
+			fmt.Sprintf("restart a node with --replicas %d to update the stream", want))
 	}
 	if info.Cluster == nil {
 		return
 	}
 	if info.Cluster.Leader == "" {
-		e.add(Failure, checkReplicas, name, "it has no leader, so that nothing can be stored in it or read", "more than half of the servers that keep it must run and reach one another")
+		e.add(Failure, checkReplicas, name, "the stream has no leader and cannot be read or written", "a majority of its servers must be up and connected to each other")
 		return
 	}
 	for _, r := range info.Cluster.Replicas {
 		answers := slices.ContainsFunc(e.statistics, func(s serverStatistics) bool { return s.Server.Name == r.Name })
 		switch {
 		case len(e.statistics) > 0 && !answers:
-			e.add(Failure, checkReplicas, name, "its replica on "+r.Name+" is on a server that does not answer", "start "+r.Name+", or see why the servers do not reach it; one more failure may stop the stream")
+			e.add(Failure, checkReplicas, name, "its replica on "+r.Name+" is on a server that does not respond", "start "+r.Name+", or check its routes; one more failure may stop the stream")
 		case r.Offline:
 			e.add(Failure, checkReplicas, name, "its replica on "+r.Name+" is offline", "start "+r.Name+"; one more failure may stop the stream")
 		case !r.Current && r.Active > silentMax:
-			e.add(Failure, checkReplicas, name, fmt.Sprintf("its replica on %s has not been heard of for %v", r.Name, r.Active.Round(time.Second)),
-				"does "+r.Name+" run, and do the servers reach one another? one more failure may stop the stream")
+			e.add(Failure, checkReplicas, name, fmt.Sprintf("its replica on %s has been silent for %v", r.Name, r.Active.Round(time.Second)),
+				"does "+r.Name+" run, and are the servers connected to each other? One more failure may stop the stream")
 		case !r.Current && r.Lag > lagMax:
-			e.add(Warning, checkReplicas, name, fmt.Sprintf("its replica on %s is %d operations behind", r.Name, r.Lag), "is the disk of "+r.Name+" slower than the others', or the network? if it does not catch up, restart it")
+			e.add(Warning, checkReplicas, name, fmt.Sprintf("its replica on %s is %d operations behind", r.Name, r.Lag), "is the disk of "+r.Name+" or its network slow? If it does not catch up, restart it")
 		case !r.Current:
-			e.add(Note, checkReplicas, name, "its replica on "+r.Name+" is catching up", "look again a little later")
+			e.add(Note, checkReplicas, name, "its replica on "+r.Name+" is catching up", "check again shortly")
 		}
 	}
 }
@@ -139,7 +139,7 @@ func (e *examination) replicas(info *jetstream.StreamInfo, want int) {
 func (e *examination) fullLog(info *jetstream.StreamInfo) {
 	const percent = 80
 	if used := info.State.Bytes; used >= uint64(info.Config.MaxBytes)/100*percent {
-		e.full(info.Config.Name, used, info.Config.MaxBytes, "keep events for a shorter time (--keep), or raise max_bytes of the stream: when it is full producers are refused")
+		e.full(info.Config.Name, used, info.Config.MaxBytes, "lower --retention, or raise the stream's max_bytes: a full log refuses producers")
 	}
 }
 
@@ -148,8 +148,8 @@ func (e *examination) fullLog(info *jetstream.StreamInfo) {
 func (e *examination) spread(leaders map[string]int) {
 	servers := max(len(e.statistics), len(leaders))
 	if e.nc.ConnectedClusterName() != "" && e.inst.Replicas == 1 {
-		e.add(Failure, checkReplicas, "installation", "everything is stored on one server only, in a cluster: what that server has is gone while it is down",
-			"start a node with --replicas 3: it changes every stream")
+		e.add(Failure, checkReplicas, "installation", "data has only one replica in this cluster, and is unavailable while its server is down",
+			"start a node with --replicas 3 to update every stream")
 		return
 	}
 	total := 0
@@ -169,7 +169,7 @@ func (e *examination) spread(leaders map[string]int) {
 			severity = Warning
 		}
 	}
-	e.add(severity, checkReplicas, "leaders", "streams led: "+strings.Join(words, ", "), "`nats stream cluster balance` spreads them; it costs each a moment")
+	e.add(severity, checkReplicas, "leaders", "stream leaders per server: "+strings.Join(words, ", "), "`nats stream cluster balance` redistributes them, with a brief pause for each stream")
 }
 
 // consumers finds those that nobody asks any more.
@@ -185,11 +185,11 @@ func (e *examination) consumers(ctx context.Context, stream jetstream.Stream) {
 		return list.Err()
 	})
 	if err != nil {
-		remedy := "it may have no leader for a moment: look again a little later"
+		remedy := "it may be electing a leader: check again shortly"
 		if errors.Is(err, nats.ErrPermissionViolation) {
-			remedy = "permit operators $JS.API.CONSUMER.>"
+			remedy = "allow operators to publish on $JS.API.CONSUMER.>"
 		}
-		e.add(Note, checkConsumers, stream.CachedInfo().Config.Name, "its consumers cannot be listed: "+err.Error(), remedy)
+		e.add(Note, checkConsumers, stream.CachedInfo().Config.Name, "cannot list its consumers: "+err.Error(), remedy)
 	}
 }
 
@@ -202,7 +202,7 @@ func (e *examination) consumer(c *jetstream.ConsumerInfo) {
 		last = *c.Delivered.Last
 	}
 	if age := c.TimeStamp.Sub(last); age > idleConsumerAge {
-		e.add(Warning, checkConsumers, c.Stream+" "+c.Name, fmt.Sprintf("nobody has read from this durable consumer for %v; it is %d messages behind", age.Round(time.Hour), c.NumPending),
-			fmt.Sprintf("start what reads from it, or remove it: `nats consumer rm %s %s`", c.Stream, c.Name))
+		e.add(Warning, checkConsumers, c.Stream+" "+c.Name, fmt.Sprintf("this durable consumer has been idle for %v and is %d messages behind", age.Round(time.Hour), c.NumPending),
+			fmt.Sprintf("start its client, or remove it: `nats consumer rm %s %s`", c.Stream, c.Name))
 	}
 }

@@ -53,7 +53,7 @@ func TestClockFindings(t *testing.T) {
 	} {
 		e := &examination{}
 		got := e.clock("n1", sent.Add(10*time.Millisecond+skew), sent, heard)
-		if got != skew || e.findings[0].Severity != want || strings.Contains(e.findings[0].Remedy, "nothing is late") == (want == Fine) {
+		if got != skew || e.findings[0].Severity != want || strings.Contains(e.findings[0].Remedy, "nodes use the servers' clock") == (want == Fine) {
 			t.Errorf("a clock that is %v ahead: %v, %+v; want %s", skew, got, e.findings[0], want)
 		}
 	}
@@ -74,8 +74,8 @@ func TestMissingStream(t *testing.T) {
 	for name, want := range map[string]string{
 		subject.StreamTransitions:               "--recreate",
 		subject.LogStream(1):                    "--recreate",
-		subject.StreamRejected:                  "start a node again: it makes it anew",
-		bucketStream(subject.BucketDefinitions): "nothing can make it anew",
+		subject.StreamRejected:                  "restart a node to recreate it",
+		bucketStream(subject.BucketDefinitions): "cannot be recreated",
 	} {
 		e := &examination{inst: Installation{Partitions: 2}}
 		e.noStream(name, jetstream.ErrStreamNotFound)

@@ -63,19 +63,19 @@ func (i *Installation) forgetKeys() time.Duration {
 
 func (i *Installation) validate() error {
 	if i.Partitions < 1 || i.Partitions > subject.PartitionsMax {
-		return fmt.Errorf("%d partitions: want 1 to %d", i.Partitions, subject.PartitionsMax)
+		return fmt.Errorf("%d partitions: expected 1 to %d", i.Partitions, subject.PartitionsMax)
 	}
 	if i.Idle < 1 {
-		return fmt.Errorf("idle time of %d ms: must be positive", i.Idle)
+		return fmt.Errorf("session timeout of %d ms: must be positive", i.Idle)
 	}
 	if i.ForgetKeys < 0 {
-		return fmt.Errorf("keys forgotten after %d ms: must be positive", i.ForgetKeys)
+		return fmt.Errorf("user expiry of %d ms: must be positive", i.ForgetKeys)
 	}
 	if slices.ContainsFunc(i.NoActivity, func(name string) bool { return strings.Trim(name, "*") == "" }) {
-		return errors.New("events that are no activity need a name: without any no visit would ever begin")
+		return errors.New("a non-activity pattern must not match every event, or no session would ever start")
 	}
 	if i.Replicas != 1 && i.Replicas != 3 && i.Replicas != 5 {
-		return fmt.Errorf("%d replicas: want 1, 3 or 5", i.Replicas)
+		return fmt.Errorf("%d replicas: expected 1, 3 or 5", i.Replicas)
 	}
 	if i.LogBytesMax < 0 {
 		return fmt.Errorf("log of %d bytes: must not be negative", i.LogBytesMax)
@@ -128,7 +128,7 @@ func (c *Conn) Install(ctx context.Context, want Installation) (Installation, er
 		return Installation{}, err
 	}
 	if have.Partitions == 0 && !want.Recreate {
-		c.log.Info("this is a new installation", "partitions", inst.Partitions)
+		c.log.Info("creating a new installation", "partitions", inst.Partitions)
 	}
 	return inst, c.noteComplete(ctx)
 }
@@ -189,19 +189,19 @@ func merge(have, want Installation) (Installation, error) {
 			have.Partitions, want.Partitions, ErrFixed)
 	}
 	if want.Idle != 0 && want.Idle != have.Idle {
-		return Installation{}, fmt.Errorf("a session's idle time is %d ms and cannot become %d ms: it was %w; use %[1]d ms, or another server or data directory",
+		return Installation{}, fmt.Errorf("the session timeout is %d ms and cannot become %d ms: it was %w; use %[1]d ms, or another server or data directory",
 			have.Idle, want.Idle, ErrFixed)
 	}
 	if want.ForgetKeys != 0 && want.ForgetKeys != have.ForgetKeys {
-		return Installation{}, fmt.Errorf("silent keys are forgotten after %v and cannot be after %v: it was %w; use %[1]v, or another server or data directory",
+		return Installation{}, fmt.Errorf("users expire after %v, which cannot become %v: it was %w; use %[1]v, or another server or data directory",
 			have.forgetKeys(), want.forgetKeys(), ErrFixed)
 	}
 	if want.NoActivity != nil && !slices.Equal(want.NoActivity, have.NoActivity) {
-		return Installation{}, fmt.Errorf("events that are no activity are %q and cannot become %q: they were %w; use the same, or another server or data directory",
+		return Installation{}, fmt.Errorf("the non-activity events are %q and cannot become %q: they were %w; use the same list, or another server or data directory",
 			have.NoActivity, want.NoActivity, ErrFixed)
 	}
 	if want.LinkCalls && !have.LinkCalls {
-		return Installation{}, fmt.Errorf("only identify and alias calls sign somebody in, which was %w; use another server or data directory", ErrFixed)
+		return Installation{}, fmt.Errorf("only identify and alias calls merge identities, which was %w; use another server or data directory", ErrFixed)
 	}
 	have.Replicas = or(want.Replicas, have.Replicas)
 	have.LogBytesMax = or(want.LogBytesMax, have.LogBytesMax)
@@ -220,7 +220,7 @@ func or[T comparable](want, have T) T {
 func (c *Conn) readInstallation(ctx context.Context) (Installation, uint64, error) {
 	m, err := c.getMessageWait(ctx, bucketStream(subject.BucketInstallation), getQuery{Last: bucketSubject(subject.BucketInstallation, installationKey)})
 	if isCode(err, codeNoStream) || err == nil && m == nil {
-		return Installation{}, 0, fmt.Errorf("%w; `usher serve` makes one", ErrNotInstalled)
+		return Installation{}, 0, fmt.Errorf("%w; `usher serve` creates one", ErrNotInstalled)
 	}
 	if err != nil {
 		return Installation{}, 0, fmt.Errorf("read the installation: %w", err)

@@ -43,7 +43,7 @@ func (c *Conn) checkParts(ctx context.Context, have *Installation, recreate bool
 		}
 	}
 	for _, name := range missing {
-		c.log.Warn("a stream was not there and is made anew: what it held before, if it did, is gone", "stream", name)
+		c.log.Warn("recreating a missing stream; any previous contents are lost", "stream", name)
 	}
 	return nil
 }
@@ -106,7 +106,7 @@ func (c *Conn) checkNone(ctx context.Context, want Installation) (Installation, 
 		return want, err // somebody else's
 	}
 	if !slices.Contains(there, bucketStream(subject.BucketDefinitions)) {
-		return want, fmt.Errorf("the stream %s is not there, while %s is: %w", bucketStream(subject.BucketDefinitions), left.Name, ErrNoDefinitions)
+		return want, fmt.Errorf("the stream %s is missing, although %s exists: %w", bucketStream(subject.BucketDefinitions), left.Name, ErrNoDefinitions)
 	}
 	partitions, err := c.partitionsLeft(ctx, there)
 	if err != nil {
@@ -117,7 +117,7 @@ func (c *Conn) checkNone(ctx context.Context, want Installation) (Installation, 
 	}
 	want.Partitions, want.Replicas = or(partitions, want.Partitions), or(want.Replicas, left.Replicas)
 	if !want.Recreate || want.Partitions == 0 || want.Idle == 0 || want.ForgetKeys == 0 {
-		return want, fmt.Errorf("the bucket %s, which says what the installation is: %w; %s is there", subject.BucketInstallation, ErrNoRecord, left.Name)
+		return want, fmt.Errorf("the bucket %s, which holds the installation's settings: %w; %s exists", subject.BucketInstallation, ErrNoRecord, left.Name)
 	}
 	return want, nil
 }
@@ -212,7 +212,7 @@ func (c *Conn) Recover(ctx context.Context, names []string) (created int, err er
 		if err := c.ensureStream(ctx, want); err != nil {
 			return created, err
 		}
-		c.log.Warn("a stream's settings were lost, as by a power cut: they are made anew, and its messages are there", "stream", want.Name)
+		c.log.Warn("recreated a stream's lost settings; its messages are intact", "stream", want.Name)
 		created++
 	}
 	return created, nil
@@ -278,7 +278,7 @@ func (c *Conn) noteComplete(ctx context.Context) error {
 		_, err = kv.PutString(ctx, completeKey, "true")
 	}
 	if err != nil {
-		return fmt.Errorf("store that the installation is complete: %w", err)
+		return fmt.Errorf("mark the installation as complete: %w", err)
 	}
 	return nil
 }

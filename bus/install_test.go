@@ -252,11 +252,11 @@ func TestMapping(t *testing.T) {
 	}
 	other := newPlain(t, bus.MappingLines(4))
 	_, err = other.Install(t.Context(), bus.Installation{Partitions: 5})
-	if !errors.Is(err, bus.ErrMapping) || !strings.Contains(err.Error(), "mapped to 4 partitions, and the installation has 5") {
+	if !errors.Is(err, bus.ErrMapping) || !strings.Contains(err.Error(), "mapped to 4 partitions, but the installation has 5") {
 		t.Errorf("with the lines for 4 partitions: %v, want %v with both numbers", err, bus.ErrMapping)
 	}
 	half := newPlain(t, strings.Replace(bus.MappingLines(5), "traits.*", "other.*", 1))
-	if err := half.CheckMapping(t.Context(), 5); !errors.Is(err, bus.ErrMapping) || !strings.Contains(err.Error(), "in another way") {
+	if err := half.CheckMapping(t.Context(), 5); !errors.Is(err, bus.ErrMapping) || !strings.Contains(err.Error(), "does not match Usher's partitioning") {
 		t.Errorf("with one line of two: %v, want %v", err, bus.ErrMapping)
 	}
 	js, err := jetstream.New(with.NATS())

@@ -100,7 +100,7 @@ func (d *Definitions) head(ctx context.Context) (headState, error) {
 			h = headState{revision: r.Revision, evaluation: r.Evaluation, seq: m.Seq}
 		}
 		if h.evaluation > rules.EvaluationVersion {
-			return headState{}, fmt.Errorf("the installation has evaluation %d, this build has %d: %w; use a build of evaluation %[1]d: `usher version` tells it",
+			return headState{}, fmt.Errorf("the installation has evaluation %d, this build has %d: %w; use a build with evaluation %[1]d (see `usher version`)",
 				h.evaluation, rules.EvaluationVersion, ErrEvaluation)
 		}
 		later, err := d.get(ctx, revisionKey+strconv.FormatUint(h.revision+1, 10))
@@ -278,7 +278,7 @@ func (d *Definitions) manifest(ctx context.Context, revision uint64) (Manifest, 
 		r.Audiences = append(r.Audiences, entries...)
 	}
 	if r.Evaluation > rules.EvaluationVersion {
-		return Manifest{}, fmt.Errorf("revision %d has evaluation %d, this build has %d: %w; use a build of evaluation %[2]d: `usher version` tells it",
+		return Manifest{}, fmt.Errorf("revision %d has evaluation %d, this build has %d: %w; use a build with evaluation %[2]d (see `usher version`)",
 			revision, r.Evaluation, rules.EvaluationVersion, ErrEvaluation)
 	}
 	r.defined = m.Time.UnixMilli()
@@ -330,7 +330,7 @@ func (d *Definitions) readInto(ctx context.Context, into map[string]*audience.De
 	for i, doc := range docs {
 		parsed, err := rules.Parse(string(entries[i].Key), doc)
 		if err == nil && len(parsed) != 1 {
-			err = fmt.Errorf("%d documents, want 1", len(parsed))
+			err = fmt.Errorf("%d documents, expected 1", len(parsed))
 		}
 		if err != nil {
 			return fmt.Errorf("stored definition of %s: %w", entries[i].Key, err)
@@ -365,7 +365,7 @@ func (d *Definitions) getOnce(ctx context.Context, prefix string, digests []stri
 		select {
 		case a := <-ch:
 			if a.err == nil && a.m == nil {
-				a.err = errors.New("it is not there")
+				a.err = errors.New("not found")
 			}
 			if a.err != nil {
 				return nil, fmt.Errorf("read %s%s: %w", prefix, digests[a.i], a.err)
@@ -385,7 +385,7 @@ func (d *Definitions) get(ctx context.Context, key string) (*storedMessage, erro
 		return err
 	})
 	if isCode(err, codeNoStream) {
-		return nil, fmt.Errorf("%w; `usher serve` makes one", ErrNotInstalled)
+		return nil, fmt.Errorf("%w; `usher serve` creates one", ErrNotInstalled)
 	}
 	return m, err
 }

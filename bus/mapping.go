@@ -38,9 +38,9 @@ func (c *Conn) CheckMapping(ctx context.Context, partitions int) error {
 	case found == partitions:
 		return nil
 	case found > 0:
-		wrong = fmt.Sprintf("they are mapped to %d partitions, and the installation has %d; change the mappings in the server's configuration to these lines", found, partitions)
+		wrong = fmt.Sprintf("they are mapped to %d partitions, but the installation has %d; change the mappings in the server's configuration to these lines", found, partitions)
 	case len(led) > 0:
-		wrong = "they are mapped in another way; change the mappings in the server's configuration to these lines"
+		wrong = "the mapping does not match Usher's partitioning; change the mappings in the server's configuration to these lines"
 	default:
 		wrong = "there is no mapping; add these lines to the server's configuration (with accounts: to the account's block)"
 	}

@@ -81,7 +81,7 @@ func (b *Bus) saveWhole(subj string, s *partition.SaveSnapshot, done func(partit
 func (b *Bus) purgeParts(subj string, below uint64) {
 	b.start(func() {
 		if _, err := b.purge(b.ctx, bucketStream(subject.BucketSnapshots), subj+".>", below); err != nil && b.ctx.Err() == nil {
-			b.log.Warn("parts of a snapshot that was replaced are left over", "subject", subj, "err", err)
+			b.log.Warn("could not delete the parts of a replaced snapshot", "subject", subj, "err", err)
 		}
 	})
 }

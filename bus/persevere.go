@@ -54,7 +54,7 @@ func (c *Conn) persevere(ctx context.Context, patience time.Duration, what strin
 			return err
 		}
 		if bits.OnesCount(uint(attempts)) == 1 {
-			c.log.Warn("trying again", "what", what, "attempts", attempts, "err", err)
+			c.log.Warn("retrying", "what", what, "attempts", attempts, "err", err)
 		}
 		t := time.NewTimer(backoff(attempts))
 		select {
@@ -122,17 +122,17 @@ func refusal(err error) (code, status int, ok bool) {
 func (c *Conn) placementError(err error, replicas int) error {
 	switch code, _, _ := refusal(err); {
 	case code == codeNoReplicas:
-		return fmt.Errorf("%w; the server is in no cluster: use --replicas 1", err)
+		return fmt.Errorf("%w; the server is not in a cluster: use --replicas 1", err)
 	case code == codeNoStorage && c.cfg.InProcess != nil: // its limit is what the disk has
-		return fmt.Errorf("%w: the disk of the data directory has too little room; three quarters of what is free there may be used, and stream %s alone reserves %s: free some, or use another disk",
+		return fmt.Errorf("%w: not enough free disk space for the data directory; NATS uses up to three quarters of it, and stream %s alone reserves %s: free some space or use another disk",
 			err, subject.StreamRejected, bytesWords(int64(rejectedBytesMax)))
 	case code == codeNoStorage, code == codeNoMemory, lacksRoom(err):
 		return fmt.Errorf("%w; raise max_file_store of the servers or the account's limit: stream %s alone reserves %s",
 			err, subject.StreamRejected, bytesWords(int64(rejectedBytesMax)))
 	case code == codeStreamsMax:
-		return fmt.Errorf("%w; raise max_streams of the account: there is one for each partition, and some more", err)
+		return fmt.Errorf("%w; raise the account's max_streams: Usher needs one stream per partition, plus about a dozen", err)
 	case code == codeNoPeers:
-		return fmt.Errorf("%w; %d replicas need as many servers that run with JetStream: start them, or use fewer replicas", err, replicas)
+		return fmt.Errorf("%w; %d replicas need as many JetStream servers: start them, or use fewer replicas", err, replicas)
 	default:
 		return err
 	}

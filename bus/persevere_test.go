@@ -33,8 +33,8 @@ func TestPerseverance(t *testing.T) {
 		{placement(10027, 400, "maximum number of streams reached"), 0, 0, "max_streams"},
 		{placement(10074, 500, "replicas > 1 not supported in non-clustered mode"), 0, 0, "--replicas 1"},
 		{placement(10005, 400, "no suitable peers for placement, insufficient storage"), roomPatience, roomPatience + backoffMax, "max_file_store"},
-		{placement(10005, 400, "no suitable peers for placement, peer offline"), patience, patience + backoffMax, "3 replicas need as many servers"},
-		{placement(10005, 400, "no suitable peers for placement, peer offline, insufficient storage"), patience, patience + backoffMax, "3 replicas need as many servers"},
+		{placement(10005, 400, "no suitable peers for placement, peer offline"), patience, patience + backoffMax, "3 replicas need as many JetStream servers"},
+		{placement(10005, 400, "no suitable peers for placement, peer offline, insufficient storage"), patience, patience + backoffMax, "3 replicas need as many JetStream servers"},
 		{placement(10008, 503, "JetStream system temporarily unavailable"), patience, patience + backoffMax, ""},
 		{placement(10023, 503, "insufficient resources"), patience, patience + backoffMax, ""},
 	} {
@@ -57,7 +57,7 @@ func TestRoomWithin(t *testing.T) {
 	t.Parallel()
 	conn := &Conn{cfg: Config{InProcess: new(server.Server)}}
 	got := conn.placementError(placement(10047, 500, "insufficient storage resources available"), 1).Error()
-	if !strings.Contains(got, "the disk of the data directory has too little room") || strings.Contains(got, "max_file_store") {
+	if !strings.Contains(got, "not enough free disk space") || strings.Contains(got, "max_file_store") {
 		t.Errorf("got %s", got)
 	}
 }

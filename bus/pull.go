@@ -35,9 +35,9 @@ const (
 )
 
 var (
-	errConsumerGone = errors.New("the consumer is gone")
-	errSilence      = errors.New("the consumer has fallen silent")
-	errOutOfOrder   = errors.New("a message of the consumer is missing")
+	errConsumerGone = errors.New("the consumer was deleted")
+	errSilence      = errors.New("the consumer missed its heartbeats")
+	errOutOfOrder   = errors.New("the consumer skipped a message")
 )
 
 // consumerConfig is an ephemeral consumer without acknowledgements.

@@ -43,10 +43,10 @@ func FuzzParseMetadata(f *testing.F) {
 func TestGoneError(t *testing.T) {
 	t.Parallel()
 	for want, said := range map[string][2]string{
-		"the consumer is gone: 503 no responders":     {"503", ""},
-		"the consumer is gone: 409 Consumer Deleted":  {"409", "Consumer Deleted"},
-		"the consumer is gone: 500":                   {"500", ""},
-		"the consumer is gone: 503 Leader Not Chosen": {"503", "Leader Not Chosen"},
+		"the consumer was deleted: 503 no responders":     {"503", ""},
+		"the consumer was deleted: 409 Consumer Deleted":  {"409", "Consumer Deleted"},
+		"the consumer was deleted: 500":                   {"500", ""},
+		"the consumer was deleted: 503 Leader Not Chosen": {"503", "Leader Not Chosen"},
 	} {
 		if got := goneError(said[0], said[1]); got.Error() != want || !Passes(got) {
 			t.Errorf("got %q, want %q", got, want)

@@ -35,7 +35,7 @@ func (b *Bus) ReadRange(p int, r partition.ReadRange, done func(partition.RangeR
 				done(in)
 				return
 			}
-			if !b.again(attempts, err, "read a log again", "partition", p) {
+			if !b.again(attempts, err, "reread a log", "partition", p) {
 				return
 			}
 		}

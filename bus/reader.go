@@ -73,7 +73,7 @@ func (r *reader) run() {
 	defer r.cancel()
 	if r.reading == 1 { // the partition is taken over
 		if err := r.bus.readTail(r.ctx, r.number); err != nil && r.ctx.Err() == nil {
-			r.bus.log.Warn("the registers are asked for one by one", "partition", r.number, "err", err)
+			r.bus.log.Warn("falling back to reading membership records one at a time", "partition", r.number, "err", err)
 		}
 	}
 	told := false

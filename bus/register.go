@@ -101,7 +101,7 @@ func (b *Bus) ReadRegister(r partition.ReadRegister, done func(partition.Registe
 		done(partition.RegisterRead{Register: r.Register, Attempt: r.Attempt, Last: last})
 		return
 	}
-	b.persist("read a register", func(end func(error)) {
+	b.persist("read a membership record", func(end func(error)) {
 		b.getMessage(subject.StreamTransitions, q, func(m *storedMessage, err error) {
 			if end(err); err != nil || b.ctx.Err() != nil {
 				return
@@ -121,7 +121,7 @@ func (b *Bus) register(key *partition.RegisterKey, m *storedMessage) partition.R
 	out.Sequence = m.Seq
 	t, err := membership.ParseStanding(m.Data)
 	if err != nil {
-		b.log.Error("a register holds what is no transition", "subject", m.Subject, "seq", m.Seq, "err", err)
+		b.log.Error("a membership record holds an invalid transition", "subject", m.Subject, "seq", m.Seq, "err", err)
 		return out
 	}
 	out.N, out.Kind, out.Position, out.Cause = t.N, t.Kind, t.Position, t.Cause

@@ -69,7 +69,7 @@ func (b *Bus) keepRenewing(ctx context.Context, mine func() bool) {
 		begun := time.Now()
 		if mine() {
 			if err := b.renewAfterErasure(ctx); err != nil && ctx.Err() == nil && b.ctx.Err() == nil {
-				b.complain(1, err, "remove earlier copies of what was erased")
+				b.complain(1, err, "remove old copies of erased data")
 			}
 		}
 		look.Reset(max(renewEvery, renewRest*time.Since(begun)))
@@ -106,9 +106,9 @@ func (b *Bus) renewAfterErasure(ctx context.Context) error {
 	}
 	took := time.Since(begun).Round(time.Millisecond).String()
 	if beside {
-		b.log.Info("earlier copies of what was erased have left the streams, and leave the servers' other files when these are next written, mostly within minutes", "took", took)
+		b.log.Info("old copies of erased data were removed from the streams; the servers' replication logs follow at their next compaction, usually within minutes", "took", took)
 	} else {
-		b.log.Info("earlier copies of what was erased have left the disk", "took", took)
+		b.log.Info("old copies of erased data were removed from disk", "took", took)
 	}
 	return nil
 }

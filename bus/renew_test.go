@@ -58,10 +58,10 @@ func TestSaysWhereErasedMayBe(t *testing.T) {
 	retained := make(chan error, 1)
 	go func() { retained <- b.Retain(ctx, bus.Retention{}) }()
 	line := ""
-	for !strings.Contains(line, "earlier copies of what was erased") {
+	for !strings.Contains(line, "old copies of erased data") {
 		line = <-said
 	}
-	if !strings.Contains(line, "have left the streams, and leave the servers' other files when") {
+	if !strings.Contains(line, "were removed from the streams; the servers' replication logs follow") {
 		t.Errorf("the index of subjects is still there, and it says: %s", line)
 	}
 	cancel()

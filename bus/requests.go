@@ -12,7 +12,7 @@ import (
 )
 
 // errTimeout is the failure of a request that was not answered in time.
-var errTimeout = errors.New("not answered in time")
+var errTimeout = errors.New("request timed out")
 
 // requests sends requests without waiting, over one subscription for all
 // answers, on whose goroutine they are given. What is on its way fails at once

@@ -54,18 +54,18 @@ func (r *Retention) validate(inst *Installation) error {
 		r.Owns = func(int) bool { return true }
 	}
 	if r.Keep < 0 || r.Every < 0 {
-		return fmt.Errorf("keep messages for %v, purged every %v: must be positive", r.Keep, r.Every)
+		return fmt.Errorf("retention %v and purge interval %v: must be positive", r.Keep, r.Every)
 	}
 	if r.ForgetExits <= r.Keep+ownerPauseMax {
 		// A replay, or an owner that was paused, would publish the exit's
 		// entry again into the empty register.
-		return fmt.Errorf("forget exits after %v: must be longer than messages are kept (%v) and an owner may pause (%v) together",
+		return fmt.Errorf("exit retention of %v: must exceed the log retention (%v) plus the longest owner pause (%v)",
 			r.ForgetExits, r.Keep, ownerPauseMax)
 	}
 	if forget := inst.forgetKeys(); forget <= r.Keep+ownerPauseMax {
 		// A backfill would count what a forgotten key sent, and an owner that was
 		// paused bring its snapshot back.
-		return fmt.Errorf("keep messages for %v: must be shorter than %v, a day less than the time after which silent keys are forgotten, which was %w",
+		return fmt.Errorf("retention of %v: must be shorter than %v, a day less than the user expiry, which was %w",
 			r.Keep, forget-ownerPauseMax, ErrFixed)
 	}
 	return nil
@@ -109,11 +109,11 @@ func (b *Bus) Retain(ctx context.Context, r Retention) error {
 func (b *Bus) forget(ctx context.Context, r Retention, p int) {
 	if p == 0 {
 		if n, err := b.ForgetExits(ctx, time.Now().Add(-r.ForgetExits)); err != nil && ctx.Err() == nil {
-			b.log.Error("exits were not forgotten; again tomorrow", "forgotten", n, "err", err)
+			b.log.Error("could not purge expired exits; retrying tomorrow", "forgotten", n, "err", err)
 		}
 	}
 	if n, err := b.ForgetKeys(ctx, p, b.inst.ForgetKeys); err != nil && ctx.Err() == nil {
-		b.log.Error("silent keys were not forgotten; again tomorrow", "partition", p, "forgotten", n, "err", err)
+		b.log.Error("could not purge expired users; retrying tomorrow", "partition", p, "forgotten", n, "err", err)
 	}
 }
 
@@ -127,7 +127,7 @@ func (b *Bus) purgeLogs(ctx context.Context, r Retention) {
 		}
 		margin := 2 * time.Duration(rules.Margin(audience.Millis(r.Keep.Milliseconds()))) * time.Millisecond
 		if _, err := b.PurgeLog(ctx, p, time.Now().Add(-r.Keep-margin-clockStepMax)); err != nil && ctx.Err() == nil {
-			b.log.Error("a log was not purged; again later", "partition", p, "err", err)
+			b.log.Error("could not purge a log; will retry", "partition", p, "err", err)
 		}
 	}
 }
@@ -238,7 +238,7 @@ type place struct {
 func (b *Bus) purgeUpTo(ctx context.Context, stream string, places []place) (int, error) {
 	for i, at := range places {
 		if _, err := b.purge(ctx, stream, at.subject, at.seq+1); err != nil {
-			return i, fmt.Errorf("forget %s at %s: %w", at.subject, strconv.FormatUint(at.seq, 10), err)
+			return i, fmt.Errorf("purge %s at %s: %w", at.subject, strconv.FormatUint(at.seq, 10), err)
 		}
 	}
 	return len(places), nil
@@ -248,7 +248,7 @@ func (b *Bus) purgeUpTo(ctx context.Context, stream string, places []place) (int
 // so long at the checkpoint ([partition.Forgettable]), up to [forgetMax], and
 // returns how many.
 func (b *Bus) ForgetKeys(ctx context.Context, p int, silent audience.Millis) (forgotten int, err error) {
-	err = b.persevere(ctx, b.cfg.Patience, "forget silent keys", func() error {
+	err = b.persevere(ctx, b.cfg.Patience, "purge expired users", func() error {
 		n, err := b.forgetKeys(ctx, p, silent)
 		forgotten += n
 		return err
@@ -264,7 +264,7 @@ func (b *Bus) forgetKeys(ctx context.Context, p int, silent audience.Millis) (in
 	stream := bucketStream(subject.BucketSnapshots)
 	state, err := b.streamState(ctx, stream)
 	if err != nil {
-		return 0, fmt.Errorf("look for silent keys: %w", err)
+		return 0, fmt.Errorf("look for expired users: %w", err)
 	}
 	var found, inParts []place
 	cfg := consumerConfig{Deliver: deliverAll, Filters: []string{bucketSubject(subject.BucketSnapshots, snapshotKey(p, "*"))}}
@@ -282,7 +282,7 @@ func (b *Bus) forgetKeys(ctx context.Context, p int, silent audience.Millis) (in
 		return nil
 	})
 	if err != nil {
-		return 0, fmt.Errorf("look for silent keys: %w", err)
+		return 0, fmt.Errorf("look for expired users: %w", err)
 	}
 	forgotten, err := b.purgeUpTo(ctx, stream, found)
 	for _, at := range inParts {

@@ -142,7 +142,7 @@ func (s *snapshotScan) head(m *nats.Msg) (partition.SnapshotHead, bool) {
 	}
 	key, err := subject.FromBucketKey(name)
 	if err != nil {
-		s.bus.log.Error("a snapshot's name is no key's; left out", "subject", m.Subject, "err", err)
+		s.bus.log.Error("skipping a snapshot with an invalid key", "subject", m.Subject, "err", err)
 		return partition.SnapshotHead{}, false
 	}
 	h, err := partition.DecodeSnapshotHead(m.Data)

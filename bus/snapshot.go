@@ -54,7 +54,7 @@ func (b *Bus) readRecord(stream, subj string, done func(data []byte, seq uint64,
 		}
 		seq, err := strconv.ParseUint(m.Header.Get("Nats-Sequence"), 10, 64)
 		if err != nil {
-			done(nil, 0, fmt.Errorf("%s: answer without a sequence: %w", subj, err))
+			done(nil, 0, fmt.Errorf("%s: response without a sequence: %w", subj, err))
 			return
 		}
 		b.gather(stream, subj, m.Header, record(m.Data, m.Header), seq, func(data []byte, err error) { done(data, seq, err) })

@@ -54,7 +54,7 @@ func (c *Conn) refuseStray(m *nats.Msg) {
 		err = Answer(m, &nats.Msg{Data: answer})
 	}
 	if err != nil {
-		c.log.Warn("a producer was not told of a wrong subject", "subject", m.Subject, "err", err)
+		c.log.Warn("could not notify a producer of an invalid subject", "subject", m.Subject, "err", err)
 	}
 }
 
@@ -77,7 +77,7 @@ func (c *Conn) RejectStrays(ctx context.Context, partitions int, rejected func()
 			return
 		}
 		if bits.OnesCount(uint(attempts)) == 1 {
-			c.log.Warn("trying again", "what", "read what was published on wrong subjects", "attempts", attempts, "err", err)
+			c.log.Warn("retrying", "what", "read messages with invalid subjects", "attempts", attempts, "err", err)
 		}
 		select {
 		case <-time.After(backoff(attempts)):
@@ -143,7 +143,7 @@ func (s *strays) keep(ctx context.Context, id string, m *nats.Msg) error {
 		s.rejected()
 	}
 	if s.complaints.due("stray", time.Now()) {
-		s.conn.log.Warn("rejected: published on a subject that is no key's", "detail", detail)
+		s.conn.log.Warn("rejected a message with an invalid subject", "detail", detail)
 	}
 	return nil
 }
@@ -162,7 +162,7 @@ func (s *strays) reject(ctx context.Context, id string, m *nats.Msg) (detail str
 	r := partition.Reject{Reason: membership.ReasonBadSubject, Detail: detail, Payload: m.Data}
 	stored := rejected(p, &r, int(s.conn.nc.MaxPayload()))
 	stored.Header.Set(nats.MsgIdHdr, id)
-	err = s.conn.persevere(ctx, s.conn.cfg.Patience, "store a message with a wrong subject", func() error {
+	err = s.conn.persevere(ctx, s.conn.cfg.Patience, "store a message with an invalid subject", func() error {
 		reply, err := s.conn.storeWait(ctx, stored)
 		if err == nil && reply.Error != nil {
 			return reply.Error
@@ -179,7 +179,7 @@ func strayed(subj string) (key membership.UserKey, detail string) {
 	root, meant := subject.SplitStray(subj)
 	token, err := subject.Encode(meant)
 	if errors.Is(err, subject.ErrKeyTooLong) {
-		return "", fmt.Sprintf("%.300q is the subject of no key: a key is one token, of at most %d bytes", subj, subject.KeyMax)
+		return "", fmt.Sprintf("invalid subject %.300q: the key must be one token of at most %d bytes", subj, subject.KeyMax)
 	}
-	return membership.UserKey(meant), fmt.Sprintf("%q is the subject of no key: a key is one token, so write %q for the key %q", subj, root+"."+string(token), meant)
+	return membership.UserKey(meant), fmt.Sprintf("invalid subject %q: the key must be one token, so use %q for the key %q", subj, root+"."+string(token), meant)
 }

@@ -220,7 +220,7 @@ func compatible(have, want *jetstream.StreamConfig) error {
 	default:
 		return nil
 	}
-	return fmt.Errorf("stream %s %s: %w; if it is not Usher's use another account, else back it up and remove it with `nats stream rm %[1]s`",
+	return fmt.Errorf("stream %s %s: %w; if it is not Usher's, use another account; otherwise back it up and remove it with `nats stream rm %[1]s`",
 		have.Name, what, ErrIncompatible)
 }
 

@@ -49,7 +49,7 @@ func (b *Bus) awaitAll(p int, revision uint64) error {
 			return b.ctx.Err()
 		}
 	}
-	b.log.Warn("some partition is not ready for a change of definitions: it takes effect without", "partition", p, "revision", revision)
+	b.log.Warn("activating a definition change although a partition is not ready", "partition", p, "revision", revision)
 	return nil
 }
 

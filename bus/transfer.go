@@ -13,7 +13,7 @@ import (
 // sender's own, until it is stored. It may be stored twice: who reads it takes
 // it once.
 func (b *Bus) AppendTransfer(t partition.AppendTransfer, done func(partition.TransferStored)) {
-	b.persist("give a transfer to another partition", func(end func(error)) {
+	b.persist("send a transfer to another partition", func(end func(error)) {
 		b.rulesFirst(t, func(err error) {
 			if err != nil {
 				end(fmt.Errorf("%s: %w", subject.LogStream(t.To), err))

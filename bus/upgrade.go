@@ -26,7 +26,7 @@ func (d *Definitions) TakeOver(ctx context.Context) (before int, err error) {
 			return head.evaluation, err
 		}
 		if (head.revision > 0 || head.evaluation > 0) && head.evaluation < rules.EvaluationOldest {
-			return 0, fmt.Errorf("the installation has evaluation %d, this build has %d and takes over none before %d: %w",
+			return 0, fmt.Errorf("the installation has evaluation %d; this build has %d and can only upgrade from %d or later: %w",
 				head.evaluation, rules.EvaluationVersion, rules.EvaluationOldest, ErrEvaluation)
 		}
 		m, err := d.manifest(ctx, head.revision)
@@ -38,7 +38,7 @@ func (d *Definitions) TakeOver(ctx context.Context) (before int, err error) {
 			return 0, fmt.Errorf("encode the definitions' head: %w", err)
 		}
 		var r pubReply
-		err = d.persevere(ctx, "take the definitions over", func() error {
+		err = d.persevere(ctx, "upgrade the definitions", func() error {
 			r, err = d.conn.storeWait(ctx, expecting(definitionSubject(headKey), data, head.seq))
 			if err == nil && r.Error != nil && !r.refused() {
 				err = r.Error

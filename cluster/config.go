@@ -27,7 +27,7 @@ type Config struct {
 
 func (c Config) validate() (Config, error) {
 	if c.Partitions < 1 || c.Partitions > subject.PartitionsMax {
-		return c, fmt.Errorf("cluster: Config.Partitions is %d, want 1 to %d", c.Partitions, subject.PartitionsMax)
+		return c, fmt.Errorf("cluster: Config.Partitions is %d, expected 1 to %d", c.Partitions, subject.PartitionsMax)
 	}
 	if len(c.Name) > subject.KeyMax {
 		return c, errors.New("cluster: Config.Name is too long")

@@ -223,12 +223,12 @@ func (l *loop) carryOut(e effect) {
 		})
 	case drop:
 		o := l.d.parts[e.partition].record
-		l.log.Info("partition lost to another member", "partition", e.partition, "epoch", o.Epoch, "cause", o.Cause, "from", o.From, "to", o.Owner)
+		l.log.Info("partition lost to another node", "partition", e.partition, "epoch", o.Epoch, "cause", o.Cause, "from", o.From, "to", o.Owner)
 		l.holder.Drop(e.partition)
 	case fence:
 		l.cause = e.cause
 		if !errors.Is(e.cause, ErrEvaluation) { // that is how joining ends
-			l.log.Warn("membership lost", "err", e.cause)
+			l.log.Warn("cluster membership lost", "err", e.cause)
 		}
 		close(l.fenced)
 		if l.holder != nil {
@@ -248,7 +248,7 @@ func (l *loop) carryOut(e effect) {
 	case readRecord:
 		l.store.readRecord(e.partition)
 	case rewatch:
-		l.log.Warn("the watch of members and partitions is stale: watching again")
+		l.log.Warn("restarting a stale watch of nodes and partitions")
 		l.store.rewatch()
 	}
 }

@@ -155,7 +155,7 @@ func (m *Member) Leave() {
 	m.running.Wait()
 	if l := m.loop.Load(); l != nil {
 		if err := l.leave(); err != nil {
-			m.config.Logger.Warn("leave the cluster: the others will find out by themselves", "err", err)
+			m.config.Logger.Warn("could not deregister; other nodes will evict this one after its lease", "err", err)
 		}
 	}
 	m.view.Store(newView(m.config.Partitions))

@@ -75,7 +75,7 @@ func (n *NATS) join(ctx context.Context, self Peer, l *loop) (store, error) {
 	}
 	if n.Fresh {
 		if err := members.Purge(ctx); err != nil {
-			return nil, fmt.Errorf("forget the members of before: %w", err)
+			return nil, fmt.Errorf("clear old node records: %w", err)
 		}
 		l.post(func(d *decision, _ time.Duration) { d.fresh = true })
 	}
@@ -100,9 +100,9 @@ func (s *records) bucket(ctx context.Context, name string, wait time.Duration) (
 		end()
 		switch {
 		case errors.Is(err, jetstream.ErrStreamNotFound):
-			return nil, fmt.Errorf("%w: %s; `usher serve` installs them", ErrNoBuckets, name)
+			return nil, fmt.Errorf("%w: %s; `usher serve` creates them", ErrNoBuckets, name)
 		case err == nil && name == subject.BucketMembers && !stream.CachedInfo().Config.AllowMsgTTL:
-			return nil, fmt.Errorf("%w: %s does not let its records expire, which needs nats-server 2.11 (this one is %s); a start of `usher serve` on that puts it right",
+			return nil, fmt.Errorf("%w: %s has no record expiry, which needs a newer nats-server than %s; upgrade it and restart `usher serve`",
 				ErrNoBuckets, name, s.nc.ConnectedServerVersion())
 		case err == nil:
 			return stream, nil
@@ -189,7 +189,7 @@ func (s *records) tryEnter(ctx context.Context, self Peer, other *vigil) (uint64
 func (s *records) notEntered(ctx context.Context, last error) error {
 	cause := context.Cause(ctx)
 	if errors.Is(cause, ErrNameTaken) && errors.Is(last, errAlive) {
-		return fmt.Errorf("%w: %q; stop the other, or choose another name with --name", ErrNameTaken, s.name)
+		return fmt.Errorf("%w: %q; stop the other node, or choose another name with --name", ErrNameTaken, s.name)
 	}
 	if errors.Is(cause, ErrNameTaken) { // which is not what it was
 		cause = errNotStored
@@ -198,7 +198,7 @@ func (s *records) notEntered(ctx context.Context, last error) error {
 }
 
 // errNotStored says that a record could not be written in time.
-var errNotStored = errors.New("NATS has not stored its record; is there a leader, and may this user publish on $KV.usher_members.>?")
+var errNotStored = errors.New("NATS did not store the node's record; check that the bucket has a leader and that this user can publish on $KV.usher_members.>")
 
 // vigil watches over the record of another member of the same name, until it
 // is known to be dead. There may be nobody else to find that out.
@@ -214,7 +214,7 @@ type vigil struct {
 func (v *vigil) interrupt() { v.revision = 0 }
 
 // errAlive says that the other member may be alive.
-var errAlive = errors.New("the other member of this name is alive")
+var errAlive = errors.New("the other node with this name is alive")
 
 // look takes the record as its leader has it, nil for none. With no error it
 // may be overwritten if it is still at the expected revision.

@@ -196,7 +196,7 @@ func (s *records) evict(e evict) {
 		if err != nil {
 			return // it lives, or another was faster, or it is tried again
 		}
-		s.loop.log.Warn("member evicted", "member", e.name, "id", e.id)
+		s.loop.log.Warn("node evicted", "member", e.name, "id", e.id)
 		s.loop.post(func(d *decision, now time.Duration) { d.roster.see(now, entry{name: e.name, revision: revision}) })
 	})
 }

@@ -27,8 +27,8 @@ func silenceMax(lease time.Duration) time.Duration { return lease + lease/4 }
 
 // errReplaced and errGone say how a membership ended.
 var (
-	errGone     = errors.New("the others have evicted it, or its record has expired")
-	errReplaced = errors.New("another member of its name has taken its place")
+	errGone     = errors.New("it was evicted, or its record expired")
+	errReplaced = errors.New("another node with the same name replaced it")
 )
 
 // roster is who the members are, as one of them sees it, and whether that one
@@ -268,7 +268,7 @@ func (r *roster) admit(now time.Duration) bool {
 		r.met, r.metAt = true, now
 	}
 	if now-r.metAt >= r.patience {
-		r.fenced = fmt.Errorf("%w: this build has evaluation %d, and member %q has %d; stop those of the other evaluation before this one is started",
+		r.fenced = fmt.Errorf("%w: this build has evaluation %d, but node %q has %d; stop all nodes of the other version first",
 			ErrEvaluation, r.self.Evaluation, other.Name, other.Evaluation)
 	}
 	return false

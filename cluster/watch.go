@@ -191,7 +191,7 @@ func (m *memberRecords) entry(c change) (entry, bool) {
 	}
 	e.peer = decodePeer(c.data)
 	if e.peer == nil || e.peer.Name != name {
-		m.loop.log.Warn("a record among the members is not one of a member", "key", c.key, "revision", c.revision)
+		m.loop.log.Warn("ignoring an invalid node record", "key", c.key, "revision", c.revision)
 		return entry{}, false
 	}
 	return e, true

@@ -20,9 +20,9 @@ func TestEmbeddedTLS(t *testing.T) {
 	mustRun(t, append([]string{"publish", "u", `{"event": "E"}`}, ours...)...)
 	mustRun(t, append([]string{"doctor"}, ours...)...)
 	for remedy, args := range map[string][]string{
-		"--tls-ca names the authority":           {"--token", "secret"},
-		"--tls-cert and --tls-key this client's": {"--token", "secret", "--tls-ca", in("ca.pem")},
-		"other credentials: --token":             ours[4:],
+		"CA with --tls-ca":                      {"--token", "secret"},
+		"certificate, --tls-cert and --tls-key": {"--token", "secret", "--tls-ca", in("ca.pem")},
+		"authentication failed: pass --token":   ours[4:],
 	} {
 		code, _, said := run(t, append([]string{"publish", "u", `{"event": "E"}`, "--nats", n.url}, args...)...)
 		if code != 1 || !strings.Contains(said, remedy) {

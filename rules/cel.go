@@ -92,7 +92,7 @@ func (c *celCompiler) compile(text string) (*celTest, audience.Diagnostics) {
 	}
 	if out := checked.OutputType(); !out.IsExactType(cel.BoolType) && !out.IsExactType(cel.DynType) {
 		return nil, audience.Diagnostics{{
-			Message: fmt.Sprintf("where as a CEL expression must be true or false, but this is of type %s", cel.FormatCELType(out)),
+			Message: fmt.Sprintf("a CEL expression in where must be boolean, but this has type %s", cel.FormatCELType(out)),
 			Remedy:  "compare it, as in size(properties.items) > 0",
 		}}
 	}
@@ -125,10 +125,10 @@ func celDiagnostics(issues *cel.Issues) audience.Diagnostics {
 		if word, undeclared := strings.CutPrefix(e.Message, "undeclared reference to '"); undeclared {
 			word, _, _ = strings.Cut(word, "'")
 			d.Nearest = audience.NearestWord(word, []string{"properties", "context", "traits", "event"})
-			d.Remedy = "an expression sees properties, context, traits and event"
+			d.Remedy = "the available variables are properties, context, traits and event"
 		}
 		if strings.Contains(e.Message, "Syntax error") {
-			d.Remedy = "and is &&, or is ||, not is !; a name that is no plain word stands in brackets: properties['$url']"
+			d.Remedy = "use && for and, || for or, ! for not; put a name with special characters in brackets: properties['$url']"
 		}
 		out = append(out, d)
 	}
@@ -165,10 +165,10 @@ func celRefusals(root ast.Expr) audience.Diagnostics {
 func celRefusal(e ast.Expr) string {
 	switch e.Kind() {
 	case ast.StructKind:
-		return "messages such as " + audience.ClipWord(e.AsStruct().TypeName()) + " cannot be made"
+		return "message literals such as " + audience.ClipWord(e.AsStruct().TypeName()) + " are not supported"
 	case ast.MapKind:
 		// Their keys would be visited in an order of chance.
-		return "a map cannot be written out: in takes a list"
+		return "map literals are not supported: use a list with in"
 	case ast.CallKind:
 	default:
 		return ""
@@ -177,9 +177,9 @@ func celRefusal(e ast.Expr) string {
 	args := call.Args()
 	switch name := call.FunctionName(); {
 	case name == "matches" && (len(args) == 0 || args[len(args)-1].Kind() != ast.LiteralKind):
-		return "the pattern of matches must be written out"
+		return "the pattern of matches must be a literal"
 	case strings.HasPrefix(name, "get") && call.IsMemberFunction() && len(args) > 0:
-		return name + " takes no time zone here: it is in UTC"
+		return name + " accepts no time zone here: it uses UTC"
 	}
 	return ""
 }

@@ -162,7 +162,7 @@ func (e *Evaluator) Join(t *Transfer) *membership.Rejection {
 		return nil
 	}
 	return &membership.Rejection{Reason: membership.ReasonTooLarge, Detail: fmt.Sprintf(
-		"the user's traits would be more than %d bytes with all of %q's: %d are left out, %s", TraitsMax, t.From, len(left), strings.Join(left[:min(len(left), 5)], ", "))}
+		"the user's traits would exceed %d bytes with all of %q's: %d were dropped, %s", TraitsMax, t.From, len(left), strings.Join(left[:min(len(left), 5)], ", "))}
 }
 
 // joinConditions puts in what the conditions of the other remember.

@@ -63,7 +63,7 @@ func (rs *RuleSet) decodeInto(ev *Event, body string) *membership.Rejection {
 // topLevel reads the outermost object.
 func (x *extractor) topLevel() bool {
 	if x.sc.peek() != '{' {
-		return x.sc.fail(membership.ReasonNotJSON, "want an object")
+		return x.sc.fail(membership.ReasonNotJSON, "expected an object")
 	}
 	for ok := x.sc.open('}'); ok; ok = x.sc.more('}') {
 		name, named := x.sc.name()
@@ -75,7 +75,7 @@ func (x *extractor) topLevel() bool {
 		return false
 	}
 	if x.sc.peek(); x.sc.i < len(x.sc.s) {
-		return x.sc.fail(membership.ReasonNotJSON, "something follows the object")
+		return x.sc.fail(membership.ReasonNotJSON, "unexpected data after the object")
 	}
 	return true
 }
@@ -325,7 +325,7 @@ func (x *extractor) finishCall() bool {
 	case "alias":
 		x.ev.Call = audience.Alias
 	case "":
-		return x.reject(membership.ReasonUnknownType, "no type: want "+audience.OneOf("", audience.CallTypes(), "or"))
+		return x.reject(membership.ReasonUnknownType, "no type: expected "+audience.OneOf("", audience.CallTypes(), "or"))
 	default:
 		for _, word := range audience.CallTypes() {
 			if strings.EqualFold(word, x.callName) {
@@ -333,7 +333,7 @@ func (x *extractor) finishCall() bool {
 				return x.finishCall()
 			}
 		}
-		return x.reject(membership.ReasonUnknownType, "type "+strconv.Quote(audience.ClipWord(x.callName))+" is none of "+audience.OneOf(x.callName, audience.CallTypes(), "and"))
+		return x.reject(membership.ReasonUnknownType, "type "+strconv.Quote(audience.ClipWord(x.callName))+" is not one of "+audience.OneOf(x.callName, audience.CallTypes(), "and"))
 	}
 	return true
 }

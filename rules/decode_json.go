@@ -100,14 +100,14 @@ func (sc *scanner) name() (string, bool) {
 // nameSlow reads a name that is not plain, or stands apart from its colon.
 func (sc *scanner) nameSlow() (string, bool) {
 	if sc.peek() != '"' {
-		return "", sc.fail(membership.ReasonNotJSON, "want a name in quotes")
+		return "", sc.fail(membership.ReasonNotJSON, "expected a name in quotes")
 	}
 	name, ok := sc.text()
 	if !ok {
 		return "", false
 	}
 	if sc.peek() != ':' {
-		return "", sc.fail(membership.ReasonNotJSON, "want : after a name")
+		return "", sc.fail(membership.ReasonNotJSON, "expected : after a name")
 	}
 	sc.i++
 	return name, true
@@ -119,7 +119,7 @@ func (sc *scanner) failLiteral(start int) bool {
 	if strings.HasPrefix(rest, "NaN") || strings.HasPrefix(rest, "Infinity") {
 		return sc.fail(membership.ReasonBadNumber, "NaN or Infinity")
 	}
-	return sc.fail(membership.ReasonNotJSON, "want a value")
+	return sc.fail(membership.ReasonNotJSON, "expected a value")
 }
 
 // literal reads true, false or null.

@@ -37,7 +37,7 @@ func transcode(payload []byte) (string, *membership.Rejection) {
 		return "", rejection
 	}
 	if r.Len() > 0 {
-		return "", t.malformed("something follows the object")
+		return "", t.malformed("unexpected data after the object")
 	}
 	return string(t.out), nil
 }
@@ -51,7 +51,7 @@ func (t *transcoder) value() *membership.Rejection {
 	c, err := t.d.PeekCode()
 	switch {
 	case err != nil:
-		return t.malformed("ends early")
+		return t.malformed("unexpected end of data")
 	case msgpcode.IsFixedMap(c) || c == msgpcode.Map16 || c == msgpcode.Map32:
 		return t.object()
 	case msgpcode.IsFixedArray(c) || c == msgpcode.Array16 || c == msgpcode.Array32:
@@ -122,7 +122,7 @@ func (t *transcoder) object() *membership.Rejection {
 		}
 		c, err := t.d.PeekCode()
 		if err != nil || !msgpcode.IsString(c) && !msgpcode.IsBin(c) {
-			return t.malformed("want a name")
+			return t.malformed("expected a name")
 		}
 		if rejection := t.text(); rejection != nil {
 			return rejection
@@ -164,7 +164,7 @@ func (t *transcoder) list() *membership.Rejection {
 func (t *transcoder) text() *membership.Rejection {
 	n, err := t.d.DecodeBytesLen()
 	if err != nil || n < 0 || n > t.r.Len() {
-		return t.malformed("string longer than what is left")
+		return t.malformed("truncated string")
 	}
 	t.out = append(t.out, '"')
 	for range n {
@@ -187,7 +187,7 @@ func (t *transcoder) text() *membership.Rejection {
 func (t *transcoder) instant() *membership.Rejection {
 	id, n, err := t.d.DecodeExtHeader()
 	if err != nil || n < 0 || n > t.r.Len() {
-		return t.malformed("extension longer than what is left")
+		return t.malformed("truncated extension")
 	}
 	if id != timestampExtension || n != 4 && n != 8 && n != 12 {
 		return t.malformed("unknown extension")

@@ -381,7 +381,7 @@ func TestUnknownTypeNamesTheKnown(t *testing.T) {
 	for body, want := range map[string]string{
 		`{"userId":"u","type":"Identity"}`: `type "Identity" is none of identify, track, page, screen, group and alias`,
 		`{"userId":"u","type":"purchase"}`: `type "purchase" is none of track, page, screen, identify, group and alias`,
-		`{"userId":"u"}`:                   `no type: want track, page, screen, identify, group or alias`,
+		`{"userId":"u"}`:                   `no type: expected track, page, screen, identify, group or alias`,
 	} {
 		if _, err := rs.DecodeEvent([]byte(body), membership.JSON); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", body, err, want)

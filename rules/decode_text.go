@@ -55,7 +55,7 @@ func (sc *scanner) textSlow(start, i int) (string, bool) {
 		}
 	}
 	sc.i = len(sc.s)
-	return "", sc.fail(membership.ReasonNotJSON, "string without an end")
+	return "", sc.fail(membership.ReasonNotJSON, "unterminated string")
 }
 
 // escape appends the character that the escape at sc.i stands for. The result
@@ -65,7 +65,7 @@ func (sc *scanner) escape(buf []byte) []byte {
 		buf = make([]byte, 0, 16)
 	}
 	if sc.i+1 >= len(sc.s) {
-		sc.fail(membership.ReasonNotJSON, "string without an end")
+		sc.fail(membership.ReasonNotJSON, "unterminated string")
 		return buf
 	}
 	c := sc.s[sc.i+1]
@@ -84,7 +84,7 @@ func (sc *scanner) escape(buf []byte) []byte {
 func (sc *scanner) escapeUnicode(buf []byte) []byte {
 	r, ok := sc.hex4(sc.i)
 	if !ok {
-		sc.fail(membership.ReasonNotJSON, `want four hex digits after \u`)
+		sc.fail(membership.ReasonNotJSON, `expected four hex digits after \u`)
 		return buf
 	}
 	sc.i += 6

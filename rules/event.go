@@ -64,7 +64,7 @@ func (ev *Event) Others() (keys []membership.UserKey, refused *membership.Reject
 		return nil, nil
 	}
 	refuse := func(why string) {
-		refused = &membership.Rejection{Reason: membership.ReasonSignIn, Detail: why + ": nobody signs in by it"}
+		refused = &membership.Rejection{Reason: membership.ReasonSignIn, Detail: why + ": no identity is merged"}
 	}
 	if ev.noID != "" {
 		refuse(ev.noID + " is neither text nor a number")

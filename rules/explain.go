@@ -90,7 +90,7 @@ func (e *explainer) explain(c audience.Condition) membership.Explained {
 		x := e.explainLeaf(c)
 		x.Group, x.Of = "held", []membership.Explained{e.explain(c.Of)}
 		if x.Missing != "" && !x.Of[0].True {
-			x.Missing = "its condition first"
+			x.Missing = "its condition must be true first"
 		}
 		return x
 	}
@@ -167,7 +167,7 @@ func (e *explainer) explainLeaf(c audience.Condition) membership.Explained {
 	}
 	if l, ok := l.(interface{ comparison() comparison }); ok {
 		if v := valueOf(r.Observed); l.comparison().unread(&v) {
-			x.Unread = "it is no number or date"
+			x.Unread = "it is not a number or date"
 		}
 	}
 	if l, ok := l.(countingLeaf); ok {

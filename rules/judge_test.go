@@ -124,7 +124,7 @@ func TestJudgeOfTheUnknown(t *testing.T) {
 		"{at_least: {n: 2, of: [{event: X}, {bucket: {percent: 5}}, {time: {hour: 3}}]}}": true,
 		"{at_least: {n: 2, of: [{event: X}, {event: Y}, {time: {hour: 3}}]}}":             false,
 	} {
-		if got := judged(t, text); strings.Contains(got, "about whom nothing is known") != want || want != (got != "") {
+		if got := judged(t, text); strings.Contains(got, "users without any history") != want || want != (got != "") {
 			t.Errorf("%s: got %q, want that it says so: %v", text, got, want)
 		}
 	}
@@ -132,11 +132,11 @@ func TestJudgeOfTheUnknown(t *testing.T) {
 
 func TestJudgeFindsWhatIsSurelyNotMeant(t *testing.T) {
 	for text, want := range map[string]string{
-		"{all: [{trait: p, eq: a}, {none: [{event: X}]}]}":                                                "come in when their visit ends",
+		"{all: [{trait: p, eq: a}, {none: [{event: X}]}]}":                                                "enter when their session ends",
 		"{all: [{trait: p, eq: a}, {none: [{event: X, within: lifetime}]}]}":                              "",
 		"{all: [{trait: p, eq: a}, {not: {event: X, within: 10m}}]}":                                      "",
-		"{all: [{trait: p, eq: a}, {not: {event: X, within: {session: true, last: 1m}}}]}":                "come in when their visit ends",
-		"{all: [{trait: p, eq: a}, {not: {sequence: [{event: X}]}}]}":                                     "come in when their visit ends",
+		"{all: [{trait: p, eq: a}, {not: {event: X, within: {session: true, last: 1m}}}]}":                "enter when their session ends",
+		"{all: [{trait: p, eq: a}, {not: {sequence: [{event: X}]}}]}":                                     "enter when their session ends",
 		"{all: [{event: Y}, {none: [{event: X}]}]}":                                                       "",
 		"{all: [{session: pages, gte: 2}, {none: [{event: X}]}]}":                                         "",
 		"{all: [{sequence: [{event: Y}, {absent: Z, for: 5m}]}, {none: [{event: X}]}]}":                   "",
@@ -151,14 +151,14 @@ func TestJudgeFindsWhatIsSurelyNotMeant(t *testing.T) {
 		"{event: X, where: {properties.plan: pro}}":                                                       "write plan",
 		"{event: X, where: {id: 9007199254740993}}":                                                       "IEEE 754",
 		"{event: X, where: {id: 9007199254740991}}":                                                       "",
-		"{trait: p, between: [10, 5]}":                                                                    "between has its greater end first",
+		"{trait: p, between: [10, 5]}":                                                                    "bounds of between are reversed",
 		"{trait: p, between: [5, 5]}":                                                                     "",
 		"{bucket: {percent: 0.001}}":                                                                      "percent rounds to 0.00",
 		"{sum: p, of: X, gte: 4097, within: 1d}":                                                          "",
 		"{trait: p, in: []}":                                                                              "in of an empty list is never true",
 		"{trait: p, contains: \"\"}":                                                                      "contains of an empty text is true of every value",
-		"{sequence: [{event: X, within: 5m}, {event: Y}]}":                                                "first step has no step before it",
-		"{sequence: [{event: X}, {absent: Y, for: 45m}]}":                                                 "a visit ends after 30m",
+		"{sequence: [{event: X, within: 5m}, {event: Y}]}":                                                "no effect on the first step",
+		"{sequence: [{event: X}, {absent: Y, for: 45m}]}":                                                 "a session ends after 30m",
 		"{sequence: [{event: X}, {absent: Y, for: 45m}], lasts: 1d}":                                      "",
 	} {
 		if got := judged(t, text); want == "" && got != "" || !strings.Contains(got, want) {
@@ -173,7 +173,7 @@ func TestJudgeNotesHowExactASumIs(t *testing.T) {
 		t.Fatal(err)
 	}
 	found := Judge(defs, audience.SessionIdle)
-	if len(found) != 1 || !found[0].Note || found[0].Message != "the sum over 7d is exact up to 4096 events of one user; of more, the latest count" {
+	if len(found) != 1 || !found[0].Note || found[0].Message != "the sum over 7d is exact up to 4096 events per user; beyond that, only the latest count" {
 		t.Errorf("got %v", found)
 	}
 }

@@ -255,7 +255,7 @@ func (sg *sighting) failure() audience.Diagnostic {
 	bare := audience.Match{Call: sg.match.Call, Names: sg.match.Names}
 	return audience.Diagnostic{
 		Place:   sg.match.CELAt,
-		Message: fmt.Sprintf("where fails on %d of %d recorded %s, and is false of them: it cannot compare or convert a value", sg.failed, sg.named, bare.Label()),
+		Message: fmt.Sprintf("where fails on %d of %d recorded %s, and is false for them: it cannot compare or convert a value", sg.failed, sg.named, bare.Label()),
 		Remedy:  sg.strange.String() + "; double(x) reads a number that came as text",
 	}
 }
@@ -329,7 +329,7 @@ func (s *Sightings) unnamed(m *audience.Match) audience.Diagnostic {
 		d.Nearest = audience.NearestWord(m.Names[0], names)
 	}
 	if d.Nearest == "" {
-		d.Remedy = "send it, or take the condition out"
+		d.Remedy = "send it, or remove the condition"
 	}
 	return d
 }
@@ -362,7 +362,7 @@ func (sg *sighting) findings() audience.Diagnostics {
 	}
 	if len(ds) == 0 && sg.failed < sg.named {
 		ds = append(ds, audience.Diagnostic{Place: sg.match.Place, Message: fmt.Sprintf("none of %d recorded events is %s", sg.named, sg.match.Label()),
-			Remedy: "change what it compares, or take the condition out"})
+			Remedy: "change the comparison, or remove the condition"})
 	}
 	if sg.failed > 0 {
 		ds = append(ds, sg.failure())

@@ -54,12 +54,12 @@ when:
 everyone: true
 `
 
-const sightedFindings = `a.yaml:5:52: price of event Product Viewed: 1 of 3 recorded values cannot be compared, being no number or date
-  recorded are "1,200"
+const sightedFindings = `a.yaml:5:52: price of event Product Viewed: 1 of 3 recorded values cannot be compared because they are not numbers or dates
+  recorded values: "1,200"
 a.yaml:6:39: no recorded event Product Viewed has brand = asus
-  recorded are "acer"
+  recorded values: "acer"
 a.yaml:7:39: no recorded event Product Viewed has context.device.type = phone
-  recorded are "desk"
+  recorded values: "desk"
 a.yaml:8:7: the log has no event Prodct Viewed
   did you mean "Product Viewed"?
 a.yaml:12:27: the log has no event Login
@@ -69,50 +69,50 @@ a.yaml:13:110: the log has no event Order Cancelled
 a.yaml:15:7: no recorded message has the trait pln
   did you mean "plan"?
 a.yaml:16:7: no recorded message has the trait address.city
-  recorded are address, born, plan, visits
+  recorded values: address, born, plan, visits
 a.yaml:18:38: no recorded event Product Viewed has properties.prise
   did you mean "price"?
   the expression fails without it, and is false
 a.yaml:19:7: none of 3 recorded events is event Product Viewed where properties.price > 300.0
   change what it compares, or take the condition out
-a.yaml:19:38: where fails on 1 of 3 recorded event Product Viewed, and is false of them: it cannot compare or convert a value
-  recorded are properties.price "1,200"; double(x) reads a number that came as text
-a.yaml:20:38: where fails on 1 of 3 recorded event Product Viewed, and is false of them: it cannot compare or convert a value
-  recorded are properties.price "1,200"; double(x) reads a number that came as text
+a.yaml:19:38: where fails on 1 of 3 recorded event Product Viewed, and is false for them: it cannot compare or convert a value
+  recorded values: properties.price "1,200"; double(x) reads a number that came as text
+a.yaml:20:38: where fails on 1 of 3 recorded event Product Viewed, and is false for them: it cannot compare or convert a value
+  recorded values: properties.price "1,200"; double(x) reads a number that came as text
 a.yaml:21:39: no recorded event Product Viewed has brnd
   did you mean "brand"?
 a.yaml:22:7: no recorded message has the trait plan in [Pro, free]
-  recorded are "pro"
+  recorded values: "pro"
 a.yaml:24:7: no recorded event has context device.type = desktop
-  recorded are "desk"
+  recorded values: "desk"
 a.yaml:26:7: no recorded event has context app.name
   send it, or take the condition out
 a.yaml:27:7: no recorded event has the session's campaign.source
   send it, or take the condition out
-a.yaml:29:36: price of event Product *: 1 of 3 recorded values cannot be compared, being no number or date
-  recorded are "1,200"
+a.yaml:29:36: price of event Product *: 1 of 3 recorded values cannot be compared because they are not numbers or dates
+  recorded values: "1,200"
 a.yaml:30:7: the log has no event Products *
   send it, or take the condition out
 a.yaml:31:7: no recorded event Product Viewed has prise
   did you mean "price"?
-a.yaml:32:7: price of event Product Viewed: 1 of 3 recorded values cannot be compared, being no number or date
-  recorded are "1,200"
+a.yaml:32:7: price of event Product Viewed: 1 of 3 recorded values cannot be compared because they are not numbers or dates
+  recorded values: "1,200"
 a.yaml:33:7: no recorded event Product Viewed has brand as a number
-  recorded are "acer"
-a.yaml:35:7: price of event Product Viewed: 1 of 3 recorded values cannot be compared, being no number or date
-  recorded are "1,200"
+  recorded values: "acer"
+a.yaml:35:7: price of event Product Viewed: 1 of 3 recorded values cannot be compared because they are not numbers or dates
+  recorded values: "1,200"
 a.yaml:36:7: no recorded event Product Viewed has brand = asus
-  recorded are "acer"
-a.yaml:38:7: the trait born: 1 of 2 recorded values cannot be compared, being no number or date
-  recorded are "31.12.1999"
-a.yaml:39:7: the trait visits: 1 of 2 recorded values cannot be compared, being no number or date
-  recorded are "many"
-a.yaml:40:7: context app.built: 1 of 1 recorded values cannot be compared, being no number or date
-  recorded are "today"
-a.yaml:41:38: where fails on 1 of 3 recorded event Product Viewed, and is false of them: it cannot compare or convert a value
-  recorded are properties.price "1,200"; double(x) reads a number that came as text
-a.yaml:42:38: where fails on 3 of 3 recorded event Product Viewed, and is false of them: it cannot compare or convert a value
-  recorded are properties.brand "acer"; double(x) reads a number that came as text
+  recorded values: "acer"
+a.yaml:38:7: the trait born: 1 of 2 recorded values cannot be compared because they are not numbers or dates
+  recorded values: "31.12.1999"
+a.yaml:39:7: the trait visits: 1 of 2 recorded values cannot be compared because they are not numbers or dates
+  recorded values: "many"
+a.yaml:40:7: context app.built: 1 of 1 recorded values cannot be compared because they are not numbers or dates
+  recorded values: "today"
+a.yaml:41:38: where fails on 1 of 3 recorded event Product Viewed, and is false for them: it cannot compare or convert a value
+  recorded values: properties.price "1,200"; double(x) reads a number that came as text
+a.yaml:42:38: where fails on 3 of 3 recorded event Product Viewed, and is false for them: it cannot compare or convert a value
+  recorded values: properties.brand "acer"; double(x) reads a number that came as text
 a.yaml:43:41: no recorded event Checkout Started has items.sku: items is a list, and no path steps into one
   send the value by itself, or ask with an expression: where: 'properties.items.exists(x, x.sku == ...)'`
 

@@ -140,7 +140,7 @@ func (s *samples) add(of string, x *value) {
 }
 
 func (s *samples) String() string {
-	text := "recorded are " + strings.Join(s.texts, ", ")
+	text := "recorded values: " + strings.Join(s.texts, ", ")
 	if s.more {
 		text += " and others"
 	}
@@ -155,7 +155,7 @@ func (v *sightedValue) unreadFinding(of string) audience.Diagnostic {
 	}
 	return audience.Diagnostic{
 		Place:   v.of.Place,
-		Message: fmt.Sprintf("%s%s%s: %d of %d recorded values cannot be compared, being no number or date", v.what, v.of.Path, of, v.unread, v.found),
+		Message: fmt.Sprintf("%s%s%s: %d of %d recorded values cannot be compared because they are not numbers or dates", v.what, v.of.Path, of, v.unread, v.found),
 		Remedy:  v.strange.String(),
 	}
 }
@@ -174,10 +174,10 @@ func (v *sightedValue) finding(of string, names []string) (audience.Diagnostic, 
 	}
 	d.Message = fmt.Sprintf("no recorded %s has %s%s", of, v.what, v.of.Path)
 	if v.list != "" {
-		d.Message += fmt.Sprintf(": %s is a list, and no path steps into one", v.list)
-		d.Remedy = "send the value by itself"
+		d.Message += fmt.Sprintf(": %s is a list, and paths do not enter lists", v.list)
+		d.Remedy = "send the value as its own property"
 		if at := v.paths[0]; at.top != "" {
-			d.Remedy += fmt.Sprintf(", or ask with an expression: where: '%s.%s.exists(x, x.%s == ...)'", at.top, v.list, strings.TrimPrefix(at.rest, v.list+"."))
+			d.Remedy += fmt.Sprintf(", or use an expression: where: '%s.%s.exists(x, x.%s == ...)'", at.top, v.list, strings.TrimPrefix(at.rest, v.list+"."))
 		}
 		return d, true
 	}
@@ -188,9 +188,9 @@ func (v *sightedValue) finding(of string, names []string) (audience.Diagnostic, 
 	switch {
 	case d.Nearest != "":
 	case len(names) == 0:
-		d.Remedy = "send it, or take the condition out"
+		d.Remedy = "send it, or remove the condition"
 	default:
-		d.Remedy = "recorded are " + strings.Join(names[:min(len(names), 2*sightedSamplesMax)], ", ")
+		d.Remedy = "recorded values: " + strings.Join(names[:min(len(names), 2*sightedSamplesMax)], ", ")
 	}
 	return d, true
 }

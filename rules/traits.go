@@ -80,7 +80,7 @@ func (ts Traits) merge(update map[string]any, p place, public bool) (Traits, *me
 	out = append(out, ts...)
 	if out = out.bounded(public); out == nil {
 		return nil, &membership.Rejection{Reason: membership.ReasonTooLarge,
-			Detail: "the user's traits would be more than " + strconv.Itoa(TraitsMax) + " bytes"}
+			Detail: "the user's traits would exceed " + strconv.Itoa(TraitsMax) + " bytes"}
 	}
 	return slices.Clip(out), nil
 }

@@ -20,9 +20,9 @@ func (r *reading) lack() string {
 	case r.path == "":
 		return "where failed on a value"
 	case r.date:
-		return r.path + " was no date"
+		return r.path + " was not a date"
 	}
-	return r.path + " was no number"
+	return r.path + " was not a number"
 }
 
 // numberReadings numbers the readings and tells each condition those of its

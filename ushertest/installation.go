@@ -116,7 +116,7 @@ func (i *Installation) Apply(definitions string) {
 		i.t.Fatal(err)
 	}
 	if _, err := node.AwaitRevision(ctx, i.Node.Conn().NATS(), change.Revision); err != nil {
-		i.t.Fatalf("revision %d is not in force: %v", change.Revision, err)
+		i.t.Fatalf("revision %d is not active: %v", change.Revision, err)
 	}
 }
 

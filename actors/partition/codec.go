@@ -142,17 +142,17 @@ func (d *decoder) fail(err error) {
 
 func (d *decoder) head() *Snapshot {
 	if n := d.arrayLen(); n != snapshotFields && d.err == nil {
-		d.fail(fmt.Errorf("%d fields, want %d", n, snapshotFields))
+		d.fail(fmt.Errorf("%d fields, expected %d", n, snapshotFields))
 	}
 	if v := d.int(); v != snapshotVersion && d.err == nil {
-		d.fail(fmt.Errorf("version %d, want %d", v, snapshotVersion))
+		d.fail(fmt.Errorf("version %d, expected %d", v, snapshotVersion))
 	}
 	return &Snapshot{Evaluation: int(d.int()), Next: d.int(), Revision: d.uint(), Silent: d.int()}
 }
 
 func (d *decoder) register() Register {
 	if n := d.arrayLen(); n != registerFields && d.err == nil {
-		d.fail(fmt.Errorf("register of %d fields, want %d", n, registerFields))
+		d.fail(fmt.Errorf("register of %d fields, expected %d", n, registerFields))
 	}
 	r := Register{Audience: membership.AudienceKey(d.string()), Shadow: d.bool(), Sequence: d.uint(), N: d.uint()}
 	kind := d.uint()

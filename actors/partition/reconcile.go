@@ -220,6 +220,6 @@ func (m *Machine) noteDifference(e *entry, r *register) {
 	}
 	m.emit(Alarm{
 		Kind: RegisterDiffered, Key: e.key, Seq: r.Sequence,
-		Detail: fmt.Sprintf("audience %s: after a loss the register said %s, and the session %s", r.Audience, r.last(), r.decided),
+		Detail: fmt.Sprintf("audience %s: after data loss the stored membership was %s, but the user state was %s", r.Audience, r.last(), r.decided),
 	})
 }

@@ -259,7 +259,7 @@ func (m *Machine) lostBehind(e *entry, r *register, last Register) bool {
 	m.noteLoss()
 	m.emit(Alarm{
 		Kind: TransitionsLost, Key: e.key, Seq: r.Sequence,
-		Detail: fmt.Sprintf("the register of %s no longer holds what was stored in it", r.Audience),
+		Detail: fmt.Sprintf("the membership record of %s lost stored data", r.Audience),
 	})
 	if m.caught && m.reconciliation == nil {
 		m.emit(LossNoticed{})

@@ -102,7 +102,7 @@ func (m *Machine) newReplay(plan *rules.Replay, set *rules.RuleSet, reach rules.
 	}
 	for _, span := range plan.Spans {
 		if reach.Keep > 0 && span > reach.Keep && span != rules.Everything {
-			r.short = fmt.Sprintf("it asks for %s of the log, which keeps %s", span, reach.Keep)
+			r.short = fmt.Sprintf("it requests %s of the log, but the retention is %s", span, reach.Keep)
 		}
 	}
 	return r
@@ -178,7 +178,7 @@ func (m *Machine) onRangeRead(in RangeRead) {
 func (m *Machine) endReplay() {
 	r := m.replay
 	if r.seq == 0 && r.first >= r.f.at.seq && r.first > 1 && r.plan.Spans[0] != rules.Everything {
-		r.short = "the log no longer holds anything before it"
+		r.short = "the log holds no earlier messages"
 	}
 	m.sayShort()
 	r.phase = endingSessions
@@ -194,7 +194,7 @@ func (m *Machine) sayShort() {
 	r.alarmed = true
 	m.emit(Alarm{
 		Kind: BackfillShort, Seq: r.f.at.seq,
-		Detail: fmt.Sprintf("the backfill of revision %d holds less than it asks for: %s", r.set.Revision(), r.short),
+		Detail: fmt.Sprintf("the backfill of revision %d is incomplete: %s", r.set.Revision(), r.short),
 	})
 }
 
@@ -209,7 +209,7 @@ func (m *Machine) replayMessage(msg *Message, first uint64) {
 		return
 	}
 	if msg.Seq == first && first > 1 && at > r.reach.Since(longest) && r.short == "" && longest != rules.Everything {
-		r.short = "the log reaches back to " + membership.FormatTime(at)
+		r.short = "the log starts at " + membership.FormatTime(at)
 	}
 	r.logTime = at
 	if msg.Kind == RulesMessage {

@@ -109,7 +109,7 @@ func (m *Machine) onLogOpened(in LogOpened) {
 	}
 	m.suspect(Alarm{
 		Kind: LogTailLost, Seq: m.read.seq,
-		Detail: fmt.Sprintf("the message at sequence %d is missing or another; reading goes on by time after %s",
+		Detail: fmt.Sprintf("the message at sequence %d is missing or different; resuming by time after %s",
 			m.read.seq, membership.FormatTime(m.read.raw/1e6)),
 	})
 }

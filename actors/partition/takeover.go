@@ -61,7 +61,7 @@ func (m *Machine) onTransitionChecked(in TransitionChecked) {
 		if !in.Removed { // else a register that holds less than it should tells of the loss
 			m.emit(Alarm{
 				Kind: TransitionsLost, Seq: m.last.Sequence,
-				Detail: "the transitions stream no longer holds the last acknowledged transition; registers are read again",
+				Detail: "TRANSITIONS no longer holds the last acknowledged transition; rereading membership records",
 			})
 		}
 		m.last = StoredTransition{}

@@ -61,7 +61,7 @@ func EncodeTransfer(t *Transfer) []byte {
 func DecodeTransfer(payload []byte) (*Transfer, error) {
 	d := decoder{Decoder: msgpack.NewDecoder(bytes.NewReader(payload))}
 	if n := d.arrayLen(); n != 5 {
-		d.fail(fmt.Errorf("%d fields, want 5", n))
+		d.fail(fmt.Errorf("%d fields, expected 5", n))
 	}
 	t := &Transfer{Sender: int(d.int())}
 	t.Position = membership.Position{At: d.int(), Seq: d.uint(), Order: int(d.int())}
@@ -272,7 +272,7 @@ func (m *Machine) noteStuck() {
 		}
 		if s.rounds++; s.rounds == stuckRounds {
 			m.emit(Alarm{Kind: TransfersStuck, Seq: s.queue[0].f.at.seq,
-				Detail: fmt.Sprintf("the log of partition %d takes no transfers: %d wait, and this partition's checkpoint with them", to, len(s.queue))})
+				Detail: fmt.Sprintf("the log of partition %d rejects transfers: %d are waiting and block this partition's checkpoint", to, len(s.queue))})
 		}
 	}
 }

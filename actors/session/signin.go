@@ -313,7 +313,7 @@ func (st *step) link(l rules.Link) {
 	}
 	if l.Public && s.userID != "" {
 		st.left = &membership.Rejection{Reason: membership.ReasonSignIn, Detail: fmt.Sprintf(
-			"a call with a public key names %q, who is a user, as an earlier id of %q: only a server may rename users", s.key, l.User)}
+			"a call with a public key cannot merge the user %q into %q: renaming a user requires a server key", s.key, l.User)}
 		return
 	}
 	if l.Rank = l.At; l.At < before.rank {

@@ -250,7 +250,7 @@ func TestTooManyTraits(t *testing.T) {
 	if len(joined.Transitions) != 1 {
 		t.Errorf("got %v, want an entry by what was set last", joined.Transitions)
 	}
-	if joined.Left == nil || joined.Left.Reason != membership.ReasonTooLarge || !strings.Contains(joined.Left.Detail, `1 are left out, "about"`) {
+	if joined.Left == nil || joined.Left.Reason != membership.ReasonTooLarge || !strings.Contains(joined.Left.Detail, `1 were dropped, "about"`) {
 		t.Errorf("got %v, want that one trait is left out", joined.Left)
 	}
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // ErrStrange is returned for a data directory that has files and no data of a server.
-var ErrStrange = errors.New("there are files in this directory, and no installation")
+var ErrStrange = errors.New("the directory is not empty and holds no installation")
 
 // lockFile is in every data directory.
 const lockFile = "usher.lock"
@@ -34,7 +34,7 @@ func checkFolder(dir string) error {
 	}
 	for _, e := range entries {
 		if name := e.Name(); name != lockFile && name != "lost+found" { // the latter is in the root of a volume
-			return fmt.Errorf("%w (%s is there): a new installation begins only in an empty directory, or one that does not exist; give one with --data, or the directory of the installation that was meant",
+			return fmt.Errorf("%w (found %s): pass --data with an empty or new directory, or with an existing installation's",
 				ErrStrange, name)
 		}
 	}

@@ -24,7 +24,7 @@ func takeLock(path string) (*lock, error) {
 		owner, _ := os.ReadFile(path)
 		_ = f.Close()
 		if errors.Is(err, syscall.EWOULDBLOCK) {
-			return nil, fmt.Errorf("%w (pid %s): stop it, or give another directory with --data", ErrInUse, owner)
+			return nil, fmt.Errorf("%w (pid %s): stop it, or pass another directory with --data", ErrInUse, owner)
 		}
 		return nil, fmt.Errorf("lock %s: %w", path, err)
 	}

@@ -88,7 +88,7 @@ func (r *roles) admit(s *server.Server, c *Config) error {
 			u.Username = cmp.Or(c.User, operatorUser)
 		}
 		if r.users[u.Username] != nil {
-			return fmt.Errorf("user %q: the name is another role's", u.Username)
+			return fmt.Errorf("user %q: the name is reserved for another role", u.Username)
 		}
 		r.users[u.Username] = u
 	}

@@ -23,7 +23,7 @@ var (
 	ErrInUse = errors.New("another process uses this data directory")
 	// ErrExposed is returned when the server would listen beyond this machine
 	// without authentication and TLS.
-	ErrExposed = errors.New("listening beyond this machine needs authentication and TLS")
+	ErrExposed = errors.New("listening on a non-loopback address requires authentication and TLS")
 )
 
 const (
@@ -87,13 +87,13 @@ type Config struct {
 
 func (c *Config) validate() error {
 	if c.Data == "" {
-		return errors.New("data directory: none given")
+		return errors.New("no data directory is set")
 	}
 	if c.Partitions == 0 {
 		c.Partitions = 16
 	}
 	if c.Partitions < 0 || c.Partitions > subject.PartitionsMax {
-		return fmt.Errorf("%d partitions: want 1 to %d", c.Partitions, subject.PartitionsMax)
+		return fmt.Errorf("%d partitions: expected 1 to %d", c.Partitions, subject.PartitionsMax)
 	}
 	if c.PayloadMax == 0 {
 		c.PayloadMax = payloadMax
@@ -105,7 +105,7 @@ func (c *Config) validate() error {
 		return errors.New("TLS needs both a certificate and its key")
 	}
 	if c.TLSCA != "" && c.TLSCert == "" {
-		return errors.New("verifying clients needs TLS: give a certificate and its key too")
+		return errors.New("verifying clients requires TLS: also pass a certificate and its key")
 	}
 	if c.User != "" && c.Password == "" {
 		return fmt.Errorf("user %q: no password given", c.User)
@@ -132,7 +132,7 @@ func (c *Config) checkExposure() error {
 		return nil
 	}
 	if (c.User == "" && c.Token == "") || c.TLSCert == "" {
-		return fmt.Errorf("%w: %q is reachable from other machines; give a token or a user and password, and a TLS certificate and key, or listen on 127.0.0.1", ErrExposed, c.Listen)
+		return fmt.Errorf("%w: %q is reachable from other machines; set a token or a user and password, and a TLS certificate and key, or listen on 127.0.0.1", ErrExposed, c.Listen)
 	}
 	return nil
 }
@@ -234,7 +234,7 @@ func ready(s *server.Server, fatal <-chan string) error {
 		default:
 		}
 	}
-	return fmt.Errorf("not ready after %v: is the directory writable? The log says more", readyMax)
+	return fmt.Errorf("not ready after %v: check that the directory is writable, and see the log", readyMax)
 }
 
 // ClientURL is where clients connect. It is of no use when Listen was empty.
@@ -300,7 +300,7 @@ func connectionsMax(files, partitions int, elsewhere float64) int {
 func (c *Config) listen(opts *server.Options) error {
 	host, port, err := net.SplitHostPort(c.Listen)
 	if err != nil {
-		return fmt.Errorf("listen address %q: want host:port, such as 127.0.0.1:4222", c.Listen)
+		return fmt.Errorf("listen address %q: expected host:port, such as 127.0.0.1:4222", c.Listen)
 	}
 	if err := c.checkExposure(); err != nil {
 		return err

@@ -53,7 +53,7 @@ type services struct {
 type answerFunc func(ctx context.Context, body []byte) (any, error)
 
 // errRequest is returned for a request that cannot be read.
-var errRequest = errors.New("the request cannot be read")
+var errRequest = errors.New("invalid request")
 
 // startServices begins to answer, until stop.
 func startServices(n *Node) (*services, error) {
@@ -142,7 +142,7 @@ func (s *services) begin(slots chan struct{}, run func(context.Context)) {
 
 func (s *services) answered(subject string, err error) {
 	if err != nil {
-		s.log.Warn("request not answered", "subject", subject, "err", err)
+		s.log.Warn("could not send a response", "subject", subject, "err", err)
 	}
 }
 

@@ -25,10 +25,10 @@ type keyRequest struct {
 
 var (
 	// ErrNobody is returned when no node takes requests on the server.
-	ErrNobody = errors.New("no node of Usher is there to answer")
+	ErrNobody = errors.New("no Usher node is running")
 	// ErrNoAnswer is returned when some node takes a request and none answers
 	// it in time.
-	ErrNoAnswer = errors.New("no node has answered in time")
+	ErrNoAnswer = errors.New("no node responded in time")
 )
 
 // Inspect returns what is known of a person. While the partition changes hands
@@ -58,7 +58,7 @@ func ExplainMore(ctx context.Context, nc *nats.Conn, q past.Question) (*membersh
 	}
 	x, err := ask[membership.Explanation](ctx, nc, subject.RequestExplain, q, p)
 	if err == nil && q.At > 0 && x.At != q.At {
-		err = fmt.Errorf("%s: a node of an earlier version answered, which knows of the present only", subject.RequestExplain)
+		err = fmt.Errorf("%s: the responding node is too old to explain a past time", subject.RequestExplain)
 	}
 	return x, err
 }
@@ -172,7 +172,7 @@ func ask[A any](ctx context.Context, nc *nats.Conn, on string, request any, p pa
 	}
 	answer := new(A)
 	if err := json.Unmarshal(m.Data, answer); err != nil {
-		return nil, fmt.Errorf("%s: the answer cannot be read: %w", on, err)
+		return nil, fmt.Errorf("%s: invalid response: %w", on, err)
 	}
 	return answer, nil
 }

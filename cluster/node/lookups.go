@@ -17,17 +17,17 @@ import (
 // /v1/openapi.json.
 func lookups(mux *http.ServeMux, n *Node) huma.API {
 	c := huma.DefaultConfig("Usher", "1")
-	c.Info.Description = "Who is in which audience. Any node answers for the whole installation."
+	c.Info.Description = "Membership look-ups and queries. Any node responds for the whole installation."
 	c.OpenAPIPath, c.DocsPath, c.SchemasPath = "/v1/openapi", "", ""
 	c.CreateHooks = nil // they add fields to answers that say where their schema is
 	c.Components.SecuritySchemes = securitySchemes()
 	c.OnAddOperation = append(c.OnAddOperation, describeAccess)
 	api := humago.New(mux, c)
-	huma.Register(api, lookup("count-audiences", "/v1/audiences", "How many people are in each audience"),
+	huma.Register(api, lookup("count-audiences", "/v1/audiences", "Count the members of all audiences"),
 		func(ctx context.Context, _ *struct{}) (*answer[AllCounts], error) {
 			return answered[AllCounts](ctx, n, membersRequest{})
 		})
-	huma.Register(api, lookup("count-members", "/v1/audiences/{audience}", "How many people are in an audience"),
+	huma.Register(api, lookup("count-members", "/v1/audiences/{audience}", "Count the members of an audience"),
 		func(ctx context.Context, in *audiencePath) (*answer[audienceCount], error) {
 			page, err := answered[MembersPage](ctx, n, membersRequest{Audience: in.Audience, Limit: -1})
 			if err != nil {
@@ -35,11 +35,11 @@ func lookups(mux *http.ServeMux, n *Node) huma.API {
 			}
 			return &answer[audienceCount]{audienceCount{Audience: in.Audience, Count: page.Body.Count}}, nil
 		})
-	huma.Register(api, lookup("list-members", "/v1/audiences/{audience}/members", "The members of an audience, in pages"),
+	huma.Register(api, lookup("list-members", "/v1/audiences/{audience}/members", "List the members of an audience"),
 		func(ctx context.Context, in *pagePath) (*answer[MembersPage], error) {
 			return answered[MembersPage](ctx, n, membersRequest{Audience: in.Audience, After: in.After, Limit: in.Limit})
 		})
-	huma.Register(api, lookup("is-member", "/v1/audiences/{audience}/members/{key}", "Whether somebody is in an audience"),
+	huma.Register(api, lookup("is-member", "/v1/audiences/{audience}/members/{key}", "Check whether a user is in an audience"),
 		func(ctx context.Context, in *memberPath) (*answer[MemberAnswer], error) {
 			return answered[MemberAnswer](ctx, n, membersRequest{Audience: in.Audience, Key: in.Key})
 		})
@@ -67,13 +67,13 @@ type audiencePath struct {
 
 type pagePath struct {
 	Audience membership.AudienceKey `path:"audience"`
-	After    membership.UserKey     `query:"after" doc:"the page begins behind this key: next of the page before"`
+	After    membership.UserKey     `query:"after" doc:"cursor: the next field of the previous page"`
 	Limit    int                    `query:"limit" minimum:"1" maximum:"500" default:"500"`
 }
 
 type memberPath struct {
 	Audience membership.AudienceKey `path:"audience"`
-	Key      membership.UserKey     `path:"key" doc:"the user id, or the anonymous id while there is none"`
+	Key      membership.UserKey     `path:"key" doc:"the user id, or the anonymous id of an unidentified visitor"`
 }
 
 // momentMax is how long a look-up waits for partitions that change hands.

@@ -39,11 +39,11 @@ func (n *Node) keepReconciled(ctx context.Context, stored *bus.Extent) {
 		}
 		ended, err := Reconcile(ctx, n.conn.NATS())
 		if err != nil && ctx.Err() == nil {
-			n.log.Warn("streams have lost something, and not all registers could be compared with the sessions: `usher reconcile` does it again", "err", err)
+			n.log.Warn("data loss detected, and reconciliation did not finish: run `usher reconcile`", "err", err)
 			continue
 		}
 		if ended > 0 { // else they were removed on purpose
-			n.log.Info("streams have lost something: all registers were compared with the sessions", "mended", ended)
+			n.log.Info("data loss detected; all memberships were reconciled", "mended", ended)
 		}
 	}
 }

@@ -104,7 +104,7 @@ func (n *Node) rejoin(ctx context.Context, cause error) error {
 	}
 	for {
 		n.leave(ctx)
-		n.log.Warn("coming back as a new member", "cause", cause, "after", n.restPause.String(), "times", n.rejoins.Load())
+		n.log.Warn("rejoining the cluster", "cause", cause, "after", n.restPause.String(), "times", n.rejoins.Load())
 		select {
 		case <-time.After(n.restPause):
 		case <-ctx.Done():
@@ -112,7 +112,7 @@ func (n *Node) rejoin(ctx context.Context, cause error) error {
 		}
 		switch cause = n.join(ctx); {
 		case cause == nil:
-			n.log.Info("member again", "member", n.config.Name)
+			n.log.Info("rejoined the cluster", "member", n.config.Name)
 			return nil
 		case errors.Is(cause, cluster.ErrEvaluation): // another build has taken over meanwhile
 			return cause
@@ -133,7 +133,7 @@ func (n *Node) leave(ctx context.Context) {
 		n.restPause = restMin
 	}
 	if err := m.actors.Drain(ctx); err != nil {
-		n.log.Warn("the lost membership ends badly", "err", err)
+		n.log.Warn("could not clean up after losing cluster membership", "err", err)
 	}
 	m.close()
 }

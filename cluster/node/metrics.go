@@ -105,10 +105,10 @@ func newStatusCollector(status func() nodeStatus) *statusCollector {
 		owned:      describe("partition_owned", "1 if this node runs the partition, else 0.", "partition"),
 		members:    describe("members", "Nodes that are members of the cluster, as this node sees them.", "state"),
 		checkpoint: describe("partition_checkpoint_age_seconds", "Time since this node saved the partition's checkpoint.", "partition"),
-		alarms:     describe("alarms_total", "Things that should not happen and were survived, by kind.", "kind"),
-		rejected:   describe("rejected_total", "Messages that could not be used and were stored as such, by reason.", "reason"),
-		inAudience: describe("audience_members", "People who are in the audience, of this node's partitions.", "audience"),
-		moves:      describe("audience_transitions_total", "Entries into the audience and exits from it that this node has stored.", "audience", "type"),
+		alarms:     describe("alarms_total", "Faults that a partition survived, by kind.", "kind"),
+		rejected:   describe("rejected_total", "Messages stored in REJECTED, by reason.", "reason"),
+		inAudience: describe("audience_members", "Members of the audience in this node's partitions.", "audience"),
+		moves:      describe("audience_transitions_total", "Entries and exits stored by this node, by audience.", "audience", "type"),
 		nodes:      nodeMetrics(), parts: partitionMetrics(),
 	}
 }
@@ -120,7 +120,7 @@ func describe(name, help string, labels ...string) *prometheus.Desc {
 // buildMetric says which program runs, as is the custom, in labels.
 func buildMetric() prometheus.Metric {
 	v := ThisBuild()
-	desc := describe("build_info", "1, with the build of the program in labels; evaluation is alike for builds that decide alike.",
+	desc := describe("build_info", "Always 1; the labels give the build and its evaluation version.",
 		"version", "commit", "goversion", "evaluation")
 	return prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, 1, v.Version, v.Commit, v.Go, strconv.Itoa(v.Evaluation))
 }
@@ -136,17 +136,17 @@ func nodeMetrics() []numberOf[nodeStatus] {
 	return []numberOf[nodeStatus]{
 		gauge("ready", "1 while every partition of the node is caught up with its log.", func(s s) float64 { return oneIf(s.Ready) }),
 		gauge("nats_connected", "1 while the node is connected to NATS.", func(s s) float64 { return oneIf(s.connected) }),
-		counter("nats_reconnects_total", "Connections to NATS made again after one was lost.", func(s s) float64 { return float64(s.reconnects) }),
-		gauge("nats_clock_ahead_seconds", "By how much the clock of the NATS servers is ahead of this machine's.", func(s s) float64 { return s.ahead.Seconds() }),
-		gauge("partitions_unowned", "Partitions that have no owner by the record that this node sees.", func(s s) float64 { return float64(s.unowned) }),
-		gauge("lease_remaining_seconds", "Time for which the node's lease is valid without another heartbeat; 0 if it is no member.", func(s s) float64 { return s.leaseLeft.Seconds() }),
-		counter("fences_total", "Memberships that this node lost: it stopped everything and came back as a new member.", func(s s) float64 { return float64(s.fences) }),
-		counter("publish_refusals_total", "Transitions that the stream refused because the register had another last message.", func(s s) float64 { return float64(s.Total.Refused) }),
-		counter("publish_doubts_total", "Transitions whose acknowledgement did not come.", func(s s) float64 { return float64(s.Total.Doubts) }),
-		counter("register_reads_total", "Registers read from the stream's leader, after a refusal or a doubt.", func(s s) float64 { return float64(s.Total.RegisterReads) }),
-		counter("snapshots_read_total", "Snapshots read from NATS, as they were not in memory.", func(s s) float64 { return float64(s.Total.Loads) }),
-		counter("session_activations_total", "Sessions begun, or unpacked.", func(s s) float64 { return float64(s.Total.Activations) }),
-		counter("session_passivations_total", "Sessions packed, or sent out of memory.", func(s s) float64 { return float64(s.Total.Passivations) }),
+		counter("nats_reconnects_total", "Reconnections to NATS.", func(s s) float64 { return float64(s.reconnects) }),
+		gauge("nats_clock_ahead_seconds", "Offset of the NATS servers' clock from this machine's; positive if NATS is ahead.", func(s s) float64 { return s.ahead.Seconds() }),
+		gauge("partitions_unowned", "Partitions without an owner, as seen by this node.", func(s s) float64 { return float64(s.unowned) }),
+		gauge("lease_remaining_seconds", "Remaining time of the node's lease; 0 if it is not in the cluster.", func(s s) float64 { return s.leaseLeft.Seconds() }),
+		counter("fences_total", "Times that this node was fenced and rejoined the cluster.", func(s s) float64 { return float64(s.fences) }),
+		counter("publish_refusals_total", "Transitions refused by compare-and-set.", func(s s) float64 { return float64(s.Total.Refused) }),
+		counter("publish_doubts_total", "Transitions whose acknowledgement timed out.", func(s s) float64 { return float64(s.Total.Doubts) }),
+		counter("register_reads_total", "Membership records read from the stream's leader after a refusal or timeout.", func(s s) float64 { return float64(s.Total.RegisterReads) }),
+		counter("snapshots_read_total", "Snapshots read from NATS on a cache miss.", func(s s) float64 { return float64(s.Total.Loads) }),
+		counter("session_activations_total", "User activations.", func(s s) float64 { return float64(s.Total.Activations) }),
+		counter("session_passivations_total", "User passivations and evictions.", func(s s) float64 { return float64(s.Total.Passivations) }),
 		counter("partition_restarts_total", "Restarts of partitions after a failure.", func(s s) float64 { return float64(s.Total.Restarts) }),
 	}
 }
@@ -160,16 +160,16 @@ func partitionMetrics() []numberOf[actors.PartitionStatus] {
 	}
 	gauge, counter := metric(prometheus.GaugeValue), metric(prometheus.CounterValue)
 	return []numberOf[actors.PartitionStatus]{
-		gauge("partition_lag_messages", "Messages of the partition's log that are not read yet.", func(s p) float64 { return float64(s.Lag) }),
-		gauge("partition_replay_messages", "Messages above the last checkpoint, which another owner would read again.", func(s p) float64 { return float64(s.Seq - min(s.Seq, s.CheckpointSeq)) }),
-		gauge("partition_revision", "Revision of the audiences that the partition decides by.", func(s p) float64 { return float64(s.Revision) }),
-		gauge("sessions_active", "Sessions in memory, most of them packed.", func(s p) float64 { return float64(s.Sessions) }),
-		gauge("held_inputs", "Messages and deadlines that wait for their session to be loaded or saved.", func(s p) float64 { return float64(s.Held) }),
-		gauge("unacknowledged_transitions", "Transitions on their way to the stream.", func(s p) float64 { return float64(s.Unacknowledged) }),
+		gauge("partition_lag_messages", "Unread messages in the partition's log.", func(s p) float64 { return float64(s.Lag) }),
+		gauge("partition_replay_messages", "Messages after the last checkpoint, which a failover would replay.", func(s p) float64 { return float64(s.Seq - min(s.Seq, s.CheckpointSeq)) }),
+		gauge("partition_revision", "Active revision of the definitions in the partition.", func(s p) float64 { return float64(s.Revision) }),
+		gauge("sessions_active", "Users cached in memory, including compressed ones.", func(s p) float64 { return float64(s.Sessions) }),
+		gauge("held_inputs", "Messages and deadlines waiting for their user to be loaded or saved.", func(s p) float64 { return float64(s.Held) }),
+		gauge("unacknowledged_transitions", "Transitions published and not yet acknowledged.", func(s p) float64 { return float64(s.Unacknowledged) }),
 		counter("messages_total", "Events and trait updates read from the log.", func(s p) float64 { return float64(s.Messages) }),
 		counter("erased_events_total", "Events that were dropped because their user had been erased.", func(s p) float64 { return float64(s.ErasedEvents) }),
 		counter("erased_traits_total", "Trait updates that were dropped because their user had been erased.", func(s p) float64 { return float64(s.ErasedTraits) }),
-		counter("duplicates_total", "Events that were dropped because their messageId had been counted before.", func(s p) float64 { return float64(s.Duplicates) }),
+		counter("duplicates_total", "Events dropped as duplicates of an earlier messageId.", func(s p) float64 { return float64(s.Duplicates) }),
 		counter("transitions_total", "Transitions stored.", func(s p) float64 { return float64(s.Transitions) }),
 	}
 }

@@ -23,7 +23,7 @@ import (
 
 // ErrStorage is why a node ends whose own server has stopped storing. Nothing but
 // a new start heals that, also when the disk has room again.
-var ErrStorage = errors.New("the NATS server in this process has stopped storing, and does not begin again by itself")
+var ErrStorage = errors.New("the embedded NATS server has stopped storing data and needs a restart")
 
 // Node is everything that runs in one process, in the order it is started. It
 // is safe for concurrent use.
@@ -124,7 +124,7 @@ func (n *Node) start(ctx context.Context) error {
 func (n *Node) takeOver(ctx context.Context) error {
 	before, err := n.conn.Definitions().TakeOver(ctx)
 	if err == nil && before != 0 && before != rules.EvaluationVersion {
-		n.log.Info("taking over from another evaluation: every membership is decided anew, before the next event of whoever has one",
+		n.log.Info("upgrading from another evaluation version: re-evaluating all users, active ones first",
 			"before", before, "evaluation", rules.EvaluationVersion)
 	}
 	return err
@@ -296,7 +296,7 @@ func (n *Node) sayRecovering() {
 		}
 	}
 	if anew.Keys > 0 {
-		n.log.Info("upgrading: users are decided anew", "left", anew.Left, "users", anew.Keys)
+		n.log.Info("upgrading: re-evaluating users", "left", anew.Left, "users", anew.Keys)
 	}
 	n.log.Info("recovering", "serving", serving, "partitions", len(s.Partitions), "lag", s.Total.Lag)
 }
@@ -313,7 +313,7 @@ func (n *Node) retain(ctx context.Context) {
 		err = keeper.Retain(ctx, retention)
 	}
 	if err != nil && ctx.Err() == nil {
-		n.log.Error("nothing old is removed", "err", err)
+		n.log.Error("retention is not running", "err", err)
 	}
 }
 
@@ -394,7 +394,7 @@ func (n *Node) drain(ctx context.Context) error {
 	defer quiet()
 	err := m.actors.Drain(ctx)
 	if evicted(err) {
-		n.log.Warn("evicted while stopping: others have the partitions, and read again what was not saved; nothing is lost", "cause", err)
+		n.log.Warn("evicted during shutdown; other nodes replay the unsaved messages, and nothing is lost", "cause", err)
 		return nil
 	}
 	return err
@@ -522,13 +522,13 @@ func (n *Node) caughtUp() error {
 	case m == nil:
 		return errors.New("not a member of the cluster")
 	case !n.settled(m):
-		return errors.New("partitions that belong to the node are on their way to it")
+		return errors.New("waiting for partitions to be handed over to this node")
 	case !m.actors.Ready():
 		return errors.New("partitions are catching up with their logs, or draining")
 	}
 	for _, p := range m.actors.Status().Partitions {
 		if p.Revision < n.revision { // an event that comes now would not count for a new audience
-			return fmt.Errorf("partition %d does not decide by revision %d of the audiences yet", p.Partition, n.revision)
+			return fmt.Errorf("partition %d has not activated revision %d yet", p.Partition, n.revision)
 		}
 	}
 	return nil

@@ -38,17 +38,17 @@ func newObserving(tracer actors.Tracer) observing {
 	o := observing{
 		tracer: tracer, waits: new(recentWaits), late: new(recentWaits),
 		latency: prometheus.NewHistogram(durations("usher_transition_latency_seconds",
-			"Time from an event's or trait update's storage in the log to the acknowledgement of a transition that it brought about.")),
+			"Time from storing an event or trait update to the acknowledgement of a resulting transition.")),
 		lateness: prometheus.NewHistogram(durations("usher_deadline_lateness_seconds",
-			"Time from a deadline, such as the end of a window, to the acknowledgement of a transition that it brought about.")),
+			"Time from a deadline, such as the end of a window, to the acknowledgement of a resulting transition.")),
 		takeover: prometheus.NewHistogram(durations("usher_takeover_duration_seconds",
-			"Time from a partition's start on this node to its having caught up with its log.")),
+			"Time for a partition to catch up with its log after starting on this node.")),
 		handOver: prometheus.NewHistogram(durations("usher_handover_duration_seconds",
-			"Time from the wish to hand a partition over to its being saved and let go.")),
+			"Time to save and release a partition during a handover.")),
 		stood: prometheus.NewHistogram(durations("usher_handover_standstill_seconds",
-			"The part of a hand-over in which the partition was not served any more.")),
+			"Time for which a partition was not served during a handover.")),
 		gap: prometheus.NewHistogramVec(durations("usher_ownership_gap_seconds",
-			"Time for which nobody had a partition until this node recorded another owner, by the cause of the change."), []string{"cause"}),
+			"Time for which a partition had no owner, by cause of the ownership change."), []string{"cause"}),
 	}
 	for _, cause := range ownershipCauses() {
 		o.gap.WithLabelValues(string(cause)) // told from the start, at 0

@@ -91,7 +91,7 @@ func (s *services) preview(ctx context.Context, body []byte) (any, error) {
 		return s.counted(ctx, r.Count, body)
 	}
 	if r.Since > 0 && r.Until <= r.Since {
-		return nil, fmt.Errorf("%w: until must lie after since", errRequest)
+		return nil, fmt.Errorf("%w: until must be after since", errRequest)
 	}
 	if r.Partition < 0 || r.Partition >= s.node.installation.Partitions {
 		return nil, fmt.Errorf("%w: there is no partition %d", errRequest, r.Partition)
@@ -187,7 +187,7 @@ func oneOf(definitions string) (*audience.Definition, error) {
 // only refuses what is not a draft of one audience.
 func only(drafts []*audience.Definition) (*audience.Definition, error) {
 	if len(drafts) != 1 {
-		return nil, fmt.Errorf("%w: %d audiences are defined, want one", errRequest, len(drafts))
+		return nil, fmt.Errorf("%w: %d audiences are defined, expected one", errRequest, len(drafts))
 	}
 	return drafts[0], nil
 }

@@ -23,18 +23,18 @@ func (q *asked) name() string { return strings.TrimPrefix(q.subject, "usher.") }
 
 func questions() []asked {
 	return []asked{
-		{subject.RequestMembers, "Who is in an audience, whether somebody is, and how many are in each", (*services).members},
-		{subject.RequestSizes, "How large audiences were lately, and how many came and went", (*services).sizes},
-		{subject.RequestStatus, "How the nodes and partitions are, and how long decisions take", (*services).status},
-		{subject.RequestDoctor, "What is not as it should be, and what to do about it", (*services).doctor},
-		{subject.RequestSession, "All that is known of somebody", (*services).session},
-		{subject.RequestExplain, "Why somebody is in an audience, or is not: now, then, or after what has not happened", (*services).why},
-		{subject.RequestTimeline, "What somebody did, and what came of it", (*services).timeline},
-		{subject.RequestEvents, "What comes in", (*services).events},
-		{subject.RequestCatalog, "What has come in, by name, and what could not be used", (*services).catalog},
-		{subject.RequestVersions, "How an audience was written before, when that changed, and by whom", (*services).versions},
-		{subject.RequestPreview, "Whom a change of definitions would let in and put out", (*services).preview},
-		{subject.RequestCost, "What an audience costs", (*services).cost},
+		{subject.RequestMembers, "List, check or count the members of audiences", (*services).members},
+		{subject.RequestSizes, "Get recent audience sizes, entries and exits", (*services).sizes},
+		{subject.RequestStatus, "Get the status and latency of nodes and partitions", (*services).status},
+		{subject.RequestDoctor, "Run the checks of usher doctor", (*services).doctor},
+		{subject.RequestSession, "Get a user's state", (*services).session},
+		{subject.RequestExplain, "Explain a membership now, at a past time or after a hypothetical event", (*services).why},
+		{subject.RequestTimeline, "Get a user's events and transitions", (*services).timeline},
+		{subject.RequestEvents, "Sample incoming events", (*services).events},
+		{subject.RequestCatalog, "Summarize incoming and rejected events by name", (*services).catalog},
+		{subject.RequestVersions, "Get an audience's version history", (*services).versions},
+		{subject.RequestPreview, "Preview the impact of a definition change", (*services).preview},
+		{subject.RequestCost, "Measure the cost of an audience", (*services).cost},
 	}
 }
 
@@ -43,7 +43,7 @@ func answerQuestions(api huma.API, n *Node) {
 	for _, q := range questions() {
 		op := huma.Operation{
 			OperationID: "ask-" + q.name(), Method: http.MethodPost, Path: "/v1/" + q.name(), Summary: q.about,
-			Description: "The body and the answer are those of a request on " + q.subject + " over NATS.",
+			Description: "The request and response bodies are those of " + q.subject + " over NATS.",
 			Errors:      []int{http.StatusBadRequest, http.StatusNotFound, http.StatusServiceUnavailable},
 		}
 		huma.Register(api, op, func(ctx context.Context, in *struct{ Body map[string]any }) (*answer[any], error) {

@@ -51,7 +51,7 @@ func Catalog(ctx context.Context, nc *nats.Conn, over time.Duration) (*journal.C
 func (s *services) catalog(ctx context.Context, body []byte) (any, error) {
 	var r catalogRequest
 	if err := json.Unmarshal(body, &r); err != nil || r.Over < 0 {
-		return nil, fmt.Errorf("%w: want {\"over\": 3600}, in seconds", errRequest)
+		return nil, fmt.Errorf("%w: expected {\"over\": 3600}, in seconds", errRequest)
 	}
 	if r.Over == 0 {
 		r.Over = int(time.Hour.Seconds())

@@ -44,16 +44,16 @@ type membersRequest struct {
 // MembersPage is a part of an audience's members, in order of key.
 type MembersPage struct {
 	Audience membership.AudienceKey `json:"audience"`
-	Count    int                    `json:"count" doc:"all members of the audience, not those of the page"`
+	Count    int                    `json:"count" doc:"total number of members, not the size of this page"`
 	Members  []Member               `json:"members" nullable:"false"`
 	// Next is the After of the next page, and empty at the end.
-	Next membership.UserKey `json:"next,omitempty" doc:"what to give as after for the next page; absent at the end"`
+	Next membership.UserKey `json:"next,omitempty" doc:"cursor to pass as after for the next page; absent on the last page"`
 }
 
 // Member is somebody who is in an audience.
 type Member struct {
 	Key   membership.UserKey `json:"key"`
-	Since time.Time          `json:"since" doc:"when the person entered"`
+	Since time.Time          `json:"since" doc:"when the user entered"`
 }
 
 // MemberAnswer tells whether somebody is in an audience.
@@ -61,9 +61,9 @@ type MemberAnswer struct {
 	Audience membership.AudienceKey `json:"audience"`
 	Key      membership.UserKey     `json:"key"`
 	Member   bool                   `json:"member"`
-	Since    *time.Time             `json:"since,omitempty" doc:"when the person entered; absent if not a member"`
+	Since    *time.Time             `json:"since,omitempty" doc:"when the user entered; absent if not a member"`
 	// SignedInAs is whom to ask about instead.
-	SignedInAs membership.UserKey `json:"signedInAs,omitempty" doc:"the user that an anonymous id became, who has what it did before"`
+	SignedInAs membership.UserKey `json:"signedInAs,omitempty" doc:"the user that this anonymous id was merged into"`
 }
 
 // AllCounts is how many people are in each audience, and how many entries
@@ -232,7 +232,7 @@ func gather[A any](ctx context.Context, s *services, name string, r membersReque
 	owned, before := make(map[string][]int), m.member.Records()
 	for p, o := range before {
 		if o.ID == "" {
-			return nil, fmt.Errorf("%w: nobody owns partition %d", actors.ErrUnavailable, p)
+			return nil, fmt.Errorf("%w: partition %d has no owner", actors.ErrUnavailable, p)
 		}
 		owned[o.ID] = append(owned[o.ID], p)
 	}
@@ -258,7 +258,7 @@ func gather[A any](ctx context.Context, s *services, name string, r membersReque
 	}
 	for p, o := range m.member.Records() {
 		if o.ID != before[p].ID || o.Epoch != before[p].Epoch {
-			return nil, fmt.Errorf("%w: partition %d changed hands", actors.ErrUnavailable, p)
+			return nil, fmt.Errorf("%w: partition %d moved to another node", actors.ErrUnavailable, p)
 		}
 	}
 	return answers, nil
@@ -277,7 +277,7 @@ func askOwner[A any](ctx context.Context, s *services, m *tenure, id, name strin
 		}
 		own, ok := answer.(A)
 		if !ok {
-			return nil, fmt.Errorf("%s: the answer is a %T", name, answer)
+			return nil, fmt.Errorf("%s: unexpected response %T", name, answer)
 		}
 		return &own, nil
 	}

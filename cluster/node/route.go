@@ -85,7 +85,7 @@ func (s *services) explanationRequest() keyed {
 			q.bound = recordedMax
 		}
 		if request.Draft != "" && request.At == 0 {
-			err = fmt.Errorf("%w: a draft takes an instant that has passed: at", errRequest)
+			err = fmt.Errorf("%w: a draft requires a past time in at", errRequest)
 		}
 		return q, err
 	}}
@@ -209,7 +209,7 @@ func (s *services) attempt(ctx context.Context, k keyed, q question, body []byte
 	owner := m.member.Owner(s.partition(q))
 	switch owner.ID {
 	case "":
-		return nil, fmt.Errorf("%w: nobody owns it", actors.ErrUnavailable)
+		return nil, fmt.Errorf("%w: it has no owner", actors.ErrUnavailable)
 	case m.member.ID():
 		return s.local(ctx, m, q)
 	default:
@@ -242,7 +242,7 @@ func (s *services) local(ctx context.Context, m *tenure, q question) (any, error
 		return nil, err
 	}
 	if after := m.member.Owner(p); after.ID != before.ID || after.Epoch != before.Epoch {
-		return nil, fmt.Errorf("%w: it changed hands", actors.ErrUnavailable)
+		return nil, fmt.Errorf("%w: it moved to another node", actors.ErrUnavailable)
 	}
 	return answer, nil
 }
@@ -267,7 +267,7 @@ func (s *services) unanswered(q question, err error) error {
 		owner = m.member.Owner(p).Owner
 	}
 	return &refusal{codeUnavailable, fmt.Sprintf(
-		"partition %d, owned by %s, does not answer at the moment (%v): ask again; `usher status` shows how it is", p, owner, err)}
+		"partition %d, owned by %s, is not responding (%v): retry, and check `usher status`", p, owner, err)}
 }
 
 // listen answers what other nodes ask of a membership.

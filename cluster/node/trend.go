@@ -301,7 +301,7 @@ func (n *Node) follow(ctx context.Context) {
 			if data, err := n.trend.keep(); err == nil {
 				err = definitions.KeepSizes(ctx, data)
 				if err != nil && ctx.Err() == nil {
-					n.log.Warn("how large the audiences were is not stored", "err", err)
+					n.log.Warn("could not store audience sizes", "err", err)
 				}
 			}
 		}

@@ -144,7 +144,7 @@ func (r *Reader) Then(ctx context.Context, q *Question, now *actors.Inspection) 
 }
 
 // errFurther is returned where what lies before a known state is wanted.
-var errFurther = errors.New("it takes what lies further back")
+var errFurther = errors.New("the time is outside the retained history")
 
 // begin has a person's messages begin at the latest state that was known before all that
 // is asked about, unless those at hand are enough.
@@ -183,7 +183,7 @@ func (r *Reader) then(ctx context.Context, q *Question, p *person, now *actors.I
 	}
 	x, err := r.replay(ctx, q, p)
 	if errors.Is(err, actors.ErrAudience) && p.own.Begins > q.At {
-		err = fmt.Errorf("%w; the recorded log of the person begins at %s", err, membership.FormatTime(p.own.Begins))
+		err = fmt.Errorf("%w; the user's retained log starts at %s", err, membership.FormatTime(p.own.Begins))
 	}
 	if err != nil {
 		return nil, err

@@ -28,7 +28,7 @@ func TestAccess(t *testing.T) {
 			i := serveForTest(t, strings.Fields(tt.serve)...)
 			for _, flags := range []string{"", tt.wrong} {
 				code, _, said := usherRun(t, append(strings.Fields(flags), "status", "--nats", i.url)...)
-				if code != exitFailed || !strings.Contains(said, "the server asks for other credentials: --token") {
+				if code != exitFailed || !strings.Contains(said, "authentication failed: pass --token") {
 					t.Errorf("status with %q: exit code %d\n%s", flags, code, said)
 				}
 			}
@@ -40,7 +40,7 @@ func TestAccess(t *testing.T) {
 			mustRun(t, append(strings.Fields(tt.right), "get", "--nats", i.url)...)
 			file := filepath.Join(t.TempDir(), "backup.zip")
 			mustRun(t, append(strings.Fields(tt.right), "backup", file, "--nats", i.url)...)
-			wantNamed(t, []nonsense{{"restore " + file + " --nats " + i.url, exitFailed, "the server asks for other credentials: --token"}})
+			wantNamed(t, []nonsense{{"restore " + file + " --nats " + i.url, exitFailed, "authentication failed: pass --token"}})
 		})
 	}
 }
@@ -65,7 +65,7 @@ func TestTLS(t *testing.T) {
 	}
 	mustRun(t, "apply", write(t, "buyers.yaml", buyersText), "--token", "secret", "--tls-ca", cert, "--nats", url)
 	out, _ = mustRun(t, "doctor", "--token", "secret", "--tls-ca", cert, "--nats", url)
-	if !strings.Contains(out, "kept apart from the nodes'") {
+	if !strings.Contains(out, "isolated from the nodes' account") {
 		t.Errorf("where other machines reach the server an operator is\n%s", out)
 	}
 }

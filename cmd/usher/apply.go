@@ -33,29 +33,25 @@ func newApply(con *console) *cobra.Command {
 	var flags applyFlags
 	cmd := &cobra.Command{
 		Use:   "apply FILE|DIR...",
-		Short: "Add and change audiences",
-		Long: `Apply the definitions in files and directories as one revision. All of them
-take effect or none: if one document is wrong, everything that is wrong is
-named, with file, line, column and remedy, and nothing changes.
+		Short: "Create or update audiences",
+		Long: `Apply the definitions in the given files and directories as one atomic revision.
+If any document is invalid, all errors are listed and nothing changes.
 
-Audiences that are not mentioned stay, unless --prune deletes them. One that
-is given another key is another audience: the old one stays as well, or with
---prune its members leave it and enter the new one. Users whose membership a
-change affects get one transition, with cause rule_changed.
-Before anything changes, apply counts who enters and who leaves each audience,
-exactly as of the messages that it names, the last of each partition's log, and
-asks if more than a tenth of its members would leave. If somebody else changes
-audiences meanwhile, that is said, and apply counts again, on top of it; it asks
-before it replaces what they made of an audience that it changes as well. --yes
-answers both. It returns when every partition has the revision in force.
+Audiences that are not mentioned stay, unless --prune deletes them. Changing an
+audience's key creates a new audience. Each affected user gets one transition
+with cause rule_changed.
 
-With --json each line has the counts as members (before the change), enter and
-leave; they are null where nothing was counted: with --count=false, if nothing
-changes, and for an installation's first audiences.
+apply first previews how many users would enter and exit each audience. It asks
+for confirmation if more than a tenth of the members would exit, or if it would
+overwrite a concurrent change; --yes confirms both. It returns when the revision
+is active on every partition.
 
-What is probably not meant is a warning, as of usher validate; so is what no
-event of the last hours could satisfy, as far as the log can be read in a
-moment.`,
+With --json, each line has the counts members (before the change), enter and
+leave. They are null with --count=false, for an unchanged audience, and for an
+installation's first audiences.
+
+Likely mistakes are reported as warnings, as by usher validate, including
+conditions that no recent event satisfies.`,
 		Example: `  usher apply audiences/
   usher apply high-intent.yaml --dry-run
   usher apply audiences/ --prune --json`,
@@ -66,12 +62,12 @@ moment.`,
 	}
 	flags.addClientFlags(cmd)
 	f := cmd.Flags()
-	f.BoolVar(&flags.dryRun, "dry-run", false, "only show what would change")
-	f.BoolVar(&flags.yes, "yes", false, "change also if many would leave, without asking")
-	f.BoolVar(&flags.count, "count", true, "count first who enters and leaves; --count=false changes at once")
-	f.BoolVar(&flags.prune, "prune", false, "delete the audiences that no document mentions")
+	f.BoolVar(&flags.dryRun, "dry-run", false, "preview the change without applying it")
+	f.BoolVar(&flags.yes, "yes", false, "do not ask for confirmation")
+	f.BoolVar(&flags.count, "count", true, "preview entries and exits first; --count=false skips the preview")
+	f.BoolVar(&flags.prune, "prune", false, "delete audiences that the given files do not define")
 	f.BoolVar(&flags.asJSON, "json", false, "print one JSON object per audience")
-	f.DurationVar(&flags.wait, "wait", time.Hour, "how long to wait until the change is in force; 0 does not wait")
+	f.DurationVar(&flags.wait, "wait", time.Hour, "how long to wait for the change to become active; 0 does not wait")
 	return cmd
 }
 
@@ -100,7 +96,7 @@ func apply(ctx context.Context, con *console, flags applyFlags, paths []string) 
 	}
 	if unseen, events, err := documents.unseen(ctx, conn, time.Now()); err == nil && len(unseen) > 0 {
 		sayWarnings(con, documents.sourced(unseen))
-		con.say("tried on %s of the last %.0f hours", count(events, "event"), latelyReach.Hours())
+		con.say("checked against %s from the last %.0f hours", count(events, "event"), latelyReach.Hours())
 	}
 	change, counted, err := agreed(ctx, con, conn, documents, flags)
 	if err != nil {
@@ -116,7 +112,7 @@ func apply(ctx context.Context, con *console, flags applyFlags, paths []string) 
 	}
 	begun := context.WithoutCancel(ctx) // what is in force has its comments, too
 	if err := errors.Join(documents.keep(begun, conn), sign(begun, conn, &change)); err != nil {
-		con.say("the console shows these audiences without their comments, or who changed them: %v", err)
+		con.say("could not store comments and author for the console: %v", err)
 	}
 	return awaitRevision(ctx, con, conn, change.Revision, flags.wait)
 }
@@ -141,7 +137,7 @@ func agreed(ctx context.Context, con *console, conn *bus.Conn, documents *docume
 		if err != nil || flags.dryRun {
 			return told, counted, err
 		}
-		change, err = patiently(begun, con, "storing them", func() (bus.Change, error) { return conn.Definitions().Make(begun, told) })
+		change, err = patiently(begun, con, "storing the definitions", func() (bus.Change, error) { return conn.Definitions().Make(begun, told) })
 		if !errors.Is(err, bus.ErrConflict) || recounts == recountsMax {
 			return change, counted, documents.pointed(err)
 		}
@@ -149,7 +145,7 @@ func agreed(ctx context.Context, con *console, conn *bus.Conn, documents *docume
 		if err != nil {
 			return bus.Change{}, nil, err
 		}
-		con.say("somebody else changed %s meanwhile, and nothing of yours is changed yet: counting again", listed(changedAudiences(&newer)))
+		con.say("%s changed concurrently; nothing was applied yet, recomputing the preview", listed(changedAudiences(&newer)))
 		theirs = append(theirs, changedAudiences(&newer)...)
 	}
 }
@@ -158,7 +154,7 @@ func agreed(ctx context.Context, con *console, conn *bus.Conn, documents *docume
 // others made of it meanwhile. It returns the change that it told of, and what it counted,
 // if it did.
 func agree(ctx context.Context, con *console, conn *bus.Conn, documents *documents, flags applyFlags, theirs []membership.AudienceKey) (bus.Change, *recorded.Forecast, error) {
-	change, err := patiently(ctx, con, "checking them with those in force", func() (bus.Change, error) {
+	change, err := patiently(ctx, con, "checking them against the active definitions", func() (bus.Change, error) {
 		return conn.Definitions().Apply(ctx, documents.definitions, bus.ApplyOptions{PruneMissing: flags.prune, DryRun: true})
 	})
 	if err != nil {
@@ -167,31 +163,31 @@ func agree(ctx context.Context, con *console, conn *bus.Conn, documents *documen
 	var doubts []string
 	replaced := slices.DeleteFunc(changedAudiences(&change), func(key membership.AudienceKey) bool { return !slices.Contains(theirs, key) })
 	if len(replaced) > 0 {
-		doubts = append(doubts, "yours would replace what somebody else made of "+listed(replaced)+" just now")
+		doubts = append(doubts, "this would overwrite a concurrent change to "+listed(replaced)+" just now")
 	}
 	var v *recorded.Forecast
 	if !change.Empty() && change.Revision > 0 { // else nobody is in anything
 		v, err = foresee(ctx, con, conn, documents, flags.prune)
 		switch {
 		case errors.Is(err, nats.ErrPermissionViolation), errors.Is(err, context.DeadlineExceeded):
-			con.say("who enters and leaves cannot be counted from here: %v", err)
+			con.say("cannot preview entries and exits: %v", err)
 			v = nil
 		case err != nil:
 			return bus.Change{}, nil, err
 		default:
 			if emptying := sayForecast(con, v, changedAudiences(&change)); len(emptying) > 0 {
-				doubts = append(doubts, "more than a tenth of the members of "+listed(emptying)+" would leave")
+				doubts = append(doubts, "more than a tenth of the members of "+listed(emptying)+" would exit")
 			}
 		}
 	}
 	if len(doubts) == 0 || flags.dryRun || flags.yes {
 		return change, v, nil
 	}
-	con.say("%s. Go on? [y/N]", strings.Join(doubts, ", and "))
+	con.say("%s. Continue? [y/N]", strings.Join(doubts, ", and "))
 	if yes, err := con.answered(ctx); err != nil {
 		return bus.Change{}, nil, err
 	} else if !yes {
-		return bus.Change{}, nil, usagef("nothing was changed; --yes answers yes")
+		return bus.Change{}, nil, usagef("nothing was changed; pass --yes to confirm")
 	}
 	return change, v, nil
 }
@@ -275,18 +271,18 @@ func awaitRevision(ctx context.Context, con *console, conn *bus.Conn, revision u
 	status, err := inForce(waiting, con, conn, revision)
 	switch {
 	case err == nil:
-		con.say("revision %d in force on %s after %s", revision,
+		con.say("revision %d active on %s after %s", revision,
 			count(len(status.Partitions), "partition"), shortDuration(time.Since(start)))
 		return nil
 	case errors.Is(err, node.ErrNobody):
 		con.say("revision %d is stored; no node is running, so it takes effect when one starts", revision)
 		return nil
 	case errors.Is(err, nats.ErrPermissionViolation):
-		return fmt.Errorf("revision %d is stored; whether it is in force cannot be asked: %w", revision, err)
+		return fmt.Errorf("revision %d is stored, but its status is unavailable: %w", revision, err)
 	case ctx.Err() != nil:
-		con.say("revision %d is stored, and takes effect without anybody waiting for it", revision)
+		con.say("revision %d is stored; the nodes will activate it in the background", revision)
 		return ctx.Err()
 	default:
-		return fmt.Errorf("revision %d is stored, but was not in force on every partition within %v; `usher status` shows which lack it", revision, limit)
+		return fmt.Errorf("revision %d is stored, but was not active on every partition within %v; see `usher status`", revision, limit)
 	}
 }

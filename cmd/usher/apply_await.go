@@ -29,9 +29,9 @@ func inForce(ctx context.Context, con *console, conn *bus.Conn, revision uint64)
 		switch {
 		case err == nil:
 			done, read := howFar(status, revision)
-			con.say("reading the recorded log, %d %%; in force on %d of %s%s", read, done, count(len(status.Partitions), "partition"), silentWords(status))
+			con.say("backfilling, %d %%; active on %d of %s%s", read, done, count(len(status.Partitions), "partition"), silentWords(status))
 		case errors.Is(err, node.ErrNoAnswer):
-			con.say("revision %d is stored and waits for a node: none answers; `usher doctor` says more", revision)
+			con.say("revision %d is stored, but no node responds; run `usher doctor`", revision)
 		}
 	}
 }
@@ -47,7 +47,7 @@ func silentWords(s *node.ClusterStatus) string {
 	if len(names) == 0 {
 		return ""
 	}
-	return "; no answer from " + strings.Join(names, ", ")
+	return "; no response from " + strings.Join(names, ", ")
 }
 
 // howFar tells on how many partitions a revision is in force, and how much of the logs

@@ -16,6 +16,6 @@ func TestHowFar(t *testing.T) {
 		{PartitionStatus: actors.PartitionStatus{Revision: 3}},
 	}}
 	if done, read := howFar(s, 2); done != 2 || read != 62 {
-		t.Errorf("in force on %d, %d %% read, want 2, 62", done, read)
+		t.Errorf("active on %d, %d %% read, want 2, 62", done, read)
 	}
 }

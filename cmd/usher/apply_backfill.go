@@ -32,8 +32,8 @@ func (d *documents) unreached(ctx context.Context, conn *bus.Conn, now time.Time
 		if def.Backfill > reach {
 			found = append(found, audience.Diagnostic{
 				Place:   def.BackfillAt,
-				Message: fmt.Sprintf("backfill asks for %s, and the log reaches back %s", def.Backfill, reach),
-				Remedy:  "new conditions begin with what is there; `usher serve --keep` says how long messages stay",
+				Message: fmt.Sprintf("backfill requests %s, but the log only holds %s", def.Backfill, reach),
+				Remedy:  "new conditions are backfilled from the retained log; `usher serve --retention` sets its length",
 			})
 		}
 	}

@@ -50,7 +50,7 @@ func TestBackfillLive(t *testing.T) {
 	}
 	purgeOne(t, i.url)
 	_, said = mustRun(t, "apply", write(t, "returning.yaml", strings.Replace(returningText, "gte: 2", "gte: 3", 1)), "--nats", i.url)
-	if !strings.Contains(said, "returning.yaml:3:1: backfill asks for 1d, and the log reaches back ") {
+	if !strings.Contains(said, "returning.yaml:3:1: backfill requests 1d, but the log only holds ") {
 		t.Errorf("apply does not warn of a log that was purged:\n%s", said)
 	}
 }

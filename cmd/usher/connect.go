@@ -43,10 +43,10 @@ func (a *access) addClientFlags(cmd *cobra.Command) {
 	f.StringVar(&a.token, "token", "", "token to authenticate with")
 	f.StringVar(&a.user, "user", "", "user to authenticate as")
 	f.StringVar(&a.password, "password", "", "password of the user")
-	f.StringVar(&a.creds, "creds", "", "`FILE` of credentials (a user's JWT and key)")
-	f.StringVar(&a.tlsCA, "tls-ca", "", "`FILE` of the authority that signed the server's certificate")
-	f.StringVar(&a.tlsCert, "tls-cert", "", "`FILE` of this client's certificate, if the server asks for one")
-	f.StringVar(&a.tlsKey, "tls-key", "", "`FILE` of that certificate's key")
+	f.StringVar(&a.creds, "creds", "", "NATS credentials `FILE` (user JWT and key)")
+	f.StringVar(&a.tlsCA, "tls-ca", "", "CA certificate `FILE` for verifying the server")
+	f.StringVar(&a.tlsCert, "tls-cert", "", "client certificate `FILE`")
+	f.StringVar(&a.tlsKey, "tls-key", "", "private key `FILE` of the client certificate")
 	instead(f, []string{"token"}, []string{"user", "password", "creds"})
 	instead(f, []string{"creds"}, []string{"user", "password"})
 }
@@ -102,7 +102,7 @@ func (a *access) validate() error {
 		}
 		u, err := url.Parse(server)
 		if err != nil || u.Hostname() == "" || !slices.Contains([]string{"nats", "tls", "ws", "wss"}, u.Scheme) {
-			return usagef("--nats: want the URL of a server, such as %s, or several with commas between them", defaultURL)
+			return usagef("--nats: expected a server URL such as %s, or a comma-separated list", defaultURL)
 		}
 	}
 	if a.creds == "" {
@@ -149,11 +149,11 @@ func (a *access) tlsConfig() (*tls.Config, error) {
 		}
 		config.RootCAs = x509.NewCertPool()
 		if !config.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, usagef("--tls-ca: %s holds no certificate in PEM form", a.tlsCA)
+			return nil, usagef("--tls-ca: %s contains no PEM certificate", a.tlsCA)
 		}
 	}
 	if (a.tlsCert == "") != (a.tlsKey == "") {
-		return nil, usagef("--tls-cert and --tls-key go together: give both or neither")
+		return nil, usagef("--tls-cert and --tls-key must be given together")
 	}
 	if a.tlsCert != "" {
 		pair, err := tls.LoadX509KeyPair(a.tlsCert, a.tlsKey)
@@ -172,21 +172,21 @@ func (a *access) explain(err error) error {
 	case err == nil, errors.As(err, &explained):
 		return err
 	case errors.Is(err, nats.ErrAuthorization), errors.Is(err, nats.ErrAuthExpired):
-		return &problem{err, "the server asks for other credentials: --token, --user and --password, or --creds, or the same as USHER_TOKEN ..."}
+		return &problem{err, "authentication failed: pass --token, --user and --password, or --creds (or set USHER_TOKEN and so on)"}
 	case errors.Is(err, nats.ErrPermissionViolation):
-		return &problem{err, "who may do what is in the server's configuration: an operator may, as in deploy/nats/users.conf"}
+		return &problem{err, "this command needs operator permissions; see deploy/nats/users.conf"}
 	case errors.Is(err, nats.ErrSecureConnWanted):
-		return &problem{err, "the server has no TLS: use a nats:// URL, without --tls-ca, --tls-cert and --tls-key"}
+		return &problem{err, "the server does not use TLS: use a nats:// URL without --tls-ca, --tls-cert and --tls-key"}
 	case strings.Contains(err.Error(), "tls: "), strings.Contains(err.Error(), "tls error: "):
-		return &problem{err, "--tls-ca names the authority that signed the server's certificate, --tls-cert and --tls-key this client's own, if the server asks for one"}
+		return &problem{err, "pass the server's CA with --tls-ca and, if the server requires a client certificate, --tls-cert and --tls-key"}
 	case errors.Is(err, node.ErrNobody):
-		return &problem{err, "is `usher serve` running? if so, on which server: --nats or USHER_NATS says where to look (now " + a.url + ")"}
+		return &problem{err, "is `usher serve` running? Set the server with --nats or USHER_NATS (now " + a.url + ")"}
 	case errors.Is(err, node.ErrNoAnswer):
-		return &problem{err, "a node may be starting, or be cut off: `usher status` shows how the nodes are, and asking again is safe"}
+		return &problem{err, "a node may be starting or disconnected: check `usher status` and retry"}
 	case errors.Is(err, usher.ErrNotInstalled), errors.Is(err, bus.ErrNotInstalled):
-		return &problem{err, "--nats or USHER_NATS says where to look (now " + a.url + ")"}
+		return &problem{err, "set the server with --nats or USHER_NATS (now " + a.url + ")"}
 	case errors.Is(err, usher.ErrConnect):
-		return &problem{err, "is `usher serve` running? --nats or USHER_NATS says where to look"}
+		return &problem{err, "is `usher serve` running? Set the server with --nats or USHER_NATS"}
 	default:
 		return err
 	}

@@ -15,17 +15,14 @@ func newCost(con *console) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "cost [AUDIENCE...]",
-		Short: "Show what audiences cost",
-		Long: `Have a node try audiences, all if none is named, on the latest events, one after
-the other beside its work, and print what each takes:
+		Short: "Measure the cost of audiences",
+		Long: `Measure the named audiences, or all, against recent events on a running node:
 
-  CHANGES     entries and exits for each 1,000 events: each is stored, and told
-              to everybody who listens
-  NS/EVENT    nanoseconds of a processor for each event
-  BYTES       that are remembered of each person
+  CHANGES     transitions per 1,000 events
+  NS/EVENT    CPU nanoseconds per event
+  BYTES       state per user
 
-Audiences with conditions in common share their cost: together they take less
-than the sum.`,
+Audiences share identical conditions, so their total cost is below the sum.`,
 		Example: `  usher cost
   usher cost big-cart --json | jq .nanoseconds`,
 		Args: cobra.ArbitraryArgs,
@@ -34,7 +31,7 @@ than the sum.`,
 		},
 	}
 	flags.addClientFlags(cmd)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object a line")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object per line")
 	return cmd
 }
 
@@ -66,7 +63,7 @@ func cost(ctx context.Context, con *console, flags *access, names []string, asJS
 			continue
 		}
 		if i == 0 {
-			con.say("tried on %s of %s", count(c.Events, "event"), count(c.People, "user"))
+			con.say("measured on %s from %s", count(c.Events, "event"), count(c.People, "user"))
 			con.print("%-*s %8s %9s %7s", audienceWidth, "AUDIENCE", "CHANGES", "NS/EVENT", "BYTES")
 		}
 		con.print("%-*s %8.1f %9.0f %7.0f", audienceWidth, c.Audience, c.Changes, c.Nanoseconds, c.Bytes)

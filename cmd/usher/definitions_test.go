@@ -38,7 +38,7 @@ func TestDefinitions(t *testing.T) {
 		t.Errorf("apply --dry-run --json:\n%s", out)
 	}
 	out, said = mustRun(t, append(nats, "apply", changed)...)
-	if !strings.Contains(out, "~ viewers") || !strings.Contains(out, "version 2") || strings.Contains(out, "buyers") || !strings.Contains(said, "revision 2 in force") {
+	if !strings.Contains(out, "~ viewers") || !strings.Contains(out, "version 2") || strings.Contains(out, "buyers") || !strings.Contains(said, "revision 2 active") {
 		t.Errorf("apply a change:\n%s%s", out, said)
 	}
 	watching.out.await(t, `entered viewers +u +rule_changed`)
@@ -102,7 +102,7 @@ func TestGetQuiet(t *testing.T) {
 		if strings.Contains(said, "viewers") {
 			t.Fatalf("get names a paused audience:\n%s", said)
 		}
-		if strings.Contains(said, "nobody has entered buyers since ") {
+		if strings.Contains(said, "no user has entered buyers since ") {
 			return
 		}
 	}
@@ -155,7 +155,7 @@ func TestApplyReplaces(t *testing.T) {
 		inForce     string
 	}{
 		{true, exitInterrupted, "\nnothing was changed\n$", "gte: 3"},
-		{false, exitOK, `revision \d+ in force on 2 partitions after .*\n$`, "gte: 5"},
+		{false, exitOK, `revision \d+ active on 2 partitions after .*\n$`, "gte: 5"},
 	} {
 		mustRun(t, "apply", write(t, "viewers.yaml", viewers(1)), "--yes", "--nats", i.url)
 		ctx, cancel := context.WithCancelCause(t.Context())
@@ -169,7 +169,7 @@ func TestApplyReplaces(t *testing.T) {
 		})}
 		code := run(ctx, []string{"apply", write(t, "viewers.yaml", viewers(5)), "--nats", i.url}, con)
 		said := con.err.(*transcript).String()
-		if code != e.code || asked != 2 || !strings.Contains(said, "yours would replace what somebody else made of viewers just now") || !regexp.MustCompile(e.last).MatchString(said) {
+		if code != e.code || asked != 2 || !strings.Contains(said, "this would overwrite a concurrent change to viewers just now") || !regexp.MustCompile(e.last).MatchString(said) {
 			t.Errorf("exit code %d, asked %d times:\n%s", code, asked, said)
 		}
 		if out, _ := mustRun(t, "get", "viewers", "--nats", i.url); !strings.Contains(out, e.inForce) {
@@ -227,7 +227,7 @@ func TestRefusedWhole(t *testing.T) {
 		t.Errorf("get an unknown audience: exit code %d\n%s", code, said)
 	}
 	code, _, said = usherRun(t, append(nats, "watch", "No.Audience")...)
-	if code != exitFailed || !strings.Contains(said, "not an audience key") {
+	if code != exitFailed || !strings.Contains(said, "invalid audience key") {
 		t.Errorf("watch what is no audience: exit code %d\n%s", code, said)
 	}
 }

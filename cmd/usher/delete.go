@@ -18,9 +18,9 @@ func newDelete(con *console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delete AUDIENCE...",
 		Short: "Delete audiences",
-		Long: `Delete audiences as one revision: all of them or, if one does not exist, none.
-Their members leave, each with one transition, with cause rule_changed. It tells
-how many they are, and asks if there are any; --yes answers yes.`,
+		Long: `Delete audiences in one atomic revision. If one does not exist, none is deleted.
+Each member exits with cause rule_changed. The command asks for confirmation if
+there are members.`,
 		Example: `  usher delete high-intent
   usher delete spring-sale summer-sale --yes --json`,
 		Args: cobra.MinimumNArgs(1),
@@ -30,9 +30,9 @@ how many they are, and asks if there are any; --yes answers yes.`,
 	}
 	flags.addClientFlags(cmd)
 	f := cmd.Flags()
-	f.BoolVar(&flags.yes, "yes", false, "delete also what has members, without asking")
+	f.BoolVar(&flags.yes, "yes", false, "do not ask for confirmation")
 	f.BoolVar(&flags.asJSON, "json", false, "print one JSON object per audience")
-	f.DurationVar(&flags.wait, "wait", 10*time.Second, "how long to wait until the change is in force; 0 does not wait")
+	f.DurationVar(&flags.wait, "wait", 10*time.Second, "how long to wait for the change to become active; 0 does not wait")
 	return cmd
 }
 
@@ -52,13 +52,13 @@ func deleteAudiences(ctx context.Context, con *console, flags applyFlags, names 
 	}
 	change, err := conn.Definitions().Delete(context.WithoutCancel(ctx), keys...)
 	if errors.Is(err, bus.ErrUnknownAudience) {
-		return &problem{err, "nothing was deleted; `usher get` lists the audiences there are"}
+		return &problem{err, "nothing was deleted; `usher get` lists the audiences"}
 	}
 	if err != nil {
 		return err
 	}
 	if err := sign(ctx, conn, &change); err != nil {
-		con.say("the console does not show who deleted them: %v", err)
+		con.say("could not store the author for the console: %v", err)
 	}
 	change.Unchanged = nil // what was not named is of no interest here
 	if err := printChange(con, change, leaving, flags.asJSON); err != nil {
@@ -77,7 +77,7 @@ func agreeToDelete(ctx context.Context, con *console, conn *bus.Conn, keys []mem
 	var leaving *recorded.Forecast
 	all := 0
 	if err != nil {
-		con.say("how many are in each is not known: %v", err)
+		con.say("member counts are unavailable: %v", err)
 	} else {
 		leaving = &recorded.Forecast{Audiences: make(map[membership.AudienceKey]*recorded.Moves)}
 		for _, key := range keys {
@@ -95,7 +95,7 @@ func agreeToDelete(ctx context.Context, con *console, conn *bus.Conn, keys []mem
 	if agreed, err := con.answered(ctx); err != nil {
 		return nil, err
 	} else if !agreed {
-		return nil, usagef("nothing was deleted; --yes answers yes")
+		return nil, usagef("nothing was deleted; pass --yes to confirm")
 	}
 	return leaving, nil
 }

@@ -32,34 +32,31 @@ func newDemo(con *console) *cobra.Command {
 	var flags demoFlags
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "See it work: a simulated shop, five audiences",
-		Long: `Run a node with an embedded server in a temporary directory, five audiences,
-and a shop full of simulated visitors; show who enters and leaves which
-audience, and why. Everything is removed at the end.
+		Short: "Run a demo shop with simulated visitors",
+		Long: `Run a temporary node with five audiences and simulated visitors, and show their
+transitions. All data is removed on exit.
 
-Open the address that it names: a small shop, in which you are one more
-visitor. What you click are real events, and the page changes by what Usher
-makes of them. The demo goes on for as long as somebody is in that shop. At the
-other address is the console, which every node has.
+The demo prints two addresses: a shop where your clicks are real events, and the
+console. It keeps running while the shop is open. Sessions time out after 8
+seconds, so that you can watch them end.
 
-Sessions end after 8 seconds without activity here, so that they end while
-you watch. In a terminal q ends it; elsewhere it prints one line a transition.`,
+In a terminal, press q to quit. Otherwise it prints one line per transition.`,
 		Example: `  usher demo
   usher demo --for 5m --seed 7
   usher demo --for 20s | grep exited`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if flags.length <= 0 {
-				return usagef("--for %v: want a duration above 0", flags.length)
+				return usagef("--for %v: expected a positive duration", flags.length)
 			}
 			return runDemo(cmd.Context(), con, flags)
 		},
 	}
 	f := cmd.Flags()
-	f.DurationVar(&flags.length, "for", time.Minute, "how long it runs")
-	f.Uint64Var(&flags.seed, "seed", 1, "another seed is another day in the shop")
-	f.BoolVar(&flags.plain, "plain", false, "print lines, also in a terminal")
-	f.StringVar(&flags.http, "http", "127.0.0.1:0", "`ADDRESS` of the shop's page; port 0 is any free one")
+	f.DurationVar(&flags.length, "for", time.Minute, "how long to run")
+	f.Uint64Var(&flags.seed, "seed", 1, "random seed of the simulated visitors")
+	f.BoolVar(&flags.plain, "plain", false, "print plain lines, even in a terminal")
+	f.StringVar(&flags.http, "http", "127.0.0.1:0", "`ADDRESS` of the shop; port 0 picks a free port")
 	return cmd
 }
 
@@ -161,8 +158,8 @@ func (d *demonstration) show(ctx context.Context) error {
 		view = newTerminalView(d.con, d.tally, d.flags.length, demoPages{d.shop.url, d.desk.url()}, cancel)
 	} else {
 		d.con.say("usher demo: 5 audiences, NATS at %s, seed %d, for %v", d.node.URL(), d.flags.seed, d.flags.length)
-		d.con.say("the shop, with you in it: %s", d.shop.url)
-		d.con.say("the console, with everybody in it: %s", d.desk.url())
+		d.con.say("shop: %s", d.shop.url)
+		d.con.say("console: %s", d.desk.url())
 	}
 	var running sync.WaitGroup
 	running.Go(func() { d.end(ctx, cancel) })
@@ -199,7 +196,7 @@ func (d *demonstration) end(ctx context.Context, cancel context.CancelCauseFunc)
 }
 
 // errDemoOver is the cause of a demo's ordinary end.
-var errDemoOver = errors.New("the demo is over")
+var errDemoOver = errors.New("the demo has ended")
 
 // play publishes the shop's actions when they are due.
 func (d *demonstration) play(ctx context.Context, cancel context.CancelCauseFunc) {

@@ -161,11 +161,11 @@ func (t *tally) summary(con *console, seed uint64) {
 	con.print("%s in %v (%.0f/s), %s; seed %d", count(f.events, "event"), f.elapsed.Round(time.Second),
 		float64(f.events)/f.elapsed.Seconds(), count(f.transitions, "transition"), seed)
 	if f.transitions > 0 {
-		con.print("from publishing an event to receiving its transition: p50 %s, p99 %s", shortDuration(f.p50), shortDuration(f.p99))
+		con.print("event-to-transition latency: p50 %s, p99 %s", shortDuration(f.p50), shortDuration(f.p99))
 	}
 	maps.DeleteFunc(exits, func(c usher.Cause, _ int) bool { return !c.ByTime() })
 	if len(exits) > 0 {
-		con.print("exits that time alone made (%s): received within %s of the instant (p99)", causeCounts(exits), shortDuration(f.late99))
+		con.print("time-based exits (%s): received within %s of the deadline (p99)", causeCounts(exits), shortDuration(f.late99))
 	}
 }
 

@@ -124,7 +124,7 @@ func (m *demoModel) screen() string {
 	for len(lines) < m.height-2 {
 		lines = append(lines, "")
 	}
-	lines = append(lines, m.style.faint.Render("q ends   be a visitor yourself: "+m.pages.shop+"   the console: "+m.pages.console))
+	lines = append(lines, m.style.faint.Render("q quits   shop: "+m.pages.shop+"   console: "+m.pages.console))
 	cut := lipgloss.NewStyle().MaxWidth(m.width)
 	for i := range lines {
 		lines[i] = cut.Render(lines[i])
@@ -141,7 +141,7 @@ func (m *demoModel) header() []string {
 	return []string{
 		m.style.title.Render("usher demo") + fmt.Sprintf("  %v of %v   %.0f events/s   %s",
 			f.elapsed.Truncate(time.Second), m.length, rate, count(f.transitions, "transition")),
-		fmt.Sprintf("event to transition: p50 %s, p99 %s   time's own exits within %s",
+		fmt.Sprintf("event to transition: p50 %s, p99 %s   time-based exits within %s",
 			shortDuration(f.p50), shortDuration(f.p99), shortDuration(f.late99)),
 		"",
 	}

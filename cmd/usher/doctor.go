@@ -17,37 +17,28 @@ func newDoctor(con *console) *cobra.Command {
 	var output doctorOutput
 	cmd := &cobra.Command{
 		Use:   "doctor",
-		Short: "Examine the NATS servers and the installation on them",
-		Long: `Examine the NATS servers that --nats names and the installation on them, with
-the credentials given, and say of everything that is not as it should be what
-to do about it. It changes nothing and stores nothing.
+		Short: "Diagnose the NATS servers and the installation",
+		Long: `Check the NATS servers and the installation, and suggest a fix for each problem.
+The command is read-only.
 
-  reachability   every server named: is it there, are the credentials good
-  version        every server: is it new enough, are all the same
-  jetstream      is it enabled, are its limits and max_payload large enough
-  storage        is a disk, the account or a log nearly full
-  clock          every server's against this machine's, and one another's
-  permissions    may events be published; may transitions.> not be subscribed
-                 to; is anybody but nodes in the account that has the streams
-  installation   what was fixed when it was set up
-  mapping        do events.* and traits.* lead to the logs, for the right number
-                 of partitions
-  streams        is each there, with the settings that Usher relies on
-  replicas       as many as installed, current, with a leader; leaders spread
-  consumers      durable ones that nobody reads from any more
-  members        which nodes run, whether they answer, own and serve every
-                 partition, and evaluate rules alike; the alarms they raised
-  rejected       what messages the nodes could not use, and why; are those told
-                 who publish on the subject of no key
+  reachability   connection and credentials of every server in --nats
+  version        supported and matching server versions
+  jetstream      JetStream, its limits and max_payload
+  storage        free space of disks, the account and the logs
+  clock          clock skew between the servers and this machine
+  permissions    publish and subscribe permissions, account isolation
+  installation   settings fixed at installation
+  mapping        subject mapping from events.* and traits.* to the logs
+  streams        presence and settings of all streams
+  replicas       replica count, lag and leader distribution
+  consumers      abandoned durable consumers
+  members        node health, partition ownership, versions and alarms
+  rejected       rejected messages and their reasons
 
-Give the credentials of an operator (deploy/nats/users.conf): a node's are
-allowed more than doctor needs, a producer's less. The clocks, versions and
-disks of servers that it is not connected to are known only if the account
-imports usher.servers, as deploy/nats/ does.
+Use operator credentials (deploy/nats/users.conf). Checking servers other than
+the connected one requires the usher.servers import, as in deploy/nats/.
 
-Severities: ok; note, nothing to do; warning, it works and may soon not;
-error, something does not work or is not kept as it should be. The exit code
-is 1 if there is an error.`,
+Severities are ok, note, warning and error. Any error makes the exit code 1.`,
 		Example: `  usher doctor
   usher doctor --nats nats://n1:4222,nats://n2:4222,nats://n3:4222 --user operator --password "$PASSWORD"
   usher doctor --json | jq '.findings[] | select(.severity == "error")'`,
@@ -58,8 +49,8 @@ is 1 if there is an error.`,
 	}
 	flags.addClientFlags(cmd)
 	cmd.Flags().BoolVar(&output.json, "json", false, "print a JSON object")
-	cmd.Flags().BoolVar(&output.all, "all", false, "print also each of many findings of one kind")
-	cmd.Flags().BoolVar(&output.byNode, "by-node", false, "have a node examine them, with its rights and from where it is")
+	cmd.Flags().BoolVar(&output.all, "all", false, "list every finding instead of summarizing similar ones")
+	cmd.Flags().BoolVar(&output.byNode, "by-node", false, "run the checks on a node, with its permissions")
 	return cmd
 }
 
@@ -97,7 +88,7 @@ func examine(ctx context.Context, con *console, flags *access, output doctorOutp
 		con.print("%s, %s", count(a.Errors, "error"), count(a.Warnings, "warning"))
 	}
 	if a.Errors > 0 {
-		return fmt.Errorf("the examination found %s", count(a.Errors, "error"))
+		return fmt.Errorf("doctor found %s", count(a.Errors, "error"))
 	}
 	return nil
 }
@@ -132,7 +123,7 @@ func printExamination(con *console, findings []bus.Finding, output doctorOutput)
 		f := &findings[i]
 		alike := alikeFrom(findings, i)
 		if alike > alikeMax && !output.all {
-			printOne(con, f, fmt.Sprintf("and %d more alike: --all lists them", alike-1))
+			printOne(con, f, fmt.Sprintf("and %d similar findings: --all lists them", alike-1))
 			i += alike - 1
 			continue
 		}

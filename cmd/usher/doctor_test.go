@@ -22,7 +22,7 @@ func TestDoctor(t *testing.T) {
 		`(?m)^ok +reachability +usher: nats://`,
 		`(?m)^ok +mapping +.*mapped to 2 partitions`,
 		`(?m)^ok +streams +13 of 13 streams`,
-		`(?m)^note +permissions +the server asks nobody who they are\n +-> beyond one machine`,
+		`(?m)^note +permissions +the server does not require authentication\n +-> configure accounts`,
 		`(?m)^0 errors, 0 warnings$`,
 	} {
 		if !regexp.MustCompile(want).MatchString(out) {
@@ -36,7 +36,7 @@ func TestDoctor(t *testing.T) {
 	}
 	doctorTellsOfStrays(t, i)
 	code, out, said := usherRun(t, "doctor", "--nats", "nats://127.0.0.1:1")
-	if code != exitFailed || !strings.Contains(out, "is nats-server running there") || !strings.Contains(said, "1 error") {
+	if code != exitFailed || !strings.Contains(out, "nats-server is running there") || !strings.Contains(said, "1 error") {
 		t.Errorf("without a server: exit code %d\n%s%s", code, out, said)
 	}
 }
@@ -56,7 +56,7 @@ func doctorTellsOfStrays(t *testing.T, i *installation) {
 	}
 	i.err.await(t, "rejected: published on a subject")
 	out, _ := mustRun(t, "doctor", "--nats", i.url)
-	if !regexp.MustCompile(`(?m)^warning +rejected +.*: 1 bad_subject; the last at .*"events.ann@example%2Ecom"`).MatchString(out) {
+	if !regexp.MustCompile(`(?m)^warning +rejected +.*: 1 bad_subject; the latest at .*"events.ann@example%2Ecom"`).MatchString(out) {
 		t.Errorf("a message on a wrong subject is not told of:\n%s", out)
 	}
 	if out, _ := mustRun(t, "status", "--nats", i.url); !strings.Contains(out, "1 rejected") || !strings.Contains(out, "rejected: 1 bad_subject") {
@@ -77,7 +77,7 @@ func TestDoctorSumsUp(t *testing.T) {
 		printExamination(&console{out: &out}, findings, doctorOutput{all: all})
 		return out.String()
 	}
-	if got := printed(false); strings.Count(got, "it does not exist") != 1 || !strings.Contains(got, "and 4 more alike") || !strings.Contains(got, "a node answers") {
+	if got := printed(false); strings.Count(got, "it does not exist") != 1 || !strings.Contains(got, "and 4 similar findings") || !strings.Contains(got, "a node answers") {
 		t.Errorf("got:\n%s", got)
 	}
 	if got := printed(true); strings.Count(got, "it does not exist") != 5 || strings.Contains(got, "alike") {

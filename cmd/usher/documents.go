@@ -95,14 +95,14 @@ func (d *documents) warnings(idle audience.Millis) audience.Diagnostics {
 
 // doubts are the warnings, for somebody who may not want to wait for them.
 func (d *documents) doubts(ctx context.Context, con *console, idle audience.Millis) (audience.Diagnostics, error) {
-	return patiently(ctx, con, "looking for what is probably not meant", func() (audience.Diagnostics, error) { return d.warnings(idle), nil })
+	return patiently(ctx, con, "checking for likely mistakes", func() (audience.Diagnostics, error) { return d.warnings(idle), nil })
 }
 
 // prunable refuses to let --prune delete every audience because of files that
 // came out empty.
 func (d *documents) prunable() error {
 	if len(d.definitions) == 0 {
-		return usagef("no audience is defined in %s: --prune would delete all there are; `usher delete` does that by name", strings.Join(d.files(), ", "))
+		return usagef("%s defines no audience, so --prune would delete all of them; use `usher delete` instead", strings.Join(d.files(), ", "))
 	}
 	return nil
 }
@@ -135,7 +135,7 @@ func (d *documents) readPath(con *console, path string) error {
 	}
 	info, err := os.Stat(path)
 	if err != nil {
-		return &usageError{err: &problem{err, "definitions are read from files (.yaml, .yml, .json), directories of them, or - for standard input"}}
+		return &usageError{err: &problem{err, "pass definition files (.yaml, .yml, .json), directories, or - for standard input"}}
 	}
 	if !info.IsDir() {
 		return d.readFile(path)
@@ -191,7 +191,7 @@ func (d *documents) empty() audience.Diagnostics {
 	var found audience.Diagnostics
 	for _, file := range d.files() {
 		if !defines[file] {
-			found = append(found, audience.Diagnostic{Place: audience.Place{File: file}, Message: "the file defines no audience", Remedy: "begin a definition with audience: and the key it shall have"})
+			found = append(found, audience.Diagnostic{Place: audience.Place{File: file}, Message: "the file defines no audience", Remedy: "start a definition with audience: KEY"})
 		}
 	}
 	return found

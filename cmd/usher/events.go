@@ -26,19 +26,15 @@ func newEvents(con *console) *cobra.Command {
 	var flags eventsFlags
 	cmd := &cobra.Command{
 		Use:   "events [NAME]",
-		Short: "Print events as they come in",
-		Long: `Print the latest events and trait updates, and then those that come in, until
-interrupted: when, what, whose, and the properties. NAME is that of an event, a
-page or a screen, or its beginning with * behind it.
+		Short: "Print incoming events",
+		Long: `Print the latest events and trait updates, then follow new ones until
+interrupted. NAME is an event, page or screen name, or a prefix followed by *.
 
-It reads the recorded logs about twice a second, and takes nothing from the way
-of events. Where more come in than anybody can read it prints some of them, and
-says so: who needs all of them reads the logs with "usher simulate" or a
-consumer of the streams.
+The command polls the logs about twice a second and samples at high volume. To
+process every event, use usher simulate or a stream consumer.
 
-With --names it prints once what came in over so long, by name, with the
-properties and their values, and what could not be used. Where that is much it
-reads a sample.`,
+--names prints a summary instead: event names, properties, values and rejected
+messages, estimated from a sample at high volume.`,
 		Example: `  usher events
   usher events "Product *" --key u_42
   usher events --names 1h
@@ -46,11 +42,11 @@ reads a sample.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if flags.last < 0 {
-				return usagef("--last %d: want at least 0", flags.last)
+				return usagef("--last %d: expected 0 or more", flags.last)
 			}
 			if cmd.Flags().Changed("names") {
 				if flags.names < time.Second {
-					return usagef("--names %v: want at least 1s", flags.names)
+					return usagef("--names %v: expected at least 1s", flags.names)
 				}
 				return flags.explain(catalog(cmd.Context(), con, &flags))
 			}
@@ -63,10 +59,10 @@ reads a sample.`,
 	}
 	flags.addClientFlags(cmd)
 	f := cmd.Flags()
-	f.StringVar(&flags.key, "key", "", "only those of the person `KEY`")
-	f.IntVar(&flags.last, "last", 10, "how many of those before are printed first")
-	f.DurationVar(&flags.names, "names", 0, "print what came in over `DURATION`, by name")
-	f.BoolVar(&flags.asJSON, "json", false, "print one JSON object a line")
+	f.StringVar(&flags.key, "key", "", "only events of the user `KEY`")
+	f.IntVar(&flags.last, "last", 10, "number of earlier events to print first")
+	f.DurationVar(&flags.names, "names", 0, "summarize the last `DURATION` by event name")
+	f.BoolVar(&flags.asJSON, "json", false, "print one JSON object per line")
 	return cmd
 }
 
@@ -92,14 +88,14 @@ func catalog(ctx context.Context, con *console, flags *eventsFlags) error {
 	con.say("%s since %s%s", count(c.Messages, "message"), membership.FormatTime(c.From), about)
 	for i := range c.Events {
 		n := &c.Events[i]
-		con.print("%8d  %s, people: %s%d", n.Count, eventName(&journal.Event{Type: n.Type, Name: n.Name}), least, n.People)
+		con.print("%8d  %s, users: %s%d", n.Count, eventName(&journal.Event{Type: n.Type, Name: n.Name}), least, n.People)
 		for j := range n.Properties {
 			p := &n.Properties[j]
 			con.print("            %-*s %s, in %.0f %%: %s", keyWidth, p.Name, p.Kind, 100*p.Share, valuesWords(p))
 		}
 	}
 	for _, r := range c.Rejected {
-		con.print("%8d  could not be used, %s: %s", r.Count, r.Reason, r.Detail)
+		con.print("%8d  rejected, %s: %s", r.Count, r.Reason, r.Detail)
 	}
 	return nil
 }
@@ -137,7 +133,7 @@ func tail(ctx context.Context, con *console, flags *eventsFlags, wanted journal.
 			return err
 		}
 		if latest.Passed > 0 {
-			con.say("about %s more came in", count(latest.Passed, "event"))
+			con.say("about %s more not shown", count(latest.Passed, "event"))
 		}
 		for _, ev := range latest.Events {
 			if first && flags.last == 0 {

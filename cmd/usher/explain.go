@@ -30,21 +30,18 @@ func newExplain(con *console) *cobra.Command {
 	var flags explainFlags
 	cmd := &cobra.Command{
 		Use:   "explain AUDIENCE KEY",
-		Short: "Say why a person is, or is not, in an audience",
-		Long: `Go through the conditions of AUDIENCE for the person KEY (a user id or
-anonymous id): what was observed, what is needed and missing, which events
-count, which step of a sequence comes next and until when, what the lifecycle
-holds back, and when time alone changes it. "price was no number 3 times" is
-said of events that had no number, or no date, where a condition needs one:
-without --at or --log of those of everybody in the person's partition, since its
-node took that over. usher validate --from 24h reads them anew from the log.
+		Short: "Explain why a user is or is not in an audience",
+		Long: `Show each condition of AUDIENCE for the user KEY (a user id or anonymous id):
+the observed and required values, the events that count, the progress of
+sequences, lifecycle delays, and the next time-based change.
 
-It asks a running node, and says what time alone does next. With --at TIME the
-node replays the person's messages from the log up to then, by the definitions
-that were in force at each of them; what was counted before the log begins is
-not known to it. With --then it says what would be after an event that has not
-happened, or other traits. With --audiences and --log it replays offline, over a
-file as usher simulate reads it, by the definitions given.`,
+By default a running node explains the present. --at replays the user's retained
+log up to TIME, under the definitions that were active then. --then evaluates a
+hypothetical event or trait update. --audiences with --log works offline, on a
+file in the format of usher simulate.
+
+Without --at or --log, warnings about values of the wrong type cover the user's
+whole partition since its last failover or rebalance.`,
 		Example: `  usher explain high-intent u_42
   usher explain high-intent u_42 --then '{"event": "Order Completed"}'
   usher explain high-intent u_42 --then '{"traits": {"plan": "pro"}}'
@@ -68,10 +65,10 @@ file as usher simulate reads it, by the definitions given.`,
 	}
 	flags.addClientFlags(cmd)
 	f := cmd.Flags()
-	f.StringVar(&flags.at, "at", "", "explain the instant `TIME`, from the recorded log")
-	f.StringVar(&flags.then, "then", "", "explain what would be if `EVENT` happened now, or at TIME: JSON, without an id")
-	f.StringVar(&flags.audiences, "audiences", "", "offline: definitions, `PATH` of a file or a directory")
-	f.StringVar(&flags.log, "log", "", "offline: `FILE` of the recorded log")
+	f.StringVar(&flags.at, "at", "", "explain the past `TIME`, from the retained log")
+	f.StringVar(&flags.then, "then", "", "evaluate the hypothetical `EVENT` (JSON, without an id), now or at --at")
+	f.StringVar(&flags.audiences, "audiences", "", "offline: `PATH` of a definition file or directory")
+	f.StringVar(&flags.log, "log", "", "offline: event log `FILE`")
 	flags.addVisitFlags(f, "offline: ")
 	f.BoolVar(&flags.asJSON, "json", false, "print a JSON object")
 	instead(f, []string{"then"}, []string{"audiences", "log"})
@@ -83,10 +80,10 @@ func (f *explainFlags) check(key string) error {
 		return usagef("KEY: %w", err)
 	}
 	if (f.audiences == "") != (f.log == "") {
-		return usagef("--audiences and --log go together: give both or neither")
+		return usagef("--audiences and --log must be given together")
 	}
 	if f.then != "" && f.log != "" {
-		return usagef("--then asks a running node: give it without --log")
+		return usagef("--then needs a running node and cannot be combined with --log")
 	}
 	if f.at == "" {
 		return nil
@@ -110,11 +107,11 @@ func explain(ctx context.Context, con *console, flags *explainFlags, audience me
 	case errors.Is(err, actors.ErrAudience) && flags.at != "":
 		return nil, usagef("AUDIENCE: %q was not defined at %s: %w", audience, flags.at, err)
 	case errors.Is(err, actors.ErrAudience):
-		return nil, &problem{err, "`usher get` lists the audiences there are"}
+		return nil, &problem{err, "`usher get` lists the audiences"}
 	case errors.Is(err, past.ErrThen):
 		return nil, usagef("--then: %w", err)
 	case err == nil && x.Begins != nil:
-		con.say("the recorded log of %s begins at %s: nothing from before is known", oneLine(string(key)), sinceWords(*x.Begins))
+		con.say("the retained log of %s starts at %s; earlier events are unknown", oneLine(string(key)), sinceWords(*x.Begins))
 	}
 	return x, err
 }

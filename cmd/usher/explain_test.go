@@ -224,14 +224,14 @@ when: {event: Done}
 	offline, _ := mustRun(t, "explain", "dear", "u", "--audiences", audiences, "--log", write(t, "l.jsonl", log.String()))
 	live, _ := mustRun(t, "explain", "dear", "u", "--nats", i.url)
 	for _, out := range []string{offline, live} {
-		for _, want := range []string{"price was no number 2 times", "total was no number once", "seen was no date once", "where failed on a value once", "trait age: of age, needs >= 18 (it is no number or date)"} {
+		for _, want := range []string{"price was not a number 2 times", "total was not a number once", "seen was not a date once", "where failed on a value once", "trait age: of age, needs >= 18 (it is not a number or date)"} {
 			if !strings.Contains(out, want) {
 				t.Errorf("no %q in\n%s", want, out)
 			}
 		}
 	}
 	mustRun(t, "apply", write(t, "b.yaml", "audience: later\nwhen: {event: View, where: {price: {gt: 5}}}\n"), "--nats", i.url)
-	for name, want := range map[string]string{"dear": "total was no number once", "later": "price was no number 2 times"} {
+	for name, want := range map[string]string{"dear": "total was not a number once", "later": "price was not a number 2 times"} {
 		if out, _ := mustRun(t, "explain", name, "u", "--nats", i.url); !strings.Contains(out, want) {
 			t.Errorf("after another change, %s: no %q in\n%s", name, want, out)
 		}

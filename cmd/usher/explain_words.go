@@ -23,7 +23,7 @@ func printExplanation(con *console, x *membership.Explanation) {
 	con.print("%s %s of %s%s", x.Key, is, x.Audience, since)
 	con.print("at %s, version %d%s%s", instant(x.At), x.Version, statusWords(x.Status), sessionWords(x))
 	if x.SignedInAs != "" {
-		con.print("signed in as %s, who has what was done before: ask about %s", x.SignedInAs, x.SignedInAs)
+		con.print("merged into %s, which now has this id's history: query %s instead", x.SignedInAs, x.SignedInAs)
 	}
 	con.print("")
 	printExplained(con, &x.When, x.At, 0)
@@ -37,11 +37,11 @@ func printExplanation(con *console, x *membership.Explanation) {
 	printGates(con, x.Gates, x.At, "")
 	switch i := slices.IndexFunc(x.Ahead, func(a membership.Ahead) bool { return a.Audience == x.Audience }); {
 	case i >= 0:
-		con.print("it is %s by time alone%s, unless something happens before", x.Ahead[i].Type, untilWords(" at", &x.Ahead[i].At, x.At))
+		con.print("without further events, the next transition is \"%s\"%s", x.Ahead[i].Type, untilWords(" at", &x.Ahead[i].At, x.At))
 	case x.Changes == nil:
-		con.print("time alone does not change it")
+		con.print("no time-based change is pending")
 	default:
-		con.print("time alone changes it%s", untilWords(" no sooner than", x.Changes, x.At))
+		con.print("next time-based change%s", untilWords(" no sooner than", x.Changes, x.At))
 	}
 	printAhead(con, x)
 }
@@ -66,7 +66,7 @@ func sessionWords(x *membership.Explanation) string {
 	if x.Session == nil {
 		return "; no session is open"
 	}
-	return fmt.Sprintf("; session since %s, ends in %s unless there is activity", clock(*x.Session), left(*x.Ends-x.At))
+	return fmt.Sprintf("; session started %s, ends in %s without activity", clock(*x.Session), left(*x.Ends-x.At))
 }
 
 func printGates(con *console, gates []membership.Gate, now int64, indent string) {
@@ -125,7 +125,7 @@ func explainedWords(x *membership.Explained, now int64) string {
 		more = append(more, x.Unread)
 	}
 	if x.Unwanted {
-		more = append(more, "it should be false")
+		more = append(more, "it must be false")
 	}
 	if x.Inexact {
 		more = append(more, "inexact")
@@ -145,7 +145,7 @@ func hintWords(x *membership.Explained, now int64) []string {
 	switch {
 	case x.Changes != nil:
 		turns := map[bool]string{true: "false", false: "true"}[x.True]
-		more = append(more, fmt.Sprintf("%s by time alone in %s", turns, left(*x.Changes-now)))
+		more = append(more, fmt.Sprintf("becomes %s in %s", turns, left(*x.Changes-now)))
 	case x.Fades != nil:
 		more = append(more, fmt.Sprintf("%s left", left(*x.Fades-now)))
 	}
@@ -197,7 +197,7 @@ func printSteps(con *console, x *membership.Explained, now int64, indent string)
 		con.print("%s", text)
 	}
 	if x.OtherMatches > 0 {
-		con.print("%s%s more under way", indent, count(x.OtherMatches, "match"))
+		con.print("%s%s more in progress", indent, count(x.OtherMatches, "match"))
 	}
 }
 

@@ -34,7 +34,7 @@ func TestGatewayHealth(t *testing.T) {
 	g.err.await(t, "connection to NATS lost")
 	check(http.StatusServiceUnavailable, "no connection to NATS")
 	serveOn(t, data, "--listen", strings.TrimPrefix(i.url, "nats://"))
-	g.err.await(t, "connected to NATS again")
+	g.err.await(t, "reconnected to NATS")
 	check(http.StatusOK, "ok")
 	g.cancel(&interruption{syscall.SIGTERM}) // while there is a server to take leave of
 	g.end(t)

@@ -24,11 +24,10 @@ func newGet(con *console) *cobra.Command {
 	var flags getFlags
 	cmd := &cobra.Command{
 		Use:   "get [AUDIENCE]",
-		Short: "Show the audiences in force",
-		Long: `List the audiences, or show one, as they are in force. The list also names those
-that people used to enter and nobody has for a day. -o yaml and -o json
-print the definitions in a form that apply reads again: defaults are written
-out, comments and layout are not kept.`,
+		Short: "List or show the active audiences",
+		Long: `List the active audiences, or show one. The list also names audiences that have
+had no entry for a day. -o yaml and -o json print definitions that apply can
+read, with defaults written out and without comments.`,
 		Example: `  usher get
   usher get high-intent -o yaml
   usher get -o yaml > backup.yaml`,
@@ -45,8 +44,8 @@ out, comments and layout are not kept.`,
 		},
 	}
 	flags.addClientFlags(cmd)
-	cmd.Flags().StringVarP(&flags.output, "output", "o", "", "yaml or json; default a table, or yaml for one audience")
-	cmd.Flags().BoolVar(&flags.asJSON, "json", false, "the same as -o json: one definition a line")
+	cmd.Flags().StringVarP(&flags.output, "output", "o", "", "yaml or json (default: a table, or yaml for one audience)")
+	cmd.Flags().BoolVar(&flags.asJSON, "json", false, "same as -o json: one definition per line")
 	return cmd
 }
 
@@ -54,7 +53,7 @@ func get(ctx context.Context, con *console, flags getFlags, audience membership.
 	switch flags.output {
 	case "", "yaml", "json":
 	default:
-		return usagef("--output %q: want yaml or json", flags.output)
+		return usagef("--output %q: expected yaml or json", flags.output)
 	}
 	conn, err := flags.bus(ctx)
 	if err != nil {
@@ -68,7 +67,7 @@ func get(ctx context.Context, con *console, flags getFlags, audience membership.
 	output := flags.output
 	if audience != "" {
 		if definitions = only(definitions, audience); definitions == nil {
-			return &problem{fmt.Errorf("%s: %w", oneLine(string(audience)), bus.ErrUnknownAudience), "`usher get` lists the audiences there are"}
+			return &problem{fmt.Errorf("%s: %w", oneLine(string(audience)), bus.ErrUnknownAudience), "`usher get` lists the audiences"}
 		}
 		if output == "" {
 			output = "yaml"
@@ -82,7 +81,7 @@ func get(ctx context.Context, con *console, flags getFlags, audience membership.
 	default:
 		counts, err := node.Counts(ctx, conn.NATS())
 		if err != nil { // the definitions are there without a node
-			con.say("how many are in each is not known: %v", err)
+			con.say("member counts are unavailable: %v", err)
 			counts = &node.AllCounts{}
 		}
 		printTable(con, manifest, definitions, counts)
@@ -150,7 +149,7 @@ func printTable(con *console, manifest bus.Manifest, definitions []*audience.Def
 func printQuiet(con *console, definitions []*audience.Definition, quiet map[membership.AudienceKey]int64) {
 	for _, d := range definitions {
 		if at, is := quiet[d.Audience]; is && d.Status == audience.Active {
-			con.say("nobody has entered %s since %s", d.Audience, instant(at))
+			con.say("no user has entered %s since %s", d.Audience, instant(at))
 		}
 	}
 }

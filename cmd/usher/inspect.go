@@ -18,9 +18,9 @@ func newInspect(con *console) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "inspect KEY",
-		Short: "Show what is known of one person",
-		Long: `Show the session of the person KEY (a user id or anonymous id): traits,
-memberships, and what each condition has counted so far.`,
+		Short: "Show a user's state",
+		Long: `Show the state of the user KEY (a user id or anonymous id): traits, session,
+memberships and the state of each condition.`,
 		Example: `  usher inspect u_42
   usher inspect u_42 --json | jq .traits`,
 		Args: cobra.ExactArgs(1),
@@ -58,15 +58,15 @@ func printInspection(con *console, a *actors.Inspection) {
 		defer con.print("erased %s; trait updates are dropped until new activity or `usher erasures lift`", instant(a.Erased))
 	}
 	if a.Seq == 0 {
-		con.print("%s: nothing is known (partition %d)", a.Key, a.Partition)
+		con.print("%s: unknown user (partition %d)", a.Key, a.Partition)
 		return
 	}
 	con.print("%s: partition %d, last message %s", a.Key, a.Partition, instant(a.At))
 	if a.SignedInAs != "" {
-		con.print("signed in as %s, who has what it did before", oneLine(string(a.SignedInAs)))
+		con.print("merged into %s, which now has this id's history", oneLine(string(a.SignedInAs)))
 	}
 	if len(a.Linked) > 0 {
-		con.print("with what was done before signing in by %s", keyList(a.Linked))
+		con.print("includes the merged history of %s", keyList(a.Linked))
 	}
 	if s := a.Session; s != nil {
 		con.print("session %s since %s: %s, %s; ends %s without activity", s.ID, instant(s.Start),
@@ -83,7 +83,7 @@ func printInspection(con *console, a *actors.Inspection) {
 	for _, c := range a.Conditions {
 		text := reasonWords(membership.Reason{Condition: c.Condition, Observed: c.Observed, Needs: c.Needs, True: c.True, Inexact: c.Inexact})
 		if c.Changes != nil {
-			text += "; time alone changes it " + instant(*c.Changes)
+			text += "; next time-based change " + instant(*c.Changes)
 		}
 		con.print("  [%s] %s", mark(c.True), text)
 	}

@@ -136,7 +136,7 @@ func (m *machine) share(peers []cluster.Peer) {
 	}
 	n := coreShare(m.cores, runtime.NumCPU(), members)
 	if runtime.GOMAXPROCS(n) != n {
-		m.log.Info("the nodes of one machine share its cores", "nodes", members, "cores", n)
+		m.log.Info("sharing CPU cores with other nodes on this machine", "nodes", members, "cores", n)
 	}
 }
 

@@ -28,19 +28,19 @@ func TestAskIsRefused(t *testing.T) {
 		t.Errorf("exit code %d, %s%s", code, out, said)
 	}
 	for args, want := range map[string]string{
-		"get --user u --password wrong":                        "Authorization Violation\n  the server asks for other credentials",
-		"inspect u --user u --password p":                      "no node of Usher is there to answer\n  is `usher serve` running?",
+		"get --user u --password wrong":                        "Authorization Violation\n  authentication failed",
+		"inspect u --user u --password p":                      "no Usher node is running\n  is `usher serve` running?",
 		"simulate --from 1h --diff --user u --password p":      "JetStream is not enabled",
-		"publish u {} --traits --user u --password not-the-pw": "Authorization Violation\n  the server asks for other credentials",
+		"publish u {} --traits --user u --password not-the-pw": "Authorization Violation\n  authentication failed",
 	} {
 		code, _, said := usherRun(t, append(strings.Fields(args), "--nats", srv.ClientURL())...)
 		if code != exitFailed || !strings.Contains(said, want) || strings.Count(strings.TrimSpace(said), "\n") > 1 {
 			t.Errorf("usher %s: exit code %d, want two lines with %q:\n%s", args, code, want, said)
 		}
 	}
-	begin(t, "", nil, "watch", "--nats", srv.ClientURL(), "--user", "free", "--password", "p").err.await(t, "no node of Usher is there")
+	begin(t, "", nil, "watch", "--nats", srv.ClientURL(), "--user", "free", "--password", "p").err.await(t, "no Usher node responds")
 	code, _, said = usherRun(t, "status", "--nats", "tls://"+srv.Addr().String(), "--user", "u", "--password", "p")
-	if code != exitFailed || !strings.Contains(said, "has no TLS") {
+	if code != exitFailed || !strings.Contains(said, "does not use TLS") {
 		t.Errorf("by TLS: exit code %d, %s", code, said)
 	}
 }

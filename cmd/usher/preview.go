@@ -28,11 +28,11 @@ func foresee(ctx context.Context, con *console, conn *bus.Conn, d *documents, pr
 	tell := func(f *recorded.Forecast) {
 		if counted = f; time.Since(said) > 2*time.Second {
 			said = time.Now()
-			con.say("counting who enters and leaves: %d of %s", f.Done, count(f.Of, "partition"))
+			con.say("previewing entries and exits: %d of %s", f.Done, count(f.Of, "partition"))
 		}
 	}
 	if text := d.text(); len(text) < askedMax {
-		silent := time.AfterFunc(3*time.Second, func() { con.say("waiting for a node to count who enters and leaves") })
+		silent := time.AfterFunc(3*time.Second, func() { con.say("waiting for a node to preview entries and exits") })
 		err := node.Preview(ctx, conn.NATS(), node.Draft{Definitions: text, Prune: prune}, func(f *recorded.Forecast) {
 			silent.Stop()
 			tell(f)
@@ -42,7 +42,7 @@ func foresee(ctx context.Context, con *console, conn *bus.Conn, d *documents, pr
 			return counted, err
 		}
 		if errors.Is(err, node.ErrNoAnswer) {
-			con.say("no node answers, so who enters and leaves is counted from here; --count=false changes at once")
+			con.say("no node responds, so the preview runs locally; --count=false skips it")
 		}
 	}
 	installation, err := recorded.Of(ctx, conn)
@@ -94,10 +94,10 @@ func sayForecast(con *console, f *recorded.Forecast, changed []membership.Audien
 		}
 	}
 	if f.Large > 0 {
-		con.say("%s left out, of whom very much is known and changed just now", count(f.Large, "user"))
+		con.say("%s omitted from the preview: their state is large and still changing", count(f.Large, "user"))
 	}
 	if f.Pending > 0 {
-		con.say("revision %d, which is not in force everywhere yet, is counted in", f.Pending)
+		con.say("the preview includes revision %d, which is not active everywhere yet", f.Pending)
 	}
 	con.say("as of %s, %s", membership.FormatTime(f.At), placeOf(f))
 	return emptying

@@ -25,15 +25,14 @@ func newPublish(con *console) *cobra.Command {
 	var flags publishFlags
 	cmd := &cobra.Command{
 		Use:   "publish KEY JSON",
-		Short: "Publish one event, or a trait update",
-		Long: `Publish one event of the person KEY and wait until the log has stored it.
-JSON is a Segment-spec event; - reads it from standard input. What is missing
-is filled in: userId (KEY, unless that is the event's anonymousId), type
-(track) and messageId. With --traits, JSON is an object of traits to merge;
-null deletes one.`,
+		Short: "Publish an event or a trait update",
+		Long: `Publish one event for the user KEY and wait until it is stored. JSON is a
+Segment-spec event, or - for standard input. Missing fields get defaults: userId
+(KEY, unless that is the anonymousId), type (track) and messageId. With
+--traits, JSON is an object of traits to merge; null deletes a trait.`,
 		Example: `  usher publish u_42 '{"event": "Product Added", "properties": {"price": 120}}'
   usher publish u_42 '{"type": "page", "name": "Pricing"}'
-  usher publish u_42 '{"type": "identify", "anonymousId": "a_9"}'   # a_9 signs in as u_42
+  usher publish u_42 '{"type": "identify", "anonymousId": "a_9"}'   # merges a_9 into u_42
   usher publish u_42 --traits '{"plan": "pro"}'`,
 		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -45,7 +44,7 @@ null deletes one.`,
 		},
 	}
 	flags.addClientFlags(cmd)
-	cmd.Flags().BoolVar(&flags.traits, "traits", false, "merge JSON into the person's traits; no activity of theirs")
+	cmd.Flags().BoolVar(&flags.traits, "traits", false, "merge JSON into the user's traits, without counting as activity")
 	return cmd
 }
 
@@ -68,7 +67,7 @@ func readObject(con *console, text string) (map[string]any, error) {
 		return nil, usagef("the second argument is not a JSON object: %w", err)
 	}
 	if decoder.More() {
-		return nil, usagef("the second argument holds more than one JSON object; `usher replay` reads many")
+		return nil, usagef("the second argument holds more than one JSON object; use `usher replay` for several")
 	}
 	return object, nil
 }
@@ -93,10 +92,10 @@ func publish(ctx context.Context, con *console, flags publishFlags, key usher.Us
 	}
 	owner, err := rules.KeyOf(payload, membership.JSON)
 	if err != nil {
-		return usagef("the event cannot be used: %w", err)
+		return usagef("invalid event: %w", err)
 	}
 	if owner != key {
-		return usagef("the event belongs to %s, not to %s: name the same key, or leave userId out", oneLine(string(owner)), oneLine(string(key)))
+		return usagef("the event belongs to %s, not to %s: pass the same key, or omit userId", oneLine(string(owner)), oneLine(string(key)))
 	}
 	if err := client.PublishRaw(ctx, key, payload); err != nil {
 		return err

@@ -12,17 +12,14 @@ func newReconcile(con *console) *cobra.Command {
 	var flags access
 	cmd := &cobra.Command{
 		Use:   "reconcile",
-		Short: "Compare stored memberships with sessions, and mend them",
-		Long: `Compare the stored memberships of all users with what their sessions hold. They
-are the same unless a stream has lost something: by a power cut, by a purge, by
-a backup of another time. Who is a member by one and not by the other gets one
-transition, so that the session is right: the one that was lost, again and
-without reasons, or one with cause reconciled.
+		Short: "Repair stored memberships from user state",
+		Long: `Compare all stored memberships with user state, and repair each difference with
+one transition: the lost one without its reasons, or one with cause reconciled.
+They differ only after data loss, such as a power loss or a purged stream.
 
-A node with an embedded server does so at each start, and the nodes do when one
-of them misses a transition or all are gone. Separate NATS servers may lose the
-last seconds without a sign when all of them lose power: run this then. The
-nodes serve meanwhile.`,
+Nodes do this automatically when they detect a loss, and at each start with an
+embedded server. Run it yourself after all separate NATS servers lost power. The
+nodes keep serving meanwhile.`,
 		Example: `  usher reconcile`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -44,9 +41,9 @@ func reconcile(ctx context.Context, con *console, flags access) error {
 		return err
 	}
 	if ended == 0 {
-		con.print("all memberships are as the sessions have them")
+		con.print("all memberships match the user state")
 		return nil
 	}
-	con.print("%s differed from the session: each was given a transition", count(ended, "membership"))
+	con.print("%s differed from the user state; each was repaired with a transition", count(ended, "membership"))
 	return nil
 }

@@ -55,7 +55,7 @@ func TestPowerCut(t *testing.T) {
 
 			third := serveOn(t, data)
 			third.err.await(t, `alarm=register_differed key=u_2`)
-			if out, _ := mustRun(t, "reconcile", "--nats", third.url); out != "all memberships are as the sessions have them\n" {
+			if out, _ := mustRun(t, "reconcile", "--nats", third.url); out != "all memberships match the user state\n" {
 				t.Errorf("after it was mended: %s", out)
 			}
 			client, err := usher.Connect(third.url)
@@ -99,7 +99,7 @@ func TestPurgedWhileServed(t *testing.T) {
 	if err := transitions.Purge(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	on.err.await(t, fmt.Sprintf(`all registers were compared with the sessions" mended=%d`, people))
+	on.err.await(t, fmt.Sprintf(`all memberships were reconciled" mended=%d`, people))
 }
 
 // buy has a user enter the audience, and ends the node.

@@ -31,19 +31,15 @@ func newReplay(con *console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "replay FILE",
 		Short: "Publish recorded events",
-		Long: `Publish the events of FILE, one Segment-spec event a line (JSON lines, gzip
-too; - is standard input), at the pace of their timestamps. The other lines that
-usher simulate reads are taken, too: trait updates are published as such.
+		Long: `Publish the events in FILE at the pace of their timestamps. FILE holds JSON
+Lines in the format of usher simulate, optionally gzipped; - is standard input.
 
---speed 10 is ten times that pace, --speed max as fast as the log takes them.
-With --shift-to-now each event's timestamp becomes the instant at which it is
-published, as if it happened now; without it old events keep their old
-timestamps and fall into windows that may long be over.
+--speed 10 is ten times as fast, and --speed max is unthrottled. Events keep
+their timestamps, and may fall into expired windows, unless --shift-to-now
+replaces each with the time of publishing.
 
-A line that is not a usable event is named and counted, and the rest goes on;
---strict stops at the first. Where no line is one, the command fails. An event
-without a messageId counts again when it is replayed again, or sent twice
-because an acknowledgement was lost.`,
+Invalid lines are reported and skipped; --strict stops at the first. The command
+fails if no line is valid. Events without a messageId are not deduplicated.`,
 		Example: `  usher replay events.jsonl.gz --shift-to-now
   usher replay events.jsonl --speed 60
   zcat day.jsonl.gz | usher replay - --speed max --json`,
@@ -58,9 +54,9 @@ because an acknowledgement was lost.`,
 	}
 	flags.addClientFlags(cmd)
 	f := cmd.Flags()
-	f.StringVar(&flags.speedText, "speed", "1", "`FACTOR` of the recorded pace, or max")
-	f.BoolVar(&flags.shiftToNow, "shift-to-now", false, "give each event the instant of its publishing as its timestamp")
-	f.BoolVar(&flags.strict, "strict", false, "stop at the first line that is not a usable event")
+	f.StringVar(&flags.speedText, "speed", "1", "speed as a `FACTOR` of the recorded pace, or max")
+	f.BoolVar(&flags.shiftToNow, "shift-to-now", false, "replace each timestamp with the time of publishing")
+	f.BoolVar(&flags.strict, "strict", false, "stop at the first invalid line")
 	f.BoolVar(&flags.asJSON, "json", false, "print the result as a JSON object")
 	return cmd
 }
@@ -71,7 +67,7 @@ func parseSpeed(text string) (float64, error) {
 	}
 	speed, err := strconv.ParseFloat(text, 64)
 	if err != nil || !(speed > 0) || speed > 1e9 {
-		return 0, usagef("--speed %q: want a factor above 0, such as 1 or 60, or max", text)
+		return 0, usagef("--speed %q: expected a positive factor, such as 1 or 60, or max", text)
 	}
 	return speed, nil
 }
@@ -107,7 +103,7 @@ func replayFile(ctx context.Context, con *console, flags replayFlags, file strin
 	case r.result.Refused > 0:
 		return fmt.Errorf("%s: %s not stored", file, count(r.result.Refused, "event"))
 	case r.sent == 0 && r.result.Bad > 0:
-		return &problem{fmt.Errorf("%s: no line is a usable event", file), recordingWanted + "; `usher apply` takes audiences"}
+		return &problem{fmt.Errorf("%s: no line is a valid event", file), recordingWanted + "; use `usher apply` for audience definitions"}
 	default:
 		return nil
 	}
@@ -161,7 +157,7 @@ func (r *replay) refuse(ctx context.Context, bad *badLine) error {
 		r.progress.say(bad.Error())
 	}
 	if r.result.Bad == badLinesShown {
-		r.progress.say("further bad lines are only counted")
+		r.progress.say("further invalid lines are counted but not listed")
 	}
 	return nil
 }

@@ -68,8 +68,8 @@ func TestRestoreChecksMapping(t *testing.T) {
 	mustRun(t, "backup", file, "--nats", serveForTest(t).url)
 	url := natsForTest(t, 3)
 	refused := []nonsense{
-		{"restore " + file + " --nats " + url, exitFailed, "mapped to 3 partitions, and the installation has 2"},
-		{"restore " + file + " --nats " + url + " --replace", exitFailed, "mapped to 3 partitions, and the installation has 2"},
+		{"restore " + file + " --nats " + url, exitFailed, "mapped to 3 partitions, but the installation has 2"},
+		{"restore " + file + " --nats " + url + " --replace", exitFailed, "mapped to 3 partitions, but the installation has 2"},
 	}
 	wantNamed(t, refused)
 	conn, err := bus.Connect(t.Context(), bus.Config{URL: url})

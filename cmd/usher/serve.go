@@ -24,24 +24,19 @@ func newServe(con *console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "serve",
 		Short: "Run a node",
-		Long: `Run a node: an embedded NATS server with JetStream, unless --nats names an
-external one, and its share of the partitions on it. Nodes on one server or
-cluster share the partitions evenly: each that is started takes some over, and
-each that stops or fails leaves its own to the others. A node recovers at
-start, from whatever end it came to, and runs until interrupted; then it
-finishes what it has read, saves, hands over, and stops. A second interruption
-stops at once; nothing is lost by it.
+		Long: `Run a node, with an embedded NATS server unless --nats names an external one.
+Nodes on the same NATS server or cluster share the partitions, with automatic
+rebalancing and failover. On interrupt, a node drains, saves and hands over its
+partitions. A second interrupt stops it at once, without data loss.
 
-Producers publish on events.<key>, subscribers listen on audiences.>, with any
-NATS client. --token, or --user and --password, and TLS protect the embedded
-server; without both it listens on this machine only. Who shows them may do
-everything there. If other machines can reach it, or producers or subscribers
-have a password of their own, it is an operator who does: one who may use every
-command, and cannot write to the streams that only nodes write to.
+Producers publish on events.<key> and subscribers read audiences.>. The embedded
+server must listen on loopback unless it has TLS and credentials (--token, or
+--user and --password). Those credentials grant full access on loopback. If the
+server is reachable from other machines, or a role has its own password, they
+grant the operator role instead. See docs/security.md.
 
-A node uses up to four fifths of the memory that its machine or container has,
-shared with the other nodes there; GOMEMLIMIT=8GiB in its environment sets
-another limit.`,
+Nodes on one machine or container share four fifths of its memory. Set
+GOMEMLIMIT to override that.`,
 		Example: `  usher serve
   usher serve --audiences ./audiences --data /var/lib/usher
   usher serve --listen 0.0.0.0:4222 --token "$TOKEN" --tls-cert cert.pem --tls-key key.pem
@@ -113,7 +108,7 @@ func (s *server) run(ctx context.Context) error {
 	}
 	if s.documents != nil {
 		if err := s.documents.keep(ctx, s.node.Conn()); err != nil {
-			s.log.Warn("the console shows audiences without their comments", "err", err)
+			s.log.Warn("cannot store audience comments for the console", "err", err)
 		}
 	}
 	s.banner(ctx)
@@ -137,12 +132,12 @@ func (s *server) run(ctx context.Context) error {
 func (s *server) ending(ctx context.Context, err error) error {
 	switch {
 	case ctx.Err() == nil:
-		err = fmt.Errorf("the node cannot go on: %w", err)
+		err = fmt.Errorf("the node must stop: %w", err)
 		switch {
 		case errors.Is(err, node.ErrStorage):
-			return &problem{err, "is the disk full, or are there too few file descriptors (ulimit -n)? Start it again; under a supervisor that happens by itself"}
+			return &problem{err, "check for a full disk or too few file descriptors (ulimit -n), then restart the node"}
 		case errors.Is(err, bus.ErrIncomplete):
-			return &problem{err, "somebody has deleted it while the node ran. Start it again: it makes it anew, or says what helps if that would lose something"}
+			return &problem{err, "the stream was deleted while the node was running. Restart the node: it recreates the stream if that is safe, and otherwise names the remedy"}
 		}
 		return err
 	default:
@@ -207,29 +202,29 @@ func (s *server) start(ctx context.Context) error {
 // explainStart adds what to do about an error that only a node's start has.
 func explainStart(err error, external bool) error {
 	var refused *net.OpError
-	restore := "with `usher restore FILE --data DIR` into another directory (docs/operations.md, Restore)"
+	restore := "with `usher restore FILE --data DIR` into another directory (docs/backup.md)"
 	if external {
-		restore = "with `usher restore FILE --nats URL --replace`, also where a restoration broke off (docs/operations.md, Restore)"
+		restore = "with `usher restore FILE --nats URL --replace`, also after an interrupted restore (docs/backup.md)"
 	}
 	switch {
 	case errors.Is(err, cluster.ErrNameTaken):
-		return &problem{err, "without --name a node makes up one of its own"}
+		return &problem{err, "omit --name to generate a unique name"}
 	case errors.Is(err, cluster.ErrEvaluation):
-		return &problem{err, "SIGTERM has a node save everything and end. When the last one has, a newer build takes over; events wait in the logs meanwhile (docs/operations.md, Upgrade)"}
+		return &problem{err, "stop all running nodes with SIGTERM before starting a newer build; events wait in the logs meanwhile (docs/upgrade.md)"}
 	case errors.Is(err, bus.ErrEvaluation):
-		return &problem{err, "to go back to this build restore the backup from before the upgrade (docs/operations.md, Upgrade)"}
+		return &problem{err, "to roll back to this build, restore the backup from before the upgrade (docs/upgrade.md)"}
 	case errors.Is(err, bus.ErrNoDefinitions):
-		return &problem{err, "is it the right directory or server? If the log of a separate server names a metafile of this stream, `nats kv add usher_definitions` brings it back with all that it had. --recreate cannot help here: restore the whole of one backup " + restore + ". Without a backup begin anew: `usher serve` on an empty directory or another server, then `usher apply`"}
+		return &problem{err, "check the directory or server. If a separate server logs an error about this stream's metafile, `nats kv add usher_definitions` restores its contents. --recreate cannot help here: restore a backup " + restore + ". Without a backup, start a new installation: `usher serve` on an empty directory or another server, then `usher apply`"}
 	case errors.Is(err, bus.ErrNoRecord):
-		return &problem{err, "is it the right directory or server? Restore the whole of one backup " + restore + ", or say again what it was made with: --recreate --idle 30m --forget-keys 8760h if nothing else was given then, and --no-activity and --link-calls if they were. By others sessions would end, and sign-ins count, otherwise than before; what a node writes at its start names the idle time"}
+		return &problem{err, "check the directory or server. Restore a backup " + restore + ", or repeat the original settings: --recreate --session-timeout 30m --forget-keys 8760h if they were the defaults, plus --no-activity and --link-calls if they were set. Other values would change sessions and identity merges; earlier start-up logs show the session timeout"}
 	case errors.Is(err, bus.ErrIncomplete):
-		return &problem{err, "is it the right directory or server? Restore the whole of one backup " + restore + ", or give --recreate: it makes the missing part anew, empty. Memberships then come back from the sessions as far as there are any; write keys do not"}
+		return &problem{err, "check the directory or server. Restore a backup " + restore + ", or pass --recreate to recreate the missing stream empty. Memberships are then rebuilt from user state; write keys are not"}
 	case !errors.As(err, &refused) || refused.Op != "listen":
 		return err
 	case errors.Is(err, syscall.EADDRINUSE):
-		return &problem{fmt.Errorf("--listen: %w", err), "another program, perhaps another usher or nats-server, uses the port; stop it, choose another port with --listen, or use it with --nats"}
+		return &problem{fmt.Errorf("--listen: %w", err), "the port is in use, perhaps by another usher or nats-server: stop it, choose another port with --listen, or connect to it with --nats"}
 	default:
-		return &problem{fmt.Errorf("--listen: %w", err), "want an address of this machine and a port, such as 127.0.0.1:4222"}
+		return &problem{fmt.Errorf("--listen: %w", err), "expected a local address and a port, such as 127.0.0.1:4222"}
 	}
 }
 
@@ -272,7 +267,7 @@ func (s *server) banner(ctx context.Context) {
 	} else {
 		s.con.say("  audiences  %d, revision %d", audiences, revision)
 	}
-	s.con.say("  Ctrl-C finishes what was read, saves and stops")
+	s.con.say("  press Ctrl-C to drain and stop")
 }
 
 // drainMax bounds an orderly stop, unless --drain-timeout says otherwise. What
@@ -315,7 +310,7 @@ func (s *server) stopNode() error {
 	case broken: // why it ends was said; that it did not save is no second mistake
 		return nil
 	default:
-		return &problem{err, "nothing is lost: the next owner reads again what was not saved; --drain-timeout gives an orderly stop longer than " + s.flags.drain.String()}
+		return &problem{err, "no data is lost: the next owner replays the unsaved messages; set --drain-timeout to allow more than " + s.flags.drain.String()}
 	}
 }
 
@@ -335,7 +330,7 @@ func (s *server) closeDoor() error {
 // fail.
 func (s *server) stopTracing() {
 	if err := stopTracing(s.tracer); err != nil {
-		s.log.Warn("traces are lost", "err", err)
+		s.log.Warn("trace export failed", "err", err)
 	}
 }
 

@@ -56,43 +56,43 @@ type serveFlags struct {
 func (s *serveFlags) add(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&s.url, "nats", "", "`URL` of an external NATS server to use instead of the embedded one")
-	f.DurationVar(&s.wait, "wait", time.Minute, "with --nats: how long to wait at start for a server, and for the cluster's leader")
-	f.StringVar(&s.listen, "listen", "127.0.0.1:4222", "`ADDRESS` at which the embedded server takes clients; port 0 is any free one")
-	f.BoolVar(&s.open, "open", false, "let --listen be reached from other machines without TLS, and by anybody if there is no token and no user; the container's image has it set")
-	f.StringVar(&s.http, "http", "127.0.0.1:8081", "`ADDRESS` of /healthz, /readyz and /metrics, and of the console; empty is none")
+	f.DurationVar(&s.wait, "wait", time.Minute, "with --nats: how long to wait at start for a server and a cluster leader")
+	f.StringVar(&s.listen, "listen", "127.0.0.1:4222", "listen `ADDRESS` of the embedded server; port 0 picks a free port")
+	f.BoolVar(&s.open, "open", false, "allow a non-loopback --listen without TLS or credentials; set in the container image")
+	f.StringVar(&s.http, "http", "127.0.0.1:8081", "`ADDRESS` of the console, HTTP API, /healthz, /readyz and /metrics; empty disables it")
 	f.BoolVar(&s.requireAuth, "require-auth", false, "require a token or console account for all data on --http, even from this machine; use it behind a reverse proxy")
-	f.StringVar(&s.data, "data", "./usher-data", "`DIR` in which the embedded server keeps everything")
-	f.IntVar(&s.partitions, "partitions", 16, "partitions of a new installation; fixed once it exists")
-	f.StringVar(&s.name, "name", "", "the node's name among the nodes, the same at each start; made up if not given")
-	f.DurationVar(&s.lease, "lease", time.Second, "how long after its last sign of life a node is taken for gone")
-	f.DurationVar(&s.drain, "drain-timeout", drainMax, "how long an orderly stop may take; what is not done by then is done by the next owner")
-	f.IntVar(&s.replicas, "replicas", 0, "on how many servers of a cluster everything is stored: 1, 3 or 5; as it is if not given; in a new installation 3 in a cluster and 1 elsewhere")
-	f.BoolVar(&s.recreate, "recreate", false, "make anew what an installation has lost, instead of refusing to start")
-	f.IntVar(&s.sessionsMax, "sessions-max", 500_000, "sessions kept in memory, those that nothing comes to packed; beyond it the least recently used go")
+	f.StringVar(&s.data, "data", "./usher-data", "data `DIR` of the embedded server")
+	f.IntVar(&s.partitions, "partitions", 16, "number of partitions; fixed at installation")
+	f.StringVar(&s.name, "name", "", "unique, stable name of this node (default: generated)")
+	f.DurationVar(&s.lease, "lease", time.Second, "time without a heartbeat after which a node is considered failed")
+	f.DurationVar(&s.drain, "drain-timeout", drainMax, "time limit for a graceful shutdown; the next owner finishes the rest")
+	f.IntVar(&s.replicas, "replicas", 0, "NATS replicas: 1, 3 or 5 (default: unchanged; for a new installation, 3 in a cluster and otherwise 1)")
+	f.BoolVar(&s.recreate, "recreate", false, "recreate missing streams instead of refusing to start")
+	f.IntVar(&s.sessionsMax, "sessions-max", 500_000, "maximum users cached in memory; idle ones are compressed, the least recently used are evicted")
 	f.StringVar(&s.audiences, "audiences", "", "apply the definitions in `DIR` at start")
-	f.BoolVar(&s.prune, "prune", false, "with --audiences: delete the audiences that DIR does not mention")
-	f.StringVar(&s.logFormat, "log-format", "text", "text or json")
-	f.StringVar(&s.token, "token", "", "token that clients must show; with --nats, the one to show")
-	f.StringVar(&s.user, "user", "", "user that clients must be; with --nats, the one to be")
+	f.BoolVar(&s.prune, "prune", false, "with --audiences: delete audiences that DIR does not define")
+	f.StringVar(&s.logFormat, "log-format", "text", "log format: text or json")
+	f.StringVar(&s.token, "token", "", "token that clients must present; with --nats, the token to connect with")
+	f.StringVar(&s.user, "user", "", "user name that clients must present; with --nats, the user to connect as")
 	f.StringVar(&s.password, "password", "", "password of the user")
-	f.StringVar(&s.producer, "producer-password", "", "without --nats: password of the user producer, who may send events and nothing else")
-	f.StringVar(&s.subscriber, "subscriber-password", "", "without --nats: password of the user subscriber, who may listen to audiences and ask about users")
-	f.StringVar(&s.gatewayUser, "gateway-password", "", "without --nats: password of the user gateway, for the program usher gateway on other machines")
-	f.StringVar(&s.creds, "creds", "", "with --nats: `FILE` of credentials (a user's JWT and key)")
-	f.StringVar(&s.tlsCert, "tls-cert", "", "`FILE` of the server's certificate; with --nats, of this client's")
-	f.StringVar(&s.tlsKey, "tls-key", "", "`FILE` of the certificate's key")
-	f.StringVar(&s.tlsCA, "tls-ca", "", "`FILE` of the authority whose certificates clients must show; with --nats, of the one that signed the server's")
-	f.StringVar(&s.sync, "sync", "interval", "always: acknowledge only what is on the disk; interval: a power loss may cost the last second")
-	f.DurationVar(&s.keep, "keep", 72*time.Hour, "how long events stay in the logs")
-	f.DurationVar(&s.forgetExits, "forget-exits", 90*24*time.Hour, "how long after it an exit is forgotten")
-	f.DurationVar(&s.forgetKeys, "forget-keys", 365*24*time.Hour, "how long after the last event a user who is in no audience is forgotten; given for a new installation")
-	f.DurationVar(&s.idle, "idle", 30*time.Minute, idleUsage+"; given for a new installation")
-	f.StringArrayVar(&s.noActivity, "no-activity", nil, noActivityUsage+"; given for a new installation")
-	f.BoolVar(&s.linkCalls, "link-calls", false, linkCallsUsage+"; given for a new installation")
+	f.StringVar(&s.producer, "producer-password", "", "embedded server: password of the user producer, who can only publish events")
+	f.StringVar(&s.subscriber, "subscriber-password", "", "embedded server: password of the user subscriber, who can read transitions and look up users")
+	f.StringVar(&s.gatewayUser, "gateway-password", "", "embedded server: password of the user gateway, for usher gateway on other machines")
+	f.StringVar(&s.creds, "creds", "", "with --nats: NATS credentials `FILE` (user JWT and key)")
+	f.StringVar(&s.tlsCert, "tls-cert", "", "server certificate `FILE`; with --nats, the client certificate")
+	f.StringVar(&s.tlsKey, "tls-key", "", "private key `FILE` of the certificate")
+	f.StringVar(&s.tlsCA, "tls-ca", "", "CA `FILE` for verifying clients; with --nats, for verifying the server")
+	f.StringVar(&s.sync, "sync", "interval", "always: fsync before acknowledging; interval: a power loss can cost the last second")
+	f.DurationVar(&s.keep, "keep", 72*time.Hour, "how long events are retained in the logs")
+	f.DurationVar(&s.forgetExits, "forget-exits", 90*24*time.Hour, "how long exits are retained")
+	f.DurationVar(&s.forgetKeys, "forget-keys", 365*24*time.Hour, "idle time after which a user without memberships expires; fixed at installation")
+	f.DurationVar(&s.idle, "idle", 30*time.Minute, idleUsage+"; fixed at installation")
+	f.StringArrayVar(&s.noActivity, "no-activity", nil, noActivityUsage+"; fixed at installation")
+	f.BoolVar(&s.linkCalls, "link-calls", false, linkCallsUsage+"; fixed at installation")
 	s.tracing.add(f)
-	f.StringVar(&s.gateway, "gateway", "", "`ADDRESS`, such as :8080, at which to take events over HTTP from the SDKs of Segment, RudderStack and Jitsu")
+	f.StringVar(&s.gateway, "gateway", "", "`ADDRESS`, such as :8080, of the HTTP gateway for Segment, RudderStack and Jitsu SDKs")
 	s.gateways.add(f, "gateway-")
-	f.BoolVar(&s.pprof, "pprof", false, "serve profiles of the program on --http, under /debug/pprof/")
+	f.BoolVar(&s.pprof, "pprof", false, "serve profiles on --http, under /debug/pprof/")
 	instead(f, []string{"nats", "creds", "replicas"}, []string{"listen", "data", "sync"})
 }
 
@@ -110,52 +110,52 @@ func (s *serveFlags) check(cmd *cobra.Command) error {
 	s.partitionsGiven, s.idleGiven, s.forgetKeysGiven = f.Changed("partitions"), f.Changed("idle"), f.Changed("forget-keys")
 	switch {
 	case s.partitions < 1 || s.partitions > subject.PartitionsMax:
-		return usagef("--partitions %d: want 1 to %d", s.partitions, subject.PartitionsMax)
+		return usagef("--partitions %d: expected 1 to %d", s.partitions, subject.PartitionsMax)
 	case s.sessionsMax < 1:
-		return usagef("--sessions-max %d: want at least 1", s.sessionsMax)
+		return usagef("--sessions-max %d: expected at least 1", s.sessionsMax)
 	case s.lease < leaseMin || s.lease > leaseMax:
-		return usagef("--lease %v: want %v to %v", s.lease, leaseMin, leaseMax)
+		return usagef("--lease %v: expected %v to %v", s.lease, leaseMin, leaseMax)
 	case len(s.name) > subject.KeyMax:
-		return usagef("--name: want at most %d bytes", subject.KeyMax)
+		return usagef("--name: expected at most %d bytes", subject.KeyMax)
 	case s.replicas != 0 && s.replicas != 1 && s.replicas != 3 && s.replicas != 5:
-		return usagef("--replicas %d: want 1, 3 or 5", s.replicas)
+		return usagef("--replicas %d: expected 1, 3 or 5", s.replicas)
 	case s.replicas > 1 && !s.external:
-		return usagef("--replicas %d: the embedded server is alone; --nats names a cluster", s.replicas)
+		return usagef("--replicas %d needs a NATS cluster: pass --nats", s.replicas)
 	case s.data == "":
-		return usagef("--data is empty: want a directory, such as ./usher-data")
+		return usagef("--data is empty: expected a directory, such as ./usher-data")
 	case s.wait < 0:
-		return usagef("--wait %v: want at least 0s", s.wait)
+		return usagef("--wait %v: must not be negative", s.wait)
 	case s.drain <= 0:
-		return usagef("--drain-timeout %v: want more than 0s", s.drain)
+		return usagef("--drain-timeout %v: must be positive", s.drain)
 	case s.sync != "always" && s.sync != "interval":
-		return usagef("--sync %q: want always or interval", s.sync)
+		return usagef("--sync %q: expected always or interval", s.sync)
 	case s.logFormat != "text" && s.logFormat != "json":
-		return usagef("--log-format %q: want text or json", s.logFormat)
+		return usagef("--log-format %q: expected text or json", s.logFormat)
 	case s.idle < time.Millisecond:
-		return usagef("--idle %v: want at least 1ms", s.idle)
+		return usagef("--session-timeout (--idle) %v: expected at least 1ms", s.idle)
 	case s.keep < time.Minute:
-		return usagef("--keep %v: want at least 1m", s.keep)
+		return usagef("--retention (--keep) %v: expected at least 1m", s.keep)
 	case s.forgetExits < s.keep+48*time.Hour:
-		return usagef("--forget-exits %v: want at least two days longer than --keep %v, so that no replay meets a forgotten exit", s.forgetExits, s.keep)
+		return usagef("--forget-exits %v: must be at least two days longer than --retention (--keep) %v, so that a replay never needs an expired exit", s.forgetExits, s.keep)
 	case s.forgetKeys < s.keep+48*time.Hour:
-		return usagef("--forget-keys %v: want at least two days longer than --keep %v, so that no replay meets a forgotten user", s.forgetKeys, s.keep)
+		return usagef("--forget-keys %v: must be at least two days longer than --retention (--keep) %v, so that a replay never needs an expired user", s.forgetKeys, s.keep)
 	case s.prune && s.audiences == "":
-		return usagef("--prune says what to do with audiences that --audiences DIR does not mention: give that too")
+		return usagef("--prune requires --audiences DIR")
 	case s.user != "" && s.password == "":
 		return usagef("--user %s needs --password", s.user)
 	case s.pprof && s.http == "":
-		return usagef("--pprof is served on --http, which is empty: give it an address")
+		return usagef("--pprof requires an --http address")
 	case s.pprof && s.requireAuth:
 		return usagef("--pprof cannot be combined with --require-auth: profiles have no authentication and expose the command line")
 	case s.pprof && !isLocal(s.http):
-		return usagef("--pprof: whoever reaches --http %s could read the program's memory and slow it down; listen on 127.0.0.1 and come by SSH or `kubectl port-forward`", s.http)
+		return usagef("--pprof would expose the process's memory on --http %s: listen on 127.0.0.1 and connect by SSH or `kubectl port-forward`", s.http)
 	case s.external && (f.Changed("listen") || f.Changed("data") || f.Changed("sync")):
-		return usagef("--listen, --data and --sync are the embedded server's; with --nats there is none")
+		return usagef("--listen, --data and --sync configure the embedded server and cannot be combined with --nats")
 	case !s.external && s.creds != "":
-		return usagef("--creds says who to be on the server that --nats names: give that too")
+		return usagef("--creds requires --nats")
 	}
 	if s.gateways.cert != "" && s.gateway == "" {
-		return usagef("--gateway-https-cert says how --gateway ADDRESS answers: give that too")
+		return usagef("--gateway-https-cert requires --gateway ADDRESS")
 	}
 	if _, err := s.gateways.certificate(slog.New(slog.DiscardHandler)); err != nil || s.external {
 		return err
@@ -167,13 +167,13 @@ func (s *serveFlags) check(cmd *cobra.Command) error {
 func (s *serveFlags) checkListen() error {
 	host, _, err := net.SplitHostPort(s.listen)
 	if err != nil {
-		return usagef("--listen %q: want HOST:PORT, such as 127.0.0.1:4222", s.listen)
+		return usagef("--listen %q: expected HOST:PORT, such as 127.0.0.1:4222", s.listen)
 	}
 	if (s.tlsCert == "") != (s.tlsKey == "") {
-		return usagef("--tls-cert and --tls-key go together: give both or neither")
+		return usagef("--tls-cert and --tls-key must be given together")
 	}
 	if (s.producer != "" || s.subscriber != "" || s.gatewayUser != "") && s.token == "" && s.user == "" {
-		return usagef("--producer-password, --subscriber-password and --gateway-password keep all others out: give operators --token, or --user and --password (any of them may stand in the environment, as USHER_PRODUCER_PASSWORD)")
+		return usagef("--producer-password, --subscriber-password and --gateway-password require operator credentials: pass --token, or --user and --password (or set USHER_TOKEN and so on)")
 	}
 	if isLoopback(host) || s.open {
 		return nil
@@ -186,7 +186,7 @@ func (s *serveFlags) checkListen() error {
 		missing = append(missing, "--tls-cert and --tls-key")
 	}
 	if len(missing) > 0 {
-		return usagef("--listen %s can be reached from other machines; give %s, or listen on 127.0.0.1",
+		return usagef("--listen %s is reachable from other machines: pass %s, or listen on 127.0.0.1",
 			s.listen, strings.Join(missing, ", and "))
 	}
 	return nil

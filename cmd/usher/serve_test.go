@@ -23,7 +23,7 @@ func TestFirstLight(t *testing.T) {
 	}
 	file := write(t, "buyers.yaml", buyersText+"---\n"+viewers(2))
 	out, said := mustRun(t, "apply", file, "--nats", i.url)
-	if !strings.Contains(out, "+ buyers") || !strings.Contains(out, "+ viewers") || !strings.Contains(said, "revision 1 in force on 2 partitions") {
+	if !strings.Contains(out, "+ buyers") || !strings.Contains(out, "+ viewers") || !strings.Contains(said, "revision 1 active on 2 partitions") {
 		t.Fatalf("apply:\n%s%s", out, said)
 	}
 

@@ -110,14 +110,14 @@ func TestExplainSignedInOffline(t *testing.T) {
 `
 	for _, c := range []struct{ key, at, want string }{
 		{"anon", "2026-01-01T10:00:40Z", "anon is a member of cart"},
-		{"anon", "2026-01-01T10:01:00Z", "signed in as u,"},
+		{"anon", "2026-01-01T10:01:00Z", "merged into u,"},
 		{"u", "2026-01-01T10:01:00Z", "u is a member of cart"},
 		{"u", "2026-01-01T10:01:00Z", "counted: Product Added"},
 		{"u", "2026-01-01T10:00:40Z", "u is not a member of cart"},
 		{"anon", "2026-01-01T10:02:00Z", "signed in as v,"},
-		{"anon", "2026-01-01T10:03:00Z", "signed in as u,"},
-		{"v", "2026-01-01T10:03:00Z", "signed in as u,"},
-		{"u", "2026-01-01T10:03:00Z", "unless there is activity\n\n"}, // and no word of v
+		{"anon", "2026-01-01T10:03:00Z", "merged into u,"},
+		{"v", "2026-01-01T10:03:00Z", "merged into u,"},
+		{"u", "2026-01-01T10:03:00Z", "without activity\n\n"}, // and no word of v
 	} {
 		got := runWith(t, log, "explain", "cart", c.key, "--at", c.at, "--audiences", write(t, "cart.yaml", cartText), "--log", "-")
 		if got.code != 0 || !strings.Contains(got.out, c.want) {

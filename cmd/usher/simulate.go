@@ -38,37 +38,26 @@ func newSimulate(con *console) *cobra.Command {
 	var flags simulateFlags
 	cmd := &cobra.Command{
 		Use:   "simulate --audiences PATH --log FILE | --from DURATION",
-		Short: "Say what a recorded log would have led to",
-		Long: `Run the audiences of PATH over the recorded log FILE, as fast as it goes and
-without a server, and print every transition as one JSON object a line: what a
-live installation that had read this log would have stored.
+		Short: "Backtest audiences on recorded events",
+		Long: `Run the audiences in PATH over the event log FILE, without a server, and print
+the transitions that a live installation would have stored, as JSON Lines.
 
-PATH is a file or a directory of definitions, YAML or JSON. FILE is JSON lines,
-gzip too. A line is a Segment-spec event, whose time in the log is its
-timestamp, or the greatest so far; or
+PATH is a definition file or directory. FILE holds JSON Lines, optionally
+gzipped. Either can be - for standard input. A line is a Segment-spec event,
+ingested at its timestamp or at the latest time so far, or
 
   {"t": TIME, "kind": "event"|"traits"|"tick", "body": {...}}
 
-with TIME in RFC 3339. Time in the log never goes back. Before each line every
-deadline up to its time fires. After the last line time stands still, unless
---end says how far it runs on.
+with TIME in RFC 3339. Time stops at the last line, unless --end extends it.
+Invalid lines are reported and skipped; --strict stops at the first.
 
-A line that cannot be used is named and counted, and the rest goes on; --strict
-stops at the first. One of PATH and FILE may be -, standard input.
+--from 2h replays a live installation's retained log instead, and prints the
+transitions of the last two hours. It uses the definitions that were active at
+each point, with those in PATH replacing or adding to them.
 
-With --from 2h in place of --log it runs over what a live installation has
-recorded, and prints who would have entered and left in the last two hours.
-The whole log is run, so that what happened before is counted as far as the
-log goes back, by the definitions that were in force at each place of it, those
-of PATH in place of theirs, as if they had been in force all along. PATH may
-refer to audiences in force, and without it those are run as they were.
-
---diff prints only what is not the same as what the live audiences did, each
-line with a first member "only" that says which side has it; the exit code is 3
-if there is any. Of each audience of PATH it says, in the words of usher apply,
-how many are in it, and how many would enter and leave. Two transitions are the
-same if audience, key, type and instant are; and n, where the log goes back to
-its beginning and nothing else of that key and audience differs.`,
+--diff prints only the transitions that differ from the live ones, with an
+"only" field that names the side, and exits with 3 if there are any. Transitions
+match by audience, key, type and time, and by n where the log is complete.`,
 		Example: `  usher simulate --audiences audiences/ --log events.jsonl.gz
   usher simulate --audiences a.yaml --log day.jsonl --out transitions.jsonl --end 2026-11-24T00:00:00.000Z
   usher simulate --audiences new.yaml --from 2h --diff`,
@@ -85,14 +74,14 @@ its beginning and nothing else of that key and audience differs.`,
 	}
 	flags.addClientFlags(cmd)
 	f := cmd.Flags()
-	f.DurationVar(&flags.from, "from", 0, "over the live installation's recorded log: print the last `DURATION`")
-	f.BoolVar(&flags.diff, "diff", false, "with --from: print what the live audiences did not do likewise")
-	f.StringVar(&flags.audiences, "audiences", "", "definitions: `PATH` of a file or a directory")
-	f.StringVar(&flags.log, "log", "", "`FILE` of the recorded log")
-	f.StringVar(&flags.out, "out", "-", "`FILE` for the transitions, gzip if it ends in .gz; - is standard output")
-	f.StringVar(&flags.end, "end", "", "let time run on to `TIME` after the last line")
+	f.DurationVar(&flags.from, "from", 0, "replay the live installation's log and print the last `DURATION`")
+	f.BoolVar(&flags.diff, "diff", false, "with --from: print only differences from the live transitions")
+	f.StringVar(&flags.audiences, "audiences", "", "`PATH` of a definition file or directory")
+	f.StringVar(&flags.log, "log", "", "event log `FILE`")
+	f.StringVar(&flags.out, "out", "-", "output `FILE`, gzipped if it ends in .gz; - is standard output")
+	f.StringVar(&flags.end, "end", "", "advance time to `TIME` after the last line")
 	flags.addVisitFlags(f, "")
-	f.BoolVar(&flags.strict, "strict", false, "stop at the first line that cannot be used")
+	f.BoolVar(&flags.strict, "strict", false, "stop at the first invalid line")
 	instead(f, []string{"from", "diff"}, []string{"log", "end", "idle", "no-activity", "link-calls", "strict"})
 	return cmd
 }
@@ -102,21 +91,21 @@ func (s *simulateFlags) check(cmd *cobra.Command) error {
 	changed := cmd.Flags().Changed
 	switch {
 	case s.from < 0:
-		return usagef("--from %v: want how far back to look, such as 2h", s.from)
+		return usagef("--from %v: expected a positive duration, such as 2h", s.from)
 	case s.from > 0 && (changed("log") || changed("end") || changed("idle") || changed("no-activity") || changed("link-calls") || changed("strict")):
-		return usagef("--log, --end, --idle, --no-activity, --link-calls and --strict are for a recorded file; --from runs over the live installation")
+		return usagef("--log, --end, --session-timeout (--idle), --no-activity, --link-calls and --strict apply to a file and cannot be combined with --from")
 	case s.from > 0:
 		return nil
 	case s.diff:
-		return usagef("--diff compares with the live audiences: give --from, too")
+		return usagef("--diff requires --from")
 	case s.audiences == "":
-		return usagef("--audiences PATH says which audiences to run: it is needed")
+		return usagef("--audiences PATH is required")
 	case s.log == "":
-		return usagef("--log FILE says which log to run them over: it is needed")
+		return usagef("--log FILE is required")
 	case s.audiences == "-" && s.log == "-":
 		return usagef("--audiences and --log cannot both be standard input")
 	case s.idle < time.Millisecond:
-		return usagef("--idle %v: want at least 1ms", s.idle)
+		return usagef("--session-timeout (--idle) %v: expected at least 1ms", s.idle)
 	case s.end == "":
 		return nil
 	}
@@ -129,7 +118,7 @@ func (s *simulateFlags) check(cmd *cobra.Command) error {
 func parseTime(what, text string) (int64, error) {
 	at, err := time.Parse(time.RFC3339, text)
 	if err != nil {
-		return 0, usagef("%s %q: want an instant such as 2026-11-23T10:00:00.000Z", what, text)
+		return 0, usagef("%s %q: expected a time such as 2026-11-23T10:00:00.000Z", what, text)
 	}
 	return at.UnixMilli(), nil
 }
@@ -173,7 +162,7 @@ func loadRuleSet(ctx context.Context, con *console, path string) (*rules.RuleSet
 	for _, d := range documents.empty() {
 		con.say("warning: %s", d)
 	}
-	return patiently(ctx, con, "checking them together", documents.compile)
+	return patiently(ctx, con, "checking references between definitions", documents.compile)
 }
 
 // compile makes the rule set that the definitions would be as the first
@@ -267,7 +256,7 @@ func (s *simulation) refuse(line int, why *membership.Rejection) error {
 		s.progress.say(bad.Error())
 	}
 	if s.bad == badLinesShown {
-		s.progress.say("further bad lines are only counted")
+		s.progress.say("further invalid lines are counted but not listed")
 	}
 	return nil
 }
@@ -278,7 +267,7 @@ func (s *simulation) end() error {
 		return nil
 	}
 	if now := s.people.now; s.flags.until < now {
-		s.progress.say(fmt.Sprintf("--end %s lies before the log's last line, %s: it changes nothing", s.flags.end, membership.FormatTime(now)))
+		s.progress.say(fmt.Sprintf("--end %s is before the log's last line, %s, and has no effect", s.flags.end, membership.FormatTime(now)))
 	}
 	err := s.people.advance(s.flags.until)
 	s.transitions += s.people.write(s.out, everywhere())
@@ -288,11 +277,11 @@ func (s *simulation) end() error {
 // report tells what there was, and fails if none of it can be used.
 func (s *simulation) report() error {
 	took := time.Since(s.start).Seconds()
-	s.con.say("%s of %s, %s that cannot be used; %s; %.1f s, %.0f lines/s", count(s.used, "line"),
+	s.con.say("%s of %s, %s rejected; %s; %.1f s, %.0f lines/s", count(s.used, "line"),
 		count(s.people.keys(), "user"), count(s.bad, "line"), count(s.transitions, "transition"), took, float64(s.used+s.bad)/took)
 	if s.used == 0 && s.bad > 0 {
-		return &problem{fmt.Errorf("no line of %s can be used", s.source.name),
-			`a log is JSON lines, each an event of the Segment spec or {"t": TIME, "kind": ..., "body": {...}}; ` + "`jq -c '.[]'` makes them of an array"}
+		return &problem{fmt.Errorf("no line of %s is valid", s.source.name),
+			`expected JSON Lines, each a Segment-spec event or {"t": TIME, "kind": ..., "body": {...}}; ` + "`jq -c '.[]'` converts an array"}
 	}
 	return nil
 }

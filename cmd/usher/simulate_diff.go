@@ -65,7 +65,7 @@ func differences(live, simulated []membership.Published, whole []bool) differing
 // nWords says of which transitions n was compared.
 func (d *differing) nWords(l *liveSimulation) string {
 	if d.uncounted || l.purged {
-		return "; not by n where the log does not go back to the beginning"
+		return "; not by n where the log is incomplete"
 	}
 	return ", and by n"
 }

@@ -52,7 +52,7 @@ func simulateLive(ctx context.Context, con *console, flags *simulateFlags) error
 	if err != nil {
 		return err
 	}
-	con.say("%s of %s, %s that cannot be used, %s of rules; log since %s", count(l.messages, "message"),
+	con.say("%s of %s, %s rejected, %s of rules; log since %s", count(l.messages, "message"),
 		count(l.keys, "user"), count(l.unusable, "message"), count(len(l.revisions), "change"), sinceWords(l.first))
 	out, finish, err := openResult(con, flags.out)
 	if err != nil {
@@ -70,7 +70,7 @@ func simulateLive(ctx context.Context, con *console, flags *simulateFlags) error
 		return err
 	}
 	if gone := before - len(simulated); gone > 0 {
-		con.say("%s left out: the live side of that time is not kept any more", count(gone, "simulated transition"))
+		con.say("%s omitted: the live transitions of that time are no longer retained", count(gone, "simulated transition"))
 	}
 	d := differences(stored, simulated, l.whole)
 	writeTransitions(out, "live", d.onlyLive)
@@ -79,11 +79,11 @@ func simulateLive(ctx context.Context, con *console, flags *simulateFlags) error
 		return err
 	}
 	l.sayMoves(con)
-	con.say("compared since %s by audience, key, type and instant%s", membership.FormatTime(l.from), d.nWords(l))
+	con.say("compared since %s by audience, key, type and time%s", membership.FormatTime(l.from), d.nWords(l))
 	both := len(simulated) - len(d.onlySimulated)
 	con.say("%s on both sides, %d only live, %d only simulated", count(both, "transition"), len(d.onlyLive), len(d.onlySimulated))
 	if len(d.onlyLive)+len(d.onlySimulated) > 0 {
-		return &difference{"the audiences did not do what the live ones did"}
+		return &difference{"the simulated transitions differ from the live ones"}
 	}
 	return nil
 }

@@ -145,7 +145,7 @@ func testHistory(t *testing.T, i *installation) {
 	mustRun(t, "publish", "late", `{"event": "Product Viewed"}`, "--nats", i.url)
 	same := runWith(t, "", "simulate", "--from", "1h", "--diff", "--nats", i.url)
 	if same.code != exitOK || same.out != "" || !strings.Contains(same.err, " only live, 0 only simulated") || !strings.Contains(same.err, " 2 changes of rules") ||
-		!strings.Contains(same.err, "by audience, key, type and instant, and by n") {
+		!strings.Contains(same.err, "by audience, key, type and time, and by n") {
 		t.Errorf("--diff over a change of rules: code %d\n%s%s", same.code, same.out, same.err)
 	}
 	var x membership.Explanation

@@ -20,14 +20,10 @@ func newStatus(con *console) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show how the installation is doing",
-		Long: `Show the nodes, and the partitions: who owns each, whether it is caught up with
-its log, how many messages it lags behind, its sessions, and the revision of
-the audiences in force. A partition that reads its log again for a change of
-definitions, or decides everybody anew after an upgrade, says how far it is.
-Messages, transitions, rejections and duplicates (events whose messageId was
-counted before) are counted by each node since it joined; those of nodes that
-have gone, or are silent, are not in.`,
+		Short: "Show the status of nodes and partitions",
+		Long: `Show the nodes and, for each partition, its owner, state, lag, cached users and
+active revision, with the progress of any backfill or upgrade. Counters start
+when a node joins, and exclude nodes that have left or do not respond.`,
 		Example: `  usher status
   usher status --json | jq .total.lag`,
 		Args: cobra.NoArgs,
@@ -64,25 +60,25 @@ func printCluster(con *console, s *node.ClusterStatus) {
 	}
 	con.print("%s: %s, %s, usher %s", count(len(s.Members), "node"), state, count(len(s.Partitions), "partition"), s.Version)
 	t := s.Total
-	con.print("since each joined: %s read, %s, %d rejected, %s dropped; now %s in memory, lag %d",
+	con.print("since the nodes joined: %s read, %s, %d rejected, %s dropped; now %s in memory, lag %d",
 		count(t.Messages, "message"), count(t.Transitions, "transition"), t.Rejected, count(t.Duplicates, "duplicate"), count(t.Sessions, "session"), t.Lag)
 	if l := s.Latency; l != nil {
-		con.print("from event to transition, over the last %v: half within %s ms, 99 of 100 within %s ms", time.Duration(l.Over)*time.Second, twoDigits(l.P50), twoDigits(l.P99))
+		con.print("event-to-transition latency over the last %v: p50 %s ms, p99 %s ms", time.Duration(l.Over)*time.Second, twoDigits(l.P50), twoDigits(l.P99))
 	}
 	if l := s.Lateness; l != nil {
-		con.print("by time alone, after its instant: half within %s ms, 99 of 100 within %s ms", twoDigits(l.P50), twoDigits(l.P99))
+		con.print("deadline-to-transition latency: p50 %s ms, p99 %s ms", twoDigits(l.P50), twoDigits(l.P99))
 	}
 	if t.ErasedEvents+t.ErasedTraits > 0 {
 		con.print("dropped for erased users: %s, %s", count(t.ErasedEvents, "event"), count(t.ErasedTraits, "trait update"))
 	}
 	if len(s.RejectedBy) > 0 {
-		con.print("rejected: %s (the stream REJECTED has them; usher doctor shows the last)", reasons(s.RejectedBy))
+		con.print("rejected: %s (stored in the stream REJECTED; usher doctor shows the latest)", reasons(s.RejectedBy))
 	}
 	if h := s.LastHandOver; h != nil {
-		con.print("last change of hands: partition %d to %s %s (%s)", h.Partition, h.To, instant(h.At), h.Cause)
+		con.print("last ownership change: partition %d to %s %s (%s)", h.Partition, h.To, instant(h.At), h.Cause)
 	}
 	for _, kind := range slices.Sorted(maps.Keys(s.Alarms)) {
-		con.print("ALARM %s: %d (docs/operations.md#%[1]s says what to do, the nodes' logs have each)", kind, s.Alarms[kind])
+		con.print("ALARM %s: %d (see docs/operations.md#%[1]s and the nodes' logs)", kind, s.Alarms[kind])
 	}
 	printStuck(con, s)
 	con.print("")
@@ -102,14 +98,14 @@ func printCluster(con *console, s *node.ClusterStatus) {
 	for _, p := range s.Partitions {
 		con.print("%9d %-*s %-9s %9d %9d %9d %9d %12d", p.Partition, width, p.Owner, p.State, p.Revision, p.Seq, p.Lag, p.Sessions, p.Transitions)
 		if u := p.Upgrade; u != nil && u.Keys == 0 {
-			con.print("%9s decides everybody anew after the upgrade: finds out who there is", "")
+			con.print("%9s re-evaluating users after the upgrade: listing them", "")
 		} else if u != nil {
-			con.print("%9s decides everybody anew after the upgrade: %d of %s left", "", u.Left, count(u.Keys, "user"))
+			con.print("%9s re-evaluating users after the upgrade: %d of %s left", "", u.Left, count(u.Keys, "user"))
 		}
 		if r := p.Replay; r != nil {
-			what := "replays its log for"
+			what := "backfilling"
 			if r.Ahead {
-				what = "reads its log ahead of"
+				what = "preparing the backfill of"
 			}
 			con.print("%9s %s revision %d: message %d of %d, done for %.0f %% of the users", "", what, r.Revision, r.Seq, r.Below, 100*r.Keys)
 		}
@@ -128,7 +124,7 @@ func printStuck(con *console, s *node.ClusterStatus) {
 		}
 	}
 	for _, to := range slices.Sorted(maps.Keys(waiting)) {
-		con.print("the log of partition %d takes no messages: people who sign in wait for it in partition %s (`usher doctor` looks into it)",
+		con.print("the log of partition %d rejects writes: identity merges from partition %s are waiting; run `usher doctor`",
 			to, strings.Join(waiting[to], ", "))
 	}
 }

@@ -39,7 +39,7 @@ func TestServeEndsWithItsStorage(t *testing.T) {
 				t.Errorf("exit code %d, want %d", code, exitFailed)
 			}
 			i.err.await(t, `has stopped storing.*\n.*is the disk full`)
-			for _, misleading := range []string{"still draining", "not drained in time", "--drain-timeout"} {
+			for _, misleading := range []string{"still draining", "drain timed out", "--drain-timeout"} {
 				if strings.Contains(i.err.String(), misleading) {
 					t.Errorf("it says %q, though nothing could be saved:\n%s", misleading, i.err)
 				}
@@ -66,7 +66,7 @@ func TestHalfAnInstallation(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantNamed(t, []nonsense{
-		{"serve --listen 127.0.0.1:0 --http= --data " + data, exitFailed, "the stream TRANSITIONS: a part of the installation is missing"},
+		{"serve --listen 127.0.0.1:0 --http= --data " + data, exitFailed, "the stream TRANSITIONS: part of the installation is missing"},
 	})
 	again := serveOn(t, data, "--recreate")
 	begin(t, "", nil, "watch", "--members", "--nats", again.url).out.await(t, `entered +buyers +u_1 `)
@@ -131,5 +131,5 @@ func TestServeEndsWithoutAStream(t *testing.T) {
 	if code := i.end(t); code != exitFailed {
 		t.Errorf("exit code %d, want %d", code, exitFailed)
 	}
-	i.err.await(t, `the stream TRANSITIONS: a part of the installation is missing\n.*Start it again`)
+	i.err.await(t, `the stream TRANSITIONS: part of the installation is missing\n.*Restart the node`)
 }

@@ -26,13 +26,12 @@ func newTest(con *console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "test FILE|DIR...",
 		Short: "Run the tests in definitions",
-		Long: `Run the tests: blocks of the definitions in files and directories, in virtual
-time. A test expects exactly the transitions it lists, up to the end of its
-timeline or the last instant it lists. Audiences that a tested one refers to
-must be among the files.
+		Long: `Run the tests: blocks of the given definitions in virtual time. A test must list
+every transition up to its last timeline line or expectation. Include the files
+of all referenced audiences.
 
-Of each test that fails the timeline is printed up to the first difference, and
-the exit code is 3.`,
+A failing test prints its timeline up to the first difference. The exit code is
+then 3.`,
 		Example: `  usher test audiences/
   usher test audiences/ --junit report.xml
   usher test audience.yaml --json | jq 'select(.passed | not)'`,
@@ -42,8 +41,8 @@ the exit code is 3.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&flags.junit, "junit", "", "write a report in JUnit's XML to `FILE`")
-	f.BoolVar(&flags.asJSON, "json", false, "print each result as one JSON object a line")
+	f.StringVar(&flags.junit, "junit", "", "write a JUnit XML report to `FILE`")
+	f.BoolVar(&flags.asJSON, "json", false, "print one JSON object per result")
 	flags.addVisitFlags(f, "")
 	return cmd
 }

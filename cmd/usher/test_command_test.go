@@ -51,9 +51,9 @@ tests:
     expect: [{at: 0s, entered: true}]
 `))
 	for _, want := range []string{
-		"  price of event A: 1 of 1 recorded values cannot be compared, being no number or date\n    recorded are \"1,200\"\n",
-		"  the trait since: 1 of 1 recorded values cannot be compared, being no number or date\n    recorded are \"31.12.2025\"\n",
-		"  where fails on 1 of 1 recorded event A, and is false of them: it cannot compare or convert a value\n    recorded are properties.price \"1,200\"; ",
+		"  price of event A: 1 of 1 recorded values cannot be compared because they are not numbers or dates\n    recorded values: \"1,200\"\n",
+		"  the trait since: 1 of 1 recorded values cannot be compared because they are not numbers or dates\n    recorded values: \"31.12.2025\"\n",
+		"  where fails on 1 of 1 recorded event A, and is false for them: it cannot compare or convert a value\n    recorded values: properties.price \"1,200\"; ",
 	} {
 		if got.code != exitDifference || !strings.Contains(got.out, want) {
 			t.Errorf("got code %d and\n%s\nwant in it\n%s", got.code, got.out, want)

@@ -27,14 +27,10 @@ func newTimeline(con *console) *cobra.Command {
 	var flags timelineFlags
 	cmd := &cobra.Command{
 		Use:   "timeline KEY",
-		Short: "Show what one person did, and what came of it",
-		Long: `Print the latest events and trait updates of the person KEY (a user id or
-anonymous id), as far as the logs are kept, and each audience that the person
-entered or left meanwhile, the latest last. What the person did under other ids
-before signing in stands among them, with the id; of a shared device only that.
-
-The logs are read backwards from the person's last event on: one who has been
-here lately is found at once.`,
+		Short: "Show a user's events and transitions",
+		Long: `Print the latest retained events, trait updates and transitions of the user KEY
+(a user id or anonymous id), oldest first. Events from merged ids are included
+and labelled with their id.`,
 		Example: `  usher timeline u_42
   usher timeline u_42 --last 500 --json | jq .changes`,
 		Args: cobra.ExactArgs(1),
@@ -43,14 +39,14 @@ here lately is found at once.`,
 				return usagef("KEY: %w", err)
 			}
 			if flags.last < 1 {
-				return usagef("--last %d: want at least 1", flags.last)
+				return usagef("--last %d: expected at least 1", flags.last)
 			}
 			return flags.explain(timeline(cmd.Context(), con, &flags, membership.UserKey(args[0])))
 		},
 	}
 	flags.addClientFlags(cmd)
-	cmd.Flags().IntVar(&flags.last, "last", 50, "how many events are printed")
-	cmd.Flags().BoolVar(&flags.asJSON, "json", false, "print a JSON object, the latest first")
+	cmd.Flags().IntVar(&flags.last, "last", 50, "number of events to print")
+	cmd.Flags().BoolVar(&flags.asJSON, "json", false, "print a JSON object, newest first")
 	return cmd
 }
 
@@ -71,13 +67,13 @@ func timeline(ctx context.Context, con *console, flags *timelineFlags, key membe
 		return err
 	}
 	if len(t.Unanswered) > 0 {
-		con.say("what was done as %s cannot be told at the moment: `usher status` shows how its partition is", keyList(t.Unanswered))
+		con.say("the events of merged id %s are unavailable: check its partition with `usher status`", keyList(t.Unanswered))
 	}
 	// Its owner may be busy, and the rest is said.
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	if a, err := node.Inspect(ctx, nc, key); err == nil && a.SignedInAs != "" {
-		con.say("signed in as %s, who has what was done before", oneLine(string(a.SignedInAs)))
+		con.say("merged into %s, which now has this id's history", oneLine(string(a.SignedInAs)))
 	}
 	return nil
 }
@@ -90,7 +86,7 @@ func readTimeline(ctx context.Context, con *console, nc *nats.Conn, key membersh
 	for said := time.Now(); err == nil && t.Next > 0 && len(t.Events) < last; {
 		if time.Since(said) > sayEvery {
 			said = time.Now()
-			con.say("looked back to %s", instant(t.Since))
+			con.say("searched back to %s", instant(t.Since))
 		}
 		var more *journal.Timeline
 		if more, err = node.Timeline(ctx, nc, key, t.Next, last-len(t.Events)); err == nil {
@@ -126,13 +122,13 @@ func printTimeline(con *console, t *journal.Timeline) error {
 			shadow := map[bool]string{true: " (shadow)"}[i >= len(t.Changes)]
 			why := cmp.Or(because(c), causeWords(c))
 			if c.Cause == usher.CauseMerge {
-				why = "signing in, " + why
+				why = "identity merge, " + why
 			}
 			lines = append(lines, line{at, 1, fmt.Sprintf("%s    %-7s %s%s: %s", instant(at), c.Type, c.Audience, shadow, why)})
 		}
 	}
 	if len(lines) == 0 {
-		con.print("%s: nothing is recorded, as far as the logs are kept", t.Key)
+		con.print("%s: no events in the retained logs", t.Key)
 		return nil
 	}
 	slices.Reverse(lines)
@@ -141,7 +137,7 @@ func printTimeline(con *console, t *journal.Timeline) error {
 		con.print("%s", l.text)
 	}
 	if t.Next > 0 {
-		con.say("there may be more: --last %d looks further back", 10*max(1, len(t.Events)))
+		con.say("there may be more: try --last %d", 10*max(1, len(t.Events)))
 	}
 	return nil
 }

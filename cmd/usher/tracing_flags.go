@@ -20,8 +20,8 @@ type tracingFlags struct {
 }
 
 func (t *tracingFlags) add(f *pflag.FlagSet) {
-	f.StringVar(&t.endpoint, "otlp-endpoint", "", "`URL` of an OpenTelemetry collector, such as http://127.0.0.1:4318, to which the traces that producers begin are continued; default OTEL_EXPORTER_OTLP_ENDPOINT")
-	f.BoolVar(&t.keys, "otlp-keys", false, "name users in traces")
+	f.StringVar(&t.endpoint, "otlp-endpoint", "", "OpenTelemetry collector `URL`, such as http://127.0.0.1:4318 (default: OTEL_EXPORTER_OTLP_ENDPOINT)")
+	f.BoolVar(&t.keys, "otlp-keys", false, "include user keys in traces")
 }
 
 // start begins to trace if a flag or the standard variables ask for it. It
@@ -65,16 +65,16 @@ func (t *tracingFlags) check(con *console) error {
 	if t.endpoint != "" {
 		u, err := url.Parse(t.endpoint)
 		if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-			return usagef("--otlp-endpoint %q: want a URL such as http://127.0.0.1:4318", t.endpoint)
+			return usagef("--otlp-endpoint %q: expected a URL such as http://127.0.0.1:4318", t.endpoint)
 		}
 	}
 	for _, name := range []string{envProtocol, envTracesProtocol} {
 		if protocol, ok := con.env(name); ok && protocol != "http/protobuf" && t.wanted(con) {
-			return usagef("%s=%s: traces are sent by http/protobuf only; collectors take it at port 4318", name, protocol)
+			return usagef("%s=%s: only http/protobuf is supported; collectors accept it on port 4318", name, protocol)
 		}
 	}
 	if t.keys && !t.wanted(con) {
-		return usagef("--otlp-keys puts users into traces, and there are none: give --otlp-endpoint")
+		return usagef("--otlp-keys requires --otlp-endpoint")
 	}
 	return nil
 }

@@ -15,20 +15,16 @@ func newValidate(con *console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "validate FILE|DIR...",
 		Short: "Check definitions without a server",
-		Long: `Check the definitions in files and directories. Everything that is wrong is
-named, with file, line, column and remedy, and the exit code is 2. What is
-legal but probably not meant, or surely not, is a warning: conditions that are
-never or always true, that contradict each other, spans that have no effect.
+		Long: `Check the definitions in the given files and directories. Errors are listed with
+file, line, column and remedy, and the exit code is 2. Likely mistakes, such as
+contradictory or constant conditions, are warnings.
 
-With --log FILE, a recorded log as usher simulate reads it, it also warns of
-conditions that no recorded event could satisfy, of values that cannot be
-compared, and of audiences that would have more transitions per event than
---budget. With --from 24h it does that over
-what a live installation has recorded in that time; then the definitions may
-refer to audiences in force.
+With --log FILE (in the format of usher simulate), it also warns about
+conditions that no event satisfies, values of the wrong type, and audiences with
+more transitions per event than --budget. --from 24h does the same on a live
+installation's log, and allows references to its active audiences.
 
-Warnings alone leave the exit code 0; --strict makes it 3. A note says what is
-as it should be, and worth knowing.`,
+Warnings leave the exit code 0, or make it 3 with --strict.`,
 		Example: `  usher validate audiences/
   usher validate audiences/ --log events.jsonl.gz --budget 0.05
   usher validate audiences/ --from 24h
@@ -40,10 +36,10 @@ as it should be, and worth knowing.`,
 	}
 	flags.addClientFlags(cmd)
 	f := cmd.Flags()
-	f.BoolVar(&flags.asJSON, "json", false, "print each finding as one JSON object a line")
-	f.StringVar(&flags.log, "log", "", "try the definitions on the recorded log `FILE`")
-	f.DurationVar(&flags.from, "from", 0, "try the definitions on the last `DURATION` of the live installation's log")
-	f.Float64Var(&flags.budget, "budget", 0.1, "with --log or --from: transitions per event that one audience may have")
+	f.BoolVar(&flags.asJSON, "json", false, "print one JSON object per finding")
+	f.StringVar(&flags.log, "log", "", "check the definitions against the event log `FILE`")
+	f.DurationVar(&flags.from, "from", 0, "check the definitions against the last `DURATION` of the live log")
+	f.Float64Var(&flags.budget, "budget", 0.1, "with --log or --from: maximum transitions per event for one audience")
 	f.BoolVar(&flags.strict, "strict", false, "exit with 3 if there are warnings")
 	flags.addVisitFlags(f, "")
 	instead(f, []string{"from"}, []string{"log"})
@@ -73,7 +69,7 @@ type finding struct {
 
 func validate(ctx context.Context, con *console, flags *validateFlags, paths []string) error {
 	if flags.from < 0 || flags.from > 0 && flags.log != "" {
-		return usagef("--log is for a recorded file, --from for how far back to look in the live log: give one, such as --from 24h")
+		return usagef("pass either --log FILE or a positive --from, such as --from 24h")
 	}
 	load := loadDocuments
 	if flags.from > 0 {
@@ -81,7 +77,7 @@ func validate(ctx context.Context, con *console, flags *validateFlags, paths []s
 	}
 	documents, err := load(ctx, con, paths)
 	if err == nil && flags.from == 0 {
-		_, err = patiently(ctx, con, "checking them together", documents.compile)
+		_, err = patiently(ctx, con, "checking references between definitions", documents.compile)
 	}
 	if err != nil {
 		var wrong audience.Diagnostics

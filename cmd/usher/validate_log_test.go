@@ -30,7 +30,7 @@ when:
 		t.Errorf("a contradiction on the line of another warning: got\n%s%s", got.out, got.err)
 	}
 	both := write(t, "both.yaml", "audience: both\nwhen: {all: [{trait: plan, eq: pro}, {trait: plan, eq: free}]}\n")
-	if got := runWith(t, "", "validate", both, "--strict"); got.code != exitOK || !strings.Contains(got.err, "note: "+both+":2:38: this and the condition at "+both+":2:14 are true together only of a list") {
+	if got := runWith(t, "", "validate", both, "--strict"); got.code != exitOK || !strings.Contains(got.err, "note: "+both+":2:38: this and the condition at "+both+":2:14 can both be true only for a list") {
 		t.Errorf("what only lists satisfy: got code %d\n%s%s", got.code, got.out, got.err)
 	}
 	zone := write(t, "zone.yaml", "audience: a\nwhen: {all: [{event: A}, {time: {hour: 3, tz: Mars/North}}]}\n")
@@ -48,7 +48,7 @@ func TestValidateLog(t *testing.T) {
 	for _, want := range []string{
 		`audience "seen" would have 0.333 transitions per event (1 over 3 events): the budget is 0.1`,
 		"the log has no event Prodct", `did you mean "Product"?`,
-		"a.yaml:8:32: no recorded event Product has x = 1", "tried on 3 events, 1 line that cannot be used; 1 transition",
+		"a.yaml:8:32: no recorded event Product has x = 1", "checked against 3 events, 1 line rejected; 1 transition",
 	} {
 		if !strings.Contains(got.err, want) {
 			t.Errorf("no %q in\n%s", want, got.err)
@@ -70,7 +70,7 @@ func TestValidateStrict(t *testing.T) {
 	path := write(t, "a.yaml", "audience: a\nwhen: {event: A, where: 'properties.x > 1.0 && false'}\n---\n")
 	empty := write(t, "empty.yaml", "# nothing yet\n")
 	got := runWith(t, "", "validate", path, empty)
-	if got.code != exitOK || !strings.Contains(got.err, "a.yaml:2:25: the expression is never true") || !strings.Contains(got.err, "empty.yaml: the file defines no audience") {
+	if got.code != exitOK || !strings.Contains(got.err, "a.yaml:2:25: the expression is false for every event") || !strings.Contains(got.err, "empty.yaml: the file defines no audience") {
 		t.Errorf("got code %d\n%s%s", got.code, got.out, got.err)
 	}
 	if got := runWith(t, "", "validate", path, "--strict"); got.code != exitDifference {

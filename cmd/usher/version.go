@@ -10,8 +10,8 @@ func newVersion(con *console) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:     "version",
-		Short:   "Say which build this is",
-		Long:    "Say which build this is.",
+		Short:   "Print the version",
+		Long:    "Print the version of Usher and of Go, and the evaluation version.",
 		Example: "  usher version --json",
 		Args:    cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {

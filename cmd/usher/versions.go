@@ -19,11 +19,10 @@ func newVersions(con *console) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "versions AUDIENCE [VERSION]",
-		Short: "Show how an audience was before, and who changed it",
-		Long: `List the versions of an audience, the latest first: when each was applied, and
-by whom. An audience that was deleted has them, too. With VERSION it prints the
-definition as it was written then, with its comments: apply that to go back, as
-a version of its own.`,
+		Short: "Show an audience's version history",
+		Long: `List the versions of an audience, including a deleted one, with time and author,
+newest first. With VERSION, print that definition with its comments. Apply it to
+roll back.`,
 		Example: `  usher versions big-cart
   usher versions big-cart 2 | usher apply -`,
 		Args: cobra.RangeArgs(1, 2),
@@ -32,14 +31,14 @@ a version of its own.`,
 			if len(args) == 2 {
 				var err error
 				if wanted, err = strconv.ParseUint(args[1], 10, 64); err != nil || wanted == 0 {
-					return usagef("VERSION %q: want a number, as `usher versions %s` lists them", args[1], args[0])
+					return usagef("VERSION %q: expected a number from `usher versions %s`", args[1], args[0])
 				}
 			}
 			return flags.explain(versions(cmd.Context(), con, &flags, membership.AudienceKey(args[0]), wanted, asJSON))
 		},
 	}
 	flags.addClientFlags(cmd)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object a line")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object per line")
 	return cmd
 }
 
@@ -79,9 +78,9 @@ func versions(ctx context.Context, con *console, flags *access, key membership.A
 	case err != nil || found > 0:
 		return err
 	case wanted > 0:
-		return &problem{fmt.Errorf("%s has never had a version %d", oneLine(string(key)), wanted), "`usher versions " + oneLine(string(key)) + "` lists them"}
+		return &problem{fmt.Errorf("%s has no version %d", oneLine(string(key)), wanted), "`usher versions " + oneLine(string(key)) + "` lists them"}
 	default:
-		return &problem{fmt.Errorf("%s: %w", oneLine(string(key)), bus.ErrUnknownAudience), "`usher get` lists the audiences there are"}
+		return &problem{fmt.Errorf("%s: %w", oneLine(string(key)), bus.ErrUnknownAudience), "`usher get` lists the audiences"}
 	}
 }
 

@@ -18,9 +18,9 @@ type visitFlags struct {
 }
 
 const (
-	idleUsage       = "how long without activity ends a visit"
-	linkCallsUsage  = "every call with a userId and an anonymousId signs the latter in, not only identify and alias"
-	noActivityUsage = "`NAME` of an event, or \"Tab *\", that is no activity and keeps no visit open; several by giving it again"
+	idleUsage       = "inactivity that ends a session"
+	linkCallsUsage  = "merge identities on every call that has both a userId and an anonymousId, not only on identify and alias"
+	noActivityUsage = "`NAME` or pattern (\"Tab *\") of an event that does not keep a session open; repeatable"
 )
 
 func (v *visitFlags) addVisitFlags(f *pflag.FlagSet, when string) {

@@ -23,12 +23,12 @@ func newWatch(con *console) *cobra.Command {
 	var flags watchFlags
 	cmd := &cobra.Command{
 		Use:   "watch [AUDIENCE]",
-		Short: "Print who enters and leaves",
-		Long: `Print every transition of one audience, or of all, until interrupted: when,
-which way, which audience, who, what caused it, and why.
+		Short: "Print transitions",
+		Long: `Print the transitions of one audience, or of all, until interrupted: time, type,
+audience, user, cause and reasons.
 
-With --members the current members come first and then every change, with no
-gap between; without it, what happens from now on, with the lowest latency.`,
+With --members, the current members come first, followed without a gap by all
+changes. Otherwise only new transitions are printed, with the lowest latency.`,
 		Example: `  usher watch
   usher watch high-intent --members
   usher watch --json | jq -r 'select(.type == "entered") | .key'`,
@@ -42,7 +42,7 @@ gap between; without it, what happens from now on, with the lowest latency.`,
 		},
 	}
 	flags.addClientFlags(cmd)
-	cmd.Flags().BoolVar(&flags.asJSON, "json", false, "print one JSON object a line")
+	cmd.Flags().BoolVar(&flags.asJSON, "json", false, "print one JSON object per line")
 	cmd.Flags().BoolVar(&flags.members, "members", false, "print the current members first")
 	return cmd
 }
@@ -62,7 +62,7 @@ func watch(ctx context.Context, con *console, flags watchFlags, audience usher.A
 		return err
 	}
 	defer w.Stop()
-	con.say("watching %s; Ctrl-C ends", audienceWords(audience))
+	con.say("watching %s; press Ctrl-C to stop", audienceWords(audience))
 	if why := flags.vain(ctx, audience); why != "" {
 		con.say("%s", why)
 	}
@@ -102,9 +102,9 @@ func (a *access) vain(ctx context.Context, audience usher.AudienceKey) string {
 	}
 	switch {
 	case errors.Is(err, node.ErrNobody):
-		return fmt.Sprintf("no node of Usher is there at the moment (%s): is `usher serve` running?", a.url)
+		return fmt.Sprintf("no Usher node responds (%s): is `usher serve` running?", a.url)
 	case errors.Is(err, actors.ErrAudience):
-		return fmt.Sprintf("there is no audience %s at the moment: `usher get` lists those there are", audience)
+		return fmt.Sprintf("audience %s does not exist yet: `usher get` lists the audiences", audience)
 	}
 	return ""
 }

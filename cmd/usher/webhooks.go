@@ -29,20 +29,19 @@ func newWebhooks(con *console) *cobra.Command {
 	var flags webhooksFlags
 	cmd := &cobra.Command{
 		Use:   "webhooks FILE",
-		Short: "Tell other people's programs who enters and leaves, over HTTP",
-		Long: `Call webhooks, which FILE names, for each entry and exit, until interrupted:
+		Short: "Deliver transitions to webhooks",
+		Long: `Deliver transitions to the webhooks defined in FILE, until interrupted:
 
   crm:
     url: https://crm.example/usher
     secret: ${CRM_SECRET}     # whsec_..., from the environment
-    audience: big-cart        # all, if there is none
-    body: segment             # or usher, the default
+    audience: big-cart        # default: all audiences
+    body: segment             # default: usher
 
-Where each has come to is stored with the installation under its name, so that a
-restart loses nothing. Several may run at a time, with the same file: one works,
-and another takes over. What a receiver does not take is sent again, ever later,
-and parked in the end; --parked sends it once more. docs/webhooks.md says what a
-receiver gets.`,
+Delivery is at-least-once, and resumes after a restart. Run several copies with
+the same file for failover. A failed delivery is retried with exponential
+backoff and then becomes a dead letter, which --parked redrives. See
+docs/webhooks.md.`,
 		Example: `  usher webhooks webhooks.yaml
   usher webhooks webhooks.yaml --parked`,
 		Args: cobra.ExactArgs(1),
@@ -60,14 +59,14 @@ receiver gets.`,
 			if flags.parked {
 				return flags.explain(sendParked(cmd.Context(), con, client, hooks))
 			}
-			con.say("%s at work; Ctrl-C ends", count(len(hooks), "webhook"))
+			con.say("running %s; press Ctrl-C to stop", count(len(hooks), "webhook"))
 			return flags.explain(callWebhooks(cmd.Context(), client, hooks))
 		},
 	}
 	flags.addClientFlags(cmd)
-	cmd.Flags().BoolVar(&flags.parked, "parked", false, "send what was parked once more, and end")
-	cmd.Flags().BoolVar(&flags.private, "allow-private", false, "also call receivers on this machine and in private networks")
-	cmd.Flags().StringVar(&flags.logFormat, "log-format", "text", "text or json")
+	cmd.Flags().BoolVar(&flags.parked, "parked", false, "redrive dead letters, then exit")
+	cmd.Flags().BoolVar(&flags.private, "allow-private", false, "allow destinations on loopback and private networks")
+	cmd.Flags().StringVar(&flags.logFormat, "log-format", "text", "log format: text or json")
 	return cmd
 }
 
@@ -90,13 +89,13 @@ func readWebhooks(con *console, path string, private bool, log *slog.Logger) (ma
 		return nil, usagef("%s: %s", path, strings.ReplaceAll(err.Error(), " in type main.webhookText", ""))
 	}
 	if len(file) == 0 {
-		return nil, usagef("%s names no webhook", path)
+		return nil, usagef("%s defines no webhook", path)
 	}
 	hooks := make(map[string]*webhook.Hook, len(file))
 	for _, name := range slices.Sorted(maps.Keys(file)) {
 		w := file[name]
 		if w.Body != "" && w.Body != "usher" && w.Body != "segment" {
-			return nil, usagef("%s: %s: body: %q: want usher or segment", path, name, w.Body)
+			return nil, usagef("%s: %s: body: %q: expected usher or segment", path, name, w.Body)
 		}
 		for _, value := range []*string{&w.URL, &w.Secret} {
 			if *value, err = fromEnvironment(con, *value); err != nil {

@@ -77,7 +77,7 @@ func TestTally(t *testing.T) {
 	out.await(t, `buyers +1 +1 +0  window 1\n`)
 	out.await(t, `1 event in .*, 2 transitions; seed 7`)
 	out.await(t, `p50 3\.0 ms, p99 3\.0 ms`)
-	out.await(t, `time alone made \(window 1\): received within 7\.0 ms`)
+	out.await(t, `time-based exits \(window 1\): received within 7\.0 ms`)
 }
 
 func TestPercentiles(t *testing.T) {

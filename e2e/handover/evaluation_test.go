@@ -71,7 +71,7 @@ func TestOtherEvaluation(t *testing.T) {
 	if owners, _ := s.owners(); !slices.Equal(owners, before) {
 		t.Errorf("owners: got %v, want a of all", owners)
 	}
-	if strings.Contains(a.Err.String(), "partition saved and let go") {
+	if strings.Contains(a.Err.String(), "partition saved and released") {
 		t.Errorf("partitions were handed over to it:\n%s", a.Err)
 	}
 }

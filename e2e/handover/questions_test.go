@@ -250,8 +250,8 @@ func TestEditBesideFrozen(t *testing.T) {
 
 	a.Signal(t, syscall.SIGSTOP)
 	waiting := apply(2, "--yes", "--count=false")
-	waiting.Await(t, waiting.Err, "is stored and waits for a node: none answers")
+	waiting.Await(t, waiting.Err, "is stored, but no node responds")
 	a.Signal(t, syscall.SIGCONT)
-	ends(waiting, "revision 3 in force on ")
+	ends(waiting, "revision 3 active on ")
 	b.Signal(t, syscall.SIGCONT)
 }

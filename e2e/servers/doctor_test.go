@@ -137,7 +137,7 @@ func TestDoctorOnCluster(t *testing.T) {
 	})
 	broken := examine(t, c, "operator")
 	broken.expect(t, bus.Failure, "streams", subject.StreamTransitions, "RePublish")
-	broken.expect(t, bus.Failure, "replicas", subject.StreamTransitions, "1 replicas, and the installation has 3")
+	broken.expect(t, bus.Failure, "replicas", subject.StreamTransitions, "1 replicas, but the installation has 3")
 	broken.expect(t, bus.Failure, "streams", subject.LogStream(1), "does not exist")
 	if broken.has(bus.Warning, "mapping", "", "") || broken.has(bus.Failure, "mapping", "", "") {
 		t.Errorf("what is mapped to a log that is gone is called wrong:\n%s", broken)
@@ -209,11 +209,11 @@ func TestDoctorOnConfiguration(t *testing.T) {
 		},
 		{
 			"mapping to too few", servers.Config{Partitions: 5},
-			"operator", bus.Failure, "mapping", "events.*", "mapped to 5 partitions, and the installation has 16", bus.MappingLines(16),
+			"operator", bus.Failure, "mapping", "events.*", "mapped to 5 partitions, but the installation has 16", bus.MappingLines(16),
 		},
 		{
 			"mapping to too many", servers.Config{Partitions: 64},
-			"operator", bus.Failure, "mapping", "events.*", "mapped to 64 partitions, and the installation has 16", bus.MappingLines(16),
+			"operator", bus.Failure, "mapping", "events.*", "mapped to 64 partitions, but the installation has 16", bus.MappingLines(16),
 		},
 		{
 			"traits are not mapped", servers.Config{Edit: replace(`"traits.*": "usher.log`, `"traits.*.x": "usher.log`)},
@@ -221,7 +221,7 @@ func TestDoctorOnConfiguration(t *testing.T) {
 		},
 		{
 			"may not publish events", servers.Config{Edit: permit(`"events.>"`, ``)},
-			"operator", bus.Failure, "permissions", "events.", "may not publish events", "users.conf",
+			"operator", bus.Failure, "permissions", "events.", "cannot publish events", "users.conf",
 		},
 		{
 			"may subscribe to transitions", servers.Config{Edit: replace(`subscribe: ["audiences.>", `, `subscribe: ["audiences.>", "transitions.>", `)},
@@ -232,7 +232,7 @@ func TestDoctorOnConfiguration(t *testing.T) {
 			"operator", bus.Failure, "streams", "LOG_0", "ermissions", "users.conf",
 		},
 		{"may not read members", servers.Config{Edit: permit(`"$JS.API.STREAM.INFO.*"`, `"$JS.API.STREAM.INFO.KV_usher_installation"`)}, "operator", bus.Note, "members", "", "ermissions", "STREAM.INFO"},
-		{"not an operator", servers.Config{}, "producer", bus.Failure, "permissions", "", "may not use JetStream", "operator"},
+		{"not an operator", servers.Config{}, "producer", bus.Failure, "permissions", "", "cannot use JetStream", "operator"},
 		{"nobody", servers.Config{}, "stranger", bus.Failure, "reachability", "", "Authorization", "users.conf"},
 		{
 			"small messages", servers.Config{Edit: replace("max_payload: 1MB", "max_payload: 64KB")},
@@ -244,7 +244,7 @@ func TestDoctorOnConfiguration(t *testing.T) {
 		},
 		{
 			"no system account", servers.Config{Edit: replace(`to: "usher.servers"`, `to: "usher.other"`)},
-			"operator", bus.Note, "version", "usher.servers", "no server answers", "users.conf",
+			"operator", bus.Note, "version", "usher.servers", "no server responds", "users.conf",
 		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -284,7 +284,7 @@ func TestDoctorOnSharing(t *testing.T) {
 func TestDoctorOnSmallStore(t *testing.T) {
 	t.Parallel()
 	c := servers.Start(t, servers.Config{Edit: func(_, text string) string { return strings.ReplaceAll(text, "100GB", "4MB") }})
-	examine(t, c, "operator").expect(t, bus.Failure, "storage", "usher-nats", "4.0 MB, and the stream REJECTED alone reserves 1.0 GB")
+	examine(t, c, "operator").expect(t, bus.Failure, "storage", "usher-nats", "4.0 MB, but the stream REJECTED alone reserves 1.0 GB")
 }
 
 // TestDoctorOnNodes has nodes that are not what their records say.
@@ -313,7 +313,7 @@ func TestDoctorOnNodes(t *testing.T) {
 	alone := examine(t, c, "operator")
 	alone.expect(t, bus.Fine, "members", "", "all 16 partitions are owned, by a")
 	alone.expect(t, bus.Warning, "members", "evaluation", "the nodes have evaluation")
-	alone.expect(t, bus.Warning, "members", "", "they do not answer")
+	alone.expect(t, bus.Warning, "members", "", "the nodes do not respond")
 
 	member("b", rules.EvaluationVersion)
 	nc := c.Connect(t, "usher")
@@ -328,6 +328,6 @@ func TestDoctorOnNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	two := examine(t, c, "operator")
-	two.expect(t, bus.Failure, "members", "evaluation", fmt.Sprintf("nodes evaluate rules differently: %d (b) and %d (a)", rules.EvaluationVersion, rules.EvaluationVersion+1))
+	two.expect(t, bus.Failure, "members", "evaluation", fmt.Sprintf("nodes run different evaluation versions: %d (b) and %d (a)", rules.EvaluationVersion, rules.EvaluationVersion+1))
 	two.expect(t, bus.Warning, "members", "", "b does not answer; 3 of 4 partitions are not served: 2 silent b, 1 unowned")
 }

@@ -23,7 +23,7 @@ func TestInstallOnCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(conn.Close)
-	if _, err := conn.Install(t.Context(), bus.Installation{Partitions: 1, Replicas: 5}); err == nil || !strings.Contains(err.Error(), "5 replicas need as many servers") {
+	if _, err := conn.Install(t.Context(), bus.Installation{Partitions: 1, Replicas: 5}); err == nil || !strings.Contains(err.Error(), "5 replicas need as many JetStream servers") {
 		t.Errorf("five replicas on three servers: %v", err)
 	}
 	c.Server(2).Stop()

@@ -60,7 +60,7 @@ func judgeable(when audience.Condition, add func(when audience.Condition, claim 
 		for _, other := range leaves {
 			if fmt.Sprintf("%T", other) == fmt.Sprintf("%T", c) {
 				add(&audience.Group{Kind: audience.All, Of: []audience.Condition{other, c}}, "never true together")
-				add(&audience.Group{Kind: audience.Any, Of: []audience.Condition{other, c}}, "true at any time")
+				add(&audience.Group{Kind: audience.Any, Of: []audience.Condition{other, c}}, "is always true")
 			}
 		}
 		leaves = append(leaves, c)

@@ -170,7 +170,7 @@ func TestUnderLoad(t *testing.T) {
 	// Beside a node of the old build the new one does nothing.
 	c.refused(c.serve(next, "new"), fmt.Sprintf("member %q has %d;", "old", rules.EvaluationVersion))
 	c.refused(c.run(next, "apply", "operator", c.folder), fmt.Sprintf("the installation has evaluation %d,", rules.EvaluationVersion))
-	if strings.Contains(old.Err.String(), "partition saved and let go") {
+	if strings.Contains(old.Err.String(), "partition saved and released") {
 		t.Errorf("partitions were handed over to it:\n%s", old.Err)
 	}
 
@@ -181,7 +181,7 @@ func TestUnderLoad(t *testing.T) {
 	in := c.upgraded()
 	for range 3 {
 		p := c.serve(next, "new")
-		p.Await(t, p.Err, "taking over from another evaluation|partition taken over")
+		p.Await(t, p.Err, "upgrading from another evaluation|partition taken over")
 		select { // any moment is good
 		case <-time.After(time.Duration(rand.IntN(50)) * time.Millisecond):
 		case <-p.Ended:

@@ -71,7 +71,7 @@ func readAggregate(p *parser, word parserField, m parserMapping) Condition {
 	if of := m.get("of"); of != nil {
 		c.Match = p.matchValue(of, "of", m.get("where"), nil)
 	} else {
-		p.report(m.Place, word.name+" lacks \"of\"", "say which event carries the property, as in of: Order Completed")
+		p.report(m.Place, word.name+" lacks \"of\"", "name the event that carries the property, as in of: Order Completed")
 	}
 	var compared Comparison
 	p.operatorsOf(&compared, m, operandScope{what: word.name, value: c.Kind.operand()}, word.name, "of", "where", "within", "since")
@@ -107,7 +107,7 @@ func (c *Aggregate) judge(j *judge) truth {
 	j.operators(c.Operators)
 	j.visitWindow(c.Place, c.Within)
 	if (c.Kind == Sum || c.Kind == Avg) && c.Within.Last > 0 {
-		j.note(c.Place, fmt.Sprintf("the %s over %s is exact up to %d events of one user; of more, the latest count", c.Kind, c.Within.Last, OccurrencesMax), "")
+		j.note(c.Place, fmt.Sprintf("the %s over %s is exact up to %d events per user; beyond that, only the latest count", c.Kind, c.Within.Last, OccurrencesMax), "")
 	}
 	v := c.compared()
 	t := truth{ever: j.leaf(c, v), unknown: j.test(v.compare).of(c.Kind.ofNone())}

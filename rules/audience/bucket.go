@@ -50,7 +50,7 @@ func readBucket(p *parser, word parserField, m parserMapping) Condition {
 	case percent.kind != parserNumber:
 		p.wrongKind(percent, "percent", "a number")
 	case c.Percent < 0 || c.Percent > 100:
-		p.report(percent.Place, fmt.Sprintf("percent must be from 0 to 100, but here is %s", percent.text), "")
+		p.report(percent.Place, fmt.Sprintf("percent must be from 0 to 100, got %s", percent.text), "")
 	}
 	if salt := inner.get("salt"); salt != nil && (salt.kind != parserString || salt.text != "") {
 		c.Salt, _ = p.str(salt, "salt")
@@ -84,9 +84,9 @@ func (c *Bucket) judge(j *judge) truth {
 	case c.Percent == 0:
 		j.report(c.Place, "no user is in a bucket of 0 percent", "raise percent, or write status: paused to switch the audience off")
 	case !t.holds:
-		j.report(c.Place, "percent rounds to 0.00, so no key is in the bucket", "raise it to 0.01 at least")
+		j.report(c.Place, "percent rounds to 0.00, so no key is in the bucket", "raise it to at least 0.01")
 	case !t.fails:
-		j.report(c.Place, "every user is in a bucket of 100 percent", "leave the condition out, or lower percent")
+		j.report(c.Place, "every user is in a bucket of 100 percent", "remove the condition, or lower percent")
 	}
 	return truth{t, t, t}
 }

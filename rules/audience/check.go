@@ -176,6 +176,6 @@ func (c *checkedSet) reportCircle(path []pathStep, m *Membership) {
 		}
 	}
 	names = append(names, string(m.Audience))
-	c.report(m.Place, "audiences refer to each other in a circle: "+strings.Join(names, " -> "),
+	c.report(m.Place, "circular audience references: "+strings.Join(names, " -> "),
 		"membership cannot depend on itself: remove one of these references")
 }

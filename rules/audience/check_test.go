@@ -59,14 +59,14 @@ func TestCheckSetFindsEverything(t *testing.T) {
 	}{
 		{"a key twice", []string{"audience: a\nwhen: {event: X}", "audience: a\nwhen: {event: Y}"}, []string{`4: audience "a" is defined twice`}},
 		{"an unknown reference", []string{"audience: buyers\nwhen: {event: X}", "audience: b\nwhen: {audience: buyer}"}, []string{`5: there is no audience "buyer"`}},
-		{"itself", []string{"audience: a\nwhen: {audience: a}"}, []string{"2: audiences refer to each other in a circle: a -> a"}},
+		{"itself", []string{"audience: a\nwhen: {audience: a}"}, []string{"2: circular audience references: a -> a"}},
 		{
 			"a circle of three, entered from outside",
 			[]string{
 				"audience: a\nwhen: {any: [{event: X}, {audience: c}]}", "audience: b\nwhen: {audience: d}",
 				"audience: c\nwhen: {held: {audience: b}, for: 1m}", "audience: d\nwhen: {at_least: {n: 1, of: [{audience: c}]}}",
 			},
-			[]string{"11: audiences refer to each other in a circle: c -> b -> d -> c"},
+			[]string{"11: circular audience references: c -> b -> d -> c"},
 		},
 		{
 			"two circles and a lone none",
@@ -75,8 +75,8 @@ func TestCheckSetFindsEverything(t *testing.T) {
 				"audience: c\nwhen: {none: [{event: X}]}", "audience: d\nwhen: {all: [{audience: d}]}",
 			},
 			[]string{
-				"5: audiences refer to each other in a circle: a -> b -> a",
-				"11: audiences refer to each other in a circle: d -> d",
+				"5: circular audience references: a -> b -> a",
+				"11: circular audience references: d -> d",
 			},
 		},
 	} {

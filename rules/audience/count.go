@@ -13,8 +13,8 @@ type Count struct {
 func countKind() kind {
 	return kind{
 		words: []describedWord{
-			{"event", `True while the number of matching track events satisfies count (default: at least 1). A name, a list, "Product *" for all that begin so, or "*".`},
-			{"page", "As event, of page calls."}, {"screen", "As event, of screen calls."}, {"type", "As event, of one call type."},
+			{"event", `True while the number of matching track events satisfies count (default: at least 1). A name, a list, a prefix such as "Product *", or "*".`},
+			{"page", "Like event, for page calls."}, {"screen", "Like event, for screen calls."}, {"type", "Like event, for one call type."},
 		},
 		examples: []string{
 			"{event: Product Added, where: {price: {gte: 100}}, count: 3, within: 10m, since: Order Completed}", "{page: Pricing}", "{screen: Home}", "{type: identify}",

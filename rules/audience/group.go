@@ -42,7 +42,7 @@ type AtLeast struct {
 
 func groupKind() kind {
 	return kind{
-		words: []describedWord{{"all", "True while every member is."}, {"any", "True while one member is."}, {"none", "True while no member is."}},
+		words: []describedWord{{"all", "True while all of the conditions are true."}, {"any", "True while at least one of the conditions is true."}, {"none", "True while none of the conditions is true."}},
 		examples: []string{
 			"{all: [{event: Product Added}, {trait: plan, eq: free}]}", "{any: [{event: Product Added}, {event: Order Completed}]}",
 			"{none: [{event: Order Completed, within: lifetime}]}",
@@ -58,7 +58,7 @@ func groupKind() kind {
 
 func notKind() kind {
 	return kind{
-		words:    []describedWord{{"not", "True while the member is false."}},
+		words:    []describedWord{{"not", "True while the condition is false."}},
 		examples: []string{"{not: {event: Order Completed, within: 7d}}"},
 		read: func(p *parser, word parserField, m parserMapping) Condition {
 			p.only(m, "not", []string{"not"})
@@ -70,7 +70,7 @@ func notKind() kind {
 
 func atLeastKind() kind {
 	return kind{
-		words:    []describedWord{{"at_least", "True while at least n of the members are."}},
+		words:    []describedWord{{"at_least", "True while at least n of the conditions are true."}},
 		examples: []string{"{at_least: {n: 2, of: [{event: Cart Viewed}, {event: Product Viewed}, {trait: plan, eq: free}]}}"},
 		read:     readAtLeast,
 		schema: func(word string) schema {
@@ -179,10 +179,10 @@ func (c *Group) judge(j *judge) truth {
 	switch a, b, how := j.clash(literals(c, nil)); {
 	case !t.ever.holds:
 	case how == never:
-		j.report(a.of.At(), fmt.Sprintf("this contradicts the condition at %s: they are never true together", b.of.At()), "take one of them out, or join them by any:")
+		j.report(a.of.At(), fmt.Sprintf("this contradicts the condition at %s: they are never true together", b.of.At()), "remove one of them, or combine them with any:")
 		t.ever.holds = false
 	case how == inLists:
-		j.note(a.of.At(), fmt.Sprintf("this and the condition at %s are true together only of a list with a member for each", b.of.At()), "if the value is no list, write in: [...] instead of the two, or join them by any:")
+		j.note(a.of.At(), fmt.Sprintf("this and the condition at %s can both be true only for a list with a matching member for each", b.of.At()), "if the value is not a list, use in: [...] instead, or combine them with any:")
 	}
 	return t
 }
@@ -191,7 +191,7 @@ func (c *Group) judge(j *judge) truth {
 func (c *Group) joined(j *judge, n int) truth {
 	t := joined(j.truths(c.Of), n)
 	if a, b, how := j.clash(denials(c.Of)); t.ever.fails && how == never {
-		j.report(a.of.At(), fmt.Sprintf("this or the condition at %s is true at any time", b.of.At()), "take both out: together they say nothing")
+		j.report(a.of.At(), fmt.Sprintf("either this or the condition at %s is always true", b.of.At()), "remove both: together they have no effect")
 		t.ever.fails = false
 	}
 	return t

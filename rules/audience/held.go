@@ -10,7 +10,7 @@ type Held struct {
 
 func heldKind() kind {
 	return kind{
-		words:    []describedWord{{"held", "True while the condition has been true without a break for at least the given time."}},
+		words:    []describedWord{{"held", "True while the condition has been continuously true for at least the given time."}},
 		examples: []string{"{held: {trait: plan, eq: trial}, for: 14d}"},
 		read:     readHeld,
 		schema: func(word string) schema {

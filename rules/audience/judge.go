@@ -161,7 +161,7 @@ func (j *judge) definition(d *Definition) {
 	t := j.truth(d.When)
 	j.known[d.Audience] = t
 	if s, ok := d.When.(*Sequence); ok && s.Lasts > 0 && d.HoldFor >= s.Lasts {
-		j.report(d.Place, fmt.Sprintf("hold_for, %s, is not shorter than lasts, %s: a completed sequence is over before anyone enters, unless it is completed again", d.HoldFor, s.Lasts),
+		j.report(d.Place, fmt.Sprintf("hold_for, %s, is not shorter than lasts, %s: the sequence expires before a user can enter, unless it completes again", d.HoldFor, s.Lasts),
 			"shorten hold_for, or lengthen lasts")
 	}
 	if warned(j.found[before:]) {
@@ -173,12 +173,12 @@ func (j *judge) definition(d *Definition) {
 	case !t.ever.fails:
 		j.report(d.When.At(), fmt.Sprintf("the condition of audience %q is always true: every user is a member", d.Audience), "change a condition that is always true, or delete the audience")
 	case t.unknown.holds && !d.Everyone:
-		j.report(d.When.At(), fmt.Sprintf("audience %q holds for users about whom nothing is known: everybody enters with the first message", d.Audience),
-			"if that is meant, add everyone: true; else add a condition that needs an event or a trait")
+		j.report(d.When.At(), fmt.Sprintf("audience %q is true for users without any history: every user enters with their first message", d.Audience),
+			"if that is intended, add everyone: true; otherwise add a condition that requires an event or a trait")
 	case t.away.holds && !j.sequenced:
 		for _, at := range j.returning {
-			j.report(at, "this looks at the open visit alone: those whom it keeps out come in when their visit ends",
-				"write within: lifetime, or a duration, if they should stay out; or add a condition that needs the visit")
+			j.report(at, "this covers only the open session: the users it excludes enter when their session ends",
+				"to keep them out, set within: to lifetime or a duration, or add a condition that requires an open session")
 		}
 	}
 }
@@ -206,9 +206,9 @@ func (j *judge) leaf(c Condition, v variable) chance {
 	switch {
 	case warned(j.found[min(j.begun, len(j.found)):]): // that says it in other words
 	case !t.holds:
-		j.report(c.At(), "never true: nothing satisfies "+operatorsText(v.compare.Operators), "take one of the operators out, or compare with what it can be")
+		j.report(c.At(), "never true: nothing satisfies "+operatorsText(v.compare.Operators), "remove an operator, or compare with a possible value")
 	case !t.fails:
-		j.report(c.At(), "always true: everything satisfies "+operatorsText(v.compare.Operators), "leave the condition out, or compare with what it need not be")
+		j.report(c.At(), "always true: everything satisfies "+operatorsText(v.compare.Operators), "remove the condition, or narrow the comparison")
 	}
 	return t
 }

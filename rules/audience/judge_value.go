@@ -179,13 +179,13 @@ func (j *judge) operators(operators []Operator) {
 	for _, o := range operators {
 		values := o.Values()
 		if slices.ContainsFunc(values, inexact) {
-			j.report(o.Place, "numbers are IEEE 754 doubles: whole numbers from 2^53 on are not all told apart", "if it is an identifier, compare it as text, in quotes")
+			j.report(o.Place, "numbers are IEEE 754 doubles: integers of 2^53 or more lose precision", "if it is an identifier, compare it as text, in quotes")
 		}
 		if o.Op == OpBetween && len(values) == 2 && reversed(values[0], values[1]) {
-			j.report(o.Place, "between has its greater end first, so nothing lies in it", "write the lower end first")
+			j.report(o.Place, "the bounds of between are reversed, so nothing matches", "put the lower bound first")
 		}
 		if says := ofEmpty(o.Op); says != "" && (o.Operand == "" || len(values) == 0) {
-			j.report(o.Place, string(o.Op)+" of an empty "+says, "name what to compare with, or leave the operator out")
+			j.report(o.Place, string(o.Op)+" of an empty "+says, "give a value to compare with, or remove the operator")
 		}
 	}
 }

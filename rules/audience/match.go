@@ -90,7 +90,7 @@ func (p *parser) matchValue(n *parserNode, what string, where *parserNode, steps
 		return Match{}
 	}
 	if where != nil && m.get("where") != nil {
-		p.report(where.Place, fmt.Sprintf("where stands both beside %s and inside it", what), "keep one")
+		p.report(where.Place, fmt.Sprintf("where appears both beside %s and inside it", what), "keep one")
 	}
 	match := p.match(found[0], m, steps)
 	if where != nil {
@@ -123,7 +123,7 @@ func (p *parser) names(n *parserNode, what string) []string {
 		switch {
 		case !ok:
 		case name == "*":
-			p.report(item.Place, "\"*\" stands for any name and cannot be in a list", "write "+what+": \"*\"")
+			p.report(item.Place, "\"*\" matches any name and cannot be in a list", "write "+what+": \"*\"")
 		case !seen[name]:
 			seen[name] = true
 			names = append(names, name)
@@ -271,7 +271,7 @@ func (j *judge) match(m *Match) (possible bool) {
 	possible = true
 	for _, name := range m.Names {
 		if inside, _ := NamePrefix(name); strings.Contains(inside, "*") {
-			j.report(m.Place, fmt.Sprintf("in %q only a * at the end stands for anything: another is a plain letter", name), "list the names that are meant")
+			j.report(m.Place, fmt.Sprintf("in %q only a trailing * is a wildcard; any other * is literal", name), "list the names explicitly")
 		}
 	}
 	for i := range m.Where {
@@ -281,7 +281,7 @@ func (j *judge) match(m *Match) (possible bool) {
 		j.operators(w.Operators)
 		if t := j.can(variable{compare: w}); !t.holds {
 			if possible = false; len(j.found) == before {
-				j.report(w.Place, fmt.Sprintf("no value of %s satisfies all of this", w.Path), "take one of the operators out")
+				j.report(w.Place, fmt.Sprintf("no value of %s satisfies all of these operators", w.Path), "remove one of the operators")
 			}
 		}
 	}
@@ -295,12 +295,12 @@ func (j *judge) expression(m *Match) (possible bool) {
 	}
 	switch x := j.meaning.Expression(m.CEL); {
 	case x.Mixed != "":
-		j.report(m.CELAt, fmt.Sprintf("CEL does not calculate with %s and a whole number: that fails, whatever the event", x.Mixed), fmt.Sprintf("write 2.0 for 2, or int(%s)", x.Mixed))
+		j.report(m.CELAt, fmt.Sprintf("CEL arithmetic on %s and an integer fails for every event", x.Mixed), fmt.Sprintf("write 2.0 for 2, or int(%s)", x.Mixed))
 	case !x.MayHold:
-		j.report(m.CELAt, "the expression is never true, whatever the event", "take the condition out, or compare something that the event has")
+		j.report(m.CELAt, "the expression is false for every event", "remove the condition, or compare a field of the event")
 		return false
 	case !x.MayFail:
-		j.report(m.CELAt, "the expression is always true, whatever the event", "leave where out")
+		j.report(m.CELAt, "the expression is true for every event", "remove where")
 	}
 	return true
 }
@@ -313,7 +313,7 @@ func (j *judge) counted(of, since *Match) (possible bool) {
 	}
 	j.match(since)
 	if since.covers(of) {
-		j.report(since.Place, "nothing ever counts: since begins anew with the very events that are looked for", "name another event, or leave since out")
+		j.report(since.Place, "no event can count: since resets at the same events that the condition matches", "name another event, or remove since")
 		return false
 	}
 	return possible
@@ -330,6 +330,6 @@ func (m *Match) covers(of *Match) bool {
 // path warns about a path that names the object it already starts at.
 func (j *judge) path(at Place, path string) {
 	if rest, ok := strings.CutPrefix(path, "properties."); ok {
-		j.report(at, fmt.Sprintf("path %q looks inside a property called properties", path), fmt.Sprintf("paths start at properties already: write %s", rest))
+		j.report(at, fmt.Sprintf("path %q looks inside a property called properties", path), fmt.Sprintf("paths already start at properties: write %s", rest))
 	}
 }

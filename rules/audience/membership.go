@@ -73,13 +73,13 @@ func (c *Membership) judge(j *judge) truth {
 	switch {
 	case d == nil:
 	case d.Status == Paused:
-		j.report(c.Place, fmt.Sprintf("audience %q is paused: it has no members", c.Audience), "resume it, or take the reference out")
+		j.report(c.Place, fmt.Sprintf("audience %q is paused: it has no members", c.Audience), "resume it, or remove the reference")
 		t = truth{ever: always(false), unknown: always(false), away: always(false)}
 	default:
 		of := j.other(d)
 		t.ever.holds, t.unknown.holds, t.away.holds = of.ever.holds, of.unknown.holds, of.away.holds
 		if !of.ever.holds {
-			j.report(c.Place, fmt.Sprintf("audience %q never has members", c.Audience), "see what is wrong with it, or take the reference out")
+			j.report(c.Place, fmt.Sprintf("audience %q never has members", c.Audience), "fix that audience, or remove the reference")
 		}
 	}
 	if c.NotMember {

@@ -75,9 +75,9 @@ func (p *parser) scalar(n *parserNode, what string, scope operandScope) any {
 	case parserString:
 		p.textOperand(n, what)
 	case parserNull:
-		p.report(n.Place, what+" is nothing, and nothing equals a missing value", "to ask whether a value is missing write exists: false")
+		p.report(n.Place, what+" is null, which never matches", "to test for a missing value, use exists: false")
 	case parserList:
-		p.report(n.Place, what+" must be one value, but here is a list", "for one of several write in: [...]; for all of them includes_all: [...]")
+		p.report(n.Place, what+" must be one value, not a list", "use in: [...] for any of several values, or includes_all: [...] for all of them")
 	default:
 		p.wrongKind(n, what, "one value")
 	}
@@ -109,13 +109,13 @@ func (p *parser) ordered(n *parserNode, what string, scope operandScope) any {
 // between reads the two ends of a range.
 func (p *parser) between(n *parserNode, what string, scope operandScope) any {
 	if n.kind != parserList || len(n.items) != 2 {
-		p.report(n.Place, what+" must be a list of two: the lowest value and the highest", "as in between: [10, 20]; both ends are inside")
+		p.report(n.Place, what+" must be a list of two: the lowest value and the highest", "as in between: [10, 20]; both bounds are inclusive")
 		return nil
 	}
 	low, high := p.ordered(n.items[0], what, scope), p.ordered(n.items[1], what, scope)
 	_, number := low.(float64)
 	if _, numbers := high.(float64); number != numbers && low != nil && high != nil {
-		p.report(n.Place, what+" must have two ends of one type: two numbers, or two texts that are no numbers", "")
+		p.report(n.Place, what+" must have two bounds of one type: two numbers, or two non-numeric strings", "")
 	}
 	return []any{low, high}
 }
@@ -178,7 +178,7 @@ func (p *parser) ref(n *parserNode, scope operandScope) string {
 	p.checkPath(n.Place, path, "the path of ref")
 	switch {
 	case len(scope.steps.earlier) == 0:
-		p.report(n.Place, fmt.Sprintf("no step before this one is called %q", ClipWord(step)), "name one: {as: view, event: Product Viewed}")
+		p.report(n.Place, fmt.Sprintf("no earlier step is named %q", ClipWord(step)), "name one: {as: view, event: Product Viewed}")
 	case !slices.Contains(scope.steps.earlier, step):
 		p.unknown(n.Place, "earlier step", step, scope.steps.earlier)
 	}

@@ -153,10 +153,10 @@ func (p *parser) operatorsOf(c *Comparison, m parserMapping, scope operandScope,
 		}
 	}
 	if m.get("ref") != nil && m.get("eq") != nil {
-		p.report(m.Place, "ref and eq both say what the value must equal", "keep one")
+		p.report(m.Place, "ref and eq both set the value to compare with", "keep one")
 	}
 	if len(c.Operators) == 0 && misplaced == 0 {
-		p.report(m.Place, scope.what+" is compared with nothing", "add an operator, such as "+scope.example())
+		p.report(m.Place, scope.what+" has no comparison", "add an operator, such as "+scope.example())
 	}
 }
 
@@ -165,9 +165,9 @@ func (p *parser) misplaced(f parserField, scope operandScope, known []string) {
 	all := operandScope{steps: scope.steps}.words()
 	switch {
 	case f.name == "ref":
-		p.report(f.Place, "ref stands only in where of a sequence's step", "")
+		p.report(f.Place, "ref is only allowed in the where of a sequence step", "")
 	case slices.Contains(all, f.name):
-		p.report(f.Place, fmt.Sprintf("operator %q does not fit %s", f.name, scope.what), "fitting: "+strings.Join(scope.words(), ", "))
+		p.report(f.Place, fmt.Sprintf("operator %q does not apply to %s", f.name, scope.what), "fitting: "+strings.Join(scope.words(), ", "))
 	default:
 		p.unknown(f.Place, "operator or key", f.name, known)
 	}

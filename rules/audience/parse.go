@@ -144,10 +144,10 @@ func (p *parser) unknown(at Place, what, word string, known []string) {
 	d.Nearest = NearestWord(strings.TrimFunc(word, func(r rune) bool { return unicode.IsSpace(r) || r == '-' }), known)
 	if i := strings.IndexFunc(word, func(r rune) bool { return r != ' ' && unicode.IsSpace(r) }); i >= 0 {
 		odd, _ := utf8.DecodeRuneInString(word[i:])
-		d.Remedy = fmt.Sprintf("it contains the character %U, which only looks like a blank", odd)
+		d.Remedy = fmt.Sprintf("it contains the character %U, which looks like a space", odd)
 	}
 	if d.Remedy == "" && (d.Nearest == "" && len(known) > 0 || len(known) > 1 && len(known) <= knownShownMax) {
-		d.Remedy = "known here: " + strings.Join(nearestFirst(word, known), ", ")
+		d.Remedy = "valid here: " + strings.Join(nearestFirst(word, known), ", ")
 	}
 	p.add(d)
 }

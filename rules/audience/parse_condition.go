@@ -63,20 +63,20 @@ func (p *parser) conditionWord(m parserMapping) (parserField, bool) {
 		return parserField{}, false
 	}
 	p.report(found[1].Place, fmt.Sprintf("two conditions in one mapping: %q and %q", found[0].name, found[1].name),
-		"one condition word per mapping: write all: with a list of two, or any:")
+		"use one condition keyword per mapping: combine them with all: or any:")
 	return parserField{}, false
 }
 
 // noConditionWord reports that nothing in m says which condition it is.
 func (p *parser) noConditionWord(m parserMapping) {
 	if len(m.fields) == 0 {
-		p.report(m.Place, "the condition is empty", "write a condition word, such as event: or trait:")
+		p.report(m.Place, "the condition is empty", "add a condition keyword, such as event: or trait:")
 		return
 	}
 	words := conditionWords()
 	if i := slices.IndexFunc(m.fields, func(f parserField) bool { return NearestWord(f.name, words) != "" }); i >= 0 {
-		p.unknown(m.fields[i].Place, "condition word", m.fields[i].name, words)
+		p.unknown(m.fields[i].Place, "condition keyword", m.fields[i].name, words)
 		return
 	}
-	p.report(m.Place, "the mapping has no condition word", "write one of "+strings.Join(words, ", "))
+	p.report(m.Place, "the mapping has no condition keyword", "write one of "+strings.Join(words, ", "))
 }

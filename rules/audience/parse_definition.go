@@ -24,10 +24,10 @@ func (p *parser) definition(n *parserNode) *Definition {
 	}
 	p.only(m, "a definition", definitionKeys())
 	if m.get("audience") == nil && !m.misspells("audience") {
-		p.report(n.Place, "the definition has no key \"audience\"", "begin it with audience: and the key it shall have")
+		p.report(n.Place, "the definition has no key \"audience\"", "start it with audience: KEY")
 	}
 	if m.get("when") == nil && !m.misspells("when") {
-		p.report(n.Place, "the definition has no key \"when\"", "say who belongs to the audience, for example when: {event: Order Completed}")
+		p.report(n.Place, "the definition has no key \"when\"", "add the audience's condition, for example when: {event: Order Completed}")
 	}
 	p.conditions = 0
 	for _, f := range m.fields {
@@ -155,7 +155,7 @@ func (p *parser) audienceKey(n *parserNode, what string) membership.AudienceKey 
 		return ""
 	}
 	if strings.TrimLeft(key, "abcdefghijklmnopqrstuvwxyz0123456789-") != "" {
-		p.report(n.Place, fmt.Sprintf("%s %q is not lower-case letters, digits and dashes", what, ClipWord(key)), parserKeyRemedy(key))
+		p.report(n.Place, fmt.Sprintf("%s %q must consist of lower-case letters, digits and dashes", what, ClipWord(key)), parserKeyRemedy(key))
 		return ""
 	}
 	return membership.AudienceKey(key)

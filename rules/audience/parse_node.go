@@ -94,7 +94,7 @@ func (p *parser) distinct(fields []parserField) []parserField {
 	out := make([]parserField, 0, len(fields))
 	for _, f := range fields {
 		if first, ok := seen[f.name]; ok {
-			p.report(f.Place, fmt.Sprintf("key %q stands twice", ClipWord(f.name)), fmt.Sprintf("the first is on line %d; remove one", first.Line))
+			p.report(f.Place, fmt.Sprintf("duplicate key %q", ClipWord(f.name)), fmt.Sprintf("the first is on line %d; remove one", first.Line))
 			continue
 		}
 		seen[f.name] = f.Place
@@ -155,7 +155,7 @@ func (p *parser) wrongKind(n *parserNode, what, want string) {
 		remedy = "write [...] around it, or a line with - before each member"
 	}
 	if want == "a list" && n.kind == parserMap && len(n.fields) > 0 && strings.HasPrefix(n.fields[0].name, "-") {
-		remedy = "write a blank after the -"
+		remedy = "add a space after the -"
 	}
 	if want == "a mapping" && n.kind == parserList && len(n.items) > 0 && what == "a condition" {
 		remedy = "write all: or any: before the list"
@@ -163,7 +163,7 @@ func (p *parser) wrongKind(n *parserNode, what, want string) {
 	if want == "a mapping" && n.kind == parserString && what == "a condition" {
 		remedy = "name what it is, as in {event: " + ClipWord(n.text) + "}"
 	}
-	p.report(n.Place, fmt.Sprintf("%s must be %s, but here is %s", what, want, n.kind), remedy)
+	p.report(n.Place, fmt.Sprintf("%s must be %s, got %s", what, want, n.kind), remedy)
 }
 
 // list reads n as a list with at least one member.
@@ -173,7 +173,7 @@ func (p *parser) list(n *parserNode, what string) []*parserNode {
 		return nil
 	}
 	if len(n.items) == 0 {
-		p.report(n.Place, what+" is empty", "give it at least one member, or leave it out")
+		p.report(n.Place, what+" is empty", "add at least one item, or remove it")
 	}
 	return n.items
 }
@@ -223,7 +223,7 @@ func (p *parser) whole(n *parserNode, what string, low, high int) (int, bool) {
 		return 0, false
 	}
 	if n.number != float64(int64(n.number)) || n.number < float64(low) || n.number > float64(high) {
-		p.report(n.Place, fmt.Sprintf("%s must be a whole number from %d to %d, but here is %s", what, low, high, ClipWord(n.text)), "")
+		p.report(n.Place, fmt.Sprintf("%s must be a whole number from %d to %d, got %s", what, low, high, ClipWord(n.text)), "")
 		return 0, false
 	}
 	return int(n.number), true

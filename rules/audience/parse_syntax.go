@@ -25,20 +25,20 @@ func (r *yamlReader) syntaxError(err error) {
 	message, remedy := load.Message, ""
 	switch {
 	case strings.Contains(message, "mapping values are not allowed"):
-		remedy = "quote text that contains a colon and a blank; check the indentation"
+		remedy = "quote text that contains a colon and a space; check the indentation"
 	case found == '\t' && (strings.Contains(message, "cannot start any token") || strings.Contains(message, "violates indentation")):
-		message, remedy = "a tab stands where the line should be indented", "indent with blanks"
+		message, remedy = "the line is indented with a tab", "indent with spaces"
 	case strings.Contains(message, "cannot start any token"):
 		message, remedy = fmt.Sprintf("text cannot begin with %q", found), "put it in quotes"
 	case strings.Contains(load.ContextMsg, "quoted scalar") && strings.Contains(message, "end of stream"):
-		at, message, remedy = begun, "the quoted text that begins here does not end", "close it with the same quote"
+		at, message, remedy = begun, "unterminated quoted text", "close it with the same quote"
 	case strings.Contains(load.ContextMsg, "quoted scalar") && strings.Contains(message, "escape character"):
 		message, remedy = "unknown escape in quoted text", `write a backslash as \\, or use single quotes`
 	case strings.HasPrefix(message, "did not find expected ','"):
 		message, remedy = r.unclosed(at, begun, message)
 	case strings.HasPrefix(message, "unknown anchor"):
 		name, _, _ := strings.Cut(strings.TrimPrefix(message, "unknown anchor '"), "'")
-		message, remedy = fmt.Sprintf("no value before this is called %q", ClipWord(name)), fmt.Sprintf("mark one with &%s, or put text that begins with * in quotes", ClipWord(name))
+		message, remedy = fmt.Sprintf("no earlier anchor is named %q", ClipWord(name)), fmt.Sprintf("mark one with &%s, or put text that begins with * in quotes", ClipWord(name))
 	case strings.Contains(load.ContextMsg, "scanning an alias"), strings.Contains(load.ContextMsg, "scanning an anchor"):
 		at, message, remedy = begun, "the name of an alias or anchor is missing", "put text that begins with * or & in quotes"
 	case load.ContextMsg != "":
@@ -104,7 +104,7 @@ func (r *jsonReader) diagnose(err error) *Diagnostic {
 	remedy := jsonRemedy(message, r.p.src[:offset], r.p.src[offset:])
 	if message == "unexpected EOF" {
 		offset = len(strings.TrimRight(r.p.src, " \t\r\n"))
-		message = "the text ends inside a value"
+		message = "unexpected end of input inside a value"
 	}
 	return &Diagnostic{Place: r.p.placeOf(offset), Message: "not valid JSON: " + message, Remedy: remedy}
 }
@@ -116,13 +116,13 @@ func jsonRemedy(message, before, rest string) string {
 	word := rest[:len(rest)-len(strings.TrimLeftFunc(rest, unicode.IsLetter))]
 	switch {
 	case message == "unexpected EOF":
-		return "close what is open: text with \", a list with ], an object with }"
+		return "close the open value: text with \", a list with ], an object with }"
 	case strings.HasPrefix(rest, "'"):
 		return "JSON quotes text with \", not with '"
 	case strings.HasPrefix(rest, "//"), strings.HasPrefix(rest, "/*"), strings.HasPrefix(rest, "#"):
 		return "JSON has no comments; YAML has, after #"
 	case strings.HasPrefix(rest, ",") || (strings.HasPrefix(rest, "}") || strings.HasPrefix(rest, "]")) && strings.HasSuffix(before, ","):
-		return "JSON has no comma before } or ], nor two in a row: remove it"
+		return "JSON allows no trailing or repeated comma: remove it"
 	case strings.Contains(message, "control character"):
 		return `write it as an escape, such as \t or \n`
 	case strings.Contains(message, "escape sequence"):
@@ -134,7 +134,7 @@ func jsonRemedy(message, before, rest string) string {
 	case word == "True" || word == "False" || word == "TRUE" || word == "FALSE":
 		return "write " + strings.ToLower(word)
 	case word == "NaN" || word == "Infinity" || word == "None" || word == "undefined":
-		return word + " is not a value of JSON"
+		return word + " is not a JSON value"
 	case word != "":
 		return "put text and names in double quotes"
 	}

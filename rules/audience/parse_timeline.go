@@ -76,7 +76,7 @@ func (p *parser) timeline(n *parserNode, start int64) []TestInput {
 	for _, item := range n.items {
 		in := p.testInput(item, start)
 		if in.At < last {
-			p.report(item.Place, fmt.Sprintf("the timeline goes back, from %s to %s", last, in.At), "write it in the order of the log; an event that occurred earlier carries a timestamp")
+			p.report(item.Place, fmt.Sprintf("the timeline goes backwards, from %s to %s", last, in.At), "list the lines in ingestion order; give a late event a timestamp")
 		}
 		last = max(last, in.At)
 		inputs = append(inputs, in)
@@ -140,7 +140,7 @@ func (p *parser) testField(in *TestInput, f parserField, start int64) {
 	switch f.name {
 	case "properties", "traits", "context":
 		if f.name == "traits" && in.Event["traits"] != nil {
-			p.report(f.Place, "the traits stand twice in this line", "keep one")
+			p.report(f.Place, "traits appear twice in this line", "keep one")
 		}
 		in.Event[f.name] = p.object(f.value, f.name)
 	default:
@@ -212,8 +212,8 @@ func (p *parser) expectation(n *parserNode) TestExpectation {
 	if word == nil {
 		word = exited
 	}
-	if e.Entered = entered != nil; !p.boolean(word, "what is expected") && word.kind == parserBool {
-		p.report(word.Place, "only what happens can be expected", "leave the line out; an unexpected transition fails the test")
+	if e.Entered = entered != nil; !p.boolean(word, "the expectation") && word.kind == parserBool {
+		p.report(word.Place, "entered and exited must be true", "remove the line; any unexpected transition fails the test")
 	}
 	return e
 }

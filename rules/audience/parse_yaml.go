@@ -172,7 +172,7 @@ func (r *yamlReader) giveUp(out *parserNode, message string) *parserNode {
 // written, which is the one that a person has to change.
 func (r *yamlReader) alias(n *yaml.Node, depth int) *parserNode {
 	if slices.Contains(r.aliased, n.Alias) {
-		return r.giveUp(&parserNode{Place: r.place(n.Line, n.Column), kind: parserBroken}, fmt.Sprintf("*%s is a part of what it stands for", ClipWord(n.Value)))
+		return r.giveUp(&parserNode{Place: r.place(n.Line, n.Column), kind: parserBroken}, fmt.Sprintf("alias *%s refers to itself", ClipWord(n.Value)))
 	}
 	r.aliased = append(r.aliased, n.Alias)
 	out := r.node(n.Alias, depth+1)
@@ -191,7 +191,7 @@ func (r *yamlReader) field(key, value *yaml.Node, out *parserNode, depth int) {
 		r.p.report(at, fmt.Sprintf("tag %s is not supported", key.ShortTag()), "remove it")
 		return
 	case key.ShortTag() == "!!merge":
-		r.p.report(at, "merge keys (<<) are not supported", "repeat the entries; an alias may stand for a whole value")
+		r.p.report(at, "merge keys (<<) are not supported", "repeat the entries; an alias can only replace a whole value")
 		out.kind = parserBroken // what is not merged is not missing
 		return
 	}
@@ -221,7 +221,7 @@ func (r *yamlReader) scalar(n *yaml.Node, out *parserNode) {
 func (r *yamlReader) number(n *yaml.Node, out *parserNode) {
 	if _, err := strconv.ParseFloat(n.Value, 64); errors.Is(err, strconv.ErrRange) {
 		out.kind = parserBroken
-		r.p.report(out.Place, fmt.Sprintf("%s is too large for a number", ClipWord(n.Value)), "numbers are IEEE 754 doubles; quote it if text is meant")
+		r.p.report(out.Place, fmt.Sprintf("%s is too large for a number", ClipWord(n.Value)), "numbers are IEEE 754 doubles; quote it if it is text")
 		return
 	}
 	digits := strings.TrimLeft(n.Value, "+-")
@@ -229,7 +229,7 @@ func (r *yamlReader) number(n *yaml.Node, out *parserNode) {
 	leadingZero := len(digits) > 1 && digits[0] == '0' && digits[1] != '.' && digits[1] != 'e' && digits[1] != 'E'
 	if err != nil || leadingZero || math.IsInf(value, 0) || math.IsNaN(value) || strings.ContainsAny(n.Value, "_xXpP") {
 		out.kind = parserBroken
-		r.p.report(out.Place, fmt.Sprintf("%s is not a decimal number", ClipWord(n.Value)), fmt.Sprintf("quote it if text is meant: %q", ClipWord(n.Value)))
+		r.p.report(out.Place, fmt.Sprintf("%s is not a decimal number", ClipWord(n.Value)), fmt.Sprintf("quote it if it is text: %q", ClipWord(n.Value)))
 		return
 	}
 	out.kind, out.number = parserNumber, value+0

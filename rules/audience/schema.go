@@ -30,7 +30,7 @@ func schemaRoot() schema {
 	return schema{
 		"$schema":     "http://json-schema.org/draft-07/schema#",
 		"title":       "Usher audience",
-		"description": "One audience, or a list of them. SPEC.md says what each word means.",
+		"description": "One audience, or a list of them. SPEC.md defines each keyword.",
 		"if":          schema{"type": "array"},
 		"then":        schema{"items": schemaRef("definition")},
 		"else":        schemaRef("definition"),
@@ -130,7 +130,7 @@ func schemaWindow() schema {
 	both := schemaMapping("", schema{"session": schema{"const": true}, "last": schemaRef("duration")}, "session", "last")
 	of := []any{schemaWord([]string{"session", "lifetime"}), schemaRef("duration"), both}
 	return schema{
-		"description": "Which occurrences count: session (the open visit, the default), lifetime, a duration, or {session: true, last: D}.",
+		"description": "Which events count: session (the open session, the default), lifetime, a duration, or {session: true, last: D}.",
 		"anyOf":       of,
 	}
 }
@@ -222,7 +222,7 @@ func schemaStep() schema {
 	return schema{
 		"type": "object",
 		"if":   schema{"required": []string{"absent"}},
-		"then": schemaMapping("No such event comes for this long after the previous step.", absent, "absent", "for"),
+		"then": schemaMapping("No such event occurs for this long after the previous step.", absent, "absent", "for"),
 		"else": schemaOne(schemaMapping("", step), eventWords()),
 	}
 }

@@ -5,18 +5,18 @@ package audience
 func definitionMeanings() map[string]string {
 	return map[string]string{
 		"audience":       "The key: lower case, digits and dashes; also the subject token.",
-		"name":           "A name for people.",
+		"name":           "A display name.",
 		"description":    "What the audience is for.",
-		"when":           "Who belongs to it: the condition.",
-		"everyone":       "true says that the audience is meant to hold for people of whom nothing is known.",
+		"when":           "The membership condition.",
+		"everyone":       "true confirms that the audience is meant to include users without any history.",
 		"status":         "active (the default), paused (no members), or shadow (published under shadow.* only).",
-		"hold_for":       "The condition must be true this long without a break before entry.",
+		"hold_for":       "The condition must be continuously true for this long before an entry.",
 		"linger":         "Stay a member this long after the condition turned false.",
 		"cooldown":       "No new entry this long after an exit.",
-		"max_entries":    "How often one user may enter, per visit, UTC day or lifetime.",
-		"on_session_end": "exit ends the membership with the visit; keep (the default) leaves it to the condition.",
-		"backfill":       "Let new conditions begin with no more of the recorded log than this long before the definition came into force.",
-		"tests":          "Timelines with the transitions they must lead to; usher test runs them.",
+		"max_entries":    "Frequency cap: how often a user may enter per session, UTC day or lifetime.",
+		"on_session_end": "exit ends the membership with the session; keep (the default) leaves it to the condition.",
+		"backfill":       "Limits how far back new conditions are backfilled from the log.",
+		"tests":          "Timelines with their expected transitions; usher test runs them.",
 	}
 }
 
@@ -26,14 +26,14 @@ func operatorMeanings() map[string]string {
 	return map[string]string{
 		"eq": "Equals; a bare value means this.", "neq": "The opposite of eq: also true of a missing value.",
 		"gt": "Is greater than.", "gte": "Is at least.", "lt": "Is less than.", "lte": "Is at most.",
-		"between": "Lies between the two, both ends included.", "in": "Equals one of the list; a bare list means this.",
+		"between": "Is between the two bounds, inclusive.", "in": "Equals one of the list; a bare list means this.",
 		"not_in": "The opposite of in: also true of a missing value.", "contains": "The text contains.",
 		"not_contains": "The opposite of contains: also true of a missing value.", "starts_with": "The text begins with.", "ends_with": "The text ends with.",
-		"matches": "The text matches the regular expression (RE2), anywhere.", "exists": "The value is there, and not null; or false: it is not.",
-		"before": "The date lies before.", "after": "The date lies after.",
-		"within_last": "The date lies at most this far back.", "more_than_ago": "The date lies at least this far back.",
+		"matches": "The text matches the regular expression (RE2), anywhere.", "exists": "The value is present and not null; false tests the opposite.",
+		"before": "The date is before this one.", "after": "The date is after this one.",
+		"within_last": "The date is at most this long ago.", "more_than_ago": "The date is at least this long ago.",
 		"includes": "The same as eq.", "includes_any": "The same as in.",
 		"includes_all": "The list includes all of the values.", "ci": "Ignore case.",
-		"ref": "The value that an earlier step of the sequence had: step.property.",
+		"ref": "A value from an earlier step of the sequence: step.property.",
 	}
 }

@@ -28,7 +28,7 @@ type Step struct {
 
 func sequenceKind() kind {
 	return kind{
-		words: []describedWord{{"sequence", "Steps that match one after another, others may lie between; a last step may be an absence."}},
+		words: []describedWord{{"sequence", "Steps that match in order, with other events allowed between them; the last step may be an absence."}},
 		examples: []string{
 			"{sequence: [{as: view, event: Product Viewed}, {event: Product Added, where: {id: {ref: view.id}}, within: 5m}, {absent: Order Completed, for: 15m}], within: lifetime, lasts: 1d}",
 		},
@@ -99,7 +99,7 @@ func (p *parser) step(n *parserNode, names *stepNames) Step {
 		s.Within, _ = p.duration(within, "within of a step")
 	}
 	if m.get("for") != nil {
-		p.report(m.get("for").Place, "for belongs to an absent step", "for a bound since the step before write within:")
+		p.report(m.get("for").Place, "for is only allowed on an absent step", "to limit the time since the previous step, use within:")
 	}
 	if as := m.get("as"); as != nil {
 		s.As = p.stepName(as, names)
@@ -127,11 +127,11 @@ func (p *parser) stepMatch(s *Step, m parserMapping, names *stepNames) {
 	}
 	switch len(found) {
 	case 0:
-		p.report(m.Place, "the step waits for nothing", "give it one of event, page, screen, type and absent")
+		p.report(m.Place, "the step names no event", "give it one of event, page, screen, type and absent")
 	case 1:
 		s.Match = p.match(found[0], m, names)
 	default:
-		p.report(found[1].Place, fmt.Sprintf("one step waits for two: %q and %q", found[0].name, found[1].name), "write two steps")
+		p.report(found[1].Place, fmt.Sprintf("one step names two events: %q and %q", found[0].name, found[1].name), "write two steps")
 	}
 }
 
@@ -142,10 +142,10 @@ func (p *parser) stepName(n *parserNode, names *stepNames) string {
 	case !ok:
 		return ""
 	case len(name) > KeyMax || strings.TrimLeft(name, parserNameLetters) != "":
-		p.report(n.Place, fmt.Sprintf("step name %q is not letters, digits, dashes and underscores", ClipWord(name)), "")
+		p.report(n.Place, fmt.Sprintf("step name %q must consist of letters, digits, dashes and underscores", ClipWord(name)), "")
 		return ""
 	case slices.Contains(names.earlier, name):
-		p.report(n.Place, fmt.Sprintf("two steps are called %q", name), "give each its own name")
+		p.report(n.Place, fmt.Sprintf("two steps are named %q", name), "give each its own name")
 		return ""
 	}
 	names.earlier = append(names.earlier, name)
@@ -235,11 +235,11 @@ func (c *Sequence) judgeSpans(j *judge, i int) {
 	s := &c.Steps[i]
 	switch {
 	case i == 0 && s.Within > 0:
-		j.report(s.Place, "the first step has no step before it that within could count from: it has no effect", "leave it out; within beside sequence bounds the whole")
+		j.report(s.Place, "within has no effect on the first step", "remove it; within beside sequence limits the whole sequence")
 	case c.Within.Last > 0 && s.Within >= c.Within.Last:
-		j.report(s.Place, fmt.Sprintf("within of this step, %s, is not shorter than that of the sequence, %s: it has no effect", s.Within, c.Within.Last), "leave it out, or shorten it")
+		j.report(s.Place, fmt.Sprintf("within of this step, %s, is not shorter than that of the sequence, %s: it has no effect", s.Within, c.Within.Last), "remove it, or shorten it")
 	case s.Absent && c.Within.Session && c.Lasts == 0 && s.For >= j.idle:
-		j.report(s.Place, fmt.Sprintf("a visit ends after %s without activity, before an absence of %s is complete, unless other events keep it open", j.idle, s.For),
+		j.report(s.Place, fmt.Sprintf("a session ends after %s without activity, before an absence of %s completes, unless other events keep it open", j.idle, s.For),
 			"write lasts: beside the sequence, or within: lifetime")
 	}
 }

@@ -7,7 +7,7 @@ type SessionProperty struct{ Comparison }
 
 func sessionKind() kind {
 	return kind{
-		words: []describedWord{{"session", "A property of the open visit; false while none is open."}},
+		words: []describedWord{{"session", "A property of the open session; false while none is open."}},
 		examples: []string{
 			"{session: pages, gte: 3}", "{session: duration, gte: 5m}", "{session: campaign.source, eq: newsletter}",
 		},
@@ -74,7 +74,7 @@ func (c *SessionProperty) judgeIdle(j *judge) {
 	for _, o := range c.Operators {
 		for _, v := range o.Values() {
 			if d, ok := v.(Millis); ok && d >= j.idle {
-				j.report(o.Place, fmt.Sprintf("a visit ends when it has been idle for %s, so idle never reaches %s", j.idle, d), "")
+				j.report(o.Place, fmt.Sprintf("a session ends after %s without activity, so idle never reaches %s", j.idle, d), "")
 			}
 		}
 	}

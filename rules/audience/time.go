@@ -17,7 +17,7 @@ type TimeOfDay struct {
 
 func timeKind() kind {
 	return kind{
-		words:    []describedWord{{"time", "Hours (0 to 23) and weekdays in a time zone, by log time."}},
+		words:    []describedWord{{"time", "Hours (0 to 23) and weekdays in a time zone, by ingestion time."}},
 		examples: []string{"{time: {hour: {gte: 9, lt: 17}, weekday: [mon, tue, wed], tz: Europe/London}}"},
 		read:     readTime,
 		schema:   schemaTime,
@@ -75,7 +75,7 @@ func (p *parser) zone(n *parserNode) string {
 	for _, part := range strings.Split(name, "/") {
 		legal := part != "" && part[0] != '-' && strings.TrimLeft(part, parserNameLetters) == ""
 		if !legal || name == "Local" || len(name) > KeyMax {
-			p.report(n.Place, fmt.Sprintf("tz %q is not the name of a time zone", ClipWord(name)), "write an IANA name, such as Europe/London or UTC")
+			p.report(n.Place, fmt.Sprintf("tz %q is not a time zone name", ClipWord(name)), "write an IANA name, such as Europe/London or UTC")
 			return ""
 		}
 	}
@@ -149,7 +149,7 @@ func (c *TimeOfDay) judge(j *judge) truth {
 	case !t.holds:
 		j.report(c.Place, "no hour matches", "hours do not wrap around midnight: for the night write any: with two time conditions")
 	case !t.fails:
-		j.report(c.Place, "every time matches", "leave the condition out, or name hours or weekdays")
+		j.report(c.Place, "every time matches", "remove the condition, or restrict hours or weekdays")
 	}
 	return truth{t, t, t}
 }

@@ -44,7 +44,7 @@ func (p *parser) windowMapping(n *parserNode) Window {
 	}
 	w := Window{Session: p.boolean(m.get("session"), "session")}
 	if !w.Session {
-		p.report(m.get("session").Place, "session must be true here", "for a window that ends with no session write within: and the duration alone")
+		p.report(m.get("session").Place, "session must be true here", "for a window that is independent of sessions, give within: just the duration")
 	}
 	w.Last, _ = p.duration(m.get("last"), "last")
 	return w

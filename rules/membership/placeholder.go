@@ -38,7 +38,7 @@ func NewPlaceholders(ids ...string) (Placeholders, error) {
 	list := make([]string, len(ids))
 	for i, id := range ids {
 		if len(id) > placeholderBytesMax || !utf8.ValidString(id) {
-			return Placeholders{}, fmt.Errorf("placeholder id %.40q: want at most %d bytes of UTF-8", id, placeholderBytesMax)
+			return Placeholders{}, fmt.Errorf("placeholder id %.40q: expected at most %d bytes of UTF-8", id, placeholderBytesMax)
 		}
 		list[i] = strings.Map(lowerASCII, strings.TrimSpace(id))
 	}

@@ -78,7 +78,7 @@ func ParsePosition(s string) (Position, error) {
 	p.Seq, errs[1] = strconv.ParseUint(seq, 10, 64)
 	p.Order, errs[2] = strconv.Atoi(order)
 	if !ok || errs[0] != nil || errs[1] != nil || errs[2] != nil || p.Order < 0 {
-		return Position{}, fmt.Errorf("position %q: want <at in ms>-<log seq>-<order>", s)
+		return Position{}, fmt.Errorf("position %q: expected <at in ms>-<log seq>-<order>", s)
 	}
 	return p, nil
 }
@@ -154,7 +154,7 @@ func parseKind(word string) (TransitionKind, error) {
 	case Exited.String():
 		return Exited, nil
 	default:
-		return NoTransition, fmt.Errorf("transition type %q: want entered or exited", word)
+		return NoTransition, fmt.Errorf("transition type %q: expected entered or exited", word)
 	}
 }
 

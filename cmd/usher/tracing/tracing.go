@@ -74,7 +74,7 @@ func Start(ctx context.Context, cfg Config) (*Tracer, error) {
 		return nil, fmt.Errorf("traces: %w", err)
 	}
 	// The SDK tells of failures nowhere else, and prints them by itself.
-	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { cfg.Logger.Warn("traces are lost", "err", err) }))
+	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { cfg.Logger.Warn("trace export failed", "err", err) }))
 	provider := sdk.NewTracerProvider(sdk.WithBatcher(exporter), sdk.WithResource(origin))
 	return &Tracer{keys: cfg.Keys, provider: provider, tracer: provider.Tracer("github.com/usher-audiences/usher")}, nil
 }

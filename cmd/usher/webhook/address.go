@@ -13,7 +13,7 @@ import (
 )
 
 // ErrPrivate is returned when a receiver is not on the public Internet.
-var ErrPrivate = errors.New("the receiver's address is private")
+var ErrPrivate = errors.New("the destination has a private address")
 
 // inner are addresses that do not begin in the public Internet, besides those that
 // package netip knows.

@@ -62,14 +62,14 @@ func New(cfg Config) (*Hook, error) {
 	u, err := url.Parse(cfg.URL)
 	switch {
 	case err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http":
-		return nil, fmt.Errorf("webhook %s: the URL has to begin with https:// or http://", cfg.Name)
+		return nil, fmt.Errorf("webhook %s: the URL must start with https:// or http://", cfg.Name)
 	case cfg.Attempts < 0:
-		return nil, fmt.Errorf("webhook %s: %d attempts", cfg.Name, cfg.Attempts)
+		return nil, fmt.Errorf("webhook %s: invalid number of attempts: %d", cfg.Name, cfg.Attempts)
 	case cfg.Secret == "" && cfg.Segment:
 		return h, nil
 	}
 	if h.signer, err = standardwebhooks.NewWebhook(cfg.Secret); err != nil {
-		return nil, fmt.Errorf("webhook %s: the secret has to be whsec_ and base64, as of `openssl rand -base64 32`: %w", cfg.Name, err)
+		return nil, fmt.Errorf("webhook %s: the secret must be whsec_ followed by base64, such as from `openssl rand -base64 32`: %w", cfg.Name, err)
 	}
 	return h, nil
 }
@@ -80,7 +80,7 @@ func (h *Hook) Run(ctx context.Context, client *usher.Client) error {
 	return client.Consume(ctx, h.cfg.Name, h.cfg.Audience, func(ctx context.Context, t usher.Transition) error {
 		err := h.send(ctx, &t)
 		if err != nil && ctx.Err() == nil {
-			h.cfg.Logger.Warn("a webhook failed", "webhook", h.cfg.Name, "id", t.ID(), "err", err)
+			h.cfg.Logger.Warn("webhook delivery failed", "webhook", h.cfg.Name, "id", t.ID(), "err", err)
 		}
 		return err
 	}, usher.WithAttempts(h.cfg.Attempts))
@@ -123,9 +123,9 @@ func (h *Hook) send(ctx context.Context, t *usher.Transition) error {
 	case answer.StatusCode/100 == 2:
 		return nil
 	case answer.StatusCode == http.StatusGone:
-		return fmt.Errorf("%w: the receiver answers that it is gone", usher.ErrPark)
+		return fmt.Errorf("%w: the destination responded 410 Gone", usher.ErrPark)
 	default:
-		return fmt.Errorf("the receiver answers %s", answer.Status)
+		return fmt.Errorf("the destination responded %s", answer.Status)
 	}
 }
 

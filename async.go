@@ -2,6 +2,7 @@ package usher
 
 import (
 	"context"
+	"errors"
 	"sync"
 
 	"github.com/nats-io/nats.go"
@@ -61,6 +62,11 @@ type pending struct {
 	future jetstream.PubAckFuture
 }
 
+// denialsMax is after how many permission violations in a row the credentials are
+// taken to permit no publishing. Until the next Flush, further messages then fail
+// without being sent or retried.
+const denialsMax = 16
+
 // errorsKeptMax bounds the errors that one Flush can return.
 const errorsKeptMax = 10
 
@@ -76,6 +82,8 @@ type pipeline struct {
 	mu       sync.Mutex
 	underway int
 	failed   FlushError
+	denials  int           // permission violations since a message last ended otherwise
+	denial   error         // the latest of them
 	idle     chan struct{} // closed when underway falls to 0; nil unless awaited
 }
 
@@ -94,6 +102,9 @@ func (p *pipeline) close() {
 func (p *pipeline) send(ctx context.Context, m nats.Msg) error {
 	if p.ctx.Err() != nil {
 		return ErrClosed
+	}
+	if err := p.denied(); err != nil {
+		return err
 	}
 	sent := m
 	future, err := p.client.js.PublishMsgAsync(&sent, jetstream.WithRetryAttempts(0))
@@ -141,14 +152,32 @@ func (p *pipeline) await(m pending) error {
 			return ErrClosed
 		}
 	}
+	if err := p.denied(); err != nil {
+		return err
+	}
 	ctx, cancel := context.WithTimeout(p.ctx, storeTimeout)
 	defer cancel()
 	return p.client.store(ctx, m.msg)
 }
 
+// denied returns the latest permission violation if there were [denialsMax] in a row.
+func (p *pipeline) denied() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.denials < denialsMax {
+		return nil
+	}
+	return p.denial
+}
+
 func (p *pipeline) finish(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if errors.Is(err, nats.ErrPermissionViolation) {
+		p.denials, p.denial = p.denials+1, err
+	} else {
+		p.denials = 0
+	}
 	p.underway--
 	if err != nil {
 		p.failed.Failed++
@@ -193,7 +222,7 @@ func (p *pipeline) settled() (<-chan struct{}, error) {
 		return nil, nil
 	}
 	failed := p.failed
-	p.failed = FlushError{}
+	p.failed, p.denials = FlushError{}, 0
 	return nil, &failed
 }
 

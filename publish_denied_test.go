@@ -1,6 +1,7 @@
 package usher
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 
@@ -20,5 +21,34 @@ func TestDenies(t *testing.T) {
 		if got := denies(err, "events.u"); got != want {
 			t.Errorf("%s: got %v, want %v", text, got, want)
 		}
+	}
+}
+
+// TestPipelineStopsAfterDenials: a bulk publish that is not permitted ends early. The
+// client has no connection, so any attempt to send would panic.
+func TestPipelineStopsAfterDenials(t *testing.T) {
+	t.Parallel()
+	p := newPipeline(&Client{})
+	defer p.close()
+	finish := func(times int, err error) {
+		for range times {
+			p.underway++
+			p.finish(err)
+		}
+	}
+	finish(denialsMax-1, nats.ErrPermissionViolation)
+	finish(1, nil)
+	finish(denialsMax-1, nats.ErrPermissionViolation)
+	if err := p.denied(); err != nil {
+		t.Errorf("after a stored message in between: got %v, want nil", err)
+	}
+	finish(1, nats.ErrPermissionViolation)
+	for call, err := range map[string]error{"send": p.send(t.Context(), nats.Msg{}), "await": p.await(pending{}), "flush": p.flush(t.Context())} {
+		if !errors.Is(err, nats.ErrPermissionViolation) {
+			t.Errorf("%s: got %v, want a permission violation", call, err)
+		}
+	}
+	if err := p.denied(); err != nil {
+		t.Errorf("after Flush: got %v, want nil", err)
 	}
 }

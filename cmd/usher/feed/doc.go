@@ -19,5 +19,6 @@
 //
 // A stream has no gap and no repetition, also over lost connections: each change
 // carries its place in the stream of transitions, the browser names the last one
-// that it has when it connects again, and everything after that is read there.
+// that it has when it connects again, and everything after that is read there. If
+// that change is no longer stored, as after a restore, the memberships are sent again.
 package feed

@@ -63,8 +63,8 @@ type pending struct {
 }
 
 // denialsMax is after how many permission violations in a row the credentials are
-// taken to permit no publishing. Until the next Flush, further messages then fail
-// without being sent or retried.
+// taken to permit no publishing. Further messages then fail without being sent or
+// retried, until none is under way.
 const denialsMax = 16
 
 // errorsKeptMax bounds the errors that one Flush can return.
@@ -173,12 +173,12 @@ func (p *pipeline) denied() error {
 func (p *pipeline) finish(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if errors.Is(err, nats.ErrPermissionViolation) {
+	p.underway--
+	if errors.Is(err, nats.ErrPermissionViolation) && p.underway > 0 {
 		p.denials, p.denial = p.denials+1, err
 	} else {
 		p.denials = 0
 	}
-	p.underway--
 	if err != nil {
 		p.failed.Failed++
 	}
@@ -222,7 +222,7 @@ func (p *pipeline) settled() (<-chan struct{}, error) {
 		return nil, nil
 	}
 	failed := p.failed
-	p.failed, p.denials = FlushError{}, 0
+	p.failed = FlushError{}
 	return nil, &failed
 }
 

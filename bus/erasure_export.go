@@ -82,8 +82,12 @@ func (c *Conn) ExportErasures(ctx context.Context) (*Erasures, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := &Erasures{Format: erasuresFormat, Partitions: inst.Partitions, Erased: []Erasure{}}
-	for p := range inst.Partitions {
+	return c.exportErasures(ctx, inst.Partitions)
+}
+
+func (c *Conn) exportErasures(ctx context.Context, partitions int) (out *Erasures, err error) {
+	out = &Erasures{Format: erasuresFormat, Partitions: partitions, Erased: []Erasure{}}
+	for p := range partitions {
 		list, err := c.ErasureList(ctx, p)
 		if err != nil {
 			return nil, err
@@ -136,13 +140,19 @@ func (e *Erasures) tombstones(p, partitions int) []partition.Tombstone {
 	for rest := e.Partitions; rest > 0; {
 		gcd, rest = rest, gcd%rest
 	}
-	var out []partition.Tombstone
+	latest := make(map[string]partition.Tombstone)
 	for _, x := range e.Erased {
-		if x.Partition%gcd == p%gcd {
-			out = append(out, partition.Tombstone{Hash: x.Hash, Time: x.Time.UnixMilli(), LogTime: x.Time.UnixMilli(), Open: x.Open})
+		t := partition.Tombstone{Hash: x.Hash, Time: x.Time.UnixMilli(), LogTime: x.Time.UnixMilli(), Open: x.Open}
+		if x.Partition%gcd == p%gcd && supersedes(t, latest[t.Hash]) {
+			latest[t.Hash] = t
 		}
 	}
-	return out
+	return slices.Collect(maps.Values(latest))
+}
+
+// supersedes reports whether a tombstone is of a later erasure, or ends the block of the same.
+func supersedes(t, old partition.Tombstone) bool {
+	return t.Time > old.Time || t.Time == old.Time && t.Open && !old.Open
 }
 
 func (c *Conn) addSecrets(ctx context.Context, more [][]byte) error {
@@ -226,8 +236,8 @@ func (b *Bus) importInto(ctx context.Context, p int, from *Erasures, outside *ke
 		return 0, err
 	}
 	imported = slices.DeleteFunc(imported, func(t partition.Tombstone) bool {
-		have, known := own.ByHash(t.Hash, log.Last+1)
-		return known && (have.Time > t.Time || have.Time == t.Time && (have.Open || !t.Open))
+		have, _ := own.ByHash(t.Hash, log.Last+1)
+		return !supersedes(t, have)
 	})
 	for i := range imported {
 		imported[i].Seq = log.Last + 1
@@ -274,9 +284,6 @@ func (b *Bus) eraseStopped(ctx context.Context, p int, last uint64, batch []*era
 		if err != nil {
 			return err
 		}
-	}
-	if err := b.storeTick(ctx, p, nil); err != nil { // the log must not end with a deleted message
-		return err
 	}
 	return b.erase(ctx, p, batch)
 }

@@ -226,7 +226,8 @@ func (b *Bus) LiftErasure(ctx context.Context, key membership.UserKey) (lifted b
 			return lifted, nil
 		}
 		if !lifted {
-			if err := b.storeTick(ctx, p, &partition.ErasureRecord{Lift: []string{t.Hash}}); err != nil {
+			tick := partition.AppendTick{Erasures: &partition.ErasureRecord{Lift: []string{t.Hash}}}
+			if err := b.storeSurely(ctx, &nats.Msg{Subject: subject.Log(p, subject.KindTick), Data: partition.EncodeTick(tick)}); err != nil {
 				return false, err
 			}
 			lifted = true
@@ -235,8 +236,4 @@ func (b *Bus) LiftErasure(ctx context.Context, key membership.UserKey) (lifted b
 			return false, err
 		}
 	}
-}
-
-func (c *Conn) storeTick(ctx context.Context, p int, r *partition.ErasureRecord) error {
-	return c.storeSurely(ctx, &nats.Msg{Subject: subject.Log(p, subject.KindTick), Data: partition.EncodeTick(partition.AppendTick{Erasures: r})})
 }

@@ -19,7 +19,7 @@ var (
 	ErrServerVersion = errors.New("unsupported nats-server version")
 )
 
-// restoreMarker is an empty stream that exists for the duration of a restore. It
+// restoreMarker is a stream that exists for the duration of a restore. It
 // is stored on the servers so that it outlives the restoring process.
 const restoreMarker = "USHER_RESTORE"
 
@@ -60,7 +60,7 @@ func (r *Restoration) Check(ctx context.Context) error {
 // earlier restore did not end, its note stays.
 func (r *Restoration) Begin(ctx context.Context, note string, replicas int) error {
 	return r.conn.ensureStream(ctx, jetstream.StreamConfig{
-		Name: restoreMarker, Description: note, Subjects: []string{"usher.restore.marker"}, Replicas: replicas, MaxMsgsPerSubject: 1,
+		Name: restoreMarker, Description: note, Subjects: []string{keptErasures + "*"}, Replicas: replicas, MaxMsgsPerSubject: 1,
 	})
 }
 

@@ -61,17 +61,19 @@ func (m *Machine) refuse(f *flight, err error) {
 }
 
 // pumpDropped deletes the dropped messages below the checkpoint. If the log ends with
-// one, it appends a tick, at which a checkpoint can lie beyond it.
+// one, or with what an import has edited, it appends a tick, at which a checkpoint can lie
+// beyond that.
 func (m *Machine) pumpDropped() {
 	d := &m.dropped
-	if d.first == 0 || m.phase != running || !m.opened {
+	if d.first == 0 && m.edited == 0 || m.phase != running || !m.opened {
 		return
 	}
-	if saved := m.checkpoint.Seq; !d.deleting && d.first < saved && saved <= m.read.seq {
+	if saved := m.checkpoint.Seq; !d.deleting && 0 < d.first && d.first < saved && saved <= m.read.seq {
 		d.deleting = true
 		m.emit(DeleteDropped{From: d.first, Below: min(saved, d.last+1)})
 	}
-	if d.last != m.read.seq || m.waits() || m.paused {
+	wanted := d.first > 0 && d.last == m.read.seq || m.edited > 0 && m.read.seq <= m.edited
+	if !wanted || m.waits() || m.paused {
 		return
 	}
 	if d.tickAfter <= m.now {

@@ -23,6 +23,8 @@ type ReplaceOptions struct {
 	CheckIdle func(context.Context) error
 	// Progress is called as streams are copied. It may be nil.
 	Progress func(Progress)
+	// Erasures adds to the current installation's erasure list, which is always carried over.
+	Erasures ErasureOptions
 }
 
 // Replace is [File.ReplaceWith] with a temporary safety copy, which it keeps only if the
@@ -41,7 +43,7 @@ func (f *File) Replace(ctx context.Context, conn *bus.Conn, tell func(Progress))
 //  1. restores the backup under temporary names, to prove that the servers accept it;
 //  2. pauses the logs and writes a safety copy of the installation;
 //  3. sets a marker that keeps nodes from starting;
-//  4. deletes the installation and restores the backup;
+//  4. deletes the installation, restores the backup and applies the erasure list;
 //  5. resumes the logs and removes the marker.
 //
 // If step 4 fails or ctx ends during it, the safety copy is restored, regardless of ctx.
@@ -51,6 +53,7 @@ func (f *File) ReplaceWith(ctx context.Context, conn *bus.Conn, options ReplaceO
 		options.CheckIdle = func(context.Context) error { return nil }
 	}
 	r := &replacer{restorer: newRestorer(f, conn, options.Progress), options: options}
+	r.erasures = options.Erasures
 	parts, err := r.inspect(ctx)
 	if err == nil {
 		err = options.CheckIdle(ctx)
@@ -66,7 +69,7 @@ func (f *File) ReplaceWith(ctx context.Context, conn *bus.Conn, options ReplaceO
 		return fmt.Errorf("%w: %w", ErrUnchanged, err)
 	}
 	defer func() { _ = saved.Close() }() // read only
-	if err := r.overwrite(ctx, f, Restoring); err != nil {
+	if err := r.load(ctx); err != nil {
 		return r.rollBack(context.WithoutCancel(ctx), saved, err)
 	}
 	return r.commit(context.WithoutCancel(ctx))
@@ -109,6 +112,9 @@ func (r *replacer) prepare(ctx context.Context, parts []string) (saved *File, er
 	host, _ := os.Hostname() // only a hint for the operator
 	if err = r.begin(ctx, fmt.Sprintf("; the previous installation is saved in %s on %s", path, host)); err == nil {
 		err = r.options.CheckIdle(ctx)
+	}
+	if err == nil {
+		err = r.conn.Restoration().KeepOwnErasures(ctx, r.file.Manifest.Partitions)
 	}
 	if err != nil {
 		return nil, errors.Join(err, r.release(context.WithoutCancel(ctx)), saved.Close())

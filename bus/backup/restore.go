@@ -18,7 +18,22 @@ import (
 // The error wraps [ErrUnchanged] with a cause such as [ErrNotEmpty], [bus.ErrMapping],
 // [bus.ErrServerVersion] or nats.ErrPermissionViolation, or else [ErrUnfinished].
 func (f *File) Restore(ctx context.Context, conn *bus.Conn, tell func(Progress)) error {
+	return f.RestoreWith(ctx, conn, tell, ErasureOptions{})
+}
+
+// ErasureOptions configures how a restore erases users again, before nodes can start. A
+// [Manifest.Partial] file is restored as it is.
+type ErasureOptions struct {
+	// List is applied besides the list of an installation that is replaced. It may be nil.
+	List *bus.Erasures
+	// Applied is told how many ids the lists have and how many users were erased. It may be nil.
+	Applied func(listed, erased int)
+}
+
+// RestoreWith is [File.Restore] with an erasure list.
+func (f *File) RestoreWith(ctx context.Context, conn *bus.Conn, tell func(Progress), erasures ErasureOptions) error {
 	r := newRestorer(f, conn, tell)
+	r.erasures = erasures
 	parts, err := r.inspect(ctx)
 	if err == nil && len(parts) > 0 {
 		err = fmt.Errorf("%w (stream %s)", ErrNotEmpty, parts[0])
@@ -35,6 +50,7 @@ type restorer struct {
 	conn      *bus.Conn
 	tell      func(Progress)
 	clustered bool
+	erasures  ErasureOptions
 }
 
 func newRestorer(f *File, conn *bus.Conn, tell func(Progress)) *restorer {
@@ -66,10 +82,27 @@ func (r *restorer) restoreEmpty(ctx context.Context) error {
 	if err := r.begin(ctx, ""); err != nil {
 		return fmt.Errorf("%w: %w", ErrUnfinished, err)
 	}
-	if err := r.overwrite(ctx, r.file, Restoring); err != nil {
+	if err := r.load(ctx); err != nil {
 		return errors.Join(fmt.Errorf("%w: %w", ErrUnfinished, err), r.conn.Restoration().Clear(context.WithoutCancel(ctx)))
 	}
 	return r.commit(context.WithoutCancel(ctx))
+}
+
+// load restores the file's streams and applies the erasure lists to them.
+func (r *restorer) load(ctx context.Context) error {
+	if list := r.erasures.List; list != nil {
+		if err := r.conn.Restoration().KeepErasures(ctx, list); err != nil {
+			return err
+		}
+	}
+	if err := r.overwrite(ctx, r.file, Restoring); err != nil || r.file.Manifest.Partial {
+		return err
+	}
+	listed, erased, err := r.conn.Restoration().ApplyErasures(ctx)
+	if err == nil && r.erasures.Applied != nil {
+		r.erasures.Applied(listed, erased)
+	}
+	return err
 }
 
 // begin sets the marker that keeps nodes from starting.

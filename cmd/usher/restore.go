@@ -21,9 +21,10 @@ import (
 
 type restoreFlags struct {
 	access
-	data    string
-	replace bool
-	save    string
+	data     string
+	replace  bool
+	save     string
+	erasures string
 }
 
 func newRestore(con *console) *cobra.Command {
@@ -41,7 +42,10 @@ backup are deduplicated by messageId. Overdue exits are published at once.
 
 --replace overwrites an existing installation; stop all nodes first. It verifies
 that the servers accept the backup, saves the current installation to a file,
-and rolls back to that file if the restore fails or is interrupted.`,
+and rolls back to that file if the restore fails or is interrupted.
+
+Users erased since the backup are erased again if they are on the erasure list
+of the installation that --replace overwrites, or in the file of --erasures.`,
 		Example: `  usher restore usher-monday.zip --data ./usher-data
   usher restore usher-monday.zip --nats nats://n1:4222 --user usher --password "$PASSWORD"`,
 		Args: cobra.ExactArgs(1),
@@ -64,6 +68,7 @@ and rolls back to that file if the restore fails or is interrupted.`,
 	f.BoolVar(&flags.replace, "replace", false, "with --nats: replace the existing installation and all of its data")
 	f.StringVar(&flags.save, "save", "", "with --replace: new `FILE` for the safety copy; by default next to the backup")
 	f.StringVar(&flags.data, "data", "", "new `DIR` for the embedded server of 'usher serve'")
+	f.StringVar(&flags.erasures, "erasures", "", "`FILE` from 'usher erasures export': erase its users again")
 	instead(f, []string{"nats", "replace", "save"}, []string{"data"})
 	return cmd
 }
@@ -80,11 +85,15 @@ func restore(ctx context.Context, con *console, flags restoreFlags, path string)
 		return err
 	}
 	defer func() { _ = file.Close() }() // read only
+	erasures, err := erasureOptions(con, flags.erasures, file)
+	if err != nil {
+		return err
+	}
 	begun := time.Now()
 	if flags.data != "" {
-		err = restoreInto(ctx, con, file, flags.data)
+		err = restoreInto(ctx, con, file, flags.data, erasures)
 	} else {
-		err = restoreOn(ctx, con, file, flags, path)
+		err = restoreOn(ctx, con, file, flags, path, erasures)
 	}
 	if err != nil {
 		err = explainRestore(err)
@@ -125,16 +134,16 @@ func explainRestore(err error) error {
 }
 
 // restoreOn restores onto external servers.
-func restoreOn(ctx context.Context, con *console, file *backup.File, flags restoreFlags, path string) error {
+func restoreOn(ctx context.Context, con *console, file *backup.File, flags restoreFlags, path string, erasures backup.ErasureOptions) error {
 	conn, err := flags.bus(ctx)
 	if err != nil {
 		return flags.explain(err)
 	}
 	defer conn.Close()
 	if flags.replace {
-		err = replace(ctx, con, conn, file, safetyPath(flags.save, path))
+		err = replace(ctx, con, conn, file, safetyPath(flags.save, path), erasures)
 	} else {
-		err = file.Restore(ctx, conn, newCopying(con))
+		err = file.RestoreWith(ctx, conn, newCopying(con), erasures)
 	}
 	if err != nil {
 		return err
@@ -147,12 +156,12 @@ func restoreOn(ctx context.Context, con *console, file *backup.File, flags resto
 	return nil
 }
 
-func replace(ctx context.Context, con *console, conn *bus.Conn, file *backup.File, save string) error {
+func replace(ctx context.Context, con *console, conn *bus.Conn, file *backup.File, save string, erasures backup.ErasureOptions) error {
 	saved := "the previous installation is"
 	if errors.Is(conn.Restoration().Check(ctx), bus.ErrRestoreIncomplete) {
 		saved = "the partial streams of the unfinished restore are"
 	}
-	err := file.ReplaceWith(ctx, conn, backup.ReplaceOptions{SavePath: save, Progress: newCopying(con), CheckIdle: func(ctx context.Context) error {
+	err := file.ReplaceWith(ctx, conn, backup.ReplaceOptions{SavePath: save, Erasures: erasures, Progress: newCopying(con), CheckIdle: func(ctx context.Context) error {
 		switch _, err := node.Status(ctx, conn.NATS()); {
 		case errors.Is(err, node.ErrNobody):
 			return nil
@@ -202,7 +211,7 @@ func reportCredentials(ctx context.Context, con *console, conn *bus.Conn) {
 const failedRestoreFile = "RESTORE-FAILED"
 
 // restoreInto restores into a new data directory, through an embedded server.
-func restoreInto(ctx context.Context, con *console, file *backup.File, data string) (err error) {
+func restoreInto(ctx context.Context, con *console, file *backup.File, data string, erasures backup.ErasureOptions) (err error) {
 	found, err := dataEntries(data)
 	if err != nil {
 		return err
@@ -229,7 +238,7 @@ func restoreInto(ctx context.Context, con *console, file *backup.File, data stri
 		return err
 	}
 	defer conn.Close()
-	if err := file.Restore(ctx, conn, newCopying(con)); err != nil {
+	if err := file.RestoreWith(ctx, conn, newCopying(con), erasures); err != nil {
 		return err
 	}
 	reportCredentials(context.WithoutCancel(ctx), con, conn)

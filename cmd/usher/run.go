@@ -103,7 +103,7 @@ func commands(con *console) []*cobra.Command {
 		},
 		groupData: {
 			newWatch(con), newEvents(con), newPublish(con), newSync(con), newReplay(con),
-			newInspect(con), newTimeline(con), newExplain(con), newForget(con),
+			newInspect(con), newTimeline(con), newExplain(con), newForget(con), newErasures(con),
 		},
 	}
 	var all []*cobra.Command

@@ -1,0 +1,229 @@
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/backup"
+	"github.com/usher-audiences/usher/bus/embedded"
+	"github.com/usher-audiences/usher/cluster/node"
+)
+
+func newErasures(con *console) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "erasures",
+		Short: "Export or import the erasure list, or lift a block",
+		Long: `The erasure list holds a keyed hash and a time for each user whom ` + "`usher forget`" + `
+erased. It keeps resent events and synced traits from bringing the user back.
+docs/privacy.md has the whole procedure.`,
+		Args: noCommand,
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	for _, sub := range []*cobra.Command{newErasuresExport(con), newErasuresImport(con), newErasuresLift(con)} {
+		sub.Args = asUsage(sub.Args)
+		cmd.AddCommand(sub)
+	}
+	return cmd
+}
+
+// erasuresTarget is a running server, or the directory of a stopped embedded one.
+type erasuresTarget struct {
+	access
+	data string
+}
+
+func (t *erasuresTarget) addFlags(cmd *cobra.Command) {
+	t.addClientFlags(cmd)
+	cmd.Flags().StringVar(&t.data, "data", "", "data `DIR` of a stopped `usher serve`, instead of --nats")
+	instead(cmd.Flags(), []string{"nats"}, []string{"data"})
+}
+
+func (t *erasuresTarget) use(cmd *cobra.Command, con *console, do func(*bus.Conn) error) (err error) {
+	ctx := cmd.Context()
+	if t.data == "" {
+		conn, err := t.bus(ctx)
+		if err != nil {
+			return t.explain(err)
+		}
+		defer conn.Close()
+		return t.explain(do(conn))
+	}
+	if cmd.Flags().Changed("nats") {
+		return usagef("give --data or --nats, not both")
+	}
+	if _, err := os.Stat(filepath.Join(t.data, "jetstream")); err != nil {
+		return usagef("%s is not a data directory of `usher serve`", t.data)
+	}
+	log := newLogger(con, "text")
+	server, err := embedded.Start(embedded.Config{Data: t.data, Partitions: 1, Logger: log}) // nothing is published to a user's subject
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, server.Shutdown()) }()
+	conn, err := bus.Connect(ctx, bus.Config{InProcess: server.InProcess(), Logger: log})
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	return do(conn)
+}
+
+func newErasuresExport(con *console) *cobra.Command {
+	var target erasuresTarget
+	cmd := &cobra.Command{
+		Use:   "export FILE",
+		Short: "Write the erasure list to a file",
+		Long: `Write the erasure list to FILE, for ` + "`usher restore --erasures`" + `. The file holds
+no user id, but lets its holder test whether a given id was erased: protect it
+like a backup.`,
+		Example: "  usher erasures export erasures.json",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return target.use(cmd, con, func(conn *bus.Conn) error {
+				list, err := conn.ExportErasures(cmd.Context())
+				if err == nil {
+					err = writeErasures(args[0], list)
+				}
+				if err == nil {
+					con.print("%s: %s", args[0], count(len(list.Erased), "erasure"))
+				}
+				return err
+			})
+		},
+	}
+	target.addFlags(cmd)
+	return cmd
+}
+
+func newErasuresImport(con *console) *cobra.Command {
+	var target erasuresTarget
+	cmd := &cobra.Command{
+		Use:   "import FILE",
+		Short: "Apply an exported erasure list to a stopped installation",
+		Long: `Add the list in FILE to the installation's own, and erase the users on it who
+are stored there. Use it after a restore without --erasures, or on a copy of a
+data directory. Stop all nodes first. Separate servers accept it from the nodes'
+user only. If it fails, run it again.`,
+		Example: "  usher erasures import erasures.json --data ./usher-data",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			list, err := readErasures(args[0])
+			if err != nil {
+				return err
+			}
+			return target.use(cmd, con, func(conn *bus.Conn) error {
+				if _, err := node.Status(cmd.Context(), conn.NATS()); !errors.Is(err, node.ErrNobody) {
+					return &problem{errors.Join(errors.New("nodes are running on this installation"), err), "stop all of them first; give an embedded server's directory with --data"}
+				}
+				erased, err := conn.ImportErasures(cmd.Context(), list)
+				if err == nil {
+					reportErasures(con, len(list.Erased), erased)
+				}
+				return err
+			})
+		},
+	}
+	target.addFlags(cmd)
+	return cmd
+}
+
+func reportErasures(con *console, listed, erased int) {
+	con.say("applied an erasure list of %s: %s erased again", count(listed, "id"), count(erased, "user"))
+}
+
+// erasureOptions reads the --erasures file of a restore, if one is given.
+func erasureOptions(con *console, path string, file *backup.File) (options backup.ErasureOptions, err error) {
+	if file.Manifest.Partial {
+		con.say("warning: no erasure list is applied to an incomplete installation; repair it, then run `usher erasures import`")
+	}
+	options.Applied = func(listed, erased int) {
+		if listed > 0 {
+			reportErasures(con, listed, erased)
+		} else {
+			con.say("no erasure list was applied: users erased since the backup are back; see `usher erasures import`")
+		}
+	}
+	if path != "" {
+		options.List, err = readErasures(path)
+	}
+	return options, err
+}
+
+func newErasuresLift(con *console) *cobra.Command {
+	var flags access
+	var ids string
+	cmd := &cobra.Command{
+		Use:   "lift [KEY...]",
+		Short: "Accept trait updates for erased users again",
+		Long: `Accept trait updates for each erased KEY again, without waiting for new
+activity. Nothing is restored, and messages dated before the erasure are still
+dropped. Use ` + "`usher sync --again`" + ` to resend unchanged rows.`,
+		Example: "  usher erasures lift u_42",
+		Args:    cobra.ArbitraryArgs,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			keys, err := userKeys(con, args, ids)
+			if err != nil {
+				return err
+			}
+			nc, err := flags.conn()
+			if err != nil {
+				return flags.explain(err)
+			}
+			defer nc.Close()
+			for _, key := range keys {
+				lifted, err := node.Lift(cmd.Context(), nc, key)
+				if err != nil {
+					return flags.explain(err)
+				}
+				if lifted {
+					con.say("%s: trait updates are accepted again", oneLine(string(key)))
+				} else {
+					con.say("%s is not blocked", oneLine(string(key)))
+				}
+			}
+			return nil
+		},
+	}
+	flags.addClientFlags(cmd)
+	cmd.Flags().StringVar(&ids, "ids", "", "read ids from `FILE`, one per line; - is standard input")
+	return cmd
+}
+
+// writeErasures replaces the file atomically. Only its owner may read it.
+func writeErasures(path string, list *bus.Erasures) error {
+	file, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.part")
+	if err != nil {
+		return err
+	}
+	if err = errors.Join(json.NewEncoder(file).Encode(list), file.Sync(), file.Close()); err == nil {
+		err = os.Rename(file.Name(), path)
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(file.Name()))
+	}
+	return nil
+}
+
+func readErasures(path string) (*bus.Erasures, error) {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return nil, usagef("%w", err)
+	}
+	list := new(bus.Erasures)
+	if err = json.Unmarshal(bytes.TrimPrefix(data, []byte("\ufeff")), list); err != nil {
+		err = fmt.Errorf("%w: %w", bus.ErrErasures, err)
+	} else {
+		err = list.Check()
+	}
+	if err != nil {
+		return nil, usagef("%s: %w; `usher erasures export` writes one", path, err)
+	}
+	return list, nil
+}

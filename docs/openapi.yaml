@@ -104,7 +104,7 @@ components:
         key:
           type: string
         since:
-          description: when the person entered
+          description: when the user entered
           format: date-time
           type: string
       required:
@@ -121,10 +121,10 @@ components:
         member:
           type: boolean
         signedInAs:
-          description: the user that an anonymous id became, who has what it did before
+          description: the user that this anonymous id was merged into
           type: string
         since:
-          description: when the person entered; absent if not a member
+          description: when the user entered; absent if not a member
           format: date-time
           type: string
       required:
@@ -138,7 +138,7 @@ components:
         audience:
           type: string
         count:
-          description: all members of the audience, not those of the page
+          description: total number of members, not the size of this page
           format: int64
           type: integer
         members:
@@ -146,7 +146,7 @@ components:
             $ref: "#/components/schemas/Member"
           type: array
         next:
-          description: what to give as after for the next page; absent at the end
+          description: cursor to pass as after for the next page; absent on the last page
           type: string
       required:
         - audience
@@ -159,7 +159,7 @@ components:
       scheme: bearer
       type: http
 info:
-  description: Who is in which audience. Any node answers for the whole installation.
+  description: Membership look-ups and queries. Any node responds for the whole installation.
   title: Usher
   version: "1"
 openapi: 3.1.0
@@ -213,7 +213,7 @@ paths:
       security:
         - lookupToken: []
         - {}
-      summary: How many people are in each audience
+      summary: Count the members of all audiences
   /v1/audiences/{audience}:
     get:
       operationId: count-members
@@ -275,7 +275,7 @@ paths:
       security:
         - lookupToken: []
         - {}
-      summary: How many people are in an audience
+      summary: Count the members of an audience
   /v1/audiences/{audience}/members:
     get:
       operationId: list-members
@@ -285,12 +285,12 @@ paths:
           required: true
           schema:
             type: string
-        - description: "the page begins behind this key: next of the page before"
+        - description: "cursor: the next field of the previous page"
           explode: false
           in: query
           name: after
           schema:
-            description: "the page begins behind this key: next of the page before"
+            description: "cursor: the next field of the previous page"
             type: string
         - explode: false
           in: query
@@ -353,7 +353,7 @@ paths:
       security:
         - lookupToken: []
         - {}
-      summary: The members of an audience, in pages
+      summary: List the members of an audience
   /v1/audiences/{audience}/members/{key}:
     get:
       operationId: is-member
@@ -363,12 +363,12 @@ paths:
           required: true
           schema:
             type: string
-        - description: the user id, or the anonymous id while there is none
+        - description: the user id, or the anonymous id of an unidentified visitor
           in: path
           name: key
           required: true
           schema:
-            description: the user id, or the anonymous id while there is none
+            description: the user id, or the anonymous id of an unidentified visitor
             type: string
       responses:
         "200":
@@ -422,10 +422,10 @@ paths:
       security:
         - lookupToken: []
         - {}
-      summary: Whether somebody is in an audience
+      summary: Check whether a user is in an audience
   /v1/catalog:
     post:
-      description: The body and the answer are those of a request on usher.catalog over NATS.
+      description: The request and response bodies are those of usher.catalog over NATS.
       operationId: ask-catalog
       requestBody:
         content:
@@ -474,10 +474,10 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Service Unavailable
-      summary: What has come in, by name, and what could not be used
+      summary: Summarize incoming and rejected events by name
   /v1/cost:
     post:
-      description: The body and the answer are those of a request on usher.cost over NATS.
+      description: The request and response bodies are those of usher.cost over NATS.
       operationId: ask-cost
       requestBody:
         content:
@@ -526,10 +526,10 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Service Unavailable
-      summary: What an audience costs
+      summary: Measure the cost of an audience
   /v1/doctor:
     post:
-      description: The body and the answer are those of a request on usher.doctor over NATS.
+      description: The request and response bodies are those of usher.doctor over NATS.
       operationId: ask-doctor
       requestBody:
         content:
@@ -578,10 +578,10 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Service Unavailable
-      summary: What is not as it should be, and what to do about it
+      summary: Run the checks of usher doctor
   /v1/events:
     post:
-      description: The body and the answer are those of a request on usher.events over NATS.
+      description: The request and response bodies are those of usher.events over NATS.
       operationId: ask-events
       requestBody:
         content:
@@ -630,10 +630,10 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Service Unavailable
-      summary: What comes in
+      summary: Sample incoming events
   /v1/explain:
     post:
-      description: The body and the answer are those of a request on usher.explain over NATS.
+      description: The request and response bodies are those of usher.explain over NATS.
       operationId: ask-explain
       requestBody:
         content:
@@ -682,10 +682,10 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Service Unavailable
-      summary: "Why somebody is in an audience, or is not: now, then, or after what has not happened"
+      summary: Explain a membership now, at a past time or after a hypothetical event
   /v1/members:
     post:
-      description: The body and the answer are those of a request on usher.members over NATS.
+      description: The request and response bodies are those of usher.members over NATS.
       operationId: ask-members
       requestBody:
         content:
@@ -737,10 +737,10 @@ paths:
       security:
         - lookupToken: []
         - {}
-      summary: Who is in an audience, whether somebody is, and how many are in each
+      summary: List, check or count the members of audiences
   /v1/preview:
     post:
-      description: The body and the answer are those of a request on usher.preview over NATS.
+      description: The request and response bodies are those of usher.preview over NATS.
       operationId: ask-preview
       requestBody:
         content:
@@ -789,10 +789,10 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Service Unavailable
-      summary: Whom a change of definitions would let in and put out
+      summary: Preview the impact of a definition change
   /v1/session:
     post:
-      description: The body and the answer are those of a request on usher.session over NATS.
+      description: The request and response bodies are those of usher.session over NATS.
       operationId: ask-session
       requestBody:
         content:
@@ -841,10 +841,10 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Service Unavailable
-      summary: All that is known of somebody
+      summary: Get a user's state
   /v1/sizes:
     post:
-      description: The body and the answer are those of a request on usher.sizes over NATS.
+      description: The request and response bodies are those of usher.sizes over NATS.
       operationId: ask-sizes
       requestBody:
         content:
@@ -893,10 +893,10 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Service Unavailable
-      summary: How large audiences were lately, and how many came and went
+      summary: Get recent audience sizes, entries and exits
   /v1/status:
     post:
-      description: The body and the answer are those of a request on usher.status over NATS.
+      description: The request and response bodies are those of usher.status over NATS.
       operationId: ask-status
       requestBody:
         content:
@@ -945,10 +945,10 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Service Unavailable
-      summary: How the nodes and partitions are, and how long decisions take
+      summary: Get the status and latency of nodes and partitions
   /v1/timeline:
     post:
-      description: The body and the answer are those of a request on usher.timeline over NATS.
+      description: The request and response bodies are those of usher.timeline over NATS.
       operationId: ask-timeline
       requestBody:
         content:
@@ -997,10 +997,10 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Service Unavailable
-      summary: What somebody did, and what came of it
+      summary: Get a user's events and transitions
   /v1/versions:
     post:
-      description: The body and the answer are those of a request on usher.versions over NATS.
+      description: The request and response bodies are those of usher.versions over NATS.
       operationId: ask-versions
       requestBody:
         content:
@@ -1049,4 +1049,4 @@ paths:
               schema:
                 $ref: "#/components/schemas/ErrorModel"
           description: Service Unavailable
-      summary: How an audience was written before, when that changed, and by whom
+      summary: Get an audience's version history

@@ -33,7 +33,7 @@ func TestQuestions(t *testing.T) {
 	if _, err := nc.Request("events.ann", []byte(`{"userId": "ann", "event": "Order Completed"}`), waitMax); err != nil {
 		t.Fatal(err)
 	}
-	page, err := os.ReadFile("../../docs/any-language.md")
+	page, err := os.ReadFile("../../docs/nats-api.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +44,7 @@ func TestQuestions(t *testing.T) {
 	}
 	for _, q := range questions() {
 		if !strings.Contains(string(page), "`"+q.subject+"`") {
-			t.Errorf("docs/any-language.md does not name %s", q.subject)
+			t.Errorf("docs/nats-api.md does not name %s", q.subject)
 		}
 		m, err := firstAnswer(t.Context(), nc, q.subject, []byte(bodies[q.name()]), waitMax)
 		if err != nil || m.Header.Get(micro.ErrorCodeHeader) != "" {

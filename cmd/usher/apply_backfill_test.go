@@ -116,7 +116,7 @@ func TestEditKeepsMembers(t *testing.T) {
 			t.Errorf("from %d within %s: code %d, want %q\n%s", e.price, e.within, before.code, e.told, before.err)
 		}
 		done := edit(e.price, e.within)
-		if asked := strings.Contains(done.err, "Go on?"); asked != (done.code == exitUsage) || asked != (e.price == 110) {
+		if asked := strings.Contains(done.err, "Continue?"); asked != (done.code == exitUsage) || asked != (e.price == 110) {
 			t.Errorf("from %d within %s: code %d\n%s", e.price, e.within, done.code, done.err)
 		}
 		if e.price == 110 { // nobody answered

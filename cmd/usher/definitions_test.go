@@ -74,7 +74,7 @@ func TestDefinitions(t *testing.T) {
 		t.Errorf("delete that nobody agrees to: exit code %d\n%s%s", code, out, said)
 	}
 	out, said = mustRun(t, append(nats, "delete", "viewers", "--yes", "--json")...)
-	if !strings.Contains(out, `"change":"removed","version":2,"revision":4,"members":1,"enter":0,"leave":1}`) || !strings.Contains(said, "in force") {
+	if !strings.Contains(out, `"change":"removed","version":2,"revision":4,"members":1,"enter":0,"leave":1}`) || !strings.Contains(said, "active on") {
 		t.Errorf("delete:\n%s%s", out, said)
 	}
 	watching.out.await(t, `exited +viewers +u +rule_changed`)
@@ -131,7 +131,7 @@ func TestApplyMeanwhile(t *testing.T) {
 	})}
 	never := write(t, "never.yaml", strings.Replace(buyersText, "Order Completed", "Order Cancelled", 1))
 	code := run(t.Context(), []string{"apply", never, "--nats", i.url}, con)
-	if said := con.err.(*transcript).String(); code != exitOK || asked != 2 || !strings.Contains(said, "somebody else changed viewers meanwhile") {
+	if said := con.err.(*transcript).String(); code != exitOK || asked != 2 || !strings.Contains(said, "viewers changed concurrently") {
 		t.Errorf("exit code %d, asked %d times:\n%s", code, asked, said)
 	}
 	out, _ := mustRun(t, "get", "--nats", i.url, "-o", "yaml")
@@ -221,7 +221,7 @@ func TestRefusedWhole(t *testing.T) {
 		t.Errorf("explain an unknown audience: exit code %d\n%s", code, said)
 	}
 	watching := begin(t, "", nil, append(nats, "watch", "nobody")...)
-	watching.err.await(t, "there is no audience nobody")
+	watching.err.await(t, "audience nobody does not exist")
 	code, _, said = usherRun(t, append(nats, "get", "nobody")...)
 	if code != exitFailed || !strings.Contains(said, "nobody") {
 		t.Errorf("get an unknown audience: exit code %d\n%s", code, said)

@@ -45,14 +45,14 @@ u is not a member of keen
     [x] none: 0 of 1 true, needs none
         [ ] event Order within lifetime: 0, needs >= 1
     [ ] any: 0 of 2 true, needs 1 of 2
-        [ ] held trait plan: 4m30s, needs for 5m (30s more, true by time alone in 30s)
+        [ ] held trait plan: 4m30s, needs for 5m (30s more, becomes true in 30s)
             [x] trait plan: trial, needs = trial
         [ ] sum price of event Add: 0, needs >= 100 (100 more)
 what is missing:
   event View where plan = pro within 10m: 1 of 3, 2 more, 9m30s left
-  1 of 2: held trait plan: 4m30s, needs for 5m, 30s more, true by time alone in 30s
+  1 of 2: held trait plan: 4m30s, needs for 5m, 30s more, becomes true in 30s
   1 of 2: sum price of event Add: 0 of 100, 100 more
-time alone does not change it
+no time-based change is pending
 `},
 		{"2026-01-01T00:06:30Z", `
     [ ] event View where plan = pro within 10m: 2, needs >= 3 (1 more, 7m30s left)
@@ -61,9 +61,9 @@ time alone does not change it
 		{"2026-01-01T00:07:10Z", `
 u is not a member of keen
 [x] all: 4 of 4 true, needs 4 of 4
-    [x] event View where plan = pro within 10m: 3, needs >= 3 (false by time alone in 6m50s)
+    [x] event View where plan = pro within 10m: 3, needs >= 3 (becomes false in 6m50s)
 hold_for: the condition must be true for 30s, until
-time alone changes it no sooner than
+next time-based change no sooner than
 `},
 		{"2026-01-01T00:07:30Z", "u is a member of keen since\n"},
 	} {
@@ -125,14 +125,14 @@ what is missing:
 		{"2026-01-01T00:02:00Z", `
         1. [x] event Viewed: Viewed 00:01:00.000 (m2)
         2. [ ] event Added where sku = view.sku, view.sku is b: next, until 2026-01-01 00:06:00.000, in 4m
-        1 match more under way
+        1 match more in progress
 `},
 		{"2026-01-01T00:03:30Z", `
         1. [x] event Viewed: Viewed 00:01:00.000 (m2)
         2. [x] event Added where sku = view.sku: Added 00:03:00.000 (m4)
         3. [ ] no event Bought for 2m: next, until 2026-01-01 00:05:00.000, in 1m30s
     [ ] none: 1 of 2 true, needs none
-        [x] context page.path: /legal, needs = /legal (it should be false)
+        [x] context page.path: /legal, needs = /legal (it must be false)
 what is missing:
   not context page.path: /legal
 `},

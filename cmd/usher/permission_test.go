@@ -24,7 +24,7 @@ func TestAskIsRefused(t *testing.T) {
 		t.Fatal("the server is not ready")
 	}
 	code, out, said := usherRun(t, "status", "--nats", srv.ClientURL(), "--user", "u", "--password", "p")
-	if code != exitFailed || out != "" || strings.Count(said, "ermissions") != 2 || !strings.Contains(said, "users.conf") {
+	if code != exitFailed || out != "" || strings.Count(said, "Permissions Violation") != 1 || !strings.Contains(said, "users.conf") {
 		t.Errorf("exit code %d, %s%s", code, out, said)
 	}
 	for args, want := range map[string]string{

@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/usher-audiences/usher/cluster/node"
 )
 
 // run is the whole command, for main and for tests.
@@ -35,7 +37,7 @@ func report(con *console, called *cobra.Command, err error) {
 		return
 	case errors.As(err, &usage):
 		con.say("usher: %v", err)
-		con.say("  `%s --help` says how it is used", called.CommandPath())
+		con.say("  run `%s --help` for usage", called.CommandPath())
 	default:
 		con.say("usher: %v", err)
 	}
@@ -45,20 +47,20 @@ func newRoot(con *console) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "usher",
 		Short: "Real-time audiences over NATS",
-		Long: `Usher decides, while a person is still on the site, which audiences that
-person is in. Events come in on NATS subjects; every entry into and exit from
-an audience goes out on one, exactly once.
+		Long: `Usher computes real-time audiences. It reads events from NATS subjects and
+publishes a transition whenever a user enters or exits an audience.
 
-  usher demo                       see it work, nothing to set up
-  usher serve                      run a node, with its own NATS server inside
-  usher apply audiences/           say which audiences there are
-  usher watch                      see who enters and leaves
+  usher demo                       run a demo shop, with no set-up
+  usher serve                      run a node with an embedded NATS server
+  usher apply audiences/           create or update audiences
+  usher watch                      print transitions
 
-Every flag can also be given in the environment: --sessions-max is
-USHER_SESSIONS_MAX. What is on the command line comes first.
+Every flag has an environment variable: --sessions-max is USHER_SESSIONS_MAX.
+The command line takes precedence.
 
 Exit codes: 0 ok, 1 failed, 2 usage or invalid definition, 3 difference found,
 130 interrupted.`,
+		Version:       versionLine(node.ThisBuild()),
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Args:          noCommand,
@@ -69,6 +71,7 @@ Exit codes: 0 ok, 1 failed, 2 usage or invalid definition, 3 difference found,
 		CompletionOptions:          cobra.CompletionOptions{HiddenDefaultCmd: true},
 		SuggestionsMinimumDistance: 2,
 	}
+	root.SetVersionTemplate("{{.Version}}\n")
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		if cmd == root { // the word before the flag is no command
 			err = cmp.Or(noCommand(cmd, cmd.Flags().Args()), err)
@@ -78,7 +81,7 @@ Exit codes: 0 ok, 1 failed, 2 usage or invalid definition, 3 difference found,
 	root.AddGroup(
 		&cobra.Group{ID: groupRun, Title: "Run:"},
 		&cobra.Group{ID: groupDefine, Title: "Define audiences:"},
-		&cobra.Group{ID: groupData, Title: "Send and see:"},
+		&cobra.Group{ID: groupData, Title: "Send and inspect data:"},
 	)
 	root.AddCommand(commands(con)...)
 	root.SetHelpCommandGroupID(groupRun)
@@ -111,6 +114,7 @@ func commands(con *console) []*cobra.Command {
 		for _, cmd := range grouped[group] {
 			cmd.GroupID = group
 			cmd.Args = asUsage(cmd.Args)
+			addAliases(cmd.Flags())
 			all = append(all, cmd)
 		}
 	}
@@ -153,7 +157,7 @@ func flagsFromEnvironment(cmd *cobra.Command, con *console) error {
 		}
 		for _, other := range f.Annotations[alternatives] {
 			if given[other] {
-				con.say("%s in the environment does not count: --%s is given in its place", name, other)
+				con.say("ignoring %s from the environment because --%s is set", name, other)
 				return
 			}
 		}

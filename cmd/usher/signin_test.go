@@ -28,13 +28,13 @@ func TestSignedIn(t *testing.T) {
 	}{
 		{"signed in as new, who has what it did before", []string{"inspect", "anon"}},
 		{`"signedInAs":"new"`, []string{"inspect", "anon", "--json"}},
-		{"with what was done before signing in by old", []string{"inspect", "new"}},
-		{"ask about new", []string{"explain", "cart", "anon"}},
+		{"includes the merged history of old", []string{"inspect", "new"}},
+		{"query new instead", []string{"explain", "cart", "anon"}},
 		{"counted: Product Added", []string{"explain", "cart", "new"}},
-		{"cart: signing in, with old", []string{"timeline", "anon"}},
+		{"cart: identity merge, with old", []string{"timeline", "anon"}},
 		{"(as anon)", []string{"timeline", "new"}},
 		{"(as old)", []string{"timeline", "new"}},
-		{"signed in as new", []string{"timeline", "anon"}},
+		{"merged into new", []string{"timeline", "anon"}},
 		{"what anon did before it signed in as new is that person's", []string{"forget", "anon"}},
 		{"the events that came under old before signing in stay", []string{"forget", "new"}},
 	} {
@@ -68,7 +68,7 @@ func TestRenamedBack(t *testing.T) {
 	for key, holder := range map[string]string{"r1": "", "r2": "r1", "f1": ""} {
 		for _, args := range [][]string{{"inspect", key}, {"explain", "cart", key}} {
 			out, _ := mustRun(t, append(args, "--nats", i.url)...)
-			if got := strings.Contains(out, "signed in as"); got != (holder != "") || !strings.Contains(out, holder) {
+			if got := strings.Contains(out, "merged into"); got != (holder != "") || !strings.Contains(out, holder) {
 				t.Errorf("%q: want that %q has the past, got\n%s", args, holder, out)
 			}
 		}
@@ -114,7 +114,7 @@ func TestExplainSignedInOffline(t *testing.T) {
 		{"u", "2026-01-01T10:01:00Z", "u is a member of cart"},
 		{"u", "2026-01-01T10:01:00Z", "counted: Product Added"},
 		{"u", "2026-01-01T10:00:40Z", "u is not a member of cart"},
-		{"anon", "2026-01-01T10:02:00Z", "signed in as v,"},
+		{"anon", "2026-01-01T10:02:00Z", "merged into v,"},
 		{"anon", "2026-01-01T10:03:00Z", "merged into u,"},
 		{"v", "2026-01-01T10:03:00Z", "merged into u,"},
 		{"u", "2026-01-01T10:03:00Z", "without activity\n\n"}, // and no word of v

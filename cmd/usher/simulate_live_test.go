@@ -63,7 +63,7 @@ func testExplainLive(t *testing.T, i *installation) {
 		t.Errorf("explain --at now: %v\n%s", err, out)
 	}
 	before := runWith(t, "", "explain", "buyers", "u.1", "--at", "2026-01-01T00:00:00Z", "--nats", i.url)
-	if before.code != exitUsage || !strings.Contains(before.err, `"buyers" was not defined at 2026-01-01T00:00:00Z`) || !strings.Contains(before.err, "begins at") {
+	if before.code != exitUsage || !strings.Contains(before.err, `"buyers" was not defined at 2026-01-01T00:00:00Z`) || !strings.Contains(before.err, "starts at") {
 		t.Errorf("explain --at the beginning of the year: code %d\n%s", before.code, before.err)
 	}
 	nc, err := nats.Connect(i.url)
@@ -100,7 +100,7 @@ when: {all: [{audience: viewers}, {event: Product Viewd}, {event: Order Complete
 	if !strings.Contains(out, "+ more") {
 		t.Errorf("apply of one that refers to another in force:\n%s", out)
 	}
-	if !strings.Contains(said, `did you mean "Product Viewed"?`) || !strings.Contains(said, "tried on 5 events of the last 6 hours") {
+	if !strings.Contains(said, `did you mean "Product Viewed"?`) || !strings.Contains(said, "checked against 5 events from the last 6 hours") {
 		t.Errorf("apply says of the log:\n%s", said)
 	}
 }

@@ -41,7 +41,7 @@ func TestSimulate(t *testing.T) {
 	if got.code != exitOK || got.out != seenEntered+"\n" {
 		t.Errorf("got code %d, out\n%s\nerr\n%s\nwant 0 and\n%s", got.code, got.out, got.err, seenEntered)
 	}
-	if want := "2 lines of 2 users, 0 lines that cannot be used; 1 transition"; !strings.Contains(got.err, want) {
+	if want := "2 lines of 2 users, 0 lines rejected; 1 transition"; !strings.Contains(got.err, want) {
 		t.Errorf("got %q, want %q in it", got.err, want)
 	}
 	// Time runs on; gzip, standard input and a directory of definitions.
@@ -119,7 +119,7 @@ func TestSimulateBadLines(t *testing.T) {
 	audiences := write(t, "a.yaml", seenYAML)
 	log := "oops\n" + seenLog + `{"t":"2026-01-01T00:00:06Z","kind":"evnt","body":{}}` + "\n"
 	got := runWith(t, log, "simulate", "--audiences", audiences, "--log", "-")
-	if got.code != exitOK || strings.Count(got.out, "\n") != 1 || !strings.Contains(got.err, "2 lines that cannot be used") ||
+	if got.code != exitOK || strings.Count(got.out, "\n") != 1 || !strings.Contains(got.err, "2 lines rejected") ||
 		!strings.Contains(got.err, "standard input:1: not_json") || !strings.Contains(got.err, "standard input:4: unknown_type") {
 		t.Errorf("got code %d, out\n%s\nerr\n%s", got.code, got.out, got.err)
 	}

@@ -49,7 +49,7 @@ Each of those becomes one trait with a list of objects.
   from: ${DATABASE_URL}        # ${NAME} is read from the environment
   table: customers
   key: id
-  columns: [plan, mrr, {seats: seat_count}]    # trait seats from column seat_count
+  columns: [plan, mrr, {seats: seat_count}]    # renames column seat_count
   lists:
     tickets: {table: tickets, key: customer_id, columns: [status, priority]}
   removed: unset               # for a person whose row is gone; default: keep

@@ -34,26 +34,26 @@ func TestNonsenseForServe(t *testing.T) {
 	wantNamed(t, []nonsense{
 		{"serve extra", exitUsage, `unknown command "extra"`},
 		{"serve --no-such-flag", exitUsage, "unknown flag: --no-such-flag"},
-		{"serve --partitions 0", exitUsage, "want 1 to 1024"},
+		{"serve --partitions 0", exitUsage, "expected 1 to 1024"},
 		{"serve --partitions x", exitUsage, `invalid argument "x"`},
-		{"serve --sessions-max 0", exitUsage, "--sessions-max 0: want at least 1"},
-		{"serve --sync sometimes", exitUsage, "want always or interval"},
-		{"serve --log-format xml", exitUsage, "want text or json"},
+		{"serve --sessions-max 0", exitUsage, "--sessions-max 0: expected at least 1"},
+		{"serve --sync sometimes", exitUsage, "expected always or interval"},
+		{"serve --log-format xml", exitUsage, "expected text or json"},
 		{"serve --data=", exitUsage, "--data is empty"},
-		{"serve --idle 0s", exitUsage, "--idle 0s"},
-		{"serve --keep 1s", exitUsage, "--keep 1s"},
-		{"serve --forget-exits 80h", exitUsage, "two days longer than --keep"},
-		{"serve --forget-keys 80h", exitUsage, "two days longer than --keep"},
+		{"serve --idle 0s", exitUsage, "(--idle) 0s"},
+		{"serve --keep 1s", exitUsage, "(--keep) 1s"},
+		{"serve --forget-exits 80h", exitUsage, "two days longer than --retention"},
+		{"serve --forget-keys 80h", exitUsage, "two days longer than --retention"},
 		{"serve --prune", exitUsage, "--audiences"},
 		{"serve --user u", exitUsage, "needs --password"},
-		{"serve --listen nonsense", exitUsage, "want HOST:PORT"},
-		{"serve --listen 0.0.0.0:0", exitUsage, "can be reached from other machines; give --token"},
-		{"serve --listen :0 --token t", exitUsage, "give --tls-cert and --tls-key, or"},
-		{"serve --http 0.0.0.0:0 --pprof", exitUsage, "--pprof: whoever reaches --http 0.0.0.0:0"},
-		{"serve --http :0 --pprof", exitUsage, "--pprof: whoever reaches --http :0"},
-		{"serve --producer-password p", exitUsage, "keep all others out: give operators --token"},
-		{"serve --tls-cert c.pem", exitUsage, "--tls-cert and --tls-key go together"},
-		{"serve --nats nats://127.0.0.1:1 --listen 127.0.0.1:0", exitUsage, "the embedded server's"},
+		{"serve --listen nonsense", exitUsage, "expected HOST:PORT"},
+		{"serve --listen 0.0.0.0:0", exitUsage, "is reachable from other machines: pass --token"},
+		{"serve --listen :0 --token t", exitUsage, "pass --tls-cert and --tls-key, or"},
+		{"serve --http 0.0.0.0:0 --pprof", exitUsage, "memory on --http 0.0.0.0:0"},
+		{"serve --http :0 --pprof", exitUsage, "memory on --http :0"},
+		{"serve --producer-password p", exitUsage, "require operator credentials: pass --token"},
+		{"serve --tls-cert c.pem", exitUsage, "--tls-cert and --tls-key must be given together"},
+		{"serve --nats nats://127.0.0.1:1 --listen 127.0.0.1:0", exitUsage, "cannot be combined with --nats"},
 		{"serve --nats nats://127.0.0.1:1 --wait 0s --http=", exitFailed, "nats://127.0.0.1:1"},
 		{"serve --nats=", exitUsage, "--nats: expected a server URL"},
 		{"serve --nats banana://x", exitUsage, "--nats: expected a server URL"},
@@ -100,7 +100,7 @@ func TestNonsense(t *testing.T) {
 		{"forget u --nats nats://127.0.0.1:1", exitFailed, "is `usher serve` running?"},
 		{"status --nats nats://127.0.0.1:1", exitFailed, "is `usher serve` running?"},
 		{"status --tls-ca no-such-file", exitUsage, "--tls-ca"},
-		{"status --tls-cert no-such-file", exitUsage, "go together"},
+		{"status --tls-cert no-such-file", exitUsage, "must be given together"},
 		{"status --creds no-such-file", exitUsage, "--creds: open no-such-file"},
 		{"simulate --audiences " + write(t, "a.yaml", "audience: a\nwhen: {event: A}\n") + " --log " + t.TempDir(), exitUsage, "is a directory"},
 		{"version extra", exitUsage, `unknown command "extra"`},
@@ -137,7 +137,7 @@ func TestFlagsBeforeTheEnvironment(t *testing.T) {
 	}
 	node := begin(t, "", env, "serve", "--data", t.TempDir(), "--token", "all", "--producer-password", "some")
 	url := node.err.await(t, `NATS +(\S+)\n`)[1]
-	if said := node.err.String(); !strings.Contains(said, "USHER_NATS in the environment does not count: --data is given in its place") {
+	if said := node.err.String(); !strings.Contains(said, "ignoring USHER_NATS from the environment because --data is set") {
 		t.Errorf("nothing is said of what does not count:\n%s", said)
 	}
 	definition := write(t, "a.yaml", "audience: a\nwhen: {event: A}\n")

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"fmt"
+
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/cluster/node"
@@ -19,10 +21,14 @@ func newVersion(con *console) *cobra.Command {
 			if asJSON {
 				return con.object(v)
 			}
-			con.print("usher %s (%s, evaluation %d)", v.Version, v.Go, v.Evaluation)
+			con.print("%s", versionLine(v))
 			return nil
 		},
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object")
 	return cmd
+}
+
+func versionLine(v node.Build) string {
+	return fmt.Sprintf("usher %s (%s, evaluation %d)", v.Version, v.Go, v.Evaluation)
 }

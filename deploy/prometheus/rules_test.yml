@@ -16,8 +16,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: usher}
             exp_annotations:
-              summary: No node answers Prometheus
-              description: Events are stored while NATS runs, and nobody decides on them. Who measures partitions is away as well.
+              summary: All nodes are down
+              description: Events are stored while NATS runs, but not evaluated. Partition alerts cannot fire.
               runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherAllDown
 
   - name: an upgrade that stays half done
@@ -32,7 +32,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: usher}
             exp_annotations:
-              summary: Nodes of different builds
+              summary: Nodes run different builds
               description: "Nodes of 2 builds have run side by side for an hour: an upgrade was not finished."
               runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherBuildsDisagree
 
@@ -49,8 +49,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: usher, partition: "1"}
             exp_annotations:
-              summary: Nobody runs a partition
-              description: "Partition 1 is run by no node: its users' events are stored, and decided later."
+              summary: A partition has no owner
+              description: "Partition 1 has no owner: its events are stored and will be evaluated late."
               runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherPartitionWithoutOwner
 
   - name: an old checkpoint matters only if there is something to save
@@ -66,8 +66,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: usher, instance: a, partition: "1"}
             exp_annotations:
-              summary: A partition is not being saved
-              description: "Partition 1 on a was saved 10m 0s ago and has more to save: its next owner would take long."
+              summary: A partition has a stale checkpoint
+              description: "Partition 1 on a was saved 10m 0s ago and has unsaved changes: a failover would be slow."
               runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherCheckpointOld
 
   - name: one bad message in a hundred is too many
@@ -84,8 +84,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: usher}
             exp_annotations:
-              summary: Producers send what cannot be used
-              description: More than one message in a hundred is rejected. `usher_rejected_total` says why.
+              summary: Producers are sending invalid messages
+              description: More than 1% of messages are rejected. `usher_rejected_total` has the reasons.
               runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherRejecting
 
   - name: the first alarm of a kind is noticed
@@ -99,8 +99,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: usher, instance: a, kind: log_gap}
             exp_annotations:
-              summary: Something happened that should not
-              description: Alarm log_gap on a. Its log says which partition and which user.
+              summary: A partition raised an alarm
+              description: Alarm log_gap on a. The node log names the partition and the user.
               runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#log_gap
 
   - name: a node that is cut off sees others than the rest do
@@ -116,6 +116,6 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: usher}
             exp_annotations:
-              summary: Nodes see different members
-              description: A node is cut off from the members' records, or has joined another installation.
+              summary: Nodes disagree about cluster membership
+              description: A node cannot read the node records, or has joined another installation.
               runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherMembersDisagree

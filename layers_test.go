@@ -35,7 +35,9 @@ func layers() map[string][]string {
 		"actors/session":   {"rules", "rules/*"},
 		"actors/partition": {"rules", "rules/*", "bus/subject"},
 		// 2 as well, but above it: sessions over a recorded log
-		"actors/dryrun": {"rules", "rules/*", "actors/session"},
+		"actors/dryrun": {"rules", "rules/*", "actors/session", "internal/sdkevent"},
+		// pure, between rules and actors/dryrun: events as SDKs send them
+		"internal/sdkevent": {"rules", "rules/*"},
 		// 3, adapters
 		"actors":       {"rules", "rules/*", "actors/session", "actors/partition", "bus/subject", "cluster/placement", "bus/memory"},
 		"bus":          {"rules", "rules/*", "actors/partition", "bus/subject", "bus/*"},
@@ -85,6 +87,7 @@ func pure() map[string][]string {
 		"actors/session":    {msgpack},
 		"actors/partition":  {msgpack, "github.com/klauspost/compress/s2"},
 		"actors/dryrun":     {},
+		"internal/sdkevent": {"github.com/go-json-experiment/json"},
 	}
 }
 

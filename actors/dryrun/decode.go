@@ -2,6 +2,7 @@ package dryrun
 
 import (
 	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/internal/sdkevent"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -44,16 +45,18 @@ func (d *Decoded) decodeText(set *rules.RuleSet, body string) {
 	d.err = set.DecodeEventText(d.event, body)
 }
 
-// DecodeLine decodes a line of a log, whose number is its place there. One that
-// cannot be used may still say what time it is.
+// DecodeLine decodes a line of a log as [ReadLine] reads it. The line's number is
+// its place there. One that cannot be used may still say what time it is.
 func (d *Decoded) DecodeLine(set *rules.RuleSet, line string, number int) {
 	seq := uint64(number) //nolint:gosec // counted from 1
 	if isBare(line) {
 		d.at, d.err, d.input = FromTimestamp, nil, rules.Input{Kind: rules.EventInput, Seq: seq}
 		d.decodeText(set, line)
-		return
+		if d.err == nil && !sdkevent.MayChange(d.event) && !d.event.HasPlaceholder(set.Placeholders()) {
+			return
+		}
 	}
-	m, err := ParseLine([]byte(line))
+	m, err := ReadLine([]byte(line), set.Placeholders())
 	m.Seq = seq
 	if err != nil {
 		d.Refuse(m.At, err)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/usher-audiences/usher/internal/sdkevent"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -35,6 +36,20 @@ func ParseLine(line []byte) (Message, error) {
 	default:
 		return envelope(e["t"], e["kind"], e["body"])
 	}
+}
+
+// ReadLine is [ParseLine] followed by what the gateway does to an event: it fills in
+// the members that SDKs put elsewhere, and treats placeholder ids as missing.
+func ReadLine(line []byte, placeholders membership.Placeholders) (Message, error) {
+	m, err := ParseLine(line)
+	if err != nil || m.Kind == rules.TickInput {
+		return m, err
+	}
+	if m.Kind == rules.EventInput {
+		m.Body = sdkevent.NormalizeLine(m.Body)
+	}
+	m.Body = []byte(rules.IgnorePlaceholders(string(m.Body), placeholders))
+	return m, nil
 }
 
 // isBare reports whether a line is surely no envelope, as most are: finding

@@ -50,6 +50,8 @@ type source struct {
 	size   int64 // bytes of the file, compressed or not; 0 if unknown
 	read   atomic.Int64
 	close  func()
+
+	placeholders membership.Placeholders // ids that next treats as missing
 }
 
 // sourceBuffer is less than dryrun.Lines asks for at a time, so that what it
@@ -120,7 +122,7 @@ func (s *source) next() (recordedLine, error) {
 		if len(bytes.TrimSpace(line)) == 0 {
 			continue
 		}
-		m, err := dryrun.ParseLine(line)
+		m, err := dryrun.ReadLine(line, s.placeholders)
 		switch {
 		case err != nil:
 			return recordedLine{}, s.bad("%v", err)

@@ -69,7 +69,7 @@ func readSource(t *testing.T, s *source) []string {
 
 func TestSourceBounds(t *testing.T) {
 	t.Parallel()
-	large := `{"userId":"u","x":"` + strings.Repeat("x", 33<<10) + `"}`
+	large := `{"userId":"u","properties":{"x":"` + strings.Repeat("x", 33<<10) + `"}}`
 	endless := `{"userId":"u","x":"` + strings.Repeat("x", 3<<20) + `"}`
 	text := large + "\n" + endless + "\n" + `{"userId":"after"}`
 	s, err := openSource(&console{in: strings.NewReader(text)}, "-")

@@ -45,7 +45,7 @@ func (t *trial) read(source *source) error {
 		}
 		var m dryrun.Message
 		if err == nil {
-			m, err = dryrun.ParseLine(line)
+			m, err = dryrun.ReadLine(line, t.set.Placeholders())
 			m.Seq = uint64(lines.Number()) //nolint:gosec // counted from 1
 		}
 		if err == nil {

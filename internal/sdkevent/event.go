@@ -1,0 +1,209 @@
+package sdkevent
+
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+
+	"github.com/usher-audiences/usher/rules"
+)
+
+// Event is one event as an SDK sent it. Each field holds a member's JSON text, or
+// nil if the member is absent.
+type Event struct {
+	notObject []byte // the whole value if it is no object; all other fields are then unused
+
+	kind, origin, event, name, category      []byte
+	userID, anonymousID, previousID, groupID []byte
+	messageID, timestamp                     []byte
+	originalTimestamp, sentAt, receivedAt    []byte
+	properties, traits, context              []byte
+	batchContext                             []byte
+}
+
+// Source describes the request in which an event arrived.
+type Source struct {
+	Type       string // the call type that the route implies; "" for a batch
+	ReceivedAt int64  // Unix milliseconds; 0 turns clock correction off
+	UserAgent  string // the request's User-Agent header
+	// Retried is set for a retry by a server SDK, which may still carry the
+	// sentAt of its first attempt.
+	Retried bool
+	Public  bool // the request used a public write key
+	// KeepAddress keeps context.ip, which is otherwise removed. Address is then
+	// used for events that have none.
+	KeepAddress bool
+	Address     string
+	// NewMessageID returns an id for an event without one. Nil leaves it missing.
+	NewMessageID func() string
+}
+
+// set stores a member and reports whether Usher reads one of that name.
+func (e *Event) set(name, value []byte) bool {
+	field := e.field(name)
+	if field == nil {
+		return false
+	}
+	if *field = value; isAbsent(value) {
+		*field = nil
+	}
+	return true
+}
+
+func (e *Event) field(name []byte) *[]byte {
+	switch string(name) {
+	case "type":
+		return &e.kind
+	case "origin":
+		return &e.origin
+	case "event":
+		return &e.event
+	case "name":
+		return &e.name
+	case "category":
+		return &e.category
+	case "userId":
+		return &e.userID
+	case "anonymousId":
+		return &e.anonymousID
+	case "previousId":
+		return &e.previousID
+	case "groupId":
+		return &e.groupID
+	case "messageId":
+		return &e.messageID
+	case "timestamp":
+		return &e.timestamp
+	case "originalTimestamp":
+		return &e.originalTimestamp
+	case "sentAt":
+		return &e.sentAt
+	case "receivedAt":
+		return &e.receivedAt
+	case "properties":
+		return &e.properties
+	case "traits":
+		return &e.traits
+	case "context":
+		return &e.context
+	default:
+		return nil
+	}
+}
+
+// Normalize fills in what SDKs leave out or put elsewhere, and corrects the
+// event's time. Call it once, before any other method.
+func (e *Event) Normalize(src *Source) {
+	if e.kind == nil && src.Type != "" {
+		e.kind = quote(src.Type)
+	}
+	if e.origin = nil; src.Public {
+		e.origin = []byte(`"` + rules.OriginPublic + `"`)
+	}
+	if e.name == nil && (e.is("page") || e.is("screen")) {
+		e.name = lookup(e.properties, "name")
+	}
+	if e.traits == nil && e.is("identify") {
+		e.traits = lookup(e.context, "traits")
+	}
+	e.normalizeMessageID(src)
+	e.normalizeContext(src)
+	e.normalizeTimestamp(src)
+}
+
+func (e *Event) is(kind string) bool {
+	return bytes.EqualFold(bytes.Trim(e.kind, `"`), []byte(kind))
+}
+
+func (e *Event) normalizeMessageID(src *Source) {
+	switch id, ok := textOf(e.messageID); {
+	case ok && e.messageID[0] != '"':
+		e.messageID = quote(id)
+	case !ok && src.NewMessageID != nil:
+		e.messageID = quote(src.NewMessageID())
+	}
+}
+
+// normalizeContext merges the batch's context under the event's, and removes or
+// adds the visitor's address.
+func (e *Event) normalizeContext(src *Source) {
+	if e.batchContext != nil {
+		var merged object
+		eachMember(e.batchContext, func(name, value []byte) {
+			if lookup(e.context, string(name)) == nil {
+				merged.add(string(name), value)
+			}
+		})
+		eachMember(e.context, func(name, value []byte) { merged.add(string(name), value) })
+		e.context = merged.close()
+	}
+	switch {
+	case !src.KeepAddress && bytes.Contains(e.context, []byte(`"ip"`)):
+		e.context = with(e.context, "ip", nil)
+	case src.KeepAddress && src.Address != "" && !e.Forwarded() && lookup(e.context, "ip") == nil:
+		e.context = with(e.context, "ip", quote(src.Address))
+	}
+}
+
+// Forwarded reports whether another collector, such as Segment's, received the
+// event first. The request then says nothing about the visitor's device.
+func (e *Event) Forwarded() bool { return e.receivedAt != nil }
+
+// Context returns the string at a path in the event's context, or "".
+func (e *Event) Context(path ...string) string {
+	text, _ := textOf(lookup(e.context, path...))
+	return text
+}
+
+// SetContextDefault sets context.<group>.<name>, unless the value is empty or the
+// event has a value there or in place of the group.
+func (e *Event) SetContextDefault(group, name, value string) {
+	members := lookup(e.context, group)
+	if value != "" && (members == nil || members[0] == '{') && lookup(members, name) == nil {
+		e.context = with(e.context, group, with(members, name, quote(value)))
+	}
+}
+
+// Consents reports whether the event grants a consent category, in Segment's and
+// Jitsu's form (context.consent) or in RudderStack's (context.consentManagement).
+func (e *Event) Consents(category string) bool {
+	var preferences map[string]any
+	_ = json.Unmarshal(lookup(e.context, "consent", "categoryPreferences"), &preferences) // any other shape grants nothing
+	if granted, stated := preferences[category]; stated {
+		return granted == true
+	}
+	listed := func(list string) bool {
+		var ids []any
+		_ = json.Unmarshal(lookup(e.context, "consentManagement", list), &ids) // as above
+		return slices.Contains(ids, any(category))
+	}
+	return listed("allowedConsentIds") && !listed("deniedConsentIds")
+}
+
+// JSON returns the event as Usher stores it.
+func (e *Event) JSON() []byte {
+	if e.notObject != nil {
+		return e.notObject
+	}
+	o := e.members()
+	return o.close()
+}
+
+func (e *Event) members() object {
+	o := make(object, 0, 256+len(e.properties)+len(e.traits)+len(e.context))
+	o.add("type", e.kind)
+	o.add("origin", e.origin)
+	o.add("event", e.event)
+	o.add("name", e.name)
+	o.add("category", e.category)
+	o.add("userId", e.userID)
+	o.add("anonymousId", e.anonymousID)
+	o.add("previousId", e.previousID)
+	o.add("groupId", e.groupID)
+	o.add("messageId", e.messageID)
+	o.add("timestamp", e.timestamp)
+	o.add("properties", e.properties)
+	o.add("traits", e.traits)
+	o.add("context", e.context)
+	return o
+}

@@ -1,0 +1,51 @@
+package sdkevent
+
+import (
+	"errors"
+	"io"
+	"strings"
+
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// NormalizeLine normalizes one recorded event. It returns a line that is no JSON
+// object unchanged, for the decoder to reject.
+//
+// A recording has no arrival time and no write key, so no clock is corrected, and
+// origin and context.ip stay as recorded. Members that Usher does not read are
+// kept if the event then stays within its size limit.
+func NormalizeLine(line []byte) []byte {
+	var s scanner
+	s.reset(finite(line), line)
+	var e Event
+	var unread object
+	err := s.object(func(name []byte) error {
+		value, err := s.value()
+		if !e.set(name, value) {
+			unread.add(string(name), value)
+		}
+		return err
+	})
+	if _, end := s.d.ReadToken(); err != nil || !errors.Is(end, io.EOF) {
+		return line
+	}
+	origin, _ := textOf(e.origin)
+	e.Normalize(&Source{Public: origin == rules.OriginPublic, KeepAddress: true})
+	o := e.members()
+	switch {
+	case len(o) == 0:
+		o = unread
+	case len(unread) > 0 && len(o)+len(unread) < rules.EventMax:
+		o = append(append(o, ','), unread[1:]...)
+	}
+	return o.close()
+}
+
+// MayChange reports whether [NormalizeLine] can change the meaning of a line
+// that decoded to ev. It lets a reader skip the second pass for most lines.
+func MayChange(ev *rules.Event) bool {
+	unnamed := ev.Name == "" || ev.Call == audience.Page && strings.HasPrefix(ev.Name, "/")
+	return ev.Timestamp == membership.Never || unnamed && (ev.Call == audience.Page || ev.Call == audience.Screen)
+}

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -28,6 +29,17 @@ type WriteKey struct {
 	Origins []string `json:"origins,omitempty"`
 	// Rate is how many events a second each gateway takes with it; 0 is any.
 	Rate int `json:"rate,omitempty"`
+	// ParseUserAgent fills in context.device.type, context.browser and context.os
+	// from the user agent.
+	ParseUserAgent bool `json:"parseUserAgent,omitempty"`
+	// DropCrawlers drops events whose user agent is a crawler's.
+	DropCrawlers bool `json:"dropCrawlers,omitempty"`
+	// ServerOnly names track events that are dropped if they come with this key. A
+	// name that ends in an asterisk matches every name with that prefix.
+	ServerOnly []string `json:"serverOnly,omitempty"`
+	// Consent lists consent categories. An event that does not grant all of them
+	// is dropped.
+	Consent []string `json:"consent,omitempty"`
 	// Secret signs the tokens by which pages hear of their visitors. The site's
 	// backend has it too.
 	Secret  string    `json:"secret"`
@@ -75,7 +87,7 @@ func (k *WriteKeys) Create(ctx context.Context, w *WriteKey) (string, error) {
 		}
 	}
 	if len(all) >= writeKeysMax {
-		return "", fmt.Errorf("there are %d write keys, and no more can be", len(all))
+		return "", fmt.Errorf("the limit of %d write keys is reached: revoke one first", len(all))
 	}
 	key := serverKeyPrefix + rand.Text()
 	if w.Public {
@@ -99,7 +111,7 @@ func (k *WriteKeys) Create(ctx context.Context, w *WriteKey) (string, error) {
 // notInstalled says so where a bucket is missing.
 func notInstalled(err error) error {
 	if errors.Is(err, jetstream.ErrBucketNotFound) || isCode(err, codeNoStream) {
-		return fmt.Errorf("%w, or one of an older build: %w", ErrNotInstalled, err)
+		return fmt.Errorf("%w, or an older version created it: %w", ErrNotInstalled, err)
 	}
 	return err
 }
@@ -117,7 +129,8 @@ func (k *WriteKeys) List(ctx context.Context) ([]WriteKey, error) {
 // storedKey is a key with the hash that it is stored under.
 type storedKey struct {
 	WriteKey
-	hash string
+	hash     string
+	revision uint64
 }
 
 func (k *WriteKeys) stored(ctx context.Context) ([]storedKey, error) {
@@ -126,7 +139,7 @@ func (k *WriteKeys) stored(ctx context.Context) ([]storedKey, error) {
 	err := k.conn.eachRecord(ctx, subject.BucketKeys, ">", func(m *storedMessage) error {
 		w, err := readWriteKey(m)
 		if err == nil {
-			all = append(all, storedKey{*w, m.Subject[len(prefix):]})
+			all = append(all, storedKey{*w, m.Subject[len(prefix):], m.Seq})
 		}
 		return err
 	})
@@ -159,6 +172,38 @@ func (k *WriteKeys) Revoke(ctx context.Context, key string) error {
 	return ErrNoKey
 }
 
+// Update changes the options of the key of that name and returns the result. The
+// key itself stays valid; its name, kind, secret and creation time cannot change.
+// The error wraps [ErrNoKey] if no key has that name, or is that of change.
+func (k *WriteKeys) Update(ctx context.Context, name string, change func(*WriteKey) error) (*WriteKey, error) {
+	all, err := k.stored(ctx)
+	if err != nil {
+		return nil, err
+	}
+	i := slices.IndexFunc(all, func(w storedKey) bool { return w.Name == name })
+	if i < 0 {
+		return nil, ErrNoKey
+	}
+	old, w := &all[i], all[i].WriteKey
+	if err := change(&w); err != nil {
+		return nil, err
+	}
+	w.Name, w.Public, w.Secret, w.Created = old.Name, old.Public, old.Secret, old.Created
+	data, err := json.Marshal(w)
+	var kv jetstream.KeyValue
+	if err == nil {
+		kv, err = k.conn.js.KeyValue(ctx, subject.BucketKeys)
+	}
+	if err == nil {
+		// Only at the revision that was read, so that a revoked key never comes back.
+		_, err = kv.Update(ctx, old.hash, data, old.revision)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("update write key %s: %w", name, err)
+	}
+	return &w, nil
+}
+
 // Find asks the leader, so that one that was revoked is never found again. The
 // error wraps [ErrNoKey] if there is none such; after any other it is not known.
 func (k *WriteKeys) Find(ctx context.Context, key string) (*WriteKey, error) {
@@ -168,7 +213,7 @@ func (k *WriteKeys) Find(ctx context.Context, key string) (*WriteKey, error) {
 	m, err := k.conn.getMessageWait(ctx, bucketStream(subject.BucketKeys), getQuery{Last: bucketSubject(subject.BucketKeys, hashWriteKey(key))})
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("look for a write key: %w", notInstalled(err))
+		return nil, fmt.Errorf("look up a write key: %w", notInstalled(err))
 	case m == nil:
 		return nil, ErrNoKey
 	default:

@@ -22,6 +22,7 @@ const (
 // minutes. The status decides what SDKs do: after 429 and 5xx they send it
 // again, after anything else the events are lost.
 func Refuse(w http.ResponseWriter, status int, code, message string) {
+	reportOf(w).Reason = code
 	answer(w, status, struct {
 		Code    string `json:"code"`
 		Message string `json:"message"`

@@ -27,10 +27,10 @@ const (
 )
 
 var (
-	errTooLarge = errors.New("the body is too large")
-	errBusy     = errors.New("too much is being received at the moment")
-	errCut      = errors.New("the body is cut off, or damaged")
-	errSlow     = errors.New("the body did not come in time")
+	errTooLarge = errors.New("the request body is too large: the limit is 4 MiB after decompression")
+	errBusy     = errors.New("the gateway is at its limit of 256 MiB of request bodies: retry later")
+	errCut      = errors.New("the request body is cut off or is invalid gzip")
+	errSlow     = errors.New("the request body did not arrive within the limit of 8 seconds")
 )
 
 // room is what is left of the memory for bodies.

@@ -53,9 +53,9 @@ func (c *certificate) current(now time.Time) *tls.Certificate {
 	}
 	switch renewed, err := c.renew(now); {
 	case err != nil:
-		c.log.Error("the certificate cannot be renewed, the one before stays in use", "err", err)
+		c.log.Error("cannot reload the TLS certificate; the previous one stays in use", "err", err)
 	case renewed:
-		c.log.Info("the certificate is renewed", "until", c.pair.Leaf.NotAfter)
+		c.log.Info("reloaded the TLS certificate", "until", c.pair.Leaf.NotAfter)
 	}
 	return c.pair
 }

@@ -2,27 +2,23 @@ package gateway
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
+	"fmt"
 	"math"
-	"net"
 	"net/http"
 	"strconv"
-	"strings"
 	"time"
 
-	"github.com/usher-audiences/usher/bus"
-	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/rules"
-	"github.com/usher-audiences/usher/rules/audience"
-	"github.com/usher-audiences/usher/rules/membership"
+	"github.com/usher-audiences/usher/internal/sdkevent"
 )
 
 func (g *Gateway) addEvents() {
-	for _, path := range []string{"/v1/batch", "/v1/b", "/v1/import"} {
+	for _, path := range []string{"/v1/batch", "/v1/b", "/v1/import", "/v1/webhook", "/api/s/s2s/batch", "/api/s/s2s/event"} {
 		g.routes.HandleFunc("POST "+path, g.events(""))
 	}
 	for _, kind := range []string{"track", "page", "screen", "identify", "group", "alias"} {
-		for _, path := range []string{"/v1/" + kind, "/v1/" + kind[:1], "/api/s/" + kind} {
+		for _, path := range []string{"/v1/" + kind, "/v1/" + kind[:1], "/api/s/" + kind, "/api/s/s2s/" + kind} {
 			g.routes.HandleFunc("POST "+path, g.events(kind))
 		}
 	}
@@ -32,71 +28,58 @@ func (g *Gateway) addEvents() {
 	})
 }
 
-// accepted is the answer to events that are stored. SDKs do not read it.
-type accepted struct {
-	Success  bool        `json:"success"`
-	Rejected []rejection `json:"rejected,omitempty"`
-}
-
-// rejection tells whoever tries it by hand of an event that will count for
-// nobody, or that signs nobody in though it names somebody.
-type rejection struct {
-	Event  int    `json:"event"` // its place in the batch, from 0
-	Reason string `json:"reason"`
-	Detail string `json:"detail"`
-}
-
-// rejectionsMax bounds those that an answer tells of.
-const rejectionsMax = 10
-
 // events stores what a request brings: one event of a kind, or a batch.
 func (g *Gateway) events(kind string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		received := time.Now()
 		ctx, cancel := context.WithDeadline(r.Context(), received.Add(answerMax))
 		defer cancel()
+		r = r.WithContext(ctx)
 		// Where there is no connection to set it on, the body is there already.
 		_ = http.NewResponseController(w).SetReadDeadline(received.Add(answerMax - time.Second))
 		body, free, err := g.room.read(r)
 		defer free()
-		var e *envelope
+		var batch *sdkevent.Batch
 		if err == nil {
-			e, err = readEnvelope(body)
+			batch, err = sdkevent.ParseBatch(body)
 		}
 		if err != nil {
-			refuseBody(w, err)
+			g.refuseBody(w, r, err)
 			return
 		}
 		sent := sentKey(r)
 		if sent == "" {
-			sent, _ = textOf(e.writeKey)
+			sent = batch.WriteKey
 		}
-		key, ok := g.admit(w, r.WithContext(ctx), sent)
+		key, ok := g.admit(w, r, sent)
 		if !ok {
 			return
 		}
-		if wait := g.rates.take(&key, len(e.events), received); wait > 0 {
+		if wait := g.rates.take(&key, len(batch.Events), received); wait > 0 {
 			w.Header().Set("Retry-After", strconv.Itoa(int(math.Ceil(wait.Seconds()))))
-			Refuse(w, http.StatusTooManyRequests, codeRate, "more events come with the write key than it is for")
+			Refuse(w, http.StatusTooManyRequests, codeRate, fmt.Sprintf("rate limit exceeded: this write key allows %d events per second", key.Rate))
 			return
 		}
-		request := g.request(r, kind, received, e)
-		if request.public = key.Public; key.Public && g.cfg.Addresses {
-			request.address = visitorAddress(r)
+		in := g.newIntake(&key, g.source(r, &key, kind, received))
+		if err = in.addAll(ctx, batch.Events); err == nil {
+			err = g.cfg.Log.Ingest(ctx, in.events)
 		}
-		events, rejected := g.judged(request)
-		if err := g.cfg.Log.Ingest(ctx, events); err != nil {
-			g.log.Warn("events are not stored", "events", len(events), "err", err)
-			Refuse(w, http.StatusServiceUnavailable, codeUnavailable, "the events cannot be stored at the moment")
+		if err != nil {
+			g.log.Warn("cannot store events", "key", key.Name, "events", len(batch.Events), "err", err)
+			Refuse(w, http.StatusServiceUnavailable, codeUnavailable, "the events could not be stored: retry later")
 			return
 		}
-		answer(w, http.StatusOK, accepted{Success: true, Rejected: rejected})
+		reportOf(w).Events = in.outcomes
+		answer(w, http.StatusOK, in.response)
 	}
 }
 
-func refuseBody(w http.ResponseWriter, err error) {
+func (g *Gateway) refuseBody(w http.ResponseWriter, r *http.Request, err error) {
+	if key, unknown := g.cfg.Keys.Check(r.Context(), sentKey(r)); unknown == nil {
+		reportOf(w).Key = key.Name
+	}
 	switch {
-	case errors.Is(err, errTooLarge), errors.Is(err, errTooMany):
+	case errors.Is(err, errTooLarge), errors.Is(err, sdkevent.ErrTooMany):
 		Refuse(w, http.StatusRequestEntityTooLarge, codeTooLarge, err.Error())
 	case errors.Is(err, errBusy), errors.Is(err, errSlow):
 		Refuse(w, http.StatusServiceUnavailable, codeUnavailable, err.Error())
@@ -105,53 +88,15 @@ func refuseBody(w http.ResponseWriter, err error) {
 	}
 }
 
-func (g *Gateway) request(r *http.Request, kind string, received time.Time, e *envelope) *request {
-	return &request{
-		kind: kind, receivedAt: received.UnixMilli(), envelope: e, addresses: g.cfg.Addresses,
+func (g *Gateway) source(r *http.Request, key *Key, kind string, received time.Time) *sdkevent.Source {
+	src := &sdkevent.Source{
+		Type: kind, ReceivedAt: received.UnixMilli(), UserAgent: r.UserAgent(), NewMessageID: rand.Text,
 		// Browsers write a new sentAt each time.
-		keepsSentAt: r.Header.Get("X-Retry-Count") != "" && r.Header.Get("Origin") == "",
+		Retried: r.Header.Get("X-Retry-Count") != "" && r.Header.Get("Origin") == "",
+		Public:  key.Public, KeepAddress: g.cfg.Addresses,
 	}
-}
-
-// visitorAddress is that of the browser, which its SDK does not know: as the first
-// proxy has seen it, "" if none is told.
-func visitorAddress(r *http.Request) string {
-	first, _, _ := strings.Cut(r.Header.Get("X-Forwarded-For"), ",")
-	if first = strings.TrimSpace(first); first != "" {
-		return first
+	if key.Public && g.cfg.Addresses {
+		src.Address = visitorAddress(r)
 	}
-	host, _, _ := net.SplitHostPort(r.RemoteAddr)
-	return host
-}
-
-// nobody is where events go that have no key: some partition's node rejects
-// them, as it does whatever it cannot use.
-const nobody = subject.Token("nobody")
-
-// judged composes the events of a request, with what will become of those that
-// cannot be used.
-func (g *Gateway) judged(r *request) ([]bus.Event, []rejection) {
-	events := make([]bus.Event, len(r.envelope.events))
-	var rejected []rejection
-	var ev rules.Event
-	for i := range events {
-		payload := r.compose(nil, &r.envelope.events[i])
-		events[i] = bus.Event{Key: nobody, Payload: payload}
-		err := g.judge.DecodeEventText(&ev, string(payload))
-		key := ev.Key
-		if err != nil {
-			key, _ = rules.KeyOf(payload, membership.JSON)
-		}
-		if token, none := subject.Encode(string(key)); none == nil {
-			events[i].Key = token
-		}
-		var why *membership.Rejection
-		if err == nil && (ev.Call == audience.Identify || ev.Call == audience.Alias) {
-			_, why = ev.Others()
-		}
-		if (why != nil || errors.As(err, &why)) && len(rejected) < rejectionsMax {
-			rejected = append(rejected, rejection{Event: i, Reason: why.Reason, Detail: why.Detail})
-		}
-	}
-	return events, rejected
+	return src
 }

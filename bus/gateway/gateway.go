@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
+	"net/url"
 	"path"
 	"runtime/debug"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // Log stores events; a *[bus.Conn] does.
@@ -30,6 +32,18 @@ type Config struct {
 	// stored nowhere.
 	Addresses bool
 	Logger    *slog.Logger // default: none
+	// PublicURL is the URL, with any path prefix, at which clients reach the gateway.
+	// SDK settings point to it. By default it is derived from each request and its
+	// X-Forwarded headers.
+	PublicURL    *url.URL
+	Placeholders Placeholders // default: the default list
+	Observer     Observer     // default: none
+}
+
+// Placeholders supplies the ids that the gateway treats as missing.
+type Placeholders interface {
+	// Placeholders returns the current list. It is called once per request.
+	Placeholders() membership.Placeholders
 }
 
 // Gateway answers SDKs. It is safe for concurrent use.
@@ -40,6 +54,7 @@ type Gateway struct {
 	room   room
 	judge  *rules.RuleSet
 	rates  allowances
+	agents userAgents
 }
 
 // New returns a gateway.
@@ -57,6 +72,7 @@ func New(cfg Config) (*Gateway, error) {
 	g := &Gateway{cfg: cfg, log: cfg.Logger, routes: http.NewServeMux(), judge: judge, rates: allowances{byName: make(map[string]*allowance)}}
 	g.addEvents()
 	g.addSettings()
+	g.routes.HandleFunc("GET /v1/plugin.js", servePlugin)
 	return g, nil
 }
 
@@ -75,6 +91,14 @@ func (g *Gateway) Handle(pattern string, answers HandlerFunc) {
 
 // ServeHTTP answers one request.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if g.cfg.Observer != nil {
+		rec, start := &recorder{ResponseWriter: w, report: Report{Status: http.StatusOK}}, time.Now()
+		defer func() {
+			rec.report.Duration = time.Since(start)
+			g.cfg.Observer.Observe(&rec.report)
+		}()
+		w = rec
+	}
 	defer g.recovered(w)
 	if allowOrigin(w, r) {
 		return
@@ -95,8 +119,8 @@ func (g *Gateway) recovered(w http.ResponseWriter) {
 	case http.ErrAbortHandler:
 		panic(cause)
 	default:
-		g.log.Error("a request panicked", "cause", cause, "stack", string(debug.Stack()))
-		Refuse(w, http.StatusInternalServerError, codeUnavailable, "the request could not be answered")
+		g.log.Error("request handler panicked", "cause", cause, "stack", string(debug.Stack()))
+		Refuse(w, http.StatusInternalServerError, codeUnavailable, "internal error: retry later")
 	}
 }
 
@@ -108,11 +132,11 @@ func (g *Gateway) missing(w http.ResponseWriter, r *http.Request) {
 		other.Method = method
 		if _, pattern := g.routes.Handler(other); pattern != "" {
 			w.Header().Set("Allow", method+", OPTIONS")
-			Refuse(w, http.StatusMethodNotAllowed, codeNotFound, r.URL.Path+" takes "+method)
+			Refuse(w, http.StatusMethodNotAllowed, codeNotFound, "method not allowed: use "+method+" for "+r.URL.Path)
 			return
 		}
 	}
-	Refuse(w, http.StatusNotFound, codeNotFound, "nothing is served at "+r.URL.Path+"; events go to /v1/batch, /v1/track and the like")
+	Refuse(w, http.StatusNotFound, codeNotFound, "no route for "+r.URL.Path+": send events to /v1/batch, /v1/track or another call type")
 }
 
 // Admits returns what tells whether the write key of a request that was admitted is
@@ -128,15 +152,18 @@ func (g *Gateway) Admits(r *http.Request) func(context.Context) bool {
 // admit checks a write key and answers if it is refused.
 func (g *Gateway) admit(w http.ResponseWriter, r *http.Request, sent string) (Key, bool) {
 	key, err := g.cfg.Keys.Check(r.Context(), sent)
+	if err == nil {
+		reportOf(w).Key = key.Name
+	}
 	switch {
 	case errors.Is(err, ErrKey):
 		Refuse(w, http.StatusUnauthorized, codeKey, ErrKey.Error())
 	case err != nil:
 		// Never 401: after that an SDK drops what it has.
-		g.log.Warn("a write key cannot be checked", "err", err)
-		Refuse(w, http.StatusServiceUnavailable, codeUnavailable, "the write key cannot be checked at the moment")
+		g.log.Warn("cannot verify a write key", "err", err)
+		Refuse(w, http.StatusServiceUnavailable, codeUnavailable, "the write key could not be verified: retry later")
 	case !isFrom(&key, r.Header.Get("Origin")):
-		Refuse(w, http.StatusForbidden, codeOrigin, "the write key is not for pages of this origin")
+		Refuse(w, http.StatusForbidden, codeOrigin, "this write key does not allow requests from this origin")
 	default:
 		return key, true
 	}

@@ -5,6 +5,8 @@ import (
 	"sync"
 
 	"github.com/ua-parser/uap-go/uaparser"
+
+	"github.com/usher-audiences/usher/internal/sdkevent"
 )
 
 const (
@@ -72,5 +74,20 @@ func deviceType(text, os string) string {
 		return "desktop"
 	default:
 		return ""
+	}
+}
+
+// describe adds the device, browser and operating system to an event's context.
+// What the SDK reported itself stays.
+func (a *userAgent) describe(e *sdkevent.Event) {
+	e.SetContextDefault("device", "type", a.deviceType)
+	for _, part := range [...]struct{ group, name, version string }{
+		{"browser", a.browser, a.browserVersion},
+		{"os", a.os, a.osVersion},
+	} {
+		if e.Context(part.group, "name") == "" {
+			e.SetContextDefault(part.group, "name", part.name)
+			e.SetContextDefault(part.group, "version", part.version)
+		}
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/url"
+	"strings"
 	"syscall"
 	"time"
 
@@ -25,16 +27,45 @@ type gatewayFlags struct {
 	notice    time.Duration
 	cert, key string // files
 	prefix    string // of the flags
+	publicURL publicURL
 }
 
 // add adds the flags. The prefix tells them apart from those of a node.
 func (g *gatewayFlags) add(f *pflag.FlagSet, prefix string) {
 	g.prefix = prefix
-	f.StringVar(&g.cert, prefix+"https-cert", "", "`FILE` of the certificate with which events are taken over HTTPS; a renewed one is used without a restart")
-	f.StringVar(&g.key, prefix+"https-key", "", "`FILE` of that certificate's key")
-	f.BoolVar(&g.anyKey, prefix+"any-key", false, "take events with any write key, also with none: for trying it out")
-	f.BoolVar(&g.addresses, prefix+"addresses", false, "store the addresses of visitors, as context.ip; without it they are stored nowhere")
-	f.DurationVar(&g.notice, prefix+"notice", time.Second, "how long a gateway that stops goes on to answer while it tells balancers and SDKs to turn to another")
+	f.StringVar(&g.cert, prefix+"https-cert", "", "TLS certificate `FILE` for accepting events over HTTPS; a renewed file is reloaded without a restart")
+	f.StringVar(&g.key, prefix+"https-key", "", "private key `FILE` of that certificate")
+	f.BoolVar(&g.anyKey, prefix+"any-key", false, "accept events with any write key or none, as if it were a public key; for trials only")
+	f.BoolVar(&g.addresses, prefix+"addresses", false, "store visitors' IP addresses as context.ip; by default they are removed")
+	f.DurationVar(&g.notice, prefix+"notice", time.Second, "how long a stopping gateway keeps serving while /healthz fails, so that load balancers can drain it")
+	f.Var(&g.publicURL, prefix+"public-url", "`URL` at which clients reach the gateway, including a reverse proxy's path prefix (default: derived from each request)")
+}
+
+// publicURL is a flag that holds an absolute HTTP URL, or nil.
+type publicURL struct{ url *url.URL }
+
+func (p *publicURL) Type() string { return "string" }
+
+func (p *publicURL) String() string {
+	if p.url == nil {
+		return ""
+	}
+	return p.url.String()
+}
+
+func (p *publicURL) Set(text string) error {
+	if p.url = nil; text == "" {
+		return nil
+	}
+	u, err := url.Parse(text)
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || strings.ContainsAny(text, "?#") {
+		return errors.New("want an http or https URL without credentials or a query, such as https://shop.example/usher")
+	}
+	if strings.HasSuffix(strings.TrimRight(u.Path, "/"), "/v1") {
+		return errors.New("leave out /v1: the gateway appends it")
+	}
+	p.url = u
+	return nil
 }
 
 // openGateway is a gateway that answers.
@@ -42,6 +73,7 @@ type openGateway struct {
 	server  *gateway.Server
 	feed    *feed.Feed
 	keys    *gateway.StoredKeys // nil if any will do
+	metrics *gatewayMetrics
 	address string
 	notice  time.Duration
 }
@@ -49,7 +81,7 @@ type openGateway struct {
 // certificate returns nil without one.
 func (g *gatewayFlags) certificate(log *slog.Logger) (*tls.Config, error) {
 	if (g.cert == "") != (g.key == "") {
-		return nil, usagef("--%[1]shttps-cert and --%[1]shttps-key go together: give both or neither", g.prefix)
+		return nil, usagef("--%[1]shttps-cert and --%[1]shttps-key must be given together", g.prefix)
 	}
 	if g.cert == "" {
 		return nil, nil
@@ -63,7 +95,7 @@ func (g *gatewayFlags) certificate(log *slog.Logger) (*tls.Config, error) {
 
 // open begins to answer on a listener.
 func (g *gatewayFlags) open(l net.Listener, conn *bus.Conn, log *slog.Logger) (*openGateway, error) {
-	o := &openGateway{address: "http://" + l.Addr().String(), notice: g.notice}
+	o := &openGateway{address: "http://" + l.Addr().String(), notice: g.notice, metrics: newGatewayMetrics()}
 	secure, err := g.certificate(log)
 	if err != nil {
 		return nil, errors.Join(err, l.Close())
@@ -71,7 +103,7 @@ func (g *gatewayFlags) open(l net.Listener, conn *bus.Conn, log *slog.Logger) (*
 	if secure != nil {
 		o.address = "https://" + l.Addr().String()
 	}
-	cfg := gateway.Config{Log: conn, Addresses: g.addresses, Logger: log}
+	cfg := gateway.Config{Log: conn, Addresses: g.addresses, Logger: log, PublicURL: g.publicURL.url, Observer: o.metrics}
 	if !g.anyKey {
 		if o.keys, err = gateway.NewStoredKeys(conn); err != nil {
 			return nil, errors.Join(err, l.Close())
@@ -109,59 +141,82 @@ func (o *openGateway) stop() error {
 	return o.server.Stop(ctx, o.notice, o.feed.Close)
 }
 
+// standaloneFlags are those of a gateway without a node.
+type standaloneFlags struct {
+	access
+	events    gatewayFlags
+	listen    string
+	metrics   string
+	logFormat string
+	wait      time.Duration
+}
+
 func newGateway(con *console) *cobra.Command {
-	var flags struct {
-		access
-		events    gatewayFlags
-		listen    string
-		logFormat string
-		wait      time.Duration
-	}
+	var flags standaloneFlags
 	cmd := &cobra.Command{
 		Use:   "gateway",
-		Short: "Take events over HTTP, from the SDKs of Segment, RudderStack and Jitsu",
-		Long: `Run a gateway in front of an installation: it takes events over HTTP, as the
-vendors' own servers do, and answers when the logs have stored them. It has no
-partitions and keeps nothing, so any number of them can stand behind a balancer.
-'usher serve --gateway ADDRESS' runs one within a node. 'usher keys create'
-makes the write keys that it takes.`,
-		Example: `  usher gateway --nats nats://nats.example.com:4222 --listen :8080`,
-		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			log := newLogger(con, flags.logFormat)
-			if _, err := flags.events.certificate(log); err != nil { // before it waits for a server
-				return err
-			}
-			cfg, err := flags.busConfig()
-			if err != nil {
-				return err
-			}
-			cfg.Logger, cfg.ConnectPatience, cfg.Name = log, flags.wait, "usher gateway"
-			l, err := listen("listen", flags.listen)
-			if err != nil {
-				return err
-			}
-			l.limit(0, 1)
-			conn, err := bus.Connect(cmd.Context(), cfg)
-			if err != nil {
-				return errors.Join(flags.explain(err), l.stop())
-			}
-			defer conn.Close()
-			open, err := flags.events.open(l.listener, conn, log)
-			if err != nil {
-				return err
-			}
-			con.say("usher gateway is ready\n  events     %s", open.address)
-			<-cmd.Context().Done()
-			return errors.Join(open.stop(), endedBySignal(cmd.Context()))
-		},
+		Short: "Accept events over HTTP from Segment, RudderStack and Jitsu SDKs",
+		Long: `Run an HTTP gateway in front of an installation. It accepts events from Segment,
+RudderStack and Jitsu SDKs and webhook destinations, and responds once they are
+stored. A gateway is stateless, so any number can run behind a load balancer.
+
+'usher serve --gateway ADDRESS' runs a gateway inside a node. Create the write
+keys that it accepts with 'usher keys create'. A request may hold up to 4 MiB
+after decompression and 10,000 events; an event may hold 32 KiB.`,
+		Example: `  usher gateway --nats nats://nats.example.com:4222 --listen :8080
+  usher gateway --listen :8080 --public-url https://shop.example/usher --metrics 127.0.0.1:9090`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return runGateway(cmd.Context(), con, &flags) },
 	}
 	flags.addClientFlags(cmd)
-	flags.events.add(cmd.Flags(), "")
-	cmd.Flags().StringVar(&flags.listen, "listen", "127.0.0.1:8080", "`ADDRESS` at which events are taken")
-	cmd.Flags().StringVar(&flags.logFormat, "log-format", "text", "text or json")
-	cmd.Flags().DurationVar(&flags.wait, "wait", time.Minute, "how long to wait at start for a server")
+	f := cmd.Flags()
+	flags.events.add(f, "")
+	f.StringVar(&flags.listen, "listen", "127.0.0.1:8080", "`ADDRESS` on which to accept events")
+	f.StringVar(&flags.metrics, "metrics", "", "`ADDRESS` on which to serve Prometheus metrics at /metrics, without authentication")
+	f.StringVar(&flags.logFormat, "log-format", "text", "text or json")
+	f.DurationVar(&flags.wait, "wait", time.Minute, "how long to wait for NATS at startup")
 	return cmd
+}
+
+func runGateway(ctx context.Context, con *console, flags *standaloneFlags) (err error) {
+	log := newLogger(con, flags.logFormat)
+	if _, err := flags.events.certificate(log); err != nil { // before it waits for a server
+		return err
+	}
+	cfg, err := flags.busConfig()
+	if err != nil {
+		return err
+	}
+	cfg.Logger, cfg.ConnectPatience, cfg.Name = log, flags.wait, "usher gateway"
+	var metrics *listener
+	if flags.metrics != "" {
+		if metrics, err = listen("metrics", flags.metrics); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, metrics.stop()) }()
+	}
+	l, err := listen("listen", flags.listen)
+	if err != nil {
+		return err
+	}
+	l.limit(0, 1)
+	conn, err := bus.Connect(ctx, cfg)
+	if err != nil {
+		return errors.Join(flags.explain(err), l.stop())
+	}
+	defer conn.Close()
+	open, err := flags.events.open(l.listener, conn, log)
+	if err != nil {
+		return err
+	}
+	banner := "usher gateway is ready\n  events     " + open.address
+	if metrics != nil {
+		metrics.serve(open.metrics.standalone())
+		banner += "\n  metrics    " + metrics.url() + "/metrics"
+	}
+	con.say("%s", banner)
+	<-ctx.Done()
+	return errors.Join(open.stop(), endedBySignal(ctx))
 }
 
 // endedBySignal is nil if the signal asked for an orderly stop, which is no

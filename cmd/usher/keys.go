@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/usher-audiences/usher/bus"
 )
@@ -17,22 +19,23 @@ import (
 func newKeys(con *console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "keys",
-		Short: "Make, list and revoke the write keys of event SDKs",
-		Long: `A write key lets an event SDK send events to a gateway. It is stored as a hash:
-only 'create' ever shows it.
+		Short: "Create, update, list and revoke write keys for event SDKs",
+		Long: `A write key authorizes an SDK to send events to a gateway. Usher stores only its
+hash, so 'create' shows the key once.
 
-A key made with --public may stand in a web page, and so in anybody's hands.
-What comes with it never overwrites a trait that a server or 'usher sync' has
-set; docs/gateway.md says what else somebody can do with one. All other keys are
-for servers, and are secrets.`,
+A key created with --public may be embedded in web pages and apps, where anyone
+can read it. Its events never overwrite a trait that a server or 'usher sync'
+has set; docs/gateway.md lists what else it allows. All other keys are server
+keys and must stay secret.`,
 		Example: `  usher keys create shop --public --origin https://shop.example
   usher keys create backend
+  usher keys update shop --drop-crawlers --server-only "Order Completed"
   usher keys list
   usher keys revoke shop`,
 		Args: noCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	for _, sub := range []*cobra.Command{newKeysCreate(con), newKeysList(con), newKeysRevoke(con)} {
+	for _, sub := range []*cobra.Command{newKeysCreate(con), newKeysUpdate(con), newKeysList(con), newKeysRevoke(con)} {
 		sub.Args = asUsage(sub.Args)
 		cmd.AddCommand(sub)
 	}
@@ -55,10 +58,9 @@ func newKeysCreate(con *console) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "create NAME",
-		Short: "Make a write key, and show it once",
-		Long: `Make a write key with a name for people, and show it. With --public comes a
-secret, by which the site's backend signs for which user a page may hear of
-audiences (docs/browser.md).`,
+		Short: "Create a write key and show it once",
+		Long: `Create a named write key and print it. A public key comes with a secret, which
+the site's backend uses to sign visitor tokens (docs/browser.md).`,
 		Example: `  usher keys create shop --public --origin https://shop.example --origin 'https://*.shop.example'`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -69,7 +71,7 @@ audiences (docs/browser.md).`,
 			return flags.withKeys(cmd.Context(), func(keys *bus.WriteKeys) error {
 				sent, err := keys.Create(cmd.Context(), &key)
 				if errors.Is(err, bus.ErrKeyName) {
-					return &problem{err, "`usher keys revoke " + oneLine(key.Name) + "` ends that one"}
+					return &problem{err, "choose another name, or revoke that key with `usher keys revoke " + oneLine(key.Name) + "`"}
 				}
 				if err != nil {
 					return err
@@ -80,11 +82,79 @@ audiences (docs/browser.md).`,
 	}
 	flags.addClientFlags(cmd)
 	f := cmd.Flags()
-	f.BoolVar(&key.Public, "public", false, "the key may stand in web pages")
-	f.StringArrayVar(&key.Origins, "origin", nil, "`ORIGIN` whose pages may use it, such as https://shop.example; may be repeated; none is all")
-	f.IntVar(&key.Rate, "rate", 0, "how many events a second each gateway takes with it; 0 is any")
+	f.BoolVar(&key.Public, "public", false, "create a key that may be embedded in web pages and apps")
+	addKeyOptions(f, &key)
 	f.BoolVar(&asJSON, "json", false, "print one JSON object")
 	return cmd
+}
+
+// addKeyOptions adds the flags for what can be changed after a key is created.
+func addKeyOptions(f *pflag.FlagSet, key *bus.WriteKey) {
+	f.StringArrayVar(&key.Origins, "origin", nil, "allow browser requests only from `ORIGIN`, such as https://shop.example; may be repeated (default: all)")
+	f.IntVar(&key.Rate, "rate", 0, "rate limit in events per second, per gateway; 0 is unlimited")
+	f.BoolVar(&key.ParseUserAgent, "parse-user-agent", false, "derive context.device.type, context.browser and context.os from the user agent")
+	f.BoolVar(&key.DropCrawlers, "drop-crawlers", false, "drop events from crawlers and headless browsers")
+	f.StringArrayVar(&key.ServerOnly, "server-only", nil, "drop the track event `NAME` if it comes with this public key; a final * matches any suffix; may be repeated")
+	f.StringArrayVar(&key.Consent, "require-consent", nil, "drop events that do not grant the consent `CATEGORY` in their context; may be repeated")
+}
+
+func newKeysUpdate(con *console) *cobra.Command {
+	var flags access
+	var given bus.WriteKey
+	cmd := &cobra.Command{
+		Use:   "update NAME",
+		Short: "Change the options of a write key",
+		Long: `Change the options of a write key. The key itself stays the same, and running
+gateways apply the change at once.
+
+Options that are not given keep their values. A repeatable option replaces its
+whole list; an empty value clears it.`,
+		Example: `  usher keys update shop --parse-user-agent --require-consent Advertising
+  usher keys update shop --drop-crawlers=false --require-consent ''`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return flags.withKeys(cmd.Context(), func(keys *bus.WriteKeys) error {
+				key, err := keys.Update(cmd.Context(), args[0], func(key *bus.WriteKey) error {
+					copyKeyOptions(cmd.Flags(), key, &given)
+					return checkKey(key)
+				})
+				if errors.Is(err, bus.ErrNoKey) {
+					return &problem{err, keysListed}
+				}
+				if err == nil {
+					con.print("%s", keyWords(key))
+				}
+				return err
+			})
+		},
+	}
+	flags.addClientFlags(cmd)
+	addKeyOptions(cmd.Flags(), &given)
+	return cmd
+}
+
+const keysListed = "`usher keys list` shows the existing keys"
+
+// copyKeyOptions copies the options whose flags were given.
+func copyKeyOptions(f *pflag.FlagSet, to, from *bus.WriteKey) {
+	list := func(values []string) []string {
+		if len(values) == 1 && values[0] == "" {
+			return nil
+		}
+		return values
+	}
+	for flag, apply := range map[string]func(){
+		"origin":           func() { to.Origins = list(from.Origins) },
+		"rate":             func() { to.Rate = from.Rate },
+		"parse-user-agent": func() { to.ParseUserAgent = from.ParseUserAgent },
+		"drop-crawlers":    func() { to.DropCrawlers = from.DropCrawlers },
+		"server-only":      func() { to.ServerOnly = list(from.ServerOnly) },
+		"require-consent":  func() { to.Consent = list(from.Consent) },
+	} {
+		if f.Changed(flag) {
+			apply()
+		}
+	}
 }
 
 // checkKey refuses what cannot be meant.
@@ -96,10 +166,19 @@ func checkKey(key *bus.WriteKey) error {
 	if key.Rate < 0 {
 		return usagef("--rate %d: want at least 0", key.Rate)
 	}
+	if len(key.ServerOnly) > 0 && !key.Public {
+		return usagef("--server-only applies to public keys: a server key may send every event")
+	}
+	if slices.Contains(key.ServerOnly, "") {
+		return usagef("--server-only: want the name of an event")
+	}
+	if slices.Contains(key.Consent, "") {
+		return usagef("--require-consent: want the name of a consent category")
+	}
 	for _, origin := range key.Origins {
 		u, err := url.Parse(strings.Replace(origin, "://*.", "://", 1))
 		if err != nil || u.Scheme == "" || u.Host == "" || u.Host != strings.ToLower(u.Host) || u.Path != "" || strings.Contains(u.Host, "*") {
-			return usagef("--origin %q: want a scheme and a host, as in https://shop.example or https://*.shop.example, and nothing after it", origin)
+			return usagef("--origin %q: want a scheme and a lowercase host without a path, such as https://shop.example or https://*.shop.example", origin)
 		}
 	}
 	return nil
@@ -120,9 +199,9 @@ func printKey(con *console, key *bus.WriteKey, sent string, asJSON bool) error {
 	}
 	con.print("%s", sent)
 	if key.Public {
-		con.say("for pages; the site's backend signs the tokens of its users with the secret %s", key.Secret)
+		con.say("this key is public; the site's backend signs visitor tokens with the secret %s", key.Secret)
 	}
-	con.say("nobody can read it again: keep it now")
+	con.say("save the key now: it cannot be shown again")
 	return nil
 }
 
@@ -130,7 +209,7 @@ func newKeysList(con *console) *cobra.Command {
 	var flags access
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "List the write keys there are",
+		Short: "List write keys and their options",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.withKeys(cmd.Context(), func(keys *bus.WriteKeys) error {
@@ -162,21 +241,34 @@ func keyWords(key *bus.WriteKey) string {
 	if len(key.Origins) > 0 {
 		origins = "  " + strings.Join(key.Origins, " ")
 	}
-	return fmt.Sprintf("%-24s %s  %s  %s%s", oneLine(key.Name), kind, key.Created.Format("2006-01-02"), rate, origins)
+	line := fmt.Sprintf("%-24s %s  %s  %s%s", oneLine(key.Name), kind, key.Created.Format("2006-01-02"), rate, origins)
+	if key.ParseUserAgent {
+		line += "  --parse-user-agent"
+	}
+	if key.DropCrawlers {
+		line += "  --drop-crawlers"
+	}
+	for _, name := range key.ServerOnly {
+		line += "  --server-only " + strconv.Quote(name)
+	}
+	for _, category := range key.Consent {
+		line += "  --require-consent " + strconv.Quote(category)
+	}
+	return line
 }
 
 func newKeysRevoke(con *console) *cobra.Command {
 	var flags access
 	cmd := &cobra.Command{
 		Use:   "revoke NAME",
-		Short: "End a write key",
-		Long:  "End a write key, by its name or by itself. Every gateway refuses it from now on.",
+		Short: "Revoke a write key",
+		Long:  "Revoke a write key, given by its name or its value. Every gateway rejects it from then on.",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return flags.withKeys(cmd.Context(), func(keys *bus.WriteKeys) error {
 				err := keys.Revoke(cmd.Context(), args[0])
 				if errors.Is(err, bus.ErrNoKey) {
-					return &problem{err, "`usher keys list` names those there are"}
+					return &problem{err, keysListed}
 				}
 				if err == nil {
 					con.say("revoked")

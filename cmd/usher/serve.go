@@ -195,6 +195,9 @@ func (s *server) start(ctx context.Context) error {
 	if s.door != nil {
 		s.door.limit(partitions, gatewayPart)
 		s.gateway, err = s.flags.gateways.open(s.door.listener, s.node.Conn(), s.log)
+		if err == nil {
+			err = s.node.RegisterMetrics(s.gateway.metrics)
+		}
 	}
 	return err
 }

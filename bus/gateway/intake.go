@@ -1,0 +1,150 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"strconv"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/sdkevent"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// The reasons for which a write key's options drop an event.
+const (
+	reasonConsent    = "no_consent"
+	reasonCrawler    = "crawler"
+	reasonServerOnly = "server_only"
+)
+
+// accepted is the response to a request whose events are stored. SDKs do not read
+// it; it is for people who try a request by hand.
+type accepted struct {
+	Success  bool        `json:"success"`
+	Rejected []rejection `json:"rejected,omitempty"`
+	Dropped  []rejection `json:"dropped,omitempty"`
+}
+
+// rejection explains why an event, or its identity merge, does not count.
+type rejection struct {
+	Event  int    `json:"event"` // its index in the batch
+	Reason string `json:"reason"`
+	Detail string `json:"detail"`
+}
+
+// rejectionsMax bounds each list of a response.
+const rejectionsMax = 10
+
+// nobody is the key under which events without one are stored, so that a node
+// rejects them like any other invalid event.
+const nobody = subject.Token("nobody")
+
+// intake turns the events of one request into messages for the log.
+type intake struct {
+	key     *Key
+	src     *sdkevent.Source
+	decoder *rules.RuleSet
+	agents  *userAgents
+	decoded rules.Event
+
+	events   []bus.Event
+	response accepted
+	outcomes map[Outcome]int
+}
+
+func (g *Gateway) newIntake(key *Key, src *sdkevent.Source) *intake {
+	decoder := g.judge
+	if g.cfg.Placeholders != nil {
+		decoder = decoder.WithPlaceholders(g.cfg.Placeholders.Placeholders())
+	}
+	return &intake{key: key, src: src, decoder: decoder, agents: &g.agents, response: accepted{Success: true}, outcomes: make(map[Outcome]int)}
+}
+
+// addAll fails only when ctx ends: parsing many new user agents takes time.
+func (in *intake) addAll(ctx context.Context, events []sdkevent.Event) error {
+	in.events = make([]bus.Event, 0, len(events))
+	for i := range events {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		result, why := in.add(&events[i])
+		outcome := Outcome{Result: result}
+		if why != nil {
+			outcome.Reason = why.Reason
+			list := &in.response.Rejected
+			if result == Dropped {
+				list = &in.response.Dropped
+			}
+			if len(*list) < rejectionsMax {
+				*list = append(*list, rejection{Event: i, Reason: why.Reason, Detail: why.Detail})
+			}
+		}
+		in.outcomes[outcome]++
+	}
+	return nil
+}
+
+func (in *intake) add(e *sdkevent.Event) (Result, *membership.Rejection) {
+	e.Normalize(in.src)
+	for _, category := range in.key.Consent {
+		if !e.Consents(category) {
+			return Dropped, &membership.Rejection{Reason: reasonConsent, Detail: "this write key requires consent to the category " + strconv.Quote(category)}
+		}
+	}
+	if in.key.ParseUserAgent || in.key.DropCrawlers {
+		agent := in.agents.parse(in.userAgent(e))
+		if in.key.DropCrawlers && agent.crawler {
+			return Dropped, &membership.Rejection{Reason: reasonCrawler, Detail: "this write key drops events from crawlers"}
+		}
+		if in.key.ParseUserAgent {
+			agent.describe(e)
+		}
+	}
+	message, why := in.decode(e.JSON())
+	ev := &in.decoded
+	if why == nil && ev.Call == audience.Track && rules.Names(in.key.ServerOnly).Has(ev.Name) {
+		return Dropped, &membership.Rejection{Reason: reasonServerOnly, Detail: "the event " + strconv.Quote(ev.Name) + " requires a server write key"}
+	}
+	in.events = append(in.events, message)
+	if why != nil {
+		return Rejected, why
+	}
+	if ev.Call == audience.Identify || ev.Call == audience.Alias {
+		_, why = ev.Others()
+	}
+	return Accepted, why
+}
+
+// userAgent returns the user agent of the visitor's device. The request's header
+// names it only if that device sent the request.
+func (in *intake) userAgent(e *sdkevent.Event) string {
+	if agent := e.Context("userAgent"); agent != "" || !in.key.Public || e.Forwarded() {
+		return agent
+	}
+	return in.src.UserAgent
+}
+
+// decode routes a payload by its key and predicts whether a node will reject it.
+func (in *intake) decode(payload []byte) (bus.Event, *membership.Rejection) {
+	ev, placeholders := &in.decoded, in.decoder.Placeholders()
+	err := in.decoder.DecodeEventText(ev, string(payload))
+	if err == nil && ev.HasPlaceholder(placeholders) {
+		text := rules.IgnorePlaceholders(string(payload), placeholders)
+		payload, err = []byte(text), in.decoder.DecodeEventText(ev, text)
+	}
+	key := ev.Key
+	var why *membership.Rejection
+	if errors.As(err, &why) {
+		key, _ = rules.KeyOf(payload, membership.JSON)
+	} else {
+		why = in.decoder.Admit(&rules.Input{Kind: rules.EventInput, Event: ev})
+	}
+	token, err := subject.Encode(string(key))
+	if err != nil {
+		token = nobody
+	}
+	return bus.Event{Key: token, Payload: payload}, why
+}

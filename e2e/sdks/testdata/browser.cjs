@@ -15,7 +15,10 @@ async function open(html, prepare = () => {}) {
     }
   })
   await new Promise((listening) => site.listen(0, '127.0.0.1', listening))
-  const browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium' })
+  const browser = await chromium.launch({
+    executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium',
+    args: ['--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1'], // no SDK reaches its vendor
+  })
   const page = await browser.newPage()
   page.on('pageerror', (error) => console.error(error))
   prepare(page)

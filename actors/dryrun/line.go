@@ -32,7 +32,7 @@ func ParseLine(line []byte) (Message, error) {
 	case typed || e["kind"] == nil && (e["t"] == nil || e["body"] == nil):
 		return bare, nil
 	case e["kind"] == nil:
-		return bare, unusable(membership.ReasonUnknownType, "no kind beside t and body: want event, traits or tick")
+		return bare, unusable(membership.ReasonUnknownType, "the line has t and body but no kind: expected event, traits or tick")
 	default:
 		return envelope(e["t"], e["kind"], e["body"])
 	}
@@ -62,11 +62,11 @@ func isBare(line string) bool {
 func envelope(t, kind, body json.RawMessage) (Message, error) {
 	m := Message{Kind: rules.TickInput, At: FromTimestamp, Body: body}
 	if t == nil {
-		return m, unusable(membership.ReasonBadTimestamp, "no t beside kind")
+		return m, unusable(membership.ReasonBadTimestamp, "the line has a kind but no t")
 	}
 	at, err := membership.ParseTime(cmp.Or(text(t), string(t)))
 	if err != nil {
-		return m, unusable(membership.ReasonBadTimestamp, "t is not an instant of the years 1970 to 9999, such as 2026-01-31T09:30:00Z: %s", t)
+		return m, unusable(membership.ReasonBadTimestamp, "t must be a time in the years 1970 to 9999, such as 2026-01-31T09:30:00Z: %s", t)
 	}
 	m.At = at
 	switch strings.ToLower(text(kind)) {
@@ -77,11 +77,11 @@ func envelope(t, kind, body json.RawMessage) (Message, error) {
 	case "tick":
 		return m, nil
 	default:
-		return m, unusable(membership.ReasonUnknownType, "kind %s is none of event, traits and tick", kind)
+		return m, unusable(membership.ReasonUnknownType, "unknown kind %s: expected event, traits or tick", kind)
 	}
 	if body == nil {
 		m.Kind = rules.TickInput
-		return m, unusable(membership.ReasonNotJSON, "no body beside kind %s", kind)
+		return m, unusable(membership.ReasonNotJSON, "a line of kind %s needs a body", kind)
 	}
 	return m, nil
 }

@@ -54,7 +54,7 @@ func doctorTellsOfStrays(t *testing.T, i *installation) {
 	if err != nil || !strings.Contains(string(answer.Data), `events.ann@example%2Ecom`) {
 		t.Fatalf("the producer is told %+v, %v", answer, err)
 	}
-	i.err.await(t, "rejected: published on a subject")
+	i.err.await(t, "rejected a message with an invalid subject")
 	out, _ := mustRun(t, "doctor", "--nats", i.url)
 	if !regexp.MustCompile(`(?m)^warning +rejected +.*: 1 bad_subject; the latest at .*"events.ann@example%2Ecom"`).MatchString(out) {
 		t.Errorf("a message on a wrong subject is not told of:\n%s", out)

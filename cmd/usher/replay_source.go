@@ -32,7 +32,7 @@ type recordedLine struct {
 }
 
 // recordingWanted is the remedy for what is no recording.
-const recordingWanted = "a recording is a file of JSON lines, gzip too, or - for standard input"
+const recordingWanted = "pass a JSON Lines file, optionally gzipped, or - for standard input"
 
 // badLine is a line that is no usable event or trait update.
 type badLine struct {
@@ -85,7 +85,7 @@ func openSource(con *console, name string) (*source, error) {
 		unzipped, err := gzip.NewReader(buffered)
 		if err != nil {
 			s.close()
-			return nil, fmt.Errorf("%s: not a gzip file, though it begins like one: %w", s.name, err)
+			return nil, fmt.Errorf("%s: invalid gzip file: %w", s.name, err)
 		}
 		buffered = bufio.NewReaderSize(unzipped, sourceBuffer)
 	}
@@ -185,7 +185,7 @@ func (s *source) parse(m dryrun.Message) (recordedLine, error) {
 		}
 	}
 	if len(e.payload) > usher.MessageMax {
-		return recordedLine{}, s.bad("%d bytes; an event may have %d", len(e.payload), usher.MessageMax)
+		return recordedLine{}, s.bad("%d bytes; the limit for an event is %d", len(e.payload), usher.MessageMax)
 	}
 	return e, nil
 }

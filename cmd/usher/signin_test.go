@@ -26,7 +26,7 @@ func TestSignedIn(t *testing.T) {
 		want string
 		args []string
 	}{
-		{"signed in as new, who has what it did before", []string{"inspect", "anon"}},
+		{"merged into new, which now has", []string{"inspect", "anon"}},
 		{`"signedInAs":"new"`, []string{"inspect", "anon", "--json"}},
 		{"includes the merged history of old", []string{"inspect", "new"}},
 		{"query new instead", []string{"explain", "cart", "anon"}},
@@ -36,7 +36,7 @@ func TestSignedIn(t *testing.T) {
 		{"(as old)", []string{"timeline", "new"}},
 		{"merged into new", []string{"timeline", "anon"}},
 		{"what anon did before it signed in as new is that person's", []string{"forget", "anon"}},
-		{"the events that came under old before signing in stay", []string{"forget", "new"}},
+		{"the merged ids old keep their events", []string{"forget", "new"}},
 	} {
 		out, said := mustRun(t, append(c.args, "--nats", i.url)...)
 		if !strings.Contains(out+said, c.want) {

@@ -127,7 +127,7 @@ func TestSimulateBadLines(t *testing.T) {
 	if got.code != exitFailed || got.out != "" || !strings.Contains(got.err, "standard input:1: not_json") {
 		t.Errorf("--strict: got code %d, out\n%s\nerr\n%s", got.code, got.out, got.err)
 	}
-	if got = runWith(t, "[]", "simulate", "--audiences", audiences, "--log", "-"); got.code != exitFailed || !strings.Contains(got.err, "JSON lines") {
+	if got = runWith(t, "[]", "simulate", "--audiences", audiences, "--log", "-"); got.code != exitFailed || !strings.Contains(got.err, "JSON Lines") {
 		t.Errorf("no line can be used: got code %d, err\n%s", got.code, got.err)
 	}
 }

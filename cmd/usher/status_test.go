@@ -48,7 +48,7 @@ func TestPrintCluster(t *testing.T) {
 	if !silent.MatchString(text) {
 		t.Errorf("no %s in\n%s", silent, text)
 	}
-	for _, want := range []string{"3 nodes: not ready, 4 partitions", "20 messages read", "7 duplicates dropped", "the last 5m0s: half within 0.9 ms, 99 of 100 within 12 ms", "after its instant: half within 2 ms, 99 of 100 within 16 ms", "partition 1 to b", "(join)", "ALARM log_gap: 2", "rejected: 3 bad_subject, 1 no_key", "leaving"} {
+	for _, want := range []string{"3 nodes: not ready, 4 partitions", "20 messages read", "7 duplicates dropped", "the last 5m0s: p50 0.9 ms, p99 12 ms", "deadline-to-transition latency: p50 2 ms, p99 16 ms", "partition 1 to b", "(join)", "ALARM log_gap: 2", "rejected: 3 bad_subject, 1 no_key", "leaving"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)
 		}
@@ -62,7 +62,7 @@ func TestPrintStuck(t *testing.T) {
 		s.Partitions[p].Partition = p
 	}
 	s.Partitions[0].Stuck, s.Partitions[2].Stuck = []int{1}, []int{1}
-	const want = "the log of partition 1 takes no messages: people who sign in wait for it in partition 0, 2 ("
+	const want = "the log of partition 1 rejects writes: identity merges from partition 0, 2 are waiting"
 	if text := printed(s); !strings.Contains(text, want) {
 		t.Errorf("no %q in\n%s", want, text)
 	}
@@ -71,11 +71,11 @@ func TestPrintStuck(t *testing.T) {
 // TestPrintUpgrade: before it is known who there is, nobody is said to be left.
 func TestPrintUpgrade(t *testing.T) {
 	t.Parallel()
-	for want, u := range map[string]actors.UpgradeStatus{"finds out who there is": {}, "2 of 9 users left": {Keys: 9, Left: 2}} {
+	for want, u := range map[string]actors.UpgradeStatus{"listing them": {}, "2 of 9 users left": {Keys: 9, Left: 2}} {
 		p := ownedBy("a")
 		p.Upgrade = &u
 		s := &node.ClusterStatus{Members: []node.MemberStatus{wellMember("a")}, Partitions: []node.OwnedPartition{p}}
-		if text := printed(s); !strings.Contains(text, "decides everybody anew after the upgrade: "+want) {
+		if text := printed(s); !strings.Contains(text, "re-evaluating users after the upgrade: "+want) {
 			t.Errorf("no %q in\n%s", want, text)
 		}
 	}
@@ -86,7 +86,7 @@ func TestPrintReplay(t *testing.T) {
 	p := ownedBy("a")
 	p.Replay = &actors.ReplayStatus{Revision: 4, Seq: 300, Below: 900, Keys: 0.25}
 	s := &node.ClusterStatus{Members: []node.MemberStatus{wellMember("a")}, Partitions: []node.OwnedPartition{p}}
-	const want = "replays its log for revision 4: message 300 of 900, done for 25 % of the users"
+	const want = "backfilling revision 4: message 300 of 900, done for 25 % of the users"
 	if text := printed(s); !strings.Contains(text, want) {
 		t.Errorf("no %q in\n%s", want, text)
 	}

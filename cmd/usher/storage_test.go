@@ -38,7 +38,7 @@ func TestServeEndsWithItsStorage(t *testing.T) {
 			if code != exitFailed {
 				t.Errorf("exit code %d, want %d", code, exitFailed)
 			}
-			i.err.await(t, `has stopped storing.*\n.*is the disk full`)
+			i.err.await(t, `has stopped storing.*\n.*check for a full disk`)
 			for _, misleading := range []string{"still draining", "drain timed out", "--drain-timeout"} {
 				if strings.Contains(i.err.String(), misleading) {
 					t.Errorf("it says %q, though nothing could be saved:\n%s", misleading, i.err)
@@ -103,8 +103,8 @@ func TestLostRecord(t *testing.T) {
 	}
 	serve := "serve --listen 127.0.0.1:0 --http= --data " + data
 	wantNamed(t, []nonsense{
-		{serve, exitFailed, "--recreate --idle 30m --forget-keys 8760h"},
-		{serve + " --recreate", exitFailed, "--recreate --idle 30m --forget-keys 8760h"},
+		{serve, exitFailed, "--recreate --session-timeout 30m --forget-keys 8760h"},
+		{serve + " --recreate", exitFailed, "--recreate --session-timeout 30m --forget-keys 8760h"},
 	})
 	again := begin(t, "", nil, append(strings.Fields(serve), "--recreate", "--idle", "10m", "--forget-keys", "8760h")...)
 	url := again.err.await(t, `(?s)NATS +(\S+)\n.* 2 partitions\n.*end after 10m0s`)[1]

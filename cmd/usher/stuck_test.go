@@ -39,8 +39,8 @@ func TestFullLogIsNamed(t *testing.T) {
 		mustRun(t, "publish", user, fmt.Sprintf(`{"type": "identify", "userId": %q, "anonymousId": %q}`, user, id), "--nats", i.url)
 	}
 	watched.await(t, "entered cart +"+in("bob", 1)+" +merge ")
-	i.err.await(t, "the log of partition 0 takes no transfers")
-	for said := ""; !strings.Contains(said, "the log of partition 0 takes no messages") || !strings.Contains(said, "ALARM transfers_stuck"); {
+	i.err.await(t, "the log of partition 0 rejects transfers")
+	for said := ""; !strings.Contains(said, "the log of partition 0 rejects writes: identity merges") || !strings.Contains(said, "ALARM transfers_stuck"); {
 		said, _ = mustRun(t, "status", "--nats", i.url)
 	}
 	full(-1)

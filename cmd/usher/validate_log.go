@@ -136,7 +136,7 @@ func (t *trial) findings(d *documents, budget float64) audience.Diagnostics {
 				Place: definition.Place,
 				Message: fmt.Sprintf("audience %q would have %.3g transitions per event (%d over %s): the budget is %g",
 					definition.Audience, rate, n, count(t.events, "event"), budget),
-				Remedy: "linger:, cooldown: or a wider window make it calmer; --budget allows more",
+				Remedy: "reduce flapping with linger:, cooldown: or a wider window, or raise --budget",
 			})
 		}
 	}
@@ -155,7 +155,7 @@ func (d *documents) tryOut(ctx context.Context, con *console, flags *validateFla
 	if err != nil {
 		return nil, err
 	}
-	con.say("tried on %s, %s that cannot be used; %s", count(t.events, "event"), count(t.bad, "line"), count(t.transitionsOf(d), "transition"))
+	con.say("checked against %s, %s rejected; %s", count(t.events, "event"), count(t.bad, "line"), count(t.transitionsOf(d), "transition"))
 	if t.events == 0 {
 		return nil, nil // of nothing there is nothing to say
 	}

@@ -134,7 +134,7 @@ func TestQuestionsFromAnywhere(t *testing.T) {
 	}
 	s.run("explain", "lit", l.users[0].key)
 	s.run("forget", l.users[1].key)
-	if out := s.run("inspect", l.users[1].key); !strings.Contains(out, "nothing is known") {
+	if out := s.run("inspect", l.users[1].key); !strings.Contains(out, "unknown user") {
 		t.Errorf("inspect after forget: %s", out)
 	}
 
@@ -150,7 +150,7 @@ func TestQuestionsFromAnywhere(t *testing.T) {
 	if got := s.members()["b"]; got == ids["b"] {
 		t.Errorf("the node that was frozen came back with its old identity %s", got)
 	}
-	b.Await(t, b.Err, "member again")
+	b.Await(t, b.Err, "rejoined the cluster")
 	if out := s.run("status"); !strings.Contains(out, "2 nodes: ready") {
 		t.Errorf("status:\n%s", out)
 	}
@@ -244,7 +244,7 @@ func TestEditBesideFrozen(t *testing.T) {
 	b.Signal(t, syscall.SIGSTOP)
 	ends(apply(1, "--dry-run"), everybody)
 	b.Signal(t, syscall.SIGCONT)
-	b.Await(t, b.Err, "member again")
+	b.Await(t, b.Err, "rejoined the cluster")
 	b.Signal(t, syscall.SIGSTOP)
 	ends(apply(1), everybody)
 

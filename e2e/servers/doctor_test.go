@@ -98,7 +98,7 @@ func installOn(t *testing.T, cfg bus.Config, want bus.Installation) jetstream.Je
 func TestDoctorOnCluster(t *testing.T) {
 	t.Parallel()
 	c := servers.Start(t, servers.Config{Servers: 3, Partitions: 2, TLS: true})
-	examine(t, c, "operator").expect(t, bus.Failure, "installation", "", "there is none")
+	examine(t, c, "operator").expect(t, bus.Failure, "installation", "", "no installation exists")
 
 	js := install(t, c, bus.Installation{Partitions: 2}) // 3 replicas, on a cluster
 	c.AwaitReady(t)
@@ -113,10 +113,10 @@ func TestDoctorOnCluster(t *testing.T) {
 	}
 	well.expect(t, bus.Fine, "installation", "", "2 partitions, 3 replicas")
 	well.expect(t, bus.Fine, "mapping", "", "mapped to 2 partitions")
-	well.expect(t, bus.Fine, "permissions", "transitions.>", "may not")
-	well.expect(t, bus.Fine, "permissions", "accounts", "kept apart")
+	well.expect(t, bus.Fine, "permissions", "transitions.>", "cannot")
+	well.expect(t, bus.Fine, "permissions", "accounts", "isolated")
 	well.expect(t, bus.Fine, "streams", "", "13 of 13 streams")
-	well.expect(t, bus.Fine, "replicas", "leaders", "streams led")
+	well.expect(t, bus.Fine, "replicas", "leaders", "stream leaders")
 	well.expect(t, bus.Warning, "members", "", "no node is running")
 
 	mustPersist(t, "spoil the transitions' stream", func(ctx context.Context) error {
@@ -138,7 +138,7 @@ func TestDoctorOnCluster(t *testing.T) {
 	broken := examine(t, c, "operator")
 	broken.expect(t, bus.Failure, "streams", subject.StreamTransitions, "RePublish")
 	broken.expect(t, bus.Failure, "replicas", subject.StreamTransitions, "1 replicas, but the installation has 3")
-	broken.expect(t, bus.Failure, "streams", subject.LogStream(1), "does not exist")
+	broken.expect(t, bus.Failure, "streams", subject.LogStream(1), "is missing")
 	if broken.has(bus.Warning, "mapping", "", "") || broken.has(bus.Failure, "mapping", "", "") {
 		t.Errorf("what is mapped to a log that is gone is called wrong:\n%s", broken)
 	}
@@ -151,7 +151,7 @@ func TestDoctorOnCluster(t *testing.T) {
 	c.AwaitReady(t) // the other two
 	killed := examine(t, c, "operator")
 	killed.expect(t, bus.Failure, "reachability", c.Server(1).Address(), "")
-	killed.expect(t, bus.Failure, "replicas", "", "its replica on n2 is on a server that does not answer")
+	killed.expect(t, bus.Failure, "replicas", "", "its replica on n2 is on a server that does not respond")
 }
 
 // awaitWell waits until nothing is wrong and every replica has caught up.
@@ -175,7 +175,7 @@ func TestDoctorOneReplica(t *testing.T) {
 	t.Parallel()
 	c := servers.Start(t, servers.Config{Servers: 3, Partitions: 2})
 	install(t, c, bus.Installation{Partitions: 2, Replicas: 1})
-	examine(t, c, "operator").expect(t, bus.Failure, "replicas", "installation", "one server only")
+	examine(t, c, "operator").expect(t, bus.Failure, "replicas", "installation", "only one replica")
 	install(t, c, bus.Installation{Replicas: 3})
 	c.AwaitReady(t)
 	awaitWell(t, c)
@@ -217,7 +217,7 @@ func TestDoctorOnConfiguration(t *testing.T) {
 		},
 		{
 			"traits are not mapped", servers.Config{Edit: replace(`"traits.*": "usher.log`, `"traits.*.x": "usher.log`)},
-			"operator", bus.Failure, "mapping", "traits.", "leads to no stream", bus.MappingLines(16),
+			"operator", bus.Failure, "mapping", "traits.", "maps to no stream", bus.MappingLines(16),
 		},
 		{
 			"may not publish events", servers.Config{Edit: permit(`"events.>"`, ``)},
@@ -225,7 +225,7 @@ func TestDoctorOnConfiguration(t *testing.T) {
 		},
 		{
 			"may subscribe to transitions", servers.Config{Edit: replace(`subscribe: ["audiences.>", `, `subscribe: ["audiences.>", "transitions.>", `)},
-			"operator", bus.Warning, "permissions", "transitions.>", "may subscribe", "users.conf",
+			"operator", bus.Warning, "permissions", "transitions.>", "can subscribe", "users.conf",
 		},
 		{
 			"may not look at streams", servers.Config{Edit: permit(`"$JS.API.STREAM.INFO.*"`, `"$JS.API.STREAM.INFO.KV_usher_installation"`)},
@@ -240,7 +240,7 @@ func TestDoctorOnConfiguration(t *testing.T) {
 		},
 		{
 			"nearly full", servers.Config{Edit: replace("max_file_store: 100GB", "max_file_store: 1116MB")},
-			"operator", bus.Failure, "storage", "usher-nats", "1.1 GB of 1.1 GB", "--keep",
+			"operator", bus.Failure, "storage", "usher-nats", "1.1 GB of 1.1 GB", "--retention",
 		},
 		{
 			"no system account", servers.Config{Edit: replace(`to: "usher.servers"`, `to: "usher.other"`)},
@@ -272,7 +272,7 @@ func TestDoctorOnSharing(t *testing.T) {
 		return strings.Replace(text, "users: [", "users: [\n{ user: script, password: script }", 1)
 	}})
 	install(t, c, bus.Installation{Partitions: 16})
-	examine(t, c, "operator").expect(t, bus.Fine, "permissions", "accounts", "kept apart")
+	examine(t, c, "operator").expect(t, bus.Fine, "permissions", "accounts", "isolated")
 	for _, user := range []string{"usher", "script"} {
 		examine(t, c, user).expect(t, bus.Warning, "permissions", "consumers", "write to every stream")
 	}
@@ -329,5 +329,5 @@ func TestDoctorOnNodes(t *testing.T) {
 	}
 	two := examine(t, c, "operator")
 	two.expect(t, bus.Failure, "members", "evaluation", fmt.Sprintf("nodes run different evaluation versions: %d (b) and %d (a)", rules.EvaluationVersion, rules.EvaluationVersion+1))
-	two.expect(t, bus.Warning, "members", "", "b does not answer; 3 of 4 partitions are not served: 2 silent b, 1 unowned")
+	two.expect(t, bus.Warning, "members", "", "b does not respond; 3 of 4 partitions are not served: 2 silent b, 1 unowned")
 }

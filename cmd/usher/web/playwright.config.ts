@@ -1,5 +1,8 @@
 import { defineConfig } from '@playwright/test'
 
+// The browser reaches loopback only.
+const args = ['--no-sandbox', '--disable-background-networking', '--no-proxy-server', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1']
+
 // The browser is the system's own. Every wait is for something that happens;
 // the limits are only reached when it does not.
 export default defineConfig({
@@ -10,7 +13,7 @@ export default defineConfig({
   workers: 1,
   reporter: 'list',
   use: {
-    launchOptions: { executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium', args: ['--no-sandbox'] },
+    launchOptions: { executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium', args },
     viewport: { width: 1440, height: 900 },
   },
 })

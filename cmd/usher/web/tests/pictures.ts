@@ -24,7 +24,7 @@ async function draw(page: Page, name: string) {
 test('the console', async ({ page }) => {
   const demo = new Program('demo', '--plain', '--for', '10m')
   const nats = await demo.line(/ NATS at (\S+),/)
-  const address = await demo.line(/^the console, with everybody in it: (.*)$/)
+  const address = await demo.line(/\bconsole\b.*: (http\S+)$/i)
   await page.setViewportSize({ width: 1440, height: 810 })
   await page.goto(address)
   await expect(page.getByText(/^Last 1 min/)).toBeVisible({ timeout: 120_000 })
@@ -64,7 +64,7 @@ test('the console', async ({ page }) => {
 
 test('the shop', async ({ page }) => {
   const demo = new Program('demo', '--plain')
-  await page.goto(await demo.line(/^the shop, with you in it: (.*)$/))
+  await page.goto(await demo.line(/\bshop\b.*: (http\S+)$/i))
   await expect(page.getByText('You arrived at Home')).toBeVisible()
   const shop = (name: string | RegExp) => page.getByRole('button', { name, exact: typeof name === 'string' }).click()
   await shop(/Fjord 14/)

@@ -7,7 +7,7 @@ let address: string
 
 test.beforeAll(async () => {
   demo = new Program('demo', '--plain')
-  address = await demo.line(/^the shop, with you in it: (.*)$/)
+  address = await demo.line(/\bshop\b.*: (http\S+)$/i)
 })
 
 test.afterAll(() => demo.stop())

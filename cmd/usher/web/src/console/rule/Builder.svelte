@@ -125,7 +125,8 @@
 
   // Somebody who applies while it is still counted is asked when it is known.
   $effect(() => {
-    if (asks === 'apply' && draft.counted && emptied.length === 0) untrack(() => void apply())
+    if (asks === 'apply' && !ready) asks = undefined // the last edit turned out to be invalid
+    else if (asks === 'apply' && draft.counted && emptied.length === 0) untrack(() => void apply())
   })
 
   function begun() {
@@ -188,7 +189,7 @@
   <div class="title">
     {#if !absent}
       <h1 class="unseen">{draft.name || key || 'New audience'}</h1>
-      <input class="name" aria-label="Name" value={draft.text ? draft.name : (row?.name ?? '')} placeholder={key || 'Name'} oninput={(e) => call(e.currentTarget.value)} autocomplete="off" />
+      <input class="name" aria-label="Name" value={draft.text ? draft.name : (row?.name ?? '')} placeholder={key || 'Name'} readonly={draft.doc.errors.length > 0} oninput={(e) => call(e.currentTarget.value)} autocomplete="off" />
     {:else}
       <h1>{draft.name || key}</h1>
     {/if}
@@ -198,7 +199,7 @@
   </div>
   {#if draft.text}
     <div class="statuses" role="group" aria-label="Status">
-      {#each statuses as s (s)}<button aria-pressed={status === s} onclick={() => become(s)}>{s[0]!.toUpperCase() + s.slice(1)}</button>{/each}
+      {#each statuses as s (s)}<button aria-pressed={status === s} disabled={draft.doc.errors.length > 0} onclick={() => become(s)}>{s[0]!.toUpperCase() + s.slice(1)}</button>{/each}
     </div>
     {#if key && who.editor}<button class="button" onclick={() => (asks = 'delete')}>Delete</button>{/if}
     {#if recipes.length}

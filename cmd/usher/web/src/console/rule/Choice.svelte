@@ -3,13 +3,14 @@
   import { live } from '../live.svelte'
   import { count } from '../words'
   import { byName, catalog, type Properties, values } from './catalog.svelte'
+  import { acceptsFilter, addFilter } from './comparison'
   import type { Draft } from './draft.svelte'
   import Names from './Names.svelte'
   import Often from './Often.svelte'
-  import type { Slot } from './sentence'
+  import { filterKey, type Slot } from './sentence'
   import Sides from './Sides.svelte'
   import Span from './Span.svelte'
-  import { type Path, plain, rename as renamed, set } from './text'
+  import { isMapping, type Path, plain, rename as renamed, set } from './text'
   import Value from './Value.svelte'
 
   /** What can stand in the place of a word. Each choice is in the YAML at once. */
@@ -19,7 +20,8 @@
   let shift = $state(0)
 
   const value = $derived(plain(draft.doc, [...slot.path, slot.key]))
-  const condition = $derived((plain(draft.doc, slot.path) ?? {}) as Record<string, unknown>)
+  const written = $derived(plain(draft.doc, slot.path))
+  const condition = $derived(isMapping(written) ? written : {})
   const event = $derived(seenOf(condition))
   const titles: Record<string, string> = {
     names: 'Which', count: 'How often', window: 'Within what time', value: 'What it must be', property: 'Which property',
@@ -77,9 +79,9 @@
   {#if children}
     {@render children()}
   {:else if slot.kind === 'names'}
-    <Names {slot} {value} choose={(to) => choose([...slot.path, slot.key], to)} where={'event' in condition || 'page' in condition || 'screen' in condition ? (name) => {
-          put([...slot.path, 'where', name], { exists: true })
-          done(name)
+    <Names {slot} {value} choose={(to) => choose([...slot.path, slot.key], to)} where={['event', 'page', 'screen'].includes(slot.key) && acceptsFilter(condition) ? (name) => {
+          draft.edit((t) => addFilter(t, slot.path, name))
+          done(filterKey(name))
         } : undefined} />
   {:else if slot.kind === 'count'}
     <Sides {draft} path={slot.path} value={(c) => (c as Record<string, unknown> | undefined)?.count} times />
@@ -92,7 +94,7 @@
   {:else if slot.kind === 'duration'}
     <Span label="for" {value} put={(to) => put([...slot.path, slot.key], to)} {done} />
   {:else if slot.kind === 'value'}
-    <Value {draft} {slot} {properties} {done} />
+    <Value {draft} {slot} {condition} {properties} {done} />
   {:else if slot.kind === 'property'}
     <form
       onsubmit={(e) => {

@@ -6,6 +6,7 @@
   const op = $derived(Object.keys(given)[0] ?? 'gte')
   const n = $derived(Number(Object.values(given)[0] ?? 1))
   const most = 10_000
+  const editable = $derived(Object.keys(given).length <= 1 && !Array.isArray(given[op])) // the form holds one number
 
   const say = (op: string, n: number) => put(op === 'gte' ? { gte: Math.max(1, n) } : { [op]: n })
   const step = (by: number) => say(op, Math.min(most, Math.max(op === 'gte' ? 1 : 0, n + by)))
@@ -17,16 +18,22 @@
     done()
   }}
 >
-  <select aria-label="Or more, or less" value={op} onchange={(e) => say(e.currentTarget.value, n)}>
-    <option value="gte">at least</option>
-    <option value="eq">exactly</option>
-    <option value="lte">at most</option>
-    {#if !['gte', 'eq', 'lte'].includes(op)}<option value={op}>{op}</option>{/if}
-  </select>
-  <button type="button" class="button" aria-label="One less" onclick={() => step(-1)}>−</button>
-  <input type="number" min="0" max={most} aria-label="How many times" value={n} oninput={(e) => e.currentTarget.value && say(op, Math.min(most, Math.max(0, Math.round(Number(e.currentTarget.value)))))} />
-  <button type="button" class="button" aria-label="One more" onclick={() => step(1)}>+</button>
-  <span>times</span>
+  {#if editable}
+    <select aria-label="Or more, or less" value={op} onchange={(e) => say(e.currentTarget.value, n)}>
+      <option value="gte">at least</option>
+      <option value="eq">exactly</option>
+      <option value="lte">at most</option>
+      <option value="gt">more than</option>
+      <option value="lt">fewer than</option>
+      <option value="neq">not exactly</option>
+    </select>
+    <button type="button" class="button" aria-label="One less" onclick={() => step(-1)}>−</button>
+    <input type="number" min="0" max={most} aria-label="How many times" value={n} oninput={(e) => e.currentTarget.value && say(op, Math.min(most, Math.max(0, Math.round(Number(e.currentTarget.value)))))} />
+    <button type="button" class="button" aria-label="One more" onclick={() => step(1)}>+</button>
+    <span>times</span>
+  {:else}
+    <span>Edit this count in the YAML.</span>
+  {/if}
   <button class="button">Done</button>
 </form>
 

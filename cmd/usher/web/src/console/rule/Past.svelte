@@ -24,7 +24,7 @@
   const there = $derived(draft.stored.version > 0)
   const until = $derived(draft.counted ? draft.forecast!.at : 0)
 
-  $effect(() => (until ? draft.lookBack(draft.tried, until, span[1]) : undefined))
+  $effect(() => (until ? draft.lookBack(draft.text, until, span[1]) : undefined))
 </script>
 
 <section class="card" aria-label="If this had been so">

@@ -149,7 +149,7 @@
           {:else}
             {@render words(line)}
             {#if opened?.line === id(line.path) && opened.slot === 'where'}
-              <Choice {draft} slot={{ kind: 'value', text: '', path: [...line.path, 'where'], key: 'where' }} done={close} />
+              <Choice {draft} slot={{ kind: 'value', text: '', path: line.path, key: 'where' }} done={close} />
             {/if}
           {/if}
           {@render more(line)}

@@ -1,39 +1,32 @@
 <script lang="ts">
   import { type Properties, values } from './catalog.svelte'
+  import { addFilter, formatOperand, isEditable, isNumeric, operatorsFor, operatorsOf, parseOperand, setOperator, subjectOf, takesDuration, takesList } from './comparison'
   import type { Draft } from './draft.svelte'
-  import { operators, type Slot } from './sentence'
+  import { filterKey, operators, type Slot } from './sentence'
   import Sides from './Sides.svelte'
-  import { type Path, plain, remove, set } from './text'
+  import { type Mapping, plain, remove } from './text'
 
   /** What a property, a trait or a sum must be: an operator and what it is compared with. */
-  let { draft, slot, properties, done }: { draft: Draft; slot: Slot; properties: Properties; done: (next?: string) => void } = $props()
+  let { draft, slot, condition, properties, done }: { draft: Draft; slot: Slot; condition: Mapping; properties: Properties; done: (next?: string) => void } = $props()
 
-  const lists = ['in', 'not_in', 'includes_any', 'includes_all', 'between']
-  const numbers = ['gte', 'gt', 'lte', 'lt', 'between']
-
-  const normal = (v: unknown): Record<string, unknown> => (Array.isArray(v) ? { in: v } : v && typeof v === 'object' ? (v as Record<string, unknown>) : v === undefined || v === null ? {} : { eq: v })
+  const notExists = 'not_exists' // the menu entry for exists: false
 
   // In where: the operators stand below the property; elsewhere in the condition itself.
   const fresh = $derived(slot.key === 'where')
-  const inWhere = $derived(slot.path.includes('where'))
-  const here = $derived(plain(draft.doc, slot.path))
-  /** What must hold of the value, of what stands at the path. */
-  const limit = (c: unknown) => (inWhere ? normal(c) : Object.fromEntries(Object.entries((c ?? {}) as object).filter(([k]) => k in operators)))
-  const given = $derived(fresh ? {} : limit(here))
+  const inWhere = $derived(slot.property !== undefined)
+  const path = $derived(inWhere ? [...slot.path, 'where', slot.property!] : slot.path)
+  const given = $derived(operatorsOf(plain(draft.doc, path)))
   const op = $derived(Object.keys(given)[0] ?? 'eq')
-  const operand = $derived((given as Record<string, unknown>)[op])
-  const property = $derived(fresh ? '' : inWhere ? slot.key : String(Object.values((here ?? {}) as object)[0] ?? ''))
+  const operand = $derived(given[op])
+  const offered = $derived(Object.keys(operators).filter((o) => o === op || (!(o in given) && operatorsFor(inWhere ? {} : condition).includes(o))))
+  const property = $derived(slot.property ?? String(condition[subjectOf(condition) ?? ''] ?? ''))
   const seen = $derived(properties.get(property))
+  // A sum or a distinct count is a number, whatever the type of its property.
+  const kind = $derived(inWhere || operatorsFor(condition).includes('contains') ? seen?.kind : 'number')
   let name = $state('')
-
-  const one = (text: string, op: string): unknown => {
-    const t = text.trim()
-    const wasText = seen?.kind === 'text'
-    if (t !== '' && !Number.isNaN(Number(t)) && (numbers.includes(op) || !wasText)) return Number(t)
-    return t === 'true' ? true : t === 'false' ? false : t
-  }
-
-  const parse = (text: string, op: string): unknown => (lists.includes(op) ? text.split(',').map((t) => one(t, op)).filter((t) => t !== '') : one(text, op))
+  let typed = $state('')
+  /** The text as typed, such as "1.50" or "a,", for as long as it means the operand. */
+  const text = $derived(formatOperand(parseOperand(typed, op, kind)) === formatOperand(operand) ? typed : formatOperand(operand))
 
   const middle = (i: number) => seen!.least! + ((i + 0.5) * (seen!.most! - seen!.least!)) / seen!.spread!.length
   /** How the property's numbers lay lately, of 100. */
@@ -42,38 +35,26 @@
     return seen.spread ? seen.spread.map((share, i) => [middle(i), 100 * share]) : seen.values.map((v) => [Number(v.value), 100 * v.share])
   })
 
-  const write = (v: unknown): string => (Array.isArray(v) ? v.join(', ') : v === undefined || v === null ? '' : String(v))
-
-  function put(to: string, value: unknown) {
-    const path: Path = slot.path
-    if (inWhere) {
-      draft.edit((t) => set(t, path, to === 'eq' ? value : { [to]: value }))
-      return
-    }
-    draft.edit((t) => {
-      const next = set(t, [...path, to], value)
-      return to !== op && op in given ? remove(next, [...path, op]) : next
-    })
-  }
+  const put = (to: string, value: unknown) => draft.edit((t) => setOperator(t, path, op, to, value))
 
   function change(to: string) {
-    const text = write(operand)
-    put(to, to === 'exists' ? true : ['within_last', 'more_than_ago'].includes(to) ? '7d' : parse(text === 'true' ? '' : text, to))
+    if (to === 'exists' || to === notExists) put('exists', to === 'exists')
+    else if (takesDuration(to)) put(to, takesDuration(op) ? operand : '7d')
+    else put(to, parseOperand(op === 'exists' || takesDuration(op) ? '' : text, to, kind))
   }
 
   function takeAway() {
-    const where = slot.path.slice(0, -1)
+    const where = path.slice(0, -1)
     const alone = Object.keys((plain(draft.doc, where) ?? {}) as object).length === 1
-    draft.edit((t) => remove(t, alone ? where : slot.path))
+    draft.edit((t) => remove(t, alone ? where : path))
     done()
   }
 
   function begin(e: SubmitEvent) {
     e.preventDefault()
     if (!name.trim()) return
-    const path = [...slot.path, name.trim()]
-    draft.edit((t) => set(t, path, { exists: true }))
-    done(name.trim())
+    draft.edit((t) => addFilter(t, slot.path, name.trim()))
+    done(filterKey(name.trim()))
   }
 </script>
 
@@ -85,7 +66,7 @@
     <button class="button">Add</button>
   </form>
 {:else}
-  {#if numbers.includes(op) && (!inWhere || lay.length > 1)}<Sides {draft} path={slot.path} value={limit} seen={inWhere ? lay : undefined} />{/if}
+  {#if isNumeric(op) && (!inWhere || lay.length > 1)}<Sides {draft} {path} value={operatorsOf} seen={inWhere ? lay : undefined} />{/if}
   <form
     onsubmit={(e) => {
       e.preventDefault()
@@ -93,12 +74,19 @@
     }}
   >
     <b>{property}</b>
-    <select aria-label="Comparison" value={op} onchange={(e) => change(e.currentTarget.value)}>
-      {#each Object.entries(operators) as [word, text] (word)}<option value={word}>{text}</option>{/each}
-    </select>
-    {#if op !== 'exists'}
-      <input aria-label="Value" list="seen" value={write(operand)} placeholder={lists.includes(op) ? 'a, b' : 'value'} oninput={(e) => put(op, parse(e.currentTarget.value, op))} autocomplete="off" spellcheck="false" />
-      <datalist id="seen">{#each seen?.values ?? [] as { value }, i (i)}<option value={String(value)}></option>{/each}</datalist>
+    {#if isEditable(op, operand)}
+      <select aria-label="Comparison" value={op === 'exists' && operand === false ? notExists : op} onchange={(e) => change(e.currentTarget.value)}>
+        {#each offered as word (word)}
+          <option value={word}>{operators[word]}</option>
+          {#if word === 'exists'}<option value={notExists}>is not set</option>{/if}
+        {/each}
+      </select>
+      {#if op !== 'exists'}
+        <input aria-label="Value" list="seen" value={text} placeholder={takesList(op) ? 'a, b' : 'value'} oninput={(e) => put(op, parseOperand((typed = e.currentTarget.value), op, kind))} autocomplete="off" spellcheck="false" />
+        <datalist id="seen">{#each seen?.values ?? [] as { value }, i (i)}<option value={String(value)}></option>{/each}</datalist>
+      {/if}
+    {:else}
+      <span>Edit this comparison in the YAML.</span>
     {/if}
     {#if inWhere}<button type="button" class="button" onclick={takeAway}>Remove</button>{/if}
     <button class="button">Done</button>

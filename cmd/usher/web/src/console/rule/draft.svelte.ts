@@ -62,15 +62,16 @@ export class Draft {
   text = $state('')
   stored = $state.raw<Stored>({ yaml: '', version: 0 })
   checked = $state.raw<Checked>()
-  forecast = $state.raw<Forecast>()
+  #preview = $state.raw<{ text: string; version: number; forecast: Forecast }>()
   past = $state.raw<Hindsight>()
-  tried = $state('') // the text that these are about
   theirs = $state.raw<Stored | null>() // what somebody else made of it meanwhile; null: deleted
   trouble = $state('')
   readonly doc = $derived(read(this.text))
   readonly key = $derived(String(plain(this.doc, ['audience']) ?? ''))
   readonly name = $derived(String(plain(this.doc, ['name']) ?? ''))
   readonly changed = $derived(this.text !== this.stored.yaml)
+  /** The impact preview. It exists only while the draft and the stored version are those that it was computed for. */
+  readonly forecast = $derived(this.changed && this.#preview?.text === this.text && this.#preview.version === this.stored.version ? this.#preview.forecast : undefined)
   readonly counted = $derived(this.forecast !== undefined && this.forecast.done === this.forecast.of)
   #before: string[] = []
 
@@ -111,36 +112,32 @@ export class Draft {
 
   /** Has the node judge the text, and count whom it would let in and put out. */
   judge(): () => void {
-    const text = this.text
+    const [text, version] = [this.text, this.stored.version]
     const ended = new AbortController()
-    const timer = setTimeout(() => void this.#judge(text, ended.signal), rest)
+    const timer = setTimeout(() => void this.#judge(text, version, ended.signal), rest)
     return () => {
       ended.abort()
       clearTimeout(timer)
     }
   }
 
-  async #judge(text: string, signal: AbortSignal) {
+  async #judge(text: string, version: number, signal: AbortSignal) {
     if (this.doc.errors.length === 0 && plain(this.doc, ['when']) === null) {
-      this.forecast = this.past = undefined
       this.checked = { findings: [] } // nothing is said yet, and so nothing wrong
       return
     }
     try {
-      this.checked = await send<Checked>('console/check', text, signal)
-      this.forecast = this.past = undefined
-      if (this.changed && this.checked.changes) await this.#count(text, signal)
+      const checked = await send<Checked>('console/check', text, signal)
+      signal.throwIfAborted()
+      this.checked = checked
+      this.#preview = this.past = undefined
+      if (this.changed && checked.changes) await parts({ definitions: text }, signal, (forecast) => signal.aborted || (this.#preview = { text, version, forecast }))
       this.trouble = ''
     } catch (error) {
       if (signal.aborted) return
       this.trouble = (error as Error).message
-      if (!(error instanceof Refusal && error.status < 500)) setTimeout(() => signal.aborted || void this.#judge(text, signal), again)
+      if (!(error instanceof Refusal && error.status < 500)) setTimeout(() => signal.aborted || void this.#judge(text, version, signal), again)
     }
-  }
-
-  async #count(definitions: string, signal: AbortSignal) {
-    this.tried = definitions
-    await parts({ definitions }, signal, (f) => (this.forecast = f))
   }
 
   /** Asks what the draft would have done over the last so many milliseconds. */
@@ -164,6 +161,7 @@ export class Draft {
         span = Infinity
         continue
       }
+      signal.throwIfAborted()
       const part = { ...past, done, of }
       all = all ? joined(all, part) : part
       this.past = all

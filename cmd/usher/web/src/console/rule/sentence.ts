@@ -1,5 +1,5 @@
 import { type Document, isMap, isSeq, stringify } from 'yaml'
-import { at, type Path, plain } from './text'
+import { at, isMapping, type Path, plain } from './text'
 
 /** A rule as a sentence, whose words know where in the YAML they stand. */
 
@@ -11,6 +11,7 @@ export interface Slot {
   text: string
   path: Path
   key: string // the word of the language, such as within
+  property?: string // set for a where filter, whose key is filterKey(property)
 }
 
 export interface Line {
@@ -59,6 +60,9 @@ export function changes(before: Document, after: Document): string[] {
   return [...is].flatMap(([at, text]) => (was.get(at) === text ? [] : [`${text} instead of ${was.get(at)}`]))
 }
 
+/** The slot key of a where filter. The prefix keeps a property named `count` apart from the keyword. */
+export const filterKey = (property: string): string => `where.${property}`
+
 const slot = (kind: Kind, text: string, path: Path, key: string): Slot => ({ kind, text, path, key })
 
 class Writer {
@@ -69,7 +73,8 @@ class Writer {
   ) {}
 
   condition(path: Path, depth: number, join: string) {
-    const c = (plain(this.doc, path) ?? {}) as Plain
+    const written = plain(this.doc, path) ?? {}
+    const c = isMapping(written) ? written : {}
     const order = this.#order++
     const line = (parts: Line['parts'], may: string[] = []) => this.lines.push({ depth, join, path, parts, order, may: may.filter((key) => !(key in c)) })
     const word = Object.keys(c)[0] ?? ''
@@ -85,7 +90,7 @@ class Writer {
       line(this.#aggregate(c, path), ['where', 'within', 'since'])
     } else if ('sequence' in c && isSeq(at(this.doc, [...path, 'sequence']))) {
       line(['did this in order,', ...this.#window(c, path)])
-      this.#steps(c.sequence as Plain[], [...path, 'sequence'], depth)
+      this.#steps((c.sequence as unknown[]).map((step) => (isMapping(step) ? step : {})), [...path, 'sequence'], depth)
     } else if ('trait' in c || 'session' in c || 'context' in c) {
       const key = 'trait' in c ? 'trait' : 'session' in c ? 'session' : 'context'
       const before = { trait: 'whose trait', session: 'in whose session', context: 'whose last event has' }[key]
@@ -93,14 +98,14 @@ class Writer {
     } else if ('audience' in c) {
       line([slot('member', c.is === 'not_member' ? 'are not in' : 'are in', path, 'is'), slot('audience', String(c.audience || '…'), path, 'audience')])
     } else {
-      this.lines.push({ depth, join, path, parts: [], order, yaml: stringify(c, { lineWidth: 0 }).trimEnd(), may: [] })
+      this.lines.push({ depth, join, path, parts: [], order, yaml: stringify(written, { lineWidth: 0 }).trimEnd(), may: [] })
       this.#inner(c)
     }
   }
 
   /** Passes over what a condition joins that the sentence does not show. */
   #inner(c: Plain) {
-    const inner = [c.not, c.held, ...((c.at_least as Plain | undefined)?.of as unknown[] | undefined ?? []), ...groups.flatMap((g) => (c[g] as unknown[] | undefined) ?? [])]
+    const inner = [c.not, c.held, (c.at_least as Plain | undefined)?.of, ...groups.map((g) => c[g])].flat()
     for (const one of inner) {
       if (one && typeof one === 'object') {
         this.#order++
@@ -137,7 +142,7 @@ class Writer {
   #where(c: Plain, path: Path): Line['parts'] {
     if (typeof c.where === 'string') return ['where', c.where]
     if (c.where && typeof c.where === 'object' && 'cel' in c.where) return ['where', String((c.where as Plain).cel)]
-    return Object.entries((c.where ?? {}) as Plain).flatMap(([name, value], i) => [i ? 'and' : 'where', slot('value', `${name} ${compared(value)}`, [...path, 'where', name], name)])
+    return Object.entries((c.where ?? {}) as Plain).flatMap(([name, value], i) => [i ? 'and' : 'where', { ...slot('value', `${name} ${compared(value)}`, path, filterKey(name)), property: name }])
   }
 
   #steps(steps: Plain[], path: Path, depth: number) {

@@ -1,21 +1,40 @@
-import { type Document, isCollection, isMap, isNode, isScalar, isSeq, type Pair, parseDocument, stringify, type YAMLMap, type YAMLSeq } from 'yaml'
+import { type Document, isCollection, isMap, isNode, isScalar, isSeq, type Pair, parseDocument, stringify, type YAMLMap, YAMLParseError, type YAMLSeq } from 'yaml'
 
 /** Changes one place of a YAML text, and leaves all other lines as they were written. */
 
 export type Path = readonly (string | number)[]
 
-export const read = (text: string): Document.Parsed => parseDocument(text, { prettyErrors: false })
+export type Mapping = Record<string, unknown>
+
+export const isMapping = (value: unknown): value is Mapping => typeof value === 'object' && value !== null && !Array.isArray(value)
+
+/** Parses a definition. A document without errors is empty or a mapping, and has no unresolved or circular alias. */
+export function read(text: string): Document.Parsed {
+  const doc = parseDocument(text, { prettyErrors: false })
+  try {
+    const value: unknown = JSON.parse(JSON.stringify(doc.toJS()))
+    if (value !== null && !isMapping(value)) throw new Error('a definition must be a mapping')
+  } catch (error) {
+    doc.errors.push(new YAMLParseError([0, text.length], 'IMPOSSIBLE', (error as Error).message))
+  }
+  return doc
+}
 
 export const at = (doc: Document, path: Path): unknown => (path.length ? doc.getIn(path, true) : doc.contents)
 
 export const plain = (doc: Document, path: Path): unknown => {
   const found = at(doc, path)
-  return isNode(found) ? found.toJS(doc) : found
+  try {
+    return isNode(found) ? found.toJS(doc) : found
+  } catch {
+    return undefined // an unresolved alias, which read reports
+  }
 }
 
 /** Puts a value at a path: in place of the one there, or as a new key at the end of its mapping. */
 export function set(text: string, path: Path, value: unknown): string {
   const doc = read(text)
+  if (doc.errors.length) return text
   const there = at(doc, path)
   const wanted = (all: unknown) => put(all, path, value)
   if (isNode(there) && there.range && !(isScalar(there) && there.value === null)) {
@@ -42,6 +61,7 @@ export function set(text: string, path: Path, value: unknown): string {
 /** Adds a value to the list at a path. */
 export function append(text: string, path: Path, value: unknown): string {
   const doc = read(text)
+  if (doc.errors.length) return text
   const list = at(doc, path)
   const wanted = (all: unknown) => put(all, path, [...((plain(doc, path) as unknown[] | null) ?? []), value])
   if (!isSeq(list) || list.items.length === 0) return set(text, path, [value])
@@ -57,6 +77,7 @@ export function append(text: string, path: Path, value: unknown): string {
 /** Takes away what is at a path, with the comment behind it. */
 export function remove(text: string, path: Path): string {
   const doc = read(text)
+  if (doc.errors.length) return text
   const parent = at(doc, path.slice(0, -1))
   const key = path[path.length - 1]!
   const wanted = (all: unknown) => put(all, path, undefined)
@@ -81,12 +102,14 @@ export function rename(text: string, path: Path, from: string, to: string): stri
   const map = at(doc, path)
   if (!isMap(map) || !map.has(from)) return text
   const { range } = pairOf(map, from).key as { range: [number, number] }
-  return text.slice(0, range[0]) + to + text.slice(range[1])
+  const quote = /^["']/.exec(text.slice(range[0]))?.[0] ?? '' // JSON's "a":1 needs its quotes
+  return text.slice(0, range[0]) + quote + to + quote + text.slice(range[1])
 }
 
 /** Makes the condition at a path the first member of a group, beside another. */
 export function join(text: string, path: Path, word: string, other: unknown): string {
   const doc = read(text)
+  if (doc.errors.length) return text
   const node = at(doc, path)
   const old = plain(doc, path)
   const wanted = (all: unknown) => put(all, path, { [word]: [old, other] })

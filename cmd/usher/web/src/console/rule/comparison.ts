@@ -1,0 +1,96 @@
+// Reads and edits the operators of one comparison in a definition's YAML.
+
+import { type Mapping, isMapping, type Path, plain, read, rename, set } from './text'
+
+const numeric = ['gte', 'gt', 'lte', 'lt', 'between']
+const textual = ['contains', 'not_contains', 'starts_with', 'ends_with', 'matches', 'before', 'after']
+const lists = ['in', 'not_in', 'includes_any', 'includes_all', 'between']
+const relative = ['within_last', 'more_than_ago']
+
+const forCounts = ['eq', 'neq', 'in', 'not_in', ...numeric]
+const forNumbers = [...forCounts, 'exists']
+const forFixedValues = [...forNumbers, ...textual, 'includes', 'includes_any', 'includes_all']
+const all = [...forFixedValues, ...relative]
+
+const subjects = ['trait', 'context', 'session', 'sum', 'avg', 'min', 'max', 'distinct', 'first', 'last']
+const sessionNumbers = ['events', 'pages', 'number', 'duration', 'age', 'idle']
+
+export const isNumeric = (op: string): boolean => numeric.includes(op)
+export const takesList = (op: string): boolean => lists.includes(op)
+export const takesDuration = (op: string): boolean => relative.includes(op)
+
+/** Returns the key that names what a condition compares, such as `trait` or `sum`. */
+export const subjectOf = (condition: Mapping): string | undefined => subjects.find((key) => key in condition)
+
+/** Returns the operators that the server accepts in a condition. An empty condition stands for a `where` filter. */
+export function operatorsFor(condition: Mapping): string[] {
+  switch (subjectOf(condition)) {
+    case 'distinct':
+      return forCounts
+    case 'sum':
+    case 'avg':
+    case 'min':
+    case 'max':
+      return forNumbers
+    case 'first':
+    case 'last':
+      return forFixedValues
+    case 'session':
+      return sessionNumbers.includes(String(condition.session)) ? forNumbers : forFixedValues
+    default:
+      return all
+  }
+}
+
+/** Returns the operators of a comparison with their operands. A bare value means `eq`, a bare list `in`. */
+export function operatorsOf(comparison: unknown): Mapping {
+  if (comparison === undefined || comparison === null) return {}
+  if (Array.isArray(comparison)) return { in: comparison }
+  if (!isMapping(comparison)) return { eq: comparison }
+  return Object.fromEntries(Object.entries(comparison).filter(([key]) => key === 'ref' || all.includes(key)))
+}
+
+/** Reports whether a text field can show an operand and read it back unchanged. */
+export function isEditable(op: string, operand: unknown): boolean {
+  if (op === 'ref' || isMapping(operand)) return false
+  return !Array.isArray(operand) || operand.every((item) => !isMapping(item) && !String(item).includes(','))
+}
+
+export const formatOperand = (operand: unknown): string => [operand ?? ''].flat().join(', ')
+
+/** Reads typed text as the operand of op. kind is the property's type in recent events, if known. */
+export function parseOperand(text: string, op: string, kind?: string): unknown {
+  if (!takesList(op)) return parseValue(text, op, kind)
+  return text
+    .split(',')
+    .map((item) => parseValue(item, op, kind))
+    .filter((item) => item !== '')
+}
+
+// Postal codes, long IDs and text such as "1e5" would change if they were read as numbers.
+const decimal = /^-?(0|[1-9]\d{0,14})?(\.\d+)?$/
+
+function parseValue(typed: string, op: string, kind?: string): unknown {
+  const text = typed.trim()
+  if (textual.includes(op) || (kind === 'text' && !isNumeric(op))) return text
+  if (/\d/.test(text) && decimal.test(text)) return Number(text)
+  return text === 'true' || text === 'false' ? text === 'true' : text
+}
+
+/** Replaces operator `from` of the comparison at path, and keeps its other operators and options. */
+export function setOperator(yaml: string, path: Path, from: string, to: string, operand: unknown): string {
+  const comparison = plain(read(yaml), path)
+  const onlyOperator = !isMapping(comparison) || Object.keys(comparison).every((key) => key === from)
+  if (onlyOperator) return set(yaml, path, to === 'eq' ? operand : { [to]: operand })
+  return set(rename(yaml, path, from, to), [...path, to], operand)
+}
+
+/** Reports whether a filter can be added to a condition, which a CEL expression in `where` rules out. */
+export const acceptsFilter = ({ where }: Mapping): boolean => !where || (isMapping(where) && !('cel' in where))
+
+/** Adds a `where` filter on a property to the condition at path, unless it has one. */
+export function addFilter(yaml: string, path: Path, property: string): string {
+  const where = plain(read(yaml), [...path, 'where'])
+  if (!isMapping(where)) return set(yaml, [...path, 'where'], { [property]: { exists: true } })
+  return Object.hasOwn(where, property) ? yaml : set(yaml, [...path, 'where', property], { exists: true })
+}

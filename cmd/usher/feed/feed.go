@@ -85,7 +85,7 @@ func (f *Feed) Streams() int {
 }
 
 // errFull is returned when nobody else can listen.
-var errFull = errors.New("too many streams are open")
+var errFull = errors.New("too many open streams: retry later")
 
 // join has a stream hear of its person from now on.
 func (f *Feed) join(s *stream) (*hub, error) {
@@ -136,4 +136,4 @@ func (f *Feed) watch() {
 
 // errNotAnonymous is the [ErrToken] of who claims a user's id: keys are userIds as
 // well as anonymousIds.
-var errNotAnonymous = fmt.Errorf("%w: the id is a user's, whose token only the site's backend can sign", ErrToken)
+var errNotAnonymous = fmt.Errorf("%w: the ID belongs to a signed-in user: sign the token in your backend", ErrToken)

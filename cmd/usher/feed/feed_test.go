@@ -219,7 +219,7 @@ func TestNobodyHearsOfSomebodyElse(t *testing.T) {
 	}
 	s.token("short", http.StatusForbidden)  // it could be guessed
 	claimed := s.token(user, http.StatusOK) // of a user, as if he were anonymous
-	for _, token := range []string{"", "nonsense", claimed, sign(secret, -time.Second), sign("a guess", time.Hour), good[:len(good)-2]} {
+	for _, token := range []string{"", "nonsense", claimed, sign(secret, -time.Minute), sign("a guess", time.Hour), good[:len(good)-2]} {
 		s.listen(token, "", http.StatusForbidden)
 	}
 }

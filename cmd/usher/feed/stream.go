@@ -39,7 +39,7 @@ func (f *Feed) ServeToken(w http.ResponseWriter, r *http.Request, site Site) {
 		AnonymousID string `json:"anonymousId"`
 	}
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, tokenBodyMax)).Decode(&asked); err != nil {
-		refuse(w, fmt.Errorf("%w: the body is not {\"anonymousId\": \"...\"}: %w", ErrToken, err))
+		refuse(w, fmt.Errorf("%w: the request body must be {\"anonymousId\": \"...\"}: %w", ErrToken, err))
 		return
 	}
 	token, err := signAnonymous(site.Secret, asked.AnonymousID)

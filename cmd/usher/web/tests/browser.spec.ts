@@ -40,7 +40,7 @@ test('docs/browser.md: from a script tag to a banner', async ({ page }) => {
     return route.fulfill({ path })
   })
   const stored = () => page.waitForResponse((answer) => answer.url().includes('/v1/b') && answer.ok())
-  const offer = page.getByText('Questions about the prices?')
+  const offer = page.getByText('Questions about pricing?')
   await Promise.all([stored(), page.goto('file://' + file)])
   await expect(offer).toBeHidden()
   await page.reload()

@@ -1,5 +1,5 @@
 import { AnalyticsBrowser } from '@segment/analytics-next'
-import type { Change } from './change'
+import type { Transition as Change } from '../../../feed/usher'
 import { type Product } from './goods'
 
 /** What one line of "As it happened" says, newest first. */
@@ -64,7 +64,7 @@ export class Visitor {
     this.page = page
     scrollTo(0, 0)
     if (page === 'pricing') this.pricing++
-    this.#did(page === 'home' ? 'You arrived at' : 'You looked at', name, () => this.#sdk.page(undefined, name))
+    this.#did(page === 'home' ? 'You opened' : 'You viewed', name, () => this.#sdk.page(undefined, name))
   }
 
   look(product: Product) {
@@ -72,18 +72,18 @@ export class Visitor {
     this.page = 'product'
     scrollTo(0, 0)
     this.looked = [product, ...this.looked.filter((p) => p.id !== product.id)].slice(0, 3)
-    this.#did('You looked at', product.name, () => this.#sdk.track('Product Viewed', about(product)))
+    this.#did('You viewed', product.name, () => this.#sdk.track('Product Viewed', about(product)))
   }
 
   put(product: Product) {
     this.cart.push(product)
-    this.#did('You put into the cart', product.name, () => this.#sdk.track('Product Added', about(product)))
+    this.#did('You added', product.name, () => this.#sdk.track('Product Added', about(product)))
   }
 
   checkout() {
     this.page = 'checkout'
     scrollTo(0, 0)
-    this.#did('You started the', 'checkout', () => this.#sdk.track('Checkout Started', { currency: 'EUR', value: this.total }))
+    this.#did('You started', 'checkout', () => this.#sdk.track('Checkout Started', { currency: 'EUR', value: this.total }))
   }
 
   pay() {
@@ -118,7 +118,7 @@ export class Visitor {
   }
 
   #change(change: Change) {
-    const told: Told = { ...change, usherMs: Math.max(0, instant(change.stored) - instant(change.at)) }
+    const told: Told = { ...change, usherMs: Math.max(0, instant(change.stored ?? change.at) - instant(change.at)) }
     const cause = this.happened.find((h) => h.id === change.messageId)
     if (cause) {
       told.pageMs = performance.now() - cause.clicked!

@@ -20,21 +20,21 @@ func compared(ops []audience.Operator) string {
 func operator(o *audience.Operator) string {
 	value := operand(o.Operand)
 	if o.Ref != "" {
-		value = "that of " + o.Ref
+		value = "the value of " + o.Ref
 	}
 	form := map[audience.Op]string{
-		audience.OpEq: "is %s", audience.OpNeq: "is not %s", audience.OpGt: "is above %s", audience.OpGte: "is %s or more",
-		audience.OpLt: "is below %s", audience.OpLte: "is %s or less", audience.OpBetween: "is between %s", audience.OpIn: "is %s",
+		audience.OpEq: "is %s", audience.OpNeq: "is not %s", audience.OpGt: "is greater than %s", audience.OpGte: "is %s or more",
+		audience.OpLt: "is less than %s", audience.OpLte: "is %s or less", audience.OpBetween: "is between %s", audience.OpIn: "is %s",
 		audience.OpNotIn: "is not %s", audience.OpContains: "contains %s", audience.OpNotContains: "does not contain %s",
-		audience.OpStartsWith: "begins with %s", audience.OpEndsWith: "ends with %s", audience.OpMatches: "matches %s",
-		audience.OpBefore: "is before %s", audience.OpAfter: "is after %s", audience.OpWithinLast: "lies in the last %s",
+		audience.OpStartsWith: "starts with %s", audience.OpEndsWith: "ends with %s", audience.OpMatches: "matches %s",
+		audience.OpBefore: "is before %s", audience.OpAfter: "is after %s", audience.OpWithinLast: "is within the last %s",
 		audience.OpMoreThanAgo: "is more than %s ago", audience.OpIncludes: "includes %s", audience.OpIncludesAny: "includes %s",
 		audience.OpIncludesAll: "includes %s",
 	}[o.Op]
 	list, many := o.Operand.([]any)
 	switch {
 	case o.Op == audience.OpExists:
-		return map[bool]string{true: "is known", false: "is not known"}[o.Operand == true]
+		return map[bool]string{true: "is set", false: "is not set"}[o.Operand == true]
 	case o.Op == audience.OpBetween && many, o.Op == audience.OpIncludesAll && many:
 		value = alternatives(list, " and ")
 	case many:

@@ -83,7 +83,7 @@ func TestLive(t *testing.T) {
 		return func(data string) bool { return strings.Contains(data, part) }
 	}
 	first := watch()
-	await(t, first, "audiences", contains(`"about":"People who did Order Completed at any time"`))
+	await(t, first, "audiences", contains(`"about":"Users who performed Order Completed at any time"`))
 	await(t, first, "sizes", contains(`"buyers":[0,0,0]`))
 	client, err := usher.Connect(n.URL())
 	if err != nil {

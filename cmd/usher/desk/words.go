@@ -24,10 +24,7 @@ func sentence(d *audience.Definition) []Line { return lines(d.When, 0, "") }
 func inShort(d *audience.Definition) string {
 	var b strings.Builder
 	all := sentence(d)
-	b.WriteString("People ")
-	if !strings.Contains(all[0].Text, "whose ") {
-		b.WriteString("who ")
-	}
+	b.WriteString("Users who ")
 	for i, l := range all {
 		switch {
 		case i == 0:
@@ -52,22 +49,22 @@ func lines(c audience.Condition, depth int, join string) []Line {
 	case *audience.Group:
 		switch {
 		case c.Kind == audience.None:
-			return head("are in none of these cases", "or", c.Of...)
+			return head("match none of these conditions", "or", c.Of...)
 		case c.Kind == audience.All && depth == 0:
 			return joined(c.Of, depth, join, "and")
 		case c.Kind == audience.All:
-			return head("are in all of these cases", "and", c.Of...)
+			return head("match all of these conditions", "and", c.Of...)
 		default:
-			return head("are in one of these cases", "or", c.Of...)
+			return head("match any of these conditions", "or", c.Of...)
 		}
 	case *audience.Not:
-		return head("are not in this case", "", c.Of)
+		return head("do not match this condition", "", c.Of)
 	case *audience.AtLeast:
-		return head(fmt.Sprintf("are in at least %d of these cases", c.N), "or", c.Of...)
+		return head(fmt.Sprintf("match at least %d of these conditions", c.N), "or", c.Of...)
 	case *audience.Held:
-		return head("have been in this case for "+span(c.For)+" without a break", "", c.Of)
+		return head("have matched this condition continuously for "+span(c.For), "", c.Of)
 	case *audience.Sequence:
-		out := []Line{{depth, join, "did this, one after the other" + within(c.Within) + lasting(c.Lasts)}}
+		out := []Line{{depth, join, "completed this sequence" + within(c.Within) + lasting(c.Lasts)}}
 		for i := range c.Steps {
 			out = append(out, Line{depth + 1, map[bool]string{true: "then"}[i > 0], step(&c.Steps[i])})
 		}
@@ -95,31 +92,31 @@ func leaf(c audience.Condition) string {
 		times, none := times(c.Count)
 		return did(&c.Match, none) + times + where(&c.Match) + within(c.Within) + since(c.Since)
 	case *audience.Aggregate:
-		return "whose " + aggregate(c) + within(c.Within) + since(c.Since) + " " + compared(c.Operators)
+		return "have " + aggregate(c) + within(c.Within) + since(c.Since) + " that " + compared(c.Operators)
 	case *audience.Trait:
-		return "whose " + c.Path + " " + compared(c.Operators)
+		return "have a trait " + c.Path + " that " + compared(c.Operators)
 	case *audience.SessionProperty:
-		return "in whose session " + c.Path + " " + compared(c.Operators)
+		return "have a session property " + c.Path + " that " + compared(c.Operators)
 	case *audience.ContextProperty:
-		return "whose last event's " + c.Path + " " + compared(c.Operators)
+		return "have a latest context field " + c.Path + " that " + compared(c.Operators)
 	case *audience.Membership:
 		return map[bool]string{true: "are not in ", false: "are in "}[c.NotMember] + string(c.Audience)
 	case *audience.Bucket:
-		return "are in the " + strconv.FormatFloat(c.Percent, 'f', -1, 64) + " % that chance has chosen"
+		return "are in a " + strconv.FormatFloat(c.Percent, 'f', -1, 64) + "% random sample"
 	default: // hours and weekdays, and kinds that are yet to come
-		return strings.TrimSpace("are here while " + c.Label() + " " + c.Needs())
+		return strings.TrimSpace("match the condition " + c.Label() + " " + c.Needs())
 	}
 }
 
 // did says what somebody did, or did not do.
 func did(m *audience.Match, not bool) string {
 	verb := map[audience.CallType]struct{ do, did, whatever string }{
-		audience.Track:     {"do", "did", "anything"},
-		audience.Page:      {"look at the page", "looked at the page", "any"},
-		audience.Screen:    {"look at the screen", "looked at the screen", "any"},
-		audience.Identify:  {"sign in", "signed in", ""},
-		audience.GroupCall: {"join a group", "joined a group", ""},
-		audience.Alias:     {"take another name", "took another name", ""},
+		audience.Track:     {"perform", "performed", "any event"},
+		audience.Page:      {"view the page", "viewed the page", "*"},
+		audience.Screen:    {"view the screen", "viewed the screen", "*"},
+		audience.Identify:  {"send an identify call", "sent an identify call", ""},
+		audience.GroupCall: {"send a group call", "sent a group call", ""},
+		audience.Alias:     {"send an alias call", "sent an alias call", ""},
 	}[m.Call]
 	names := cmp.Or(strings.Join(m.Names, " or "), verb.whatever)
 	if not {
@@ -164,10 +161,10 @@ func step(s *audience.Step) string {
 
 func aggregate(c *audience.Aggregate) string {
 	words := map[audience.AggregateKind]string{
-		audience.Sum: "sum of %s", audience.Avg: "average %s", audience.Min: "least %s", audience.Max: "greatest %s",
-		audience.Distinct: "number of different %s", audience.First: "first %s", audience.Last: "last %s",
+		audience.Sum: "a sum of %s", audience.Avg: "an average %s", audience.Min: "a minimum %s", audience.Max: "a maximum %s",
+		audience.Distinct: "a distinct count of %s", audience.First: "a first %s", audience.Last: "a last %s",
 	}
-	return fmt.Sprintf(words[c.Kind], c.Property) + " of " + named(&c.Match)
+	return fmt.Sprintf(words[c.Kind], c.Property) + " in " + named(&c.Match)
 }
 
 // times says how often; none is true where it must not have been at all.
@@ -176,7 +173,7 @@ func times(ops []audience.Operator) (text string, none bool) {
 		if len(ops) == 0 {
 			return "", false
 		}
-		return ", as often as " + compared(ops), false
+		return " a number of times that " + compared(ops), false
 	}
 	n := operand(ops[0].Operand)
 	switch op := ops[0].Op; {
@@ -191,7 +188,7 @@ func times(ops []audience.Operator) (text string, none bool) {
 	case op == audience.OpLte:
 		return " at most " + n + " times", false
 	default:
-		return ", as often as " + compared(ops), false
+		return " a number of times that " + compared(ops), false
 	}
 }
 
@@ -217,5 +214,5 @@ func lasting(d audience.Millis) string {
 	if d == 0 {
 		return ""
 	}
-	return ", and for " + span(d) + " after it"
+	return " (valid for " + span(d) + ")"
 }

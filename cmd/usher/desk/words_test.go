@@ -20,16 +20,16 @@ func defined(t *testing.T, when string) *audience.Definition {
 func TestInShort(t *testing.T) {
 	t.Parallel()
 	for when, want := range map[string]string{
-		"{all: [{page: Pricing, count: 3, within: 2m, since: Order Completed}, {trait: plan, in: [free, trial]}]}": "who looked at the page Pricing 3 times or more within 2 minutes since the last Order Completed and whose plan is free or trial",
-		"{event: Product Added, where: {price: {gte: 49.5}}, count: 2}":                                            "who did Product Added 2 times or more where price is 49.5 or more in this session",
-		"{event: Order Completed, count: 0, within: 30d}":                                                          "who did not do Order Completed within 30 days",
-		"{sequence: [{event: Checkout Started}, {absent: Order Completed, for: 90s}]}":                             "who did this, one after the other in this session: Checkout Started then no Order Completed for 1 minute and 30 seconds",
-		"{any: [{audience: vip}, {session: duration, gte: 5m}]}":                                                   "who are in one of these cases: are in vip or in whose session duration is 5 minutes or more",
-		"{sum: price, of: Product Added, since: Order Completed, gte: 1000}":                                       "whose sum of price of Product Added in this session since the last Order Completed is 1000 or more",
-		"{none: [{trait: plan, exists: true}, {audience: vip, is: not_member}]}":                                   "who are in none of these cases: whose plan is known or are not in vip",
+		"{all: [{page: Pricing, count: 3, within: 2m, since: Order Completed}, {trait: plan, in: [free, trial]}]}": "who viewed the page Pricing 3 times or more within 2 minutes since the last Order Completed and have a trait plan that is free or trial",
+		"{event: Product Added, where: {price: {gte: 49.5}}, count: 2}":                                            "who performed Product Added 2 times or more where price is 49.5 or more in this session",
+		"{event: Order Completed, count: 0, within: 30d}":                                                          "who did not perform Order Completed within 30 days",
+		"{sequence: [{event: Checkout Started}, {absent: Order Completed, for: 90s}]}":                             "who completed this sequence in this session: Checkout Started then no Order Completed for 1 minute and 30 seconds",
+		"{any: [{audience: vip}, {session: duration, gte: 5m}]}":                                                   "who match any of these conditions: are in vip or have a session property duration that is 5 minutes or more",
+		"{sum: price, of: Product Added, since: Order Completed, gte: 1000}":                                       "who have a sum of price in Product Added in this session since the last Order Completed that is 1000 or more",
+		"{none: [{trait: plan, exists: true}, {audience: vip, is: not_member}]}":                                   "who match none of these conditions: have a trait plan that is set or are not in vip",
 	} {
-		if got := inShort(defined(t, when)); got != "People "+want {
-			t.Errorf("%s:\n got %s\nwant People %s", when, got, want)
+		if got := inShort(defined(t, when)); got != "Users "+want {
+			t.Errorf("%s:\n got %s\nwant Users %s", when, got, want)
 		}
 	}
 }

@@ -1,6 +1,6 @@
 audience: comparing-laptops
 name: Comparing laptops
-description: Looked at three laptops or more within 10 seconds, and bought none of them since.
+description: Viewed three or more laptops within 10 seconds and has not bought one since.
 when:
   event: Product Viewed
   where: {category: laptops}

@@ -1,6 +1,6 @@
 audience: hesitating-at-checkout
 name: Hesitating at the checkout
-description: Started the checkout, and for 10 seconds no order came of it.
+description: Started checkout and did not order within 10 seconds.
 when:
   sequence:
     - {event: Checkout Started}

@@ -1,6 +1,6 @@
 audience: high-intent-free-plan
 name: High intent, free plan
-description: On a free or trial plan, and looked at the prices three times within 2 minutes.
+description: On a free or trial plan and viewed Pricing three times within 2 minutes.
 when:
   all:
     - page: Pricing

@@ -1,6 +1,6 @@
 audience: unpaid-cart
 name: Unpaid cart
-description: Put something worth 50 or more into the cart in the last 10 minutes, and has not paid since.
+description: Added an item worth 50 or more in the last 10 minutes and has not ordered since.
 when:
   event: Product Added
   where: {price: {gte: 50}}

@@ -1,6 +1,6 @@
 audience: vip-on-site
 name: VIP on the site
-description: A gold or platinum customer is here now.
+description: A gold or platinum customer with an active session.
 when:
   all:
     - trait: tier

@@ -23,34 +23,34 @@ test('from nothing to somebody who enters, and why', async ({ page }) => {
   await wire.send('Network.enable')
   wire.on('Network.loadingFinished', (loaded) => (bytes += loaded.encodedDataLength)) // of a stream it does not come
   await page.goto(node.console)
-  await expect(page.getByText('No audience is defined yet.')).toBeVisible()
+  await expect(page.getByText('No audiences yet.')).toBeVisible()
   await expect(page.getByRole('link', { name: 'New audience' })).toBeVisible()
   expect(bytes).toBeLessThan(firstLoadMax)
   expect(bytes).toBeGreaterThan(0)
 
   node.apply(bigCart)
   await expect(size(page, 'big-cart')).toHaveText('0')
-  await expect(page.getByText('No events have come in yet.')).toBeVisible()
+  await expect(page.getByText('No events received yet.')).toBeVisible()
 
   // Who comes is called what would run if it were not shown as text.
   const visitor = '<script>document.title="run"</script><img src=x onerror=alert(1)>'
   node.run('publish', visitor, added)
   await expect(size(page, 'big-cart')).toHaveText('1')
-  const entry = page.getByRole('region', { name: 'As it happens' }).getByRole('listitem').first()
+  const entry = page.getByRole('region', { name: 'Live transitions' }).getByRole('listitem').first()
   await expect(entry).toContainText('Product Added')
   await expect(entry).toContainText('Big cart, not paid')
   await entry.getByRole('link').click()
   await expect(page.getByRole('heading', { level: 1 })).toHaveAttribute('title', visitor)
-  const why = page.getByRole('region', { name: 'Why' })
+  const why = page.getByRole('region', { name: 'Explanation' })
   await expect(why).toContainText('In Big cart, not paid since')
   await expect(why).toContainText('Product Added where price is at least 100')
-  const happened = page.getByRole('region', { name: 'What happened' })
-  await expect(happened.getByRole('button', { name: 'Big cart, not paid' })).toContainText('in for')
-  await expect(why).toContainText('Order Completed: leaves at once')
+  const happened = page.getByRole('region', { name: 'Timeline' })
+  await expect(happened.getByRole('button', { name: 'Big cart, not paid' })).toContainText('member for')
+  await expect(why).toContainText('Order Completed: exits immediately')
   await page.getByRole('button', { name: 'Now', exact: true }).click() // the feed led to the instant
   node.run('publish', visitor, '{"event": "Order Completed", "properties": {"coupon": "</pre><script>1</script>"}}')
   await expect(why).toContainText('Not in Big cart, not paid.')
-  await expect(happened.getByRole('button', { name: 'Big cart, not paid' })).toContainText('left')
+  await expect(happened.getByRole('button', { name: 'Big cart, not paid' })).toContainText('exited')
   await page.getByRole('region', { name: 'Events' }).getByRole('button', { name: 'Order Completed' }).click()
   await expect(page.getByText('"coupon": "</pre><script>1</script>"')).toBeVisible()
   expect(await page.locator('main script, main img').count()).toBe(0)
@@ -59,7 +59,7 @@ test('from nothing to somebody who enters, and why', async ({ page }) => {
   await page.keyboard.press('/')
   await page.keyboard.type('big cart, not paid')
   await page.keyboard.press('Enter')
-  await expect(page.getByText('Nobody is in it.')).toBeVisible()
+  await expect(page.getByText('No members.')).toBeVisible()
   node.run('publish', 'u_7', added)
   await expect(page.getByRole('link', { name: 'u_7' })).toBeVisible()
   expect(wrong).toEqual([])
@@ -76,7 +76,7 @@ when: {all: [{event: Viewed, count: {gte: 2}, within: 10m}, {trait: plan, in: [f
   for (let i = 0; i < 3; i++) node.run('publish', 'ann', '{"event": "Viewed"}')
   node.run('publish', 'ann', '{"type": "identify", "traits": {"plan": "pro"}}')
   await page.goto(node.console + '#/people/ann?audience=keen')
-  const why = page.getByRole('region', { name: 'Why' })
+  const why = page.getByRole('region', { name: 'Explanation' })
   await expect(why).toContainText('Not in Keen.')
   await expect(page.getByRole('region', { name: 'Events' }).getByRole('listitem')).toHaveCount(5)
   for (const member of [false, true, true, false, false]) {
@@ -88,11 +88,11 @@ when: {all: [{event: Viewed, count: {gte: 2}, within: 10m}, {trait: plan, in: [f
     const [views, plan] = said.when.of
     expect(said.member).toBe(member)
     await expect(why).toContainText(said.member ? 'In Keen since' : 'Not in Keen.')
-    await expect(why).toContainText(`${String(views.observed).replace('+', ' or more')}, needs at least 2`)
-    await expect(why).toContainText(`${plan.observed ?? 'nothing'}, needs free or trial`)
+    await expect(why).toContainText(`${String(views.observed).replace('+', ' or more')}, requires at least 2`)
+    await expect(why).toContainText(`${plan.observed ?? 'not set'}, requires free or trial`)
     if (said.member) {
       const leaves = said.ahead.find((a: { audience: string }) => a.audience === 'keen').at
-      await expect(why).toContainText(`at ${new Date(leaves).toTimeString().slice(0, 8)}, unless something happens before`)
+      await expect(why).toContainText(`at ${new Date(leaves).toTimeString().slice(0, 8)}, unless a new event changes that`)
     }
   }
   await page.keyboard.press('.')
@@ -105,22 +105,22 @@ test('the frame is dragged and widened, and the answer is that of an instant in 
   node.apply(bigCart + '  within: lifetime\n') // else he would leave with the session
   node.run('publish', 'ann', added)
   await page.goto(node.console + '#/people/ann')
-  await expect(page.getByText('Not here now')).toBeVisible()
+  await expect(page.getByText('No active session')).toBeVisible()
   node.run('publish', 'ann', '{"event": "Order Completed"}')
-  const happened = page.getByRole('region', { name: 'What happened' })
+  const happened = page.getByRole('region', { name: 'Timeline' })
   const [put, paid] = [happened.getByRole('button', { name: /^Product Added/ }), happened.getByRole('button', { name: /^Order Completed/ })]
   await expect(paid).toBeVisible()
   await expect(put).toBeHidden() // it was in the session before
-  const edge = (await page.getByRole('slider', { name: 'Its beginning' }).boundingBox())!
+  const edge = (await page.getByRole('slider', { name: 'Range start' }).boundingBox())!
   await page.mouse.move(edge.x + edge.width / 2, edge.y + edge.height / 2)
   await page.mouse.down()
   await page.mouse.move(0, edge.y)
   await expect(put).toBeVisible()
   await expect(paid).toBeVisible()
   await page.mouse.up()
-  const why = page.getByRole('region', { name: 'Why' })
+  const why = page.getByRole('region', { name: 'Explanation' })
   await expect(why).toContainText('Not in Big cart, not paid.')
-  await page.getByRole('slider', { name: 'Its end' }).press('Home')
+  await page.getByRole('slider', { name: 'Range end' }).press('Home')
   await expect(paid).toBeHidden()
   await expect(put).toBeVisible()
   await expect(why).toContainText('In Big cart, not paid since')
@@ -136,12 +136,12 @@ test('of somebody long gone the last visit is drawn', async ({ page }) => {
   node.run('publish', 'ann', '{"event": "Order Completed"}')
   await page.clock.install({ time: Date.now() + 24 * 3600_000 })
   await page.goto(node.console + '#/people/ann')
-  await expect(page.getByText('Not here now')).toBeVisible()
-  const happened = page.getByRole('region', { name: 'What happened' })
+  await expect(page.getByText('No active session')).toBeVisible()
+  const happened = page.getByRole('region', { name: 'Timeline' })
   await expect(happened.getByText('now ›')).toBeVisible()
   const [first, last] = await Promise.all([/^Product Added/, /^Order Completed/].map((name) => happened.getByRole('button', { name }).boundingBox()))
   expect(last!.x - first!.x).toBeGreaterThan(10) // not one point in a day
-  await expect(page.getByRole('region', { name: 'Why' })).toContainText('Not in Big cart, not paid.')
+  await expect(page.getByRole('region', { name: 'Explanation' })).toContainText('Not in Big cart, not paid.')
 })
 
 test('a wait for something that must not happen fills up', async ({ page }) => {
@@ -149,7 +149,7 @@ test('a wait for something that must not happen fills up', async ({ page }) => {
   node.apply('audience: stuck\nname: Stuck\nwhen: {sequence: [{event: Checkout Started}, {absent: Order Completed, for: 15m}]}\n')
   node.run('publish', 'ann', '{"event": "Checkout Started"}')
   await page.goto(node.console + '#/people/ann?audience=stuck')
-  await expect(page.getByText(/^waits: .* of 15 min$/)).toBeVisible()
+  await expect(page.getByText(/^waiting: .* of 15 min$/)).toBeVisible()
 })
 
 test('traits that a page says are drawn only where no server said them', async ({ page }) => {
@@ -167,7 +167,7 @@ test('an event that comes late is drawn where it came in', async ({ page }) => {
   node.apply(bigCart)
   node.run('publish', 'ann', JSON.stringify({ ...JSON.parse(added), timestamp: new Date(Date.now() - 600_000).toISOString() }))
   await page.goto(node.console + '#/people/ann')
-  await expect(page.getByRole('region', { name: 'What happened' }).getByRole('button', { name: /^Product Added, .*, of / })).toBeVisible()
+  await expect(page.getByRole('region', { name: 'Timeline' }).getByRole('button', { name: /^Product Added, .*, event time / })).toBeVisible()
 })
 
 test('what was done before signing in stands among the events', async ({ page }) => {
@@ -184,10 +184,10 @@ test('events by what they say, and a condition from one', async ({ page, context
   await using node = await new Node().start()
   await publish(node.nats, 'events.ann', 'oops')
   await page.goto(node.console + '#/events')
-  await expect(page.getByRole('region', { name: 'By name' })).toContainText('No JSON1')
+  await expect(page.getByRole('region', { name: 'Event catalog' })).toContainText('Invalid JSON1')
   for (const [person, category] of [['ann', 'laptops'], ['ann', 'books'], ['ben', 'laptops']]) node.run('publish', person!, `{"event": "Viewed", "properties": {"category": "${category}"}}`)
   const named = page.getByRole('region', { name: 'Viewed' })
-  await expect(named).toContainText('3 times by 2 people')
+  await expect(named).toContainText('3 events from 2 users')
   const tail = page.getByRole('region', { name: 'Events' }).getByRole('listitem')
   await expect(tail).toHaveCount(3)
   await page.keyboard.press('f')
@@ -208,7 +208,7 @@ test('events by what they say, and a condition from one', async ({ page, context
   expect(condition).toBe('{event: Viewed, where: {category: laptops}}')
   node.apply(`audience: lookers\nwhen: ${condition}\n`)
   await named.getByRole('link', { name: 'New audience from this event' }).click()
-  await expect(page.getByRole('region', { name: 'The rule' })).toContainText('did Viewed where category is laptops')
+  await expect(page.getByRole('region', { name: 'Definition' })).toContainText('performed Viewed where category is laptops')
 })
 
 test('what doctor finds needs a look, and the installation says how late time is', async ({ page }) => {
@@ -221,11 +221,11 @@ test('what doctor finds needs a look, and the installation says how late time is
     await route.fulfill({ json: answer })
   })
   await page.goto(node.console)
-  await expect(page.getByText('Doctor finds 1 error')).toBeVisible()
-  await page.getByRole('link', { name: 'Installation ›' }).click()
+  await expect(page.getByText('1 failed health check')).toBeVisible()
+  await page.getByRole('link', { name: 'Cluster ›' }).click()
   await expect(page.getByText('the disk is full')).toBeVisible()
-  await expect(page.getByText('99 of 100 exits by time, after their instant')).toBeVisible()
-  await expect(page.getByRole('region', { name: 'Changes of hands' }).getByRole('listitem')).toHaveText([/\d m?s$/, /\d m?s$/])
+  await expect(page.getByText('p99 timer delay')).toBeVisible()
+  await expect(page.getByRole('region', { name: 'Rebalances and failovers' }).getByRole('listitem')).toHaveText([/\d m?s$/, /\d m?s$/])
 })
 
 test('an audience that nobody entered for a day needs a look', async ({ page }) => {
@@ -235,12 +235,12 @@ test('an audience that nobody entered for a day needs a look', async ({ page }) 
   await node.program.stop()
   await node.start()
   await page.goto(node.console)
-  await expect(page.getByText('Nobody entered for 2 d 2 h')).toBeVisible()
+  await expect(page.getByText('No entries for 2 d 2 h')).toBeVisible()
   await page.getByRole('link', { name: 'Big cart, not paid ›' }).click()
   await expect(page.getByRole('heading', { level: 1 })).toHaveText('Big cart, not paid')
   node.run('publish', 'u_1', added)
-  await page.getByRole('link', { name: 'Now', exact: true }).click()
-  await expect(page.getByText('Nobody entered for')).toBeHidden()
+  await page.getByRole('link', { name: 'Overview', exact: true }).click()
+  await expect(page.getByText('No entries for')).toBeHidden()
 })
 
 test('an audience that there is not', async ({ page }) => {
@@ -258,24 +258,24 @@ test('a node that dies and comes back under an open page', async ({ page }) => {
   await page.goto(node.console)
   await expect(size(page, 'big-cart')).toHaveText('1')
   await node.program.stop('SIGKILL')
-  await expect(page.getByText(/^Not connected since .* Trying again\.$/)).toBeVisible()
+  await expect(page.getByText(/^Disconnected since .* Reconnecting\.$/)).toBeVisible()
   await expect(size(page, 'big-cart')).toHaveText('1') // as it was
   await node.start()
-  await expect(page.getByText(/^Not connected since/)).toBeHidden()
+  await expect(page.getByText(/^Disconnected since/)).toBeHidden()
   node.run('publish', 'u_2', added)
   await expect(size(page, 'big-cart')).toHaveText('2')
 
   // A page that asks by itself says it once, and goes on.
   await page.goto(node.console + '#/audiences/big-cart')
-  const members = page.getByRole('region', { name: 'In it now' }).getByRole('link')
+  const members = page.getByRole('region', { name: 'Members' }).getByRole('link')
   await expect(members).toHaveCount(2)
-  const troubles = page.getByText(/not answer|Failed|Not connected since/).filter({ visible: true })
+  const troubles = page.getByText(/not responding|Failed|Disconnected since/).filter({ visible: true })
   await node.program.stop('SIGKILL')
-  await expect(page.getByText(/^Not connected since/)).toBeVisible()
+  await expect(page.getByText(/^Disconnected since/)).toBeVisible()
   await page.getByRole('button', { name: 'Paused' }).click() // a draft, which nobody can count now
   await expect(troubles).toHaveCount(1)
   await node.start()
-  await expect(page.getByText('all are counted')).toBeVisible()
+  await expect(page.getByText('all users evaluated')).toBeVisible()
   await expect(troubles).toHaveCount(0)
   node.run('publish', 'u_3', added)
   await expect(members).toHaveCount(3)
@@ -320,7 +320,7 @@ test('thousands of audiences, and many changes', async ({ page }) => {
   await page.keyboard.press('End')
   await expect(page.locator('[aria-rowindex="5001"] a')).toBeFocused()
   expect(await rows.count()).toBeLessThan(rowsMax)
-  await page.getByLabel('Order').selectOption('By name')
+  await page.getByLabel('Sort order').selectOption('By name')
   await expect(size(page, 'price-from-1000')).toBeVisible()
   await page.keyboard.press('Escape')
   await page.getByRole('link', { name: 'Viewed something for 1000 or more' }).focus()
@@ -339,7 +339,7 @@ test('it can be used by everybody, in each light and on a phone', async ({ page 
   await using node = await new Node().start('--partitions', '8')
   node.apply(bigCart)
   node.run('publish', 'u_1', added)
-  const views = { '#/': 'As it happens', '#/people/u_1': 'Why', '#/people': 'Find', '#/audiences/big-cart': 'In it now', '#/audiences': 'New audience', '#/events': 'Product Added', '#/installation': 'Changes of hands' }
+  const views = { '#/': 'Live transitions', '#/people/u_1': 'Why', '#/people': 'Search', '#/audiences/big-cart': 'Members', '#/audiences': 'New audience', '#/events': 'Product Added', '#/installation': 'Rebalances and failovers' }
   for (const colorScheme of ['light', 'dark'] as const) {
     await page.emulateMedia({ colorScheme, reducedMotion: 'reduce' })
     for (const width of [1440, 390]) {

@@ -21,7 +21,7 @@ const test = base.extend<{ node: Node }>({
 })
 
 const editor = (page: Page) => page.getByRole('textbox', { name: 'YAML' })
-const preview = (page: Page) => page.getByRole('region', { name: 'If this is applied now' })
+const preview = (page: Page) => page.getByRole('region', { name: 'Impact preview' })
 const comparison = (page: Page) => page.locator('select[aria-label=Comparison]')
 const value = (page: Page) => page.locator('input[aria-label=Value]')
 const slot = (page: Page, id: string) => page.locator(`[data-slot="${id}"]`)
@@ -117,7 +117,7 @@ const tryOperators = (page: Page, cases: Cases) =>
     const enter = (field: HTMLInputElement | HTMLSelectElement, text: string, event: string) => {
       field.value = text
       field.dispatchEvent(new Event(event, { bubbles: true }))
-      return new Promise((rendered) => setTimeout(rendered))
+      return new Promise<void>((updated) => queueMicrotask(updated)) // Svelte's update is queued before this
     }
     const yaml = document.querySelector('.yaml > div')!.shadowRoot!
     const drafts: Record<string, string> = {}
@@ -186,15 +186,15 @@ test('every editor of the other condition kinds opens', async ({ page, node }) =
 })
 
 test('Apply stores the draft that was previewed', async ({ page, node }) => {
-  await button(page, 'did something').click()
+  await button(page, 'performed an event').click()
   await page.getByRole('option', { name: 'Viewed' }).click()
   await slot(page, 'when more').click()
-  await button(page, 'only where …').click()
+  await button(page, 'Filter by property').click()
   await page.getByRole('combobox', { name: 'Property' }).fill('category')
   await page.keyboard.press('Enter')
   await comparison(page).selectOption('is not')
   await value(page).pressSequentially('shoes')
-  await expect(preview(page)).toContainText('all are counted')
+  await expect(preview(page)).toContainText('all users evaluated')
   await expect(preview(page)).toContainText('+2')
 
   // While the next preview is held back, the previous one must be gone and Apply must wait.
@@ -213,7 +213,7 @@ test('Apply stores the draft that was previewed', async ({ page, node }) => {
   expect(() => node.run('get', 'new-audience')).toThrow()
   release()
 
-  await expect(page.getByRole('region', { name: 'In it now' }).getByRole('link')).toHaveText(['u_1'])
+  await expect(page.getByRole('region', { name: 'Members' }).getByRole('link')).toHaveText(['u_1'])
   const stored = await (await page.request.get(node.console + 'console/definition?key=new-audience')).json()
   expect(stored.yaml).toBe(previewed)
   expect(parse(stored.yaml).when.where).toEqual({ category: 'shoes' })

@@ -17,7 +17,7 @@ async function enter(page: Page) {
   page.on('pageerror', (error) => wrong.push(error.message))
   page.on('console', (message) => message.type() === 'error' && wrong.push(message.text()))
   await page.goto(address)
-  await expect(page.getByText('You arrived at Home')).toBeVisible()
+  await expect(page.getByText('You opened Home')).toBeVisible()
   return wrong
 }
 
@@ -26,24 +26,24 @@ const audience = (page: Page, key: string) => page.locator(`[data-audience=${key
 
 test('the page reacts to clicks alone, and to silence', async ({ page }) => {
   const wrong = await enter(page)
-  await expect(page.getByText('Third look at the prices?')).toBeHidden()
+  await expect(page.getByText('Still comparing plans?')).toBeHidden()
   for (const _ of [1, 2, 3]) {
     await shop(page, 'Laptops')
     await shop(page, /Fjord 14/) // again and again
     await shop(page, 'Pricing')
   }
-  await expect(page.getByText('Third look at the prices?')).toBeVisible()
-  await expect(audience(page, 'high-intent-free-plan')).toContainText('leaves by itself in')
+  await expect(page.getByText('Still comparing plans?')).toBeVisible()
+  await expect(audience(page, 'high-intent-free-plan')).toContainText('exits in')
   await expect(page.locator('[data-try=pricing]')).toHaveClass(/done/)
 
   await shop(page, 'Laptops')
   await shop(page, /Fjord 14/)
-  await shop(page, 'Put into the cart')
+  await shop(page, 'Add to cart')
   await expect(audience(page, 'unpaid-cart')).toHaveClass(/member/)
-  await shop(page, 'Go to the checkout')
-  await expect(page.getByText('Stuck on something?')).toBeHidden()
-  await expect(page.getByText('Stuck on something?')).toBeVisible() // no click brings it about
-  await expect(page.getByText('appeared by itself')).toBeVisible()
+  await shop(page, 'Go to checkout')
+  await expect(page.getByText('Need help?')).toBeHidden()
+  await expect(page.getByText('Need help?')).toBeVisible() // no click brings it about
+  await expect(page.getByText('triggered by a timer')).toBeVisible()
 
   await shop(page, /^Pay €/)
   await expect(page.locator('[data-try=paid]')).toHaveClass(/done/)

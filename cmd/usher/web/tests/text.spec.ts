@@ -78,7 +78,7 @@ test('what time alone did has words', () => {
   expect(elapsed('sequence event Checkout Started, then no event Order Completed for 1m30s', true)).toBe('no Order Completed for 1 min 30 s')
   expect(elapsed('page Pricing within 10m since event Order Completed', false)).toBe('Pricing is 10 min old')
   expect(elapsed('event Product Added where price >= 50 within 15m', false)).toBe('Product Added is 15 min old')
-  expect(elapsed('session pages', false)).toBe('Time went by')
+  expect(elapsed('session pages', false)).toBe('Time window expired')
 })
 
 test('people lie on either side of a number', () => {

@@ -17,8 +17,8 @@
   }
 
   function outcome(w: Would): string {
-    if (why.member) return !w.member ? 'leaves at once' : w.changes ? `stays until ${when(w.changes, now)}` : 'stays'
-    return w.member ? 'enters at once' : w.changes ? `enters ${when(w.changes, now)}` : 'does not enter by itself any more'
+    if (why.member) return !w.member ? 'exits immediately' : w.changes ? `stays until ${when(w.changes, now)}` : 'stays'
+    return w.member ? 'enters immediately' : w.changes ? `enters at ${when(w.changes, now)}` : 'cancels the pending entry'
   }
 </script>
 
@@ -27,15 +27,15 @@
     <p class="sentence">
       {#if why.member}
         In <b>{live.nameOf(why.audience)}</b> since {when(why.since ?? why.at, now)}.
-        {#if next}Leaves by itself in <b class="in">{span(next.at - now)}</b>, at {clock(next.at)}, unless something happens before.{:else}Time alone does not end it.{/if}
+        {#if next}Exits in <b class="in">{span(next.at - now)}</b>, at {clock(next.at)}, unless a new event changes that.{:else}No exit is scheduled.{/if}
       {:else}
         Not in <b>{live.nameOf(why.audience)}</b>{why.status === 'paused' ? ', which is paused' : next ? ' yet' : ''}.
-        {#if next}Enters by itself in <b class="in">{span(next.at - now)}</b>, at {clock(next.at)}, unless something happens before.{:else}Time alone does not change that.{/if}
+        {#if next}Enters in <b class="in">{span(next.at - now)}</b>, at {clock(next.at)}, unless a new event changes that.{:else}No entry is scheduled.{/if}
       {/if}
     </p>
-    {#if why.begins}<p class="quiet">The recorded log begins {when(why.begins, now)}: nothing from before is known to this answer.</p>{/if}
+    {#if why.begins}<p class="quiet">The event log starts at {when(why.begins, now)}. This explanation excludes earlier events.</p>{/if}
     {#if would.length}
-      <p class="head">What would change it</p>
+      <p class="head">What would change the membership</p>
       <ul class="would">
         {#each would as w, i (i)}<li><b>{what(w)}</b>: {outcome(w)}</li>{/each}
       </ul>

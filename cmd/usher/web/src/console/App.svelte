@@ -11,10 +11,10 @@
   import { clock } from './words'
 
   const views = [
-    ['now', 'Now', '#/'],
-    ['people', 'People', '#/people'],
+    ['now', 'Overview', '#/'],
+    ['people', 'Users', '#/people'],
     ['events', 'Events', '#/events'],
-    ['installation', 'Installation', '#/installation'],
+    ['installation', 'Cluster', '#/installation'],
   ] as const
   const at = $derived(route.view === 'audiences' ? 'now' : route.view)
   const title = $derived(route.of && route.view === 'audiences' ? live.nameOf(route.of) : route.of || (views.find((v) => v[0] === at)?.[1] ?? ''))
@@ -62,7 +62,7 @@
     {/each}
   </nav>
   <form role="search" onsubmit={find}>
-    <input bind:this={field} bind:value={wanted} type="search" list="audiences" aria-label="Find a person or an audience" aria-keyshortcuts="/" placeholder="Find a person or an audience" autocomplete="off" spellcheck="false" />
+    <input bind:this={field} bind:value={wanted} type="search" list="audiences" aria-label="Search users and audiences" aria-keyshortcuts="/" placeholder="Search users and audiences" autocomplete="off" spellcheck="false" />
     <kbd aria-hidden="true">/</kbd>
     <datalist id="audiences">
       {#each (live.rows ?? []).slice(0, 100) as row (row.key)}<option value={row.name}></option>{/each}
@@ -70,13 +70,13 @@
   </form>
   <p class="clock" class:lost={live.lost !== undefined}>
     {#if who.name}<button class="leave" onclick={() => who.leave()} title="Sign out">{who.name}<span class="unseen">: sign out</span></button>{/if}
-    <i></i><span>{live.lost === undefined ? 'Live' : 'Not connected'}</span> <time>{clock(live.now)}</time>
+    <i></i><span>{live.lost === undefined ? 'Live' : 'Disconnected'}</span> <time>{clock(live.now)}</time>
   </p>
 </header>
 {#if live.lost !== undefined}
-  <p class="alert" role="status">Not connected since {clock(live.lost)}. Trying again.</p>
+  <p class="alert" role="status">Disconnected since {clock(live.lost)}. Reconnecting.</p>
 {:else if live.trouble}
-  <p class="alert" role="status">The installation does not answer at the moment: {live.trouble}</p>
+  <p class="alert" role="status">The cluster is not responding: {live.trouble}</p>
 {/if}
 <main class:stale={live.lost !== undefined}>
   {#if route.view === 'people'}

@@ -64,24 +64,24 @@
 
 {#snippet members()}
   {#if page}
-    <section class="card" aria-label="In it now">
-      <h2>In it now <span class="quiet">{count(page.count, 'person').replace('persons', 'people')}{row?.status === 'shadow' ? ', by a rule that is only tried' : ''}{page.members.some((m) => ends.get(m.key)?.at) ? '; time alone ends it, unless they do more' : ''}</span></h2>
+    <section class="card" aria-label="Members">
+      <h2>Members <span class="quiet">{count(page.count, 'user')}{row?.status === 'shadow' ? ', in shadow mode' : ''}{page.members.some((m) => ends.get(m.key)?.at) ? '; exit times assume no further events' : ''}</span></h2>
       <ul>
         {#each page.members as m (m.key)}
           {@const end = ends.get(m.key)?.at}
           <li>
             <a class="one-line" href={person(m.key, key)} title={m.key}>{short(m.key, 60)}</a>
-            <time class="quiet" title="entered">{when(Date.parse(m.since), live.now)}</time>
-            <span class="end">{#if end}<svg viewBox="0 0 12 12" aria-hidden="true"><circle cx="6" cy="6" r="5" /><path d="M6 3v3l2 1.5" /></svg>leaves in {span(end - live.now)}{:else if ends.has(m.key)}stays{/if}</span>
+            <time class="quiet" title="Entry time">{when(Date.parse(m.since), live.now)}</time>
+            <span class="end">{#if end}<svg viewBox="0 0 12 12" aria-hidden="true"><circle cx="6" cy="6" r="5" /><path d="M6 3v3l2 1.5" /></svg>exits in {span(end - live.now)}{:else if ends.has(m.key)}no scheduled exit{/if}</span>
           </li>
         {:else}
-          <li class="quiet">Nobody is in it. This page changes when somebody enters.</li>
+          <li class="quiet">No members. This list updates when a user enters.</li>
         {/each}
       </ul>
       {#if page.next || before.length}
         <p class="pages">
-          <button class="button" disabled={before.length === 0} onclick={() => turn(before.at(-1)!, before.slice(0, -1))}>Before</button>
-          <span class="quiet">{number(before.length * limit + 1)} to {number(before.length * limit + page.members.length)}, by key</span>
+          <button class="button" disabled={before.length === 0} onclick={() => turn(before.at(-1)!, before.slice(0, -1))}>Previous</button>
+          <span class="quiet">{number(before.length * limit + 1)} to {number(before.length * limit + page.members.length)}, sorted by ID</span>
           <button class="button" disabled={!page.next} onclick={() => turn(page!.next!, [...before, after])}>Next</button>
         </p>
       {/if}
@@ -92,7 +92,7 @@
 {#await import('./rule/Builder.svelte') then { default: Builder }}
   <Builder {key} {trouble}>{@render members()}</Builder>
 {:catch}
-  <p class="trouble" role="status">The editor cannot be loaded: the node does not answer, or it is another version now. Load the page again.</p>
+  <p class="trouble" role="status">The editor failed to load: the node is unreachable or was upgraded. Reload the page.</p>
   {@render members()}
 {/await}
 

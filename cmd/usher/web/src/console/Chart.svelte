@@ -43,7 +43,7 @@
 
 <div bind:clientWidth={width}>
   {#if width && at.length > 1}
-    <svg {width} {height} role="img" aria-label={lines.map((l) => `${number(l.values.at(-1) ?? 0)} ${l.words}, at most ${number(Math.max(...l.values))}`).join('; ')}>
+    <svg {width} {height} role="img" aria-label={lines.map((l) => `${number(l.values.at(-1) ?? 0)} ${l.words}, peak ${number(Math.max(...l.values))}`).join('; ')}>
       {#each grid as n (n)}
         <path class="grid" d="M{left} {y(n)}H{width - right}" />
         <text x={left - 8} y={y(n) + 4} text-anchor="end">{number(n)}</text>

@@ -8,7 +8,7 @@
 
   const times = 5 // of the events that count
 
-  const groups: Record<string, string> = { all: 'all of these', any: 'one of these', none: 'none of these', not: 'not this' }
+  const groups: Record<string, string> = { all: 'all of these', any: 'any of these', none: 'none of these', not: 'not this' }
   const joined = $derived((x.of?.length ?? 0) > 0)
   const title = $derived(x.group === 'at_least' ? `at least ${x.needs.split(' ')[0]} of these` : (groups[x.group ?? ''] ?? plainly(x.condition)))
   const seen = $derived(value(x.observed).replace(/^(\d+)\+$/, '$1 or more'))
@@ -18,23 +18,23 @@
 <li class:true={x.true} class:unwanted={x.unwanted}>
   <span class="mark" aria-hidden="true">{x.true ? '✓' : x.changes ? '◷' : '–'}</span>
   <div>
-    <p class="title"><span class="unseen">{x.true ? 'True: ' : 'Not true: '}</span>{title}</p>
+    <p class="title"><span class="unseen">{x.true ? 'True: ' : 'False: '}</span>{title}</p>
     {#if !joined}
       <p class="quiet">
-        {seen}{#if x.steps?.length}{' '}of {needed(x.needs)}{:else if x.needs}, needs {needed(x.needs)}{/if}{#if x.missing}: <b>{x.missing}</b>{/if}{#if x.unwanted}; it should not be true{/if}
+        {seen}{#if x.steps?.length}{' '}of {needed(x.needs)}{:else if x.needs}, requires {needed(x.needs)}{/if}{#if x.missing}: <b>{x.missing}</b>{/if}{#if x.unwanted}; must be false{/if}
       </p>
     {/if}
     {#if x.unread}<p class="quiet">{x.unread}</p>{/if}
     {#if counted.length}
-      <p class="quiet">counted: {(x.eventsFound ?? 0) > counted.length ? `${x.eventsFound}, the latest ` : ''}{counted.join(', ')}</p>
+      <p class="quiet">matching events: {(x.eventsFound ?? 0) > counted.length ? `${x.eventsFound}, most recent ` : ''}{counted.join(', ')}</p>
     {/if}
     {#each x.steps ?? [] as step, i (i)}
       <p class="quiet step" class:waits={step.waits}>
-        {i + 1}. {plainly(step.step)}{#if step.event}<time>{when(step.event.occurred, now)}</time>{:else if step.waits && step.until}<b>{span(step.until - now)} to go</b>{/if}
+        {i + 1}. {plainly(step.step)}{#if step.event}<time>{when(step.event.occurred, now)}</time>{:else if step.waits && step.until}<b>{span(step.until - now)} remaining</b>{/if}
       </p>
     {/each}
     {#if !joined && x.changes && x.changes > now}
-      <p class="time">{x.true ? 'true' : 'not true'} for at least {span(x.changes - now)} more, until {clock(x.changes)}</p>
+      <p class="time">{x.true ? 'true' : 'false'} for at least another {span(x.changes - now)}, until {clock(x.changes)}</p>
     {/if}
     {#if joined}
       <ul>

@@ -62,8 +62,8 @@
 {#if trouble}<p class="trouble" role="status">{trouble}</p>{/if}
 <div class="views" class:alone={!catalog?.events.length && !catalog?.rejected.length}>
 {#if catalog?.events.length || catalog?.rejected.length}
-  <section class="card names" aria-label="By name">
-    <h2>Events <span class="quiet">in {roughly(catalog.to - catalog.from)}, {about ? '≈ ' : ''}{number(catalog.messages)}</span></h2>
+  <section class="card names" aria-label="Event catalog">
+    <h2>Events <span class="quiet">{about ? '≈ ' : ''}{number(catalog.messages)} in the last {roughly(catalog.to - catalog.from)}</span></h2>
     <ul>
       {#each catalog.events as n (called(n))}
         <li>
@@ -74,7 +74,7 @@
       {/each}
     </ul>
     {#if catalog.rejected.length}
-      <h2 class="unusable">Could not be used <span class="quiet">lately</span></h2>
+      <h2 class="unusable">Rejected events <span class="quiet">recent</span></h2>
       <ul>
         {#each catalog.rejected as r (r.reason)}
           <li class="rejected"><b>{unusable(r.reason)}</b><span class="figure">{number(r.count)}</span><p class="quiet">{when(r.at, live.now)} {r.detail}</p><code class="one-line" title={r.body}>{r.body}</code></li>
@@ -85,15 +85,15 @@
   {#if chosen}{#key called(chosen)}<Named of={chosen} from={catalog.from} to={catalog.to} {about} />{/key}{/if}
 {/if}
 <section class="card tail" aria-label="Events">
-  <h2 class="arriving">Arriving now <span class="quiet">{passed && !live.held ? `and ${number(passed)} more in this second` : ''}</span>
-    <button aria-pressed={live.held} aria-keyshortcuts="Space" onclick={() => (live.held = !live.held)}>{live.held ? 'Go on' : 'Pause'} <kbd aria-hidden="true">space</kbd></button>
+  <h2 class="arriving">Live events <span class="quiet">{passed && !live.held ? `${number(passed)} more per second not shown` : ''}</span>
+    <button aria-pressed={live.held} aria-keyshortcuts="Space" onclick={() => (live.held = !live.held)}>{live.held ? 'Resume' : 'Pause'} <kbd aria-hidden="true">space</kbd></button>
   </h2>
   <div class="choose">
-    <input type="search" bind:value={text} placeholder="Name, person or value" aria-label="Only events with this name, person or value" aria-keyshortcuts="f" autocomplete="off" spellcheck="false" />
+    <input type="search" bind:value={text} placeholder="Event, user or value" aria-label="Filter by event name, user or value" aria-keyshortcuts="f" autocomplete="off" spellcheck="false" />
     <kbd aria-hidden="true">f</kbd>
   </div>
   {#if events?.length === 0 && !text.trim()}
-    <Empty title="No events have come in yet." command={`usher publish u_42 '{"event": "Product Added", "properties": {"price": 120}}'`}>Send one from a terminal, or have your site send them.</Empty>
+    <Empty title="No events received yet." command={`usher publish u_42 '{"event": "Product Added", "properties": {"price": 120}}'`}>Publish a test event from a terminal, or connect an event source.</Empty>
   {:else if events}
     <ul>
       {#each events as e (id(e))}
@@ -107,7 +107,7 @@
           {#if opened === id(e)}<pre>{JSON.stringify(e.body, null, 2)}</pre>{/if}
         </li>
       {:else}
-        <li class="quiet none">None of the latest events is one of these. This page changes when one comes.</li>
+        <li class="quiet none">No recent events match the filter.</li>
       {/each}
     </ul>
   {/if}

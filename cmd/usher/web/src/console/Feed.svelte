@@ -6,11 +6,11 @@
   const changesMax = 3 // of one happening
 </script>
 
-<section class="card" aria-label="As it happens">
+<section class="card" aria-label="Live transitions">
   <h2>
-    As it happens
-    {#if live.thinned && !live.held}<span class="quiet">{live.thinned.shown} of {live.thinned.all} a second</span>{/if}
-    <button aria-pressed={live.held} aria-keyshortcuts="Space" onclick={() => (live.held = !live.held)}>{live.held ? 'Go on' : 'Pause'} <kbd aria-hidden="true">space</kbd></button>
+    Live transitions
+    {#if live.thinned && !live.held}<span class="quiet">{live.thinned.shown} of {live.thinned.all} per second</span>{/if}
+    <button aria-pressed={live.held} aria-keyshortcuts="Space" onclick={() => (live.held = !live.held)}>{live.held ? 'Resume' : 'Pause'} <kbd aria-hidden="true">space</kbd></button>
   </h2>
   <ol>
     {#each live.feed as h (h.id)}
@@ -21,14 +21,14 @@
         <div>
           <a href={person(h.key, changes[0]?.audience, h.at)} title={h.key}>{short(h.key, 24)}</a>
           <span class="cause one-line quiet">
-            {#if byTime(h.cause)}<svg viewBox="0 0 12 12" aria-label="By itself"><circle cx="6" cy="6" r="5" /><path d="M6 3v3l2 1.5" /></svg>{/if}
+            {#if byTime(h.cause)}<svg viewBox="0 0 12 12" aria-label="Timer"><circle cx="6" cy="6" r="5" /><path d="M6 3v3l2 1.5" /></svg>{/if}
             {h.event ?? (h.turned ? elapsed(h.turned, entered.length > 0) : cause(h.cause))}
           </span>
           <time>{clock(h.at)}</time>
         </div>
         {#each shown as c (c.audience)}
           <p class={c.type} class:shadow={c.shadow}>
-            <svg viewBox="0 0 14 12" aria-label={c.type === 'entered' ? 'Entered' : 'Left'}>
+            <svg viewBox="0 0 14 12" aria-label={c.type === 'entered' ? 'Entered' : 'Exited'}>
               {#if c.type === 'entered'}<path d="M0 6h9M6 2.5 9.5 6 6 9.5M12.5 1v10" />{:else}<path d="M1.5 1v10M4 6h9M9.5 2.5 13 6l-3.5 3.5" />{/if}
             </svg>
             <span class="one-line">{live.nameOf(c.audience)}</span>
@@ -37,7 +37,7 @@
         {#if shown.length < changes.length}<p class="quiet">and {changes.length - shown.length} more</p>{/if}
       </li>
     {:else}
-      <li class="quiet">Nobody has entered or left since this page was opened.</li>
+      <li class="quiet">No transitions since this page was opened.</li>
     {/each}
   </ol>
 </section>

@@ -67,8 +67,8 @@
   const rank = { error: 0, warning: 1, note: 2, ok: 3 }
   const worst = $derived([...(findings ?? [])].sort((a, b) => rank[a.severity] - rank[b.severity]))
   const tally = $derived((['error', 'warning', 'note'] as const).map((s) => count(findings?.filter((f) => f.severity === s).length ?? 0, s)).join(', '))
-  const causes: Record<string, string> = { first: 'first owner', join: 'a node joined', leave: 'a node left', evicted: 'a node fell silent', forced: 'asked for' }
-  const standing = (m: Member) => (!m.answers ? 'does not answer' : m.leaving ? 'is leaving' : !m.leased ? 'has lost its lease' : !m.ready ? 'is catching up' : `up ${span(m.uptimeSeconds * 1000)}`)
+  const causes: Record<string, string> = { first: 'initial assignment', join: 'node joined', leave: 'node left', evicted: 'failover', forced: 'manual move' }
+  const standing = (m: Member) => (!m.answers ? 'not responding' : m.leaving ? 'shutting down' : !m.leased ? 'lease lost' : !m.ready ? 'catching up' : `up ${span(m.uptimeSeconds * 1000)}`)
 
   onMount(() => {
     void examine()
@@ -99,19 +99,19 @@
     <div>
       <h1>{count(status.members.length, 'node')} {status.members.length === 1 ? 'serves' : 'serve'} {serving === status.partitions.length ? 'all' : `${serving} of`} {count(status.partitions.length, 'partition')}</h1>
       <p class="quiet">
-        {status.total.lag ? `${count(status.total.lag, 'event')} waiting` : 'Nothing waits'}, {alarms.length ? alarms.map(([kind, n]) => `${kind.replaceAll('_', ' ')} ${n}`).join(', ') : 'no alarms'}. Version {status.version}.
+        {status.total.lag ? `Backlog of ${count(status.total.lag, 'event')}` : 'No backlog'}, {alarms.length ? alarms.map(([kind, n]) => `${kind.replaceAll('_', ' ')} ${n}`).join(', ') : 'no alarms'}. Version {status.version}.
       </p>
     </div>
     <dl>
-      <div><dd class="figure">{number(status.total.lag)}</dd><dt>events waiting</dt></div>
-      <div><dd class="figure">{number(status.total.sessions)}</dd><dt>sessions in memory</dt></div>
-      {#if live.figures?.latency}<div><dd class="figure">{milliseconds(live.figures.latency.p99)}</dd><dt>99 of 100 decisions</dt></div>{/if}
-      {#if status.lateness}<div><dd class="figure">{milliseconds(status.lateness.p99)}</dd><dt>99 of 100 exits by time, after their instant</dt></div>{/if}
-      <div><dd class="figure">{number(status.total.rejected)}</dd><dt>events not usable</dt></div>
+      <div><dd class="figure">{number(status.total.lag)}</dd><dt>backlog (events)</dt></div>
+      <div><dd class="figure">{number(status.total.sessions)}</dd><dt>users in memory</dt></div>
+      {#if live.figures?.latency}<div><dd class="figure">{milliseconds(live.figures.latency.p99)}</dd><dt>p99 latency</dt></div>{/if}
+      {#if status.lateness}<div><dd class="figure">{milliseconds(status.lateness.p99)}</dd><dt>p99 timer delay</dt></div>{/if}
+      <div><dd class="figure">{number(status.total.rejected)}</dd><dt>rejected events</dt></div>
     </dl>
   </div>
   {#if rejected.length}
-    <p class="trouble">Events could not be used: {rejected.map(([reason, n]) => `${unusable(reason)} ${number(n)}`).join(', ')}. <a href="#/events">Events</a> has the latest, the stream REJECTED all of them.</p>
+    <p class="trouble">Rejected events: {rejected.map(([reason, n]) => `${unusable(reason)} (${number(n)})`).join(', ')}. See <a href="#/events">Events</a> for recent examples, or read the REJECTED stream.</p>
   {/if}
 {/if}
 {#if trouble}<p class="trouble" role="status">{trouble}</p>{/if}
@@ -121,7 +121,7 @@
     <table class="nodes" class:many={status.partitions.length > numbered}>
       <thead>
         <tr>
-          <th scope="col">Node</th><th scope="col" class="n">Events/s</th><th scope="col" class="n">Changes/s</th><th scope="col" class="n">Sessions</th>
+          <th scope="col">Node</th><th scope="col" class="n">Events/s</th><th scope="col" class="n">Transitions/s</th><th scope="col" class="n">Users</th>
           {#each status.partitions as p (p.partition)}<th scope="col" class="cell"><span class="unseen">partition </span>{p.partition}</th>{/each}
         </tr>
       </thead>
@@ -133,7 +133,7 @@
             {#each status.partitions as p (p.partition)}
               <td class="cell">
                 {#if p.owner === m.name}
-                  <span class="own" class:ill={p.state !== 'serving'} title="Partition {p.partition}: {p.state}, {count(p.sessions, 'session')}, {count(p.lag, 'event')} waiting">
+                  <span class="own" class:ill={p.state !== 'serving'} title="Partition {p.partition}: {p.state}, {count(p.sessions, 'user')} in memory, backlog of {count(p.lag, 'event')}">
                     <i style:height="{(p.sessions / most) * 100}%"></i><em>{number(p.sessions)}</em>
                   </span>
                 {:else}<span class="none" aria-hidden="true">–</span>{/if}
@@ -143,15 +143,15 @@
         {/each}
       </tbody>
       <tfoot>
-        <tr><th scope="row" colspan="4">Events waiting</th>{#each status.partitions as p (p.partition)}<td class="cell" class:ill={slow.has(p.partition)}>{number(p.lag)}</td>{/each}</tr>
-        <tr><th scope="row" colspan="4">Saved, seconds ago</th>{#each status.partitions as p (p.partition)}<td class="cell">{p.checkpointAge < 0 ? '–' : Math.round(p.checkpointAge / 1000)}</td>{/each}</tr>
+        <tr><th scope="row" colspan="4">Backlog (events)</th>{#each status.partitions as p (p.partition)}<td class="cell" class:ill={slow.has(p.partition)}>{number(p.lag)}</td>{/each}</tr>
+        <tr><th scope="row" colspan="4">Checkpoint age (s)</th>{#each status.partitions as p (p.partition)}<td class="cell">{p.checkpointAge < 0 ? '–' : Math.round(p.checkpointAge / 1000)}</td>{/each}</tr>
       </tfoot>
     </table>
   </div>
 {/if}
 <div class="two">
-  <section class="card" aria-label="Doctor">
-    <h2>Doctor {#if findings}<span class="quiet">{tally} · examined {when(examined, live.now)}</span>{/if}<button class="button" disabled={examining} onclick={examine}>{examining ? 'Examining' : 'Examine again'}</button></h2>
+  <section class="card" aria-label="Health checks">
+    <h2>Health checks {#if findings}<span class="quiet">{tally} · checked {when(examined, live.now)}</span>{/if}<button class="button" disabled={examining} onclick={examine}>{examining ? 'Checking' : 'Check again'}</button></h2>
     <ul>
       {#each worst as f, i (i)}
         <li class={f.severity}>
@@ -165,8 +165,8 @@
       {/each}
     </ul>
   </section>
-  <section class="card" aria-label="Changes of hands">
-    <h2>Changes of hands <span class="quiet">latest first, with how long the new owner took to catch up</span></h2>
+  <section class="card" aria-label="Rebalances and failovers">
+    <h2>Rebalances and failovers <span class="quiet">newest first, with catch-up time</span></h2>
     <ul class="hands">
       {#each hands.slice(0, handsMax) as p (p.partition)}
         <li><time>{when(Date.parse(p.since), live.now)}</time><span>Partition {p.partition}</span><span class="one-line">{#if p.from}{p.from} →{' '}{/if}<b>{p.owner}</b></span><span class="quiet why">{causes[p.cause] ?? p.cause}</span><span class="took">{p.takeoverTook < 0 ? '–' : p.takeoverTook < 1000 ? `${p.takeoverTook} ms` : span(p.takeoverTook)}</span></li>

@@ -19,7 +19,7 @@
   const current = $derived(lane.stays.find((s) => s.from <= at && at < (s.to ?? Infinity)))
   const past = $derived(lane.stays.filter((s) => s.to !== undefined && s.to <= at).at(-1))
   const next = $derived(ahead?.[0])
-  const said = $derived(current ? `in for ${span(at - current.from)}` : past ? `left ${when(past.to!, at)}` : next ? 'not in yet' : 'not in')
+  const said = $derived(current ? `member for ${span(at - current.from)}` : past ? `exited ${when(past.to!, at)}` : next ? 'pending' : 'not a member')
 
   /** The stays to come, each with its end if time alone brings one. */
   const coming = $derived.by(() => {
@@ -36,7 +36,7 @@
 <div class="lane" class:shadow={lane.shadow} class:chosen>
   <button class="name" aria-pressed={chosen} onclick={() => choose(lane.audience)}>
     <b class="one-line" title={live.nameOf(lane.audience)}>{live.nameOf(lane.audience)}</b>
-    <span class:in={current}>{lane.shadow ? (live.row(lane.audience) ? 'shadow, ' : 'draft, ') : ''}{said}{#if next}<span class="next">, {next.type === 'entered' ? 'enters' : 'leaves'} {when(next.at, at)}</span>{/if}</span>
+    <span class:in={current}>{lane.shadow ? (live.row(lane.audience) ? 'shadow, ' : 'draft, ') : ''}{said}{#if next}<span class="next">, {next.type === 'entered' ? 'enters' : 'exits'} {when(next.at, at)}</span>{/if}</span>
   </button>
   <div class="track" aria-hidden="true">
     {#each lane.stays.filter((s) => (s.to ?? to) > from && s.from < to) as s (s.from)}
@@ -44,7 +44,7 @@
       {@const right = x(s.to ?? Math.min(to, Math.max(at, live.now)))}
       <span class="bar" style:left="{left}%" style:width="{Math.max(0.3, right - left)}%" title="{when(s.from, at)} {s.why}"><i><b>{clock(s.from)}</b> {s.why}</i></span>
       {#if s.to !== undefined && s === lane.stays.at(-1) && s.to < to && !coming.length}
-        <span class="after" style:left="{right}%">{s.byTime ? '◷ ' : ''}left {clock(s.to)}</span>
+        <span class="after" style:left="{right}%">{s.byTime ? '◷ ' : ''}exited {clock(s.to)}</span>
       {/if}
     {/each}
     {#each coming as s (s.from)}
@@ -52,7 +52,7 @@
       <span class="still" class:enters={s.enters} style:left="{x(s.from)}%" style:width="{Math.max(0, right - x(s.from))}%">
         {#if s.enters}<em>enters {clock(s.from)}</em>{:else if s.to !== undefined && s.to >= to}<em class="far">until {when(s.to, at)} ›</em>{/if}
       </span>
-      {#if s.to !== undefined && s.to < to}<span class="after end" style:left="{right}%">◷ leaves {clock(s.to)}</span>{/if}
+      {#if s.to !== undefined && s.to < to}<span class="after end" style:left="{right}%">◷ exits {clock(s.to)}</span>{/if}
     {/each}
   </div>
 </div>

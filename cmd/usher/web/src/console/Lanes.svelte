@@ -47,7 +47,7 @@
   })
 
   /** Events stand where they came in, as all that follows from them does. */
-  const said = (e: Recorded) => `${nameOf(e)}, ${clock(e.at)}${e.at - e.occurred >= 1000 ? `, of ${clock(e.occurred)}` : ''}`
+  const said = (e: Recorded) => `${nameOf(e)}, ${clock(e.at)}${e.at - e.occurred >= 1000 ? `, event time ${clock(e.occurred)}` : ''}`
 
   /** Points with a name each, as long as there is room; neighbours of one name share it. */
   function points(of: Recorded[]) {
@@ -113,7 +113,7 @@
     {#each events.filter((e) => counted.has(`${e.partition}.${e.sequence}`)) as e (e.sequence)}<i class="leads" style:left="{x(e.at)}%"></i>{/each}
     {#if at <= to}
       <i class="now" style:left="{x(at)}%"></i><b style:left="clamp(32px, {x(at)}%, 100% - 32px)">{clock(at)}</b>
-      {#if present}<em style:left="{x(at)}%">if nothing else happens</em>{/if}
+      {#if present}<em style:left="{x(at)}%">without further events</em>{/if}
     {:else}<b class="later">now ›</b>{/if}
   </div>
 </div>

@@ -15,7 +15,7 @@
   const rest = 150 // ms without a key before the node is asked
   const every = 2000
 
-  const orders = { size: 'Largest first', moves: 'Most changes first', name: 'By name' }
+  const orders = { size: 'Largest first', moves: 'Most transitions first', name: 'By name' }
   type Sort = 'all' | Row['status']
   let only = $state<Sort>('all')
   let filter = $state('')
@@ -117,7 +117,7 @@
 
 <div class="choose">
   {#if tabs.length > 2}
-    <div class="tabs" role="group" aria-label="Which audiences">
+    <div class="tabs" role="group" aria-label="Filter by status">
       {#each tabs as [sort, n] (sort)}
         <button aria-pressed={only === sort} onclick={() => ((only = sort), rewind())}>{sort[0]!.toUpperCase() + sort.slice(1)} {number(n)}</button>
       {/each}
@@ -126,7 +126,7 @@
   {#if live.all > 10}
     <input type="search" bind:value={filter} oninput={rewind} placeholder="Filter by name" aria-label="Filter audiences by name" aria-keyshortcuts="f" autocomplete="off" spellcheck="false" />
   {/if}
-  <select bind:value={by} onchange={rewind} aria-label="Order">
+  <select bind:value={by} onchange={rewind} aria-label="Sort order">
     {#each Object.entries(orders) as [first, words] (first)}<option value={first}>{words}</option>{/each}
   </select>
   {#if text || live.more}
@@ -137,16 +137,16 @@
 <div class="box" class:dense bind:this={box} bind:clientHeight={room} onscroll={() => (top = box!.scrollTop)}>
   <!-- svelte-ignore a11y_no_noninteractive_element_interactions (the links in it are what has the keys) -->
   <table aria-rowcount={dense ? sorted.length + 1 : undefined} onpointerenter={() => (touched = true)} onpointerleave={() => (touched = false)} onfocusin={enter} onfocusout={() => (touched = here = false)} onkeydown={key}>
-    {#if dense}<caption class="unseen">The arrow keys go from row to row.</caption>{/if}
+    {#if dense}<caption class="unseen">Use the arrow keys to move between rows.</caption>{/if}
     <thead>
       <tr aria-rowindex={dense ? 1 : undefined}>
         <th scope="col">Audience</th>
-        <th scope="col" class="n">In it now</th>
+        <th scope="col" class="n">Members</th>
         {#if !dense}
           <th scope="col" class="curve">Last {roughly(Math.max(back, 1000))}</th>
-          <th scope="col" class="moves">Entered and left</th>
+          <th scope="col" class="moves">Entries and exits</th>
         {/if}
-        <th scope="col" class="n recent">In {roughly(live.figures?.recent ?? 0)}</th>
+        <th scope="col" class="n recent">Last {roughly(live.figures?.recent ?? 0)}</th>
       </tr>
     </thead>
     <tbody>
@@ -160,17 +160,17 @@
           </th>
           <td class="n size figure">{#if row.status === 'paused'}–{:else if row.size === undefined}<i class="grey"></i>{:else}{number(row.size)}{/if}</td>
           {#if !dense}
-            <td class="curve">{#if row.status === 'paused'}<span class="quiet">nobody while paused</span>{:else if row.curve}<Curve values={row.curve.size} draft={row.status === 'shadow'} />{/if}</td>
+            <td class="curve">{#if row.status === 'paused'}<span class="quiet">no members while paused</span>{:else if row.curve}<Curve values={row.curve.size} draft={row.status === 'shadow'} />{/if}</td>
             <td class="moves">{#if row.curve && row.status !== 'paused'}<Moves curve={row.curve} draft={row.status === 'shadow'} />{/if}</td>
           {/if}
-          <td class="n recent"><span><span class="unseen">entered </span>+{number(row.entered)}</span><span class="quiet"><span class="unseen">, left </span>−{number(row.exited)}</span></td>
+          <td class="n recent"><span><span class="unseen">entered </span>+{number(row.entered)}</span><span class="quiet"><span class="unseen">, exited </span>−{number(row.exited)}</span></td>
         </tr>
       {/each}
       {#if below > 0}<tr class="gap" aria-hidden="true" style:height="{below * tall}px"><td></td></tr>{/if}
     </tbody>
   </table>
 </div>
-{#if wanted.length === 0}<p class="none quiet">No audience has “{filter.trim()}” in its name.</p>{/if}
+{#if wanted.length === 0}<p class="none quiet">No audiences match “{filter.trim()}”.</p>{/if}
 
 <style>
   .choose {

@@ -41,14 +41,14 @@
 </script>
 
 <svelte:window onkeydown={key} />
-<div role="group" aria-label="The instant that is looked at">
-  <button class="button" aria-label="Before: the event or change before" title="Before (←)" disabled={!stops.some((s) => s < (at ?? live.now))} onclick={() => step(false)}>‹</button>
+<div role="group" aria-label="Point in time">
+  <button class="button" aria-label="Previous event or transition" title="Previous (←)" disabled={!stops.some((s) => s < (at ?? live.now))} onclick={() => step(false)}>‹</button>
   <div class="instant">
     <span aria-hidden="true">{dated(at ?? live.now)}</span>
     <input
       type="datetime-local"
       step="1"
-      aria-label="Instant"
+      aria-label="Date and time"
       value={local(at ?? live.now)}
       onchange={(e) => {
         const chosen = new Date(e.currentTarget.value).getTime()
@@ -56,7 +56,7 @@
       }}
     />
   </div>
-  <button class="button" aria-label="After: the event or change after" title="After (→)" disabled={at === undefined} onclick={() => step(true)}>›</button>
+  <button class="button" aria-label="Next event or transition" title="Next (→)" disabled={at === undefined} onclick={() => step(true)}>›</button>
   <button class="button now" aria-pressed={at === undefined} title="Now (.)" onclick={() => go()}>Now</button>
 </div>
 

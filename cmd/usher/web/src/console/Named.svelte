@@ -39,13 +39,13 @@
 
 {#snippet one(p: Property, v: Property['values'][0])}
   {#if call && typeof v.value !== 'object'}
-    <button class="one-line" aria-pressed={where[p.name] === v.value} title="Only where {p.name} is {value(v.value)}" onclick={() => press(p.name, v.value)}>{short(value(v.value), 30)}</button>
+    <button class="one-line" aria-pressed={where[p.name] === v.value} title="Filter: {p.name} is {value(v.value)}" onclick={() => press(p.name, v.value)}>{short(value(v.value), 30)}</button>
   {:else}<span class="one-line" title={value(v.value)}>{short(value(v.value), 30)}</span>{/if}
 {/snippet}
 
 <section class="card" aria-label={nameOf(n)}>
   <h2>{nameOf(n)} <span class="quiet">{n.type}</span></h2>
-  <p class="quiet">{about ? '≈ ' : ''}{number(n.count)} {n.count === 1 ? 'time' : 'times'} by {about ? 'at least ' : ''}{number(n.people)} {n.people === 1 ? 'person' : 'people'} in {roughly(over)}, now {rate(n.curve.at(-1)! / (Math.max(over, 1000) / 60_000 / n.curve.length))} a minute{#if users.length}; used by {#each users.slice(0, usersMax) as r, i (r.key)}{i ? ', ' : ''}<a class="user" href={audience(r.key)}>{r.name}</a>{/each}{#if users.length > usersMax} and {number(users.length - usersMax)} more{/if}{/if}</p>
+  <p class="quiet">{about ? '≈ ' : ''}{number(n.count)} {n.count === 1 ? 'event' : 'events'} from {about ? 'at least ' : ''}{number(n.people)} {n.people === 1 ? 'user' : 'users'} in {roughly(over)}, currently {rate(n.curve.at(-1)! / (Math.max(over, 1000) / 60_000 / n.curve.length))} per minute{#if users.length}; used by {#each users.slice(0, usersMax) as r, i (r.key)}{i ? ', ' : ''}<a class="user" href={audience(r.key)}>{r.name}</a>{/each}{#if users.length > usersMax} and {number(users.length - usersMax)} more{/if}{/if}</p>
   {#if call}
     <p class="ways">
       <a class="button main" href={beginning(call, n.name!, where)}>New audience from this event</a>
@@ -56,12 +56,12 @@
   <dl>
     {#each n.properties as p (p.name)}
       <div>
-        <dt><code>{p.name}</code><span>{p.kind ?? 'nothing'}{p.least !== undefined ? `, ${p.least.toLocaleString('en')} to ${p.most!.toLocaleString('en')}` : `, ${p.distinct >= 100 ? '100 or more' : p.distinct} ${p.distinct === 1 ? 'value' : 'values'}`}</span><span>in {percent(p.share)} of them</span></dt>
+        <dt><code>{p.name}</code><span>{p.kind ?? 'null'}{p.least !== undefined ? `, ${p.least.toLocaleString('en')} to ${p.most!.toLocaleString('en')}` : `, ${p.distinct >= 100 ? '100 or more' : p.distinct} ${p.distinct === 1 ? 'value' : 'values'}`}</span><span>in {percent(p.share)} of events</span></dt>
         <dd>
           {#if p.distinct <= wide}
             {#each p.values as v, i (i)}<p class="bar">{@render one(p, v)}<i style:width="{v.share * 100}%"></i><small>{percent(v.share)}</small></p>{/each}
           {:else if p.spread}
-            <div class="spread" role="img" aria-label="How they lie between {p.least} and {p.most}">
+            <div class="spread" role="img" aria-label="Distribution from {p.least} to {p.most}">
               {#each p.spread as share, i (i)}<i style:height="{(100 * share) / Math.max(...p.spread)}%" title={percent(share)}></i>{/each}
             </div>
             <p class="ends"><span>{number(p.least!)}</span><span>{number((p.least! + p.most!) / 2)}</span><span>{number(p.most!)}</span></p>
@@ -73,7 +73,7 @@
       </div>
     {/each}
     <div>
-      <dt>As it came<span>{clock(n.last.at)}, from</span><a href={person(n.last.key)} title={n.last.key}>{short(n.last.key, 22)}</a></dt>
+      <dt>Latest payload<span>{clock(n.last.at)}, from</span><a href={person(n.last.key)} title={n.last.key}>{short(n.last.key, 22)}</a></dt>
       <dd><pre>{JSON.stringify(n.last.body, null, 2)}</pre></dd>
     </div>
   </dl>

@@ -26,36 +26,36 @@
   const look = $derived.by(() => {
     if (!f) return []
     const found: [string, string, string][] = []
-    if (f.silent) found.push([`${count(f.silent, 'node')} ${f.silent === 1 ? 'does' : 'do'} not answer`, 'Installation', '#/installation'])
-    if (f.unserved) found.push([`${count(f.unserved, 'partition')} ${f.unserved === 1 ? 'is' : 'are'} not served`, 'Installation', '#/installation'])
-    if (live.behind) found.push([`${count(f.waiting, 'event')} ${f.waiting === 1 ? 'waits' : 'wait'} to be read`, 'Installation', '#/installation'])
-    if (errors) found.push([`Doctor finds ${count(errors, 'error')}`, 'Installation', '#/installation'])
-    else if (f.alarms) found.push([count(f.alarms, 'alarm'), 'Installation', '#/installation'])
-    if (f.rejected) found.push([`${count(f.rejected, 'event')} could not be used`, 'Events', '#/events'])
+    if (f.silent) found.push([`${count(f.silent, 'node')} ${f.silent === 1 ? 'is' : 'are'} not responding`, 'Cluster', '#/installation'])
+    if (f.unserved) found.push([`${count(f.unserved, 'partition')} ${f.unserved === 1 ? 'is' : 'are'} unavailable`, 'Cluster', '#/installation'])
+    if (live.behind) found.push([`Backlog of ${count(f.waiting, 'event')}`, 'Cluster', '#/installation'])
+    if (errors) found.push([count(errors, 'failed health check'), 'Cluster', '#/installation'])
+    else if (f.alarms) found.push([count(f.alarms, 'alarm'), 'Cluster', '#/installation'])
+    if (f.rejected) found.push([count(f.rejected, 'rejected event'), 'Events', '#/events'])
     const quiet = rows.filter((r) => r.key in live.quiet && r.is.status !== 'paused').sort((a, b) => live.quiet[b.key]! - live.quiet[a.key]!)
-    for (const r of quiet) found.push([`Nobody entered for ${span(f.at - live.quiet[r.key]!)}`, r.name, audience(r.key)])
+    for (const r of quiet) found.push([`No entries for ${span(f.at - live.quiet[r.key]!)}`, r.name, audience(r.key)])
     const shadows = rows.filter((r) => r.is.status === 'shadow')
-    if (shadows.length) found.push([`${count(shadows.length, 'audience')} ${shadows.length === 1 ? 'runs as a shadow' : 'run as shadows'}`, 'Compare', audience(shadows[0]!.key)])
+    if (shadows.length) found.push([`${count(shadows.length, 'audience')} in shadow mode`, 'Compare', audience(shadows[0]!.key)])
     return found.slice(0, 3)
   })
 </script>
 
-<h1 class="unseen">Now</h1>
+<h1 class="unseen">Overview</h1>
 {#if f}
   <dl class="figures">
-    <div><dt>People here<span class="long">, last 5 min</span></dt><dd class="figure">{number(f.people)}</dd></div>
+    <div><dt>Active users<span class="long">, last 5 min</span></dt><dd class="figure">{number(f.people)}</dd></div>
     <div class="events" class:curved={rates.length > 1}>
-      <dt>Events a second{#if rates.length > 1}<span>, since {clock(live.day.at[0]!).slice(0, 5)}</span>{/if}</dt>
+      <dt>Events per second{#if rates.length > 1}<span>, since {clock(live.day.at[0]!).slice(0, 5)}</span>{/if}</dt>
       <dd class="figure">{rate(f.events)}</dd>
       {#if rates.length > 1}<dd class="day"><Curve values={rates} plain /></dd>{/if}
     </div>
     {#if f.latency}
-      <div class="latency"><dt><span class="long">From event to decision</span><span class="short">Decided in</span></dt><dd class="figure">{milliseconds(f.latency.p50)}</dd><dd class="quiet">99 of 100 within {milliseconds(f.latency.p99)}</dd></div>
+      <div class="latency"><dt><span class="long">Event-to-transition latency, p50</span><span class="short">p50 latency</span></dt><dd class="figure">{milliseconds(f.latency.p50)}</dd><dd class="quiet">p99 {milliseconds(f.latency.p99)}</dd></div>
     {/if}
-    <div class="waiting"><dt>Waiting to be read</dt><dd class="figure">{number(f.waiting)}</dd></div>
+    <div class="waiting"><dt>Backlog</dt><dd class="figure">{number(f.waiting)}</dd></div>
     {#if look.length}
       <div class="look">
-        <dt>Needs a look</dt>
+        <dt>Needs attention</dt>
         {#each look as [what, where, href] (what + href)}<dd>{what}<a {href} title={where}><span class="one-line">{where}</span> ›</a></dd>{/each}
       </div>
     {/if}
@@ -64,14 +64,14 @@
 <div class="now">
   <section class="card" aria-label="Audiences">
     {#if live.rows && live.all === 0}
-      <Empty title="No audience is defined yet." command="usher apply big-cart.yaml">
-        Say here who is meant, or in a file that you apply from a terminal. This page changes with it.
+      <Empty title="No audiences yet." command="usher apply big-cart.yaml">
+        Create an audience here, or apply a YAML file from a terminal.
         {#snippet other()}<a class="button main" href="#/audiences">New audience</a>{/snippet}
       </Empty>
     {:else if live.rows}
       {#if f?.seen === 0 && rows.every((r) => !r.members)}
-        <Empty title="No events have come in yet." command={`usher publish u_42 '{"event": "Product Added", "properties": {"price": 120}}'`}>
-          Send one from a terminal, or have your site send them. This page changes with the first.
+        <Empty title="No events received yet." command={`usher publish u_42 '{"event": "Product Added", "properties": {"price": 120}}'`}>
+          Publish a test event from a terminal, or connect an event source.
         </Empty>
       {/if}
       <List />

@@ -107,14 +107,14 @@
         <button class="visit" style:left="{p.x}px" style:width="{p.width}px" aria-label={words} title={words} onclick={() => choose(p.visit!)}></button>
         <span class="under" style:left="{p.x}px" style:max-width="{p.width}px" aria-hidden="true">{p.width > letters * words.length ? words : p.width > letters * 9 ? when(p.visit.from, now) : ''}</span>
       {:else if p.quiet}
-        <span class="quiet" style:left="{p.x}px" style:width="{p.width}px">quiet for {span(p.to - p.from)}</span>
+        <span class="quiet" style:left="{p.x}px" style:width="{p.width}px">idle for {span(p.to - p.from)}</span>
       {:else}
         <span class="ahead" style:left="{p.x}px" style:width="{p.width}px"></span>
         <span class="under" style:left="{p.x}px" style:max-width="{p.width}px">{here ? `ends ${clock(p.to)}` : 'now'}</span>
       {/if}
     {/each}
     {#each marks as at (at)}<i style:left="{at}px"></i>{/each}
-    {#each [['all', 'What is drawn', from], ['from', 'Its beginning', from], ['to', 'Its end', to]] as const as [part, name, at] (part)}
+    {#each [['all', 'Visible range', from], ['from', 'Range start', from], ['to', 'Range end', to]] as const as [part, name, at] (part)}
       <div
         class="frame {part}"
         style:left="{x(part === 'to' ? to : from)}px"

@@ -233,17 +233,17 @@
 </script>
 
 {#if !key}
-  <h1>People</h1>
+  <h1>Users</h1>
   <form class="card" onsubmit={find}>
-    <label for="key">The id of a user, or the anonymous id of a visitor</label>
+    <label for="key">User ID or anonymous ID</label>
     <input id="key" type="search" bind:value={wanted} autocomplete="off" spellcheck="false" />
-    <button class="button">Find</button>
+    <button class="button">Search</button>
   </form>
   {#if live.feed.length}
-    <h2>Those who entered or left last</h2>
+    <h2>Users with recent transitions</h2>
     <ul class="card last">
       {#each live.feed.filter((h, i, all) => all.findIndex((other) => other.key === h.key) === i).slice(0, 12) as h (h.key)}
-        <li><a class="one-line" href={person(h.key)} title={h.key}>{short(h.key, 40)}</a><span class="one-line">{h.changes[0]!.type === 'entered' ? 'entered' : 'left'} {live.nameOf(h.changes[0]!.audience)}</span><time>{when(h.at, live.now)}</time></li>
+        <li><a class="one-line" href={person(h.key)} title={h.key}>{short(h.key, 40)}</a><span class="one-line">{h.changes[0]!.type === 'entered' ? 'entered' : 'exited'} {live.nameOf(h.changes[0]!.audience)}</span><time>{when(h.at, live.now)}</time></li>
       {/each}
     </ul>
   {/if}
@@ -255,43 +255,43 @@
       {#if known && known.seq > 0}
         <p class="quiet">
           {#if at !== undefined}
-            As it was {when(at, live.now)}, {why?.session ? `${span(at - why.session)} into a session` : 'between two sessions'}
+            As of {when(at, live.now)}, {why?.session ? `${span(at - why.session)} into a session` : 'between sessions'}
           {:else if known.session}
-            Session {number(known.sessions)}, for {span(live.now - known.session.start)}, {count(known.session.events, 'event')} so far; it ends at {when(known.session.ends, live.now)} unless there is activity
+            Session {number(known.sessions)}: active for {span(live.now - known.session.start)}, {count(known.session.events, 'event')}; times out at {when(known.session.ends, live.now)}
           {:else}
-            Not here now; last seen {when(known.at, live.now)}, {count(known.sessions, 'session')} so far
+            No active session; last seen {when(known.at, live.now)}, {count(known.sessions, 'session')} in total
           {/if}
         </p>
         {#if traits.length}
           <dl>{#each traits as [name, v] (name)}<div><dt>{name}</dt><dd>{value(v)}</dd></div>{/each}</dl>
         {/if}
-        {#if known.signedInAs}<p>Signed in as <a class="link" href={person(known.signedInAs)}>{known.signedInAs}</a>, who has what was done before.</p>{/if}
+        {#if known.signedInAs}<p>Merged into user <a class="link" href={person(known.signedInAs)}>{known.signedInAs}</a>, who now has this history.</p>{/if}
         {#if known.linked?.length}
-          <p class="quiet">With what was done before signing in by {#each known.linked as other, i (other)}{i ? ', ' : ''}<a class="link" href={person(other)}>{short(other)}</a>{/each}.</p>
+          <p class="quiet">Includes the merged history of {#each known.linked as other, i (other)}{i ? ', ' : ''}<a class="link" href={person(other)}>{short(other)}</a>{/each}.</p>
         {/if}
       {/if}
     </div>
     {#if trouble}<p class="trouble" role="status">{trouble}</p>{/if}
     {#if known?.seq === 0}
-      <p class="card nobody">Nothing is known of “{key}”. A key is the id that your events carry, written as they write it.</p>
+      <p class="card nobody">No user found for “{key}”. Enter the userId or anonymousId exactly as your events send it.</p>
     {:else if known}
       {#if visit}
         <Overview visits={everyVisit} events={events.map((e) => e.at)} here={!!known.session} from={frame[0]} to={frame[1]} now={Math.max(live.now, known.at)} end={Math.max(known.session?.ends ?? 0, fitting[1])} more={!!next} choose={lookAt} {back} move={(from, to) => ([held, moving] = [[from, to], true])} {settle} />
       {/if}
-      <section class="card lanes" aria-label="What happened">
+      <section class="card lanes" aria-label="Timeline">
         <Lanes lanes={drawn} events={[...events].reverse().filter((e) => e.at >= frame[0] && e.at <= frame[1])} told={traitsSet.filter((t) => t.at >= frame[0] && t.at <= frame[1])} from={frame[0]} to={frame[1]} at={Math.max(frame[0], instant)} present={at === undefined} why={whyShown} {chosen} {counted} sessions={sessions.filter((s) => s.n > 0 && s.to >= frame[0] && s.from <= frame[1])} {choose} {open} />
         {#if never.length > others}<p class="under"><button class="more" onclick={() => (all = !all)}>{all ? 'Fewer audiences' : count(never.length - others, 'more audience')}</button></p>{/if}
       </section>
       <div class="two">
-        <section class="card answer" aria-label="Why" aria-live="polite">
-          {#if reading}<p class="quiet">Reading the log for {when(instant, live.now)}. Of somebody who did very much that takes as long as the log is, the first time.</p>{/if}
+        <section class="card answer" aria-label="Explanation" aria-live="polite">
+          {#if reading}<p class="quiet">Reading the log for {when(instant, live.now)}. The first request can be slow for a user with many events.</p>{/if}
           {#if draft && why && !reading}
-            <p class="draft">By your <a class="link" href={audience(of!)}>draft</a>, as if it had been so all along. <button class="button" onclick={() => (route.set('draft'), again())}>As it was decided</button></p>
+            <p class="draft">Evaluated with your <a class="link" href={audience(of!)}>draft</a> over the recorded history. <button class="button" onclick={() => (route.set('draft'), again())}>Show actual result</button></p>
           {/if}
           {#if why && !reading}<Answer {why} now={instant} />{/if}
         </section>
         <section class="card" aria-label="Events">
-          <h2>Events <span class="quiet">latest first</span></h2>
+          <h2>Events <span class="quiet">newest first</span></h2>
           <ul>
             {#each events.slice(0, most) as e (id(e))}
               <li>
@@ -300,11 +300,11 @@
                 </button>
                 {#if opened === id(e)}
                   <pre>{JSON.stringify(e.body, null, 2)}</pre>
-                  <p class="quiet place">{e.at - e.occurred >= 1000 ? `Came in ${span(e.at - e.occurred)} later, at ${clock(e.at)}. ` : ''}Partition {e.partition}, message {e.sequence}.</p>
+                  <p class="quiet place">{e.at - e.occurred >= 1000 ? `Received ${span(e.at - e.occurred)} later, at ${clock(e.at)}. ` : ''}Partition {e.partition}, sequence {e.sequence}.</p>
                 {/if}
               </li>
             {:else}
-              <li class="quiet none">The log has none any more.</li>
+              <li class="quiet none">The log retains no events for this user.</li>
             {/each}
           </ul>
           {#if events.length > most || next}<button class="more" onclick={back}>Earlier</button>{/if}

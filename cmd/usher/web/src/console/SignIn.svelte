@@ -27,7 +27,7 @@
     <input id="password" bind:value={password} type="password" autocomplete="current-password" required />
     {#if trouble}<p class="trouble" role="alert">{trouble}</p>{/if}
     <button class="button main" disabled={waits}>Sign in</button>
-    <p class="quiet">No account yet? Who runs the node makes one: <code>usher accounts create NAME</code></p>
+    <p class="quiet">No account? An operator can create one: <code>usher accounts create NAME</code></p>
   </form>
 </main>
 

@@ -29,7 +29,7 @@
     {#if wait}
       <i class="wait" style:left="{x(wait.since)}%" style:width="{x(wait.until) - x(wait.since)}%"></i>
       <i class="gone" style:left="{x(wait.since)}%" style:width="{x(at) - x(wait.since)}%"></i>
-      <span class="said" style:left="{Math.min(x(wait.since), 80)}%">waits: {span(at - wait.since)} of {span(wait.until - wait.since)}</span>
+      <span class="said" style:left="{Math.min(x(wait.since), 80)}%">waiting: {span(at - wait.since)} of {span(wait.until - wait.since)}</span>
     {/if}
     {#each events as e (e.partition + '.' + e.sequence)}
       {@const end = e.occurred + each!}

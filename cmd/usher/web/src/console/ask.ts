@@ -19,9 +19,9 @@ async function answered<A>(path: string, request: RequestInit): Promise<A> {
 
 /** What the node says. An answer that breaks off is none. */
 async function said<A>(response: Response): Promise<A> {
-  if (response.ok) return response.json().catch((error: Error) => Promise.reject(error.name === 'AbortError' ? error : new Error('The node does not answer.')))
+  if (response.ok) return response.json().catch((error: Error) => Promise.reject(error.name === 'AbortError' ? error : new Error('The node is not responding.')))
   const refusal = await response.json().catch(() => ({}))
-  throw new Refusal(refusal.message ?? refusal.detail ?? `The node answers ${response.status}.`, response.status, refusal)
+  throw new Refusal(refusal.message ?? refusal.detail ?? `The request failed with HTTP status ${response.status}.`, response.status, refusal)
 }
 
 /** The event of the window that the node is there again after it was not. */

@@ -4,7 +4,7 @@ export async function reach(path: string, request: RequestInit): Promise<Respons
     return await fetch(path, request)
   } catch (error) {
     if (request.signal?.aborted) throw error
-    throw new Error('The node does not answer.')
+    throw new Error('The node is not responding.')
   }
 }
 
@@ -36,7 +36,7 @@ class Who {
 
   async enter(name: string, password: string): Promise<void> {
     const response = await this.send('POST', 'console/session', { name, password })
-    if (!response.ok) throw new Error((await response.json().catch(() => ({}))).message ?? 'The node does not answer.')
+    if (!response.ok) throw new Error((await response.json().catch(() => ({}))).message ?? 'The node is not responding.')
     location.reload()
   }
 

@@ -60,38 +60,38 @@ export function short(key: string, most = 28): string {
 export function cause(cause: string): string {
   const words: Record<string, string> = {
     traits: 'Traits changed',
-    window: 'Time went by',
-    deadline: 'The wait was over',
-    session_end: 'The session ended',
-    rule_changed: 'The audience was changed',
-    merge: 'Signed in',
-    reconciled: 'Set right after a loss',
+    window: 'Time window expired',
+    deadline: 'Timer fired',
+    session_end: 'Session ended',
+    rule_changed: 'Definition changed',
+    merge: 'Identity merge',
+    reconciled: 'Reconciled after data loss',
   }
-  return words[cause] ?? 'An event'
+  return words[cause] ?? 'Event'
 }
 
 /** Why a message could not be used. */
 export function unusable(reason: string): string {
   const words: Record<string, string> = {
-    not_json: 'No JSON',
-    no_key: 'Nobody named',
-    misrouted: 'Another person than its subject',
-    too_large: 'Too large',
-    too_deep: 'Too deeply nested',
-    bad_timestamp: 'Unreadable time',
-    bad_number: 'Unreadable number',
-    bad_subject: 'A subject of nobody',
-    unknown_type: 'Unknown type',
-    sign_in_refused: 'Sign-in refused',
-    panic: 'A mistake of Usher',
+    not_json: 'Invalid JSON',
+    no_key: 'Missing user ID',
+    misrouted: 'User ID does not match the subject',
+    too_large: 'Payload too large',
+    too_deep: 'Payload nested too deeply',
+    bad_timestamp: 'Invalid timestamp',
+    bad_number: 'Invalid number',
+    bad_subject: 'Invalid subject',
+    unknown_type: 'Unknown event type',
+    sign_in_refused: 'Identity merge refused',
+    panic: 'Internal error',
   }
-  return words[reason] ?? reason.replaceAll('_', ' ')
+  return words[reason] ?? reason.replaceAll('_', ' ').replace(/^./, (c) => c.toUpperCase()).replace(/\bid\b/, 'ID')
 }
 
 export const byTime = (cause: string) => cause === 'window' || cause === 'deadline' || cause === 'session_end'
 
 export function value(v: unknown): string {
-  if (v === null || v === undefined) return 'nothing'
+  if (v === null || v === undefined) return 'not set'
   return typeof v === 'string' ? v : JSON.stringify(v)
 }
 
@@ -114,16 +114,16 @@ export function elapsed(condition: string, entered: boolean): string {
   if (entered && absence) return absence[0]
   const window = /^(?:page |screen )?(.+?)(?: where .+)? within (\d+ \w+(?: \d+ \w+)*)/.exec(words)
   if (!entered && window) return `${window[1]} is ${window[2]} old`
-  return entered ? words : 'Time went by'
+  return entered ? words : 'Time window expired'
 }
 
-const signs: Record<string, string> = { '>=': 'is at least', '<=': 'is at most', '>': 'is above', '<': 'is below', '=': 'is', '!=': 'is not' }
+const signs: Record<string, string> = { '>=': 'is at least', '<=': 'is at most', '>': 'is greater than', '<': 'is less than', '=': 'is', '!=': 'is not' }
 
 /** What a value has to be, such as ">= 3" or "in [free, trial]". */
 export function needed(needs: string): string {
   return plainly(' ' + needs)
     .trim()
-    .replace(/\bis (?=at |above |below )/g, '')
+    .replace(/\bis (?=at |greater |less )/g, '')
     .replace(/\bin \[(.*?)\]/g, (_, list: string) => list.replace(/, ([^,]*)$/, ' or $1'))
 }
 

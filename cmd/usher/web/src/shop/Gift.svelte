@@ -11,9 +11,9 @@
   <div class="box">{@render children()}</div>
   <p class="note">
     {#if change.pageMs !== undefined}
-      here {milliseconds(change.pageMs)} after your click, of which Usher took at most {milliseconds(change.usherMs)}
+      shown {milliseconds(change.pageMs)} after your click, including at most {milliseconds(change.usherMs)} in Usher
     {:else}
-      appeared by itself, {milliseconds(change.usherMs)} after the instant: nobody clicked
+      triggered by a timer, {milliseconds(change.usherMs)} after the deadline
     {/if}
   </p>
 </div>

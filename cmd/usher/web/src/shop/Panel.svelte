@@ -10,14 +10,14 @@
   const silent = $derived(you.page === 'checkout' && started ? Math.min(10, Math.floor((you.now - started.at) / 1000)) : 0)
 </script>
 
-<aside aria-label="What Usher decides about you">
-  <h1><i class:live={you.connected}></i>What Usher decides about you{#if you.id}<a href="console#/people/{encodeURIComponent(you.id)}" target="_blank" rel="noopener">console ›</a>{/if}</h1>
+<aside aria-label="Your session in Usher">
+  <h1><i class:live={you.connected}></i>Your session in Usher{#if you.id}<a href="console#/people/{encodeURIComponent(you.id)}" target="_blank" rel="noopener">console ›</a>{/if}</h1>
   <section>
     <h2>Try it</h2>
     <ol>
-      <li class:done={you.done.pricing} data-try="pricing">Look at Pricing three times<span>{you.done.pricing ? 3 : Math.min(you.pricing, 3)} of 3</span></li>
-      <li class:done={you.done.checkout} data-try="checkout">Start the checkout, then wait ten seconds<span>{you.done.checkout ? '10 s' : silent ? silent + ' s' : ''}</span></li>
-      <li class:done={you.done.paid} data-try="paid">Pay, and see everything go</li>
+      <li class:done={you.done.pricing} data-try="pricing">View Pricing three times<span>{you.done.pricing ? 3 : Math.min(you.pricing, 3)} of 3</span></li>
+      <li class:done={you.done.checkout} data-try="checkout">Start checkout, then wait ten seconds<span>{you.done.checkout ? '10 s' : silent ? silent + ' s' : ''}</span></li>
+      <li class:done={you.done.paid} data-try="paid">Pay to exit all audiences</li>
     </ol>
   </section>
   <section>
@@ -27,9 +27,9 @@
         {@const member = you.members[audience]}
         {@const ends = member?.expiresAt ? instant(member.expiresAt) : 0}
         <li class="audience" class:member data-audience={audience}>
-          <b>{nameOf(audience)}</b><em>{member ? 'in' : 'not in'}</em>
+          <b>{nameOf(audience)}</b><em>{member ? 'member' : 'not a member'}</em>
           <p>
-            {member ? (ours[audience]?.in ?? reason(member)) : ours[audience]?.not}{#if ends > you.now}; leaves by itself in {span(ends - you.now)}{/if}
+            {member ? (ours[audience]?.in ?? reason(member)) : ours[audience]?.not}{#if ends > you.now}; exits in {span(ends - you.now)}{/if}
           </p>
           {#if member && ends > you.now}
             <progress aria-label="Time left" max={ends - instant(member.at)} value={ends - you.now}></progress>
@@ -39,14 +39,14 @@
     </ul>
   </section>
   <section>
-    <h2>As it happened</h2>
+    <h2>Activity</h2>
     <ul class="feed">
       {#each you.happened as h (h.id)}
         <li>
           <time>{clock(h.at)}</time>
           <div>
             {#if h.byTime}
-              <svg viewBox="0 0 12 12" aria-label="By itself"><circle cx="6" cy="6" r="5" /><path d="M6 3v3l2 1.5" /></svg>
+              <svg viewBox="0 0 12 12" aria-label="Timer"><circle cx="6" cy="6" r="5" /><path d="M6 3v3l2 1.5" /></svg>
               <b>{passed(h.changes[0]!)}</b>
             {:else}
               {h.verb} <b>{h.what}</b>

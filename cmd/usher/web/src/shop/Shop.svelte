@@ -46,14 +46,14 @@
   <main>
     {#if wantsPlan && you.page !== 'checkout'}
       <Gift change={wantsPlan}>
-        <p><b>Third look at the prices?</b> The first month of Pro is on us, and we'll move your things over.</p>
-        <button class="dark" onclick={() => (asked = 'Noted. It is a demo: nothing was bought.')}>Take it</button>
+        <p><b>Still comparing plans?</b> Get your first month of Pro free.</p>
+        <button class="dark" onclick={() => (asked = 'This is a demo. No purchase was made.')}>Claim offer</button>
       </Gift>
     {/if}
 
     {#if you.page === 'home'}
-      <h1>{shelves.find(([c]) => c === you.category)?.[1]} that keep their course</h1>
-      <p class="lead">Look around. Whatever you do here is a real event, and Usher decides while you look.</p>
+      <h1>{shelves.find(([c]) => c === you.category)?.[1]} built to last</h1>
+      <p class="lead">Each click sends a real event, and Usher updates your audiences in real time.</p>
       <div class="goods">
         {#each shelf as product (product.id)}{@render card(product)}{/each}
       </div>
@@ -64,35 +64,35 @@
         <div>
           <h1>{product.name}</h1>
           <p class="price">{euros(product.price)}</p>
-          <p class="lead">Delivered tomorrow, and yours to send back for 60 days.</p>
-          <button class="dark wide" onclick={() => you.put(product)}>Put into the cart</button>
+          <p class="lead">Next-day delivery and 60-day returns.</p>
+          <button class="dark wide" onclick={() => you.put(product)}>Add to cart</button>
           {#if you.cart.length > 0}
-            <button class="wide" onclick={() => you.checkout()}>Go to the checkout</button>
+            <button class="wide" onclick={() => you.checkout()}>Go to checkout</button>
           {/if}
         </div>
       </div>
     {:else if you.page === 'pricing'}
-      <h1>Pick how you want to buy</h1>
-      <p class="lead">Every plan has every product. You pay for how fast it comes and how long we look after it.</p>
+      <h1>Choose your plan</h1>
+      <p class="lead">All plans include the full catalog. Paid plans add faster delivery and longer support.</p>
       <div class="plans">
         {#each plans as plan (plan.name)}
           <section class:best={plan.name === 'Pro'}>
             <h2>{plan.name}</h2>
             <p><b>€{plan.price}</b> a month</p>
             <ul>{#each plan.gives as gift (gift)}<li>{gift}</li>{/each}</ul>
-            <button class:dark={plan.name === 'Pro'} disabled={plan.price === 0} onclick={() => (asked = 'It is a demo: nothing was bought.')}>{plan.button}</button>
+            <button class:dark={plan.name === 'Pro'} disabled={plan.price === 0} onclick={() => (asked = 'This is a demo. No purchase was made.')}>{plan.button}</button>
           </section>
         {/each}
       </div>
       {#if you.looked.length > 0}
-        <h3>Looked at by you</h3>
+        <h3>Recently viewed</h3>
         <div class="goods">{#each you.looked as product (product.id)}{@render card(product)}{/each}</div>
       {/if}
     {:else if you.page === 'checkout'}
       <h1>Checkout</h1>
       <div class="pay">
         <form onsubmit={(e) => { e.preventDefault(); you.pay() }}>
-          <label>E-mail<input autocomplete="off" value="mara@example.com" /></label>
+          <label>Email<input autocomplete="off" value="mara@example.com" /></label>
           <label>Address<input autocomplete="off" value="Lindenstraße 12, 10969 Berlin" /></label>
           <div class="two">
             <label>Card<input autocomplete="off" placeholder="1234 5678 9012 3456" /></label>
@@ -102,9 +102,9 @@
             <Gift change={hesitates}>
               <span class="joan" aria-hidden="true">J</span>
               <div>
-                <p><b>Stuck on something?</b><br />Returns are free for 60 days, and you can pay in three parts. Or ask me: I'm Joan, and I'm here until six.</p>
-                <button type="button" onclick={() => (asked = 'Three parts it is. It is a demo: nothing is due.')}>Pay in three parts</button>
-                <button type="button" onclick={() => (asked = 'Joan is made up, but she wishes you a good day.')}>Ask Joan</button>
+                <p><b>Need help?</b><br />Returns are free for 60 days, and you can pay in three installments. Questions? I'm Joan from support.</p>
+                <button type="button" onclick={() => (asked = 'This is a demo. No payment is due.')}>Pay in installments</button>
+                <button type="button" onclick={() => (asked = 'This is a demo. Joan is a fictional agent.')}>Ask Joan</button>
               </div>
             </Gift>
           {/if}
@@ -120,8 +120,8 @@
       </div>
     {:else}
       <h1>Thank you</h1>
-      <p class="lead">Everything that an audience had put here went with the order. The list beside this page says when.</p>
-      <button class="dark again" onclick={() => you.go('home', 'Home')}>Look around again</button>
+      <p class="lead">Your order ended your audience memberships, so the offers are gone. The activity panel shows each exit.</p>
+      <button class="dark again" onclick={() => you.go('home', 'Home')}>Continue shopping</button>
     {/if}
     <p class="asked" role="status">{asked}</p>
   </main>

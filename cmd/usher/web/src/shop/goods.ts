@@ -27,9 +27,9 @@ export interface Plan {
 }
 
 export const plans: readonly Plan[] = [
-  { name: 'Free', price: 0, gives: ['Delivery in 3 days', 'Returns for 14 days', 'Repairs at cost'], button: 'Your plan' },
-  { name: 'Pro', price: 9, gives: ['Delivery tomorrow', 'Returns for 60 days', 'Repairs for two years'], button: 'Try Pro' },
-  { name: 'Studio', price: 29, gives: ['Delivery today', 'Returns for 60 days', 'A spare laptop within a day'], button: 'Talk to us' },
+  { name: 'Free', price: 0, gives: ['3-day delivery', '14-day returns', 'Repairs at cost'], button: 'Your plan' },
+  { name: 'Pro', price: 9, gives: ['Next-day delivery', '60-day returns', 'Two years of repairs'], button: 'Try Pro' },
+  { name: 'Studio', price: 29, gives: ['Same-day delivery', '60-day returns', 'Replacement within a day'], button: 'Talk to us' },
 ]
 
 export function euros(amount: number): string {

@@ -29,22 +29,22 @@ export interface Words {
 export const ours: Readonly<Record<string, Words>> = {
   'high-intent-free-plan': {
     name: 'High intent, free plan',
-    not: 'fewer than 3 looks at the prices',
-    in: '3 looks at the prices within 2 min',
-    entered: 'third look within 2 min',
+    not: 'fewer than 3 Pricing views',
+    in: '3 Pricing views within 2 min',
+    entered: 'third view within 2 min',
   },
   'hesitating-at-checkout': {
     name: 'Hesitating at the checkout',
-    not: 'no checkout, or an order came of it',
+    not: 'no unfinished checkout',
     in: '10 s without an order',
-    entered: 'no order for 10 s since the checkout',
-    byTime: 'Nothing happened for 10 s',
+    entered: 'no order within 10 s of starting checkout',
+    byTime: 'No order for 10 s',
   },
   'unpaid-cart': {
     name: 'Unpaid cart',
-    not: 'nothing in the cart',
-    in: 'worth 50 or more, and not paid',
-    entered: 'something worth 50 or more',
+    not: 'cart is empty',
+    in: 'unpaid item worth €50 or more',
+    entered: 'added an item worth €50 or more',
   },
 }
 
@@ -63,5 +63,5 @@ export function reason(change: Told): string {
 export function passed(change: Told): string {
   const entered = change.type === 'entered'
   const turned = change.because?.find((r) => r.true === entered)
-  return (entered && ours[change.audience]?.byTime) || (turned ? elapsed(turned.condition, entered) : 'Time went by')
+  return (entered && ours[change.audience]?.byTime) || (turned ? elapsed(turned.condition, entered) : 'Time window expired')
 }

@@ -28,7 +28,7 @@
   const template = 'audience: new-audience\nname: New audience\nwhen:\n'
   const beside = '-next' // after the key of an audience: the shadow in which a change of it is tried
   const budget = 100 // entries and exits per 1,000 events, as usher validate has it
-  const people = (n: number) => count(n, 'person').replace('persons', 'people')
+  const people = (n: number) => count(n, 'user')
   const sum = (all: number[]) => all.reduce((a, b) => a + b, 0)
   const row = $derived(live.row(key))
   /** The audience and the shadow that is tried beside it, whichever of them this is; nothing if there are not both. */
@@ -92,7 +92,7 @@
 
   async function follow(signal: AbortSignal) {
     if (!(await draft.follow(key, signal))) return
-    said = draft.theirs === undefined ? `Version ${draft.stored.version}${draft.stored.by ? `, by ${draft.stored.by},` : ''} is in force.` : ''
+    said = draft.theirs === undefined ? `Version ${draft.stored.version}${draft.stored.by ? `, by ${draft.stored.by},` : ''} is active.` : ''
   }
 
   function begin() {
@@ -140,7 +140,7 @@
     waits = false
     if (!done) return
     draft.stored = { yaml: text, version: done.version, by: who.name, at: new Date().toISOString() }
-    said = done.inForce ? `Version ${done.version} is in force.` : `Version ${done.version} is stored, and comes into force as the nodes take it up.`
+    said = done.inForce ? `Version ${done.version} is active.` : `Version ${done.version} is saved and becomes active when all nodes have loaded it.`
     if (done.audience !== key) location.hash = audience(done.audience)
   }
 
@@ -194,7 +194,7 @@
       <h1>{draft.name || key}</h1>
     {/if}
     {#if !absent}<p class="quiet">
-      <code>{draft.key || key}</code>{#if !key}, new, not applied{:else if draft.stored.version}, version {draft.stored.version}{#if draft.stored.at}, applied {when(Date.parse(draft.stored.at), live.now)}{#if draft.stored.by} by {draft.stored.by}{/if}{/if}{#if row?.size !== undefined && row.status !== 'paused'}, {people(row.size)} in it now{/if}{#if cost?.events}, <span class:dear={cost.changes > budget} title="Tried on the latest {number(cost.events)} events: {number(Math.round(cost.nanoseconds))} ns of a processor for each, {number(Math.round(cost.bytes))} bytes for each person">{rate(cost.changes)} entries and exits per 1,000 events</span>{/if}{/if}
+      <code>{draft.key || key}</code>{#if !key}, new, not applied{:else if draft.stored.version}, version {draft.stored.version}{#if draft.stored.at}, applied {when(Date.parse(draft.stored.at), live.now)}{#if draft.stored.by} by {draft.stored.by}{/if}{/if}{#if row?.size !== undefined && row.status !== 'paused'}, {count(row.size, 'member')}{/if}{#if cost?.events}, <span class:dear={cost.changes > budget} title="Measured on the latest {number(cost.events)} events: {number(Math.round(cost.nanoseconds))} ns of CPU per event, {number(Math.round(cost.bytes))} bytes per user">{rate(cost.changes)} transitions per 1,000 events</span>{/if}{/if}
     </p>{/if}
   </div>
   {#if draft.text}
@@ -215,22 +215,22 @@
 {#each troubles as t (t)}<p class="trouble" role="alert">{t}</p>{/each}
 {#if said}<p class="said" role="status">{said}</p>{/if}
 {#if draft.theirs !== undefined}
-  <section class="card theirs" aria-label="Changed by somebody else">
-    <h2>{draft.theirs ? `${draft.theirs.by || 'Somebody else'} applied version ${draft.theirs.version} meanwhile` : 'Somebody else deleted this audience meanwhile'}</h2>
-    {#if draft.changed}<p>Nothing of yours was applied, and nothing of it is lost.</p>{/if}
+  <section class="card theirs" aria-label="Edit conflict">
+    <h2>{draft.theirs ? `${draft.theirs.by || 'Someone else'} applied version ${draft.theirs.version} while you were editing` : 'Someone else deleted this audience'}</h2>
+    {#if draft.changed}<p>Your draft is kept and has not been applied.</p>{/if}
     {#if draft.theirs}<pre>{draft.theirs.yaml}</pre>{/if}
     <p class="ways">
-      {#if draft.theirs}<button class="button" onclick={() => { draft.text = draft.theirs!.yaml; draft.stored = draft.theirs!; draft.theirs = undefined }}>Take theirs</button>{/if}
-      <button class="button" onclick={() => { draft.stored = draft.theirs ?? { yaml: '', version: 0 }; draft.theirs = undefined }}>Go on with mine, as a change of {draft.theirs ? 'theirs' : 'nothing'}</button>
+      {#if draft.theirs}<button class="button" onclick={() => { draft.text = draft.theirs!.yaml; draft.stored = draft.theirs!; draft.theirs = undefined }}>Use their version</button>{/if}
+      <button class="button" onclick={() => { draft.stored = draft.theirs ?? { yaml: '', version: 0 }; draft.theirs = undefined }}>Keep my draft{draft.theirs ? '' : ' as a new audience'}</button>
     </p>
   </section>
 {/if}
 
 {#if draft.text}
-  <section class="card rule" aria-label="The rule">
+  <section class="card rule" aria-label="Definition">
     <Sentence {draft} />
     <div class="yaml" class:wide={key}>
-      <h2>YAML <span class="quiet">the same rule, edit either side</span></h2>
+      <h2>YAML <span class="quiet">synced with the builder</span></h2>
       {#if words}<Yaml {draft} {words} />{/if}
       <ul class="findings" aria-live="polite">
         {#each draft.checked?.findings ?? [] as f, i (i)}
@@ -249,8 +249,8 @@
     {:else if compared}
       <Compared {...compared} at={key} take={key === compared.is && who.editor ? take : undefined} />
     {:else if key && row?.curve}
-      <section class="card lately" aria-label="Lately">
-        <h2>In it over the last {roughly(live.looks.at(-1)! - live.looks[0]!)} <span class="quiet">{number(sum(row.curve.entered))} entered, {number(sum(row.curve.exited))} left{#if sum(row.curve.timed)}, {number(sum(row.curve.timed))} of them by time alone{/if}</span></h2>
+      <section class="card lately" aria-label="Size history">
+        <h2>Members over the last {roughly(live.looks.at(-1)! - live.looks[0]!)} <span class="quiet">{number(sum(row.curve.entered))} entered, {number(sum(row.curve.exited))} exited{#if sum(row.curve.timed)}, {number(sum(row.curve.timed))} of them by timer{/if}</span></h2>
         <Chart at={live.looks} lines={[{ values: row.curve.size, draft: row.status === 'shadow', words: 'now' }]} />
       </section>
     {/if}
@@ -262,27 +262,27 @@
   <div class="bar" role="region" aria-label="Draft">
     <b>Draft</b>
     <span>
-      {#if !who.editor}{who.editors.length ? `${who.editors.slice(0, 3).join(', ')} can apply it.` : 'To apply it takes an account that may: usher accounts create NAME --editor'}
-      {:else if down}It can be applied when the connection is back.
-      {:else}{#if instead.length}<em>{instead.slice(0, 2).join(', ')}{instead.length > 2 ? `, and ${instead.length - 2} more` : ''}.</em>{' '}{/if}Nothing changes for anybody until you apply it.{/if}
+      {#if !who.editor}{who.editors.length ? `${who.editors.slice(0, 3).join(', ')} can apply it.` : 'Applying requires an editor account: usher accounts create NAME --editor'}
+      {:else if down}You can apply it after the console reconnects.
+      {:else}{#if instead.length}<em>{instead.slice(0, 2).join(', ')}{instead.length > 2 ? `, and ${instead.length - 2} more` : ''}.</em>{' '}{/if}Memberships do not change until you apply it.{/if}
     </span>
     <button class="button" onclick={() => (draft.stored.yaml ? (draft.text = draft.stored.yaml) : begin())}>Discard</button>
-    <button class="button wide" disabled={!ready || waits} onclick={shadow}>Run as a shadow first</button>
+    <button class="button wide" disabled={!ready || waits} onclick={shadow}>Run in shadow mode</button>
     <button class="button main" disabled={!ready || waits} onclick={begun}>{key ? `Apply as version ${draft.stored.version + (draft.checked?.changes === 'unchanged' ? 0 : 1)}` : 'Apply'} <kbd aria-hidden="true">Ctrl ⏎</kbd></button>
   </div>
 {/if}
 
 {#if asks === 'delete'}
   <Ask title="Delete {draft.name || key}?" yes="Delete" act={takeAway} cancel={() => (asks = undefined)}>
-    <p>{row?.size ? `${people(row.size)} leave it now.` : 'Nobody is in it.'} Who listens to it hears of that, and then of nothing more.</p>
+    <p>{row?.size ? `${people(row.size)} will exit immediately, and subscribers will receive the exits.` : 'This audience has no members.'}</p>
   </Ask>
 {:else if asks === 'apply' && !draft.counted}
-  <Ask title="Counting who enters and leaves" yes="Apply without waiting" act={apply} cancel={() => (asks = undefined)}>
-    <p role="status">{draft.forecast ? `${draft.forecast.done} of ${draft.forecast.of} parts are counted.` : 'It has just begun.'} It is applied when that is done, unless many would leave.</p>
+  <Ask title="Calculating the impact" yes="Apply without waiting" act={apply} cancel={() => (asks = undefined)}>
+    <p role="status">{draft.forecast ? `${draft.forecast.done} of ${draft.forecast.of} partitions done.` : 'Starting.'} The draft is applied afterwards, unless more than 10% of an audience would exit.</p>
   </Ask>
 {:else if asks === 'apply' && emptied.length}
-  <Ask title="Many would leave" yes="Apply all the same" act={apply} cancel={() => (asks = undefined)}>
-    {#each emptied as [of, m] (of)}<p>{number(m.leave)} of {people(m.members)} leave <code>{of}</code> now.</p>{/each}
+  <Ask title="Many members would exit" yes="Apply anyway" act={apply} cancel={() => (asks = undefined)}>
+    {#each emptied as [of, m] (of)}<p>{number(m.leave)} of {people(m.members)} would exit <code>{of}</code>.</p>{/each}
   </Ask>
 {/if}
 

@@ -24,8 +24,8 @@
   const condition = $derived(isMapping(written) ? written : {})
   const event = $derived(seenOf(condition))
   const titles: Record<string, string> = {
-    names: 'Which', count: 'How often', window: 'Within what time', value: 'What it must be', property: 'Which property',
-    duration: 'How long', group: 'How many of these', audience: 'Which audience', member: 'In it or not', more: 'More',
+    names: 'Event name', count: 'Frequency', window: 'Time window', value: 'Filter', property: 'Property name',
+    duration: 'Duration', group: 'Match type', audience: 'Audience', member: 'Membership', more: 'Options',
   }
 
   function seenOf(c: Record<string, unknown>) {
@@ -107,7 +107,7 @@
       <button class="button">Done</button>
     </form>
   {:else if slot.kind === 'group'}
-    {#each [['all', 'all of these'], ['any', 'one or more of these'], ['none', 'none of these']] as [word, text] (word)}
+    {#each [['all', 'all of these'], ['any', 'any of these'], ['none', 'none of these']] as [word, text] (word)}
       <button class="option" aria-pressed={slot.key === word} onclick={() => rename(word!)}>{text}</button>
     {/each}
   {:else if slot.kind === 'member'}
@@ -117,8 +117,8 @@
   {:else}
     <div class="long">
       {#each (live.rows ?? []).filter((r) => r.key !== draft.key).slice(0, 200) as row (row.key)}
-        <button class="option" aria-pressed={value === row.key} onclick={() => choose([...slot.path, 'audience'], row.key)}>{row.name}{#if row.size !== undefined} <span class="quiet">{count(row.size, 'person').replace('persons', 'people')}</span>{/if}</button>
-      {:else}<p class="quiet">There is no other audience yet.</p>{/each}
+        <button class="option" aria-pressed={value === row.key} onclick={() => choose([...slot.path, 'audience'], row.key)}>{row.name}{#if row.size !== undefined} <span class="quiet">{count(row.size, 'member')}</span>{/if}</button>
+      {:else}<p class="quiet">No other audiences yet.</p>{/each}
     </div>
   {/if}
 </div>

@@ -49,29 +49,29 @@
     <h3>{title} <span class="quiet">{number(all.count)}</span></h3>
     <ul>
       {#each all.members as m (m.key)}
-        <li><a class="one-line" href={person(m.key, of)} title={m.key}>{short(m.key, 32)}</a><time class="quiet" title="entered">{when(Date.parse(m.since), live.now)}</time></li>
+        <li><a class="one-line" href={person(m.key, of)} title={m.key}>{short(m.key, 32)}</a><time class="quiet" title="Entry time">{when(Date.parse(m.since), live.now)}</time></li>
       {:else}<li class="quiet">{none}</li>{/each}
       {#if all.count > all.members.length}<li class="quiet">and {number(all.count - all.members.length)} more</li>{/if}
     </ul>
   </div>
 {/snippet}
 
-<section class="card" aria-label="Compared">
+<section class="card" aria-label="Shadow comparison">
   <h2>
-    {#if at === is}Beside its shadow <a href={audience(would)}>{would}</a>{:else}Beside <a href={audience(is)}>{live.nameOf(is)}</a>, which it may replace{/if}
+    {#if at === is}Compared with its shadow <a href={audience(would)}>{would}</a>{:else}Compared with the active audience <a href={audience(is)}>{live.nameOf(is)}</a>{/if}
     {#if past}<span class="quiet">over the last {roughly(past.at.at(-1)! - past.at[0]!)}</span>{/if}
-    {#if take}<button class="button" onclick={take}>Take over as a draft</button>{/if}
+    {#if take}<button class="button" onclick={take}>Copy shadow to draft</button>{/if}
   </h2>
   {#if only && past}
     <dl>
-      <div><dt>people only in the shadow</dt><dd class="figure new">{only.would.count ? '+' : ''}{number(only.would.count)}</dd></div>
-      <div><dt>people whom it leaves out</dt><dd class="figure">{only.is.count ? '−' : ''}{number(only.is.count)}</dd></div>
-      <div><dt>entries and exits, as it is and in the shadow</dt><dd class="figure">{changes(past.is)} → {changes(past.would)}</dd></div>
+      <div><dt>users only in the shadow</dt><dd class="figure new">{only.would.count ? '+' : ''}{number(only.would.count)}</dd></div>
+      <div><dt>users only in the active audience</dt><dd class="figure">{only.is.count ? '−' : ''}{number(only.is.count)}</dd></div>
+      <div><dt>transitions, active → shadow</dt><dd class="figure">{changes(past.is)} → {changes(past.would)}</dd></div>
     </dl>
-    <Chart at={past.at} lines={[{ values: past.is.size, words: 'as it is' }, { values: past.would.size, draft: true, words: 'in the shadow' }]} />
+    <Chart at={past.at} lines={[{ values: past.is.size, words: 'active' }, { values: past.would.size, draft: true, words: 'shadow' }]} />
     <div class="two">
-      {@render people(only.would, would, 'Only in the shadow', 'Nobody: who is in the shadow is in the audience, too.')}
-      {@render people(only.is, would, 'Only in the audience', 'Nobody: the shadow leaves nobody out.')}
+      {@render people(only.would, would, 'Only in the shadow', 'None.')}
+      {@render people(only.is, would, 'Only in the active audience', 'None.')}
     </div>
   {/if}
 </section>

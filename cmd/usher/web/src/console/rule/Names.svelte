@@ -52,7 +52,7 @@
     spellcheck="false"
   />
   <div class="both">
-    <ul id="names" role="listbox" aria-label="Names that came in lately">
+    <ul id="names" role="listbox" aria-label="Recently seen names">
       {#each options as name, i (name)}
         <!-- svelte-ignore a11y_click_events_have_key_events -->
         <li role="option" id="name-{i}" aria-selected={chosen.includes(name)} class:marked={marked === i} onmouseenter={() => (marked = i)} onclick={() => take([name])}>
@@ -64,14 +64,14 @@
     </ul>
     {#if where && properties?.length}
       <div class="properties">
-        <p class="quiet">Only those whose</p>
+        <p class="quiet">Filter by property</p>
         {#each properties.slice(0, 6) as p (p.name)}
           <button class="option" onclick={() => where(p.name)}><code>{p.name}</code> <span class="quiet one-line">{values(p)}</span></button>
         {/each}
       </div>
     {/if}
   </div>
-  {#if options.length === 0}<p class="quiet">{catalog.seen.length ? 'None of this name came in lately: type the whole name.' : 'Nothing has come in yet: type a name.'}</p>{/if}
+  {#if options.length === 0}<p class="quiet">{catalog.seen.length ? 'No recent matches. Type the full name.' : 'No events received yet. Type a name.'}</p>{/if}
   {#if chosen.length && options[marked] && !chosen.includes(options[marked]!)}
     <button class="option" onclick={() => take([...chosen, options[marked]!])}>{chosen.join(', ')} or {options[marked]}</button>
   {/if}

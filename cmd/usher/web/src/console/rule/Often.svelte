@@ -19,7 +19,7 @@
   }}
 >
   {#if editable}
-    <select aria-label="Or more, or less" value={op} onchange={(e) => say(e.currentTarget.value, n)}>
+    <select aria-label="Count comparison" value={op} onchange={(e) => say(e.currentTarget.value, n)}>
       <option value="gte">at least</option>
       <option value="eq">exactly</option>
       <option value="lte">at most</option>
@@ -27,9 +27,9 @@
       <option value="lt">fewer than</option>
       <option value="neq">not exactly</option>
     </select>
-    <button type="button" class="button" aria-label="One less" onclick={() => step(-1)}>−</button>
-    <input type="number" min="0" max={most} aria-label="How many times" value={n} oninput={(e) => e.currentTarget.value && say(op, Math.min(most, Math.max(0, Math.round(Number(e.currentTarget.value)))))} />
-    <button type="button" class="button" aria-label="One more" onclick={() => step(1)}>+</button>
+    <button type="button" class="button" aria-label="Decrease" onclick={() => step(-1)}>−</button>
+    <input type="number" min="0" max={most} aria-label="Count" value={n} oninput={(e) => e.currentTarget.value && say(op, Math.min(most, Math.max(0, Math.round(Number(e.currentTarget.value)))))} />
+    <button type="button" class="button" aria-label="Increase" onclick={() => step(1)}>+</button>
     <span>times</span>
   {:else}
     <span>Edit this count in the YAML.</span>

@@ -18,22 +18,22 @@
 </script>
 
 {#if f}
-  <section class="card" aria-label="If this is applied now">
-    <h2>If this is applied now <span class="quiet" role="status">{f.done < f.of ? `counted ${f.done} of ${count(f.of, 'part')}` : 'all are counted'}</span></h2>
+  <section class="card" aria-label="Impact preview">
+    <h2>Impact preview <span class="quiet" role="status">{f.done < f.of ? `estimated from ${f.done} of ${count(f.of, 'partition')}` : 'all users evaluated'}</span></h2>
     <dl>
-      <div><dt>people would enter</dt><dd class="figure new">{moves.enter ? '+' : ''}{about(moves.enter)}</dd></div>
-      <div><dt>people would leave</dt><dd class="figure">{moves.leave ? '−' : ''}{about(moves.leave)}</dd></div>
-      <div><dt>people in it, now and then</dt><dd class="figure">{about(moves.members)} → {about(moves.members + moves.enter - moves.leave)}</dd></div>
+      <div><dt>users would enter</dt><dd class="figure new">{moves.enter ? '+' : ''}{about(moves.enter)}</dd></div>
+      <div><dt>users would exit</dt><dd class="figure">{moves.leave ? '−' : ''}{about(moves.leave)}</dd></div>
+      <div><dt>members, before → after</dt><dd class="figure">{about(moves.members)} → {about(moves.members + moves.enter - moves.leave)}</dd></div>
     </dl>
     {#if others.length}
-      <p class="also">Audiences that refer to it change, too: {others.slice(0, 5).map(([key, m]) => `${key} +${number(m.enter)} −${number(m.leave)}`).join(', ')}</p>
+      <p class="also">Dependent audiences also change: {others.slice(0, 5).map(([key, m]) => `${key} +${number(m.enter)} −${number(m.leave)}`).join(', ')}</p>
     {/if}
     <ul>
       {#each f.people.slice(0, whole ? undefined : few) as p (p.key)}
-        <li><a class="one-line" href={person(p.key, draft.key, f.at, key)} title={p.key}>{short(p.key, 32)}</a><span class:new={p.enters}>{p.enters ? 'enters' : 'leaves'}</span><span class="quiet one-line" title={because(p)}>{because(p)}</span></li>
+        <li><a class="one-line" href={person(p.key, draft.key, f.at, key)} title={p.key}>{short(p.key, 32)}</a><span class:new={p.enters}>{p.enters ? 'enters' : 'exits'}</span><span class="quiet one-line" title={because(p)}>{because(p)}</span></li>
       {/each}
     </ul>
-    {#if f.people.length > few}<button class="more" aria-expanded={whole} onclick={() => (whole = !whole)}>{whole ? 'Fewer' : `${number(f.people.length - few)} more`}</button>{/if}
+    {#if f.people.length > few}<button class="more" aria-expanded={whole} onclick={() => (whole = !whole)}>{whole ? 'Show fewer' : `${number(f.people.length - few)} more`}</button>{/if}
   </section>
 {/if}
 

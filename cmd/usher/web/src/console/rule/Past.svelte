@@ -27,27 +27,27 @@
   $effect(() => (until ? draft.lookBack(draft.text, until, span[1]) : undefined))
 </script>
 
-<section class="card" aria-label="If this had been so">
+<section class="card" aria-label="Backtest">
   <h2>
-    If this had been so for the last {span[0]}
-    <span class="quiet" role="status">{!past ? 'reading the log' : past.done < past.of ? `counted ${past.done} of ${count(past.of, 'part')}` : ''}</span>
-    <span class="tabs" role="group" aria-label="For how long">
+    Backtest over the last {span[0]}
+    <span class="quiet" role="status">{!past ? 'reading the log' : past.done < past.of ? `estimated from ${past.done} of ${count(past.of, 'partition')}` : ''}</span>
+    <span class="tabs" role="group" aria-label="Backtest period">
       {#each spans as s (s[0])}<button aria-pressed={s === span} onclick={() => (span = s)}>{s[0]}</button>{/each}
     </span>
   </h2>
   {#if past}
     <dl>
-      <div><dt>would have entered{there ? ' who did not' : ''}</dt><dd class="figure new">{past.entered ? '+' : ''}{about(past.entered)}</dd></div>
+      <div><dt>{there ? 'additional ' : ''}users would have entered</dt><dd class="figure new">{past.entered ? '+' : ''}{about(past.entered)}</dd></div>
       {#if there}
-        <div><dt>would have been left out</dt><dd class="figure">{about(past.leftOut)}</dd></div>
-        <div><dt>people in it at some time</dt><dd class="figure">{about(past.people.without)} → {about(past.people.with)}</dd></div>
+        <div><dt>users would not have entered</dt><dd class="figure">{about(past.leftOut)}</dd></div>
+        <div><dt>unique members</dt><dd class="figure">{about(past.people.without)} → {about(past.people.with)}</dd></div>
       {/if}
-      <div><dt>entries and exits told to subscribers</dt><dd class="figure">{there ? `${about(past.changes.without)} → ` : ''}{about(past.changes.with)}</dd></div>
+      <div><dt>transitions published</dt><dd class="figure">{there ? `${about(past.changes.without)} → ` : ''}{about(past.changes.with)}</dd></div>
     </dl>
-    <Chart at={past.at} lines={[...(there ? [{ values: past.without.map(all), words: 'without it' }] : []), { values: past.with.map(all), draft: true, words: 'with it' }]} />
-    {#if past.begins >= past.at[0]!}<p class="quiet">The recorded log begins {when(past.begins, until)}.</p>{/if}
+    <Chart at={past.at} lines={[...(there ? [{ values: past.without.map(all), words: 'current' }] : []), { values: past.with.map(all), draft: true, words: 'draft' }]} />
+    {#if past.begins >= past.at[0]!}<p class="quiet">The event log starts at {when(past.begins, until)}.</p>{/if}
     {#if past.new.length}
-      <h3>Who would have been new <span class="quiet">latest first</span></h3>
+      <h3>Users the draft would have added <span class="quiet">newest first</span></h3>
       <ul>
         {#each past.new.slice(0, 8) as p (p.key)}
           <li><a class="one-line" href={person(p.key, draft.key, p.at, key)} title={p.key}>{short(p.key, 32)}</a><span class="quiet">{when(p.at, until)}</span><span class="quiet one-line" title={because(p)}>{because(p)}</span></li>

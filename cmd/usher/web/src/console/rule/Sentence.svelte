@@ -23,22 +23,22 @@
   const people = (line: Line) => (line.order === undefined ? undefined : draft.forecast?.conditions[line.order])
 
   const chips: [string, unknown][] = [
-    ['did something', { event: '', within: 'session' }],
-    ['looked at a page', { page: '' }],
+    ['performed an event', { event: '', within: 'session' }],
+    ['viewed a page', { page: '' }],
     ['has a trait', { trait: '' }],
-    ['this session', { session: 'pages', gte: 3 }],
-    ['first this, then that', { sequence: [{ event: '' }, { event: '' }] }],
-    ['first this, then not that', { sequence: [{ event: '' }, { absent: '', for: '2m' }] }],
-    ['another audience', { audience: '' }],
-    ['one of these', { any: [{ event: '' }, { event: '' }] }],
+    ['session property', { session: 'pages', gte: 3 }],
+    ['event sequence', { sequence: [{ event: '' }, { event: '' }] }],
+    ['event without follow-up', { sequence: [{ event: '' }, { absent: '', for: '2m' }] }],
+    ['audience membership', { audience: '' }],
+    ['any of these', { any: [{ event: '' }, { event: '' }] }],
     ['none of these', { none: [{ event: '', within: 'lifetime' }] }],
     ['time of day', { time: { hour: { gte: 9, lt: 17 } } }],
   ]
   const adds: Record<string, [string, unknown]> = {
-    count: ['how often', 2],
-    where: ['only where …', {}],
-    within: ['within what time', '10m'],
-    since: ['only since …', ''],
+    count: ['Set frequency', 2],
+    where: ['Filter by property', {}],
+    within: ['Set time window', '10m'],
+    since: ['Count since an event', ''],
   }
 
   /** Opens the first word that is still to be chosen below a path. */
@@ -125,10 +125,10 @@
 {#snippet more(line: Line)}
   {@const open = opened?.line === id(line.path) && opened.slot === 'more'}
   <span class="place"
-    ><button class="more" aria-label="More of: {said(line)}" aria-expanded={open} data-slot="{id(line.path)} more" onclick={() => (opened = open ? undefined : { line: id(line.path), slot: 'more' })}>⋯</button>{#if open}
+    ><button class="more" aria-label="Options for: {said(line)}" aria-expanded={open} data-slot="{id(line.path)} more" onclick={() => (opened = open ? undefined : { line: id(line.path), slot: 'more' })}>⋯</button>{#if open}
       <Choice {draft} slot={{ kind: 'more', text: '', path: line.path, key: '' }} done={close}>
         {#each line.may as key (key)}<button class="option" onclick={() => addTo(line, key)}>{adds[key]![0]}</button>{/each}
-        {#if line.order !== undefined}<button class="option" onclick={() => addTo(line, 'or')}>or something else</button>{/if}
+        {#if line.order !== undefined}<button class="option" onclick={() => addTo(line, 'or')}>Add an OR condition</button>{/if}
         <button class="option" onclick={() => takeAway(line)}>Remove</button>
       </Choice>{/if}</span
   >
@@ -136,8 +136,8 @@
 
 <div class="sentence" class:old={!readable} class:there={draft.stored.version} bind:this={of}>
   <p class="head">
-    <span>{empty ? 'In this audience are people who …' : 'In this audience are people who'}</span>
-    {#if draft.forecast}<span class="people">people now</span>{/if}
+    <span>{empty ? 'Include users who …' : 'Include users who'}</span>
+    {#if draft.forecast}<span class="people">matching users</span>{/if}
   </p>
   <ul>
     {#each last.lines as line (id(line.path))}
@@ -145,7 +145,7 @@
         <span class="join">{line.join}{#if line.step}<i>{line.step}</i>{/if}</span>
         <div>
           {#if line.yaml}
-            <pre title="The sentence has no words for this: change it in the YAML">{line.yaml}</pre>
+            <pre title="Edit this condition in the YAML">{line.yaml}</pre>
           {:else}
             {@render words(line)}
             {#if opened?.line === id(line.path) && opened.slot === 'where'}
@@ -161,15 +161,15 @@
       <li class="life"><span class="join"></span><div>{@render words(line)}{@render more(line)}</div></li>
     {/each}
   </ul>
-  {#if !readable}<p class="quiet">This is the last rule that could be read.</p>{/if}
+  {#if !readable}<p class="quiet">The YAML has errors. The builder shows the last valid definition.</p>{/if}
   {#if readable}
     <div class="chips" role="group" aria-label="Add a condition">
       <span class="join" aria-hidden="true">{empty ? '' : 'and'}</span>
       <div>
         {#each chips as [text, condition] (text)}<button onclick={() => add(condition)}>{text}</button>{/each}
         {#if !empty}
-          {#if !draft.doc.has('hold_for')}<button onclick={() => draft.edit((t) => set(t, ['hold_for'], '10s'))}>enter only after a while</button>{/if}
-          {#if !draft.doc.has('linger')}<button onclick={() => draft.edit((t) => set(t, ['linger'], '30s'))}>stay a while longer</button>{/if}
+          {#if !draft.doc.has('hold_for')}<button onclick={() => draft.edit((t) => set(t, ['hold_for'], '10s'))}>delay entry</button>{/if}
+          {#if !draft.doc.has('linger')}<button onclick={() => draft.edit((t) => set(t, ['linger'], '30s'))}>delay exit</button>{/if}
         {/if}
       </div>
     </div>

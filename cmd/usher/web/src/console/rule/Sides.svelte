@@ -37,7 +37,7 @@
 
 {#if all.length}
   <figure>
-    <figcaption>{seen ? 'Of 100 such events that came in lately' : 'People who meet all the rest, by this number'}</figcaption>
+    <figcaption>{seen ? 'Distribution per 100 recent events' : 'Distribution of users who meet the other conditions'}</figcaption>
     <ol>
       {#each shown as b, i (i)}
         {@const n = Math.round(share * (b.both + b.added + b.lost + b.neither))}
@@ -49,7 +49,7 @@
       {/each}
     </ol>
     <p role="status">
-      <b>{about}{number(inside)}</b> {seen ? 'count' : 'are in'}, <b>{about}{number(outside)}</b> {seen ? 'do' : 'are'} not{#if added}; <b class="more">{about}{number(added)} more</b> than in force{/if}{#if lost}; <b>{about}{number(lost)} fewer</b> than in force{/if}
+      <b>{about}{number(inside)}</b> matching, <b>{about}{number(outside)}</b> not matching{#if added}; <b class="more">{about}{number(added)} more</b> than the active version{/if}{#if lost}; <b>{about}{number(lost)} fewer</b> than the active version{/if}
     </p>
   </figure>
 {/if}

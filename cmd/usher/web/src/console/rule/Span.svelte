@@ -15,7 +15,7 @@
   }}
 >
   <span>{label}</span>
-  <input type="number" min="1" max="36500" aria-label="How many" value={n} oninput={(e) => Number(e.currentTarget.value) > 0 && put(`${Math.round(Number(e.currentTarget.value))}${unit}`)} />
+  <input type="number" min="1" max="36500" aria-label="Amount" value={n} oninput={(e) => Number(e.currentTarget.value) > 0 && put(`${Math.round(Number(e.currentTarget.value))}${unit}`)} />
   <select aria-label="Unit" value={unit} onchange={(e) => put((n || '1') + e.currentTarget.value)}>
     {#each units as [word, text] (word)}<option value={word}>{text}</option>{/each}
   </select>

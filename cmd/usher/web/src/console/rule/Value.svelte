@@ -60,7 +60,7 @@
 
 {#if fresh}
   <form onsubmit={begin}>
-    <span>only where</span>
+    <span>where</span>
     <input aria-label="Property" list="own" bind:value={name} placeholder="property" autocomplete="off" spellcheck="false" />
     <datalist id="own">{#each properties as [name, v] (name)}<option value={name}>{values(v)}</option>{/each}</datalist>
     <button class="button">Add</button>
@@ -90,7 +90,7 @@
     {/if}
     {#if inWhere}<button type="button" class="button" onclick={takeAway}>Remove</button>{/if}
     <button class="button">Done</button>
-    {#if seen}<p class="quiet">Seen lately: {values(seen)}</p>{/if}
+    {#if seen}<p class="quiet">Recent values: {values(seen)}</p>{/if}
   </form>
 {/if}
 

@@ -61,12 +61,12 @@
               <b>{v.change === 'removed' ? 'Deleted' : `Version ${v.version}`}</b>
               <span class="quiet">{when(Date.parse(v.at), live.now)}{v.by ? `, by ${v.by}` : ''}</span>
             </div>
-            {#if v.change !== 'removed' && i > 0}<button class="button" onclick={() => take(v)}>Go back to it</button>{:else if i === 0 && v.change !== 'removed'}<span class="quiet">in force</span>{/if}
+            {#if v.change !== 'removed' && i > 0}<button class="button" onclick={() => take(v)}>Restore as draft</button>{:else if i === 0 && v.change !== 'removed'}<span class="quiet">active</span>{/if}
             {#each difference(v, all[i + 1]) as part, n (n)}<pre class:added={part.added}><svelte:element this={part.added ? 'ins' : 'del'}>{part.value.trimEnd()}</svelte:element></pre>{/each}
           </li>
         {/each}
       </ul>
-      {#if next}<button class="more" onclick={() => read(next)}>Earlier</button>{/if}
+      {#if next}<button class="more" onclick={() => read(next)}>Older versions</button>{/if}
     </section>
   {/if}
 </div>

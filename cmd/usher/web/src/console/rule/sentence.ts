@@ -28,12 +28,12 @@ export interface Line {
 type Plain = Record<string, unknown>
 
 const groups = ['all', 'any', 'none']
-const aggregates: Record<string, string> = { sum: 'sum of', avg: 'average', min: 'least', max: 'greatest', distinct: 'number of different', first: 'first', last: 'last' }
-const calls: Record<string, string> = { event: 'did', page: 'looked at the page', screen: 'looked at the screen', type: 'sent a call of the type' }
+const aggregates: Record<string, string> = { sum: 'sum of', avg: 'average', min: 'minimum', max: 'maximum', distinct: 'distinct count of', first: 'first', last: 'last' }
+const calls: Record<string, string> = { event: 'performed', page: 'viewed the page', screen: 'viewed the screen', type: 'sent a call of type' }
 const lifecycle: [string, string, string][] = [
-  ['hold_for', 'They enter once this has been so for', ''],
-  ['linger', 'They stay for', 'after it is no longer so'],
-  ['cooldown', 'They do not come back within', ''],
+  ['hold_for', 'Users enter after matching for', ''],
+  ['linger', 'Members stay for', 'after they stop matching'],
+  ['cooldown', 'Users cannot re-enter for', ''],
 ]
 
 /** What stands between the first condition and the last. */
@@ -81,7 +81,7 @@ class Writer {
     const group = groups.find((g) => g in c)
     if (group && isSeq(at(this.doc, [...path, group]))) {
       const top = group === 'all' && path.length === 1
-      if (!top) line([slot('group', group, path, group), 'of these is so'])
+      if (!top) line(['match', slot('group', group, path, group), 'of these conditions'])
       const members = c[group] as unknown[]
       members.forEach((_, i) => this.condition([...path, group, i], top ? depth : depth + 1, i === 0 ? (top ? join : '') : group === 'all' ? 'and' : 'or'))
     } else if (word in calls || 'event' in c || 'page' in c) {
@@ -89,12 +89,12 @@ class Writer {
     } else if (Object.keys(c).some((key) => key in aggregates)) {
       line(this.#aggregate(c, path), ['where', 'within', 'since'])
     } else if ('sequence' in c && isSeq(at(this.doc, [...path, 'sequence']))) {
-      line(['did this in order,', ...this.#window(c, path)])
+      line(['completed this sequence', ...this.#window(c, path)])
       this.#steps((c.sequence as unknown[]).map((step) => (isMapping(step) ? step : {})), [...path, 'sequence'], depth)
     } else if ('trait' in c || 'session' in c || 'context' in c) {
       const key = 'trait' in c ? 'trait' : 'session' in c ? 'session' : 'context'
-      const before = { trait: 'whose trait', session: 'in whose session', context: 'whose last event has' }[key]
-      line([before, slot('property', String(c[key] || '…'), path, key), slot('value', compared(without(c, key)), path, '')])
+      const before = { trait: 'have a trait', session: 'have a session property', context: 'have a latest context field' }[key]
+      line([before, slot('property', String(c[key] || '…'), path, key), 'that', slot('value', compared(without(c, key)), path, '')])
     } else if ('audience' in c) {
       line([slot('member', c.is === 'not_member' ? 'are not in' : 'are in', path, 'is'), slot('audience', String(c.audience || '…'), path, 'audience')])
     } else {
@@ -123,7 +123,7 @@ class Writer {
   #did(c: Plain, path: Path): Line['parts'] {
     const call = Object.keys(calls).find((k) => k in c) ?? 'event'
     const never = times(c.count) === 'never'
-    const parts: Line['parts'] = [never ? ({ event: 'did not do', page: 'did not look at the page' }[call] ?? 'did not see') : calls[call]!, slot('names', names(c[call]), path, call)]
+    const parts: Line['parts'] = [never ? ({ event: 'did not perform', page: 'did not view the page', screen: 'did not view the screen' }[call] ?? 'did not send a call of type') : calls[call]!, slot('names', names(c[call]), path, call)]
     if ('count' in c) parts.push(slot('count', times(c.count), path, 'count'))
     parts.push(...this.#where(c, path), ...this.#window(c, path), ...this.#since(c, path))
     return parts
@@ -132,7 +132,7 @@ class Writer {
   #aggregate(c: Plain, path: Path): Line['parts'] {
     const key = Object.keys(c).find((k) => k in aggregates)!
     const rest = without(c, key, 'of', 'where', 'within', 'since')
-    return ['whose ' + aggregates[key], slot('property', String(c[key] || '…'), path, key), 'of', slot('names', names(c.of), path, 'of'), ...this.#where(c, path), slot('value', compared(rest), path, ''), ...this.#window(c, path), ...this.#since(c, path)]
+    return [`have ${key === 'avg' ? 'an' : 'a'} ${aggregates[key]}`, slot('property', String(c[key] || '…'), path, key), 'in', slot('names', names(c.of), path, 'of'), ...this.#where(c, path), 'that', slot('value', compared(rest), path, ''), ...this.#window(c, path), ...this.#since(c, path)]
   }
 
   #since(c: Plain, path: Path): Line['parts'] {
@@ -198,9 +198,9 @@ export function span(v: unknown): string {
 }
 
 export const operators: Record<string, string> = {
-  eq: 'is', neq: 'is not', in: 'is one of', not_in: 'is none of', gte: 'is at least', gt: 'is above', lte: 'is at most', lt: 'is below', between: 'is between',
-  contains: 'contains', not_contains: 'does not contain', starts_with: 'begins with', ends_with: 'ends with', matches: 'matches', exists: 'is known',
-  before: 'is before', after: 'is after', within_last: 'lies in the last', more_than_ago: 'is more than … ago', includes: 'includes', includes_any: 'includes one of', includes_all: 'includes all of',
+  eq: 'is', neq: 'is not', in: 'is one of', not_in: 'is none of', gte: 'is at least', gt: 'is greater than', lte: 'is at most', lt: 'is less than', between: 'is between',
+  contains: 'contains', not_contains: 'does not contain', starts_with: 'starts with', ends_with: 'ends with', matches: 'matches', exists: 'is set',
+  before: 'is before', after: 'is after', within_last: 'is within the last', more_than_ago: 'is more than … ago', includes: 'includes', includes_any: 'includes one of', includes_all: 'includes all of',
 }
 
 /** What a value must be, as it follows on its name. */
@@ -214,11 +214,11 @@ export function compared(v: unknown): string {
 }
 
 function operator(op: string, v: unknown): string {
-  if (op === 'exists') return v === false ? 'is not known' : 'is known'
+  if (op === 'exists') return v === false ? 'is not set' : 'is set'
   if (op === 'ref') return `is the same as ${String(v)}`
   if (op === 'in' && Array.isArray(v)) return 'is ' + listed(v.map(String), 'or')
   const text = Array.isArray(v) ? listed(v.map(String), op === 'between' || op === 'includes_all' ? 'and' : 'or') : v && typeof v === 'object' ? compared(v) : String(v ?? '…')
   if (op === 'more_than_ago') return `is more than ${span(v)} ago`
-  if (op === 'within_last') return `lies in the last ${span(v)}`
+  if (op === 'within_last') return `is within the last ${span(v)}`
   return `${operators[op] ?? op} ${text}`
 }

@@ -63,8 +63,8 @@ type pending struct {
 }
 
 // denialsMax is after how many permission violations in a row the credentials are
-// taken to permit no publishing. Further messages then fail without being sent or
-// retried, until none is under way.
+// taken to permit no publishing. Further messages then fail without being sent,
+// until none is under way.
 const denialsMax = 16
 
 // errorsKeptMax bounds the errors that one Flush can return.
@@ -103,7 +103,7 @@ func (p *pipeline) send(ctx context.Context, m nats.Msg) error {
 	if p.ctx.Err() != nil {
 		return ErrClosed
 	}
-	if err := p.denied(); err != nil {
+	if err := p.denied(denialsMax); err != nil {
 		return err
 	}
 	sent := m
@@ -152,7 +152,9 @@ func (p *pipeline) await(m pending) error {
 			return ErrClosed
 		}
 	}
-	if err := p.denied(); err != nil {
+	// An unanswered message that follows a denied one counts as denied. A retry could
+	// not tell: the connection keeps only its last error, and other sends replace it.
+	if err := p.denied(1); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(p.ctx, storeTimeout)
@@ -160,11 +162,11 @@ func (p *pipeline) await(m pending) error {
 	return p.client.store(ctx, m.msg)
 }
 
-// denied returns the latest permission violation if there were [denialsMax] in a row.
-func (p *pipeline) denied() error {
+// denied returns the latest permission violation if there were at least n in a row.
+func (p *pipeline) denied(n int) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.denials < denialsMax {
+	if p.denials < n {
 		return nil
 	}
 	return p.denial

@@ -40,7 +40,7 @@ func TestPipelineStopsAfterDenials(t *testing.T) {
 	finish(denialsMax-1, nats.ErrPermissionViolation)
 	finish(1, nil)
 	finish(denialsMax-1, nats.ErrPermissionViolation)
-	if err := p.denied(); err != nil {
+	if err := p.denied(denialsMax); err != nil {
 		t.Errorf("after a stored message in between: got %v, want nil", err)
 	}
 	finish(1, nats.ErrPermissionViolation)
@@ -50,7 +50,7 @@ func TestPipelineStopsAfterDenials(t *testing.T) {
 		}
 	}
 	p.finish(nats.ErrPermissionViolation)
-	if err := p.denied(); err != nil {
+	if err := p.denied(denialsMax); err != nil {
 		t.Errorf("with nothing under way: got %v, want nil", err)
 	}
 }

@@ -1,6 +1,7 @@
 package bus
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/nats-io/nats.go"
@@ -78,4 +79,15 @@ func (b *Bus) appendUpTo(t partition.AppendTransfer, last uint64, then func(erro
 		}
 		b.appendUpTo(t, next.Revision, then)
 	})
+}
+
+// Transfers gives each the transfers in a partition's log, with their sequences.
+func (c *Conn) Transfers(ctx context.Context, p int, each func(seq uint64, t *partition.Transfer)) error {
+	_, err := c.findAll(ctx, subject.LogStream(p), []string{subject.Log(p, subject.KindTransfers)}, func(m *nats.Msg, meta metadata) bool {
+		if t, err := partition.DecodeTransfer(m.Data); err == nil { // else the owner rejects it
+			each(meta.seq, t)
+		}
+		return false
+	})
+	return err
 }

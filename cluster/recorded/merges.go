@@ -5,10 +5,9 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/nats-io/nats.go/jetstream"
-
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -22,48 +21,72 @@ type Merge struct {
 	Seq  uint64 // of the link in From's log; 0 if it comes from a snapshot
 }
 
-// Merges returns every identity merge that the logs or the snapshots hold, by the id merged
-// into. A user's own state names only the latest ids, and none once the user is erased. It
-// reads all snapshots, and calls progress after each partition.
-func (r *Installation) Merges(ctx context.Context, progress func(done, of int)) (map[membership.UserKey][]Merge, error) {
-	v, err := r.preview(ctx, nil, false)
+// Merges are the identity merges that an installation holds.
+type Merges struct {
+	Into map[membership.UserKey][]Merge // by the id merged into
+	// Unread are the keys whose snapshot is in parts or cannot be decoded. Only a node can
+	// tell their links.
+	Unread []membership.UserKey
+}
+
+// Add adds the links of a key's session.
+func (m *Merges) Add(key membership.UserKey, links []rules.Link) {
+	for _, l := range links {
+		m.Into[l.User] = append(m.Into[l.User], Merge{From: key, At: l.At})
+	}
+}
+
+// Merges returns every identity merge in the logs and the snapshots. A user's own state names
+// only the latest ids, and none once the user is erased. Progress is called with the number
+// of messages read so far.
+func (r *Installation) Merges(ctx context.Context, progress func(read int)) (*Merges, error) {
+	h, err := r.History(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
-	v.forecast = &Forecast{}
-	into := make(map[membership.UserKey][]Merge)
-	for p := range r.Settings.Partitions {
-		// The log first: a link that it loses meanwhile is in a snapshot by then.
-		if err = r.mergesInLog(ctx, p, into); err == nil {
-			err = v.mergesInSnapshots(ctx, p, into)
-		}
+	all, read := &Merges{Into: make(map[membership.UserKey][]Merge)}, 0
+	for p := range r.Settings.Partitions { // first: a link that a log loses meanwhile is in a snapshot by then
+		err := r.conn.Transfers(ctx, p, func(seq uint64, t *partition.Transfer) {
+			if given, unusable := rules.DecodeHead(t.Payload); unusable == nil && given.Kind == rules.LinkTransfer {
+				all.Into[given.Link.User] = append(all.Into[given.Link.User], Merge{From: given.To, At: given.Link.At, Seq: seq})
+			}
+			read++
+			progress(read)
+		})
 		if err != nil {
 			return nil, fmt.Errorf("look for merged ids in partition %d: %w", p, err)
 		}
-		progress(p+1, r.Settings.Partitions)
 	}
-	return into, nil
+	// Copy misses no snapshot that is stored again meanwhile, as all are after an erasure.
+	err = r.conn.Copy(ctx, snapshots, func(m bus.Stored) error {
+		read++
+		progress(read)
+		return all.addSnapshot(ctx, h, m)
+	})
+	if err != nil {
+		return nil, fmt.Errorf("look for merged ids in the snapshots: %w", err)
+	}
+	return all, nil
 }
 
-func (r *Installation) mergesInLog(ctx context.Context, p int, into map[membership.UserKey][]Merge) error {
-	part := extent{filters: []string{subject.Log(p, subject.KindTransfers)}}
-	return r.read(ctx, subject.LogStream(p), part, func(m jetstream.Msg, meta *jetstream.MsgMetadata) error {
-		t, unusable := partition.DecodeTransfer(m.Data())
-		if unusable != nil {
-			return nil //nolint:nilerr // the nodes reject it
+func (m *Merges) addSnapshot(ctx context.Context, h *History, stored bus.Stored) error {
+	tokens := strings.Split(stored.Subject, ".") // $KV.<bucket>.<partition>.<key>
+	name, unnamed := subject.FromBucketKey(tokens[len(tokens)-1])
+	if len(tokens) != 4 || unnamed != nil || len(stored.Data) == 0 {
+		return nil //nolint:nilerr // no user's record
+	}
+	key := membership.UserKey(name)
+	if snapshot, unusable := partition.DecodeSnapshot(stored.Data); unusable == nil {
+		set, err := h.At(ctx, snapshot.Revision)
+		if err != nil {
+			return err
 		}
-		if given, unusable := rules.DecodeHead(t.Payload); unusable == nil && given.Kind == rules.LinkTransfer {
-			into[given.Link.User] = append(into[given.Link.User], Merge{From: given.To, At: given.Link.At, Seq: meta.Sequence.Stream})
+		if s, unusable := session.Decode(key, snapshot.State, set, SessionConfig(&h.recorded.Settings)); unusable == nil {
+			links, _ := s.Links()
+			m.Add(key, links)
+			return nil
 		}
-		return nil
-	})
-}
-
-func (v *Preview) mergesInSnapshots(ctx context.Context, p int, into map[membership.UserKey][]Merge) error {
-	return v.eachSession(ctx, p, func(s *session.Session) {
-		links, _ := s.Links()
-		for _, l := range links {
-			into[l.User] = append(into[l.User], Merge{From: membership.UserKey(strings.Clone(string(s.Key()))), At: l.At})
-		}
-	})
+	}
+	m.Unread = append(m.Unread, key)
+	return nil
 }

@@ -223,7 +223,7 @@ func (v *Preview) now(ctx context.Context, p int) (run *dryrun.Run, last uint64,
 		var set *rules.RuleSet
 		if set, err = v.history.At(ctx, c.Revision); err == nil {
 			run = dryrun.NewPart(set, SessionConfig(&v.recorded.Settings), v.recorded.Part(p, silent), v.tell)
-			err = v.eachSession(ctx, p, run.Restore)
+			err = v.restore(ctx, p, run)
 		}
 	}
 	if err != nil {
@@ -253,8 +253,8 @@ const snapshots = "KV_" + subject.BucketSnapshots
 // snapshotsOf begins the subjects of a partition's there.
 func snapshotsOf(p int) string { return fmt.Sprintf("$KV.%s.%d.", subject.BucketSnapshots, p) }
 
-// eachSession gives each the stored sessions of a partition's users.
-func (v *Preview) eachSession(ctx context.Context, p int, each func(*session.Session)) error {
+// restore gives a run what is stored of a partition's users.
+func (v *Preview) restore(ctx context.Context, p int, run *dryrun.Run) error {
 	prefix := snapshotsOf(p)
 	part := extent{filters: []string{prefix + "*"}, newest: true}
 	return v.recorded.read(ctx, snapshots, part, func(m jetstream.Msg, _ *jetstream.MsgMetadata) error {
@@ -270,7 +270,7 @@ func (v *Preview) eachSession(ctx context.Context, p int, each func(*session.Ses
 		if unusable != nil {
 			return nil //nolint:nilerr // the nodes set it aside, and tell
 		}
-		return v.restoreOne(ctx, each, membership.UserKey(name), stored)
+		return v.restoreOne(ctx, run, membership.UserKey(name), stored)
 	})
 }
 
@@ -293,14 +293,14 @@ func (v *Preview) whole(ctx context.Context, m jetstream.Msg) ([]byte, error) {
 	return data, err
 }
 
-// restoreOne gives each what is stored of a user, as far as it can be read.
-func (v *Preview) restoreOne(ctx context.Context, each func(*session.Session), key membership.UserKey, stored *partition.Snapshot) error {
+// restoreOne gives a run what is stored of a user, as far as it can be read.
+func (v *Preview) restoreOne(ctx context.Context, run *dryrun.Run, key membership.UserKey, stored *partition.Snapshot) error {
 	set, err := v.history.At(ctx, stored.Revision)
 	if err != nil {
 		return err
 	}
 	if s, unusable := session.Decode(key, stored.State, set, SessionConfig(&v.recorded.Settings)); unusable == nil {
-		each(s)
+		run.Restore(s)
 	}
 	return nil
 }

@@ -125,7 +125,7 @@ func (v *Preview) pick(ctx context.Context, p, most int, s *some) error {
 			break
 		}
 		s.people, s.traces = s.people+1, append(s.traces, traces...)
-		if err := v.restoreOne(ctx, s.run.Restore, membership.UserKey(key), one); err != nil {
+		if err := v.restoreOne(ctx, s.run, membership.UserKey(key), one); err != nil {
 			return err
 		}
 	}

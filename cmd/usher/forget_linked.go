@@ -14,16 +14,7 @@ import (
 // eraseLinked erases the ids that were merged into users, directly or through other ids. The
 // most distant go first, so that a second run still finds the rest.
 func (e *eraser) eraseLinked(ctx context.Context, flags access, users []membership.UserKey) error {
-	conn, err := flags.bus(ctx)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	installation, err := recorded.Of(ctx, conn)
-	if err != nil {
-		return err
-	}
-	into, err := installation.Merges(ctx, func(done, of int) { e.progress("looking for merged ids: %d of %d partitions", done, of) })
+	merges, err := e.merges(ctx, flags)
 	if err != nil {
 		return err
 	}
@@ -33,7 +24,7 @@ func (e *eraser) eraseLinked(ctx context.Context, flags access, users []membersh
 	}
 	var levels [][]membership.UserKey
 	for level := users; len(level) > 0; {
-		if level, err = e.mergedInto(ctx, level, into, seen); err != nil {
+		if level, err = e.mergedInto(ctx, level, merges.Into, seen); err != nil {
 			return err
 		}
 		levels = append(levels, level)
@@ -48,6 +39,30 @@ func (e *eraser) eraseLinked(ctx context.Context, flags access, users []membersh
 		}
 	}
 	return nil
+}
+
+func (e *eraser) merges(ctx context.Context, flags access) (*recorded.Merges, error) {
+	conn, err := flags.bus(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	installation, err := recorded.Of(ctx, conn)
+	if err != nil {
+		return nil, err
+	}
+	merges, err := installation.Merges(ctx, func(read int) { e.progress("looking for merged ids: %d records read", read) })
+	if err != nil {
+		return nil, err
+	}
+	for _, key := range merges.Unread {
+		id, err := node.Inspect(ctx, e.nc, key)
+		if err != nil {
+			return nil, err
+		}
+		merges.Add(key, id.Links)
+	}
+	return merges, nil
 }
 
 // mergedInto returns the ids that were merged directly into some users and are not yet seen.

@@ -161,7 +161,9 @@ func (e *Evaluator) decideCondition(c condIndex) (turned bool) {
 	if cond.asked {
 		return true // nobody knows what it was
 	}
+	e.scheduling = !e.expiring
 	holds, next := cond.leaf.truth(e, c)
+	e.scheduling = false
 	if _, indexed := cond.leaf.(*sessionLeaf); indexed {
 		next = membership.Never // the index of all of them knows
 	}

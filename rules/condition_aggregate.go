@@ -21,7 +21,8 @@ import (
 //     reaches is added up, exactly.
 //
 // At most OccurrencesMax are remembered; beyond that the oldest go first and
-// the aggregate is inexact. A feed costs a pass over what is remembered.
+// the aggregate is inexact. Beyond fewOccurrences a summary spares a feed the pass
+// over what is remembered.
 type aggregateLeaf struct {
 	kind     audience.AggregateKind
 	property *pathNode
@@ -89,44 +90,50 @@ func (l *aggregateLeaf) comparison() comparison {
 	return l.compare
 }
 
-// live returns the occurrences that count at e.now, and for first and last
-// their values.
-func (l *aggregateLeaf) live(e *Evaluator, c condIndex) (os []occurrence, values []any) {
+// liveOccurrences are those of an aggregate that count, in their order.
+type liveOccurrences struct {
+	refs   []reference
+	bits   []uint64
+	values []any // of first and last
+}
+
+// live returns the occurrences that count at e.now.
+func (l *aggregateLeaf) live(e *Evaluator, c condIndex) (live liveOccurrences) {
 	i, ok := e.state.search(c)
 	if !ok {
-		return nil, nil
+		return live
 	}
-	all := e.remembered(i)
-	os = after(sinceLast(all), l.from(e))
-	if l.whole() && len(os) > 0 {
-		values = e.state.valuesOf(c)
-		values = values[len(values)-len(os):]
+	refs := e.state.referencesOf(i)
+	from := max(sinces(refs), e.state.before(refs, l.from(e)))
+	live.refs, live.bits = refs[from:], e.state.bitsOf(c)[from:]
+	if l.whole() {
+		live.values = e.state.valuesOf(c)[from:]
 	}
-	return os, values
+	return live
 }
 
 func (l *aggregateLeaf) truth(e *Evaluator, c condIndex) (holds bool, next int64) {
-	os, values := l.live(e, c)
-	if l.last == 0 {
-		v := l.of(e, c, os, values)
+	live := l.live(e, c)
+	switch {
+	case l.last == 0:
+		v := l.of(e, c, &live)
 		return l.compare.holds(&v, e.now), membership.Never
+	case !l.summed():
+		without := func(gone int) bool {
+			v := l.without(&live, gone)
+			return l.compare.holds(&v, e.now)
+		}
+		holds = without(0)
+		return holds, l.nextChange(e, live.refs, holds, without)
 	}
-	n := len(os)
-	blank := l.blank()
+	if sum, ok := l.runningSum(e, c); ok {
+		return l.slidingSum(e, &live, sum)
+	}
+	n, blank := len(live.refs), l.blank()
 	e.truths = append(e.truths[:0], make([]bool, n+1)...)
 	e.truths[n] = l.compare.holds(&blank, e.now)
-	if l.summed() {
-		l.sumTruths(e, os)
-	} else {
-		l.suffixTruths(e, os, values)
-	}
-	for i := range n {
-		together := i+1 < n && os[i+1].at == os[i].at
-		if !together && e.truths[i+1] != e.truths[0] {
-			return e.truths[0], os[i].at + l.last
-		}
-	}
-	return e.truths[0], membership.Never
+	l.sumTruths(e, live.bits)
+	return e.truths[0], l.nextChange(e, live.refs, e.truths[0], func(gone int) bool { return e.truths[gone] })
 }
 
 // blank is the aggregate of nothing.
@@ -138,34 +145,42 @@ func (l *aggregateLeaf) blank() value {
 }
 
 // of is the aggregate of the occurrences, and of what a sum has added up.
-func (l *aggregateLeaf) of(e *Evaluator, c condIndex, os []occurrence, values []any) value {
-	if l.summed() {
-		e.partials = e.partials[:0]
-		n := len(os)
-		if i, ok := searchSum(e.state.sums, c); ok {
-			e.partials = append(e.partials, e.state.sums[i].partials...)
-			n += int(e.state.sums[i].n)
-		}
-		for i := range os {
-			e.partials = addExact(e.partials, os[i].number())
+func (l *aggregateLeaf) of(e *Evaluator, c condIndex, live *liveOccurrences) value {
+	if !l.summed() {
+		return l.without(live, 0)
+	}
+	e.partials = e.partials[:0]
+	n := len(live.bits)
+	if i, ok := searchSum(e.state.sums, c); ok {
+		e.partials = append(e.partials, e.state.sums[i].partials...)
+		n += int(e.state.sums[i].n)
+	}
+	if sum, ok := l.runningSum(e, c); ok && (len(e.partials) == 0 || math.Abs(e.partials[len(e.partials)-1]) < hugeFrom) {
+		for _, x := range sum {
+			e.partials = addExact(e.partials, x)
 		}
 		return l.mean(e.partials, n)
 	}
-	switch {
+	for _, bits := range live.bits {
+		e.partials = addExact(e.partials, math.Float64frombits(bits))
+	}
+	return l.mean(e.partials, n)
+}
+
+// without is the aggregate, of a kind that is no sum, once the oldest so many
+// occurrences have left.
+func (l *aggregateLeaf) without(live *liveOccurrences, gone int) value {
+	switch n := len(live.refs); {
 	case l.kind == audience.Distinct:
-		return valueOf(len(os))
-	case len(os) == 0:
+		return valueOf(n - gone)
+	case gone == n:
 		return value{}
 	case l.kind == audience.First:
-		return valueOf(values[0])
+		return valueOf(live.values[gone])
 	case l.kind == audience.Last:
-		return valueOf(values[len(values)-1])
+		return valueOf(live.values[n-1])
 	}
-	best := os[0].number()
-	for i := range os {
-		best = l.better(best, os[i].number())
-	}
-	return valueOf(best)
+	return valueOf(math.Float64frombits(live.bits[gone])) // each is better than all later ones
 }
 
 // mean is the value of a sum or an average.
@@ -187,41 +202,19 @@ func (l *aggregateLeaf) better(a, b float64) float64 {
 	return max(a, b)
 }
 
-// suffixTruths fills in what is true of the occurrences from each one on,
-// which is what remains when those before it have left.
-func (l *aggregateLeaf) suffixTruths(e *Evaluator, os []occurrence, values []any) {
-	best := 0.0
-	for i := len(os) - 1; i >= 0; i-- {
-		var v value
-		switch l.kind {
-		case audience.Min, audience.Max:
-			if best = l.better(best, os[i].number()); i == len(os)-1 {
-				best = os[i].number()
-			}
-			v = valueOf(best)
-		case audience.Distinct:
-			v = valueOf(len(os) - i)
-		case audience.First:
-			v = valueOf(values[i])
-		default:
-			v = valueOf(values[len(values)-1])
-		}
-		e.truths[i] = l.compare.holds(&v, e.now)
-	}
-}
-
-// sumTruths is suffixTruths for a sum or an average. It adds exactly only as
-// far as the rounded sum does not tell.
-func (l *aggregateLeaf) sumTruths(e *Evaluator, os []occurrence) {
+// sumTruths fills in what is true of a sum or an average of the numbers from each
+// one on, which is what remains when those before it have left. It adds exactly only
+// as far as the rounded sum does not tell.
+func (l *aggregateLeaf) sumTruths(e *Evaluator, numbers []uint64) {
 	var sum roundedSum
 	e.partials = e.partials[:0]
-	exact := len(os) // what e.partials begins with
-	for i := len(os) - 1; i >= 0; i-- {
-		sum.add(os[i].number())
-		truth, settled := l.settles(&sum)
+	exact := len(numbers) // what e.partials begins with
+	for i := len(numbers) - 1; i >= 0; i-- {
+		sum.add(math.Float64frombits(numbers[i]))
+		truth, settled := l.settles(&sum, sum.n)
 		if !settled {
 			for ; exact > i; exact-- {
-				e.partials = addExact(e.partials, os[exact-1].number())
+				e.partials = addExact(e.partials, math.Float64frombits(numbers[exact-1]))
 			}
 			v := l.mean(e.partials, sum.n)
 			truth = l.compare.holds(&v, e.now)
@@ -230,27 +223,28 @@ func (l *aggregateLeaf) sumTruths(e *Evaluator, os []occurrence) {
 	}
 }
 
-// settles compares a rounded sum, or its average, if the exact one could not
-// compare otherwise.
-func (l *aggregateLeaf) settles(sum *roundedSum) (truth, settled bool) {
+// settles compares a rounded sum of n numbers, or its average, if the exact one could
+// not compare otherwise.
+func (l *aggregateLeaf) settles(sum *roundedSum, n int) (truth, settled bool) {
 	about, off := sum.value, sum.off()
 	if l.kind == audience.Avg {
-		about, off = about/float64(sum.n), off/float64(sum.n)
+		about, off = about/float64(n), off/float64(n)
 	}
 	return l.sides.truth(about, off)
 }
 
 func (l *aggregateLeaf) observed(e *Evaluator, c condIndex) observation {
-	os, values := l.live(e, c)
-	v := l.of(e, c, os, values)
+	live := l.live(e, c)
+	v, n := l.of(e, c, &live), len(live.refs)
 	o := observation{value: v.plain()}
 	if i, ok := e.state.search(c); ok {
 		// What was dropped is older than all that is remembered: once some of
 		// this does not count any more, nothing is missing.
-		o.inexact = e.state.records[i].lost && len(os) == len(sinceLast(e.remembered(i)))
+		refs := e.state.referencesOf(i)
+		o.inexact = e.state.records[i].lost && n == len(refs)-sinces(refs)
 	}
-	if l.kind == audience.Distinct && l.exact && len(os) == l.keep {
-		o.value = atLeast(len(os))
+	if l.kind == audience.Distinct && l.exact && n == l.keep {
+		o.value = atLeast(n)
 	}
 	return o
 }
@@ -306,14 +300,11 @@ func (l *aggregateLeaf) join(e *Evaluator, _ condIndex, i int, o occurrence, val
 		e.placeIn(i, o, values)
 		return
 	}
-	os := e.remembered(i)
-	at := len(os)
-	for at > 0 && compareMoments(&o.moment, &os[at-1].moment) < 0 {
-		at--
-	}
+	refs := e.state.referencesOf(i)
+	at, _ := e.state.upTo(refs, &o.moment)
 	switch l.kind {
 	case audience.Distinct:
-		same := slices.IndexFunc(os, func(x occurrence) bool { return x.bits == o.bits && !x.since })
+		same := e.findDistinct(i, o.bits)
 		if same >= at {
 			return
 		}
@@ -322,14 +313,14 @@ func (l *aggregateLeaf) join(e *Evaluator, _ condIndex, i int, o occurrence, val
 			at--
 		}
 	case audience.Min, audience.Max:
-		first := len(os) - len(sinceLast(os))
-		for _, younger := range os[at:] {
-			if l.better(younger.number(), o.number()) == younger.number() {
+		numbers, x := e.state.bitsOf(e.state.records[i].cond), math.Float64frombits(o.bits)
+		if at < len(numbers) {
+			if younger := math.Float64frombits(numbers[at]); l.better(younger, x) == younger {
 				return
 			}
 		}
 		kept := at
-		for kept > first && l.better(o.number(), os[kept-1].number()) == o.number() {
+		for kept > sinces(refs) && l.better(x, math.Float64frombits(numbers[kept-1])) == x {
 			kept--
 		}
 		e.drop(i, kept, at)
@@ -341,40 +332,41 @@ func (l *aggregateLeaf) join(e *Evaluator, _ condIndex, i int, o occurrence, val
 // trim drops the oldest of those that are too many. A sum over a lifetime adds
 // up what no late event reaches; the first of all stays.
 func (l *aggregateLeaf) trim(e *Evaluator, c condIndex, i int) {
-	os := e.remembered(i)
-	first := len(os) - len(sinceLast(os))
-	if l.total && l.folds() && len(os)-first > l.adds {
-		from := len(os) - len(after(os, e.owned))
+	st := e.state
+	refs := st.referencesOf(i)
+	first := sinces(refs)
+	if l.total && l.folds() && len(refs)-first > l.adds {
+		from := st.before(refs, e.owned)
 		if l.kind == audience.First {
 			from++
 		}
-		settled := max(from, len(os)-len(after(os, e.state.settled(e.idle, e.now))))
+		settled := max(from, st.before(refs, st.settled(e.idle, e.now)))
 		if l.summed() {
-			e.addUp(c, os[from:settled])
+			e.addUp(c, st.bitsOf(c)[from:settled])
 		}
 		e.drop(i, from, settled)
 	}
-	if os = e.remembered(i); len(os)-first > l.keep {
+	if n := int(st.records[i].n); n-first > l.keep {
 		if l.total && l.summed() {
-			e.addUp(c, os[:len(os)-l.keep]) // in the order in which they came, which a late one may now differ from
-			e.drop(i, 0, len(os)-l.keep)
+			e.addUp(c, st.bitsOf(c)[:n-l.keep]) // in the order in which they came, which a late one may now differ from
+			e.drop(i, 0, n-l.keep)
 			return
 		}
-		e.state.records[i].lost = e.state.records[i].lost || !l.exact
-		e.drop(i, first, len(os)-l.keep)
+		st.records[i].lost = st.records[i].lost || !l.exact
+		e.drop(i, first, n-l.keep)
 	}
 }
 
-// addUp adds occurrences to what a sum keeps of those that it remembers no
+// addUp adds numbers to what a sum keeps of the occurrences that it remembers no
 // longer.
-func (e *Evaluator) addUp(c condIndex, os []occurrence) {
+func (e *Evaluator) addUp(c condIndex, numbers []uint64) {
 	st := e.state
 	i, ok := searchSum(st.sums, c)
-	if !ok && len(os) > 0 {
+	if !ok && len(numbers) > 0 {
 		st.sums = slices.Insert(st.sums, i, sumRecord{cond: c})
 	}
-	for j := range os {
-		st.sums[i].partials = addExact(st.sums[i].partials, os[j].number())
+	for _, bits := range numbers {
+		st.sums[i].partials = addExact(st.sums[i].partials, math.Float64frombits(bits))
 		st.sums[i].n++
 	}
 }

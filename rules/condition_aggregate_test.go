@@ -82,14 +82,14 @@ func TestSumTruthsAreExact(t *testing.T) {
 		)
 		numbers := rapid.SliceOfN(number, 0, 30).Draw(t, "numbers")
 		kind := rapid.SampledFrom([]audience.AggregateKind{audience.Sum, audience.Avg}).Draw(t, "kind")
-		e, items := NewEvaluator(), make([]occurrence, len(numbers))
+		e, items := NewEvaluator(), make([]uint64, len(numbers))
 		e.state = &State{}
 		for i, x := range numbers {
-			items[i].bits = math.Float64bits(x)
+			items[i] = math.Float64bits(x)
 		}
 		plain := &aggregateLeaf{kind: kind}
 		from := rapid.IntRange(0, len(items)).Draw(t, "from")
-		exact := plain.of(e, 0, items[from:], nil)
+		exact := plain.of(e, 0, &liveOccurrences{bits: items[from:]})
 		beside := rapid.SampledFrom([]float64{math.Inf(-1), exact.number, math.Inf(1)}).Draw(t, "beside")
 		operators := []audience.Operator{{Op: audience.OpExists, Operand: true}}
 		if !math.IsInf(exact.number, 0) {
@@ -109,7 +109,7 @@ func TestSumTruthsAreExact(t *testing.T) {
 		e.truths = got
 		l.sumTruths(e, items)
 		for i := range items {
-			v := plain.of(e, 0, items[i:], nil)
+			v := plain.of(e, 0, &liveOccurrences{bits: items[i:]})
 			if want := compare.holds(&v, 0); got[i] != want {
 				t.Fatalf("from the number %d on: got %v, want %v", i, got[i], want)
 			}

@@ -120,9 +120,7 @@ func (l *countLeaf) counted(e *Evaluator, c condIndex) []reference {
 		return nil
 	}
 	refs := e.state.referencesOf(i)
-	if len(refs) > 0 && refs[0].since() {
-		refs = refs[1:]
-	}
+	refs = refs[sinces(refs):]
 	return refs[e.state.before(refs, l.from(e)):]
 }
 
@@ -133,14 +131,7 @@ func (l *countLeaf) truth(e *Evaluator, c condIndex) (holds bool, next int64) {
 	if l.last == 0 {
 		return holds, membership.Never
 	}
-	for i := range refs {
-		at := e.state.moments[refs[i].moment()].at
-		together := i+1 < n && e.state.moments[refs[i+1].moment()].at == at
-		if !together && l.holds(n-i-1) != holds {
-			return holds, at + l.last
-		}
-	}
-	return holds, membership.Never
+	return holds, l.nextChange(e, refs, holds, func(gone int) bool { return l.holds(n - gone) })
 }
 
 func (l *countLeaf) observed(e *Evaluator, c condIndex) observation {
@@ -165,10 +156,7 @@ func (l *countLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
 		return true // what was there may have gone
 	}
 	refs := e.state.referencesOf(i)
-	first := 0
-	if len(refs) > 0 && refs[0].since() {
-		first = 1
-	}
+	first := sinces(refs)
 	if n := len(refs) - first; n < l.keep {
 		e.put(i, at, newOccurrence(&e.place, 0))
 		return l.mayTurn(e, i, first, n)
@@ -176,8 +164,11 @@ func (l *countLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
 	// One too many: the oldest goes, which may be the event itself.
 	if at > first {
 		o := newOccurrence(&e.place, 0)
-		r := newReference(e.state.moment(o.moment), false)
-		refs = e.state.referencesOf(i)
+		r := e.reference(&o)
+		if e.logging() {
+			e.logEdit(i, first, 0, 1)
+			e.logEdit(i, at-1, 1, 0)
+		}
 		copy(refs[first:], refs[first+1:at])
 		refs[at-1] = r
 	}
@@ -202,7 +193,6 @@ func (l *countLeaf) join(e *Evaluator, _ condIndex, i int, o occurrence, values 
 }
 
 func (l *countLeaf) trim(e *Evaluator, _ condIndex, i int) {
-	os := e.remembered(i)
-	first := len(os) - len(sinceLast(os))
-	e.drop(i, first, max(first, len(os)-l.keep))
+	refs := e.state.referencesOf(i)
+	e.drop(i, sinces(refs), max(sinces(refs), len(refs)-l.keep))
 }

@@ -13,7 +13,8 @@ import (
 // It remembers, in the order of the list, the events that can be one of its
 // steps, and those that break its absence. Whether some assignment of events
 // to steps satisfies all is found by one pass over them (see chains). So
-// events may come in any order, and nothing has to be taken back.
+// events may come in any order, and nothing has to be taken back. Beyond
+// fewOccurrences a sequenceIndex gives the same answers without that pass.
 //
 // Beyond foldedFrom events it keeps, of what no late event reaches, only the
 // newest that ends a beginning of the sequence, marked as such.
@@ -26,6 +27,7 @@ type sequenceLeaf struct {
 	paths    []*pathNode   // of the values that are remembered of each event
 	keep     int           // occurrencesMax, and
 	folds    int           // foldedFrom, less in a test
+	plan     sequencePlan
 }
 
 // sequenceStep is one step.
@@ -119,15 +121,37 @@ func (l *sequenceLeaf) truth(e *Evaluator, c condIndex) (holds bool, next int64)
 	if !ok || e.state.records[i].n == 0 {
 		return false, membership.Never
 	}
-	e.chains.run(e, l, e.remembered(i), e.state.valuesOf(c))
-	done, pending := e.chains.completion(l, e.now)
-	if done == nil || !l.stands(e, done) {
+	done, complete, pending := l.completion(e, c, i)
+	if !complete || !l.stands(e, &done) {
 		return false, pending
 	}
 	if l.lasts > 0 {
 		return true, done.completed(l) + l.lasts
 	}
 	return true, membership.Never
+}
+
+// completion returns the newest chain of the i-th record that is complete, if there is
+// one, and when the next absence is.
+func (l *sequenceLeaf) completion(e *Evaluator, c condIndex, i int) (done chain, ok bool, pending int64) {
+	if ix := l.indexOf(e, i); ix != nil {
+		return ix.completion(e)
+	}
+	l.findChains(e, c)
+	newest, pending := e.chains.completion(l, e.now)
+	if newest == nil {
+		return chain{}, false, pending
+	}
+	return *newest, true, pending
+}
+
+// findChains fills e.chains from all that the condition remembers.
+func (l *sequenceLeaf) findChains(e *Evaluator, c condIndex) {
+	var os []occurrence
+	if i, ok := e.state.search(c); ok {
+		os = e.remembered(i)
+	}
+	e.chains.run(e, l, os, e.state.valuesOf(c))
 }
 
 // stands reports whether a complete chain still satisfies the sequence.
@@ -165,12 +189,18 @@ func (l *sequenceLeaf) observed(e *Evaluator, c condIndex) observation {
 	if !ok {
 		return observation{value: 0}
 	}
+	if e.state.records[i].n == 0 {
+		return observation{value: 0, inexact: e.state.records[i].lost}
+	}
 	all := len(l.steps)
 	if l.absence != nil {
 		all++
 	}
 	if holds, _ := l.truth(e, c); holds {
 		return observation{value: all, inexact: e.state.records[i].lost}
+	}
+	if ix := l.indexOf(e, i); ix != nil {
+		return observation{value: ix.furthest(e), inexact: e.state.records[i].lost}
 	}
 	furthest, _ := e.chains.furthest(e, l)
 	return observation{value: furthest.steps, inexact: e.state.records[i].lost}
@@ -184,22 +214,23 @@ func (l *sequenceLeaf) lacks(*Evaluator, audience.Condition, any) string { retur
 // sequence. Where steps refer to earlier ones, those are kept that make the
 // newest complete chain.
 func (l *sequenceLeaf) fold(e *Evaluator, c condIndex, i int, before int64) {
-	os := e.remembered(i)
-	old := os[:len(os)-len(after(os, before))]
-	if len(old) <= len(l.steps)+1 || l.refers() && (l.lifetime || l.absence != nil) {
+	n := e.state.before(e.state.referencesOf(i), before)
+	if n <= len(l.steps)+1 || l.refers() && (l.lifetime || l.absence != nil) {
 		return
 	}
-	values := e.state.valuesOf(c)
-	if values != nil {
-		values = values[:len(old)*len(l.paths)]
+	old := make([]occurrence, n)
+	for at, r := range e.state.referencesOf(i)[:n] {
+		old[at] = occurrence{moment: e.state.moments[r.moment()], bits: e.state.bitsOf(c)[at]}
 	}
+	width := len(l.paths)
+	values := slices.Clone(e.state.valuesOf(c)[:n*width])
 	e.chains.run(e, l, old, values)
 	kept := e.chains.ends(l, old)
-	for at := len(old) - 1; at >= 0; at-- {
-		if kept[at] == 0 {
-			e.drop(i, at, at+1)
-		} else {
-			e.state.bitsOf(c)[at] |= kept[at]
+	e.drop(i, 0, n)
+	for at := n - 1; at >= 0; at-- {
+		if kept[at] != 0 {
+			old[at].bits |= kept[at]
+			e.put(i, 0, old[at], values[at*width:(at+1)*width]...)
 		}
 	}
 }
@@ -231,6 +262,7 @@ func (c *compiler) draftSequence(d *draft, cond *audience.Sequence) {
 	if len(l.steps) == 0 {
 		c.refuse(cond.Place, "a sequence needs a step that is not an absence")
 	}
+	l.plan = newSequencePlan(l)
 	d.leaf, d.width = l, len(l.paths)
 }
 

@@ -203,22 +203,15 @@ func (e *Evaluator) joinRecord(c condIndex, os []occurrence, values []any, lost 
 // remembers reports whether the i-th record has the event of an occurrence, or
 // begins after it.
 func (e *Evaluator) remembers(i int, o *occurrence) bool {
-	os := e.remembered(i)
-	if len(os) > 0 && os[0].since && compareMoments(&o.moment, &os[0].moment) <= 0 {
-		return true
-	}
-	_, found := slices.BinarySearchFunc(os, *o, func(a, b occurrence) int { return compareMoments(&a.moment, &b.moment) })
-	return found
+	refs := e.state.referencesOf(i)
+	at, found := e.state.upTo(refs, &o.moment)
+	return found || at < sinces(refs)
 }
 
 // placeIn inserts an occurrence where it belongs; one that is a since leaves those
 // after it.
 func (e *Evaluator) placeIn(i int, o occurrence, values []any) {
-	os := e.remembered(i)
-	at := len(os)
-	for at > 0 && compareMoments(&o.moment, &os[at-1].moment) < 0 {
-		at--
-	}
+	at, _ := e.state.upTo(e.state.referencesOf(i), &o.moment)
 	if o.since {
 		e.drop(i, 0, at)
 		at = 0

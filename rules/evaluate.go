@@ -31,7 +31,12 @@ type Evaluator struct {
 	idle  audience.Millis
 	now   int64
 	saved State // the state as Begin found it
+	undo  undoLog
 	owned int64 // see Owned
+	few   int   // fewOccurrences, another in a test
+
+	expiring   bool // time alone causes the evaluation at this instant
+	scheduling bool // a lower bound of the next change will do: see nextChange
 
 	place  place    // of the event at hand
 	values []*value // by slot, of the event at hand; nil is missing
@@ -71,13 +76,13 @@ type fed struct {
 }
 
 // NewEvaluator returns an evaluator.
-func NewEvaluator() *Evaluator { return &Evaluator{} }
+func NewEvaluator() *Evaluator { return &Evaluator{few: fewOccurrences} }
 
 // Begin starts a step over one key's state.
 func (e *Evaluator) Begin(st *State, key membership.UserKey, rs *RuleSet, idle audience.Millis) {
 	e.use(rs)
 	e.state, e.key, e.idle, e.owned = st, key, idle, firstInstant
-	e.saved.copyFrom(st)
+	e.save()
 	e.visitEnded = false
 	e.recalled = e.recalled[:0]
 	e.left = e.left[:0]
@@ -92,8 +97,10 @@ func (e *Evaluator) Restore() {
 	clear(e.isTouched)
 	clear(e.values)
 	e.queue, e.touched = e.queue[:0], e.touched[:0]
-	e.replaced = nil
-	e.state.copyFrom(&e.saved)
+	e.replaced, e.scheduling = nil, false
+	e.saveOccurrences()
+	e.state.copyRecords(&e.saved)
+	e.state.copyOccurrences(&e.saved)
 }
 
 func (e *Evaluator) use(rs *RuleSet) {
@@ -131,7 +138,7 @@ func (e *Evaluator) own(text string) string {
 func (e *Evaluator) Owned(from int64) { e.owned = from }
 
 // At sets the instant at which what follows happens. Instants never go back.
-func (e *Evaluator) At(now int64) { e.now = now }
+func (e *Evaluator) At(now int64) { e.now, e.expiring = now, false }
 
 // Deadline returns the next instant at which time alone may change something.
 func (e *Evaluator) Deadline() int64 { return e.state.Deadline(e.set, e.idle, e.now) }
@@ -148,6 +155,7 @@ func (e *Evaluator) visitEnd() int64 {
 // whether a visit ended.
 func (e *Evaluator) Expire() (ended bool) {
 	st := e.state
+	e.expiring = true
 	if n := len(st.visits); n > 0 && later(st.visits[n-1].last, e.idle) == e.now {
 		e.visitEnded = true
 		e.touchScoped()
@@ -200,7 +208,10 @@ func (e *Evaluator) Greet() {
 
 // Forget makes the key one of which nothing is known. Nobody may be waiting
 // for a decision.
-func (e *Evaluator) Forget() { *e.state = State{passing: e.state.passing} }
+func (e *Evaluator) Forget() {
+	e.saveOccurrences()
+	*e.state = State{passing: e.state.passing}
+}
 
 // Count takes an event in, which entered the log at the evaluator's instant.
 // Active says whether it may begin or prolong a visit; it reports whether it

@@ -115,6 +115,8 @@ func (e *Evaluator) leaveDeleted(due func(membership.AudienceKey) bool) {
 // remap renumbers the state's records and drops those without a successor.
 func (e *Evaluator) remap(diff *ruleDiff) {
 	st := e.state
+	e.saveOccurrences()
+	st.summaries = nil
 	e.remapConditions(diff)
 	e.remapContext(diff)
 	st.values = remap(st.values, func(r *valuesRecord) bool { return renumber(&r.cond, diff.conds) })

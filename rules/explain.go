@@ -201,16 +201,20 @@ func (e *Evaluator) index(c audience.Condition) condIndex {
 }
 
 func (l *countLeaf) counting(e *Evaluator, c condIndex) ([]occurrence, int64) {
-	i, ok := e.state.search(c)
-	if !ok {
-		return nil, l.last
-	}
-	return after(sinceLast(e.remembered(i)), l.from(e)), l.last
+	return l.inside(e, c), l.last
 }
 
 func (l *aggregateLeaf) counting(e *Evaluator, c condIndex) ([]occurrence, int64) {
-	os, _ := l.live(e, c)
-	return os, l.last
+	return l.inside(e, c), l.last
+}
+
+// inside returns the occurrences of a condition that are in the window.
+func (w *window) inside(e *Evaluator, c condIndex) []occurrence {
+	i, ok := e.state.search(c)
+	if !ok {
+		return nil
+	}
+	return after(sinceLast(e.remembered(i)), w.from(e))
 }
 
 // explainEvents lists the events that count, the latest ExplainedEventsMax of them.

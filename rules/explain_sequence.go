@@ -15,6 +15,7 @@ func (e *explainer) explainSequence(x *membership.Explained, cond *audience.Sequ
 	for s := range cond.Steps {
 		x.Steps = append(x.Steps, membership.ExplainedStep{Step: cond.Steps[s].Label(), Done: x.True})
 	}
+	l.findChains(e.Evaluator, i)
 	best := chain{steps: len(l.steps)}
 	if x.True {
 		if done, _ := e.chains.completion(l, e.now); done != nil {

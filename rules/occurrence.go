@@ -57,8 +57,6 @@ func newOccurrence(p *place, bits uint64) occurrence {
 	return occurrence{moment: moment{at: p.at, seq: p.seq, late: late, part: p.part}, bits: bits}
 }
 
-func (o *occurrence) number() float64 { return math.Float64frombits(o.bits) }
-
 // moment is the place of an event that conditions remember.
 type moment struct {
 	at   int64
@@ -194,86 +192,34 @@ func (e *Evaluator) remembered(i int) []occurrence {
 	return e.recalled[from:len(e.recalled):len(e.recalled)]
 }
 
-// moment returns the index of a moment, which is added if it is not there.
-func (s *State) moment(m moment) int {
-	at := len(s.moments)
-	for at > 0 && s.moments[at-1] != m && compareMoments(&m, &s.moments[at-1]) < 0 {
-		at--
-	}
-	if at > 0 && s.moments[at-1] == m {
-		return at - 1
-	}
-	if len(s.moments) == cap(s.moments) {
-		if !s.forgetMoments() {
-			s.moments = slices.Grow(s.moments, 1)
-		}
-		return s.moment(m)
-	}
-	if at < len(s.moments) {
-		for i, r := range s.references {
-			if r.moment() >= at {
-				s.references[i] += 2
-			}
-		}
-	}
-	s.moments = slices.Insert(s.moments, at, m)
-	return at
-}
-
-// forgetMoments drops the moments that no condition refers to any more, and
-// reports whether that is enough to go on with the memory there is.
-func (s *State) forgetMoments() bool {
-	if len(s.moments) < 8 {
-		return false
-	}
-	to := make([]int32, len(s.moments))
-	for _, r := range s.references {
-		to[r.moment()] = 1
-	}
-	kept := 0
-	for i := range s.moments {
-		if to[i] != 0 {
-			s.moments[kept] = s.moments[i]
-			to[i] = int32(kept) //nolint:gosec // bounded by what conditions remember
-			kept++
-		}
-	}
-	gone := len(s.moments) - kept
-	s.moments = s.moments[:kept]
-	for i, r := range s.references {
-		s.references[i] = newReference(int(to[r.moment()]), r.since())
-	}
-	return gone > 0 && 4*gone >= kept
-}
-
 // put inserts an occurrence of the i-th record before its at-th, with the
 // values that the condition keeps of it.
 func (e *Evaluator) put(i, at int, o occurrence, values ...any) {
 	st := e.state
 	rec := &st.records[i]
 	cond := &e.set.conds[rec.cond]
+	r := e.reference(&o)
+	if e.logging() {
+		e.logEdit(i, at, 1, 0)
+	}
 	if cond.width > 0 {
-		v, ok := searchValues(st.values, rec.cond)
-		if !ok {
-			st.values = slices.Insert(st.values, v, valuesRecord{cond: rec.cond})
-		}
 		if len(values) == 0 {
 			values = make([]any, cond.width)
 		}
-		st.values[v].values = slices.Insert(st.values[v].values, at*cond.width, values...)
+		all := st.valuesFor(rec.cond)
+		*all = slices.Insert(*all, at*cond.width, values...)
 	}
 	if cond.marked {
-		b, ok := searchBits(st.bits, rec.cond)
-		if !ok {
-			st.bits = slices.Insert(st.bits, b, bitsRecord{cond: rec.cond})
-		}
-		st.bits[b].bits = slices.Insert(st.bits[b].bits, at, o.bits)
+		all := st.bitsFor(rec.cond)
+		*all = slices.Insert(*all, at, o.bits)
 	}
-	r := newReference(st.moment(o.moment), o.since)
 	st.references = slices.Insert(st.references, int(rec.from)+at, r)
 	rec.n++
 	for j := i + 1; j < len(st.records); j++ {
 		st.records[j].from++
+	}
+	if s := st.summaries[rec.cond]; s != nil {
+		s.added(e, o, st.valuesOf(rec.cond)[at*cond.width:(at+1)*cond.width])
 	}
 }
 
@@ -285,24 +231,39 @@ func (e *Evaluator) drop(i, from, to int) {
 	st := e.state
 	rec := &st.records[i]
 	cond := &e.set.conds[rec.cond]
+	if e.logging() {
+		e.logEdit(i, from, 0, to-from)
+	}
+	e.unsummarize(i, from, to)
 	if v, ok := searchValues(st.values, rec.cond); ok && cond.width > 0 {
-		st.values[v].values = slices.Delete(st.values[v].values, from*cond.width, to*cond.width)
+		st.values[v].values = deleteRange(st.values[v].values, from*cond.width, to*cond.width)
 		if len(st.values[v].values) == 0 {
 			st.values = slices.Delete(st.values, v, v+1)
 		}
 	}
 	if b, ok := searchBits(st.bits, rec.cond); ok && cond.marked {
-		st.bits[b].bits = slices.Delete(st.bits[b].bits, from, to)
+		st.bits[b].bits = deleteRange(st.bits[b].bits, from, to)
 		if len(st.bits[b].bits) == 0 {
 			st.bits = slices.Delete(st.bits, b, b+1)
 		}
 	}
-	st.references = slices.Delete(st.references, int(rec.from)+from, int(rec.from)+to)
+	st.references = deleteRange(st.references, int(rec.from)+from, int(rec.from)+to)
 	gone := uint32(to - from) //nolint:gosec // as many as there were
 	rec.n -= gone
 	for j := i + 1; j < len(st.records); j++ {
 		st.records[j].from -= gone
 	}
+}
+
+// deleteRange is [slices.Delete] that moves the head of a long slice if that is the
+// shorter part: the oldest occurrences go most often.
+func deleteRange[T any](s []T, from, to int) []T {
+	if len(s)-to <= from+8*fewOccurrences {
+		return slices.Delete(s, from, to)
+	}
+	copy(s[to-from:], s[:from])
+	clear(s[:to-from])
+	return s[to-from:]
 }
 
 // append adds a condition that comes after all that the state has, with what it
@@ -440,14 +401,8 @@ func (e *Evaluator) room(c condIndex, floor int64) (i, at int, ok bool) {
 		refs = st.referencesOf(i)
 	}
 	o := newOccurrence(&e.place, 0)
-	at, order := len(refs), 1
-	for at > 0 {
-		if order = compareMoments(&o.moment, &st.moments[refs[at-1].moment()]); order >= 0 {
-			break
-		}
-		at--
-	}
-	return i, at, (at == 0 || order > 0) && (at > 0 || len(refs) == 0 || !refs[0].since())
+	at, found := st.upTo(refs, &o.moment)
+	return i, at, !found && at >= sinces(refs)
 }
 
 // begin makes the event at hand the one after which others count. It says

@@ -44,11 +44,13 @@ type State struct {
 	// What the conditions remember, each sorted by condition.
 	records    []conditionRecord
 	references []reference // to moments, in the order of the records
-	moments    []moment    // in the order of the list; some may be of no use any more
+	moments    []moment    // in any order; some may be there twice, or of no use any more
 	bits       []bitsRecord
 	values     []valuesRecord  // more of each occurrence, where one number is not enough
 	sums       []sumRecord     // of what is too old to be remembered one by one
 	context    []contextRecord // of the latest event, by path
+
+	summaries map[condIndex]summary // of conditions that remember much; not stored
 
 	// What was decided, sorted by decision.
 	members []memberRecord
@@ -129,19 +131,30 @@ func (s *State) FreeSince(rs *RuleSet) int64 {
 	return since
 }
 
-// copyFrom makes s equal to t, reusing s's memory. What is replaced and never
-// changed in place is shared.
-func (s *State) copyFrom(t *State) {
+// copyRecords makes s equal to t but for the occurrences, reusing s's memory. What is
+// replaced and never changed in place is shared.
+func (s *State) copyRecords(t *State) {
 	s.Traits, s.known, s.visitsBefore, s.latest = t.Traits, t.known, t.visitsBefore, t.latest
 	s.visits = overwrite(s.visits, t.visits)
 	s.strays = overwrite(s.strays, t.strays)
 	s.deeds = overwrite(s.deeds, t.deeds)
 	s.records = overwrite(s.records, t.records)
-	s.references = overwrite(s.references, t.references)
-	s.moments = overwrite(s.moments, t.moments)
 	s.members = overwrite(s.members, t.members)
 	s.lives = overwrite(s.lives, t.lives)
 	s.context = overwrite(s.context, t.context)
+	if len(s.sums)+len(t.sums) > 0 {
+		s.sums = slices.Grow(s.sums[:0], len(t.sums))[:len(t.sums)]
+		for i := range t.sums {
+			s.sums[i] = sumRecord{t.sums[i].cond, t.sums[i].n, overwrite(s.sums[i].partials, t.sums[i].partials)}
+		}
+	}
+}
+
+// copyOccurrences copies what copyRecords leaves out.
+func (s *State) copyOccurrences(t *State) {
+	s.summaries = nil
+	s.references = overwrite(s.references, t.references)
+	s.moments = overwrite(s.moments, t.moments)
 	if len(s.values)+len(t.values) > 0 {
 		s.values = slices.Grow(s.values[:0], len(t.values))[:len(t.values)]
 		for i := range t.values {
@@ -152,12 +165,6 @@ func (s *State) copyFrom(t *State) {
 		s.bits = slices.Grow(s.bits[:0], len(t.bits))[:len(t.bits)]
 		for i := range t.bits {
 			s.bits[i] = bitsRecord{t.bits[i].cond, overwrite(s.bits[i].bits, t.bits[i].bits)}
-		}
-	}
-	if len(s.sums)+len(t.sums) > 0 {
-		s.sums = slices.Grow(s.sums[:0], len(t.sums))[:len(t.sums)]
-		for i := range t.sums {
-			s.sums[i] = sumRecord{t.sums[i].cond, t.sums[i].n, overwrite(s.sums[i].partials, t.sums[i].partials)}
 		}
 	}
 }

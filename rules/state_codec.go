@@ -120,29 +120,6 @@ func (m *moment) write(w *SnapshotWriter, from int64) {
 	w.Uint(uint64(m.part))
 }
 
-// writeMoments writes the moments that conditions refer to. It returns the place of each
-// among them.
-func (s *State) writeMoments(w *SnapshotWriter) (places []int) {
-	places = make([]int, len(s.moments))
-	for _, r := range s.references {
-		places[r.moment()] = 1
-	}
-	n := 0
-	for i := range places {
-		n, places[i] = n+places[i], n
-	}
-	w.List(n)
-	last := int64(0)
-	for i := range s.moments {
-		if i+1 < len(places) && places[i+1] == places[i] || i+1 == len(places) && places[i] == n {
-			continue
-		}
-		s.moments[i].write(w, last)
-		last = s.moments[i].at
-	}
-	return places
-}
-
 // writeCondition writes a condition's record with what it remembers.
 func (s *State) writeCondition(w *SnapshotWriter, rs *RuleSet, i int, places []int) {
 	rec := &s.records[i]

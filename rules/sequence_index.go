@@ -1,0 +1,298 @@
+package rules
+
+import (
+	"slices"
+
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// sequenceIndex is the summary of a sequence. It answers what [chains] does, without a
+// pass over all events.
+//
+// Each event of a step is live or waiting. No chain ends at a waiting event: it lacks a
+// predecessor or, at the last step, the chain is out of scope or its absence is broken.
+// Live events are candidates, which a search verifies (see sequence_search.go). Dropping
+// events and breaking absences only end chains, so they need no bookkeeping. A new chain
+// passes through a new event or lies in a session that has grown, and is found from there.
+type sequenceIndex struct {
+	*sequenceLeaf
+	live, waiting []eventSet // by step; the events of an absence are all live
+	visits        []interval // the sessions that the waiting events were judged by
+	lists         int        // events with several keys, those of an absence aside
+	search
+}
+
+type interval struct{ begin, end int64 }
+
+// stepEvent is an event as one step of the sequence.
+type stepEvent struct {
+	moment
+	step   int
+	values []any
+	keys   []string
+	root   bool // the steps before it were folded into it
+	live   bool
+	// previous is its predecessor in the chain that was found last. A search tries it first.
+	previous *stepEvent
+	// failed and followed are the contexts in which searches have been here.
+	failed, followed uint64
+}
+
+// eventSet holds events of one step, all together and by key.
+type eventSet struct {
+	all   eventList
+	byKey map[string]*eventList
+}
+
+// eventList holds events in their order.
+type eventList struct {
+	events []*stepEvent
+	mixed  bool // references may tell them apart
+}
+
+// indexOf returns the index of the i-th record, nil if [chains] has to decide: the
+// events are few, or a search over them has no acceptable bound.
+func (l *sequenceLeaf) indexOf(e *Evaluator, i int) *sequenceIndex {
+	if int(e.state.records[i].n) <= e.few || l.plan.deep && !l.plan.keysOnly {
+		return nil
+	}
+	ix := e.summaryOf(i, func() summary {
+		return &sequenceIndex{sequenceLeaf: l, live: make([]eventSet, len(l.plan.steps)), waiting: make([]eventSet, len(l.plan.steps))}
+	}).(*sequenceIndex)
+	if l.session {
+		ix.followVisits(e)
+	}
+	if l.plan.deep && ix.lists > 0 {
+		return nil
+	}
+	return ix
+}
+
+func (ix *sequenceIndex) lastStep() int { return len(ix.steps) - 1 }
+
+// wait is how long after its last step a chain is complete.
+func (ix *sequenceIndex) wait() int64 {
+	if ix.absence == nil {
+		return 0
+	}
+	return ix.absence.after
+}
+
+func (ix *sequenceIndex) added(e *Evaluator, o occurrence, values []any) {
+	values = slices.Clone(values)
+	for j := range ix.plan.steps {
+		root := o.bits>>(stepBits+j)&1 != 0
+		if !root && o.bits>>j&1 == 0 {
+			continue
+		}
+		x := &stepEvent{moment: o.moment, step: j, values: values, keys: ix.plan.keys(j, values), root: root}
+		if len(x.keys) > 1 && j <= ix.lastStep() {
+			ix.lists++
+		}
+		if x.live = j >= ix.lastStep() || ix.suspended() || ix.begins(x, ix.earliest(x)); !x.live {
+			ix.waiting[j].insert(&ix.plan, x)
+			continue
+		}
+		ix.live[j].insert(&ix.plan, x)
+		if j < ix.lastStep() {
+			ix.continueFrom(e, x)
+		}
+	}
+}
+
+// suspended reports whether searches have no acceptable bound, because of lists. Then
+// events that may have a chain become live without one.
+func (ix *sequenceIndex) suspended() bool { return ix.plan.deep && ix.lists > 0 }
+
+func (ix *sequenceIndex) removed(o occurrence) {
+	for j := range ix.plan.steps {
+		if o.bits>>j&(1|1<<stepBits) == 0 {
+			continue
+		}
+		x := ix.live[j].all.find(&o.moment)
+		if x == nil {
+			x = ix.waiting[j].all.find(&o.moment)
+		}
+		if len(x.keys) > 1 && j <= ix.lastStep() {
+			ix.lists--
+		}
+		ix.setOf(x).remove(x)
+		x.live, x.previous = false, nil
+	}
+}
+
+func (ix *sequenceIndex) setOf(x *stepEvent) *eventSet {
+	if x.live {
+		return &ix.live[x.step]
+	}
+	return &ix.waiting[x.step]
+}
+
+// toggle makes a waiting event live, and a live one waiting.
+func (ix *sequenceIndex) toggle(x *stepEvent) {
+	ix.setOf(x).remove(x)
+	x.live = !x.live
+	ix.setOf(x).insert(&ix.plan, x)
+}
+
+// revive makes the waiting events of a step live that occurred in an interval.
+func (ix *sequenceIndex) revive(step int, in interval) {
+	for _, x := range slices.Backward(slices.Clone(ix.waiting[step].all.within(in))) {
+		ix.toggle(x)
+	}
+}
+
+// followVisits finds the chains that have come into scope because a session has grown.
+func (ix *sequenceIndex) followVisits(e *Evaluator) {
+	known := ix.visits
+	for i := range e.state.visits {
+		v := interval{e.state.visits[i].begin, later(e.state.visits[i].last, e.idle)}
+		for len(known) > 0 && known[0].begin < v.begin {
+			known = known[1:]
+		}
+		if len(known) == 0 || known[0].begin >= v.end {
+			ix.revive(ix.lastStep(), v)
+			continue
+		}
+		ix.revive(ix.lastStep(), interval{known[0].end, v.end})
+		earlier := interval{v.begin, known[0].begin}
+		if ix.lastStep() == 0 {
+			ix.revive(0, earlier)
+			continue
+		}
+		for _, x := range ix.live[0].all.within(earlier) {
+			ix.continueFrom(e, x)
+		}
+	}
+	ix.visits = ix.visits[:0]
+	for i := range e.state.visits {
+		ix.visits = append(ix.visits, interval{e.state.visits[i].begin, later(e.state.visits[i].last, e.idle)})
+	}
+}
+
+// completion is [chains.completion]. Of the chain it tells only when its last step occurred.
+func (ix *sequenceIndex) completion(e *Evaluator) (done chain, ok bool, pending int64) {
+	ends := &ix.live[ix.lastStep()].all
+	at := ends.before(e.now - ix.wait() + 1)
+	pending = membership.Never
+	for at < len(ends.events) && pending == membership.Never {
+		if x := ends.events[at]; ix.completes(e, x) {
+			pending = x.at + ix.wait()
+		} else {
+			ix.toggle(x)
+		}
+	}
+	for at--; at >= 0; at-- {
+		x := ends.events[at]
+		if ix.completes(e, x) {
+			return chain{steps: len(ix.steps), prev: x.at}, true, pending
+		}
+		ix.toggle(x)
+	}
+	return chain{}, false, pending
+}
+
+// furthest returns the steps of the chain of [chains.furthest].
+func (ix *sequenceIndex) furthest(e *Evaluator) int {
+	if _, _, pending := ix.completion(e); pending != membership.Never {
+		return len(ix.steps)
+	}
+	floor := int64(firstInstant)
+	if ix.last > 0 {
+		floor = e.now + ix.wait() - ix.last + 1
+	}
+	if ix.session {
+		v := e.openVisit()
+		if v == nil {
+			return 0
+		}
+		floor = max(floor, v.begin)
+	}
+	for j := ix.lastStep() - 1; j >= 0; j-- {
+		for _, x := range slices.Backward(ix.live[j].all.within(interval{ix.stepFloor(j+1, e.now, floor), membership.Never})) {
+			if ix.begins(x, floor) {
+				return j + 1
+			}
+		}
+	}
+	return 0
+}
+
+func (s *eventSet) insert(p *sequencePlan, x *stepEvent) {
+	s.all.insert(p, x)
+	for _, key := range x.keys {
+		list := s.byKey[key]
+		if list == nil {
+			if s.byKey == nil {
+				s.byKey = make(map[string]*eventList)
+			}
+			list = new(eventList)
+			s.byKey[key] = list
+		}
+		list.insert(p, x)
+	}
+}
+
+func (s *eventSet) remove(x *stepEvent) {
+	s.all.remove(x)
+	for _, key := range x.keys {
+		if list := s.byKey[key]; len(list.events) > 1 {
+			list.remove(x)
+		} else {
+			delete(s.byKey, key)
+		}
+	}
+}
+
+func (l *eventList) insert(p *sequencePlan, x *stepEvent) {
+	l.mixed = len(l.events) > 0 && (l.mixed || !p.equal(l.events[0], x))
+	at, _ := l.search(&x.moment)
+	l.events = slices.Insert(l.events, at, x)
+}
+
+func (l *eventList) remove(x *stepEvent) {
+	at, _ := l.search(&x.moment)
+	l.events = deleteRange(l.events, at, at+1)
+}
+
+func (l *eventList) find(m *moment) *stepEvent {
+	if at, found := l.search(m); found {
+		return l.events[at]
+	}
+	return nil
+}
+
+// search returns how many events precede a moment, and whether the next is at it.
+func (l *eventList) search(m *moment) (int, bool) {
+	at, end := 0, len(l.events)
+	for middle := end - 1; at < end; middle = int(uint(at+end) / 2) { // most events are the latest
+		if compareMoments(&l.events[middle].moment, m) < 0 {
+			at = middle + 1
+		} else {
+			end = middle
+		}
+	}
+	return at, at < len(l.events) && l.events[at].moment == *m
+}
+
+// before returns how many events occurred before an instant.
+func (l *eventList) before(instant int64) int {
+	n, _ := l.search(&moment{at: instant})
+	return n
+}
+
+// after returns the events that follow a moment.
+func (l *eventList) after(m *moment) []*stepEvent {
+	at, found := l.search(m)
+	if found {
+		at++
+	}
+	return l.events[at:]
+}
+
+func (l *eventList) within(in interval) []*stepEvent {
+	if in.begin >= in.end {
+		return nil
+	}
+	return l.events[l.before(in.begin):l.before(in.end)]
+}

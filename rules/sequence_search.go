@@ -1,0 +1,291 @@
+package rules
+
+import (
+	"slices"
+
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// search is the scratch memory of the depth-first searches of a [sequenceIndex]. One
+// goes backwards, to verify that a chain ends at an event. The other goes forwards from
+// a new event, to find the waiting events that it gives a chain.
+//
+// Three things keep them short: only events with the right key are read, of equal events
+// the latest stands for the others, and no event is visited twice in the same context.
+type search struct {
+	picked [audience.StepsMax]*stepEvent // the chain being tried, by step
+	top    int                           // its last step
+	whole  bool                          // the absence has to hold, too
+
+	backward, forward [audience.StepsMax]searchContext
+	contexts          uint64       // the latest that was given out
+	candidates        []*stepEvent // a stack, of the forward search
+}
+
+// searchContext numbers what references can know of the events picked so far: it stays
+// the same while an event is replaced by an equal one.
+type searchContext struct {
+	outer, inner uint64
+	by           *stepEvent
+}
+
+// enter returns the context after picking an event in another.
+func (ix *sequenceIndex) enter(c *searchContext, outer uint64, x *stepEvent) uint64 {
+	if c.outer != outer || !ix.plan.equal(c.by, x) {
+		*c = searchContext{outer, ix.newContext(), x}
+	}
+	return c.inner
+}
+
+func (ix *sequenceIndex) newContext() uint64 {
+	ix.contexts++
+	return ix.contexts
+}
+
+// earliest returns the first instant of a chain that reaches an event in time.
+func (ix *sequenceIndex) earliest(x *stepEvent) int64 {
+	if ix.last == 0 {
+		return firstInstant
+	}
+	return x.at + ix.wait() - ix.last + 1
+}
+
+// stepFloor returns the first instant of the predecessor of a step that occurs at another.
+func (ix *sequenceIndex) stepFloor(step int, at, floor int64) int64 {
+	if within := ix.steps[step].within; within > 0 {
+		return max(floor, at-within+1)
+	}
+	return floor
+}
+
+// scope returns the first instant of a complete chain that ends at an event, Never if
+// the event is out of scope.
+func (ix *sequenceIndex) scope(e *Evaluator, x *stepEvent) int64 {
+	switch {
+	case x.root:
+		return firstInstant
+	case !ix.session:
+		return ix.earliest(x)
+	}
+	if v := e.state.visitAt(x.at); v != nil && v.holds(x.at, e.idle) {
+		return max(v.begin, ix.earliest(x))
+	}
+	return membership.Never
+}
+
+// completes reports whether a complete, unbroken chain ends at an event of the last step.
+func (ix *sequenceIndex) completes(e *Evaluator, x *stepEvent) bool {
+	ix.top, ix.whole = x.step, ix.absence != nil
+	return ix.precedes(x, ix.scope(e, x), ix.newContext())
+}
+
+// begins reports whether the steps up to an event's have a chain that ends at it and
+// starts at floor or later.
+func (ix *sequenceIndex) begins(x *stepEvent, floor int64) bool {
+	ix.top, ix.whole = x.step, false
+	return ix.precedes(x, floor, ix.newContext())
+}
+
+// precedes picks an event before those already picked, and reports whether the chain can
+// be extended from it to the first step.
+func (ix *sequenceIndex) precedes(x *stepEvent, floor int64, context uint64) bool {
+	if x.at < floor || x.failed == context {
+		return false
+	}
+	j := x.step
+	ix.picked[j], x.failed = x, context
+	if !ix.consistent(j) {
+		return false
+	}
+	if j == 0 || x.root {
+		return true
+	}
+	context = ix.enter(&ix.backward[j], context, x)
+	from := ix.stepFloor(j, x.at, floor)
+	if p := x.previous; p != nil && p.live && p.at >= from && ix.precedes(p, floor, context) {
+		return true
+	}
+	return ix.anyList(&ix.live[j-1], j-1, j, ix.top, func(list *eventList) bool {
+		at, _ := list.search(&x.moment)
+		for at--; at >= 0 && list.events[at].at >= from; at-- {
+			if ix.precedes(list.events[at], floor, context) {
+				x.previous = list.events[at]
+				return true
+			}
+			if !list.mixed && !ix.bounded(j-1) { // an earlier equal has fewer predecessors
+				break
+			}
+		}
+		return false
+	})
+}
+
+// bounded reports whether a step has to follow its predecessor within some time.
+func (ix *sequenceIndex) bounded(step int) bool { return step > 0 && ix.steps[step].within > 0 }
+
+// consistent compares the references for which step j is the earliest that they read.
+// The steps from j to the top are picked.
+func (ix *sequenceIndex) consistent(j int) bool {
+	for s := j + 1; s <= ix.top; s++ {
+		for r, earliest := range ix.plan.steps[s].earliest {
+			if earliest == j && !ix.refHolds(&ix.steps[s].refs[r], ix.picked[s]) {
+				return false
+			}
+		}
+	}
+	return !ix.whole || ix.plan.steps[len(ix.steps)].decided != j || !ix.broken(j)
+}
+
+func (ix *sequenceIndex) refHolds(ref *earlierValue, x *stepEvent) bool {
+	own := valueOf(x.values[ref.own])
+	return ref.holds(&own, func(i int) value {
+		return valueOf(ix.picked[ref.earlier[i].step].values[ref.earlier[i].path])
+	}, x.at)
+}
+
+// broken reports whether an event of the absence follows the chain picked from step j on.
+func (ix *sequenceIndex) broken(j int) bool {
+	return ix.anyList(&ix.live[len(ix.steps)], len(ix.steps), j, ix.top, func(list *eventList) bool {
+		for _, x := range slices.Backward(list.after(&ix.picked[ix.top].moment)) {
+			fits := true
+			for r := range ix.absence.refs {
+				fits = fits && ix.refHolds(&ix.absence.refs[r], x)
+			}
+			if fits || !list.mixed {
+				return fits
+			}
+		}
+		return false
+	})
+}
+
+// anyList calls f, until it reports true, with lists that hold every event of a step's
+// set whose key may fit the picked steps from one to another.
+func (ix *sequenceIndex) anyList(set *eventSet, step, from, to int, f func(*eventList) bool) bool {
+	plan := ix.plan.steps
+	for s := from; s <= to && plan[step].key >= 0; s++ {
+		// Equality is transitive only without lists.
+		if plan[s].key < 0 || ix.lists > 0 && plan[s].parent != step && plan[step].parent != s {
+			continue
+		}
+		for _, key := range ix.picked[s].keys {
+			if list := set.byKey[key]; list != nil && f(list) {
+				return true
+			}
+		}
+		return false
+	}
+	return f(&set.all)
+}
+
+// continueFrom makes the waiting events live that have a chain through a live one.
+func (ix *sequenceIndex) continueFrom(e *Evaluator, x *stepEvent) {
+	if ix.suspended() {
+		for j := x.step + 1; j <= ix.lastStep(); j++ {
+			ix.revive(j, interval{x.at, membership.Never})
+		}
+		return
+	}
+	ix.follow(e, x, x, ix.newContext())
+}
+
+// follow tries the successors of x, which is picked in a chain through start.
+func (ix *sequenceIndex) follow(e *Evaluator, start, x *stepEvent, context uint64) {
+	j, base := x.step, len(ix.candidates)
+	ix.picked[j] = x
+	ix.pushSuccessors(start, x)
+	context = ix.enter(&ix.forward[j], context, x)
+	for len(ix.candidates) > base { // the latest first, so that earlier ones find it live
+		y := pop(&ix.candidates, 1)[0]
+		if y.followed == context || y.root {
+			continue
+		}
+		y.followed = context
+		if !ix.extends(e, start, y) {
+			continue
+		}
+		if !y.live {
+			y.previous = x
+			ix.toggle(y)
+		}
+		if y.step < ix.lastStep() {
+			ix.follow(e, start, y, context)
+		}
+	}
+}
+
+// extends reports whether the chain picked from start on can continue with y. Only for
+// a waiting event does it look at the steps before start.
+func (ix *sequenceIndex) extends(e *Evaluator, start, y *stepEvent) bool {
+	floor := ix.earliest(y)
+	if y.step == ix.lastStep() {
+		floor = ix.scope(e, y)
+	}
+	ix.picked[y.step], ix.top, ix.whole = y, y.step, y.step == ix.lastStep() && ix.absence != nil
+	for j := y.step; j > start.step; j-- {
+		if !ix.consistent(j) {
+			return false
+		}
+	}
+	if y.live {
+		return ix.consistent(start.step)
+	}
+	return ix.precedes(start, floor, ix.newContext())
+}
+
+// pushSuccessors pushes the events of the next step that may gain a chain by following x.
+func (ix *sequenceIndex) pushSuccessors(start, x *stepEvent) {
+	next, end := x.step+1, membership.Never
+	if len(ix.waiting[next].all.events) == 0 && next == ix.lastStep() {
+		return
+	}
+	if within := ix.steps[next].within; within > 0 {
+		end = x.at + within
+	}
+	if ix.last > 0 {
+		end = min(end, start.at+ix.last-ix.wait())
+	}
+	stand := ix.standIn(x)
+	push := func(list *eventList) bool {
+		for _, y := range list.after(&x.moment) {
+			if y.at >= end || stand != nil && compareMoments(&y.moment, &stand.moment) > 0 {
+				break
+			}
+			ix.candidates = append(ix.candidates, y)
+		}
+		return false
+	}
+	ix.anyList(&ix.waiting[next], next, start.step, x.step, push)
+	if next < ix.lastStep() {
+		ix.anyList(&ix.live[next], next, start.step, x.step, push)
+	}
+}
+
+// standInsMax bounds the events that are read to find an equal one.
+const standInsMax = 16
+
+// standIn returns a later event that can replace x in every chain whose next step
+// follows it, nil if it finds none.
+func (ix *sequenceIndex) standIn(x *stepEvent) *stepEvent {
+	list := &ix.live[x.step].all
+	if len(x.keys) > 0 {
+		list = ix.live[x.step].byKey[x.keys[0]]
+	}
+	later := list.after(&x.moment)
+	at := slices.IndexFunc(later[:min(len(later), standInsMax)], func(y *stepEvent) bool { return ix.plan.equal(x, y) })
+	switch {
+	case at < 0:
+		return nil
+	case !ix.bounded(x.step):
+		return later[at]
+	case !ix.plan.monotone || ix.lists > 0:
+		return nil
+	}
+	picked := ix.picked
+	ok := ix.begins(later[at], ix.earliest(later[at]))
+	if ix.picked = picked; !ok {
+		return nil
+	}
+	return later[at]
+}

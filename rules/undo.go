@@ -1,0 +1,104 @@
+package rules
+
+import "slices"
+
+// undoLog lets a step be undone without copying a large state first. While it is
+// active, Evaluator.saved lacks the occurrences, and every change to them is logged.
+// Code that changes them other than by put and drop calls saveOccurrences before.
+type undoLog struct {
+	state   *State // nil while inactive
+	moments int    // how many the state had at the start
+	edits   []edit
+	// What was dropped, in the order of the edits.
+	references []reference
+	bits       []uint64
+	values     []any
+}
+
+// edit is one put or drop.
+type edit struct {
+	cond      condIndex
+	width     int  // of the condition
+	marked    bool // likewise
+	from, at  int  // where the condition's references begin, and the place among them
+	put, gone int
+}
+
+// save notes what [Evaluator.Restore] returns to.
+func (e *Evaluator) save() {
+	st, u := e.state, &e.undo
+	e.saved.copyRecords(st)
+	if u.state = nil; len(st.references) <= 4*e.few {
+		e.saved.copyOccurrences(st)
+		return
+	}
+	clear(u.values)
+	*u = undoLog{st, len(st.moments), u.edits[:0], u.references[:0], u.bits[:0], u.values[:0]}
+}
+
+// logging reports whether changes to the state at hand have to be logged.
+func (e *Evaluator) logging() bool { return e.undo.state == e.state }
+
+// logEdit logs that the i-th record is about to gain or lose occurrences at a place.
+func (e *Evaluator) logEdit(i, at, put, gone int) {
+	st, u := e.state, &e.undo
+	rec := &st.records[i]
+	cond := &e.set.conds[rec.cond]
+	u.edits = append(u.edits, edit{rec.cond, cond.width, cond.marked, int(rec.from), at, put, gone})
+	if gone == 0 {
+		return
+	}
+	u.references = append(u.references, st.referencesOf(i)[at:at+gone]...)
+	if cond.marked {
+		u.bits = append(u.bits, st.bitsOf(rec.cond)[at:at+gone]...)
+	}
+	u.values = append(u.values, st.valuesOf(rec.cond)[at*cond.width:(at+gone)*cond.width]...)
+}
+
+// saveOccurrences completes the saved state and ends the logging.
+func (e *Evaluator) saveOccurrences() {
+	u, s := &e.undo, &e.saved
+	if u.state == nil {
+		return
+	}
+	s.copyOccurrences(u.state)
+	s.moments, u.state = s.moments[:u.moments], nil
+	for _, x := range slices.Backward(u.edits) {
+		s.references = slices.Replace(s.references, x.from+x.at, x.from+x.at+x.put, pop(&u.references, x.gone)...)
+		if x.marked {
+			bits := s.bitsFor(x.cond)
+			*bits = slices.Replace(*bits, x.at, x.at+x.put, pop(&u.bits, x.gone)...)
+		}
+		if x.width > 0 {
+			values := s.valuesFor(x.cond)
+			*values = slices.Replace(*values, x.at*x.width, (x.at+x.put)*x.width, pop(&u.values, x.gone*x.width)...)
+		}
+	}
+	s.bits = slices.DeleteFunc(s.bits, func(r bitsRecord) bool { return len(r.bits) == 0 })
+	s.values = slices.DeleteFunc(s.values, func(r valuesRecord) bool { return len(r.values) == 0 })
+}
+
+// pop removes the last n elements of a stack and returns them.
+func pop[T any](stack *[]T, n int) []T {
+	s := *stack
+	*stack = s[:len(s)-n]
+	return s[len(s)-n:]
+}
+
+// bitsFor returns a condition's bits, after adding their record if there is none.
+func (s *State) bitsFor(c condIndex) *[]uint64 {
+	i, ok := searchBits(s.bits, c)
+	if !ok {
+		s.bits = slices.Insert(s.bits, i, bitsRecord{cond: c})
+	}
+	return &s.bits[i].bits
+}
+
+// valuesFor returns a condition's values, after adding their record if there is none.
+func (s *State) valuesFor(c condIndex) *[]any {
+	i, ok := searchValues(s.values, c)
+	if !ok {
+		s.values = slices.Insert(s.values, i, valuesRecord{cond: c})
+	}
+	return &s.values[i].values
+}

@@ -35,9 +35,10 @@ bin/installed/nginx:
 	$(call apt,PATH=$$PATH:/usr/sbin command -v nginx,nginx-light)
 	@touch $@
 
-bin/installed/java: e2e/sdks/testdata/segment-java/pom.xml
+bin/installed/java: e2e/sdks/testdata/segment-java/pom.xml e2e/sdks/testdata/segment-kotlin/pom.xml
 	$(call apt,command -v javac && command -v mvn,default-jdk-headless maven)
 	mvn -q -B -f e2e/sdks/testdata/segment-java dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/bin/java
+	mvn -q -B -f e2e/sdks/testdata/segment-kotlin dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/bin/kotlin
 	@touch $@
 
 bin/installed/python:

@@ -18,7 +18,7 @@ func newBackup(con *console) *cobra.Command {
 	var flags access
 	cmd := &cobra.Command{
 		Use:   "backup FILE",
-		Short: "Write everything into one file, while it runs",
+		Short: "Back up a running installation to one file",
 		Long: `Write the whole installation to FILE: events, user state, memberships,
 definitions, write keys, accounts and the positions of durable consumers. Nodes
 and producers keep running. 'usher restore' reads the file.

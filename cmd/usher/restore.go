@@ -31,7 +31,7 @@ func newRestore(con *console) *cobra.Command {
 	var flags restoreFlags
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
-		Short: "Make an installation of a backup",
+		Short: "Restore an installation from a backup",
 		Long: `Restore a FILE written by 'usher backup', either into a new directory for
 'usher serve --data' or onto external NATS servers (2.15 or later, with the
 nodes' credentials). Start the nodes afterwards.

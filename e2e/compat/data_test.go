@@ -53,6 +53,7 @@ func TestRollBackUpgrade(t *testing.T) {
 	current.path(t)
 	c, backup := servers.Start(t, servers.Config{Partitions: 2}), filepath.Join(t.TempDir(), "before.zip")
 	n := serveOn(t, release, c)
+	n.run(t, "publish", "erased", `{"event": "Called"}`)
 	stored := populate(t, n)
 	n.run(t, "backup", backup)
 	n.stop(t)
@@ -60,11 +61,15 @@ func TestRollBackUpgrade(t *testing.T) {
 	n = serveOn(t, current, c)
 	n.run(t, "publish", "late", `{"event": "Viewed"}`)
 	awaitMembers(t, connect(t, n), "viewer", "halfway late leaver merged")
-	n.run(t, "forget", "late")
+	n.run(t, "forget", "erased")
 	n.stop(t)
 
 	run(t, current, asNode(c, "restore", backup, "--replace")...)
-	stored.verify(t, serveOn(t, release, c))
+	n = serveOn(t, release, c)
+	stored.verify(t, n)
+	if events := n.run(t, "events", "--names", "1h"); strings.Contains(events, "Called") || !strings.Contains(events, "Viewed") {
+		t.Errorf("want the backup's events without those of the erased user:\n%s", events)
+	}
 }
 
 // state is what populate stored, as the build that stored it reported it.

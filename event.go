@@ -56,6 +56,9 @@ type Event struct {
 	Properties map[string]any
 	Traits     map[string]any
 	Context    map[string]any
+	// PreviousID is the id that an alias call renames to UserID. Later events with
+	// that UserID reach the renamed user.
+	PreviousID string
 }
 
 // Key returns whose event it is, or ErrNoKey.
@@ -77,6 +80,7 @@ type wireEvent struct {
 	Name        string         `json:"name,omitempty"`
 	UserID      string         `json:"userId,omitempty"`
 	AnonymousID string         `json:"anonymousId,omitempty"`
+	PreviousID  string         `json:"previousId,omitempty"`
 	MessageID   string         `json:"messageId"`
 	Timestamp   string         `json:"timestamp,omitempty"`
 	Properties  map[string]any `json:"properties,omitempty"`
@@ -88,7 +92,7 @@ type wireEvent struct {
 // chosen if it has none.
 func (e Event) MarshalJSON() ([]byte, error) {
 	w := wireEvent{
-		Type: e.Type, Event: e.Event, Name: e.Name, UserID: e.UserID, AnonymousID: e.AnonymousID,
+		Type: e.Type, Event: e.Event, Name: e.Name, UserID: e.UserID, AnonymousID: e.AnonymousID, PreviousID: e.PreviousID,
 		MessageID: e.MessageID, Properties: e.Properties, Traits: e.Traits, Context: e.Context,
 	}
 	if w.Type == "" {

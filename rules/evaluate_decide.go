@@ -67,6 +67,11 @@ func (e *Evaluator) Evaluate() []Change {
 			e.decideAudience(d)
 		}
 	}
+	return e.finish()
+}
+
+// finish ends an evaluation and returns its changes.
+func (e *Evaluator) finish() []Change {
 	e.leaveDeleted(func(membership.AudienceKey) bool { return true })
 	e.replaced, e.visitEnded = nil, false
 	e.left = e.left[:0]

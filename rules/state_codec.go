@@ -58,12 +58,15 @@ func (s *State) Write(w *SnapshotWriter, rs *RuleSet) {
 	}
 	w.List(len(s.members))
 	for _, rec := range s.members {
-		w.List(5)
+		w.List(5 + int(min(rec.grant, 1)))
 		w.Text(rs.decisions[rec.decision].name)
 		w.Bool(rec.raw)
 		w.Bool(rec.member)
 		w.Int(rec.since)
 		w.Int(rec.wake)
+		if rec.grant != noGrant {
+			w.Uint(uint64(rec.grant))
+		}
 	}
 	w.List(len(s.lives))
 	for _, rec := range s.lives {
@@ -424,9 +427,14 @@ func (s *State) readMembers(r *SnapshotReader, rs *RuleSet) {
 	s.members = make([]memberRecord, 0, n)
 	last := -1
 	for range n {
-		r.Fields(5)
+		fields := r.List()
 		d, known := readDecision(r, rs, last)
 		rec := memberRecord{decision: d, raw: r.Bool(), member: r.Bool(), since: r.Int(), wake: r.Int()}
+		if fields == 6 {
+			rec.grant = grant(r.Count(int64(grantLingering))) //nolint:gosec // bounded by Count
+		} else if fields != 5 {
+			r.Fail("a decision of %d fields", fields)
+		}
 		if r.err != nil {
 			return
 		}

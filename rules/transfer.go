@@ -21,6 +21,9 @@ const (
 	LinkTransfer TransferKind = iota + 1
 	// PastTransfer gives a user what another key did before.
 	PastTransfer
+	// AnswerTransfer tells a user that no further past is on its way along a link: the
+	// link was empty, repeated or refused, or the pasts before it were partial.
+	AnswerTransfer
 )
 
 // Link says that a key was somebody else's until an instant: what it did up to
@@ -45,6 +48,11 @@ type Transfer struct {
 	// Late says of a past that it came after the others: an event that happened
 	// before the link and was logged after it.
 	Late bool
+	// Partial says of a past that its giver still waits for another id's. An
+	// AnswerTransfer follows; a past that is not partial answers its link itself.
+	Partial bool
+	// Rename says of a link that the key was the previousId of a server's alias call.
+	Rename bool
 	// Passed says of a past which keys it came through by links of this rank, in their
 	// order and without From: those of one instant may lead in a circle.
 	Passed []membership.UserKey
@@ -84,12 +92,12 @@ const TransferMax = 512 << 10
 
 // transferVersion is the first field of a transfer; another means another
 // layout.
-const transferVersion = 5
+const transferVersion = 6
 
 // AppendTransfer appends a transfer to dst as MessagePack.
 func (rs *RuleSet) AppendTransfer(dst []byte, t *Transfer) []byte {
 	w := NewSnapshotWriter(dst)
-	w.List(13)
+	w.List(15)
 	w.Uint(transferVersion)
 	w.Uint(uint64(t.Kind))
 	w.Text(string(t.To))
@@ -103,6 +111,8 @@ func (rs *RuleSet) AppendTransfer(dst []byte, t *Transfer) []byte {
 	for _, key := range t.Passed {
 		w.Text(string(key))
 	}
+	w.Bool(t.Partial)
+	w.Bool(t.Rename)
 	w.List(len(t.Counted))
 	for _, id := range t.Counted {
 		w.Uint(id)
@@ -208,10 +218,10 @@ func (t *Transfer) readHead(r *SnapshotReader) {
 	if t.version = r.Uint(); t.version < 2 || t.version > transferVersion {
 		r.Fail("version %d, not %d", t.version, transferVersion)
 	}
-	if fields != 11+max(0, int(t.version)-3) { //nolint:gosec // one of few
+	if fields != transferFields(t.version) {
 		r.Fail("%d fields in version %d", fields, t.version)
 	}
-	t.Kind = TransferKind(r.Count(int64(PastTransfer)))
+	t.Kind = TransferKind(r.Count(int64(AnswerTransfer)))
 	t.To, t.From = membership.UserKey(r.Text()), membership.UserKey(r.Text())
 	t.Link = Link{User: membership.UserKey(r.Text()), At: r.Int(), Rank: r.Int()}
 	t.Late = r.Bool()
@@ -221,6 +231,22 @@ func (t *Transfer) readHead(r *SnapshotReader) {
 			t.Passed = append(t.Passed, membership.UserKey(r.Text()))
 		}
 	}
+	if t.version >= 6 { // since evaluation 16
+		t.Partial, t.Rename = r.Bool(), r.Bool()
+	}
+}
+
+// transferFields returns how many fields a version of the layout has.
+func transferFields(version uint64) int {
+	switch version {
+	case 2, 3:
+		return 11
+	case 4:
+		return 12
+	case 5:
+		return 13
+	}
+	return 15
 }
 
 // NewPast returns the transfer of a past along a link.

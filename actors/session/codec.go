@@ -9,13 +9,13 @@ import (
 
 // snapshotVersion is the first field of a snapshot; another means another
 // layout.
-const snapshotVersion = 4
+const snapshotVersion = 5
 
 // Encode appends the session's snapshot to dst: MessagePack, a function of the
 // session's state alone.
 func (s *Session) Encode(dst []byte) []byte {
 	w := rules.NewSnapshotWriter(dst)
-	w.List(10)
+	w.List(11)
 	w.Uint(snapshotVersion)
 	w.Uint(s.set.Revision())
 	w.Int(s.at)
@@ -28,6 +28,7 @@ func (s *Session) Encode(dst []byte) []byte {
 		w.Uint(s.counted.hashes[(int(s.counted.head)+i)%len(s.counted.hashes)])
 	}
 	s.writeLinks(w)
+	s.writeWait(w)
 	s.state.Write(w, s.set)
 	return w.Bytes()
 }
@@ -38,10 +39,12 @@ func (s *Session) Encode(dst []byte) []byte {
 func Decode(key membership.UserKey, state []byte, rs *rules.RuleSet, cfg Config) (*Session, error) {
 	s := New(key, rs, cfg)
 	r := rules.NewSnapshotReader(state)
-	r.Fields(10)
-	version := r.Uint()
+	fields, version := r.List(), r.Uint()
 	if version < 2 || version > snapshotVersion {
 		r.Fail("version %d, not %d", version, snapshotVersion)
+	}
+	if fields != 10+int(version/5) { //nolint:gosec // 0 or 1: version 5 has a wait
+		r.Fail("%d fields in version %d", fields, version)
 	}
 	if revision := r.Uint(); revision != rs.Revision() {
 		r.Fail("revision %d of the rules, not %d", revision, rs.Revision())
@@ -58,11 +61,17 @@ func Decode(key membership.UserKey, state []byte, rs *rules.RuleSet, cfg Config)
 		s.counted.hashes[i] = r.Uint()
 	}
 	s.readLinks(r, version)
+	if version >= 5 { // since evaluation 16
+		s.readWait(r)
+	}
 	s.state.Read(r, rs)
 	if err := r.End(); err != nil {
 		return nil, fmt.Errorf("session %q: %w", key, err)
 	}
 	s.next = s.state.Deadline(rs, s.idle, s.at)
+	if s.wait != nil {
+		s.next = min(s.next, s.wait.until)
+	}
 	return s, nil
 }
 
@@ -72,9 +81,11 @@ func (s *Session) writeLinks(w *rules.SnapshotWriter) {
 		w.List(0)
 		return
 	}
-	w.List(3 + 4*len(ls.known))
+	w.List(5 + 4*len(ls.known))
 	w.Int(ls.rank)
 	w.Int(ls.since)
+	w.Text(string(ls.rename.to))
+	w.Int(ls.rename.at)
 	w.List(len(ls.givers))
 	for _, key := range ls.givers {
 		w.Text(string(key))
@@ -96,6 +107,9 @@ func (s *Session) readLinks(r *rules.SnapshotReader, version uint64) {
 	head := 2
 	if version >= 4 { // since evaluation 11
 		head, s.linked.since = 3, r.Int()
+	}
+	if version >= 5 {
+		head, s.linked.rename = 5, rename{membership.UserKey(r.Text()), r.Int()}
 	}
 	for range r.List() {
 		s.linked.givers = append(s.linked.givers, membership.UserKey(r.Text()))

@@ -88,6 +88,7 @@ func (r *Replay) Step(key membership.UserKey, in rules.Input) (given []Recalled)
 		}
 		if sessions[i] == nil {
 			sessions[i] = New(key, r.plan.Set, r.cfg)
+			sessions[i].replayed = true
 			r.plan.Begin(&sessions[i].state)
 		}
 		if counts {

@@ -63,6 +63,7 @@ type Session struct {
 	passive   *rules.Names
 	linkCalls bool
 	without   Rule
+	replayed  bool // it belongs to a [Replay], whose links nobody answers
 	register
 	state rules.State
 }
@@ -79,6 +80,7 @@ type register struct {
 	anonymousID string
 	counted     ring
 	linked      *links // nil for a key that never signed in, nor was given anything
+	wait        *wait  // nil unless decisions are deferred
 }
 
 // New returns the session of a key of which nothing is known.

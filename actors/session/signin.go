@@ -44,6 +44,7 @@ type links struct {
 	rank  int64 // the highest met in links and transfers
 	// givers are the keys whose past this one was given, the newest at the end.
 	givers []membership.UserKey
+	rename rename
 }
 
 // SignedInAs returns the user that the key became last, empty if it never signed
@@ -144,7 +145,8 @@ func (ls links) with(l rules.Link) *links {
 		}
 		known = slices.Delete(known, gone, gone+1)
 	}
-	return &links{known: known, since: ls.since, rank: max(ls.rank, l.Rank), givers: ls.givers}
+	ls.known, ls.rank = known, max(ls.rank, l.Rank)
+	return &ls
 }
 
 // forgot reports whether it is not known any more whose the key was at an instant.
@@ -205,13 +207,20 @@ func (c Config) SignsIn(e *rules.Event) ([]membership.UserKey, *membership.Rejec
 	return e.Others()
 }
 
+// expect returns the other ids that a call signs in, and has the key wait for their history.
+func (st *step) expect(e *rules.Event, o int64) (others []membership.UserKey) {
+	others, st.left = Config{LinkCalls: st.s.linkCalls}.SignsIn(e)
+	for _, key := range others {
+		st.await(linkRef{key, o})
+	}
+	return others
+}
+
 // signsIn gives a link to each other id that the call names.
-func (st *step) signsIn(e *rules.Event, o int64) {
-	s := st.s
-	keys, refused := Config{LinkCalls: s.linkCalls}.SignsIn(e)
-	st.left = refused
-	for _, key := range keys {
-		st.transfer(&rules.Transfer{Kind: rules.LinkTransfer, To: key, From: s.key, Link: rules.Link{User: s.key, At: o, Public: e.Public}})
+func (st *step) signsIn(e *rules.Event, others []membership.UserKey, o int64) {
+	l := rules.Link{User: st.s.key, At: o, Public: e.Public}
+	for _, key := range others {
+		st.transfer(&rules.Transfer{Kind: rules.LinkTransfer, To: key, From: l.User, Link: l, Rename: renames(e, key)})
 	}
 }
 
@@ -247,15 +256,35 @@ func (st *step) passOn(past *rules.State, l rules.Link, way route, counted []uin
 	}
 	t := rules.NewPast(st.s.key, l, past)
 	t.Counted, t.Late, t.Passed = counted, late, way.passed[:len(way.passed)-1]
+	t.Partial = st.owe(l)
 	st.transfer(t)
 }
 
 // take applies a transfer.
 func (st *step) take(t *rules.Transfer) {
-	if t.Kind == rules.LinkTransfer {
-		st.link(t.Link)
-		return
+	from := linkRef{t.From, t.Link.At}
+	switch {
+	case t.Kind == rules.LinkTransfer && t.From == t.To:
+		st.forwarded(t.Link)
+	case t.Kind == rules.LinkTransfer:
+		if !st.link(t) && !st.owe(t.Link) {
+			st.answer(from)
+		}
+	case t.Kind == rules.AnswerTransfer:
+		st.answered(from)
+	case t.Recalled:
+		st.join(t)
+	case t.Partial:
+		st.await(from)
+		st.join(t)
+	default:
+		st.join(t)
+		st.answered(from)
 	}
+}
+
+// join takes in another key's past, and passes on what is no longer this key's.
+func (st *step) join(t *rules.Transfer) {
 	s := st.s
 	if t.Recalled && (!s.state.Known() || s.forget > 0 && st.in.At-t.Link.At >= int64(s.forget)) {
 		return // it may be here for the second time, and the first forgotten with its links
@@ -272,7 +301,9 @@ func (st *step) take(t *rules.Transfer) {
 		s.isUsers()
 		s.see(string(s.key), "")
 	}
-	s.meet(t.Link.Rank)
+	if s.meet(t.Link.Rank); !t.Recalled {
+		st.forward(t.Link.At)
+	}
 	ls := s.links()
 	came := route{t.Link.Rank, append(slices.Clip(t.Passed), t.From)}
 	if s.without&RuleRank != 0 {
@@ -300,34 +331,59 @@ func (st *step) take(t *rules.Transfer) {
 	if t.Late {
 		on.cause = membership.CauseEvent
 	}
-	on.other = t.From
+	if on.other = t.From; t.Recalled && s.wait != nil {
+		on.trigger = trigger{} // the sign-in keeps its own
+	}
 	st.evaluate(on)
 }
 
-// link makes what the key did up to an instant a user's. It begins anew with
-// what it did since. What a user did stays his, whatever a page says.
-func (st *step) link(l rules.Link) {
-	s, before := st.s, st.s.links()
-	if l.User == s.key || before.forgot(l.At) {
-		return
+// link takes the news that the key signed in, and reports whether it gave the user a past.
+// What a user did stays theirs, whatever a page says.
+func (st *step) link(t *rules.Transfer) (gave bool) {
+	s, l := st.s, t.Link
+	if l.User == s.key || s.links().forgot(l.At) {
+		return false
 	}
 	if l.Public && s.userID != "" {
 		st.left = &membership.Rejection{Reason: membership.ReasonSignIn, Detail: fmt.Sprintf(
 			"a call with a public key cannot merge the user %q into %q: renaming a user requires a server key", s.key, l.User)}
-		return
+		return false
 	}
-	if l.Rank = l.At; l.At < before.rank {
-		l.Rank = before.rank + 1
+	if t.Rename {
+		return st.handOver(l, st.renamed(l))
 	}
-	s.linked = before.with(l)
+	return st.handOver(l, l.At)
+}
+
+// handOver gives what the key did up to an instant to the user of a link, and reports
+// whether there was anything. The key begins anew with what it did since.
+func (st *step) handOver(l rules.Link, until int64) (gave bool) {
+	s, since := st.s, st.s.links().since
+	if l = s.remember(l); until > s.links().latest() {
+		s.remember(rules.Link{User: l.User, At: until})
+	}
 	way, _ := route{}.along(s.key, l)
-	st.passOn(st.ev.Cut(before.since, l.At), l, way, s.counted.inOrder(), false)
+	past := st.ev.Cut(since, until)
+	st.passOn(past, l, way, s.counted.inOrder(), false)
 	if s.without&RuleCounted != 0 {
 		s.counted = ring{}
 	}
 	on := st.onMessage(membership.CauseMerge)
-	on.other = l.User
+	if on.other = l.User; past == nil && s.wait != nil {
+		on.trigger = trigger{} // nothing was merged
+	}
 	st.evaluate(on)
+	return past != nil
+}
+
+// remember ranks a link and adds it to the key's.
+func (s *Session) remember(l rules.Link) rules.Link {
+	ls := s.links()
+	if l.Rank = l.At; l.At < ls.rank {
+		l.Rank = ls.rank + 1
+	}
+	s.linked = ls.with(l)
+	return l
 }
 
 // inOrder returns the remembered hashes, the oldest first.

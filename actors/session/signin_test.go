@@ -326,8 +326,8 @@ func TestLinkFromBeforeItsTime(t *testing.T) {
 	}
 	link := &rules.Transfer{Kind: rules.LinkTransfer, To: "a", From: "u", Link: rules.Link{User: "u", At: start - 1}}
 	out, err := s.Step(ev, rules.Input{Kind: rules.TransferInput, At: start + 60_000, Seq: 13, Transfer: link})
-	if err != nil || len(out.Transfers)+len(out.Transitions) != 0 {
-		t.Errorf("got %d transfers and %v, %v, want nothing", len(out.Transfers), out.Transitions, err)
+	if err != nil || pasts(t, out)+len(out.Transitions) != 0 {
+		t.Errorf("got %d pasts and %v, %v, want nothing", pasts(t, out), out.Transitions, err)
 	}
 }
 
@@ -394,7 +394,7 @@ func TestPastDivided(t *testing.T) {
 // known of the user and after: he stays who he is, and so does what comes late. A visitor
 // signs in by the same call, and a server may say it of anybody.
 func TestPageSignsInUsers(t *testing.T) {
-	const takes = `{"type":"alias","userId":"thief","previousId":"%s","origin":"%s"}`
+	const takes = `{"type":"alias","userId":"thief","anonymousId":"%s","origin":"%s"}`
 	for name, c := range map[string]struct {
 		id, key, origin string
 		gives           int
@@ -414,8 +414,8 @@ func TestPageSignsInUsers(t *testing.T) {
 			before := p.keys[key].View()
 			given := p.give(p.event("thief", call))
 			after := p.keys[key].View()
-			if len(given.Transfers) != c.gives || len(given.Transitions) != c.gives {
-				t.Errorf("got %d transfers and %v, want %d", len(given.Transfers), given.Transitions, c.gives)
+			if pasts(t, given) != c.gives || len(given.Transitions) != c.gives {
+				t.Errorf("got %d pasts and %v, want %d", pasts(t, given), given.Transitions, c.gives)
 			}
 			if refused := given.Left != nil && given.Left.Reason == membership.ReasonSignIn; refused != (c.gives == 0) {
 				t.Errorf("got %v, want a word of what is refused", given.Left)
@@ -434,7 +434,7 @@ func TestNobodySignsIn(t *testing.T) {
 	for i, wrong := range []string{`{"id":"a"}`, `["a"]`, `true`, `"` + strings.Repeat("a", 257) + `"`} {
 		user := strconv.Itoa(i)
 		out := p.event(membership.UserKey(user), `{"type":"identify","userId":`+user+`,"anonymousId":"a","previousId":`+wrong+`,"traits":{"plan":"pro"}}`)
-		if len(out.Transitions) != 1 || len(out.Transfers) != 1 || out.Left == nil || out.Left.Reason != membership.ReasonSignIn {
+		if len(p.give(p.give(out)).Transitions) != 1 || out.Left == nil || out.Left.Reason != membership.ReasonSignIn {
 			t.Errorf("%s: got %v, %d transfers and %v", wrong, out.Transitions, len(out.Transfers), out.Left)
 		}
 	}

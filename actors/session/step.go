@@ -66,7 +66,7 @@ func (s *Session) StepIn(m *Scratch, ev *rules.Evaluator, in rules.Input) (out O
 		return Output{}, rejection
 	}
 	s.at, s.seq = in.At, in.Seq
-	s.next = ev.Deadline()
+	s.next = st.deadline()
 	m.transitions, m.reasons = st.out, st.reasons
 	return Output{Transitions: st.out, Transfers: st.transfers, Left: st.left, Order: st.order, Next: s.next, Duplicate: st.again, Anew: st.anew}, nil
 }
@@ -109,7 +109,7 @@ type step struct {
 // instant at which a deadline lies.
 func (st *step) fire() {
 	next := st.s.next
-	for fired := int64(-1); ; next = st.ev.Deadline() {
+	for fired := int64(-1); ; next = st.deadline() {
 		// A deadline lies after what was applied, unless the installation's
 		// idle time was shortened since: then it is due at once.
 		at := max(next, st.s.at+1)
@@ -125,7 +125,11 @@ func (st *step) fire() {
 		if st.ev.Expire() {
 			e.cause, e.visit = membership.CauseSessionEnd, st.s.state.LatestVisit()
 		}
-		st.evaluate(e)
+		if w := st.s.wait; w != nil && w.until <= at {
+			st.resume(e)
+		} else {
+			st.evaluate(e)
+		}
 	}
 }
 
@@ -135,7 +139,7 @@ func (st *step) forget() {
 	if s.forget == 0 || st.in.At-s.heard < int64(s.forget) {
 		return
 	}
-	s.next = st.ev.Deadline()
+	s.next = st.deadline()
 	if silent := s.Silent(); silent == membership.Never || st.in.At-silent < int64(s.forget) {
 		return
 	}
@@ -169,6 +173,7 @@ func (st *step) traits(u *rules.TraitUpdate) *membership.Rejection {
 	o := min(u.Timestamp, st.in.At)
 	if u.UserID != "" {
 		st.s.isUsers()
+		st.forward(o)
 	}
 	var refused *membership.Rejection
 	if st.late(o, "", func() { refused = st.merge(u.Traits, u.Public, o) }) {
@@ -210,20 +215,23 @@ func (st *step) event(e *rules.Event) *membership.Rejection {
 		return nil
 	}
 	o := min(e.Timestamp, st.in.At)
+	others := st.expect(e, o)
 	if e.UserID != "" {
 		s.isUsers()
+		s.noteAlias(e, others, o)
+		st.forward(o)
 	}
 	active := st.in.At-o < int64(s.idle) && (s.passive == nil || !s.passive.Has(e.Name))
 	var refused *membership.Rejection
 	if st.late(o, e.MessageID, func() { _, refused = st.happen(e, o, active) }) {
-		st.signsIn(e, o) // what the other id did goes the same way
+		st.signsIn(e, others, o) // what the other id did goes the same way
 		return refused
 	}
 	s.see(e.UserID, e.AnonymousID)
 	st.ev.Hold(string(s.key), s.userID, s.anonymousID)
 	st.ev.Greet()
 	on := st.onMessage(membership.CauseEvent)
-	on.event = e
+	on.messageID, on.eventName = e.MessageID, e.Name
 	began, rejection := st.happen(e, o, active)
 	if rejection != nil {
 		return rejection
@@ -232,7 +240,7 @@ func (st *step) event(e *rules.Event) *membership.Rejection {
 		on.cause = membership.CauseSessionStart
 	}
 	st.evaluate(on)
-	st.signsIn(e, o)
+	st.signsIn(e, others, o)
 	return nil
 }
 
@@ -253,20 +261,25 @@ func (st *step) merge(update map[string]any, public bool, o int64) *membership.R
 // evaluation is one evaluation: where it stands and why it takes place.
 type evaluation struct {
 	at    int64
-	seq   uint64           // of the message; 0 for a deadline
-	cause membership.Cause // empty at a deadline that ends no session
-	event *rules.Event
-	visit string             // the id of the one that just ended: it is the transitions'
-	other membership.UserKey // whose past came, or who has the key's own now
+	seq   uint64 // of the message; 0 for a deadline
+	visit string // the id of the one that just ended: it is the transitions'
+	trigger
+}
+
+// trigger is what the transitions of an evaluation report as its cause.
+type trigger struct {
+	cause                membership.Cause   // empty at a deadline that ends no session
+	other                membership.UserKey // whose past came, or who has the key's own now
+	messageID, eventName string
 }
 
 func (st *step) onMessage(cause membership.Cause) evaluation {
-	return evaluation{at: st.in.At, seq: st.in.Seq, cause: cause}
+	return evaluation{at: st.in.At, seq: st.in.Seq, trigger: trigger{cause: cause}}
 }
 
 // evaluate decides, and appends the transitions.
 func (st *step) evaluate(e evaluation) {
-	changes := st.ev.Evaluate()
+	changes := st.decide(&e)
 	if len(changes) == 0 {
 		return
 	}
@@ -299,14 +312,16 @@ func (st *step) transition(t *membership.Transition, e *evaluation, c *rules.Cha
 		Position:    membership.Position{At: e.at, Seq: e.seq},
 		Cause:       e.cause,
 		MergedWith:  e.other,
+		MessageID:   e.messageID,
+		EventName:   e.eventName,
 		ExpiresAt:   st.ev.ExpiresAt(c),
 		Because:     st.because(c),
 	}
 	if t.SessionID = e.visit; e.visit == "" {
 		t.SessionID = st.ev.SessionID()
 	}
-	if e.event != nil {
-		t.MessageID, t.EventName = e.event.MessageID, e.event.Name
+	if w := st.s.wait; w != nil {
+		t.ExpiresAt = min(t.ExpiresAt, w.until)
 	}
 	switch {
 	case t.Cause != "":

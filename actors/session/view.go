@@ -107,4 +107,9 @@ func instant(at int64) *int64 {
 
 // Check evaluates everything as of the last applied input and reports what
 // was last decided otherwise: nothing, or a broken invariant.
-func (s *Session) Check() error { return s.state.Check(s.key, s.set, s.idle, s.at) }
+func (s *Session) Check() error {
+	if s.wait != nil {
+		return nil // its decisions are deferred
+	}
+	return s.state.Check(s.key, s.set, s.idle, s.at)
+}

@@ -105,7 +105,7 @@ type timeline struct {
 	forces    []*inForce // the first is in force from the beginning
 	revisions map[uint64][]audience.Versioned
 	upgrades  []Upgrade                                // that are yet to come
-	sources   map[source]membership.UserKey            // of the transfers, and whose they are
+	sources   map[source]head                          // of the transfers, and whose they are
 	recalled  map[uint64]map[membership.UserKey][]link // see recalledFor
 	late      map[membership.UserKey][]found           // what was recalled, and came after the change
 	exprs     expressions
@@ -149,7 +149,7 @@ func read(cfg *Config, log iter.Seq[Message]) (*timeline, error) {
 	if err != nil {
 		return nil, err
 	}
-	tl := &timeline{cfg: cfg, steps: make(map[membership.UserKey][]step), sources: make(map[source]membership.UserKey), recalled: make(map[uint64]map[membership.UserKey][]link), late: make(map[membership.UserKey][]found), exprs: exprs, revisions: cfg.Revisions, upgrades: cfg.Upgrades}
+	tl := &timeline{cfg: cfg, steps: make(map[membership.UserKey][]step), sources: make(map[source]head), recalled: make(map[uint64]map[membership.UserKey][]link), late: make(map[membership.UserKey][]found), exprs: exprs, revisions: cfg.Revisions, upgrades: cfg.Upgrades}
 	tl.verdict.doubts = make(map[membership.UserKey]map[membership.AudienceKey][]doubt)
 	tl.forces = []*inForce{enforce(nil, 0, 0, 0, cfg.Revisions[0])}
 	for m := range log {
@@ -211,7 +211,8 @@ func (tl *timeline) panicked(seq uint64) bool { return tl.cfg.Panicked != nil &&
 
 // addTransfer takes a transfer, unless it was there before.
 func (tl *timeline) addTransfer(s step) error {
-	from, to, along, err := sourceOf(s.message)
+	from, h, err := sourceOf(s.message)
+	to, along := h.to, h.along
 	if err == nil && from.position.At < 0 {
 		if from.position.Seq <= tl.forces[len(tl.forces)-1].revision {
 			tl.late[to] = append(tl.late[to], found{s.message.Seq, s.at, along})
@@ -224,7 +225,7 @@ func (tl *timeline) addTransfer(s step) error {
 	if _, again := tl.sources[from]; err != nil || again {
 		return err
 	}
-	tl.sources[from] = to
+	tl.sources[from] = h
 	s.source = &from
 	if s.lost = tl.panicked(s.message.Seq); s.lost {
 		tl.verdict.Rejected = append(tl.verdict.Rejected, Rejected{Seq: s.message.Seq, Reason: membership.ReasonPanic})

@@ -136,8 +136,10 @@ func margin(keep int64) int64 {
 // signedIn is the news of a sign-in, where it stood in the log.
 type signedIn struct {
 	link
-	logged int64
-	seq    uint64
+	logged   int64
+	seq      uint64
+	past     bool // it is a past that came by the link, which a renamed key forwards
+	repeated bool // the renamed key wrote it itself
 }
 
 // replay is the key as an installation knows it that began with the messages
@@ -145,13 +147,14 @@ type signedIn struct {
 // it is not known there.
 func (k *keyAudit) replay(cfg *Config, f *inForce, steps []step, span int64) *keyAudit {
 	r := newKeyAudit(k.key, cfg, f.wishes.fresh)
+	r.backfill = true
 	news := k.news
 	hear := func(below uint64) {
 		for ; len(news) > 0 && news[0].seq < below; news = news[1:] {
 			if n := news[0]; n.logged > f.wishes.until-span {
 				r.passTo(n.logged)
 				r.place(n.logged, n.seq)
-				r.signIn(n.to, n.at, n.public, false)
+				r.rehear(n)
 			}
 		}
 	}

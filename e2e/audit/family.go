@@ -177,7 +177,7 @@ func (f *family) take(log int, s *step) bool {
 	}
 	delete(f.given, *s.source)
 	if g.link != nil {
-		g.unstored = !f.stored(g.link.to, source{partition: log, position: membership.Position{At: s.at, Seq: s.message.Seq}})
+		g.unstored = !f.stored(&gift{to: g.link.to, at: g.link.at, past: &past{}}, source{partition: log, position: membership.Position{At: s.at, Seq: s.message.Seq}})
 	}
 	if !s.lost {
 		f.hand(log, s, f.key(g.to, log, s).take(g, s.at, s.message.Seq))
@@ -191,7 +191,7 @@ func (f *family) hand(log int, s *step, gifts []gift) {
 	if f.given != nil {
 		from := source{partition: log, position: membership.Position{At: s.at, Seq: s.message.Seq}}
 		for i, g := range gifts {
-			if g.slight && (!f.stored(g.to, from) || !f.room(from, gifts[i+1:])) {
+			if g.slight && (!f.stored(&g, from) || !f.room(from, gifts[i+1:])) {
 				continue
 			}
 			f.given[from] = g
@@ -209,12 +209,12 @@ func (f *family) hand(log int, s *step, gifts []gift) {
 	}
 }
 
-// stored reports whether the log of a key has a transfer to it. One of that source may
+// stored reports whether the log of its recipient has a transfer like a gift. One of that source may
 // be somebody else's: what is not given has no place among those that follow from a
 // message.
-func (f *family) stored(to membership.UserKey, from source) bool {
-	whose, known := f.logs[f.home(to)].sources[from]
-	return known && whose == to
+func (f *family) stored(g *gift, from source) bool {
+	h, known := f.logs[f.home(g.to)].sources[from]
+	return known && h.to == g.to && h.along.at == g.at && h.answer == g.isAnswer()
 }
 
 // room reports whether the logs have so many transfers that something may stand at a

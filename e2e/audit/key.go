@@ -19,11 +19,17 @@ type keyAudit struct {
 	current   int // the place of force among the partition's
 	late      int // how much has come of what was recalled too late for a change
 
-	links []link     // by at
-	since int64      // of the latest that was forgotten, -1 for none: whose it was until then is not known
-	rank  int64      // the highest met
-	faded int64      // what happened before may be forgotten by what looks at visits
-	news  []signedIn // all links, in the order of the log
+	links    []link     // by at
+	since    int64      // of the latest that was forgotten, -1 for none: whose it was until then is not known
+	rank     int64      // the highest met
+	faded    int64      // what happened before may be forgotten by what looks at visits
+	news     []signedIn // all links, in the order of the log
+	wait     *wait      // nil unless the key waits for another id's history
+	backfill bool       // it is a replay for a change of rules, which never waits
+	// renamedTo is the key's new id, if it was the previousId of the latest alias call that
+	// named it; aliasAt is when that happened.
+	renamedTo membership.UserKey
+	aliasAt   int64
 	// namedAt is the log time at which the key was last named as a user; refused has
 	// what pages said of users, for all of a family.
 	namedAt int64
@@ -59,10 +65,11 @@ type register struct {
 
 // cause is what an evaluation comes from.
 type cause struct {
-	word  membership.Cause // empty for time alone
-	event *entry
-	ended *visit             // that ended at this evaluation
-	with  membership.UserKey // of a merge, the other
+	word    membership.Cause // empty for time alone
+	event   *entry
+	ended   *visit             // that ended at this evaluation
+	with    membership.UserKey // of a merge, the other
+	noVisit bool               // a wait ends while no visit is open
 }
 
 func newKeyAudit(key membership.UserKey, cfg *Config, force *inForce) *keyAudit {
@@ -103,13 +110,16 @@ func (k *keyAudit) adopt(force *inForce) {
 
 // passTo fires every deadline at or before t, in order.
 func (k *keyAudit) passTo(t int64) {
-	for due := k.next(); due <= t; due = k.next() {
+	for due := k.nextInstant(); due <= t; due = k.nextInstant() {
 		why := cause{ended: k.open(k.now)}
 		if why.ended != nil && due < why.ended.last+k.idle {
 			why.ended = nil
 		}
-		k.place(due, 0)
-		k.evaluate(why)
+		if k.place(due, 0); k.wait != nil && k.wait.until == due {
+			k.resume(why)
+		} else {
+			k.evaluate(why)
+		}
 	}
 	k.now = max(k.now, t)
 }
@@ -137,24 +147,30 @@ func (k *keyAudit) apply(s step) []gift {
 	}
 	k.applied++
 	k.place(s.at, s.message.Seq)
-	if k.named(e.userID); e.userID != "" {
-		k.namedAt = s.at
+	others := e.signsIn(k.linkCalls)
+	for _, key := range others {
+		if k.await(key, e.o); e.renames(key) && e.o > k.aliasAt {
+			k.renamedTo, k.aliasAt = "", e.o
+		}
 	}
 	var out []gift
+	if k.named(e.userID); e.userID != "" {
+		k.namedAt, out = s.at, k.forward(e.o)
+	}
 	if l := k.owner(e.o, nil); l != nil {
 		late := &past{rank: l.rank, givers: k.giversAlong(l, nil), late: l.given(e), under: k.force, at: k.now}
 		if e.messageID != "" {
 			late.messageIDs = []string{e.messageID}
 		}
-		out = append(out, gift{from: k.key, to: l.to, past: late})
+		out = append(out, gift{from: k.key, to: l.to, at: l.at, past: late})
 	} else {
 		k.userID, k.anonymousID = cmp.Or(e.userID, k.userID), cmp.Or(e.anonymousID, k.anonymousID)
 		k.experience(e)
 	}
-	for _, key := range e.signsIn(k.linkCalls) {
-		out = append(out, gift{from: k.key, to: key, link: &link{to: k.key, at: e.o, public: e.public}})
+	for _, key := range others {
+		out = append(out, gift{from: k.key, to: key, link: &link{to: k.key, at: e.o, public: e.public, rename: e.renames(key)}})
 	}
-	return out
+	return k.withhold(out)
 }
 
 // take applies what another key gives this one, at a place in the log.
@@ -162,12 +178,29 @@ func (k *keyAudit) take(g gift, at int64, seq uint64) []gift {
 	k.passTo(at)
 	k.applied++
 	k.place(at, seq)
-	if g.link != nil {
-		return k.signIn(g.link.to, g.link.at, g.link.public, g.unstored)
+	switch {
+	case g.link != nil && g.from == k.key:
+		k.news = append(k.news, signedIn{link: *g.link, logged: at, seq: seq, repeated: true})
+		return k.answered(k.key, g.link.at)
+	case g.link != nil:
+		out := k.signIn(*g.link, g.unstored)
+		if len(out) == 0 {
+			out = []gift{{from: k.key, to: g.from, at: g.link.at}}
+		}
+		return k.withhold(out)
+	case g.isAnswer():
+		return k.answered(g.from, g.at)
+	case g.partial:
+		k.await(g.from, g.at)
 	}
 	k.named(string(k.key))
-	k.userID = string(k.key)
-	return k.join(g.from, g.past)
+	k.userID, k.rank = string(k.key), max(k.rank, g.past.rank)
+	k.news = append(k.news, signedIn{link: link{at: g.at}, logged: at, seq: seq, past: true})
+	out := k.withhold(append(k.forward(g.at), k.join(g.from, g.past)...))
+	if g.partial {
+		return out
+	}
+	return append(out, k.answered(g.from, g.at)...)
 }
 
 // experience evaluates the key with another event or trait update.
@@ -236,6 +269,9 @@ func (k *keyAudit) revise(before *inForce) {
 			all[key] = d
 		}
 	}
+	if k.wait != nil {
+		k.wait.note(cause{word: membership.CauseRuleChanged})
+	}
 	for _, key := range evaluationOrder(all) {
 		if k.force.active(key) {
 			k.evaluateOne(key, cause{word: membership.CauseRuleChanged})
@@ -264,11 +300,17 @@ func (k *keyAudit) dismiss(key membership.AudienceKey, version uint64) {
 		a.leave(d.Definition, k.now)
 	}
 	a.flip(false, k.now)
-	k.truth(d.When)
+	if a.offered, a.inherits = false, false; k.wait == nil {
+		k.truth(d.When)
+	}
 }
 
 // evaluate computes every audience.
 func (k *keyAudit) evaluate(why cause) {
+	if k.wait != nil {
+		k.wait.note(why)
+		return
+	}
 	for _, key := range k.force.order {
 		k.evaluateOne(key, why)
 	}
@@ -278,13 +320,17 @@ func (k *keyAudit) evaluate(why cause) {
 // one is evaluated for nothing but what its conditions remember: it is right
 // from the moment it resumes.
 func (k *keyAudit) evaluateOne(key membership.AudienceKey, why cause) {
+	if k.wait != nil {
+		k.moveRegister(key, why)
+		return
+	}
 	a, d := k.audiences[key], k.force.defs[key]
 	truth := k.truth(d.When)
 	if !k.force.active(key) {
 		return
 	}
 	flipped := a.flip(truth, k.now)
-	was, is := a.member, a.decide(d.Definition, k, why.ended != nil)
+	was, is := a.member, a.decide(d.Definition, k, why.ended != nil || why.noVisit)
 	carried := a.carried()
 	a.offered, a.inherits = false, false
 	switch {
@@ -319,7 +365,7 @@ func (k *keyAudit) emit(key membership.AudienceKey, a *lifecycle, kind membershi
 	if why.event != nil {
 		t.MessageID, t.EventName = why.event.messageID, why.event.name
 	}
-	if k.force.active(key) {
+	if k.force.active(key) && k.wait == nil {
 		t.Because = k.reasons(k.force.defs[key].When)
 	}
 	t.TimeAlone = t.N > 1 && k.lastSeen[r] == k.applied

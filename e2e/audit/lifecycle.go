@@ -113,7 +113,7 @@ func (a *lifecycle) carry(before, after *audience.Definition, now int64) {
 		return
 	}
 	if before.HoldFor == 0 {
-		a.trueSince = now
+		a.trueSince = membership.Never // until the next evaluation
 	}
 	if now >= a.lastExit+int64(before.Cooldown) {
 		a.exited = false

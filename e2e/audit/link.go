@@ -20,16 +20,19 @@ type link struct {
 	rank int64
 	// public: a page said so, who may say nothing of users
 	public bool
+	rename bool // the key was the previousId of a server's alias call
 }
 
 // gift is what the step of one key gives another: the news that it signed in,
-// or what was done before that.
+// what was done before that, or the answer that nothing more follows.
 type gift struct {
 	from, to membership.UserKey
 	link     *link // the news, without a rank
 	unstored bool  // the log of the user has nothing that follows from the news
 	slight   bool  // it may be that nothing is remembered of what is given, and it is not
 	past     *past
+	at       int64 // of the link that a past or an answer belongs to
+	partial  bool  // an answer follows the past
 }
 
 // past is what somebody did before signing in.
@@ -128,23 +131,25 @@ func (k *keyAudit) named(userID string) {
 // signIn learns that what was done here until the link's instant is another's. The
 // key begins anew with what is left, but for its links and the messageIds that
 // it has counted.
-func (k *keyAudit) signIn(to membership.UserKey, at int64, public, unstored bool) []gift {
-	k.news = append(k.news, signedIn{link{to: to, at: at, public: public}, k.now, k.position.Seq})
-	if public && k.userID != "" {
+func (k *keyAudit) signIn(l link, unstored bool) []gift {
+	k.news = append(k.news, signedIn{link: l, logged: k.now, seq: k.position.Seq})
+	if l.public && k.userID != "" {
 		*k.refused = append(*k.refused, refusal{k.now, k.namedAt})
 		return nil
 	}
-	if k.forgot(at) {
+	if k.forgot(l.at) {
 		return nil
 	}
+	return k.handOver(l, k.rename(l), unstored)
+}
+
+// handOver gives what was done here until an instant along a link.
+func (k *keyAudit) handOver(l link, at int64, unstored bool) []gift {
 	since := k.since // what stayed here of before that is nobody's to give
-	if at < k.rank {
-		k.rank++
-	} else {
-		k.rank = at
+	l.rank = k.remember(l)
+	if at > k.linkedUntil() {
+		k.remember(link{to: l.to, at: at})
 	}
-	l := link{to: to, at: at, rank: k.rank, public: public}
-	k.remember(l)
 	says := slices.DeleteFunc(slices.Clone(k.list), func(e *entry) bool { return e.update && len(e.traits) == 0 })
 	gone, left := says.split(since, at)
 	if unstored && !k.matters(gone) || len(gone) == 0 && !k.repeats(since, at) {
@@ -187,25 +192,30 @@ func (k *keyAudit) signIn(to membership.UserKey, at int64, public, unstored bool
 		k.lack(map[string]bool{lacksTraits: true})
 	}
 	k.know(left)
-	k.beginAnew(to)
-	return []gift{{from: k.key, to: to, past: p}}
+	k.beginAnew(l.to)
+	return []gift{{from: k.key, to: l.to, at: l.at, past: p}}
 }
 
-// remember takes in a link. Of too many the later of two that follow each other to one user
+// remember takes in a link and returns its rank. Of too many the later of two that follow each other to one user
 // stands for both, or else the oldest is forgotten.
-func (k *keyAudit) remember(l link) {
+func (k *keyAudit) remember(l link) (rank int64) {
+	if l.rank = l.at; l.at < k.rank {
+		l.rank = k.rank + 1
+	}
+	k.rank = l.rank
 	k.links = append(k.links, l)
 	slices.SortStableFunc(k.links, func(a, b link) int { return cmp.Compare(a.at, b.at) })
 	if len(k.links) <= linksMax {
-		return
+		return l.rank
 	}
 	for i := range k.links[1:] {
 		if k.links[i].to == k.links[i+1].to {
 			k.links = slices.Delete(k.links, i, i+1)
-			return
+			return l.rank
 		}
 	}
 	k.since, k.links = k.links[0].at, k.links[1:]
+	return l.rank
 }
 
 // repeats reports whether a condition began with an event after an instant and until another
@@ -226,15 +236,18 @@ func (l list) split(since, at int64) (taken, left list) {
 }
 
 // beginAnew evaluates what is left of a key as if it were just heard of. Who
-// would enter at once, and was in, stays.
+// would enter at once, and was in, stays, unless the key is waiting.
 func (k *keyAudit) beginAnew(user membership.UserKey) {
 	before := k.audiences
 	k.audiences, k.heldSince = make(map[membership.AudienceKey]*lifecycle), make(map[string]int64)
 	k.adopt(k.force)
 	why := cause{word: membership.CauseMerge, with: user}
+	if k.wait != nil {
+		k.wait.note(why)
+	}
 	for _, key := range k.force.order {
 		a, d := k.audiences[key], k.force.defs[key]
-		truth := len(k.list) > 0 && k.truth(d.When)
+		truth := len(k.list) > 0 && k.wait == nil && k.truth(d.When)
 		if !k.force.active(key) {
 			continue
 		}
@@ -278,7 +291,7 @@ func (k *keyAudit) join(from membership.UserKey, p *past) []gift {
 		i := slices.Index(along, l)
 		if i < 0 {
 			i, along = len(out), append(along, l)
-			out = append(out, gift{from: k.key, to: l.to, past: &past{
+			out = append(out, gift{from: k.key, to: l.to, at: l.at, past: &past{
 				rank: l.rank, givers: k.giversAlong(l, p), messageIDs: p.messageIDs, lacks: p.lacks, faded: p.faded, under: k.force, at: max(p.at, k.now),
 				backfilled: make(map[string]list), replayed: make(map[string]*entry), repeated: p.repeated,
 			}})
@@ -400,7 +413,7 @@ func (k *keyAudit) joinLate(from membership.UserKey, p *past) []gift {
 	if l := k.owner(p.late.o, p); l != nil {
 		given, lacks := k.whoKnows(list{p.late}, nil), k.overtook(p)
 		maps.Copy(lacks, p.lacks)
-		return []gift{{from: k.key, to: l.to, slight: !given.matters(list{p.late}), past: &past{
+		return []gift{{from: k.key, to: l.to, at: l.at, slight: !given.matters(list{p.late}), past: &past{
 			rank: l.rank, givers: k.giversAlong(l, p), late: l.given(p.late), messageIDs: p.messageIDs, under: k.force, at: max(p.at, k.now), lacks: lacks,
 		}}}
 	}

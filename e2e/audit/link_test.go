@@ -53,8 +53,8 @@ func TestLateUpdateOfNothing(t *testing.T) {
 // TestStoredForSomebodyElse asks for a transfer in whose place another one stands.
 func TestStoredForSomebodyElse(t *testing.T) {
 	from := source{position: membership.Position{At: 1, Seq: 1}}
-	f := family{logs: []*timeline{{sources: map[source]membership.UserKey{from: "bob"}}}}
-	if f.stored("ada", from) || !f.stored("bob", from) {
+	f := family{logs: []*timeline{{sources: map[source]head{from: {to: "bob", answer: true}}}}}
+	if f.stored(&gift{to: "ada"}, from) || !f.stored(&gift{to: "bob"}, from) {
 		t.Error("what is bob's is not told from what is ada's")
 	}
 }
@@ -64,11 +64,11 @@ func TestStoredForSomebodyElse(t *testing.T) {
 func TestSlightBeforeSure(t *testing.T) {
 	from := source{position: membership.Position{At: 1, Seq: 1}}
 	for stored, want := range map[int]bool{1: false, 2: true} {
-		f := family{given: make(map[source]gift), logs: []*timeline{{sources: make(map[source]membership.UserKey)}}}
+		f := family{given: make(map[source]gift), logs: []*timeline{{sources: make(map[source]head)}}}
 		for order := range stored {
 			at := from
 			at.position.Order = order
-			f.logs[0].sources[at] = "bob"
+			f.logs[0].sources[at] = head{to: "bob", answer: true}
 		}
 		f.hand(0, &step{at: 1, message: &Message{Seq: 1}}, []gift{{to: "bob", slight: true}, {to: "bob"}})
 		if len(f.given) != stored || f.given[from].slight != want {
@@ -83,10 +83,10 @@ func TestRepetitionGiven(t *testing.T) {
 	again := &entry{body: &body{}, o: 5, at: 5}
 	k := newKeyAudit("browser", &Config{}, enforce(nil, 0, 0, 0, nil))
 	k.pasts["cart"] = list{again}
-	if gifts := k.signIn("ada", 4, false, false); len(gifts) != 0 {
+	if gifts := k.signIn(link{to: "ada", at: 4}, false); len(gifts) != 0 {
 		t.Errorf("got %+v until 4, want nothing", gifts)
 	}
-	gifts := k.signIn("bob", 5, false, false)
+	gifts := k.signIn(link{to: "bob", at: 5}, false)
 	if len(gifts) != 1 || len(gifts[0].past.backfilled["cart"]) != 1 {
 		t.Fatalf("got %+v until 5, want the repetition", gifts)
 	}

@@ -17,15 +17,25 @@ type source struct {
 	position  membership.Position
 }
 
+// head is what a transfer says of itself.
+type head struct {
+	to     membership.UserKey
+	along  link
+	answer bool
+}
+
+// answerKind is the second field of a transfer that is an answer.
+const answerKind = 3
+
 // sourceOf reads from a transfer message where it came from, whose it is, and the link by
 // which it came. What is in it the auditor finds out by itself.
-func sourceOf(m *Message) (from source, to membership.UserKey, along link, err error) {
+func sourceOf(m *Message) (from source, h head, err error) {
 	d := msgpack.NewDecoder(bytes.NewReader(m.Payload))
 	d.UseLooseInterfaceDecoding(true)
 	doc, err := d.DecodeInterface()
 	fields, _ := doc.([]any)
 	if err != nil || len(fields) != 5 {
-		return source{}, "", link{}, fmt.Errorf("transfer %d: %d fields, want 5: %w", m.Seq, len(fields), err)
+		return source{}, head{}, fmt.Errorf("transfer %d: %d fields, want 5: %w", m.Seq, len(fields), err)
 	}
 	var numbers [4]int64
 	for i := range numbers {
@@ -35,25 +45,29 @@ func sourceOf(m *Message) (from source, to membership.UserKey, along link, err e
 		case uint64:
 			numbers[i] = int64(n) //nolint:gosec // a sequence or an instant
 		default:
-			return source{}, "", link{}, fmt.Errorf("transfer %d: field %d is %v", m.Seq, i, n)
+			return source{}, head{}, fmt.Errorf("transfer %d: field %d is %v", m.Seq, i, n)
 		}
 	}
 	payload, _ := fields[4].(string) // read loosely
-	to, along, err = givenTo(payload)
+	h, err = givenTo(payload)
 	return source{
 		partition: int(numbers[0]),
 		position:  membership.Position{At: numbers[1], Seq: uint64(numbers[2]), Order: int(numbers[3])}, //nolint:gosec // as it was written
-	}, to, along, err
+	}, h, err
 }
 
-// givenTo reads to whom something is given, and instant and rank of the link: the third, the
-// sixth and the seventh of its fields.
-func givenTo(payload string) (to membership.UserKey, along link, err error) {
+// givenTo reads the kind, the recipient, and instant and rank of the link: the second, the third,
+// the sixth and the seventh of its fields.
+func givenTo(payload string) (h head, err error) {
 	d := msgpack.NewDecoder(strings.NewReader(payload))
 	_, err = d.DecodeArrayLen()
 	var name string
+	var kind int
+	var along link
 	for field := 1; field <= 7 && err == nil; field++ {
 		switch field {
+		case 2:
+			kind, err = d.DecodeInt()
 		case 3:
 			name, err = d.DecodeString()
 		case 6:
@@ -65,7 +79,7 @@ func givenTo(payload string) (to membership.UserKey, along link, err error) {
 		}
 	}
 	if err != nil {
-		return "", link{}, fmt.Errorf("whose transfer it is: %w", err)
+		return head{}, fmt.Errorf("whose transfer it is: %w", err)
 	}
-	return membership.UserKey(name), along, nil
+	return head{membership.UserKey(name), along, kind == answerKind}, nil
 }

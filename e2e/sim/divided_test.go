@@ -34,8 +34,8 @@ func TestDividedVisit(t *testing.T) {
 		body string
 	}{
 		{0, `"event":"Began","userId":"guest"`},
-		{27, `"type":"alias","userId":"guest","previousId":"ada"`},
-		{28, fmt.Sprintf(`"type":"alias","userId":"ada","previousId":"guest","timestamp":%d`, start+21*minute)},
+		{27, `"type":"identify","userId":"guest","previousId":"ada"`},
+		{28, fmt.Sprintf(`"type":"identify","userId":"ada","previousId":"guest","timestamp":%d`, start+21*minute)},
 		{35, `"event":"Bought","userId":"ada"`},
 	} {
 		c.now = start + m.at*minute

@@ -117,6 +117,7 @@ type book struct {
 type call struct {
 	key, user membership.UserKey
 	at        int64 // when it happened
+	renames   bool  // the key was the previousId of an alias call
 }
 
 // noteCall writes a call down that signs a key in, when it comes first, or again after its key
@@ -145,7 +146,7 @@ func (t *thread) noteCall(m *partition.Message) {
 	}
 	for i, id := range ids {
 		if id != "" && id != e.UserID && (i == 0 || id != ids[0]) {
-			b.calls = append(b.calls, call{membership.UserKey(id), e.Key, at})
+			b.calls = append(b.calls, call{membership.UserKey(id), e.Key, at, e.Call == audience.Alias && id == e.PreviousID})
 		}
 	}
 }
@@ -170,6 +171,11 @@ func (b *book) follow(key membership.UserKey, at int64) (way []membership.UserKe
 	instant := 0 // where in the way the calls of the last one's instant begin
 	for since := int64(-1); ; {
 		way, sure = append(way, key), sure && !b.mixed[key]
+		if to, renamed := b.forwarded(key, max(at, since)); renamed && to != "" {
+			return append(way, to), sure && !b.mixed[to]
+		} else if renamed {
+			return way, false
+		}
 		next, apart := call{at: membership.Never}, false
 		for _, c := range b.calls {
 			if c.key != key || c.at < max(at, since) || c.at > next.at {

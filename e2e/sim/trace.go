@@ -116,6 +116,8 @@ func gives(payload []byte) string {
 	switch {
 	case t.Kind == rules.LinkTransfer:
 		what = "link"
+	case t.Kind == rules.AnswerTransfer:
+		what = "answer"
 	case t.Late:
 		what = "late past"
 	}

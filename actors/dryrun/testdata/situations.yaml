@@ -762,3 +762,22 @@ tests:
       - {at: 0s, page: Checkout}
       - {at: 6m, track: Typing, timestamp: 4m}
     expect: [{at: 5m, entered: true}, {at: 6m, exited: true}, {at: 9m, entered: true}]
+---
+audience: merge-first-order-coupon
+when: {all: [{trait: plan, eq: free}, {none: [{event: Order, within: lifetime}]}]}
+tests:
+  - name: a guest orders and signs up
+    timeline:
+      - {at: 0s, track: Order, anonymousId: a1}
+      - {at: 1m, identify: {plan: free}, userId: u1, anonymousId: a1}
+    expect: []
+  - name: a visitor without history signs up
+    timeline:
+      - {at: 1m, identify: {plan: free}, userId: u1, anonymousId: a1}
+    expect: [{at: 1m, entered: true}]
+  - name: an order under the old id
+    timeline:
+      - {at: 0s, alias: {}, userId: u1, previousId: old}
+      - {at: 1m, identify: {plan: free}, userId: u1}
+      - {at: 2m, track: Order, userId: old}
+    expect: [{at: 1m, entered: true}, {at: 2m, exited: true}]

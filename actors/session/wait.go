@@ -1,0 +1,159 @@
+package session
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// mergeTimeout is how long a key waits for the history of ids that signed in, in
+// milliseconds of log time. It covers a failover and an election of the NATS servers.
+const mergeTimeout = 10_000
+
+// wait is the state of a key between a sign-in and the arrival of the other id's history.
+// Messages count as usual, but nothing is decided: the key is evaluated once, when the last
+// link is answered or at the deadline. A wait is never changed in place.
+type wait struct {
+	until   int64     // the deadline, which further sign-ins do not extend
+	awaited []linkRef // links whose answer is outstanding
+	// owed are links along which more may follow from this key. They are answered when
+	// its own are, so that the end of a chain of ids is also evaluated once.
+	owed []linkRef
+	// trigger is reported by the transitions that were deferred: the latest merge, or
+	// else the latest message.
+	trigger trigger
+}
+
+// linkRef identifies a link by the key at its other end and its instant.
+type linkRef struct {
+	key membership.UserKey
+	at  int64
+}
+
+// withRef adds a link to a set that keeps the newest linksMax.
+func withRef(refs []linkRef, ref linkRef) []linkRef {
+	if slices.Contains(refs, ref) {
+		return refs
+	}
+	ref.key = membership.UserKey(strings.Clone(string(ref.key))) // it may share memory with a message
+	return append(slices.Clone(refs[max(0, len(refs)-linksMax+1):]), ref)
+}
+
+// deadline returns the next instant at which time alone may change something.
+func (st *step) deadline() int64 {
+	if w := st.s.wait; w != nil {
+		return min(w.until, st.ev.Deadline())
+	}
+	return st.ev.Deadline()
+}
+
+// await defers the key's decisions until a link is answered.
+func (st *step) await(ref linkRef) {
+	if st.s.replayed {
+		return
+	}
+	w := wait{until: st.in.At + mergeTimeout}
+	if st.s.wait != nil {
+		w = *st.s.wait
+	}
+	w.awaited = withRef(w.awaited, ref)
+	st.s.wait = &w
+}
+
+// owe postpones the answer to a link while the key waits, and reports whether it did.
+// A key that is itself awaited is answered at once, or each would wait for the other.
+func (st *step) owe(l rules.Link) bool {
+	if st.s.wait == nil || slices.ContainsFunc(st.s.wait.awaited, func(ref linkRef) bool { return ref.key == l.User }) {
+		return false
+	}
+	w := *st.s.wait
+	w.owed = withRef(w.owed, linkRef{l.User, l.At})
+	st.s.wait = &w
+	return true
+}
+
+// answer tells the user of a link that no further history is on its way.
+func (st *step) answer(ref linkRef) {
+	st.transfer(&rules.Transfer{Kind: rules.AnswerTransfer, To: ref.key, From: st.s.key, Link: rules.Link{User: ref.key, At: ref.at}})
+}
+
+// answered takes the answer to a link. The last one ends the wait; one that comes after
+// the deadline changes nothing.
+func (st *step) answered(ref linkRef) {
+	if st.s.wait == nil {
+		return
+	}
+	w := *st.s.wait
+	w.awaited = slices.DeleteFunc(slices.Clone(w.awaited), func(other linkRef) bool { return other == ref })
+	if st.s.wait = &w; len(w.awaited) > 0 {
+		return
+	}
+	st.resume(st.onMessage(""))
+	for _, owed := range w.owed {
+		st.answer(owed)
+	}
+}
+
+// resume ends the wait and makes the deferred decisions. At the deadline, owed answers
+// are dropped: only a message can give transfers, and their users have deadlines too.
+func (st *step) resume(e evaluation) {
+	e.trigger = cmp.Or(st.s.wait.trigger, e.trigger)
+	st.s.wait = nil
+	st.ev.Resume()
+	st.evaluate(e)
+}
+
+// decide evaluates the key, or defers that while it waits.
+func (st *step) decide(e *evaluation) []rules.Change {
+	if st.s.wait == nil {
+		return st.ev.Evaluate()
+	}
+	w := *st.s.wait
+	byMessage := e.cause != "" && e.cause != membership.CauseSessionEnd
+	if byMessage && (e.cause == membership.CauseMerge || w.trigger.cause != membership.CauseMerge) {
+		w.trigger = trigger{e.cause, membership.UserKey(strings.Clone(string(e.other))), strings.Clone(e.messageID), strings.Clone(e.eventName)}
+		st.s.wait = &w
+	}
+	return st.ev.Defer(w.until)
+}
+
+func (s *Session) writeWait(w *rules.SnapshotWriter) {
+	if s.wait == nil {
+		w.List(0)
+		return
+	}
+	w.List(7)
+	w.Int(s.wait.until)
+	for _, refs := range [...][]linkRef{s.wait.awaited, s.wait.owed} {
+		w.List(2 * len(refs))
+		for _, ref := range refs {
+			w.Text(string(ref.key))
+			w.Int(ref.at)
+		}
+	}
+	t := &s.wait.trigger
+	for _, text := range [...]string{string(t.cause), string(t.other), t.messageID, t.eventName} {
+		w.Text(text)
+	}
+}
+
+func (s *Session) readWait(r *rules.SnapshotReader) {
+	n := r.List()
+	if n == 0 {
+		return
+	}
+	if n != 7 {
+		r.Fail("a wait of %d fields", n)
+	}
+	w := &wait{until: r.Int()}
+	for _, refs := range [...]*[]linkRef{&w.awaited, &w.owed} {
+		for range r.List() / 2 {
+			*refs = append(*refs, linkRef{membership.UserKey(r.Text()), r.Int()})
+		}
+	}
+	w.trigger = trigger{membership.Cause(r.Text()), membership.UserKey(r.Text()), r.Text(), r.Text()}
+	s.wait = w
+}

@@ -1,0 +1,203 @@
+package session_test
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+const (
+	couponYAML = "audience: coupon\nwhen: {all: [{trait: plan, eq: free}, {none: [{event: Order, within: lifetime}]}]}\nmax_entries: {count: 1, per: lifetime}\n"
+	signUp     = `{"type":"identify","userId":"u","anonymousId":"a","messageId":"m1","traits":{"plan":"free"}}`
+	guestOrder = `{"event":"Order","anonymousId":"a"}`
+	// mergeTimeoutMillis is the documented deadline.
+	mergeTimeoutMillis = 10_000
+)
+
+// pasts counts the transfers of a step that carry history.
+func pasts(t *testing.T, out session.Output) (n int) {
+	t.Helper()
+	for _, given := range out.Transfers {
+		head, err := rules.DecodeHead(given.Payload)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if head.Kind == rules.PastTransfer {
+			n++
+		}
+	}
+	return n
+}
+
+// settle delivers the transfers of some steps and all that follow from them, first in first
+// out, and lists every transition. Each recipient is restored from its snapshot first.
+func (p *people) settle(outs ...session.Output) (transitions []string) {
+	p.t.Helper()
+	for ; len(outs) > 0; outs = outs[1:] {
+		for _, t := range outs[0].Transitions {
+			transitions = append(transitions, fmt.Sprintf("%s %s %s by %s%s", t.Key, t.Kind, t.Audience, t.Cause, t.MessageID))
+		}
+		for _, given := range outs[0].Transfers {
+			p.restore(given.To)
+			outs = append(outs, p.give(session.Output{Transfers: []rules.EncodedTransfer{given}}))
+			p.late -= 999 // a hop takes a millisecond
+		}
+	}
+	return transitions
+}
+
+func (p *people) restore(key membership.UserKey) {
+	p.t.Helper()
+	s := p.keys[key]
+	if s == nil {
+		return
+	}
+	restored, err := s.Copy()
+	if err != nil || restored.Next() != s.Next() || !bytes.Equal(restored.Encode(nil), s.Encode(nil)) {
+		p.t.Fatalf("%s differs after a snapshot: %v", key, err)
+	}
+	p.keys[key] = restored
+}
+
+func demandTransitions(t *testing.T, got []string, want ...string) {
+	t.Helper()
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// TestEveryLinkIsAnswered signs up with an id that has no history to give. The entry comes
+// with the answer, and names the call.
+func TestEveryLinkIsAnswered(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ before, origin string }{
+		"empty":    {"", "server"},
+		"repeated": {`{"type":"identify","userId":"u","anonymousId":"a"}`, "server"},
+		"refused":  {`{"event":"Order","userId":"a"}`, "public"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := newPeople(t, compileYAML(t, 1, couponYAML))
+			p.event("u", `{"event":"Viewed","userId":"u"}`)
+			if key, err := rules.KeyOf([]byte(c.before), membership.JSON); err == nil {
+				p.settle(p.event(key, c.before))
+			}
+			call := p.event("u", fmt.Sprintf(`{"origin":%q,%s`, c.origin, signUp[1:]))
+			if len(call.Transitions) > 0 {
+				t.Errorf("got %v before the answer", call.Transitions)
+			}
+			demandTransitions(t, p.settle(call), "u entered coupon by eventm1")
+		})
+	}
+}
+
+// TestEvaluatedOnceOnTheJoinedHistory has a guest order and sign up. Whatever happens before
+// the order arrives, the user does not enter.
+func TestEvaluatedOnceOnTheJoinedHistory(t *testing.T) {
+	t.Parallel()
+	for name, meanwhile := range map[string]func(p *people) []session.Output{
+		"nothing": func(*people) []session.Output { return nil },
+		"an event": func(p *people) []session.Output {
+			return []session.Output{p.event("u", `{"event":"Viewed","userId":"u"}`)}
+		},
+		"another device is answered first": func(p *people) []session.Output {
+			return []session.Output{p.give(p.give(p.event("u", `{"type":"identify","userId":"u","anonymousId":"b"}`)))}
+		},
+		"a rename": func(p *people) []session.Output {
+			return []session.Output{p.give(p.give(p.event("v", `{"type":"alias","userId":"v","previousId":"u"}`)))}
+		},
+		"a change of rules": func(p *people) []session.Output {
+			p.rs = compileYAML(p.t, 2, couponYAML+"linger: 1m\n")
+			return []session.Output{
+				p.step("u", rules.Input{Kind: rules.RulesInput, Rules: p.rs}), p.step("a", rules.Input{Kind: rules.RulesInput, Rules: p.rs}),
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := newPeople(t, compileYAML(t, 1, couponYAML+"name: Coupon\n"))
+			p.event("a", guestOrder)
+			call := p.event("u", signUp)
+			demandTransitions(t, p.settle(append(meanwhile(p), call)...))
+			for key, s := range p.keys {
+				if _, seq := s.Applied(); s.Next() <= start+int64(seq)*1000+mergeTimeoutMillis {
+					t.Errorf("%s still waits", key)
+				}
+			}
+		})
+	}
+}
+
+// TestMergeTimeout never answers a link in time. The user is evaluated at the deadline, which
+// later calls do not move, and the late answer does not end the next wait.
+func TestMergeTimeout(t *testing.T) {
+	t.Parallel()
+	p := newPeople(t, compileYAML(t, 1, couponYAML))
+	first := p.event("u", signUp)
+	deadline := start + 1000 + mergeTimeoutMillis
+	if again := p.event("u", `{"type":"identify","userId":"u","anonymousId":"b"}`); again.Next != deadline {
+		t.Errorf("got the deadline %d, want %d", again.Next, deadline)
+	}
+	p.restore("u")
+	p.late += mergeTimeoutMillis
+	out := p.step("u", rules.Input{Kind: rules.TickInput})
+	if len(out.Transitions) != 1 || out.Transitions[0].Position != (membership.Position{At: deadline}) {
+		t.Fatalf("got %+v, want an entry at %d", out.Transitions, deadline)
+	}
+	second := p.event("u", `{"type":"identify","userId":"u","anonymousId":"a","messageId":"m2","traits":{"plan":"pro"}}`)
+	demandTransitions(t, p.settle(first))
+	demandTransitions(t, p.settle(second), "u exited coupon by eventm2")
+}
+
+// TestGrantOutlastsTheWait merges a member while a second link is outstanding. The user
+// enters without hold_for when that is answered, and is no member until then.
+func TestGrantOutlastsTheWait(t *testing.T) {
+	t.Parallel()
+	p := newPeople(t, compileYAML(t, 1, "audience: buyer\nwhen: {event: Order, within: lifetime}\nhold_for: 1m\n"))
+	p.event("a", guestOrder)
+	p.late += 60_000
+	first, second := p.event("u", signUp), p.event("u", `{"type":"identify","userId":"u","anonymousId":"b"}`)
+	demandTransitions(t, p.settle(first), "a entered buyer by deadline", "a exited buyer by merge")
+	if held := p.keys["u"].Memberships(); len(held) > 0 {
+		t.Errorf("got %v before the entry is published", held)
+	}
+	demandTransitions(t, p.settle(second), "u entered buyer by merge")
+}
+
+// TestRenameTakesWhatOvertookTheLink has an order under the old id arrive before the link.
+func TestRenameTakesWhatOvertookTheLink(t *testing.T) {
+	t.Parallel()
+	p := newPeople(t, compileYAML(t, 1, "audience: buyer\nwhen: {event: Order, within: lifetime}\n"))
+	call := p.event("new", `{"type":"alias","userId":"new","previousId":"old"}`)
+	p.event("old", `{"event":"Order","userId":"old"}`)
+	demandTransitions(t, p.settle(call), "old exited buyer by merge", "new entered buyer by merge")
+}
+
+// TestRenameNeedsAServerAlias sends an order under the old id after calls that rename nobody.
+func TestRenameNeedsAServerAlias(t *testing.T) {
+	t.Parallel()
+	for _, call := range []string{
+		`{"type":"alias","userId":"new","previousId":"old","origin":"public"}`,
+		`{"type":"alias","userId":"new","anonymousId":"old"}`,
+		`{"type":"identify","userId":"new","previousId":"old"}`,
+	} {
+		p := newPeople(t, compileYAML(t, 1, "audience: buyer\nwhen: {event: Order, within: lifetime}\n"))
+		p.settle(p.event("new", call))
+		demandTransitions(t, p.settle(p.event("old", `{"event":"Order","userId":"old"}`)), "old entered buyer by session_start")
+	}
+}
+
+// TestRenamesOfOneInstantInACycle checks that an event comes to rest with one of the ids.
+func TestRenamesOfOneInstantInACycle(t *testing.T) {
+	t.Parallel()
+	p := newPeople(t, compileYAML(t, 1, "audience: buyer\nwhen: {event: Order, within: lifetime}\n"))
+	const call = `{"type":"alias","userId":%q,"previousId":%q,"timestamp":%d}`
+	p.settle(p.event("a", fmt.Sprintf(call, "a", "b", start)), p.event("b", fmt.Sprintf(call, "b", "a", start)))
+	p.late += 60_000
+	demandTransitions(t, p.settle(p.event("b", `{"event":"Order","userId":"b"}`)), "a entered buyer by merge")
+}

@@ -1,0 +1,104 @@
+package audit
+
+import (
+	"slices"
+
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// mergeTimeout is how long a key waits for the history of another id, in milliseconds.
+const mergeTimeout = 10_000
+
+// wait lasts from a sign-in until every link is answered, or until a deadline. No
+// audience is evaluated meanwhile.
+type wait struct {
+	until   int64
+	awaited []gift // the answers, by from and at
+	owed    []gift // answers that follow those
+	why     cause
+}
+
+// nextInstant is next, or the end of the wait if that is earlier.
+func (k *keyAudit) nextInstant() int64 {
+	if k.wait == nil {
+		return k.next()
+	}
+	return min(k.next(), k.wait.until)
+}
+
+// await has the key wait for the answer of another to the link of an instant.
+func (k *keyAudit) await(from membership.UserKey, at int64) {
+	if k.backfill {
+		return
+	}
+	if k.wait == nil {
+		k.wait = &wait{until: k.now + mergeTimeout}
+	}
+	if answer := (gift{from: from, at: at}); !slices.Contains(k.wait.awaited, answer) {
+		k.wait.awaited = append(k.wait.awaited[max(0, len(k.wait.awaited)+1-linksMax):], answer)
+	}
+}
+
+// withhold postpones the answers among gifts while the key waits, and marks its pasts as
+// partial. Neither applies to a recipient that the key waits for.
+func (k *keyAudit) withhold(gifts []gift) (now []gift) {
+	for _, g := range gifts {
+		w := k.wait
+		if w == nil || g.link != nil || slices.ContainsFunc(w.awaited, func(a gift) bool { return a.from == g.to }) {
+			now = append(now, g)
+			continue
+		}
+		if i := slices.IndexFunc(w.owed, func(o gift) bool { return o.to == g.to && o.at == g.at }); i >= 0 {
+			w.owed[i].slight = w.owed[i].slight && g.slight
+		} else {
+			w.owed = append(w.owed[max(0, len(w.owed)+1-linksMax):], gift{from: k.key, to: g.to, at: g.at, slight: g.slight})
+		}
+		if g.partial = true; g.past != nil {
+			now = append(now, g)
+		}
+	}
+	return now
+}
+
+// answered takes an answer. After the last it evaluates, and returns the answers owed.
+func (k *keyAudit) answered(from membership.UserKey, at int64) []gift {
+	w := k.wait
+	if w == nil {
+		return nil
+	}
+	if w.awaited = slices.DeleteFunc(w.awaited, func(a gift) bool { return a.from == from && a.at == at }); len(w.awaited) > 0 {
+		return nil
+	}
+	k.resume(cause{})
+	return w.owed
+}
+
+// resume ends the wait with one evaluation.
+func (k *keyAudit) resume(why cause) {
+	deferred := k.wait.why
+	deferred.ended, deferred.noVisit = why.ended, k.open(k.now) == nil
+	if k.wait = nil; len(k.list) > 0 {
+		k.evaluate(deferred)
+	}
+}
+
+// note keeps the cause of the deferred evaluation: the latest merge, else the latest message.
+func (w *wait) note(why cause) {
+	if why.word == membership.CauseMerge || why.word != "" && w.why.word != membership.CauseMerge {
+		w.why = why
+	}
+}
+
+// moveRegister moves a waiting member whose audience became a shadow, or ceased to be one.
+func (k *keyAudit) moveRegister(key membership.AudienceKey, why cause) {
+	a, d := k.audiences[key], k.force.defs[key]
+	if a.member && a.shadow != (d.Status == audience.Shadow) {
+		k.emit(key, a, membership.Exited, d.Version, why, false)
+		a.shadow = !a.shadow
+		k.emit(key, a, membership.Entered, d.Version, why, false)
+	}
+}
+
+// isAnswer reports whether a gift only says that nothing more is on its way.
+func (g *gift) isAnswer() bool { return g.link == nil && g.past == nil }

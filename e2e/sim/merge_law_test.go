@@ -1,0 +1,106 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// The laws of this file look only at the transitions, so they also reject a fault that
+// the sessions and the auditor share.
+
+// demandInvariant evaluates random cases with the sessions and with the auditor. check
+// returns the violations and how many transitions it examined.
+func demandInvariant(t *testing.T, draw func(seed uint64) *twinCase, check func([]membership.Published) (violations []string, examined int)) {
+	t.Helper()
+	for name, evaluate := range evaluators() {
+		total := 0
+		for _, seed := range lawCases() {
+			c := draw(seed)
+			ts, err := evaluate(c)
+			if err != nil {
+				t.Fatalf("%s, case %d: %v", name, seed, err)
+			}
+			violations, examined := check(ts)
+			if total += examined; len(violations) > 0 {
+				t.Errorf("%s, case %d: %s", name, seed, violations[0])
+				if *lawCaseFlag >= 0 {
+					t.Log(c, strings.Join(whole(c, ts), "\n"))
+				}
+			}
+		}
+		if *lawCaseFlag < 0 && total < *lawsFlag/4 {
+			t.Errorf("%s: only %d transitions examined", name, total)
+		}
+	}
+}
+
+// TestLawEvaluatedOnce demands that a sign-in changes each of the user's memberships at
+// most once. With TestLawSigningIn, which fixes the result, it rules out false entries.
+func TestLawEvaluatedOnce(t *testing.T) {
+	t.Parallel()
+	draw := func(seed uint64) *twinCase { return signsIn(seed, func(*audience.Definition) {}).other }
+	demandInvariant(t, draw, func(ts []membership.Published) (violations []string, examined int) {
+		seen := make(map[string]bool)
+		for i := range ts {
+			p := &ts[i]
+			if p.Key != ada || p.Position.Seq == 0 {
+				continue
+			}
+			register := fmt.Sprint(p.Audience, " at message ", p.Position.Seq)
+			if seen[register] {
+				violations = append(violations, "two transitions of "+register)
+			}
+			if seen[register] = true; p.Cause == membership.CauseMerge {
+				examined++
+			}
+		}
+		return violations, examined
+	})
+}
+
+// TestLawLingerFollowsTruth gives every audience a linger and a twin without one. A user's
+// linger must begin when the rule turned false for that user, or for an id that went on
+// lingering. That an id leaves by a merge starts none.
+func TestLawLingerFollowsTruth(t *testing.T) {
+	t.Parallel()
+	const linger, bare = 7 * 60 * 1000, "-bare"
+	draw := func(seed uint64) *twinCase {
+		ls := signsIn(seed, func(*audience.Definition) {})
+		c := ls.other
+		for _, v := range slices.Clone(c.revisions[1]) {
+			*v.Definition = audience.Definition{Audience: v.Audience, When: v.When, Everyone: true, Linger: linger}
+			twin := audience.Definition{Audience: v.Audience + bare, When: v.When, Everyone: true}
+			c.revisions[1] = append(c.revisions[1], audience.Versioned{Definition: &twin, Version: 1})
+		}
+		ends(ls.one, c, ls.one.now+linger)
+		return c
+	}
+	demandInvariant(t, draw, func(ts []membership.Published) (violations []string, examined int) {
+		exits := slices.DeleteFunc(slices.Clone(ts), func(p membership.Published) bool { return p.Kind != membership.Exited })
+		// merged reports whether an id lost its membership by the message of a twin's exit.
+		merged := func(twin *membership.Published, a membership.AudienceKey) bool {
+			return slices.ContainsFunc(exits, func(p membership.Published) bool {
+				return p.Key == twin.Key && p.Audience == a && p.Position.At == twin.Position.At && p.Position.Seq == twin.Position.Seq
+			})
+		}
+		for i := range exits {
+			p := &exits[i]
+			if p.Key != ada || strings.HasSuffix(string(p.Audience), bare) {
+				continue
+			}
+			examined++
+			began := func(twin membership.Published) bool {
+				return twin.Audience == p.Audience+bare && twin.Position.At == p.Position.At-linger && (twin.Key == ada || !merged(&twin, p.Audience))
+			}
+			if !slices.ContainsFunc(exits, began) {
+				violations = append(violations, said(p)+": the rule turned false for nobody one linger earlier")
+			}
+		}
+		return violations, examined
+	})
+}

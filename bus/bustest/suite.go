@@ -47,6 +47,7 @@ func Run(t *testing.T, open func(t *testing.T) *Fixture) {
 		{"ErasesNumber", erasesNumber},
 		{"ErasesTransfers", erasesTransfers},
 		{"ErasesBefore", erasesBefore},
+		{"ErasureListIsStored", erasureListIsStored},
 		{"MissingCursorIsTold", missingCursorIsTold},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -23,6 +23,8 @@ func newErasures(con *console) *cobra.Command {
 		Long: `The erasure list holds a keyed hash and a time for each user whom ` + "`usher forget`" + `
 erased. It keeps resent events and synced traits from bringing the user back.
 docs/privacy.md has the whole procedure.`,
+		Example: `  usher erasures export erasures.json
+  usher erasures lift u_42`,
 		Args: noCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}

@@ -40,8 +40,8 @@ It reads every snapshot, so give many ids in one call. Activity of KEY that was
 merged into another user belongs to that user and stays.
 
 Unreadable messages in KEY's partition are deleted too, since they may be KEY's.
-Earlier copies of the state leave the disk shortly afterwards. Older backups keep
-everything. If the command fails or is interrupted, run it again.
+Earlier copies of the state leave the disk shortly afterwards. Older backups
+keep everything. If the command fails or is interrupted, run it again.
 docs/privacy.md has the whole procedure.`,
 		Example: `  usher forget u_42 --linked
   usher forget --ids requests.txt --linked --json`,

@@ -337,6 +337,25 @@ func TestForgetFile(t *testing.T) {
 	}
 }
 
+// TestEraseReportsProgress holds an erasure up with a full log. The client is told of it for as
+// long as that lasts, and then gets the result.
+func TestEraseReportsProgress(t *testing.T) {
+	t.Parallel()
+	e := connectForErasure(t, serveForTest(t))
+	e.identify("u1", "email")
+	limit := limitLog(t, e.url, e.inspect("u1").Partition)
+	limit(1)
+	reports := 0
+	result, err := node.Erase(t.Context(), e.nc, []membership.UserKey{"u1"}, func(node.ErasureProgress) {
+		if reports++; reports == 2 {
+			limit(-1)
+		}
+	})
+	if err != nil || reports < 2 || result.Deleted != 1 || len(result.Unknown) > 0 {
+		t.Errorf("got %+v, %v after %d reports, want one message deleted after two or more", result, err, reports)
+	}
+}
+
 func TestReadIDs(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string][]string{

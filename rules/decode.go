@@ -312,12 +312,12 @@ func (x *extractor) finishCall() bool {
 	case "track":
 		x.ev.Call, x.ev.Name = audience.Track, x.eventName
 	case "page":
-		x.ev.Call, x.ev.Name = audience.Page, x.pageName
-		if x.pageName == "" {
+		x.ev.Call, x.ev.Name = audience.Page, x.viewName()
+		if x.ev.Name == "" {
 			x.ev.Name = x.pagePath()
 		}
 	case "screen":
-		x.ev.Call, x.ev.Name = audience.Screen, x.pageName
+		x.ev.Call, x.ev.Name = audience.Screen, x.viewName()
 	case "identify":
 		x.ev.Call = audience.Identify
 	case "group":

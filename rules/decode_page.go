@@ -2,6 +2,15 @@ package rules
 
 import "strings"
 
+// viewName returns the name of a page or screen call, which some SDKs put only
+// among the properties.
+func (x *extractor) viewName() string {
+	if x.pageName != "" {
+		return x.pageName
+	}
+	return textAt(x.sc.s, memberAt(x.sc.s, x.propertiesAt, "name"))
+}
+
 // pagePath returns the name of a page call that has none: the path in its
 // properties or in context.page, or "" if neither has one. The message has been
 // scanned without error.

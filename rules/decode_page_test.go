@@ -18,6 +18,8 @@ func TestPageWithoutNameIsNamedByPath(t *testing.T) {
 		`"type": "page", "properties": {"url": "https://shop.example?next=/a"}`:                   "/",
 		`"type": "page", "properties": {"url": "/pricing?next=https://shop.example/a"}`:           "/pricing",
 		`"type": "page", "properties": {"path": "/a"}, "properties": []`:                          "",
+		`"type": "page", "properties": {"name": "Plans", "path": "/pricing"}`:                     "Plans",
+		`"type": "screen", "properties": {"name": "Cart"}`:                                        "Cart",
 		`"type": "page", "path": "/pricing"`:                                                      "",
 		`"type": "screen", "properties": {"path": "/pricing"}`:                                    "",
 		`"type": "track", "properties": {"path": "/pricing"}`:                                     "",

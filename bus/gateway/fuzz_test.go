@@ -24,6 +24,7 @@ func FuzzRequest(f *testing.F) {
 	}
 	for _, body := range []string{
 		``, `{}`, `[]`, `{"batch": {}}`, `{"batch": []}`, `{"batch": [null, [], "x", {"batch": []}]}`, `{"a": NaN, "b": -Infinity}`, `{"userId": "\ud800"}`,
+		`[{"event": "E", "userId": "null"}, {"type": "alias", "userId": "null", "anonymousId": "a", "timestamp": "2026-01-02T3.04.05 PMZ"}]`,
 		`{"\u0074ype": "track", "event": "E", "userId": "u"}`, "{\"userId\": \"\xff\"}", "\x1f\x8b", zipped(`{"event": "E", "userId": "u"}`) + "rest",
 	} {
 		f.Add(http.MethodPost, "/v1/batch", "writeKey=k", "Bearer k", "k:s", []byte(body))
@@ -64,7 +65,7 @@ func FuzzRequest(f *testing.F) {
 		}
 		for i, e := range log.events {
 			var ev rules.Event
-			refused := judge.DecodeEventText(&ev, string(e.Payload)) != nil
+			refused := judge.DecodeEventText(&ev, string(e.Payload)) != nil || judge.Placeholders().Has(string(ev.Key))
 			told := slices.ContainsFunc(said.Rejected, func(r struct{ Event int }) bool { return r.Event == i })
 			_, strange := ev.Others()
 			wrong := refused || strange != nil && (ev.Call == audience.Identify || ev.Call == audience.Alias)

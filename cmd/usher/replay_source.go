@@ -150,6 +150,9 @@ func (s *source) line() ([]byte, error) {
 			return nil, fmt.Errorf("%s: %w", s.place(), err)
 		case len(line) > lineMax:
 			return nil, s.bad("longer than 1 MB")
+		case s.number == 1:
+			line = bytes.TrimPrefix(line, []byte("\ufeff")) // a byte order mark
+			fallthrough
 		default:
 			return bytes.TrimRight(line, "\r\n"), nil
 		}

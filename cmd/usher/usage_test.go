@@ -58,7 +58,7 @@ func TestNonsenseForServe(t *testing.T) {
 		{"serve --nats=", exitUsage, "--nats: expected a server URL"},
 		{"serve --nats banana://x", exitUsage, "--nats: expected a server URL"},
 		{"serve --gateway-https-cert c.pem", exitUsage, "--gateway ADDRESS"},
-		{"gateway --https-cert c.pem", exitUsage, "--https-cert and --https-key go together"},
+		{"gateway --https-cert c.pem", exitUsage, "--https-cert and --https-key must be given together"},
 		{"gateway --https-cert c.pem --https-key k.pem", exitUsage, "--https-cert: stat c.pem"},
 		{"serve --prune --audiences " + write(t, "empty.yaml", "---\n"), exitUsage, "--prune would delete all"},
 		{"serve --audiences /no/such/dir", exitUsage, "/no/such/dir"},

@@ -167,6 +167,9 @@ func (b *body) event(doc map[string]any) error {
 	b.properties, _ = doc["properties"].(map[string]any)
 	b.context, _ = doc["context"].(map[string]any)
 	b.sessionID = idOf(b.context["sessionId"])
+	if (call == audience.Page || call == audience.Screen) && b.name == "" {
+		b.name, _ = b.properties["name"].(string)
+	}
 	if call == audience.Page && b.name == "" {
 		b.name = pagePath(b.properties, b.context["page"])
 	}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"os/exec"
 	"strconv"
 	"sync"
@@ -121,4 +122,39 @@ func browse(t *testing.T, sdk string, g http.Handler, key string) []map[string]a
 		t.Fatalf("%s: exit code %d, and the vendor has %d of %d events:\n%s", sdk, code, len(v.events), calls, browser.Err)
 	}
 	return v.events
+}
+
+// TestPluginFlushesOnLeave: what the plugin still holds is sent when the page closes.
+func TestPluginFlushesOnLeave(t *testing.T) {
+	t.Parallel()
+	stored := make(payloads, 10)
+	g, err := gateway.New(gateway.Config{Log: stored})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var refused atomic.Bool
+	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodPost || refused.Swap(true) {
+			g.ServeHTTP(w, r)
+			return
+		}
+		w.Header().Set("Access-Control-Allow-Origin", "*")
+		w.Header().Set("Access-Control-Expose-Headers", "Retry-After")
+		w.Header().Set("Retry-After", "3600")
+		w.WriteHeader(http.StatusTooManyRequests)
+	}))
+	defer front.Close()
+	cmd := exec.Command("node", "testdata/leave.cjs", front.URL)
+	cmd.Env = []string{"NODE_PATH=../../bin/events/node_modules"}
+	browser := program.Start(t, cmd)
+	select {
+	case payload := <-stored:
+		if !bytes.Contains(payload, []byte(`"Left"`)) {
+			t.Errorf("stored %s", payload)
+		}
+	case <-time.After(time.Minute):
+		t.Errorf("no event arrived:\n%s", browser.Err)
+	}
+	browser.Signal(t, os.Interrupt) // Playwright then closes the browser
+	browser.End(t)
 }

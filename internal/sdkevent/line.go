@@ -3,10 +3,8 @@ package sdkevent
 import (
 	"errors"
 	"io"
-	"strings"
 
 	"github.com/usher-audiences/usher/rules"
-	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -44,8 +42,6 @@ func NormalizeLine(line []byte) []byte {
 }
 
 // MayChange reports whether [NormalizeLine] can change the meaning of a line
-// that decoded to ev. It lets a reader skip the second pass for most lines.
-func MayChange(ev *rules.Event) bool {
-	unnamed := ev.Name == "" || ev.Call == audience.Page && strings.HasPrefix(ev.Name, "/")
-	return ev.Timestamp == membership.Never || unnamed && (ev.Call == audience.Page || ev.Call == audience.Screen)
-}
+// that decoded to ev. It lets a reader skip the second pass for most lines: the
+// decoder finds names and traits in the same places.
+func MayChange(ev *rules.Event) bool { return ev.Timestamp == membership.Never }

@@ -2,6 +2,7 @@ package usher
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"strings"
 	"time"
@@ -18,6 +19,8 @@ const (
 	freshFor = 100 * time.Millisecond
 	// registerKept is how many transitions of one audience and user the stream keeps.
 	registerKept = 64
+	// getTransition is where the leader of the stream answers requests for single messages.
+	getTransition = "$JS.API.STREAM.MSG.GET." + subject.StreamTransitions
 )
 
 // errErased reports that the user was erased while the transition waited in memory.
@@ -54,34 +57,48 @@ func (c *consumption) checkErased(ctx context.Context, d *delivery) error {
 }
 
 func lookUpDenied(err error) bool {
-	return errors.Is(err, nats.ErrPermissionViolation) && strings.Contains(err.Error(), ".GET."+subject.StreamTransitions)
+	return errors.Is(err, nats.ErrPermissionViolation) && strings.Contains(err.Error(), getTransition)
 }
 
 // lookUp asks the stream. A missing transition was erased, unless enough later ones of
 // its register have displaced it.
 func (c *consumption) lookUp(ctx context.Context, d *delivery) (erased bool, err error) {
-	stream := c.stream.Load()
-	if stream == nil {
-		opened, err := c.client.js.Stream(bounded(ctx), subject.StreamTransitions)
-		if err != nil {
-			return false, err
-		}
-		stream = &opened
-		c.stream.Store(stream)
-	}
-	if _, err := (*stream).GetMsg(bounded(ctx), d.seq); !errors.Is(err, jetstream.ErrMsgNotFound) {
+	if m, err := c.fromLeader(ctx, map[string]any{"seq": d.seq}); err != nil || m != nil {
 		return false, err
 	}
 	c.mu.Lock()
 	register := d.msg.Subject()
 	c.mu.Unlock()
-	m, err := (*stream).GetLastMsgForSubject(bounded(ctx), register)
-	if errors.Is(err, jetstream.ErrMsgNotFound) {
-		return true, nil
+	m, err := c.fromLeader(ctx, map[string]any{"last_by_subj": register})
+	if err != nil || m == nil {
+		return err == nil, err
 	}
-	if err != nil {
-		return false, err
-	}
-	last, unreadable := c.client.decode(m.Subject, m.Data, m.Header)
+	last, unreadable := c.client.decode(register, m, nil)
 	return unreadable == nil && last.N < d.transition.N+registerKept, nil
+}
+
+// fromLeader returns the body of a stored transition, nil if there is none. A replica that
+// lags behind would report a new one as missing.
+func (c *consumption) fromLeader(ctx context.Context, query map[string]any) ([]byte, error) {
+	body, err := json.Marshal(query)
+	if err != nil {
+		return nil, err
+	}
+	m, err := c.client.nc.RequestWithContext(bounded(ctx), getTransition, body)
+	if err != nil {
+		return nil, err
+	}
+	var answer struct {
+		Error   *jetstream.APIError `json:"error"`
+		Message struct {
+			Data []byte `json:"data"`
+		} `json:"message"`
+	}
+	if err := json.Unmarshal(m.Data, &answer); err != nil {
+		return nil, err
+	}
+	if answer.Error != nil && answer.Error.ErrorCode != jetstream.JSErrCodeMessageNotFound {
+		return nil, answer.Error
+	}
+	return answer.Message.Data, nil
 }

@@ -28,8 +28,7 @@ type consumption struct {
 	ending   chan struct{}  // closed when nothing new is to begin
 	working  sync.WaitGroup // one for each person
 
-	stream    atomic.Pointer[jetstream.Stream] // of transitions, once it is opened
-	unchecked atomic.Bool                      // the client may not check for erased transitions
+	unchecked atomic.Bool // the client may not check for erased transitions
 
 	mu     sync.Mutex
 	people map[UserKey][]*delivery // in order of the stream; the first is in hand

@@ -137,15 +137,16 @@ func (l *ErasureList) dropsDated(msg *Message, key membership.UserKey, timestamp
 }
 
 // DropsTransfer reports whether a transfer at a log sequence follows a link from before
-// its recipient was erased.
+// its recipient was erased, or brings a history to a blocked one. A new sign-in ends the
+// block first; what a renamed id forwards does not.
 func (l *ErasureList) DropsTransfer(given *rules.Transfer, seq uint64) bool {
 	t, erased := l.Find(given.To, seq)
-	return erased && given.Link.At <= t.LogTime
+	return erased && (given.Link.At <= t.LogTime || given.Kind == rules.PastTransfer && !t.Open)
 }
 
 // Drops reports whether a log message belongs to an erased key and must not count: an
 // event or trait update dated before the erasure, any trait update while the key is
-// blocked, or a transfer by a link from before the erasure. A message that names the key
+// blocked, or a transfer that [ErasureList.DropsTransfer] drops. A message that names the key
 // and is otherwise invalid is dropped while the key is blocked.
 func (l *ErasureList) Drops(msg *Message) bool {
 	if l.empty() {

@@ -183,6 +183,19 @@ func (e *erasureTest) purgeLogs() {
 	*e = *connectForErasure(e.T, serveOn(e.T, e.data))
 }
 
+// TestRenamedIDKeepsBlock: a trait update for a user's former id does not bring the user back.
+func TestRenamedIDKeepsBlock(t *testing.T) {
+	t.Parallel()
+	e := connectForErasure(t, serveForTest(t))
+	e.identify("old", "email")
+	e.send("events.new", `{"type": "alias", "userId": "new", "previousId": "old"}`)
+	e.until("the user is renamed", func() bool { return len(e.inspect("new").Traits) == 1 })
+	e.forget("new")
+	e.send("traits.old", `{"userId": "old", "traits": {"email": "forwarded@example.com"}}`)
+	e.forget("old") // returns when all that the id has forwarded is stored
+	e.wantTraits("new")
+}
+
 // TestErasedIsNotRejected: an erased user's old event is not kept in REJECTED when it arrives
 // on the wrong subject.
 func TestErasedIsNotRejected(t *testing.T) {

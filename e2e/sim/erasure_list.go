@@ -137,7 +137,9 @@ func (l *listModel) drops(m *partition.Message) bool {
 		l.record(m)
 	case partition.TransferMessage:
 		given, err := rules.DecodeHead(transferOf(m).Payload)
-		return err == nil && l.erased[given.To] != nil && given.Link.At <= l.erased[given.To].logTime
+		if err == nil && l.erased[given.To] != nil {
+			return given.Link.At <= l.erased[given.To].logTime || given.Kind != rules.LinkTransfer && l.erased[given.To].blocked
+		}
 	case partition.EventMessage, partition.TraitsMessage:
 		if key, err := rules.KeyOf(m.Payload, m.Encoding); err == nil && l.erased[key] != nil {
 			return l.dropsOwn(m, l.erased[key])

@@ -21,7 +21,7 @@ const pendingMax = 4096
 //
 // Events of one person keep their order, except where one had to be retried.
 func (c *Client) PublishAsync(ctx context.Context, e Event) error {
-	key, data, err := e.encode()
+	key, data, err := c.encode(e)
 	if err != nil {
 		return err
 	}

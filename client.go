@@ -8,6 +8,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"go.opentelemetry.io/otel/propagation"
+
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // storeTimeout bounds how long a publish is retried when its context has no
@@ -22,6 +24,8 @@ type Client struct {
 	owned      bool // the connection is closed with the client
 	async      *pipeline
 	propagator propagation.TextMapPropagator // nil: traces are not passed on
+
+	placeholders membership.Placeholders
 }
 
 // Option changes how [Connect] connects, and what the client does.
@@ -30,6 +34,9 @@ type Option func(*settings)
 type settings struct {
 	nats       []nats.Option
 	propagator propagation.TextMapPropagator
+
+	placeholders    membership.Placeholders
+	placeholdersErr error
 }
 
 // WithToken authenticates by a token.
@@ -88,13 +95,16 @@ func FromConn(nc *nats.Conn, options ...Option) (*Client, error) {
 	for _, o := range options {
 		o(&s)
 	}
+	if s.placeholdersErr != nil {
+		return nil, s.placeholdersErr
+	}
 	js, err := jetstream.New(nc,
 		jetstream.WithPublishAsyncMaxPending(2*pendingMax),
 		jetstream.WithPublishAsyncTimeout(attemptTimeout))
 	if err != nil {
 		return nil, fmt.Errorf("jetstream on %s: %w", nc.ConnectedUrl(), err)
 	}
-	c := &Client{nc: nc, js: js, propagator: s.propagator}
+	c := &Client{nc: nc, js: js, propagator: s.propagator, placeholders: s.placeholders}
 	c.async = newPipeline(c)
 	return c, nil
 }

@@ -11,7 +11,8 @@ var (
 	// ErrClosed is returned by what is called, or still waits, after Close.
 	ErrClosed = errors.New("the client is closed")
 	// ErrNoKey is returned when an event or a trait update has neither a
-	// UserID nor an AnonymousID, or one that is too long to be a key.
+	// UserID nor an AnonymousID, or one that is too long to be a key. Placeholder
+	// ids count as missing.
 	ErrNoKey = errors.New("no valid user id or anonymous id")
 	// ErrEvent is returned when an event cannot be encoded, or its type is
 	// not one of the Segment spec's.

@@ -33,8 +33,9 @@ const (
 // seconds have passed: then it returns [ErrNotStored]. An event that was sent
 // more than once counts once. If the credentials may not publish the event, it
 // does not retry, and the error also wraps [nats.ErrPermissionViolation].
+// Placeholder ids count as missing: see [WithPlaceholderIDs].
 func (c *Client) Publish(ctx context.Context, e Event) error {
-	key, data, err := e.encode()
+	key, data, err := c.encode(e)
 	if err != nil {
 		return err
 	}
@@ -57,6 +58,9 @@ func (c *Client) PublishRaw(ctx context.Context, key UserKey, payload []byte) er
 // neither begins nor prolongs a session. It returns once stored, as
 // [Client.Publish] does.
 func (c *Client) UpdateTraits(ctx context.Context, user UserKey, traits map[string]any) error {
+	if c.placeholders.Has(string(user)) {
+		return fmt.Errorf("%w: %q is a placeholder id", ErrNoKey, user)
+	}
 	if traits == nil {
 		traits = map[string]any{} // null would be refused
 	}

@@ -41,6 +41,8 @@ type Change struct {
 	Changed   []ManifestEntry
 	Unchanged []ManifestEntry
 	Removed   []ManifestEntry // with their last version
+	// Placeholders says that the list of placeholder ids is another.
+	Placeholders bool
 
 	planned *plan // of a dry run
 }
@@ -52,7 +54,9 @@ type plan struct {
 }
 
 // Empty reports whether nothing changed.
-func (c *Change) Empty() bool { return len(c.Added)+len(c.Changed)+len(c.Removed) == 0 }
+func (c *Change) Empty() bool {
+	return len(c.Added)+len(c.Changed)+len(c.Removed) == 0 && !c.Placeholders
+}
 
 // applyAttemptsMax is how often a lost race is run again.
 const applyAttemptsMax = 10
@@ -244,6 +248,8 @@ type definitionSet struct {
 	entries map[membership.AudienceKey]ManifestEntry
 	defs    map[membership.AudienceKey]*audience.Definition
 	edited  map[membership.AudienceKey]bool
+
+	placeholders []string // as [Manifest.PlaceholderIDs]
 }
 
 func newDefinitionSet(m Manifest, defs []*audience.Definition) *definitionSet {
@@ -251,6 +257,8 @@ func newDefinitionSet(m Manifest, defs []*audience.Definition) *definitionSet {
 		entries: make(map[membership.AudienceKey]ManifestEntry, len(defs)),
 		defs:    make(map[membership.AudienceKey]*audience.Definition, len(defs)),
 		edited:  make(map[membership.AudienceKey]bool),
+
+		placeholders: m.PlaceholderIDs,
 	}
 	for i, e := range m.Audiences {
 		s.entries[e.Key], s.defs[e.Key] = e, defs[i]
@@ -316,13 +324,14 @@ func (s *definitionSet) manifest(revision uint64) Manifest {
 		m.Audiences = append(m.Audiences, e)
 	}
 	slices.SortFunc(m.Audiences, func(a, b ManifestEntry) int { return strings.Compare(string(a.Key), string(b.Key)) })
-	m.Digest = digestOf(m.Evaluation, m.Audiences)
+	m.PlaceholderIDs = s.placeholders
+	m.Digest = digestOf(m.Evaluation, m.Audiences, m.PlaceholderIDs)
 	return m
 }
 
 // difference compares two manifests, both sorted by key.
 func difference(before, after Manifest) Change {
-	var c Change
+	c := Change{Placeholders: !sameIDs(before.PlaceholderIDs, after.PlaceholderIDs)}
 	old := make(map[membership.AudienceKey]ManifestEntry, len(before.Audiences))
 	for _, e := range before.Audiences {
 		old[e.Key] = e

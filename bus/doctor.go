@@ -82,6 +82,7 @@ func Examine(ctx context.Context, cfg Config) []Finding {
 	e.mapping(ctx)
 	e.streams(ctx)
 	e.members(ctx)
+	e.identities(ctx)
 	return e.findings
 }
 

@@ -27,6 +27,8 @@ type Manifest struct {
 	// definitions have equal digests.
 	Digest    string          `json:"digest"`
 	Audiences []ManifestEntry `json:"audiences,omitempty"` // by key
+	// PlaceholderIDs replace the default list, unless they are nil: see [Manifest.Placeholders].
+	PlaceholderIDs []string `json:"placeholders,omitzero"`
 
 	defined int64 // when it was stored, Unix milliseconds
 }
@@ -59,11 +61,14 @@ const (
 
 func definitionSubject(key string) string { return bucketSubject(subject.BucketDefinitions, key) }
 
-func digestOf(evaluation int, entries []ManifestEntry) string {
+func digestOf(evaluation int, entries []ManifestEntry, placeholders []string) string {
 	h := sha256.New()
 	fmt.Fprintf(h, "evaluation %d\n", evaluation)
 	for _, e := range entries {
 		fmt.Fprintf(h, "%s %d %s\n", e.Key, e.Version, e.Digest)
+	}
+	if placeholders != nil {
+		fmt.Fprintf(h, "placeholders %q\n", placeholders)
 	}
 	return hex.EncodeToString(h.Sum(nil))
 }
@@ -253,7 +258,7 @@ func (d *Definitions) create(ctx context.Context, key string, data []byte) (bool
 // manifest reads a revision; 0 is the one before the first.
 func (d *Definitions) manifest(ctx context.Context, revision uint64) (Manifest, error) {
 	if revision == 0 {
-		return Manifest{Evaluation: rules.EvaluationVersion, Digest: digestOf(rules.EvaluationVersion, nil)}, nil
+		return Manifest{Evaluation: rules.EvaluationVersion, Digest: digestOf(rules.EvaluationVersion, nil, nil)}, nil
 	}
 	m, err := d.get(ctx, revisionKey+strconv.FormatUint(revision, 10))
 	if err == nil && m == nil {
@@ -280,6 +285,9 @@ func (d *Definitions) manifest(ctx context.Context, revision uint64) (Manifest, 
 	if r.Evaluation > rules.EvaluationVersion {
 		return Manifest{}, fmt.Errorf("revision %d has evaluation %d, this build has %d: %w; use a build with evaluation %[2]d (see `usher version`)",
 			revision, r.Evaluation, rules.EvaluationVersion, ErrEvaluation)
+	}
+	if _, err := placeholdersOf(r.PlaceholderIDs); err != nil {
+		return Manifest{}, fmt.Errorf("revision %d: %w", revision, err)
 	}
 	r.defined = m.Time.UnixMilli()
 	return r.Manifest, nil

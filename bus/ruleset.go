@@ -94,7 +94,7 @@ func (s *ruleSets) read(ctx context.Context, revision uint64, evaluation int) (s
 	if err != nil {
 		return nil, 0, fmt.Errorf("compile revision %d: %w", revision, err)
 	}
-	slot.manifest = &m
+	slot.compiled, slot.manifest = slot.compiled.WithPlaceholders(m.Placeholders()), &m
 	return slot.compiled, m.defined, nil
 }
 
@@ -167,5 +167,6 @@ func (w *watch) tell(ctx context.Context, revision uint64) {
 	if revision > w.told && ctx.Err() == nil {
 		w.told = revision
 		w.each(partition.RevisionAvailable{Revision: revision})
+		w.bus.repairPlaceholders(revision)
 	}
 }

@@ -136,7 +136,7 @@ type storedKey struct {
 func (k *WriteKeys) stored(ctx context.Context) ([]storedKey, error) {
 	var all []storedKey
 	prefix := bucketSubject(subject.BucketKeys, "")
-	err := k.conn.eachRecord(ctx, subject.BucketKeys, ">", func(m *storedMessage) error {
+	err := k.conn.eachRecord(ctx, subject.BucketKeys, "*", func(m *storedMessage) error {
 		w, err := readWriteKey(m)
 		if err == nil {
 			all = append(all, storedKey{*w, m.Subject[len(prefix):], m.Seq})

@@ -190,7 +190,8 @@ func alarmKinds() []partition.AlarmKind {
 func rejectReasons() []string {
 	return []string{
 		membership.ReasonNotJSON, membership.ReasonNoKey, membership.ReasonMisrouted, membership.ReasonTooLarge, membership.ReasonTooDeep,
-		membership.ReasonBadTimestamp, membership.ReasonBadNumber, membership.ReasonUnknownType, membership.ReasonPanic, membership.ReasonBadSubject, membership.ReasonSignIn, string(partition.SnapshotUnusable),
+		membership.ReasonBadTimestamp, membership.ReasonBadNumber, membership.ReasonUnknownType, membership.ReasonPanic, membership.ReasonBadSubject, membership.ReasonSignIn,
+		membership.ReasonPlaceholder, string(partition.SnapshotUnusable),
 	}
 }
 

@@ -94,7 +94,7 @@ func (r *Installation) bothOf(ctx context.Context, draft *audience.Definition) (
 	if now := defs[draft.Audience]; now != nil {
 		wanted = append(wanted, called(now, withoutDraft))
 	}
-	return rules.Compile(1, closure(wanted, defs))
+	return r.compile(ctx, 1, closure(wanted, defs))
 }
 
 // Alone compiles a draft with the audiences that it refers to, and nothing else.
@@ -103,7 +103,17 @@ func (r *Installation) Alone(ctx context.Context, draft *audience.Definition) (*
 	if err != nil {
 		return nil, err
 	}
-	return rules.Compile(1, closure([]*audience.Definition{called(draft, draft.Audience)}, defs))
+	return r.compile(ctx, 1, closure([]*audience.Definition{called(draft, draft.Audience)}, defs))
+}
+
+// compile compiles definitions with the installation's placeholder ids.
+func (r *Installation) compile(ctx context.Context, revision uint64, defs []audience.Versioned) (*rules.RuleSet, error) {
+	set, err := rules.Compile(revision, defs)
+	if err != nil {
+		return nil, err
+	}
+	placeholders, err := r.conn.Definitions().Placeholders(ctx)
+	return set.WithPlaceholders(placeholders), err
 }
 
 func (r *Installation) defined(ctx context.Context) (map[membership.AudienceKey]*audience.Definition, error) {

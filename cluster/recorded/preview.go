@@ -59,12 +59,12 @@ func (r *Installation) preview(ctx context.Context, drafts []*audience.Definitio
 		v.named, v.probes = drafts[0].Audience, len(probes)
 		drafts = slices.Concat(probes, more, drafts)
 	}
-	v.next, err = h.after(drafts, prune)
+	v.next, err = h.after(ctx, drafts, prune)
 	return v, err
 }
 
 // after is the rule set that follows the newest when drafts are applied.
-func (h *History) after(drafts []*audience.Definition, prune bool) (*rules.RuleSet, error) {
+func (h *History) after(ctx context.Context, drafts []*audience.Definition, prune bool) (*rules.RuleSet, error) {
 	defs := make(map[membership.AudienceKey]*audience.Definition)
 	if !prune {
 		maps.Copy(defs, h.current)
@@ -76,7 +76,7 @@ func (h *History) after(drafts []*audience.Definition, prune bool) (*rules.RuleS
 	for _, key := range slices.Sorted(maps.Keys(defs)) {
 		versioned = append(versioned, audience.Versioned{Definition: defs[key], Version: 1})
 	}
-	return rules.Compile(h.Newest+1, versioned)
+	return h.recorded.compile(ctx, h.Newest+1, versioned)
 }
 
 // Newest is the revision that the drafts would follow.

@@ -76,6 +76,8 @@ type openGateway struct {
 	metrics *gatewayMetrics
 	address string
 	notice  time.Duration
+
+	placeholders *bus.PlaceholderFollower
 }
 
 // certificate returns nil without one.
@@ -110,11 +112,16 @@ func (g *gatewayFlags) open(l net.Listener, conn *bus.Conn, log *slog.Logger) (*
 		}
 		cfg.Keys = o.keys
 	}
+	if o.placeholders, err = conn.FollowPlaceholders(); err != nil {
+		return nil, errors.Join(err, l.Close())
+	}
+	cfg.Placeholders = o.placeholders
 	answers, err := gateway.New(cfg)
 	if err == nil {
 		o.feed, err = feed.New(feed.Config{Conn: conn.NATS()})
 	}
 	if err != nil {
+		o.placeholders.Close()
 		return nil, errors.Join(err, l.Close())
 	}
 	serveFeed(answers, o.feed)
@@ -135,6 +142,7 @@ func serveFeed(g *gateway.Gateway, f *feed.Feed) {
 func (o *openGateway) stop() error {
 	ctx, cancel := context.WithTimeout(context.Background(), o.notice+drainMax)
 	defer cancel()
+	defer o.placeholders.Close()
 	if o.keys != nil {
 		defer o.keys.Close()
 	}

@@ -78,6 +78,9 @@ func publish(ctx context.Context, con *console, flags publishFlags, key usher.Us
 		return err
 	}
 	defer client.Close()
+	if (membership.Placeholders{}).Has(string(key)) && !flags.traits {
+		con.say("warning: %q is a placeholder id by default; nodes reject the event unless `usher placeholders` has removed it", key)
+	}
 	if flags.traits {
 		if err := client.UpdateTraits(ctx, key, object); err != nil {
 			return err

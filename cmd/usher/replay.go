@@ -19,6 +19,8 @@ const speedMax = 0
 
 type replayFlags struct {
 	access
+	placeholders placeholderList
+
 	speedText  string
 	speed      float64
 	shiftToNow bool
@@ -56,6 +58,7 @@ fails if no line is valid. Events without a messageId are not deduplicated.`,
 	f := cmd.Flags()
 	f.StringVar(&flags.speedText, "speed", "1", "speed as a `FACTOR` of the recorded pace, or max")
 	f.BoolVar(&flags.shiftToNow, "shift-to-now", false, "replace each timestamp with the time of publishing")
+	flags.placeholders.addTo(f)
 	f.BoolVar(&flags.strict, "strict", false, "stop at the first invalid line")
 	f.BoolVar(&flags.asJSON, "json", false, "print the result as a JSON object")
 	return cmd
@@ -87,6 +90,7 @@ func replayFile(ctx context.Context, con *console, flags replayFlags, file strin
 		return err
 	}
 	defer source.close()
+	source.placeholders = flags.placeholders.Placeholders
 	client, err := flags.client()
 	if err != nil {
 		return err

@@ -22,6 +22,8 @@ import (
 
 type simulateFlags struct {
 	access
+	placeholders placeholderList
+
 	audiences string
 	log       string
 	out       string
@@ -81,8 +83,9 @@ match by audience, key, type and time, and by n where the log is complete.`,
 	f.StringVar(&flags.out, "out", "-", "output `FILE`, gzipped if it ends in .gz; - is standard output")
 	f.StringVar(&flags.end, "end", "", "advance time to `TIME` after the last line")
 	flags.addVisitFlags(f, "")
+	flags.placeholders.addTo(f)
 	f.BoolVar(&flags.strict, "strict", false, "stop at the first invalid line")
-	instead(f, []string{"from", "diff"}, []string{"log", "end", "idle", "no-activity", "link-calls", "strict"})
+	instead(f, []string{"from", "diff"}, []string{"log", "end", "idle", "no-activity", "link-calls", "placeholders", "strict"})
 	return cmd
 }
 
@@ -92,8 +95,8 @@ func (s *simulateFlags) check(cmd *cobra.Command) error {
 	switch {
 	case s.from < 0:
 		return usagef("--from %v: expected a positive duration, such as 2h", s.from)
-	case s.from > 0 && (changed("log") || changed("end") || changed("idle") || changed("no-activity") || changed("link-calls") || changed("strict")):
-		return usagef("--log, --end, --session-timeout (--idle), --no-activity, --link-calls and --strict apply to a file and cannot be combined with --from")
+	case s.from > 0 && (changed("log") || changed("end") || changed("idle") || changed("no-activity") || changed("link-calls") || changed("placeholders") || changed("strict")):
+		return usagef("--log, --end, --session-timeout (--idle), --no-activity, --link-calls, --placeholders and --strict apply to a file and cannot be combined with --from")
 	case s.from > 0:
 		return nil
 	case s.diff:
@@ -143,7 +146,7 @@ func simulate(ctx context.Context, con *console, flags simulateFlags) error {
 		defer debug.SetGCPercent(debug.SetGCPercent(simulateGCPercent))
 	}
 	s := &simulation{con: con, flags: flags, source: source, out: out, start: time.Now()}
-	s.people = newPeople(set, flags.visits(), runtime.GOMAXPROCS(0))
+	s.people = newPeople(set.WithPlaceholders(flags.placeholders.Placeholders), flags.visits(), runtime.GOMAXPROCS(0))
 	s.progress = newProgress(con, source, "simulate")
 	err = s.lines(ctx)
 	s.progress.done()

@@ -18,6 +18,8 @@ import (
 
 type syncFlags struct {
 	access
+	placeholders placeholderList
+
 	table, query, key string
 	columns           []string
 	unset             bool
@@ -81,6 +83,7 @@ most of its rows, nothing is sent unless you pass --accept.`,
 	f.BoolVar(&flags.dryRun, "dry-run", false, "send nothing: print the first updates, and count the others")
 	f.BoolVar(&flags.accept, "accept", false, "proceed although a table lost a column or most of its rows, or a list has unreadable rows")
 	f.BoolVar(&flags.again, "again", false, "resend unchanged values too, for example after a restore")
+	flags.placeholders.addTo(f)
 	f.BoolVar(&flags.asJSON, "json", false, "print the result of each run as a JSON object")
 	return cmd
 }

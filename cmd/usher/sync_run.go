@@ -44,7 +44,7 @@ func (s *syncing) once(ctx context.Context, to customer.Publisher, preview func(
 	shown := s.follow(&p)
 	bad := 0
 	result, err := s.Run(ctx, to, customer.Options{
-		Accept: s.flags.accept, Again: s.flags.again, Preview: preview, Progress: &p,
+		Accept: s.flags.accept, Again: s.flags.again, Preview: preview, Progress: &p, Placeholders: s.flags.placeholders.Placeholders,
 		Bad: func(err error) {
 			if bad++; bad <= badLinesShown {
 				shown.say(err.Error())

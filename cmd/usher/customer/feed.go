@@ -10,6 +10,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/cmd/usher/customer/table"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // Feed says whose traits come from where.
@@ -48,6 +49,8 @@ type Options struct {
 	Bad func(error)
 	// Progress counts while the run goes on; it may be nil.
 	Progress *Progress
+	// Placeholders are ids that are no key: a row with one is bad.
+	Placeholders membership.Placeholders
 }
 
 // Progress says how far a run is.

@@ -91,6 +91,9 @@ func (r *reading) table(ctx context.Context, number byte, t table.Table) (names 
 		if err == nil {
 			_, err = subject.Encode(string(row.Key))
 		}
+		if err == nil && r.options.Placeholders.Has(string(row.Key)) {
+			err = fmt.Errorf("the key %q is a placeholder id", row.Key)
+		}
 		if err != nil {
 			r.bad(fmt.Errorf("%s, row %d: %w", t, n.rows, err))
 			return nil

@@ -1,0 +1,221 @@
+package bus
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+const checkIdentity = "identity"
+
+const (
+	// identitySampleMax is how many of the latest log messages are read, over all partitions.
+	identitySampleMax = 50_000
+	// plausibleLinksMax is with how many other ids one person is merged within that sample.
+	plausibleLinksMax = 20
+	// unmergedPercentMax is the share of logins that may lack an identify call.
+	unmergedPercentMax = 10
+	// idsNamedMax is how many ids one finding names.
+	idsNamedMax = 5
+)
+
+// identities looks for ids in recent traffic that merge strangers, and for logins that
+// merge nobody.
+func (e *examination) identities(ctx context.Context) {
+	if slices.ContainsFunc(e.findings, func(f Finding) bool { return f.Severity == Failure && f.Check == checkPermissions }) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*examineMax)
+	defer cancel()
+	s, err := sampleIdentities(ctx, e.cfg, &e.inst)
+	if err != nil {
+		e.add(Note, checkIdentity, "", "cannot read the latest events: "+err.Error(), "use operator credentials (deploy/nats/users.conf) while a node is running")
+		return
+	}
+	e.identityFindings(s)
+}
+
+func (e *examination) identityFindings(s *identitySample) {
+	before, among := len(e.findings), fmt.Sprintf("in the latest %d events and trait updates", s.messages)
+	if len(s.placeholders) > 0 {
+		e.add(Warning, checkIdentity, "placeholders", fmt.Sprintf("placeholder ids %s: %s", among, mostFrequent(s.placeholders, "messages")),
+			"fix the producers to leave out an id that they do not have; `usher inspect ID` shows data stored under such an id earlier, and `usher forget ID` erases it")
+	}
+	if crowded := s.crowded(); len(crowded) > 0 {
+		e.add(Warning, checkIdentity, "links", fmt.Sprintf("ids merged with more than %d others %s: %s", plausibleLinksMax, among, mostFrequent(crowded, "ids")),
+			"if an id is neither one person nor a shared device, fix the producer and run `usher placeholders --add ID`")
+	}
+	if unmerged, logins := s.unmerged(); !s.linkCalls && 100*unmerged > unmergedPercentMax*logins {
+		e.add(Warning, checkIdentity, "link-calls", fmt.Sprintf("%d of %d visitors who logged in %s did so without an identify or alias call, so their anonymous history was not merged", unmerged, logins, among),
+			"call identify with both ids at login, or create the installation with `usher serve --link-calls`")
+	}
+	if len(e.findings) == before {
+		e.add(Fine, checkIdentity, "", "no placeholder id, implausible link or missed identity merge "+among, "")
+	}
+}
+
+// mostFrequent lists the ids with the highest counts.
+func mostFrequent(counts map[string]int, unit string) string {
+	ids := slices.SortedFunc(maps.Keys(counts), func(a, b string) int { return cmp.Or(counts[b]-counts[a], strings.Compare(a, b)) })
+	var words []string
+	for _, id := range ids[:min(len(ids), idsNamedMax)] {
+		words = append(words, fmt.Sprintf("%q (%d %s)", id, counts[id], unit))
+	}
+	if len(ids) > idsNamedMax {
+		words = append(words, fmt.Sprintf("and %d more", len(ids)-idsNamedMax))
+	}
+	return strings.Join(words, ", ")
+}
+
+// identitySample is what recent messages say about ids.
+type identitySample struct {
+	decoder   *rules.RuleSet
+	list      membership.Placeholders
+	linkCalls bool
+
+	messages     int
+	placeholders map[string]int
+	anonymous    map[string]int64 // when each id last sent an event without a user id
+	pairs        map[idPair]*pairSighting
+}
+
+// idPair is a user id and another id in the same event.
+type idPair struct{ user, other string }
+
+type pairSighting struct {
+	merged bool
+	// covered is from when on the sample has all events of the user, Unix nanoseconds.
+	covered int64
+}
+
+func newIdentitySample(list membership.Placeholders, linkCalls bool) (*identitySample, error) {
+	decoder, err := rules.Compile(0, nil)
+	return &identitySample{
+		decoder: decoder, list: list, linkCalls: linkCalls,
+		placeholders: make(map[string]int), anonymous: make(map[string]int64), pairs: make(map[idPair]*pairSighting),
+	}, err
+}
+
+func sampleIdentities(ctx context.Context, cfg Config, inst *Installation) (*identitySample, error) {
+	conn, err := Connect(ctx, cfg)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	list, err := conn.Definitions().Placeholders(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s, err := newIdentitySample(list, inst.LinkCalls)
+	for p := 0; p < inst.Partitions && err == nil; p++ {
+		err = s.read(ctx, conn, subject.LogStream(p), uint64(identitySampleMax/inst.Partitions)) //nolint:gosec // positive
+	}
+	return s, err
+}
+
+// read takes in the last n messages of a log.
+func (s *identitySample) read(ctx context.Context, conn *Conn, stream string, n uint64) error {
+	state, err := conn.streamState(ctx, stream)
+	if err != nil || state.Last == 0 || state.First > state.Last {
+		return err
+	}
+	from, covered := max(state.First, state.Last-min(state.Last, n)+1), int64(0)
+	return conn.sweep(ctx, stream, consumerConfig{Deliver: deliverFrom, StartSeq: from}, state.Last, func(m *nats.Msg, meta metadata) error {
+		if covered == 0 && from > 1 {
+			covered = meta.time
+		}
+		msg := logMessage(m, meta)
+		if s.add(&msg, covered); meta.seq >= state.Last {
+			return errEnough
+		}
+		return nil
+	})
+}
+
+func (s *identitySample) add(m *partition.Message, covered int64) {
+	if m.Kind == partition.TraitsMessage {
+		if u, err := rules.DecodeTraits(m.Payload, m.Encoding); err == nil {
+			s.count(m, u.UserID, u.AnonymousID)
+		}
+		return
+	}
+	ev, err := s.decoder.DecodeEvent(m.Payload, m.Encoding)
+	if m.Kind != partition.EventMessage || err != nil {
+		return
+	}
+	s.count(m, ev.UserID, ev.AnonymousID, ev.PreviousID)
+	if ev.UserID == "" {
+		s.anonymous[strings.Clone(ev.AnonymousID)] = m.Time
+	}
+	others, _ := ev.Others()
+	for _, other := range others {
+		if s.list.Has(ev.UserID) || s.list.Has(string(other)) {
+			continue
+		}
+		pair := idPair{strings.Clone(ev.UserID), strings.Clone(string(other))}
+		if s.pairs[pair] == nil {
+			s.pairs[pair] = &pairSighting{covered: covered}
+		}
+		if s.linkCalls || ev.Call == audience.Identify || ev.Call == audience.Alias {
+			s.pairs[pair].merged = true
+		}
+	}
+}
+
+// count counts a message and its placeholder ids, those that a gateway or SDK has set
+// aside included (see [rules.IgnorePlaceholders]).
+func (s *identitySample) count(m *partition.Message, ids ...string) {
+	s.messages++
+	ids = slices.DeleteFunc(ids, func(id string) bool { return !s.list.Has(id) })
+	var ignored struct{ IgnoredUserID, IgnoredAnonymousID, IgnoredPreviousID any }
+	if bytes.Contains(m.Payload, []byte(`"ignored`)) && json.Unmarshal(m.Payload, &ignored) == nil {
+		for _, id := range []any{ignored.IgnoredUserID, ignored.IgnoredAnonymousID, ignored.IgnoredPreviousID} {
+			if id != nil {
+				ids = append(ids, fmt.Sprintf("%.256s", fmt.Sprint(id)))
+			}
+		}
+	}
+	slices.Sort(ids)
+	for _, id := range slices.Compact(ids) {
+		s.placeholders[id]++
+	}
+}
+
+// crowded returns the ids that were merged with implausibly many others, and with how many.
+func (s *identitySample) crowded() map[string]int {
+	links := make(map[string]int)
+	for pair, seen := range s.pairs {
+		if seen.merged {
+			links[pair.user]++
+			links[pair.other]++
+		}
+	}
+	maps.DeleteFunc(links, func(_ string, n int) bool { return n <= plausibleLinksMax })
+	return links
+}
+
+// unmerged counts the visitors who sent events both without and with a user id, and those
+// of them whom no call merged. It leaves out those whose identify call may precede the sample.
+func (s *identitySample) unmerged() (unmerged, logins int) {
+	for pair, seen := range s.pairs {
+		if at, ok := s.anonymous[pair.other]; ok && at >= seen.covered {
+			if logins++; !seen.merged {
+				unmerged++
+			}
+		}
+	}
+	return unmerged, logins
+}

@@ -1,0 +1,199 @@
+package bus
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// The placeholder ids are a part of each revision, so that partitions change the list at
+// a position of their logs. Gateways may not read revisions. They read a copy of the
+// newest list from the bucket of the write keys, which tells them of every change.
+
+// placeholdersKey names that copy. The hash of a write key has no dot.
+const placeholdersKey = "settings.placeholders"
+
+// placeholdersRefresh is how often a follower reads the copy unprompted: it is not told
+// of a change while it is disconnected.
+const placeholdersRefresh = 10 * time.Second
+
+type placeholdersRecord struct {
+	Revision uint64   `json:"revision"`
+	IDs      []string `json:"ids,omitzero"` // as [Manifest.PlaceholderIDs]
+}
+
+// Placeholders returns the revision's placeholder ids.
+func (m *Manifest) Placeholders() membership.Placeholders {
+	p, _ := placeholdersOf(m.PlaceholderIDs) // checked when the manifest was read
+	return p
+}
+
+func placeholdersOf(ids []string) (membership.Placeholders, error) {
+	if ids == nil {
+		return membership.Placeholders{}, nil
+	}
+	return membership.NewPlaceholders(ids...)
+}
+
+func sameIDs(a, b []string) bool { return (a == nil) == (b == nil) && slices.Equal(a, b) }
+
+// Placeholders returns the placeholder ids of the newest revision.
+func (d *Definitions) Placeholders(ctx context.Context) (membership.Placeholders, error) {
+	head, err := d.head(ctx)
+	if err != nil {
+		return membership.Placeholders{}, err
+	}
+	m, err := d.manifest(ctx, head.revision)
+	return m.Placeholders(), err
+}
+
+// EditPlaceholders stores a revision with the list that edit makes of the current one,
+// unless it is the same, and passes it on to the gateways. Edit is called again if another
+// revision came first.
+func (d *Definitions) EditPlaceholders(ctx context.Context, edit func(membership.Placeholders) (membership.Placeholders, error)) (Change, error) {
+	change, err := d.change(ctx, ApplyOptions{}, func(set *definitionSet) error {
+		p, err := placeholdersOf(set.placeholders)
+		if err == nil {
+			p, err = edit(p)
+		}
+		if set.placeholders = nil; !p.IsDefault() {
+			set.placeholders = p.IDs()
+		}
+		return err
+	})
+	if err != nil {
+		return change, err
+	}
+	m, err := d.manifest(ctx, change.Revision)
+	if err == nil {
+		err = d.copyPlaceholders(ctx, &m, change.Placeholders)
+	}
+	if err != nil {
+		return change, fmt.Errorf("revision %d is stored, but gateways get its list only once a node has read it: %w", change.Revision, err)
+	}
+	return change, nil
+}
+
+// copyPlaceholders brings the gateways' copy up to a revision, unless it is of a later
+// one. An equal list is rewritten only if the revision has just changed it, so that a
+// slower writer of an earlier revision cannot overwrite it.
+func (d *Definitions) copyPlaceholders(ctx context.Context, m *Manifest, changed bool) error {
+	data, err := json.Marshal(placeholdersRecord{m.Revision, m.PlaceholderIDs})
+	if err != nil {
+		return err
+	}
+	return d.persevere(ctx, "store the placeholder ids for gateways", func() error {
+		for {
+			have, seq, err := d.conn.readPlaceholders(ctx)
+			if err != nil || have.Revision >= m.Revision || !changed && sameIDs(have.IDs, m.PlaceholderIDs) {
+				return err
+			}
+			r, err := d.conn.storeWait(ctx, expecting(bucketSubject(subject.BucketKeys, placeholdersKey), data, seq))
+			switch {
+			case err != nil || r.Error == nil:
+				return err
+			case !r.refused():
+				return r.Error
+			}
+		}
+	})
+}
+
+// repairPlaceholders copies a revision's list for the gateways, in case its author
+// stopped before doing so.
+func (b *Bus) repairPlaceholders(revision uint64) {
+	b.start(func() {
+		m, err := b.sets.manifest(b.ctx, revision)
+		if err == nil {
+			err = b.sets.defs.copyPlaceholders(b.ctx, &m, false)
+		}
+		if err != nil && b.ctx.Err() == nil {
+			b.log.Warn("gateways may have outdated placeholder ids", "revision", revision, "err", err)
+		}
+	})
+}
+
+func (c *Conn) readPlaceholders(ctx context.Context) (r placeholdersRecord, seq uint64, err error) {
+	m, err := c.getMessageWait(ctx, bucketStream(subject.BucketKeys), getQuery{Last: bucketSubject(subject.BucketKeys, placeholdersKey)})
+	if err != nil || m == nil {
+		return r, 0, err
+	}
+	if len(m.Data) > 0 { // else it was deleted
+		err = json.Unmarshal(m.Data, &r)
+	}
+	return r, m.Seq, err
+}
+
+// PlaceholderFollower holds the installation's placeholder ids for a gateway. It is safe
+// for concurrent use.
+type PlaceholderFollower struct {
+	conn    *Conn
+	log     *slog.Logger
+	current atomic.Pointer[membership.Placeholders]
+	stop    func()
+}
+
+// FollowPlaceholders reads the placeholder ids and keeps them up to date until Close. It
+// needs only a gateway's permissions. While they cannot be read it keeps the last list,
+// at first the default.
+func (c *Conn) FollowPlaceholders() (*PlaceholderFollower, error) {
+	f := &PlaceholderFollower{conn: c, log: c.log}
+	f.current.Store(new(membership.Placeholders))
+	changed, done := make(chan struct{}, 1), make(chan struct{})
+	unwatch, err := c.WriteKeys().Watch(func(name string) {
+		if name == placeholdersKey {
+			notify(changed)
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	f.stop = func() {
+		unwatch()
+		cancel()
+		<-done
+	}
+	f.read(ctx)
+	go func() {
+		defer close(done)
+		refresh := time.NewTicker(placeholdersRefresh)
+		defer refresh.Stop()
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-changed:
+			case <-refresh.C:
+			}
+			f.read(ctx)
+		}
+	}()
+	return f, nil
+}
+
+func (f *PlaceholderFollower) read(ctx context.Context) {
+	r, _, err := f.conn.readPlaceholders(ctx)
+	var p membership.Placeholders
+	if err == nil {
+		p, err = placeholdersOf(r.IDs)
+	}
+	if err != nil {
+		f.log.Debug("cannot read the placeholder ids", "err", err)
+		return
+	}
+	f.current.Store(&p)
+}
+
+// Placeholders returns the list that was read last.
+func (f *PlaceholderFollower) Placeholders() membership.Placeholders { return *f.current.Load() }
+
+// Close stops following.
+func (f *PlaceholderFollower) Close() { f.stop() }

@@ -1,0 +1,126 @@
+package main
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+type placeholderFlags struct {
+	access
+	add, remove   []string
+	reset, asJSON bool
+	wait          time.Duration
+}
+
+func newPlaceholders(con *console) *cobra.Command {
+	var flags placeholderFlags
+	cmd := &cobra.Command{
+		Use:   "placeholders",
+		Short: "List or change the ids that count as missing",
+		Long: `List or change the placeholder ids: values such as "undefined" that programs send
+when they have no id. Gateways treat them as missing, and a message published
+directly under one is rejected with reason placeholder_id. Ids match regardless
+of ASCII case and surrounding white space; "" stands for blank ids.
+
+A change is stored as a revision and applies to later messages. Data already
+stored under an id stays until 'usher forget' erases it.`,
+		Example: `  usher placeholders
+  usher placeholders --add guest --add 0
+  usher placeholders --remove anonymous
+  usher placeholders --reset`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return flags.explain(placeholders(cmd.Context(), con, &flags))
+		},
+	}
+	flags.addClientFlags(cmd)
+	f := cmd.Flags()
+	f.StringArrayVar(&flags.add, "add", nil, "`ID` to add; repeatable")
+	f.StringArrayVar(&flags.remove, "remove", nil, "`ID` to remove; repeatable")
+	f.BoolVar(&flags.reset, "reset", false, "start from the default list")
+	f.BoolVar(&flags.asJSON, "json", false, "print a JSON object")
+	f.DurationVar(&flags.wait, "wait", 10*time.Second, "how long to wait for a change to become active; 0 does not wait")
+	return cmd
+}
+
+func placeholders(ctx context.Context, con *console, flags *placeholderFlags) error {
+	conn, err := flags.bus(ctx)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	if flags.reset || len(flags.add)+len(flags.remove) > 0 {
+		change, err := conn.Definitions().EditPlaceholders(context.WithoutCancel(ctx), flags.edit)
+		if err != nil {
+			return err
+		}
+		if err := sign(ctx, conn, &change); err != nil {
+			con.say("could not store the author of the revision: %v", err)
+		}
+		if change.Empty() {
+			con.say("the list is unchanged")
+		} else if err := awaitRevision(ctx, con, conn, change.Revision, flags.wait); err != nil {
+			return err
+		}
+	}
+	list, err := conn.Definitions().Placeholders(ctx)
+	if err != nil {
+		return err
+	}
+	if flags.asJSON {
+		return con.object(struct {
+			IDs     []string `json:"ids"`
+			Default bool     `json:"default"`
+		}{list.IDs(), list.IsDefault()})
+	}
+	for _, id := range list.IDs() {
+		con.print("%q", id)
+	}
+	return nil
+}
+
+// edit applies --reset, --remove and --add, in this order.
+func (flags *placeholderFlags) edit(list membership.Placeholders) (membership.Placeholders, error) {
+	if flags.reset {
+		list = membership.Placeholders{}
+	}
+	removed, err := membership.NewPlaceholders(flags.remove...)
+	if err != nil {
+		return list, usagef("--remove: %w", err)
+	}
+	ids := list.IDs()
+	for _, id := range removed.IDs() {
+		at := slices.Index(ids, id)
+		if at < 0 {
+			return list, usagef("--remove: %q is not in the list; `usher placeholders` prints it", id)
+		}
+		ids = slices.Delete(ids, at, at+1)
+	}
+	if list, err = membership.NewPlaceholders(append(ids, flags.add...)...); err != nil {
+		return list, usagef("--add: %w", err)
+	}
+	return list, nil
+}
+
+// placeholderList is the --placeholders flag of the commands that read files, whose
+// credentials may not allow reading the installation's list.
+type placeholderList struct{ membership.Placeholders }
+
+func (l *placeholderList) addTo(f *pflag.FlagSet) {
+	f.Var(l, "placeholders", "comma-separated `IDS` that count as missing, instead of the default list; see 'usher placeholders'")
+}
+
+func (l *placeholderList) String() string { return "" }
+func (l *placeholderList) Type() string   { return "strings" }
+
+func (l *placeholderList) Set(text string) (err error) {
+	l.Placeholders, err = membership.NewPlaceholders(strings.FieldsFunc(text, func(r rune) bool { return r == ',' })...)
+	return err
+}

@@ -81,7 +81,7 @@ func TestPlaceholderRevision(t *testing.T) {
 	if found := identityWarnings(t, i); len(found) != 1 || !strings.Contains(found["placeholders"], `"guest"`) || !strings.Contains(found["placeholders"], `"undefined" (1 `) {
 		t.Errorf("doctor: got %q, want both placeholder ids", found)
 	}
-	if out := on("keys", "list", "--json"); strings.Contains(out, "name") {
+	if out := on("keys", "list"); out != "" {
 		t.Errorf("keys list: got %s, want no key", out)
 	}
 
@@ -92,7 +92,9 @@ func TestPlaceholderRevision(t *testing.T) {
 		t.Errorf("timeline: got %s, want the stored event", out)
 	}
 	on("forget", "guest")
-	watched.await(t, "exited +cart +guest ")
+	if _, out, _ := usherRun(t, "inspect", "guest", "--json", "--nats", i.url); strings.Contains(out, `"cart"`) {
+		t.Errorf("inspect after forget: got %s, want no membership", out)
+	}
 
 	on("placeholders", "--reset")
 	until(t, "the gateway has the default list", func() bool {

@@ -33,6 +33,7 @@ func (c *Client) encode(e Event) (UserKey, []byte, error) {
 	}
 	ignore(&e.UserID, &ignored.UserID)
 	ignore(&e.AnonymousID, &ignored.AnonymousID)
+	ignore(&e.PreviousID, &ignored.PreviousID)
 	key, data, err := e.encode()
 	if ignored == (ignoredIDs{}) {
 		return key, data, err

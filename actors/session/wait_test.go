@@ -201,3 +201,34 @@ func TestRenamesOfOneInstantInACycle(t *testing.T) {
 	p.late += 60_000
 	demandTransitions(t, p.settle(p.event("b", `{"event":"Order","userId":"b"}`)), "a entered buyer by merge")
 }
+
+// TestBackfillFollowsAnOlderRename adds an audience whose backfill begins after a rename.
+// An order under the old id is recalled for the new one.
+func TestBackfillFollowsAnOlderRename(t *testing.T) {
+	t.Parallel()
+	p := newPeople(t, compileYAML(t, 1, ""))
+	p.settle(p.event("new", `{"type":"alias","userId":"new","previousId":"old"}`))
+	p.late += 60_000
+	const order = `{"event":"Order","userId":"old"}`
+	forwarded := p.event("old", order)
+	at, seq := p.keys["old"].Applied()
+	i := slices.IndexFunc(forwarded.Transfers, func(t rules.EncodedTransfer) bool { return t.To == "old" })
+	if i < 0 {
+		t.Fatal("the link is not repeated in the old id's log")
+	}
+	link, err := rules.DecodeHead(forwarded.Transfers[i].Payload)
+	if err != nil {
+		t.Fatal(err)
+	}
+	set := compileYAML(t, 2, "audience: buyer\nwhen: {event: Order, within: lifetime}\n")
+	event, err := set.DecodeEvent([]byte(order), membership.JSON)
+	if err != nil {
+		t.Fatal(err)
+	}
+	replay := session.NewReplay(rules.NewReplay(p.rs, set), rules.Reach{Until: at + 1000}, session.Config{})
+	replay.Step("old", rules.Input{At: at, Seq: seq, Event: event})
+	recalled := replay.Step("old", rules.Input{Kind: rules.TransferInput, At: at + 1, Seq: seq + 1, Transfer: link})
+	if len(recalled) != 1 || recalled[0].To != "new" {
+		t.Errorf("got %+v, want the order for the new id", recalled)
+	}
+}

@@ -138,8 +138,9 @@ type signedIn struct {
 	link
 	logged   int64
 	seq      uint64
-	past     bool // it is a past that came by the link, which a renamed key forwards
-	repeated bool // the renamed key wrote it itself
+	past     bool  // it is a past that came by the link, which a renamed key forwards
+	given    int64 // log time of the message that it follows from, if it is repeated
+	repeated bool  // the renamed key wrote it itself
 }
 
 // replay is the key as an installation knows it that began with the messages
@@ -151,7 +152,7 @@ func (k *keyAudit) replay(cfg *Config, f *inForce, steps []step, span int64) *ke
 	news := k.news
 	hear := func(below uint64) {
 		for ; len(news) > 0 && news[0].seq < below; news = news[1:] {
-			if n := news[0]; n.logged > f.wishes.until-span {
+			if n := news[0]; n.logged > f.wishes.until-span && (!n.repeated || n.given > f.wishes.read()) {
 				r.passTo(n.logged)
 				r.place(n.logged, n.seq)
 				r.rehear(n)

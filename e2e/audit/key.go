@@ -180,7 +180,7 @@ func (k *keyAudit) take(g gift, at int64, seq uint64) []gift {
 	k.place(at, seq)
 	switch {
 	case g.link != nil && g.from == k.key:
-		k.news = append(k.news, signedIn{link: *g.link, logged: at, seq: seq, repeated: true})
+		k.news = append(k.news, signedIn{link: *g.link, logged: at, seq: seq, given: g.given, repeated: true})
 		return k.answered(k.key, g.link.at)
 	case g.link != nil:
 		out := k.signIn(*g.link, g.unstored)

@@ -45,7 +45,7 @@ func (k *keyAudit) forward(at int64) []gift {
 		gifts[0].slight = true
 		k.doubtAll()
 	}
-	return append(gifts, gift{from: k.key, to: k.key, link: &l}) // for backfills
+	return append(gifts, gift{from: k.key, to: k.key, link: &l, given: k.now}) // for backfills
 }
 
 // rehear has a backfill take what stood in the key's log besides its own messages.

@@ -154,6 +154,9 @@ func (t *thread) noteCall(m *partition.Message) {
 // arrived notes in which order a key learns of links. One that comes after a higher rank
 // is given a higher one still, as if it had happened then.
 func (b *book) arrived(t *rules.Transfer) {
+	if t.Kind == rules.AnswerTransfer {
+		return
+	}
 	last, known := b.last[t.To]
 	if known && t.Link.At < last && !t.Late {
 		b.mixed[t.To] = true
@@ -232,7 +235,8 @@ func (w *world) checkLedger() []audit.Difference {
 		w.faults["mark in the ledger"]++
 		have, twice := holders[membership.AudienceKey(name)], holders[membership.AudienceKey("twice-"+name)]
 		right := way[len(way)-1]
-		lacks := len(have) == 0 && !m.counts && (!sure || len(way) > 2 || w.book.renamed(right, m.at) || !w.promised(i))
+		_, forwarded := w.book.forwarded(m.key, m.at) // a change may overtake the repeated link
+		lacks := len(have) == 0 && !m.counts && (!sure || len(way) > 2 || w.book.renamed(right, m.at) || forwarded || !w.promised(i))
 		once := len(have) == 1 || len(have) > 1 && m.again // whoever has the repetition
 		if !once && !lacks || len(twice) > 0 && !m.again || sure && !lacks && !slices.Contains(have, right) {
 			out = append(out, audit.Difference{Kind: audit.Wrong, Register: name, Detail: fmt.Sprintf("of %q: had by %q, twice by %q, belongs to %q (%t)", m.key, have, twice, right, sure)})

@@ -32,6 +32,9 @@ func (w *world) signIn() generate.Message {
 	doc := map[string]any{"type": "identify", "userId": user, "anonymousId": other, "messageId": fmt.Sprintf("in-%d", w.signedIn)}
 	if w.chance(30) {
 		doc["type"], doc["previousId"] = "alias", draw()
+		if w.signedIn%4 >= 2 {
+			doc["type"] = "identify" // which merges the id and does not rename it
+		}
 		if w.chance(50) {
 			delete(doc, "anonymousId")
 		}

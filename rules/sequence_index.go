@@ -19,6 +19,7 @@ type sequenceIndex struct {
 	live, waiting []eventSet // by step; the events of an absence are all live
 	visits        []interval // the sessions that the waiting events were judged by
 	lists         int        // events with several keys, those of an absence aside
+	bounds        []orderBound
 	search
 }
 
@@ -57,7 +58,8 @@ func (l *sequenceLeaf) indexOf(e *Evaluator, i int) *sequenceIndex {
 		return nil
 	}
 	ix := e.summaryOf(i, func() summary {
-		return &sequenceIndex{sequenceLeaf: l, live: make([]eventSet, len(l.plan.steps)), waiting: make([]eventSet, len(l.plan.steps))}
+		n := len(l.plan.steps)
+		return &sequenceIndex{sequenceLeaf: l, live: make([]eventSet, n), waiting: make([]eventSet, n), bounds: newOrderBounds(l)}
 	}).(*sequenceIndex)
 	if l.session {
 		ix.followVisits(e)
@@ -88,6 +90,9 @@ func (ix *sequenceIndex) added(e *Evaluator, o occurrence, values []any) {
 		x := &stepEvent{moment: o.moment, step: j, values: values, keys: ix.plan.keys(j, values), root: root}
 		if len(x.keys) > 1 && j <= ix.lastStep() {
 			ix.lists++
+		}
+		for i := range ix.bounds {
+			ix.bounds[i].add(x)
 		}
 		if x.live = j >= ix.lastStep() || ix.suspended() || ix.begins(x, ix.earliest(x)); !x.live {
 			ix.waiting[j].insert(&ix.plan, x)

@@ -106,7 +106,7 @@ func (ix *sequenceIndex) precedes(x *stepEvent, floor int64, context uint64) boo
 	if p := x.previous; p != nil && p.live && p.at >= from && ix.precedes(p, floor, context) {
 		return true
 	}
-	return ix.anyList(&ix.live[j-1], j-1, j, ix.top, func(list *eventList) bool {
+	return !ix.excluded(x, j-1) && ix.anyList(&ix.live[j-1], j-1, j, ix.top, func(list *eventList) bool {
 		at, _ := list.search(&x.moment)
 		for at--; at >= 0 && list.events[at].at >= from; at-- {
 			if ix.precedes(list.events[at], floor, context) {
@@ -237,7 +237,7 @@ func (ix *sequenceIndex) extends(e *Evaluator, start, y *stepEvent) bool {
 // pushSuccessors pushes the events of the next step that may gain a chain by following x.
 func (ix *sequenceIndex) pushSuccessors(start, x *stepEvent) {
 	next, end := x.step+1, membership.Never
-	if len(ix.waiting[next].all.events) == 0 && next == ix.lastStep() {
+	if len(ix.waiting[next].all.events) == 0 && next == ix.lastStep() || ix.excluded(x, next) {
 		return
 	}
 	if within := ix.steps[next].within; within > 0 {

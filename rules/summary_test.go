@@ -88,8 +88,8 @@ func (r dice) sequence(within string) string {
 		case refs < 3 || r.IntN(3) == 0:
 			step += fmt.Sprintf(", where: {%s: {eq: {ref: s%d.sku}%s}}", r.word("sku", "sku", "sku", "sku", "n"), earlier, r.word("", "", "", "", "", ", ci: true"))
 		default:
-			step += fmt.Sprintf(", where: {n: {%s: {ref: s%d.n}%s}%s}", r.word("gt", "neq", "eq"), earlier,
-				r.word("", ", lt: 4", ", lte: {ref: s0.price}"), r.word("", ", sku: {ref: s0.sku}"))
+			step += fmt.Sprintf(", where: {n: {%s: {ref: s%d.%s}%s}%s}", r.word("gt", "gt", "lt", "gte", "neq", "eq"), earlier, r.word("n", "n", "price", "sku"),
+				r.word("", ", between: [0, 3]", ", lte: {ref: s0.price}"), r.word("", ", sku: {ref: s0.sku}"))
 		}
 		steps = append(steps, "{"+step+"}")
 	}

@@ -35,6 +35,8 @@ type Config struct {
 	Knew   func(key membership.UserKey, seq uint64) bool
 	// LinkCalls has every call with a userId and an anonymousId sign the latter in.
 	LinkCalls bool
+	// Placeholders are the placeholder ids of the revisions that do not have the default list.
+	Placeholders map[uint64][]string
 	// Until lets time run on to this instant after the last message; Unix
 	// milliseconds, 0 for not at all.
 	Until int64
@@ -180,6 +182,9 @@ func (tl *timeline) add(m *Message) error {
 	b, err := decode(m, tl.cfg.Partition, tl.cfg.Partitions)
 	if err == nil && tl.panicked(m.Seq) {
 		err = unusable(membership.ReasonPanic)
+	}
+	if err == nil {
+		err = tl.admit(b)
 	}
 	var reason unusable
 	if errors.As(err, &reason) {

@@ -212,6 +212,9 @@ func (d *direct) step(key membership.UserKey, in rules.Input) error {
 
 func (d *direct) give(s *session.Session, in rules.Input) error {
 	out, err := s.Step(d.scratch, in)
+	if r := (*membership.Rejection)(nil); errors.As(err, &r) && r.Reason == membership.ReasonPlaceholder {
+		return d.reject(in.Seq, err)
+	}
 	if err != nil {
 		return fmt.Errorf("step %q at %d seq %d: %w", s.Key(), in.At, in.Seq, err)
 	}

@@ -1,0 +1,28 @@
+package audit
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// admit applies the placeholder ids of the revision in force to a message.
+func (tl *timeline) admit(b *body) error {
+	list, changed := tl.cfg.Placeholders[tl.forces[len(tl.forces)-1].revision]
+	if !changed {
+		list = membership.Placeholders{}.IDs() // data, not evaluation
+	}
+	listed := func(id string) bool {
+		return slices.ContainsFunc(list, func(entry string) bool { return strings.EqualFold(entry, strings.TrimSpace(id)) })
+	}
+	if listed(string(b.key)) {
+		return unusable(membership.ReasonPlaceholder)
+	}
+	for _, id := range []*string{&b.anonymousID, &b.previousID} {
+		if listed(*id) {
+			*id = ""
+		}
+	}
+	return nil
+}

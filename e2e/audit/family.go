@@ -22,20 +22,28 @@ type family struct {
 	given   map[source]gift
 	found   []Difference
 	refused []refusal
+	alone   bool // see [WithAnswers]
 }
 
 // judge finds the families and judges each.
 func judge(logs []*timeline, transfers bool) {
 	fs, stray := families(logs)
+	for _, f := range fs {
+		if transfers {
+			f.given = make(map[source]gift)
+		}
+	}
+	judgeFamilies(logs, fs, stray)
+}
+
+// judgeFamilies judges on all processors and writes the verdicts.
+func judgeFamilies(logs []*timeline, fs []*family, stray []Difference) {
 	results := make(chan *family)
 	var workers sync.WaitGroup
 	next := make(chan *family)
 	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
 			for f := range next {
-				if transfers {
-					f.given = make(map[source]gift)
-				}
 				f.judge()
 				results <- f
 			}
@@ -166,6 +174,10 @@ func (f *family) pass() bool {
 // take applies a step and hands on what follows from it. It reports whether
 // that could be done now.
 func (f *family) take(log int, s *step) bool {
+	if f.alone {
+		f.takeAlone(s)
+		return true
+	}
 	if s.source == nil {
 		k := f.key(s.body.key, log, s)
 		f.hand(log, s, k.apply(*s))

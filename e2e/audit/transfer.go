@@ -19,9 +19,9 @@ type source struct {
 
 // head is what a transfer says of itself.
 type head struct {
-	to     membership.UserKey
-	along  link
-	answer bool
+	to, from membership.UserKey
+	along    link
+	answer   bool
 }
 
 // answerKind is the second field of a transfer that is an answer.
@@ -56,12 +56,12 @@ func sourceOf(m *Message) (from source, h head, err error) {
 	}, h, err
 }
 
-// givenTo reads the kind, the recipient, and instant and rank of the link: the second, the third,
-// the sixth and the seventh of its fields.
+// givenTo reads the kind, the recipient, the giver, and instant and rank of the link:
+// fields 2 to 4, 6 and 7.
 func givenTo(payload string) (h head, err error) {
 	d := msgpack.NewDecoder(strings.NewReader(payload))
 	_, err = d.DecodeArrayLen()
-	var name string
+	var name, giver string
 	var kind int
 	var along link
 	for field := 1; field <= 7 && err == nil; field++ {
@@ -70,6 +70,8 @@ func givenTo(payload string) (h head, err error) {
 			kind, err = d.DecodeInt()
 		case 3:
 			name, err = d.DecodeString()
+		case 4:
+			giver, err = d.DecodeString()
 		case 6:
 			along.at, err = d.DecodeInt64()
 		case 7:
@@ -81,5 +83,5 @@ func givenTo(payload string) (h head, err error) {
 	if err != nil {
 		return head{}, fmt.Errorf("whose transfer it is: %w", err)
 	}
-	return head{membership.UserKey(name), along, kind == answerKind}, nil
+	return head{membership.UserKey(name), membership.UserKey(giver), along, kind == answerKind}, nil
 }

@@ -53,12 +53,22 @@ func (w *world) auditAll(stored [][]membership.Published) ([]audit.Difference, e
 	return out, nil
 }
 
-// withoutTransfers is a log of which the auditor is told of no transfer: none of them
-// gives anything.
-func withoutTransfers(log []partition.Message) []partition.Message {
+// takenOnce replaces by ticks the transfers that no session takes: those for backfills, and
+// those that are not after the last one from their sender (rule 14).
+func (w *world) takenOnce(p int, log []partition.Message) []partition.Message {
 	out := slices.Clone(log)
+	last := make(map[int]membership.Position)
 	for i := range out {
-		if out[i].Kind == partition.TransferMessage {
+		original, erased := w.gone[logPlace{p, out[i].Seq}]
+		if !erased {
+			original = out[i]
+		}
+		x := transferOf(&original)
+		switch {
+		case x == nil:
+		case x.Recalled() == 0 && x.Position.Compare(last[x.Sender]) > 0:
+			last[x.Sender] = x.Position
+		default:
 			out[i].Kind, out[i].Payload = partition.TickMessage, []byte("{}")
 		}
 	}

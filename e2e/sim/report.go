@@ -101,7 +101,7 @@ func (w *world) verdict(p int, log []partition.Message) (audit.Verdict, *thread,
 		verdict, err := t.follow(w.timed(p, log))
 		return verdict, t, err
 	}
-	verdict, err := audit.Partition(w.auditing(p, log), read(withoutTransfers(w.timed(p, log))))
+	verdict, err := audit.WithAnswers(w.auditing(p, log), read(w.takenOnce(p, w.timed(p, log))))
 	return verdict, nil, err
 }
 

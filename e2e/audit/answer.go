@@ -1,0 +1,47 @@
+package audit
+
+import (
+	"iter"
+
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// WithAnswers is [Partition] for the log of one partition among several, in which no id
+// that signs in has a history. A user still waits until the answer to the link stands in
+// the log; the answers are believed, and other transfers are ignored.
+func WithAnswers(cfg Config, log iter.Seq[Message]) (Verdict, error) {
+	tl, err := read(&cfg, log)
+	if err != nil {
+		return Verdict{}, err
+	}
+	logs := []*timeline{tl}
+	var fs []*family
+	byKey := make(map[membership.UserKey]*family)
+	for _, s := range tl.order {
+		var key membership.UserKey
+		if s.source == nil {
+			key = s.body.key
+		} else if h := tl.sources[*s.source]; h.answer {
+			key = h.to
+		} else {
+			continue
+		}
+		if byKey[key] == nil {
+			byKey[key] = &family{logs: logs, keys: make(map[membership.UserKey]*keyAudit), steps: make([][]step, 1), alone: true}
+			fs = append(fs, byKey[key])
+		}
+		byKey[key].steps[0] = append(byKey[key].steps[0], s)
+	}
+	judgeFamilies(logs, fs, nil)
+	return tl.verdict, nil
+}
+
+// takeAlone applies a message or an answer, and gives nothing to other keys.
+func (f *family) takeAlone(s *step) {
+	if s.source == nil {
+		f.key(s.body.key, 0, s).apply(*s)
+		return
+	}
+	h := f.logs[0].sources[*s.source]
+	f.key(h.to, 0, s).take(gift{from: h.from, to: h.to, at: h.along.at}, s.at, s.message.Seq)
+}

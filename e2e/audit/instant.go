@@ -107,12 +107,13 @@ func dateInstants(v any, c *audience.Comparison, consider func(int64)) {
 	}
 }
 
-// hourInstants offers the next full hours, midnight and change of offset in a
+// hourInstants offers the next full hours and the next change of offset in a
 // time zone.
 func hourInstants(where *time.Location, now int64, consider func(int64)) {
 	t := time.UnixMilli(now).In(where)
-	for h := range 26 {
-		consider(time.Date(t.Year(), t.Month(), t.Day(), h, 0, 0, 0, where).UnixMilli())
+	year, month, day := t.Date()
+	for ahead := range 3 { // a change of offset may skip or repeat an hour
+		consider(time.Date(year, month, day, t.Hour()+ahead, 0, 0, 0, where).UnixMilli())
 	}
 	if _, end := t.ZoneBounds(); !end.IsZero() {
 		consider(end.UnixMilli())

@@ -45,6 +45,8 @@ BENCHMARKED = $(sort $(dir $(shell grep -rl --include='*_test.go' --exclude-dir=
 
 # The tests of package e2e that `make test` runs.
 SMOKE := '^Test(Readme|Kill)$$'
+# The tests of package e2e/sim that `make test` leaves to `make test-all`.
+PROPERTIES := '^Test(Law|Any|Equivalent|OrderOfFiles|NamesOfAudiences|UnrelatedAudience|AnotherTime|EachRuleMatters)'
 
 .PHONY: help
 help: ## list the targets
@@ -64,7 +66,7 @@ test: ## unit tests, simulation, differential test, README test and a kill test;
 .PHONY: test-all
 test-all: test ## make test, then linter, race detector, chaos, browsers, SDKs, databases; installs what is missing (Debian, as root)
 	@$(LANES) \
-		'e2e | idle: install lint' \
+		'e2e | idle: install lint | idle: properties' \
 		'web-check | alerts' \
 		'browser | event-sdks databases languages nginx | idle: race-build' \
 		'race compat | bench-once'
@@ -81,8 +83,8 @@ unit: ## every test outside e2e
 	@$(TEST) $(UNIT) -- -p 3 -parallel 8
 
 .PHONY: sim
-sim: ## the simulation and the differential and property tests: SEEDS=10000 for a long run, RACE=-race
-	$(TEST) ./e2e/sim -- $(RACE) -timeout 4h -seeds=$(SEEDS) -links=$(SEEDS)
+sim: ## the simulation and the differential test: SEEDS=10000 for a long run, RACE=-race
+	GOGC=400 $(TEST) ./e2e/sim -- $(RACE) -skip $(PROPERTIES) -timeout 4h -seeds=$(SEEDS) -links=$(SEEDS)
 	$(TEST) ./e2e/audit -- $(RACE)
 
 .PHONY: smoke
@@ -94,6 +96,10 @@ smoke: ## the README's commands and one kill test, with the real binary
 .PHONY: lint
 lint: $(GOLANGCI) ## golangci-lint at the pinned version; includes go vet and files behind build tags
 	$(GOLANGCI) run ./...
+
+.PHONY: properties
+properties: ## property tests of the evaluator, and that the simulation detects each broken protocol rule
+	GOGC=400 $(TEST) ./e2e/sim -- -run $(PROPERTIES) -timeout 30m
 
 .PHONY: e2e
 e2e: ## the other tests with real binaries and servers: faults, failover, upgrades, a short chaos run

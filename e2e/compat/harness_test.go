@@ -3,6 +3,7 @@
 package compat
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -74,7 +75,14 @@ var (
 		}
 		return build(source, "release")
 	})
-	current artifact = sync.OnceValues(func() (string, error) { return build(root, "current") })
+	current artifact = sync.OnceValues(func() (string, error) {
+		built, err := program.Build(root + "/cmd/usher")
+		if err != nil {
+			return "", err
+		}
+		path := filepath.Join(scratch, "current")
+		return path, errors.Join(os.Rename(built, path), os.Remove(filepath.Dir(built)))
+	})
 )
 
 func build(source, name string) (string, error) {

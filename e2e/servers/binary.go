@@ -7,13 +7,19 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync"
 )
 
 const serverModule = "github.com/nats-io/nats-server/v2"
 
 // Binary returns the path of nats-server at the version in go.mod. It is built
 // once a version, into the repository's bin folder.
-func Binary() (string, error) {
+func Binary() (string, error) { return binaryOnce() }
+
+// binaryOnce keeps parallel tests from building to the same file.
+var binaryOnce = sync.OnceValues(buildBinary)
+
+func buildBinary() (string, error) {
 	root, err := repository()
 	if err != nil {
 		return "", err
@@ -29,7 +35,7 @@ func Binary() (string, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o750); err != nil {
 		return "", err
 	}
-	// Under another name until it is whole: several tests may build at once.
+	// Under another name until it is whole: several packages may build at once.
 	partial := fmt.Sprintf("%s.%d", path, os.Getpid())
 	if _, err := command(root, "go", "build", "-trimpath", "-o", partial, serverModule); err != nil {
 		return "", err

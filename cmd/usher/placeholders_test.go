@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -159,5 +160,33 @@ func TestPlaceholdersInProducers(t *testing.T) {
 		if !strings.Contains(found[about], want) {
 			t.Errorf("doctor about %s: got %q, want %s", about, found[about], want)
 		}
+	}
+}
+
+// TestPlaceholderAsUserID simulates a site that identifies every visitor as "undefined".
+func TestPlaceholderAsUserID(t *testing.T) {
+	t.Parallel()
+	const dir = "testdata/cases/placeholder-as-user-id/"
+	type transition struct {
+		Key, Audience, Type, At string
+		N                       int
+	}
+	read := func(lines string) (all []transition) {
+		for line := range strings.Lines(lines) {
+			var one transition
+			if err := json.Unmarshal([]byte(line), &one); err != nil {
+				t.Fatal(err)
+			}
+			all = append(all, one)
+		}
+		return all
+	}
+	want, err := os.ReadFile(dir + "want.jsonl")
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, _ := mustRun(t, "simulate", "--audiences", dir+"audiences.yaml", "--log", dir+"log.jsonl")
+	if !slices.Equal(read(got), read(string(want))) {
+		t.Errorf("got\n%swant\n%s", got, want)
 	}
 }

@@ -12,6 +12,9 @@ import (
 // sources could share one. A feed that has no state yet takes over such a directory only
 // as far as the directory describes this feed's people.
 
+// modTimeSlack covers the coarse clock of file modification times.
+const modTimeSlack = 20 * time.Millisecond
+
 // adoption is what a feed took over.
 type adoption struct {
 	shape shape
@@ -39,10 +42,14 @@ func (r *reading) adopt(l *ledger, found shape) (a adoption, err error) {
 	if err != nil || before.Format != 0 {
 		return a, err // a named sync owns it
 	}
-	var shared, total int64
-	err = r.overlap(old, func(_ []byte, _ sent, present bool) error {
-		if total++; present {
+	var shared, unchanged, total int64
+	seed := before.seed()
+	err = r.overlap(old, func(_ []byte, s sent, p *person) error {
+		if total++; p != nil {
 			shared++
+		}
+		if p != nil && p.hash(seed) == s.hash {
+			unchanged++
 		}
 		return nil
 	})
@@ -50,7 +57,7 @@ func (r *reading) adopt(l *ledger, found shape) (a adoption, err error) {
 		return a, err
 	}
 	sameColumns := len(missingFrom(found.Names, before.Names)) == 0
-	a.whole = sameColumns && shared > 0 && 2*shared >= total && total <= before.Rows[""]
+	a.whole = sameColumns && unchanged > 0 && 2*unchanged >= total && total <= before.Rows[""]
 	if !a.whole {
 		r.result.Unclaimed = total - shared
 	}
@@ -60,7 +67,7 @@ func (r *reading) adopt(l *ledger, found shape) (a adoption, err error) {
 	if a.whole {
 		a.shape = before
 	}
-	a.shape.LegacyRun = info.ModTime()
+	a.shape.LegacyRun = info.ModTime().Add(modTimeSlack)
 	return a, r.copyEntries(old, l, a)
 }
 
@@ -70,8 +77,8 @@ func (r *reading) copyEntries(from, to *ledger, a adoption) error {
 		return err
 	}
 	defer next.discard()
-	err = r.overlap(from, func(key []byte, s sent, present bool) error {
-		if present || a.whole {
+	err = r.overlap(from, func(key []byte, s sent, p *person) error {
+		if p != nil || a.whole {
 			return next.add(key, s)
 		}
 		return nil
@@ -82,9 +89,9 @@ func (r *reading) copyEntries(from, to *ledger, a adoption) error {
 	return next.commit()
 }
 
-// overlap calls each for every entry of a ledger, and says whether the source has a row
-// for it.
-func (r *reading) overlap(l *ledger, each func(key []byte, s sent, present bool) error) error {
+// overlap calls each for every entry of a ledger, with the source's person of that
+// key, or nil.
+func (r *reading) overlap(l *ledger, each func(key []byte, s sent, p *person) error) error {
 	rows, err := r.rows.sorted()
 	if err != nil {
 		return err
@@ -94,7 +101,7 @@ func (r *reading) overlap(l *ledger, each func(key []byte, s sent, present bool)
 		return err
 	}
 	defer entries.close()
-	absent := func(key []byte, s sent) error { return each(key, s, false) }
+	absent := func(key []byte, s sent) error { return each(key, s, nil) }
 	for people := newPeople(rows, r.listNames()); ; {
 		p, err := people.next()
 		if errors.Is(err, io.EOF) {
@@ -104,7 +111,7 @@ func (r *reading) overlap(l *ledger, each func(key []byte, s sent, present bool)
 			err = entries.upTo(p.key, absent)
 		}
 		if err == nil && p.rows > 0 && entries.at(p.key) {
-			err = each(p.key, entries.sent, true)
+			err = each(p.key, entries.sent, p)
 			entries.advance()
 		}
 		if err != nil {
@@ -134,5 +141,5 @@ func (l *ledger) legacyTime(s shape) (time.Time, error) {
 	if err != nil {
 		return time.Time{}, err
 	}
-	return info.ModTime(), nil
+	return info.ModTime().Add(modTimeSlack), nil
 }

@@ -79,6 +79,7 @@ func TestDamagedSourcesSendNothing(t *testing.T) {
 		"one key for all":     {strings.NewReplacer(`"a"`, "0", `"b"`, "0").Replace(people), tickets, ErrBadRows},
 		"renamed list column": {people, strings.Replace(tickets, "status", "state", 1), ErrShape},
 		"unclosed quote":      {people, "id,status\na,open\nb,\"open\nb,closed\n", nil},
+		"quote closed later":  {people, "id,status\na,\"open\n" + strings.Repeat("b,open\n", 5) + "b,15\"\n", ErrBadRows},
 		"short list row":      {people, "id,status\na\nb,open\nb,closed\n", ErrBadRows},
 		"list without keys":   {people, "id,status\n,open\n,open\n,closed\n", ErrBadRows},
 	} {
@@ -146,8 +147,8 @@ func TestAdoptLegacyState(t *testing.T) {
 		t.Errorf("the state's own source: got %+v, want 1 updated, 2 unchanged, 1 removed", got)
 	}
 	for _, payload := range sent {
-		if strings.Contains(payload, "null") != strings.Contains(payload, `"timestamp"`) {
-			t.Errorf("%s: want nulls, and only nulls, dated at the previous run", payload)
+		if !strings.Contains(payload, `"timestamp"`) {
+			t.Errorf("%s: want it dated at the previous run", payload)
 		}
 	}
 	if _, err := os.Stat(eu.Legacy); !errors.Is(err, os.ErrNotExist) {
@@ -166,5 +167,36 @@ func TestPartlySharedLegacyStateRemovesNobody(t *testing.T) {
 	put(t, f.People, planRows("eu", 3, 6))
 	if _, got := updates(t, f, Options{}); got.Updated != 2 || got.Unchanged != 1 || got.Removed != 0 || got.Unclaimed != 3 {
 		t.Errorf("got %+v, want 2 updated, 1 unchanged, 3 unclaimed", got)
+	}
+}
+
+func TestLegacyStateOfOtherDataRemovesNobody(t *testing.T) {
+	t.Parallel()
+	f := legacyFeed(t)
+	put(t, f.People, strings.ReplaceAll(planRows("eu", 0, 3), "pro", "gold"))
+	if _, got := updates(t, f, Options{}); got.Updated != 3 || got.Removed != 0 || got.Unclaimed != 1 {
+		t.Errorf("got %+v, want 3 updated and 1 unclaimed", got)
+	}
+}
+
+func TestMostlyEmptiedTraitIsRefused(t *testing.T) {
+	t.Parallel()
+	var people, carts string
+	for i := range shrunkMin {
+		people += fmt.Sprintf(`{"id":%d,"plan":"pro"}`+"\n", i)
+		carts += fmt.Sprintf(`{"id":%d,"n":1}`+"\n", i)
+	}
+	s := newShop(t.TempDir())
+	s.People.Columns = []table.Column{{Name: "plan", As: "plan"}}
+	s.write(t, people, carts)
+	s.run(t, newLog(), Options{})
+	for name, files := range map[string][2]string{
+		"field renamed in most rows":  {strings.Replace(people, "plan", "tier", shrunkMin-1), carts},
+		"list keys in another format": {people, strings.ReplaceAll(carts, `,"n"`, `.0,"n"`)},
+	} {
+		s.write(t, files[0], files[1])
+		if _, err := s.Run(t.Context(), newLog(), Options{}); !errors.Is(err, ErrShape) {
+			t.Errorf("%s: got %v, want ErrShape", name, err)
+		}
 	}
 }

@@ -6,10 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
-
-	"github.com/cespare/xxhash/v2"
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/rules"
@@ -18,10 +15,10 @@ import (
 
 // change is one person's update.
 type change struct {
-	key      string
-	payloads [][]byte
-	pending  cellDigests // to remember while it is in flight
-	settled  sent        // to remember once it is stored
+	key     string
+	payload []byte      // nil if there is nothing to send
+	pending cellDigests // to remember while it is in flight
+	settled sent        // to remember once it is stored
 }
 
 // batchMax bounds the changes that are under way, and batchBytes their size.
@@ -53,7 +50,7 @@ func (c *comparison) run(ctx context.Context) error {
 	}
 	c.whole = c.result.Bad == 0
 	c.options.Progress.Whole.Store(max(c.shape.Rows[""], 1))
-	c.seed = xxhash.Sum64String(strings.Join(c.shape.Names, "\x00"))
+	c.seed = c.shape.seed()
 	c.names = slices.Concat(c.shape.Names, c.shape.Gone)
 	old, err := c.ledger.sent()
 	if err != nil {
@@ -130,21 +127,16 @@ func (c *comparison) person(ctx context.Context, p *person, before *sent) error 
 	c.dirty = true
 	one := c.update(p.key, cells, before)
 	one.settled.hash = now
-	if len(one.payloads) == 0 || same && !c.options.Again {
+	if one.payload == nil || same && !c.options.Again {
 		c.result.Unchanged++
 		return c.next.add(p.key, one.settled)
 	}
 	return c.change(ctx, one)
 }
 
-// update builds the messages that bring a person from the ledger's entry to the cells.
+// update builds the message that brings a person from the ledger's entry to the cells.
 func (c *comparison) update(key []byte, cells []cell, before *sent) change {
 	one := change{key: string(key)}
-	add := func(cells []cell, at time.Time) {
-		if len(cells) > 0 {
-			one.payloads = append(one.payloads, message(key, cells, at))
-		}
-	}
 	which, was := changedCells, cellDigests(nil)
 	if before == nil {
 		which = allCells
@@ -153,12 +145,14 @@ func (c *comparison) update(key []byte, cells []cell, before *sent) change {
 	}
 	var send []cell
 	send, one.pending, one.settled.cells = diff(cells, was, which)
-	add(send, time.Time{})
+	var at time.Time
 	if before != nil && len(was) == 0 {
-		// The first ledger format does not say which cells had a value. Dated at its
-		// last run, a null clears what that run sent and leaves anything newer.
-		add(slices.DeleteFunc(cells, func(c cell) bool { return c.value != nil }), c.shape.LegacyRun)
-		one.pending = nil
+		// The first ledger format does not say which cells changed. Dated at its last
+		// run, the whole row replaces what it sent and leaves anything newer.
+		send, at, one.pending = cells, c.shape.LegacyRun, nil
+	}
+	if len(send) > 0 {
+		one.payload = message(key, send, at)
 	}
 	return one
 }
@@ -173,33 +167,6 @@ func (r *reading) usableCells(p *person, names []string) ([]cell, error) {
 		_, err = rules.DecodeTraits(message(p.key, cells, time.Time{}), membership.JSON) // as the log will
 	}
 	return cells, err
-}
-
-// anyUsable returns [ErrBadRows] if the source has people and none of them can be sent.
-func (r *reading) anyUsable() error {
-	rows, err := r.rows.sorted()
-	if err != nil {
-		return err
-	}
-	var failed error
-	for people := newPeople(rows, r.listNames()); ; {
-		p, err := people.next()
-		if errors.Is(err, io.EOF) {
-			return failed
-		}
-		if err != nil {
-			return err
-		}
-		if p.rows == 0 {
-			continue
-		}
-		if _, err = r.usableCells(p, nil); err == nil {
-			return nil
-		}
-		if failed == nil {
-			failed = fmt.Errorf("%w: no person can be sent; the first is %s: %w", ErrBadRows, p.key, err)
-		}
-	}
 }
 
 // gone is told of every key in the ledger that has no row any more.
@@ -220,20 +187,16 @@ func (c *comparison) gone(ctx context.Context, key []byte, before sent) error {
 func (c *comparison) change(ctx context.Context, one change) error {
 	if c.options.Preview != nil {
 		c.count(one)
-		for _, payload := range one.payloads {
-			if err := c.options.Preview(payload); err != nil {
-				return err
-			}
+		if one.payload == nil {
+			return nil
 		}
-		return nil
+		return c.options.Preview(one.payload)
 	}
 	if err := c.next.add([]byte(one.key), one.settled); err != nil {
 		return err
 	}
 	c.batch = append(c.batch, one)
-	for _, payload := range one.payloads {
-		c.bytes += len(payload)
-	}
+	c.bytes += len(one.payload)
 	if len(c.batch) < batchMax && c.bytes < batchBytes {
 		return nil
 	}
@@ -249,10 +212,11 @@ func (c *comparison) send(ctx context.Context) error {
 		return err
 	}
 	for _, one := range c.batch {
-		for _, payload := range one.payloads {
-			if err := c.to.UpdateTraitsRawAsync(ctx, usher.UserKey(one.key), payload); err != nil {
-				return fmt.Errorf("%w: %w", ErrNotSent, err)
-			}
+		if one.payload == nil {
+			continue
+		}
+		if err := c.to.UpdateTraitsRawAsync(ctx, usher.UserKey(one.key), one.payload); err != nil {
+			return fmt.Errorf("%w: %w", ErrNotSent, err)
 		}
 	}
 	if err := c.to.Flush(ctx); err != nil {

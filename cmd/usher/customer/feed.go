@@ -117,7 +117,7 @@ func (f Feed) Run(ctx context.Context, to Publisher, options Options) (result Re
 	if err != nil {
 		return result, err
 	}
-	if err := r.anyUsable(); err != nil {
+	if err := r.survey(found); err != nil {
 		return result, err
 	}
 	now, err := r.reshape(l, found)

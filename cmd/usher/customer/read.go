@@ -1,10 +1,13 @@
 package customer
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
+	"strings"
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cmd/usher/customer/table"
@@ -22,13 +25,14 @@ type reading struct {
 // tally counts the rows of one table.
 type tally struct {
 	rows, usable int64
-	unreadable   int64 // rows that may belong to anyone
+	unreadable   int64   // rows that may belong to anyone
+	filled       []int64 // rows with a value, for each selected field of a JSON Lines file
 }
 
 func (r *reading) read(ctx context.Context) (shape, error) {
 	found := shape{
 		Format: shapeFormat, Rows: make(map[string]int64), Usable: make(map[string]int64),
-		Columns: make(map[string][]string), Absent: make(map[string][]string),
+		Columns: make(map[string][]string), Absent: make(map[string][]string), Filled: make(map[string]int64),
 	}
 	for number, name := range append([]string{""}, r.listNames()...) {
 		t := r.People
@@ -46,7 +50,10 @@ func (r *reading) read(ctx context.Context) (shape, error) {
 			return found, err
 		}
 		found.Rows[name], found.Usable[name] = n.rows, n.usable
-		for _, c := range t.Columns {
+		for i, c := range t.Columns {
+			if number == 0 && n.filled != nil {
+				found.Filled[c.As] = n.filled[i]
+			}
 			if !slices.Contains(names, c.As) {
 				found.Absent[name], names = append(found.Absent[name], c.Name), append(names, c.As)
 			}
@@ -77,6 +84,12 @@ func (r *reading) check(t table.Table, number int, n tally) error {
 
 func (r *reading) table(ctx context.Context, number byte, t table.Table) (names []string, n tally, err error) {
 	mark := []byte{number}
+	var nulls [][]byte // how a row without each field looks
+	if name := strings.ToLower(t.From); strings.Contains(name, ".jsonl") || strings.Contains(name, ".ndjson") {
+		for _, c := range t.Columns {
+			nulls, n.filled = append(nulls, append(appendString(nil, c.As), ":null"...)), append(n.filled, 0)
+		}
+	}
 	names, err = t.Read(ctx, func(row table.Row) error {
 		n.rows++
 		r.result.Rows++
@@ -99,6 +112,11 @@ func (r *reading) table(ctx context.Context, number byte, t table.Table) (names 
 			return nil
 		}
 		n.usable++
+		for i, null := range nulls {
+			if !bytes.Contains(row.Object, null) {
+				n.filled[i]++
+			}
+		}
 		return r.rows.add(row.Key, mark, row.Object)
 	})
 	return names, n, err
@@ -107,4 +125,45 @@ func (r *reading) table(ctx context.Context, number byte, t table.Table) (names 
 func (r *reading) bad(err error) {
 	r.result.Bad++
 	r.options.Bad(err)
+}
+
+// survey counts the people who have rows in each list. It returns [ErrBadRows] if the
+// source has people and none of them can be sent.
+func (r *reading) survey(found shape) error {
+	rows, err := r.rows.sorted()
+	if err != nil {
+		return err
+	}
+	var failed error
+	usable, lists := false, r.listNames()
+	for _, name := range lists {
+		found.Filled[name] = 0
+	}
+	for people := newPeople(rows, lists); !usable || len(lists) > 0; {
+		p, err := people.next()
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if err != nil {
+			return err
+		}
+		if p.rows == 0 {
+			continue
+		}
+		for i, name := range lists {
+			if len(p.lists[i]) > 0 {
+				found.Filled[name]++
+			}
+		}
+		if !usable {
+			_, err = r.usableCells(p, nil)
+			if usable = err == nil; !usable && failed == nil {
+				failed = fmt.Errorf("%w: no person can be sent; the first is %s: %w", ErrBadRows, p.key, err)
+			}
+		}
+	}
+	if usable {
+		return nil
+	}
+	return failed
 }

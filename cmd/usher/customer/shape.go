@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/cespare/xxhash/v2"
 )
 
 // shape is what is remembered of the tables themselves. Its maps are keyed by the name
@@ -24,11 +26,17 @@ type shape struct {
 	Columns map[string][]string `json:"columns,omitempty"`
 	// Absent are the selected fields that no row of a JSON Lines file had.
 	Absent map[string][]string `json:"absent,omitempty"`
+	// Filled counts, by trait, the people with rows in a list or with a value in a
+	// selected JSON Lines field. A changed key format or a renamed field empties those.
+	Filled map[string]int64 `json:"filled,omitempty"`
 	// LegacyRun is when the last run of the first ledger format ended, if there was one.
 	LegacyRun time.Time `json:"legacyRun,omitzero"`
 }
 
 const shapeFormat = 2
+
+// seed makes the hash of a row depend on the names of the traits.
+func (s shape) seed() uint64 { return xxhash.Sum64String(strings.Join(s.Names, "\x00")) }
 
 func (l *ledger) shape() (shape, error) {
 	var s shape
@@ -72,6 +80,11 @@ func (s shape) become(found shape, accept bool) (shape, error) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(found.Rows)) {
 		wrong = append(wrong, s.tableLosses(found, name, lost)...)
+	}
+	for _, name := range slices.Sorted(maps.Keys(found.Filled)) {
+		if before, now := s.Filled[name], found.Filled[name]; len(wrong) == 0 && before >= shrunkMin && now < before/2 {
+			wrong = append(wrong, fmt.Sprintf("%d people had a value for %s and now %d have", before, name, now))
+		}
 	}
 	if len(wrong) > 0 && !accept {
 		return s, fmt.Errorf("%w: %s", ErrShape, strings.Join(wrong, "; "))

@@ -163,6 +163,9 @@ func (t Table) csvRows(ctx context.Context, r *csv.Reader, held *leash, each fun
 		case err != nil && errors.Is(err, csv.ErrQuote) && wrong.Line > wrong.StartLine:
 			// The rows in between were read as part of one field.
 			return nil, fmt.Errorf("line %d: a quote is not closed, which hides the rows up to line %d", wrong.StartLine, wrong.Line)
+		case err == nil && slices.ContainsFunc(record, func(field string) bool { return holdsRows(field, r.Comma, len(record)) }):
+			line, _ := r.FieldPos(0)
+			row.Bad = fmt.Errorf("line %d: a quoted field contains whole rows; is its quote closed?", line)
 		case err == nil:
 			row = o.row([]byte(record[o.key]), value)
 		}
@@ -171,6 +174,19 @@ func (t Table) csvRows(ctx context.Context, r *csv.Reader, held *leash, each fun
 		}
 	}
 	return nil, context.Cause(ctx)
+}
+
+// swallowedMin is how many lines of one field must look like rows for the field to be
+// taken for an unclosed quote that a later quote happens to end.
+const swallowedMin = 5
+
+// holdsRows reports whether every line of a field after its first has the width of a row.
+func holdsRows(field string, comma rune, width int) bool {
+	if width < 2 || strings.Count(field, "\n") < swallowedMin {
+		return false
+	}
+	lines := strings.Split(field, "\n")
+	return !slices.ContainsFunc(lines[1:len(lines)-1], func(line string) bool { return strings.Count(line, string(comma)) != width-1 })
 }
 
 // readLines reads a file of which each line is a JSON object.

@@ -362,7 +362,7 @@ func TestDecodeTraitsRejects(t *testing.T) {
 		`{"userId":"u","traits":{"a":1},"traits":null}`:  "no traits",
 		`{"userId":"u","traits":[1]}`:                    "traits is not an object",
 		`{"userId":"u","traits":"plan"}`:                 "traits is not an object",
-		`{"userId":"u","traits":{"plan":"pro"}} trailer`: "something follows",
+		`{"userId":"u","traits":{"plan":"pro"}} trailer`: "unexpected data",
 	} {
 		u, err := DecodeTraits([]byte(body), membership.JSON)
 		var rejection *membership.Rejection
@@ -379,8 +379,8 @@ func TestDecodeTraitsRejects(t *testing.T) {
 func TestUnknownTypeNamesTheKnown(t *testing.T) {
 	rs := compileText(t, readerRules)
 	for body, want := range map[string]string{
-		`{"userId":"u","type":"Identity"}`: `type "Identity" is none of identify, track, page, screen, group and alias`,
-		`{"userId":"u","type":"purchase"}`: `type "purchase" is none of track, page, screen, identify, group and alias`,
+		`{"userId":"u","type":"Identity"}`: `type "Identity" is not one of identify, track, page, screen, group and alias`,
+		`{"userId":"u","type":"purchase"}`: `type "purchase" is not one of track, page, screen, identify, group and alias`,
 		`{"userId":"u"}`:                   `no type: expected track, page, screen, identify, group or alias`,
 	} {
 		if _, err := rs.DecodeEvent([]byte(body), membership.JSON); err == nil || !strings.Contains(err.Error(), want) {

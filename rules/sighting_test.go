@@ -63,9 +63,9 @@ a.yaml:7:39: no recorded event Product Viewed has context.device.type = phone
 a.yaml:8:7: the log has no event Prodct Viewed
   did you mean "Product Viewed"?
 a.yaml:12:27: the log has no event Login
-  send it, or take the condition out
+  send it, or remove the condition
 a.yaml:13:110: the log has no event Order Cancelled
-  send it, or take the condition out
+  send it, or remove the condition
 a.yaml:15:7: no recorded message has the trait pln
   did you mean "plan"?
 a.yaml:16:7: no recorded message has the trait address.city
@@ -74,7 +74,7 @@ a.yaml:18:38: no recorded event Product Viewed has properties.prise
   did you mean "price"?
   the expression fails without it, and is false
 a.yaml:19:7: none of 3 recorded events is event Product Viewed where properties.price > 300.0
-  change what it compares, or take the condition out
+  change the comparison, or remove the condition
 a.yaml:19:38: where fails on 1 of 3 recorded event Product Viewed, and is false for them: it cannot compare or convert a value
   recorded values: properties.price "1,200"; double(x) reads a number that came as text
 a.yaml:20:38: where fails on 1 of 3 recorded event Product Viewed, and is false for them: it cannot compare or convert a value
@@ -86,13 +86,13 @@ a.yaml:22:7: no recorded message has the trait plan in [Pro, free]
 a.yaml:24:7: no recorded event has context device.type = desktop
   recorded values: "desk"
 a.yaml:26:7: no recorded event has context app.name
-  send it, or take the condition out
+  send it, or remove the condition
 a.yaml:27:7: no recorded event has the session's campaign.source
-  send it, or take the condition out
+  send it, or remove the condition
 a.yaml:29:36: price of event Product *: 1 of 3 recorded values cannot be compared because they are not numbers or dates
   recorded values: "1,200"
 a.yaml:30:7: the log has no event Products *
-  send it, or take the condition out
+  send it, or remove the condition
 a.yaml:31:7: no recorded event Product Viewed has prise
   did you mean "price"?
 a.yaml:32:7: price of event Product Viewed: 1 of 3 recorded values cannot be compared because they are not numbers or dates
@@ -113,8 +113,8 @@ a.yaml:41:38: where fails on 1 of 3 recorded event Product Viewed, and is false 
   recorded values: properties.price "1,200"; double(x) reads a number that came as text
 a.yaml:42:38: where fails on 3 of 3 recorded event Product Viewed, and is false for them: it cannot compare or convert a value
   recorded values: properties.brand "acer"; double(x) reads a number that came as text
-a.yaml:43:41: no recorded event Checkout Started has items.sku: items is a list, and no path steps into one
-  send the value by itself, or ask with an expression: where: 'properties.items.exists(x, x.sku == ...)'`
+a.yaml:43:41: no recorded event Checkout Started has items.sku: items is a list, and paths do not enter lists
+  send the value as its own property, or use an expression: where: 'properties.items.exists(x, x.sku == ...)'`
 
 // TestSightings tells each kind of condition that a log could not satisfy.
 func TestSightings(t *testing.T) {

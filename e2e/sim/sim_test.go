@@ -306,13 +306,13 @@ func rulesThatMatter() map[string]Config {
 		"18 counted":           {WithoutLinks: session.RuleCounted, SignIns: true},
 		"19 nobody":            {Without: partition.RuleNobody, SignIns: true, Seed: 12},
 		"20 read on":           {Without: partition.RuleFollow, Seed: 17},
-		"20 repeated":          {WithoutLinks: session.RuleRepeated, SignIns: true, Seed: 63},
+		"20 repeated":          {WithoutLinks: session.RuleRepeated, SignIns: true, Seed: 9},
 		"21 promised":          {Without: partition.RuleBackfill, Seed: 2},
 		"21 recorded":          {Without: partition.RuleRecall, SignIns: true, Seed: 46},
-		"22 definitions first": {Without: partition.RuleRulesFirst | partition.RuleTogether, SignIns: true, Seed: 11},
-		"23 together":          {Without: partition.RuleTogether, SignIns: true, Seed: 34},
+		"22 definitions first": {Without: partition.RuleRulesFirst | partition.RuleTogether, SignIns: true, Seed: 5},
+		"23 together":          {Without: partition.RuleTogether, SignIns: true, Seed: 35},
 		"24 heirs":             {WithoutLinks: session.RuleHeirs, Seed: 6},
-		"24 overtaken":         {WithoutLinks: session.RuleOvertaken, SignIns: true, Seed: 8},
+		"24 overtaken":         {WithoutLinks: session.RuleOvertaken, SignIns: true, Seed: 9},
 		"25 reconciling":       {Without: partition.RuleReconcile, Loss: LoseTransitionsTail},
 	}
 }

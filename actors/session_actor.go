@@ -103,7 +103,7 @@ func (a *sessionActor) Receive(ctx actor.Context) {
 func (a *sessionActor) step(in rules.Input) {
 	switch in.Kind {
 	case rules.EventInput:
-		if minute := in.At / presenceMinute; minute > a.minute && !in.Event.Inactive() {
+		if minute := in.At / presenceMinute; minute > a.minute && in.Event != nil && !in.Event.Inactive() {
 			a.home.gauge.present.move(a.minute, minute)
 			a.minute = minute
 		}

@@ -44,9 +44,9 @@ func TestStrays(t *testing.T) {
 		key           membership.UserKey // by which it is kept
 		detail        string
 	}{
-		{"events.ann@example.com", `{"userId": "ann@example.com"}`, "ann@example.com", `write "events.ann@example%2Ecom" for the key "ann@example.com"`},
-		{"traits.ann@example.com", `{"userId": "u_42", "traits": {}}`, "u_42", `write "traits.ann@example%2Ecom"`},
-		{"events.a.b.c", `no JSON`, "a.b.c", `write "events.a%2Eb%2Ec"`},
+		{"events.ann@example.com", `{"userId": "ann@example.com"}`, "ann@example.com", `use "events.ann@example%2Ecom" for the key "ann@example.com"`},
+		{"traits.ann@example.com", `{"userId": "u_42", "traits": {}}`, "u_42", `use "traits.ann@example%2Ecom"`},
+		{"events.a.b.c", `no JSON`, "a.b.c", `use "events.a%2Eb%2Ec"`},
 		{"events.x." + strings.Repeat("y", subject.KeyMax), `{"userId": "u_42"}`, "u_42", `at most 256 bytes`},
 	} {
 		_, err := s.js.Publish(t.Context(), tt.subject, []byte(tt.body))
@@ -98,7 +98,7 @@ func TestErasesWhatWasRejected(t *testing.T) {
 	elsewhere := (p + 1) % 4
 	for _, m := range []struct{ detail, body string }{
 		{"", `{"userId": "ann@example.com", "traits": {}}`},
-		{`write "events.ann@example%2Ecom" for the key "ann@example.com"`, `{"userId": "u_42"}`},
+		{`use "events.ann@example%2Ecom" for the key "ann@example.com"`, `{"userId": "u_42"}`},
 		{"", `{"userId": "bob@example.com"}`},
 		{"", `{"broken`},
 	} {

@@ -92,7 +92,7 @@ func (c Config) validate() Config {
 	return c
 }
 
-// Rule is a set of the rules of section 8 of docs/architecture.md.
+// Rule is a set of the rules of docs/protocol.md.
 type Rule uint32
 
 // The rules that a machine can be run without, by their numbers there. Each

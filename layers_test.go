@@ -59,6 +59,8 @@ func layers() map[string][]string {
 		"bus/backup": {"bus", "bus/subject"},
 		// API tokens and proxy detection
 		"internal/auth": {},
+		// conversion of data directories of evaluation 1
+		"internal/migrate": {"rules", "rules/*", "actors/session", "actors/partition", "bus", "bus/subject", "bus/embedded"},
 		// 5, the program
 		"cmd/usher":   {"*", "cmd/usher/*"},
 		"cmd/usher/*": {"*", "cmd/usher/*"},

@@ -32,6 +32,9 @@ var (
 	// Usher that decides differently: this one can neither decide by it nor
 	// write the next.
 	ErrEvaluation = errors.New("the revision belongs to another evaluation version of Usher")
+	// ErrTooOld is returned, together with [ErrEvaluation], when an installation is
+	// older than rules.EvaluationOldest.
+	ErrTooOld = errors.New("the installation is too old to upgrade in place")
 	// ErrNoRevision is returned when a revision of the definitions is asked
 	// for that does not exist.
 	ErrNoRevision = errors.New("no such revision")

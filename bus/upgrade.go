@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules"
 )
 
@@ -14,6 +15,31 @@ import (
 func (d *Definitions) Evaluation(ctx context.Context) (int, error) {
 	head, err := d.head(ctx)
 	return head.evaluation, err
+}
+
+// CheckAge returns an error that wraps [ErrTooOld] if this build cannot upgrade the
+// installation. It writes nothing, so it can run before [Conn.Install].
+func (d *Definitions) CheckAge(ctx context.Context) error {
+	// An installation that never had definitions shows its age only in its checkpoints.
+	for _, record := range [][2]string{{subject.BucketDefinitions, headKey}, {subject.BucketCheckpoints, "*"}} {
+		m, err := d.conn.getMessageWait(ctx, bucketStream(record[0]), getQuery{Last: bucketSubject(record[0], record[1])})
+		if err != nil {
+			return err
+		}
+		var stored struct{ Evaluation int }
+		if m == nil || json.Unmarshal(m.Data, &stored) != nil {
+			continue
+		}
+		if stored.Evaluation < rules.EvaluationOldest {
+			return errTooOld()
+		}
+		break
+	}
+	return nil
+}
+
+func errTooOld() error {
+	return fmt.Errorf("%w (this build upgrades from evaluation %d): %w", ErrTooOld, rules.EvaluationOldest, ErrEvaluation)
 }
 
 // TakeOver makes the installation one of this build's evaluation, and returns the one
@@ -26,8 +52,7 @@ func (d *Definitions) TakeOver(ctx context.Context) (before int, err error) {
 			return head.evaluation, err
 		}
 		if (head.revision > 0 || head.evaluation > 0) && head.evaluation < rules.EvaluationOldest {
-			return 0, fmt.Errorf("the installation has evaluation %d; this build has %d and can only upgrade from %d or later: %w",
-				head.evaluation, rules.EvaluationVersion, rules.EvaluationOldest, ErrEvaluation)
+			return 0, errTooOld()
 		}
 		m, err := d.manifest(ctx, head.revision)
 		if err != nil {

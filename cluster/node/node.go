@@ -87,7 +87,10 @@ func (n *Node) start(ctx context.Context) error {
 	if err := n.connect(ctx); err != nil {
 		return err
 	}
-	var err error
+	err := n.conn.Definitions().CheckAge(ctx)
+	if errors.Is(err, bus.ErrTooOld) { // Install reports or retries the others
+		return err
+	}
 	if n.installation, err = n.conn.Install(ctx, n.config.Installation); err != nil {
 		return err
 	}

@@ -214,6 +214,8 @@ func explainStart(err error, external bool) error {
 		return &problem{err, "omit --name to generate a unique name"}
 	case errors.Is(err, cluster.ErrEvaluation):
 		return &problem{err, "stop all running nodes with SIGTERM before starting a newer build; events wait in the logs meanwhile (docs/upgrade.md)"}
+	case errors.Is(err, bus.ErrTooOld):
+		return &problem{err, "convert a data directory of evaluation 1 with `usher migrate OLD_DIR NEW_DIR` (docs/upgrade.md)"}
 	case errors.Is(err, bus.ErrEvaluation):
 		return &problem{err, "to roll back to this build, restore the backup from before the upgrade (docs/upgrade.md)"}
 	case errors.Is(err, bus.ErrNoDefinitions):

@@ -1,0 +1,155 @@
+package migrate
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/embedded"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// withServer runs a server on dir while use runs.
+func withServer(t *testing.T, dir string, use func(*bus.Conn, store)) {
+	t.Helper()
+	server, err := embedded.Start(embedded.Config{Data: dir, Partitions: 1, PayloadMax: 4096})
+	must(t, err)
+	defer func() { must(t, server.Shutdown()) }()
+	conn, err := bus.Connect(t.Context(), bus.Config{InProcess: server.InProcess()})
+	must(t, err)
+	defer conn.Close()
+	js, err := jetstream.New(conn.NATS())
+	must(t, err)
+	use(conn, store{js})
+}
+
+// oldDirectory stores the fixture's definitions and a snapshot for the key "ann".
+func oldDirectory(t *testing.T, snapshot []byte) string {
+	t.Helper()
+	dir, ctx := t.TempDir(), t.Context()
+	withServer(t, dir, func(conn *bus.Conn, s store) {
+		_, err := conn.Install(ctx, bus.Installation{Partitions: 1})
+		must(t, err)
+		m := bus.Manifest{Revision: 1, Evaluation: sourceEvaluation}
+		for _, doc := range readFixture(t).Definitions {
+			var named struct{ Audience membership.AudienceKey }
+			must(t, json.Unmarshal(doc, &named))
+			m.Audiences = append(m.Audiences, bus.ManifestEntry{Key: named.Audience, Version: 1, Digest: string(named.Audience)})
+			must(t, s.put(ctx, subject.BucketDefinitions, "doc."+string(named.Audience), doc, nil))
+		}
+		must(t, s.putJSON(ctx, subject.BucketDefinitions, "rev.1", m))
+		must(t, s.putJSON(ctx, subject.BucketDefinitions, "head", object{"revision": 1}))
+		must(t, s.putSnapshot(ctx, "0.YW5u", snapshot, false))
+		if err := conn.Definitions().CheckAge(ctx); !errors.Is(err, bus.ErrTooOld) {
+			t.Errorf("CheckAge = %v, want ErrTooOld", err)
+		}
+	})
+	return dir
+}
+
+func wantRefused(t *testing.T, dir string) {
+	t.Helper()
+	server, err := embedded.Start(embedded.Config{Data: dir})
+	if err == nil {
+		must(t, server.Shutdown())
+	}
+	if !errors.Is(err, embedded.ErrStrange) {
+		t.Errorf("starting a server on an unfinished target: %v, want ErrStrange", err)
+	}
+}
+
+func TestRunAfterInterruption(t *testing.T) {
+	t.Parallel()
+	o := Options{From: oldDirectory(t, readFixture(t).Snapshot), To: t.TempDir()}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := Run(ctx, o); !errors.Is(err, context.Canceled) {
+		t.Fatalf("Run = %v, want Canceled", err)
+	}
+	must(t, os.MkdirAll(filepath.Join(o.To, stagingDir, storeDir), 0o700)) // as a killed process leaves it
+	wantRefused(t, o.To)
+
+	report, err := Run(t.Context(), o)
+	must(t, err)
+	if report.Users != 1 || report.Audiences != 6 {
+		t.Errorf("report = %+v, want 1 user and 6 audiences", report)
+	}
+	if !slices.ContainsFunc(report.Findings, func(f Finding) bool { return f.Code == "distinct_hashes" && f.Users == 1 }) {
+		t.Errorf("the unknown distinct values are not reported: %+v", report.Findings)
+	}
+	withServer(t, o.To, func(conn *bus.Conn, _ store) { must(t, conn.Definitions().CheckAge(t.Context())) })
+	if _, err := Run(t.Context(), o); !errors.Is(err, ErrTarget) {
+		t.Errorf("into a finished target: %v, want ErrTarget", err)
+	}
+	if _, err := Run(t.Context(), Options{From: o.To, To: t.TempDir()}); !errors.Is(err, ErrSource) {
+		t.Errorf("from a migrated directory: %v, want ErrSource", err)
+	}
+}
+
+func TestRunUnreadableSnapshot(t *testing.T) {
+	t.Parallel()
+	o := Options{From: oldDirectory(t, readFixture(t).Snapshot[:50]), To: t.TempDir()}
+	if _, err := Run(t.Context(), o); !errors.Is(err, ErrSnapshot) {
+		t.Fatalf("Run = %v, want ErrSnapshot", err)
+	}
+	wantRefused(t, o.To)
+	o.SkipUnreadable = true
+	report, err := Run(t.Context(), o)
+	must(t, err)
+	if f := report.Findings[len(report.Findings)-1]; f.Code != "unreadable" || !slices.Contains(f.Examples, "ann") {
+		t.Errorf("last finding = %+v, want the unreadable snapshot of ann", f)
+	}
+}
+
+func TestRunRefusesDirectories(t *testing.T) {
+	t.Parallel()
+	source, link := t.TempDir(), filepath.Join(t.TempDir(), "link")
+	if _, err := Run(t.Context(), Options{From: source, To: t.TempDir()}); !errors.Is(err, ErrSource) {
+		t.Errorf("from an empty directory: %v, want ErrSource", err)
+	}
+	must(t, os.Mkdir(filepath.Join(source, storeDir), 0o700))
+	must(t, os.Symlink(filepath.Join(source, storeDir), link))
+	for _, to := range []string{source, filepath.Join(source, "a", "b"), link, filepath.Join(link, "new")} {
+		if _, err := Run(t.Context(), Options{From: source, To: to}); !errors.Is(err, ErrTarget) {
+			t.Errorf("into %s: %v, want ErrTarget", to, err)
+		}
+	}
+	if _, err := Run(t.Context(), Options{From: source, To: t.TempDir()}); !errors.Is(err, ErrSource) {
+		t.Errorf("without an installation: %v, want ErrSource", err)
+	}
+}
+
+func TestSnapshotParts(t *testing.T) {
+	t.Parallel()
+	withServer(t, t.TempDir(), func(conn *bus.Conn, s store) {
+		_, err := conn.Install(t.Context(), bus.Installation{Partitions: 1})
+		must(t, err)
+		for _, size := range []int{1000, 700, 1} {
+			want, got := bytes.Repeat([]byte("0123456789"), size), []byte(nil)
+			must(t, s.putSnapshot(t.Context(), "0.YW5u", want, true))
+			must(t, s.each(t.Context(), bucketStream(subject.BucketSnapshots), bucketSubject(subject.BucketSnapshots, "0.*"), func(m jetstream.Msg) error {
+				got, err = s.wholeSnapshot(t.Context(), "0.YW5u", m)
+				return err
+			}))
+			if !bytes.Equal(got, want) {
+				t.Errorf("read %d bytes, want %d", len(got), len(want))
+			}
+		}
+	})
+}

@@ -1,0 +1,149 @@
+package migrate
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/usher-audiences/usher/bus/subject"
+)
+
+const (
+	// headerParts names the further messages of a snapshot that is too large for one.
+	headerParts = "Usher-Parts"
+	// headerDeleted marks a key that a key-value client deleted.
+	headerDeleted = "KV-Operation"
+	headersMax    = 1024
+)
+
+// store reads and writes the streams of the copy.
+type store struct{ js jetstream.JetStream }
+
+func bucketStream(bucket string) string       { return "KV_" + bucket }
+func bucketSubject(bucket, key string) string { return "$KV." + bucket + "." + key }
+
+func (s store) stream(ctx context.Context, name string) (jetstream.Stream, error) {
+	stream, err := s.js.Stream(ctx, name)
+	if err != nil {
+		return nil, fmt.Errorf("stream %s: %w", name, err)
+	}
+	return stream, nil
+}
+
+// get returns nil for a missing key.
+func (s store) get(ctx context.Context, bucket, key string) ([]byte, error) {
+	stream, err := s.stream(ctx, bucketStream(bucket))
+	if err != nil {
+		return nil, err
+	}
+	m, err := stream.GetLastMsgForSubject(ctx, bucketSubject(bucket, key))
+	if errors.Is(err, jetstream.ErrMsgNotFound) || err == nil && m.Header.Get(headerDeleted) != "" {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read %s of %s: %w", key, bucket, err)
+	}
+	return m.Data, nil
+}
+
+func (s store) getJSON(ctx context.Context, bucket, key string, into any) (found bool, err error) {
+	data, err := s.get(ctx, bucket, key)
+	if err != nil || data == nil {
+		return false, err
+	}
+	if err := json.Unmarshal(data, into); err != nil {
+		return false, fmt.Errorf("read %s of %s: %w", key, bucket, err)
+	}
+	return true, nil
+}
+
+func (s store) put(ctx context.Context, bucket, key string, data []byte, header nats.Header) error {
+	if _, err := s.js.PublishMsg(ctx, &nats.Msg{Subject: bucketSubject(bucket, key), Data: data, Header: header}); err != nil {
+		return fmt.Errorf("write %s of %s: %w", key, bucket, err)
+	}
+	return nil
+}
+
+func (s store) putJSON(ctx context.Context, bucket, key string, value any) error {
+	data, err := json.Marshal(value)
+	if err != nil {
+		return err
+	}
+	return s.put(ctx, bucket, key, data, nil)
+}
+
+// each visits, in order, the messages that a filter selects at the time of the call.
+func (s store) each(ctx context.Context, stream, filter string, visit func(jetstream.Msg) error) (err error) {
+	consumer, err := s.js.CreateConsumer(ctx, stream, jetstream.ConsumerConfig{
+		Durable: "usher-migrate", FilterSubject: filter, AckPolicy: jetstream.AckNonePolicy, MemoryStorage: true,
+	})
+	if err != nil {
+		return fmt.Errorf("read stream %s: %w", stream, err)
+	}
+	defer func() {
+		err = errors.Join(err, s.js.DeleteConsumer(context.WithoutCancel(ctx), stream, "usher-migrate"))
+	}()
+	messages, err := consumer.Messages(jetstream.PullMaxBytes(32 << 20))
+	if err != nil {
+		return fmt.Errorf("read stream %s: %w", stream, err)
+	}
+	defer messages.Stop()
+	for i := range consumer.CachedInfo().NumPending {
+		m, err := messages.Next(jetstream.NextContext(ctx))
+		if err != nil {
+			return fmt.Errorf("read stream %s: %w", stream, err)
+		}
+		if meta, err := m.Metadata(); err != nil || meta.Sequence.Consumer != i+1 {
+			return fmt.Errorf("read stream %s: message %d was not delivered", stream, i+1)
+		}
+		if err := visit(m); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// wholeSnapshot appends a snapshot's parts. A missing part leaves the data cut off,
+// which the decoder reports.
+func (s store) wholeSnapshot(ctx context.Context, key string, m jetstream.Msg) ([]byte, error) {
+	id, count, _ := strings.Cut(m.Headers().Get(headerParts), " ")
+	parts, _ := strconv.Atoi(count) // 0 without the header
+	data := slices.Clip(m.Data())
+	for i := range parts {
+		part, err := s.get(ctx, subject.BucketSnapshots, fmt.Sprintf("%s.%s.%d", key, id, i))
+		if err != nil || part == nil {
+			return data, err
+		}
+		data = append(data, part...)
+	}
+	return data, nil
+}
+
+// putSnapshot replaces a snapshot, including the parts that it had.
+func (s store) putSnapshot(ctx context.Context, key string, data []byte, hadParts bool) error {
+	if hadParts {
+		stream, err := s.stream(ctx, bucketStream(subject.BucketSnapshots))
+		if err == nil {
+			err = stream.Purge(ctx, jetstream.WithPurgeSubject(bucketSubject(subject.BucketSnapshots, key+".>")))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	parts := slices.Collect(slices.Chunk(data, int(s.js.Conn().MaxPayload())-headersMax))
+	var header nats.Header
+	for i, part := range parts[1:] {
+		if err := s.put(ctx, subject.BucketSnapshots, fmt.Sprintf("%s.migrated.%d", key, i), part, nil); err != nil {
+			return err
+		}
+		header = nats.Header{headerParts: {"migrated " + strconv.Itoa(i+1)}}
+	}
+	return s.put(ctx, subject.BucketSnapshots, key, parts[0], header)
+}

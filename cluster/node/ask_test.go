@@ -45,7 +45,7 @@ func TestAsk(t *testing.T) {
 		{name: "no such audience", answers: []string{"400 " + actors.ErrAudience.Error() + `: "x"`}, err: actors.ErrAudience},
 		{name: "never ready", answers: []string{"503 not now"}, all: 50 * time.Millisecond, text: "not now"},
 		{name: "never any", answers: []string{""}, all: 50 * time.Millisecond, err: ErrNoAnswer},
-		{name: "no JSON", answers: []string{"{"}, text: "cannot be read"},
+		{name: "no JSON", answers: []string{"{"}, text: "invalid response"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			answerInTurn(t, nc, tt.answers)

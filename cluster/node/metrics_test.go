@@ -73,7 +73,7 @@ func TestMetricsLint(t *testing.T) {
 func TestMetrics(t *testing.T) {
 	t.Parallel()
 	want := `
-# HELP usher_alarms_total Things that should not happen and were survived, by kind.
+# HELP usher_alarms_total Faults that a partition survived, by kind.
 # TYPE usher_alarms_total counter
 usher_alarms_total{kind="backfill_short"} 0
 usher_alarms_total{kind="log_ahead"} 0
@@ -84,7 +84,7 @@ usher_alarms_total{kind="snapshot_unusable"} 0
 usher_alarms_total{kind="step_panicked"} 0
 usher_alarms_total{kind="transfers_stuck"} 0
 usher_alarms_total{kind="transitions_lost"} 0
-# HELP usher_lease_remaining_seconds Time for which the node's lease is valid without another heartbeat; 0 if it is no member.
+# HELP usher_lease_remaining_seconds Remaining time of the node's lease; 0 if it is not in the cluster.
 # TYPE usher_lease_remaining_seconds gauge
 usher_lease_remaining_seconds 0.8
 # HELP usher_members Nodes that are members of the cluster, as this node sees them.
@@ -105,7 +105,7 @@ usher_partition_owned{partition="3"} 1
 # TYPE usher_partition_state gauge
 usher_partition_state{partition="1",state="serving"} 1
 usher_partition_state{partition="3",state="serving"} 1
-# HELP usher_publish_refusals_total Transitions that the stream refused because the register had another last message.
+# HELP usher_publish_refusals_total Transitions refused by compare-and-set.
 # TYPE usher_publish_refusals_total counter
 usher_publish_refusals_total 8
 `

@@ -173,15 +173,15 @@ vet: ## go vet
 	$(GO) vet ./...
 
 .PHONY: twin
-twin: ## sessions against the auditor, random audiences and logs: CASES=100000
+twin: ## differential test against the auditor, on random audiences and logs: CASES=100000
 	GOGC=1000 $(GO) test -count=1 -v -timeout 4h ./e2e/sim -run '^TestTwin' -cases=$(CASES)
 
 .PHONY: laws
-laws: ## what holds for any audiences and events, of sessions and auditor: CASES=100000
+laws: ## property tests of the evaluator and the auditor: CASES=100000
 	GOGC=1000 $(GO) test -count=1 -v -timeout 12h ./e2e/sim -run '^TestLaw' -laws=$(CASES)
 
 .PHONY: clocks
-clocks: ## the real program with clocks that are wrong; compiles the standard library anew for it
+clocks: ## clock skew tests with the real binary; rebuilds the standard library
 	$(GO) test -count=1 -v -timeout 20m -tags clocks ./e2e -run '^TestClocks$$'
 
 .PHONY: kill-test
@@ -194,7 +194,7 @@ chaos: ## a cluster under faults, judged by the auditor: SEED=1 SCENARIO='^kill-
 		-users=$(USERS) -events=$(EVENTS) -rate=$(RATE) -faults=$(FAULTS) -partitions=$(PARTITIONS)
 
 .PHONY: handover
-handover: ## how long users wait while partitions change hands, by plan and by a kill: USERS=100000 RATE=2000 STORM=true
+handover: ## latency during a rebalance and a failover: USERS=100000 RATE=2000 STORM=true
 	$(GO) test -count=1 -v -timeout 1h ./e2e/handover -run '^Test(Planned|Kill)$$' -users=$(USERS) -rate=$(RATE) -calm=$(CALM) -storm=$(or $(STORM),false)
 
 .PHONY: bench
@@ -202,7 +202,7 @@ bench: ## benchmarks: BENCH=regexp PKG=./rules
 	$(GO) test -run '^$$' -bench '$(BENCH)' -benchmem -timeout 2h $(PKG)
 
 .PHONY: bench-floor
-bench-floor: ## Usher beside a consumer that decides nothing, in turns: ROUNDS=5
+bench-floor: ## compare Usher with a baseline consumer that evaluates nothing: ROUNDS=5
 	$(GO) test -count=1 -v -timeout 2h ./e2e/bench -run '^$$' -bench '^BenchmarkFloor$$' -benchtime 1x -floor.rounds=$(ROUNDS) -floor.seconds=10
 
 .PHONY: fuzz

@@ -45,57 +45,51 @@ type consumeConfig struct {
 	takeover time.Duration
 }
 
-// FromMembers makes a consumer that is new begin with those who are in the
-// audience already. Without it, it begins with what happens from now on. For
-// one that has been there before, it changes nothing.
+// FromMembers starts a new consumer with the current members instead of only
+// future transitions. It does not affect an existing consumer.
 func FromMembers() ConsumeOption {
 	return func(c *consumeConfig) { c.members = true }
 }
 
-// WithAttempts parks a transition that has failed n times. Default 8.
+// WithAttempts dead-letters a transition after n failed attempts. Default 8.
 func WithAttempts(n int) ConsumeOption {
 	return func(c *consumeConfig) { c.attempts = max(1, n) }
 }
 
-// WithBackoff says how long a transition rests that has failed: first, and
-// twice as long each time, up to longest. Default 1 s and 5 min.
+// WithBackoff sets the delay between attempts, which starts at first and
+// doubles up to longest. Default 1 s and 5 min.
 func WithBackoff(first, longest time.Duration) ConsumeOption {
 	return func(c *consumeConfig) { c.first, c.longest = first, longest }
 }
 
-// WithConcurrency says for how many people transitions are handled at the same
-// time. Default 16.
+// WithConcurrency sets how many users' transitions are handled concurrently.
+// Default 16.
 func WithConcurrency(people int) ConsumeOption {
 	return func(c *consumeConfig) { c.people = max(1, people) }
 }
 
-// WithTakeover says after how long without a sign of life another replica is
-// given what one had in hand. Default 30 s, at least 3 s.
+// WithTakeover sets how long a replica may be unresponsive before its pending
+// transitions are redelivered to another. Default 30 s, at least 3 s.
 func WithTakeover(after time.Duration) ConsumeOption {
 	return func(c *consumeConfig) { c.takeover = max(takeoverMin, after) }
 }
 
-// Consume calls do for each entry into, and exit from, an audience, or
-// [AllAudiences], until ctx ends; then it returns nil. Where it has come to is
-// stored with the installation under the name: who calls it again with the same
-// name, after a restart or on another machine, goes on from there.
+// Consume calls do for each transition of an audience, or of [AllAudiences],
+// until ctx ends; then it returns nil. The named durable consumer resumes after
+// a restart or on another machine. Among replicas with the same name and
+// audience, one is active at a time, with automatic failover.
 //
-// Of all that call it with one name and audience, the replicas of a service,
-// one at a time gets the transitions, and another takes over when that one ends
-// or is silent for too long.
+// Delivery is at-least-once and ordered per user; deduplicate by
+// [Transition.ID]. A transition is acknowledged when do returns nil, and is
+// redelivered if the process or its connection fails before the server receives
+// the acknowledgement. The context of do ends 10 s after ctx.
 //
-// The transitions of one person come in order, each when the one before is
-// done; those of others meanwhile. One is done when do returns nil. If do fails
-// it is called again, after a while that grows ([WithBackoff]), and after the
-// last attempt ([WithAttempts]) the transition is parked: the person's next one
-// comes, and [Client.ConsumeParked] gives it out again.
+// An error from do is retried with exponential backoff ([WithBackoff]). After
+// the last attempt ([WithAttempts]) the transition becomes a dead letter, which
+// [Client.ConsumeParked] redrives, and the user's next one is delivered.
 //
-// A transition is given out twice if the process, or its connection, breaks
-// between the end of do and the server's hearing of it. Who must act once keeps
-// [Transition.ID] with what it did. The context of do ends 10 s after ctx.
-//
-// The name consists of letters, digits and dashes, at most 64. [ErrNoAudience]
-// is returned if there is no such audience.
+// The name has 1 to 64 letters, digits and dashes. Consume returns
+// [ErrNoAudience] if the audience does not exist.
 func (c *Client) Consume(ctx context.Context, name string, audience AudienceKey, do func(context.Context, Transition) error, options ...ConsumeOption) error {
 	cfg := consumeConfig{attempts: 8, first: time.Second, longest: 5 * time.Minute, people: 16, takeover: 30 * time.Second}
 	for _, o := range options {

@@ -30,15 +30,13 @@ type parkedNote struct {
 	Reason   string    `json:"reason"`
 }
 
-// ConsumeParked calls do once for each transition that [Client.Consume] has
-// parked under this name and audience, the oldest first, and returns how many
-// are done. One for which do fails stays parked; the error is the first of
-// those. Later transitions of the same person may long have been handled:
-// compare [Transition.Position], if it matters.
+// ConsumeParked redrives the dead letters of this name and audience: it calls do
+// once for each, oldest first, and returns how many succeeded and the first
+// error. Failed ones remain dead letters. A dead letter may be older than
+// transitions already handled for its user: compare [Transition.Position].
 //
-// It is for one caller at a time. While one is at work, and for as long as
-// WithTakeover's default after one that broke off, others are given nothing of
-// what that one has in hand.
+// Use one caller at a time. A caller's pending dead letters are withheld from
+// others, for up to 30 s after it stops unexpectedly.
 func (c *Client) ConsumeParked(ctx context.Context, name string, audience AudienceKey, do func(context.Context, Parked) error) (done int, err error) {
 	durable, err := durableName(name, audience)
 	if err != nil {
@@ -49,7 +47,7 @@ func (c *Client) ConsumeParked(ctx context.Context, name string, audience Audien
 		AckPolicy: jetstream.AckExplicitPolicy, AckWait: 30 * time.Second, MaxAckPending: -1,
 	})
 	if err != nil {
-		return 0, fmt.Errorf("parked by %s: %w", durable, classify(err))
+		return 0, fmt.Errorf("dead letters of %s: %w", durable, classify(err))
 	}
 	info := consumer.CachedInfo()
 	var failed []jetstream.Msg

@@ -1,11 +1,9 @@
-// Package usher is the Go client of an Usher installation: it publishes what
-// people do, and tells which audiences they enter and leave while they are
-// still there.
+// Package usher is the Go client for Usher. It publishes events, looks up
+// memberships and delivers audience transitions in real time.
 //
 // # Publishing
 //
-// [Connect] to the NATS server of the installation and publish events by the
-// Segment spec:
+// [Connect] to the installation's NATS server and publish Segment-spec events:
 //
 //	client, err := usher.Connect("nats://127.0.0.1:4222")
 //	...
@@ -16,18 +14,15 @@
 //		Properties: map[string]any{"price": 120},
 //	})
 //
-// Publish returns after the event is stored in the log that decides. Until
-// then it retries: an event that is stored twice counts once, because its
-// MessageID is the same. [Client.PublishAsync] does not wait, for throughput;
-// [Client.Flush] waits for all of them.
+// Publish retries until the event is stored. Retries are deduplicated by
+// MessageID. For throughput, use [Client.PublishAsync], which does not wait,
+// and [Client.Flush], which waits for all pending events.
 //
 // # Watching
 //
 // A [Transition] is one entry into, or exit from, an audience.
-// [Client.Watch] delivers them as they happen, straight from the server that
-// stored them, usually within a millisecond or two of the event. A watcher
-// that must know who is in the audience already says [WithMembers]: it gets
-// the current members first and then every change, with no gap between.
+// [Client.Watch] delivers transitions as they are stored. With [WithMembers], a
+// watcher receives the current members first, then every change without a gap.
 //
 //	w, err := client.Watch(ctx, "high-intent", usher.WithMembers())
 //	...
@@ -35,38 +30,37 @@
 //		...
 //	}
 //
-// [Client.Members] and [Client.Memberships] answer once: who is in an
-// audience, and in which audiences one person is.
+// [Client.Members] lists an audience's members, and [Client.Memberships] a
+// user's audiences.
 //
-// # What is promised
+// # Guarantees
 //
-// Every transition is decided and stored exactly once. Without WithMembers a
-// watcher sits on core NATS: what it misses while it is disconnected, it
-// misses. With WithMembers it reads the stored transitions and misses nothing
-// that is still stored. In both forms the transitions of one audience and one
-// person arrive in order: their N counts 1, 2, 3, odd for entered and even
-// for exited, and N jumps where some were missed. Order between audiences is
-// not promised.
+// Every transition is stored exactly once. A plain watcher gets at-most-once
+// delivery over core NATS. With WithMembers it reads every transition that is
+// still stored. Transitions are ordered per user and audience, not across
+// audiences. N counts from 1, odd for entries and even for exits; a gap in N
+// shows missed transitions.
 //
 // # Consuming
 //
-// A service that must miss nothing, also while it restarts, calls
-// [Client.Consume] with a name:
+// [Client.Consume] creates a named durable consumer, which resumes after a
+// restart:
 //
 //	err := client.Consume(ctx, "mailer", "big-cart", func(ctx context.Context, t usher.Transition) error {
 //		return send(ctx, t)
 //	})
 //
-// The installation keeps how far "mailer" has come, and its replicas get each
-// transition once between them. What fails is tried again, and parked in the
-// end: [Client.ConsumeParked] gives it out again.
+// Delivery is at-least-once and ordered per user; deduplicate by
+// [Transition.ID]. One replica is active at a time, with automatic failover.
+// A failed call is retried with exponential backoff and then becomes a dead
+// letter, which [Client.ConsumeParked] redrives.
 //
 // # Tracing
 //
-// With [WithPropagator] the trace of Publish's context goes with the event,
-// and [Transition.Context] gives it back to a consumer of the transitions
-// that came of it. Without, no headers are written or read.
+// [WithPropagator] sends the trace context with each event, and
+// [Transition.Context] restores it in consumers. By default no trace headers
+// are written or read.
 //
-// The package talks to NATS and to nothing else. It holds no state beyond its
-// connection, and never decides a membership itself.
+// The package connects only to NATS. It holds no state beyond its connection,
+// and never evaluates audiences itself.
 package usher

@@ -27,13 +27,13 @@ ENTRYPOINT ["/usr/local/bin/usher"]
 #   docker run -p 127.0.0.1:4222:4222 usher
 #   docker run -it --network host usher demo
 #
-# The demo's shop and console are there for this machine only, hence its network.
+# The demo's shop and console listen on loopback, so it needs the host network.
 #
-# Whoever reaches the port may do everything: --open. Publish it beyond this
-# machine (-p 4222:4222) only with USHER_TOKEN, or USHER_USER and USHER_PASSWORD,
-# which make an operator, and with USHER_TLS_CERT and USHER_TLS_KEY; for others
-# there are USHER_PRODUCER_PASSWORD and USHER_SUBSCRIBER_PASSWORD. Any other flag can
-# be given as USHER_<FLAG>. To use a separate NATS server:
+# With --open, any client has full access. Before exposing the port
+# (-p 4222:4222), set operator credentials (USHER_TOKEN, or USHER_USER and
+# USHER_PASSWORD), USHER_TLS_CERT and USHER_TLS_KEY. USHER_PRODUCER_PASSWORD and
+# USHER_SUBSCRIBER_PASSWORD enable those roles. Set any flag as USHER_<FLAG>.
+# To use a separate NATS server:
 #
 #   docker run usher serve --nats tls://HOST:4222 --http 0.0.0.0:8081
 CMD ["serve", "--data", "/data", "--listen", "0.0.0.0:4222", "--open", "--http", "0.0.0.0:8081", "--log-format", "json"]

@@ -8,9 +8,8 @@
 #   chmod 644 deploy/tls/server-key.pem
 #   USHER_TOKEN=choose-one docker compose -f deploy/compose.yaml up --build
 #
-# The token makes an operator. Give those who only send events, or only listen,
-# USHER_PRODUCER_PASSWORD and USHER_SUBSCRIBER_PASSWORD instead: they are the
-# users producer and subscriber.
+# The token grants the operator role. USHER_PRODUCER_PASSWORD and
+# USHER_SUBSCRIBER_PASSWORD enable the users producer and subscriber.
 #
 # NATS is then on 127.0.0.1:4222 and HTTP on 127.0.0.1:8081 of this machine:
 #
@@ -59,7 +58,7 @@ services:
     profiles: [observe]
     image: grafana/grafana:12.2.0
     environment:
-      # Whoever reaches the port of this machine may look; only admin may change.
+      # Anonymous users can view; only admin can edit.
       GF_AUTH_ANONYMOUS_ENABLED: "true"
       GF_SECURITY_ADMIN_PASSWORD: ${GRAFANA_PASSWORD:-admin}
       GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /var/lib/grafana/dashboards/usher.json

@@ -186,7 +186,7 @@ func (s *State) readVisits(r *SnapshotReader) {
 			v.entered = append(v.entered, entryText{int(r.Count(int64(len(entryPaths()) - 1))), r.Text()})
 		}
 		if k := len(s.visits); k > 0 && s.visits[k-1].begin >= v.begin {
-			r.Fail("visits out of order")
+			r.Fail("sessions out of order")
 		}
 		if r.err != nil {
 			return
@@ -223,7 +223,7 @@ func (r *SnapshotReader) moment(from int64) moment {
 func (r *SnapshotReader) instant() int64 {
 	at := r.Int()
 	if at > membership.TimeMax {
-		r.Fail("%d is no instant", at)
+		r.Fail("invalid time %d", at)
 	}
 	return at
 }
@@ -463,7 +463,7 @@ func (s *State) readLives(r *SnapshotReader, rs *RuleSet) {
 			rec.entries = append(rec.entries, r.Int())
 		}
 		if known && rs.decisions[d].audience.Definition == nil {
-			r.Fail("a lifecycle for something that is no audience")
+			r.Fail("lifecycle of an unknown audience")
 		}
 		if r.err != nil {
 			return

@@ -124,7 +124,7 @@ func (r *SnapshotReader) Fail(format string, args ...any) {
 // End fails unless everything was read, and returns Err.
 func (r *SnapshotReader) End() error {
 	if r.src.Len() > 0 {
-		r.Fail("something follows")
+		r.Fail("trailing data")
 	}
 	return r.err
 }
@@ -239,7 +239,7 @@ func (r *SnapshotReader) digits() any {
 	text := r.Text()
 	n, ok := audience.ParseNumber(text)
 	if ok = ok && numberDigits(text, n) != ""; !ok {
-		r.Fail("%q is no number of many digits", text)
+		r.Fail("invalid big number %q", text)
 		return nil
 	}
 	return json.Number(text)

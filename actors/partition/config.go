@@ -54,7 +54,7 @@ type Config struct {
 	// NoActivity names the events that do not end an erasure's block on trait updates.
 	NoActivity []string
 
-	// Without takes rules of section 8 out. Only the simulation sets it, to
+	// Without takes rules of docs/protocol.md out. Only the simulation sets it, to
 	// see that each of them matters.
 	Without Rule
 }

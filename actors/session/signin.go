@@ -12,7 +12,7 @@ import (
 // linksMax is how many links a key remembers, the newest.
 const linksMax = 32
 
-// Rule is a set of the rules of section 8 of docs/architecture.md that concern
+// Rule is a set of the rules of docs/protocol.md that concern
 // what sessions give each other.
 type Rule uint8
 

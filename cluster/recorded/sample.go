@@ -100,7 +100,7 @@ func (v *Preview) pick(ctx context.Context, p, most int, s *some) error {
 	prefix := snapshotsOf(p)
 	info, err := stream.Info(ctx, jetstream.WithSubjectFilter(prefix+"*"))
 	if err != nil {
-		return fmt.Errorf("list the people of partition %d: %w", p, err)
+		return fmt.Errorf("list the users of partition %d: %w", p, err)
 	}
 	names := slices.SortedFunc(maps.Keys(info.State.Subjects), func(a, b string) int { return cmp.Compare(xxhash.Sum64String(a), xxhash.Sum64String(b)) })
 	most = min(most, len(names))

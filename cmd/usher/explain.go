@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -109,7 +110,9 @@ func explain(ctx context.Context, con *console, flags *explainFlags, audience me
 	case errors.Is(err, actors.ErrAudience):
 		return nil, &problem{err, "`usher get` lists the audiences"}
 	case errors.Is(err, past.ErrThen):
-		return nil, usagef("--then: %w", err)
+		// Clients match the text of ErrThen, so it is reworded only here.
+		_, detail, _ := strings.Cut(err.Error(), past.ErrThen.Error())
+		return nil, usagef("--then: invalid hypothetical event%s", detail)
 	case err == nil && x.Begins != nil:
 		con.say("the retained log of %s starts at %s; earlier events are unknown", oneLine(string(key)), sinceWords(*x.Begins))
 	}

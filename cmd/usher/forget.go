@@ -104,7 +104,7 @@ func whatStays(ctx context.Context, nc *nats.Conn, key membership.UserKey, flags
 		remarks = append(remarks, fmt.Sprintf("the merged ids %s keep their events and name %s; repeat the command with --linked to erase them", keyList(user.Linked), name))
 	}
 	if user.SignedInAs != "" {
-		remarks = append(remarks, fmt.Sprintf("what %s did before it signed in as %s is that person's, and stays", name, oneLine(string(user.SignedInAs))))
+		remarks = append(remarks, fmt.Sprintf("the history of %s that was merged into %s belongs to that user and was not erased", name, oneLine(string(user.SignedInAs))))
 	}
 	return remarks
 }
@@ -203,7 +203,7 @@ func (e *eraser) eraseBatch(ctx context.Context, batch []membership.UserKey) err
 				return err
 			}
 		case found:
-			e.con.say("erased %s from log, session and memberships", oneLine(string(key)))
+			e.con.say("erased the events, state and memberships of %s", oneLine(string(key)))
 		default:
 			e.con.say("%s is unknown: nothing is stored under this id; it is on the erasure list", oneLine(string(key)))
 		}

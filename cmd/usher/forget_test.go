@@ -54,7 +54,7 @@ func TestForgetLinked(t *testing.T) {
 	}
 	for _, step := range [][2]string{
 		{"u_9", "the merged ids anon_9 keep their events"},
-		{"u_9 --linked", "erased anon_9 from log"},
+		{"u_9 --linked", "memberships of anon_9"},
 		{"anon_9", "anon_9 is unknown"},
 	} {
 		args := append([]string{"forget", "--nats", url}, strings.Fields(step[0])...)

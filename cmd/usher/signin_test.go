@@ -35,7 +35,7 @@ func TestSignedIn(t *testing.T) {
 		{"(as anon)", []string{"timeline", "new"}},
 		{"(as old)", []string{"timeline", "new"}},
 		{"merged into new", []string{"timeline", "anon"}},
-		{"what anon did before it signed in as new is that person's", []string{"forget", "anon"}},
+		{"the history of anon that was merged into new belongs to that user", []string{"forget", "anon"}},
 		{"the merged ids old keep their events", []string{"forget", "new"}},
 	} {
 		out, said := mustRun(t, append(c.args, "--nats", i.url)...)

@@ -61,7 +61,7 @@ func printCluster(con *console, s *node.ClusterStatus) {
 	con.print("%s: %s, %s, usher %s", count(len(s.Members), "node"), state, count(len(s.Partitions), "partition"), s.Version)
 	t := s.Total
 	con.print("since the nodes joined: %s read, %s, %d rejected, %s dropped; now %s in memory, lag %d",
-		count(t.Messages, "message"), count(t.Transitions, "transition"), t.Rejected, count(t.Duplicates, "duplicate"), count(t.Sessions, "session"), t.Lag)
+		count(t.Messages, "message"), count(t.Transitions, "transition"), t.Rejected, count(t.Duplicates, "duplicate"), count(t.Sessions, "user"), t.Lag)
 	if l := s.Latency; l != nil {
 		con.print("event-to-transition latency over the last %v: p50 %s ms, p99 %s ms", time.Duration(l.Over)*time.Second, twoDigits(l.P50), twoDigits(l.P99))
 	}

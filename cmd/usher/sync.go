@@ -45,7 +45,7 @@ or a .csv, .tsv, .jsonl, .ndjson (optionally .gz) or .parquet file. --key names
 the column that holds the user id. Every other column becomes a trait, unless
 --columns selects some.
 
-FILE.yaml holds the same settings, plus tables with several rows per person.
+FILE.yaml holds the same settings, plus tables with several rows per user.
 Each of those becomes one trait with a list of objects.
 
   from: ${DATABASE_URL}        # ${NAME} is read from the environment
@@ -54,7 +54,7 @@ Each of those becomes one trait with a list of objects.
   columns: [plan, mrr, {seats: seat_count}]    # renames column seat_count
   lists:
     tickets: {table: tickets, key: customer_id, columns: [status, priority]}
-  removed: unset               # for a person whose row is gone; default: keep
+  removed: unset               # for a user whose row is gone; default: keep
   every: 5m
   state_name: crm              # optional, as --state-name
 
@@ -76,7 +76,7 @@ most of its rows, nothing is sent unless you pass --accept.`,
 	f.StringVar(&flags.query, "query", "", "`SELECT` statement to read instead of a table")
 	f.StringVar(&flags.key, "key", "", "`COLUMN` that holds the user id")
 	f.StringSliceVar(&flags.columns, "columns", nil, "comma-separated `NAMES` of the columns to sync")
-	f.BoolVar(&flags.unset, "unset-removed", false, "unset the synced traits of a person whose row was deleted")
+	f.BoolVar(&flags.unset, "unset-removed", false, "unset the synced traits of a user whose row was deleted")
 	f.StringVar(&flags.every, "every", "", "repeat after this `DURATION`, or on a cron schedule such as \"0 3 * * *\"")
 	f.StringVar(&flags.state, "state", "usher-sync", "`DIR` that records what was sent")
 	f.StringVar(&flags.stateName, "state-name", "", "`NAME` of this sync's state under --state (default: derived from the source and query)")

@@ -33,7 +33,7 @@ func (s *syncing) run(ctx context.Context, to customer.Publisher) error {
 		_ = s.con.object(r) // nobody is left to tell
 		return err
 	}
-	s.con.print("read %d rows of %d people: %d updated, %d unchanged, %d removed, %d bad, in %.1f s (%.0f rows/s)",
+	s.con.print("read %d rows of %d users: %d updated, %d unchanged, %d removed, %d bad, in %.1f s (%.0f rows/s)",
 		r.Rows, r.People, r.Updated, r.Unchanged, r.Removed, r.Bad, r.Seconds, r.Rate)
 	return err
 }
@@ -59,7 +59,7 @@ func (s *syncing) once(ctx context.Context, to customer.Publisher, preview func(
 		s.con.say("%s in list tables without a matching row in %s", count(int(result.Orphans), "key"), s.People)
 	}
 	if result.Unclaimed > 0 && s.Unset {
-		s.con.say("%d people in the older state %s are not in this source and may belong to another sync, so their traits stay; to use that state for this sync, pass --state-name %s",
+		s.con.say("%d users in the older state %s are not in this source and may belong to another sync, so their traits stay; to use that state for this sync, pass --state-name %s",
 			result.Unclaimed, s.Legacy, filepath.Base(s.Legacy))
 	}
 	took := time.Since(start).Seconds()
@@ -77,7 +77,7 @@ func (s *syncing) follow(p *customer.Progress) followed {
 	text := func() string {
 		took := time.Since(start).Seconds()
 		if whole := p.Whole.Load(); whole > 0 {
-			return fmt.Sprintf("%d of %d people compared, %d updates sent, %.0f s", p.Compared.Load(), whole, p.Sent.Load(), took)
+			return fmt.Sprintf("%d of %d users compared, %d updates sent, %.0f s", p.Compared.Load(), whole, p.Sent.Load(), took)
 		}
 		return fmt.Sprintf("%d rows read, %.0f rows/s", p.Rows.Load(), float64(p.Rows.Load())/took)
 	}

@@ -1,13 +1,12 @@
 #!/usr/bin/env bash
-# Makes an authority, a certificate for each of the named servers and one for
-# clients, to try cluster-tls.conf with:
+# Creates a test CA, a certificate per server and a client certificate for
+# cluster-tls.conf:
 #
 #   certificates.sh DIR n1 n2 n3
 #
 # DIR then has ca.pem, n1.pem, n1-key.pem, ..., client.pem, client-key.pem. The
-# servers' are good for their name, for localhost and for 127.0.0.1. All end
-# after 825 days. It changes nothing in a DIR that has an authority already
-# but for the certificates of servers it has not seen. Needs openssl.
+# server certificates cover their name, localhost and 127.0.0.1. All expire after
+# 825 days. If DIR has a CA, only missing certificates are added. Needs openssl.
 set -euo pipefail
 if [ $# -lt 2 ]; then
   sed -n '2,5s/^# \{0,1\}//p' "${BASH_SOURCE[0]}" >&2

@@ -1,5 +1,5 @@
-# Scrapes Usher's nodes at their --http address. The installation is told by the
-# label job: the rules and the dashboard keep two of them apart.
+# Scrapes the nodes' --http address. The job label identifies the installation in
+# the rules and the dashboard.
 global:
   scrape_interval: 10s
   evaluation_interval: 10s

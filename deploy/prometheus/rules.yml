@@ -1,5 +1,4 @@
-# What to be woken by, and what to look at in the morning. The runbook_url of each
-# leads to what it means and what to do. Trials of them are in rules_test.yml:
+# Alert rules. Each runbook_url explains the cause and the remedy. Test them with:
 #
 #   promtool test rules deploy/prometheus/rules_test.yml
 groups:

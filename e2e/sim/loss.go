@@ -16,7 +16,7 @@ import (
 // now leads to, with the messages that came later among them; the registers
 // of the others must still be whole; and if the checkpoint lay beyond what is
 // left, the loss must be reported. The server's clock goes on in such a run:
-// where it steps back as well (docs/architecture.md, section 8), or stands still,
+// where it steps back as well (docs/guarantees.md), or stands still,
 // what comes can be taken for what was lost.
 //
 // LoseTransitionsTail: the last transitions are gone, and everything that ran

@@ -160,7 +160,7 @@ func (c *comparison) update(key []byte, cells []cell, before *sent) change {
 // usableCells returns a person's cells, or the reason why the person cannot be sent.
 func (r *reading) usableCells(p *person, names []string) ([]cell, error) {
 	if p.rows > 1 {
-		return nil, fmt.Errorf("%d rows of %s have this key: put a table with several rows per person under lists", p.rows, r.People)
+		return nil, fmt.Errorf("%d rows of %s have this key: put a table with several rows per user under lists", p.rows, r.People)
 	}
 	cells, err := p.cells(r.listNames(), names)
 	if err == nil {

@@ -59,7 +59,7 @@ func openLedger(dir string) (*ledger, error) {
 		err = l.compact()
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("what was sent before, in %s: %w", dir, err), l.close())
+		return nil, errors.Join(fmt.Errorf("sync state in %s: %w", dir, err), l.close())
 	}
 	return l, nil
 }

@@ -158,7 +158,7 @@ func (r *reading) survey(found shape) error {
 		if !usable {
 			_, err = r.usableCells(p, nil)
 			if usable = err == nil; !usable && failed == nil {
-				failed = fmt.Errorf("%w: no person can be sent; the first is %s: %w", ErrBadRows, p.key, err)
+				failed = fmt.Errorf("%w: no user has a usable row; the first is %s: %w", ErrBadRows, p.key, err)
 			}
 		}
 	}

@@ -83,7 +83,7 @@ func (s shape) become(found shape, accept bool) (shape, error) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(found.Filled)) {
 		if before, now := s.Filled[name], found.Filled[name]; len(wrong) == 0 && before >= shrunkMin && now < before/2 {
-			wrong = append(wrong, fmt.Sprintf("%d people had a value for %s and now %d have", before, name, now))
+			wrong = append(wrong, fmt.Sprintf("%d users had a value for %s, and now %d do", before, name, now))
 		}
 	}
 	if len(wrong) > 0 && !accept {

@@ -52,7 +52,7 @@ func parquetRows(ctx context.Context, r *parquet.GenericReader[any], fields []pa
 		}
 		values, ok := read[0].(map[string]any)
 		if !ok {
-			return fmt.Errorf("row %d is no group of columns", n)
+			return fmt.Errorf("row %d is not a record", n)
 		}
 		value := func(to []byte, i int) []byte {
 			text, err := json.Marshal(plain(fields[i], values[fields[i].Name()]), json.Deterministic(true))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -54,10 +55,10 @@ func (b *Bus) AppendRules(p int, r partition.AppendRules, done func(partition.Ru
 
 // Reject stores a message that cannot be used, as it was but for its length:
 // what the server would not take is cut, and [headerTruncated] says so. The
-// message id only saves space when one is rejected again soon. A misrouted message is
-// not stored if the erasure list of its key's partition drops it.
+// message id only saves space when one is rejected again soon. A message in another
+// partition than its key's is not stored if that key's erasure list drops it.
 func (b *Bus) Reject(p int, r partition.Reject, done func(partition.RejectStored)) {
-	if r.Reason != membership.ReasonMisrouted {
+	if key, _ := rules.SenderOf(r.Payload); key == "" || partition.Routed(key, p, b.inst.Partitions) == nil {
 		b.storeRejected(p, r, done)
 		return
 	}

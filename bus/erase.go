@@ -237,7 +237,7 @@ func rejectedSeq(m *nats.Msg) uint64 {
 // quotes, such as the one on whose subject it came.
 func named(m *nats.Msg) []membership.UserKey {
 	var keys []membership.UserKey
-	if owner, err := rules.KeyOf(m.Data, encodingOf(m)); err == nil {
+	if owner, _ := rules.SenderOf(m.Data); owner != "" {
 		keys = append(keys, owner)
 	}
 	for detail := m.Header.Get(subject.HeaderDetail); strings.Contains(detail, `"`); {

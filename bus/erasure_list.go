@@ -204,8 +204,8 @@ func (c *Conn) erasuresOf(ctx context.Context, key membership.UserKey, partition
 // ofErased reports whether the erasure list drops a message that did not reach its key's
 // log, so that no owner has checked it.
 func (c *Conn) ofErased(ctx context.Context, msg *partition.Message, partitions int) (bool, error) {
-	key, unreadable := rules.KeyOf(msg.Payload, msg.Encoding)
-	if _, invalid := subject.Encode(string(key)); unreadable != nil || invalid != nil {
+	key, _ := rules.SenderOf(msg.Payload)
+	if _, invalid := subject.Encode(string(key)); invalid != nil {
 		return false, nil //nolint:nilerr // it names no user
 	}
 	list, _, err := c.erasuresOf(ctx, key, partitions)

@@ -152,7 +152,7 @@ func (s *strays) keep(ctx context.Context, id string, m *nats.Msg) error {
 // one may be read twice, and the id tells.
 func (s *strays) reject(ctx context.Context, id string, m *nats.Msg) (detail string, again bool, err error) {
 	key, detail := strayed(m.Subject)
-	if owner, err := rules.KeyOf(m.Data, encodingOf(m)); err == nil {
+	if owner, _ := rules.SenderOf(m.Data); owner != "" {
 		key = owner // by which it is found when that key is to be forgotten
 	}
 	p := 0

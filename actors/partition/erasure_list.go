@@ -146,8 +146,8 @@ func (l *ErasureList) DropsTransfer(given *rules.Transfer, seq uint64) bool {
 
 // Drops reports whether a log message belongs to an erased key and must not count: an
 // event or trait update dated before the erasure, any trait update while the key is
-// blocked, or a transfer that [ErasureList.DropsTransfer] drops. A message that names the key
-// and is otherwise invalid is dropped while the key is blocked.
+// blocked, or a transfer that [ErasureList.DropsTransfer] drops. An invalid message that
+// names the key is dropped if it is dated before the erasure, or while the key is blocked.
 func (l *ErasureList) Drops(msg *Message) bool {
 	if l.empty() {
 		return false
@@ -161,35 +161,18 @@ func (l *ErasureList) Drops(msg *Message) bool {
 		given, err := rules.DecodeHead(t.Payload)
 		return err == nil && l.DropsTransfer(given, msg.Seq)
 	case EventMessage, TraitsMessage:
-		key, err := rules.KeyOf(msg.Payload, msg.Encoding)
-		if err != nil {
-			return false
-		}
+		key, timestamp := rules.SenderOf(msg.Payload)
 		t, erased := l.Find(key, msg.Seq)
-		if !erased {
-			return false
-		}
-		timestamp, valid := l.timestamp(msg)
-		return valid && t.drops(msg.Kind, timestamp) || !valid && !t.Open
+		return erased && (t.drops(msg.Kind, timestamp) || !t.Open && !l.validEvent(msg))
 	default:
 		return false
 	}
 }
 
-func (l *ErasureList) timestamp(msg *Message) (timestamp int64, valid bool) {
-	if msg.Kind == TraitsMessage {
-		u, err := rules.DecodeTraits(msg.Payload, msg.Encoding)
-		if err != nil {
-			return 0, false
-		}
-		return u.Timestamp, true
-	}
+func (l *ErasureList) validEvent(msg *Message) bool {
 	if l.plain == nil {
 		l.plain, _ = rules.Compile(0, nil) // cannot fail: no definitions
 	}
-	ev, err := l.plain.DecodeEvent(msg.Payload, msg.Encoding)
-	if err != nil {
-		return 0, false
-	}
-	return ev.Timestamp, true
+	_, err := l.plain.DecodeEvent(msg.Payload, msg.Encoding)
+	return err == nil
 }

@@ -138,7 +138,7 @@ func (in *intake) decode(payload []byte) (bus.Event, *membership.Rejection) {
 	key := ev.Key
 	var why *membership.Rejection
 	if errors.As(err, &why) {
-		key, _ = rules.KeyOf(payload, membership.JSON)
+		key, _ = rules.SenderOf(payload) // in its user's log, an erasure finds it
 	} else {
 		why = in.decoder.Admit(&rules.Input{Kind: rules.EventInput, Event: ev})
 	}

@@ -166,7 +166,7 @@ func newErasuresLift(con *console) *cobra.Command {
 		Short: "Accept trait updates for erased users again",
 		Long: `Accept trait updates for each erased KEY again, without waiting for new
 activity. Nothing is restored, and messages dated before the erasure are still
-dropped. Use ` + "`usher sync --again`" + ` to resend unchanged rows.`,
+dropped. Use ` + "`usher sync --full`" + ` to resend unchanged rows.`,
 		Example: "  usher erasures lift u_42",
 		Args:    cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -185,7 +185,7 @@ dropped. Use ` + "`usher sync --again`" + ` to resend unchanged rows.`,
 					return flags.explain(err)
 				}
 				if lifted {
-					con.say("%s: trait updates are accepted again", oneLine(string(key)))
+					con.say("%s: trait updates are accepted again; `usher sync --full` resends the row, with all others, and overwrites newer values", oneLine(string(key)))
 				} else {
 					con.say("%s is not blocked", oneLine(string(key)))
 				}

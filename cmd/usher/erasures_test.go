@@ -144,7 +144,9 @@ func TestErasureAsOperator(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 	path := filepath.Join(t.TempDir(), "erasures.json")
-	e.usher("erasures", "lift", "u2")
+	if _, said := mustRun(t, "erasures", "lift", "u2", "--nats", e.url); !strings.Contains(said, "usher sync --full") {
+		t.Errorf("got %q, want the command that resends the row", said)
+	}
 	e.usher("erasures", "export", path)
 	list, err := readErasures(path)
 	if err != nil {

@@ -226,6 +226,57 @@ func TestErasedIsNotRejected(t *testing.T) {
 	}
 }
 
+// TestInvalidOfErasedIsNotRejected sends an old event for each reason of rejection: while the
+// user is blocked, after new activity, and on an invalid subject.
+func TestInvalidOfErasedIsNotRejected(t *testing.T) {
+	t.Parallel()
+	e := connectForErasure(t, serveForTest(t))
+	faults := []string{
+		`"x": "` + strings.Repeat("x", 40000) + `"`,
+		`"x": ` + strings.Repeat("[", 40) + strings.Repeat("]", 40),
+		`"x": NaN`,
+		`"x": }{`,
+		`"type": "unheard-of"`,
+	}
+	send := func(subj, key string) {
+		for _, fault := range faults {
+			e.send(subj, `{"event": "E", %s, "userId": %q, "timestamp": %q, "email": "%[2]s@example.com"}`, fault, key, minuteAgo())
+		}
+	}
+	other := "a"
+	for subject.Partition(subject.Token(other), 2) == subject.Partition("ann", 2) {
+		other += "a"
+	}
+	e.forget("ann")
+	send("events.ann", "ann")
+	e.send("events.ann", `{"event": "Came Back", "userId": "ann"}`)
+	send("events.ann", "ann")
+	send("traits.ann", "ann")
+	if e.inspect("ann").TraitsBlocked {
+		t.Error("new activity did not end the block")
+	}
+	interrupt(t, e.call) // stores a checkpoint
+	e = connectForErasure(t, serveOn(t, e.data))
+	e.until("the dropped messages are deleted", func() bool { return e.stored("ann@example.com") == 0 })
+
+	for _, key := range []string{"ann", "bob"} {
+		send("events."+other, key)
+		send("events.no.key", key)
+	}
+	var rejected string
+	e.until("the other user's events are rejected", func() bool {
+		rejected = ""
+		err := e.conn.Copy(t.Context(), subject.StreamRejected, func(m bus.Stored) error {
+			rejected += string(m.Data)
+			return nil
+		})
+		return err == nil && strings.Count(rejected, "bob@") == 2*len(faults)
+	})
+	if n := strings.Count(rejected, "ann@"); n > 0 {
+		t.Errorf("%d events of the erased user are rejected, want none", n)
+	}
+}
+
 // TestEditSkipsDropped: a new condition does not count a dropped event that is still in the log.
 // The preview agrees, also about a merged id of an erased user.
 func TestEditSkipsDropped(t *testing.T) {

@@ -141,8 +141,8 @@ func (l *listModel) drops(m *partition.Message) bool {
 			return given.Link.At <= l.erased[given.To].logTime || given.Kind != rules.LinkTransfer && l.erased[given.To].blocked
 		}
 	case partition.EventMessage, partition.TraitsMessage:
-		if key, err := rules.KeyOf(m.Payload, m.Encoding); err == nil && l.erased[key] != nil {
-			return l.dropsOwn(m, l.erased[key])
+		if key, timestamp := rules.SenderOf(m.Payload); l.erased[key] != nil {
+			return timestamp <= l.erased[key].time || l.dropsOwn(m, l.erased[key])
 		}
 	default:
 	}

@@ -34,7 +34,7 @@ The command is read-only.
   consumers      abandoned durable consumers
   members        node health, partition ownership, versions and alarms
   rejected       rejected messages and their reasons
-  identity       placeholder ids, ids with many links and missed merges in recent events
+  identity       placeholder ids, heavily linked ids and missed merges
 
 Use operator credentials (deploy/nats/users.conf). Checking servers other than
 the connected one requires the usher.servers import, as in deploy/nats/.

@@ -24,7 +24,7 @@ func newPlaceholders(con *console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "placeholders",
 		Short: "List or change the ids that count as missing",
-		Long: `List or change the placeholder ids: values such as "undefined" that programs send
+		Long: `List or change the placeholder ids: values like "undefined" that programs send
 when they have no id. Gateways treat them as missing, and a message published
 directly under one is rejected with reason placeholder_id. Ids match regardless
 of ASCII case and surrounding white space; "" stands for blank ids.

@@ -145,7 +145,7 @@ func TestReplay(t *testing.T) {
 		t.Errorf("replay --strict: exit code %d\n%s%s", code, out, said)
 	}
 	code, out, said = usherRun(t, "replay", write(t, "audience.yaml", viewers(1)), "--nats", i.url)
-	if code != exitFailed || !strings.Contains(said, "a recording is a file of JSON lines") || !strings.Contains(out, "published 0,") {
+	if code != exitFailed || !strings.Contains(said, "pass a JSON Lines file") || !strings.Contains(out, "published 0,") {
 		t.Errorf("replay of what is no recording: exit code %d\n%s%s", code, out, said)
 	}
 }

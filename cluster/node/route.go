@@ -266,8 +266,11 @@ func (s *services) unanswered(q question, err error) error {
 	if m := s.node.current.Load(); m != nil && m.member.Owner(p).Owner != "" {
 		owner = m.member.Owner(p).Owner
 	}
-	return &refusal{codeUnavailable, fmt.Sprintf(
-		"partition %d, owned by %s, is not responding (%v): retry, and check `usher status`", p, owner, err)}
+	message := fmt.Sprintf("partition %d, owned by %s, is not responding (%v): retry, and check `usher status`", p, owner, err)
+	if q.key != "" {
+		message += "; a request also waits while `usher forget` erases its user"
+	}
+	return &refusal{codeUnavailable, message}
 }
 
 // listen answers what other nodes ask of a membership.

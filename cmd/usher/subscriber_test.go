@@ -63,6 +63,10 @@ func TestDeniedPublishNamesPermission(t *testing.T) {
 			t.Errorf("publish %s: exit code %d, want %d and the subject %s:\n%s", flag, code, exitFailed, denied, said)
 		}
 	}
+	code, _, said := usherRun(t, "sync", write(t, "c.csv", "id,plan\nu,pro\n"), "--key", "id", "--state", t.TempDir(), "--user", "subscriber", "--password", "s", "--nats", i.url)
+	if code != exitFailed || !strings.Contains(said, "producer") {
+		t.Errorf("sync: exit code %d, want %d and the role that may publish:\n%s", code, exitFailed, said)
+	}
 	client, err := usher.FromConn(nc)
 	if err != nil {
 		t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/robfig/cron/v3"
 	"github.com/spf13/cobra"
 
@@ -199,6 +200,8 @@ func remedied(err error) error {
 		return &problem{err, "nothing was sent; if the change is intended, preview it with --accept --dry-run, then run once with --accept; if this is a second sync of the same source, give it a --state-name"}
 	case errors.Is(err, customer.ErrBadRows):
 		return &problem{err, "nothing was sent; repair the rows, and check that --key names the user id"}
+	case errors.Is(err, nats.ErrPermissionViolation):
+		return &problem{err, "this command needs producer permissions; see deploy/nats/users.conf"}
 	case errors.Is(err, customer.ErrNotSent):
 		return &problem{err, "run the sync again to send the rest"}
 	case errors.Is(err, table.ErrColumn):

@@ -27,8 +27,8 @@ func renames(e *rules.Event, key membership.UserKey) bool {
 // noteAlias ends the key's rename if a later call renames another id to it. So renames
 // form no cycle, whatever the order in which calls and links arrive.
 func (s *Session) noteAlias(e *rules.Event, others []membership.UserKey, o int64) {
-	ls := s.links()
-	if o > ls.rename.at && slices.ContainsFunc(others, func(key membership.UserKey) bool { return renames(e, key) }) {
+	if o > s.links().rename.at && slices.ContainsFunc(others, func(key membership.UserKey) bool { return renames(e, key) }) {
+		ls := s.links() // escapes, so it is declared only here
 		ls.rename = rename{at: o}
 		s.linked = &ls
 	}

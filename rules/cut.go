@@ -137,7 +137,6 @@ func (e *Evaluator) renew(before Traits) {
 func (e *Evaluator) Join(t *Transfer) *membership.Rejection {
 	past := t.past
 	st, before := e.state, e.state.Traits
-	plausible := e.plausibleLingers(past)
 	e.Greet()
 	e.joinConditions(t)
 	for _, rec := range past.sums {
@@ -156,7 +155,7 @@ func (e *Evaluator) Join(t *Transfer) *membership.Rejection {
 	if past.latest != (place{}) && (st.latest == place{} || st.latest.before(&past.latest)) {
 		st.latest, st.context = past.latest, slices.Clone(past.context)
 	}
-	e.joinLifecycles(past, plausible)
+	e.joinLifecycles(past)
 	e.renew(before)
 	if len(left) == 0 {
 		return nil

@@ -148,8 +148,8 @@ func (e *Evaluator) decideAudience(d decisionIndex) {
 	}
 	life := e.life(d, rec.raw != was.raw)
 	due := membership.Never
-	granted := rec.granted()
-	if rec.grant = noGrant; was.member || granted {
+	granted := rec.grant && rec.raw
+	if rec.grant = false; was.member || granted {
 		rec.member, due = e.stay(dec, rec, life)
 	} else if rec.raw {
 		rec.member, due = e.admit(dec, &life)

@@ -65,9 +65,11 @@ type memberRecord struct {
 	decision decisionIndex
 	raw      bool // the truth of when
 	member   bool
-	grant    grant
-	since    int64 // when member last changed; of a held condition: raw
-	wake     int64 // when to decide again though no condition's record says so
+	// grant is set from the merge of an id that was a member until the next decision. If the
+	// rule is true then, the key enters regardless of hold_for, cooldown and max_entries.
+	grant bool
+	since int64 // when member last changed; of a held condition: raw
+	wake  int64 // when to decide again though no condition's record says so
 }
 
 // lifeRecord is what the lifecycle of an audience has to remember.

@@ -58,14 +58,18 @@ func (s *State) Write(w *SnapshotWriter, rs *RuleSet) {
 	}
 	w.List(len(s.members))
 	for _, rec := range s.members {
-		w.List(5 + int(min(rec.grant, 1)))
+		fields := 5
+		if rec.grant {
+			fields++
+		}
+		w.List(fields)
 		w.Text(rs.decisions[rec.decision].name)
 		w.Bool(rec.raw)
 		w.Bool(rec.member)
 		w.Int(rec.since)
 		w.Int(rec.wake)
-		if rec.grant != noGrant {
-			w.Uint(uint64(rec.grant))
+		if rec.grant {
+			w.Uint(1)
 		}
 	}
 	w.List(len(s.lives))
@@ -431,7 +435,7 @@ func (s *State) readMembers(r *SnapshotReader, rs *RuleSet) {
 		d, known := readDecision(r, rs, last)
 		rec := memberRecord{decision: d, raw: r.Bool(), member: r.Bool(), since: r.Int(), wake: r.Int()}
 		if fields == 6 {
-			rec.grant = grant(r.Count(int64(grantLingering))) //nolint:gosec // bounded by Count
+			rec.grant = r.Count(1) == 1
 		} else if fields != 5 {
 			r.Fail("a decision of %d fields", fields)
 		}

@@ -300,7 +300,7 @@ func (k *keyAudit) dismiss(key membership.AudienceKey, version uint64) {
 		a.leave(d.Definition, k.now)
 	}
 	a.flip(false, k.now)
-	if a.offered, a.inherits = false, false; k.wait == nil {
+	if a.offered = false; k.wait == nil {
 		k.truth(d.When)
 	}
 }
@@ -332,7 +332,7 @@ func (k *keyAudit) evaluateOne(key membership.AudienceKey, why cause) {
 	flipped := a.flip(truth, k.now)
 	was, is := a.member, a.decide(d.Definition, k, why.ended != nil || why.noVisit)
 	carried := a.carried()
-	a.offered, a.inherits = false, false
+	a.offered = false
 	switch {
 	case is && !was:
 		a.shadow = d.Status == audience.Shadow

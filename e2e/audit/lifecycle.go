@@ -19,16 +19,13 @@ type lifecycle struct {
 	exited     bool    // lastExit is set
 	entries    []int64 // when, the newest that max_entries may need
 	doubtful   bool    // it rests on something that may be lacking
-	// Until the next evaluation: a merged id was a member; its linger goes on here.
-	offered, inherits bool
+	offered    bool    // a merged id was a member; cleared by the next evaluation
 }
 
 func (a *lifecycle) isMember() bool { return a != nil && a.member }
 
-func (a *lifecycle) lingers() bool { return a.member && !a.truth || a.inherits }
-
 // carried reports whether the membership of a merged id goes on.
-func (a *lifecycle) carried() bool { return a.inherits || a.offered && a.truth }
+func (a *lifecycle) carried() bool { return a.offered && a.truth }
 
 // flip notes the raw truth found at now, and reports whether it changed.
 func (a *lifecycle) flip(truth bool, now int64) (changed bool) {

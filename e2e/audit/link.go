@@ -332,9 +332,8 @@ func (k *keyAudit) join(from membership.UserKey, p *past) []gift {
 		}
 	}
 	k.crossed(p, stays.entries, len(out) > 0)
-	ruledOut := k.ruledOut()
 	k.takeIn(&stays)
-	k.merge(from, stays.lifecycles, ruledOut)
+	k.merge(from, stays.lifecycles)
 	return out
 }
 

@@ -224,10 +224,9 @@ func TestHoldForIsNew(t *testing.T) {
 func TestDeletedOnTheWay(t *testing.T) {
 	const minute = 60_000
 	held := &audience.Held{Of: &audience.Bucket{Percent: 100}, For: minute}
-	bought := &audience.Count{Match: audience.Match{Call: audience.Track}, Within: audience.Window{Lifetime: true}, Count: []audience.Operator{{Op: audience.OpGte, Operand: 1.0}}}
 	defs := []audience.Versioned{
 		{Version: 1, Definition: &audience.Definition{Audience: "held", When: held}},
-		{Version: 1, Definition: &audience.Definition{Audience: "lingers", When: bought, Linger: minute}},
+		{Version: 1, Definition: &audience.Definition{Audience: "waits", When: &audience.Bucket{Percent: 100}, HoldFor: minute}},
 	}
 	for _, between := range [][]audience.Versioned{defs, nil} {
 		first := enforce(nil, 1, 0, 0, defs)
@@ -238,7 +237,7 @@ func TestDeletedOnTheWay(t *testing.T) {
 		gifts := guest.join("browser", &past{
 			rank: 1, entries: list{{body: &body{}, o: 1, at: 1}}, under: first,
 			heldSince:  map[string]int64{first.identity[held]: 1},
-			lifecycles: map[membership.AudienceKey]*lifecycle{"lingers": {member: true, falseSince: 2 * minute}},
+			lifecycles: map[membership.AudienceKey]*lifecycle{"waits": {member: true, truth: true, trueSince: 1}},
 		})
 		if len(gifts) != 1 {
 			t.Fatalf("got %+v, want something for ada", gifts)

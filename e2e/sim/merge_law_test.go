@@ -63,9 +63,9 @@ func TestLawEvaluatedOnce(t *testing.T) {
 	})
 }
 
-// TestLawLingerFollowsTruth gives every audience a linger and a twin without one. A user's
-// linger must begin when the rule turned false for that user, or for an id that went on
-// lingering. That an id leaves by a merge starts none.
+// TestLawLingerFollowsTruth gives every audience a linger and a twin without one. A user
+// must enter together with the twin and exit one linger after it, whatever was true of the
+// ids that were merged.
 func TestLawLingerFollowsTruth(t *testing.T) {
 	t.Parallel()
 	const linger, bare = 7 * 60 * 1000, "-bare"
@@ -81,24 +81,21 @@ func TestLawLingerFollowsTruth(t *testing.T) {
 		return c
 	}
 	demandInvariant(t, draw, func(ts []membership.Published) (violations []string, examined int) {
-		exits := slices.DeleteFunc(slices.Clone(ts), func(p membership.Published) bool { return p.Kind != membership.Exited })
-		// merged reports whether an id lost its membership by the message of a twin's exit.
-		merged := func(twin *membership.Published, a membership.AudienceKey) bool {
-			return slices.ContainsFunc(exits, func(p membership.Published) bool {
-				return p.Key == twin.Key && p.Audience == a && p.Position.At == twin.Position.At && p.Position.Seq == twin.Position.Seq
-			})
-		}
-		for i := range exits {
-			p := &exits[i]
+		for i := range ts {
+			p := &ts[i]
 			if p.Key != ada || strings.HasSuffix(string(p.Audience), bare) {
 				continue
 			}
 			examined++
-			began := func(twin membership.Published) bool {
-				return twin.Audience == p.Audience+bare && twin.Position.At == p.Position.At-linger && (twin.Key == ada || !merged(&twin, p.Audience))
+			at := p.Position.At
+			if p.Kind == membership.Exited {
+				at -= linger
 			}
-			if !slices.ContainsFunc(exits, began) {
-				violations = append(violations, said(p)+": the rule turned false for nobody one linger earlier")
+			explains := func(twin membership.Published) bool {
+				return twin.Key == ada && twin.Audience == p.Audience+bare && twin.Kind == p.Kind && twin.Position.At == at
+			}
+			if !slices.ContainsFunc(ts, explains) {
+				violations = append(violations, said(p)+": the rule did not change for the user at "+membership.FormatTime(at))
 			}
 		}
 		return violations, examined

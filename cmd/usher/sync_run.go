@@ -33,7 +33,7 @@ func (s *syncing) run(ctx context.Context, to customer.Publisher) error {
 		_ = s.con.object(r) // nobody is left to tell
 		return err
 	}
-	s.con.print("read %d rows of %d users: %d updated, %d unchanged, %d removed, %d bad, in %.1f s (%.0f rows/s)",
+	s.con.print("read %d rows of %d people: %d updated, %d unchanged, %d removed, %d bad, in %.1f s (%.0f rows/s)",
 		r.Rows, r.People, r.Updated, r.Unchanged, r.Removed, r.Bad, r.Seconds, r.Rate)
 	return err
 }

@@ -136,7 +136,7 @@ func sendParked(ctx context.Context, con *console, client *usher.Client, hooks m
 	var failed error
 	for _, name := range slices.Sorted(maps.Keys(hooks)) {
 		done, err := hooks[name].Again(ctx, client)
-		con.print("%s: %s sent", name, count(done, "dead letter"))
+		con.print("%s: %s sent", name, count(done, "parked transition"))
 		if err != nil {
 			failed = errors.Join(failed, fmt.Errorf("webhook %s: %w", name, err))
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/inflight"
 )
 
 // pendingMax bounds the messages that PublishAsync has sent and that the log
@@ -16,8 +17,9 @@ import (
 const pendingMax = 4096
 
 // PublishAsync sends an event without waiting for the log. It waits only
-// while 4,096 are under way. What the log does not acknowledge is retried as
-// by [Client.Publish]; [Client.Flush] tells how it ended.
+// while 4,096 are under way, and for acknowledgements after every 256 events of
+// one user, so that retries are deduplicated. What the log does not acknowledge
+// is retried as by [Client.Publish]; [Client.Flush] tells how it ended.
 //
 // Events of one person keep their order, except where one had to be retried.
 func (c *Client) PublishAsync(ctx context.Context, e Event) error {
@@ -78,6 +80,7 @@ type pipeline struct {
 	ctx    context.Context // ends at close
 	cancel context.CancelFunc
 	done   chan struct{}
+	window inflight.Window // by subject
 
 	mu       sync.Mutex
 	underway int
@@ -106,9 +109,13 @@ func (p *pipeline) send(ctx context.Context, m nats.Msg) error {
 	if err := p.denied(denialsMax); err != nil {
 		return err
 	}
+	if err := p.admit(ctx, m.Subject); err != nil {
+		return err
+	}
 	sent := m
 	future, err := p.client.js.PublishMsgAsync(&sent, jetstream.WithRetryAttempts(0))
 	if err != nil && isFinal(classify(err)) {
+		p.window.Release(m.Subject)
 		return classify(err)
 	}
 	p.mu.Lock()
@@ -119,11 +126,44 @@ func (p *pipeline) send(ctx context.Context, m nats.Msg) error {
 		return nil
 	case <-ctx.Done():
 		p.finish(nil)
+		p.window.Release(m.Subject)
 		return ctx.Err()
 	case <-p.ctx.Done():
 		p.finish(nil)
 		return ErrClosed
 	}
+}
+
+// admit waits until a message may be sent on subj.
+func (p *pipeline) admit(ctx context.Context, subj string) error {
+	for {
+		full := p.window.Admit(subj)
+		if full == nil {
+			return nil
+		}
+		select {
+		case <-full:
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-p.ctx.Done():
+			return ErrClosed
+		}
+		if err := p.deniedSinceFlush(subj); err != nil {
+			return err
+		}
+	}
+}
+
+// deniedSinceFlush returns a permission violation on subj that the next Flush will report.
+func (p *pipeline) deniedSinceFlush(subj string) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, err := range p.failed.Errs {
+		if denies(err, subj) {
+			return err
+		}
+	}
+	return nil
 }
 
 func (p *pipeline) collect() {
@@ -134,6 +174,7 @@ func (p *pipeline) collect() {
 			return
 		case m := <-p.queue:
 			p.finish(p.await(m))
+			p.window.Release(m.msg.Subject)
 		}
 	}
 }

@@ -40,12 +40,12 @@ func layers() map[string][]string {
 		"internal/sdkevent": {"rules", "rules/*"},
 		// 3, adapters
 		"actors":       {"rules", "rules/*", "actors/session", "actors/partition", "bus/subject", "cluster/placement", "bus/memory"},
-		"bus":          {"rules", "rules/*", "actors/partition", "bus/subject", "bus/*"},
+		"bus":          {"rules", "rules/*", "actors/partition", "bus/subject", "bus/*", "internal/inflight"},
 		"bus/embedded": {"bus/subject", "deploy"},
 		"bus/*":        {"rules", "rules/*", "actors/partition", "bus/subject", "bus/*"},
 		"cluster":      {"rules", "rules/*", "bus/subject", "cluster/placement", "cluster/testnet"},
 		// 4, the SDK
-		".": {"rules/membership", "bus/subject"},
+		".": {"rules/membership", "bus/subject", "internal/inflight"},
 		// above it: a node, and one for the tests of others
 		"cluster/node": {"*"},
 		"ushertest":    {"*"},
@@ -59,6 +59,8 @@ func layers() map[string][]string {
 		"bus/backup": {"bus", "bus/subject"},
 		// API tokens and proxy detection
 		"internal/auth": {},
+		// the bound on a producer's unacknowledged events
+		"internal/inflight": {},
 		// conversion of data directories of evaluation 1
 		"internal/migrate": {"rules", "rules/*", "actors/session", "actors/partition", "bus", "bus/subject", "bus/embedded"},
 		// 5, the program

@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/inflight"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -93,6 +94,8 @@ type Conn struct {
 	// may then have replicas that are behind.
 	clustered atomic.Bool
 	ahead     atomic.Int64 // of this machine's clock the servers' is, nanoseconds
+
+	ingesting inflight.Window
 
 	known known
 	gates gates

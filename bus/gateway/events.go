@@ -62,7 +62,7 @@ func (g *Gateway) events(kind string) http.HandlerFunc {
 		}
 		in := g.newIntake(&key, g.source(r, &key, kind, received))
 		if err = in.addAll(ctx, batch.Events); err == nil {
-			err = g.cfg.Log.Ingest(ctx, in.events)
+			err = g.store(ctx, in.order.stages(in.events))
 		}
 		if err != nil {
 			g.log.Warn("cannot store events", "key", key.Name, "events", len(batch.Events), "err", err)

@@ -51,6 +51,7 @@ type intake struct {
 	decoded rules.Event
 
 	events   []bus.Event
+	order    ordering
 	response accepted
 	outcomes map[Outcome]int
 }
@@ -112,6 +113,7 @@ func (in *intake) add(e *sdkevent.Event) (Result, *membership.Rejection) {
 	if why != nil {
 		return Rejected, why
 	}
+	in.order.note(len(in.events)-1, ev)
 	if ev.Call == audience.Identify || ev.Call == audience.Alias {
 		_, why = ev.Others()
 	}

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -129,6 +131,34 @@ func (c *Conn) readPlaceholders(ctx context.Context) (r placeholdersRecord, seq 
 		err = json.Unmarshal(m.Data, &r)
 	}
 	return r, m.Seq, err
+}
+
+// ReadPlaceholders reads the installation's placeholder ids with one request, which needs
+// a gateway's or an operator's permissions. Without them, it waits until ctx ends.
+func ReadPlaceholders(ctx context.Context, nc *nats.Conn) (membership.Placeholders, error) {
+	var none membership.Placeholders
+	query, err := json.Marshal(getQuery{Last: bucketSubject(subject.BucketKeys, placeholdersKey)})
+	if err != nil {
+		return none, err
+	}
+	m, err := nc.RequestWithContext(ctx, apiMessageGet+bucketStream(subject.BucketKeys), query)
+	if err != nil {
+		return none, err
+	}
+	var reply getReply
+	if err := json.Unmarshal(m.Data, &reply); err != nil {
+		return none, err
+	}
+	if reply.Error != nil && reply.Error.ErrCode != codeNoMessage {
+		return none, reply.Error
+	}
+	var r placeholdersRecord
+	if reply.Message != nil && len(reply.Message.Data) > 0 {
+		if err := json.Unmarshal(reply.Message.Data, &r); err != nil {
+			return none, err
+		}
+	}
+	return placeholdersOf(r.IDs)
 }
 
 // PlaceholderFollower holds the installation's placeholder ids for a gateway. It is safe

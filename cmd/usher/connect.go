@@ -65,12 +65,12 @@ func (a *access) recorded(ctx context.Context) (r *recorded.Installation, done f
 }
 
 // client connects the SDK.
-func (a *access) client() (*usher.Client, error) {
+func (a *access) client(more ...usher.Option) (*usher.Client, error) {
 	options, err := a.natsOptions()
 	if err != nil {
 		return nil, err
 	}
-	c, err := usher.Connect(a.url, usher.WithNATS(options...))
+	c, err := usher.Connect(a.url, append(more, usher.WithNATS(options...))...)
 	if err != nil {
 		return nil, a.explain(err)
 	}

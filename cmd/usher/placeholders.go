@@ -2,13 +2,16 @@ package main
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -115,6 +118,37 @@ type placeholderList struct{ membership.Placeholders }
 
 func (l *placeholderList) addTo(f *pflag.FlagSet) {
 	f.Var(l, "placeholders", "comma-separated `IDS` that count as missing, instead of the default list; see 'usher placeholders'")
+}
+
+// addFallbackTo adds the flag to a command that calls resolve.
+func (l *placeholderList) addFallbackTo(f *pflag.FlagSet) {
+	f.Var(l, "placeholders", "comma-separated `IDS` that count as missing if the credentials cannot read the installation's list")
+}
+
+// placeholdersTimeout bounds the wait for the installation's list.
+const placeholdersTimeout = 5 * time.Second
+
+// resolve returns the installation's list if it can be read, else the flag's or the default.
+func (l *placeholderList) resolve(ctx context.Context, con *console, a *access) (membership.Placeholders, error) {
+	nc, err := a.conn()
+	if err != nil {
+		return l.Placeholders, err
+	}
+	defer nc.Close()
+	read, cancel := context.WithTimeout(ctx, placeholdersTimeout)
+	defer cancel()
+	nc.SetErrorHandler(func(*nats.Conn, *nats.Subscription, error) { cancel() }) // a denied request gets no reply
+	list, err := bus.ReadPlaceholders(read, nc)
+	if errors.Is(err, context.DeadlineExceeded) {
+		con.say("warning: timed out reading the installation's placeholder ids; using --placeholders or the default list")
+	}
+	if err != nil {
+		return l.Placeholders, ctx.Err()
+	}
+	if !l.IsDefault() && !slices.Equal(l.IDs(), list.IDs()) {
+		con.say("warning: using the installation's placeholder ids, which differ from --placeholders; change them with `usher placeholders`")
+	}
+	return list, nil
 }
 
 func (l *placeholderList) String() string { return "" }

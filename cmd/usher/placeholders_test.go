@@ -76,7 +76,12 @@ func TestPlaceholderRevision(t *testing.T) {
 	on("publish", "guest", `{"type": "identify", "traits": {"plan": "rejected"}}`)
 	exchange(t, gateway, `{"event": "Product Added", "userId": "guest", "anonymousId": "a3"}`)
 	exchange(t, gateway, `{"event": "Product Added", "userId": "anonymous", "anonymousId": "a4"}`)
-	watched.await(t, "entered cart +a3 ")
+	on("publish", "guest", `{"event": "Product Added", "anonymousId": "a5"}`)
+	on("replay", write(t, "log.jsonl", `{"event": "Product Added", "userId": "guest", "anonymousId": "a6"}`+"\n"), "--placeholders", "0")
+	on("publish", "anonymous", "--traits", `{"plan": "pro"}`)
+	for _, key := range []string{"a3", "a5", "a6"} {
+		watched.await(t, "entered cart +"+key+" ")
+	}
 	watched.await(t, "entered cart +anonymous ")
 	until(t, "doctor counts the rejections", func() bool { return strings.Contains(on("doctor"), " placeholder_id") })
 	if found := identityWarnings(t, i); len(found) != 1 || !strings.Contains(found["placeholders"], `"guest"`) || !strings.Contains(found["placeholders"], `"undefined" (1 `) {
@@ -133,8 +138,7 @@ func TestPlaceholdersInProducers(t *testing.T) {
 		}
 	}
 	log := write(t, "log.jsonl", `{"event": "Product Added", "userId": "guest", "anonymousId": "a3"}`+"\n")
-	mustRun(t, "replay", log, "--placeholders", "guest,0", "--nats", i.url)
-	for _, key := range []string{"a1", "a2", "a3"} {
+	for _, key := range []string{"a1", "a2"} {
 		watched.await(t, "entered cart +"+key+" ")
 	}
 	if out, _ := mustRun(t, "simulate", "--audiences", write(t, "cart.yaml", cartText), "--log", log, "--placeholders", "guest"); !strings.Contains(out, `"key":"a3"`) {
@@ -160,6 +164,24 @@ func TestPlaceholdersInProducers(t *testing.T) {
 		if !strings.Contains(found[about], want) {
 			t.Errorf("doctor about %s: got %q, want %s", about, found[about], want)
 		}
+	}
+}
+
+// TestPlaceholdersWithoutPermission: a producer cannot read the installation's list.
+func TestPlaceholdersWithoutPermission(t *testing.T) {
+	t.Parallel()
+	i := serveForTest(t, "--token", "operator", "--producer-password", "p")
+	mustRun(t, "apply", write(t, "cart.yaml", cartText), "--nats", i.url, "--token", "operator")
+	watched := begin(t, "", nil, "watch", "cart", "--members", "--nats", i.url, "--token", "operator").out
+	for key, args := range map[string][]string{
+		"a1": {"replay", write(t, "log.jsonl", `{"event": "Product Added", "userId": "guest", "anonymousId": "a1"}`+"\n"), "--placeholders", "guest,0"},
+		"a2": {"publish", "guest", `{"event": "Product Added", "anonymousId": "a2"}`, "--placeholders", "guest"},
+		"a3": {"publish", "null", `{"event": "Product Added", "anonymousId": "a3"}`},
+	} {
+		if _, said := mustRun(t, append(args, "--nats", i.url, "--user", "producer", "--password", "p")...); strings.Contains(said, "warning") {
+			t.Errorf("%s: got %s, want no warning", args[0], said)
+		}
+		watched.await(t, "entered cart +"+key+" ")
 	}
 }
 

@@ -18,7 +18,8 @@ import (
 
 type publishFlags struct {
 	access
-	traits bool
+	placeholders placeholderList
+	traits       bool
 }
 
 func newPublish(con *console) *cobra.Command {
@@ -44,6 +45,7 @@ Segment-spec event, or - for standard input. Missing fields get defaults: userId
 		},
 	}
 	flags.addClientFlags(cmd)
+	flags.placeholders.addFallbackTo(cmd.Flags())
 	cmd.Flags().BoolVar(&flags.traits, "traits", false, "merge JSON into the user's traits, without counting as activity")
 	return cmd
 }
@@ -73,14 +75,15 @@ func readObject(con *console, text string) (map[string]any, error) {
 }
 
 func publish(ctx context.Context, con *console, flags publishFlags, key usher.UserKey, object map[string]any) error {
-	client, err := flags.client()
+	list, err := flags.placeholders.resolve(ctx, con, &flags.access)
+	if err != nil {
+		return err
+	}
+	client, err := flags.client(usher.WithPlaceholderIDs(list.IDs()...))
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	if (membership.Placeholders{}).Has(string(key)) && !flags.traits {
-		con.say("warning: %q is a placeholder id by default; nodes reject the event unless `usher placeholders` has removed it", key)
-	}
 	if flags.traits {
 		if err := client.UpdateTraits(ctx, key, object); err != nil {
 			return err
@@ -99,6 +102,13 @@ func publish(ctx context.Context, con *console, flags publishFlags, key usher.Us
 	}
 	if owner != key {
 		return usagef("the event belongs to %s, not to %s: pass the same key, or omit userId", oneLine(string(owner)), oneLine(string(key)))
+	}
+	payload = []byte(rules.IgnorePlaceholders(string(payload), list))
+	if key, err = rules.KeyOf(payload, membership.JSON); err != nil {
+		return usagef("invalid event: %w", err)
+	}
+	if list.Has(string(key)) {
+		con.say("warning: %q is a placeholder id, so nodes reject the event; see `usher placeholders`", key)
 	}
 	if err := client.PublishRaw(ctx, key, payload); err != nil {
 		return err

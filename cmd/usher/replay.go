@@ -58,7 +58,7 @@ fails if no line is valid. Events without a messageId are not deduplicated.`,
 	f := cmd.Flags()
 	f.StringVar(&flags.speedText, "speed", "1", "speed as a `FACTOR` of the recorded pace, or max")
 	f.BoolVar(&flags.shiftToNow, "shift-to-now", false, "replace each timestamp with the time of publishing")
-	flags.placeholders.addTo(f)
+	flags.placeholders.addFallbackTo(f)
 	f.BoolVar(&flags.strict, "strict", false, "stop at the first invalid line")
 	f.BoolVar(&flags.asJSON, "json", false, "print the result as a JSON object")
 	return cmd
@@ -90,7 +90,9 @@ func replayFile(ctx context.Context, con *console, flags replayFlags, file strin
 		return err
 	}
 	defer source.close()
-	source.placeholders = flags.placeholders.Placeholders
+	if source.placeholders, err = flags.placeholders.resolve(ctx, con, &flags.access); err != nil {
+		return err
+	}
 	client, err := flags.client()
 	if err != nil {
 		return err

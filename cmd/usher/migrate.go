@@ -63,7 +63,7 @@ func printMigration(con *console, r *migrate.Report) {
 	con.print("migrated %s, %s, %s, %s and %s", count(r.Audiences, "audience"), count(r.Users, "user"),
 		count(r.Messages, "log message"), count(r.Transitions, "transition"), count(r.Consumers, "durable consumer"))
 	if r.Pending > 0 {
-		con.print("the first node evaluates the %s above the checkpoints", count(r.Pending, "log message"))
+		con.print("the first node evaluates the %s above the checkpoints by today's rules, which can change more memberships than listed here", count(r.Pending, "log message"))
 	}
 	for _, section := range []struct {
 		kind  migrate.Kind
@@ -79,7 +79,8 @@ func printMigration(con *console, r *migrate.Report) {
 				continue
 			}
 			if section.title != "" {
-				con.print("\n%s", section.title)
+				con.print("")
+				con.print("%s", section.title)
 				section.title = ""
 			}
 			line := f.Message

@@ -157,6 +157,39 @@ func TestMigrateReportsChanges(t *testing.T) {
 	now.await(t, "often ann entered n=1 v2 event")
 }
 
+// TestMigrateAboveCheckpoint has a change of definitions above the checkpoint, and an entry
+// there that today's comparison does not give: the node must withdraw it.
+func TestMigrateAboveCheckpoint(t *testing.T) {
+	t.Parallel()
+	file, migrated := filepath.Join(t.TempDir(), "audiences.yaml"), t.TempDir()
+	apply := func(s *site, text string) {
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		s.run(t, "apply", file)
+	}
+	old := openSite(t, first, t.TempDir())
+	apply(old, `[{audience: twice, when: {event: A, count: 2, within: lifetime}}, {audience: done, when: {event: Done}}]`)
+	old.publish(t, "ann", map[string]any{"event": "A"})
+	old.publish(t, "ann", map[string]any{"event": "Done"})
+	old.await(t, "done ann entered")
+	old.stop(t)
+	old = openSite(t, first, old.data)
+	old.purgeLogs(t)
+	apply(old, `{audience: other, when: {trait: seats, neq: 120}}`)
+	old.publish(t, "ann", map[string]any{"type": "identify", "traits": map[string]any{"seats": "120"}})
+	old.await(t, "other ann entered n=1")
+	old.kill(t)
+
+	run(t, current, "migrate", old.data, migrated)
+	now := openSite(t, current, migrated)
+	now.await(t, "other ann exited n=2")
+	now.publish(t, "ann", map[string]any{"event": "A"})
+	now.await(t, "twice ann entered n=1")
+	now.publish(t, "ann", map[string]any{"event": "A"})
+	now.await(t, "twice ann exited n=2")
+}
+
 // TestMigrateWithoutDefinitions has only traits to lose.
 func TestMigrateWithoutDefinitions(t *testing.T) {
 	t.Parallel()
@@ -244,7 +277,7 @@ func (s *site) purgeLogs(t *testing.T) {
 			continue // an empty partition
 		}
 		if err = json.Unmarshal(m.Data, &checkpoint); err == nil {
-			err = s.stream(t, subject.LogStream(p)).Purge(t.Context(), jetstream.WithPurgeSequence(checkpoint.Seq+1))
+			err = s.stream(t, subject.LogStream(p)).Purge(t.Context(), jetstream.WithPurgeSequence(checkpoint.Seq))
 		}
 		if err != nil {
 			t.Fatal(err)

@@ -73,7 +73,7 @@ func generalFindings() []Finding {
 		{Kind: Differs, Code: "identity_merge", Message: "identify and alias calls now merge an anonymous ID into the user; calls below the checkpoints are not applied again"},
 		{Kind: Differs, Code: "sessions", Message: "only inactivity ends a session: a new context.sessionId or sessionStart does not, and a late event can reopen or join sessions"},
 		{Kind: Differs, Code: "event_time", Message: "sequences, since, traits and context now follow event time instead of arrival order"},
-		{Kind: Differs, Code: "event_fields", Message: "a page call without a name is named by its path, an identify call without traits uses context.traits, and a timestamp that cannot be read rejects the event"},
+		{Kind: Differs, Code: "event_fields", Message: "a page call without a name is named by its path, and an identify call without traits uses context.traits"},
 		{Kind: Differs, Code: "backfill", Message: "a new condition now starts from the retained log, also without backfill, and an edited one keeps what it counted"},
 		{Kind: Lost, Code: "counter_times", Message: "session and lifetime counters stored no event times: events that have left the log are dated to the session's start or the distant past, which matters if you later change such a condition's window"},
 	}

@@ -174,7 +174,7 @@ func (a *access) explain(err error) error {
 	case errors.Is(err, nats.ErrAuthorization), errors.Is(err, nats.ErrAuthExpired):
 		return &problem{err, "authentication failed: pass --token, --user and --password, or --creds (or set USHER_TOKEN and so on)"}
 	case errors.Is(err, nats.ErrPermissionViolation):
-		return &problem{err, "this command needs operator permissions; see deploy/nats/users.conf"}
+		return &problem{err, "publishing needs producer permissions, and administration needs operator permissions; see deploy/nats/users.conf"}
 	case errors.Is(err, nats.ErrSecureConnWanted):
 		return &problem{err, "the server does not use TLS: use a nats:// URL without --tls-ca, --tls-cert and --tls-key"}
 	case strings.Contains(err.Error(), "tls: "), strings.Contains(err.Error(), "tls error: "):

@@ -102,9 +102,10 @@ func IgnorePlaceholders(body string, p membership.Placeholders) string {
 			out.WriteString(body[copied:from] + `"ignored` + strings.ToUpper(name[:1]) + name[1:] + `":`)
 			copied, id = to, ""
 		}
-		if name == "userId" {
+		switch name {
+		case "userId":
 			userID = id
-		} else if name == "anonymousId" {
+		case "anonymousId":
 			anonymousID = id
 		}
 	}

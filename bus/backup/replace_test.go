@@ -133,7 +133,7 @@ func (s *site) wantUsable(events ...string) {
 		got = append(got, string(m.Data))
 		return nil
 	}))
-	if want := append(events, "next"); !slices.Equal(got, want) {
+	if want := append(slices.Clone(events), "next"); !slices.Equal(got, want) {
 		s.t.Errorf("the log has %.20q, want %.20q", got, want)
 	}
 	want := append(bus.Streams(1), "KV_"+subject.BucketMembers, "KV_"+subject.BucketPartitions)

@@ -86,7 +86,7 @@ func (c httpCaller) signIn(t *testing.T, name string) httpCaller {
 		return c.status(t, "POST /console/session", `{"name": "`+name+`", "password": "`+accountPassword+`"}`)
 	})
 	var session struct{ Token string }
-	if err := json.NewDecoder(c.open(t, "GET /console/session", "").Body).Decode(&session); err != nil {
+	if err := json.NewDecoder(c.open(t, "GET /console/session", "").Body).Decode(&session); err != nil { //nolint:bodyclose // open closes it at cleanup
 		t.Fatal(err)
 	}
 	return c.with("Usher-Token", session.Token)
@@ -219,7 +219,7 @@ func TestLastAccountEndsLiveStream(t *testing.T) {
 	createAccount(t, i, "ann")
 	ann := directCaller(i).signIn(t, "ann")
 	ann.client.Timeout = waitMax
-	live := ann.open(t, "GET /console/live", "")
+	live := ann.open(t, "GET /console/live", "") //nolint:bodyclose // open closes it at cleanup
 	mustRun(t, "accounts", "remove", "ann", "--nats", i.url)
 	if _, err := io.Copy(io.Discard, live.Body); err != nil || live.StatusCode != http.StatusOK {
 		t.Errorf("got status %d, %v; want a stream that ends", live.StatusCode, err)

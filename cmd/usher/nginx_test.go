@@ -40,7 +40,7 @@ func TestBehindNginx(t *testing.T) {
 		if got := ann.status(t, "POST /console/change/apply", `{"text": "audience: a\nwhen: {event: E}\n"}`); got != http.StatusOK {
 			t.Errorf("apply: got %d, want 200", got)
 		}
-		live := bufio.NewScanner(ann.with("Accept-Encoding", "identity").open(t, "GET /console/live", "").Body)
+		live := bufio.NewScanner(ann.with("Accept-Encoding", "identity").open(t, "GET /console/live", "").Body) //nolint:bodyclose // open closes it at cleanup
 		for !strings.HasPrefix(live.Text(), "event: ") {
 			if !live.Scan() {
 				t.Fatalf("the live stream ended without an event: %v", live.Err())

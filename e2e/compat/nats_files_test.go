@@ -52,7 +52,7 @@ func TestReleaseNATSFiles(t *testing.T) {
 	t.Parallel()
 	source := releaseSource.path(t)
 	c := servers.Start(t, servers.Config{Edit: func(name, text string) string {
-		old, err := os.ReadFile(filepath.Join(source, "deploy/nats", name))
+		old, err := os.ReadFile(filepath.Join(source, "deploy", "nats", name))
 		if err != nil {
 			return text // the release includes no such file
 		}

@@ -159,7 +159,7 @@ func (e *Event) Context(path ...string) string {
 // event has a value there or in place of the group.
 func (e *Event) SetContextDefault(group, name, value string) {
 	members := lookup(e.context, group)
-	if value != "" && (members == nil || members[0] == '{') && lookup(members, name) == nil {
+	if value != "" && (len(members) == 0 || members[0] == '{') && lookup(members, name) == nil {
 		e.context = with(e.context, group, with(members, name, quote(value)))
 	}
 }

@@ -37,7 +37,7 @@ func (p position) isOverwrittenBy(c change) bool {
 func (s *stream) locate(ctx context.Context, eventID string) (at position, found bool, err error) {
 	id, invalid := strconv.ParseUint(eventID, 10, 63)
 	if invalid != nil || id == 0 {
-		return position{}, invalid == nil, nil
+		return position{}, invalid == nil, nil //nolint:nilerr // a malformed ID names no transition
 	}
 	// An ID from an older gateway is a bare sequence.
 	for _, sequence := range []uint64{id / checkRange, id} {

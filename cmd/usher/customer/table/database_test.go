@@ -176,7 +176,7 @@ INSERT INTO shop."Customers" (id, share, since) VALUES (2, 'NaN', 'infinity'), (
 	for want, wrong := range map[string]Table{
 		"no such column":     {From: url, Query: "SELECT 1 AS n", Key: "id"},
 		"does not exist":     {From: url, Name: "nothing", Key: "id"},
-		`column "a" is ther`: {From: url, Query: "SELECT 1 AS id, 2 AS a", Key: "id", Columns: []Column{{"a", "x"}, {"a", "y"}}},
+		`column "a" appears`: {From: url, Query: "SELECT 1 AS id, 2 AS a", Key: "id", Columns: []Column{{"a", "x"}, {"a", "y"}}},
 	} {
 		if _, err := wrong.Read(t.Context(), func(Row) error { return nil }); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)

@@ -56,6 +56,10 @@ func (s *State) Write(w *SnapshotWriter, rs *RuleSet) {
 		w.Text(rs.context[rec.path].path)
 		w.Plain(rec.value)
 	}
+	s.writeLifecycles(w, rs)
+}
+
+func (s *State) writeLifecycles(w *SnapshotWriter, rs *RuleSet) {
 	w.List(len(s.members))
 	for _, rec := range s.members {
 		fields := 5

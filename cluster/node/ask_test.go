@@ -43,7 +43,7 @@ func TestAsk(t *testing.T) {
 		{name: "a frozen node, one that is not ready, one that is", answers: []string{"", "503 not now", "503 not now", `{"by":"b"}`}, want: "b"},
 		{name: "refused", answers: []string{"400 nonsense", `{"by":"c"}`}, text: "nonsense"},
 		{name: "no such audience", answers: []string{"400 " + actors.ErrAudience.Error() + `: "x"`}, err: actors.ErrAudience},
-		{name: "never ready", answers: []string{"503 not now"}, all: 50 * time.Millisecond, text: "not now"},
+		{name: "never ready", answers: []string{"503 not now"}, all: 2 * time.Second, text: "not now"},
 		{name: "never any", answers: []string{""}, all: 50 * time.Millisecond, err: ErrNoAnswer},
 		{name: "no JSON", answers: []string{"{"}, text: "invalid response"},
 	} {

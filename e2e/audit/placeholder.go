@@ -7,7 +7,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// admit applies the placeholder ids of the revision in force to a message.
+// admit applies the placeholder ids of the active revision to a message.
 func (tl *timeline) admit(b *body) error {
 	list, changed := tl.cfg.Placeholders[tl.forces[len(tl.forces)-1].revision]
 	if !changed {

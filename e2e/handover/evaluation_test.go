@@ -49,7 +49,7 @@ func TestOtherEvaluation(t *testing.T) {
 	l := s.load()
 	l.warm()
 	stop := l.flow()
-	theirs := fmt.Sprintf("member \"a\" has %d;", rules.EvaluationVersion)
+	theirs := fmt.Sprintf("node \"a\" has %d;", rules.EvaluationVersion)
 	refused(s, theirs, serve...)
 	refused(s, fmt.Sprintf("the installation has evaluation %d,", rules.EvaluationVersion), "apply", s.folder, "--user", "operator", "--password", "operator")
 	if after := s.await(nil); !slices.Equal(after, before) {

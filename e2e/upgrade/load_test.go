@@ -168,7 +168,7 @@ func TestUnderLoad(t *testing.T) {
 	defer stop()
 
 	// Beside a node of the old build the new one does nothing.
-	c.refused(c.serve(next, "new"), fmt.Sprintf("member %q has %d;", "old", rules.EvaluationVersion))
+	c.refused(c.serve(next, "new"), fmt.Sprintf("node %q has %d;", "old", rules.EvaluationVersion))
 	c.refused(c.run(next, "apply", "operator", c.folder), fmt.Sprintf("the installation has evaluation %d,", rules.EvaluationVersion))
 	if strings.Contains(old.Err.String(), "partition saved and released") {
 		t.Errorf("partitions were handed over to it:\n%s", old.Err)

@@ -29,7 +29,7 @@ func TestBusRidesOut(t *testing.T) {
 	// One server of three has JetStream and no leader: there is no
 	// installation to be had until a second one runs.
 	c.Server(0).Start()
-	impatient := &onceLogged{text: "trying again", seen: make(chan struct{})}
+	impatient := &onceLogged{text: "retrying", seen: make(chan struct{})}
 	go func() {
 		<-impatient.seen
 		c.StartAll()

@@ -80,7 +80,7 @@ func TestDoctorSumsUp(t *testing.T) {
 	if got := printed(false); strings.Count(got, "it does not exist") != 1 || !strings.Contains(got, "and 4 similar findings") || !strings.Contains(got, "a node answers") {
 		t.Errorf("got:\n%s", got)
 	}
-	if got := printed(true); strings.Count(got, "it does not exist") != 5 || strings.Contains(got, "alike") {
+	if got := printed(true); strings.Count(got, "it does not exist") != 5 || strings.Contains(got, "similar findings") {
 		t.Errorf("with --all:\n%s", got)
 	}
 }

@@ -152,7 +152,7 @@
 
   function followSdk(identified) {
     const [before, now] = [lastUser, (lastUser = userId())]
-    if (before === undefined || now === undefined) return
+    if ((before === undefined && !identified) || now === undefined) return
     if (before && before !== now && tokenSubject() !== now) reset()
     if (now && (before !== now || (identified && signedOut)) && options.token?.call) {
       signedOut = false
@@ -197,6 +197,11 @@
   })
 
   otherTabs.onmessage = signOut
+  // Another tab may log out before it has hooked the SDK, or without this script. Segment stores the ID as JSON text.
+  addEventListener(
+    'storage',
+    (e) => e.key === 'ajs_user_id' && e.oldValue?.[0] === '"' && e.newValue?.[0] !== '"' && signOut(),
+  )
   // The SDK may load later, and RudderStack raises no events.
   setInterval(() => {
     hookSdk()

@@ -165,6 +165,8 @@ func (m *Member) Leave() {
 	}
 	// Asked to be graceful the library would sleep for 2 s.
 	m.cluster.Gossip.Shutdown()
+	grpcLogger.Lock()
+	defer grpcLogger.Unlock()
 	m.cluster.Shutdown(false)
 }
 
@@ -204,9 +206,16 @@ func (m *Member) show(d *decision) {
 	m.view.Store(v)
 }
 
+// grpcLogger guards gRPC's process-wide logger, which the library replaces whenever a
+// member starts, and reads while its listener starts and stops.
+var grpcLogger sync.Mutex
+
 // start starts the library. It panics when it cannot listen, and it sleeps
 // for a second when all is done, which nobody needs to wait for.
 func (p *provider) start(c *cluster.Cluster) {
+	grpcLogger.Lock()
+	p.listening = sync.OnceFunc(grpcLogger.Unlock)
+	defer p.listening()
 	defer func() {
 		if r := recover(); r != nil {
 			p.tell(fmt.Errorf("start the cluster member: %v\n%s", r, debug.Stack()))

@@ -189,7 +189,7 @@ func TestLeaseLeft(t *testing.T) {
 // reaches its listener. There, ListProcesses ends the process, and a stream
 // brings messages for any actor.
 func TestRefusesEveryCall(t *testing.T) {
-	t.Parallel()
+	// Not parallel: its gRPC client reads the logger that starting members replace.
 	m := join(t, cluster.Config{})
 	conn, err := grpc.NewClient(m.System().Address(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {

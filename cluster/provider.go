@@ -13,9 +13,10 @@ import (
 
 // provider makes the library's member one of this cluster.
 type provider struct {
-	member *Member
-	ctx    context.Context // of Join
-	told   chan error      // buffers one: how joining ended
+	listening func() // releases grpcLogger
+	member    *Member
+	ctx       context.Context // of Join
+	told      chan error      // buffers one: how joining ended
 }
 
 // StartMember announces this member and waits until it knows the others.
@@ -23,6 +24,7 @@ func (p *provider) StartMember(c *cluster.Cluster) error {
 	if err := greeted(p.member.system.Address()); err != nil {
 		p.member.config.Logger.Warn("the actor library's listener did not start; Usher does not use it", "err", err)
 	}
+	p.listening()
 	self, err := p.member.join(p.ctx)
 	if err == nil {
 		c.MemberList.UpdateClusterTopology(members([]Peer{self}, c.GetClusterKinds()))

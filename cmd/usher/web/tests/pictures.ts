@@ -49,8 +49,10 @@ test('the console', async ({ page }) => {
   await page.goto(address + '#/installation')
   await expect(page.getByText('3 nodes serve all 4 partitions')).toBeVisible()
   await expect(page.getByRole('row', { name: /^demo-3/ }).getByRole('cell').nth(1)).not.toHaveText('0')
-  await page.getByRole('button', { name: 'Check again' }).click()
-  await expect(page.getByText(/^all 4 partitions are owned, by .*demo-3/)).toBeVisible()
+  await expect(async () => {
+    await page.getByRole('button', { name: 'Check again' }).click()
+    await expect(page.getByText(/^all 4 partitions are owned, by .*demo-3/)).toBeVisible({ timeout: 3000 })
+  }).toPass()
   await expect(page.getByText(/^no message.* since the nodes joined/)).toBeVisible()
   await draw(page, 'console-installation')
   for (const [key, body] of unusable) await publish(nats, 'events.' + key, body)

@@ -34,10 +34,12 @@ const loopback = "127.0.0.1"
 // before, would be logged while another member of this process sets the logger.
 type refusal struct {
 	credentials.TransportCredentials
+	accepted func() // called for each connection
 }
 
 // ServerHandshake implements [credentials.TransportCredentials].
-func (refusal) ServerHandshake(net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (r refusal) ServerHandshake(net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	r.accepted()
 	return nil, nil, io.EOF
 }
 
@@ -127,9 +129,9 @@ func (m *Member) Join(ctx context.Context, kind string, props *actor.Props, door
 	if m.cluster != nil {
 		return ErrJoined
 	}
-	p := &provider{member: m, ctx: ctx, told: make(chan error, 1)}
+	p := &provider{member: m, ctx: ctx, told: make(chan error, 1), listening: sync.OnceFunc(grpcLogger.Unlock)}
 	config := cluster.Configure(m.config.Cluster, p, &lookup{member: m, kind: kind, door: door},
-		remote.Configure(loopback, 0, remote.WithServerOptions(grpc.Creds(refusal{insecure.NewCredentials()}))))
+		remote.Configure(loopback, 0, remote.WithServerOptions(grpc.Creds(refusal{insecure.NewCredentials(), p.listening}))))
 	config.GossipInterval = gossipInterval
 	// Not by cluster.NewKind: it would put a middleware around every message
 	// of every session, which allocates, to note identities that are not used.
@@ -214,7 +216,6 @@ var grpcLogger sync.Mutex
 // for a second when all is done, which nobody needs to wait for.
 func (p *provider) start(c *cluster.Cluster) {
 	grpcLogger.Lock()
-	p.listening = sync.OnceFunc(grpcLogger.Unlock)
 	defer p.listening()
 	defer func() {
 		if r := recover(); r != nil {

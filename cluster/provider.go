@@ -13,7 +13,7 @@ import (
 
 // provider makes the library's member one of this cluster.
 type provider struct {
-	listening func() // releases grpcLogger
+	listening func() // releases grpcLogger once the listener has accepted a connection
 	member    *Member
 	ctx       context.Context // of Join
 	told      chan error      // buffers one: how joining ended

@@ -68,8 +68,8 @@ test-all: test ## make test, then linter, race detector, chaos, browsers, SDKs, 
 	@$(LANES) \
 		'e2e | idle: install lint | idle: properties' \
 		'web-check | alerts' \
-		'browser | event-sdks databases languages nginx | idle: race-build' \
-		'race compat | bench-once'
+		'browser | event-sdks databases languages nginx compat | idle: race-build' \
+		'race | bench-once'
 
 # Steps of `make test`.
 

@@ -141,6 +141,7 @@ func (s *records) enter(ctx context.Context, self Peer, limit time.Duration) err
 	defer cancel()
 	self.Beat = 1
 	var other vigil
+	var last error // of the last attempt that the time limit did not interrupt
 	for {
 		sent := s.loop.now()
 		revision, err := s.tryEnter(ctx, self, &other)
@@ -154,11 +155,13 @@ func (s *records) enter(ctx context.Context, self Peer, limit time.Duration) err
 			return nil
 		case errors.Is(err, errFree):
 			continue
+		case ctx.Err() == nil || last == nil:
+			last = err
 		}
 		select {
 		case <-time.After(s.lease / beatsPerLease):
 		case <-ctx.Done():
-			return s.notEntered(ctx, err)
+			return s.notEntered(ctx, last)
 		}
 	}
 }

@@ -93,9 +93,11 @@ smoke: ## the README's commands and one kill test, with the real binary
 
 # Steps of `make test-all`.
 
+# The linter's cache holds absolute paths, which -trimpath leaves out of its keys. If
+# clones shared it, nolint comments would be looked up in another clone's files.
 .PHONY: lint
 lint: $(GOLANGCI) ## golangci-lint at the pinned version; includes go vet and files behind build tags
-	$(GOLANGCI) run ./...
+	GOLANGCI_LINT_CACHE=$(CURDIR)/bin/lint-cache $(GOLANGCI) run ./...
 
 .PHONY: properties
 properties: ## property tests of the evaluator, and that the simulation detects each broken protocol rule

@@ -1,0 +1,71 @@
+package preset
+
+import (
+	"errors"
+	"time"
+
+	"github.com/usher-audiences/usher"
+)
+
+// ErrPrivate is in the Result.Err of a request that was not sent because its
+// address is not on the public Internet.
+var ErrPrivate = errors.New("the destination has a private address")
+
+// Mode selects the transitions that a destination sends.
+type Mode string
+
+// The modes.
+const (
+	// Mirror sends every entry and exit.
+	Mirror Mode = "mirror"
+	// Trigger sends entries that are still current.
+	Trigger Mode = "trigger"
+)
+
+// Config is a destination, from a stored document or the webhooks file. Secrets
+// are still references, such as ${CRM_SECRET}.
+type Config struct {
+	Name        string
+	Description string
+
+	// Audience is the source of the transitions. Empty means all audiences.
+	Audience usher.AudienceKey
+	// Mode is Mirror or Trigger. The parser defaults it to Mirror.
+	Mode Mode
+	// FromMembers (from: members) starts with the current members.
+	FromMembers bool
+	// KnownOnly (users: known) skips transitions without a user ID.
+	KnownOnly bool
+	// MaxAge is the age after which a trigger is skipped. 0 means no limit.
+	MaxAge time.Duration
+	// Attempts is the number of failed attempts before a transition becomes a
+	// dead letter. 0 means the engine's default.
+	Attempts int
+
+	// Rate is the most requests per second. 0 means the preset's default. The
+	// engine reads it from Sender.Limits.
+	Rate float64
+	// Batch is the most transitions in a request. 0 means the preset's default.
+	// The engine reads it from Sender.Limits.
+	Batch int
+
+	// To names the preset. The parser defaults it to "http".
+	To string
+	// URL is the endpoint. Some presets have a default.
+	URL string
+	// Body selects one of the preset's body formats. Empty means its default.
+	Body string
+	// Secrets sign the requests: one, or two during a rotation.
+	Secrets []string
+	// Credentials is the vendor's API key or service account.
+	Credentials string
+	// Headers are added to each request. A value is text or a Formula.
+	Headers map[string]any
+	// Params fill the {name} placeholders in URL. A value is text or a Formula.
+	Params map[string]any
+	// Map shapes the payload. It holds JSON values and Formulas, at any depth.
+	Map map[string]any
+}
+
+// Formula is a CEL expression that sees the transition.
+type Formula string

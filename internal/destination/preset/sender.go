@@ -1,0 +1,119 @@
+// Package preset defines what the delivery engine and the presets share: the
+// configuration of a destination, and the interface that writes a batch and
+// classifies the response.
+package preset
+
+import (
+	"context"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/usher-audiences/usher"
+)
+
+// Sender writes transitions to one destination. It is safe for concurrent use
+// and never retries. Nothing that it returns contains a secret.
+type Sender interface {
+	// Limits returns the bounds that the caller must keep.
+	Limits() Limits
+	// Encode maps a transition to its part of a request, without I/O. The id is
+	// the idempotency key, usually t.ID(). An error is permanent.
+	Encode(id string, t *usher.Transition) (Item, error)
+	// Write sends a batch of 1 to Limits().Items items in one request.
+	Write(ctx context.Context, batch []Item) Result
+}
+
+// Limits are a destination's bounds.
+type Limits struct {
+	// Items is the most items in a batch, at least 1.
+	Items int
+	// Bytes bounds the sum of Item.Size in a batch; 0 means no bound. Encode
+	// refuses an item that exceeds it alone.
+	Bytes int
+	// Rate is the most requests per second: Config.Rate, or else the vendor's
+	// documented limit. 0 means no bound.
+	Rate float64
+	// JoinsIdentities is set if the receiver merges anonymous IDs into users
+	// itself, so that an anonymous ID's merge exit would remove the user.
+	JoinsIdentities bool
+}
+
+// Item is one encoded transition. It contains no secret.
+type Item struct {
+	ID   string
+	Body []byte
+	// Path and Header hold the mapped values of a request that carries one item.
+	Path   map[string]string
+	Header map[string]string
+}
+
+// Size returns the bytes that the item adds to a batch, with its separator.
+func (i Item) Size() int { return len(i.Body) + 1 }
+
+// Outcome classifies the response to a request.
+type Outcome string
+
+// The outcomes.
+const (
+	// Delivered means that every item was accepted, except Result.Failed.
+	Delivered Outcome = "delivered"
+	// Retry means a temporary failure: a network error, a timeout, 408 or 5xx.
+	Retry Outcome = "retry"
+	// Throttled means that the receiver asks for a pause of Result.RetryAfter.
+	Throttled Outcome = "throttled"
+	// Blocked means that no item can succeed until somebody intervenes: 401, 403,
+	// a redirect, an unusable secret or a refused address.
+	Blocked Outcome = "blocked"
+	// Rejected means that the receiver refuses this content. In a batch, one item
+	// may be the cause.
+	Rejected Outcome = "rejected"
+	// Gone means that the endpoint was removed: 410 from an HTTP destination.
+	Gone Outcome = "gone"
+)
+
+// Result is the classified response to one batch.
+type Result struct {
+	Outcome Outcome
+	// Status is the HTTP status, or 0 if there was no response.
+	Status int
+	// Err explains every outcome but Delivered.
+	Err error
+	// RetryAfter is the pause that the receiver asked for, or 0.
+	RetryAfter time.Duration
+	// Failed has the items of a Delivered batch that were refused permanently,
+	// by index.
+	Failed map[int]error
+}
+
+// Classify returns the usual meaning of an HTTP status.
+func Classify(status int) Outcome {
+	switch {
+	case status/100 == 2:
+		return Delivered
+	case status == http.StatusTooManyRequests:
+		return Throttled
+	case status == http.StatusUnauthorized, status == http.StatusForbidden,
+		status == http.StatusProxyAuthRequired, status/100 == 3:
+		return Blocked
+	case status/100 == 4 && status != http.StatusRequestTimeout:
+		return Rejected
+	default:
+		return Retry
+	}
+}
+
+// RetryAfterMax bounds the pause that a receiver can ask for.
+const RetryAfterMax = time.Hour
+
+// RetryAfter reads a Retry-After header, in seconds or as a date. It returns 0
+// if the header is missing, invalid or in the past.
+func RetryAfter(header string, now time.Time) time.Duration {
+	if seconds, err := strconv.ParseFloat(header, 64); err == nil && seconds > 0 {
+		return time.Duration(min(seconds, RetryAfterMax.Seconds()) * float64(time.Second))
+	}
+	if at, err := http.ParseTime(header); err == nil {
+		return min(max(at.Sub(now), 0), RetryAfterMax)
+	}
+	return 0
+}

@@ -16,7 +16,9 @@ import (
 type Account struct {
 	Name string `json:"name"`
 	// Editor says that the account may change audiences, not only look.
-	Editor  bool      `json:"editor,omitempty"`
+	Editor bool `json:"editor,omitempty"`
+	// Admin also permits erasure and managing credentials. Set Editor with it.
+	Admin   bool      `json:"admin,omitempty"`
 	Hash    []byte    `json:"hash"`
 	Created time.Time `json:"created"` // also when the password was set anew
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/auth"
 )
 
 func newAccounts(con *console) *cobra.Command {
@@ -22,8 +23,9 @@ machines can use the console through an HTTPS proxy. Behind a proxy, run
 "usher serve" with --require-auth.
 
 Every account can view everything. An account created with --editor can also
-apply, pause and delete audiences. Accounts are shared by all nodes, and
-passwords are stored as hashes.`,
+apply, pause and delete audiences. With --admin it can also erase users and
+manage write keys, tokens and accounts over HTTP. Accounts and sessions are
+shared by all nodes, and passwords are stored as hashes.`,
 		Example: `  usher accounts create ann --editor
   usher accounts create wall-display
   usher accounts list
@@ -39,19 +41,18 @@ passwords are stored as hashes.`,
 }
 
 // withAccounts lets a command use the accounts.
-func (a *access) withAccounts(ctx context.Context, do func(*bus.Accounts) error) error {
+func (a *access) withAccounts(ctx context.Context, do func(*auth.Accounts) error) error {
 	conn, err := a.bus(ctx)
 	if err != nil {
 		return a.explain(err)
 	}
 	defer conn.Close()
-	return a.explain(do(conn.Accounts()))
+	return a.explain(do(auth.NewAccounts(conn)))
 }
 
 func newAccountsCreate(con *console) *cobra.Command {
 	var flags access
-	var account bus.Account
-	var given bool
+	var editor, admin, given bool
 	cmd := &cobra.Command{
 		Use:   "create NAME",
 		Short: "Create an account, or reset its password",
@@ -61,7 +62,13 @@ its password and role are replaced and its console sessions end.`,
   pass show usher | usher accounts create ann --editor --stdin`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			account.Name = args[0]
+			role := auth.Reader
+			switch {
+			case admin:
+				role = auth.Administrator
+			case editor:
+				role = auth.Editor
+			}
 			password := rand.Text()
 			if given {
 				text, err := io.ReadAll(io.LimitReader(con.in, 4096))
@@ -70,8 +77,8 @@ its password and role are replaced and its console sessions end.`,
 				}
 				password = strings.TrimRight(string(text), "\r\n")
 			}
-			return flags.withAccounts(cmd.Context(), func(accounts *bus.Accounts) error {
-				err := accounts.Put(cmd.Context(), &account, password)
+			return flags.withAccounts(cmd.Context(), func(accounts *auth.Accounts) error {
+				_, err := accounts.Put(cmd.Context(), args[0], role, password)
 				if errors.Is(err, bus.ErrPassword) {
 					return &usageError{err: &problem{err, "omit --stdin to generate a password"}}
 				}
@@ -84,7 +91,8 @@ its password and role are replaced and its console sessions end.`,
 		},
 	}
 	flags.addClientFlags(cmd)
-	cmd.Flags().BoolVar(&account.Editor, "editor", false, "allow the account to change audiences")
+	cmd.Flags().BoolVar(&editor, "editor", false, "allow the account to change audiences")
+	cmd.Flags().BoolVar(&admin, "admin", false, "like --editor, and also allow erasure and managing credentials")
 	cmd.Flags().BoolVar(&given, "stdin", false, "read the password from standard input instead of generating one")
 	return cmd
 }
@@ -96,18 +104,14 @@ func newAccountsList(con *console) *cobra.Command {
 		Short: "List accounts and their roles",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return flags.withAccounts(cmd.Context(), func(accounts *bus.Accounts) error {
+			return flags.withAccounts(cmd.Context(), func(accounts *auth.Accounts) error {
 				all, err := accounts.List(cmd.Context())
 				if err != nil {
 					return err
 				}
 				con.say("%s", count(len(all), "account"))
 				for i := range all {
-					role := "reader"
-					if all[i].Editor {
-						role = "editor"
-					}
-					con.print("%-24s %s  %s", oneLine(all[i].Name), role, all[i].Created.Format("2006-01-02"))
+					con.print("%-24s %-6s  %s", oneLine(all[i].Name), all[i].Role, all[i].Created.Format("2006-01-02"))
 				}
 				return nil
 			})
@@ -127,7 +131,7 @@ account is removed, the console asks for no password and is available only on
 each node's own machine; with --require-auth it is closed.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.withAccounts(cmd.Context(), func(accounts *bus.Accounts) error {
+			return flags.withAccounts(cmd.Context(), func(accounts *auth.Accounts) error {
 				err := accounts.Remove(cmd.Context(), args[0])
 				if errors.Is(err, bus.ErrNoAccount) {
 					return &problem{err, "`usher accounts list` shows the existing accounts"}

@@ -16,7 +16,7 @@ import (
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/cmd/usher/demo"
-	"github.com/usher-audiences/usher/cmd/usher/desk"
+	webconsole "github.com/usher-audiences/usher/internal/console"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 )
@@ -88,7 +88,7 @@ type demonstration struct {
 	client *usher.Client
 	shop   *shop
 	desk   *listener // the console's
-	looks  *desk.Desk
+	looks  *webconsole.Console
 }
 
 func (d *demonstration) start(ctx context.Context, dir string) error {
@@ -119,7 +119,7 @@ func (d *demonstration) start(ctx context.Context, dir string) error {
 	if d.shop, err = openShop(d.flags.http, d.node, d.desk.url()); err != nil {
 		return err
 	}
-	d.looks = desk.New(deskOf(d.node, slog.New(slog.DiscardHandler), d.desk, true))
+	d.looks = webconsole.New(deskOf(d.node, slog.New(slog.DiscardHandler), d.desk, true))
 	d.desk.serve(withConsole(d.node.Operators(), d.looks, true))
 	return nil
 }

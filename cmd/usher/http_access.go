@@ -6,33 +6,33 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/usher-audiences/usher/cmd/usher/desk"
 	"github.com/usher-audiences/usher/internal/auth"
+	webconsole "github.com/usher-audiences/usher/internal/console"
 )
 
 // withConsole routes a node's HTTP address and applies the access rules of
 // docs/security.md. Private says that the address is a loopback one.
-func withConsole(operators http.Handler, console *desk.Desk, private bool) http.Handler {
+func withConsole(operators http.Handler, console *webconsole.Console, private bool) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/", console)
 	for _, path := range []string{"/healthz", "/readyz", "/metrics"} {
 		mux.Handle(path, operators)
 	}
 	mux.HandleFunc("/debug/pprof/", func(w http.ResponseWriter, r *http.Request) {
-		if console.RequireAuth || !desk.Here(r) {
+		if console.RequireAuth || !webconsole.Here(r) {
 			refuseRequest(w, http.StatusForbidden, "profiles are served only to direct local requests, and never with --require-auth")
 			return
 		}
 		operators.ServeHTTP(w, r)
 	})
-	mux.Handle("/v1/", &apiGuard{api: operators, console: console, tokens: auth.NewVerifier(tokensOf(console.Node.Conn())), private: private})
+	mux.Handle("/v1/", &apiGuard{api: operators, console: console, tokens: auth.NewVerifier(auth.NewTokens(console.Node.Conn())), private: private})
 	return mux
 }
 
 // apiGuard authorizes the routes below /v1.
 type apiGuard struct {
 	api     http.Handler
-	console *desk.Desk
+	console *webconsole.Console
 	tokens  *auth.Verifier
 	private bool
 }
@@ -50,7 +50,7 @@ func (g *apiGuard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		r = r.Clone(r.Context())
 		r.URL.Path, r.URL.RawPath = "/console"+r.URL.Path, ""
 		g.console.ServeHTTP(w, r)
-	case g.private && !desk.Named(r) && !g.console.SignedIn(r): // prevents DNS rebinding
+	case g.private && !webconsole.Named(r) && !g.console.SignedIn(r): // prevents DNS rebinding
 		refuseRequest(w, http.StatusForbidden, "use the host name 127.0.0.1 or localhost, or send a look-up token")
 	default:
 		g.api.ServeHTTP(w, r)

@@ -126,7 +126,7 @@ func dataRoutes(t *testing.T) map[string]clearance {
 			routes[method+" "+path] = tokenCaller
 		}
 	}
-	for _, m := range find("desk/desk.go", `"([A-Z]+ /console/\S+)":`, 11) {
+	for _, m := range find("../../internal/console/console.go", `"([A-Z]+ /console/\S+)":`, 11) {
 		switch route := m[1]; {
 		case strings.Contains(route, "/change/"):
 			routes[route] = editorCaller

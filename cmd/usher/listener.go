@@ -16,7 +16,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/cluster/node"
-	"github.com/usher-audiences/usher/cmd/usher/desk"
+	webconsole "github.com/usher-audiences/usher/internal/console"
 )
 
 // Which part of the connections that the process may have an address takes. The rest are NATS
@@ -104,7 +104,7 @@ func withProfiles(operators http.Handler) http.Handler {
 
 // deskOf is the console of a node at a listener. Open says that whoever reaches the
 // NATS server may change audiences there, so that the console asks for no more.
-func deskOf(n *node.Node, log *slog.Logger, at *listener, open bool) desk.Config {
+func deskOf(n *node.Node, log *slog.Logger, at *listener, open bool) webconsole.Config {
 	_, port, _ := net.SplitHostPort(at.listener.Addr().String()) // it has one
-	return desk.Config{Node: n, Log: log, Port: port, Open: open}
+	return webconsole.Config{Node: n, Log: log, Port: port, Open: open}
 }

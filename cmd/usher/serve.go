@@ -15,8 +15,8 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster"
 	"github.com/usher-audiences/usher/cluster/node"
-	"github.com/usher-audiences/usher/cmd/usher/desk"
 	"github.com/usher-audiences/usher/cmd/usher/tracing"
+	webconsole "github.com/usher-audiences/usher/internal/console"
 )
 
 func newServe(con *console) *cobra.Command {
@@ -92,10 +92,10 @@ type server struct {
 	documents *documents // nil without --audiences
 	node      *node.Node
 	operators *listener
-	desk      *desk.Desk      // nil without operators
-	door      *listener       // of the gateway; nil without one
-	gateway   *openGateway    // nil until it answers
-	tracer    *tracing.Tracer // nil unless it traces
+	desk      *webconsole.Console // nil without operators
+	door      *listener           // of the gateway; nil without one
+	gateway   *openGateway        // nil until it answers
+	tracer    *tracing.Tracer     // nil unless it traces
 }
 
 // run returns when it is time to stop: nil if by SIGTERM, the ordinary way.
@@ -189,7 +189,7 @@ func (s *server) start(ctx context.Context) error {
 		}
 		console := deskOf(s.node, s.log, s.operators, s.flags.anonymous())
 		console.RequireAuth = s.flags.requireAuth
-		s.desk = desk.New(console)
+		s.desk = webconsole.New(console)
 		s.operators.serve(withConsole(answers, s.desk, isLocal(s.flags.http)))
 	}
 	if s.door != nil {

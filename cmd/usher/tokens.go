@@ -7,7 +7,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/auth"
 	"github.com/usher-audiences/usher/rules/audience"
 )
@@ -15,15 +14,19 @@ import (
 func newTokens(con *console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "tokens",
-		Short: "Manage the tokens that services use for HTTP look-ups",
-		Long: `A look-up token lets a service read audience sizes, member lists and single
-memberships from the --http address of any node. The service sends it as
-"Authorization: Bearer TOKEN". Look-ups need a token when they come through a
-proxy or the node runs with --require-auth.
+		Short: "Manage the tokens that programs use for the HTTP API",
+		Long: `A program sends its token to the --http address of any node, as
+"Authorization: Bearer TOKEN". Each scope includes the ones before it:
+
+  lookup   audience sizes, member lists, memberships and profiles
+  read     also definitions, events, traits, explanations and status
+  edit     also applying and deleting audiences
+  admin    also erasure, write keys, tokens and accounts
 
 Only a hash of each token is stored. These tokens are unrelated to --token,
 which authenticates this command to NATS.`,
 		Example: `  usher tokens create checkout --expires 90d
+  usher tokens create deploy --scope edit --expires 30d
   usher tokens list
   usher tokens revoke checkout`,
 		Args: noCommand,
@@ -36,8 +39,6 @@ which authenticates this command to NATS.`,
 	return cmd
 }
 
-func tokensOf(conn *bus.Conn) *auth.Store { return auth.NewStore(conn.Records(auth.RecordKind)) }
-
 // withTokens connects, and passes the installation's tokens to do.
 func (a *access) withTokens(ctx context.Context, do func(*auth.Store) error) error {
 	conn, err := a.bus(ctx)
@@ -45,19 +46,22 @@ func (a *access) withTokens(ctx context.Context, do func(*auth.Store) error) err
 		return a.explain(err)
 	}
 	defer conn.Close()
-	return a.explain(do(tokensOf(conn)))
+	return a.explain(do(auth.NewTokens(conn)))
 }
 
 func newTokensCreate(con *console) *cobra.Command {
 	var flags access
-	var expires string
+	var expires, scope string
 	cmd := &cobra.Command{
 		Use:     "create NAME",
-		Short:   "Create a look-up token and print it once",
+		Short:   "Create a token and print it once",
 		Example: `  TOKEN=$(usher tokens create checkout --expires 90d)`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			token := auth.Token{Name: args[0], Scope: auth.Lookup, Created: time.Now().UTC().Truncate(time.Millisecond)}
+			if _, err := auth.ParseScope(scope); err != nil {
+				return usagef("--scope %v", err)
+			}
+			token := auth.Token{Name: args[0], Scope: auth.Scope(scope), Created: time.Now().UTC().Truncate(time.Millisecond)}
 			if cmd.Flags().Changed("expires") {
 				lifetime, err := audience.ParseDuration(expires)
 				if err != nil || lifetime <= 0 {
@@ -84,6 +88,7 @@ func newTokensCreate(con *console) *cobra.Command {
 		},
 	}
 	flags.addClientFlags(cmd)
+	cmd.Flags().StringVar(&scope, "scope", string(auth.Lookup), "what the token permits: lookup, read, edit or admin")
 	cmd.Flags().StringVar(&expires, "expires", "", "`DURATION` after which the token expires, such as 12h or 90d (default never)")
 	return cmd
 }
@@ -106,7 +111,7 @@ func newTokensList(con *console) *cobra.Command {
 				}
 				con.say("%s", count(len(all), "token"))
 				for _, t := range all {
-					con.print("%-24s %s  %s  %s", t.Name, t.Scope, t.Created.Format(time.DateOnly), describeExpiry(&t))
+					con.print("%-24s %-6s  %s  %s", t.Name, t.Scope, t.Created.Format(time.DateOnly), describeExpiry(&t))
 				}
 				return nil
 			})

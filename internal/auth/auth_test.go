@@ -76,18 +76,18 @@ func TestStoredFormat(t *testing.T) {
 func TestCreateRefuses(t *testing.T) {
 	t.Parallel()
 	s, m := newStore()
-	create(t, s, Token{Name: "shop"})
+	create(t, s, Token{Scope: Lookup, Name: "shop"})
 	for name, want := range map[string]error{
 		"shop": ErrNameTaken, "": ErrName, "a b": ErrName, "-a": ErrName, "a\n": ErrName, strings.Repeat("a", 65): ErrName,
 	} {
-		if _, err := s.Create(t.Context(), Token{Name: name}); !errors.Is(err, want) {
+		if _, err := s.Create(t.Context(), Token{Scope: Lookup, Name: name}); !errors.Is(err, want) {
 			t.Errorf("%q: got %v, want %v", name, err, want)
 		}
 	}
 	for i := len(m.data); i < tokensMax; i++ {
 		m.data[string(rune(i))] = []byte(`{}`)
 	}
-	if _, err := s.Create(t.Context(), Token{Name: "more"}); !errors.Is(err, ErrLimit) {
+	if _, err := s.Create(t.Context(), Token{Scope: Lookup, Name: "more"}); !errors.Is(err, ErrLimit) {
 		t.Errorf("got %v, want %v", err, ErrLimit)
 	}
 }
@@ -104,8 +104,8 @@ func TestVerify(t *testing.T) {
 			}
 		}
 		want("unknown", secretPrefix+"X", ErrInvalid)
-		lasting, revoked := create(t, s, Token{Name: "lasting"}), create(t, s, Token{Name: "revoked"})
-		brief := create(t, s, Token{Name: "brief", Expires: time.Now().Add(CacheTTL / 2)})
+		lasting, revoked := create(t, s, Token{Scope: Lookup, Name: "lasting"}), create(t, s, Token{Scope: Lookup, Name: "revoked"})
+		brief := create(t, s, Token{Scope: Lookup, Name: "brief", Expires: time.Now().Add(CacheTTL / 2)})
 		for _, secret := range []string{lasting, revoked, brief, lasting, revoked, brief} {
 			want("new", secret, nil)
 		}

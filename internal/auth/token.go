@@ -10,13 +10,9 @@ import (
 	"regexp"
 	"strings"
 	"time"
+
+	"github.com/usher-audiences/usher/bus"
 )
-
-// Scope names what a token permits. A scope that a build does not know permits nothing.
-type Scope string
-
-// Lookup permits reading audience sizes, member lists and single memberships.
-const Lookup Scope = "lookup"
 
 // Token is the stored description of a secret.
 type Token struct {
@@ -27,7 +23,7 @@ type Token struct {
 }
 
 // Permits reports whether the token covers a scope.
-func (t *Token) Permits(s Scope) bool { return t.Scope == s }
+func (t *Token) Permits(s Scope) bool { return t.Scope.Includes(s) }
 
 // Expired reports whether the token has expired at an instant.
 func (t *Token) Expired(now time.Time) bool { return !t.Expires.IsZero() && !now.Before(t.Expires) }
@@ -55,11 +51,17 @@ type Store struct{ records Records }
 // NewStore returns the tokens in records.
 func NewStore(records Records) *Store { return &Store{records} }
 
+// NewTokens returns the tokens of the installation at conn.
+func NewTokens(conn *bus.Conn) *Store { return NewStore(conn.Records(RecordKind)) }
+
 // Create stores a token and returns its secret, which cannot be read again.
-// The error wraps [ErrName], [ErrNameTaken] or [ErrLimit] if the token is refused.
+// The error wraps [ErrName], [ErrScope], [ErrNameTaken] or [ErrLimit] if the token is refused.
 func (s *Store) Create(ctx context.Context, t Token) (secret string, err error) {
 	if !regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`).MatchString(t.Name) {
 		return "", fmt.Errorf("%q: %w", t.Name, ErrName)
+	}
+	if _, err := ParseScope(string(t.Scope)); err != nil {
+		return "", err
 	}
 	all, err := s.List(ctx)
 	if err != nil {

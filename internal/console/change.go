@@ -1,4 +1,4 @@
-package desk
+package console
 
 import (
 	"context"
@@ -46,7 +46,7 @@ const (
 )
 
 // apply puts one audience in force as it was written.
-func (d *Desk) apply(w http.ResponseWriter, r *http.Request) {
+func (d *Console) apply(w http.ResponseWriter, r *http.Request) {
 	var asked wanted
 	if !read(w, r, &asked) {
 		return
@@ -81,7 +81,7 @@ func (d *Desk) apply(w http.ResponseWriter, r *http.Request) {
 }
 
 // remove deletes one audience.
-func (d *Desk) remove(w http.ResponseWriter, r *http.Request) {
+func (d *Console) remove(w http.ResponseWriter, r *http.Request) {
 	var asked wanted
 	if !read(w, r, &asked) {
 		return
@@ -98,7 +98,7 @@ func (d *Desk) remove(w http.ResponseWriter, r *http.Request) {
 }
 
 // sign notes who made a revision, if there is a new one.
-func (d *Desk) sign(ctx context.Context, change *bus.Change, by string) {
+func (d *Console) sign(ctx context.Context, change *bus.Change, by string) {
 	if change.Empty() {
 		return
 	}
@@ -109,7 +109,7 @@ func (d *Desk) sign(ctx context.Context, change *bus.Change, by string) {
 
 // change has act change the audience if it still is what somebody saw. It answers
 // by itself, and returns nil, where nothing was changed.
-func (d *Desk) change(w http.ResponseWriter, r *http.Request, key membership.AudienceKey, seen uint64, act func(on uint64) (bus.Change, error)) (*changedTo, *bus.Change) {
+func (d *Console) change(w http.ResponseWriter, r *http.Request, key membership.AudienceKey, seen uint64, act func(on uint64) (bus.Change, error)) (*changedTo, *bus.Change) {
 	for try := 1; ; try++ {
 		revision, now, err := d.stored(r.Context(), key)
 		if err != nil {
@@ -133,7 +133,7 @@ func (d *Desk) change(w http.ResponseWriter, r *http.Request, key membership.Aud
 }
 
 // finish answers when the change is in force, or when that takes long.
-func (d *Desk) finish(w http.ResponseWriter, r *http.Request, done *changedTo) {
+func (d *Console) finish(w http.ResponseWriter, r *http.Request, done *changedTo) {
 	ctx, cancel := context.WithTimeout(r.Context(), inForceMax)
 	defer cancel()
 	_, err := node.AwaitRevision(ctx, d.node.Conn().NATS(), done.Revision)

@@ -1,4 +1,4 @@
-package desk
+package console
 
 import (
 	"context"
@@ -24,7 +24,7 @@ type definition struct {
 	At      *time.Time `json:"at,omitempty"`
 }
 
-func (d *Desk) definition(r *http.Request) (any, error) {
+func (d *Console) definition(r *http.Request) (any, error) {
 	key := membership.AudienceKey(r.URL.Query().Get("key"))
 	_, found, err := d.stored(r.Context(), key)
 	if err == nil && found == nil {
@@ -34,7 +34,7 @@ func (d *Desk) definition(r *http.Request) (any, error) {
 }
 
 // stored returns the newest revision, and an audience in it; nil is that it has none.
-func (d *Desk) stored(ctx context.Context, key membership.AudienceKey) (revision uint64, found *definition, err error) {
+func (d *Console) stored(ctx context.Context, key membership.AudienceKey) (revision uint64, found *definition, err error) {
 	definitions := d.node.Conn().Definitions()
 	manifest, all, err := definitions.Current(ctx)
 	if err != nil {
@@ -74,7 +74,7 @@ type checked struct {
 const draftMax = 256 << 10
 
 // check says what is wrong with a draft, without storing anything.
-func (d *Desk) check(r *http.Request) (any, error) {
+func (d *Console) check(r *http.Request) (any, error) {
 	text, err := io.ReadAll(io.LimitReader(r.Body, draftMax+1))
 	if err != nil || len(text) > draftMax {
 		return nil, fmt.Errorf("%w: a draft must not exceed %d bytes", errAsked, draftMax)
@@ -101,7 +101,7 @@ func (d *Desk) check(r *http.Request) (any, error) {
 }
 
 // try says what applying the drafts would do.
-func (d *Desk) try(ctx context.Context, drafts []*audience.Definition) (string, error) {
+func (d *Console) try(ctx context.Context, drafts []*audience.Definition) (string, error) {
 	change, err := d.node.Conn().Definitions().Apply(ctx, drafts, bus.ApplyOptions{DryRun: true})
 	switch {
 	case err != nil:

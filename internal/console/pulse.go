@@ -1,4 +1,4 @@
-package desk
+package console
 
 import (
 	"cmp"
@@ -287,7 +287,7 @@ func (p *pulse) tellPart(event string, all, news any) {
 func written(event string, body any) message {
 	data, err := json.Marshal(body)
 	if err != nil {
-		panic("desk: " + event + " cannot be written: " + err.Error()) // made of nothing but plain values
+		panic("console: " + event + " cannot be written: " + err.Error()) // made of nothing but plain values
 	}
 	return message{event, data}
 }

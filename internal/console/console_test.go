@@ -1,4 +1,4 @@
-package desk_test
+package console_test
 
 import (
 	"bufio"
@@ -15,7 +15,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/cluster/node"
-	"github.com/usher-audiences/usher/cmd/usher/desk"
+	"github.com/usher-audiences/usher/internal/console"
 	"github.com/usher-audiences/usher/rules"
 )
 
@@ -36,7 +36,7 @@ func start(t *testing.T) (*node.Node, *httptest.Server) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := desk.New(desk.Config{Node: n, Log: slog.New(slog.DiscardHandler), Open: true})
+	d := console.New(console.Config{Node: n, Log: slog.New(slog.DiscardHandler), Open: true})
 	server := httptest.NewServer(d)
 	t.Cleanup(func() {
 		d.Close()

@@ -1,4 +1,4 @@
-// Package desk is the console's backend. It shows who is in which audience and why,
+// Package console is the console's backend. It shows who is in which audience and why,
 // reports the state of the nodes, and lets editors change audiences. Any node serves
 // the whole installation.
 //
@@ -8,4 +8,4 @@
 //
 // While no page is open it costs one count of the audiences a minute. It is not on
 // the path of events.
-package desk
+package console

@@ -1,4 +1,4 @@
-package desk
+package console
 
 import (
 	"bytes"
@@ -16,7 +16,7 @@ var rewrite = flag.Bool("rewrite", false, "write the recipes anew")
 // TestRecipes: what the console offers to begin with are the recipes of the documentation.
 func TestRecipes(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../../docs/audiences.md")
+	page, err := os.ReadFile("../../docs/audiences.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,6 +49,6 @@ func TestRecipes(t *testing.T) {
 		}
 	}
 	if len(want) < 10 || !*rewrite && !bytes.Equal(written.Bytes(), recipes) {
-		t.Errorf("%d recipes, and recipes.json is not what docs/audiences.md says: go test ./cmd/usher/desk -run Recipes -rewrite", len(want))
+		t.Errorf("%d recipes, and recipes.json is not what docs/audiences.md says: go test ./internal/console -run Recipes -rewrite", len(want))
 	}
 }

@@ -1,4 +1,4 @@
-package desk
+package console
 
 import (
 	"context"
@@ -126,7 +126,7 @@ func (e *entrance) guarded(answers http.Handler) http.Handler {
 
 // SignedIn reports whether a request carries the session of an account, and does not
 // come from another site's page.
-func (d *Desk) SignedIn(r *http.Request) bool {
+func (d *Console) SignedIn(r *http.Request) bool {
 	accounts, err := d.enter.known(r.Context())
 	return err == nil && len(accounts) > 0 && confidential(r) && !fromElsewhere(r) && d.enter.visitor(r, accounts).In
 }

@@ -5,6 +5,7 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
+	"maps"
 	"os/exec"
 	"path"
 	"path/filepath"
@@ -16,59 +17,137 @@ import (
 
 const module = "github.com/usher-audiences/usher"
 
-// layers maps each package to the in-module packages that it and its tests
-// may import: an arrow may only point down. A package without a row fails
-// the test. "x/*" stands for every package below x; "*" for every package but
-// those of a higher layer, cmd and e2e. A package's tests may always import
-// the package itself.
+// layers maps each package to the in-module packages that it and its tests may
+// import. A package without a row fails the test, and there are no wildcards. A
+// package's tests may always import the package itself.
 func layers() map[string][]string {
+	table := engineLayers()
+	maps.Copy(table, productLayers())
+	maps.Copy(table, programLayers())
+	return table
+}
+
+// withRules adds the audience language to a row.
+func withRules(more ...string) []string {
+	return append(more, "rules", "rules/audience", "rules/membership")
+}
+
+// withEngine adds the packages below cluster/node, and the SDK, to a row.
+func withEngine(more ...string) []string {
+	return withRules(append(more, ".", "actors", "actors/dryrun", "actors/partition", "actors/session",
+		"bus", "bus/embedded", "bus/journal", "bus/subject")...)
+}
+
+// withNode adds a node and everything below it to a row.
+func withNode(more ...string) []string {
+	return withEngine(append(more, "cluster", "cluster/node", "cluster/past", "cluster/recorded", "ushertest",
+		"internal/api", "internal/auth", "internal/natsconf")...)
+}
+
+func engineLayers() map[string][]string {
 	return map[string][]string{
 		// 1, pure leaves
 		"rules/membership":  {},
 		"rules/audience":    {"rules/membership"},
-		"rules":             {"rules/*"},
+		"rules":             {"rules/audience", "rules/membership"},
 		"bus/subject":       {},
 		"deploy":            {}, // text
 		"cluster/placement": {},
 		"cluster/testnet":   {},
+		"internal/inflight": {},
 		// 2, pure state machines
-		"actors/session":   {"rules", "rules/*"},
-		"actors/partition": {"rules", "rules/*", "bus/subject"},
-		// 2 as well, but above it: sessions over a recorded log
-		"actors/dryrun": {"rules", "rules/*", "actors/session", "internal/sdkevent"},
-		// pure, between rules and actors/dryrun: events as SDKs send them
-		"internal/sdkevent": {"rules", "rules/*"},
+		"internal/sdkevent": withRules(),
+		"actors/session":    withRules(),
+		"actors/partition":  withRules("bus/subject"),
+		"actors/dryrun":     withRules("actors/session", "internal/sdkevent"),
 		// 3, adapters
-		"actors":       {"rules", "rules/*", "actors/session", "actors/partition", "bus/subject", "cluster/placement", "bus/memory"},
-		"bus":          {"rules", "rules/*", "actors/partition", "bus/subject", "bus/*", "internal/inflight"},
-		"bus/embedded": {"bus/subject", "deploy"},
-		"bus/*":        {"rules", "rules/*", "actors/partition", "bus/subject", "bus/*"},
-		"cluster":      {"rules", "rules/*", "bus/subject", "cluster/placement", "cluster/testnet"},
+		"internal/natsconf": {"deploy", "bus/embedded", "bus/subject"},
+		"actors":            withRules("actors/session", "actors/partition", "bus/subject", "cluster/placement", "bus/memory"),
+		"bus":               withRules("actors/partition", "bus/subject", "bus/bustest", "bus/embedded", "internal/inflight", "internal/natsconf"),
+		"bus/backup":        {"bus", "bus/subject"},
+		"bus/bustest":       withRules("actors/partition", "bus/subject"),
+		"bus/embedded":      {"bus/subject", "deploy"},
+		"bus/journal":       withRules("actors/partition", "bus/subject"),
+		"bus/memory":        withRules("actors/partition", "bus/subject", "bus/bustest"),
+		"cluster":           withRules("bus/subject", "cluster/placement", "cluster/testnet"),
 		// 4, the SDK
 		".": {"rules/membership", "bus/subject", "internal/inflight"},
-		// above it: a node, and one for the tests of others
-		"cluster/node": {"*"},
-		"ushertest":    {"*"},
-		// what was known of somebody, and what would be
-		"cluster/past": {"*"},
-		// what was recorded, and what would be of everybody
-		"cluster/recorded": {"*"},
-		// and the way in over HTTP
-		"bus/gateway": {"*"},
-		// and a copy of everything, and back
-		"bus/backup": {"bus", "bus/subject"},
-		// API tokens and proxy detection
-		"internal/auth": {},
-		// the bound on a producer's unacknowledged events
-		"internal/inflight": {},
-		// conversion of data directories of evaluation 1
-		"internal/migrate": {"rules", "rules/*", "actors/session", "actors/partition", "bus", "bus/subject", "bus/embedded"},
-		// 5, the program
-		"cmd/usher":   {"*", "cmd/usher/*"},
-		"cmd/usher/*": {"*", "cmd/usher/*"},
-		// 6, tests from outside
-		"e2e":   {"*", "cmd/usher", "cmd/usher/*", "e2e/*"},
-		"e2e/*": {"*", "cmd/usher", "cmd/usher/*", "e2e/*"},
+		// 5, a node, what it reads from the logs, and the gateway
+		"cluster/past":     withEngine(),
+		"cluster/recorded": withEngine("cluster/node"), // its tests start one
+		"cluster/node":     withNode("cluster/placement"),
+		"bus/gateway":      withEngine("internal/sdkevent", "internal/natsconf", "ushertest"),
+		"ushertest":        withEngine("cluster/node"),
+	}
+}
+
+// productLayers has the rows of the product around the engine.
+func productLayers() map[string][]string {
+	destination := func(more ...string) []string {
+		return append(more, ".", "rules/audience", "rules/membership", "internal/destination/preset")
+	}
+	preset := destination("internal/destination/outbound", "internal/destination/mapping", "internal/destination/conformance")
+	return map[string][]string{
+		"internal/auth":       {},
+		"internal/api":        {"internal/auth", "bus/subject"},
+		"internal/api/routes": withNode("internal/control", "internal/export"),
+		"internal/control":    withNode(),
+		"internal/console":    withNode("internal/control", "internal/api/routes", "cmd/usher/web"),
+		"internal/export":     withNode(),
+		"internal/migrate":    withRules("actors/session", "actors/partition", "bus", "bus/subject", "bus/embedded"),
+
+		"internal/destination":             withNode("internal/destination/preset"),
+		"internal/destination/preset":      {".", "rules/audience", "rules/membership"},
+		"internal/destination/outbound":    destination(),
+		"internal/destination/mapping":     destination(),
+		"internal/destination/conformance": destination("internal/destination/outbound", "internal/destination/mapping"),
+		"internal/destination/signed":      preset,
+		"internal/destination/segment":     preset,
+		"internal/destination/braze":       preset,
+		"internal/destination/klaviyo":     preset,
+		"internal/destination/fcm":         preset,
+		"internal/destination/catalog": slices.Concat(preset, []string{
+			"internal/destination/signed", "internal/destination/segment", "internal/destination/braze",
+			"internal/destination/klaviyo", "internal/destination/fcm",
+		}),
+	}
+}
+
+// programLayers has the rows of the program, and of the tests that use it from outside.
+func programLayers() map[string][]string {
+	endToEnd := func(more ...string) []string {
+		return withNode(append(more, "cluster/testnet", "e2e/audit", "e2e/generate", "e2e/program", "e2e/servers", "e2e/stored")...)
+	}
+	return map[string][]string{
+		"cmd/usher": withNode(
+			"bus/backup", "bus/gateway",
+			"cmd/usher/customer", "cmd/usher/customer/table", "cmd/usher/demo", "cmd/usher/desk",
+			"cmd/usher/feed", "cmd/usher/tracing", "cmd/usher/web", "cmd/usher/webhook",
+			"internal/api/routes", "internal/console", "internal/control", "internal/export", "internal/migrate",
+			"internal/destination", "internal/destination/catalog", "internal/destination/outbound", "internal/destination/preset",
+		),
+		"cmd/usher/customer":       withRules(".", "bus/subject", "cmd/usher/customer/table"),
+		"cmd/usher/customer/table": {},
+		"cmd/usher/demo":           withRules(".", "actors/session"),
+		"cmd/usher/desk":           withNode("cmd/usher/web", "internal/console", "internal/control"),
+		"cmd/usher/feed":           {".", "bus/subject", "rules/membership", "internal/natsconf", "ushertest"},
+		"cmd/usher/tracing":        {"actors", "actors/partition", "bus/subject", "rules/membership"},
+		"cmd/usher/web":            {},
+		"cmd/usher/webhook":        {".", "ushertest", "internal/destination", "internal/destination/catalog", "internal/destination/outbound", "internal/destination/preset"},
+
+		"e2e":             endToEnd(),
+		"e2e/bench":       endToEnd("bus/gateway"),
+		"e2e/bench/floor": {"bus", "bus/embedded", "bus/subject", "rules/membership"},
+		"e2e/chaos":       endToEnd(),
+		"e2e/compat":      endToEnd("internal/migrate"),
+		"e2e/generate":    {"bus/subject", "rules/audience", "rules/membership"},
+		"e2e/handover":    endToEnd(),
+		"e2e/program":     {},
+		"e2e/sdks":        endToEnd("bus/gateway"),
+		"e2e/servers":     endToEnd("bus/backup", "bus/bustest"),
+		"e2e/sim":         withRules("actors/partition", "actors/session", "bus/memory", "bus/subject", "e2e/audit", "e2e/generate"),
+		"e2e/stored":      {"bus/subject", "e2e/audit", "rules/audience", "rules/membership"},
+		"e2e/upgrade":     endToEnd(),
 		// the second evaluator; the last two are for its benchmark
 		"e2e/audit": {"rules/audience", "rules/membership", "bus/subject", "actors/partition", "e2e/generate"},
 	}
@@ -189,7 +268,7 @@ func TestSecondEvaluator(t *testing.T) {
 
 // importBreaches returns a sentence for every import that crosses a wall.
 func importBreaches(s source) []string {
-	allowed, ok := allowedImports(s.dir())
+	allowed, ok := layers()[s.dir()]
 	if !ok {
 		return []string{s.name + ": its package has no row in the layer table"}
 	}
@@ -215,7 +294,7 @@ func importBreach(s source, imp string, allowed []string) string {
 			return ""
 		case !inTest && slices.Contains(forTests(), dep):
 			return "is no test and imports"
-		case permits(allowed, dep):
+		case slices.Contains(allowed, dep):
 			return ""
 		}
 		return "points up or sideways:"
@@ -272,30 +351,6 @@ func pureBreach(s source, imp string) string {
 		return "is pure and must not import"
 	}
 	return ""
-}
-
-// allowedImports returns the row of a package, or of "x/*" for one below x.
-func allowedImports(pkg string) ([]string, bool) {
-	table := layers()
-	if row, ok := table[pkg]; ok {
-		return row, true
-	}
-	for parent := path.Dir(pkg); parent != "."; parent = path.Dir(parent) {
-		if row, ok := table[parent+"/*"]; ok {
-			return row, true
-		}
-	}
-	return nil, false
-}
-
-func permits(allowed []string, dep string) bool {
-	return slices.ContainsFunc(allowed, func(entry string) bool {
-		if entry == "*" {
-			return !within(dep, "cmd") && !within(dep, "e2e")
-		}
-		root, wild := strings.CutSuffix(entry, "/*")
-		return dep == entry || (wild && strings.HasPrefix(dep, root+"/"))
-	})
 }
 
 // within says whether a slash-separated path is root or lies below it.

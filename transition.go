@@ -22,6 +22,10 @@ type Position = membership.Position
 // needs, and whether that made it true.
 type Reason = membership.Reason
 
+// Values holds computed values by name: those of encoding/json, except that an integer
+// too large for a float64 is a [json.Number].
+type Values = membership.Values
+
 // Cause says what made a transition happen: an event, a trait update, or
 // time alone.
 type Cause = membership.Cause
@@ -76,6 +80,10 @@ type Transition struct {
 	// membership; zero if time alone never can.
 	ExpiresAt time.Time
 	Because   []Reason
+	// Data holds the fields that the audience carries, without missing ones. Inexact names
+	// fields that lost events at a memory limit, and Omitted those dropped at the size limit.
+	Data             Values
+	Inexact, Omitted []string
 	// Current is set on the members that a watcher is told first: it was so
 	// before the watch began.
 	Current bool
@@ -113,6 +121,7 @@ func (t *Transition) UnmarshalJSON(data []byte) error {
 		UserID: p.UserID, AnonymousID: p.AnonymousID, SessionID: p.SessionID,
 		N: p.N, Position: p.Position, At: time.UnixMilli(p.Position.At).UTC(), Cause: p.Cause, MergedWith: p.MergedWith,
 		MessageID: p.MessageID, Event: p.EventName, Because: p.Because,
+		Data: p.Data, Inexact: p.Inexact, Omitted: p.Omitted,
 		wire: append([]byte(nil), data...),
 	}
 	if p.ExpiresAt != membership.Never {

@@ -23,7 +23,7 @@ import (
 //
 // [Parse] accepts the result and returns an equal definition but for places.
 func (d *Definition) Canonical() []byte {
-	out := canonicalObject{{"audience", canonicalText(string(d.Audience))}, {"when", d.When.canonical(canonicalForm{})}}
+	out := d.canonicalHead()
 	canonicalSet(&out, "name", d.Name)
 	canonicalSet(&out, "description", d.Description)
 	canonicalSet(&out, "everyone", d.Everyone)
@@ -111,19 +111,27 @@ func canonicalTest(t Test) any {
 	out := map[string]any{
 		"start":    time.UnixMilli(t.Start).UTC().Format("2006-01-02T15:04:05.000Z07:00"),
 		"timeline": canonicalList(t.Timeline, canonicalInput),
-		"expect": canonicalList(t.Expect, func(e TestExpectation) any {
-			kind := membership.Exited
-			if e.Entered {
-				kind = membership.Entered
-			}
-			return map[string]any{"at": e.At, kind.String(): true}
-		}),
+		"expect": append(canonicalList(t.Expect, canonicalExpectation), canonicalList(t.Attributes, func(a TestAttributes) any {
+			return map[string]any{"at": a.At, "attributes": a.Values}
+		})...),
 	}
 	if t.Name != "" {
 		out["name"] = t.Name
 	}
 	if t.Traits != nil {
 		out["traits"] = t.Traits
+	}
+	return out
+}
+
+func canonicalExpectation(e TestExpectation) any {
+	kind := membership.Exited
+	if e.Entered {
+		kind = membership.Entered
+	}
+	out := map[string]any{"at": e.At, kind.String(): true}
+	if e.Data != "" {
+		out["data"] = jsontext.Value(e.Data)
 	}
 	return out
 }
@@ -156,6 +164,8 @@ func appendCanonical(dst []byte, v any) []byte {
 		return strconv.AppendInt(dst, int64(v), 10)
 	case float64:
 		return canonicalNumber(dst, v)
+	case jsontext.Value:
+		return append(dst, v...)
 	case Millis:
 		return fmt.Appendf(dst, `"%dms"`, int64(v))
 	case string:

@@ -42,6 +42,7 @@ func CheckSet(defs []*Definition) error {
 		c.order = append(c.order, d)
 	}
 	c.references()
+	c.attributes()
 	c.cycles()
 	if len(c.diags) == 0 {
 		return nil

@@ -33,7 +33,9 @@ func readCount(p *parser, word parserField, m parserMapping) Condition {
 	p.only(m, parserArticle(word.name)+" condition", []string{word.name, "where", "count", "within", "since"})
 	c := &Count{Place: m.Place, Within: p.windowOf(m), Since: p.since(m)}
 	c.Match = p.match(word, m, nil)
-	c.Count = []Operator{{Place: m.Place, Op: OpGte, Operand: float64(1)}}
+	if !m.bare {
+		c.Count = []Operator{{Place: m.Place, Op: OpGte, Operand: float64(1)}}
+	}
 	if n := m.get("count"); n != nil {
 		c.Count = p.comparisonOf(n, operandScope{what: "count", value: operandCount}).Operators
 		if n.kind == parserNumber && n.number > 0 {
@@ -57,7 +59,9 @@ func (c *Count) Events() []*Match { return withSince(&c.Match, c.Since) }
 
 func (c *Count) canonical(f canonicalForm) string {
 	out := f.match(&c.Match)
-	out.set("count", f.operators(c.Count, nil).text())
+	if len(c.Count) > 0 {
+		out.set("count", f.operators(c.Count, nil).text())
+	}
 	f.occurrences(&out, c.Within, c.Since)
 	return out.text()
 }

@@ -8,6 +8,9 @@ import "github.com/usher-audiences/usher/rules/membership"
 //
 // All durations are whole milliseconds. Operands are plain values: nil, bool,
 // float64, string, []any and map[string]any.
+//
+// An attribute is a Definition too, so that it is stored and versioned like an audience.
+// Its Audience is an [AttributeKey] and its When a [*Value].
 type Definition struct {
 	Audience     membership.AudienceKey
 	Name         string
@@ -22,6 +25,9 @@ type Definition struct {
 	OnSessionEnd SessionEndAction
 	Backfill     Millis // backfill: {replay: D}; 0 sets no limit
 	BackfillAt   Place  // where backfill was written
+	Carry        []Carried
+	Hidden       bool // an audience says public: false
+	Exposed      bool // an attribute says public: true
 	Tests        []Test
 	Place        Place
 }
@@ -79,6 +85,8 @@ type Test struct {
 	Traits   map[string]any
 	Timeline []TestInput
 	Expect   []TestExpectation
+	// Attributes are the lines of expect that check attributes.
+	Attributes []TestAttributes
 }
 
 // TestInput is one line of a test's timeline: an event, or a trait update,
@@ -96,6 +104,16 @@ type TestExpectation struct {
 	Place
 	At      Millis
 	Entered bool // else exited
+	// Data is the transition's whole data as canonical JSON; empty if it is not checked.
+	Data string
+}
+
+// TestAttributes is the attributes that a test expects at an instant, after its messages.
+// Nil stands for a missing value; attributes that are not named are not checked.
+type TestAttributes struct {
+	Place
+	At     Millis
+	Values map[string]any
 }
 
 // Versioned is a definition with the version under which it was stored.

@@ -160,6 +160,10 @@ func (j *judge) definition(d *Definition) {
 	j.returning, j.sequenced = nil, false
 	t := j.truth(d.When)
 	j.known[d.Audience] = t
+	if d.Attribute() != "" {
+		return
+	}
+	defer j.carry(d, t)
 	if s, ok := d.When.(*Sequence); ok && s.Lasts > 0 && d.HoldFor >= s.Lasts {
 		j.report(d.Place, fmt.Sprintf("hold_for, %s, is not shorter than lasts, %s: the sequence expires before a user can enter, unless it completes again", d.HoldFor, s.Lasts),
 			"shorten hold_for, or lengthen lasts")
@@ -204,6 +208,7 @@ type compares interface{ compared() variable }
 func (j *judge) leaf(c Condition, v variable) chance {
 	t := j.can(v)
 	switch {
+	case len(v.compare.Operators) == 0: // a value
 	case warned(j.found[min(j.begun, len(j.found)):]): // that says it in other words
 	case !t.holds:
 		j.report(c.At(), "never true: nothing satisfies "+operatorsText(v.compare.Operators), "remove an operator, or compare with a possible value")

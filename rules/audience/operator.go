@@ -155,7 +155,7 @@ func (p *parser) operatorsOf(c *Comparison, m parserMapping, scope operandScope,
 	if m.get("ref") != nil && m.get("eq") != nil {
 		p.report(m.Place, "ref and eq both set the value to compare with", "keep one")
 	}
-	if len(c.Operators) == 0 && misplaced == 0 {
+	if len(c.Operators) == 0 && misplaced == 0 && !m.bare {
 		p.report(m.Place, scope.what+" has no comparison", "add an operator, such as "+scope.example())
 	}
 }

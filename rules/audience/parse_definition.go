@@ -11,7 +11,7 @@ import (
 func definitionKeys() []string {
 	return []string{
 		"audience", "name", "description", "when", "everyone", "status", "hold_for", "linger",
-		"cooldown", "max_entries", "on_session_end", "backfill", "tests",
+		"cooldown", "max_entries", "on_session_end", "backfill", "carry", "public", "tests",
 	}
 }
 
@@ -20,6 +20,12 @@ func (p *parser) definition(n *parserNode) *Definition {
 	d := &Definition{Place: n.Place}
 	m, ok := p.mapping(n, "a definition")
 	if !ok {
+		return d
+	}
+	if m.get("attribute") != nil && m.get("audience") == nil {
+		if d = p.attributeDefinition(m); len(p.diags) == 0 {
+			p.checkSize(d)
+		}
 		return d
 	}
 	p.only(m, "a definition", definitionKeys())
@@ -68,6 +74,10 @@ func (p *parser) definitionField(d *Definition, f parserField) {
 		}
 	case "backfill":
 		d.Backfill, d.BackfillAt = p.backfill(v), f.Place
+	case "carry":
+		d.Carry = p.carry(v)
+	case "public":
+		d.Hidden = !p.boolean(v, "public")
 	case "tests":
 		d.Tests = p.tests(v)
 	}

@@ -75,6 +75,7 @@ func (n *parserNode) plain() any {
 type parserMapping struct {
 	Place
 	fields []parserField
+	bare   bool // it is a value, which needs no comparison
 }
 
 // mapping reads n as a mapping, and reports keys that stand twice. It does
@@ -84,7 +85,7 @@ func (p *parser) mapping(n *parserNode, what string) (parserMapping, bool) {
 		p.wrongKind(n, what, "a mapping")
 		return parserMapping{}, false
 	}
-	return parserMapping{n.Place, p.distinct(n.fields)}, true
+	return parserMapping{Place: n.Place, fields: p.distinct(n.fields)}, true
 }
 
 // distinct returns fields without those whose name stood before, which it

@@ -36,7 +36,8 @@ func (p *parser) test(n *parserNode) Test {
 	if traits := m.get("traits"); traits != nil {
 		t.Traits = p.object(traits, "traits")
 	}
-	t.Timeline, t.Expect = p.timeline(m.get("timeline"), t.Start), p.expectations(m.get("expect"))
+	t.Timeline = p.timeline(m.get("timeline"), t.Start)
+	p.expectations(&t, m.get("expect"))
 	return t
 }
 
@@ -178,19 +179,31 @@ func misspelt(m parserMapping) bool {
 	return slices.ContainsFunc(m.fields, func(f parserField) bool { return !slices.Contains(fields, f.name) })
 }
 
-func (p *parser) expectations(n *parserNode) []TestExpectation {
+func (p *parser) expectations(t *Test, n *parserNode) {
 	if n == nil {
-		return nil
+		return
 	}
 	if n.kind != parserList {
 		p.wrongKind(n, "expect", "a list")
-		return nil
+		return
 	}
-	var expected []TestExpectation
 	for _, item := range n.items {
-		expected = append(expected, p.expectation(item))
+		if (parserMapping{fields: item.fields}).get("attributes") != nil {
+			t.Attributes = append(t.Attributes, p.expectedAttributes(item))
+		} else {
+			t.Expect = append(t.Expect, p.expectation(item))
+		}
 	}
-	return expected
+}
+
+func (p *parser) expectedAttributes(n *parserNode) TestAttributes {
+	m, _ := p.mapping(n, "a line of expect")
+	p.only(m, "a line with attributes", []string{"at", "attributes"})
+	a := TestAttributes{Place: n.Place, Values: p.object(m.get("attributes"), "attributes")}
+	if p.needs(m, "a line of expect", "at") {
+		a.At, _ = p.span(m.get("at"), "at")
+	}
+	return a
 }
 
 func (p *parser) expectation(n *parserNode) TestExpectation {
@@ -199,7 +212,10 @@ func (p *parser) expectation(n *parserNode) TestExpectation {
 	if !ok {
 		return e
 	}
-	p.only(m, "a line of expect", []string{"at", "entered", "exited"})
+	p.only(m, "a line of expect", []string{"at", "entered", "exited", "data", "attributes"})
+	if data := m.get("data"); data != nil {
+		e.Data = canonicalText(p.object(data, "data"))
+	}
 	if p.needs(m, "a line of expect", "at") {
 		e.At, _ = p.span(m.get("at"), "at")
 	}

@@ -30,7 +30,7 @@ func schemaRoot() schema {
 	return schema{
 		"$schema":     "http://json-schema.org/draft-07/schema#",
 		"title":       "Usher audience",
-		"description": "One audience, or a list of them. SPEC.md defines each keyword.",
+		"description": "One audience or attribute, or a list of them. SPEC.md defines each keyword.",
 		"if":          schema{"type": "array"},
 		"then":        schema{"items": schemaRef("definition")},
 		"else":        schemaRef("definition"),
@@ -40,7 +40,7 @@ func schemaRoot() schema {
 
 func schemaDefinitions() schema {
 	defs := schema{
-		"definition": schemaDefinition(),
+		"definition": schema{"if": schema{"required": []string{"attribute"}}, "then": schemaAttribute(), "else": schemaDefinition()},
 		"condition":  schemaCondition(),
 		"conditions": schema{"type": "array", "items": schemaRef("condition"), "minItems": 1},
 		"key":        schema{"type": "string", "pattern": "^[a-z0-9-]+$", "maxLength": KeyMax},
@@ -174,6 +174,8 @@ func schemaDefinition() schema {
 		"cooldown":       schemaRef("duration"),
 		"on_session_end": schemaWord([]string{"keep", "exit"}),
 		"backfill":       schemaMapping("", schema{"replay": schemaRef("duration")}, "replay"),
+		"carry":          schemaCarry(),
+		"public":         schema{"type": "boolean"},
 		"tests":          schema{"type": "array", "items": schemaRef("test"), "minItems": 1},
 		"max_entries": schemaMapping("", schema{
 			"count": schema{"type": "integer", "minimum": 1, "maximum": CountMax},
@@ -242,12 +244,15 @@ func schemaTest() schema {
 	for _, word := range []string{"properties", "traits", "context"} {
 		line[word] = schemaRef("object")
 	}
-	expected := schemaMapping("", schema{"at": schemaRef("duration"), "entered": schema{"const": true}, "exited": schema{"const": true}}, "at")
+	expected := schemaMapping("", schema{
+		"at": schemaRef("duration"), "entered": schema{"const": true}, "exited": schema{"const": true},
+		"data": schemaRef("object"), "attributes": schemaRef("object"),
+	}, "at")
 	return schemaMapping("", schema{
 		"name":     schemaRef("text"),
 		"start":    schemaRef("instant"),
 		"traits":   schemaRef("object"),
 		"timeline": schema{"type": "array", "items": schemaMapping("", line, "at")},
-		"expect":   schema{"type": "array", "items": schemaOne(expected, []string{"entered", "exited"})},
+		"expect":   schema{"type": "array", "items": schemaOne(expected, []string{"entered", "exited", "attributes"})},
 	}, "timeline", "expect")
 }

@@ -16,6 +16,8 @@ func definitionMeanings() map[string]string {
 		"max_entries":    "Frequency cap: how often a user may enter per session, UTC day or lifetime.",
 		"on_session_end": "exit ends the membership with the session; keep (the default) leaves it to the condition.",
 		"backfill":       "Limits how far back new conditions are backfilled from the log.",
+		"carry":          "Values for the data of entries, by field name.",
+		"public":         "false hides the audience from browsers.",
 		"tests":          "Timelines with their expected transitions; usher test runs them.",
 	}
 }

@@ -11,10 +11,10 @@ import (
 // writtenOrder has the words in the order in which people write them; others follow by name.
 func writtenOrder() []string {
 	return []string{
-		"audience", "name", "description", "status", "everyone", "when",
+		"audience", "attribute", "name", "description", "status", "everyone", "public", "when", "value",
 		"event", "page", "screen", "type", "sum", "avg", "min", "max", "distinct", "first", "last", "of", "trait", "session", "context",
 		"sequence", "as", "absent", "where", "count", "within", "since", "lasts", "held", "for",
-		"hold_for", "linger", "cooldown", "max_entries", "on_session_end", "backfill", "tests", "start", "traits", "timeline", "at", "expect",
+		"hold_for", "linger", "cooldown", "max_entries", "on_session_end", "carry", "backfill", "tests", "start", "traits", "timeline", "at", "expect",
 	}
 }
 

@@ -74,6 +74,10 @@ type Transition struct {
 	EventName  string
 	ExpiresAt  int64 // Unix milliseconds; Never if time alone cannot change it
 	Because    []Reason
+	// Data holds the audience's carried fields. Inexact names those that lost events at a memory
+	// limit, and Omitted those that were dropped to fit [DataMax].
+	Data             Values
+	Inexact, Omitted []string
 }
 
 // Reason is one condition's part in a transition.

@@ -101,6 +101,9 @@ type wireTransition struct {
 	Event       *wireEvent  `json:"event,omitempty"`
 	ExpiresAt   *string     `json:"expiresAt"`
 	Because     []Reason    `json:"because"`
+	Data        Values      `json:"data,omitempty"`
+	Inexact     []string    `json:"inexact,omitempty"`
+	Omitted     []string    `json:"omitted,omitempty"`
 	Shadow      bool        `json:"shadow,omitempty"`
 }
 
@@ -126,6 +129,7 @@ func (p *Published) UnmarshalJSON(data []byte) error {
 		Audience: w.Audience, Version: w.Version, Key: w.Key, UserID: w.UserID,
 		AnonymousID: w.AnonymousID, SessionID: w.SessionID, Cause: w.Cause, MergedWith: w.MergedWith,
 		Because: w.Because, Shadow: w.Shadow, ExpiresAt: Never,
+		Data: w.Data, Inexact: w.Inexact, Omitted: w.Omitted,
 	}}
 	var err error
 	if p.Kind, err = parseKind(w.Type); err != nil {

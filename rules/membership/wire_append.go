@@ -79,7 +79,7 @@ func (p *Published) appendRest(dst []byte) []byte {
 		}
 		dst = p.Because[i].append(dst)
 	}
-	dst = append(dst, ']')
+	dst = p.appendData(append(dst, ']'))
 	if p.Shadow {
 		dst = append(dst, `,"shadow":true`...)
 	}

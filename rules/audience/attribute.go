@@ -1,0 +1,176 @@
+package audience
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// The limits of attributes and values.
+const (
+	// AttributesMax bounds the attributes of an installation.
+	AttributesMax = 256
+	// CarryMax bounds the fields that one audience carries.
+	CarryMax = 64
+	// KeepMax bounds keep.
+	KeepMax = 100
+	// ValueBytesMax bounds the property values that one value remembers per user, and the
+	// result of a formula.
+	ValueBytesMax = 64 << 10
+)
+
+// attributePrefix keeps the keys of attributes apart from those of audiences, which have
+// no colon.
+const attributePrefix = "attribute:"
+
+// AttributeKey returns the key under which an attribute's definition is stored, listed and
+// deleted: "attribute:NAME".
+func AttributeKey(name string) membership.AudienceKey {
+	return membership.AudienceKey(attributePrefix + name)
+}
+
+// AttributeName returns the name in an [AttributeKey], or "" for the key of an audience.
+func AttributeName(key membership.AudienceKey) string {
+	if name, ok := strings.CutPrefix(string(key), attributePrefix); ok {
+		return name
+	}
+	return ""
+}
+
+// Attribute returns the name of the attribute that d defines, or "" if it defines an audience.
+func (d *Definition) Attribute() string { return AttributeName(d.Audience) }
+
+// Public reports whether browsers may see the attribute, or the audience's memberships.
+func (d *Definition) Public() bool {
+	if d.Attribute() != "" {
+		return d.Exposed
+	}
+	return !d.Hidden
+}
+
+// Roots returns When, followed by the carried values.
+func (d *Definition) Roots() []Condition {
+	roots := []Condition{d.When}
+	for i := range d.Carry {
+		roots = append(roots, d.Carry[i].Value)
+	}
+	return roots
+}
+
+func attributeKeys() []string {
+	return []string{"attribute", "name", "description", "value", "public", "backfill", "tests"}
+}
+
+// attributeDefinition reads an attribute's document.
+func (p *parser) attributeDefinition(m parserMapping) *Definition {
+	d := &Definition{Place: m.Place, Audience: AttributeKey(p.attributeName(m.get("attribute")))}
+	p.only(m, "an attribute", attributeKeys())
+	if m.get("value") == nil {
+		p.report(m.Place, "the attribute has no key \"value\"", "add it, for example value: {last: category, of: Product Viewed, within: 7d}")
+	}
+	for _, f := range m.fields {
+		switch f.name {
+		case "value":
+			d.When = p.attributeValue(f.value)
+		case "public":
+			d.Exposed = p.boolean(f.value, "public")
+		case "name", "description", "backfill", "tests":
+			p.definitionField(d, f)
+		}
+	}
+	for _, t := range d.Tests {
+		if len(t.Expect) > 0 {
+			p.report(t.Expect[0].Place, "an attribute has no transitions", "write {at: 0s, attributes: {"+d.Attribute()+": VALUE}}")
+		}
+	}
+	return d
+}
+
+func (p *parser) attributeValue(n *parserNode) *Value {
+	m, ok := p.mapping(n, "value")
+	if !ok {
+		return nil
+	}
+	v := p.value(m)
+	if c, ok := v.Of.(*SessionProperty); ok && (c.Path == "age" || c.Path == "idle") {
+		p.report(v.Place, "session "+c.Path+" changes every millisecond, so it cannot be an attribute", "use session: duration, or put it under carry")
+	}
+	return v
+}
+
+// reservedNames cannot be variables in CEL.
+func reservedNames() []string {
+	return strings.Fields(`as break const continue else false for function if import in let loop namespace null package
+		return true var void while bool bytes double dyn int list map null_type string type uint`)
+}
+
+// attributeName reads the name of an attribute, which formulas use as a variable.
+func (p *parser) attributeName(n *parserNode) string {
+	name, ok := p.str(n, "attribute")
+	switch {
+	case !ok:
+	case len(name) > KeyMax:
+		p.report(n.Place, fmt.Sprintf("attribute has %d bytes: the limit is %d", len(name), KeyMax), "")
+	case !isIdentifier(name) || name != strings.ToLower(name) || name[0] == '_':
+		p.report(n.Place, fmt.Sprintf("attribute %q must start with a letter and consist of lower-case letters, digits and underscores", ClipWord(name)),
+			"write a name such as recent_products")
+	case slices.Contains(reservedNames(), name):
+		p.report(n.Place, fmt.Sprintf("attribute %q is a reserved word in formulas", name), "choose another name")
+	}
+	return name
+}
+
+func isIdentifier(name string) bool {
+	const letters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ_"
+	return name != "" && strings.Contains(letters, name[:1]) && strings.TrimLeft(name, letters+"0123456789") == ""
+}
+
+// canonicalHead returns the members that say what d defines.
+func (d *Definition) canonicalHead() canonicalObject {
+	when := d.When.canonical(canonicalForm{})
+	if name := d.Attribute(); name != "" {
+		out := canonicalObject{{"attribute", canonicalText(name)}, {"value", when}}
+		canonicalSet(&out, "public", d.Exposed)
+		return out
+	}
+	out := canonicalObject{{"audience", canonicalText(string(d.Audience))}, {"when", when}}
+	if d.Hidden {
+		out.set("public", "false")
+	}
+	if len(d.Carry) > 0 {
+		out.set("carry", canonicalCarry(d.Carry))
+	}
+	return out
+}
+
+// attributes checks the number of attributes, their names, and references to them. Whoever
+// compiles formulas checks for cycles.
+func (c *checkedSet) attributes() {
+	var names []string
+	for _, d := range c.order {
+		name := d.Attribute()
+		if name == "" {
+			continue
+		}
+		if names = append(names, name); len(names) == AttributesMax+1 {
+			c.report(d.Place, fmt.Sprintf("more than %d attributes", AttributesMax), "delete some, or define values that only transitions need under carry")
+		}
+		if c.byKey[membership.AudienceKey(name)] != nil {
+			c.report(d.Place, fmt.Sprintf("attribute %q has the name of an audience", name), "rename one: they share the names of OpenFeature flags")
+		}
+	}
+	for _, d := range c.order {
+		for _, root := range d.Roots() {
+			Walk(root, func(cond Condition) {
+				if ref, ok := cond.(*AttributeRef); ok && c.byKey[AttributeKey(ref.Path)] == nil {
+					c.diags = append(c.diags, Diagnostic{
+						Place: ref.Place, Message: fmt.Sprintf("there is no attribute %q", ref.Path),
+						Nearest: NearestWord(ref.Path, names), Remedy: "define it, or remove the reference",
+					})
+				}
+			})
+		}
+	}
+}

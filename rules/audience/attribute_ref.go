@@ -1,0 +1,69 @@
+package audience
+
+// AttributeRef compares the attribute that Path names. Without operators it stands for the
+// attribute's value.
+type AttributeRef struct{ Comparison }
+
+func attributeKind() kind {
+	return kind{
+		words:    []describedWord{{"attribute", "An attribute of the user, defined in its own document."}},
+		examples: []string{"{attribute: views, gte: 2}"},
+		read: func(p *parser, word parserField, m parserMapping) Condition {
+			c := Comparison{Place: m.Place, Path: p.attributeName(word.value)}
+			p.operatorsOf(&c, m, operandScope{what: "attribute " + ClipWord(c.Path), value: operandAny}, word.name)
+			return &AttributeRef{c}
+		},
+		schema: schemaValueAt,
+	}
+}
+
+// Label names the attribute.
+func (c *AttributeRef) Label() string { return "attribute " + c.Path }
+
+// Inner returns nothing: a reference joins no conditions.
+func (c *AttributeRef) Inner() []Condition { return nil }
+
+// Events returns nothing: the attribute's definition selects the events.
+func (c *AttributeRef) Events() []*Match { return nil }
+
+func (c *AttributeRef) canonical(f canonicalForm) string { return f.value("attribute", &c.Comparison) }
+
+func (c *AttributeRef) judge(j *judge) truth {
+	j.operators(c.Operators)
+	ever := j.leaf(c, c.compared())
+	t := truth{ever: ever, unknown: always(false), away: ever}
+	if initial, known := j.initialValue(c.Path); known {
+		t.unknown = j.test(&c.Comparison).of(initial)
+	}
+	return t
+}
+
+func (c *AttributeRef) compared() variable {
+	return variable{name: "attribute " + c.Path, compare: &c.Comparison}
+}
+
+// attribute returns an attribute's value, or nil if it is not among the definitions.
+func (j *judge) attribute(name string) *Value {
+	if d := j.byKey[AttributeKey(name)]; d != nil {
+		v, _ := d.When.(*Value)
+		return v
+	}
+	return nil
+}
+
+// initialValue returns an attribute's value for a user without history, if that is evident.
+func (j *judge) initialValue(name string) (initial any, known bool) {
+	v := j.attribute(name)
+	if v == nil || v.Keep > 0 {
+		return nil, false
+	}
+	switch of := v.Of.(type) {
+	case *Count:
+		return float64(0), true
+	case *Aggregate:
+		return of.Kind.ofNone(), true
+	case *Trait, *ContextProperty, *SessionProperty:
+		return nil, true
+	}
+	return nil, false
+}

@@ -1,0 +1,150 @@
+package audience
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Carried is one field of the data of an audience's transitions.
+type Carried struct {
+	Name  string
+	Value *Value
+	// OnExit puts the field into exits as well as entries.
+	OnExit bool
+	// FromPages lets the field read traits that were set with a public key.
+	FromPages bool
+}
+
+// carry reads the carried fields, and sorts them by name.
+func (p *parser) carry(n *parserNode) []Carried {
+	m, ok := p.mapping(n, "carry")
+	if !ok {
+		return nil
+	}
+	if len(m.fields) > CarryMax {
+		p.report(n.Place, fmt.Sprintf("carry has %d fields: the limit is %d", len(m.fields), CarryMax), "")
+		return nil
+	}
+	var fields []Carried
+	for _, f := range m.fields {
+		if !isIdentifier(f.name) || len(f.name) > KeyMax {
+			p.report(f.Place, fmt.Sprintf("field %q must be at most %d letters, digits and underscores, and not start with a digit", ClipWord(f.name), KeyMax), "")
+		}
+		if value, ok := p.mapping(f.value, "field "+ClipWord(f.name)); ok {
+			fields = append(fields, p.carried(f.name, value))
+		}
+	}
+	slices.SortFunc(fields, func(a, b Carried) int { return strings.Compare(a.Name, b.Name) })
+	return fields
+}
+
+func (p *parser) carried(name string, m parserMapping) Carried {
+	c := Carried{Name: name, Value: p.value(m.without("on_exit", "from_pages"))}
+	if n := m.get("on_exit"); n != nil {
+		c.OnExit = p.boolean(n, "on_exit")
+	}
+	if n := m.get("from_pages"); n != nil {
+		c.FromPages = p.boolean(n, "from_pages")
+		switch c.Value.Of.(type) {
+		case nil, *Trait, *AttributeRef:
+		default:
+			p.report(n.Place, "from_pages applies only to traits, attributes and formulas", "remove it: events count whichever key sent them")
+		}
+	}
+	return c
+}
+
+func canonicalCarry(fields []Carried) string {
+	var out canonicalObject
+	for _, c := range fields {
+		members := c.Value.members(canonicalForm{})
+		canonicalSet(&members, "on_exit", c.OnExit)
+		canonicalSet(&members, "from_pages", c.FromPages)
+		out.set(c.Name, members.text())
+	}
+	return out.text()
+}
+
+// carry judges the carried values of an audience whose condition has the given truth.
+func (j *judge) carry(d *Definition, when truth) {
+	away := d.OnSessionEnd != ExitOnSessionEnd && when.away.holds && (d.HoldFor > 0 || j.entersByTime(d.When, false, 0))
+	for _, c := range d.Carry {
+		j.truth(c.Value)
+		if away && j.sessionScoped(c.Value) {
+			j.report(c.Value.Place, fmt.Sprintf("field %q covers only the open session, but users can enter after their session has ended: it is then empty", c.Name),
+				"give the value a window such as within: 1d, or carry a trait")
+		}
+	}
+}
+
+// referenceDepthMax bounds how far the judge follows references, which may form a cycle.
+const referenceDepthMax = 4
+
+// entersByTime reports whether a condition, or its opposite, can turn true without a message.
+func (j *judge) entersByTime(c Condition, negated bool, depth int) bool {
+	switch c := c.(type) {
+	case *Held, *TimeOfDay:
+		return true
+	case *Sequence:
+		return negated || c.Steps[len(c.Steps)-1].Absent
+	case *Count:
+		return !c.Within.Lifetime && (negated || !onlyLowerBounds(c.Count))
+	case *Aggregate:
+		return !c.Within.Lifetime && (negated || !onlyLowerBounds(c.Operators))
+	case *Trait:
+		return slices.ContainsFunc(c.Operators, func(o Operator) bool { return o.Op == OpMoreThanAgo || o.Op == OpWithinLast })
+	case *Membership:
+		other := j.byKey[c.Audience]
+		return other != nil && depth < referenceDepthMax && j.entersByTime(other.When, negated != c.NotMember, depth+1)
+	case *Not:
+		negated = !negated
+	case *Group:
+		negated = negated != (c.Kind == None)
+	}
+	return slices.ContainsFunc(c.Inner(), func(inner Condition) bool { return j.entersByTime(inner, negated, depth) })
+}
+
+func onlyLowerBounds(operators []Operator) bool {
+	return !slices.ContainsFunc(operators, func(o Operator) bool { return o.Op != OpGt && o.Op != OpGte })
+}
+
+// sessionScoped reports whether a value is empty without an open session.
+func (j *judge) sessionScoped(v *Value) bool {
+	for depth := 0; v != nil && depth < referenceDepthMax; depth++ {
+		switch of := v.Of.(type) {
+		case *Count:
+			return of.Within.Session
+		case *Aggregate:
+			return of.Within.Session
+		case *SessionProperty:
+			return true
+		case *AttributeRef:
+			v = j.attribute(of.Path)
+		default:
+			return false
+		}
+	}
+	return false
+}
+
+func schemaCarry() schema {
+	field := schemaValue(schema{
+		"on_exit":    schema{"type": "boolean", "description": "true puts the field into exits too."},
+		"from_pages": schema{"type": "boolean", "description": "true lets the field read traits that were set with a public key."},
+	})
+	names := schema{"pattern": "^[A-Za-z_][A-Za-z0-9_]*$", "maxLength": KeyMax}
+	return schema{"type": "object", "maxProperties": CarryMax, "propertyNames": names, "additionalProperties": field}
+}
+
+func schemaAttribute() schema {
+	return schemaMapping("One attribute.", schema{
+		"attribute":   schema{"type": "string", "pattern": "^[a-z][a-z0-9_]*$", "maxLength": KeyMax, "description": "The name: lower case, digits and underscores."},
+		"name":        schemaDescribed(schemaRef("text"), "A display name."),
+		"description": schemaDescribed(schemaRef("text"), "What the attribute is for."),
+		"value":       schemaDescribed(schemaValue(nil), "A condition without its comparison, or a formula."),
+		"public":      schema{"type": "boolean", "description": "true lets the user's own browser read the attribute."},
+		"backfill":    schemaMapping("", schema{"replay": schemaRef("duration")}, "replay"),
+		"tests":       schema{"type": "array", "items": schemaRef("test"), "minItems": 1},
+	}, "attribute", "value")
+}

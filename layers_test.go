@@ -41,7 +41,7 @@ func withEngine(more ...string) []string {
 // withNode adds a node and everything below it to a row.
 func withNode(more ...string) []string {
 	return withEngine(append(more, "cluster", "cluster/node", "cluster/past", "cluster/recorded", "ushertest",
-		"internal/api", "internal/auth", "internal/natsconf")...)
+		"internal/api", "internal/auth", "internal/control", "internal/natsconf")...)
 }
 
 func engineLayers() map[string][]string {
@@ -90,11 +90,13 @@ func productLayers() map[string][]string {
 	return map[string][]string{
 		"internal/auth":       {},
 		"internal/api":        {"internal/auth", "bus/subject"},
-		"internal/api/routes": withNode("internal/control", "internal/export"),
-		"internal/control":    withNode(),
-		"internal/console":    withNode("internal/control", "internal/api/routes", "cmd/usher/web"),
+		"internal/api/routes": withNode("internal/control/erasure", "internal/export"),
+		"internal/console":    withNode("internal/api/routes", "cmd/usher/web"),
 		"internal/export":     withNode(),
 		"internal/migrate":    withRules("actors/session", "actors/partition", "bus", "bus/subject", "bus/embedded"),
+
+		"internal/control":         withRules("bus", "bus/backup", "bus/embedded", "bus/subject", "internal/auth", "internal/natsconf"),
+		"internal/control/erasure": withNode(),
 
 		"internal/destination":             withNode("internal/destination/preset"),
 		"internal/destination/preset":      {".", "rules/audience", "rules/membership"},
@@ -123,7 +125,7 @@ func programLayers() map[string][]string {
 			"bus/backup", "bus/gateway",
 			"cmd/usher/customer", "cmd/usher/customer/table", "cmd/usher/demo", "cmd/usher/desk",
 			"cmd/usher/feed", "cmd/usher/tracing", "cmd/usher/web", "cmd/usher/webhook",
-			"internal/api/routes", "internal/console", "internal/control", "internal/export", "internal/migrate",
+			"internal/api/routes", "internal/console", "internal/control/erasure", "internal/export", "internal/migrate",
 			"internal/destination", "internal/destination/catalog", "internal/destination/outbound", "internal/destination/preset",
 		),
 		"cmd/usher/customer":       withRules(".", "bus/subject", "cmd/usher/customer/table"),

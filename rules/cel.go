@@ -34,8 +34,15 @@ func (t *celTest) holds(vars *celVars) (holds, failed bool) {
 // Parse is [audience.Parse], but where something is wrong it also reports what
 // is wrong with CEL expressions. Where nothing is, that is left to [Compile].
 func Parse(file string, src []byte) ([]*audience.Definition, error) {
+	defs, _, err := ParseResources(file, src, nil)
+	return defs, err
+}
+
+// ParseResources is [Parse] for a file that may also hold resources of the given
+// kinds: see [audience.ParseResources].
+func ParseResources(file string, src []byte, kinds []string) ([]*audience.Definition, []audience.Resource, error) {
 	var c celCompiler
-	return audience.ParseCEL(file, src, func(m *audience.Match) audience.Diagnostics {
+	return audience.ParseResources(file, src, kinds, func(m *audience.Match) audience.Diagnostics {
 		_, refused := c.test(m.CEL)
 		for i := range refused {
 			refused[i] = celPlaced(refused[i], m)

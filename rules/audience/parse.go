@@ -24,22 +24,34 @@ func Parse(file string, src []byte) ([]*Definition, error) {
 // ParseCEL is [Parse], but where something is wrong it also asks refuse what
 // is wrong with each CEL expression, so that all errors are found at once.
 func ParseCEL(file string, src []byte, refuse func(*Match) Diagnostics) ([]*Definition, error) {
+	defs, _, err := ParseResources(file, src, nil, refuse)
+	return defs, err
+}
+
+// ParseResources is [ParseCEL] for a file that may also hold resources: documents
+// with a top-level key among kinds, such as "destination". It checks only their syntax.
+func ParseResources(file string, src []byte, kinds []string, refuse func(*Match) Diagnostics) ([]*Definition, []Resource, error) {
 	p := &parser{kinds: kindsByWord(), file: file, src: strings.TrimPrefix(string(src), byteOrderMark)}
 	var defs []*Definition
+	var resources []Resource
 	for _, document := range p.documents() {
+		items := document.items
 		if document.kind != parserList {
-			defs = append(defs, p.definition(document))
-			continue
+			items = []*parserNode{document}
 		}
-		for _, item := range document.items {
-			defs = append(defs, p.definition(item))
+		for _, item := range items {
+			if r, ok := p.resource(item, kinds); ok {
+				resources = append(resources, r)
+			} else {
+				defs = append(defs, p.definition(item))
+			}
 		}
 	}
 	if len(p.diags) > 0 {
 		p.checkExpressions(refuse)
-		return nil, p.inOrder()
+		return nil, nil, p.inOrder()
 	}
-	return defs, nil
+	return defs, resources, nil
 }
 
 // checkExpressions reports what is wrong with CEL expressions. Where nothing

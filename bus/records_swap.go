@@ -1,0 +1,75 @@
+package bus
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/usher-audiences/usher/bus/subject"
+)
+
+// ErrRecordChanged is returned by [Records.Swap] when the record has another revision.
+var ErrRecordChanged = errors.New("the record was changed concurrently")
+
+// Record is a stored value with the revision that [Records.Swap] expects.
+type Record struct {
+	Data     []byte    // nil if the record is missing or deleted
+	Revision uint64    // 0 if the key was never written
+	Time     time.Time // when it was stored, by the server's clock
+}
+
+// Get returns a record with its revision.
+func (r *Records) Get(ctx context.Context, key string) (Record, error) {
+	m, err := r.defs.get(ctx, r.prefix+key)
+	if err != nil || m == nil {
+		return Record{}, err
+	}
+	header, err := m.header()
+	if err != nil || header.Get("KV-Operation") != "" {
+		return Record{Revision: m.Seq, Time: m.Time}, err
+	}
+	return Record{Data: m.Data, Revision: m.Seq, Time: m.Time}, nil
+}
+
+// Swap stores a record if it still has the given revision, and returns the new revision.
+// The error wraps [ErrRecordChanged] if it has another. After a lost acknowledgement,
+// finding the same data counts as success.
+func (r *Records) Swap(ctx context.Context, key string, data []byte, revision uint64) (uint64, error) {
+	var reply pubReply
+	attempts := 0
+	err := r.defs.persevere(ctx, "store "+r.prefix+key, func() (err error) {
+		attempts++
+		reply, err = r.defs.conn.storeWait(ctx, expecting(definitionSubject(r.prefix+key), data, revision))
+		if err == nil && reply.Error != nil && !reply.refused() {
+			return reply.Error
+		}
+		return err
+	})
+	if err == nil && reply.refused() {
+		err = ErrRecordChanged
+		if attempts > 1 {
+			now, getErr := r.Get(ctx, key)
+			if getErr != nil {
+				err = getErr
+			} else if bytes.Equal(now.Data, data) {
+				return now.Revision, nil
+			}
+		}
+	}
+	if err != nil {
+		return 0, fmt.Errorf("store %s: %w", r.prefix+key, err)
+	}
+	return reply.Seq, nil
+}
+
+// Latest returns the highest revision of any record of the kind, or 0. It changes with
+// every write and deletion, so polling it detects changes with one request.
+func (r *Records) Latest(ctx context.Context) (uint64, error) {
+	m, err := r.defs.conn.getMessageWait(ctx, bucketStream(subject.BucketDefinitions), getQuery{Last: definitionSubject(r.prefix + "*")})
+	if err != nil || m == nil {
+		return 0, notInstalled(err)
+	}
+	return m.Seq, nil
+}

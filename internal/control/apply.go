@@ -1,0 +1,201 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/rules/audience"
+)
+
+const (
+	// attemptsMax bounds how often a change is planned again because of concurrent ones.
+	attemptsMax = 10
+	// textsAtOnce is how many source texts are stored concurrently.
+	textsAtOnce = 16
+)
+
+// KindAudience is the kind of an audience in a [Ref] or an [Item].
+const KindAudience = "audience"
+
+// Ref names a definition or a resource.
+type Ref struct{ Kind, Name string }
+
+// Request is a change of definitions and resources. It has either Documents or Delete.
+type Request struct {
+	// Documents are added, or replace those of the same name.
+	Documents *Documents
+	// Prune also deletes the definitions that Documents lack, and likewise the resources
+	// of each kind of which Documents have at least one.
+	Prune bool
+	// Delete lists what to delete. If one does not exist, none is deleted.
+	Delete []Ref
+
+	// Revision, if set, is the revision of the definitions that must still be the newest.
+	Revision *uint64
+	// Versions are those that objects must still have; 0 means that one must not exist.
+	Versions map[Ref]uint64
+
+	DryRun bool
+	// Confirm, if set, is shown each plan before it is stored, also in a dry run. Its error
+	// ends the request. It is called again if a concurrent change outdates the plan.
+	Confirm func(context.Context, *Plan) error
+}
+
+// Apply checks a request as a whole, stores it and records it, unless it changes nothing.
+// Definitions change in one atomic revision; resources are stored one by one beside it.
+// Once storing has begun, the end of ctx does not interrupt it. Apply does not wait for
+// the nodes to activate the revision.
+func (s *Service) Apply(ctx context.Context, actor Actor, r *Request) (*Plan, error) {
+	var concurrent []Item
+	for attempt := 1; ; attempt++ {
+		plan, err := s.plan(ctx, r)
+		if err != nil {
+			return nil, err
+		}
+		plan.Concurrent = concurrent
+		if r.Confirm != nil {
+			if err := r.Confirm(ctx, plan); err != nil {
+				return nil, err
+			}
+		}
+		if r.DryRun {
+			return plan, nil
+		}
+		err = s.commit(context.WithoutCancel(ctx), actor, r, plan)
+		if err == nil {
+			return plan, nil
+		}
+		if CodeOf(err) != CodeConflict || attempt == attemptsMax {
+			return nil, err
+		}
+		newer, err := s.changedSince(ctx, plan)
+		if err != nil {
+			return nil, err
+		}
+		concurrent = append(concurrent, newer...)
+	}
+}
+
+// changedSince returns the definitions, and the plan's resources, that changed after it was made.
+func (s *Service) changedSince(ctx context.Context, plan *Plan) ([]Item, error) {
+	newer, err := s.conn.Definitions().Since(ctx, plan.Definitions.Revision)
+	if err != nil {
+		return nil, err
+	}
+	items := (&Plan{Definitions: newer}).Changes()
+	for _, w := range plan.writes {
+		now, err := s.conn.Records(resourceRecords(w.item.Kind)).Get(ctx, w.item.Name)
+		if err != nil {
+			return nil, err
+		}
+		if now.Revision != w.revision {
+			items = append(items, Item{Kind: w.item.Kind, Name: w.item.Name, Change: Changed})
+		}
+	}
+	return items, nil
+}
+
+func (s *Service) commit(ctx context.Context, actor Actor, r *Request, plan *Plan) error {
+	// Confirmation may have taken long, and an outdated plan should not begin to be stored.
+	if err := s.checkCurrent(ctx, plan); err != nil {
+		return err
+	}
+	if entry := plan.entry(r); len(entry.Items) > 0 {
+		if err := s.Audited(ctx, actor, entry, func() error { return s.store(ctx, actor, plan) }); err != nil {
+			return err
+		}
+	} else if err := s.store(ctx, actor, plan); err != nil { // at most comments differ
+		return err
+	}
+	if !plan.Definitions.Empty() {
+		s.sign(ctx, actor, plan.Definitions.Revision)
+	}
+	if r.Documents != nil {
+		if err := s.keepTexts(ctx, actor, r.Documents); err != nil {
+			s.log.Warn("the definitions are stored, but not their comments", "err", err)
+		}
+	}
+	return nil
+}
+
+func (s *Service) checkCurrent(ctx context.Context, plan *Plan) error {
+	newest, err := s.conn.Definitions().Newest(ctx)
+	if err != nil {
+		return err
+	}
+	if newest != plan.Definitions.Revision {
+		return fmt.Errorf("revision %d came after %d: %w", newest, plan.Definitions.Revision, bus.ErrConflict)
+	}
+	if len(plan.writes) == 0 {
+		return nil
+	}
+	newer, err := s.changedSince(ctx, plan)
+	if err == nil && len(newer) > 0 {
+		return Refusef(CodeConflict, "%s %s was changed concurrently", newer[0].Kind, newer[0].Name)
+	}
+	return err
+}
+
+// store writes the definitions, then the resources. Once anything is stored, a failure
+// is no longer a refusal, so its error has no [Code].
+func (s *Service) store(ctx context.Context, actor Actor, plan *Plan) error {
+	made, err := s.conn.Definitions().Make(ctx, plan.Definitions)
+	if err != nil {
+		return err
+	}
+	plan.Definitions = made
+	begun := !made.Empty()
+	for _, w := range plan.writes {
+		if w.item.Change == Added || w.item.Change == Changed {
+			w.next.Updated, w.next.By = s.conn.Now().UTC().Truncate(time.Millisecond), actor.Name
+		}
+		if w.item.Change == Added {
+			w.next.Created = w.next.Updated
+		}
+		_, err := s.swap(ctx, resourceRecords(w.item.Kind), w.item.Name, w.next, w.revision)
+		if err != nil && begun {
+			return errors.New("the change is stored only in part; repeat it to finish: " + err.Error())
+		}
+		if err != nil {
+			return err
+		}
+		begun = begun || w.item.Change != Unchanged
+	}
+	return nil
+}
+
+// sign stores the author that an audience's version history shows.
+func (s *Service) sign(ctx context.Context, actor Actor, revision uint64) {
+	if actor.Name == "" {
+		return
+	}
+	if err := s.conn.Definitions().Sign(ctx, revision, actor.Name); err != nil {
+		s.log.Warn("the revision is stored, but not its author", "revision", revision, "err", err)
+	}
+}
+
+// keepTexts stores how the definitions are written, for editing them in the console.
+func (s *Service) keepTexts(ctx context.Context, actor Actor, d *Documents) error {
+	written := slices.DeleteFunc(slices.Clone(d.Definitions), func(def *audience.Definition) bool { return d.texts[def] == "" })
+	now := time.Now().UTC()
+	for batch := range slices.Chunk(written, textsAtOnce) {
+		errs := make([]error, len(batch))
+		var storing sync.WaitGroup
+		for i, def := range batch {
+			storing.Go(func() {
+				errs[i] = s.conn.Definitions().Keep(ctx, def, bus.Written{Text: d.texts[def], By: actor.Name, At: now})
+			})
+		}
+		storing.Wait()
+		if err := cmp.Or(errs...); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,179 @@
+package control
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/usher-audiences/usher/bus"
+)
+
+// The audit log is a ring in the definitions bucket, which every role that may make a
+// change may write, and which backups include:
+//
+//	audit.head       the number of the newest record
+//	audit.<slot>     a record; slot is its number modulo AuditMax
+//
+// A record is stored before its change, as unconfirmed, and is completed or voided after
+// it. So a change whose record cannot be stored is not made, and a crash leaves a record.
+
+const (
+	// AuditMax is how many records are retained. The oldest are overwritten.
+	AuditMax = 100_000
+	// itemsMax is how many items one record lists.
+	itemsMax = 100
+	// finishTimeout bounds the completion of a record, which outlives its request.
+	finishTimeout = 30 * time.Second
+
+	auditKind = "audit"
+	auditHead = "head"
+)
+
+// Entry describes a change. It must hold no secret and no user id.
+type Entry struct {
+	Action   string `json:"action" example:"definitions.apply" doc:"What was done, as OBJECT.VERB."`
+	Items    []Item `json:"items,omitempty" doc:"What changed; at most 100 are listed."`
+	Omitted  int    `json:"omitted,omitempty" doc:"How many more items changed."`
+	Revision uint64 `json:"revision,omitempty" doc:"The revision of the definitions that the change created."`
+	Detail   string `json:"detail,omitempty" doc:"A summary for people."`
+}
+
+// Item is one object that a change affects.
+type Item struct {
+	Kind    string `json:"kind" example:"audience"`
+	Name    string `json:"name"`
+	Change  string `json:"change,omitempty" enum:"added,changed,removed,unchanged"`
+	Version uint64 `json:"version,omitempty" doc:"The version after the change; of a removed object, its last."`
+}
+
+// The values of [Item.Change].
+const (
+	Added     = "added"
+	Changed   = "changed"
+	Removed   = "removed"
+	Unchanged = "unchanged"
+)
+
+// AuditRecord says who changed what, and when.
+type AuditRecord struct {
+	ID    uint64    `json:"id" doc:"Increases with each record. There may be gaps."`
+	Time  time.Time `json:"time" doc:"When the change began, by the NATS server's clock."`
+	Actor Actor     `json:"actor"`
+	Entry
+	Unconfirmed bool `json:"unconfirmed,omitempty" doc:"The change is still running, or was interrupted and may be stored wholly or in part."`
+}
+
+type storedAudit struct {
+	AuditRecord
+	Void bool `json:"void,omitempty"` // nothing was changed after all
+}
+
+type auditCounter struct {
+	ID uint64 `json:"id"`
+	// Writer makes each write distinct, as [bus.Records.Swap] needs to recognize its own.
+	Writer string `json:"writer"`
+}
+
+// ErrUnchanged is returned by the function given to [Service.Audited] when it found nothing to do.
+var ErrUnchanged = errors.New("nothing was changed")
+
+// Audited runs change and records it. It does not call change if the record cannot be
+// stored. Change may complete the entry. If it returns [ErrUnchanged] or an error with a
+// [Code], the record is dropped; after any other error it stays, marked unconfirmed.
+// ErrUnchanged is not passed on.
+//
+// Check a request before calling Audited: a dropped record still takes a place in the log.
+func (s *Service) Audited(ctx context.Context, actor Actor, entry *Entry, change func() error) error {
+	record, revision, err := s.beginAudit(ctx, actor, entry)
+	if err != nil {
+		return fmt.Errorf("nothing was changed, because the audit record could not be stored: %w", err)
+	}
+	err = change()
+	record.Entry, record.Unconfirmed = entry.bounded(), err != nil
+	if errors.Is(err, ErrUnchanged) || CodeOf(err) != "" {
+		record = &storedAudit{AuditRecord: AuditRecord{ID: record.ID}, Void: true}
+	} else {
+		s.log.Info("audit", "id", record.ID, "action", record.Action, "by", actor.Name, "via", actor.Via,
+			"items", record.Items, "detail", record.Detail, "unconfirmed", record.Unconfirmed)
+	}
+	finish, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
+	defer cancel()
+	if _, err := s.swap(finish, auditKind, auditSlot(record.ID), record, revision); err != nil {
+		s.log.Warn("the audit record stays unconfirmed", "id", record.ID, "err", err)
+	}
+	if errors.Is(err, ErrUnchanged) {
+		return nil
+	}
+	return err
+}
+
+func (e *Entry) bounded() Entry {
+	out := *e
+	if len(out.Items) > itemsMax {
+		out.Items, out.Omitted = out.Items[:itemsMax], len(out.Items)-itemsMax
+	}
+	return out
+}
+
+func auditSlot(id uint64) string { return strconv.FormatUint(id%AuditMax, 10) }
+
+// beginAudit stores an unconfirmed record, and returns it with its storage revision.
+func (s *Service) beginAudit(ctx context.Context, actor Actor, entry *Entry) (*storedAudit, uint64, error) {
+	id, err := s.nextAuditID(ctx)
+	if err != nil {
+		return nil, 0, err
+	}
+	records := s.conn.Records(auditKind)
+	head, err := records.Get(ctx, auditHead) // for the server's clock
+	if err != nil {
+		return nil, 0, err
+	}
+	oldest, err := records.Get(ctx, auditSlot(id))
+	if err != nil {
+		return nil, 0, err
+	}
+	record := &storedAudit{AuditRecord: AuditRecord{
+		ID: id, Time: head.Time.UTC().Truncate(time.Millisecond), Actor: actor, Entry: entry.bounded(), Unconfirmed: true,
+	}}
+	revision, err := s.swap(ctx, auditKind, auditSlot(id), record, oldest.Revision)
+	return record, revision, err
+}
+
+func (s *Service) nextAuditID(ctx context.Context) (uint64, error) {
+	for { // each lost race is another writer's progress
+		var counter auditCounter
+		revision, err := s.load(ctx, auditKind, auditHead, &counter)
+		if err != nil {
+			return 0, err
+		}
+		next := auditCounter{ID: counter.ID + 1, Writer: rand.Text()}
+		if _, err = s.swap(ctx, auditKind, auditHead, next, revision); !errors.Is(err, bus.ErrRecordChanged) {
+			return next.ID, err
+		}
+	}
+}
+
+// load decodes a record into v, which it leaves alone if there is none, and returns the
+// revision to give to swap.
+func (s *Service) load(ctx context.Context, kind, key string, v any) (uint64, error) {
+	record, err := s.conn.Records(kind).Get(ctx, key)
+	if err == nil && record.Data != nil {
+		err = json.Unmarshal(record.Data, v)
+	}
+	if err != nil {
+		return 0, fmt.Errorf("read %s.%s: %w", kind, key, err)
+	}
+	return record.Revision, nil
+}
+
+func (s *Service) swap(ctx context.Context, kind, key string, v any, revision uint64) (uint64, error) {
+	data, err := json.Marshal(v)
+	if err != nil {
+		return 0, fmt.Errorf("encode %s.%s: %w", kind, key, err)
+	}
+	return s.conn.Records(kind).Swap(ctx, key, data, revision)
+}

@@ -1,0 +1,155 @@
+package control
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
+)
+
+// Documents are the definitions and resources of some files.
+type Documents struct {
+	Definitions []*audience.Definition
+	Resources   []*Document
+	Sources     map[string][]byte // by file name
+
+	texts map[*audience.Definition]string // as written, with comments
+}
+
+// Parse reads files, given by name. The error is an [audience.Diagnostics] with everything
+// that is wrong in any of them. What the documents refer to may be defined elsewhere.
+func (ks Kinds) Parse(sources map[string][]byte) (*Documents, error) {
+	d := &Documents{Sources: sources, texts: map[*audience.Definition]string{}}
+	var wrong audience.Diagnostics
+	for _, file := range d.Files() {
+		definitions, resources, err := rules.ParseResources(file, sources[file], ks.names())
+		var found audience.Diagnostics
+		if err != nil && !errors.As(err, &found) {
+			return nil, fmt.Errorf("%s: %w", file, err)
+		}
+		wrong = append(wrong, found...)
+		texts := sourceTexts(sources[file], definitions, resources)
+		for _, def := range definitions {
+			d.Definitions, d.texts[def] = append(d.Definitions, def), texts[def.Place]
+		}
+		for i := range resources {
+			found, err := d.add(ks, &resources[i], texts[resources[i].Place])
+			if err != nil {
+				return nil, err
+			}
+			wrong = append(wrong, found.WithSource(file, sources[file])...)
+		}
+	}
+	if len(wrong) > 0 {
+		return nil, wrong
+	}
+	return d, audience.CheckCount(len(d.Definitions))
+}
+
+func (d *Documents) add(ks Kinds, r *audience.Resource, text string) (audience.Diagnostics, error) {
+	kind, err := ks.Find(r.Kind)
+	if err != nil {
+		return nil, err
+	}
+	doc, wrong := kind.validate(r)
+	if doc == nil {
+		return wrong, nil
+	}
+	if first := d.resource(doc.Kind, doc.Name); first != nil {
+		message := fmt.Sprintf("%s %q is defined twice", doc.Kind, doc.Name)
+		return audience.Diagnostics{{Place: doc.Place, Message: message, Remedy: "the first is at " + first.Place.String()}}, nil
+	}
+	if len(text) <= SpecMax {
+		doc.Text = text
+	}
+	d.Resources = append(d.Resources, doc)
+	return nil, nil
+}
+
+func (d *Documents) resource(kind, name string) *Document {
+	for _, doc := range d.Resources {
+		if doc.Kind == kind && doc.Name == name {
+			return doc
+		}
+	}
+	return nil
+}
+
+// documentBreak is the line between two documents of a file.
+var documentBreak = regexp.MustCompile(`(?m)^---[ \t]*\r?\n`)
+
+// sourceTexts returns the text of each document by its place. Items of a list have none.
+func sourceTexts(source []byte, definitions []*audience.Definition, resources []audience.Resource) map[audience.Place]string {
+	var places []audience.Place
+	for _, def := range definitions {
+		places = append(places, def.Place)
+	}
+	for i := range resources {
+		places = append(places, resources[i].Place)
+	}
+	slices.SortFunc(places, func(a, b audience.Place) int { return cmp.Compare(a.Line, b.Line) })
+	texts, next := make(map[audience.Place]string, len(places)), 1
+	for _, text := range documentBreak.Split(string(source), -1) {
+		next += strings.Count(text, "\n") + 1 // the first line of the next document
+		here := 0
+		for here < len(places) && places[here].Line < next {
+			here++
+		}
+		if here == 1 {
+			texts[places[0]] = text
+		}
+		places = places[here:]
+	}
+	return texts
+}
+
+// Files returns the names of the files, sorted.
+func (d *Documents) Files() []string { return slices.Sorted(maps.Keys(d.Sources)) }
+
+// Locate adds excerpts of the files to err, if it is an [audience.Diagnostics].
+func (d *Documents) Locate(err error) error {
+	var found audience.Diagnostics
+	if !errors.As(err, &found) {
+		return err
+	}
+	return d.withExcerpts(found)
+}
+
+// Sorted returns findings in the order of the files, with excerpts.
+func (d *Documents) Sorted(found audience.Diagnostics) audience.Diagnostics {
+	slices.SortStableFunc(found, func(a, b audience.Diagnostic) int {
+		return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Line, b.Line), cmp.Compare(a.Column, b.Column))
+	})
+	return d.withExcerpts(found)
+}
+
+func (d *Documents) withExcerpts(found audience.Diagnostics) audience.Diagnostics {
+	for file, source := range d.Sources {
+		found = found.WithSource(file, source)
+	}
+	return found
+}
+
+// Warnings returns likely mistakes, for sessions that end after idle.
+func (d *Documents) Warnings(idle audience.Millis) audience.Diagnostics {
+	found := rules.Judge(d.Definitions, idle)
+	used := make(map[string]bool, len(d.Sources))
+	for _, def := range d.Definitions {
+		used[def.Place.File] = true
+	}
+	for _, doc := range d.Resources {
+		found, used[doc.Place.File] = append(found, doc.Spec.Warnings...), true
+	}
+	for _, file := range d.Files() {
+		if !used[file] {
+			found = append(found, audience.Diagnostic{Place: audience.Place{File: file}, Message: "the file defines no audience", Remedy: "start a definition with audience: KEY"})
+		}
+	}
+	return d.Sorted(found)
+}

@@ -1,0 +1,59 @@
+package control
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/rules/audience"
+)
+
+// Code says why a request was refused. A refused request changed nothing.
+type Code string
+
+// The codes. They are part of the HTTP API.
+const (
+	CodeInvalid    Code = "invalid_request"
+	CodeDefinition Code = "invalid_definition" // the error is an [audience.Diagnostics]
+	CodeNotFound   Code = "not_found"
+	CodeExists     Code = "already_exists"
+	CodeConflict   Code = "conflict" // the expected revision or version is outdated
+	CodeInUse      Code = "in_use"
+	CodeLimit      Code = "limit_reached"
+)
+
+type refusal struct {
+	code Code
+	err  error
+}
+
+func (r *refusal) Error() string { return r.err.Error() }
+func (r *refusal) Unwrap() error { return r.err }
+
+// Refusef returns an error with a code. The format is that of [fmt.Errorf].
+func Refusef(code Code, format string, args ...any) error {
+	return &refusal{code, fmt.Errorf(format, args...)}
+}
+
+// CodeOf returns the code of a refusal. It is empty for any other error, after which a
+// change may or may not have been stored.
+func CodeOf(err error) Code {
+	var refused *refusal
+	var diagnostics audience.Diagnostics
+	switch {
+	case errors.As(err, &refused):
+		return refused.code
+	case errors.As(err, &diagnostics):
+		return CodeDefinition
+	case errors.Is(err, bus.ErrConflict), errors.Is(err, bus.ErrRecordChanged):
+		return CodeConflict
+	case errors.Is(err, bus.ErrUnknownAudience), errors.Is(err, bus.ErrNoKey), errors.Is(err, bus.ErrNoAccount):
+		return CodeNotFound
+	case errors.Is(err, bus.ErrKeyName):
+		return CodeExists
+	case errors.Is(err, bus.ErrPassword):
+		return CodeInvalid
+	default:
+		return ""
+	}
+}

@@ -1,0 +1,108 @@
+package control
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+const (
+	// ResourcesMax bounds the resources of one kind.
+	ResourcesMax = 1000
+	// SpecMax bounds the bytes of a resource's canonical form, and of its source text.
+	SpecMax = 64 << 10
+	// NamePattern is what the name of a resource must match.
+	NamePattern = `^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$`
+)
+
+// Kind is a kind of stored resource: named documents that are written in the same files
+// as audiences and applied with them.
+type Kind struct {
+	// Name is the key that introduces a document, as in "destination: reminder".
+	Name string
+	// Admin says that changing a resource over HTTP needs the admin scope instead of edit.
+	Admin bool
+	// Parse validates one whole document, given as JSON, without I/O. The lines of an
+	// [audience.Diagnostics] error, and of warnings, refer to src; the service translates
+	// them to the user's file. Parse must refuse literal secrets: documents are stored,
+	// backed up and served as they are.
+	Parse func(file string, src []byte) (Spec, error)
+}
+
+// Spec is a valid document.
+type Spec struct {
+	// JSON is the canonical form: a JSON object that Parse reads, and that is equal for
+	// documents with the same meaning.
+	JSON []byte
+	// Audiences must exist when the resource is stored, and cannot be deleted while it is.
+	Audiences []membership.AudienceKey
+	Warnings  audience.Diagnostics
+}
+
+// Kinds are the kinds of resource that a program knows.
+type Kinds []Kind
+
+// Find returns a kind by its name. The error has [CodeNotFound].
+func (ks Kinds) Find(name string) (*Kind, error) {
+	i := slices.IndexFunc(ks, func(k Kind) bool { return k.Name == name })
+	if i < 0 {
+		return nil, Refusef(CodeNotFound, "no such kind of resource: %q", audience.ClipWord(name))
+	}
+	return &ks[i], nil
+}
+
+func (ks Kinds) names() []string {
+	names := make([]string, len(ks))
+	for i := range ks {
+		names[i] = ks[i].Name
+	}
+	return names
+}
+
+// Document is a valid resource as it was read from a file.
+type Document struct {
+	Kind, Name string
+	Place      audience.Place
+	Spec       Spec
+	Text       string // as written; empty for an item of a list
+}
+
+func validName(name string) bool { return regexp.MustCompile(NamePattern).MatchString(name) }
+
+// validate returns the document, or everything that is wrong with it.
+func (k *Kind) validate(r *audience.Resource) (*Document, audience.Diagnostics) {
+	wrong := func(message string) audience.Diagnostics {
+		return audience.Diagnostics{{Place: r.Place, Message: fmt.Sprintf("%s %q: %s", k.Name, audience.ClipWord(r.Name), message)}}
+	}
+	if !validName(r.Name) {
+		return nil, wrong("a name has 1 to 64 letters, digits, dashes and underscores, and starts with a letter or digit")
+	}
+	spec, err := k.Parse(r.File, r.JSON)
+	var found audience.Diagnostics
+	switch {
+	case errors.As(err, &found):
+		return nil, relocate(found, r)
+	case err != nil:
+		return nil, wrong(err.Error())
+	case len(spec.JSON) > SpecMax:
+		return nil, wrong(fmt.Sprintf("it has %d bytes: the limit is %d", len(spec.JSON), SpecMax))
+	}
+	if spec.JSON, err = json.Marshal(json.RawMessage(spec.JSON)); err != nil { // as storing it will
+		return nil, wrong(err.Error())
+	}
+	spec.Warnings = relocate(spec.Warnings, r)
+	return &Document{Kind: k.Name, Name: r.Name, Place: r.Place, Spec: spec}, nil
+}
+
+// relocate moves diagnostics from the resource's JSON to the user's file.
+func relocate(found audience.Diagnostics, r *audience.Resource) audience.Diagnostics {
+	for i := range found {
+		found[i].Place, found[i].Excerpt = r.PlaceOf(found[i].Line), ""
+	}
+	return found
+}

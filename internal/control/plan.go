@@ -1,0 +1,151 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// Plan is what a [Request] would change or, after it was stored, has changed.
+type Plan struct {
+	// Definitions lists as unchanged only those that the request names. Its revision is
+	// the new one once the plan is stored.
+	Definitions bus.Change
+	Resources   []Item
+	// Concurrent is what others changed since the request's first plan.
+	Concurrent []Item
+
+	writes []resourceWrite
+}
+
+// Items returns everything that the request names or changes.
+func (p *Plan) Items() []Item {
+	items := []Item{}
+	d := &p.Definitions
+	changes := []string{Added, Changed, Removed, Unchanged}
+	for i, entries := range [][]bus.ManifestEntry{d.Added, d.Changed, d.Removed, d.Unchanged} {
+		for _, e := range entries {
+			ref := RefOf(e.Key)
+			items = append(items, Item{Kind: ref.Kind, Name: ref.Name, Change: changes[i], Version: e.Version})
+		}
+	}
+	return append(items, p.Resources...)
+}
+
+// Changes returns the items that are added, changed or removed.
+func (p *Plan) Changes() []Item {
+	return slices.DeleteFunc(p.Items(), func(item Item) bool { return item.Change == Unchanged })
+}
+
+// Overwrites returns the changes that replace a concurrent one.
+func (p *Plan) Overwrites() []Item {
+	return slices.DeleteFunc(p.Changes(), func(item Item) bool {
+		return !slices.ContainsFunc(p.Concurrent, func(other Item) bool { return other.Kind == item.Kind && other.Name == item.Name })
+	})
+}
+
+func (p *Plan) entry(r *Request) *Entry {
+	entry := &Entry{Action: "definitions.apply", Items: p.Changes()}
+	if r.Documents == nil {
+		entry.Action = "definitions.delete"
+	}
+	if !p.Definitions.Empty() {
+		entry.Revision = p.Definitions.Revision + 1
+	}
+	return entry
+}
+
+// RefOf returns the kind and name of a definition's key.
+func RefOf(key membership.AudienceKey) Ref { return Ref{KindAudience, string(key)} }
+
+// Key returns the key of a definition, and false for a resource.
+func (r Ref) Key() (membership.AudienceKey, bool) {
+	return membership.AudienceKey(r.Name), r.Kind == KindAudience
+}
+
+func (s *Service) plan(ctx context.Context, r *Request) (*Plan, error) {
+	if (r.Documents == nil) == (len(r.Delete) == 0) {
+		return nil, Refusef(CodeInvalid, "give either documents to apply or names to delete")
+	}
+	change, err := s.planDefinitions(ctx, r)
+	if errors.Is(err, bus.ErrUnknownAudience) && len(r.Versions) > 0 { // the caller saw it
+		return nil, Refusef(CodeConflict, "%w", err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := r.checkExpected(&change); err != nil {
+		return nil, err
+	}
+	plan := &Plan{Definitions: change}
+	if err := s.planResources(ctx, r, plan); err != nil {
+		return nil, err
+	}
+	named := map[membership.AudienceKey]bool{}
+	if r.Documents != nil {
+		for _, def := range r.Documents.Definitions {
+			named[def.Audience] = true
+		}
+	}
+	plan.Definitions.Unchanged = slices.DeleteFunc(change.Unchanged, func(e bus.ManifestEntry) bool { return !named[e.Key] })
+	return plan, nil
+}
+
+func (s *Service) planDefinitions(ctx context.Context, r *Request) (bus.Change, error) {
+	if r.Documents != nil {
+		change, err := s.conn.Definitions().Apply(ctx, r.Documents.Definitions, bus.ApplyOptions{PruneMissing: r.Prune, DryRun: true})
+		return change, r.Documents.Locate(err)
+	}
+	var keys []membership.AudienceKey
+	for _, ref := range r.Delete {
+		if key, ok := ref.Key(); ok && !slices.Contains(keys, key) {
+			keys = append(keys, key)
+		}
+	}
+	return s.conn.Definitions().PlanDelete(ctx, keys...)
+}
+
+// checkExpected compares the expected revision and versions with those before a change.
+func (r *Request) checkExpected(change *bus.Change) error {
+	if r.Revision != nil && *r.Revision != change.Revision {
+		return fmt.Errorf("expected revision %d, but the newest is %d: %w", *r.Revision, change.Revision, bus.ErrConflict)
+	}
+	for ref := range r.Versions {
+		key, ok := ref.Key()
+		if !ok {
+			continue
+		}
+		version := versionIn(change.Unchanged, key) + versionIn(change.Removed, key)
+		if next := versionIn(change.Changed, key); next > 0 {
+			version = next - 1
+		}
+		if err := r.checkVersion(ref, version); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func versionIn(entries []bus.ManifestEntry, key membership.AudienceKey) uint64 {
+	for _, e := range entries {
+		if e.Key == key {
+			return e.Version
+		}
+	}
+	return 0
+}
+
+func (r *Request) checkVersion(ref Ref, version uint64) error {
+	switch want, expected := r.Versions[ref]; {
+	case !expected || want == version:
+		return nil
+	case version == 0:
+		return Refusef(CodeConflict, "expected version %d of %s %s, but it does not exist", want, ref.Kind, ref.Name)
+	default:
+		return Refusef(CodeConflict, "expected version %d of %s %s, but it has version %d", want, ref.Kind, ref.Name, version)
+	}
+}

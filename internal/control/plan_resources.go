@@ -1,0 +1,162 @@
+package control
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/rules/audience"
+)
+
+// resourceWrite is a planned compare-and-set of one resource's record.
+type resourceWrite struct {
+	item     Item
+	next     *storedResource
+	revision uint64
+}
+
+// planResources adds the resources to a plan whose Definitions still list all unchanged ones.
+func (s *Service) planResources(ctx context.Context, r *Request, plan *Plan) error {
+	documents := r.Documents
+	if documents == nil {
+		documents = &Documents{}
+	}
+	if err := checkAudiences(documents, &plan.Definitions); err != nil {
+		return err
+	}
+	for _, doc := range documents.Resources {
+		if err := s.planWrite(ctx, r, plan, Ref{doc.Kind, doc.Name}, doc); err != nil {
+			return err
+		}
+	}
+	for i, ref := range r.Delete {
+		if _, isDefinition := ref.Key(); !isDefinition && !slices.Contains(r.Delete[:i], ref) {
+			if err := s.planWrite(ctx, r, plan, ref, nil); err != nil {
+				return err
+			}
+		}
+	}
+	for _, kind := range s.kinds.names() {
+		if err := s.planOthers(ctx, r, plan, kind); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkAudiences refuses resources that name an audience which the change does not leave.
+func checkAudiences(d *Documents, change *bus.Change) error {
+	var known []string
+	for _, e := range slices.Concat(change.Added, change.Changed, change.Unchanged) {
+		known = append(known, string(e.Key))
+	}
+	var wrong audience.Diagnostics
+	for _, doc := range d.Resources {
+		for _, key := range doc.Spec.Audiences {
+			if !slices.Contains(known, string(key)) {
+				wrong = append(wrong, audience.Diagnostic{
+					Place: doc.Place, Message: fmt.Sprintf("%s %s: unknown audience %q", doc.Kind, doc.Name, key),
+					Nearest: audience.NearestWord(string(key), known), Remedy: "apply the audience first, or together with it",
+				})
+			}
+		}
+	}
+	if len(wrong) > 0 {
+		return d.Sorted(wrong)
+	}
+	return nil
+}
+
+// planOthers considers the resources of a kind that the request does not name: it prunes
+// them, or checks that they keep their audiences. It also enforces the limit.
+func (s *Service) planOthers(ctx context.Context, r *Request, plan *Plan, kind string) error {
+	named, total := map[string]bool{}, 0
+	for _, item := range plan.Resources {
+		if item.Kind == kind {
+			if named[item.Name] = true; item.Change != Removed {
+				total++
+			}
+		}
+	}
+	if total == 0 && len(plan.Definitions.Removed) == 0 {
+		return nil
+	}
+	stored, err := s.Resources(ctx, kind)
+	if err != nil {
+		return err
+	}
+	prune := r.Prune && total > 0
+	for i := range stored {
+		switch other := &stored[i]; {
+		case named[other.Name]:
+		case prune:
+			err = s.planWrite(ctx, r, plan, Ref{kind, other.Name}, nil)
+		default:
+			total++
+			err = other.checkKept(plan.Definitions.Removed)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if total > max(ResourcesMax, len(stored)) {
+		return Refusef(CodeLimit, "there would be %d resources of kind %s: the limit is %d", total, kind, ResourcesMax)
+	}
+	return nil
+}
+
+func (r *Resource) checkKept(removed []bus.ManifestEntry) error {
+	for _, key := range r.Audiences {
+		if versionIn(removed, key) > 0 {
+			return Refusef(CodeInUse, "%s %s uses audience %s: change it first, or delete it with `usher delete %[1]s/%[2]s`", r.Kind, r.Name, key)
+		}
+	}
+	return nil
+}
+
+// planWrite plans to store doc, or to delete the resource if doc is nil.
+func (s *Service) planWrite(ctx context.Context, r *Request, plan *Plan, ref Ref, doc *Document) error {
+	if _, err := s.kinds.Find(ref.Kind); err != nil {
+		return err
+	}
+	var old storedResource
+	var revision, version uint64
+	if validName(ref.Name) {
+		var err error
+		if revision, err = s.load(ctx, resourceRecords(ref.Kind), ref.Name, &old); err != nil {
+			return err
+		}
+	}
+	if old.exists() {
+		version = old.Version
+	}
+	if err := r.checkVersion(ref, version); err != nil {
+		return err
+	}
+	next, change := &storedResource{Resource: old.Resource}, Changed
+	switch {
+	case doc == nil && version == 0:
+		return Refusef(CodeNotFound, "no such %s: %q", ref.Kind, audience.ClipWord(ref.Name))
+	case doc == nil:
+		next, change = &storedResource{Resource: Resource{Version: version}, Deleted: true}, Removed
+	case version == 0:
+		change = Added
+		next.Version++
+	case bytes.Equal(old.Spec, doc.Spec.JSON):
+		change = Unchanged
+	default:
+		next.Version++
+	}
+	next.Kind, next.Name = ref.Kind, ref.Name
+	if doc != nil {
+		next.Spec, next.Text, next.Audiences = doc.Spec.JSON, doc.Text, doc.Spec.Audiences
+	}
+	item := Item{Kind: ref.Kind, Name: ref.Name, Change: change, Version: next.Version}
+	plan.Resources = append(plan.Resources, item)
+	if change != Unchanged || next.Text != old.Text {
+		plan.writes = append(plan.writes, resourceWrite{item, next, revision})
+	}
+	return nil
+}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/inflight"
+	"github.com/usher-audiences/usher/internal/natsconf"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -194,7 +195,9 @@ func (c *Conn) options() []nats.Option {
 		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) { c.disconnected(err) }),
 		nats.ReconnectHandler(func(*nats.Conn) { c.reconnected() }),
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
-			c.log.Error("NATS error", "err", err)
+			if !natsconf.IsProbe(err) {
+				c.log.Error("NATS error", "err", err)
+			}
 		}),
 	}
 	if cfg.InProcess != nil {

@@ -67,7 +67,7 @@ func Examine(ctx context.Context, cfg Config) []Finding {
 		e.add(Failure, checkReach, "", err.Error(), "")
 		return e.findings
 	}
-	if !e.reach() {
+	if !e.reach(ctx) {
 		return e.findings
 	}
 	defer e.nc.Close()
@@ -115,7 +115,7 @@ func (e *examination) options() []nats.Option {
 }
 
 // reach connects to each server that was named, and keeps one connection.
-func (e *examination) reach() bool {
+func (e *examination) reach(ctx context.Context) bool {
 	urls := strings.Split(e.cfg.URL, ",")
 	var failures int
 	for _, url := range urls {
@@ -133,6 +133,7 @@ func (e *examination) reach() bool {
 		}
 		e.add(Fine, checkReach, nc.ConnectedServerName(), fmt.Sprintf("%s: connected in %v, %s",
 			nc.ConnectedUrlRedacted(), time.Since(begun).Round(100*time.Microsecond), tls), "")
+		e.natsFiles(ctx, nc)
 		if e.nc == nil {
 			e.nc = nc
 		} else {

@@ -3,6 +3,7 @@
 package compat
 
 import (
+	"errors"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -14,37 +15,27 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/cluster/testnet"
 	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/natsconf"
 )
 
-// TestNATSFilesGrantNothingNew fails when deploy/nats names a subject that the
-// release's files do not. Installations keep their files across an upgrade, so a
-// feature that needs such a subject must either move to one that is already
-// permitted, or be refused up front (by `usher apply`, for definitions) with the
-// missing lines. No feature needs one, so there is no such refusal yet.
-func TestNATSFilesGrantNothingNew(t *testing.T) {
+// TestNewGrantsAreListed fails when deploy/nats has a grant that the release's
+// files lack and that the refusal of those files does not name.
+func TestNewGrantsAreListed(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"nodes.conf", "users.conf", "system.conf", "account.conf"} {
-		before := grants(readFile(t, releaseSource.path(t), "deploy/nats", name))
-		for _, line := range grants(readFile(t, root, "deploy/nats", name)) {
-			i := slices.Index(before, line)
-			if i < 0 {
-				t.Errorf("%s has a line that the release lacks: %s", name, line)
-				continue
+		known := natsconf.Grants(name, readFile(t, releaseSource.path(t), "deploy/nats", name))
+		known = append(known, natsconf.Added()...)
+		for _, g := range natsconf.Grants(name, readFile(t, root, "deploy/nats", name)) {
+			if !slices.ContainsFunc(known, func(k natsconf.Grant) bool { return covers(k, g) }) {
+				t.Errorf("a new line is not marked with its revision: %s", g)
 			}
-			before = slices.Delete(before, i, i+1) // the same line for another role is new
 		}
 	}
 }
 
-// grants returns the lines of a configuration file without comments and indentation.
-func grants(text string) (lines []string) {
-	for line := range strings.Lines(text) {
-		line, _, _ = strings.Cut(line, "#")
-		if line = strings.Join(strings.Fields(line), " "); line != "" {
-			lines = append(lines, line)
-		}
-	}
-	return lines
+// covers reports whether line a contains line b. A list may have been split into lines.
+func covers(a, b natsconf.Grant) bool {
+	return a.File == b.File && a.Account == b.Account && strings.Contains(a.Line, b.Line)
 }
 
 // TestReleaseNATSFiles runs this build under the release's deploy/nats files.
@@ -61,13 +52,29 @@ func TestReleaseNATSFiles(t *testing.T) {
 	n := serveBackupRestore(t, c)
 	useRoles(t, c, n)
 	useCommands(t, n)
+	wantOutdated(t, c, n)
 	n.stop(t) // writes the final checkpoints
 
-	// `usher doctor` confirms that an operator may not subscribe to transitions.>.
+	// `usher doctor` confirms that an operator may not subscribe to transitions.>,
+	// and checks the files' revision.
 	for _, line := range regexp.MustCompile(`.*Violation.*`).FindAllString(c.Server(0).Log(), -1) {
-		if !strings.Contains(line, `Subscription Violation`) || !strings.Contains(line, `"transitions.>"`) {
+		expected := strings.Contains(line, `Subscription Violation`) && strings.Contains(line, `"transitions.>"`)
+		if !expected && !strings.Contains(line, `"usher-config.2"`) {
 			t.Errorf("the server denied a request: %s", line)
 		}
+	}
+}
+
+// wantOutdated checks that every role, and `usher doctor`, recognizes the release's files.
+func wantOutdated(t *testing.T, c *servers.Cluster, n *node) {
+	t.Helper()
+	for _, user := range []string{"usher", "operator", "gateway", "subscriber", "producer"} {
+		if err := natsconf.Require(t.Context(), c.Connect(t, user), "a feature"); !errors.Is(err, natsconf.ErrOutdated) {
+			t.Errorf("%s: got %v, want %v", user, err, natsconf.ErrOutdated)
+		}
+	}
+	if report := n.run(t, "doctor", "--json"); !strings.Contains(report, "usher.lookup.") {
+		t.Errorf("usher doctor does not name the missing lines: %s", report)
 	}
 }
 

@@ -89,7 +89,7 @@ func productLayers() map[string][]string {
 	preset := destination("internal/destination/outbound", "internal/destination/mapping", "internal/destination/conformance")
 	return map[string][]string{
 		"internal/auth":       {},
-		"internal/api":        {"internal/auth", "bus/subject"},
+		"internal/api":        {"internal/auth", "bus/subject", "rules/membership"},
 		"internal/api/routes": withNode("internal/control/erasure", "internal/export"),
 		"internal/console":    withNode("internal/api/routes", "cmd/usher/web"),
 		"internal/export":     withNode(),

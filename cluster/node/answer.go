@@ -3,8 +3,8 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
+	"strconv"
 	"sync"
 	"time"
 
@@ -15,6 +15,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/past"
 	"github.com/usher-audiences/usher/cluster/recorded"
+	"github.com/usher-audiences/usher/internal/api"
 )
 
 // questionsMax bounds the requests that a node answers at a time, and again
@@ -50,7 +51,7 @@ type services struct {
 }
 
 // answerFunc reads a request's body and returns what to answer.
-type answerFunc func(ctx context.Context, body []byte) (any, error)
+type answerFunc = api.Handler
 
 // errRequest is returned for a request that cannot be read.
 var errRequest = errors.New("invalid request")
@@ -70,21 +71,7 @@ func startServices(n *Node) (*services, error) {
 	}
 	s.past = past.New(n.conn.Definitions(), n.rules, s.logs, recorded.SessionConfig(&n.installation))
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	answers := map[string]answerFunc{
-		subject.RequestForget:    s.routed(s.erasureRequests()),
-		subject.RequestReconcile: s.routed(reconcileRequest()),
-	}
-	for _, q := range questions() {
-		answers[q.subject] = func(ctx context.Context, body []byte) (any, error) { return q.answer(s, ctx, body) }
-	}
-	for subj, answer := range answers {
-		sub, err := nc.QueueSubscribe(subj, subject.Queue, s.answering(answer))
-		if err != nil {
-			return nil, errors.Join(fmt.Errorf("answer %s: %w", subj, err), s.stop())
-		}
-		s.asked = append(s.asked, sub)
-	}
-	if err := errors.Join(n.conn.OfferConsumers(), n.conn.RefuseStrays(), s.listen(n.current.Load())); err != nil {
+	if err := errors.Join(s.subscribe(s.queries()), s.subscribe(s.commands()), n.conn.OfferConsumers(), n.conn.RefuseStrays(), s.listen(n.current.Load())); err != nil {
 		return nil, errors.Join(err, s.stop())
 	}
 	s.running.Go(func() { n.conn.RejectStrays(s.ctx, n.installation.Partitions, func() { n.strays.Add(1) }) })
@@ -95,10 +82,10 @@ func startServices(n *Node) (*services, error) {
 // connection is closed, is told to ask again.
 func (s *services) stop() error {
 	var err error
+	s.stopping.Lock()
 	for _, sub := range s.asked {
 		err = errors.Join(err, sub.Drain())
 	}
-	s.stopping.Lock()
 	s.cancel()
 	s.stopping.Unlock()
 	s.running.Wait()
@@ -148,7 +135,10 @@ func (s *services) answered(subject string, err error) {
 
 func errorStatus(err error) string {
 	var refused *refusal
+	var declared *api.Error
 	switch {
+	case errors.As(err, &declared):
+		return strconv.Itoa(declared.Status)
 	case errors.As(err, &refused):
 		return refused.code
 	case errors.Is(err, actors.ErrAudience):

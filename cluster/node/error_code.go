@@ -9,6 +9,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/cluster/past"
+	"github.com/usher-audiences/usher/internal/api"
 )
 
 // errorCodeHeader identifies the error in a response. The HTTP-like status in
@@ -40,8 +41,11 @@ func setError(h nats.Header, err error) {
 // one that this version does not know.
 func errorCode(err error) string {
 	var coded *codedRefusal
+	var declared *api.Error
 	status := errorStatus(err)
 	switch {
+	case errors.As(err, &declared):
+		return declared.Code
 	case errors.As(err, &coded):
 		return coded.errorCode
 	case errors.Is(err, actors.ErrAudience):

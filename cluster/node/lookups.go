@@ -5,56 +5,60 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"strconv"
 	"time"
 
-	"github.com/danielgtaylor/huma/v2"
-	"github.com/danielgtaylor/huma/v2/adapters/humago"
-
+	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/auth"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// lookups answers below /v1 what is asked on NATS, and describes itself at
-// /v1/openapi.json.
-func lookups(mux *http.ServeMux, n *Node) huma.API {
-	c := huma.DefaultConfig("Usher", "1")
-	c.Info.Description = "Membership look-ups and queries. Any node responds for the whole installation."
-	c.OpenAPIPath, c.DocsPath, c.SchemasPath = "/v1/openapi", "", ""
-	c.CreateHooks = nil // they add fields to answers that say where their schema is
-	c.Components.SecuritySchemes = securitySchemes()
-	c.OnAddOperation = append(c.OnAddOperation, describeAccess)
-	api := humago.New(mux, c)
-	huma.Register(api, lookup("count-audiences", "/v1/audiences", "Count the members of all audiences"),
-		func(ctx context.Context, _ *struct{}) (*answer[AllCounts], error) {
+// AddRoutes adds the node's look-ups and queries to an API. None of them changes
+// anything. A nil node adds routes that can only be described.
+func (n *Node) AddRoutes(a *api.API) {
+	var s *services
+	if n != nil {
+		s = n.services
+	}
+	api.Register(a, lookup("count-audiences", "/v1/audiences", "Count the members of all audiences"),
+		func(ctx context.Context, _ *struct{}) (*api.Response[AllCounts], error) {
 			return answered[AllCounts](ctx, n, membersRequest{})
 		})
-	huma.Register(api, lookup("count-members", "/v1/audiences/{audience}", "Count the members of an audience"),
-		func(ctx context.Context, in *audiencePath) (*answer[audienceCount], error) {
+	api.Register(a, lookup("count-members", "/v1/audiences/{audience}", "Count the members of an audience"),
+		func(ctx context.Context, in *audiencePath) (*api.Response[audienceCount], error) {
 			page, err := answered[MembersPage](ctx, n, membersRequest{Audience: in.Audience, Limit: -1})
 			if err != nil {
 				return nil, err
 			}
-			return &answer[audienceCount]{audienceCount{Audience: in.Audience, Count: page.Body.Count}}, nil
+			return &api.Response[audienceCount]{Body: audienceCount{Audience: in.Audience, Count: page.Body.Count}}, nil
 		})
-	huma.Register(api, lookup("list-members", "/v1/audiences/{audience}/members", "List the members of an audience"),
-		func(ctx context.Context, in *pagePath) (*answer[MembersPage], error) {
+	api.Register(a, lookup("list-members", "/v1/audiences/{audience}/members", "List the members of an audience"),
+		func(ctx context.Context, in *pagePath) (*api.Response[MembersPage], error) {
 			return answered[MembersPage](ctx, n, membersRequest{Audience: in.Audience, After: in.After, Limit: in.Limit})
 		})
-	huma.Register(api, lookup("is-member", "/v1/audiences/{audience}/members/{key}", "Check whether a user is in an audience"),
-		func(ctx context.Context, in *memberPath) (*answer[MemberAnswer], error) {
+	api.Register(a, lookup("is-member", "/v1/audiences/{audience}/members/{key}", "Check whether a user is in an audience"),
+		func(ctx context.Context, in *memberPath) (*api.Response[MemberAnswer], error) {
 			return answered[MemberAnswer](ctx, n, membersRequest{Audience: in.Audience, Key: in.Key})
 		})
-	answerQuestions(api, n)
-	return api
-}
-
-func lookup(id, path, summary string) huma.Operation {
-	return huma.Operation{
-		OperationID: id, Method: http.MethodGet, Path: path, Summary: summary,
-		Errors: []int{http.StatusBadRequest, http.StatusNotFound, http.StatusServiceUnavailable},
+	for _, q := range s.queries() {
+		a.AddQuery(q.Wrap(forHTTP))
 	}
 }
 
-type answer[A any] struct{ Body A }
+func lookup(id, path, summary string) api.Route {
+	return api.Route{ID: id, Method: http.MethodGet, Path: path, Summary: summary, Scope: auth.Lookup, Errors: []int{http.StatusNotFound}, Lenient: true}
+}
+
+// forHTTP makes a handler wait while partitions move, which a NATS client does itself.
+func forHTTP(handle api.Handler) api.Handler {
+	return func(ctx context.Context, body []byte) (any, error) {
+		found, err := patiently(ctx, body, handle)
+		if err != nil {
+			return nil, overHTTP(err)
+		}
+		return found, nil
+	}
+}
 
 type audienceCount struct {
 	Audience membership.AudienceKey `json:"audience"`
@@ -95,34 +99,29 @@ func patiently(ctx context.Context, body []byte, answer answerFunc) (any, error)
 }
 
 // answered asks as a request on usher.members would.
-func answered[A any](ctx context.Context, n *Node, r membersRequest) (*answer[A], error) {
+func answered[A any](ctx context.Context, n *Node, r membersRequest) (*api.Response[A], error) {
 	body, err := json.Marshal(r)
 	if err != nil {
 		return nil, err
 	}
-	found, err := patiently(ctx, body, n.services.members)
+	found, err := forHTTP(n.services.members)(ctx, body)
 	if err != nil {
-		return nil, overHTTP(err)
+		return nil, err
 	}
 	a, err := typed[A](found)
 	if err != nil {
 		return nil, err
 	}
-	return &answer[A]{*a}, nil
+	return &api.Response[A]{Body: *a}, nil
 }
 
 // overHTTP is an error as it is told over HTTP.
 func overHTTP(err error) error {
-	switch code := errorStatus(err); {
-	case code == codeAudience:
-		return huma.Error404NotFound(err.Error())
-	case code == codeRequest:
-		return huma.Error400BadRequest(err.Error())
-	case again(err):
-		return huma.ErrorWithHeaders(huma.Error503ServiceUnavailable(err.Error()), http.Header{"Retry-After": {"1"}})
-	default:
+	status, invalid := strconv.Atoi(errorStatus(err))
+	if invalid != nil {
 		return err
 	}
+	return api.Errorf(status, errorCode(err), "%v", err)
 }
 
 // typed reads an answer, which is JSON if another node gave it.

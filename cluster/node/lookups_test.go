@@ -2,12 +2,10 @@ package node
 
 import (
 	"encoding/json"
-	"flag"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
-	"os"
 	"slices"
 	"testing"
 
@@ -16,27 +14,6 @@ import (
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/rules/membership"
 )
-
-var rewrite = flag.Bool("rewrite", false, "write the OpenAPI document anew")
-
-// TestOpenAPI: the document that is published is what the node answers.
-func TestOpenAPI(t *testing.T) {
-	t.Parallel()
-	const published = "../../docs/openapi.yaml"
-	got, err := lookups(http.NewServeMux(), nil).OpenAPI().YAML()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if *rewrite {
-		if err := os.WriteFile(published, got, 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	want, err := os.ReadFile(published)
-	if err != nil || string(got) != string(want) {
-		t.Errorf("%s is not what the node answers (%v): go test ./cluster/node -run OpenAPI -rewrite", published, err)
-	}
-}
 
 // TestLookups: pages and counts are exact, also after a restart and when somebody
 // is erased.

@@ -5,6 +5,8 @@ import (
 	"net/http"
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/usher-audiences/usher/internal/api"
 )
 
 // Operators answers what a load balancer and Prometheus ask, GET /healthz,
@@ -16,7 +18,9 @@ func (n *Node) Operators() http.Handler {
 	mux.HandleFunc("GET /healthz", check(n.Alive))
 	mux.HandleFunc("GET /readyz", check(n.Ready))
 	mux.Handle("GET /metrics", promhttp.HandlerFor(n.metrics, promhttp.HandlerOpts{}))
-	lookups(mux, n)
+	routes := api.New()
+	n.AddRoutes(routes)
+	mux.Handle("/v1/", routes)
 	return mux
 }
 

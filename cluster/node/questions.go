@@ -1,61 +1,55 @@
 package node
 
 import (
-	"context"
-	"encoding/json"
-	"net/http"
-	"strings"
-
-	"github.com/danielgtaylor/huma/v2"
-
+	"github.com/usher-audiences/usher/actors"
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/journal"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/cluster/past"
+	"github.com/usher-audiences/usher/cluster/recorded"
+	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/auth"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// asked is a question that changes nothing. Each is a request on NATS, and the same over
-// HTTP, with the same body and the same answer.
-type asked struct {
-	subject string
-	about   string
-	answer  func(s *services, ctx context.Context, body []byte) (any, error)
+// queries lists what a node serves on NATS and over HTTP. Add a query here with
+// [api.NewQuery]. The receiver is nil when the queries are only described.
+func (s *services) queries() []api.Query {
+	return s.firstQueries()
 }
 
-func (q *asked) name() string { return strings.TrimPrefix(q.subject, "usher.") }
-
-func questions() []asked {
-	return []asked{
-		{subject.RequestMembers, "List, check or count the members of audiences", (*services).members},
-		{subject.RequestSizes, "Get recent audience sizes, entries and exits", (*services).sizes},
-		{subject.RequestStatus, "Get the status and latency of nodes and partitions", (*services).status},
-		{subject.RequestDoctor, "Run the checks of usher doctor", (*services).doctor},
-		{subject.RequestSession, "Get a user's state", (*services).session},
-		{subject.RequestExplain, "Explain a membership now, at a past time or after a hypothetical event", (*services).why},
-		{subject.RequestTimeline, "Get a user's events and transitions", (*services).timeline},
-		{subject.RequestEvents, "Sample incoming events", (*services).events},
-		{subject.RequestCatalog, "Summarize incoming and rejected events by name", (*services).catalog},
-		{subject.RequestVersions, "Get an audience's version history", (*services).versions},
-		{subject.RequestPreview, "Preview the impact of a definition change", (*services).preview},
-		{subject.RequestCost, "Measure the cost of an audience", (*services).cost},
+// firstQueries are those of the first release, which have subjects of their own.
+func (s *services) firstQueries() []api.Query {
+	read := func(subject, summary string) api.Spec {
+		return api.Spec{Subject: subject, Summary: summary, Scope: auth.Read}
+	}
+	return []api.Query{
+		api.NewLenientQuery[membersRequest, MembersPage](api.Spec{
+			Subject: subject.RequestMembers, Scope: auth.Lookup, Summary: "List, check or count the members of audiences",
+			Description: "With `audience` and `key` the response is one membership, with `audience` alone a page, and otherwise all counts.",
+		}, s.members, MemberAnswer{}, AllCounts{}),
+		api.NewLenientQuery[sizesRequest, Sizes](read(subject.RequestSizes, "Get recent audience sizes, entries and exits"), s.sizes),
+		api.NewLenientQuery[struct{}, ClusterStatus](read(subject.RequestStatus, "Get the status and latency of nodes and partitions"), s.status),
+		api.NewLenientQuery[struct{}, Examination](read(subject.RequestDoctor, "Run the checks of usher doctor"), s.doctor),
+		api.NewLenientQuery[keyRequest, actors.Inspection](read(subject.RequestSession, "Get a user's state"), s.session),
+		api.NewLenientQuery[past.Question, membership.Explanation](read(subject.RequestExplain, "Explain a membership now, at a past time or after a hypothetical event"), s.why),
+		api.NewLenientQuery[timelineRequest, journal.Timeline](read(subject.RequestTimeline, "Get a user's events and transitions"), s.timeline),
+		api.NewLenientQuery[journal.Wanted, journal.Latest](read(subject.RequestEvents, "Sample incoming events"), s.events),
+		api.NewLenientQuery[catalogRequest, journal.Catalog](read(subject.RequestCatalog, "Summarize incoming and rejected events by name"), s.catalog),
+		api.NewLenientQuery[versionsRequest, bus.Versions](read(subject.RequestVersions, "Get an audience's version history"), s.versions),
+		api.NewLenientQuery[previewRequest, recorded.Forecast](read(subject.RequestPreview, "Preview the impact of a definition change"), s.preview),
+		api.NewLenientQuery[costRequest, recorded.Cost](read(subject.RequestCost, "Measure the cost of an audience"), s.cost),
 	}
 }
 
-// answerQuestions answers them over HTTP, below /v1.
-func answerQuestions(api huma.API, n *Node) {
-	for _, q := range questions() {
-		op := huma.Operation{
-			OperationID: "ask-" + q.name(), Method: http.MethodPost, Path: "/v1/" + q.name(), Summary: q.about,
-			Description: "The request and response bodies are those of " + q.subject + " over NATS.",
-			Errors:      []int{http.StatusBadRequest, http.StatusNotFound, http.StatusServiceUnavailable},
-		}
-		huma.Register(api, op, func(ctx context.Context, in *struct{ Body map[string]any }) (*answer[any], error) {
-			body, err := json.Marshal(in.Body)
-			if err != nil {
-				return nil, err
-			}
-			found, err := patiently(ctx, body, func(ctx context.Context, body []byte) (any, error) { return q.answer(n.services, ctx, body) })
-			if err != nil {
-				return nil, overHTTP(err)
-			}
-			return &answer[any]{found}, nil
-		})
+// commands are the requests that change something. They have no HTTP route.
+func (s *services) commands() []api.Query {
+	type forgetFields struct {
+		keyRequest
+		erasureRequest
+	}
+	return []api.Query{
+		api.NewLenientQuery[forgetFields, ErasureProgress](api.Spec{Subject: subject.RequestForget}, s.routed(s.erasureRequests())),
+		api.NewLenientQuery[partitionRequest, reconcileAnswer](api.Spec{Subject: subject.RequestReconcile}, s.routed(reconcileRequest())),
 	}
 }

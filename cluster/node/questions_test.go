@@ -42,23 +42,23 @@ func TestQuestions(t *testing.T) {
 		"explain": `{"key": "ann", "audience": "buyers"}`, "timeline": `{"key": "ann"}`, "events": `{"event": "Order *"}`, "catalog": `{"over": 60}`,
 		"versions": `{"audience": "buyers"}`, "preview": `{"definitions": "audience: carts\nwhen: {event: Product Added}", "partition": 1}`, "cost": `{"audience": "buyers"}`,
 	}
-	for _, q := range questions() {
-		if !strings.Contains(string(page), "`"+q.subject+"`") {
-			t.Errorf("docs/nats-api.md does not name %s", q.subject)
+	for _, q := range n.services.firstQueries() {
+		if !strings.Contains(string(page), "`"+q.Subject+"`") {
+			t.Errorf("docs/nats-api.md does not name %s", q.Subject)
 		}
-		m, err := firstAnswer(t.Context(), nc, q.subject, []byte(bodies[q.name()]), waitMax)
+		m, err := firstAnswer(t.Context(), nc, q.Subject, []byte(bodies[q.Name()]), waitMax)
 		if err != nil || m.Header.Get(micro.ErrorCodeHeader) != "" {
-			t.Errorf("%s: %v, %v", q.subject, err, m)
+			t.Errorf("%s: %v, %v", q.Subject, err, m)
 			continue
 		}
-		if got, want := overHTTPForTest(t, n, q.name(), bodies[q.name()], http.StatusOK), fields(t, m.Data); !slices.Equal(got, want) {
-			t.Errorf("%s has %v over HTTP, and %v over NATS", q.name(), got, want)
+		if got, want := overHTTPForTest(t, n, q.Name(), bodies[q.Name()], http.StatusOK), fields(t, m.Data); !slices.Equal(got, want) {
+			t.Errorf("%s has %v over HTTP, and %v over NATS", q.Name(), got, want)
 		}
-		if q.name() == "status" || q.name() == "sizes" || q.name() == "doctor" || q.name() == "catalog" || q.name() == "events" {
+		if q.Name() == "status" || q.Name() == "sizes" || q.Name() == "doctor" || q.Name() == "catalog" || q.Name() == "events" {
 			continue // nothing in them can be wrong but their form
 		}
-		if m, err := nc.Request(q.subject, []byte(`[]`), waitMax); err != nil || m.Header.Get(micro.ErrorCodeHeader) != "400" {
-			t.Errorf("%s of nonsense: %v, %v", q.subject, err, m)
+		if m, err := nc.Request(q.Subject, []byte(`[]`), waitMax); err != nil || m.Header.Get(micro.ErrorCodeHeader) != "400" {
+			t.Errorf("%s of nonsense: %v, %v", q.Subject, err, m)
 		}
 	}
 	overHTTPForTest(t, n, "explain", `{"key": "ann", "audience": "nosuch"}`, http.StatusNotFound)

@@ -1,0 +1,74 @@
+// Package api declares Usher's typed operations. A [Query] is served on NATS and over
+// HTTP from one declaration; [Register] adds an HTTP-only route. Each has a required
+// scope, and an [API] describes them all in its OpenAPI document.
+//
+// The package does not authenticate. A guard in front of it enforces [API.Routes].
+package api
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/adapters/humago"
+
+	"github.com/usher-audiences/usher/internal/auth"
+)
+
+// documentPath is the OpenAPI document's path, without its extension.
+const documentPath = "/v1/openapi"
+
+// API serves the routes below /v1. Add all routes before it serves requests.
+type API struct {
+	mux    *http.ServeMux
+	huma   huma.API
+	routes []auth.Route
+}
+
+// New returns an API that serves only its OpenAPI document.
+func New() *API {
+	c := huma.DefaultConfig("Usher", "1")
+	c.Info.Description = "Look-ups, queries and administration. Any node responds for the whole installation."
+	c.OpenAPIPath, c.DocsPath, c.SchemasPath = documentPath, "", ""
+	c.CreateHooks = nil // they add a $schema field to responses
+	c.Components.Schemas = newRegistry()
+	c.Components.SecuritySchemes = securitySchemes()
+	c.Transformers = []huma.Transformer{addErrorCode, warnOfParameters}
+	a := &API{mux: http.NewServeMux()}
+	a.huma = humago.New(a.mux, c)
+	for _, suffix := range []string{".json", ".yaml", "-3.0.json", "-3.0.yaml"} {
+		a.routes = append(a.routes, auth.Route{Pattern: http.MethodGet + " " + documentPath + suffix, Scope: auth.Lookup})
+	}
+	return a
+}
+
+// Routes returns every route with the scope that it requires.
+func (a *API) Routes() []auth.Route { return slices.Clone(a.routes) }
+
+// OpenAPI returns the description of the routes.
+func (a *API) OpenAPI() *huma.OpenAPI { return a.huma.OpenAPI() }
+
+// ServeHTTP implements [http.Handler].
+func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if _, pattern := a.mux.Handler(r); pattern != "" {
+		a.mux.ServeHTTP(w, r)
+		return
+	}
+	allowed := a.Methods(r)
+	if len(allowed) == 0 {
+		WriteError(w, Errorf(http.StatusNotFound, CodeNotFound, "there is no such route: see %s.json", documentPath))
+		return
+	}
+	w.Header().Set("Allow", strings.Join(allowed, ", "))
+	WriteError(w, Errorf(http.StatusMethodNotAllowed, CodeMethodNotAllowed, "use %s", strings.Join(allowed, " or ")))
+}
+
+// Methods returns the methods that have a route for the path of a request.
+func (a *API) Methods(r *http.Request) []string {
+	methods := []string{http.MethodGet, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete}
+	return slices.DeleteFunc(methods, func(method string) bool {
+		_, pattern := a.mux.Handler(&http.Request{Method: method, Host: r.Host, URL: r.URL})
+		return pattern == ""
+	})
+}

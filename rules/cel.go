@@ -63,8 +63,8 @@ func (c *celCompiler) test(text string) (*celTest, audience.Diagnostics) {
 	if known, ok := c.tests[text]; ok {
 		return known, nil
 	}
-	if c.env == nil {
-		c.env, c.tests = newCELEnv(), make(map[string]*celTest)
+	if c.tests == nil {
+		c.tests = make(map[string]*celTest)
 	}
 	t, refused := c.compile(text)
 	c.tests[text] = t
@@ -89,12 +89,21 @@ func newCELEnv() *cel.Env {
 	return env
 }
 
-func (c *celCompiler) compile(text string) (*celTest, audience.Diagnostics) {
+// check parses and type-checks an expression.
+func (c *celCompiler) check(text string) (*cel.Ast, audience.Diagnostics) {
+	if c.env == nil {
+		c.env = newCELEnv()
+	}
 	checked, issues := c.env.Compile(text)
 	if issues.Err() != nil {
 		return nil, celDiagnostics(issues)
 	}
-	if refused := celRefusals(checked.NativeRep().Expr()); refused != nil {
+	return checked, celRefusals(checked.NativeRep().Expr())
+}
+
+func (c *celCompiler) compile(text string) (*celTest, audience.Diagnostics) {
+	checked, refused := c.check(text)
+	if refused != nil {
 		return nil, refused
 	}
 	if out := checked.OutputType(); !out.IsExactType(cel.BoolType) && !out.IsExactType(cel.DynType) {
@@ -103,6 +112,15 @@ func (c *celCompiler) compile(text string) (*celTest, audience.Diagnostics) {
 			Remedy:  "compare it, as in size(properties.items) > 0",
 		}}
 	}
+	program, refused := c.program(checked)
+	if refused != nil {
+		return nil, refused
+	}
+	return &celTest{program}, nil
+}
+
+// program prepares a checked expression for evaluation within the cost limit.
+func (c *celCompiler) program(checked *cel.Ast) (cel.Program, audience.Diagnostics) {
 	if least, err := c.env.EstimateCost(checked, celSizes{}); err != nil || least.Min > audience.CELCostMax {
 		return nil, audience.Diagnostics{{Message: fmt.Sprintf("the CEL expression costs at least %d: the limit is %d", least.Min, audience.CELCostMax)}}
 	}
@@ -113,7 +131,7 @@ func (c *celCompiler) compile(text string) (*celTest, audience.Diagnostics) {
 	if err != nil {
 		return nil, audience.Diagnostics{{Message: "the CEL expression cannot be evaluated: " + err.Error()}}
 	}
-	return &celTest{program}, nil
+	return program, nil
 }
 
 // celDiagnostics says what the parser or the type checker of CEL found.

@@ -26,6 +26,7 @@ import (
 type aggregateLeaf struct {
 	kind     audience.AggregateKind
 	property *pathNode
+	formula  *celFormula // in place of property
 	read     *reading
 	compare  comparison
 	window
@@ -42,20 +43,20 @@ const addedFrom = 64
 
 func (c *compiler) draftAggregate(d *draft, cond *audience.Aggregate) {
 	compare := c.comparison(&audience.Comparison{Place: cond.Place, Path: string(cond.Kind), Operators: cond.Operators, IgnoreCase: cond.IgnoreCase})
-	l := newAggregateLeaf(cond, c.rs.paths.add(cond.Property), compare)
+	l := newAggregateLeaf(cond, compare)
 	if l.whole() {
 		d.width = 1
 	}
-	l.read = &reading{path: cond.Property}
+	source := c.draftSource(l, cond)
 	d.reads = []*reading{l.read}
 	d.leaf = l
-	d.looks = looksFor(string(cond.Kind)+" "+cond.Property, &cond.Match, cond.Since)
+	d.looks = looksFor(source, &cond.Match, cond.Since)
 	c.draftFeeds(d, &cond.Match, cond.Since)
 }
 
-func newAggregateLeaf(c *audience.Aggregate, property *pathNode, compare comparison) *aggregateLeaf {
+func newAggregateLeaf(c *audience.Aggregate, compare comparison) *aggregateLeaf {
 	l := &aggregateLeaf{
-		kind: c.Kind, property: property, compare: compare,
+		kind: c.Kind, compare: compare,
 		window: newWindow(c.Within), total: c.Within.Lifetime && c.Since == nil, keep: audience.OccurrencesMax, adds: addedFrom,
 	}
 	switch {
@@ -263,7 +264,7 @@ func (l *aggregateLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool)
 		e.begin(c, floor)
 		return true
 	}
-	v := e.eventValue(l.property.slot)
+	v := l.source(e)
 	if v.kind == missingValue {
 		return false
 	}

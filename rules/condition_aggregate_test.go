@@ -104,7 +104,7 @@ func TestSumTruthsAreExact(t *testing.T) {
 			}
 			compare = append(compare, p)
 		}
-		l := newAggregateLeaf(&audience.Aggregate{Kind: kind, Within: audience.Window{Last: 1}}, &pathNode{}, compare)
+		l := newAggregateLeaf(&audience.Aggregate{Kind: kind, Within: audience.Window{Last: 1}}, compare)
 		got := make([]bool, len(items))
 		e.truths = got
 		l.sumTruths(e, items)

@@ -35,12 +35,14 @@ func (j *celJudge) expression(text string) *celExpression {
 	}
 	x := &celExpression{Expression: celOpen()}
 	j.known[text] = x
-	if x.test, _ = j.compiler.test(text); x.test == nil {
+	checked, refused := j.compiler.check(text)
+	if refused != nil {
 		return x // for Compile to refuse
 	}
-	checked, _ := j.compiler.env.Compile(text)
 	x.paths = celPaths(checked.NativeRep().Expr())
-	x.Expression = j.chance(checked)
+	if x.test, _ = j.compiler.test(text); x.test != nil { // a formula need not be boolean
+		x.Expression = j.chance(checked)
+	}
 	x.Mixed = celMixed(checked.NativeRep())
 	return x
 }

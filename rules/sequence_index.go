@@ -109,7 +109,7 @@ func (ix *sequenceIndex) added(e *Evaluator, o occurrence, values []any) {
 // events that may have a chain become live without one.
 func (ix *sequenceIndex) suspended() bool { return ix.plan.deep && ix.lists > 0 }
 
-func (ix *sequenceIndex) removed(o occurrence) {
+func (ix *sequenceIndex) removed(o occurrence, _ []any) {
 	for j := range ix.plan.steps {
 		if o.bits>>j&(1|1<<stepBits) == 0 {
 			continue

@@ -42,6 +42,7 @@ type sighting struct {
 	where []*sightedValue
 	// property is what an aggregate reads of the events, or nil.
 	property *sightedValue
+	formula  *sightedFormula // in place of property
 	cel      *celExpression
 	reads    map[string]int             // how many events had what the expression reads
 	failed   int                        // on how many it failed
@@ -72,7 +73,7 @@ func (s *Sightings) condition(c audience.Condition) {
 	case *audience.Count:
 		s.want(&c.Match, c.Since)
 	case *audience.Aggregate:
-		s.want(&c.Match, c.Since).property = newSightedProperty(c)
+		s.aggregated(s.want(&c.Match, c.Since), c)
 	case *audience.Sequence:
 		for i := range c.Steps {
 			s.want(&c.Steps[i].Match, nil)
@@ -197,13 +198,13 @@ func (s *Sightings) see(sg *sighting, decoded func() map[string]any, now int64) 
 
 // enough reports whether further events would tell nothing new.
 func (sg *sighting) enough() bool {
-	reads := sg.cel != nil || sg.property != nil || slices.ContainsFunc(sg.where, func(v *sightedValue) bool { return v.reads })
+	reads := sg.cel != nil || sg.property != nil || sg.formula != nil || slices.ContainsFunc(sg.where, func(v *sightedValue) bool { return v.reads })
 	return sg.seen && (!reads || sg.named >= sightedEventsMax)
 }
 
 // satisfied compares one event with a match, and remembers what it had.
 func (s *Sightings) satisfied(sg *sighting, decoded func() map[string]any, now int64) bool {
-	if len(sg.where) == 0 && sg.cel == nil && sg.property == nil {
+	if len(sg.where) == 0 && sg.cel == nil && sg.property == nil && sg.formula == nil {
 		return true
 	}
 	body, all := decoded(), true
@@ -212,6 +213,9 @@ func (s *Sightings) satisfied(sg *sighting, decoded func() map[string]any, now i
 	}
 	if sg.property != nil {
 		all = sg.property.take(body, now) && all
+	}
+	if sg.formula != nil {
+		all = sg.formula.take(body, &s.vars) && all
 	}
 	if sg.cel != nil {
 		all = sg.express(body, &s.vars) && all
@@ -305,6 +309,9 @@ func (s *Sightings) unread(all bool) audience.Diagnostics {
 	for _, sg := range s.matches {
 		bare := audience.Match{Call: sg.match.Call, Names: sg.match.Names}
 		say(bare.Label(), append(slices.Clone(sg.where), sg.property)...)
+		if sg.formula != nil && sg.formula.failed > 0 && (all || sg.seen) {
+			ds = append(ds, sg.formulaFindings()...)
+		}
 		if sg.failed > 0 && (all || sg.seen) {
 			ds = append(ds, sg.failure())
 		}
@@ -339,7 +346,7 @@ func (s *Sightings) unnamed(m *audience.Match) audience.Diagnostic {
 func (sg *sighting) findings() audience.Diagnostics {
 	bare := audience.Match{Call: sg.match.Call, Names: sg.match.Names}
 	of := bare.Label()
-	var ds audience.Diagnostics
+	ds := sg.formulaFindings()
 	for _, v := range append(slices.Clone(sg.where), sg.property) {
 		if v == nil {
 			continue

@@ -11,7 +11,7 @@ const fewOccurrences = 32
 // stored, and no result depends on whether or when it was built.
 type summary interface {
 	added(e *Evaluator, o occurrence, values []any)
-	removed(o occurrence)
+	removed(o occurrence, values []any)
 }
 
 // summaryOf returns the summary of the i-th record, which is built if there is none.
@@ -46,8 +46,9 @@ func (e *Evaluator) unsummarize(i, from, to int) {
 		return
 	}
 	refs, bits := st.referencesOf(i), st.bitsOf(rec.cond)
+	width, values := e.set.conds[rec.cond].width, st.valuesOf(rec.cond)
 	for at := from; at < to; at++ {
-		s.removed(occurrence{moment: st.moments[refs[at].moment()], bits: bits[at], since: refs[at].since()})
+		s.removed(occurrence{moment: st.moments[refs[at].moment()], bits: bits[at], since: refs[at].since()}, values[at*width:(at+1)*width])
 	}
 }
 

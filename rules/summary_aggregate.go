@@ -15,7 +15,7 @@ func (d distinctValues) added(_ *Evaluator, o occurrence, _ []any) {
 	}
 }
 
-func (d distinctValues) removed(o occurrence) {
+func (d distinctValues) removed(o occurrence, _ []any) {
 	if !o.since {
 		delete(d, o.bits)
 	}
@@ -59,7 +59,7 @@ func (s *runningSum) added(_ *Evaluator, o occurrence, _ []any) {
 	}
 }
 
-func (s *runningSum) removed(o occurrence) {
+func (s *runningSum) removed(o occurrence, _ []any) {
 	if !o.since && o.at >= s.from {
 		s.add(o.bits, -1)
 	}

@@ -12,11 +12,15 @@ type reading struct {
 	path   string // as a definition names it; empty for all that a CEL expression reads
 	date   bool   // it has to be a date
 	number int    // in the rule set, from 1
+
+	formula bool // it is the result of an aggregate's formula
 }
 
 // lack says of a value there what it was not.
 func (r *reading) lack() string {
 	switch {
+	case r.formula:
+		return "the formula failed or gave no number"
 	case r.path == "":
 		return "where failed on a value"
 	case r.date:

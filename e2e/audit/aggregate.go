@@ -16,7 +16,7 @@ import (
 func aggregate(c *audience.Aggregate, events list) any {
 	var values []any // that are there
 	for _, e := range events {
-		if v := e.field(c.Property); v != missing {
+		if v := e.source(c); v != missing {
 			values = append(values, v)
 		}
 	}

@@ -26,7 +26,7 @@ func meaning(c audience.Condition) string {
 	case *audience.Count:
 		return text("count", matchMeaning(&c.Match, nil), operatorMeanings(c.Count, nil), c.Within, optional(c.Since))
 	case *audience.Aggregate:
-		return text("aggregate", c.Kind, c.Property, matchMeaning(&c.Match, nil), operatorMeanings(c.Operators, nil), c.Within, optional(c.Since), c.IgnoreCase)
+		return text("aggregate", c.Kind, c.Property, c.Formula, matchMeaning(&c.Match, nil), operatorMeanings(c.Operators, nil), c.Within, optional(c.Since), c.IgnoreCase)
 	case *audience.Sequence:
 		return sequenceMeaning(c)
 	case *audience.Trait:

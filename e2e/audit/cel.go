@@ -26,6 +26,11 @@ func compileExpressions(revisions map[uint64][]audience.Versioned) (expressions,
 	for _, defs := range revisions {
 		for _, d := range defs {
 			walk(d.When, func(c audience.Condition) {
+				if a, is := c.(*audience.Aggregate); is {
+					if failed := all.compile(env, a.Formula); failed != nil {
+						err = fmt.Errorf("audience %s: %q: %w", d.Audience, a.Formula, failed)
+					}
+				}
 				for _, m := range selections(c) {
 					if failed := all.compile(env, m.CEL); failed != nil {
 						err = fmt.Errorf("audience %s: %q: %w", d.Audience, m.CEL, failed)

@@ -100,7 +100,7 @@ func looksFor(c audience.Condition) string {
 	case *audience.Count:
 		return text("count", matchMeaning(&c.Match, nil), optional(c.Since))
 	case *audience.Aggregate:
-		return text("aggregate", c.Kind, c.Property, matchMeaning(&c.Match, nil), optional(c.Since))
+		return text("aggregate", c.Kind, c.Property, c.Formula, matchMeaning(&c.Match, nil), optional(c.Since))
 	case *audience.Held:
 		return text("held", meaning(c.Of))
 	}

@@ -210,6 +210,7 @@ func (d *drawer) aggregate() audience.Condition {
 		compared = audience.Comparison{Path: pick(d.Source, "price", "price", "cart.total", "traits.age"), Operators: d.numeric()}
 	}
 	c.Property, c.Operators, c.IgnoreCase = compared.Path, compared.Operators, compared.IgnoreCase
+	d.formula(c)
 	return c
 }
 

@@ -48,6 +48,9 @@ func conditionKinds(c audience.Condition, add func(format string, args ...any)) 
 		windowKinds(c.Within, c.Since, add)
 	case *audience.Aggregate:
 		add(string(c.Kind))
+		if c.Formula != "" {
+			add("formula")
+		}
 		matchKinds(&c.Match, add)
 		operatorKinds(aggregateSort(c.Kind), c.Operators, add)
 		windowKinds(c.Within, c.Since, add)

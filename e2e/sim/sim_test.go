@@ -144,7 +144,7 @@ func textOps() []string {
 // wholeKinds are those that only the whole language has.
 func wholeKinds() []string {
 	out := []string{
-		"sum", "avg", "min", "max", "distinct", "first", "last", "where CEL", "context", "audience", "audience not_member", "held", "time", "bucket",
+		"sum", "avg", "min", "max", "distinct", "first", "last", "formula", "where CEL", "context", "audience", "audience not_member", "held", "time", "bucket",
 		"weekday", "tz Europe/London", "tz Asia/Kolkata", "tz America/New_York", "tz Australia/Lord_Howe",
 		"sequence", "sequence within session", "sequence within duration", "sequence within lifetime", "lasts", "step within", "absent",
 		"steps 1", "steps 2", "steps 3", "steps 4", "numeric exists",

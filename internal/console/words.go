@@ -164,7 +164,7 @@ func aggregate(c *audience.Aggregate) string {
 		audience.Sum: "a sum of %s", audience.Avg: "an average %s", audience.Min: "a minimum %s", audience.Max: "a maximum %s",
 		audience.Distinct: "a distinct count of %s", audience.First: "a first %s", audience.Last: "a last %s",
 	}
-	return fmt.Sprintf(words[c.Kind], c.Property) + " in " + named(&c.Match)
+	return fmt.Sprintf(words[c.Kind], c.Source()) + " in " + named(&c.Match)
 }
 
 // times says how often; none is true where it must not have been at all.

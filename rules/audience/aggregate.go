@@ -27,6 +27,10 @@ type Aggregate struct {
 	Since      *Match
 	Operators  []Operator
 	IgnoreCase bool
+	// Formula is a CEL expression over the event that replaces Property, which is empty then.
+	// FormulaAt and FormulaText locate it, as [Match.CELAt] and [Match.CELText] do.
+	Formula                string
+	FormulaAt, FormulaText Place
 }
 
 func aggregateKind() kind {
@@ -48,7 +52,7 @@ func aggregateKind() kind {
 		read: readAggregate,
 		schema: func(word string) schema {
 			return schemaMapping("", schemaOperators(operandScope{value: AggregateKind(word).operand()}, schema{
-				word: schemaRef("path"), "of": schemaRef("event"), "where": schemaRef("where"), "within": schemaRef("window"), "since": schemaRef("event"),
+				word: schemaAggregated(), "of": schemaRef("event"), "where": schemaRef("where"), "within": schemaRef("window"), "since": schemaRef("event"),
 			}), word, "of")
 		},
 	}
@@ -66,7 +70,8 @@ func (k AggregateKind) operand() operandType {
 }
 
 func readAggregate(p *parser, word parserField, m parserMapping) Condition {
-	c := &Aggregate{Place: m.Place, Kind: AggregateKind(word.name), Property: p.path(word.value, word.name)}
+	c := &Aggregate{Place: m.Place, Kind: AggregateKind(word.name)}
+	p.aggregated(c, word.value)
 	c.Within, c.Since = p.windowOf(m), p.since(m)
 	if of := m.get("of"); of != nil {
 		c.Match = p.matchValue(of, "of", m.get("where"), nil)
@@ -81,7 +86,7 @@ func readAggregate(p *parser, word parserField, m parserMapping) Condition {
 
 // Label names the aggregate, its events and the window.
 func (c *Aggregate) Label() string {
-	return string(c.Kind) + " " + c.Property + " of " + c.Match.Label() + c.Within.label() + sinceLabel(c.Since)
+	return string(c.Kind) + " " + c.Source() + " of " + c.Match.Label() + c.Within.label() + sinceLabel(c.Since)
 }
 
 // Needs returns what the aggregate must satisfy.
@@ -94,7 +99,7 @@ func (c *Aggregate) Inner() []Condition { return nil }
 func (c *Aggregate) Events() []*Match { return withSince(&c.Match, c.Since) }
 
 func (c *Aggregate) canonical(f canonicalForm) string {
-	out := f.operators(c.Operators, canonicalObject{{string(c.Kind), canonicalText(c.Property)}})
+	out := f.operators(c.Operators, canonicalObject{{string(c.Kind), c.canonicalSource()}})
 	out.set("of", f.match(&c.Match).text())
 	canonicalSet(&out, "ci", c.IgnoreCase)
 	f.occurrences(&out, c.Within, c.Since)
@@ -103,7 +108,7 @@ func (c *Aggregate) canonical(f canonicalForm) string {
 
 func (c *Aggregate) judge(j *judge) truth {
 	possible := j.counted(&c.Match, c.Since)
-	j.path(c.Place, c.Property)
+	j.source(c)
 	j.operators(c.Operators)
 	j.visitWindow(c.Place, c.Within)
 	if (c.Kind == Sum || c.Kind == Avg) && c.Within.Last > 0 {

@@ -1,0 +1,72 @@
+package rules
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/usher-audiences/usher/rules/audience"
+)
+
+// sightedFormula is the formula of an aggregate, tried on the events of a log.
+type sightedFormula struct {
+	of      *audience.Aggregate
+	formula *celFormula
+	paths   []string // that it reads
+	results int
+	failed  int
+	inputs  samples // of the events on which it failed
+}
+
+// aggregated adds the path or the formula of an aggregate to the sighting of its events.
+func (s *Sightings) aggregated(sg *sighting, c *audience.Aggregate) {
+	if c.Formula == "" {
+		sg.property = newSightedProperty(c)
+		return
+	}
+	if formula, _ := s.cel.compiler.formula(c); formula != nil {
+		sg.formula = &sightedFormula{of: c, formula: formula, paths: s.cel.expression(c.Formula).paths}
+	}
+}
+
+// take reports whether the formula has a result for an event.
+func (f *sightedFormula) take(body map[string]any, vars *celVars) bool {
+	v, failed := f.formula.result(vars)
+	if failed {
+		f.failed++
+		for _, path := range f.paths {
+			if x := stepwise(body, strings.Split(path, ".")); x.kind != missingValue {
+				f.inputs.add(path+" ", &x)
+			}
+		}
+	}
+	if v.kind == missingValue {
+		return false
+	}
+	f.results++
+	return true
+}
+
+// formulaFindings reports a formula that failed on some recorded events, or had a result for none.
+func (sg *sighting) formulaFindings() audience.Diagnostics {
+	f := sg.formula
+	if f == nil || f.failed == 0 && f.results > 0 {
+		return nil
+	}
+	bare := audience.Match{Call: sg.match.Call, Names: sg.match.Names}
+	d := audience.Diagnostic{Place: f.of.FormulaAt}
+	if f.failed > 0 {
+		d.Message = fmt.Sprintf("the formula fails on %d of %d recorded %s, which do not count", f.failed, sg.named, bare.Label())
+		d.Remedy = f.inputs.String() + "; double(x) reads a number that came as text"
+		return audience.Diagnostics{d}
+	}
+	d.Message = fmt.Sprintf("the formula has no result for any of %d recorded %s", sg.named, bare.Label())
+	d.Remedy = "it reads " + strings.Join(f.paths, ", ")
+	for _, path := range f.paths {
+		top, rest, _ := strings.Cut(path, ".")
+		if name, _, _ := strings.Cut(rest, "."); d.Nearest == "" && !slices.Contains(sg.names(top), name) {
+			d.Nearest = audience.NearestWord(name, sg.names(top))
+		}
+	}
+	return audience.Diagnostics{d}
+}

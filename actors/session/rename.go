@@ -12,8 +12,9 @@ import (
 // previousId, whatever reaches the key as a user id from then on belongs to the new id.
 // What names it only as an anonymous id does not, so shared devices stay separate people.
 //
-// A renamed key forwards by repeating its link with a later instant. The ranks of links
-// then order forwarded history like any other, also in backfills.
+// A renamed key forwards by writing a link with a later instant to its own log, and hands
+// over when it reads that link. A backfill cannot know of a rename before its span, but it
+// reads the same links in the same order, so both give each event to the same user.
 type rename struct {
 	to membership.UserKey // empty if the key was the call's userId: it is a current id
 	at int64
@@ -34,43 +35,39 @@ func (s *Session) noteAlias(e *rules.Event, others []membership.UserKey, o int64
 	}
 }
 
-// renamed takes the link of an alias call. It returns until when the key's history is the
-// user's: that of a user id includes what arrived between the call and the link.
-func (st *step) renamed(l rules.Link) (until int64) {
+// renamed takes the link of an alias call, and reports whether it is the key's latest.
+func (st *step) renamed(l rules.Link) bool {
 	ls := st.s.links()
 	if l.At < ls.rename.at {
-		return l.At
+		return false
 	}
 	ls.rename = rename{l.User, l.At}
-	if st.s.linked = &ls; st.s.userID == "" {
-		return l.At
-	}
-	return max(l.At, st.in.At)
+	st.s.linked = &ls
+	return true
 }
 
-// forward extends the link of a renamed key to an instant. It does so once per instant,
-// which bounds the path of a past even if renames of one instant form a cycle.
-func (st *step) forward(at int64) {
+// forward has a renamed key link itself to its new id until an instant, unless a link
+// covers the instant at already. A past that arrives is forwarded until its own link's
+// instant, which bounds its path even if renames of one instant form a cycle.
+func (st *step) forward(at, until int64) {
 	s := st.s
 	ls := s.links()
-	if ls.rename.to == "" || at <= ls.latest() {
+	pending := func(ref linkRef) bool { return ref.key == s.key && ref.at >= at }
+	if ls.rename.to == "" || s.replayed || at <= ls.latest() || s.wait != nil && slices.ContainsFunc(s.wait.awaited, pending) {
 		return
 	}
-	if s.state.Known() { // the user gets two pasts, and must wait for the second
-		st.await(linkRef{s.key, at})
-	}
-	l := rules.Link{User: ls.rename.to, At: at}
-	st.handOver(l, at)
-	st.transfer(&rules.Transfer{Kind: rules.LinkTransfer, To: s.key, From: s.key, Link: l})
+	st.await(linkRef{s.key, until})
+	st.transfer(&rules.Transfer{Kind: rules.LinkTransfer, To: s.key, From: s.key, Link: rules.Link{User: ls.rename.to, At: until}})
 }
 
-// forwarded takes the copy of a repeated link that the key wrote to its own log. It ends
-// the wait that forward began, and informs a backfill whose span begins after the alias call.
+// forwarded takes a link that the key wrote to its own log.
 func (st *step) forwarded(l rules.Link) {
-	if st.s.replayed && l.At > st.s.links().latest() {
-		st.handOver(l, l.At)
+	ref := linkRef{st.s.key, l.At}
+	st.arrived(ref)
+	if l.At > st.s.links().latest() {
+		st.handOver(l, false)
 	}
-	st.answered(linkRef{st.s.key, l.At})
+	st.answered(ref)
 }
 
 // latest returns the instant of the latest link, 0 if there is none.

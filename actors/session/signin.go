@@ -302,7 +302,7 @@ func (st *step) join(t *rules.Transfer) {
 		s.see(string(s.key), "")
 	}
 	if s.meet(t.Link.Rank); !t.Recalled {
-		st.forward(t.Link.At)
+		st.forward(t.Link.At, t.Link.At)
 	}
 	ls := s.links()
 	came := route{t.Link.Rank, append(slices.Clip(t.Passed), t.From)}
@@ -349,21 +349,20 @@ func (st *step) link(t *rules.Transfer) (gave bool) {
 			"a call with a public key cannot merge the user %q into %q: renaming a user requires a server key", s.key, l.User)}
 		return false
 	}
-	if t.Rename {
-		return st.handOver(l, st.renamed(l))
-	}
-	return st.handOver(l, l.At)
+	return st.handOver(l, t.Rename && st.renamed(l) && s.userID != "")
 }
 
-// handOver gives what the key did up to an instant to the user of a link, and reports
-// whether there was anything. The key begins anew with what it did since.
-func (st *step) handOver(l rules.Link, until int64) (gave bool) {
+// handOver gives what the key did up to a link to the link's user, and reports whether
+// there was anything. The key begins anew with what it did since; a user id that the link
+// renames forwards that too.
+func (st *step) handOver(l rules.Link, renamed bool) (gave bool) {
 	s, since := st.s, st.s.links().since
-	if l = s.remember(l); until > s.links().latest() {
-		s.remember(rules.Link{User: l.User, At: until})
-	}
+	l = s.remember(l)
 	way, _ := route{}.along(s.key, l)
-	past := st.ev.Cut(since, until)
+	if renamed {
+		st.forward(st.in.At, st.in.At)
+	}
+	past := st.ev.Cut(since, l.At)
 	st.passOn(past, l, way, s.counted.inOrder(), false)
 	if s.without&RuleCounted != 0 {
 		s.counted = ring{}

@@ -173,7 +173,7 @@ func (st *step) traits(u *rules.TraitUpdate) *membership.Rejection {
 	o := min(u.Timestamp, st.in.At)
 	if u.UserID != "" {
 		st.s.isUsers()
-		st.forward(o)
+		st.forward(o, st.in.At)
 	}
 	var refused *membership.Rejection
 	if st.late(o, "", func() { refused = st.merge(u.Traits, u.Public, o) }) {
@@ -219,7 +219,7 @@ func (st *step) event(e *rules.Event) *membership.Rejection {
 	if e.UserID != "" {
 		s.isUsers()
 		s.noteAlias(e, others, o)
-		st.forward(o)
+		st.forward(o, st.in.At)
 	}
 	active := st.in.At-o < int64(s.idle) && (s.passive == nil || !s.passive.Has(e.Name))
 	var refused *membership.Rejection

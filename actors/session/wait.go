@@ -66,7 +66,8 @@ func (st *step) await(ref linkRef) {
 // owe postpones the answer to a link while the key waits, and reports whether it did.
 // A key that is itself awaited is answered at once, or each would wait for the other.
 func (st *step) owe(l rules.Link) bool {
-	if st.s.wait == nil || slices.ContainsFunc(st.s.wait.awaited, func(ref linkRef) bool { return ref.key == l.User }) {
+	isUser := func(ref linkRef) bool { return ref.key == l.User }
+	if st.s.wait == nil || len(st.s.wait.awaited) == 0 || slices.ContainsFunc(st.s.wait.awaited, isUser) {
 		return false
 	}
 	w := *st.s.wait
@@ -80,15 +81,22 @@ func (st *step) answer(ref linkRef) {
 	st.transfer(&rules.Transfer{Kind: rules.AnswerTransfer, To: ref.key, From: st.s.key, Link: rules.Link{User: ref.key, At: ref.at}})
 }
 
-// answered takes the answer to a link. The last one ends the wait; one that comes after
-// the deadline changes nothing.
-func (st *step) answered(ref linkRef) {
+// arrived stops waiting for a link. Decisions stay deferred until [step.answered].
+func (st *step) arrived(ref linkRef) {
 	if st.s.wait == nil {
 		return
 	}
 	w := *st.s.wait
 	w.awaited = slices.DeleteFunc(slices.Clone(w.awaited), func(other linkRef) bool { return other == ref })
-	if st.s.wait = &w; len(w.awaited) > 0 {
+	st.s.wait = &w
+}
+
+// answered takes the answer to a link. The last one ends the wait; one that comes after
+// the deadline changes nothing.
+func (st *step) answered(ref linkRef) {
+	st.arrived(ref)
+	w := st.s.wait
+	if w == nil || len(w.awaited) > 0 {
 		return
 	}
 	st.resume(st.onMessage(""))

@@ -138,7 +138,6 @@ type signedIn struct {
 	link
 	logged   int64
 	seq      uint64
-	past     bool  // it is a past that came by the link, which a renamed key forwards
 	given    int64 // log time of the message that it follows from, if it is repeated
 	repeated bool  // the renamed key wrote it itself
 }

@@ -189,7 +189,11 @@ func (f *family) take(log int, s *step) bool {
 	}
 	delete(f.given, *s.source)
 	if g.link != nil {
-		g.unstored = !f.stored(&gift{to: g.link.to, at: g.link.at, past: &past{}}, source{partition: log, position: membership.Position{At: s.at, Seq: s.message.Seq}})
+		along := &gift{to: g.link.to, at: g.link.at, past: &past{}}
+		first := source{partition: log, position: membership.Position{At: s.at, Seq: s.message.Seq}}
+		second := first // behind the link that a renamed user id sends itself
+		second.position.Order++
+		g.unstored = !f.stored(along, first) && !f.stored(along, second)
 	}
 	if !s.lost {
 		f.hand(log, s, f.key(g.to, log, s).take(g, s.at, s.message.Seq))

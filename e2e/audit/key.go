@@ -155,7 +155,7 @@ func (k *keyAudit) apply(s step) []gift {
 	}
 	var out []gift
 	if k.named(e.userID); e.userID != "" {
-		k.namedAt, out = s.at, k.forward(e.o)
+		k.namedAt, out = s.at, k.forward(e.o, s.at)
 	}
 	if l := k.owner(e.o, nil); l != nil {
 		late := &past{rank: l.rank, givers: k.giversAlong(l, nil), late: l.given(e), under: k.force, at: k.now}
@@ -181,11 +181,11 @@ func (k *keyAudit) take(g gift, at int64, seq uint64) []gift {
 	switch {
 	case g.link != nil && g.from == k.key:
 		k.news = append(k.news, signedIn{link: *g.link, logged: at, seq: seq, given: g.given, repeated: true})
-		return k.answered(k.key, g.link.at)
+		return k.forwarded(g)
 	case g.link != nil:
 		out := k.signIn(*g.link, g.unstored)
-		if len(out) == 0 {
-			out = []gift{{from: k.key, to: g.from, at: g.link.at}}
+		if len(out) == 0 || out[len(out)-1].past == nil {
+			out = append(out, gift{from: k.key, to: g.from, at: g.link.at})
 		}
 		return k.withhold(out)
 	case g.isAnswer():
@@ -195,8 +195,7 @@ func (k *keyAudit) take(g gift, at int64, seq uint64) []gift {
 	}
 	k.named(string(k.key))
 	k.userID, k.rank = string(k.key), max(k.rank, g.past.rank)
-	k.news = append(k.news, signedIn{link: link{at: g.at}, logged: at, seq: seq, past: true})
-	out := k.withhold(append(k.forward(g.at), k.join(g.from, g.past)...))
+	out := k.withhold(append(k.forward(g.at, g.at), k.join(g.from, g.past)...))
 	if g.partial {
 		return out
 	}

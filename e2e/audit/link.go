@@ -144,17 +144,18 @@ func (k *keyAudit) signIn(l link, unstored bool) []gift {
 	return k.handOver(l, k.rename(l), unstored)
 }
 
-// handOver gives what was done here until an instant along a link.
-func (k *keyAudit) handOver(l link, at int64, unstored bool) []gift {
-	since := k.since // what stayed here of before that is nobody's to give
+// handOver gives what was done here until a link along it. A user id that the link renames
+// forwards the rest.
+func (k *keyAudit) handOver(l link, renamed, unstored bool) (out []gift) {
+	since, at := k.since, l.at // what stayed here of before that is nobody's to give
 	l.rank = k.remember(l)
-	if at > k.linkedUntil() {
-		k.remember(link{to: l.to, at: at})
-	}
 	says := slices.DeleteFunc(slices.Clone(k.list), func(e *entry) bool { return e.update && len(e.traits) == 0 })
 	gone, left := says.split(since, at)
+	if renamed {
+		out = k.forward(k.now, k.now)
+	}
 	if unstored && !k.matters(gone) || len(gone) == 0 && !k.repeats(since, at) {
-		return nil
+		return out
 	}
 	torn := k.torn(k.list, func(e *entry) int {
 		if since < e.o && e.o <= at {
@@ -194,7 +195,7 @@ func (k *keyAudit) handOver(l link, at int64, unstored bool) []gift {
 	}
 	k.know(left)
 	k.beginAnew(l.to)
-	return []gift{{from: k.key, to: l.to, at: l.at, past: p}}
+	return append(out, gift{from: k.key, to: l.to, at: l.at, past: p})
 }
 
 // remember takes in a link and returns its rank. Of too many the later of two that follow each other to one user

@@ -1,6 +1,8 @@
 package audit
 
 import (
+	"slices"
+
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -10,15 +12,13 @@ func (b *body) renames(key membership.UserKey) bool {
 	return b.call == audience.Alias && !b.public && b.previousID == string(key)
 }
 
-// rename takes the link of an alias call, and returns until when the key's list goes along it.
-func (k *keyAudit) rename(l link) (until int64) {
+// rename takes the link of an alias call, and reports whether the key is a user id that it renames.
+func (k *keyAudit) rename(l link) bool {
 	if !l.rename || l.at < k.aliasAt {
-		return l.at
+		return false
 	}
-	if k.renamedTo, k.aliasAt = l.to, l.at; k.userID == "" {
-		return l.at
-	}
-	return max(l.at, k.now)
+	k.renamedTo, k.aliasAt = l.to, l.at
+	return k.userID != ""
 }
 
 // linkedUntil is the instant of the latest link.
@@ -29,33 +29,32 @@ func (k *keyAudit) linkedUntil() int64 {
 	return k.links[len(k.links)-1].at
 }
 
-// forward has a renamed key sign in again, because something of an instant reaches it as a user.
-func (k *keyAudit) forward(at int64) []gift {
-	if k.renamedTo == "" || at <= k.linkedUntil() {
+// forward has a renamed key send itself a link until an instant, because something that
+// happened at o reaches it as a user and no link, known or on its way, covers that.
+func (k *keyAudit) forward(o, until int64) []gift {
+	covers := func(g gift) bool { return g.from == k.key && g.at >= o }
+	if k.renamedTo == "" || k.backfill || o <= k.linkedUntil() || k.wait != nil && slices.ContainsFunc(k.wait.awaited, covers) {
 		return nil
 	}
-	if len(k.list) > 0 {
-		k.await(k.key, at)
-	}
-	gone, _ := k.list.split(k.since, at)
-	sure := k.matters(gone)
-	l := link{to: k.renamedTo, at: at}
-	gifts := k.handOver(l, at, false)
-	if len(gifts) > 0 && !sure {
-		gifts[0].slight = true
-		k.doubtAll()
-	}
-	return append(gifts, gift{from: k.key, to: k.key, link: &l, given: k.now}) // for backfills
+	k.await(k.key, until)
+	return []gift{{from: k.key, to: k.key, link: &link{to: k.renamedTo, at: until}, given: k.now}}
 }
 
-// rehear has a backfill take what stood in the key's log besides its own messages.
+// forwarded takes a link that the key sent itself.
+func (k *keyAudit) forwarded(g gift) (out []gift) {
+	k.arrived(k.key, g.link.at)
+	if g.link.at > k.linkedUntil() {
+		out = k.withhold(k.handOver(*g.link, false, g.unstored))
+	}
+	return append(out, k.answered(k.key, g.link.at)...)
+}
+
+// rehear has a backfill take a link that stood in the key's log.
 func (k *keyAudit) rehear(n signedIn) {
 	switch {
-	case n.past:
-		k.forward(n.at)
 	case !n.repeated:
 		k.signIn(n.link, false)
 	case n.at > k.linkedUntil():
-		k.handOver(n.link, n.at, false)
+		k.handOver(n.link, false, false)
 	}
 }

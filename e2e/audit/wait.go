@@ -45,7 +45,7 @@ func (k *keyAudit) await(from membership.UserKey, at int64) {
 func (k *keyAudit) withhold(gifts []gift) (now []gift) {
 	for _, g := range gifts {
 		w := k.wait
-		if w == nil || g.link != nil || slices.ContainsFunc(w.awaited, func(a gift) bool { return a.from == g.to }) {
+		if w == nil || len(w.awaited) == 0 || g.link != nil || slices.ContainsFunc(w.awaited, func(a gift) bool { return a.from == g.to }) {
 			now = append(now, g)
 			continue
 		}
@@ -61,13 +61,18 @@ func (k *keyAudit) withhold(gifts []gift) (now []gift) {
 	return now
 }
 
+// arrived stops waiting for an answer.
+func (k *keyAudit) arrived(from membership.UserKey, at int64) {
+	if w := k.wait; w != nil {
+		w.awaited = slices.DeleteFunc(w.awaited, func(a gift) bool { return a.from == from && a.at == at })
+	}
+}
+
 // answered takes an answer. After the last it evaluates, and returns the answers owed.
 func (k *keyAudit) answered(from membership.UserKey, at int64) []gift {
+	k.arrived(from, at)
 	w := k.wait
-	if w == nil {
-		return nil
-	}
-	if w.awaited = slices.DeleteFunc(w.awaited, func(a gift) bool { return a.from == from && a.at == at }); len(w.awaited) > 0 {
+	if w == nil || len(w.awaited) > 0 {
 		return nil
 	}
 	k.resume(cause{})

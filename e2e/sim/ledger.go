@@ -132,7 +132,9 @@ func (t *thread) noteCall(m *partition.Message) {
 	if since > 0 && !slices.ContainsFunc(b.anew[e.Key], func(seq uint64) bool { return since < seq && seq <= m.Seq }) {
 		return
 	}
-	b.heard[name] = m.Seq
+	if _, erased := t.w.gone[logPlace{t.p, m.Seq}]; !erased { // an erased key forgets its messageIds
+		b.heard[name] = m.Seq
+	}
 	logTime := partition.LogTime(t.at, m)
 	at := min(partition.Occurred(e.Timestamp, logTime, m), logTime)
 	for i := range t.w.marks {

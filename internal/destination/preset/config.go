@@ -2,6 +2,8 @@ package preset
 
 import (
 	"errors"
+	"fmt"
+	"strings"
 	"time"
 
 	"github.com/usher-audiences/usher"
@@ -41,6 +43,8 @@ type Config struct {
 	// Attempts is the number of failed attempts before a transition becomes a
 	// dead letter. 0 means the engine's default.
 	Attempts int
+	// Concurrency is the most requests in flight. 0 means the engine's default.
+	Concurrency int
 
 	// Rate is the most requests per second. 0 means the preset's default. The
 	// engine reads it from Sender.Limits.
@@ -69,3 +73,20 @@ type Config struct {
 
 // Formula is a CEL expression that sees the transition.
 type Formula string
+
+// FieldError is a mistake in one field of a Config.
+type FieldError struct {
+	// Path names the field, such as {"headers", "X-Team"}. List items have their
+	// index.
+	Path []string
+	Err  error
+}
+
+// Invalid returns a FieldError for a top-level field.
+func Invalid(field, format string, args ...any) error {
+	return &FieldError{Path: []string{field}, Err: fmt.Errorf(format, args...)}
+}
+
+func (e *FieldError) Error() string { return strings.Join(e.Path, ".") + ": " + e.Err.Error() }
+
+func (e *FieldError) Unwrap() error { return e.Err }

@@ -77,7 +77,8 @@ type Result struct {
 	Outcome Outcome
 	// Status is the HTTP status, or 0 if there was no response.
 	Status int
-	// Err explains every outcome but Delivered.
+	// Err explains every outcome but Delivered. Like the errors of Encode and in
+	// Failed, it quotes no response body and no personal data, so it can be stored.
 	Err error
 	// RetryAfter is the pause that the receiver asked for, or 0.
 	RetryAfter time.Duration

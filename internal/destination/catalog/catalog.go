@@ -1,0 +1,95 @@
+// Package catalog lists the presets, reads destinations from stored documents and
+// the webhooks file, and opens their senders.
+package catalog
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/usher-audiences/usher/internal/destination/braze"
+	"github.com/usher-audiences/usher/internal/destination/fcm"
+	"github.com/usher-audiences/usher/internal/destination/klaviyo"
+	"github.com/usher-audiences/usher/internal/destination/outbound"
+	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/destination/segment"
+	"github.com/usher-audiences/usher/internal/destination/signed"
+)
+
+// Kind is the key that introduces a stored destination.
+const Kind = "destination"
+
+// plainHTTP is the default preset. It alone takes secret and no credentials.
+const plainHTTP = "http"
+
+type entry struct {
+	name   string
+	bodies []string // the values of body
+	format func(*preset.Config) (*outbound.Format, error)
+}
+
+func presets() []entry {
+	return []entry{
+		{plainHTTP, []string{"usher", "segment"}, signed.New},
+		{"segment", []string{"track", "identify"}, segment.New},
+		{"braze", []string{"attribute", "event"}, braze.New},
+		{"klaviyo", nil, klaviyo.New},
+		{"fcm", nil, fcm.New},
+	}
+}
+
+// Names returns the values of a destination's `to`.
+func Names() []string {
+	var names []string
+	for _, e := range presets() {
+		names = append(names, e.name)
+	}
+	return names
+}
+
+// Encoder checks a configuration and returns what builds its requests without
+// secrets. An error is a [preset.FieldError].
+func Encoder(cfg preset.Config) (*outbound.Encoder, error) {
+	cfg.To = cmp.Or(cfg.To, plainHTTP)
+	i := slices.Index(Names(), cfg.To)
+	if i < 0 {
+		return nil, preset.Invalid("to", "expected one of %s", strings.Join(Names(), ", "))
+	}
+	e := presets()[i]
+	switch {
+	case cfg.Body != "" && e.bodies == nil:
+		return nil, preset.Invalid("body", "%s has only one format; remove this field", e.name)
+	case cfg.Body != "" && !slices.Contains(e.bodies, cfg.Body):
+		return nil, preset.Invalid("body", "%q: expected %s", cfg.Body, strings.Join(e.bodies, " or "))
+	case e.name == plainHTTP && cfg.Credentials != "":
+		return nil, preset.Invalid("credentials", "is for vendors: add `to`, or use secret or headers")
+	case e.name != plainHTTP && len(cfg.Secrets) > 0:
+		return nil, preset.Invalid("secret", "%s does not sign requests; use credentials", e.name)
+	case e.name != plainHTTP && cfg.Credentials == "":
+		return nil, preset.Invalid("credentials", "is required for %s, such as credentials: ${%s_KEY}", e.name, strings.ToUpper(e.name))
+	}
+	format, err := e.format(&cfg)
+	if err != nil {
+		return nil, err
+	}
+	return outbound.NewEncoder(cfg, format)
+}
+
+// Sender is [Open] with the concrete type, which can also test a request.
+func Sender(cfg preset.Config, policy outbound.Policy) (*outbound.Sender, error) {
+	encoder, err := Encoder(cfg)
+	if err != nil {
+		return nil, err
+	}
+	return outbound.NewSender(encoder, policy)
+}
+
+// Open returns a destination's sender. It reads the secrets, and fails if the
+// policy does not allow them for the destination's host.
+func Open(cfg preset.Config, policy outbound.Policy) (preset.Sender, error) {
+	sender, err := Sender(cfg, policy)
+	if err != nil {
+		return nil, err
+	}
+	return sender, nil
+}

@@ -1,0 +1,109 @@
+package catalog
+
+import (
+	"math"
+	"strconv"
+	"time"
+
+	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/destination/outbound"
+	"github.com/usher-audiences/usher/internal/destination/preset"
+)
+
+// document is the canonical form of a stored destination.
+type document struct {
+	Name        string            `json:"destination"`
+	Description string            `json:"description,omitempty"`
+	Audience    usher.AudienceKey `json:"audience,omitempty"`
+	To          string            `json:"to,omitempty"`
+	URL         string            `json:"url,omitempty"`
+	Params      any               `json:"params,omitempty"`
+	Secret      any               `json:"secret,omitempty"`
+	Credentials string            `json:"credentials,omitempty"`
+	Headers     any               `json:"headers,omitempty"`
+	Body        string            `json:"body,omitempty"`
+	Mode        preset.Mode       `json:"mode,omitempty"`
+	From        string            `json:"from,omitempty"`
+	Users       string            `json:"users,omitempty"`
+	MaxAge      string            `json:"max_age,omitempty"`
+	Rate        string            `json:"rate,omitempty"`
+	Batch       int               `json:"batch,omitempty"`
+	Concurrency int               `json:"concurrency,omitempty"`
+	Attempts    int               `json:"attempts,omitempty"`
+	Map         any               `json:"map,omitempty"`
+}
+
+// Marshal returns the canonical JSON of a destination that [Parse] returned.
+func Marshal(cfg preset.Config) []byte {
+	d := document{
+		Name: cfg.Name, Description: cfg.Description, Audience: cfg.Audience, To: cfg.To, URL: cfg.URL,
+		Credentials: cfg.Credentials, Body: cfg.Body, Mode: cfg.Mode,
+		Params: written(cfg.Params), Headers: written(cfg.Headers), Map: written(cfg.Map),
+		MaxAge: formatDuration(cfg.MaxAge), Rate: formatRate(cfg.Rate),
+		Batch: cfg.Batch, Concurrency: cfg.Concurrency, Attempts: cfg.Attempts,
+	}
+	if len(cfg.Secrets) == 1 {
+		d.Secret = cfg.Secrets[0]
+	} else if len(cfg.Secrets) > 1 {
+		d.Secret = cfg.Secrets
+	}
+	if cfg.FromMembers {
+		d.From = "members"
+	}
+	if cfg.KnownOnly {
+		d.Users = "known"
+	}
+	data, _ := outbound.JSON(d) // Parse returns only values that JSON can hold
+	return data
+}
+
+// written returns a value with its formulas as they are written.
+func written(value any) any {
+	switch value := value.(type) {
+	case preset.Formula:
+		return map[string]any{"formula": string(value)}
+	case map[string]any:
+		if value == nil {
+			return nil
+		}
+		out := make(map[string]any, len(value))
+		for name, field := range value {
+			out[name] = written(field)
+		}
+		return out
+	case []any:
+		out := make([]any, len(value))
+		for i, item := range value {
+			out[i] = written(item)
+		}
+		return out
+	default:
+		return value
+	}
+}
+
+func formatDuration(d time.Duration) string {
+	text := ""
+	names := []string{"d", "h", "m", "s", "ms"}
+	for i, unit := range []time.Duration{24 * time.Hour, time.Hour, time.Minute, time.Second, time.Millisecond} {
+		if d >= unit {
+			text += strconv.FormatInt(int64(d/unit), 10) + names[i]
+			d %= unit
+		}
+	}
+	return text
+}
+
+// formatRate uses the shortest unit that gives a whole number.
+func formatRate(perSecond float64) string {
+	if perSecond == 0 {
+		return ""
+	}
+	for _, unit := range []string{"s", "m", "h"} {
+		seconds := rateUnits()[unit]
+		if count := math.Round(perSecond * seconds); count/seconds == perSecond {
+			return strconv.FormatFloat(count, 'f', -1, 64) + "/" + unit
+		}
+	}
+	return strconv.FormatFloat(perSecond, 'f', -1, 64) + "/s"
+}

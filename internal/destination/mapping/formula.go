@@ -1,0 +1,86 @@
+package mapping
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"cel.dev/cel-go/cel"
+	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/common/types/ref"
+
+	"github.com/usher-audiences/usher/rules/audience"
+)
+
+func (c *compiler) program(text string) (cel.Program, error) {
+	if len(text) > audience.StringMax {
+		return nil, fmt.Errorf("the formula has %d bytes: the limit is %d", len(text), audience.StringMax)
+	}
+	if c.env == nil {
+		var err error
+		if c.env, err = newEnv(); err != nil {
+			return nil, err
+		}
+	}
+	checked, issues := c.env.Compile(text)
+	if issues.Err() != nil {
+		return nil, compileError(issues.Errors()[0])
+	}
+	return c.env.Program(checked, cel.CostLimit(audience.CELCostMax))
+}
+
+func newEnv() (*cel.Env, error) {
+	options := []cel.EnvOption{
+		cel.OptionalTypes(),
+		cel.CrossTypeNumericComparisons(true),
+		cel.RegexProgramSizeLimit(10 * audience.PatternMax),
+		cel.ASTValidators(cel.ValidateRegexLiterals(), cel.ValidateTimestampLiterals(), cel.ValidateDurationLiterals()),
+		cel.Function("join", cel.MemberOverload("list_join",
+			[]*cel.Type{cel.ListType(cel.DynType), cel.StringType}, cel.StringType, cel.BinaryBinding(join))),
+	}
+	for _, v := range declared() {
+		options = append(options, cel.Variable(v.name, v.kind))
+	}
+	return cel.NewEnv(options...)
+}
+
+func compileError(issue *cel.Error) error {
+	message := strings.ReplaceAll(strings.TrimSuffix(issue.Message, " (in container '')"), "\n", " ")
+	message, _, _ = strings.Cut(message, " expecting {")
+	if issue.Location != nil && issue.Location.Line() > 0 {
+		message += fmt.Sprintf(", at %d:%d of the formula", issue.Location.Line(), issue.Location.Column()+1)
+	}
+	if strings.HasPrefix(message, "undeclared reference") {
+		var names []string
+		for _, v := range declared() {
+			names = append(names, v.name)
+		}
+		message += "; the variables are " + strings.Join(names, ", ")
+	}
+	return errors.New(message)
+}
+
+// join concatenates the items of a list as text. Unlike the function of CEL's
+// string extension it takes numbers, and bounds its result.
+func join(items, separator ref.Val) ref.Val {
+	e := evaluation{budget: SizeMax}
+	values, err := e.plain(items)
+	if err != nil {
+		return types.WrapErr(err)
+	}
+	var out strings.Builder
+	for i, value := range values.([]any) {
+		if i > 0 {
+			out.WriteString(string(separator.(types.String)))
+		}
+		text, ok := Text(value)
+		switch {
+		case !ok:
+			return types.NewErr("join takes a list of text, numbers or booleans")
+		case out.Len()+len(text) > SizeMax:
+			return types.WrapErr(errSize)
+		}
+		out.WriteString(text)
+	}
+	return types.String(out.String())
+}

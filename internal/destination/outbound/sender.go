@@ -1,0 +1,240 @@
+package outbound
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/usher-audiences/usher/internal/destination/preset"
+)
+
+const (
+	// responseMax bounds the bytes that are read of a response.
+	responseMax = 64 << 10
+	// reasonMax bounds the bytes of an error text, and shownMax those of a Reply.
+	reasonMax, shownMax = 400, 4 << 10
+	// reloadEvery is how often secrets are read again, so that a file can be rotated.
+	reloadEvery = 10 * time.Second
+)
+
+// Sender implements [preset.Sender] over HTTP.
+type Sender struct {
+	*Encoder
+	transport boundTransport
+	client    *http.Client
+	now       func() time.Time
+
+	mu       sync.Mutex
+	current  *resolved
+	loadedAt time.Time
+}
+
+// resolved is everything that depends on the values of the secrets.
+type resolved struct {
+	values    secrets
+	endpoint  *endpoint
+	header    map[string]string
+	authorize Authorizer
+	hidden    []string
+}
+
+// NewSender reads the destination's secrets and checks that the policy allows
+// them for its host. It does not use the network.
+func NewSender(encoder *Encoder, policy Policy) (*Sender, error) {
+	cfg := &encoder.cfg
+	names := References(slices.Concat([]string{cfg.URL, cfg.Credentials}, cfg.Secrets, slices.Collect(maps.Values(encoder.fixed)))...)
+	slices.Sort(names)
+	s := &Sender{Encoder: encoder, transport: boundTransport{newTransport(&policy), slices.Compact(names)}, now: time.Now}
+	s.client = s.transport.client()
+	if _, err := s.resolve(); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// Close releases idle connections. They also expire after a minute.
+func (s *Sender) Close() {
+	for _, pool := range []*http.Transport{s.transport.guarded, s.transport.open, s.transport.proxied} {
+		pool.CloseIdleConnections()
+	}
+}
+
+func (s *Sender) resolve() (*resolved, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.current != nil && s.now().Sub(s.loadedAt) < reloadEvery {
+		return s.current, nil
+	}
+	values, err := s.transport.policy.read(s.transport.names)
+	if err != nil {
+		return nil, err
+	}
+	if s.current == nil || !maps.Equal(values, s.current.values) {
+		next, err := s.bind(values)
+		if err != nil {
+			return nil, err
+		}
+		s.current = next
+	}
+	s.loadedAt = s.now()
+	return s.current, nil
+}
+
+func (s *Sender) bind(values secrets) (*resolved, error) {
+	r := &resolved{values: values, header: map[string]string{}, hidden: slices.Collect(maps.Values(values))}
+	var err error
+	if r.endpoint, err = newEndpoint(s.cfg.URL, s.format.Path, slices.Sorted(maps.Keys(s.cfg.Params)), values); err != nil {
+		return nil, err
+	}
+	if err := s.transport.check(r.endpoint.url); err != nil {
+		return nil, err
+	}
+	if user := r.endpoint.url.User; user != nil {
+		password, _ := user.Password()
+		r.hidden = append(r.hidden, user.Username()+":"+password, password)
+	}
+	for name, text := range s.fixed {
+		if r.header[name] = values.expand(text); !validHeaderValue(r.header[name]) {
+			return nil, fmt.Errorf("%w: the value of header %s contains a control character", ErrSecret, name)
+		}
+		if SecretName(name) {
+			r.hidden = append(r.hidden, r.header[name])
+		}
+	}
+	access := &Access{
+		Credentials: values.expand(s.cfg.Credentials),
+		Client:      boundTransport{s.transport.transport, References(s.cfg.Credentials)}.client(),
+	}
+	for _, secret := range s.cfg.Secrets {
+		access.Secrets = append(access.Secrets, values.expand(secret))
+	}
+	r.hidden = append(append(r.hidden, access.Secrets...), access.Credentials)
+	if r.authorize, err = s.format.Authorize(access); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrSecret, err)
+	}
+	return r, nil
+}
+
+// Write implements [preset.Sender].
+func (s *Sender) Write(ctx context.Context, batch []preset.Item) preset.Result {
+	result, _ := s.exchange(ctx, batch, false)
+	return result
+}
+
+// Test is Write, but also returns the start of the response body, without secrets.
+func (s *Sender) Test(ctx context.Context, batch []preset.Item) (result preset.Result, body string) {
+	return s.exchange(ctx, batch, true)
+}
+
+func (s *Sender) exchange(ctx context.Context, batch []preset.Item, show bool) (preset.Result, string) {
+	r, err := s.resolve()
+	if err != nil {
+		return preset.Result{Outcome: preset.Blocked, Err: err}, ""
+	}
+	request := &Request{ID: batch[0].ID, Payload: s.payload(batch)}
+	if request.Request, err = http.NewRequestWithContext(ctx, http.MethodPost, r.endpoint.fill(batch[0].Path), bytes.NewReader(request.Payload)); err != nil {
+		return preset.Result{Outcome: preset.Rejected, Err: fmt.Errorf("url: %w", errURL)}, ""
+	}
+	request.Header = s.header(r.header, batch[0])
+	response, cut, err := s.send(ctx, r, request)
+	if err != nil {
+		return failure(err, s.redactor(r, request)), ""
+	}
+	result := preset.Result{
+		Outcome: preset.Classify(response.Status), Status: response.Status,
+		RetryAfter: preset.RetryAfter(response.Header.Get("Retry-After"), s.now()),
+	}
+	if s.format.Classify != nil {
+		s.format.Classify(response, batch, &result)
+	}
+	if result.Outcome == preset.Delivered && len(result.Failed) == 0 && !show {
+		return result, ""
+	}
+	redact := s.redactor(r, request)
+	for i, reason := range result.Failed {
+		result.Failed[i] = errors.New(printable(redact.text(reason.Error(), false), reasonMax))
+	}
+	if result.Outcome != preset.Delivered {
+		result.Err = errors.New(printable(redact.text(refusal(response.Status, result.Err), false), reasonMax))
+	}
+	if !show {
+		return result, ""
+	}
+	return result, printable(redact.text(string(response.Body), cut), shownMax)
+}
+
+// send returns the response, and whether its body is incomplete.
+func (s *Sender) send(ctx context.Context, r *resolved, request *Request) (response *Response, cut bool, err error) {
+	if err := r.authorize(ctx, request); err != nil {
+		return nil, false, err
+	}
+	reply, err := s.client.Do(request.Request)
+	if err != nil {
+		return nil, false, err
+	}
+	defer func() { _ = reply.Body.Close() }()
+	// The status decides, even if the body breaks off.
+	body, err := io.ReadAll(io.LimitReader(reply.Body, responseMax))
+	return &Response{reply.StatusCode, reply.Header, body}, err != nil || len(body) == responseMax, nil
+}
+
+// redactor knows the configured secrets and those derived for one request, such
+// as an access token.
+func (s *Sender) redactor(r *resolved, request *Request) redactor {
+	hidden := slices.Clone(r.hidden)
+	for _, name := range s.format.SecretHeaders {
+		hidden = append(hidden, request.Header.Get(name))
+	}
+	return newRedactor(hidden)
+}
+
+// refusal describes a status, with the preset's reason if it gave one.
+func refusal(status int, reason error) string {
+	text := strings.TrimSpace(fmt.Sprintf("the destination responded %d %s", status, http.StatusText(status)))
+	switch {
+	case status/100 == 3:
+		return text + ": redirects are not followed; correct the URL"
+	case reason != nil:
+		return text + ": " + reason.Error()
+	default:
+		return text
+	}
+}
+
+// failure classifies a request without a response. The error is rebuilt from
+// redacted text, so that unwrapping it cannot reach a secret.
+func failure(err error, redact redactor) preset.Result {
+	if errors.Is(err, preset.ErrPrivate) {
+		return preset.Result{Outcome: preset.Blocked, Err: preset.ErrPrivate}
+	}
+	if failed, ok := errors.AsType[*url.Error](err); ok {
+		err = failed.Err // without the URL
+	}
+	out := &redactedError{text: printable(redact.text(err.Error(), false), reasonMax)}
+	for _, kind := range []error{ErrSecret, context.Canceled, context.DeadlineExceeded} {
+		if out.kind == nil && errors.Is(err, kind) {
+			out.kind = kind
+		}
+	}
+	if errors.Is(out, ErrSecret) {
+		return preset.Result{Outcome: preset.Blocked, Err: out}
+	}
+	return preset.Result{Outcome: preset.Retry, Err: out}
+}
+
+type redactedError struct {
+	text string
+	kind error
+}
+
+func (e *redactedError) Error() string { return e.text }
+func (e *redactedError) Unwrap() error { return e.kind }

@@ -1,0 +1,92 @@
+// Package segment is the preset for Segment's HTTP Tracking API. It sends the
+// calls that Segment's own audiences generate.
+package segment
+
+import (
+	"encoding/base64"
+	"errors"
+	"fmt"
+
+	"github.com/usher-audiences/usher/internal/destination/mapping"
+	"github.com/usher-audiences/usher/internal/destination/outbound"
+	"github.com/usher-audiences/usher/internal/destination/preset"
+)
+
+// Segment documents 32 KB per call and 500 KB per batch, without saying whether a
+// KB has 1,000 or 1,024 bytes.
+const (
+	callMax  = 32_000
+	batchMax = 500_000
+)
+
+// New returns the format of a destination with `to: segment`.
+func New(cfg *preset.Config) (*outbound.Format, error) {
+	const prefix, suffix = `{"batch":[`, `]}`
+	build := Track
+	if cfg.Body == "identify" {
+		build = identify
+	}
+	return &outbound.Format{
+		Limits: preset.Limits{Items: 500, Bytes: batchMax - len(prefix+suffix), Rate: 1000, JoinsIdentities: true},
+		URL:    "https://api.segment.io", Path: "/v1/batch",
+		Prefix: prefix, Suffix: suffix,
+		SecretHeaders: []string{"Authorization"},
+		Encode:        func(m *outbound.Message) ([]byte, error) { return encode(mapping.Merge(build(m), m.Mapped)) },
+		Authorize: outbound.HeaderAuthorizer(func(writeKey string) string {
+			return "Basic " + base64.StdEncoding.EncodeToString([]byte(writeKey+":"))
+		}),
+		Classify: outbound.BlockWrongEndpoint,
+	}, nil
+}
+
+// encode refuses the calls that Segment would drop while responding 200.
+func encode(call map[string]any) ([]byte, error) {
+	has := func(field string) bool {
+		text, _ := mapping.Text(call[field])
+		return text != ""
+	}
+	switch {
+	case !has("userId") && !has("anonymousId"):
+		return nil, errors.New("a Segment call needs userId or anonymousId")
+	case call["type"] == "track" && !has("event"):
+		return nil, errors.New("a Segment track call needs an event name")
+	}
+	body, err := outbound.JSON(call)
+	if err == nil && len(body) > callMax {
+		return nil, fmt.Errorf("the call has %d bytes: Segment's limit is %d", len(body), callMax)
+	}
+	return body, err
+}
+
+// Track returns a transition as an "Audience Entered" or "Audience Exited" call.
+func Track(m *outbound.Message) map[string]any {
+	call, properties := common(m, "track"), m.Properties()
+	properties[string(m.Audience)] = m.Entered()
+	call["event"], call["properties"] = m.EventName(), properties
+	return call
+}
+
+func identify(m *outbound.Message) map[string]any {
+	call := common(m, "identify")
+	call["traits"] = map[string]any{string(m.Audience): m.Entered()}
+	return call
+}
+
+func common(m *outbound.Message, kind string) map[string]any {
+	call := map[string]any{
+		"type": kind, "messageId": m.ID, "timestamp": m.Time(),
+		"context": map[string]any{
+			"personas": map[string]any{
+				"computation_class": "audience", "computation_id": string(m.Audience), "computation_key": string(m.Audience),
+			},
+			"usher": map[string]any{"cause": string(m.Cause), "position": m.Position.String()},
+		},
+	}
+	if m.UserID != "" {
+		call["userId"] = m.UserID
+	}
+	if m.AnonymousID != "" {
+		call["anonymousId"] = m.AnonymousID
+	}
+	return call
+}

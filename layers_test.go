@@ -100,17 +100,17 @@ func productLayers() map[string][]string {
 
 		"internal/destination":             withNode("internal/destination/preset"),
 		"internal/destination/preset":      {".", "rules/audience", "rules/membership"},
-		"internal/destination/outbound":    destination(),
+		"internal/destination/outbound":    destination("internal/destination/mapping"),
 		"internal/destination/mapping":     destination(),
 		"internal/destination/conformance": destination("internal/destination/outbound", "internal/destination/mapping"),
-		"internal/destination/signed":      preset,
+		"internal/destination/signed":      slices.Concat(preset, []string{"internal/destination/segment"}),
 		"internal/destination/segment":     preset,
 		"internal/destination/braze":       preset,
 		"internal/destination/klaviyo":     preset,
 		"internal/destination/fcm":         preset,
 		"internal/destination/catalog": slices.Concat(preset, []string{
 			"internal/destination/signed", "internal/destination/segment", "internal/destination/braze",
-			"internal/destination/klaviyo", "internal/destination/fcm",
+			"internal/destination/klaviyo", "internal/destination/fcm", "internal/control",
 		}),
 	}
 }

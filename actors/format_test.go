@@ -163,7 +163,7 @@ func messages(state []byte) []stored {
 
 // everyCondition is an audience of each kind of condition that there is.
 func everyCondition() string {
-	text := "audience: buyers\nwhen: {event: Order Completed, within: lifetime}\n"
+	text := "audience: buyers\nwhen: {event: Order Completed, within: lifetime}\n---\nattribute: views\nvalue: {event: Product Viewed}\n"
 	for i, example := range audience.Examples() {
 		text += fmt.Sprintf("---\naudience: a%02d\nwhen: %s\nhold_for: 1s\ncooldown: 1h\nmax_entries: {count: 3, per: day}\n", i, example)
 	}

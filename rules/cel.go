@@ -73,16 +73,22 @@ func (c *celCompiler) test(text string) (*celTest, audience.Diagnostics) {
 
 func newCELEnv() *cel.Env {
 	object := cel.MapType(cel.StringType, cel.DynType)
-	env, err := cel.NewEnv(
-		cel.CustomTypeAdapter(celAdapter{}),
+	return newBaseCELEnv(
 		cel.Variable("properties", object),
 		cel.Variable("context", object),
 		cel.Variable("traits", object),
 		cel.Variable("event", cel.StringType),
+	)
+}
+
+// newBaseCELEnv returns the environment that all expressions share, with some variables.
+func newBaseCELEnv(variables ...cel.EnvOption) *cel.Env {
+	env, err := cel.NewEnv(append(variables,
+		cel.CustomTypeAdapter(celAdapter{}),
 		cel.CrossTypeNumericComparisons(true),
 		cel.RegexProgramSizeLimit(celInstructionsMax),
 		cel.ASTValidators(cel.ValidateRegexLiterals(), cel.ValidateTimestampLiterals(), cel.ValidateDurationLiterals()),
-	)
+	)...)
 	if err != nil {
 		panic("rules: the environment of CEL: " + err.Error())
 	}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"cel.dev/cel-go/cel"
+
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -21,6 +23,9 @@ type compiler struct {
 	zones    audience.Zones
 	all      []*matcher
 	refused  audience.Diagnostics
+
+	formulaEnv *cel.Env // without variables
+	resolving  []string // the attributes being compiled, outermost first
 }
 
 // draft is a condition before conditions are numbered. Whether a tree names
@@ -101,6 +106,7 @@ func CompileFor(evaluation int, revision uint64, defs []audience.Versioned) (*Ru
 		conds:    make(map[string]*draft),
 		matchers: make(map[string]*matcher),
 	}
+	defs = c.draftValues(defs)
 	trees := make(map[membership.AudienceKey]*tree, len(defs))
 	for _, d := range defs {
 		c.rs.defs[d.Audience] = d
@@ -116,6 +122,7 @@ func CompileFor(evaluation int, revision uint64, defs []audience.Versioned) (*Ru
 	if len(c.refused) > 0 {
 		return nil, c.refused.Sorted()
 	}
+	c.tieValues()
 	c.finish()
 	c.decide(defs, trees)
 	c.tie()
@@ -246,6 +253,10 @@ func (c *compiler) draft(d *draft, cond audience.Condition) {
 		c.draftTime(d, cond)
 	case *audience.Bucket:
 		c.draftBucket(d, cond)
+	case *audience.AttributeRef:
+		c.draftAttribute(d, cond)
+	case *audience.Value:
+		c.draftValue(d, cond)
 	default:
 		c.refuse(cond.At(), "%s cannot be evaluated by this version", kindName(cond))
 		d.leaf = &heldLeaf{}

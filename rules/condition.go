@@ -18,6 +18,7 @@ type condition struct {
 	feeds feedingLeaf // leaf, if it is one
 	looks string      // for which events: see heir; empty if that is of no use to others
 	kin   uint64      // see kinship
+	value *valueUse   // set for a value source, which has no truth
 
 	blank   bool       // its truth for a key of which nothing is known
 	asked   bool       // its truth is found when it is asked for, and not recorded
@@ -87,14 +88,14 @@ func (c *condition) describe(e *Evaluator, i condIndex) {
 	if _, plain := c.leaf.(*countLeaf); !plain && c.feeds != nil {
 		c.marked = true
 	}
-	if l, ok := c.leaf.(askedLeaf); ok {
+	if l, ok := c.leaf.(askedLeaf); ok && c.value == nil {
 		_, value := c.leaf.(valueLeaf)
 		c.asked = !value || l.timed()
 	}
 	if l, ok := c.leaf.(scopedLeaf); ok {
 		c.scoped = l.scoped()
 	}
-	if !c.asked {
+	if !c.asked && c.value == nil {
 		c.blank, _ = c.leaf.truth(e, i)
 	}
 }
@@ -141,6 +142,9 @@ func (e *Evaluator) touch(c condIndex) {
 // settle decides the truth of every condition that was touched, and marks
 // what is to be decided anew for those that turned.
 func (e *Evaluator) settle() {
+	if e.set.values != nil {
+		e.settleValues()
+	}
 	turned := e.touched[:0]
 	for _, c := range e.touched {
 		e.isTouched[c] = false

@@ -112,6 +112,9 @@ func (e *Evaluator) renew(before Traits) {
 	for i := range st.records {
 		e.touch(st.records[i].cond)
 	}
+	if vs := e.set.values; vs != nil {
+		e.touchAll(vs.sources)
+	}
 	for _, c := range e.set.session.all {
 		e.touch(c)
 	}

@@ -59,6 +59,8 @@ type Evaluator struct {
 	partials []float64 // scratch of aggregates
 	chains   chains    // scratch of sequences
 
+	computing computing
+
 	touched   []condIndex         // their truth is to be found anew
 	isTouched []bool              // by condition
 	queue     heap[decisionIndex] // to be decided anew, in the order of evaluation
@@ -83,7 +85,7 @@ func (e *Evaluator) Begin(st *State, key membership.UserKey, rs *RuleSet, idle a
 	e.use(rs)
 	e.state, e.key, e.idle, e.owned = st, key, idle, firstInstant
 	e.save()
-	e.visitEnded = false
+	e.visitEnded, e.computing.publicTouched = false, false
 	e.recalled = e.recalled[:0]
 	e.left = e.left[:0]
 	e.changes = e.changes[:0]
@@ -224,6 +226,9 @@ func (e *Evaluator) Count(ev *Event, seq uint64, partition int, active bool) (be
 		e.values[ev.values[i].slot] = &ev.values[i]
 	}
 	began = e.visited(ev, active)
+	if vs := e.set.values; vs != nil {
+		e.touchAll(vs.perEvent)
+	}
 	e.takeContext()
 	e.matched = e.set.events.match(e, ev, e.place.at, e.matched[:0])
 	e.feed()

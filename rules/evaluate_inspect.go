@@ -82,7 +82,7 @@ func Inspect(st *State, key membership.UserKey, rs *RuleSet, idle audience.Milli
 		rs.decisions[st.members[i].decision].root.leaves(show)
 	}
 	for i := range st.records {
-		if st.records[i].n > 0 {
+		if st.records[i].n > 0 && rs.conds[st.records[i].cond].value == nil {
 			show(st.records[i].cond)
 		}
 	}

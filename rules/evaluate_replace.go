@@ -209,5 +209,6 @@ func newRuleDiff(from, to *RuleSet) *ruleDiff {
 		}
 	}
 	diff.findHeirs()
+	diff.findRedefined()
 	return diff
 }

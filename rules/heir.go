@@ -51,7 +51,7 @@ func (l *countLeaf) takesOver(from leaf) (useful, whole bool) {
 }
 
 func (l *aggregateLeaf) takesOver(from leaf) (useful, whole bool) {
-	old, same := from.(*aggregateLeaf)
+	old, same := aggregateOf(from)
 	if !same || l.kind != old.kind {
 		return false, false
 	}

@@ -22,7 +22,7 @@ func (c *condition) kinship() uint64 {
 	}
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(c.looks)) // does not fail
-	l, aggregate := c.leaf.(*aggregateLeaf)
+	l, aggregate := aggregateOf(c.leaf)
 	switch {
 	case c.adds():
 		_, _ = h.Write([]byte("total"))
@@ -34,7 +34,7 @@ func (c *condition) kinship() uint64 {
 
 // adds reports whether a condition keeps a total, of which nobody can tell what is in it.
 func (c *condition) adds() bool {
-	l, aggregate := c.leaf.(*aggregateLeaf)
+	l, aggregate := aggregateOf(c.leaf)
 	return aggregate && l.total && l.folds()
 }
 

@@ -35,8 +35,8 @@ type replayed struct {
 // NewReplay returns what to asks for when it follows from, nil for nothing.
 func NewReplay(from, to *RuleSet) *Replay {
 	w := replayWants{from: from, to: to, conds: make(map[condIndex]audience.Millis)}
-	for _, key := range to.keys {
-		if d := to.defs[key]; !from.has(key, d) {
+	for _, d := range append(to.Definitions(), to.Attributes()...) {
+		if !from.has(d.Audience, d) {
 			w.audience(d)
 		}
 	}
@@ -60,7 +60,7 @@ const Everything = audience.DurationMax
 // has reports whether the rule set has the very same definition, all of whose
 // conditions are kept then. It saves a look at each of them.
 func (rs *RuleSet) has(key membership.AudienceKey, d audience.Versioned) bool {
-	known, ok := rs.defs[key]
+	known, ok := rs.definition(key)
 	return ok && known.Definition == d.Definition
 }
 
@@ -71,17 +71,24 @@ type replayWants struct {
 	audiences []membership.AudienceKey
 }
 
-// audience wants what is new among the conditions of an audience and keeps
+// audience wants what is new among the conditions and values of a definition and keeps
 // anything.
 func (w *replayWants) audience(d audience.Versioned) {
 	wanted, span := false, cmp.Or(d.Backfill, Everything)
-	root := &w.to.decisions[w.to.decisionByName[string(d.Audience)]].root
-	w.leaves(root, func(c condIndex) {
+	want := func(c condIndex) {
 		if w.fills(c) {
 			w.conds[c] = max(w.conds[c], span)
 			wanted = true
 		}
-	})
+	}
+	if d.Attribute() == "" {
+		w.leaves(&w.to.decisions[w.to.decisionByName[string(d.Audience)]].root, want)
+	}
+	for _, x := range w.to.expressionsOf(d.Definition) {
+		if x.draft != nil {
+			want(x.source)
+		}
+	}
 	if wanted {
 		w.audiences = append(w.audiences, d.Audience)
 	}
@@ -134,11 +141,8 @@ func (w *replayWants) definitions() []audience.Versioned {
 			continue
 		}
 		known[todo[0]] = true
-		d := w.to.defs[todo[0]]
-		defs = append(defs, d)
-		for _, m := range audience.References(d.When) {
-			todo = append(todo, m.Audience)
-		}
+		d, _ := w.to.definition(todo[0])
+		defs, todo = append(defs, d), append(todo, w.to.dependencies(d.Definition)...)
 	}
 	return defs
 }

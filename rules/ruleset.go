@@ -47,6 +47,7 @@ type RuleSet struct {
 	session *sessionIndex
 	context []contextPath // by path
 	entry   []entryNodes  // by index in entryPaths
+	values  *valueSet     // nil without attributes and carry
 }
 
 // Revision returns the revision the set was compiled as.
@@ -65,7 +66,7 @@ func (rs *RuleSet) Definition(key membership.AudienceKey) (*audience.Definition,
 	return v.Definition, ok
 }
 
-// Definitions returns all definitions, in the order of their audiences' keys.
+// Definitions returns the definitions of all audiences, in the order of their keys.
 func (rs *RuleSet) Definitions() []audience.Versioned {
 	all := make([]audience.Versioned, len(rs.keys))
 	for i, key := range rs.keys {

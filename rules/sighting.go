@@ -63,7 +63,9 @@ const sightedNamesMax = 200
 func NewSightings(defs []*audience.Definition) *Sightings {
 	s := &Sightings{byName: make(map[sightedName][]*sighting), byPrefix: make(map[audience.CallType][]sightedPrefix), names: make(map[sightedName]int), traits: make(map[string]bool)}
 	for _, d := range defs {
-		audience.Walk(d.When, s.condition)
+		for _, root := range d.Roots() {
+			audience.Walk(root, s.condition)
+		}
 	}
 	return s
 }

@@ -36,6 +36,8 @@ type Outcome struct {
 	// nil if the test passed.
 	Missing *audience.TestExpectation
 	Surplus *Moment
+	// Wrong is the first attribute or data that differs; nil if none does.
+	Wrong *WrongValue
 	// Messages are what the timeline sent, in order.
 	Messages []Message
 	// Session is the user's at the end of the test.
@@ -43,13 +45,13 @@ type Outcome struct {
 }
 
 // Passed tells whether there was no difference.
-func (o *Outcome) Passed() bool { return o.Missing == nil && o.Surplus == nil }
+func (o *Outcome) Passed() bool { return o.Missing == nil && o.Surplus == nil && o.Wrong == nil }
 
 // Check runs one test block of an audience in virtual time. What it expects
 // is complete up to its last input or the last instant that it names, whichever
 // is later. The error is that of an input which cannot be used.
 func Check(set *rules.RuleSet, name membership.AudienceKey, test *audience.Test, config session.Config) (*Outcome, error) {
-	c := &check{test: test, audience: name, user: userOf(test), out: &Outcome{}}
+	c := &check{test: test, audience: name, user: userOf(test), out: &Outcome{}, attributes: sortedByTime(test.Attributes)}
 	c.out.Expected = slices.Clone(test.Expect)
 	slices.SortStableFunc(c.out.Expected, func(a, b audience.TestExpectation) int { return cmp.Compare(a.At, b.At) })
 	c.run = New(set, config, c.note)
@@ -68,6 +70,8 @@ type check struct {
 	run      *Run
 	out      *Outcome
 	seq      uint64
+	// attributes are the expectations that are not checked yet.
+	attributes []audience.TestAttributes
 }
 
 // userOf returns the first user that the timeline names: traits at the
@@ -99,6 +103,9 @@ func (c *check) play() error {
 	}
 	for i := range c.test.Timeline {
 		in := &c.test.Timeline[i]
+		if err := c.compareAttributes(in.At); err != nil {
+			return err
+		}
 		// Time passes first, so that the moments stand in their order.
 		if err := c.run.Advance(c.test.Start + int64(in.At)); err != nil {
 			return err
@@ -108,6 +115,9 @@ func (c *check) play() error {
 		if err := c.apply(kind, in.At, body); err != nil {
 			return fmt.Errorf("%s: %w", in.Place, err)
 		}
+	}
+	if err := c.compareAttributes(c.until() + 1); err != nil {
+		return err
 	}
 	return c.run.Advance(c.test.Start + int64(c.until()))
 }
@@ -121,6 +131,9 @@ func (c *check) until() audience.Millis {
 	}
 	if n := len(c.test.Timeline); n > 0 {
 		last = max(last, c.test.Timeline[n-1].At)
+	}
+	for i := range c.test.Attributes {
+		last = max(last, c.test.Attributes[i].At)
 	}
 	return last
 }
@@ -174,6 +187,7 @@ func (c *check) compare() {
 			o.Missing, o.Surplus = e, m
 			return
 		}
+		c.compareData(e, m.Transition)
 		o.Matched++
 	}
 	if o.Matched < len(o.Expected) {

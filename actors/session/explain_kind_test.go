@@ -13,7 +13,7 @@ import (
 // and that a false one says what it lacks.
 func TestEveryKindIsExplained(t *testing.T) {
 	for _, when := range audience.Examples() {
-		set := compileYAML(t, 1, "audience: a\nwhen: "+when+"\n---\naudience: buyers\nwhen: {event: Order Completed}\n")
+		set := compileYAML(t, 1, "audience: a\nwhen: "+when+"\n---\naudience: buyers\nwhen: {event: Order Completed}\n---\nattribute: views\nvalue: {event: Product Viewed}\n")
 		s, ev := session.New("u", set, session.Config{}), rules.NewEvaluator()
 		event, err := set.DecodeEvent([]byte(`{"event":"Other","userId":"u"}`), membership.JSON)
 		if err != nil {

@@ -317,6 +317,7 @@ func (st *step) transition(t *membership.Transition, e *evaluation, c *rules.Cha
 		ExpiresAt:   st.ev.ExpiresAt(c),
 		Because:     st.because(c),
 	}
+	st.ev.Carry(t, c)
 	if t.SessionID = e.visit; e.visit == "" {
 		t.SessionID = st.ev.SessionID()
 	}

@@ -26,6 +26,10 @@ func (t *tested) timeline() string {
 		momentLine(&b, ' ', 0, "traits "+valueWords(t.test.Traits))
 	}
 	t.moments(&b)
+	if w := t.outcome.Wrong; w != nil {
+		momentLine(&b, '-', w.At, fmt.Sprintf("%s %s was expected, at %s", w.What, w.Want, w.Place))
+		momentLine(&b, '+', w.At, w.What+" "+w.Got)
+	}
 	for _, d := range t.unread {
 		fmt.Fprintf(&b, "  %s\n    %s\n", d.Message, d.Remedy)
 	}
@@ -108,6 +112,8 @@ type testResult struct {
 	// Matched is how many transitions are as expected before the first
 	// difference.
 	Matched int `json:"matched"`
+	// WrongValue describes the first attribute or data that differs.
+	WrongValue string `json:"wrongValue,omitempty"`
 }
 
 type testTransition struct {
@@ -125,6 +131,9 @@ func newTestResult(t *tested) testResult {
 		return r
 	}
 	r.Matched = t.outcome.Matched
+	if t.outcome.Wrong != nil {
+		r.WrongValue = t.outcome.Wrong.String()
+	}
 	for i := range t.outcome.Expected {
 		e := &t.outcome.Expected[i]
 		r.Expected = append(r.Expected, testTransition{e.At.String(), expectationWords(e)})
@@ -225,6 +234,8 @@ func (t *tested) summary() string {
 	switch o := t.outcome; {
 	case t.err != nil:
 		return t.err.Error()
+	case o.Missing == nil && o.Surplus == nil:
+		return o.Wrong.String()
 	case o.Missing == nil:
 		return fmt.Sprintf("%s at %s was not expected", o.Surplus.Transition.Kind, o.Surplus.At)
 	case o.Surplus == nil:

@@ -16,8 +16,7 @@ const (
 	CarryMax = 64
 	// KeepMax bounds keep.
 	KeepMax = 100
-	// ValueBytesMax bounds the property values that one value remembers per user, and the
-	// result of a formula.
+	// ValueBytesMax bounds the property values that one value remembers per user.
 	ValueBytesMax = 64 << 10
 )
 

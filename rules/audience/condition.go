@@ -3,7 +3,7 @@ package audience
 // Condition is one node of a definition's when: a group or a leaf. The
 // concrete types are [*Group], [*Not], [*AtLeast], [*Count], [*Aggregate],
 // [*Sequence], [*Trait], [*SessionProperty], [*ContextProperty],
-// [*Membership], [*Held], [*TimeOfDay] and [*Bucket].
+// [*Membership], [*Held], [*TimeOfDay], [*Bucket] and [*AttributeRef].
 //
 // Each kind has a file of its own here, which holds all that the language
 // knows of it: the words that begin it, how it is read, its canonical form,
@@ -54,7 +54,7 @@ type describedWord struct{ word, meaning string }
 func kinds() []kind {
 	return []kind{
 		groupKind(), notKind(), atLeastKind(), countKind(), aggregateKind(), sequenceKind(), traitKind(), sessionKind(),
-		contextKind(), membershipKind(), heldKind(), timeKind(), bucketKind(),
+		contextKind(), membershipKind(), heldKind(), timeKind(), bucketKind(), attributeKind(),
 	}
 }
 

@@ -78,17 +78,3 @@ type Profile struct {
 	// history. A public profile never has it.
 	SignedInAs UserKey `json:"signedInAs,omitempty" doc:"the user that this anonymous id was last merged into"`
 }
-
-// appendData appends the members data, inexact and omitted, unless they are empty.
-func (p *Published) appendData(dst []byte) []byte {
-	if len(p.Data) > 0 {
-		dst = AppendEncoded(append(dst, `,"data":`...), p.Data)
-	}
-	if len(p.Inexact) > 0 {
-		dst = AppendEncoded(append(dst, `,"inexact":`...), p.Inexact)
-	}
-	if len(p.Omitted) > 0 {
-		dst = AppendEncoded(append(dst, `,"omitted":`...), p.Omitted)
-	}
-	return dst
-}

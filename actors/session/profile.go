@@ -1,0 +1,51 @@
+package session
+
+import (
+	"slices"
+	"time"
+
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// Profile returns the key's attributes as of now, and its memberships as last decided. An
+// instant before the last applied input counts as that input's. A public profile has only
+// what a browser may see. The evaluator must not be in the middle of a step.
+func (s *Session) Profile(ev *rules.Evaluator, now int64, public bool) membership.Profile {
+	now = max(now, s.at)
+	state, expired := &s.state, s.expired(now)
+	if expired {
+		state = &rules.State{}
+	}
+	ev.Begin(state, s.key, s.set, s.idle)
+	ev.At(now)
+	p := membership.Profile{Attributes: s.Attributes(ev, public), Memberships: []membership.AudienceKey{}}
+	for _, m := range rules.Memberships(state, s.set) {
+		if d, _ := s.set.Definition(m.Audience); !m.Shadow && (!public || d.Public()) {
+			p.Memberships = append(p.Memberships, m.Audience)
+		}
+	}
+	slices.Sort(p.Memberships)
+	if public || expired {
+		return p
+	}
+	p.SignedInAs = s.SignedInAs()
+	if next := time.UnixMilli(max(s.next, now)).UTC(); s.next <= membership.TimeMax && (p.ExpiresAt == nil || next.Before(*p.ExpiresAt)) {
+		p.ExpiresAt = &next
+	}
+	return p
+}
+
+// Attributes returns the key's attributes, or only the public ones, as of the step that the
+// evaluator has just applied to this session.
+func (s *Session) Attributes(ev *rules.Evaluator, public bool) membership.Attributes {
+	a := ev.Attributes(public)
+	a.Position = membership.Position{At: s.at, Seq: s.seq}.String()
+	return a
+}
+
+// expired reports whether an input at now would find the key forgotten.
+func (s *Session) expired(now int64) bool {
+	silent := s.Silent()
+	return s.forget > 0 && silent != membership.Never && now-silent >= int64(s.forget)
+}

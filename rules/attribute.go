@@ -1,0 +1,173 @@
+package rules
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// ProfileMax bounds the attributes of a full profile, in bytes of JSON, so that it fits one
+// NATS message.
+const ProfileMax = 512 << 10
+
+// computing is the evaluator's scratch memory for values.
+type computing struct {
+	serverTraits  bool                    // traits that came with a public key are ignored
+	publicTouched bool                    // see PublicTouched
+	formulas      map[*expression]yielded // results within one compute; inputs may be shared
+	encoded       []byte
+}
+
+// compute returns a value at e.now.
+func (e *Evaluator) compute(x *expression, serverTraits bool) yielded {
+	clear(e.computing.formulas)
+	e.computing.serverTraits = serverTraits
+	return e.evaluate(x)
+}
+
+func (e *Evaluator) evaluate(x *expression) yielded {
+	switch {
+	case x.draft != nil:
+		cond := &e.set.conds[x.source]
+		y := cond.leaf.(yieldingLeaf).yield(e, x.source)
+		if cond.scoped {
+			y.next = min(y.next, e.visitEnd())
+		}
+		return y
+	case x.program == nil:
+		return e.evaluate(x.inputs[0].value)
+	}
+	y, known := e.computing.formulas[x]
+	if !known {
+		y = e.formula(x)
+		if e.computing.formulas == nil {
+			e.computing.formulas = make(map[*expression]yielded)
+		}
+		e.computing.formulas[x] = y
+	}
+	return y
+}
+
+// settleValues replaces the value sources among the touched conditions with the conditions
+// that read them.
+func (e *Evaluator) settleValues() {
+	for _, c := range e.touched { // appended readers are no sources
+		if use := e.set.conds[c].value; use != nil {
+			e.computing.publicTouched = e.computing.publicTouched || use.public
+			e.touchAll(use.readers)
+		}
+	}
+	st, conds := e.state, e.touched[:0]
+	for _, c := range e.touched {
+		if e.set.conds[c].value == nil {
+			conds = append(conds, c)
+			continue
+		}
+		e.isTouched[c] = false
+		if i, ok := st.search(c); ok && st.records[i].n == 0 && !st.records[i].lost {
+			st.records = slices.Delete(st.records, i, i+1)
+		}
+	}
+	e.touched = conds
+}
+
+func (e *Evaluator) touchAll(conds []condIndex) {
+	for _, c := range conds {
+		e.touch(c)
+	}
+}
+
+// PublicTouched reports whether the step since [Evaluator.Begin] may have changed a public
+// attribute.
+func (e *Evaluator) PublicTouched() bool { return e.computing.publicTouched }
+
+// Carry puts the audience's carried fields into the transition of a change. Call it before
+// the state moves on.
+func (e *Evaluator) Carry(t *membership.Transition, c *Change) {
+	if c.gone || len(c.Audience.Carry) == 0 {
+		return
+	}
+	var out collected
+	for _, f := range e.set.values.carry[c.Audience.Audience] {
+		if c.Kind == membership.Entered || f.OnExit {
+			out.add(f.Name, e.compute(f.value, !f.FromPages))
+		}
+	}
+	t.Omitted = e.fit(out.values, membership.DataMax)
+	if t.Inexact = out.inexact; len(out.values) > 0 {
+		t.Data = out.values
+	}
+}
+
+// Attributes returns the attributes of the key at hand, or only the public ones, at the
+// evaluator's instant. The caller fills in the position.
+func (e *Evaluator) Attributes(publicOnly bool) membership.Attributes {
+	out := collected{values: membership.Values{}, next: membership.Never}
+	for _, a := range e.set.attributes() {
+		if a.public || !publicOnly {
+			out.add(a.name, e.compute(a.value, false))
+		}
+	}
+	limit := ProfileMax
+	if publicOnly {
+		limit = membership.DataMax
+	}
+	attributes := membership.Attributes{
+		Key: e.key, Values: out.values, Inexact: out.inexact, Omitted: e.fit(out.values, limit), At: time.UnixMilli(e.now).UTC(),
+	}
+	if out.next <= membership.TimeMax {
+		expires := time.UnixMilli(out.next).UTC()
+		attributes.ExpiresAt = &expires
+	}
+	return attributes
+}
+
+// collected is the values of several fields, which are added in the order of their names.
+type collected struct {
+	values  membership.Values
+	inexact []string
+	next    int64
+}
+
+func (c *collected) add(name string, y yielded) {
+	c.next = min(c.next, y.next)
+	if y.inexact {
+		c.inexact = append(c.inexact, name)
+	}
+	if y.value == nil {
+		return
+	}
+	if c.values == nil {
+		c.values = membership.Values{}
+	}
+	c.values[name] = y.value
+}
+
+// fit deletes fields, the largest first and then by name, until the JSON of the rest has at
+// most limit bytes. It returns the deleted names, sorted.
+func (e *Evaluator) fit(values membership.Values, limit int) (omitted []string) {
+	type field struct {
+		name string
+		size int
+	}
+	const punctuation = len(`"":,`) // names need no escapes
+	fields, total := make([]field, 0, 16), len("{}")-len(",")
+	for name, v := range values { // sorted below
+		e.computing.encoded = membership.AppendValue(e.computing.encoded[:0], v)
+		fields = append(fields, field{name, len(e.computing.encoded)})
+		total += len(name) + punctuation + len(e.computing.encoded)
+	}
+	if total <= limit {
+		return nil
+	}
+	slices.SortFunc(fields, func(a, b field) int { return cmp.Or(cmp.Compare(b.size, a.size), cmp.Compare(a.name, b.name)) })
+	for ; total > limit; fields = fields[1:] {
+		delete(values, fields[0].name)
+		omitted = append(omitted, fields[0].name)
+		total -= len(fields[0].name) + punctuation + fields[0].size
+	}
+	slices.Sort(omitted)
+	return omitted
+}

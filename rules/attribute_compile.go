@@ -1,0 +1,241 @@
+package rules
+
+import (
+	"slices"
+	"strings"
+
+	"cel.dev/cel-go/cel"
+
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// valueSet is the attributes and carried fields of a rule set. A rule set without any has
+// none, so that evaluation skips all of this with one test.
+type valueSet struct {
+	attributes []*attribute // by name
+	byName     map[string]*attribute
+	carry      map[membership.AudienceKey][]carriedField
+	sources    []condIndex // all value sources
+	perEvent   []condIndex // those that any event changes
+}
+
+// attribute is a compiled attribute.
+type attribute struct {
+	name   string
+	def    audience.Versioned
+	public bool
+	value  *expression // nil while it is being compiled
+}
+
+// carriedField is a compiled field of carry.
+type carriedField struct {
+	*audience.Carried
+	value *expression
+}
+
+// expression is a compiled value: a source, another attribute, or a formula over attributes.
+type expression struct {
+	draft   *draft    // of a source; only its id is used after compiling
+	source  condIndex // valid if draft is not nil
+	inputs  []*attribute
+	program cel.Program // of a formula
+	result  *cel.Type   // how formulas see the value
+	meaning uint64      // equal for expressions that compute the same
+}
+
+// valueUse says who depends on a value source.
+type valueUse struct {
+	readers []condIndex // attribute conditions
+	public  bool        // a public attribute depends on it
+}
+
+// withValues returns the rule set's values, after creating them.
+func (c *compiler) withValues() *valueSet {
+	if c.rs.values == nil {
+		c.rs.values = &valueSet{byName: make(map[string]*attribute), carry: make(map[membership.AudienceKey][]carriedField)}
+	}
+	return c.rs.values
+}
+
+// draftValues compiles attributes and carried fields, and returns the audiences among defs,
+// which are sorted by key.
+func (c *compiler) draftValues(defs []audience.Versioned) (audiences []audience.Versioned) {
+	audiences = make([]audience.Versioned, 0, len(defs))
+	for _, d := range defs {
+		name := d.Attribute()
+		if name == "" {
+			audiences = append(audiences, d)
+			continue
+		}
+		vs, a := c.withValues(), &attribute{name: name, def: d, public: d.Public()}
+		vs.attributes, vs.byName[name] = append(vs.attributes, a), a
+	}
+	for _, a := range c.rs.attributes() {
+		c.resolve(a, a.def.Place)
+	}
+	for _, d := range audiences {
+		for i := range d.Carry {
+			vs := c.withValues()
+			vs.carry[d.Audience] = append(vs.carry[d.Audience], carriedField{&d.Carry[i], c.expression(d.Carry[i].Value)})
+		}
+	}
+	return audiences
+}
+
+// resolve compiles an attribute at its first use, and refuses a cycle.
+func (c *compiler) resolve(a *attribute, usedAt audience.Place) *expression {
+	if a.value != nil {
+		return a.value
+	}
+	if start := slices.Index(c.resolving, a.name); start >= 0 {
+		c.refused = append(c.refused, audience.Diagnostic{
+			Place: usedAt, Message: "circular attribute references: " + strings.Join(c.resolving[start:], " -> ") + " -> " + a.name,
+			Remedy: "an attribute cannot depend on itself: remove one of these references",
+		})
+		return &expression{result: cel.DynType}
+	}
+	c.resolving = append(c.resolving, a.name)
+	a.value = c.expression(a.def.When.(*audience.Value))
+	c.resolving = c.resolving[:len(c.resolving)-1]
+	return a.value
+}
+
+func (c *compiler) expression(v *audience.Value) *expression {
+	switch of := v.Of.(type) {
+	case nil:
+		return c.formulaExpression(v)
+	case *audience.AttributeRef:
+		a := c.rs.values.byName[of.Path] // CheckSet has found it
+		named := c.resolve(a, v.Place)
+		return &expression{inputs: []*attribute{a}, result: named.result, meaning: named.meaning}
+	}
+	d := c.leaf(v).draft
+	x := &expression{draft: d, result: cel.DynType, meaning: d.id}
+	if l, ok := d.leaf.(*aggregateValue); ok && !l.whole() && !l.recent {
+		x.result = cel.NullableType(cel.DoubleType)
+	}
+	return x
+}
+
+// tieValues connects value sources to their users, once conditions are numbered.
+func (c *compiler) tieValues() {
+	rs, vs := c.rs, c.rs.values
+	if vs == nil {
+		return
+	}
+	for _, x := range vs.expressions() {
+		if x.draft != nil {
+			x.source, _ = rs.condition(x.draft.id)
+		}
+	}
+	for _, a := range vs.attributes {
+		if a.public {
+			a.eachSource(func(source condIndex) { rs.conds[source].value.public = true })
+		}
+	}
+	for i := range rs.conds {
+		at, cond := condIndex(i), &rs.conds[i]
+		if l, ok := cond.leaf.(*attributeLeaf); ok {
+			l.attribute.eachSource(func(source condIndex) {
+				use := rs.conds[source].value
+				use.readers = append(use.readers, at)
+			})
+		}
+		if cond.value == nil {
+			continue
+		}
+		vs.sources = append(vs.sources, at)
+		if l, ok := cond.leaf.(*sessionLeaf); ok && l.property <= sessionDuration {
+			vs.perEvent = append(vs.perEvent, at)
+		}
+	}
+}
+
+// expressions returns those of all attributes and carried fields, in no particular order.
+func (vs *valueSet) expressions() []*expression {
+	var all []*expression
+	for _, a := range vs.attributes {
+		all = append(all, a.value)
+	}
+	for _, fields := range vs.carry {
+		for _, f := range fields {
+			all = append(all, f.value)
+		}
+	}
+	return all
+}
+
+// eachSource visits the sources on which an attribute depends, directly or not.
+func (a *attribute) eachSource(visit func(condIndex)) {
+	for reached, i := []*attribute{a}, 0; i < len(reached); i++ {
+		x := reached[i].value
+		if x.draft != nil {
+			visit(x.source)
+		}
+		for _, input := range x.inputs {
+			if !slices.Contains(reached, input) {
+				reached = append(reached, input)
+			}
+		}
+	}
+}
+
+func (rs *RuleSet) attributes() []*attribute {
+	if rs.values == nil {
+		return nil
+	}
+	return rs.values.attributes
+}
+
+// Attributes returns the definitions of all attributes, sorted by name.
+func (rs *RuleSet) Attributes() []audience.Versioned {
+	var defs []audience.Versioned
+	for _, a := range rs.attributes() {
+		defs = append(defs, a.def)
+	}
+	return defs
+}
+
+// definition returns the audience or attribute that is stored under a key.
+func (rs *RuleSet) definition(key membership.AudienceKey) (audience.Versioned, bool) {
+	if name := audience.AttributeName(key); name != "" && rs.values != nil && rs.values.byName[name] != nil {
+		return rs.values.byName[name].def, true
+	}
+	d, ok := rs.defs[key]
+	return d, ok
+}
+
+// expressionsOf returns an attribute's value, or the values that an audience carries.
+func (rs *RuleSet) expressionsOf(d *audience.Definition) []*expression {
+	if rs.values == nil {
+		return nil
+	}
+	if name := d.Attribute(); name != "" {
+		return []*expression{rs.values.byName[name].value}
+	}
+	var all []*expression
+	for _, f := range rs.values.carry[d.Audience] {
+		all = append(all, f.value)
+	}
+	return all
+}
+
+// dependencies returns the keys of the audiences and attributes that a definition refers to.
+func (rs *RuleSet) dependencies(d *audience.Definition) []membership.AudienceKey {
+	var keys []membership.AudienceKey
+	audience.Walk(d.When, func(c audience.Condition) {
+		switch c := c.(type) {
+		case *audience.Membership:
+			keys = append(keys, c.Audience)
+		case *audience.AttributeRef:
+			keys = append(keys, audience.AttributeKey(c.Path))
+		}
+	})
+	for _, x := range rs.expressionsOf(d) {
+		for _, input := range x.inputs {
+			keys = append(keys, input.def.Audience)
+		}
+	}
+	return keys
+}

@@ -1,0 +1,134 @@
+package rules
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"cel.dev/cel-go/cel"
+	"cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/common/operators"
+	"cel.dev/cel-go/common/types"
+
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// formulaExpression compiles a formula over attributes. Each formula has its own
+// environment, which declares the attributes that it names with their types.
+func (c *compiler) formulaExpression(v *audience.Value) *expression {
+	if c.formulaEnv == nil {
+		c.formulaEnv = newBaseCELEnv()
+	}
+	x := &expression{result: cel.DynType}
+	meaning := v.Formula
+	var variables []cel.EnvOption
+	for _, name := range c.identifiers(v.Formula) {
+		if a := c.rs.values.byName[name]; a != nil {
+			input := c.resolve(a, v.Place)
+			x.inputs, variables = append(x.inputs, a), append(variables, cel.Variable(name, input.result))
+			meaning += fmt.Sprintf(" %x", input.meaning)
+		}
+	}
+	x.meaning = textID(meaning)
+	env, err := c.formulaEnv.Extend(variables...)
+	if err != nil {
+		c.refuse(v.Place, "formula: %v", err)
+		return x
+	}
+	for _, d := range x.compileFormula(&celCompiler{env: env}, v.Formula) {
+		c.refused = append(c.refused, c.formulaDiagnostic(d, v))
+	}
+	return x
+}
+
+// identifiers returns the names in a formula, sorted; none if it has a syntax error.
+func (c *compiler) identifiers(formula string) []string {
+	parsed, issues := c.formulaEnv.Parse(formula)
+	if issues.Err() != nil {
+		return nil
+	}
+	var names []string
+	ast.PostOrderVisit(parsed.NativeRep().Expr(), ast.NewExprVisitor(func(e ast.Expr) {
+		if e.Kind() == ast.IdentKind {
+			names = append(names, strings.TrimPrefix(e.AsIdent(), "."))
+		}
+	}))
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+func (x *expression) compileFormula(compiler *celCompiler, formula string) audience.Diagnostics {
+	checked, refused := compiler.check(formula)
+	if refused != nil {
+		return refused
+	}
+	if mixesIntegers(checked.NativeRep()) {
+		return audience.Diagnostics{{Message: "formula: arithmetic on an attribute and an integer always fails", Remedy: doublesRemedy}}
+	}
+	switch out := checked.OutputType(); out.Kind() {
+	case types.DoubleKind, types.IntKind, types.UintKind:
+		x.result = cel.NullableType(cel.DoubleType)
+	case types.DynKind, types.BoolKind, types.StringKind, types.ListKind:
+	default:
+		return audience.Diagnostics{{Message: "formula: the result must be a JSON value, but has type " + cel.FormatCELType(out)}}
+	}
+	x.program, refused = compiler.program(checked)
+	return refused
+}
+
+const doublesRemedy = "numbers in attributes are doubles: write 2.0 for 2"
+
+// mixesIntegers reports whether a formula calculates with an integer and a value of unknown
+// type. The type checker allows that, but no attribute is ever an integer.
+func mixesIntegers(checked *ast.AST) (mixes bool) {
+	arithmetic := []string{operators.Add, operators.Subtract, operators.Multiply, operators.Divide, operators.Modulo}
+	ast.PostOrderVisit(checked.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
+		if e.Kind() != ast.CallKind || !slices.Contains(arithmetic, e.AsCall().FunctionName()) {
+			return
+		}
+		args := e.AsCall().Args()
+		kinds := []types.Kind{checked.GetType(args[0].ID()).Kind(), checked.GetType(args[1].ID()).Kind()}
+		mixes = mixes || slices.Contains(kinds, types.DynKind) && slices.Contains(kinds, types.IntKind)
+	}))
+	return mixes
+}
+
+// formulaDiagnostic rewords a diagnostic of the CEL compiler, which speaks of where.
+func (c *compiler) formulaDiagnostic(d audience.Diagnostic, v *audience.Value) audience.Diagnostic {
+	d.Message = strings.Replace(d.Message, "where as a CEL expression", "formula", 1)
+	if _, word, undeclared := strings.Cut(d.Message, "undeclared reference to '"); undeclared {
+		var names []string
+		for _, a := range c.rs.attributes() {
+			names = append(names, a.name)
+		}
+		d.Nearest = audience.NearestWord(strings.TrimSuffix(word, "'"), names)
+		d.Remedy = "the variables of this formula are attributes: define each in its own document"
+	}
+	if strings.Contains(d.Message, "no matching overload") && strings.Contains(d.Message, "int") {
+		d.Remedy = doublesRemedy
+	}
+	return celPlaced(d, &audience.Match{Place: v.Place})
+}
+
+// formula evaluates a formula. A missing attribute is null; an error gives a missing value,
+// which is inexact if a limit caused it.
+func (e *Evaluator) formula(x *expression) yielded {
+	y := yielded{next: membership.Never}
+	variables := make(map[string]any, len(x.inputs))
+	for _, a := range x.inputs {
+		input := e.evaluate(a.value)
+		variables[a.name] = input.value
+		y.inexact, y.next = y.inexact || input.inexact, min(y.next, input.next)
+	}
+	out, _, err := x.program.Eval(variables)
+	if err != nil {
+		y.inexact = y.inexact || strings.Contains(err.Error(), "cost limit exceeded")
+		return y
+	}
+	var ok bool
+	if y.value, ok = celPlain(out); !ok && out.Type() != types.DoubleType {
+		y.inexact = true
+	}
+	return y
+}

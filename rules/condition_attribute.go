@@ -1,0 +1,56 @@
+package rules
+
+import (
+	"slices"
+
+	"github.com/usher-audiences/usher/rules/audience"
+)
+
+// attributeLeaf compares an attribute. It is touched with any of the attribute's sources, and
+// its record has a deadline whenever time alone may change the value.
+type attributeLeaf struct {
+	attribute *attribute
+	compare   comparison
+}
+
+func (c *compiler) draftAttribute(d *draft, cond *audience.AttributeRef) {
+	d.leaf = &attributeLeaf{c.rs.values.byName[cond.Path], c.comparison(&cond.Comparison)} // CheckSet has found it
+}
+
+func (l *attributeLeaf) comparison() comparison { return l.compare }
+
+func (l *attributeLeaf) truth(e *Evaluator, _ condIndex) (holds bool, next int64) {
+	y := e.compute(l.attribute.value, false)
+	v := valueOf(y.value)
+	return l.compare.holds(&v, e.now), min(y.next, l.compare.changes(&v, e.now))
+}
+
+func (l *attributeLeaf) observed(e *Evaluator, _ condIndex) observation {
+	y := e.compute(l.attribute.value, false)
+	return observation{y.value, y.inexact}
+}
+
+func (l *attributeLeaf) lacks(_ *Evaluator, c audience.Condition, observed any) string {
+	return shortOf(observed, c.(*audience.AttributeRef).Operators, 0)
+}
+
+// findRedefined adds the conditions whose attribute was edited to those that are evaluated
+// again, along with their decisions: even the truth for an empty history may have changed.
+func (diff *ruleDiff) findRedefined() {
+	if diff.from.values == nil || diff.to.values == nil {
+		return
+	}
+	redefined := make(map[condIndex]bool)
+	for i, to := range diff.conds {
+		old, ok := diff.from.conds[i].leaf.(*attributeLeaf)
+		if ok && to >= 0 && old.attribute.value.meaning != diff.to.conds[to].leaf.(*attributeLeaf).attribute.value.meaning {
+			redefined[condIndex(to)] = true
+			diff.fresh = append(diff.fresh, condIndex(to))
+		}
+	}
+	for i := range diff.to.decisions {
+		if slices.ContainsFunc(diff.to.decisions[i].leaves, func(c condIndex) bool { return redefined[c] }) {
+			diff.anew = append(diff.anew, decisionIndex(i)) //nolint:gosec // an index
+		}
+	}
+}

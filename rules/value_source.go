@@ -1,0 +1,245 @@
+package rules
+
+import (
+	"math"
+	"slices"
+
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// A value source is a leaf that is compiled without its comparison. It is stored, merged,
+// inherited and backfilled like any condition, but has no truth: it is computed on demand.
+
+// yielded is a value at one instant.
+type yielded struct {
+	value   any   // plain; nil is missing
+	inexact bool  // events were dropped at a limit
+	next    int64 // lower bound of the next change by time alone, or Never
+}
+
+// yieldingLeaf is a leaf that can be a value source. Its feed, if it has one, must report
+// every event that may change the value.
+type yieldingLeaf interface {
+	leaf
+	// yield returns the value at e.now. Its next may ignore the end of the open session.
+	yield(e *Evaluator, c condIndex) yielded
+}
+
+// draftValue compiles the source of a value.
+func (c *compiler) draftValue(d *draft, v *audience.Value) {
+	d.value = &valueUse{}
+	switch of := v.Of.(type) {
+	case *audience.Count:
+		c.draftCountValue(d, of)
+	case *audience.Aggregate:
+		c.draftAggregateValue(d, of, v.Keep)
+	default:
+		c.draft(d, of)
+	}
+	if _, ok := d.leaf.(yieldingLeaf); !ok {
+		c.refuse(v.Place, "%s cannot be a value", v.Label())
+	}
+}
+
+// aggregateValue is a count or an aggregate as a value. Having no comparison, it remembers
+// everything up to the limits. A count is a sum of ones, so that it is exact over a lifetime.
+type aggregateValue struct {
+	*aggregateLeaf
+	counts bool
+	recent bool // last with keep: a distinct that remembers the values too
+}
+
+// aggregating is a leaf that remembers events as an [aggregateLeaf] does.
+type aggregating interface{ aggregate() *aggregateLeaf }
+
+func (l *aggregateLeaf) aggregate() *aggregateLeaf { return l }
+
+// aggregateOf returns the aggregate of a leaf, if it has one.
+func aggregateOf(l leaf) (*aggregateLeaf, bool) {
+	if a, ok := l.(aggregating); ok {
+		return a.aggregate(), true
+	}
+	return nil, false
+}
+
+func (c *compiler) draftCountValue(d *draft, of *audience.Count) {
+	sum := &audience.Aggregate{Kind: audience.Sum, Within: of.Within, Since: of.Since}
+	d.leaf = &aggregateValue{aggregateLeaf: newAggregateLeaf(sum, nil), counts: true}
+	d.looks = looksFor("total count", &of.Match, of.Since)
+	c.draftFeeds(d, &of.Match, of.Since)
+}
+
+func (c *compiler) draftAggregateValue(d *draft, of *audience.Aggregate, keep int) {
+	source := *of
+	if keep > 0 {
+		source.Kind = audience.Distinct
+	}
+	c.draftAggregate(d, &source)
+	l := &aggregateValue{aggregateLeaf: d.leaf.(*aggregateLeaf), recent: keep > 0}
+	switch {
+	case l.recent:
+		l.keep, d.width, d.looks = keep, 1, "recent "+d.looks
+	case l.kind == audience.Distinct:
+		l.keep, l.exact = audience.OccurrencesMax, false
+	}
+	d.leaf = l
+}
+
+func (l *aggregateValue) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
+	floor := l.floor(e)
+	l.recover(e, c, as, floor)
+	if as&since != 0 || !l.counts && !l.recent {
+		touched = l.aggregateLeaf.feed(e, c, as)
+		if i, ok := e.state.search(c); ok && l.kind == audience.First {
+			l.limitBytes(e, c, i)
+		}
+		return touched
+	}
+	var v *value
+	if l.recent {
+		if v = l.source(e); v.kind == missingValue {
+			return false
+		}
+	}
+	i, at, ok := e.room(c, floor)
+	if !ok {
+		return true // room may have dropped occurrences
+	}
+	if l.counts {
+		e.put(i, at, newOccurrence(&e.place, math.Float64bits(1)))
+	} else {
+		l.insertRecent(e, c, i, v)
+	}
+	l.trim(e, c, i)
+	return true
+}
+
+// recover clears the mark of lost occurrences once a newer one has stopped counting.
+func (l *aggregateValue) recover(e *Evaluator, c condIndex, as marks, floor int64) {
+	i, ok := e.state.search(c)
+	if !ok || !e.state.records[i].lost {
+		return
+	}
+	if as&since != 0 {
+		floor = max(floor, e.place.at)
+	}
+	refs := e.state.referencesOf(i)
+	e.state.records[i].lost = e.state.before(refs, floor) <= sinces(refs)
+}
+
+// insertRecent remembers the members of an event's value, the first as the newest.
+func (l *aggregateValue) insertRecent(e *Evaluator, c condIndex, i int, v *value) {
+	insert := func(member *value) {
+		l.join(e, c, i, newOccurrence(&e.place, member.distinctID()), []any{clonePlain(member.plain())})
+	}
+	if v.kind != listValue {
+		insert(v)
+		return
+	}
+	for _, x := range slices.Backward(v.list()) {
+		if member := valueOf(x); x != nil {
+			insert(&member)
+		}
+	}
+}
+
+func (l *aggregateValue) join(e *Evaluator, c condIndex, i int, o occurrence, values []any) {
+	if !l.recent || o.since {
+		l.aggregateLeaf.join(e, c, i, o, values)
+		return
+	}
+	at, _ := e.state.upTo(e.state.referencesOf(i), &o.moment)
+	same := e.findDistinct(i, o.bits)
+	if same >= at {
+		return
+	}
+	if same >= 0 {
+		e.drop(i, same, same+1)
+		at--
+	}
+	e.put(i, at, o, values...)
+}
+
+func (l *aggregateValue) trim(e *Evaluator, c condIndex, i int) {
+	l.aggregateLeaf.trim(e, c, i)
+	if l.recent || l.kind == audience.First {
+		l.limitBytes(e, c, i)
+	}
+}
+
+// limitBytes drops the oldest values beyond ValueBytesMax, but never the newest. The first of
+// a lifetime stays as well: later ones matter only if the history is divided.
+func (l *aggregateValue) limitBytes(e *Evaluator, c condIndex, i int) {
+	values, from := e.state.valuesOf(c), sinces(e.state.referencesOf(i))
+	keepsFirst := l.total && l.kind == audience.First
+	if keepsFirst {
+		from++
+	}
+	size := 0
+	for at := len(values) - 1; at >= from; at-- {
+		if size += plainSize(values[at]); size > audience.ValueBytesMax && at < len(values)-1 {
+			e.drop(i, from, at+1)
+			e.state.records[i].lost = e.state.records[i].lost || !keepsFirst
+			return
+		}
+	}
+}
+
+func (l *aggregateValue) yield(e *Evaluator, c condIndex) yielded {
+	live := l.live(e, c)
+	n := len(live.refs)
+	y := yielded{next: l.slides(e, live.refs)}
+	if i, ok := e.state.search(c); ok && e.state.records[i].lost {
+		refs := e.state.referencesOf(i)
+		y.inexact = n == len(refs)-sinces(refs) && (!l.recent || n < l.keep)
+	}
+	if !l.recent {
+		if v := l.of(e, c, &live); !math.IsInf(v.number, 0) && !math.IsNaN(v.number) {
+			y.value = v.plain()
+		}
+	} else if n > 0 {
+		values := e.state.valuesOf(c)
+		newest := slices.Clone(values[len(values)-n:])
+		slices.Reverse(newest)
+		y.value = newest
+	}
+	return y
+}
+
+// slides returns when the oldest of the occurrences that count leaves the window.
+func (w *window) slides(e *Evaluator, refs []reference) int64 {
+	if len(refs) == 0 || w.last == 0 {
+		return membership.Never
+	}
+	return e.state.moments[refs[0].moment()].at + w.last
+}
+
+func (l *traitLeaf) yield(e *Evaluator, _ condIndex) yielded {
+	traits := e.state.Traits
+	if e.computing.serverTraits {
+		traits = slices.DeleteFunc(slices.Clone(traits), func(t trait) bool { return t.public })
+	}
+	v := l.value(traits)
+	return yielded{value: v.plain(), next: membership.Never}
+}
+
+func (l *contextLeaf) yield(e *Evaluator, _ condIndex) yielded {
+	v := e.state.contextValue(l.at)
+	return yielded{value: v.plain(), next: membership.Never}
+}
+
+// yield gives durations in seconds, which is how the language reads a bare number.
+func (l *sessionLeaf) yield(e *Evaluator, _ condIndex) yielded {
+	y := yielded{next: membership.Never}
+	open := e.openVisit()
+	if open == nil {
+		return y
+	}
+	v := l.value(e, open)
+	if l.property == sessionDuration || l.property == sessionAge || l.property == sessionIdle {
+		v.number /= 1000
+	}
+	y.value = v.plain()
+	return y
+}

@@ -109,7 +109,7 @@ func (r *Replay) take(to *State, span int, st *State) {
 // graft gives the new conditions what they begin with. A key that nothing was
 // known of is known from here on: its messages are in the log. But one that signed
 // in has given away all that it did.
-func (e *Evaluator) graft(b *Backfill) {
+func (e *Evaluator) graft(b *Backfill, legacies []legacy) {
 	if b.replay.to != e.set {
 		panic("rules: a backfill for another rule set")
 	}
@@ -119,7 +119,7 @@ func (e *Evaluator) graft(b *Backfill) {
 	e.Greet()
 	for i := range b.spans {
 		from := &b.spans[i]
-		e.graftOccurrences(&from.State, from.after)
+		e.graftOccurrences(&from.State, from.after, legacies)
 		for _, rec := range from.sums {
 			if e.replaced.inherits(rec.cond) {
 				continue
@@ -145,7 +145,7 @@ func (e *Evaluator) graft(b *Backfill) {
 
 // graftOccurrences gives conditions that remember nothing yet what they begin
 // with, of what happened after an instant.
-func (e *Evaluator) graftOccurrences(from *State, since int64) {
+func (e *Evaluator) graftOccurrences(from *State, since int64, legacies []legacy) {
 	for at := range from.records {
 		rec, own := &from.records[at], from.appendRemembered(nil, at)
 		gone := len(own) - len(after(own, later(since, 1)))
@@ -159,10 +159,38 @@ func (e *Evaluator) graftOccurrences(from *State, since int64) {
 		width := e.set.conds[rec.cond].width
 		values := from.valuesOf(rec.cond)
 		values = values[min(gone*width, len(values)):]
-		for at := range own {
-			e.put(i, at, own[at], values[at*width:(at+1)*width]...)
+		inherited, n := logTimes(legacies, rec.cond), 0
+		for at, o := range own {
+			if logged, ok := inherited[logEntry{o.seq, o.part}]; !ok || logged <= o.at+int64(o.late) {
+				e.put(i, n, o, values[at*width:(at+1)*width]...)
+				n++
+			}
 		}
 		e.state.records[i].lost = rec.lost
 		e.touch(rec.cond)
 	}
+}
+
+// logEntry identifies a message in the logs.
+type logEntry struct {
+	seq  uint64
+	part uint16
+}
+
+// logTimes returns the log times of the occurrences that a condition inherits. A backfill
+// may find an earlier time for the same message: log time is the highest server time so
+// far, and the message that set it may have been erased since.
+func logTimes(legacies []legacy, c condIndex) (times map[logEntry]int64) {
+	for _, l := range legacies {
+		if l.of.to != c {
+			continue
+		}
+		if times == nil {
+			times = make(map[logEntry]int64, len(l.os))
+		}
+		for _, o := range l.os {
+			times[logEntry{o.seq, o.part}] = o.at + int64(o.late)
+		}
+	}
+	return times
 }

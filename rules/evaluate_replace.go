@@ -50,7 +50,7 @@ func (e *Evaluator) Replace(rs *RuleSet, b *Backfill) {
 	e.use(rs)
 	e.replaced = diff
 	if b != nil {
-		e.graft(b)
+		e.graft(b, legacies)
 	}
 	e.inherit(legacies, held)
 	if !e.state.known {

@@ -1,6 +1,7 @@
 package session_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -161,5 +162,27 @@ func TestRecalledForAnotherChange(t *testing.T) {
 		if past, err := rules.DecodeHead(given[0].Payload); err != nil || past.Link.Rank != want {
 			t.Errorf("%s: got %+v, %v, want the rank %d", order, past, err, want)
 		}
+	}
+}
+
+// TestBackfillWithAnEarlierLogTime edits a window after the message that had advanced log
+// time was erased, so the backfill dates an event earlier than the live run did.
+func TestBackfillWithAnEarlierLogTime(t *testing.T) {
+	t.Parallel()
+	const counts = "audience: once\nwhen: {event: Order, within: %[1]s}\n---\naudience: twice\nwhen: {event: Order, count: 2, within: %[1]s}\n"
+	before, set := compileYAML(t, 1, fmt.Sprintf(counts, "1d")), compileYAML(t, 2, fmt.Sprintf(counts, "2d"))
+	order, err := set.DecodeEvent([]byte(`{"event":"Order","userId":"u"}`), membership.JSON)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, ev := session.New("u", before, session.Config{}), rules.NewEvaluator()
+	if out, err := s.Step(ev, rules.Input{At: start + 900, Seq: 2, Event: order}); err != nil || len(out.Transitions) != 1 {
+		t.Fatalf("got %v, %v; want one entry", out.Transitions, err)
+	}
+	replay := session.NewReplay(rules.NewReplay(before, set), rules.Reach{Until: start + 5000}, session.Config{})
+	replay.Step("u", rules.Input{At: start, Seq: 2, Event: order})
+	out, err := s.Step(ev, rules.Input{Kind: rules.RulesInput, At: start + 5000, Seq: 3, Rules: set, Backfill: replay.End(start+5000, 3).Of("u")})
+	if err != nil || len(out.Transitions) != 0 {
+		t.Errorf("got %v, %v; want the order to count once", out.Transitions, err)
 	}
 }

@@ -232,3 +232,42 @@ func TestBackfillFollowsAnOlderRename(t *testing.T) {
 		t.Errorf("got %+v, want the order for the new id", recalled)
 	}
 }
+
+// TestBackfillAgreesOnAForwardedEvent logs a second link of a renamed id between an order and
+// the link that forwards it. A backfill that begins after the rename must give the order
+// to the user who has it live.
+func TestBackfillAgreesOnAForwardedEvent(t *testing.T) {
+	t.Parallel()
+	p := newPeople(t, compileYAML(t, 1, "audience: buyer\nwhen: {event: Order, within: lifetime}\n"))
+	p.settle(p.event("new", `{"type":"alias","userId":"new","previousId":"old"}`))
+	p.late += 60_000
+	set := compileYAML(t, 2, "audience: buyer\nwhen: {event: Order, within: 1d}\n")
+	replay := session.NewReplay(rules.NewReplay(p.rs, set), rules.Reach{Until: start + 120_000}, session.Config{})
+	var recalledFor []membership.UserKey
+	step := func(in rules.Input) session.Output {
+		out := p.step("old", in)
+		in.At, in.Seq = p.keys["old"].Applied()
+		for _, recalled := range replay.Step("old", in) {
+			recalledFor = append(recalledFor, recalled.To)
+		}
+		return out
+	}
+	order, err := set.DecodeEvent([]byte(`{"event":"Order","userId":"old"}`), membership.JSON)
+	if err != nil {
+		t.Fatal(err)
+	}
+	outs := []session.Output{step(rules.Input{Event: order})}
+	at, _ := p.keys["old"].Applied()
+	own, err := rules.DecodeHead(outs[0].Transfers[len(outs[0].Transfers)-1].Payload)
+	if err != nil {
+		t.Fatal(err)
+	}
+	other := &rules.Transfer{Kind: rules.LinkTransfer, To: "old", From: "other", Link: rules.Link{User: "other", At: at}}
+	for _, link := range []*rules.Transfer{other, own} {
+		outs = append(outs, step(rules.Input{Kind: rules.TransferInput, Transfer: link}))
+	}
+	if len(recalledFor) != 1 {
+		t.Fatalf("the order was recalled for %q, want one user", recalledFor)
+	}
+	demandTransitions(t, p.settle(outs...), string(recalledFor[0])+" entered buyer by merge")
+}

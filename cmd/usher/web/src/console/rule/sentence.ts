@@ -84,6 +84,8 @@ class Writer {
       if (!top) line(['match', slot('group', group, path, group), 'of these conditions'])
       const members = c[group] as unknown[]
       members.forEach((_, i) => this.condition([...path, group, i], top ? depth : depth + 1, i === 0 ? (top ? join : '') : group === 'all' ? 'and' : 'or'))
+    } else if (computed(c)) {
+      this.lines.push({ depth, join, path, parts: [], order, yaml: stringify(written, { lineWidth: 0 }).trimEnd(), may: [] })
     } else if (word in calls || 'event' in c || 'page' in c) {
       line(this.#did(c, path), ['count', 'where', 'within', 'since'])
     } else if (Object.keys(c).some((key) => key in aggregates)) {
@@ -158,6 +160,9 @@ class Writer {
     })
   }
 }
+
+/** Whether a condition has `per` or a formula. The builder has no controls for them, so it shows the YAML. */
+const computed = (c: Plain): boolean => 'per' in c || Object.keys(aggregates).some((key) => isMapping(c[key]))
 
 const without = (c: Plain, ...keys: string[]): Plain => Object.fromEntries(Object.entries(c).filter(([k]) => !keys.includes(k)))
 

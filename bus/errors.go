@@ -55,6 +55,8 @@ var (
 	ErrKeyName = errors.New("a write key with this name already exists")
 	// ErrNoAccount is returned for an account of the console that does not exist.
 	ErrNoAccount = errors.New("no such account")
+	// ErrLimit is returned when an installation has the maximum number of write keys or accounts.
+	ErrLimit = errors.New("limit reached")
 	// ErrPassword is returned for a password that an account may not have.
 	ErrPassword = fmt.Errorf("a password must have %d to %d bytes", PasswordMin, PasswordMax)
 )

@@ -87,7 +87,7 @@ func (k *WriteKeys) Create(ctx context.Context, w *WriteKey) (string, error) {
 		}
 	}
 	if len(all) >= writeKeysMax {
-		return "", fmt.Errorf("the limit of %d write keys is reached: revoke one first", len(all))
+		return "", fmt.Errorf("%w: there are %d write keys; revoke one first", ErrLimit, len(all))
 	}
 	key := serverKeyPrefix + rand.Text()
 	if w.Public {

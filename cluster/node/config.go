@@ -10,6 +10,7 @@ import (
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/embedded"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -34,6 +35,10 @@ type Config struct {
 	// others that the installation has stay.
 	Audiences []*audience.Definition
 	Prune     bool
+	// Documents are applied instead of Audiences, with their comments and resources.
+	Documents *control.Documents
+	// Kinds are the kinds of stored resource that [Node.Control] accepts.
+	Kinds control.Kinds
 
 	Lease       time.Duration // how long after its last sign of life the node is taken for gone. Default 1 s
 	SessionsMax int           // kept in memory, most of them packed. Default 500,000

@@ -14,6 +14,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -39,6 +40,8 @@ type erasureRequest struct {
 	Erase []membership.UserKey `json:"erase,omitempty"` // all of one partition
 	Job   string               `json:"job,omitempty"`   // the same in each repetition
 	Lift  membership.UserKey   `json:"lift,omitempty"`
+	// Recorded says that the client writes the audit record.
+	Recorded bool `json:"recorded,omitempty"`
 }
 
 // ErasureProgress is the state of an erasure.
@@ -60,7 +63,7 @@ type liftAnswer struct {
 // calls progress about once a second until then. It fails if no node answers for 30 s. It is
 // idempotent.
 func Erase(ctx context.Context, nc *nats.Conn, keys []membership.UserKey, progress func(ErasureProgress)) (*ErasureProgress, error) {
-	request := erasureRequest{Erase: keys, Job: nuid.Next()}
+	request := erasureRequest{Erase: keys, Job: nuid.Next(), Recorded: control.Recorded(ctx)}
 	for {
 		p, err := ask[ErasureProgress](ctx, nc, subject.RequestForget, request, patience{attempt: 5 * progressEvery, all: 3 * eraseMax})
 		if err != nil || p.Done {
@@ -73,7 +76,7 @@ func Erase(ctx context.Context, nc *nats.Conn, keys []membership.UserKey, progre
 // Lift accepts trait updates for an erased user again, and reports whether they were blocked.
 // Messages dated before the erasure are still dropped.
 func Lift(ctx context.Context, nc *nats.Conn, key membership.UserKey) (lifted bool, err error) {
-	answer, err := ask[liftAnswer](ctx, nc, subject.RequestForget, erasureRequest{Lift: key}, patience{attempt: eraseMax + 2*time.Second, all: 3 * eraseMax})
+	answer, err := ask[liftAnswer](ctx, nc, subject.RequestForget, erasureRequest{Lift: key, Recorded: control.Recorded(ctx)}, patience{attempt: eraseMax + 2*time.Second, all: 3 * eraseMax})
 	return err == nil && answer.Lifted, err
 }
 
@@ -84,7 +87,14 @@ func (s *services) erasureRequests() keyed {
 		var r erasureRequest
 		switch err := json.Unmarshal(body, &r); {
 		case err != nil || r.Lift == "" && len(r.Erase) == 0:
-			return single.read(body)
+			q, err := single.read(body)
+			return question{key: q.key, ask: func(ctx context.Context, n *actors.Node) (any, error) {
+				answer, err := q.ask(ctx, n)
+				if err == nil {
+					err = s.recordDirect(ctx, &r, control.ErasureEntry(1))
+				}
+				return answer, err
+			}}, err
 		case r.Lift == "":
 			return question{key: r.Erase[0], ask: func(ctx context.Context, n *actors.Node) (any, error) { return s.erase(ctx, n, &r) }}, s.checkBatch(&r)
 		case len(r.Erase) > 0:
@@ -97,6 +107,9 @@ func (s *services) erasureRequests() keyed {
 				return nil, errNoMember
 			}
 			lifted, err := m.bus.LiftErasure(ctx, r.Lift)
+			if lifted && err == nil {
+				err = s.recordDirect(ctx, &r, control.LiftEntry(1))
+			}
 			return liftAnswer{lifted}, err
 		}}, err
 	}}
@@ -194,12 +207,12 @@ func (s *services) resume(n *actors.Node, r *erasureRequest, deleted uint64) (*e
 	job.running, job.err = running, nil
 	s.running.Go(func() { // the request that calls this is counted there, so stop still waits
 		defer close(running)
-		s.attemptJob(n, job, keys)
+		s.attemptJob(n, r, job, keys)
 	})
 	return job, running
 }
 
-func (s *services) attemptJob(n *actors.Node, job *erasureJob, keys []membership.UserKey) {
+func (s *services) attemptJob(n *actors.Node, r *erasureRequest, job *erasureJob, keys []membership.UserKey) {
 	ctx, cancel := context.WithTimeout(s.ctx, jobMax)
 	defer cancel()
 	var all sync.WaitGroup
@@ -208,6 +221,10 @@ func (s *services) attemptJob(n *actors.Node, job *erasureJob, keys []membership
 		all.Go(func() { found[i], errs[i] = n.Erase(ctx, key) })
 	}
 	all.Wait()
+	err := cmp.Or(errs...)
+	if err == nil && len(keys) > 0 { // this attempt has completed the job
+		err = s.recordDirect(ctx, r, control.ErasureEntry(len(r.Erase)))
+	}
 	s.erasures.mu.Lock()
 	defer s.erasures.mu.Unlock()
 	for i, key := range keys {
@@ -215,5 +232,5 @@ func (s *services) attemptJob(n *actors.Node, job *erasureJob, keys []membership
 			job.found[key] = found[i]
 		}
 	}
-	job.running, job.ended, job.err = nil, time.Now(), cmp.Or(errs...)
+	job.running, job.ended, job.err = nil, time.Now(), err
 }

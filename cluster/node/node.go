@@ -133,20 +133,6 @@ func (n *Node) takeOver(ctx context.Context) error {
 	return err
 }
 
-// define applies the audiences.
-func (n *Node) define(ctx context.Context) error {
-	if n.config.Audiences != nil {
-		change, err := n.conn.Definitions().Apply(ctx, n.config.Audiences, bus.ApplyOptions{PruneMissing: n.config.Prune})
-		if err != nil {
-			return err
-		}
-		n.revision = change.Revision
-		n.log.Info("audiences applied", "revision", change.Revision, "added", len(change.Added),
-			"changed", len(change.Changed), "removed", len(change.Removed), "unchanged", len(change.Unchanged))
-	}
-	return nil
-}
-
 // connect connects, to an embedded server if none is named.
 func (n *Node) connect(ctx context.Context) error {
 	if n.config.NATS != nil {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"crypto/rand"
 	"errors"
 	"io"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/auth"
+	"github.com/usher-audiences/usher/internal/control"
 )
 
 func newAccounts(con *console) *cobra.Command {
@@ -40,16 +40,6 @@ shared by all nodes, and passwords are stored as hashes.`,
 	return cmd
 }
 
-// withAccounts lets a command use the accounts.
-func (a *access) withAccounts(ctx context.Context, do func(*auth.Accounts) error) error {
-	conn, err := a.bus(ctx)
-	if err != nil {
-		return a.explain(err)
-	}
-	defer conn.Close()
-	return a.explain(do(auth.NewAccounts(conn)))
-}
-
 func newAccountsCreate(con *console) *cobra.Command {
 	var flags access
 	var editor, admin, given bool
@@ -77,8 +67,8 @@ its password and role are replaced and its console sessions end.`,
 				}
 				password = strings.TrimRight(string(text), "\r\n")
 			}
-			return flags.withAccounts(cmd.Context(), func(accounts *auth.Accounts) error {
-				_, err := accounts.Put(cmd.Context(), args[0], role, password)
+			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
+				_, err := svc.PutAccount(cmd.Context(), cliActor(), args[0], role, password)
 				if errors.Is(err, bus.ErrPassword) {
 					return &usageError{err: &problem{err, "omit --stdin to generate a password"}}
 				}
@@ -104,8 +94,8 @@ func newAccountsList(con *console) *cobra.Command {
 		Short: "List accounts and their roles",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return flags.withAccounts(cmd.Context(), func(accounts *auth.Accounts) error {
-				all, err := accounts.List(cmd.Context())
+			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
+				all, err := auth.NewAccounts(svc.Conn()).List(cmd.Context())
 				if err != nil {
 					return err
 				}
@@ -131,8 +121,8 @@ account is removed, the console asks for no password and is available only on
 each node's own machine; with --require-auth it is closed.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.withAccounts(cmd.Context(), func(accounts *auth.Accounts) error {
-				err := accounts.Remove(cmd.Context(), args[0])
+			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
+				err := svc.RemoveAccount(cmd.Context(), cliActor(), args[0])
 				if errors.Is(err, bus.ErrNoAccount) {
 					return &problem{err, "`usher accounts list` shows the existing accounts"}
 				}

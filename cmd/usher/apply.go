@@ -15,6 +15,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/cluster/recorded"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -39,7 +40,9 @@ If any document is invalid, all errors are listed and nothing changes.
 
 Audiences that are not mentioned stay, unless --prune deletes them. Changing an
 audience's key creates a new audience. Each affected user gets one transition
-with cause rule_changed.
+with cause rule_changed. The files may also define attributes and resources,
+such as destinations. --prune deletes resources only of the kinds that they
+define.
 
 apply first previews how many users would enter and exit each audience. It asks
 for confirmation if more than a tenth of the members would exit, or if it would
@@ -48,7 +51,8 @@ is active on every partition.
 
 With --json, each line has the counts members (before the change), enter and
 leave. They are null with --count=false, for an unchanged audience, and for an
-installation's first audiences.
+installation's first audiences. Lines for attributes and resources have kind and
+name in place of audience.
 
 Likely mistakes are reported as warnings, as by usher validate, including
 conditions that no recent event satisfies.`,
@@ -57,7 +61,7 @@ conditions that no recent event satisfies.`,
   usher apply audiences/ --prune --json`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.explain(apply(cmd.Context(), con, flags, args))
+			return apply(cmd.Context(), con, flags, args)
 		},
 	}
 	flags.addClientFlags(cmd)
@@ -86,110 +90,108 @@ func apply(ctx context.Context, con *console, flags applyFlags, paths []string) 
 			return err
 		}
 	}
-	conn, err := flags.bus(ctx)
-	if err != nil {
-		return err
+	return flags.withControl(ctx, con, func(svc *control.Service) error {
+		documents.warnOfLog(ctx, con, svc.Conn())
+		review := &applyReview{con: con, conn: svc.Conn(), documents: documents, flags: &flags}
+		request := &control.Request{Documents: documents.parsed, Prune: flags.prune, DryRun: flags.dryRun}
+		if flags.count {
+			request.Confirm = review.confirm
+		}
+		plan, err := svc.Apply(ctx, cliActor(), request)
+		if err != nil {
+			if ctx.Err() != nil && errors.Is(err, context.Canceled) {
+				con.say("nothing was changed")
+			}
+			return err
+		}
+		if err := printChange(con, plan, review.forecast, flags.asJSON); err != nil {
+			return err
+		}
+		if flags.dryRun {
+			con.say("dry run: nothing was changed")
+			return nil
+		}
+		return awaitRevision(ctx, con, svc.Conn(), plan.Definitions.Revision, flags.wait)
+	})
+}
+
+// warnOfLog prints the warnings that need the recorded log, if it can be read.
+func (d *documents) warnOfLog(ctx context.Context, con *console, conn *bus.Conn) {
+	if short, err := d.unreached(ctx, conn, time.Now()); err == nil {
+		sayWarnings(con, d.sourced(short))
 	}
-	defer conn.Close()
-	if short, err := documents.unreached(ctx, conn, time.Now()); err == nil { // else it cannot be known from here
-		sayWarnings(con, documents.sourced(short))
-	}
-	if unseen, events, err := documents.unseen(ctx, conn, time.Now()); err == nil && len(unseen) > 0 {
-		sayWarnings(con, documents.sourced(unseen))
+	if unseen, events, err := d.unseen(ctx, conn, time.Now()); err == nil && len(unseen) > 0 {
+		sayWarnings(con, d.sourced(unseen))
 		con.say("checked against %s from the last %.0f hours", count(events, "event"), latelyReach.Hours())
 	}
-	change, counted, err := agreed(ctx, con, conn, documents, flags)
-	if err != nil {
-		return err
-	}
-	change.Unchanged = documents.mentioned(change.Unchanged)
-	if err := printChange(con, change, counted, flags.asJSON); err != nil {
-		return err
-	}
-	if flags.dryRun {
-		con.say("dry run: nothing was changed")
-		return nil
-	}
-	begun := context.WithoutCancel(ctx) // what is in force has its comments, too
-	if err := errors.Join(documents.keep(begun, conn), sign(begun, conn, &change)); err != nil {
-		con.say("could not store comments and author for the console: %v", err)
-	}
-	return awaitRevision(ctx, con, conn, change.Revision, flags.wait)
 }
 
-// recountsMax is how often apply counts again because others change the audiences.
-const recountsMax = 5
+// applyReview shows a plan's effect, and asks before a risky one is stored.
+type applyReview struct {
+	con       *console
+	conn      *bus.Conn
+	documents *documents
+	flags     *applyFlags
 
-// agreed changes the definitions as agreed upon: on the revision of which it was told who
-// enters and leaves. Counted is nil if nobody was.
-func agreed(ctx context.Context, con *console, conn *bus.Conn, documents *documents, flags applyFlags) (change bus.Change, counted *recorded.Forecast, err error) {
-	var theirs []membership.AudienceKey // what others changed since it was counted first
-	begun := context.WithoutCancel(ctx) // nobody who interrupts it shall have to wonder whether it is stored
-	if !flags.count {
-		change, err = conn.Definitions().Apply(begun, documents.definitions, bus.ApplyOptions{PruneMissing: flags.prune, DryRun: flags.dryRun})
-		return change, nil, documents.pointed(err)
-	}
-	for recounts := 0; ; recounts++ {
-		told, counted, err := agree(ctx, con, conn, documents, flags, theirs)
-		if err != nil && ctx.Err() != nil {
-			con.say("nothing was changed")
-		}
-		if err != nil || flags.dryRun {
-			return told, counted, err
-		}
-		change, err = patiently(begun, con, "storing the definitions", func() (bus.Change, error) { return conn.Definitions().Make(begun, told) })
-		if !errors.Is(err, bus.ErrConflict) || recounts == recountsMax {
-			return change, counted, documents.pointed(err)
-		}
-		newer, err := conn.Definitions().Since(ctx, told.Revision)
-		if err != nil {
-			return bus.Change{}, nil, err
-		}
-		con.say("%s changed concurrently; nothing was applied yet, recomputing the preview", listed(changedAudiences(&newer)))
-		theirs = append(theirs, changedAudiences(&newer)...)
-	}
+	forecast   *recorded.Forecast // of the latest plan; nil if nothing was counted
+	concurrent int                // how many concurrent changes were reported
 }
 
-// agree tells who would enter and leave, and asks if an audience would lose many, or what
-// others made of it meanwhile. It returns the change that it told of, and what it counted,
-// if it did.
-func agree(ctx context.Context, con *console, conn *bus.Conn, documents *documents, flags applyFlags, theirs []membership.AudienceKey) (bus.Change, *recorded.Forecast, error) {
-	change, err := patiently(ctx, con, "checking them against the active definitions", func() (bus.Change, error) {
-		return conn.Definitions().Apply(ctx, documents.definitions, bus.ApplyOptions{PruneMissing: flags.prune, DryRun: true})
-	})
-	if err != nil {
-		return bus.Change{}, nil, documents.pointed(err)
+func (r *applyReview) confirm(ctx context.Context, plan *control.Plan) error {
+	if newer := plan.Concurrent[r.concurrent:]; len(newer) > 0 {
+		r.con.say("%s changed concurrently; nothing was applied yet, recomputing the preview", listedItems(newer))
+		r.concurrent = len(plan.Concurrent)
 	}
 	var doubts []string
-	replaced := slices.DeleteFunc(changedAudiences(&change), func(key membership.AudienceKey) bool { return !slices.Contains(theirs, key) })
-	if len(replaced) > 0 {
-		doubts = append(doubts, "this would overwrite a concurrent change to "+listed(replaced)+" just now")
+	if replaced := plan.Overwrites(); len(replaced) > 0 {
+		doubts = append(doubts, "this would overwrite a concurrent change to "+listedItems(replaced)+" just now")
 	}
-	var v *recorded.Forecast
-	if !change.Empty() && change.Revision > 0 { // else nobody is in anything
-		v, err = foresee(ctx, con, conn, documents, flags.prune)
-		switch {
-		case errors.Is(err, nats.ErrPermissionViolation), errors.Is(err, context.DeadlineExceeded):
-			con.say("cannot preview entries and exits: %v", err)
-			v = nil
-		case err != nil:
-			return bus.Change{}, nil, err
-		default:
-			if emptying := sayForecast(con, v, changedAudiences(&change)); len(emptying) > 0 {
-				doubts = append(doubts, "more than a tenth of the members of "+listed(emptying)+" would exit")
-			}
-		}
+	emptying, err := r.preview(ctx, &plan.Definitions)
+	if err != nil {
+		return err
 	}
-	if len(doubts) == 0 || flags.dryRun || flags.yes {
-		return change, v, nil
+	if len(emptying) > 0 {
+		doubts = append(doubts, "more than a tenth of the members of "+listed(emptying)+" would exit")
 	}
-	con.say("%s. Continue? [y/N]", strings.Join(doubts, ", and "))
-	if yes, err := con.answered(ctx); err != nil {
-		return bus.Change{}, nil, err
-	} else if !yes {
-		return bus.Change{}, nil, usagef("nothing was changed; pass --yes to confirm")
+	if pruned := slices.DeleteFunc(slices.Clone(plan.Resources), func(item control.Item) bool { return item.Change != control.Removed }); len(pruned) > 0 {
+		doubts = append(doubts, listedItems(pruned)+" would be deleted")
 	}
-	return change, v, nil
+	if len(doubts) == 0 || r.flags.dryRun || r.flags.yes {
+		return nil
+	}
+	r.con.say("%s. Continue? [y/N]", strings.Join(doubts, ", and "))
+	yes, err := r.con.answered(ctx)
+	if err == nil && !yes {
+		return usagef("nothing was changed; pass --yes to confirm")
+	}
+	return err
+}
+
+// preview prints entries and exits, and returns the audiences that would lose many members.
+func (r *applyReview) preview(ctx context.Context, change *bus.Change) ([]membership.AudienceKey, error) {
+	r.forecast = nil
+	if change.Empty() || change.Revision == 0 { // before the first revision there are no members
+		return nil, nil
+	}
+	forecast, err := foresee(ctx, r.con, r.conn, r.documents, r.flags.prune)
+	if errors.Is(err, nats.ErrPermissionViolation) || errors.Is(err, context.DeadlineExceeded) {
+		r.con.say("cannot preview entries and exits: %v", err)
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	r.forecast = forecast
+	audiences := slices.DeleteFunc(changedAudiences(change), func(key membership.AudienceKey) bool { return audience.AttributeName(key) != "" })
+	return sayForecast(r.con, forecast, audiences), nil
+}
+
+func listedItems(items []control.Item) string {
+	names := make([]membership.AudienceKey, len(items))
+	for i, item := range items {
+		names[i] = membership.AudienceKey(item.Ref().String())
+	}
+	return listed(names)
 }
 
 // answered reads whether somebody says yes. An interruption does not wait for it.
@@ -207,22 +209,14 @@ func (c *console) answered(ctx context.Context) (yes bool, err error) {
 	}
 }
 
-// mentioned returns those entries that the documents define. What else is in
-// force may be very much, and of no interest to who applies one file.
-func (d *documents) mentioned(entries []bus.ManifestEntry) []bus.ManifestEntry {
-	defined := make(map[membership.AudienceKey]bool, len(d.definitions))
-	for _, definition := range d.definitions {
-		defined[definition.Audience] = true
-	}
-	return slices.DeleteFunc(entries, func(e bus.ManifestEntry) bool { return !defined[e.Key] })
-}
-
-// changeLine is one audience of a change as a script reads it.
+// changeLine is one item of a change as a script reads it.
 type changeLine struct {
-	Audience membership.AudienceKey `json:"audience"`
-	Change   string                 `json:"change"` // added changed removed unchanged
-	Version  uint64                 `json:"version"`
-	Revision uint64                 `json:"revision"`
+	Audience string `json:"audience,omitempty"` // the name, if it is an audience
+	Kind     string `json:"kind,omitempty"`     // of anything else
+	Name     string `json:"name,omitempty"`
+	Change   string `json:"change"` // added changed removed unchanged
+	Version  uint64 `json:"version"`
+	Revision uint64 `json:"revision"`
 	// Members is how many there were before the change, Enter and Leave how many
 	// users it moves. All are null if that was not counted.
 	Members *int `json:"members"`
@@ -231,28 +225,25 @@ type changeLine struct {
 }
 
 // printChange lists what changed, then what did not. Counted may be nil.
-func printChange(con *console, change bus.Change, counted *recorded.Forecast, asJSON bool) error {
-	groups := []struct {
-		sign, word string
-		entries    []bus.ManifestEntry
-	}{
-		{"+", "added", change.Added}, {"~", "changed", change.Changed},
-		{"-", "removed", change.Removed}, {"=", "unchanged", change.Unchanged},
-	}
-	for _, g := range groups {
-		for _, e := range g.entries {
-			if !asJSON {
-				con.print("%s %-*s %-9s version %d", g.sign, audienceWidth, e.Key, g.word, e.Version)
-				continue
-			}
-			line := changeLine{Audience: e.Key, Change: g.word, Version: e.Version, Revision: change.Revision}
-			if counted != nil {
-				f := counted.Moves(e.Key)
-				line.Members, line.Enter, line.Leave = &f.Members, &f.Enter, &f.Leave
-			}
-			if err := con.object(line); err != nil {
-				return err
-			}
+func printChange(con *console, plan *control.Plan, counted *recorded.Forecast, asJSON bool) error {
+	signs := map[string]string{control.Added: "+", control.Changed: "~", control.Removed: "-", control.Unchanged: "="}
+	for _, item := range plan.Items() {
+		if !asJSON {
+			con.print("%s %-*s %-9s version %d", signs[item.Change], audienceWidth, item.Ref(), item.Change, item.Version)
+			continue
+		}
+		line := changeLine{Change: item.Change, Version: item.Version, Revision: plan.Definitions.Revision}
+		if item.Kind == control.KindAudience {
+			line.Audience = item.Name
+		} else {
+			line.Kind, line.Name = item.Kind, item.Name
+		}
+		if counted != nil && line.Audience != "" {
+			f := counted.Moves(membership.AudienceKey(item.Name))
+			line.Members, line.Enter, line.Leave = &f.Members, &f.Enter, &f.Leave
+		}
+		if err := con.object(line); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -10,6 +9,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/cluster/recorded"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -20,12 +20,15 @@ func newDelete(con *console) *cobra.Command {
 		Short: "Delete audiences",
 		Long: `Delete audiences in one atomic revision. If one does not exist, none is deleted.
 Each member exits with cause rule_changed. The command asks for confirmation if
-there are members.`,
+there are members.
+
+Give an attribute as attribute:NAME, and a resource as KIND/NAME.`,
 		Example: `  usher delete high-intent
-  usher delete spring-sale summer-sale --yes --json`,
+  usher delete spring-sale summer-sale --yes --json
+  usher delete destination/reminder`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.explain(deleteAudiences(cmd.Context(), con, flags, args))
+			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error { return deleteNamed(cmd.Context(), con, svc, &flags, args) })
 		},
 	}
 	flags.addClientFlags(cmd)
@@ -36,35 +39,35 @@ there are members.`,
 	return cmd
 }
 
-func deleteAudiences(ctx context.Context, con *console, flags applyFlags, names []string) error {
-	conn, err := flags.bus(ctx)
-	if err != nil {
+func deleteNamed(ctx context.Context, con *console, svc *control.Service, flags *applyFlags, names []string) error {
+	request := &control.Request{}
+	var audiences []membership.AudienceKey
+	for _, name := range names {
+		ref := control.ParseRef(name)
+		if request.Delete = append(request.Delete, ref); ref.Kind == control.KindAudience {
+			audiences = append(audiences, membership.AudienceKey(ref.Name))
+		}
+	}
+	var leaving *recorded.Forecast
+	asked := len(audiences) == 0
+	request.Confirm = func(ctx context.Context, _ *control.Plan) (err error) {
+		if !asked {
+			asked = true
+			leaving, err = agreeToDelete(ctx, con, svc.Conn(), audiences, flags.yes)
+		}
 		return err
 	}
-	defer conn.Close()
-	keys := make([]membership.AudienceKey, len(names))
-	for i, name := range names {
-		keys[i] = membership.AudienceKey(name)
-	}
-	leaving, err := agreeToDelete(ctx, con, conn, keys, flags.yes)
-	if err != nil {
-		return err
-	}
-	change, err := conn.Definitions().Delete(context.WithoutCancel(ctx), keys...)
-	if errors.Is(err, bus.ErrUnknownAudience) {
+	plan, err := svc.Apply(ctx, cliActor(), request)
+	if control.CodeOf(err) == control.CodeNotFound {
 		return &problem{err, "nothing was deleted; `usher get` lists the audiences"}
 	}
 	if err != nil {
 		return err
 	}
-	if err := sign(ctx, conn, &change); err != nil {
-		con.say("could not store the author for the console: %v", err)
-	}
-	change.Unchanged = nil // what was not named is of no interest here
-	if err := printChange(con, change, leaving, flags.asJSON); err != nil {
+	if err := printChange(con, plan, leaving, flags.asJSON); err != nil || plan.Definitions.Empty() {
 		return err
 	}
-	return awaitRevision(ctx, con, conn, change.Revision, flags.wait)
+	return awaitRevision(ctx, con, svc.Conn(), plan.Definitions.Revision, flags.wait)
 }
 
 // agreeToDelete tells how many would leave, and asks unless nobody would. Without a node

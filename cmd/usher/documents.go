@@ -1,10 +1,7 @@
 package main
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -12,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -21,6 +18,7 @@ import (
 type documents struct {
 	definitions []*audience.Definition
 	sources     map[string][]byte
+	parsed      *control.Documents // also has the resources
 }
 
 // loadDocuments reads definitions that stand by themselves: what they refer
@@ -48,74 +46,34 @@ func parseDocuments(con *console, paths []string) (*documents, error) {
 	if err := d.read(con, paths); err != nil {
 		return nil, err
 	}
-	var wrong audience.Diagnostics
-	for _, file := range d.files() {
-		definitions, err := rules.Parse(file, d.sources[file])
-		var found audience.Diagnostics
-		switch {
-		case errors.As(err, &found):
-			wrong = append(wrong, found...)
-		case err != nil:
-			return nil, fmt.Errorf("%s: %w", file, err)
-		}
-		d.definitions = append(d.definitions, definitions...)
+	var err error
+	if d.parsed, err = resourceKinds().Parse(d.sources); err != nil {
+		return nil, err
 	}
-	if len(wrong) > 0 {
-		return nil, wrong
-	}
-	return d, audience.CheckCount(len(d.definitions))
-}
-
-func (d *documents) files() []string {
-	files := make([]string, 0, len(d.sources))
-	for file := range d.sources {
-		files = append(files, file)
-	}
-	slices.Sort(files)
-	return files
+	d.definitions = d.parsed.Definitions
+	return d, nil
 }
 
 // pointed fills in the excerpts of diagnostics that came without the text.
-func (d *documents) pointed(err error) error {
-	var found audience.Diagnostics
-	if !errors.As(err, &found) {
-		return err
-	}
-	for file, source := range d.sources {
-		found = found.WithSource(file, source)
-	}
-	return found
-}
-
-// warnings returns what is legal but doubtful, or surely wrong, for sessions
-// that end after idle.
-func (d *documents) warnings(idle audience.Millis) audience.Diagnostics {
-	return d.sourced(append(rules.Judge(d.definitions, idle), d.empty()...))
-}
+func (d *documents) pointed(err error) error { return d.parsed.Locate(err) }
 
 // doubts are the warnings, for somebody who may not want to wait for them.
 func (d *documents) doubts(ctx context.Context, con *console, idle audience.Millis) (audience.Diagnostics, error) {
-	return patiently(ctx, con, "checking for likely mistakes", func() (audience.Diagnostics, error) { return d.warnings(idle), nil })
+	return patiently(ctx, con, "checking for likely mistakes", func() (audience.Diagnostics, error) { return d.parsed.Warnings(idle), nil })
 }
 
 // prunable refuses to let --prune delete every audience because of files that
 // came out empty.
 func (d *documents) prunable() error {
-	if len(d.definitions) == 0 {
-		return usagef("%s defines no audience, so --prune would delete all of them; use `usher delete` instead", strings.Join(d.files(), ", "))
+	if !d.parsed.HasAudience() {
+		return usagef("%s defines no audience, so --prune would delete all of them; use `usher delete` instead", strings.Join(d.parsed.Files(), ", "))
 	}
 	return nil
 }
 
 // sourced fills in the excerpts and gives the findings the order of the files.
 func (d *documents) sourced(found audience.Diagnostics) audience.Diagnostics {
-	slices.SortStableFunc(found, func(a, b audience.Diagnostic) int {
-		return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Line, b.Line), cmp.Compare(a.Column, b.Column))
-	})
-	for file, source := range d.sources {
-		found = found.WithSource(file, source)
-	}
-	return found
+	return d.parsed.Sorted(found)
 }
 
 func (d *documents) read(con *console, paths []string) error {
@@ -184,15 +142,5 @@ func (d *documents) readFile(name string) error {
 
 // empty finds the files that define nothing.
 func (d *documents) empty() audience.Diagnostics {
-	defines := make(map[string]bool, len(d.sources))
-	for _, def := range d.definitions {
-		defines[def.Place.File] = true
-	}
-	var found audience.Diagnostics
-	for _, file := range d.files() {
-		if !defines[file] {
-			found = append(found, audience.Diagnostic{Place: audience.Place{File: file}, Message: "the file defines no audience", Remedy: "start a definition with audience: KEY"})
-		}
-	}
-	return found
+	return d.parsed.EmptyFiles()
 }

@@ -14,6 +14,9 @@ import (
 	"github.com/usher-audiences/usher/bus/backup"
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/control/erasure"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 func newErasures(con *console) *cobra.Command {
@@ -124,7 +127,7 @@ user only. If it fails, run it again.`,
 				if _, err := node.Status(cmd.Context(), conn.NATS()); !errors.Is(err, node.ErrNobody) {
 					return &problem{errors.Join(errors.New("nodes are running on this installation"), err), "stop all of them first; give an embedded server's directory with --data"}
 				}
-				erased, err := conn.ImportErasures(cmd.Context(), list)
+				erased, err := erasure.Import(cmd.Context(), control.New(conn, controlConfig(con)), cliActor(), list)
 				if err == nil {
 					reportErasures(con, len(list.Erased), erased)
 				}
@@ -174,23 +177,15 @@ dropped. Use ` + "`usher sync --full`" + ` to resend unchanged rows.`,
 			if err != nil {
 				return err
 			}
-			nc, err := flags.conn()
-			if err != nil {
-				return flags.explain(err)
-			}
-			defer nc.Close()
-			for _, key := range keys {
-				lifted, err := node.Lift(cmd.Context(), nc, key)
-				if err != nil {
-					return flags.explain(err)
-				}
-				if lifted {
-					con.say("%s: trait updates are accepted again; `usher sync --full` resends the row, with all others, and overwrites newer values", oneLine(string(key)))
-				} else {
-					con.say("%s is not blocked", oneLine(string(key)))
-				}
-			}
-			return nil
+			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
+				return erasure.Lift(cmd.Context(), svc, cliActor(), keys, func(key membership.UserKey, lifted bool) {
+					if lifted {
+						con.say("%s: trait updates are accepted again; `usher sync --full` resends the row, with all others, and overwrites newer values", oneLine(string(key)))
+					} else {
+						con.say("%s is not blocked", oneLine(string(key)))
+					}
+				})
+			})
 		},
 	}
 	flags.addClientFlags(cmd)

@@ -3,15 +3,14 @@ package main
 import (
 	"context"
 	"fmt"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
-	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/control/erasure"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -51,7 +50,7 @@ docs/privacy.md has the whole procedure.`,
 			if err != nil {
 				return err
 			}
-			return flags.explain(forget(cmd.Context(), con, flags, keys))
+			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error { return forget(cmd.Context(), con, svc, flags, keys) })
 		},
 	}
 	flags.addClientFlags(cmd)
@@ -61,31 +60,48 @@ docs/privacy.md has the whole procedure.`,
 	return cmd
 }
 
-func forget(ctx context.Context, con *console, flags forgetFlags, keys []membership.UserKey) error {
-	nc, err := flags.conn()
+func forget(ctx context.Context, con *console, svc *control.Service, flags forgetFlags, keys []membership.UserKey) error {
+	var remarks []string
+	if len(keys) == 1 {
+		remarks = whatStays(ctx, svc.Conn().NATS(), keys[0], flags)
+	}
+	shown := time.Now()
+	sum, err := erasure.Erase(ctx, svc, cliActor(), &erasure.Request{
+		Keys: keys, Linked: flags.linked,
+		Each: func(r erasure.Result) error { return printErased(con, r, flags.asJSON) },
+		Progress: func(status string) {
+			if time.Since(shown) >= plainInterval {
+				shown = time.Now()
+				con.say("%s", status)
+			}
+		},
+	})
+	if sum.Done < sum.Total {
+		con.say("%d of %d ids are done; run the command again to finish", sum.Done, sum.Total)
+	}
 	if err != nil {
 		return err
 	}
-	defer nc.Close()
-	e := &eraser{con: con, nc: nc, asJSON: flags.asJSON, shown: time.Now()}
-	var remarks []string
-	if len(keys) == 1 {
-		remarks = whatStays(ctx, e.nc, keys[0], flags)
-	}
-	// The named users first: when they are erased, every link that they gave is stored.
-	if err := e.erase(ctx, keys); err != nil {
-		return err
-	}
-	if flags.linked {
-		if err := e.eraseLinked(ctx, flags.access, keys); err != nil {
-			return err
-		}
+	if flags.linked && sum.Linked == 0 {
+		con.say("no merged ids were found")
 	}
 	for _, remark := range remarks {
 		con.say("%s", remark)
 	}
-	if e.done > 1 {
-		con.say("%s: %d erased, %d unknown", count(e.done, "id"), e.done-e.unknown, e.unknown)
+	if sum.Done > 1 {
+		con.say("%s: %d erased, %d unknown", count(sum.Done, "id"), sum.Done-sum.Unknown, sum.Unknown)
+	}
+	return nil
+}
+
+func printErased(con *console, r erasure.Result, asJSON bool) error {
+	switch {
+	case asJSON:
+		return con.object(r)
+	case r.Found:
+		con.say("erased the events, state and memberships of %s", oneLine(string(r.Key)))
+	default:
+		con.say("%s is unknown: nothing is stored under this id; it is on the erasure list", oneLine(string(r.Key)))
 	}
 	return nil
 }
@@ -107,114 +123,4 @@ func whatStays(ctx context.Context, nc *nats.Conn, key membership.UserKey, flags
 		remarks = append(remarks, fmt.Sprintf("the history of %s that was merged into %s belongs to that user and was not erased", name, oneLine(string(user.SignedInAs))))
 	}
 	return remarks
-}
-
-// partitionsAtOnce is how many partitions erase at the same time.
-const partitionsAtOnce = 4
-
-// eraser erases keys in batches, and reports the result of each key and the progress.
-type eraser struct {
-	con    *console
-	nc     *nats.Conn
-	asJSON bool
-	linked bool // the keys at hand were found by --linked
-
-	mu                   sync.Mutex
-	total, done, unknown int
-	shown                time.Time // when progress was last reported
-}
-
-// erasedID is one line of --json.
-type erasedID struct {
-	Key    membership.UserKey `json:"key"`
-	Found  bool               `json:"found"`
-	Linked bool               `json:"linked,omitempty"`
-}
-
-// byPartition returns the keys of each partition.
-func (e *eraser) byPartition(ctx context.Context, keys []membership.UserKey) ([][]membership.UserKey, error) {
-	if len(keys) <= 1 {
-		return [][]membership.UserKey{keys}, nil
-	}
-	status, err := node.Status(ctx, e.nc)
-	if err != nil {
-		return nil, err
-	}
-	groups := make([][]membership.UserKey, len(status.Partitions))
-	for _, key := range keys {
-		token, err := subject.Encode(string(key))
-		if err != nil {
-			return nil, err
-		}
-		p := subject.Partition(token, len(groups))
-		groups[p] = append(groups[p], key)
-	}
-	return groups, nil
-}
-
-func (e *eraser) erase(ctx context.Context, keys []membership.UserKey) error {
-	groups, err := e.byPartition(ctx, keys)
-	if err != nil {
-		return err
-	}
-	e.total += len(keys)
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	free := make(chan struct{}, partitionsAtOnce)
-	var all sync.WaitGroup
-	for _, group := range groups {
-		free <- struct{}{}
-		all.Go(func() {
-			defer func() { <-free }()
-			for batch := range slices.Chunk(group, node.EraseBatchMax) {
-				if err := e.eraseBatch(ctx, batch); err != nil {
-					cancel(err)
-					return
-				}
-			}
-		})
-	}
-	all.Wait()
-	if ctx.Err() != nil {
-		e.con.say("%d of %d ids are done; run the command again to finish", e.done, e.total)
-	}
-	return context.Cause(ctx)
-}
-
-func (e *eraser) eraseBatch(ctx context.Context, batch []membership.UserKey) error {
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
-	result, err := node.Erase(ctx, e.nc, batch, func(now node.ErasureProgress) {
-		e.mu.Lock()
-		defer e.mu.Unlock()
-		e.progress("%d of %d ids done; current batch: %s deleted, %d more found", e.done, e.total, count(now.Deleted, "message"), now.Left)
-	})
-	if err != nil {
-		return err
-	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.done, e.unknown = e.done+len(batch), e.unknown+len(result.Unknown)
-	for _, key := range batch {
-		switch found := !slices.Contains(result.Unknown, key); {
-		case e.asJSON:
-			if err := e.con.object(erasedID{key, found, e.linked}); err != nil {
-				return err
-			}
-		case found:
-			e.con.say("erased the events, state and memberships of %s", oneLine(string(key)))
-		default:
-			e.con.say("%s is unknown: nothing is stored under this id; it is on the erasure list", oneLine(string(key)))
-		}
-	}
-	return nil
-}
-
-// progress prints a line, unless one was printed recently.
-func (e *eraser) progress(format string, args ...any) {
-	if time.Since(e.shown) >= plainInterval {
-		e.shown = time.Now()
-		e.con.say(format, args...)
-	}
 }

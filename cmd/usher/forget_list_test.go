@@ -18,6 +18,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/control/erasure"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -110,7 +111,7 @@ func (e *erasureTest) forget(args ...string) map[string]bool {
 	e.Helper()
 	found := make(map[string]bool)
 	for line := range strings.Lines(e.usher(append([]string{"forget", "--json"}, args...)...)) {
-		var id erasedID
+		var id erasure.Result
 		if err := json.Unmarshal([]byte(line), &id); err != nil {
 			e.Fatal(err)
 		}

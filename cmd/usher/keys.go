@@ -1,12 +1,9 @@
 package main
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -14,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/control"
 )
 
 func newKeys(con *console) *cobra.Command {
@@ -42,16 +40,6 @@ keys and must stay secret.`,
 	return cmd
 }
 
-// withKeys lets a command use the write keys.
-func (a *access) withKeys(ctx context.Context, do func(*bus.WriteKeys) error) error {
-	conn, err := a.bus(ctx)
-	if err != nil {
-		return a.explain(err)
-	}
-	defer conn.Close()
-	return a.explain(do(conn.WriteKeys()))
-}
-
 func newKeysCreate(con *console) *cobra.Command {
 	var flags access
 	var key bus.WriteKey
@@ -65,11 +53,11 @@ the site's backend uses to sign visitor tokens (docs/browser.md).`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			key.Name = args[0]
-			if err := checkKey(&key); err != nil {
-				return err
+			if err := control.CheckKey(&key); err != nil {
+				return asFlagError(err)
 			}
-			return flags.withKeys(cmd.Context(), func(keys *bus.WriteKeys) error {
-				sent, err := keys.Create(cmd.Context(), &key)
+			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
+				sent, err := svc.CreateKey(cmd.Context(), cliActor(), &key)
 				if errors.Is(err, bus.ErrKeyName) {
 					return &problem{err, "choose another name, or revoke that key with `usher keys revoke " + oneLine(key.Name) + "`"}
 				}
@@ -113,11 +101,8 @@ whole list; an empty value clears it.`,
   usher keys update shop --drop-crawlers=false --require-consent ''`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.withKeys(cmd.Context(), func(keys *bus.WriteKeys) error {
-				key, err := keys.Update(cmd.Context(), args[0], func(key *bus.WriteKey) error {
-					copyKeyOptions(cmd.Flags(), key, &given)
-					return checkKey(key)
-				})
+			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
+				key, err := svc.UpdateKey(cmd.Context(), cliActor(), args[0], func(key *bus.WriteKey) { copyKeyOptions(cmd.Flags(), key, &given) })
 				if errors.Is(err, bus.ErrNoKey) {
 					return &problem{err, keysListed}
 				}
@@ -157,33 +142,6 @@ func copyKeyOptions(f *pflag.FlagSet, to, from *bus.WriteKey) {
 	}
 }
 
-// checkKey refuses what cannot be meant.
-func checkKey(key *bus.WriteKey) error {
-	const nameMax = 64
-	if key.Name == "" || len(key.Name) > nameMax {
-		return usagef("NAME: want 1 to %d bytes", nameMax)
-	}
-	if key.Rate < 0 {
-		return usagef("--rate %d: want at least 0", key.Rate)
-	}
-	if len(key.ServerOnly) > 0 && !key.Public {
-		return usagef("--server-only applies to public keys: a server key may send every event")
-	}
-	if slices.Contains(key.ServerOnly, "") {
-		return usagef("--server-only: want the name of an event")
-	}
-	if slices.Contains(key.Consent, "") {
-		return usagef("--require-consent: want the name of a consent category")
-	}
-	for _, origin := range key.Origins {
-		u, err := url.Parse(strings.Replace(origin, "://*.", "://", 1))
-		if err != nil || u.Scheme == "" || u.Host == "" || u.Host != strings.ToLower(u.Host) || u.Path != "" || strings.Contains(u.Host, "*") {
-			return usagef("--origin %q: want a scheme and a lowercase host without a path, such as https://shop.example or https://*.shop.example", origin)
-		}
-	}
-	return nil
-}
-
 func printKey(con *console, key *bus.WriteKey, sent string, asJSON bool) error {
 	if asJSON {
 		out := struct {
@@ -212,8 +170,8 @@ func newKeysList(con *console) *cobra.Command {
 		Short: "List write keys and their options",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return flags.withKeys(cmd.Context(), func(keys *bus.WriteKeys) error {
-				all, err := keys.List(cmd.Context())
+			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
+				all, err := svc.Conn().WriteKeys().List(cmd.Context())
 				if err != nil {
 					return err
 				}
@@ -265,8 +223,8 @@ func newKeysRevoke(con *console) *cobra.Command {
 		Long:  "Revoke a write key, given by its name or its value. Every gateway rejects it from then on.",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.withKeys(cmd.Context(), func(keys *bus.WriteKeys) error {
-				err := keys.Revoke(cmd.Context(), args[0])
+			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
+				err := svc.RevokeKey(cmd.Context(), cliActor(), args[0])
 				if errors.Is(err, bus.ErrNoKey) {
 					return &problem{err, keysListed}
 				}

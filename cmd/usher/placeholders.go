@@ -12,14 +12,15 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
 type placeholderFlags struct {
 	access
-	add, remove   []string
-	reset, asJSON bool
-	wait          time.Duration
+	edit   control.PlaceholderEdit
+	asJSON bool
+	wait   time.Duration
 }
 
 func newPlaceholders(con *console) *cobra.Command {
@@ -40,32 +41,25 @@ stored under an id stays until 'usher forget' erases it.`,
   usher placeholders --reset`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return flags.explain(placeholders(cmd.Context(), con, &flags))
+			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error { return placeholders(cmd.Context(), con, svc, &flags) })
 		},
 	}
 	flags.addClientFlags(cmd)
 	f := cmd.Flags()
-	f.StringArrayVar(&flags.add, "add", nil, "`ID` to add; repeatable")
-	f.StringArrayVar(&flags.remove, "remove", nil, "`ID` to remove; repeatable")
-	f.BoolVar(&flags.reset, "reset", false, "start from the default list")
+	f.StringArrayVar(&flags.edit.Add, "add", nil, "`ID` to add; repeatable")
+	f.StringArrayVar(&flags.edit.Remove, "remove", nil, "`ID` to remove; repeatable")
+	f.BoolVar(&flags.edit.Reset, "reset", false, "start from the default list")
 	f.BoolVar(&flags.asJSON, "json", false, "print a JSON object")
 	f.DurationVar(&flags.wait, "wait", 10*time.Second, "how long to wait for a change to become active; 0 does not wait")
 	return cmd
 }
 
-func placeholders(ctx context.Context, con *console, flags *placeholderFlags) error {
-	conn, err := flags.bus(ctx)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	if flags.reset || len(flags.add)+len(flags.remove) > 0 {
-		change, err := conn.Definitions().EditPlaceholders(context.WithoutCancel(ctx), flags.edit)
+func placeholders(ctx context.Context, con *console, svc *control.Service, flags *placeholderFlags) error {
+	conn := svc.Conn()
+	if edit := &flags.edit; edit.Reset || len(edit.Add)+len(edit.Remove) > 0 {
+		change, err := svc.EditPlaceholders(ctx, cliActor(), edit)
 		if err != nil {
 			return err
-		}
-		if err := sign(ctx, conn, &change); err != nil {
-			con.say("could not store the author of the revision: %v", err)
 		}
 		if change.Empty() {
 			con.say("the list is unchanged")
@@ -87,29 +81,6 @@ func placeholders(ctx context.Context, con *console, flags *placeholderFlags) er
 		con.print("%q", id)
 	}
 	return nil
-}
-
-// edit applies --reset, --remove and --add, in this order.
-func (flags *placeholderFlags) edit(list membership.Placeholders) (membership.Placeholders, error) {
-	if flags.reset {
-		list = membership.Placeholders{}
-	}
-	removed, err := membership.NewPlaceholders(flags.remove...)
-	if err != nil {
-		return list, usagef("--remove: %w", err)
-	}
-	ids := list.IDs()
-	for _, id := range removed.IDs() {
-		at := slices.Index(ids, id)
-		if at < 0 {
-			return list, usagef("--remove: %q is not in the list; `usher placeholders` prints it", id)
-		}
-		ids = slices.Delete(ids, at, at+1)
-	}
-	if list, err = membership.NewPlaceholders(append(ids, flags.add...)...); err != nil {
-		return list, usagef("--add: %w", err)
-	}
-	return list, nil
 }
 
 // placeholderList is the --placeholders flag of the commands that read files, whose

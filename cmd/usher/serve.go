@@ -106,11 +106,6 @@ func (s *server) run(ctx context.Context) error {
 	if err := s.node.AwaitReady(ctx); err != nil {
 		return s.ending(ctx, err)
 	}
-	if s.documents != nil {
-		if err := s.documents.keep(ctx, s.node.Conn()); err != nil {
-			s.log.Warn("cannot store audience comments for the console", "err", err)
-		}
-	}
 	s.banner(ctx)
 	look := time.NewTicker(shareEvery)
 	defer look.Stop()
@@ -168,13 +163,11 @@ func (s *server) start(ctx context.Context) error {
 	if s.tracer != nil {
 		cfg.Tracer = s.tracer
 	}
+	cfg.Kinds = resourceKinds()
 	if s.documents != nil {
-		cfg.Audiences, cfg.Prune = s.documents.definitions, s.flags.prune
+		cfg.Documents, cfg.Prune = s.documents.parsed, s.flags.prune
 	}
 	if s.node, err = node.Start(ctx, cfg); err != nil {
-		if s.documents != nil {
-			err = s.documents.pointed(err)
-		}
 		return s.flags.explain(explainStart(err, s.flags.external))
 	}
 	partitions := 0 // whose files are this process's

@@ -1,13 +1,13 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/internal/auth"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -39,16 +39,6 @@ which authenticates this command to NATS.`,
 	return cmd
 }
 
-// withTokens connects, and passes the installation's tokens to do.
-func (a *access) withTokens(ctx context.Context, do func(*auth.Store) error) error {
-	conn, err := a.bus(ctx)
-	if err != nil {
-		return a.explain(err)
-	}
-	defer conn.Close()
-	return a.explain(do(auth.NewTokens(conn)))
-}
-
 func newTokensCreate(con *console) *cobra.Command {
 	var flags access
 	var expires, scope string
@@ -61,19 +51,17 @@ func newTokensCreate(con *console) *cobra.Command {
 			if _, err := auth.ParseScope(scope); err != nil {
 				return usagef("--scope %v", err)
 			}
-			token := auth.Token{Name: args[0], Scope: auth.Scope(scope), Created: time.Now().UTC().Truncate(time.Millisecond)}
+			token := auth.Token{Name: args[0], Scope: auth.Scope(scope)}
+			var lifetime audience.Millis
 			if cmd.Flags().Changed("expires") {
-				lifetime, err := audience.ParseDuration(expires)
-				if err != nil || lifetime <= 0 {
+				var err error
+				if lifetime, err = audience.ParseDuration(expires); err != nil || lifetime <= 0 {
 					return usagef("--expires %q: want a positive duration, such as 12h or 90d", expires)
 				}
-				token.Expires = token.Created.Add(time.Duration(lifetime) * time.Millisecond)
 			}
-			return flags.withTokens(cmd.Context(), func(tokens *auth.Store) error {
-				secret, err := tokens.Create(cmd.Context(), token)
+			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
+				secret, err := svc.CreateToken(cmd.Context(), cliActor(), &token, time.Duration(lifetime)*time.Millisecond)
 				switch {
-				case errors.Is(err, auth.ErrName):
-					return &usageError{err: err}
 				case errors.Is(err, auth.ErrNameTaken):
 					return &problem{err, "choose another name, or revoke the existing token first"}
 				case errors.Is(err, auth.ErrLimit):
@@ -101,8 +89,8 @@ func newTokensList(con *console) *cobra.Command {
 		Short: "List tokens with their scope and expiry",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return flags.withTokens(cmd.Context(), func(tokens *auth.Store) error {
-				all, err := tokens.List(cmd.Context())
+			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
+				all, err := auth.NewTokens(svc.Conn()).List(cmd.Context())
 				if err != nil {
 					return err
 				}
@@ -140,8 +128,8 @@ func newTokensRevoke(con *console) *cobra.Command {
 		Short: "Revoke a token on all nodes within " + auth.CacheTTL.String(),
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.withTokens(cmd.Context(), func(tokens *auth.Store) error {
-				err := tokens.Revoke(cmd.Context(), args[0])
+			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
+				err := svc.RevokeToken(cmd.Context(), cliActor(), args[0])
 				if errors.Is(err, auth.ErrNotFound) {
 					return &problem{err, "`usher tokens list` shows the existing tokens"}
 				}

@@ -1,17 +1,14 @@
 package console
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
-	"time"
 
 	"github.com/usher-audiences/usher/bus"
-	"github.com/usher-audiences/usher/cluster/node"
-	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/internal/auth"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -38,106 +35,51 @@ type overtaken struct {
 	Theirs  *definition `json:"theirs"` // null: deleted
 }
 
-const (
-	// triesOfChange bounds how often a change is tried again that others of other
-	// audiences came before.
-	triesOfChange = 5
-	inForceMax    = 10 * time.Second
-)
-
-// apply puts one audience in force as it was written.
+// apply stores one audience as it was written.
 func (d *Console) apply(w http.ResponseWriter, r *http.Request) {
 	var asked wanted
 	if !read(w, r, &asked) {
 		return
 	}
-	drafts, err := rules.Parse("", []byte(asked.Text))
-	if err == nil && len(drafts) != 1 {
-		err = fmt.Errorf("%w: the text defines %d audiences, want exactly one", errAsked, len(drafts))
+	documents, err := control.Kinds{}.Parse(map[string][]byte{"": []byte(asked.Text)})
+	if err == nil && len(documents.Definitions) != 1 {
+		err = fmt.Errorf("%w: the text defines %d audiences, want exactly one", errAsked, len(documents.Definitions))
 	}
 	if err != nil {
 		refuseChange(w, err)
 		return
 	}
-	draft, definitions := drafts[0], d.node.Conn().Definitions()
-	done, change := d.change(w, r, draft.Audience, asked.Version, func(on uint64) (bus.Change, error) {
-		return definitions.Apply(r.Context(), drafts, bus.ApplyOptions{On: &on})
-	})
-	if done == nil {
-		return
-	}
-	for _, e := range slices.Concat(change.Added, change.Changed, change.Unchanged) {
-		if e.Key == draft.Audience {
-			done.Version = e.Version
-		}
-	}
-	by := visitorOf(r.Context()).Name
-	d.sign(r.Context(), change, by)
-	if err := definitions.Keep(r.Context(), draft, bus.Written{Text: asked.Text, By: by, At: time.Now().UTC()}); err != nil {
-		d.Log.Warn("audience applied, but its source text was not saved", "audience", draft.Audience, "err", err)
-	}
-	d.Log.Info("audience applied from the console", "audience", draft.Audience, "version", done.Version, "revision", done.Revision, "by", by)
-	d.finish(w, r, done)
+	d.change(w, r, documents.Definitions[0].Audience, asked.Version, &control.Request{Documents: documents})
 }
 
 // remove deletes one audience.
 func (d *Console) remove(w http.ResponseWriter, r *http.Request) {
 	var asked wanted
-	if !read(w, r, &asked) {
+	if read(w, r, &asked) {
+		d.change(w, r, asked.Audience, asked.Version, &control.Request{Delete: []control.Ref{control.RefOf(asked.Audience)}})
+	}
+}
+
+// change makes a request if the audience still has the version that its author saw.
+func (d *Console) change(w http.ResponseWriter, r *http.Request, key membership.AudienceKey, seen uint64, request *control.Request) {
+	request.Versions = map[control.Ref]uint64{control.RefOf(key): seen}
+	principal, _ := auth.PrincipalFrom(r.Context()) // set by the guard
+	plan, err := d.node.Control().Apply(r.Context(), control.ActorOf(principal), request)
+	if control.CodeOf(err) == control.CodeConflict {
+		var theirs *definition
+		if _, theirs, err = d.stored(r.Context(), key); err == nil {
+			write(w, http.StatusConflict, overtaken{"someone else changed this audience in the meantime; your change was not applied", theirs})
+			return
+		}
+	}
+	if err != nil {
+		refuseChange(w, err)
 		return
 	}
-	done, change := d.change(w, r, asked.Audience, asked.Version, func(on uint64) (bus.Change, error) {
-		return d.node.Conn().Definitions().DeleteOn(r.Context(), on, asked.Audience)
-	})
-	if done != nil {
-		by := visitorOf(r.Context()).Name
-		d.sign(r.Context(), change, by)
-		d.Log.Info("audience deleted from the console", "audience", asked.Audience, "revision", done.Revision, "by", by)
-		d.finish(w, r, done)
+	done := changedTo{Audience: key, Revision: plan.Definitions.Revision, InForce: d.node.Activated(r.Context(), plan.Definitions.Revision)}
+	if item := plan.Items()[0]; item.Change != control.Removed {
+		done.Version = item.Version
 	}
-}
-
-// sign notes who made a revision, if there is a new one.
-func (d *Console) sign(ctx context.Context, change *bus.Change, by string) {
-	if change.Empty() {
-		return
-	}
-	if err := d.node.Conn().Definitions().Sign(ctx, change.Revision, by); err != nil {
-		d.Log.Warn("cannot record the author of a revision", "revision", change.Revision, "err", err)
-	}
-}
-
-// change has act change the audience if it still is what somebody saw. It answers
-// by itself, and returns nil, where nothing was changed.
-func (d *Console) change(w http.ResponseWriter, r *http.Request, key membership.AudienceKey, seen uint64, act func(on uint64) (bus.Change, error)) (*changedTo, *bus.Change) {
-	for try := 1; ; try++ {
-		revision, now, err := d.stored(r.Context(), key)
-		if err != nil {
-			refuseChange(w, err)
-			return nil, nil
-		}
-		if now == nil && seen > 0 || now != nil && now.Version != seen {
-			write(w, http.StatusConflict, overtaken{"someone else changed this audience in the meantime; your change was not applied", now})
-			return nil, nil
-		}
-		change, err := act(revision)
-		if errors.Is(err, bus.ErrConflict) && try < triesOfChange {
-			continue
-		}
-		if err != nil {
-			refuseChange(w, err)
-			return nil, nil
-		}
-		return &changedTo{Audience: key, Revision: change.Revision}, &change
-	}
-}
-
-// finish answers when the change is in force, or when that takes long.
-func (d *Console) finish(w http.ResponseWriter, r *http.Request, done *changedTo) {
-	ctx, cancel := context.WithTimeout(r.Context(), inForceMax)
-	defer cancel()
-	_, err := node.AwaitRevision(ctx, d.node.Conn().NATS(), done.Revision)
-	done.InForce = err == nil
 	write(w, http.StatusOK, done)
 }
 
@@ -157,6 +99,8 @@ func refuseChange(w http.ResponseWriter, err error) {
 		refuse(w, http.StatusBadRequest, err.Error())
 	case errors.Is(err, bus.ErrUnknownAudience):
 		refuse(w, http.StatusNotFound, err.Error())
+	case control.CodeOf(err) == control.CodeInUse:
+		refuse(w, http.StatusBadRequest, err.Error()) // the page takes 409 for a concurrent edit
 	default:
 		refuse(w, http.StatusServiceUnavailable, err.Error())
 	}

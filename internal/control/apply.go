@@ -15,13 +15,16 @@ import (
 
 const (
 	// attemptsMax bounds how often a change is planned again because of concurrent ones.
-	attemptsMax = 10
+	attemptsMax = 32
 	// textsAtOnce is how many source texts are stored concurrently.
 	textsAtOnce = 16
 )
 
-// KindAudience is the kind of an audience in a [Ref] or an [Item].
-const KindAudience = "audience"
+// The kinds of definition in a [Ref] or an [Item]. Any other kind is a resource's.
+const (
+	KindAudience  = "audience"
+	KindAttribute = "attribute"
+)
 
 // Ref names a definition or a resource.
 type Ref struct{ Kind, Name string }

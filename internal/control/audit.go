@@ -85,10 +85,8 @@ var ErrUnchanged = errors.New("nothing was changed")
 // stored. Change may complete the entry. If it returns [ErrUnchanged] or an error with a
 // [Code], the record is dropped; after any other error it stays, marked unconfirmed.
 // ErrUnchanged is not passed on.
-//
-// Check a request before calling Audited: a dropped record still takes a place in the log.
 func (s *Service) Audited(ctx context.Context, actor Actor, entry *Entry, change func() error) error {
-	record, revision, err := s.beginAudit(ctx, actor, entry)
+	record, revision, err := s.appendAudit(ctx, actor, entry, true)
 	if err != nil {
 		return fmt.Errorf("nothing was changed, because the audit record could not be stored: %w", err)
 	}
@@ -97,8 +95,7 @@ func (s *Service) Audited(ctx context.Context, actor Actor, entry *Entry, change
 	if errors.Is(err, ErrUnchanged) || CodeOf(err) != "" {
 		record = &storedAudit{AuditRecord: AuditRecord{ID: record.ID}, Void: true}
 	} else {
-		s.log.Info("audit", "id", record.ID, "action", record.Action, "by", actor.Name, "via", actor.Via,
-			"items", record.Items, "detail", record.Detail, "unconfirmed", record.Unconfirmed)
+		s.logAudit(&record.AuditRecord)
 	}
 	finish, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
 	defer cancel()
@@ -111,6 +108,26 @@ func (s *Service) Audited(ctx context.Context, actor Actor, entry *Entry, change
 	return err
 }
 
+// Record records a change that has been made. It is for idempotent changes that the
+// caller repeats after an error; use [Service.Audited] for any other.
+func (s *Service) Record(ctx context.Context, actor Actor, entry *Entry) error {
+	record, _, err := s.appendAudit(ctx, actor, entry, false)
+	if err != nil {
+		return fmt.Errorf("the change was made, but its audit record could not be stored; repeat the request: %w", err)
+	}
+	s.logAudit(&record.AuditRecord)
+	return nil
+}
+
+func (s *Service) logAudit(r *AuditRecord) {
+	s.log.Info("audit", "id", r.ID, "action", r.Action, "by", r.Actor.Name, "via", r.Actor.Via,
+		"items", r.Items, "revision", r.Revision, "detail", r.Detail, "unconfirmed", r.Unconfirmed)
+}
+
+func oneItem(action string, item Item, detail string) *Entry {
+	return &Entry{Action: action, Items: []Item{item}, Detail: detail}
+}
+
 func (e *Entry) bounded() Entry {
 	out := *e
 	if len(out.Items) > itemsMax {
@@ -121,8 +138,8 @@ func (e *Entry) bounded() Entry {
 
 func auditSlot(id uint64) string { return strconv.FormatUint(id%AuditMax, 10) }
 
-// beginAudit stores an unconfirmed record, and returns it with its storage revision.
-func (s *Service) beginAudit(ctx context.Context, actor Actor, entry *Entry) (*storedAudit, uint64, error) {
+// appendAudit stores a new record, and returns it with its storage revision.
+func (s *Service) appendAudit(ctx context.Context, actor Actor, entry *Entry, unconfirmed bool) (*storedAudit, uint64, error) {
 	id, err := s.nextAuditID(ctx)
 	if err != nil {
 		return nil, 0, err
@@ -137,7 +154,7 @@ func (s *Service) beginAudit(ctx context.Context, actor Actor, entry *Entry) (*s
 		return nil, 0, err
 	}
 	record := &storedAudit{AuditRecord: AuditRecord{
-		ID: id, Time: head.Time.UTC().Truncate(time.Millisecond), Actor: actor, Entry: entry.bounded(), Unconfirmed: true,
+		ID: id, Time: head.Time.UTC().Truncate(time.Millisecond), Actor: actor, Entry: entry.bounded(), Unconfirmed: unconfirmed,
 	}}
 	revision, err := s.swap(ctx, auditKind, auditSlot(id), record, oldest.Revision)
 	return record, revision, err

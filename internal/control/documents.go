@@ -112,6 +112,12 @@ func sourceTexts(source []byte, definitions []*audience.Definition, resources []
 // Files returns the names of the files, sorted.
 func (d *Documents) Files() []string { return slices.Sorted(maps.Keys(d.Sources)) }
 
+// HasAudience reports whether the documents define an audience. Pruning with documents
+// that do not would delete every audience.
+func (d *Documents) HasAudience() bool {
+	return slices.ContainsFunc(d.Definitions, func(def *audience.Definition) bool { return def.Attribute() == "" })
+}
+
 // Locate adds excerpts of the files to err, if it is an [audience.Diagnostics].
 func (d *Documents) Locate(err error) error {
 	var found audience.Diagnostics
@@ -138,18 +144,26 @@ func (d *Documents) withExcerpts(found audience.Diagnostics) audience.Diagnostic
 
 // Warnings returns likely mistakes, for sessions that end after idle.
 func (d *Documents) Warnings(idle audience.Millis) audience.Diagnostics {
-	found := rules.Judge(d.Definitions, idle)
+	found := append(rules.Judge(d.Definitions, idle), d.EmptyFiles()...)
+	for _, doc := range d.Resources {
+		found = append(found, doc.Spec.Warnings...)
+	}
+	return d.Sorted(found)
+}
+
+// EmptyFiles reports the files that define nothing.
+func (d *Documents) EmptyFiles() (found audience.Diagnostics) {
 	used := make(map[string]bool, len(d.Sources))
 	for _, def := range d.Definitions {
 		used[def.Place.File] = true
 	}
 	for _, doc := range d.Resources {
-		found, used[doc.Place.File] = append(found, doc.Spec.Warnings...), true
+		used[doc.Place.File] = true
 	}
 	for _, file := range d.Files() {
 		if !used[file] {
 			found = append(found, audience.Diagnostic{Place: audience.Place{File: file}, Message: "the file defines no audience", Remedy: "start a definition with audience: KEY"})
 		}
 	}
-	return d.Sorted(found)
+	return found
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/auth"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -30,6 +31,15 @@ type refusal struct {
 func (r *refusal) Error() string { return r.err.Error() }
 func (r *refusal) Unwrap() error { return r.err }
 
+// FieldError is a refusal with [CodeInvalid] that names the field, so that the CLI can
+// name its flag instead.
+type FieldError struct {
+	Field   string // as in JSON
+	Problem string // the rest of the message, with its leading punctuation
+}
+
+func (e *FieldError) Error() string { return e.Field + e.Problem }
+
 // Refusef returns an error with a code. The format is that of [fmt.Errorf].
 func Refusef(code Code, format string, args ...any) error {
 	return &refusal{code, fmt.Errorf(format, args...)}
@@ -40,6 +50,7 @@ func Refusef(code Code, format string, args ...any) error {
 func CodeOf(err error) Code {
 	var refused *refusal
 	var diagnostics audience.Diagnostics
+	var field *FieldError
 	switch {
 	case errors.As(err, &refused):
 		return refused.code
@@ -47,11 +58,13 @@ func CodeOf(err error) Code {
 		return CodeDefinition
 	case errors.Is(err, bus.ErrConflict), errors.Is(err, bus.ErrRecordChanged):
 		return CodeConflict
-	case errors.Is(err, bus.ErrUnknownAudience), errors.Is(err, bus.ErrNoKey), errors.Is(err, bus.ErrNoAccount):
+	case errors.Is(err, bus.ErrUnknownAudience), errors.Is(err, bus.ErrNoKey), errors.Is(err, bus.ErrNoAccount), errors.Is(err, auth.ErrNotFound):
 		return CodeNotFound
-	case errors.Is(err, bus.ErrKeyName):
+	case errors.Is(err, bus.ErrKeyName), errors.Is(err, auth.ErrNameTaken):
 		return CodeExists
-	case errors.Is(err, bus.ErrPassword):
+	case errors.Is(err, bus.ErrLimit), errors.Is(err, auth.ErrLimit):
+		return CodeLimit
+	case errors.As(err, &field), errors.Is(err, bus.ErrPassword), errors.Is(err, auth.ErrName), errors.Is(err, auth.ErrScope), errors.Is(err, auth.ErrRole):
 		return CodeInvalid
 	default:
 		return ""

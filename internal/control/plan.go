@@ -1,12 +1,15 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -44,7 +47,7 @@ func (p *Plan) Changes() []Item {
 // Overwrites returns the changes that replace a concurrent one.
 func (p *Plan) Overwrites() []Item {
 	return slices.DeleteFunc(p.Changes(), func(item Item) bool {
-		return !slices.ContainsFunc(p.Concurrent, func(other Item) bool { return other.Kind == item.Kind && other.Name == item.Name })
+		return !slices.ContainsFunc(p.Concurrent, func(other Item) bool { return other.Ref() == item.Ref() })
 	})
 }
 
@@ -60,20 +63,47 @@ func (p *Plan) entry(r *Request) *Entry {
 }
 
 // RefOf returns the kind and name of a definition's key.
-func RefOf(key membership.AudienceKey) Ref { return Ref{KindAudience, string(key)} }
+func RefOf(key membership.AudienceKey) Ref {
+	if name := audience.AttributeName(key); name != "" {
+		return Ref{KindAttribute, name}
+	}
+	return Ref{KindAudience, string(key)}
+}
+
+// ParseRef reads KIND/NAME, or a definition's key.
+func ParseRef(text string) Ref {
+	if kind, name, ok := strings.Cut(text, "/"); ok {
+		return Ref{kind, name}
+	}
+	return RefOf(membership.AudienceKey(text))
+}
+
+// String returns what [ParseRef] reads.
+func (r Ref) String() string {
+	if key, ok := r.Key(); ok {
+		return string(key)
+	}
+	return r.Kind + "/" + r.Name
+}
 
 // Key returns the key of a definition, and false for a resource.
 func (r Ref) Key() (membership.AudienceKey, bool) {
+	if r.Kind == KindAttribute {
+		return audience.AttributeKey(r.Name), true
+	}
 	return membership.AudienceKey(r.Name), r.Kind == KindAudience
 }
+
+// Ref returns the item's kind and name.
+func (i Item) Ref() Ref { return Ref{i.Kind, i.Name} }
 
 func (s *Service) plan(ctx context.Context, r *Request) (*Plan, error) {
 	if (r.Documents == nil) == (len(r.Delete) == 0) {
 		return nil, Refusef(CodeInvalid, "give either documents to apply or names to delete")
 	}
 	change, err := s.planDefinitions(ctx, r)
-	if errors.Is(err, bus.ErrUnknownAudience) && len(r.Versions) > 0 { // the caller saw it
-		return nil, Refusef(CodeConflict, "%w", err)
+	if errors.Is(err, bus.ErrUnknownAudience) && len(r.Delete) == 1 {
+		err = cmp.Or(r.checkVersion(r.Delete[0], 0), err) // a conflict, if the caller has seen it
 	}
 	if err != nil {
 		return nil, err

@@ -1,4 +1,4 @@
-package main
+package erasure
 
 import (
 	"context"
@@ -13,8 +13,8 @@ import (
 
 // eraseLinked erases the ids that were merged into users, directly or through other ids. The
 // most distant go first, so that a second run still finds the rest.
-func (e *eraser) eraseLinked(ctx context.Context, flags access, users []membership.UserKey) error {
-	merges, err := e.merges(ctx, flags)
+func (e *eraser) eraseLinked(ctx context.Context, users []membership.UserKey) error {
+	merges, err := e.merges(ctx)
 	if err != nil {
 		return err
 	}
@@ -29,29 +29,21 @@ func (e *eraser) eraseLinked(ctx context.Context, flags access, users []membersh
 		}
 		levels = append(levels, level)
 	}
-	if len(levels) == 1 {
-		e.con.say("no merged ids were found")
-	}
-	e.linked = true
 	for _, level := range slices.Backward(levels) {
-		if err := e.erase(ctx, level); err != nil {
+		e.Linked += len(level)
+		if err := e.erase(ctx, level, true); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (e *eraser) merges(ctx context.Context, flags access) (*recorded.Merges, error) {
-	conn, err := flags.bus(ctx)
+func (e *eraser) merges(ctx context.Context) (*recorded.Merges, error) {
+	installation, err := recorded.Of(ctx, e.conn)
 	if err != nil {
 		return nil, err
 	}
-	defer conn.Close()
-	installation, err := recorded.Of(ctx, conn)
-	if err != nil {
-		return nil, err
-	}
-	merges, err := installation.Merges(ctx, func(read int) { e.progress("looking for merged ids: %d records read", read) })
+	merges, err := installation.Merges(ctx, func(read int) { e.progressf("looking for merged ids: %d records read", read) })
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +71,7 @@ func (e *eraser) mergedInto(ctx context.Context, users []membership.UserKey, int
 			}
 			if accepted {
 				seen[merge.From], ids = true, append(ids, merge.From)
-				e.progress("looking for merged ids: %d found", len(ids))
+				e.progressf("looking for merged ids: %d found", len(ids))
 			}
 		}
 	}
@@ -98,7 +90,7 @@ func (e *eraser) accepted(ctx context.Context, user membership.UserKey, merge re
 			displaced := merge.At <= id.LinksSince && id.UserID == "" // by later merges of a shared device
 			return displaced || slices.ContainsFunc(id.Links, func(l rules.Link) bool { return l.User == user }), nil
 		}
-		e.progress("waiting for partition %d to catch up", id.Partition)
+		e.progressf("waiting for partition %d to catch up", id.Partition)
 		select {
 		case <-time.After(50 * time.Millisecond):
 		case <-ctx.Done():

@@ -1,0 +1,191 @@
+// Package erasure erases users through the running nodes, and records that in the audit
+// log. A record has the number of ids, never an id.
+package erasure
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// partitionsAtOnce is how many partitions erase at the same time.
+const partitionsAtOnce = 4
+
+// Request says whom to erase. Its functions may be nil, and are never called concurrently.
+type Request struct {
+	Keys []membership.UserKey
+	// Linked also erases the ids that were merged into Keys.
+	Linked bool
+	// Each receives the result of each id. Its error ends the erasure.
+	Each func(Result) error
+	// Progress receives frequent status lines.
+	Progress func(status string)
+}
+
+// Result is the outcome for one id.
+type Result struct {
+	Key    membership.UserKey `json:"key"`
+	Found  bool               `json:"found" doc:"Something was stored under the id. It is on the erasure list either way."`
+	Linked bool               `json:"linked,omitempty" doc:"The id was not named, but merged into one that was."`
+}
+
+// Summary counts ids. Total is larger than Done if the erasure was interrupted.
+type Summary struct{ Total, Done, Unknown, Linked int }
+
+// Erase erases users, however long that takes. It is idempotent: after an error, repeat it.
+func Erase(ctx context.Context, svc *control.Service, actor control.Actor, r *Request) (Summary, error) {
+	partitions, err := prepare(ctx, svc, r.Keys)
+	if err != nil {
+		return Summary{}, err
+	}
+	e := &eraser{request: r, conn: svc.Conn(), nc: svc.Conn().NATS(), partitions: partitions}
+	entry := control.ErasureEntry(len(r.Keys))
+	err = svc.Audited(ctx, actor, entry, func() error {
+		ctx := control.WithRecorded(ctx)
+		// The named users first: when they are erased, every link that they gave is stored.
+		err := e.erase(ctx, r.Keys, false)
+		if err == nil && r.Linked {
+			err = e.eraseLinked(ctx, r.Keys)
+		}
+		entry.Detail += fmt.Sprintf(", %d linked, %d erased, %d unknown", e.Linked, e.Done-e.Unknown, e.Unknown)
+		return err
+	})
+	return e.Summary, err
+}
+
+// Lift accepts trait updates for erased users again. It tells each whether they were blocked.
+func Lift(ctx context.Context, svc *control.Service, actor control.Actor, keys []membership.UserKey, each func(key membership.UserKey, lifted bool)) error {
+	if _, err := prepare(ctx, svc, keys); err != nil {
+		return err
+	}
+	entry := control.LiftEntry(len(keys))
+	return svc.Audited(ctx, actor, entry, func() error {
+		count := 0
+		for _, key := range keys {
+			lifted, err := node.Lift(control.WithRecorded(ctx), svc.Conn().NATS(), key)
+			if err != nil {
+				return err
+			}
+			if each(key, lifted); lifted {
+				count++
+			}
+		}
+		if count == 0 {
+			return control.ErrUnchanged
+		}
+		*entry = *control.LiftEntry(count)
+		return nil
+	})
+}
+
+// Import adds an exported erasure list to a stopped installation, and returns how many
+// users it erased.
+func Import(ctx context.Context, svc *control.Service, actor control.Actor, list *bus.Erasures) (erased int, err error) {
+	entry := &control.Entry{Action: "erasures.import", Detail: fmt.Sprintf("%d listed", len(list.Erased))}
+	err = svc.Audited(ctx, actor, entry, func() error {
+		erased, err = svc.Conn().ImportErasures(ctx, list)
+		entry.Detail += fmt.Sprintf(", %d erased", erased)
+		return err
+	})
+	return erased, err
+}
+
+// prepare checks the keys and that a node answers, and returns the number of partitions.
+func prepare(ctx context.Context, svc *control.Service, keys []membership.UserKey) (int, error) {
+	if len(keys) == 0 {
+		return 0, control.Refusef(control.CodeInvalid, "name at least one key")
+	}
+	for i, key := range keys {
+		if _, err := subject.Encode(string(key)); err != nil {
+			return 0, control.Refusef(control.CodeInvalid, "key %d: %w", i+1, err)
+		}
+	}
+	status, err := node.Status(ctx, svc.Conn().NATS())
+	if err != nil {
+		return 0, err
+	}
+	return len(status.Partitions), nil
+}
+
+// eraser erases keys in batches.
+type eraser struct {
+	request    *Request
+	conn       *bus.Conn
+	nc         *nats.Conn
+	partitions int
+
+	mu sync.Mutex // guards Summary and the request's functions while batches run
+	Summary
+}
+
+func (e *eraser) erase(ctx context.Context, keys []membership.UserKey, linked bool) error {
+	groups := make([][]membership.UserKey, e.partitions)
+	for _, key := range keys {
+		token, err := subject.Encode(string(key))
+		if err != nil {
+			return err
+		}
+		p := subject.Partition(token, len(groups))
+		groups[p] = append(groups[p], key)
+	}
+	e.Total += len(keys)
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	free := make(chan struct{}, partitionsAtOnce)
+	var all sync.WaitGroup
+	for _, group := range groups {
+		free <- struct{}{}
+		all.Go(func() {
+			defer func() { <-free }()
+			for batch := range slices.Chunk(group, node.EraseBatchMax) {
+				if err := e.eraseBatch(ctx, batch, linked); err != nil {
+					cancel(err)
+					return
+				}
+			}
+		})
+	}
+	all.Wait()
+	return context.Cause(ctx)
+}
+
+func (e *eraser) eraseBatch(ctx context.Context, batch []membership.UserKey, linked bool) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	result, err := node.Erase(ctx, e.nc, batch, func(now node.ErasureProgress) {
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		e.progressf("%d of %d ids done; current batch: %d messages deleted, %d more found", e.Done, e.Total, now.Deleted, now.Left)
+	})
+	if err != nil {
+		return err
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.Done, e.Unknown = e.Done+len(batch), e.Unknown+len(result.Unknown)
+	if e.request.Each == nil {
+		return nil
+	}
+	for _, key := range batch {
+		if err := e.request.Each(Result{Key: key, Found: !slices.Contains(result.Unknown, key), Linked: linked}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (e *eraser) progressf(format string, args ...any) {
+	if e.request.Progress != nil {
+		e.request.Progress(fmt.Sprintf(format, args...))
+	}
+}

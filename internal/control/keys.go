@@ -1,0 +1,121 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/usher-audiences/usher/bus"
+)
+
+const (
+	keyNameMax = 64
+	kindKey    = "key"
+)
+
+// CreateKey stores a write key and returns its value, which cannot be read again. It
+// fills in the key's secret and creation time.
+func (s *Service) CreateKey(ctx context.Context, actor Actor, key *bus.WriteKey) (value string, err error) {
+	if err := CheckKey(key); err != nil {
+		return "", err
+	}
+	entry := oneItem("keys.create", Item{Kind: kindKey, Name: key.Name, Change: Added}, "server key")
+	if key.Public {
+		entry.Detail = "public key"
+	}
+	err = s.Audited(ctx, actor, entry, func() error {
+		value, err = s.conn.WriteKeys().Create(context.WithoutCancel(ctx), key)
+		return err
+	})
+	return value, err
+}
+
+// UpdateKey lets edit change the options of a write key, and returns the result.
+func (s *Service) UpdateKey(ctx context.Context, actor Actor, name string, edit func(*bus.WriteKey)) (*bus.WriteKey, error) {
+	key, err := s.keyNamed(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	entry := oneItem("keys.update", Item{Kind: kindKey, Name: name, Change: Changed}, "")
+	change := func(key *bus.WriteKey) error {
+		before := *key
+		edit(key)
+		entry.Detail = changedOptions(&before, key)
+		return CheckKey(key)
+	}
+	if err := change(key); err != nil || entry.Detail == "" {
+		return key, err
+	}
+	err = s.Audited(ctx, actor, entry, func() error {
+		key, err = s.conn.WriteKeys().Update(context.WithoutCancel(ctx), name, change)
+		return err
+	})
+	return key, err
+}
+
+// changedOptions names the options in which two keys differ.
+func changedOptions(a, b *bus.WriteKey) string {
+	var names []string
+	for name, same := range map[string]bool{
+		"origins": slices.Equal(a.Origins, b.Origins), "rate": a.Rate == b.Rate,
+		"parseUserAgent": a.ParseUserAgent == b.ParseUserAgent, "dropCrawlers": a.DropCrawlers == b.DropCrawlers,
+		"serverOnly": slices.Equal(a.ServerOnly, b.ServerOnly), "consent": slices.Equal(a.Consent, b.Consent),
+	} {
+		if !same {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return strings.Join(names, ", ")
+}
+
+// RevokeKey deletes a write key, given by its name or its value. Only the name is recorded.
+func (s *Service) RevokeKey(ctx context.Context, actor Actor, nameOrValue string) error {
+	key, err := s.keyNamed(ctx, nameOrValue)
+	if CodeOf(err) == CodeNotFound {
+		key, err = s.conn.WriteKeys().Find(ctx, nameOrValue)
+	}
+	if err != nil {
+		return err
+	}
+	return s.Audited(ctx, actor, oneItem("keys.revoke", Item{Kind: kindKey, Name: key.Name, Change: Removed}, ""), func() error {
+		return s.conn.WriteKeys().Revoke(context.WithoutCancel(ctx), nameOrValue)
+	})
+}
+
+func (s *Service) keyNamed(ctx context.Context, name string) (*bus.WriteKey, error) {
+	all, err := s.conn.WriteKeys().List(ctx)
+	if err != nil {
+		return nil, err
+	}
+	i := slices.IndexFunc(all, func(key bus.WriteKey) bool { return key.Name == name })
+	if i < 0 {
+		return nil, bus.ErrNoKey
+	}
+	return &all[i], nil
+}
+
+// CheckKey validates a write key's name and options. The error is a [*FieldError].
+func CheckKey(key *bus.WriteKey) error {
+	switch {
+	case key.Name == "" || len(key.Name) > keyNameMax:
+		return &FieldError{"name", fmt.Sprintf(": want 1 to %d bytes", keyNameMax)}
+	case key.Rate < 0:
+		return &FieldError{"rate", fmt.Sprintf(" %d: want at least 0", key.Rate)}
+	case len(key.ServerOnly) > 0 && !key.Public:
+		return &FieldError{"serverOnly", " applies to public keys: a server key may send every event"}
+	case slices.Contains(key.ServerOnly, ""):
+		return &FieldError{"serverOnly", ": want the name of an event"}
+	case slices.Contains(key.Consent, ""):
+		return &FieldError{"consent", ": want the name of a consent category"}
+	}
+	for _, origin := range key.Origins {
+		u, err := url.Parse(strings.Replace(origin, "://*.", "://", 1))
+		if err != nil || u.Scheme == "" || u.Host == "" || u.Host != strings.ToLower(u.Host) || u.Path != "" || strings.Contains(u.Host, "*") {
+			return &FieldError{"origins", fmt.Sprintf(" %q: want a scheme and a lowercase host without a path, such as https://shop.example or https://*.shop.example", origin)}
+		}
+	}
+	return nil
+}

@@ -157,6 +157,19 @@ func (s *State) writeCondition(w *SnapshotWriter, rs *RuleSet, i int, places []i
 
 // Read reads a state that was written under a rule set of the same revision.
 func (s *State) Read(r *SnapshotReader, rs *RuleSet) {
+	s.ReadThroughTraits(r)
+	s.latest.read(r)
+	s.readMoments(r)
+	s.readConditions(r, rs)
+	s.readSums(r, rs)
+	s.readContext(r, rs)
+	s.readMembers(r, rs)
+	s.readLives(r, rs)
+}
+
+// ReadThroughTraits reads the start of a state, up to and including its traits. That part
+// needs no rule set.
+func (s *State) ReadThroughTraits(r *SnapshotReader) {
 	*s = State{}
 	r.Fields(12)
 	s.known = r.Bool()
@@ -168,13 +181,6 @@ func (s *State) Read(r *SnapshotReader, rs *RuleSet) {
 		s.strays = append(s.strays, stray{r.instant(), r.Bool()})
 	}
 	s.readTraits(r)
-	s.latest.read(r)
-	s.readMoments(r)
-	s.readConditions(r, rs)
-	s.readSums(r, rs)
-	s.readContext(r, rs)
-	s.readMembers(r, rs)
-	s.readLives(r, rs)
 }
 
 func (s *State) readVisits(r *SnapshotReader) {

@@ -39,6 +39,32 @@ func (s *Session) Encode(dst []byte) []byte {
 func Decode(key membership.UserKey, state []byte, rs *rules.RuleSet, cfg Config) (*Session, error) {
 	s := New(key, rs, cfg)
 	r := rules.NewSnapshotReader(state)
+	if revision := s.readHead(r); revision != rs.Revision() {
+		r.Fail("revision %d of the rules, not %d", revision, rs.Revision())
+	}
+	s.state.Read(r, rs)
+	if err := r.End(); err != nil {
+		return nil, fmt.Errorf("session %q: %w", key, err)
+	}
+	s.next = s.state.Deadline(rs, s.idle, s.at)
+	if s.wait != nil {
+		s.next = min(s.next, s.wait.until)
+	}
+	return s, nil
+}
+
+// DecodeTraits returns the traits in what Encode wrote, as [View] has them. It needs no
+// rule set, and does not check the rest of the state.
+func DecodeTraits(state []byte) (map[string]any, error) {
+	var s Session
+	r := rules.NewSnapshotReader(state)
+	s.readHead(r)
+	s.state.ReadThroughTraits(r)
+	return s.state.Traits.Map(), r.Err()
+}
+
+// readHead reads the fields before the rules' state, and returns the revision.
+func (s *Session) readHead(r *rules.SnapshotReader) (revision uint64) {
 	fields, version := r.List(), r.Uint()
 	if version < 2 || version > snapshotVersion {
 		r.Fail("version %d, not %d", version, snapshotVersion)
@@ -46,9 +72,7 @@ func Decode(key membership.UserKey, state []byte, rs *rules.RuleSet, cfg Config)
 	if fields != 10+int(version/5) { //nolint:gosec // 0 or 1: version 5 has a wait
 		r.Fail("%d fields in version %d", fields, version)
 	}
-	if revision := r.Uint(); revision != rs.Revision() {
-		r.Fail("revision %d of the rules, not %d", revision, rs.Revision())
-	}
+	revision = r.Uint()
 	s.at, s.seq, s.heard = r.Int(), r.Uint(), r.Int()
 	s.userID, s.anonymousID = r.Text(), r.Text()
 	n := r.List()
@@ -64,15 +88,7 @@ func Decode(key membership.UserKey, state []byte, rs *rules.RuleSet, cfg Config)
 	if version >= 5 { // since evaluation 16
 		s.readWait(r)
 	}
-	s.state.Read(r, rs)
-	if err := r.End(); err != nil {
-		return nil, fmt.Errorf("session %q: %w", key, err)
-	}
-	s.next = s.state.Deadline(rs, s.idle, s.at)
-	if s.wait != nil {
-		s.next = min(s.next, s.wait.until)
-	}
-	return s, nil
+	return revision
 }
 
 func (s *Session) writeLinks(w *rules.SnapshotWriter) {

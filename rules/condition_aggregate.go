@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/usher-audiences/usher/rules/audience"
-	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // aggregateLeaf compares an aggregate of a property over the occurrences
@@ -118,7 +117,8 @@ func (l *aggregateLeaf) truth(e *Evaluator, c condIndex) (holds bool, next int64
 	switch {
 	case l.last == 0:
 		v := l.of(e, c, &live)
-		return l.compare.holds(&v, e.now), membership.Never
+		holds = l.compare.holds(&v, e.now)
+		return holds, l.resets(e, live.refs, holds != e.set.conds[c].blank)
 	case !l.summed():
 		without := func(gone int) bool {
 			v := l.without(&live, gone)

@@ -22,7 +22,8 @@ func (l *attributeLeaf) comparison() comparison { return l.compare }
 func (l *attributeLeaf) truth(e *Evaluator, _ condIndex) (holds bool, next int64) {
 	y := e.compute(l.attribute.value, false)
 	v := valueOf(y.value)
-	return l.compare.holds(&v, e.now), min(y.next, l.compare.changes(&v, e.now))
+	compare := l.compare.inUserZone(e)
+	return compare.holds(&v, e.now), min(y.next, compare.changes(&v, e.now))
 }
 
 func (l *attributeLeaf) observed(e *Evaluator, _ condIndex) observation {

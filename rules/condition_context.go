@@ -15,10 +15,12 @@ type contextLeaf struct {
 	path    string
 	at      int // in RuleSet.context
 	compare comparison
+	zoned   bool // it compares anniversaries
 }
 
 func (c *compiler) draftContext(d *draft, cond *audience.ContextProperty) {
-	d.leaf = &contextLeaf{path: cond.Path, compare: c.comparison(&cond.Comparison)}
+	compare := c.comparison(&cond.Comparison)
+	d.leaf = &contextLeaf{path: cond.Path, compare: compare, zoned: len(compare.zoneRules()) > 0}
 	c.readContext(cond.Path)
 }
 
@@ -36,11 +38,17 @@ func (l *contextLeaf) timed() bool            { return l.compare.timed() }
 // holds is false for every operator before the first event.
 func (l *contextLeaf) holds(e *Evaluator, _ condIndex) bool {
 	v := e.state.contextValue(l.at)
+	if l.zoned {
+		return l.compare.inUserZone(e).holds(&v, e.now)
+	}
 	return e.state.latest != (place{}) && l.compare.holds(&v, e.now)
 }
 
 func (l *contextLeaf) truth(e *Evaluator, c condIndex) (holds bool, next int64) {
 	v := e.state.contextValue(l.at)
+	if l.zoned {
+		return l.holds(e, c), l.compare.inUserZone(e).changes(&v, e.now)
+	}
 	return l.holds(e, c), l.compare.changes(&v, e.now)
 }
 

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/usher-audiences/usher/rules/audience"
-	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // threshold is what a count is compared with. Its truth is the same for all
@@ -129,7 +128,7 @@ func (l *countLeaf) truth(e *Evaluator, c condIndex) (holds bool, next int64) {
 	n := len(refs)
 	holds = l.holds(n)
 	if l.last == 0 {
-		return holds, membership.Never
+		return holds, l.resets(e, refs, holds != l.holds(0))
 	}
 	return holds, l.nextChange(e, refs, holds, func(gone int) bool { return l.holds(n - gone) })
 }

@@ -15,6 +15,7 @@ type clockLeaf struct {
 	hours comparison
 	days  [7]bool // by time.Weekday
 	zone  *time.Location
+	rule  *zoneRule // set if a trait names the zone
 }
 
 func (c *compiler) draftTime(d *draft, cond *audience.TimeOfDay) {
@@ -32,6 +33,9 @@ func newClockLeaf(c *audience.TimeOfDay, z *audience.Zones) (*clockLeaf, error) 
 	if l.zone, err = z.Load(c.Zone); err != nil {
 		return l, err
 	}
+	if c.ZoneTrait != "" {
+		l.rule = newZoneRule(c.TimeZone())
+	}
 	for d := range l.days {
 		name := strings.ToLower(time.Weekday(d).String()[:3])
 		l.days[d] = len(c.Weekdays) == 0 || slices.Contains(c.Weekdays, name)
@@ -42,9 +46,18 @@ func newClockLeaf(c *audience.TimeOfDay, z *audience.Zones) (*clockLeaf, error) 
 
 func (l *clockLeaf) timed() bool { return true }
 
-func (l *clockLeaf) holds(e *Evaluator, _ condIndex) bool { return l.at(e.now) }
+func (l *clockLeaf) holds(e *Evaluator, _ condIndex) bool { return l.inUserZone(e).at(e.now) }
+
+// inUserZone returns the leaf with the zone of the user at hand.
+func (l *clockLeaf) inUserZone(e *Evaluator) *clockLeaf {
+	if l.rule == nil {
+		return l
+	}
+	return &clockLeaf{hours: l.hours, days: l.days, zone: l.rule.location(e)}
+}
 
 func (l *clockLeaf) truth(e *Evaluator, _ condIndex) (holds bool, next int64) {
+	l = l.inUserZone(e)
 	return l.at(e.now), l.turns(e.now)
 }
 
@@ -82,7 +95,12 @@ func (l *clockLeaf) nextHour(at int64) int64 {
 }
 
 func (l *clockLeaf) observed(e *Evaluator, _ condIndex) observation {
-	return observation{value: time.UnixMilli(e.now).In(l.zone).Format("Mon 15:04")}
+	zone := l.inUserZone(e).zone
+	text := time.UnixMilli(e.now).In(zone).Format("Mon 15:04")
+	if l.rule != nil {
+		text += " " + zone.String()
+	}
+	return observation{value: text}
 }
 
 func (l *clockLeaf) lacks(*Evaluator, audience.Condition, any) string { return "another time" }

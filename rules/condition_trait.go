@@ -13,6 +13,7 @@ type traitLeaf struct {
 	name    string   // the top-level trait
 	rest    []string // the way from there
 	compare comparison
+	zoned   bool // it compares anniversaries
 }
 
 func (c *compiler) draftTrait(d *draft, cond *audience.Trait) {
@@ -21,7 +22,7 @@ func (c *compiler) draftTrait(d *draft, cond *audience.Trait) {
 
 func newTraitLeaf(path string, compare comparison) *traitLeaf {
 	parts := strings.Split(path, ".")
-	return &traitLeaf{path: path, name: parts[0], rest: parts[1:], compare: compare}
+	return &traitLeaf{path: path, name: parts[0], rest: parts[1:], compare: compare, zoned: len(compare.zoneRules()) > 0}
 }
 
 // value returns the trait that is named like the whole path, or else what the
@@ -35,11 +36,17 @@ func (l *traitLeaf) value(ts Traits) value {
 
 func (l *traitLeaf) holds(e *Evaluator, _ condIndex) bool {
 	v := l.value(e.state.Traits)
+	if l.zoned {
+		return l.compare.inUserZone(e).holds(&v, e.now)
+	}
 	return l.compare.holds(&v, e.now)
 }
 
 func (l *traitLeaf) truth(e *Evaluator, c condIndex) (holds bool, next int64) {
 	v := l.value(e.state.Traits)
+	if l.zoned {
+		return l.holds(e, c), l.compare.inUserZone(e).changes(&v, e.now)
+	}
 	return l.holds(e, c), l.compare.changes(&v, e.now)
 }
 
@@ -70,11 +77,7 @@ type traitPath struct {
 func newTraitIndex(conds []condition) *traitIndex {
 	ix := &traitIndex{byName: make(map[string][]*traitPath)}
 	byPath := make(map[string]*traitPath)
-	for i := range conds {
-		l, ok := conds[i].leaf.(*traitLeaf)
-		if !ok {
-			continue
-		}
+	pathOf := func(l *traitLeaf) *traitPath {
 		p := byPath[l.path]
 		if p == nil {
 			p = &traitPath{way: l}
@@ -83,7 +86,16 @@ func newTraitIndex(conds []condition) *traitIndex {
 				ix.byName[l.path[:end]] = append(ix.byName[l.path[:end]], p)
 			}
 		}
-		p.add(condIndex(i), l)
+		return p
+	}
+	for i := range conds {
+		if l, ok := conds[i].leaf.(*traitLeaf); ok {
+			pathOf(l).add(condIndex(i), l)
+		}
+		for _, zone := range zoneTraits(conds[i].leaf) {
+			p := pathOf(zone)
+			p.plain = append(p.plain, condIndex(i))
+		}
 	}
 	return ix
 }

@@ -49,6 +49,7 @@ type Evaluator struct {
 	// left are the decisions of a key whose past was cut, as they were.
 	left []memberRecord
 
+	period   cachedPeriod
 	missing  value
 	recalled []occurrence // see remembered
 	held     []string     // see Hold

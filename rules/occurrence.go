@@ -320,12 +320,24 @@ const firstInstant = math.MinInt64
 type window struct {
 	session bool  // not before the open visit's beginning
 	last    int64 // younger than so many milliseconds; 0 is any age
+	// Not before the start of the current period in a zone, if zone is not nil.
+	period audience.Period
+	zone   *zoneRule
 }
 
-func newWindow(w audience.Window) window { return window{session: w.Session, last: int64(w.Last)} }
+func newWindow(w audience.Window) window {
+	if w.This != "" {
+		return window{period: w.This, zone: newZoneRule(w.Zone)}
+	}
+	return window{session: w.Session, last: int64(w.Last)}
+}
 
 // from returns the first instant that counts at e.now; Never if none does.
 func (w *window) from(e *Evaluator) int64 {
+	if w.zone != nil {
+		start, _ := w.currentPeriod(e)
+		return start
+	}
 	from := int64(firstInstant)
 	if w.session {
 		v := e.openVisit()
@@ -343,6 +355,9 @@ func (w *window) from(e *Evaluator) int64 {
 // floor returns the first instant that may count now or later, whatever comes
 // late: what lies before need not be remembered.
 func (w *window) floor(e *Evaluator) int64 {
+	if w.zone != nil {
+		return w.periodFloor(e)
+	}
 	floor := int64(firstInstant)
 	if w.session {
 		floor = e.state.reach(e.idle, e.now)

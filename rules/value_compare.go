@@ -145,7 +145,7 @@ func (c comparison) unread(v *value) bool {
 // dated reports whether an operator needs a date.
 func (c comparison) dated() bool {
 	return slices.ContainsFunc(c, func(p predicate) bool {
-		return p.op == audience.OpBefore || p.op == audience.OpAfter || p.op == audience.OpWithinLast || p.op == audience.OpMoreThanAgo
+		return p.op == audience.OpBefore || p.op == audience.OpAfter || p.op == audience.OpWithinLast || p.op == audience.OpMoreThanAgo || p.op == audience.OpWithinNext
 	})
 }
 
@@ -157,7 +157,7 @@ func (p *predicate) readable(v *value) (ok bool) {
 			_, ok = v.asNumber()
 			return ok
 		}
-	case audience.OpBefore, audience.OpAfter, audience.OpWithinLast, audience.OpMoreThanAgo:
+	case audience.OpBefore, audience.OpAfter, audience.OpWithinLast, audience.OpMoreThanAgo, audience.OpWithinNext:
 		_, ok = v.date()
 		return ok
 	}

@@ -46,7 +46,8 @@ type predicate struct {
 	list    []value        // in, not_in, between, includes_all
 	pattern *regexp.Regexp // matches
 	instant time.Time      // before, after
-	span    int64          // within_last, more_than_ago: milliseconds
+	span    int64          // within_last, within_next, more_than_ago: milliseconds
+	yearly  *zoneRule      // within_last, within_next: of anniversaries in this zone, if not nil
 }
 
 // preparePredicate checks and prepares an operator. The parser refuses the
@@ -86,7 +87,10 @@ func preparePredicate(o *audience.Operator, mode caseMode) (predicate, error) {
 		if p.instant = t; !ok {
 			return p, fmt.Errorf("%s needs a date", o.Op)
 		}
-	case audience.OpWithinLast, audience.OpMoreThanAgo:
+	case audience.OpWithinLast, audience.OpMoreThanAgo, audience.OpWithinNext:
+		if o.Yearly {
+			p.yearly = newZoneRule(o.Zone)
+		}
 		span, ok := o.Operand.(audience.Millis)
 		if p.span = int64(span); !ok || span <= 0 {
 			return p, fmt.Errorf("%s needs a duration", o.Op)
@@ -266,6 +270,10 @@ func within(op audience.Op, s, part string) bool {
 }
 
 func (p *predicate) dated(v *value, now int64) bool {
+	if p.yearly != nil {
+		holds, _ := p.anniversary(v, now)
+		return holds
+	}
 	t, ok := v.date()
 	if !ok {
 		return false
@@ -278,6 +286,9 @@ func (p *predicate) dated(v *value, now int64) bool {
 	case audience.OpWithinLast:
 		d := t.UnixMilli()
 		return now-p.span < d && d <= now
+	case audience.OpWithinNext:
+		d := t.UnixMilli()
+		return now < d && d <= now+p.span
 	default:
 		return t.UnixMilli() <= now-p.span
 	}
@@ -285,18 +296,25 @@ func (p *predicate) dated(v *value, now int64) bool {
 
 // timed reports whether time alone changes what the operator says.
 func (p *predicate) timed() bool {
-	return p.op == audience.OpWithinLast || p.op == audience.OpMoreThanAgo
+	return p.op == audience.OpWithinLast || p.op == audience.OpMoreThanAgo || p.op == audience.OpWithinNext
 }
 
 // changes returns the earliest instant after now at which time alone changes
 // what a timed operator says of a scalar.
 func (p *predicate) changes(v *value, now int64) int64 {
+	if p.yearly != nil {
+		_, next := p.anniversary(v, now)
+		return next
+	}
 	t, ok := v.date()
 	if !ok {
 		return membership.Never
 	}
 	d := t.UnixMilli()
-	if p.op == audience.OpWithinLast && now < d {
+	if p.op == audience.OpWithinNext { // as within_last of the date one span earlier
+		d -= p.span
+	}
+	if p.op != audience.OpMoreThanAgo && now < d {
 		return d
 	}
 	if now < d+p.span {

@@ -210,7 +210,7 @@ func (l *aggregateValue) yield(e *Evaluator, c condIndex) yielded {
 // slides returns when the oldest of the occurrences that count leaves the window.
 func (w *window) slides(e *Evaluator, refs []reference) int64 {
 	if len(refs) == 0 || w.last == 0 {
-		return membership.Never
+		return w.resets(e, refs, true)
 	}
 	return e.state.moments[refs[0].moment()].at + w.last
 }

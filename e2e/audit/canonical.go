@@ -42,7 +42,7 @@ func meaning(c audience.Condition) string {
 	case *audience.TimeOfDay:
 		days := slices.Clone(c.Weekdays)
 		slices.Sort(days)
-		return text("time", operatorMeanings(c.Hour, nil), slices.Compact(days), cmp.Or(c.Zone, "UTC"))
+		return text("time", operatorMeanings(c.Hour, nil), slices.Compact(days), cmp.Or(c.Zone, "UTC"), c.ZoneTrait)
 	case *audience.Bucket:
 		return text("bucket", math.Round(c.Percent*100), c.Salt)
 	}
@@ -140,7 +140,7 @@ func operatorMeanings(ops []audience.Operator, steps map[string]int) []string {
 	out := make([]string, len(ops))
 	for i, op := range ops {
 		name, path, _ := strings.Cut(op.Ref, ".")
-		out[i] = text(operatorMeaning(op.Op, members(op.Operand)), operandMeaning(op), steps[name], path)
+		out[i] = text(operatorMeaning(op.Op, members(op.Operand)), operandMeaning(op), steps[name], path, modifierMeaning(op))
 	}
 	slices.Sort(out)
 	return slices.Compact(out)

@@ -29,18 +29,18 @@ func (k *keyAudit) truth(c audience.Condition) bool {
 	case *audience.Sequence:
 		return k.sequence(c)
 	case *audience.Trait:
-		return holds(k.trait(c.Path), &c.Comparison, k.now)
+		return holds(k.trait(c.Path), k.zoned(&c.Comparison), k.now)
 	case *audience.SessionProperty:
 		open := k.open(k.now)
 		return open != nil && holds(k.property(open, c.Path, k.now), &c.Comparison, k.now)
 	case *audience.ContextProperty:
-		return len(k.events) > 0 && holds(k.latestContext(c), &c.Comparison, k.now)
+		return len(k.events) > 0 && holds(k.latestContext(c), k.zoned(&c.Comparison), k.now)
 	case *audience.Membership:
 		return k.audiences[c.Audience].isMember() != c.NotMember
 	case *audience.Held:
 		return k.held(c)
 	case *audience.TimeOfDay:
-		return timeOfDay(c, k.now, k.force.zones[c.Zone])
+		return timeOfDay(c, k.now, k.location(c.TimeZone()))
 	case *audience.Bucket:
 		return inBucket(c, k.key)
 	}
@@ -104,14 +104,6 @@ func timeOfDay(c *audience.TimeOfDay, now int64, where *time.Location) bool {
 		return false
 	}
 	return holds(float64(t.Hour()), &audience.Comparison{Operators: c.Hour}, now)
-}
-
-func zone(name string) *time.Location {
-	where, err := audience.Zone(name) // data, not evaluation: the zones are given
-	if err != nil {
-		panic(fmt.Sprintf("audit: time zone %q: %v", name, err))
-	}
-	return where
 }
 
 // inBucket hashes salt, a slash and the key as sent by 64-bit FNV-1a.

@@ -217,7 +217,7 @@ func (k *keyAudit) letGo(p *past) map[string]bool {
 	out := make(map[string]bool)
 	for id, c := range k.force.distinct {
 		window := int64(windowOf(c).Last)
-		if window > 0 && slices.ContainsFunc(p.entries, func(e *entry) bool {
+		if k.periodPassed(c, p) || window > 0 && slices.ContainsFunc(p.entries, func(e *entry) bool {
 			return k.now < e.o+window && e.o+window <= p.at && lookedFor(c, e)
 		}) {
 			out[id] = true
@@ -230,7 +230,7 @@ func (k *keyAudit) letGo(p *past) map[string]bool {
 func (k *keyAudit) depends(d *audience.Definition) bool {
 	out := k.lacks[lacksVisits] && (d.OnSessionEnd == audience.ExitOnSessionEnd || d.MaxEntries != nil && d.MaxEntries.Per == audience.PerSession)
 	walk(d.When, func(c audience.Condition) {
-		out = out || k.lacks[k.force.identity[c]]
+		out = out || k.lacks[k.force.identity[c]] || k.lacks[lacksTraits] && readsZoneTrait(c)
 		switch c := c.(type) {
 		case *audience.Trait:
 			out = out || k.lacks[lacksTraits]

@@ -66,7 +66,7 @@ func (k *keyAudit) bequeath(next *inForce) bequest {
 				b.events[id] = b.events[id].with(e)
 			}
 			b.whole[id] = h.whole
-			if k.lacks[other] || k.lacks[lacksVisits] && windowOf(c).Session {
+			if k.lacks[other] || k.lacks[lacksVisits] && windowOf(c).Session || k.lacks[lacksTraits] && readsZoneTrait(c) {
 				k.lacks[id] = true
 			}
 		}

@@ -47,10 +47,10 @@ func (k *keyAudit) instants(c audience.Condition, consider func(int64)) {
 	case *audience.Sequence:
 		k.sequenceInstants(c, consider)
 	case *audience.Trait:
-		dateInstants(k.trait(c.Path), &c.Comparison, consider)
+		k.dateInstants(k.trait(c.Path), &c.Comparison, consider)
 	case *audience.ContextProperty:
 		if len(k.events) > 0 {
-			dateInstants(k.latestContext(c), &c.Comparison, consider)
+			k.dateInstants(k.latestContext(c), &c.Comparison, consider)
 		}
 	case *audience.SessionProperty:
 		if open := k.open(k.now); open != nil {
@@ -66,11 +66,14 @@ func (k *keyAudit) instants(c audience.Condition, consider func(int64)) {
 			consider(since + int64(c.For))
 		}
 	case *audience.TimeOfDay:
-		hourInstants(k.force.zones[c.Zone], k.now, consider)
+		hourInstants(k.location(c.TimeZone()), k.now, consider)
 	}
 }
 
 func (k *keyAudit) windowEnds(c audience.Condition, m *audience.Match, w audience.Window, consider func(int64)) {
+	if w.This != "" {
+		consider(periodAfter(w.This, k.now, k.location(w.Zone)))
+	}
 	if w.Last == 0 {
 		return
 	}
@@ -90,21 +93,6 @@ func spans(ops []audience.Operator) []int64 {
 		}
 	}
 	return out
-}
-
-func dateInstants(v any, c *audience.Comparison, consider func(int64)) {
-	for _, member := range members(v) {
-		d, isDate := date(member)
-		if !isDate {
-			continue
-		}
-		consider(d.UnixMilli())
-		for _, op := range c.Operators {
-			if span, isSpan := op.Operand.(audience.Millis); isSpan {
-				consider(d.UnixMilli() + int64(span))
-			}
-		}
-	}
 }
 
 // hourInstants offers the next full hours and the next change of offset in a

@@ -91,6 +91,9 @@ func (k *keyAudit) counted(c audience.Condition, m *audience.Match, within audie
 		}
 		events = events.from(open.begin)
 	}
+	if within.This != "" {
+		events = events.from(periodOf(within.This, k.now, k.location(within.Zone)))
+	}
 	if within.Last > 0 {
 		events = events.from(k.now - int64(within.Last) + 1)
 	}

@@ -2,7 +2,6 @@ package audit
 
 import (
 	"slices"
-	"time"
 
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -37,8 +36,6 @@ type inForce struct {
 	wishes wishes // of a backfill
 	// recalled are those who may be given more by it, or later: see recalledFor
 	recalled map[membership.UserKey][]link
-
-	zones map[string]*time.Location // of the conditions, by name
 }
 
 // enforce returns the rule set that comes after previous, nil for the first.
@@ -51,10 +48,6 @@ func enforce(previous *inForce, revision, seq uint64, at int64, defs []audience.
 		origin:   make(map[string]uint64),
 		distinct: make(map[string]audience.Condition),
 		read:     make(map[string]uint64),
-		zones:    make(map[string]*time.Location),
-	}
-	if previous != nil {
-		f.zones = previous.zones
 	}
 	for _, d := range defs {
 		f.defs[d.Audience] = d
@@ -77,18 +70,13 @@ func (f *inForce) adopt(c audience.Condition, previous *inForce) {
 		}
 	}
 	f.identity[c], f.origin[id], f.from[c], f.distinct[id] = id, start, start, c
-	switch c := c.(type) {
-	case *audience.ContextProperty:
+	if c, is := c.(*audience.ContextProperty); is {
 		f.read[c.Path] = f.revision
 		if previous == nil {
-			break
+			return
 		}
 		if since, known := previous.read[c.Path]; known {
 			f.read[c.Path] = since
-		}
-	case *audience.TimeOfDay:
-		if f.zones[c.Zone] == nil {
-			f.zones[c.Zone] = zone(c.Zone)
 		}
 	}
 }

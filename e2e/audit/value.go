@@ -111,7 +111,7 @@ func fits(v any, op audience.Operator, ci bool, now int64) bool {
 		return ordered(v, audience.OpGte, ends[0], ci) && ordered(v, audience.OpLte, ends[1], ci)
 	case audience.OpBefore, audience.OpAfter:
 		return dated(v, op)
-	case audience.OpWithinLast, audience.OpMoreThanAgo:
+	case audience.OpWithinLast, audience.OpMoreThanAgo, audience.OpWithinNext:
 		return aged(v, op, now)
 	case audience.OpMatches:
 		return matchesPattern(text, op.Operand, ci)
@@ -211,15 +211,6 @@ func dated(v any, op audience.Operator) bool {
 		return d.Before(limit)
 	}
 	return d.After(limit)
-}
-
-func aged(v any, op audience.Operator, now int64) bool {
-	d, isDate := date(v)
-	begin := now - int64(op.Operand.(audience.Millis)) //nolint:forcetypeassert // the parser's promise
-	if op.Op == audience.OpWithinLast {
-		return isDate && begin < d.UnixMilli() && d.UnixMilli() <= now
-	}
-	return isDate && d.UnixMilli() <= begin
 }
 
 // date reads an instant: as an event's timestamp has it, or a day.

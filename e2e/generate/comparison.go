@@ -20,6 +20,9 @@ func compare(path string, op audience.Op, operand any) audience.Comparison {
 
 // whereComparison draws a condition on an event's value.
 func (d *drawer) whereComparison() audience.Comparison {
+	if d.language == Whole && d.chance(8) {
+		return d.calendarComparison("seen", false)
+	}
 	switch d.IntN(11) {
 	case 0, 1, 2:
 		return d.textComparison(pick(d.Source, "plan", "plan", "traits.plan"))
@@ -43,6 +46,9 @@ func (d *drawer) contextWhere() audience.Comparison {
 
 // contextComparison draws a condition on the latest event's context.
 func (d *drawer) contextComparison() audience.Comparison {
+	if d.chance(10) {
+		return d.calendarComparison("seen", true)
+	}
 	words := sort{
 		operand: func() any { return pick[any](d.Source, "mail", "ad", "phone", "Phone", "/home") },
 		parts:   []any{"m", "ho", "E", "/"}, patterns: []any{"^m", "(?i)^PH", "o.e$"},
@@ -70,6 +76,9 @@ func (d *drawer) expression() string {
 
 // traitComparison draws a condition on a trait.
 func (d *drawer) traitComparison() audience.Comparison {
+	if d.language == Whole && d.chance(15) {
+		return d.calendarComparison("renewed", true)
+	}
 	switch d.IntN(8) {
 	case 0, 1:
 		return d.textComparison(pick(d.Source, "plan", "address.city"))

@@ -111,6 +111,9 @@ func (d *drawer) bucket() audience.Condition {
 
 func (d *drawer) timeOfDay() audience.Condition {
 	c := &audience.TimeOfDay{Zone: pick(d.Source, "", "Europe/London", "Asia/Kolkata", "America/New_York", "Australia/Lord_Howe")}
+	if d.chance(30) {
+		c.ZoneTrait = "timezone"
+	}
 	switch d.IntN(10) {
 	case 0, 1, 2, 3:
 		from := d.IntN(20)
@@ -158,6 +161,9 @@ func (d *drawer) match() audience.Match {
 }
 
 func (d *drawer) window() audience.Window {
+	if d.language == Whole && d.chance(15) {
+		return audience.Window{This: d.period(), Zone: d.timeZone()}
+	}
 	switch d.IntN(6) {
 	case 0:
 		return audience.Window{Session: true}

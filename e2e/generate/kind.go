@@ -98,6 +98,9 @@ func timeKinds(c *audience.TimeOfDay, add func(string, ...any)) {
 	if c.Zone != "" {
 		add("tz %s", c.Zone)
 	}
+	if c.ZoneTrait != "" {
+		add("time in the user's zone")
+	}
 }
 
 func sequenceKinds(c *audience.Sequence, add func(string, ...any)) {
@@ -155,11 +158,28 @@ func operatorKinds(place string, ops []audience.Operator, add func(string, ...an
 			continue
 		}
 		add("%s %s", place, op.Op)
+		modifierKinds(place, op, add)
+	}
+}
+
+func modifierKinds(place string, op audience.Operator, add func(string, ...any)) {
+	if op.Yearly {
+		add("calendar")
+		add("%s yearly", place)
+	}
+	if op.Zone.Trait != "" {
+		add("yearly in the user's zone")
 	}
 }
 
 func windowKinds(w audience.Window, since *audience.Match, add func(string, ...any)) {
 	switch {
+	case w.This != "":
+		add("calendar")
+		add("within this %s", w.This)
+		if w.Zone.Trait != "" {
+			add("window in the user's zone")
+		}
 	case w.Lifetime:
 		add("within lifetime")
 	case w.Session && w.Last > 0:

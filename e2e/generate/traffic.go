@@ -265,6 +265,7 @@ func (t *Traffic) properties(now int64) map[string]any {
 	if t.chance(40) {
 		p["flag"] = pick[any](t.Source, true, false, "true")
 	}
+	t.addBirthday(p, now)
 	return p
 }
 
@@ -303,6 +304,7 @@ func (t *Traffic) context(user string, now int64) map[string]any {
 	if t.chance(10) {
 		c["sessionStart"] = t.chance(80)
 	}
+	t.addBirthday(c, now)
 	return c
 }
 
@@ -329,6 +331,7 @@ func (t *Traffic) traits(now int64) map[string]any {
 	if t.chance(15) {
 		p["address.city"] = pick(t.Source, append(plans(), nil)...)
 	}
+	t.calendarTraits(p, now)
 	return p
 }
 

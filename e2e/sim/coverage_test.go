@@ -64,7 +64,10 @@ const coverageMin = 900
 
 // twinKinds must all have led to a transition in a run of so many cases.
 func twinKinds() []string {
-	out := conditionKinds()
+	out := append(conditionKinds(),
+		"within this day", "within this week", "within this month", "window in the user's zone", "time in the user's zone",
+		"trait within_next", "where within_next", "trait yearly", "where yearly", "context yearly", "yearly in the user's zone",
+	)
 	for _, cause := range []membership.Cause{
 		membership.CauseEvent, membership.CauseTraits, membership.CauseWindow, membership.CauseSessionStart,
 		membership.CauseSessionEnd, membership.CauseDeadline, membership.CauseRuleChanged,

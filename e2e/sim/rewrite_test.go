@@ -332,7 +332,7 @@ func TestAnotherTime(t *testing.T) {
 	transitions, cases := 0, 0
 	for seed := uint64(0); cases < metamorphicCases; seed++ {
 		c := drawTwin(seed, generate.Whole)
-		if c.uses("time", "max_entries day", "session: id", "context starts_with", "context contains") {
+		if c.uses("time", "calendar", "max_entries day", "session: id", "context starts_with", "context contains") {
 			continue
 		}
 		cases++

@@ -51,6 +51,8 @@ func beginnings() []int64 {
 		time.Date(2026, 11, 1, 5, 20, 0, 0, time.UTC).UnixMilli(),  // New York, back
 		time.Date(2026, 10, 3, 14, 50, 0, 0, time.UTC).UnixMilli(), // Lord Howe, forward
 		time.Date(2027, 4, 3, 14, 20, 0, 0, time.UTC).UnixMilli(),  // Lord Howe, back
+		time.Date(2027, 3, 14, 4, 20, 0, 0, time.UTC).UnixMilli(),  // Havana skips midnight
+		time.Date(2027, 2, 28, 9, 20, 0, 0, time.UTC).UnixMilli(),  // a week and a February without a 29th end
 	}
 }
 

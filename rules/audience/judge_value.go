@@ -102,7 +102,7 @@ func (t valueTest) of(value any) chance {
 // gives.
 func vague(op Op) bool {
 	switch op {
-	case OpContains, OpNotContains, OpStartsWith, OpEndsWith, OpMatches, OpBefore, OpAfter, OpWithinLast, OpMoreThanAgo, OpIncludesAll:
+	case OpContains, OpNotContains, OpStartsWith, OpEndsWith, OpMatches, OpBefore, OpAfter, OpWithinLast, OpMoreThanAgo, OpWithinNext, OpIncludesAll:
 		return true
 	}
 	return false
@@ -176,6 +176,7 @@ func sampleTexts(of []string, numbers []float64) []any {
 
 // operators warns about what operators say, whatever they are applied to.
 func (j *judge) operators(operators []Operator) {
+	j.modifiers(operators)
 	for _, o := range operators {
 		values := o.Values()
 		if slices.ContainsFunc(values, inexact) {

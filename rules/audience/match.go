@@ -150,7 +150,7 @@ func (p *parser) where(n *parserNode, match *Match, steps *stepNames) {
 	}
 	for _, f := range m.fields {
 		p.checkPath(f.Place, f.name, "a path in where")
-		c := p.comparisonOf(f.value, operandScope{what: ClipWord(f.name), value: operandAny, steps: steps})
+		c := p.comparisonOf(f.value, operandScope{what: ClipWord(f.name), value: operandAny, steps: steps, event: true})
 		c.Place, c.Path = f.Place, f.name
 		match.Where = append(match.Where, c)
 	}

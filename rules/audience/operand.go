@@ -33,7 +33,7 @@ func (p *parser) operator(at Place, op Op, n *parserNode, scope operandScope) Op
 		o.Operand = p.pattern(n, what)
 	case OpBefore, OpAfter:
 		o.Operand = p.instant(n, what).Format(time.RFC3339Nano)
-	case OpWithinLast, OpMoreThanAgo:
+	case OpWithinLast, OpMoreThanAgo, OpWithinNext:
 		o.Operand, _ = p.duration(n, what)
 	case OpGt, OpGte, OpLt, OpLte:
 		o.Operand = p.ordered(n, what, scope)

@@ -44,13 +44,14 @@ const (
 	OpAfter       Op = "after"
 	OpWithinLast  Op = "within_last"
 	OpMoreThanAgo Op = "more_than_ago"
+	OpWithinNext  Op = "within_next"
 	OpIncludes    Op = "includes"     // as eq
 	OpIncludesAny Op = "includes_any" // as in
 	OpIncludesAll Op = "includes_all"
 )
 
-// Operator is one operator with its operand. For within_last and
-// more_than_ago, and for every operator but exists on a property of the visit
+// Operator is one operator with its operand. For within_last, within_next
+// and more_than_ago, and for every operator but exists on a property of the visit
 // that is a span of time, the operand is a [Millis]; for before and after it is
 // text, RFC 3339 in UTC; for gt, gte, lt and lte it is a float64 also if it was
 // written in quotes, and text only if it is no number. Between, in and their
@@ -62,6 +63,10 @@ type Operator struct {
 	Op      Op
 	Operand any
 	Ref     string
+	// Yearly makes within_last and within_next test the anniversaries of a date, which
+	// begin at midnight in Zone.
+	Yearly bool
+	Zone   TimeZone
 }
 
 // operandType is what operators are applied to, as far as a definition tells.
@@ -81,6 +86,7 @@ type operandScope struct {
 	what  string // names the value in messages
 	value operandType
 	steps *stepNames // of the sequence, where ref may stand; else nil
+	event bool       // the value is part of an event that where selects
 }
 
 // operators returns the operators that fit the scope.
@@ -94,7 +100,7 @@ func (s operandScope) operators() []Op {
 	}
 	ops = append(ops, OpExists, OpContains, OpNotContains, OpStartsWith, OpEndsWith, OpMatches, OpBefore, OpAfter, OpIncludes, OpIncludesAny, OpIncludesAll)
 	if s.value == operandAny {
-		ops = append(ops, OpWithinLast, OpMoreThanAgo)
+		ops = append(ops, OpWithinLast, OpMoreThanAgo, OpWithinNext)
 	}
 	return ops
 }
@@ -108,6 +114,7 @@ func (s operandScope) words() []string {
 	if s.value == operandAny || s.value == operandFixed {
 		words = append(words, "ci")
 	}
+	words = append(words, s.modifiers()...)
 	if s.steps != nil {
 		words = append(words, "ref")
 	}
@@ -142,6 +149,7 @@ func (p *parser) operatorsOf(c *Comparison, m parserMapping, scope operandScope,
 		case !slices.Contains(words, f.name):
 			misplaced++
 			p.misplaced(f, scope, append(words, besides...))
+		case slices.Contains(scope.modifiers(), f.name):
 		case f.name == "ci":
 			c.IgnoreCase = p.boolean(f.value, "ci")
 		case f.name == "ref":
@@ -152,6 +160,7 @@ func (p *parser) operatorsOf(c *Comparison, m parserMapping, scope operandScope,
 			c.Operators = append(c.Operators, p.operator(f.Place, Op(f.name), f.value, scope))
 		}
 	}
+	p.modifiers(c, m, scope)
 	if m.get("ref") != nil && m.get("eq") != nil {
 		p.report(m.Place, "ref and eq both set the value to compare with", "keep one")
 	}
@@ -197,6 +206,7 @@ func (f canonicalForm) operators(operators []Operator, out canonicalObject) cano
 			out[before].text = canonicalArray(f.sorted([]string{out[before].text, operand}))
 		}
 	}
+	f.modifiers(operators, &out)
 	return out
 }
 
@@ -248,7 +258,7 @@ func (op Op) plain(values int) (plain Op, one bool) {
 func operatorsText(ops []Operator) string {
 	parts := make([]string, len(ops))
 	for i := range ops {
-		parts[i] = operatorText(&ops[i])
+		parts[i] = modifiedText(&ops[i])
 	}
 	return strings.Join(parts, " and ")
 }

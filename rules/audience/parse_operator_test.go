@@ -12,7 +12,7 @@ func TestOperatorsFitWhereTheSpecSays(t *testing.T) {
 		lists   = " includes includes_any includes_all"
 		texts   = " contains not_contains starts_with ends_with matches"
 		dates   = " before after"
-		ages    = " within_last more_than_ago"
+		ages    = " within_last within_next more_than_ago"
 		refs    = "eq neq gt gte lt lte contains not_contains starts_with ends_with before after includes"
 	)
 	number := map[Op]string{OpBetween: "[1, 2]", OpIn: "[1]", OpNotIn: "[1]", "": "1"}
@@ -70,7 +70,7 @@ func operandFor(op Op, operands map[Op]string) string {
 		return "true"
 	case OpBefore, OpAfter:
 		return "2026-01-31T09:30:00Z"
-	case OpWithinLast, OpMoreThanAgo:
+	case OpWithinLast, OpWithinNext, OpMoreThanAgo:
 		return "7d"
 	case OpIncludesAny, OpIncludesAll:
 		return "[1]"

@@ -52,6 +52,7 @@ func schemaDefinitions() schema {
 		"names":      schemaNames(),
 		"event":      schemaMatch(operandScope{}),
 		"window":     schemaWindow(),
+		"zone":       schemaTimeZone(),
 		"step":       schemaStep(),
 		"test":       schemaTest(),
 		"where":      schemaWhere("comparison"),
@@ -128,9 +129,9 @@ func schemaNames() schema {
 
 func schemaWindow() schema {
 	both := schemaMapping("", schema{"session": schema{"const": true}, "last": schemaRef("duration")}, "session", "last")
-	of := []any{schemaWord([]string{"session", "lifetime"}), schemaRef("duration"), both}
+	of := []any{schemaWord([]string{"session", "lifetime"}), schemaRef("duration"), both, schemaCalendarWindow()}
 	return schema{
-		"description": "Which events count: session (the open session, the default), lifetime, a duration, or {session: true, last: D}.",
+		"description": "Which events count: session (the open session, the default), lifetime, a duration, {session: true, last: D}, or {this: day}.",
 		"anyOf":       of,
 	}
 }

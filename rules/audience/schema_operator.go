@@ -14,7 +14,9 @@ func schemaOperators(scope operandScope, properties schema) schema {
 	descriptions := operatorMeanings()
 	for _, word := range scope.words() {
 		switch word {
-		case "ci":
+		case "tz":
+			properties[word] = schemaRef("zone")
+		case "ci", "yearly":
 			properties[word] = schema{"type": "boolean"}
 		case "ref":
 			properties[word] = schemaStepRef()
@@ -54,7 +56,7 @@ func schemaPlainOperand(op Op, scope operandScope) schema {
 		return schemaText(1, PatternMax)
 	case OpBefore, OpAfter:
 		return schemaRef("instant")
-	case OpWithinLast, OpMoreThanAgo:
+	case OpWithinLast, OpMoreThanAgo, OpWithinNext:
 		return schemaRef("duration")
 	case OpGt, OpGte, OpLt, OpLte:
 		return schemaOrdered(scope)

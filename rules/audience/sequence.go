@@ -48,6 +48,9 @@ type stepNames struct{ earlier []string }
 func readSequence(p *parser, word parserField, m parserMapping) Condition {
 	p.only(m, "a sequence", []string{"sequence", "within", "lasts"})
 	c := &Sequence{Place: m.Place, Within: p.windowOf(m)}
+	if c.Within.This != "" {
+		p.report(m.get("within").Place, "a sequence cannot have a calendar window", "its within limits the time from the first step to the last: write session, lifetime or a duration")
+	}
 	if lasts := m.get("lasts"); lasts != nil {
 		c.Lasts, _ = p.duration(lasts, "lasts")
 	}

@@ -13,6 +13,9 @@ type TimeOfDay struct {
 	Weekdays []string // mon tue wed thu fri sat sun; empty is every day
 	Zone     string   // IANA name; empty is UTC
 	ZoneAt   Place    // where it was written
+	// ZoneTrait is the path of the trait that names the user's zone, if any. Zone is then
+	// the fallback.
+	ZoneTrait string
 }
 
 func timeKind() kind {
@@ -44,7 +47,10 @@ func readTime(p *parser, word parserField, m parserMapping) Condition {
 	if inner.get("hour") == nil && inner.get("weekday") == nil {
 		p.report(inner.Place, "time has neither hour nor weekday", "give it one, such as hour: {gte: 9, lt: 17}")
 	}
-	if zone := inner.get("tz"); zone != nil {
+	if zone := inner.get("tz"); zone != nil && zone.kind == parserMap {
+		z := p.timeZone(zone)
+		c.ZoneTrait, c.Zone, c.ZoneAt = z.Trait, z.Name, zone.Place
+	} else if zone != nil {
 		c.Zone, c.ZoneAt = p.zone(zone), zone.Place
 	}
 	return c
@@ -85,6 +91,9 @@ func (p *parser) zone(n *parserNode) string {
 // parserNameLetters may stand in the names of time zones and steps.
 const parserNameLetters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_+-"
 
+// TimeZone returns Zone and ZoneTrait as one value.
+func (c *TimeOfDay) TimeZone() TimeZone { return TimeZone{Trait: c.ZoneTrait, Name: c.Zone} }
+
 // Label returns "time".
 func (c *TimeOfDay) Label() string { return "time" }
 
@@ -97,8 +106,8 @@ func (c *TimeOfDay) Needs() string {
 	if len(c.Weekdays) > 0 {
 		parts = append(parts, strings.Join(c.Weekdays, ", "))
 	}
-	if c.Zone != "" {
-		parts = append(parts, c.Zone)
+	if c.Zone != "" || c.ZoneTrait != "" {
+		parts = append(parts, c.TimeZone().String())
 	}
 	return strings.Join(parts, " ")
 }
@@ -129,9 +138,7 @@ func (c *TimeOfDay) canonical(f canonicalForm) string {
 	if len(days) > 0 {
 		inner.set("weekday", canonicalArray(canonicalTexts(days)))
 	}
-	if !f.identity || c.Zone != "UTC" {
-		canonicalSet(&inner, "tz", c.Zone)
-	}
+	f.timeZone(&inner, c.TimeZone())
 	return canonicalObject{{"time", inner.text()}}.text()
 }
 
@@ -160,7 +167,7 @@ func schemaTime(word string) schema {
 	m := schemaMapping("", schema{
 		"hour":    schemaComparison(operandScope{value: operandHour}),
 		"weekday": schemaAnyOf(schemaWord(weekdays()), schema{"type": "array", "items": schemaWord(weekdays()), "minItems": 1}),
-		"tz":      schema{"type": "string", "pattern": `^[a-zA-Z0-9_+][a-zA-Z0-9_+-]*(/[a-zA-Z0-9_+][a-zA-Z0-9_+-]*)*$`, "maxLength": KeyMax},
+		"tz":      schemaRef("zone"),
 	})
 	m["minProperties"] = 1
 	m["anyOf"] = []any{schema{"required": []string{"hour"}}, schema{"required": []string{"weekday"}}}

@@ -1,11 +1,15 @@
 package audience
 
 // Window says which occurrences count. Exactly one of these holds: Lifetime;
-// Session with Last 0; Last > 0 without Session; Session and Last > 0 both.
+// Session with Last 0; Last > 0 without Session; Session and Last > 0 both;
+// This is set.
 type Window struct {
 	Session  bool
 	Last     Millis
 	Lifetime bool
+	// This counts from the start of the current day, week or month in Zone.
+	This Period
+	Zone TimeZone
 }
 
 // windowOf reads within; without it the window is the open visit.
@@ -35,10 +39,13 @@ func (p *parser) windowDuration(n *parserNode) Millis {
 	return d
 }
 
-// windowMapping reads {session: true, last: D}.
+// windowMapping reads {session: true, last: D} or {this: PERIOD}.
 func (p *parser) windowMapping(n *parserNode) Window {
 	m, _ := p.mapping(n, "within")
-	p.only(m, "within", []string{"session", "last"})
+	if m.get("this") != nil {
+		return p.calendarWindow(m)
+	}
+	p.only(m, "within", []string{"session", "last", "this"})
 	if !p.needs(m, "within", "session", "last") {
 		return Window{}
 	}
@@ -53,6 +60,8 @@ func (p *parser) windowMapping(n *parserNode) Window {
 // label leaves out the default, the visit.
 func (w Window) label() string {
 	switch {
+	case w.This != "":
+		return " within this " + string(w.This) + w.Zone.label()
 	case w.Lifetime:
 		return " within lifetime"
 	case w.Last > 0 && w.Session:
@@ -66,6 +75,8 @@ func (w Window) label() string {
 
 func (w Window) canonical() string {
 	switch {
+	case w.This != "":
+		return w.calendarCanonical()
 	case w.Lifetime:
 		return `"lifetime"`
 	case w.Session && w.Last > 0:
@@ -81,6 +92,8 @@ func (w Window) inside(other Window) bool {
 	switch {
 	case other.Lifetime:
 		return true
+	case w.This != "" || other.This != "":
+		return w.Zone == other.Zone && w.This == PeriodDay && other.This != ""
 	case w.Lifetime, other.Session && !w.Session:
 		return false
 	default:

@@ -72,7 +72,7 @@ func briefly(key string, value *yaml.Node) {
 		if value.Kind == yaml.MappingNode && len(value.Content) == 2 && value.Content[0].Value == "event" && value.Content[1].Kind == yaml.ScalarNode {
 			*value = *value.Content[1]
 		}
-	case "at", "within", "for", "lasts", "hold_for", "linger", "cooldown", "replay", "within_last", "more_than_ago":
+	case "at", "within", "for", "lasts", "hold_for", "linger", "cooldown", "replay", "within_last", "within_next", "more_than_ago":
 		ms, err := strconv.ParseInt(strings.TrimSuffix(value.Value, "ms"), 10, 64)
 		if err == nil && strings.HasSuffix(value.Value, "ms") {
 			value.Value = Millis(ms).String()

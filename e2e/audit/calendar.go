@@ -1,0 +1,160 @@
+package audit
+
+import (
+	"fmt"
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/usher-audiences/usher/rules/audience"
+)
+
+// location is the zone that a tz stands for, given the user's current traits.
+func (k *keyAudit) location(z audience.TimeZone) *time.Location {
+	if name, isText := k.trait(z.Trait).(string); isText && z.Trait != "" && audience.LookupZone(name) != nil {
+		return audience.LookupZone(name)
+	}
+	return fixedZone(z.Name)
+}
+
+// fixedZone is the zone with a name that the parser has checked.
+func fixedZone(name string) *time.Location {
+	if name == "" {
+		return time.UTC
+	}
+	return audience.LookupZone(name) // data, not evaluation
+}
+
+// periodNumber numbers the local days, weeks or months in ascending order.
+func periodNumber(period audience.Period, at int64, where *time.Location) int {
+	t := time.UnixMilli(at).In(where)
+	switch period {
+	case audience.PeriodWeek:
+		year, week := t.ISOWeek()
+		return year*100 + week
+	case audience.PeriodMonth:
+		return t.Year()*100 + int(t.Month())
+	}
+	return t.Year()*10_000 + int(t.Month())*100 + t.Day()
+}
+
+// firstOf searches the 33 days before and after near for the first instant whose period
+// has at least a given number.
+func firstOf(period audience.Period, number int, near int64, where *time.Location) int64 {
+	const reach = 33 * dayMillis
+	from := near - reach
+	return from + int64(sort.Search(2*reach, func(ms int) bool { return periodNumber(period, from+int64(ms), where) >= number }))
+}
+
+// periodOf is the first instant of the period that contains at.
+func periodOf(period audience.Period, at int64, where *time.Location) int64 {
+	return firstOf(period, periodNumber(period, at, where), at, where)
+}
+
+// periodAfter is the first instant of the period after the one that contains at.
+func periodAfter(period audience.Period, at int64, where *time.Location) int64 {
+	return firstOf(period, periodNumber(period, at, where)+1, at, where)
+}
+
+// anniversaries lists when the anniversaries of a date begin, in the years around now.
+func anniversaries(v any, zone audience.TimeZone, now int64) []int64 {
+	day, isDate := date(v)
+	if !isDate {
+		return nil
+	}
+	day = day.UTC()
+	if written, isText := v.(string); isText {
+		if t, err := time.Parse(time.DateOnly, written[:len(time.DateOnly)]); err == nil {
+			day = t
+		}
+	}
+	var out []int64
+	first := max(day.Year()+1, time.UnixMilli(now).UTC().Year()-2)
+	for year := first; year < first+5; year++ {
+		// The first day from 29 February on is 1 March in other years.
+		near := time.Date(year, day.Month(), 15, 0, 0, 0, 0, time.UTC).UnixMilli()
+		out = append(out, firstOf(audience.PeriodDay, year*10_000+int(day.Month())*100+day.Day(), near, fixedZone(zone.Name)))
+	}
+	return out
+}
+
+// datesOf lists the instants that a relative operator tests for one value.
+func datesOf(v any, op audience.Operator, now int64) []int64 {
+	if op.Yearly {
+		return anniversaries(v, op.Zone, now)
+	}
+	if d, isDate := date(v); isDate {
+		return []int64{d.UnixMilli()}
+	}
+	return nil
+}
+
+// aged evaluates within_last, within_next and more_than_ago.
+func aged(v any, op audience.Operator, now int64) bool {
+	span := int64(op.Operand.(audience.Millis)) //nolint:forcetypeassert // the parser's promise
+	return slices.ContainsFunc(datesOf(v, op, now), func(d int64) bool {
+		switch op.Op {
+		case audience.OpWithinLast:
+			return now-span < d && d <= now
+		case audience.OpWithinNext:
+			return now < d && d <= now+span
+		}
+		return d <= now-span
+	})
+}
+
+// dateInstants offers every instant at which a comparison of a value could change by time.
+func (k *keyAudit) dateInstants(v any, c *audience.Comparison, consider func(int64)) {
+	for _, op := range k.zoned(c).Operators {
+		span, isSpan := op.Operand.(audience.Millis)
+		if !isSpan {
+			continue
+		}
+		for _, member := range members(v) {
+			for _, d := range datesOf(member, op, k.now) {
+				consider(d - int64(span))
+				consider(d)
+				consider(d + int64(span))
+			}
+		}
+	}
+}
+
+// zoned is a comparison with the user's zone in place of each tz.
+func (k *keyAudit) zoned(c *audience.Comparison) *audience.Comparison {
+	out := *c
+	out.Operators = slices.Clone(c.Operators)
+	for i := range out.Operators {
+		if op := &out.Operators[i]; op.Yearly {
+			op.Zone = audience.TimeZone{Name: k.location(op.Zone).String()}
+		}
+	}
+	return &out
+}
+
+// readsZoneTrait reports whether a condition takes a time zone from a trait.
+func readsZoneTrait(c audience.Condition) bool {
+	switch c := c.(type) {
+	case *audience.TimeOfDay:
+		return c.ZoneTrait != ""
+	case *audience.ContextProperty:
+		return namesZoneTrait(&c.Comparison)
+	}
+	return windowOf(c).Zone.Trait != ""
+}
+
+func namesZoneTrait(c *audience.Comparison) bool {
+	return slices.ContainsFunc(c.Operators, func(op audience.Operator) bool { return op.Zone.Trait != "" })
+}
+
+// periodPassed reports whether the log that a past comes from is in a later period of a
+// calendar window than this log, so that it may have dropped what still counts here.
+func (k *keyAudit) periodPassed(c audience.Condition, p *past) bool {
+	w := windowOf(c)
+	return w.This != "" && periodAfter(w.This, k.now, k.location(w.Zone)) <= p.at
+}
+
+// modifierMeaning writes the modifiers of an operator.
+func modifierMeaning(op audience.Operator) string {
+	return fmt.Sprint(op.Yearly, op.Zone.Trait, fixedZone(op.Zone.Name))
+}

@@ -1,0 +1,39 @@
+package audience
+
+import "slices"
+
+// A modifier is a key beside operators that changes what some of them mean. The parser
+// records it on each operator that it applies to.
+
+// modifiers returns the modifiers that fit the scope.
+func (s operandScope) modifiers() []string {
+	if s.value == operandAny {
+		return []string{"yearly", "tz"}
+	}
+	return nil
+}
+
+// modifiers applies the modifiers of m to the operators that were read into c.
+func (p *parser) modifiers(c *Comparison, m parserMapping, scope operandScope) {
+	if slices.Contains(scope.modifiers(), "yearly") {
+		p.yearly(c, m, scope)
+	}
+}
+
+// modifiers adds the operators' modifiers to out.
+func (f canonicalForm) modifiers(operators []Operator, out *canonicalObject) {
+	f.yearly(operators, out)
+}
+
+// modifiers warns about operators whose modifiers are missing or do not help.
+func (j *judge) modifiers(operators []Operator) {
+	j.pastAndFuture(operators)
+}
+
+// modifiedText describes an operator with its modifiers.
+func modifiedText(o *Operator) string {
+	if o.Yearly {
+		return "anniversary " + operatorText(o) + o.Zone.label()
+	}
+	return operatorText(o)
+}

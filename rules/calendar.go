@@ -1,0 +1,240 @@
+package rules
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// The extreme offsets of any zone from UTC, in milliseconds.
+const (
+	zoneBehindMax = 12 * 60 * 60 * 1000
+	zoneAheadMax  = 14 * 60 * 60 * 1000
+)
+
+// zoneRule is a compiled tz: a fixed zone, or the one that a trait names.
+type zoneRule struct {
+	trait    *traitLeaf // nil for a fixed zone; only its path is used
+	fallback *time.Location
+}
+
+// newZoneRule compiles a tz. The parser has refused unknown names.
+func newZoneRule(z audience.TimeZone) *zoneRule {
+	rule := &zoneRule{fallback: audience.LookupZone(z.Name)}
+	if rule.fallback == nil {
+		rule.fallback = time.UTC
+	}
+	if z.Trait != "" {
+		rule.trait = newTraitLeaf(z.Trait, nil)
+	}
+	return rule
+}
+
+// location returns the zone of the user at hand.
+func (z *zoneRule) location(e *Evaluator) *time.Location {
+	if z.trait == nil {
+		return z.fallback
+	}
+	if v := z.trait.value(e.state.Traits); v.kind == textValue {
+		if zone := audience.LookupZone(v.text); zone != nil {
+			return zone
+		}
+	}
+	return z.fallback
+}
+
+// zonedLeaf is a leaf that may depend on time zones. It is touched when a trait that
+// names one of them changes.
+type zonedLeaf interface {
+	// zoneRules returns the zones; nil entries are ignored.
+	zoneRules() []*zoneRule
+}
+
+func (w *window) zoneRules() []*zoneRule        { return []*zoneRule{w.zone} }
+func (l *clockLeaf) zoneRules() []*zoneRule     { return []*zoneRule{l.rule} }
+func (l *traitLeaf) zoneRules() []*zoneRule     { return l.compare.zoneRules() }
+func (l *contextLeaf) zoneRules() []*zoneRule   { return l.compare.zoneRules() }
+func (l *attributeLeaf) zoneRules() []*zoneRule { return l.compare.zoneRules() }
+
+// zoneTraits returns the traits that name the zones of a leaf.
+func zoneTraits(l leaf) []*traitLeaf {
+	zoned, ok := l.(zonedLeaf)
+	if !ok {
+		return nil
+	}
+	var traits []*traitLeaf
+	for _, z := range zoned.zoneRules() {
+		if z != nil && z.trait != nil {
+			traits = append(traits, z.trait)
+		}
+	}
+	return traits
+}
+
+// startOfDay returns the first instant at which the local date is the given one or later.
+// Months and days out of range are normalized. [time.Date] will not do: where a change of
+// offset skips or repeats midnight, it does not say which instant it returns.
+func startOfDay(year int, month time.Month, day int, zone *time.Location) int64 {
+	midnight := time.Date(year, month, day, 0, 0, 0, 0, time.UTC).UnixMilli()
+	if zone == time.UTC {
+		return midnight
+	}
+	for at := midnight - dayMillis; ; {
+		t := time.UnixMilli(at).In(zone)
+		_, offset := t.Zone()
+		start := max(at, midnight-int64(offset)*1000)
+		_, end := t.ZoneBounds()
+		if !end.After(t) || start < end.UnixMilli() {
+			return start
+		}
+		at = end.UnixMilli()
+	}
+}
+
+// periodBounds returns the first instant of the day, week or month that contains at, and
+// the first instant of the next one.
+func periodBounds(period audience.Period, at int64, zone *time.Location) (start, end int64) {
+	t := time.UnixMilli(at).In(zone)
+	year, month, day := t.Date()
+	months, days := time.Month(0), 1
+	switch period {
+	case audience.PeriodWeek:
+		day, days = day-(int(t.Weekday())+6)%7, 7
+	case audience.PeriodMonth:
+		day, months, days = 1, 1, 0
+	}
+	start, end = startOfDay(year, month, day, zone), startOfDay(year, month+months, day+days, zone)
+	if end <= at { // the clocks were set back across midnight
+		start, end = end, startOfDay(year, month+2*months, day+2*days, zone)
+	}
+	return start, end
+}
+
+// cachedPeriod is the last period that an evaluator computed. Conditions ask for it
+// several times per event.
+type cachedPeriod struct {
+	period     audience.Period
+	zone       *time.Location
+	start, end int64
+}
+
+// currentPeriod returns the bounds of a calendar window at e.now.
+func (w *window) currentPeriod(e *Evaluator) (start, end int64) {
+	zone, c := w.zone.location(e), &e.period
+	if c.period != w.period || c.zone != zone || e.now < c.start || e.now >= c.end {
+		c.period, c.zone = w.period, zone
+		c.start, c.end = periodBounds(w.period, e.now, zone)
+	}
+	return c.start, c.end
+}
+
+// periodFloor returns the first instant that a calendar window may count now or later. If
+// the zone is a trait, that is the start of the period in any zone.
+func (w *window) periodFloor(e *Evaluator) int64 {
+	if w.zone.trait == nil {
+		start, _ := w.currentPeriod(e)
+		return start
+	}
+	start, _ := periodBounds(w.period, e.now-zoneBehindMax, time.UTC)
+	return start - zoneAheadMax
+}
+
+// resets returns when the end of a calendar window may change a result, or Never. refs are
+// the occurrences that count, and differs says that the result is not that of none.
+func (w *window) resets(e *Evaluator, refs []reference, differs bool) int64 {
+	if w.zone == nil || len(refs) == 0 {
+		return membership.Never
+	}
+	_, end := w.currentPeriod(e)
+	// A merged history may come from a partition whose clock is ahead.
+	if differs || e.state.moments[refs[len(refs)-1].moment()].at >= end {
+		return end
+	}
+	return membership.Never
+}
+
+// zoneRules returns the zones of the comparison's anniversaries.
+func (c comparison) zoneRules() []*zoneRule {
+	var zones []*zoneRule
+	for i := range c {
+		if c[i].yearly != nil {
+			zones = append(zones, c[i].yearly)
+		}
+	}
+	return zones
+}
+
+// inUserZone returns the comparison with the zones that the traits of the user at hand name.
+func (c comparison) inUserZone(e *Evaluator) comparison {
+	if len(c.zoneRules()) == 0 {
+		return c
+	}
+	out := slices.Clone(c)
+	for i := range out {
+		if p := &out[i]; p.yearly != nil {
+			p.yearly = &zoneRule{fallback: p.yearly.location(e)}
+		}
+	}
+	return out
+}
+
+// anniversaries returns the latest anniversary of a date at or before now, firstInstant if
+// it has had none, and the earliest after now. The date itself is not an anniversary.
+func anniversaries(v *value, now int64, zone *time.Location) (last, next int64, ok bool) {
+	born, month, day, ok := v.calendarDate()
+	if !ok {
+		return 0, 0, false
+	}
+	year := max(time.UnixMilli(now).UTC().Year(), born+1)
+	last, next = firstInstant, startOfDay(year, month, day, zone) // 29 February may become 1 March
+	for next <= now {
+		year++
+		last, next = next, startOfDay(year, month, day, zone)
+	}
+	for year--; last == firstInstant && year > born; year-- {
+		if at := startOfDay(year, month, day, zone); at <= now {
+			last = at
+		} else {
+			next = at
+		}
+	}
+	return last, next, true
+}
+
+// calendarDate returns the day of a date as it is written, whatever its offset, and that of
+// Unix time in UTC. A birthday is the same day in every zone.
+func (v *value) calendarDate() (year int, month time.Month, day int, ok bool) {
+	t, ok := v.date()
+	if !ok {
+		return 0, 0, 0, false
+	}
+	if v.kind != textValue || v.text[4] != '-' {
+		year, month, day = t.UTC().Date()
+		return year, month, day, true
+	}
+	digits := func(from, to int) int {
+		n, _ := strconv.Atoi(v.text[from:to]) // date has checked them
+		return n
+	}
+	return digits(0, 4), time.Month(digits(5, 7)), digits(8, 10), true
+}
+
+// anniversary evaluates a yearly within_last or within_next, and returns a lower bound of
+// the instants at which time alone changes the result.
+func (p *predicate) anniversary(v *value, now int64) (holds bool, changes int64) {
+	last, next, ok := anniversaries(v, now, p.yearly.fallback)
+	switch {
+	case !ok:
+		return false, membership.Never
+	case p.op == audience.OpWithinNext && next <= now+p.span:
+		return true, next
+	case p.op == audience.OpWithinNext:
+		return false, next - p.span
+	case last > now-p.span:
+		return true, last + p.span
+	}
+	return false, next
+}

@@ -32,7 +32,7 @@ type MembersPage struct {
 }
 
 type lookupRequest struct {
-	Audience AudienceKey `json:"audience"`
+	Audience AudienceKey `json:"audience,omitempty"`
 	Key      UserKey     `json:"key,omitempty"`
 	After    UserKey     `json:"after,omitempty"`
 	Limit    int         `json:"limit,omitempty"`
@@ -107,12 +107,17 @@ const (
 	codeAgain       = "503"
 )
 
-// ask has any node answer. It asks again while a partition changes hands, for as
-// long as ctx and lookupTimeout allow.
+// ask is [Client.request] about an audience.
 func (c *Client) ask(ctx context.Context, on string, request lookupRequest, answer any) error {
 	if !validAudience(request.Audience) {
 		return fmt.Errorf("look up %q: %w", request.Audience, ErrAudience)
 	}
+	return c.request(ctx, on, string(request.Audience), request, answer)
+}
+
+// request has any node respond. It retries while a partition moves between nodes, for as
+// long as ctx and lookupTimeout allow. What names the subject of the request in errors.
+func (c *Client) request(ctx context.Context, on, what string, request lookupRequest, answer any) error {
 	body, err := json.Marshal(request)
 	if err != nil {
 		return err
@@ -123,18 +128,18 @@ func (c *Client) ask(ctx context.Context, on string, request lookupRequest, answ
 		m, err := c.askOnce(ctx, on, body)
 		switch {
 		case err != nil:
-			return fmt.Errorf("look up %s: %w", request.Audience, classify(err))
+			return fmt.Errorf("look up %s: %w", what, classify(err))
 		case m.Header.Get(headerErrorCode) == "":
 			return json.Unmarshal(m.Data, answer)
 		case m.Header.Get(headerErrorCode) == codeNoAudience:
 			return fmt.Errorf("%w: %s", ErrNoAudience, request.Audience)
 		case m.Header.Get(headerErrorCode) != codeAgain:
-			return fmt.Errorf("look up %s: %s", request.Audience, m.Header.Get(headerError))
+			return fmt.Errorf("look up %s: %s", what, m.Header.Get(headerError))
 		}
 		select {
 		case <-time.After(retryWaitMin):
 		case <-ctx.Done():
-			return fmt.Errorf("look up %s: %w: %s", request.Audience, ctx.Err(), m.Header.Get(headerError))
+			return fmt.Errorf("look up %s: %w: %s", what, ctx.Err(), m.Header.Get(headerError))
 		}
 	}
 }

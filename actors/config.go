@@ -10,6 +10,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // Config says what a node serves and within which bounds. Bus, Cluster and
@@ -49,6 +50,10 @@ type Config struct {
 	Tracer Tracer       // default: nothing is traced
 
 	Observer Observer // default: nobody
+
+	// PublishAttributes is given a user's public attributes as JSON when a message has changed
+	// them. It is called from any goroutine and must not keep update. Default: no updates.
+	PublishAttributes func(key membership.UserKey, update []byte)
 }
 
 func (c Config) validate() (Config, error) {

@@ -12,6 +12,8 @@ type Inspection struct {
 	Partition int `json:"partition"`
 	session.View
 	Registers []RegisterView `json:"registers"`
+	// Profile holds the attributes as of the request; it is nil if none are defined.
+	Profile *membership.Attributes `json:"profile,omitempty"`
 	// Recent is where the key's latest messages lie in its partition's log, the latest
 	// last: all of them from the sequence RecentSince on, as far as the log had been read,
 	// up to Read.

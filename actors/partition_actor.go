@@ -2,6 +2,7 @@ package actors
 
 import (
 	"fmt"
+	"hash/maphash"
 	"runtime/debug"
 	"time"
 
@@ -74,8 +75,11 @@ type (
 func newPartitionActor(n *Node, number int, t *turns) *partitionActor {
 	return &partitionActor{
 		node: n, number: number, gauge: &n.gauges[number],
-		machine:  n.newMachine(number),
-		home:     home{evaluator: rules.NewEvaluator(), gauge: &n.gauges[number]},
+		machine: n.newMachine(number),
+		home: home{
+			evaluator: rules.NewEvaluator(), gauge: &n.gauges[number],
+			updater: updater{publish: n.config.PublishAttributes, seed: maphash.MakeSeed()},
+		},
 		sessions: make(map[membership.UserKey]*actor.PID),
 		leaving:  make(map[string]membership.UserKey),
 		asked:    make(map[uint64]asked),

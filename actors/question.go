@@ -24,6 +24,7 @@ type question struct {
 	key     membership.UserKey
 	forget  bool
 	explain *explainQuestion // nil to inspect, or forget
+	profile *profileQuestion // likewise
 }
 
 // unavailable answers a question that cannot be answered now.
@@ -164,8 +165,11 @@ func (a *partitionActor) inspect(ctx actor.Context, e partition.Inspect) {
 		return
 	}
 	a.tell(ctx, e.Key, &actor.MessageEnvelope{
-		Message: &inspectSession{partition: a.number, read: q.read, registers: e.Registers, erased: e.Erased, blocked: e.Blocked, explain: q.question.explain},
-		Sender:  q.by,
+		Message: &inspectSession{
+			partition: a.number, read: q.read, registers: e.Registers, erased: e.Erased, blocked: e.Blocked,
+			explain: q.question.explain, profile: q.question.profile, now: a.node.config.Now().UnixMilli(),
+		},
+		Sender: q.by,
 	})
 }
 

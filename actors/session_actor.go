@@ -32,6 +32,7 @@ type home struct {
 	answers   []partition.Input // for the machine, in the order of the questions
 	encoded   []byte            // scratch memory of captures
 	stepped   steppedAnswers
+	updater   updater
 }
 
 // steppedAnswers is the memory of answers that every message has. They are used again
@@ -56,6 +57,7 @@ type sessionActor struct {
 	session *session.Session
 	trail   trail
 	minute  int64 // of log time, in which the key was last counted as present
+	updated lastUpdate
 }
 
 // What a session is told. One value of each type is used again for every
@@ -75,6 +77,8 @@ type (
 		erased    int64
 		blocked   bool
 		explain   *explainQuestion // nil to inspect
+		profile   *profileQuestion // likewise
+		now       int64            // by the servers' clock
 	}
 )
 
@@ -94,7 +98,14 @@ func (a *sessionActor) Receive(ctx actor.Context) {
 			ctx.Respond(explanation(a.session, m, a.home.evaluator))
 			return
 		}
+		if m.profile != nil {
+			ctx.Respond(a.profile(m.now, m.profile.public))
+			return
+		}
 		in := inspection(a.session.View(), m)
+		if len(a.session.Rules().Attributes()) > 0 {
+			in.Profile = &a.profile(m.now, false).Attributes
+		}
 		in.Recent, in.RecentSince, in.Read, in.Known = a.trail.all(), a.trail.since, m.read, slices.Clone(a.trail.known)
 		ctx.Respond(in)
 	}
@@ -114,6 +125,9 @@ func (a *sessionActor) step(in rules.Input) {
 	out, err := a.session.Step(a.home.evaluator, in)
 	if in.Kind == rules.RulesInput && !out.Skipped && err == nil && len(a.trail.known) > 0 {
 		a.remember(in.Seq + 1) // new conditions began with what lies further back
+	}
+	if !out.Skipped && err == nil {
+		a.publishUpdate(&in)
 	}
 	if out.Duplicate {
 		a.home.gauge.duplicates.Add(1)

@@ -72,6 +72,8 @@ components:
         partition:
           format: int64
           type: integer
+        profile:
+          $ref: "#/components/schemas/MembershipAttributes"
         read:
           format: int64
           minimum: 0
@@ -1089,6 +1091,51 @@ components:
         - at
         - cause
       type: object
+    MembershipAttributes:
+      additionalProperties: false
+      properties:
+        at:
+          description: the instant for which the values were computed
+          format: date-time
+          type: string
+        attributes:
+          additionalProperties: {}
+          description: by name; missing values are left out
+          type:
+            - object
+            - "null"
+        expiresAt:
+          description: lower bound for when time alone changes the response; null means never
+          format: date-time
+          type:
+            - string
+            - "null"
+        inexact:
+          description: attributes that lost events at a memory limit
+          items:
+            type: string
+          type:
+            - array
+            - "null"
+        key:
+          type: string
+        omitted:
+          description: attributes that were dropped at a size limit
+          items:
+            type: string
+          type:
+            - array
+            - "null"
+        position:
+          description: position of the user's last applied message; 0-0-0 if there is none
+          type: string
+      required:
+        - key
+        - attributes
+        - position
+        - at
+        - expiresAt
+      type: object
     MembershipExplained:
       additionalProperties: false
       properties:
@@ -1318,6 +1365,61 @@ components:
         - rule
         - text
         - until
+      type: object
+    MembershipProfile:
+      additionalProperties: false
+      properties:
+        at:
+          description: the instant for which the values were computed
+          format: date-time
+          type: string
+        attributes:
+          additionalProperties: {}
+          description: by name; missing values are left out
+          type:
+            - object
+            - "null"
+        expiresAt:
+          description: lower bound for when time alone changes the response; null means never
+          format: date-time
+          type:
+            - string
+            - "null"
+        inexact:
+          description: attributes that lost events at a memory limit
+          items:
+            type: string
+          type:
+            - array
+            - "null"
+        key:
+          type: string
+        memberships:
+          items:
+            type: string
+          type:
+            - array
+            - "null"
+        omitted:
+          description: attributes that were dropped at a size limit
+          items:
+            type: string
+          type:
+            - array
+            - "null"
+        position:
+          description: position of the user's last applied message; 0-0-0 if there is none
+          type: string
+        signedInAs:
+          description: the user that this anonymous id was last merged into
+          type: string
+      required:
+        - memberships
+        - key
+        - attributes
+        - position
+        - at
+        - expiresAt
       type: object
     MembershipWould:
       additionalProperties: false
@@ -2831,6 +2933,70 @@ paths:
         - {}
       summary: Preview the impact of a definition change
       x-scope: read
+  /v1/profiles/{key}:
+    get:
+      description: Values are as of the time of the request. An unknown user has the values of an empty history. On NATS, this query is `usher.lookup.profile`.
+      operationId: ask-profile
+      parameters:
+        - in: path
+          name: key
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/MembershipProfile"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - lookupToken: []
+        - {}
+      summary: Get a user's attributes and memberships
+      x-scope: lookup
   /v1/session:
     post:
       description: On NATS, this query is `usher.session`.

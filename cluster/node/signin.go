@@ -23,6 +23,8 @@ func (s *services) signedIn(ctx context.Context, q question, answer any) (any, e
 		name = &x.SignedInAs
 	case *membership.Explanation:
 		name = &x.SignedInAs
+	case *membership.Profile:
+		name = &x.SignedInAs
 	case *MemberAnswer:
 		name = &x.SignedInAs
 	case json.RawMessage:

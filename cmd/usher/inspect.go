@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,7 +22,7 @@ func newInspect(con *console) *cobra.Command {
 		Use:   "inspect KEY",
 		Short: "Show a user's state",
 		Long: `Show the state of the user KEY (a user id or anonymous id): traits, session,
-memberships and the state of each condition.`,
+attributes, memberships and the state of each condition.`,
 		Example: `  usher inspect u_42
   usher inspect u_42 --json | jq .traits`,
 		Args: cobra.ExactArgs(1),
@@ -77,6 +79,9 @@ func printInspection(con *console, a *actors.Inspection) {
 	if len(a.Traits) > 0 {
 		con.print("traits %s", valueWords(a.Traits))
 	}
+	if a.Profile != nil {
+		printAttributes(con, a.Profile)
+	}
 	for _, m := range a.Memberships {
 		con.print("member of %s since %s", m.Audience, instant(m.Since))
 	}
@@ -86,6 +91,18 @@ func printInspection(con *console, a *actors.Inspection) {
 			text += "; next time-based change " + instant(*c.Changes)
 		}
 		con.print("  [%s] %s", mark(c.True), text)
+	}
+}
+
+func printAttributes(con *console, a *membership.Attributes) {
+	for _, name := range slices.Sorted(maps.Keys(a.Values)) {
+		con.print("attribute %s %s", name, oneLine(string(membership.AppendValue(nil, a.Values[name]))))
+	}
+	if len(a.Inexact) > 0 {
+		con.print("inexact, because events were dropped at a limit: %s", strings.Join(a.Inexact, ", "))
+	}
+	if len(a.Omitted) > 0 {
+		con.print("omitted, because they are too large: %s", strings.Join(a.Omitted, ", "))
 	}
 }
 

@@ -1,0 +1,72 @@
+package actors
+
+import (
+	"context"
+	"fmt"
+	"hash/maphash"
+
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// profileQuestion asks for a key's profile.
+type profileQuestion struct{ public bool }
+
+// Profile returns a key's attributes and memberships as of now, after every message that its
+// partition has read. A public profile has only what a browser may see. The errors are those
+// of [Node.Inspect].
+func (n *Node) Profile(ctx context.Context, key membership.UserKey, public bool) (*membership.Profile, error) {
+	answer, err := n.ask(ctx, &question{key: key, profile: &profileQuestion{public}})
+	if err != nil {
+		return nil, fmt.Errorf("profile of %q: %w", key, err)
+	}
+	profile, ok := answer.(*membership.Profile)
+	if !ok {
+		return nil, fmt.Errorf("profile of %q: unexpected response %T", key, answer)
+	}
+	return profile, nil
+}
+
+func (a *sessionActor) profile(now int64, public bool) *membership.Profile {
+	profile := a.session.Profile(a.home.evaluator, now, public)
+	return &profile
+}
+
+// lastUpdate identifies the public attributes that were last published for a user. It is
+// not stored, so a user that is loaded again may repeat an update.
+type lastUpdate struct {
+	hash    uint64
+	expires int64 // from then on, subscribers may have fetched other values
+}
+
+// updater publishes the attribute updates of one partition.
+type updater struct {
+	publish func(key membership.UserKey, update []byte)
+	seed    maphash.Seed
+	encoded []byte
+}
+
+// publishUpdate publishes the public attributes if the step just applied has changed them. A
+// definition change publishes nothing: it reaches every user at once, and gateways poll.
+func (a *sessionActor) publishUpdate(in *rules.Input) {
+	u := &a.home.updater
+	if in.Kind == rules.RulesInput {
+		a.updated = lastUpdate{}
+		return
+	}
+	if u.publish == nil || !a.home.evaluator.PublicTouched() {
+		return
+	}
+	attributes := a.session.Attributes(a.home.evaluator, true)
+	var compared int
+	u.encoded, compared = attributes.AppendUpdate(u.encoded[:0])
+	update := lastUpdate{hash: maphash.Bytes(u.seed, u.encoded[:compared]), expires: membership.Never}
+	if attributes.ExpiresAt != nil {
+		update.expires = attributes.ExpiresAt.UnixMilli()
+	}
+	if last := a.updated; update.hash == last.hash && in.At < last.expires && last.expires <= update.expires {
+		return
+	}
+	a.updated = update
+	u.publish(attributes.Key, u.encoded)
+}

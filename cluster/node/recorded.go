@@ -34,7 +34,8 @@ func Timeline(ctx context.Context, nc *nats.Conn, key membership.UserKey, before
 
 // Events returns the latest events of those that came in.
 func Events(ctx context.Context, nc *nats.Conn, w journal.Wanted) (*journal.Latest, error) {
-	return ask[journal.Latest](ctx, nc, subject.RequestEvents, w, lookPatience())
+	// A search scans every log. Quick retries would pile more scans onto a slow node.
+	return ask[journal.Latest](ctx, nc, subject.RequestEvents, w, patience{attempt: 5 * time.Second, all: 30 * time.Second})
 }
 
 // catalogRequest asks, on usher.catalog, what has come in over the last seconds.

@@ -88,10 +88,11 @@ func productLayers() map[string][]string {
 	}
 	preset := destination("internal/destination/outbound", "internal/destination/mapping", "internal/destination/conformance")
 	return map[string][]string{
-		"internal/auth":       {},
+		"internal/auth":       {"bus"},
+		"internal/auth/sso":   {"internal/auth"},
 		"internal/api":        {"internal/auth", "bus/subject", "rules/membership"},
 		"internal/api/routes": withNode("internal/control/erasure", "internal/export"),
-		"internal/console":    withNode("internal/api/routes", "cmd/usher/web"),
+		"internal/console":    withNode("internal/api/routes", "internal/auth/sso", "cmd/usher/web"),
 		"internal/export":     withNode(),
 		"internal/migrate":    withRules("actors/session", "actors/partition", "bus", "bus/subject", "bus/embedded"),
 
@@ -125,7 +126,7 @@ func programLayers() map[string][]string {
 			"bus/backup", "bus/gateway",
 			"cmd/usher/customer", "cmd/usher/customer/table", "cmd/usher/demo", "cmd/usher/desk",
 			"cmd/usher/feed", "cmd/usher/tracing", "cmd/usher/web", "cmd/usher/webhook",
-			"internal/api/routes", "internal/console", "internal/control/erasure", "internal/export", "internal/migrate",
+			"internal/api/routes", "internal/auth/sso", "internal/console", "internal/control/erasure", "internal/export", "internal/migrate",
 			"internal/destination", "internal/destination/catalog", "internal/destination/outbound", "internal/destination/preset",
 		),
 		"cmd/usher/customer":       withRules(".", "bus/subject", "cmd/usher/customer/table"),

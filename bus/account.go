@@ -97,6 +97,23 @@ func (a *Accounts) Remove(ctx context.Context, name string) error {
 	return fmt.Errorf("%w: %q", ErrNoAccount, name)
 }
 
+// Find returns the account with a name, or nil if there is none.
+func (a *Accounts) Find(ctx context.Context, name string) (*Account, error) {
+	var data []byte
+	var err error
+	if key, invalid := subject.BucketKey(name); invalid == nil {
+		data, err = (&Records{a.defs, accountKey}).Find(ctx, key)
+	}
+	if err != nil || data == nil {
+		return nil, err
+	}
+	account := new(Account)
+	if err := json.Unmarshal(data, account); err != nil {
+		return nil, fmt.Errorf("account %q: %w", name, err)
+	}
+	return account, nil
+}
+
 // List returns all accounts, that which was changed first the first.
 func (a *Accounts) List(ctx context.Context) ([]Account, error) {
 	all := []Account{}

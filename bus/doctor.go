@@ -83,6 +83,7 @@ func Examine(ctx context.Context, cfg Config) []Finding {
 	e.streams(ctx)
 	e.members(ctx)
 	e.identities(ctx)
+	e.authMode(ctx)
 	return e.findings
 }
 

@@ -107,6 +107,9 @@ func (c *Conn) Install(ctx context.Context, want Installation) (Installation, er
 			want.Replicas = replicasInCluster
 		}
 		err = c.ensureStream(ctx, bucketConfig(subject.BucketInstallation, max(want.Replicas, 1)))
+		if err == nil {
+			err = c.markStrictAuth(ctx)
+		}
 	case err == nil:
 		err = c.checkParts(ctx, &have, want.Recreate)
 	}

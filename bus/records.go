@@ -55,3 +55,12 @@ func (r *Records) Delete(ctx context.Context, key string) error {
 	}
 	return nil
 }
+
+// Purge removes a record without leaving a deletion marker, so that short-lived records
+// do not accumulate. It needs a node's permissions.
+func (r *Records) Purge(ctx context.Context, key string) error {
+	if _, err := r.defs.conn.purge(ctx, bucketStream(subject.BucketDefinitions), definitionSubject(r.prefix+key), 0); err != nil {
+		return fmt.Errorf("purge %s: %w", r.prefix+key, notInstalled(err))
+	}
+	return nil
+}

@@ -35,6 +35,7 @@ The command is read-only.
   members        node health, partition ownership, versions and alarms
   rejected       rejected messages and their reasons
   identity       placeholder ids, heavily linked ids and missed merges
+  auth           whether HTTP look-ups need a credential
 
 Use operator credentials (deploy/nats/users.conf). Checking servers other than
 the connected one requires the usher.servers import, as in deploy/nats/.

@@ -20,6 +20,7 @@ const (
 	tokenCaller
 	readerCaller
 	editorCaller
+	adminCaller
 	localCaller
 )
 
@@ -82,9 +83,9 @@ func (c httpCaller) signIn(t *testing.T, name string) httpCaller {
 		t.Fatal(err)
 	}
 	c.client = &http.Client{Transport: c.client.Transport, Jar: jar}
-	awaitHTTPStatus(t, http.StatusNoContent, func() int { // nodes cache the accounts
-		return c.status(t, "POST /console/session", `{"name": "`+name+`", "password": "`+accountPassword+`"}`)
-	})
+	if got := c.status(t, "POST /console/session", `{"name": "`+name+`", "password": "`+accountPassword+`"}`); got != http.StatusNoContent {
+		t.Fatalf("sign in as %s: got status %d", name, got)
+	}
 	var session struct{ Token string }
 	if err := json.NewDecoder(c.open(t, "GET /console/session", "").Body).Decode(&session); err != nil { //nolint:bodyclose // open closes it at cleanup
 		t.Fatal(err)
@@ -106,32 +107,18 @@ func createAccount(t *testing.T, i *installation, args ...string) {
 	}
 }
 
-// dataRoutes returns every route that needs a credential. It reads them from the
-// OpenAPI document and the console's source, so that a new route is tested too.
+// dataRoutes returns every route that needs a credential, from the console's golden file.
 func dataRoutes(t *testing.T) map[string]clearance {
 	t.Helper()
-	find := func(file, pattern string, atLeast int) [][]string {
-		text, err := os.ReadFile(file)
-		found := regexp.MustCompile(pattern).FindAllStringSubmatch(string(text), -1)
-		if err != nil || len(found) < atLeast {
-			t.Fatalf("%s: got %d routes, want at least %d: %v", file, len(found), atLeast, err)
-		}
-		return found
+	text, err := os.ReadFile("../../internal/console/testdata/routes.txt")
+	if err != nil {
+		t.Fatal(err)
 	}
-	routes := map[string]clearance{"GET /v1/openapi.json": tokenCaller, "HEAD /v1/audiences": tokenCaller, "GET /debug/pprof/cmdline": localCaller}
-	for _, m := range find("../../docs/openapi.yaml", `(?m)^  (/v1/\S+):\n    (\w+):`, 16) {
-		method, path := strings.ToUpper(m[2]), strings.NewReplacer("{audience}", "buyers", "{key}", "a%2Fb").Replace(m[1])
-		routes[method+" "+path], routes[method+" /console"+path] = readerCaller, readerCaller
-		if strings.HasPrefix(path, "/v1/audiences") || path == "/v1/members" {
-			routes[method+" "+path] = tokenCaller
-		}
-	}
-	for _, m := range find("../../internal/console/console.go", `"([A-Z]+ /console/\S+)":`, 11) {
-		switch route := m[1]; {
-		case strings.Contains(route, "/change/"):
-			routes[route] = editorCaller
-		case !strings.HasSuffix(route, "/session"): // covered by signIn and checkAccess
-			routes[route] = readerCaller
+	needs := map[string]clearance{"lookup": tokenCaller, "read": readerCaller, "edit": editorCaller, "admin": adminCaller}
+	routes := map[string]clearance{"HEAD /v1/audiences": tokenCaller, "GET /debug/pprof/cmdline": localCaller}
+	for line := range strings.Lines(regexp.MustCompile(`\{.*?\}`).ReplaceAllString(string(text), "a%2Fb")) {
+		if f := strings.Fields(line); f[2] != "public" && f[0] != "/console/session" { // signIn and checkAccess cover those
+			routes[f[1]+" "+f[0]] = needs[f[2]]
 		}
 	}
 	return routes
@@ -142,9 +129,9 @@ func checkRoutes(t *testing.T, c httpCaller, has clearance) {
 	t.Helper()
 	c.want(t, "GET /healthz", http.StatusOK)
 	for route, needs := range dataRoutes(t) {
-		got := c.status(t, route, "{}")
+		got := c.status(t, route, "{") // a handler that is reached changes nothing
 		refused := got == http.StatusUnauthorized || got == http.StatusForbidden
-		if refused != (has < needs) || !refused && needs == tokenCaller && got != http.StatusOK {
+		if refused != (has < needs) || !refused && route == "GET /v1/audiences" && got != http.StatusOK {
 			t.Errorf("%s needs clearance %d: got status %d with clearance %d", route, needs, got, has)
 		}
 	}
@@ -176,7 +163,7 @@ func checkAccess(t *testing.T, i *installation, entries ...httpCaller) {
 		checkRoutes(t, editor, editorCaller)
 		checkRoutes(t, editor.with("Sec-Fetch-Site", "cross-site"), anonymousCaller)
 		checkRoutes(t, c.signIn(t, "ben"), readerCaller)
-		c.want(t, "GET /", http.StatusOK)
+		awaitHTTPStatus(t, http.StatusOK, func() int { return c.status(t, "GET /", "") }) // nodes cache the accounts
 		editor.want(t, "DELETE /console/session", http.StatusNoContent)
 		editor.want(t, "GET /v1/audiences", http.StatusUnauthorized)
 	}
@@ -194,20 +181,20 @@ func TestRequireAuth(t *testing.T) {
 	wantNamed(t, []nonsense{{"serve --require-auth --pprof", exitUsage, "--require-auth"}})
 }
 
-// TestForwardedIsNeverLocal also checks that direct look-ups need no credential.
+// TestForwardedIsNeverLocal also checks that direct look-ups need no credential at first.
 func TestForwardedIsNeverLocal(t *testing.T) {
 	t.Parallel()
 	for _, address := range []string{"127.0.0.1:0", "0.0.0.0:0"} {
 		i := serveForTest(t, "--http", address)
 		direct := httpCaller{client: http.DefaultClient, base: "http://127.0.0.1" + i.http[strings.LastIndex(i.http, ":"):]}
 		direct.want(t, "POST /console/session", http.StatusUnauthorized) // no account exists
+		direct.with("Authorization", "Bearer for-something-else").want(t, "GET /v1/audiences", http.StatusOK)
 		checkRoutes(t, direct.with("X-Forwarded-Proto", "https"), anonymousCaller)
 		createAccount(t, i, "ann")
 		direct.signIn(t, "ann")
+		awaitHTTPStatus(t, http.StatusUnauthorized, func() int { return direct.status(t, "GET /v1/audiences", "") })
 		checkRoutes(t, direct.with("X-Forwarded-Proto", "https"), anonymousCaller)
 		direct.with("X-Forwarded-For", "192.0.2.1").want(t, "POST /console/session", http.StatusForbidden) // not HTTPS
-		direct.want(t, "GET /v1/audiences", http.StatusOK)
-		direct.with("Authorization", "Bearer for-something-else").want(t, "GET /v1/audiences", http.StatusOK)
 	}
 }
 
@@ -246,6 +233,8 @@ func TestTokens(t *testing.T) {
 		{"tokens create a/b" + as, exitUsage, `"a/b"`},
 		{"tokens create x --expires 0s" + as, exitUsage, "--expires"},
 		{"tokens create x --expires 90" + as, exitUsage, "--expires"},
+		{"tokens create x --scope root" + as, exitUsage, "--scope"},
+		{"tokens create x --scope public" + as, exitUsage, "--scope"},
 		{"tokens revoke nobody" + as, exitFailed, "usher tokens list"},
 	})
 	lookup := func(secret string) int {

@@ -4,7 +4,11 @@ import "errors"
 
 var (
 	// ErrInvalid is returned when a secret is unknown, revoked or expired.
-	ErrInvalid = errors.New("invalid, expired or revoked token")
+	ErrInvalid = errors.New("invalid, expired or revoked credential")
+	// ErrPassword is returned for a sign-in with an unknown name or a wrong password.
+	ErrPassword = errors.New("no account has this name and password")
+	// ErrAttempts is returned when a name has had too many sign-in attempts.
+	ErrAttempts = errors.New("too many sign-in attempts for this name: wait a few seconds")
 	// ErrNotFound is returned when no token has the given name.
 	ErrNotFound = errors.New("no such token")
 	// ErrName is returned when a new token's name is malformed.

@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"log/slog"
@@ -10,7 +11,10 @@ import (
 
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/cluster/node"
-	"github.com/usher-audiences/usher/cmd/usher/web"
+	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/api/routes"
+	"github.com/usher-audiences/usher/internal/auth"
+	"github.com/usher-audiences/usher/internal/auth/sso"
 )
 
 // Config says what a console is of, and what it may do.
@@ -24,46 +28,46 @@ type Config struct {
 	Open bool
 	// RequireAuth treats no request as local: without an account the console is closed.
 	RequireAuth bool
+	// Loopback says that the address is a loopback one, so that a request without a
+	// credential must use a loopback name.
+	Loopback bool
+	// OIDC enables single sign-on. Nil disables it.
+	OIDC *sso.Client
+	// API serves the routes below /v1. Default: those of Node.
+	API *api.API
 }
 
 // Console is the console of one node. It is safe for concurrent use.
 type Console struct {
 	Config
-	node    *node.Node
-	enter   *entrance
-	answers http.Handler
-	end     context.CancelFunc
-	running sync.WaitGroup
+	node      *node.Node
+	tokens    *auth.Verifier
+	sessions  *auth.Sessions
+	policy    *auth.PolicyReader
+	localCSRF string // the CSRF token of local users without an account
+	routes    []auth.Route
+	mux       *http.ServeMux
+	pages     http.Handler
+	end       context.CancelFunc
+	running   sync.WaitGroup
 }
 
 // New begins to look at the installation, until Close.
 func New(cfg Config) *Console {
 	n, log := cfg.Node, cfg.Log
-	d := &Console{Config: cfg, node: n, enter: newEntrance(n.Conn().Accounts().List, &cfg)}
+	if cfg.API == nil {
+		cfg.API = routes.New(routes.Config{Node: n})
+	}
+	d := &Console{
+		Config: cfg, node: n, localCSRF: rand.Text(),
+		tokens: auth.NewVerifier(auth.NewTokens(n.Conn())), sessions: auth.NewSessions(n.Conn()), policy: auth.NewPolicyReader(n.Conn()),
+	}
 	var ctx context.Context
 	ctx, d.end = context.WithCancel(context.Background())
 	p := newPulse(n, log)
 	d.running.Go(func() { p.run(ctx) })
 	d.running.Go(func() { p.listen(ctx) })
-	mux := http.NewServeMux()
-	mux.Handle("/", strict(web.Pages("console.html")))
-	for pattern, answer := range map[string]http.HandlerFunc{
-		"GET /console/live":           web.Compressed(p.watch(ctx)),
-		"GET /console/audiences":      web.Compressed(answering(p.find)),
-		"GET /console/definition":     answering(d.definition),
-		"POST /console/check":         answering(d.check),
-		"GET /console/session":        answering(d.enter.who),
-		"POST /console/session":       d.enter.enter,
-		"DELETE /console/session":     d.enter.leave,
-		"GET /console/words":          answering(vocabulary),
-		"GET /console/recipes":        answering(cookbook),
-		"POST /console/change/apply":  d.apply,
-		"POST /console/change/delete": d.remove,
-	} {
-		mux.Handle(pattern, answer)
-	}
-	mux.Handle("/console/v1/", http.StripPrefix("/console", n.Operators())) // the questions that any client may ask
-	d.answers = d.enter.guarded(mux)
+	d.mount(d.routeTable(ctx, p))
 	return d
 }
 
@@ -72,9 +76,6 @@ func (d *Console) Close() {
 	d.end()
 	d.running.Wait()
 }
-
-// ServeHTTP answers with the page at "/", and with what it asks for.
-func (d *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) { d.answers.ServeHTTP(w, r) }
 
 // strict has the browser refuse what would make text from events into a page.
 func strict(pages http.Handler) http.Handler {

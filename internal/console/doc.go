@@ -1,10 +1,10 @@
-// Package console is the console's backend. It shows who is in which audience and why,
-// reports the state of the nodes, and lets editors change audiences. Any node serves
-// the whole installation.
+// Package console serves a node's HTTP address: the console and its backend, the HTTP API,
+// health checks and metrics. Any node serves the whole installation.
 //
-// Without accounts it asks for no password and serves direct local requests only
-// ([Here]), or none with [Config.RequireAuth]. Once an account exists everybody signs
-// in, over HTTPS unless the request is local, and only editors change audiences.
+// Every route is in one table with the scope that it requires ([Console.Routes]). A guard
+// identifies the caller by token or session, enforces the scope, and ends a running
+// response when its credential ends. Without a credential it admits only local requests
+// and direct look-ups, under the conditions of docs/security.md.
 //
 // While no page is open it costs one count of the audiences a minute. It is not on
 // the path of events.

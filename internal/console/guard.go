@@ -3,149 +3,195 @@ package console
 import (
 	"context"
 	"crypto/subtle"
-	"net"
+	"errors"
 	"net/http"
-	"net/netip"
 	"strings"
+	"time"
 
+	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/auth"
 )
 
-// localOnly is the response to a request that is not local while no account exists.
-const localOnly = `No account exists, so the console is available only on the node's own machine,
-at 127.0.0.1 or localhost, and not through a proxy.
+const (
+	// csrfHeader carries a token that only the console's own pages know. Another site can
+	// make a browser send a cookie, but not a header.
+	csrfHeader = "Usher-Token"
+	// recheckEvery is how often the credential of a running response is checked.
+	recheckEvery = time.Second
+)
 
-From another machine, open an SSH tunnel and browse to http://127.0.0.1:8081:
-
-  ssh -L 8081:127.0.0.1:8081 HOST
-
-Or create an account and run the node with --require-auth behind an HTTPS proxy:
-
-  usher accounts create NAME --editor
-`
-
-// accountRequired is the response with Config.RequireAuth while no account exists.
-const accountRequired = `This node runs with --require-auth, and no account exists yet. Create one:
-
-  usher accounts create NAME --editor
-`
-
-// httpsRequired is the response to a remote request that would expose the password.
-const httpsRequired = `Signing in to the console requires HTTPS. Use a proxy that sets
-"X-Forwarded-Proto: https", or an SSH tunnel:
-
-  ssh -L 8081:127.0.0.1:8081 HOST
-`
-
-// Here reports whether a request comes from this machine, and names it as only
-// this machine does. The second keeps out pages of others whose name points to
-// 127.0.0.1: a browser takes them for the same site.
-func Here(r *http.Request) bool {
-	from, err := netip.ParseAddrPort(r.RemoteAddr)
-	return err == nil && from.Addr().Unmap().IsLoopback() && Named(r) && !auth.Forwarded(r)
+// caller is an authenticated client.
+type caller struct {
+	auth.Principal
+	csrf string // what changes must carry in csrfHeader; empty if they need nothing
 }
 
-// Named reports whether a request names this machine as only this machine does.
-func Named(r *http.Request) bool {
-	host := r.Host
-	if name, _, err := net.SplitHostPort(host); err == nil {
-		host = name
+// guard serves a request if its caller has a scope. See docs/security.md for the rules.
+func (d *Console) guard(w http.ResponseWriter, r *http.Request, scope auth.Scope, next http.Handler) {
+	w.Header().Set("Cache-Control", "no-store")
+	w.Header().Set("Cross-Origin-Resource-Policy", "same-origin")
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	if scope == auth.Public {
+		next.ServeHTTP(w, r)
+		return
 	}
-	host = strings.Trim(host, "[]")
-	ip, err := netip.ParseAddr(host)
-	return host == "localhost" || strings.HasSuffix(host, ".localhost") || err == nil && ip.Unmap().IsLoopback()
+	c, err := d.authorize(r, scope)
+	if err != nil {
+		deny(w, r, err)
+		return
+	}
+	ctx, cancel := context.WithCancel(auth.WithPrincipal(r.Context(), c.Principal))
+	defer cancel()
+	if isSafe(r) || auth.Read.Includes(scope) { // a change is not abandoned halfway
+		running := r.WithContext(ctx)
+		watcher := time.AfterFunc(recheckEvery, func() { d.watchCredential(running, scope, cancel) })
+		defer watcher.Stop()
+	}
+	next.ServeHTTP(w, r.WithContext(ctx))
 }
 
-// confidential reports whether a password may be sent with a request: over HTTPS, or
-// directly to a local name, which includes tunnels and a container's published port.
-func confidential(r *http.Request) bool { return encrypted(r) || Named(r) && !auth.Forwarded(r) }
-
-// encrypted reports whether the browser speaks HTTPS, to this node or to the proxy
-// before it.
-func encrypted(r *http.Request) bool {
-	return r.TLS != nil || r.Header.Get("X-Forwarded-Proto") == "https"
+// watchCredential ends a stream or an export when its credential no longer permits it, or
+// cannot be verified. It returns when the request ends.
+func (d *Console) watchCredential(r *http.Request, scope auth.Scope, end context.CancelFunc) {
+	defer end()
+	for {
+		if _, err := d.authorize(r, scope); err != nil {
+			return
+		}
+		select {
+		case <-r.Context().Done():
+			return
+		case <-time.After(recheckEvery):
+		}
+	}
 }
 
-// fromElsewhere reports whether the page of another site asks. Browsers say so.
-func fromElsewhere(r *http.Request) bool {
-	site := r.Header.Get("Sec-Fetch-Site")
-	return site != "" && site != "same-origin" && site != "none" || http.NewCrossOriginProtection().Check(r) != nil
-}
-
-// tokenHeader carries what only a page of this node has been told. A page of
-// another site can have a browser send a cookie, but no header.
-const tokenHeader = "Usher-Token" //nolint:gosec // no secret, only where one stands
-
-// asking is the key of the visitor in a request's context.
-type asking struct{}
-
-func visitorOf(ctx context.Context) *visitor { return ctx.Value(asking{}).(*visitor) }
-
-// guarded lets in who may ask, and to what changes audiences only who may do that.
-func (e *entrance) guarded(answers http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		h := w.Header()
-		h.Set("Cross-Origin-Resource-Policy", "same-origin")
-		h.Set("X-Content-Type-Options", "nosniff")
-		accounts, err := e.known(r.Context())
-		switch {
-		case err != nil:
-			refuse(w, http.StatusServiceUnavailable, "cannot read the accounts: "+err.Error())
-			return
-		case len(accounts) == 0 && e.requireAuth:
-			http.Error(w, accountRequired, http.StatusForbidden)
-			return
-		case len(accounts) == 0 && !Here(r):
-			http.Error(w, localOnly, http.StatusForbidden)
-			return
-		case len(accounts) > 0 && !confidential(r):
-			http.Error(w, httpsRequired, http.StatusForbidden)
-			return
-		}
-		if !strings.HasPrefix(r.URL.Path, "/console/") { // the pages, which hold nothing of anybody
-			answers.ServeHTTP(w, r)
-			return
-		}
-		if fromElsewhere(r) {
-			refuse(w, http.StatusForbidden, "cross-origin requests are not allowed")
-			return
-		}
-		v := e.visitor(r, accounts)
-		if status, why := refused(r, v); status != 0 {
-			refuse(w, status, why)
-			return
-		}
-		ctx, cancel := context.WithCancel(context.WithValue(r.Context(), asking{}, v))
-		defer cancel()
-		if r.URL.Path == "/console/live" {
-			go e.attend(ctx, r, cancel)
-		}
-		answers.ServeHTTP(w, r.WithContext(ctx))
-	})
-}
-
-// SignedIn reports whether a request carries the session of an account, and does not
-// come from another site's page.
-func (d *Console) SignedIn(r *http.Request) bool {
-	accounts, err := d.enter.known(r.Context())
-	return err == nil && len(accounts) > 0 && confidential(r) && !fromElsewhere(r) && d.enter.visitor(r, accounts).In
-}
-
-// refused says why a request is not answered; 0 is that it is.
-func refused(r *http.Request, v *visitor) (status int, why string) {
-	reads := r.Method == http.MethodGet || r.Method == http.MethodHead
+func (d *Console) authorize(r *http.Request, scope auth.Scope) (caller, error) {
+	c, err := d.authenticate(r)
+	needsCSRF := c.csrf != "" && !isSafe(r) && (!isAPI(r) || !auth.Read.Includes(scope))
 	switch {
-	case r.URL.Path == "/console/session" && r.Method != http.MethodDelete: // to sign in
-		return 0, ""
-	case !v.In:
-		return http.StatusUnauthorized, "sign-in required"
-	case strings.HasPrefix(r.URL.Path, "/console/v1/"): // asks, and changes nothing
-		return 0, ""
-	case !reads && subtle.ConstantTimeCompare([]byte(r.Header.Get(tokenHeader)), []byte(v.Token)) == 0:
-		return http.StatusForbidden, "invalid or expired CSRF token: reload the page"
-	case strings.HasPrefix(r.URL.Path, "/console/change/") && !v.Editor:
-		return http.StatusForbidden, "changing audiences requires an editor account: usher accounts create NAME --editor"
-	default:
-		return 0, ""
+	case err != nil:
+		return caller{}, err
+	case !c.Scope.Includes(scope):
+		return caller{}, insufficient(c.Principal, scope)
+	case needsCSRF && subtle.ConstantTimeCompare([]byte(r.Header.Get(csrfHeader)), []byte(c.csrf)) == 0:
+		return caller{}, forbidden("invalid or expired CSRF token: reload the page; a program should send an API token")
 	}
+	return c, nil
+}
+
+// authenticate identifies a caller by its token, its session or, failing both, its address.
+func (d *Console) authenticate(r *http.Request) (caller, error) {
+	if secret, ok := auth.Secret(r); ok {
+		token, err := d.tokens.Verify(r.Context(), secret)
+		if errors.Is(err, auth.ErrInvalid) {
+			return caller{}, unauthenticated("invalid, expired or revoked token")
+		}
+		return caller{Principal: auth.Principal{Name: token.Name, Kind: auth.KindToken, Scope: token.Scope}}, err
+	}
+	if confidential(r) && !fromElsewhere(r) {
+		for _, secret := range d.sessionSecrets(r) {
+			if session, err := d.sessions.Verify(r.Context(), secret); !errors.Is(err, auth.ErrInvalid) {
+				return caller{session.Principal(), auth.CSRFToken(secret)}, err
+			}
+		}
+	}
+	return d.anonymous(r)
+}
+
+// anonymous returns what a caller without a credential may do.
+func (d *Console) anonymous(r *http.Request) (caller, error) {
+	policy, err := d.policy.Read(r.Context())
+	if err != nil {
+		return caller{}, err
+	}
+	open := !d.RequireAuth && !policy.Closed
+	c := caller{Principal: auth.Principal{Kind: auth.KindLocal, Scope: auth.Read}, csrf: d.localCSRF}
+	switch {
+	case open && !d.offersSignIn(policy) && Here(r) && !fromElsewhere(r):
+		if d.Open {
+			c.Scope = auth.Edit
+		}
+		return c, nil
+	case open && isDirectLookup(r) && d.Loopback && !Named(r): // prevents DNS rebinding
+		return caller{}, forbidden("use the host name 127.0.0.1 or localhost, or send a token")
+	case open && isDirectLookup(r):
+		c.Scope = auth.Lookup
+		return c, nil
+	case fromElsewhere(r):
+		return caller{}, errCrossOrigin()
+	case strings.HasPrefix(r.URL.Path, "/v1/"):
+		return caller{}, unauthenticated(`a token is required: create one with "usher tokens create NAME" and send it as "Authorization: Bearer TOKEN"`)
+	}
+	if why := d.closedTo(r, policy); why != "" {
+		return caller{}, forbidden(why)
+	}
+	return caller{}, unauthenticated("sign-in required")
+}
+
+// offersSignIn reports whether console users must sign in, and can.
+func (d *Console) offersSignIn(policy auth.Policy) bool {
+	return len(policy.Accounts) > 0 || d.OIDC != nil
+}
+
+// isDirectLookup reports whether a request is one of the look-ups that an installation
+// serves to any address until it is closed.
+func isDirectLookup(r *http.Request) bool {
+	path := r.URL.Path
+	return isSafe(r) && !auth.Forwarded(r) && (path == "/v1/audiences" || strings.HasPrefix(path, "/v1/audiences/") || strings.HasPrefix(path, "/v1/openapi"))
+}
+
+func isSafe(r *http.Request) bool { return r.Method == http.MethodGet || r.Method == http.MethodHead }
+
+func isAPI(r *http.Request) bool {
+	return strings.HasPrefix(strings.TrimPrefix(r.URL.Path, "/console"), "/v1/")
+}
+
+// insufficient explains how a caller can obtain a scope.
+func insufficient(p auth.Principal, scope auth.Scope) error {
+	needs := "this route requires the scope " + string(scope)
+	switch {
+	case p.Kind == auth.KindToken:
+		return forbidden(needs + ", and the token has " + string(p.Scope))
+	case p.Kind == auth.KindOIDC:
+		return forbidden(needs + ", and your groups confer " + string(p.Scope))
+	case p.Kind == auth.KindLocal && (scope != auth.Edit || p.Scope == auth.Lookup):
+		return unauthenticated(needs + ": usher tokens create NAME --scope " + string(scope))
+	case scope == auth.Edit:
+		return forbidden("changing audiences requires an editor account: usher accounts create NAME --editor")
+	default:
+		return forbidden(needs + ": usher accounts create NAME --admin")
+	}
+}
+
+func unauthenticated(detail string) error {
+	return api.Errorf(http.StatusUnauthorized, api.CodeUnauthenticated, "%s", detail)
+}
+
+func forbidden(detail string) error {
+	return api.Errorf(http.StatusForbidden, api.CodeForbidden, "%s", detail)
+}
+
+func errCrossOrigin() error { return forbidden("cross-origin requests are not allowed") }
+
+// deny writes a refusal. An error without a status means that storage is unavailable.
+func deny(w http.ResponseWriter, r *http.Request, err error) {
+	var refusal *api.Error
+	if !errors.As(err, &refusal) {
+		refusal = api.Errorf(http.StatusServiceUnavailable, api.CodeUnavailable, "%v", err)
+	}
+	if refusal.Status == http.StatusUnauthorized {
+		w.Header().Set("WWW-Authenticate", `Bearer realm="usher"`)
+	}
+	if isAPI(r) {
+		api.WriteError(w, refusal)
+		return
+	}
+	refuse(w, refusal.Status, refusal.Detail)
+}
+
+// visitorOf returns the caller that the guard admitted.
+func visitorOf(ctx context.Context) auth.Principal {
+	p, _ := auth.PrincipalFrom(ctx)
+	return p
 }

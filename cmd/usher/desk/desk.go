@@ -6,6 +6,7 @@ package desk
 import (
 	"log/slog"
 	"net/http"
+	"strings"
 
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/console"
@@ -39,7 +40,13 @@ func New(cfg Config) *Desk {
 func (d *Desk) Close() { d.console.Close() }
 
 // ServeHTTP serves the console's page and its routes.
-func (d *Desk) ServeHTTP(w http.ResponseWriter, r *http.Request) { d.console.ServeHTTP(w, r) }
+func (d *Desk) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if path := r.URL.Path; strings.HasPrefix(path, "/v1/") || path == "/healthz" || path == "/readyz" || path == "/metrics" {
+		http.NotFound(w, r) // callers mount Node.Operators for these
+		return
+	}
+	d.console.ServeHTTP(w, r)
+}
 
 // Here reports whether a request is direct, local and addressed to a loopback name.
 func Here(r *http.Request) bool { return console.Here(r) }

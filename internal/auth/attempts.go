@@ -1,4 +1,4 @@
-package console
+package auth
 
 import (
 	"context"
@@ -58,8 +58,8 @@ func (a *attempts) allow(name string, account *bus.Account, now time.Time) bool 
 
 // matches reports whether password is the account's. For a nil account it waits as
 // long as a check takes instead of hashing, so that made-up names cannot exhaust the
-// CPU. Only before the first check does it hash, with decoy, to learn that time.
-func (a *attempts) matches(ctx context.Context, account, decoy *bus.Account, password string) bool {
+// CPU. Only before the first check does it hash, to learn that time.
+func (a *attempts) matches(ctx context.Context, account *bus.Account, password string) bool {
 	if cost := a.cost.Load(); account == nil && cost > 0 {
 		select {
 		case <-time.After(time.Duration(cost)):
@@ -67,12 +67,11 @@ func (a *attempts) matches(ctx context.Context, account, decoy *bus.Account, pas
 		}
 		return false
 	}
-	hash := decoy.Hash
-	if account != nil {
-		hash = account.Hash
-	}
 	began := time.Now()
-	err := bcrypt.CompareHashAndPassword(hash, []byte(password))
-	a.cost.Store(int64(time.Since(began)))
-	return err == nil && account != nil
+	defer func() { a.cost.Store(int64(time.Since(began))) }()
+	if account == nil {
+		_, _ = bcrypt.GenerateFromPassword(nil, bcrypt.DefaultCost) // only its duration matters
+		return false
+	}
+	return bcrypt.CompareHashAndPassword(account.Hash, []byte(password)) == nil
 }

@@ -1,7 +1,7 @@
-package console
+package auth
 
 import (
-	"net/http"
+	"errors"
 	"strconv"
 	"testing"
 	"testing/synctest"
@@ -14,21 +14,23 @@ import (
 func TestAttemptsAreLimitedPerName(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		e := entranceFor(t, bus.Account{Name: "ann"}, bus.Account{Name: "ben"})
-		try := func(name, password string, want int) {
+		s := newCluster(t, "ann", "ben").node()
+		s.attempts.cost.Store(1) // spares the hash that measures it
+		try := func(name, password string, want error) {
 			t.Helper()
-			a := asked{method: "POST", path: "/console/session", body: `{"name": "` + name + `", "password": "` + password + `"}`, want: want}
-			a.ask(t, e.guarded(http.HandlerFunc(e.enter)))
+			if _, err := s.SignIn(t.Context(), name, password); !errors.Is(err, want) {
+				t.Errorf("%s with %q: got %v, want %v", name, password, err, want)
+			}
 		}
 		for _, name := range []string{"ann", "nobody"} {
 			for range attemptBurst {
-				try(name, "wrong", http.StatusUnauthorized)
+				try(name, "wrong", ErrPassword)
 			}
-			try(name, name, http.StatusTooManyRequests)
+			try(name, name, ErrAttempts)
 		}
-		try("ben", "ben", http.StatusNoContent)
+		try("ben", "ben", nil)
 		<-time.After(attemptEvery)
-		try("ann", "ann", http.StatusNoContent)
+		try("ann", "ann", nil)
 	})
 }
 

@@ -41,6 +41,10 @@ type aggregateLeaf struct {
 const addedFrom = 64
 
 func (c *compiler) draftAggregate(d *draft, cond *audience.Aggregate) {
+	if cond.Per != nil {
+		c.draftGroupedAggregate(d, cond)
+		return
+	}
 	compare := c.comparison(&audience.Comparison{Place: cond.Place, Path: string(cond.Kind), Operators: cond.Operators, IgnoreCase: cond.IgnoreCase})
 	l := newAggregateLeaf(cond, compare)
 	if l.whole() {

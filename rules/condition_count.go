@@ -97,6 +97,10 @@ type countLeaf struct {
 }
 
 func (c *compiler) draftCount(d *draft, cond *audience.Count) {
+	if cond.Per != nil {
+		c.draftGroupedCount(d, cond)
+		return
+	}
 	ops, err := prepareComparison(&audience.Comparison{Operators: cond.Count})
 	if err != nil {
 		c.refuse(cond.Place, "count: %v", err)

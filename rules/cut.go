@@ -191,7 +191,7 @@ func (e *Evaluator) joinRecord(c condIndex, os []occurrence, values []any, lost 
 		for to < len(os) && compareMoments(&os[from].moment, &os[to].moment) == 0 {
 			to++
 		}
-		if !e.remembers(i, &os[from]) {
+		if cond.joinsSingly() || !e.remembers(i, &os[from]) {
 			for at := from; at < to; at++ {
 				cond.feeds.join(e, c, i, os[at], values[at*cond.width:(at+1)*cond.width])
 			}

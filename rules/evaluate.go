@@ -59,6 +59,7 @@ type Evaluator struct {
 	truths   []bool    // scratch of aggregates
 	partials []float64 // scratch of aggregates
 	chains   chains    // scratch of sequences
+	grouping grouping  // scratch of per
 
 	computing computing
 

@@ -73,9 +73,11 @@ func NewSightings(defs []*audience.Definition) *Sightings {
 func (s *Sightings) condition(c audience.Condition) {
 	switch c := c.(type) {
 	case *audience.Count:
-		s.want(&c.Match, c.Since)
+		s.want(&c.Match, c.Since).wantKey(c.Per)
 	case *audience.Aggregate:
-		s.aggregated(s.want(&c.Match, c.Since), c)
+		sg := s.want(&c.Match, c.Since)
+		sg.wantKey(c.Per)
+		s.aggregated(sg, c)
 	case *audience.Sequence:
 		for i := range c.Steps {
 			s.want(&c.Steps[i].Match, nil)
@@ -129,6 +131,14 @@ func (s *Sightings) want(m, since *audience.Match) *sighting {
 		s.byName[at] = append(s.byName[at], sg)
 	}
 	return sg
+}
+
+// wantKey adds that the events need the property by which they are grouped; per may be nil.
+func (sg *sighting) wantKey(per *audience.Per) {
+	if per != nil && per.Path != "" {
+		of := &audience.Comparison{Place: per.Place, Path: per.Path, Operators: []audience.Operator{{Op: audience.OpExists, Operand: true}}}
+		sg.where = append(sg.where, newSightedValue(of, "", newSightedPath(per.Path)))
+	}
 }
 
 // Event takes an event that was applied at now.

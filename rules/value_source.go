@@ -29,6 +29,10 @@ type yieldingLeaf interface {
 // draftValue compiles the source of a value.
 func (c *compiler) draftValue(d *draft, v *audience.Value) {
 	d.value = &valueUse{}
+	if audience.PerOf(v.Of) != nil {
+		c.draftGroupValue(d, v)
+		return
+	}
 	switch of := v.Of.(type) {
 	case *audience.Count:
 		c.draftCountValue(d, of)

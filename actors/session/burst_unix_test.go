@@ -16,6 +16,9 @@ import (
 
 const viewThenAdd = "{as: v, event: View}, {event: Add, where: {sku: {ref: v.sku}}}"
 
+// cartAfterRemovals makes every event of a burst a transition.
+const cartAfterRemovals = `{sum: {formula: "event == 'Add' ? -properties.price : properties.price"}, of: [View, Add], since: Buy, per: sku, gt: 0, within: 7d}`
+
 // burstConditions has every kind of condition, in the forms that remember most.
 func burstConditions() [][2]string {
 	return [][2]string{
@@ -33,6 +36,15 @@ func burstConditions() [][2]string {
 		{"distinct-repeated", `{distinct: sku, of: "*", lt: 9000}`},
 		{"first", `{first: sku, of: "*", starts_with: s, within: 15m}`},
 		{"last", `{last: sku, of: "*", starts_with: s, within: 15m}`},
+		{"formula", `{sum: {formula: "properties.price * properties.rank"}, of: "*", gte: 100, within: 15m}`},
+		{"per", `{event: "*", per: sku, count: 2, groups: 100, within: 15m}`},
+		{"per-pruned", `{event: "*", per: brand, count: 50, within: lifetime}`},
+		{"per-cart", cartAfterRemovals},
+		{"per-avg", `{avg: price, of: "*", per: brand, gte: 1, within: 20s}`},
+		{"per-min", `{min: fall, of: "*", per: brand, lt: 0, within: 15m}`},
+		{"per-distinct", `{distinct: sku, of: "*", per: brand, gte: 9000}`},
+		{"per-calendar", `{event: "*", per: {calendar: day, tz: {trait: zone}}, count: 3000, within: 7d}`},
+		{"per-value", `{attribute: top, exists: true}` + "\n---\nattribute: top\nvalue: {event: \"*\", per: sku, keep: 3, within: 15m}"},
 		{"sequence", `{within: 15m, sequence: [{event: View}, {event: Add}]}`},
 		{"sequence-session", `{sequence: [{event: View}, {event: Add}, {event: View}], lasts: 1m}`},
 		{"sequence-unfinished", `{within: lifetime, sequence: [{event: View}, {event: Add}, {event: Buy}]}`},
@@ -144,6 +156,17 @@ func BenchmarkBurst(b *testing.B) {
 // target is 0.3 s.
 func BenchmarkAbandonedCartBurst(b *testing.B) {
 	burst := newBurst(b, "sequence", `{within: 15m, sequence: [`+viewThenAdd+`, {absent: Buy, for: 2m}]}`, 1500, false)
+	b.ReportAllocs()
+	var used time.Duration
+	for b.Loop() {
+		used += burst.cpu(b, 1)
+	}
+	b.ReportMetric(used.Seconds()*1000/float64(b.N), "cpu-ms/op")
+}
+
+// BenchmarkGroupedCartBurst is one request that adds and removes 750 products.
+func BenchmarkGroupedCartBurst(b *testing.B) {
+	burst := newBurst(b, "per", cartAfterRemovals, 1500, false)
 	b.ReportAllocs()
 	var used time.Duration
 	for b.Loop() {

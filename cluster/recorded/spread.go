@@ -65,6 +65,9 @@ func widened(c audience.Condition) audience.Condition {
 		}
 		return []audience.Operator{{Op: audience.OpGte, Operand: min(most, audience.CountMax)}}
 	}
+	if audience.PerOf(c) != nil {
+		return c // it observes its number of groups, which is exact
+	}
 	switch c := c.(type) {
 	case *audience.Count:
 		wide := *c

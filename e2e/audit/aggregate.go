@@ -20,12 +20,17 @@ func aggregate(c *audience.Aggregate, events list) any {
 			values = append(values, v)
 		}
 	}
+	return aggregateOf(c.Kind, values)
+}
+
+// aggregateOf computes an aggregate of values that are not missing.
+func aggregateOf(kind audience.AggregateKind, values []any) any {
 	switch {
-	case len(values) > 0 && c.Kind == audience.First:
+	case len(values) > 0 && kind == audience.First:
 		return values[0]
-	case len(values) > 0 && c.Kind == audience.Last:
+	case len(values) > 0 && kind == audience.Last:
 		return values[len(values)-1]
-	case c.Kind == audience.Distinct:
+	case kind == audience.Distinct:
 		return float64(distinct(values))
 	}
 	var numbers []float64
@@ -37,13 +42,13 @@ func aggregate(c *audience.Aggregate, events list) any {
 		}
 	}
 	switch {
-	case c.Kind == audience.Sum:
+	case kind == audience.Sum:
 		return exactSum(numbers, 1)
 	case len(numbers) == 0:
 		return missing
-	case c.Kind == audience.Avg:
+	case kind == audience.Avg:
 		return exactSum(numbers, len(numbers))
-	case c.Kind == audience.Min:
+	case kind == audience.Min:
 		return slices.Min(numbers)
 	}
 	return slices.Max(numbers)

@@ -134,6 +134,9 @@ func (k *keyAudit) zoned(c *audience.Comparison) *audience.Comparison {
 
 // readsZoneTrait reports whether a condition takes a time zone from a trait.
 func readsZoneTrait(c audience.Condition) bool {
+	if per := audience.PerOf(c); per != nil && per.Zone.Trait != "" {
+		return true
+	}
 	switch c := c.(type) {
 	case *audience.TimeOfDay:
 		return c.ZoneTrait != ""

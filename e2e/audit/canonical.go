@@ -24,9 +24,9 @@ func meaning(c audience.Condition) string {
 	case *audience.AtLeast:
 		return text("at_least", c.N, meanings(c.Of))
 	case *audience.Count:
-		return text("count", matchMeaning(&c.Match, nil), operatorMeanings(c.Count, nil), c.Within, optional(c.Since))
+		return text("count", matchMeaning(&c.Match, nil), operatorMeanings(c.Count, nil), c.Within, optional(c.Since), groupsMeaning(c.Per))
 	case *audience.Aggregate:
-		return text("aggregate", c.Kind, c.Property, c.Formula, matchMeaning(&c.Match, nil), operatorMeanings(c.Operators, nil), c.Within, optional(c.Since), c.IgnoreCase)
+		return text("aggregate", c.Kind, c.Property, c.Formula, matchMeaning(&c.Match, nil), operatorMeanings(c.Operators, nil), c.Within, optional(c.Since), c.IgnoreCase, groupsMeaning(c.Per))
 	case *audience.Sequence:
 		return sequenceMeaning(c)
 	case *audience.Trait:

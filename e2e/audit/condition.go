@@ -13,6 +13,9 @@ import (
 
 // truth computes a condition at now from the person's whole list.
 func (k *keyAudit) truth(c audience.Condition) bool {
+	if per := audience.PerOf(c); per != nil {
+		return len(k.groups(c)) >= per.Groups
+	}
 	switch c := c.(type) {
 	case *audience.Group:
 		return k.group(c)

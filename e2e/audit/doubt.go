@@ -296,7 +296,7 @@ func (k *keyAudit) sought(e *entry) bool {
 	for _, d := range k.force.defs {
 		walk(d.When, func(c audience.Condition) {
 			count, is := c.(*audience.Count)
-			if !is || !count.Within.Lifetime || count.Since != nil || k.lacks[k.force.identity[c]] {
+			if !is || !count.Within.Lifetime || count.Since != nil || count.Per != nil || k.lacks[k.force.identity[c]] {
 				return
 			}
 			events := k.matching(c, &count.Match)

@@ -66,7 +66,7 @@ func (k *keyAudit) bequeath(next *inForce) bequest {
 				b.events[id] = b.events[id].with(e)
 			}
 			b.whole[id] = h.whole
-			if k.lacks[other] || k.lacks[lacksVisits] && windowOf(c).Session || k.lacks[lacksTraits] && readsZoneTrait(c) {
+			if k.lacks[other] || k.passesPartly(c) || k.lacks[lacksVisits] && windowOf(c).Session || k.lacks[lacksTraits] && readsZoneTrait(c) {
 				k.lacks[id] = true
 			}
 		}
@@ -98,9 +98,9 @@ func (k *keyAudit) inherit(b bequest) {
 func looksFor(c audience.Condition) string {
 	switch c := c.(type) {
 	case *audience.Count:
-		return text("count", matchMeaning(&c.Match, nil), optional(c.Since))
+		return text("count", matchMeaning(&c.Match, nil), optional(c.Since), perMeaning(c.Per))
 	case *audience.Aggregate:
-		return text("aggregate", c.Kind, c.Property, c.Formula, matchMeaning(&c.Match, nil), optional(c.Since))
+		return text("aggregate", c.Kind, c.Property, c.Formula, matchMeaning(&c.Match, nil), optional(c.Since), perMeaning(c.Per))
 	case *audience.Held:
 		return text("held", meaning(c.Of))
 	}
@@ -111,7 +111,7 @@ func looksFor(c audience.Condition) string {
 // same, and whether that is all.
 func takesOver(c, old audience.Condition) (takes, whole bool) {
 	a, is := c.(*audience.Aggregate)
-	if !is {
+	if !is || a.Per != nil {
 		return true, false
 	}
 	other := old.(*audience.Aggregate)
@@ -143,6 +143,9 @@ func (k *keyAudit) counting(c audience.Condition) list {
 	case *audience.Count:
 		out = k.counted(c, &c.Match, c.Within, c.Since)
 		out = out[max(0, len(out)-toldApart(c.Count)-1):]
+		if c.Per != nil {
+			out, _ = k.newestOfGroups(c)
+		}
 		if c.Since != nil {
 			begins = k.counted(c, c.Since, c.Within, nil)
 		}

@@ -32,6 +32,9 @@ func (k *keyAudit) reasons(when audience.Condition) []membership.Reason {
 		default:
 			reason.True = k.truth(c)
 		}
+		if audience.PerOf(c) != nil {
+			reason.Observed = len(k.groups(c))
+		}
 		if !known[id] {
 			known[id] = true
 			out = append(out, reason)

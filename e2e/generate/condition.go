@@ -184,7 +184,7 @@ func (d *drawer) since() *audience.Match {
 }
 
 func (d *drawer) count() audience.Condition {
-	return &audience.Count{Match: d.match(), Count: d.countOperators(), Within: d.window(), Since: d.since()}
+	return &audience.Count{Match: d.match(), Count: d.countOperators(), Within: d.window(), Since: d.since(), Per: d.per()}
 }
 
 func (d *drawer) countOperators() []audience.Operator {
@@ -217,6 +217,7 @@ func (d *drawer) aggregate() audience.Condition {
 	}
 	c.Property, c.Operators, c.IgnoreCase = compared.Path, compared.Operators, compared.IgnoreCase
 	d.formula(c)
+	d.groupAggregate(c)
 	return c
 }
 

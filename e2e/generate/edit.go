@@ -19,6 +19,7 @@ func (a *Audiences) edit(c audience.Condition) audience.Condition {
 		return &audience.Held{Of: a.edit(c.Of), For: c.For}
 	case *audience.Count:
 		changed := *c
+		changed.Per = a.editPer(c.Per)
 		if a.chance(50) {
 			changed.Within = a.window()
 		} else {
@@ -27,6 +28,7 @@ func (a *Audiences) edit(c audience.Condition) audience.Condition {
 		return &changed
 	case *audience.Aggregate:
 		changed := *c
+		changed.Per = a.editPer(c.Per)
 		switch c.Kind {
 		case audience.Distinct:
 			changed.Operators = a.countOperators()

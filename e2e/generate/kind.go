@@ -75,6 +75,7 @@ func conditionKinds(c audience.Condition, add func(format string, args ...any)) 
 	case *audience.Bucket:
 		add("bucket")
 	}
+	perKinds(c, add)
 	for _, member := range below(c) {
 		conditionKinds(member, add)
 	}

@@ -223,7 +223,7 @@ func opposite(from audience.Condition) audience.Condition {
 	positive := map[audience.Op]audience.Op{
 		audience.OpNeq: audience.OpEq, audience.OpNotIn: audience.OpIn, audience.OpNotContains: audience.OpContains,
 	}[(*ops)[0].Op]
-	if len(*ops) > 1 || positive == "" {
+	if len(*ops) > 1 || positive == "" || audience.PerOf(c) != nil { // groups can differ
 		return from
 	}
 	*ops = []audience.Operator{{Op: positive, Operand: (*ops)[0].Operand}}

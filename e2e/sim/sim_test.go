@@ -147,6 +147,7 @@ func wholeKinds() []string {
 		"sum", "avg", "min", "max", "distinct", "first", "last", "formula", "where CEL", "context", "audience", "audience not_member", "held", "time", "bucket",
 		"weekday", "tz Europe/London", "tz Asia/Kolkata", "tz America/New_York", "tz Australia/Lord_Howe",
 		"sequence", "sequence within session", "sequence within duration", "sequence within lifetime", "lasts", "step within", "absent",
+		"count per", "sum per", "avg per", "min per", "max per", "distinct per", "groups", "per day", "per week", "per month", "per in the user's zone",
 		"steps 1", "steps 2", "steps 3", "steps 4", "numeric exists",
 	}
 	for _, path := range []string{

@@ -90,9 +90,9 @@ func leaf(c audience.Condition) string {
 	switch c := c.(type) {
 	case *audience.Count:
 		times, none := times(c.Count)
-		return did(&c.Match, none) + times + where(&c.Match) + within(c.Within) + since(c.Since)
+		return did(&c.Match, none) + times + where(&c.Match) + inGroups(c.Per) + within(c.Within) + since(c.Since)
 	case *audience.Aggregate:
-		return "have " + aggregate(c) + within(c.Within) + since(c.Since) + " that " + compared(c.Operators)
+		return "have " + aggregate(c) + within(c.Within) + since(c.Since) + " that " + compared(c.Operators) + inGroups(c.Per)
 	case *audience.Trait:
 		return "have a trait " + c.Path + " that " + compared(c.Operators)
 	case *audience.SessionProperty:

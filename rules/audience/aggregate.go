@@ -27,6 +27,7 @@ type Aggregate struct {
 	Since      *Match
 	Operators  []Operator
 	IgnoreCase bool
+	Per        *Per // nil unless the events are grouped
 	// Formula is a CEL expression over the event that replaces Property, which is empty then.
 	// FormulaAt and FormulaText locate it, as [Match.CELAt] and [Match.CELText] do.
 	Formula                string
@@ -51,9 +52,9 @@ func aggregateKind() kind {
 		},
 		read: readAggregate,
 		schema: func(word string) schema {
-			return schemaMapping("", schemaOperators(operandScope{value: AggregateKind(word).operand()}, schema{
+			return schemaPer(word, schemaMapping("", schemaOperators(operandScope{value: AggregateKind(word).operand()}, schema{
 				word: schemaAggregated(), "of": schemaRef("event"), "where": schemaRef("where"), "within": schemaRef("window"), "since": schemaRef("event"),
-			}), word, "of")
+			}), word, "of"))
 		},
 	}
 }
@@ -72,25 +73,29 @@ func (k AggregateKind) operand() operandType {
 func readAggregate(p *parser, word parserField, m parserMapping) Condition {
 	c := &Aggregate{Place: m.Place, Kind: AggregateKind(word.name)}
 	p.aggregated(c, word.value)
-	c.Within, c.Since = p.windowOf(m), p.since(m)
+	c.Within, c.Since, c.Per = p.windowOf(m), p.since(m), p.per(m, word.name)
 	if of := m.get("of"); of != nil {
 		c.Match = p.matchValue(of, "of", m.get("where"), nil)
 	} else {
 		p.report(m.Place, word.name+" lacks \"of\"", "name the event that carries the property, as in of: Order Completed")
 	}
 	var compared Comparison
-	p.operatorsOf(&compared, m, operandScope{what: word.name, value: c.Kind.operand()}, word.name, "of", "where", "within", "since")
+	p.operatorsOf(&compared, m, operandScope{what: word.name, value: c.Kind.operand()}, word.name, "of", "where", "within", "since", "per", "groups")
 	c.Operators, c.IgnoreCase = compared.Operators, compared.IgnoreCase
 	return c
 }
 
 // Label names the aggregate, its events and the window.
 func (c *Aggregate) Label() string {
-	return string(c.Kind) + " " + c.Source() + " of " + c.Match.Label() + c.Within.label() + sinceLabel(c.Since)
+	measure, events := string(c.Kind)+" "+c.Source(), c.Match.Label()+c.Within.label()+sinceLabel(c.Since)
+	if c.Per != nil {
+		return c.Per.label(events, measure, c.Operators)
+	}
+	return measure + " of " + events
 }
 
 // Needs returns what the aggregate must satisfy.
-func (c *Aggregate) Needs() string { return operatorsText(c.Operators) }
+func (c *Aggregate) Needs() string { return c.Per.needs(c.Operators) }
 
 // Inner returns nothing: an aggregate joins no conditions.
 func (c *Aggregate) Inner() []Condition { return nil }
@@ -103,6 +108,7 @@ func (c *Aggregate) canonical(f canonicalForm) string {
 	out.set("of", f.match(&c.Match).text())
 	canonicalSet(&out, "ci", c.IgnoreCase)
 	f.occurrences(&out, c.Within, c.Since)
+	c.Per.canonical(&out)
 	return out.text()
 }
 
@@ -115,6 +121,9 @@ func (c *Aggregate) judge(j *judge) truth {
 		j.note(c.Place, fmt.Sprintf("the %s over %s is exact up to %d events per user; beyond that, only the latest count", c.Kind, c.Within.Last, OccurrencesMax), "")
 	}
 	v := c.compared()
+	if c.Per != nil {
+		return j.grouped(c.Per, v, c.Within, possible)
+	}
 	t := truth{ever: j.leaf(c, v), unknown: j.test(v.compare).of(c.Kind.ofNone())}
 	if !possible {
 		t.ever = t.unknown
@@ -136,6 +145,9 @@ func (k AggregateKind) ofNone() any {
 }
 
 func (c *Aggregate) compared() variable {
+	if c.Per != nil {
+		return groupVariable(c, c.Kind == Distinct, c.Operators)
+	}
 	plain := *c
 	plain.Operators, plain.IgnoreCase = nil, false
 	domain := map[AggregateKind]domain{Sum: numberDomain, Distinct: countDomain, First: anyDomain, Last: anyDomain}

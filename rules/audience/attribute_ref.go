@@ -54,7 +54,7 @@ func (j *judge) attribute(name string) *Value {
 // initialValue returns an attribute's value for a user without history, if that is evident.
 func (j *judge) initialValue(name string) (initial any, known bool) {
 	v := j.attribute(name)
-	if v == nil || v.Keep > 0 {
+	if v == nil || v.Keep > 0 || PerOf(v.Of) != nil {
 		return nil, false
 	}
 	switch of := v.Of.(type) {

@@ -8,6 +8,7 @@ type Count struct {
 	Count  []Operator
 	Within Window
 	Since  *Match
+	Per    *Per // nil unless the events are grouped
 }
 
 func countKind() kind {
@@ -21,17 +22,17 @@ func countKind() kind {
 		},
 		read: readCount,
 		schema: func(word string) schema {
-			return schemaMapping("", schema{
+			return schemaPer(word, schemaMapping("", schema{
 				word: schemaEvents(schema{})[word], "where": schemaRef("where"), "within": schemaRef("window"), "since": schemaRef("event"),
 				"count": schemaComparison(operandScope{value: operandCount}),
-			}, word)
+			}, word))
 		},
 	}
 }
 
 func readCount(p *parser, word parserField, m parserMapping) Condition {
-	p.only(m, parserArticle(word.name)+" condition", []string{word.name, "where", "count", "within", "since"})
-	c := &Count{Place: m.Place, Within: p.windowOf(m), Since: p.since(m)}
+	p.only(m, parserArticle(word.name)+" condition", []string{word.name, "where", "count", "within", "since", "per", "groups"})
+	c := &Count{Place: m.Place, Within: p.windowOf(m), Since: p.since(m), Per: p.per(m, word.name)}
 	c.Match = p.match(word, m, nil)
 	if !m.bare {
 		c.Count = []Operator{{Place: m.Place, Op: OpGte, Operand: float64(1)}}
@@ -46,10 +47,12 @@ func readCount(p *parser, word parserField, m parserMapping) Condition {
 }
 
 // Label names the events and the window.
-func (c *Count) Label() string { return c.Match.Label() + c.Within.label() + sinceLabel(c.Since) }
+func (c *Count) Label() string {
+	return c.Per.label(c.Match.Label()+c.Within.label()+sinceLabel(c.Since), "count", c.Count)
+}
 
 // Needs returns what the count must satisfy.
-func (c *Count) Needs() string { return operatorsText(c.Count) }
+func (c *Count) Needs() string { return c.Per.needs(c.Count) }
 
 // Inner returns nothing: a count joins no conditions.
 func (c *Count) Inner() []Condition { return nil }
@@ -63,6 +66,7 @@ func (c *Count) canonical(f canonicalForm) string {
 		out.set("count", f.operators(c.Count, nil).text())
 	}
 	f.occurrences(&out, c.Within, c.Since)
+	c.Per.canonical(&out)
 	return out.text()
 }
 
@@ -71,6 +75,9 @@ func (c *Count) judge(j *judge) truth {
 	j.operators(c.Count)
 	j.visitWindow(c.Place, c.Within)
 	v := c.compared()
+	if c.Per != nil {
+		return j.grouped(c.Per, v, c.Within, possible)
+	}
 	if !possible {
 		v.domain = zeroOnly
 	}
@@ -83,6 +90,9 @@ func (c *Count) judge(j *judge) truth {
 }
 
 func (c *Count) compared() variable {
+	if c.Per != nil {
+		return groupVariable(c, true, c.Count)
+	}
 	plain := *c
 	plain.Count = nil
 	return variable{name: CanonicalCondition(&plain), domain: countDomain, compare: &Comparison{Operators: c.Count}}
@@ -94,7 +104,7 @@ func (c *Count) compared() variable {
 func (j *judge) outgrown(part, whole *literal) bool {
 	a, ok := part.of.(*Count)
 	b, both := whole.of.(*Count)
-	if !ok || !both || a.Since != nil || b.Since != nil || a.Within == b.Within ||
+	if !ok || !both || a.Since != nil || b.Since != nil || a.Per != nil || b.Per != nil || a.Within == b.Within ||
 		!a.Within.inside(b.Within) || part.match != whole.match {
 		return false
 	}

@@ -28,9 +28,13 @@ type valueSource interface {
 	valueRules() (compared, keeps bool)
 }
 
-func (c *Count) valueRules() (compared, keeps bool) { return len(c.Count) > 0, false }
+func (c *Count) valueRules() (compared, keeps bool) {
+	return len(c.Count) > 0 && c.Per == nil, c.Per != nil
+}
 
-func (c *Aggregate) valueRules() (compared, keeps bool) { return len(c.Operators) > 0, c.Kind == Last }
+func (c *Aggregate) valueRules() (compared, keeps bool) {
+	return len(c.Operators) > 0 && c.Per == nil, c.Kind == Last || c.Per != nil
+}
 
 func (c *Comparison) valueRules() (compared, keeps bool) { return len(c.Operators) > 0, false }
 

@@ -1,0 +1,59 @@
+package generate
+
+import "github.com/usher-audiences/usher/rules/audience"
+
+// per draws how a count or an aggregate is grouped; most are not. Among the paths are some
+// to lists, objects, numbers and booleans.
+func (d *drawer) per() *audience.Per {
+	if d.language != Whole || !d.chance(25) {
+		return nil
+	}
+	per := &audience.Per{Groups: d.groupsNeeded()}
+	if d.chance(35) {
+		per.Calendar, per.Zone = d.period(), d.timeZone()
+	} else {
+		per.Path = pick(d.Source, "plan", "sku", "sku", "tags", "flag", "price", "cart.total", "context.device.type")
+	}
+	return per
+}
+
+func (d *drawer) groupsNeeded() int { return pick(d.Source, 1, 1, 1, 2, 2, 3) }
+
+// groupAggregate adds per to some of the aggregates that accept it.
+func (d *drawer) groupAggregate(c *audience.Aggregate) {
+	if c.Kind != audience.First && c.Kind != audience.Last {
+		c.Per = d.per()
+	}
+}
+
+// editPer draws another number of groups for some conditions with per.
+func (d *drawer) editPer(per *audience.Per) *audience.Per {
+	if per == nil || d.chance(60) {
+		return per
+	}
+	changed := *per
+	changed.Groups = d.groupsNeeded()
+	return &changed
+}
+
+func perKinds(c audience.Condition, add func(string, ...any)) {
+	per := audience.PerOf(c)
+	if per == nil {
+		return
+	}
+	if a, is := c.(*audience.Aggregate); is {
+		add("%s per", a.Kind)
+	} else {
+		add("count per")
+	}
+	if per.Groups > 1 {
+		add("groups")
+	}
+	if per.Calendar != "" {
+		add("calendar")
+		add("per %s", per.Calendar)
+	}
+	if per.Zone.Trait != "" {
+		add("per in the user's zone")
+	}
+}

@@ -1,0 +1,307 @@
+package rules
+
+import (
+	"slices"
+	"sort"
+	"strconv"
+	"strings"
+
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// groupLeaf is a count or an aggregate with per. It is true while enough groups satisfy
+// its comparison.
+//
+// It remembers one occurrence for each number and group of an event, ordered by moment and
+// then by key. The key of a property is the occurrence's value; that of a calendar period
+// follows from the moment. A count remembers only as many of each group's newest
+// occurrences as its comparison can distinguish. All else is derived: see [groupIndex].
+type groupLeaf struct {
+	window
+	of      *aggregateLeaf // the source and kind of an aggregate; nil for a count
+	compare comparison
+	need    int  // satisfying groups
+	rising  bool // a group never starts to satisfy the comparison by losing an occurrence
+	enough  int  // occurrences to keep per group; 0 keeps all
+	keep    int  // OccurrencesMax, less in a test
+	ranks   bool // the index keeps the satisfying groups in order
+
+	key  *pathNode  // nil for calendar periods
+	rows *groupRows // set if the key and the aggregated path may lie in one list
+
+	period     audience.Period
+	periodZone *zoneRule
+	zoneVaries bool // a trait names the zone
+}
+
+// groupLookahead is how many expiring occurrences an evaluation examines to find the next
+// change. Beyond them it returns a lower bound, and looks further at that instant.
+const groupLookahead = 32
+
+func (c *compiler) draftGroupedCount(d *draft, cond *audience.Count) {
+	l := &groupLeaf{compare: c.comparison(&audience.Comparison{Place: cond.Place, Path: "count", Operators: cond.Count})}
+	t := newThreshold(l.compare)
+	l.enough, l.rising = t.settled+1, t.rising()
+	c.draftGroups(d, l, cond.Per, cond.Within)
+	d.looks = looksFor("per "+cond.Per.Key()+" count", &cond.Match, cond.Since)
+	c.draftFeeds(d, &cond.Match, cond.Since)
+}
+
+func (c *compiler) draftGroupedAggregate(d *draft, cond *audience.Aggregate) {
+	l := &groupLeaf{
+		of:      &aggregateLeaf{kind: cond.Kind},
+		compare: c.comparison(&audience.Comparison{Place: cond.Place, Path: string(cond.Kind), Operators: cond.Operators}),
+		rows:    c.groupRows(cond.Per.Path, cond.Property),
+	}
+	if cond.Kind == audience.Distinct {
+		t := newThreshold(l.compare)
+		l.rising = t.rising()
+	}
+	source := c.draftSource(l.of, cond)
+	c.draftGroups(d, l, cond.Per, cond.Within)
+	d.reads = []*reading{l.of.read}
+	d.looks = looksFor("per "+cond.Per.Key()+" "+source, &cond.Match, cond.Since)
+	c.draftFeeds(d, &cond.Match, cond.Since)
+}
+
+func (c *compiler) draftGroups(d *draft, l *groupLeaf, per *audience.Per, within audience.Window) {
+	l.window, l.need, l.keep = newWindow(within), per.Groups, audience.OccurrencesMax
+	if per.Calendar == "" {
+		l.key, d.width = c.rs.paths.add(per.Path), 1
+	} else {
+		l.period, l.periodZone, l.zoneVaries = per.Calendar, newZoneRule(per.Zone), per.Zone.Trait != ""
+	}
+	d.leaf = l
+}
+
+// rising reports whether the truth is false up to some count and true from there on.
+func (t *threshold) rising() bool {
+	return len(t.turns) == 0 || len(t.turns) == 1 && t.holds(t.settled)
+}
+
+func (l *groupLeaf) scoped() bool { return l.session }
+
+func (l *groupLeaf) zoneRules() []*zoneRule {
+	if l.periodZone == nil {
+		return l.window.zoneRules()
+	}
+	return append(l.window.zoneRules(), l.periodZone)
+}
+
+func (l *groupLeaf) takesOver(from leaf) (useful, whole bool) {
+	_, useful = from.(groupingLeaf)
+	return useful, false
+}
+
+// groupingLeaf is a leaf that remembers events as a [groupLeaf] does.
+type groupingLeaf interface{ grouped() *groupLeaf }
+
+func (l *groupLeaf) grouped() *groupLeaf { return l }
+
+func (l *groupLeaf) counting(e *Evaluator, c condIndex) ([]occurrence, int64) {
+	return slices.CompactFunc(l.inside(e, c), func(a, b occurrence) bool { return a.moment == b.moment }), l.last
+}
+
+// live returns the index of the i-th record at e.now, and the occurrences that count.
+func (l *groupLeaf) live(e *Evaluator, i int) (*groupIndex, []reference) {
+	ix, from := l.index(e, i), l.from(e)
+	ix.moveTo(e.state, i, from)
+	refs := e.state.referencesOf(i)
+	refs = refs[sinces(refs):]
+	return ix, refs[e.state.before(refs, from):]
+}
+
+func (l *groupLeaf) truth(e *Evaluator, c condIndex) (holds bool, next int64) {
+	st := e.state
+	i, ok := st.search(c)
+	if !ok {
+		return false, membership.Never
+	}
+	ix, refs := l.live(e, i)
+	switch holds = ix.satisfying() >= l.need; {
+	case l.last == 0:
+		return holds, l.resets(e, refs, holds)
+	case l.rising && !holds:
+		return false, membership.Never
+	}
+	for gone := 0; gone < len(refs); {
+		at := st.moments[refs[gone].moment()].at
+		if gone = st.before(refs, at+1); gone > groupLookahead && !e.telling {
+			return holds, at + l.last
+		}
+		if ix.moveTo(st, i, at+1); ix.satisfying() >= l.need != holds {
+			return holds, at + l.last
+		}
+	}
+	return holds, membership.Never
+}
+
+func (l *groupLeaf) observed(e *Evaluator, c condIndex) observation {
+	i, ok := e.state.search(c)
+	if !ok {
+		return observation{value: 0}
+	}
+	ix, live := l.live(e, i)
+	return observation{value: ix.satisfying(), inexact: e.state.incomplete(i, len(live))}
+}
+
+// incomplete reports whether occurrences that the i-th record dropped at a limit may still
+// count. They are older than all that it remembers, of which live count.
+func (s *State) incomplete(i, live int) bool {
+	refs := s.referencesOf(i)
+	return s.records[i].lost && live == len(refs)-sinces(refs)
+}
+
+func (l *groupLeaf) lacks(_ *Evaluator, _ audience.Condition, observed any) string {
+	n, _ := observed.(int)
+	if l.need-n == 1 {
+		return "1 more group"
+	}
+	return strconv.Itoa(l.need-n) + " more groups"
+}
+
+func (l *groupLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
+	floor := l.floor(e)
+	if as&since != 0 {
+		l.passLoss(e, c, max(floor, e.place.at))
+		e.begin(c, floor)
+		return true
+	}
+	samples, complete := l.samples(e)
+	if len(samples) == 0 {
+		return false
+	}
+	l.passLoss(e, c, floor)
+	i, _, ok := e.room(c, floor)
+	if !ok {
+		return true // older occurrences may have been dropped
+	}
+	var key [1]any
+	for n, s := range samples {
+		if l.key != nil && (n == 0 || s.key != samples[n-1].key) {
+			key[0] = e.state.ownKey(c, s.key)
+		}
+		l.join(e, c, i, newOccurrence(&e.place, s.bits), key[:e.set.conds[c].width])
+	}
+	e.state.records[i].lost = e.state.records[i].lost || !complete
+	l.trim(e, c, i)
+	return true
+}
+
+// passLoss makes a condition exact again if its oldest occurrence is about to be dropped for
+// lying before an instant: so did those that were dropped at a limit.
+func (l *groupLeaf) passLoss(e *Evaluator, c condIndex, instant int64) {
+	if i, ok := e.state.search(c); ok && e.state.records[i].lost {
+		refs := e.state.referencesOf(i)
+		e.state.records[i].lost = e.state.before(refs[sinces(refs):], instant) == 0
+	}
+}
+
+// ownKey returns a group key that does not keep the event's body alive. It shares the
+// memory of an equal recent key.
+func (s *State) ownKey(c condIndex, key string) any {
+	values := s.valuesOf(c)
+	for _, known := range values[max(0, len(values)-fewOccurrences):] {
+		if text, ok := known.(string); ok && text == key {
+			return known
+		}
+	}
+	return strings.Clone(key)
+}
+
+// keyText returns the group key among an occurrence's values; a calendar period has none.
+func keyText(values []any) string {
+	if len(values) == 0 {
+		return ""
+	}
+	text, _ := values[0].(string)
+	return text
+}
+
+// keyAt returns the group key of a record's at-th occurrence.
+func keyAt(values []any, at int) string { return keyText(values[min(at, len(values)):]) }
+
+// upToKey returns how many occurrences of the i-th record are not after a moment and key,
+// and whether the last of these has both.
+func (s *State) upToKey(i int, m *moment, key string) (n int, found bool) {
+	refs, values := s.referencesOf(i), s.valuesOf(s.records[i].cond)
+	compare := func(at int) int {
+		if order := compareMoments(&s.moments[refs[at].moment()], m); order != 0 {
+			return order
+		}
+		return strings.Compare(keyAt(values, at), key)
+	}
+	n = sort.Search(len(refs), func(at int) bool { return compare(at) > 0 })
+	return n, n > 0 && compare(n-1) == 0
+}
+
+// joinsSingly reports whether the condition may remember an event for only some of its
+// groups, so that its leaf must see every occurrence to tell which it has.
+func (c *condition) joinsSingly() bool {
+	l, ok := c.leaf.(groupingLeaf)
+	return ok && l.grouped().of == nil
+}
+
+func (l *groupLeaf) join(e *Evaluator, _ condIndex, i int, o occurrence, values []any) {
+	key := keyText(values)
+	at, found := e.state.upToKey(i, &o.moment, key)
+	switch {
+	case at < sinces(e.state.referencesOf(i)):
+	case o.since:
+		e.placeIn(i, o, values)
+	case l.of != nil || !found:
+		e.put(i, at, o, values...)
+		for l.enough > 0 && l.dropSurplus(e, i, o.at, key) {
+		}
+	}
+}
+
+// dropSurplus drops the oldest occurrence of a count's bucket if it has too many, and reports
+// whether it did. The bucket is that of an event time and key.
+func (l *groupLeaf) dropSurplus(e *Evaluator, i int, at int64, key string) bool {
+	st := e.state
+	refs := st.referencesOf(i)
+	if len(refs) <= l.enough {
+		return false
+	}
+	oldest, n := 0, 0
+	if len(refs) > e.few {
+		ix := l.index(e, i)
+		moments := ix.groups[ix.bucketOf(at, key)].moments
+		oldest, _ = st.upToKey(i, &moments[0], key)
+		oldest, n = oldest-1, len(moments)
+	} else {
+		keys := l.keys(e)
+		bucket, values := keys.bucketOf(at, key), st.valuesOf(st.records[i].cond)
+		for j := len(refs) - 1; j >= sinces(refs); j-- {
+			if keys.bucketOf(st.moments[refs[j].moment()].at, keyAt(values, j)) == bucket {
+				oldest, n = j, n+1
+			}
+		}
+	}
+	if n > l.enough {
+		e.drop(i, oldest, oldest+1)
+	}
+	return n > l.enough
+}
+
+// trim drops the oldest occurrences beyond the limits on their number and their keys' size.
+func (l *groupLeaf) trim(e *Evaluator, c condIndex, i int) {
+	st := e.state
+	refs, values := st.referencesOf(i), st.valuesOf(c)
+	first, size := sinces(refs), 0
+	if len(refs) > e.few {
+		size = l.index(e, i).keyBytes
+	} else {
+		for at := range values {
+			size += len(keyAt(values, at))
+		}
+	}
+	end := first
+	for ; len(refs)-end > l.keep || size > audience.GroupKeyBytesMax; end++ {
+		size -= len(keyAt(values, end))
+	}
+	st.records[i].lost = st.records[i].lost || end > first
+	e.drop(i, first, end)
+}

@@ -9,11 +9,12 @@ import (
 	"strconv"
 
 	"github.com/usher-audiences/usher/internal/control"
+	presets "github.com/usher-audiences/usher/internal/destination/catalog"
 )
 
 // resourceKinds are the kinds of stored resource that definition files may hold.
 func resourceKinds() control.Kinds {
-	return control.Kinds{}
+	return control.Kinds{presets.Resource()}
 }
 
 // withControl connects, and passes the installation's write path to do.

@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"io"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/node"
+	presets "github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -27,9 +29,11 @@ func newGet(con *console) *cobra.Command {
 		Short: "List or show the active audiences",
 		Long: `List the active audiences, or show one. The list also names audiences that have
 had no entry for a day. -o yaml and -o json print definitions that apply can
-read, with defaults written out and without comments.`,
+read, with defaults written out and without comments. They include the stored
+destinations; name one as destination/NAME.`,
 		Example: `  usher get
   usher get high-intent -o yaml
+  usher get destination/reminder
   usher get -o yaml > backup.yaml`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -60,6 +64,9 @@ func get(ctx context.Context, con *console, flags getFlags, audience membership.
 		return err
 	}
 	defer conn.Close()
+	if name, ok := strings.CutPrefix(string(audience), presets.Kind+"/"); ok {
+		return getDestinations(ctx, con, conn, name, flags.output, false)
+	}
 	manifest, definitions, err := conn.Definitions().Current(ctx)
 	if err != nil {
 		return err
@@ -75,9 +82,9 @@ func get(ctx context.Context, con *console, flags getFlags, audience membership.
 	}
 	switch output {
 	case "json":
-		return printJSON(con, definitions)
+		err = printJSON(con, definitions)
 	case "yaml":
-		return printYAML(con, definitions)
+		err = printYAML(con, definitions)
 	default:
 		counts, err := node.Counts(ctx, conn.NATS())
 		if err != nil { // the definitions are there without a node
@@ -90,6 +97,10 @@ func get(ctx context.Context, con *console, flags getFlags, audience membership.
 		}
 		return nil
 	}
+	if err != nil || audience != "" {
+		return err
+	}
+	return getDestinations(ctx, con, conn, "", output, len(definitions) > 0)
 }
 
 func only(definitions []*audience.Definition, name membership.AudienceKey) []*audience.Definition {

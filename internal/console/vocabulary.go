@@ -12,12 +12,13 @@ import (
 // vocabulary answers with the words of the language and what each means, for the
 // editor: [word, meaning], by word.
 func vocabulary(*http.Request) (any, error) {
-	var schema any
+	var schema struct{ Definitions map[string]any }
 	if err := json.Unmarshal(audience.Schema(), &schema); err != nil {
 		return nil, err
 	}
 	meanings := make(map[string]string)
-	gather(schema, meanings)
+	delete(schema.Definitions, "destination") // the editor is for audiences
+	gather(schema.Definitions, meanings)
 	words := make([][2]string, 0, len(meanings))
 	for word, meaning := range meanings {
 		words = append(words, [2]string{word, meaning})

@@ -99,10 +99,11 @@ func (k *Kind) validate(r *audience.Resource) (*Document, audience.Diagnostics) 
 	return &Document{Kind: k.Name, Name: r.Name, Place: r.Place, Spec: spec}, nil
 }
 
-// relocate moves diagnostics from the resource's JSON to the user's file.
+// relocate moves diagnostics from the resource's JSON to the user's file. An excerpt that
+// the kind has set stays, so that it can hide a line with a secret.
 func relocate(found audience.Diagnostics, r *audience.Resource) audience.Diagnostics {
 	for i := range found {
-		found[i].Place, found[i].Excerpt = r.PlaceOf(found[i].Line), ""
+		found[i].Place = r.PlaceOf(found[i].Line)
 	}
 	return found
 }

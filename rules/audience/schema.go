@@ -30,10 +30,10 @@ func schemaRoot() schema {
 	return schema{
 		"$schema":     "http://json-schema.org/draft-07/schema#",
 		"title":       "Usher audience",
-		"description": "One audience or attribute, or a list of them. SPEC.md defines each keyword.",
+		"description": "One audience, attribute or destination, or a list of them. SPEC.md and docs/destinations.md define each keyword.",
 		"if":          schema{"type": "array"},
-		"then":        schema{"items": schemaRef("definition")},
-		"else":        schemaRef("definition"),
+		"then":        schema{"items": schemaRef("document")},
+		"else":        schemaRef("document"),
 		"definitions": schemaDefinitions(),
 	}
 }
@@ -62,6 +62,8 @@ func schemaDefinitions() schema {
 		"step_comparison": schemaComparison(operandScope{value: operandAny, steps: &stepNames{}}),
 		"step_event":      schemaMatch(operandScope{steps: &stepNames{}}),
 	}
+	defs["document"] = schema{"if": schema{"required": []string{"destination"}}, "then": schemaRef("destination"), "else": schemaRef("definition")}
+	defs["destination"] = schemaDestination()
 	for _, k := range kinds() {
 		for _, w := range k.words {
 			defs["when_"+w.word] = k.schema(w.word)

@@ -1,0 +1,68 @@
+package catalog
+
+import (
+	"regexp"
+
+	"go.yaml.in/yaml/v4"
+
+	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/rules/audience"
+)
+
+// Resource returns the kind of stored resource that destinations are. Changing one
+// needs the admin scope, because it sends personal data out of the installation.
+func Resource() control.Kind {
+	return control.Kind{Name: Kind, Admin: true, Parse: func(file string, src []byte) (control.Spec, error) {
+		cfg, err := Parse(file, src)
+		if err != nil {
+			return control.Spec{}, err
+		}
+		spec := control.Spec{JSON: Marshal(cfg)}
+		if cfg.Audience != usher.AllAudiences {
+			spec.Audiences = append(spec.Audiences, cfg.Audience)
+		}
+		spec.Warnings = warnings(&cfg, spec.JSON, audience.Place{File: file})
+		return spec, nil
+	}}
+}
+
+// warnings returns likely mistakes.
+func warnings(cfg *preset.Config, canonical []byte, at audience.Place) audience.Diagnostics {
+	var found audience.Diagnostics
+	warn := func(message, remedy string) {
+		found = append(found, audience.Diagnostic{Place: at, Message: "destination " + cfg.Name + ": " + message, Remedy: remedy})
+	}
+	switch {
+	case cfg.Mode == preset.Trigger:
+	case cfg.To == "fcm":
+		warn("a mirror also sends a push message when a user exits", "add mode: trigger")
+	case regexp.MustCompile(`"formula":"data\.\w+"`).Match(canonical):
+		warn("exits carry only the fields marked on_exit, and a missing field makes a dead letter", "add mode: trigger, or write data.?NAME")
+	}
+	identified := regexp.MustCompile(`"(external_id|user_alias|braze_id|email|phone|phone_number|profile)":`).Match(canonical)
+	if (cfg.To == "braze" || cfg.To == "klaviyo") && !cfg.KnownOnly && !identified {
+		warn("the transitions of anonymous users will become dead letters", "add users: known, or map an identifier")
+	}
+	return found
+}
+
+// YAML writes a destination's canonical JSON as a person would.
+func YAML(canonical []byte) ([]byte, error) {
+	var document yaml.Node
+	if err := yaml.Unmarshal(escapeForYAML(canonical), &document); err != nil {
+		return nil, err
+	}
+	var restyle func(*yaml.Node)
+	restyle = func(n *yaml.Node) {
+		if n.Style = 0; n.Kind == yaml.MappingNode && len(n.Content) == 2 && n.Content[0].Value == "formula" {
+			n.Style = yaml.FlowStyle
+		}
+		for _, child := range n.Content {
+			restyle(child)
+		}
+	}
+	restyle(&document)
+	return yaml.Dump(&document, yaml.WithV3Defaults(), yaml.WithIndent(2), yaml.WithLineWidth(-1))
+}

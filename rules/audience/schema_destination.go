@@ -1,0 +1,39 @@
+package audience
+
+// schemaDestination describes the destinations that share files with definitions.
+// Package internal/destination/catalog reads them, and tests that the two agree.
+func schemaDestination() schema {
+	text := func(description string) schema { return schema{"type": "string", "description": description} }
+	word := func(description string, words ...string) schema {
+		return schema{"enum": words, "description": description}
+	}
+	count := func(description string, least int) schema {
+		return schema{"type": "integer", "minimum": least, "description": description}
+	}
+	values := func(description string) schema { return schema{"type": "object", "description": description} }
+	secret := schema{"type": "string", "pattern": `^\$\{(\w+|file:[^{}\n]+)\}$`, "description": "A reference: ${NAME} or ${file:PATH}."}
+	return schema{
+		"type": "object", "required": []string{"destination"}, "additionalProperties": false,
+		"properties": schema{
+			"destination": schema{"type": "string", "pattern": `^[A-Za-z0-9-]{1,64}$`, "description": "The destination's name."},
+			"description": text("For people; it has no effect."),
+			"audience":    schemaRef("key"),
+			"to":          word("The preset. Default: http.", "http", "segment", "braze", "klaviyo", "fcm"),
+			"url":         text("The endpoint. It may hold ${SECRET} references and {param} placeholders."),
+			"params":      values("The values of the URL's placeholders, each text or {formula: ...}."),
+			"secret":      schema{"anyOf": []any{secret, schema{"type": "array", "items": secret, "minItems": 1, "maxItems": 2}}},
+			"credentials": secret,
+			"headers":     values("Further headers, each text or {formula: ...}."),
+			"body":        word("The preset's body format.", "usher", "segment", "track", "identify", "attribute", "event"),
+			"mode":        word("A mirror, the default, sends every transition. A trigger sends current entries.", "mirror", "trigger"),
+			"from":        word("With members, a new mirror first sends the current members.", "now", "members"),
+			"users":       word("With known, anonymous users are skipped.", "all", "known"),
+			"max_age":     schemaRef("duration"),
+			"rate":        schema{"type": "string", "pattern": `^([0-9]+(?:\.[0-9]+)?)/(s|m|min|h)$`, "description": "The most requests, such as 100/s."},
+			"batch":       count("The most transitions in a request.", 1),
+			"concurrency": count("The most requests in flight.", 1),
+			"attempts":    count("Failed attempts before a transition becomes a dead letter.", 0),
+			"map":         values("The payload: JSON values, and {formula: ...} at any depth."),
+		},
+	}
+}

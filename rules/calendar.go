@@ -163,6 +163,11 @@ func (c comparison) zoneRules() []*zoneRule {
 		if c[i].yearly != nil {
 			zones = append(zones, c[i].yearly)
 		}
+		if rows := c[i].rows; rows != nil {
+			for j := range rows.fields {
+				zones = append(zones, rows.fields[j].compare.zoneRules()...)
+			}
+		}
 	}
 	return zones
 }
@@ -176,6 +181,8 @@ func (c comparison) inUserZone(e *Evaluator) comparison {
 	for i := range out {
 		if p := &out[i]; p.yearly != nil {
 			p.yearly = &zoneRule{fallback: p.yearly.location(e)}
+		} else if p.rows != nil {
+			p.rows = p.rows.inUserZone(e)
 		}
 	}
 	return out

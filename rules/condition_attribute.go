@@ -28,11 +28,11 @@ func (l *attributeLeaf) truth(e *Evaluator, _ condIndex) (holds bool, next int64
 
 func (l *attributeLeaf) observed(e *Evaluator, _ condIndex) observation {
 	y := e.compute(l.attribute.value, false)
-	return observation{y.value, y.inexact}
+	return observation{l.compare.observe(e, valueOf(y.value)).value, y.inexact}
 }
 
 func (l *attributeLeaf) lacks(_ *Evaluator, c audience.Condition, observed any) string {
-	return shortOf(observed, c.(*audience.AttributeRef).Operators, 0)
+	return shortOfValue(observed, c.(*audience.AttributeRef).Operators)
 }
 
 // findRedefined adds the conditions whose attribute was edited to those that are evaluated

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // contextLeaf compares a value of the context of the latest event of the list. The state keeps
@@ -15,12 +16,12 @@ type contextLeaf struct {
 	path    string
 	at      int // in RuleSet.context
 	compare comparison
-	zoned   bool // it compares anniversaries
+	dated   bool // compare is timed
 }
 
 func (c *compiler) draftContext(d *draft, cond *audience.ContextProperty) {
 	compare := c.comparison(&cond.Comparison)
-	d.leaf = &contextLeaf{path: cond.Path, compare: compare, zoned: len(compare.zoneRules()) > 0}
+	d.leaf = &contextLeaf{path: cond.Path, compare: compare, dated: compare.timed()}
 	c.readContext(cond.Path)
 }
 
@@ -33,32 +34,32 @@ func (c *compiler) readContext(path string) {
 }
 
 func (l *contextLeaf) comparison() comparison { return l.compare }
-func (l *contextLeaf) timed() bool            { return l.compare.timed() }
+func (l *contextLeaf) timed() bool            { return l.dated }
 
 // holds is false for every operator before the first event.
-func (l *contextLeaf) holds(e *Evaluator, _ condIndex) bool {
-	v := e.state.contextValue(l.at)
-	if l.zoned {
-		return l.compare.inUserZone(e).holds(&v, e.now)
-	}
-	return e.state.latest != (place{}) && l.compare.holds(&v, e.now)
+func (l *contextLeaf) holds(e *Evaluator, c condIndex) bool {
+	holds, _ := l.truth(e, c)
+	return holds
 }
 
 func (l *contextLeaf) truth(e *Evaluator, c condIndex) (holds bool, next int64) {
-	v := e.state.contextValue(l.at)
-	if l.zoned {
-		return l.holds(e, c), l.compare.inUserZone(e).changes(&v, e.now)
+	switch {
+	case e.state.latest == (place{}):
+		return false, membership.Never
+	case l.dated:
+		return e.timedTruth(c, l.compare, e.state.latest, func() value { return e.state.contextValue(l.at) })
 	}
-	return l.holds(e, c), l.compare.changes(&v, e.now)
+	v := e.state.contextValue(l.at)
+	return l.compare.holds(&v, e.now), membership.Never
 }
 
-func (l *contextLeaf) observed(e *Evaluator, _ condIndex) observation {
+func (l *contextLeaf) observed(e *Evaluator, c condIndex) observation {
 	v := e.state.contextValue(l.at)
-	return observation{value: v.plain()}
+	return e.observeTimed(c, l.compare, e.state.latest, v)
 }
 
 func (l *contextLeaf) lacks(_ *Evaluator, c audience.Condition, observed any) string {
-	return shortOf(observed, c.(*audience.ContextProperty).Operators, 0)
+	return shortOfValue(observed, c.(*audience.ContextProperty).Operators)
 }
 
 // contextPath is one path of the context that conditions read.

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // traitLeaf compares the value at a path of the traits. It keeps nothing: the traits are at hand. Its
@@ -13,7 +14,7 @@ type traitLeaf struct {
 	name    string   // the top-level trait
 	rest    []string // the way from there
 	compare comparison
-	zoned   bool // it compares anniversaries
+	dated   bool // compare is timed
 }
 
 func (c *compiler) draftTrait(d *draft, cond *audience.Trait) {
@@ -22,7 +23,7 @@ func (c *compiler) draftTrait(d *draft, cond *audience.Trait) {
 
 func newTraitLeaf(path string, compare comparison) *traitLeaf {
 	parts := strings.Split(path, ".")
-	return &traitLeaf{path: path, name: parts[0], rest: parts[1:], compare: compare, zoned: len(compare.zoneRules()) > 0}
+	return &traitLeaf{path: path, name: parts[0], rest: parts[1:], compare: compare, dated: compare.timed()}
 }
 
 // value returns the trait that is named like the whole path, or else what the
@@ -34,32 +35,29 @@ func (l *traitLeaf) value(ts Traits) value {
 	return stepwise(ts.valueFor(l.name, l.path), l.rest)
 }
 
-func (l *traitLeaf) holds(e *Evaluator, _ condIndex) bool {
-	v := l.value(e.state.Traits)
-	if l.zoned {
-		return l.compare.inUserZone(e).holds(&v, e.now)
-	}
-	return l.compare.holds(&v, e.now)
+func (l *traitLeaf) holds(e *Evaluator, c condIndex) bool {
+	holds, _ := l.truth(e, c)
+	return holds
 }
 
 func (l *traitLeaf) truth(e *Evaluator, c condIndex) (holds bool, next int64) {
-	v := l.value(e.state.Traits)
-	if l.zoned {
-		return l.holds(e, c), l.compare.inUserZone(e).changes(&v, e.now)
+	if l.dated {
+		return e.timedTruth(c, l.compare, place{}, func() value { return l.value(e.state.Traits) })
 	}
-	return l.holds(e, c), l.compare.changes(&v, e.now)
+	v := l.value(e.state.Traits)
+	return l.compare.holds(&v, e.now), membership.Never
 }
 
-func (l *traitLeaf) observed(e *Evaluator, _ condIndex) observation {
+func (l *traitLeaf) observed(e *Evaluator, c condIndex) observation {
 	v := l.value(e.state.Traits)
-	return observation{value: v.plain()}
+	return e.observeTimed(c, l.compare, place{}, v)
 }
 
 func (l *traitLeaf) lacks(_ *Evaluator, c audience.Condition, observed any) string {
-	return shortOf(observed, c.(*audience.Trait).Operators, 0)
+	return shortOfValue(observed, c.(*audience.Trait).Operators)
 }
 
-func (l *traitLeaf) timed() bool { return l.compare.timed() }
+func (l *traitLeaf) timed() bool { return l.dated }
 
 func (l *traitLeaf) comparison() comparison { return l.compare }
 

@@ -195,7 +195,8 @@ func (x *extractor) top(node *pathNode, which int) bool {
 
 // visit reads the value at a node of the trie.
 func (x *extractor) visit(n *pathNode) bool {
-	composite := x.sc.peek() == '{' && len(n.kids) > 0
+	first := x.sc.peek()
+	composite := len(n.kids) > 0 && (first == '{' || first == '[' && n.name != "") // properties itself is never a list
 	if !composite && n.slot < 0 {
 		return x.sc.skip()
 	}
@@ -214,6 +215,9 @@ func (x *extractor) visit(n *pathNode) bool {
 			return true
 		}
 		x.sc.i, x.sc.depth = from, depth // once more, for what lies beneath
+	}
+	if first == '[' {
+		return x.rows(n)
 	}
 	return x.object(n)
 }

@@ -177,6 +177,9 @@ func valueAt(rs *RuleSet, ev *Event, path string) any {
 func FuzzDecodeEvent(f *testing.F) {
 	for _, seed := range []string{
 		shopEvent, nested(3), `{"a":{"b":1},"a":2}`,
+		`{"type":"track","userId":"u","properties":{"price":1,"a":[{"b":1,"b":[{"c":[2,null]},{"c":[[3]]}]},7,[{"b":4}],{"b":{"c":5}},{"b":[]}]}}`,
+		`{"type":"track","userId":"u","properties":{"a":[{"b":[{"c":1}]}],"a":[{"b":[null]}]},"context":[{"page":{"url":"/"}}]}`,
+		`{"type":"track","userId":"u","properties":{"a":[{"b":1},{"b":]}}`,
 		`{"type":"track","userId":"u","properties":{"a":{"b":{"c":null},"b":3},"tags":["a",1,{}],"price":-0.0}}`,
 		`{"type":"track","userId":"u","properties":{"a":{"b":{"c":"x"}}},"properties":{"price":1e3}}`,
 		"{\"type\":\"track\",\"userId\":\"\xff\\ud800\\u0041\\ud83d\\ude00\xe2\x28\"}",
@@ -265,6 +268,9 @@ func collect(n *pathNode, x any, into map[int32]any) {
 	if n.slot >= 0 && x != nil {
 		into[n.slot] = x
 	}
+	if rows, ok := x.([]any); ok && n.name != "" {
+		collectRows(n, nil, rows, into)
+	}
 	object, ok := x.(map[string]any)
 	if !ok {
 		return
@@ -278,6 +284,17 @@ func collect(n *pathNode, x any, into map[int32]any) {
 				into[k.path.slot] = x
 			}
 		}
+	}
+}
+
+// collectRows takes the values of all paths beneath a node, which path leads to from a list.
+func collectRows(n *pathNode, path []string, rows []any, into map[int32]any) {
+	for _, k := range n.kids {
+		longer := append(path[:len(path):len(path)], k.name)
+		if v := throughRows(rows, longer); k.slot >= 0 && v.kind != missingValue {
+			into[k.slot] = v.plain()
+		}
+		collectRows(k, longer, rows, into)
 	}
 }
 

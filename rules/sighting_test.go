@@ -50,7 +50,7 @@ when:
     - {context: app.built, within_last: 7d}
     - {event: Product Viewed, where: 'properties.price < 10.0'}
     - {event: Product Viewed, where: 'properties.brand > 10.0'}
-    - {event: Checkout Started, where: {items.sku: x1}}
+    - {event: Checkout Started, where: {items.sku: x2}}
 everyone: true
 `
 
@@ -113,8 +113,8 @@ a.yaml:41:38: where fails on 1 of 3 recorded event Product Viewed, and is false 
   recorded values: properties.price "1,200"; double(x) reads a number that came as text
 a.yaml:42:38: where fails on 3 of 3 recorded event Product Viewed, and is false for them: it cannot compare or convert a value
   recorded values: properties.brand "acer"; double(x) reads a number that came as text
-a.yaml:43:41: no recorded event Checkout Started has items.sku: items is a list, and paths do not enter lists
-  send the value as its own property, or use an expression: where: 'properties.items.exists(x, x.sku == ...)'`
+a.yaml:43:41: no recorded event Checkout Started has items.sku = x2
+  recorded values: ["x1"]`
 
 // TestSightings tells each kind of condition that a log could not satisfy.
 func TestSightings(t *testing.T) {

@@ -25,7 +25,6 @@ type sightedValue struct {
 	found   int           // how often there was a value
 	unread  int           // how often it could not be compared
 	held    bool
-	list    string  // a list on the way to the value, into which no path steps
 	failed  samples // values that did not satisfy it
 	strange samples // values that could not be compared
 }
@@ -96,8 +95,6 @@ func (v *sightedValue) take(body map[string]any, now int64) bool {
 		x := lookup(object, path.rest)
 		if x.kind != missingValue {
 			v.found++
-		} else if v.list == "" {
-			v.list = listOn(object, path.rest)
 		}
 		if v.compare.unread(&x) {
 			v.unread++
@@ -111,19 +108,6 @@ func (v *sightedValue) take(body map[string]any, now int64) bool {
 	}
 	v.held = v.held || holds
 	return holds
-}
-
-// listOn returns the path of a list that a longer path would have to step into, empty if
-// there is none.
-func listOn(object map[string]any, path string) string {
-	for at, c := range path {
-		if c == '.' {
-			if x := lookup(object, path[:at]); x.kind == listValue {
-				return path[:at]
-			}
-		}
-	}
-	return ""
 }
 
 func (s *samples) add(of string, x *value) {
@@ -173,14 +157,6 @@ func (v *sightedValue) finding(of string, names []string) (audience.Diagnostic, 
 		return d, true
 	}
 	d.Message = fmt.Sprintf("no recorded %s has %s%s", of, v.what, v.of.Path)
-	if v.list != "" {
-		d.Message += fmt.Sprintf(": %s is a list, and paths do not enter lists", v.list)
-		d.Remedy = "send the value as its own property"
-		if at := v.paths[0]; at.top != "" {
-			d.Remedy += fmt.Sprintf(", or use an expression: where: '%s.%s.exists(x, x.%s == ...)'", at.top, v.list, strings.TrimPrefix(at.rest, v.list+"."))
-		}
-		return d, true
-	}
 	name, _, _ := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(v.of.Path, "context."), "traits."), ".")
 	if !slices.Contains(names, name) {
 		d.Nearest = audience.NearestWord(name, names)

@@ -241,11 +241,14 @@ func lookup(object map[string]any, path string) value {
 	return stepwise(object, strings.Split(path, "."))
 }
 
-// stepwise follows a path through nested objects.
+// stepwise follows a path through nested objects, and through the rows of lists.
 func stepwise(x any, path []string) value {
-	for _, name := range path {
+	for i, name := range path {
 		object, ok := x.(map[string]any)
 		if !ok {
+			if rows, ok := x.([]any); ok {
+				return throughRows(rows, path[i:])
+			}
 			return value{}
 		}
 		x = object[name]

@@ -39,7 +39,7 @@ func (c comparison) holds(v *value, now int64) bool {
 		fits := false
 		switch {
 		case p.reach == ofWhole:
-			fits = p.whole(v)
+			fits = p.whole(v, now)
 		case scalar:
 			fits = p.fits(v, now)
 		}
@@ -58,7 +58,7 @@ func (c comparison) holdsOf(v *value, now int64) bool {
 		case ofMember:
 			wanted = true
 		case ofWhole:
-			if !p.whole(v) {
+			if !p.whole(v, now) {
 				return false
 			}
 		case ofNone:
@@ -91,7 +91,10 @@ func (c comparison) fits(v *value, now int64) bool {
 }
 
 // whole is what operators say that ask about a value as a whole.
-func (p *predicate) whole(v *value) bool {
+func (p *predicate) whole(v *value, now int64) bool {
+	if p.rows != nil {
+		return p.rows.holds(v, now)
+	}
 	if p.op == audience.OpExists {
 		return (v.kind != missingValue) == p.operand.truth
 	}
@@ -115,6 +118,12 @@ func (c comparison) timed() bool {
 // changes returns a lower bound of the instants after now at which time alone
 // changes the comparison.
 func (c comparison) changes(v *value, now int64) int64 {
+	if c.needsTimeline(v) {
+		t := newTimeline(c, now)
+		t.flips = t.compare(c, v)
+		_, next := t.truth(now)
+		return next
+	}
 	next := membership.Never
 	for i := range c {
 		if p := &c[i]; p.timed() {

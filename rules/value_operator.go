@@ -48,6 +48,7 @@ type predicate struct {
 	instant time.Time      // before, after
 	span    int64          // within_last, within_next, more_than_ago: milliseconds
 	yearly  *zoneRule      // within_last, within_next: of anniversaries in this zone, if not nil
+	rows    *rowTest       // some
 }
 
 // preparePredicate checks and prepares an operator. The parser refuses the
@@ -79,6 +80,8 @@ func preparePredicate(o *audience.Operator, mode caseMode) (predicate, error) {
 		return p, requireKind(o, &p.operand, textValue)
 	case audience.OpMatches:
 		return p.preparePattern(o)
+	case audience.OpSome:
+		return p.prepareRows(o)
 	case audience.OpExists:
 		p.reach = ofWhole
 		return p, requireKind(o, &p.operand, boolValue)
@@ -296,7 +299,7 @@ func (p *predicate) dated(v *value, now int64) bool {
 
 // timed reports whether time alone changes what the operator says.
 func (p *predicate) timed() bool {
-	return p.op == audience.OpWithinLast || p.op == audience.OpMoreThanAgo || p.op == audience.OpWithinNext
+	return p.op == audience.OpWithinLast || p.op == audience.OpMoreThanAgo || p.op == audience.OpWithinNext || p.rows != nil && p.rows.timed
 }
 
 // changes returns the earliest instant after now at which time alone changes

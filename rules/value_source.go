@@ -200,7 +200,7 @@ func (l *aggregateValue) yield(e *Evaluator, c condIndex) yielded {
 	}
 	if !l.recent {
 		if v := l.of(e, c, &live); !math.IsInf(v.number, 0) && !math.IsNaN(v.number) {
-			y.value = v.plain()
+			y.value = l.compare.yield(e, v).value // never timed
 		}
 	} else if n > 0 {
 		values := e.state.valuesOf(c)
@@ -224,13 +224,11 @@ func (l *traitLeaf) yield(e *Evaluator, _ condIndex) yielded {
 	if e.computing.serverTraits {
 		traits = slices.DeleteFunc(slices.Clone(traits), func(t trait) bool { return t.public })
 	}
-	v := l.value(traits)
-	return yielded{value: v.plain(), next: membership.Never}
+	return l.compare.yield(e, l.value(traits))
 }
 
 func (l *contextLeaf) yield(e *Evaluator, _ condIndex) yielded {
-	v := e.state.contextValue(l.at)
-	return yielded{value: v.plain(), next: membership.Never}
+	return l.compare.yield(e, e.state.contextValue(l.at))
 }
 
 // yield gives durations in seconds, which is how the language reads a bare number.

@@ -106,6 +106,13 @@ func aged(v any, op audience.Operator, now int64) bool {
 // dateInstants offers every instant at which a comparison of a value could change by time.
 func (k *keyAudit) dateInstants(v any, c *audience.Comparison, consider func(int64)) {
 	for _, op := range k.zoned(c).Operators {
+		if rows, isSome := op.Operand.(*audience.Rows); isSome {
+			for _, row := range rowsOf(v) {
+				for i := range rows.Where {
+					k.dateInstants(at(row, rows.Where[i].Path), &rows.Where[i], consider)
+				}
+			}
+		}
 		span, isSpan := op.Operand.(audience.Millis)
 		if !isSpan {
 			continue
@@ -125,8 +132,16 @@ func (k *keyAudit) zoned(c *audience.Comparison) *audience.Comparison {
 	out := *c
 	out.Operators = slices.Clone(c.Operators)
 	for i := range out.Operators {
-		if op := &out.Operators[i]; op.Yearly {
+		op := &out.Operators[i]
+		if op.Yearly {
 			op.Zone = audience.TimeZone{Name: k.location(op.Zone).String()}
+		}
+		if rows, isSome := op.Operand.(*audience.Rows); isSome {
+			inner := &audience.Rows{Count: rows.Count}
+			for j := range rows.Where {
+				inner.Where = append(inner.Where, *k.zoned(&rows.Where[j]))
+			}
+			op.Operand = inner
 		}
 	}
 	return &out
@@ -147,7 +162,10 @@ func readsZoneTrait(c audience.Condition) bool {
 }
 
 func namesZoneTrait(c *audience.Comparison) bool {
-	return slices.ContainsFunc(c.Operators, func(op audience.Operator) bool { return op.Zone.Trait != "" })
+	return slices.ContainsFunc(c.Operators, func(op audience.Operator) bool {
+		rows, isSome := op.Operand.(*audience.Rows)
+		return op.Zone.Trait != "" || isSome && slices.ContainsFunc(rows.Where, func(c audience.Comparison) bool { return namesZoneTrait(&c) })
+	})
 }
 
 // periodPassed reports whether the log that a past comes from is in a later period of a

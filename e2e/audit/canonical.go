@@ -174,6 +174,9 @@ func operatorMeaning(op audience.Op, values []any) audience.Op {
 // operandMeaning sorts the values of a list, writes one of one value as the
 // value, and an instant in UTC.
 func operandMeaning(op audience.Operator) any {
+	if rows, isSome := op.Operand.(*audience.Rows); isSome {
+		return rowsMeaning(rows)
+	}
 	switch op.Op {
 	case audience.OpIn, audience.OpNotIn, audience.OpIncludesAny, audience.OpIncludesAll:
 		var values []string

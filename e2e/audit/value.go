@@ -18,14 +18,11 @@ var missing any
 // at looks a path up: as one name, and if nothing is there, step by step.
 // Anything that is not there is missing.
 func at(root any, path string) any {
-	if fields, _ := root.(map[string]any); fields[path] != missing {
+	fields, _ := root.(map[string]any)
+	if fields[path] != missing {
 		return fields[path]
 	}
-	for _, name := range strings.Split(path, ".") {
-		fields, _ := root.(map[string]any)
-		root = fields[name]
-	}
-	return root
+	return descend(fields, strings.Split(path, "."))
 }
 
 // members are the values that a value stands for: those of a list, or itself.
@@ -48,7 +45,9 @@ func holds(v any, c *audience.Comparison, now int64) bool {
 		opposite, denies := map[audience.Op]audience.Op{
 			audience.OpNeq: audience.OpEq, audience.OpNotIn: audience.OpIn, audience.OpNotContains: audience.OpContains,
 		}[op.Op]
-		switch {
+		switch rows, isSome := op.Operand.(*audience.Rows); {
+		case isSome:
+			return someHolds(v, rows, now)
 		case denies:
 			op.Op = opposite
 			if someFits(v, []audience.Operator{op}, c.IgnoreCase, now) {

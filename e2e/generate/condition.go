@@ -209,11 +209,11 @@ func (d *drawer) aggregate() audience.Condition {
 	var compared audience.Comparison
 	switch c.Kind {
 	case audience.Distinct:
-		compared = audience.Comparison{Path: pick(d.Source, "price", "sku", "plan", "tags", "context.device.type"), Operators: d.countOperators()}
+		compared = audience.Comparison{Path: pick(d.Source, "price", "sku", "plan", "tags", "context.device.type", "items.plan"), Operators: d.countOperators()}
 	case audience.First, audience.Last:
 		compared = d.edge()
 	default:
-		compared = audience.Comparison{Path: pick(d.Source, "price", "price", "cart.total", "traits.age"), Operators: d.numeric()}
+		compared = audience.Comparison{Path: pick(d.Source, "price", "price", "cart.total", "traits.age", "items.price", "items.parts.price"), Operators: d.numeric()}
 	}
 	c.Property, c.Operators, c.IgnoreCase = compared.Path, compared.Operators, compared.IgnoreCase
 	d.formula(c)
@@ -229,9 +229,11 @@ func (d *drawer) numeric() []audience.Operator {
 
 // edge draws what the first or last value is compared with.
 func (d *drawer) edge() audience.Comparison {
-	switch d.IntN(6) {
+	switch d.IntN(7) {
+	case 6:
+		return d.some("items", false, false, 1)
 	case 0:
-		return d.numberComparison("price")
+		return d.numberComparison(pick(d.Source, "price", "items.price"))
 	case 1:
 		return d.listComparison("tags")
 	case 2:

@@ -147,6 +147,9 @@ func matchKinds(m *audience.Match, add func(string, ...any)) {
 
 func comparisonKinds(place string, c *audience.Comparison, add func(string, ...any)) {
 	operatorKinds(place, c.Operators, add)
+	if strings.HasPrefix(c.Path, "items.") {
+		add("%s through a list", place)
+	}
 	if c.IgnoreCase {
 		add("ci")
 	}
@@ -164,6 +167,14 @@ func operatorKinds(place string, ops []audience.Operator, add func(string, ...an
 }
 
 func modifierKinds(place string, op audience.Operator, add func(string, ...any)) {
+	if rows, isSome := op.Operand.(*audience.Rows); isSome {
+		if rows.Count != nil {
+			add("some with count")
+		}
+		for i := range rows.Where {
+			comparisonKinds("row", &rows.Where[i], add)
+		}
+	}
 	if op.Yearly {
 		add("calendar")
 		add("%s yearly", place)

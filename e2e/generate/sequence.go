@@ -40,7 +40,7 @@ func (d *drawer) sequence() audience.Condition {
 
 // reference compares a value with that of an earlier step.
 func (d *drawer) reference(named []string) audience.Comparison {
-	path := pick(d.Source, "sku", "sku", "plan", "price", "tags", "seen", "context.device.type", "traits.plan")
+	path := pick(d.Source, "sku", "sku", "plan", "price", "tags", "seen", "context.device.type", "traits.plan", "items.plan")
 	op := pick(d.Source, audience.OpEq, audience.OpEq, audience.OpNeq, audience.OpGt, audience.OpGte, audience.OpLt, audience.OpLte,
 		audience.OpContains, audience.OpNotContains, audience.OpStartsWith, audience.OpEndsWith)
 	of := path

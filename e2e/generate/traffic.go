@@ -266,6 +266,7 @@ func (t *Traffic) properties(now int64) map[string]any {
 		p["flag"] = pick[any](t.Source, true, false, "true")
 	}
 	t.addBirthday(p, now)
+	t.addRows(p, now)
 	return p
 }
 
@@ -305,6 +306,7 @@ func (t *Traffic) context(user string, now int64) map[string]any {
 		c["sessionStart"] = t.chance(80)
 	}
 	t.addBirthday(c, now)
+	t.addRows(c, now)
 	return c
 }
 
@@ -332,6 +334,7 @@ func (t *Traffic) traits(now int64) map[string]any {
 		p["address.city"] = pick(t.Source, append(plans(), nil)...)
 	}
 	t.calendarTraits(p, now)
+	t.addRows(p, now)
 	return p
 }
 

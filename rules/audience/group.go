@@ -176,6 +176,7 @@ func (c *Group) judge(j *judge) truth {
 		return c.joined(j, 1)
 	}
 	t := joined(j.truths(c.Of), len(c.Of))
+	j.sharedTraitList(c.Of)
 	switch a, b, how := j.clash(literals(c, nil)); {
 	case !t.ever.holds:
 	case how == never:

@@ -102,7 +102,7 @@ func (t valueTest) of(value any) chance {
 // gives.
 func vague(op Op) bool {
 	switch op {
-	case OpContains, OpNotContains, OpStartsWith, OpEndsWith, OpMatches, OpBefore, OpAfter, OpWithinLast, OpMoreThanAgo, OpWithinNext, OpIncludesAll:
+	case OpContains, OpNotContains, OpStartsWith, OpEndsWith, OpMatches, OpBefore, OpAfter, OpWithinLast, OpMoreThanAgo, OpWithinNext, OpIncludesAll, OpSome:
 		return true
 	}
 	return false

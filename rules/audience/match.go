@@ -285,6 +285,7 @@ func (j *judge) match(m *Match) (possible bool) {
 			}
 		}
 	}
+	j.sharedList(m.Where)
 	return j.expression(m) && possible
 }
 

@@ -7,10 +7,14 @@ import "slices"
 
 // modifiers returns the modifiers that fit the scope.
 func (s operandScope) modifiers() []string {
+	var words []string
 	if s.value == operandAny {
-		return []string{"yearly", "tz"}
+		words = append(words, "yearly", "tz")
 	}
-	return nil
+	if slices.Contains(s.operators(), OpSome) {
+		words = append(words, "count")
+	}
+	return words
 }
 
 // modifiers applies the modifiers of m to the operators that were read into c.
@@ -18,20 +22,32 @@ func (p *parser) modifiers(c *Comparison, m parserMapping, scope operandScope) {
 	if slices.Contains(scope.modifiers(), "yearly") {
 		p.yearly(c, m, scope)
 	}
+	if slices.Contains(scope.modifiers(), "count") {
+		p.rowCount(c, m)
+	}
 }
 
 // modifiers adds the operators' modifiers to out.
 func (f canonicalForm) modifiers(operators []Operator, out *canonicalObject) {
 	f.yearly(operators, out)
+	if rows := rowsOf(operators); rows != nil && rows.Count != nil {
+		out.set("count", f.operators(rows.Count, nil).text())
+	}
 }
 
 // modifiers warns about operators whose modifiers are missing or do not help.
 func (j *judge) modifiers(operators []Operator) {
 	j.pastAndFuture(operators)
+	if rows := rowsOf(operators); rows != nil {
+		j.rows(rows)
+	}
 }
 
 // modifiedText describes an operator with its modifiers.
 func modifiedText(o *Operator) string {
+	if rows, ok := o.Operand.(*Rows); ok {
+		return rows.String()
+	}
 	if o.Yearly {
 		return "anniversary " + operatorText(o) + o.Zone.label()
 	}

@@ -24,6 +24,8 @@ func (p *parser) operator(at Place, op Op, n *parserNode, scope operandScope) Op
 		o.Operand = p.between(n, what, scope)
 	case OpIn, OpNotIn, OpIncludesAny, OpIncludesAll:
 		o.Operand = p.operandList(n, what, scope)
+	case OpSome:
+		o.Operand = p.rows(n, scope)
 	case OpExists:
 		o.Operand = p.boolean(n, what)
 	case OpContains, OpNotContains, OpStartsWith, OpEndsWith:

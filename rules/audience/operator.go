@@ -87,6 +87,8 @@ type operandScope struct {
 	value operandType
 	steps *stepNames // of the sequence, where ref may stand; else nil
 	event bool       // the value is part of an event that where selects
+	row   bool       // the value is part of a row that some tests
+	text  bool       // the value is never a list of objects
 }
 
 // operators returns the operators that fit the scope.
@@ -99,6 +101,9 @@ func (s operandScope) operators() []Op {
 		return append(ops, OpExists)
 	}
 	ops = append(ops, OpExists, OpContains, OpNotContains, OpStartsWith, OpEndsWith, OpMatches, OpBefore, OpAfter, OpIncludes, OpIncludesAny, OpIncludesAll)
+	if !s.text {
+		ops = append(ops, OpSome)
+	}
 	if s.value == operandAny {
 		ops = append(ops, OpWithinLast, OpMoreThanAgo, OpWithinNext)
 	}
@@ -173,6 +178,8 @@ func (p *parser) operatorsOf(c *Comparison, m parserMapping, scope operandScope,
 func (p *parser) misplaced(f parserField, scope operandScope, known []string) {
 	all := operandScope{steps: scope.steps}.words()
 	switch {
+	case f.name == "ref" && scope.row:
+		p.report(f.Place, "ref is not allowed inside some", "compare a path through the list: products.id: {ref: view.id}")
 	case f.name == "ref":
 		p.report(f.Place, "ref is only allowed in the where of a sequence step", "")
 	case slices.Contains(all, f.name):
@@ -217,6 +224,8 @@ func (f canonicalForm) operator(o *Operator) (op Op, operand string) {
 	switch {
 	case o.Ref != "":
 		operand = canonicalObject{{"ref", canonicalText(f.ref(o.Ref))}}.text()
+	case o.Op == OpSome:
+		operand = f.rows(o.Operand.(*Rows))
 	case list == nil:
 		operand = canonicalText(o.Operand)
 	default:

@@ -12,13 +12,13 @@ func TestOperatorsFitWhereTheSpecSays(t *testing.T) {
 		lists   = " includes includes_any includes_all"
 		texts   = " contains not_contains starts_with ends_with matches"
 		dates   = " before after"
-		ages    = " within_last within_next more_than_ago"
+		ages    = " within_last within_next more_than_ago some"
 		refs    = "eq neq gt gte lt lte contains not_contains starts_with ends_with before after includes"
 	)
 	number := map[Op]string{OpBetween: "[1, 2]", OpIn: "[1]", OpNotIn: "[1]", "": "1"}
 	span := map[Op]string{OpBetween: "[1m, 120]", OpIn: "[1m]", OpNotIn: "[1m]", "": "90s"}
 	text := map[Op]string{OpBetween: "[a, b]", OpIn: "[a]", OpNotIn: "[a]", OpIncludesAny: "[a]", OpIncludesAll: "[a]", "": "a"}
-	ref := map[Op]string{"": "{ref: v.p}"}
+	ref := map[Op]string{"": "{ref: v.p}", OpSome: "{a: {ref: v.p}}"}
 	for _, place := range []struct {
 		condition string // % is where the operator stands
 		operands  map[Op]string
@@ -33,8 +33,8 @@ func TestOperatorsFitWhereTheSpecSays(t *testing.T) {
 		{"{session: duration, %}", span, numbers + " exists"},
 		{"{session: age, %}", span, numbers + " exists"},
 		{"{session: entry.page, %}", text, numbers + texts + " exists" + dates + lists},
-		{"{first: p, of: X, %}", text, numbers + texts + " exists" + dates + lists},
-		{"{last: p, of: X, %}", number, numbers + texts + " exists" + dates + lists},
+		{"{first: p, of: X, %}", text, numbers + texts + " exists some" + dates + lists},
+		{"{last: p, of: X, %}", number, numbers + texts + " exists some" + dates + lists},
 		{"{trait: p, %}", text, numbers + texts + " exists" + dates + lists + ages},
 		{"{context: p, %}", number, numbers + texts + " exists" + dates + lists + ages},
 		{"{event: X, where: {p: {%}}}", text, numbers + texts + " exists" + dates + lists + ages},
@@ -66,6 +66,8 @@ func operandFor(op Op, operands map[Op]string) string {
 	switch op {
 	case OpContains, OpNotContains, OpStartsWith, OpEndsWith, OpMatches:
 		return "a"
+	case OpSome:
+		return "{a: 1}"
 	case OpExists:
 		return "true"
 	case OpBefore, OpAfter:

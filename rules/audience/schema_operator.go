@@ -14,6 +14,8 @@ func schemaOperators(scope operandScope, properties schema) schema {
 	descriptions := operatorMeanings()
 	for _, word := range scope.words() {
 		switch word {
+		case "count":
+			properties[word] = schemaComparison(operandScope{value: operandCount})
 		case "tz":
 			properties[word] = schemaRef("zone")
 		case "ci", "yearly":
@@ -48,6 +50,8 @@ func schemaPlainOperand(op Op, scope operandScope) schema {
 		return schema{"type": "array", "items": schemaOrdered(scope), "minItems": 2, "maxItems": 2}
 	case OpIn, OpNotIn, OpIncludesAny, OpIncludesAll:
 		return schema{"type": "array", "items": schemaScalar(scope)}
+	case OpSome:
+		return schemaRows()
 	case OpExists:
 		return schema{"type": "boolean"}
 	case OpContains, OpNotContains, OpStartsWith, OpEndsWith:

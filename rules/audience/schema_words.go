@@ -36,6 +36,8 @@ func operatorMeanings() map[string]string {
 		"within_last": "The date is at most this long ago.", "more_than_ago": "The date is at least this long ago.",
 		"includes": "The same as eq.", "includes_any": "The same as in.",
 		"includes_all": "The list includes all of the values.", "ci": "Ignore case.",
+		"some":        "One row of the list satisfies all of these fields.",
+		"count":       "How many rows must satisfy some: 3 is at least three, 0 is none.",
 		"within_next": "The date is in the future, at most this far.",
 		"yearly":      "within_last and within_next test the date's anniversaries.",
 		"tz":          "The zone at whose midnight anniversaries begin; the default is UTC.",

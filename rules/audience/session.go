@@ -45,7 +45,7 @@ func readSession(p *parser, word parserField, m parserMapping) Condition {
 		return nil
 	}
 	c := Comparison{Place: m.Place, Path: name}
-	p.operatorsOf(&c, m, operandScope{what: "session " + name, value: sessionOperand(name)}, "session")
+	p.operatorsOf(&c, m, operandScope{what: "session " + name, value: sessionOperand(name), text: true}, "session")
 	return &SessionProperty{c}
 }
 
@@ -99,7 +99,7 @@ func schemaSession(word string) schema {
 	}
 	var of []any
 	for _, value := range []operandType{operandNumber, operandDuration, operandFixed} {
-		of = append(of, schemaMapping("", schemaOperators(operandScope{value: value}, schema{word: schemaWord(byType[value])}), word))
+		of = append(of, schemaMapping("", schemaOperators(operandScope{value: value, text: true}, schema{word: schemaWord(byType[value])}), word))
 	}
 	return schemaAnyOf(of...)
 }

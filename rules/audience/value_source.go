@@ -33,10 +33,12 @@ func (c *Count) valueRules() (compared, keeps bool) {
 }
 
 func (c *Aggregate) valueRules() (compared, keeps bool) {
-	return len(c.Operators) > 0 && c.Per == nil, c.Kind == Last || c.Per != nil
+	return comparesValue(c.Operators) && c.Per == nil, c.Kind == Last && len(c.Operators) == 0 || c.Per != nil
 }
 
-func (c *Comparison) valueRules() (compared, keeps bool) { return len(c.Operators) > 0, false }
+func (c *Comparison) valueRules() (compared, keeps bool) { return comparesValue(c.Operators), false }
+
+func (c *AttributeRef) valueRules() (compared, keeps bool) { return len(c.Operators) > 0, false }
 
 // valueWords are the keys that say which value a mapping is.
 func valueWords() []string {
@@ -105,6 +107,8 @@ func (v *Value) Label() string {
 	switch {
 	case v.Of == nil:
 		return "formula " + v.Formula
+	case v.selectsRows():
+		return v.Of.Label() + ", " + strings.Replace(v.Of.Needs(), "some row", "the rows", 1)
 	case v.Keep > 0:
 		return fmt.Sprintf("%s, keep %d", v.Of.Label(), v.Keep)
 	}

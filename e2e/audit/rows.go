@@ -1,0 +1,66 @@
+package audit
+
+import "github.com/usher-audiences/usher/rules/audience"
+
+// descend follows names through objects. In a list it follows them in every row, and what
+// it finds makes one list.
+func descend(v any, names []string) any {
+	if len(names) == 0 {
+		return v
+	}
+	if fields, isObject := v.(map[string]any); isObject {
+		return descend(fields[names[0]], names[1:])
+	}
+	var found []any
+	for _, row := range rowsOf(v) {
+		for _, member := range members(descend(row, names)) {
+			if member != missing {
+				found = append(found, member)
+			}
+		}
+	}
+	if len(found) == 0 {
+		return missing
+	}
+	return found
+}
+
+// rowsOf lists the objects among the members of a value.
+func rowsOf(v any) []any {
+	var out []any
+	for _, member := range members(v) {
+		if _, isObject := member.(map[string]any); isObject {
+			out = append(out, member)
+		}
+	}
+	return out
+}
+
+// matchingRows lists the rows that satisfy every field of a some.
+func matchingRows(v any, rows *audience.Rows, now int64) []any {
+	var out []any
+	for _, row := range rowsOf(v) {
+		all := true
+		for i := range rows.Where {
+			all = all && holds(at(row, rows.Where[i].Path), &rows.Where[i], now)
+		}
+		if all {
+			out = append(out, row)
+		}
+	}
+	return out
+}
+
+// someHolds evaluates some with its count.
+func someHolds(v any, rows *audience.Rows, now int64) bool {
+	n := len(matchingRows(v, rows, now))
+	if rows.Count == nil {
+		return n >= 1
+	}
+	return holds(float64(n), &audience.Comparison{Operators: rows.Count}, now)
+}
+
+// rowsMeaning writes the operand of some without its order.
+func rowsMeaning(rows *audience.Rows) string {
+	return text(matchMeaning(&audience.Match{Where: rows.Where}, nil), operatorMeanings(rows.CountOperators(), nil))
+}

@@ -1,0 +1,206 @@
+package rules
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// A list may hold thousands of dates, each with its own deadlines. Reading the whole list
+// at each of them would take quadratic time, so a comparison of such a list is computed
+// once for all future instants.
+
+// flips is a truth as a function of time.
+type flips struct {
+	first bool    // the truth before the first instant
+	at    []int64 // the instants at which it changes, ascending
+}
+
+// truthCount counts how many of several truths hold, as a function of time.
+type truthCount struct {
+	first   int
+	changes []truthStep
+}
+
+type truthStep struct {
+	at int64
+	by int
+	to int // the count after this step; set by flips
+}
+
+func (t *truthCount) add(f flips) {
+	by := 1
+	if f.first {
+		t.first++
+		by = -1
+	}
+	for _, at := range f.at {
+		t.changes = append(t.changes, truthStep{at: at, by: by})
+		by = -by
+	}
+}
+
+// flips returns when the count passes a test.
+func (t *truthCount) flips(test func(n int) bool) flips {
+	slices.SortFunc(t.changes, func(a, b truthStep) int { return cmp.Compare(a.at, b.at) })
+	n := t.first
+	out := flips{first: test(n)}
+	holds := out.first
+	for i, change := range t.changes {
+		n += change.by
+		t.changes[i].to = n
+		if (i+1 == len(t.changes) || t.changes[i+1].at != change.at) && test(n) != holds {
+			holds, out.at = !holds, append(out.at, change.at)
+		}
+	}
+	return out
+}
+
+// at returns the count at an instant. Call flips first.
+func (t *truthCount) at(now int64) int {
+	passed := sort.Search(len(t.changes), func(i int) bool { return t.changes[i].at > now })
+	if passed == 0 {
+		return t.first
+	}
+	return t.changes[passed-1].to
+}
+
+// timeline is the truth of one comparison of one value, from an instant on. As a [summary]
+// it is a cache: what it returns for an instant does not depend on when it was computed.
+type timeline struct {
+	flips
+	from, until int64      // until is Never unless there are anniversaries, which never end
+	cut         bool       // something changes at or after until
+	dates       int        // how many values were read
+	matched     truthCount // the matching rows, if the comparison is a some
+
+	// What the value and its time zones were read from.
+	traits Traits
+	event  place
+}
+
+// anniversaryHorizon divides time into the stretches for which anniversaries are computed.
+const anniversaryHorizon = 366 * dayMillis
+
+// needsTimeline reports whether a value has too many deadlines to take them one by one.
+func (c comparison) needsTimeline(v *value) bool {
+	return (c.rowTest() != nil || v.kind == listValue && len(v.list()) > fewOccurrences) && c.timed()
+}
+
+func newTimeline(c comparison, now int64) *timeline {
+	t := &timeline{from: now, until: membership.Never}
+	if len(c.zoneRules()) > 0 {
+		t.until = (now/anniversaryHorizon + 1) * anniversaryHorizon
+	}
+	return t
+}
+
+func (*timeline) added(*Evaluator, occurrence, []any) {}
+func (*timeline) removed(occurrence, []any)           {}
+
+// compare returns when a value satisfies a comparison.
+func (t *timeline) compare(c comparison, v *value) flips {
+	if !c.timed() {
+		return flips{first: c.holds(v, t.from)}
+	}
+	var count truthCount
+	if test := c.rowTest(); test != nil {
+		for row := range v.rows {
+			count.add(t.row(test, row))
+		}
+		t.matched = count // the outermost some comes last
+		return t.matched.flips(test.count.holds)
+	}
+	for i := range c {
+		if c[i].reach != ofMember && !c[i:i+1].holds(v, t.from) { // none of these is timed
+			return flips{}
+		}
+	}
+	for member := range v.scalars {
+		count.add(t.member(c, &member))
+	}
+	return count.flips(func(n int) bool { return n > 0 })
+}
+
+// row returns when a row matches.
+func (t *timeline) row(test *rowTest, row map[string]any) flips {
+	var count truthCount
+	for i := range test.fields {
+		v := test.fields[i].value(row)
+		f := t.compare(test.fields[i].compare, &v)
+		if !f.first && len(f.at) == 0 && t.until == membership.Never {
+			return f
+		}
+		count.add(f)
+	}
+	t.dates++
+	return count.flips(func(n int) bool { return n == len(test.fields) })
+}
+
+// member returns when a scalar fits the operators that ask for one member.
+func (t *timeline) member(c comparison, v *value) flips {
+	t.dates++
+	out := flips{first: c.fits(v, t.from)}
+	holds, at := out.first, c.changes(v, t.from)
+	for ; at < t.until; at = c.changes(v, at) {
+		if c.fits(v, at) != holds {
+			holds, out.at = !holds, append(out.at, at)
+		}
+	}
+	t.cut = t.cut || at != membership.Never
+	return out
+}
+
+// truth returns the truth at now and when it may next change.
+func (t *timeline) truth(now int64) (holds bool, next int64) {
+	passed, _ := slices.BinarySearch(t.at, now+1)
+	holds = t.first != (passed%2 == 1)
+	switch {
+	case passed < len(t.at):
+		return holds, t.at[passed]
+	case t.cut:
+		return holds, t.until
+	}
+	return holds, membership.Never
+}
+
+func (t *timeline) current(e *Evaluator, event place) bool {
+	now := e.state.Traits // never changed in place
+	return t.from <= e.now && e.now < t.until && t.event == event && len(t.traits) == len(now) && (len(now) == 0 || &t.traits[0] == &now[0])
+}
+
+// timedTruth decides a comparison that time alone can change. read returns the value, which
+// is part of the traits or, unless event is zero, of that event.
+func (e *Evaluator) timedTruth(c condIndex, compare comparison, event place, read func() value) (holds bool, next int64) {
+	st := e.state
+	if t, ok := st.summaries[c].(*timeline); ok {
+		if t.current(e, event) {
+			return t.truth(e.now)
+		}
+		delete(st.summaries, c)
+	}
+	v := read()
+	compare = compare.inUserZone(e)
+	if !compare.needsTimeline(&v) {
+		return compare.holds(&v, e.now), compare.changes(&v, e.now)
+	}
+	t := newTimeline(compare, e.now)
+	t.flips, t.traits, t.event = t.compare(compare, &v), st.Traits, event
+	if t.dates > e.few {
+		if st.summaries == nil {
+			st.summaries = make(map[condIndex]summary)
+		}
+		st.summaries[c] = t
+	}
+	return t.truth(e.now)
+}
+
+// observeTimed is [comparison.observe] that takes the number of rows from a cached timeline.
+func (e *Evaluator) observeTimed(c condIndex, compare comparison, event place, v value) observation {
+	if t, ok := e.state.summaries[c].(*timeline); ok && compare.rowTest() != nil && t.current(e, event) {
+		return observation{value: t.matched.at(e.now)}
+	}
+	return compare.observe(e, v)
+}

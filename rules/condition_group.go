@@ -125,6 +125,13 @@ func (l *groupLeaf) truth(e *Evaluator, c condIndex) (holds bool, next int64) {
 	case l.rising && !holds:
 		return false, membership.Never
 	}
+	// An expiring occurrence changes one group at most, so slack of them change nothing.
+	switch slack := max(ix.holding-l.need, l.need-ix.holding-1); {
+	case slack >= len(refs):
+		return holds, membership.Never
+	case slack >= groupLookahead && !e.telling:
+		return holds, st.moments[refs[slack].moment()].at + l.last
+	}
 	for gone := 0; gone < len(refs); {
 		at := st.moments[refs[gone].moment()].at
 		if gone = st.before(refs, at+1); gone > groupLookahead && !e.telling {

@@ -102,17 +102,19 @@ func TestGroupedCountKeepsLittle(t *testing.T) {
 // The exit is exact even if it lies beyond the occurrences that one evaluation examines.
 func TestGroupDeadlineBeyondLookahead(t *testing.T) {
 	t.Parallel()
-	u := newGroupedUser(t, "{sum: n, of: A, per: k, gt: 0, groups: 2, within: 1h}")
 	const events = 4 * groupLookahead
-	for i := range int64(events) {
-		u.send(1+i, "A", fmt.Sprintf(`"k":%d,"n":1`, i))
-	}
 	const exit = events - 1 + 3_600_000
-	if x, _ := Explain(u.st, "u", u.set, idle, u.now, "a", nil); x.Changes == nil || *x.Changes != exit {
-		t.Errorf("explain: got %+v, want a change at %d", x, exit)
-	}
-	if got := u.apply(2*exit, func(*Evaluator) {}); strings.Count(got, "changed") != 1 || !strings.HasPrefix(got, fmt.Sprint("changed ", exit, " ")) {
-		t.Errorf("got %s, want one exit at %d", got, exit)
+	for _, groups := range []int64{2, events / 2, events} {
+		u := newGroupedUser(t, "{sum: n, of: A, per: k, gt: 0, groups: 2, within: 1h}")
+		for i := range int64(events) {
+			u.send(1+i, "A", fmt.Sprintf(`"k":%d,"n":1`, i%groups))
+		}
+		if x, _ := Explain(u.st, "u", u.set, idle, u.now, "a", nil); x.Changes == nil || *x.Changes != exit {
+			t.Errorf("%d groups: explain: got %+v, want a change at %d", groups, x, exit)
+		}
+		if got := u.apply(2*exit, func(*Evaluator) {}); strings.Count(got, "changed") != 1 || !strings.HasPrefix(got, fmt.Sprint("changed ", exit, " ")) {
+			t.Errorf("%d groups: got %s, want one exit at %d", groups, got, exit)
+		}
 	}
 }
 

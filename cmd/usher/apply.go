@@ -94,12 +94,15 @@ func apply(ctx context.Context, con *console, flags applyFlags, paths []string) 
 		documents.warnOfLog(ctx, con, svc.Conn())
 		review := &applyReview{con: con, conn: svc.Conn(), documents: documents, flags: &flags}
 		request := &control.Request{Documents: documents.parsed, Prune: flags.prune, DryRun: flags.dryRun}
+		request.Run = func(ctx context.Context, doing string, step func() (*control.Plan, error)) (*control.Plan, error) {
+			return patiently(ctx, con, doing, step)
+		}
 		if flags.count {
 			request.Confirm = review.confirm
 		}
 		plan, err := svc.Apply(ctx, cliActor(), request)
 		if err != nil {
-			if ctx.Err() != nil && errors.Is(err, context.Canceled) {
+			if ctx.Err() != nil && (errors.Is(err, context.Canceled) || errors.Is(err, context.Cause(ctx))) {
 				con.say("nothing was changed")
 			}
 			return err

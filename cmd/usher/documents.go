@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -28,8 +29,8 @@ func loadDocuments(ctx context.Context, con *console, paths []string) (*document
 	if err != nil {
 		return nil, err
 	}
-	if err := audience.CheckSet(d.definitions); err != nil {
-		return nil, d.pointed(err)
+	if err := d.parsed.CheckComplete(); err != nil {
+		return nil, err
 	}
 	return d, nil
 }
@@ -52,6 +53,23 @@ func parseDocuments(con *console, paths []string) (*documents, error) {
 	}
 	d.definitions = d.parsed.Definitions
 	return d, nil
+}
+
+// summary counts the documents of each kind.
+func (d *documents) summary() string {
+	counts := map[string]int{}
+	for _, def := range d.definitions {
+		counts[control.RefOf(def.Audience).Kind]++
+	}
+	for _, doc := range d.parsed.Resources {
+		counts[doc.Kind]++
+	}
+	text := count(counts[control.KindAudience], control.KindAudience)
+	delete(counts, control.KindAudience)
+	for _, kind := range slices.Sorted(maps.Keys(counts)) {
+		text += ", " + count(counts[kind], kind)
+	}
+	return text
 }
 
 // pointed fills in the excerpts of diagnostics that came without the text.

@@ -113,7 +113,7 @@ func (f *validateFlags) report(con *console, documents *documents, warnings audi
 		return printFindings(con, "warning", warnings)
 	}
 	sayWarnings(con, warnings)
-	con.print("%s in %s: valid, %s", count(len(documents.definitions), "audience"),
+	con.print("%s in %s: valid, %s", documents.summary(),
 		count(len(documents.sources), "file"), count(countWarnings(warnings), "warning"))
 	return nil
 }

@@ -99,7 +99,7 @@ func refuseChange(w http.ResponseWriter, err error) {
 		refuse(w, http.StatusBadRequest, err.Error())
 	case errors.Is(err, bus.ErrUnknownAudience):
 		refuse(w, http.StatusNotFound, err.Error())
-	case control.CodeOf(err) == control.CodeInUse:
+	case control.CodeOf(err) != "":
 		refuse(w, http.StatusBadRequest, err.Error()) // the page takes 409 for a concurrent edit
 	default:
 		refuse(w, http.StatusServiceUnavailable, err.Error())

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/actors"
-	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -102,13 +102,15 @@ func (d *Console) check(r *http.Request) (any, error) {
 
 // try says what applying the drafts would do.
 func (d *Console) try(ctx context.Context, drafts []*audience.Definition) (string, error) {
-	change, err := d.node.Conn().Definitions().Apply(ctx, drafts, bus.ApplyOptions{DryRun: true})
+	plan, err := d.node.Control().Apply(ctx, control.Actor{}, &control.Request{Documents: &control.Documents{Definitions: drafts}, DryRun: true})
 	switch {
+	case control.CodeOf(err) == control.CodeOutdated:
+		return "", audience.Diagnostics{{Place: drafts[0].Place, Message: err.Error()}}
 	case err != nil:
 		return "", err
-	case len(change.Added) > 0:
+	case len(plan.Definitions.Added) > 0:
 		return "added", nil
-	case len(change.Changed) > 0:
+	case len(plan.Definitions.Changed) > 0:
 		return "changed", nil
 	default:
 		return "unchanged", nil

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -48,6 +49,16 @@ type Request struct {
 	// Confirm, if set, is shown each plan before it is stored, also in a dry run. Its error
 	// ends the request. It is called again if a concurrent change outdates the plan.
 	Confirm func(context.Context, *Plan) error
+	// Run, if set, runs each step that takes long with very many definitions, so that the
+	// caller can report progress. It may abandon the step once ctx has ended.
+	Run func(ctx context.Context, doing string, step func() (*Plan, error)) (*Plan, error)
+}
+
+func (r *Request) run(ctx context.Context, doing string, step func() (*Plan, error)) (*Plan, error) {
+	if r.Run == nil {
+		return step()
+	}
+	return r.Run(ctx, doing, step)
 }
 
 // Apply checks a request as a whole, stores it and records it, unless it changes nothing.
@@ -57,7 +68,7 @@ type Request struct {
 func (s *Service) Apply(ctx context.Context, actor Actor, r *Request) (*Plan, error) {
 	var concurrent []Item
 	for attempt := 1; ; attempt++ {
-		plan, err := s.plan(ctx, r)
+		plan, err := r.run(ctx, "checking them against the active definitions", func() (*Plan, error) { return s.plan(ctx, r) })
 		if err != nil {
 			return nil, err
 		}
@@ -70,7 +81,8 @@ func (s *Service) Apply(ctx context.Context, actor Actor, r *Request) (*Plan, er
 		if r.DryRun {
 			return plan, nil
 		}
-		err = s.commit(context.WithoutCancel(ctx), actor, r, plan)
+		storing := context.WithoutCancel(ctx)
+		_, err = r.run(storing, "storing the definitions", func() (*Plan, error) { return plan, s.commit(storing, actor, r, plan) })
 		if err == nil {
 			return plan, nil
 		}
@@ -109,11 +121,19 @@ func (s *Service) commit(ctx context.Context, actor Actor, r *Request, plan *Pla
 	if err := s.checkCurrent(ctx, plan); err != nil {
 		return err
 	}
-	if entry := plan.entry(r); len(entry.Items) > 0 {
-		if err := s.Audited(ctx, actor, entry, func() error { return s.store(ctx, actor, plan) }); err != nil {
+	var err error
+	if entry := plan.entry(r); len(entry.Items) == 0 { // at most comments differ
+		err = s.store(ctx, actor, plan)
+	} else {
+		err = s.Audited(ctx, actor, entry, func() error {
+			err := s.store(ctx, actor, plan)
+			if entry.Items = plan.Changes(); err == nil && len(entry.Items) == 0 {
+				return ErrUnchanged
+			}
 			return err
-		}
-	} else if err := s.store(ctx, actor, plan); err != nil { // at most comments differ
+		})
+	}
+	if err != nil {
 		return err
 	}
 	if !plan.Definitions.Empty() {
@@ -162,6 +182,10 @@ func (s *Service) store(ctx context.Context, actor Actor, plan *Plan) error {
 			w.next.Created = w.next.Updated
 		}
 		_, err := s.swap(ctx, resourceRecords(w.item.Kind), w.item.Name, w.next, w.revision)
+		if errors.Is(err, bus.ErrRecordChanged) && s.alreadyStored(ctx, w.next) {
+			plan.Resources[slices.Index(plan.Resources, w.item)].Change = Unchanged
+			continue
+		}
 		if err != nil && begun {
 			return errors.New("the change is stored only in part; repeat it to finish: " + err.Error())
 		}
@@ -171,6 +195,14 @@ func (s *Service) store(ctx context.Context, actor Actor, plan *Plan) error {
 		begun = begun || w.item.Change != Unchanged
 	}
 	return nil
+}
+
+// alreadyStored reports whether another writer has made the same change, as nodes do that
+// start together with the same files.
+func (s *Service) alreadyStored(ctx context.Context, want *storedResource) bool {
+	var have storedResource
+	_, err := s.load(ctx, resourceRecords(want.Kind), want.Name, &have)
+	return err == nil && have.Deleted == want.Deleted && (want.Deleted || bytes.Equal(have.Spec, want.Spec))
 }
 
 // sign stores the author that an audience's version history shows.

@@ -156,7 +156,8 @@ func (s *Service) appendAudit(ctx context.Context, actor Actor, entry *Entry, un
 	record := &storedAudit{AuditRecord: AuditRecord{
 		ID: id, Time: head.Time.UTC().Truncate(time.Millisecond), Actor: actor, Entry: entry.bounded(), Unconfirmed: unconfirmed,
 	}}
-	revision, err := s.swap(ctx, auditKind, auditSlot(id), record, oldest.Revision)
+	// An interruption here would leave a record of a change that never began.
+	revision, err := s.swap(context.WithoutCancel(ctx), auditKind, auditSlot(id), record, oldest.Revision)
 	return record, revision, err
 }
 

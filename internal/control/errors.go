@@ -6,6 +6,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/auth"
+	"github.com/usher-audiences/usher/internal/natsconf"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -21,6 +22,7 @@ const (
 	CodeConflict   Code = "conflict" // the expected revision or version is outdated
 	CodeInUse      Code = "in_use"
 	CodeLimit      Code = "limit_reached"
+	CodeOutdated   Code = "nats_config_outdated" // the servers need the current files of deploy/nats
 )
 
 type refusal struct {
@@ -62,6 +64,8 @@ func CodeOf(err error) Code {
 		return CodeNotFound
 	case errors.Is(err, bus.ErrKeyName), errors.Is(err, auth.ErrNameTaken):
 		return CodeExists
+	case errors.Is(err, natsconf.ErrOutdated):
+		return CodeOutdated
 	case errors.Is(err, bus.ErrLimit), errors.Is(err, auth.ErrLimit):
 		return CodeLimit
 	case errors.As(err, &field), errors.Is(err, bus.ErrPassword), errors.Is(err, auth.ErrName), errors.Is(err, auth.ErrScope), errors.Is(err, auth.ErrRole):

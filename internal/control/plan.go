@@ -128,7 +128,10 @@ func (s *Service) plan(ctx context.Context, r *Request) (*Plan, error) {
 func (s *Service) planDefinitions(ctx context.Context, r *Request) (bus.Change, error) {
 	if r.Documents != nil {
 		change, err := s.conn.Definitions().Apply(ctx, r.Documents.Definitions, bus.ApplyOptions{PruneMissing: r.Prune, DryRun: true})
-		return change, r.Documents.Locate(err)
+		if err != nil {
+			return change, r.Documents.Locate(err)
+		}
+		return change, s.checkFeatures(ctx, r.Documents.Definitions, &change)
 	}
 	var keys []membership.AudienceKey
 	for _, ref := range r.Delete {

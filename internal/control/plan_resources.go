@@ -23,7 +23,11 @@ func (s *Service) planResources(ctx context.Context, r *Request, plan *Plan) err
 	if documents == nil {
 		documents = &Documents{}
 	}
-	if err := checkAudiences(documents, &plan.Definitions); err != nil {
+	var known []string
+	for _, e := range slices.Concat(plan.Definitions.Added, plan.Definitions.Changed, plan.Definitions.Unchanged) {
+		known = append(known, string(e.Key))
+	}
+	if err := documents.checkAudiences(known); err != nil {
 		return err
 	}
 	for _, doc := range documents.Resources {
@@ -46,19 +50,27 @@ func (s *Service) planResources(ctx context.Context, r *Request, plan *Plan) err
 	return nil
 }
 
-// checkAudiences refuses resources that name an audience which the change does not leave.
-func checkAudiences(d *Documents, change *bus.Change) error {
-	var known []string
-	for _, e := range slices.Concat(change.Added, change.Changed, change.Unchanged) {
-		known = append(known, string(e.Key))
+// CheckComplete refuses documents that refer to a definition which is not among them.
+func (d *Documents) CheckComplete() error {
+	if err := audience.CheckSet(d.Definitions); err != nil {
+		return d.Locate(err)
 	}
+	known := make([]string, len(d.Definitions))
+	for i, def := range d.Definitions {
+		known[i] = string(def.Audience)
+	}
+	return d.checkAudiences(known)
+}
+
+// checkAudiences refuses resources that name an audience which is not known.
+func (d *Documents) checkAudiences(known []string) error {
 	var wrong audience.Diagnostics
 	for _, doc := range d.Resources {
 		for _, key := range doc.Spec.Audiences {
 			if !slices.Contains(known, string(key)) {
 				wrong = append(wrong, audience.Diagnostic{
 					Place: doc.Place, Message: fmt.Sprintf("%s %s: unknown audience %q", doc.Kind, doc.Name, key),
-					Nearest: audience.NearestWord(string(key), known), Remedy: "apply the audience first, or together with it",
+					Nearest: audience.NearestWord(string(key), known), Remedy: "define the audience, or include its file",
 				})
 			}
 		}

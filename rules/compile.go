@@ -310,7 +310,7 @@ func (c *compiler) matcher(m *audience.Match) *matcher {
 		w := &m.Where[i]
 		s := slotComparison{name: w.Path, path: c.rs.paths.add(w.Path), compare: c.comparison(w)}
 		if s.compare.unread(&value{kind: textValue}) {
-			s.read = &reading{path: w.Path, date: s.compare.dated()}
+			s.read = &reading{path: w.Path, date: s.compare.dated(), version: s.compare.versioned()}
 			out.reads = append(out.reads, s.read)
 		}
 		out.where = append(out.where, s)

@@ -167,7 +167,9 @@ func (e *explainer) explainLeaf(c audience.Condition) membership.Explained {
 	}
 	if l, ok := l.(interface{ comparison() comparison }); ok {
 		if v := valueOf(r.Observed); l.comparison().unread(&v) {
-			x.Unread = "it is not a number or date"
+			if x.Unread = "it is not a number or date"; l.comparison().versioned() {
+				x.Unread = "it is not a version"
+			}
 		}
 	}
 	if l, ok := l.(countingLeaf); ok {

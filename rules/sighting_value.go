@@ -137,9 +137,13 @@ func (v *sightedValue) unreadFinding(of string) audience.Diagnostic {
 	if of != "" {
 		of = " of " + of
 	}
+	wanted := "numbers or dates"
+	if v.compare.versioned() {
+		wanted = "versions"
+	}
 	return audience.Diagnostic{
 		Place:   v.of.Place,
-		Message: fmt.Sprintf("%s%s%s: %d of %d recorded values cannot be compared because they are not numbers or dates", v.what, v.of.Path, of, v.unread, v.found),
+		Message: fmt.Sprintf("%s%s%s: %d of %d recorded values cannot be compared because they are not %s", v.what, v.of.Path, of, v.unread, v.found, wanted),
 		Remedy:  v.strange.String(),
 	}
 }

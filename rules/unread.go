@@ -9,9 +9,10 @@ import (
 // reading is a place where events need a number or a date, or an aggregate takes a
 // number. What has none there counts for nothing.
 type reading struct {
-	path   string // as a definition names it; empty for all that a CEL expression reads
-	date   bool   // it has to be a date
-	number int    // in the rule set, from 1
+	path    string // as a definition names it; empty for all that a CEL expression reads
+	date    bool   // it has to be a date
+	version bool   // it has to be a version
+	number  int    // in the rule set, from 1
 
 	formula bool // it is the result of an aggregate's formula
 }
@@ -23,6 +24,8 @@ func (r *reading) lack() string {
 		return "the formula failed or gave no number"
 	case r.path == "":
 		return "where failed on a value"
+	case r.version:
+		return r.path + " was not a version"
 	case r.date:
 		return r.path + " was not a date"
 	}

@@ -169,6 +169,9 @@ func (p *predicate) readable(v *value) (ok bool) {
 	case audience.OpBefore, audience.OpAfter, audience.OpWithinLast, audience.OpMoreThanAgo, audience.OpWithinNext:
 		_, ok = v.date()
 		return ok
+	case opVersion:
+		_, ok = v.version()
+		return ok
 	}
 	return true
 }

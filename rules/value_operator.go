@@ -49,6 +49,7 @@ type predicate struct {
 	span    int64          // within_last, within_next, more_than_ago: milliseconds
 	yearly  *zoneRule      // within_last, within_next: of anniversaries in this zone, if not nil
 	rows    *rowTest       // some
+	version *versionTest   // opVersion
 }
 
 // preparePredicate checks and prepares an operator. The parser refuses the
@@ -57,6 +58,9 @@ func preparePredicate(o *audience.Operator, mode caseMode) (predicate, error) {
 	p := predicate{op: o.Op, mode: mode, operand: valueOf(o.Operand)}
 	if o.Ref != "" {
 		return p, fmt.Errorf("ref %q has no earlier step to refer to", o.Ref)
+	}
+	if o.Version {
+		return prepareVersion(o)
 	}
 	switch o.Op {
 	case audience.OpEq, audience.OpIncludes:
@@ -174,6 +178,8 @@ func (p *predicate) fits(v *value, now int64) bool {
 		return ordered(audience.OpGte, v, &p.list[0], p.mode) && ordered(audience.OpLte, v, &p.list[1], p.mode)
 	case audience.OpContains, audience.OpNotContains, audience.OpStartsWith, audience.OpEndsWith, audience.OpMatches:
 		return p.textual(v)
+	case opVersion:
+		return p.version.fits(v)
 	default:
 		return p.dated(v, now)
 	}

@@ -177,5 +177,5 @@ func (k *keyAudit) periodPassed(c audience.Condition, p *past) bool {
 
 // modifierMeaning writes the modifiers of an operator.
 func modifierMeaning(op audience.Operator) string {
-	return fmt.Sprint(op.Yearly, op.Zone.Trait, fixedZone(op.Zone.Name))
+	return fmt.Sprint(op.Version, op.Yearly, op.Zone.Trait, fixedZone(op.Zone.Name))
 }

@@ -42,6 +42,9 @@ func members(v any) []any {
 func holds(v any, c *audience.Comparison, now int64) bool {
 	var positive []audience.Operator
 	for _, op := range c.Operators {
+		if op.Version {
+			v = versionsOf(v)
+		}
 		opposite, denies := map[audience.Op]audience.Op{
 			audience.OpNeq: audience.OpEq, audience.OpNotIn: audience.OpIn, audience.OpNotContains: audience.OpContains,
 		}[op.Op]
@@ -92,6 +95,9 @@ func someFits(v any, ops []audience.Operator, ci bool, now int64) bool {
 // fits is one positive operator on one value. The operand is what was written,
 // or the value referred to, of which the text counts.
 func fits(v any, op audience.Operator, ci bool, now int64) bool {
+	if op.Version {
+		return fitsVersion(v, op)
+	}
 	text, _ := textOf(v)
 	if op.Ref != "" {
 		return slices.ContainsFunc(members(op.Operand), func(referred any) bool {

@@ -20,6 +20,9 @@ func compare(path string, op audience.Op, operand any) audience.Comparison {
 
 // whereComparison draws a condition on an event's value.
 func (d *drawer) whereComparison() audience.Comparison {
+	if d.language == Whole && d.chance(5) {
+		return d.versionComparison()
+	}
 	if d.language == Whole && d.chance(12) {
 		return d.rowsComparison(false)
 	}
@@ -49,6 +52,9 @@ func (d *drawer) contextWhere() audience.Comparison {
 
 // contextComparison draws a condition on the latest event's context.
 func (d *drawer) contextComparison() audience.Comparison {
+	if d.chance(8) {
+		return d.versionComparison()
+	}
 	if d.chance(12) {
 		return d.rowsComparison(true)
 	}
@@ -82,6 +88,9 @@ func (d *drawer) expression() string {
 
 // traitComparison draws a condition on a trait.
 func (d *drawer) traitComparison() audience.Comparison {
+	if d.language == Whole && d.chance(8) {
+		return d.versionComparison()
+	}
 	if d.language == Whole && d.chance(22) {
 		return d.rowsComparison(true)
 	}

@@ -229,7 +229,9 @@ func (d *drawer) numeric() []audience.Operator {
 
 // edge draws what the first or last value is compared with.
 func (d *drawer) edge() audience.Comparison {
-	switch d.IntN(7) {
+	switch d.IntN(8) {
+	case 7:
+		return d.versionComparison()
 	case 6:
 		return d.some("items", false, false, 1)
 	case 0:

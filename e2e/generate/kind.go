@@ -175,6 +175,9 @@ func modifierKinds(place string, op audience.Operator, add func(string, ...any))
 			comparisonKinds("row", &rows.Where[i], add)
 		}
 	}
+	if op.Version {
+		add("%s version", place)
+	}
 	if op.Yearly {
 		add("calendar")
 		add("%s yearly", place)

@@ -37,6 +37,8 @@ func (d *drawer) rowField(userZone, timed bool, depth int) audience.Comparison {
 		return d.some("parts", userZone, timed, depth-1)
 	case n < 7:
 		return d.numberComparison(pick(d.Source, "price", "price", "parts.price", "size.width"))
+	case n == 7 && d.chance(50):
+		return d.versionComparison()
 	case n == 7:
 		return d.listComparison("tags")
 	}
@@ -91,5 +93,6 @@ func (t *Traffic) row(now int64, depth int) map[string]any {
 		row["parts"] = t.rows(now, depth-1)
 	}
 	t.addBirthday(row, now)
+	t.addVersion(row)
 	return row
 }

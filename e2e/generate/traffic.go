@@ -265,6 +265,7 @@ func (t *Traffic) properties(now int64) map[string]any {
 	if t.chance(40) {
 		p["flag"] = pick[any](t.Source, true, false, "true")
 	}
+	t.addVersion(p)
 	t.addBirthday(p, now)
 	t.addRows(p, now)
 	return p
@@ -305,6 +306,7 @@ func (t *Traffic) context(user string, now int64) map[string]any {
 	if t.chance(10) {
 		c["sessionStart"] = t.chance(80)
 	}
+	t.addVersion(c)
 	t.addBirthday(c, now)
 	t.addRows(c, now)
 	return c
@@ -333,6 +335,7 @@ func (t *Traffic) traits(now int64) map[string]any {
 	if t.chance(15) {
 		p["address.city"] = pick(t.Source, append(plans(), nil)...)
 	}
+	t.addVersion(p)
 	t.calendarTraits(p, now)
 	t.addRows(p, now)
 	return p

@@ -68,6 +68,7 @@ func twinKinds() []string {
 		"within this day", "within this week", "within this month", "window in the user's zone", "time in the user's zone",
 		"trait within_next", "where within_next", "trait yearly", "where yearly", "context yearly", "yearly in the user's zone",
 		"trait some", "where some", "context some", "some with count", "row within_next", "row yearly", "trait through a list", "where through a list",
+		"trait version", "where version", "context version",
 	)
 	for _, cause := range []membership.Cause{
 		membership.CauseEvent, membership.CauseTraits, membership.CauseWindow, membership.CauseSessionStart,

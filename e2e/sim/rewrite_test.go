@@ -189,9 +189,9 @@ func oneValue(c audience.Condition) audience.Condition {
 	for i, op := range to.Operators {
 		switch op.Op {
 		case audience.OpEq:
-			to.Operators[i] = audience.Operator{Op: audience.OpIn, Operand: []any{op.Operand, op.Operand}}
+			to.Operators[i] = audience.Operator{Op: audience.OpIn, Operand: []any{op.Operand, op.Operand}, Version: op.Version}
 		case audience.OpNeq:
-			to.Operators[i] = audience.Operator{Op: audience.OpNotIn, Operand: []any{op.Operand}}
+			to.Operators[i] = audience.Operator{Op: audience.OpNotIn, Operand: []any{op.Operand}, Version: op.Version}
 		default:
 			continue
 		}
@@ -226,7 +226,7 @@ func opposite(from audience.Condition) audience.Condition {
 	if len(*ops) > 1 || positive == "" || audience.PerOf(c) != nil { // groups can differ
 		return from
 	}
-	*ops = []audience.Operator{{Op: positive, Operand: (*ops)[0].Operand}}
+	*ops = []audience.Operator{{Op: positive, Operand: (*ops)[0].Operand, Version: (*ops)[0].Version}}
 	return not(c)
 }
 

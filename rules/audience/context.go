@@ -27,6 +27,7 @@ func (c *ContextProperty) canonical(f canonicalForm) string { return f.value("co
 
 func (c *ContextProperty) judge(j *judge) truth {
 	j.operators(c.Operators)
+	j.versionPath(&c.Comparison)
 	ever := j.leaf(c, c.compared())
 	return truth{ever: ever, unknown: always(false), away: ever}
 }

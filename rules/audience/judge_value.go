@@ -78,7 +78,7 @@ func (j *judge) test(c *Comparison) valueTest {
 	for i := range c.Operators {
 		if out[i].ref = c.Operators[i].Ref != ""; !out[i].ref {
 			out[i].fits = j.meaning.Test(&Comparison{Operators: c.Operators[i : i+1], IgnoreCase: c.IgnoreCase})
-			out[i].vague = vague(c.Operators[i].Op)
+			out[i].vague = vague(c.Operators[i].Op) || c.Operators[i].Version
 		}
 	}
 	return out
@@ -182,7 +182,7 @@ func (j *judge) operators(operators []Operator) {
 		if slices.ContainsFunc(values, inexact) {
 			j.report(o.Place, "numbers are IEEE 754 doubles: integers of 2^53 or more lose precision", "if it is an identifier, compare it as text, in quotes")
 		}
-		if o.Op == OpBetween && len(values) == 2 && reversed(values[0], values[1]) {
+		if o.Op == OpBetween && len(values) == 2 && reversedBounds(o) {
 			j.report(o.Place, "the bounds of between are reversed, so nothing matches", "put the lower bound first")
 		}
 		if says := ofEmpty(o.Op); says != "" && (o.Operand == "" || len(values) == 0) {

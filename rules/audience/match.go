@@ -279,6 +279,7 @@ func (j *judge) match(m *Match) (possible bool) {
 		before := len(j.found)
 		j.path(w.Place, w.Path)
 		j.operators(w.Operators)
+		j.versionPath(w)
 		if t := j.can(variable{compare: w}); !t.holds {
 			if possible = false; len(j.found) == before {
 				j.report(w.Place, fmt.Sprintf("no value of %s satisfies all of these operators", w.Path), "remove one of the operators")

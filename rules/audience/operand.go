@@ -13,6 +13,9 @@ import (
 
 // operator reads one operator's operand.
 func (p *parser) operator(at Place, op Op, n *parserNode, scope operandScope) Operator {
+	if scope.version {
+		return p.versionOperator(at, op, n, scope)
+	}
 	o := Operator{Place: at, Op: op}
 	if n.kind == parserMap && scope.steps != nil && len(n.fields) == 1 && n.fields[0].name == "ref" && opTakesRef(op) {
 		o.Ref = p.ref(n.fields[0].value, scope)

@@ -63,6 +63,8 @@ type Operator struct {
 	Op      Op
 	Operand any
 	Ref     string
+	// Version compares values as [SemVer]. The operands are text.
+	Version bool
 	// Yearly makes within_last and within_next test the anniversaries of a date, which
 	// begin at midnight in Zone.
 	Yearly bool
@@ -83,12 +85,13 @@ const (
 
 // operandScope says where operators stand.
 type operandScope struct {
-	what  string // names the value in messages
-	value operandType
-	steps *stepNames // of the sequence, where ref may stand; else nil
-	event bool       // the value is part of an event that where selects
-	row   bool       // the value is part of a row that some tests
-	text  bool       // the value is never a list of objects
+	what    string // names the value in messages
+	value   operandType
+	steps   *stepNames // of the sequence, where ref may stand; else nil
+	event   bool       // the value is part of an event that where selects
+	row     bool       // the value is part of a row that some tests
+	text    bool       // the value is never a list of objects
+	version bool       // the operands are versions
 }
 
 // operators returns the operators that fit the scope.
@@ -148,6 +151,7 @@ func (p *parser) comparisonOf(n *parserNode, scope operandScope) Comparison {
 // are those that others read.
 func (p *parser) operatorsOf(c *Comparison, m parserMapping, scope operandScope, besides ...string) {
 	words, misplaced := scope.words(), 0
+	scope.version = scope.versioned(m)
 	for _, f := range m.fields {
 		switch {
 		case slices.Contains(besides, f.name):
@@ -182,6 +186,8 @@ func (p *parser) misplaced(f parserField, scope operandScope, known []string) {
 		p.report(f.Place, "ref is not allowed inside some", "compare a path through the list: products.id: {ref: view.id}")
 	case f.name == "ref":
 		p.report(f.Place, "ref is only allowed in the where of a sequence step", "")
+	case len(f.name) >= 3 && allDigits(f.name[:3]):
+		p.report(f.Place, fmt.Sprintf("unknown key %q: inside braces, a comma ends a number", ClipWord(f.name)), "write numbers without separators: 1500, not 1,500")
 	case slices.Contains(all, f.name):
 		p.report(f.Place, fmt.Sprintf("operator %q does not apply to %s", f.name, scope.what), "fitting: "+strings.Join(scope.words(), ", "))
 	default:

@@ -146,6 +146,9 @@ func (p *parser) wrongKind(n *parserNode, what, want string) {
 	if _, err := strconv.ParseFloat(n.text, 64); err == nil && strings.HasSuffix(want, "number") && n.kind == parserString {
 		remedy = "write " + ClipWord(n.text) + ", without quotes"
 	}
+	if number, ok := numberLike(n.text); ok && strings.HasSuffix(want, "number") && n.kind == parserString {
+		remedy = "write " + number
+	}
 	if n.kind == parserNull && slices.Contains(eventWords(), what) {
 		remedy = `for any name write "*"`
 	}

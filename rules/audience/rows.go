@@ -130,6 +130,7 @@ func (j *judge) rows(r *Rows) {
 		c := &r.Where[i]
 		before := len(j.found)
 		j.operators(c.Operators)
+		j.versionPath(c)
 		if !j.can(variable{compare: c}).holds && len(j.found) == before {
 			j.report(c.Place, fmt.Sprintf("no value of %s satisfies all of these operators", c.Path), "remove one of the operators")
 		}

@@ -18,7 +18,7 @@ func schemaOperators(scope operandScope, properties schema) schema {
 			properties[word] = schemaComparison(operandScope{value: operandCount})
 		case "tz":
 			properties[word] = schemaRef("zone")
-		case "ci", "yearly":
+		case "ci", "yearly", "version":
 			properties[word] = schema{"type": "boolean"}
 		case "ref":
 			properties[word] = schemaStepRef()

@@ -38,6 +38,7 @@ func operatorMeanings() map[string]string {
 		"includes_all": "The list includes all of the values.", "ci": "Ignore case.",
 		"some":        "One row of the list satisfies all of these fields.",
 		"count":       "How many rows must satisfy some: 3 is at least three, 0 is none.",
+		"version":     "Compare in Semantic Versioning order; a value that is not a version is missing.",
 		"within_next": "The date is in the future, at most this far.",
 		"yearly":      "within_last and within_next test the date's anniversaries.",
 		"tz":          "The zone at whose midnight anniversaries begin; the default is UTC.",

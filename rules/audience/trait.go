@@ -42,6 +42,7 @@ func (c *Trait) canonical(f canonicalForm) string { return f.value("trait", &c.C
 
 func (c *Trait) judge(j *judge) truth {
 	j.operators(c.Operators)
+	j.versionPath(&c.Comparison)
 	ever := j.leaf(c, c.compared())
 	return truth{ever: ever, unknown: j.test(&c.Comparison).of(nil), away: ever}
 }

@@ -109,6 +109,9 @@ func FromConn(nc *nats.Conn, options ...Option) (*Client, error) {
 	return c, nil
 }
 
+// Conn returns the client's NATS connection. Close the client, not the connection.
+func (c *Client) Conn() *nats.Conn { return c.nc }
+
 // Close gives up what PublishAsync has not stored yet (call [Client.Flush]
 // first) and closes the connection, unless it was given by FromConn.
 func (c *Client) Close() {

@@ -84,6 +84,9 @@ func WithTakeover(after time.Duration) ConsumeOption {
 // redelivered if the process or its connection fails before the server receives
 // the acknowledgement. The context of do ends 10 s after ctx.
 //
+// A consumer more than 64 transitions behind one membership misses the older
+// ones; the next transition then has [Transition.AfterGap] set.
+//
 // An error from do is retried with exponential backoff ([WithBackoff]). After
 // the last attempt ([WithAttempts]) the transition becomes a dead letter, which
 // [Client.ConsumeParked] redrives, and the user's next one is delivered.

@@ -64,12 +64,18 @@ func (c *Client) ConsumeParked(ctx context.Context, name string, audience Audien
 		if next != nil {
 			return done, errors.Join(err, classify(next))
 		}
-		again := c.again(ctx, m, do)
+		called := false // not for a transition that was erased or displaced
+		again := c.again(ctx, m, func(ctx context.Context, p Parked) error {
+			called = true
+			return do(ctx, p)
+		})
 		if again == nil {
 			again = m.DoubleAck(bounded(ctx))
 		}
 		if again == nil {
-			done++
+			if called {
+				done++
+			}
 			continue
 		}
 		failed = append(failed, m)

@@ -12,6 +12,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/usher-audiences/usher/internal/gap"
 )
 
 // graceMax is how long what is being handled may go on after the end.
@@ -31,6 +33,7 @@ type consumption struct {
 	unchecked atomic.Bool // the client may not check for erased transitions
 
 	mu     sync.Mutex
+	gaps   *gap.Detector
 	people map[UserKey][]*delivery // in order of the stream; the first is in hand
 	known  map[uint64]*delivery    // the same, by sequence in the stream
 	began  uint64                  // the stream's last sequence when the consumer was made
@@ -50,8 +53,10 @@ type delivery struct {
 
 func newConsumption(c *Client, consumer jetstream.Consumer, cfg consumeConfig, do func(context.Context, Transition) error) *consumption {
 	began, _ := strconv.ParseUint(consumer.CachedInfo().Config.Metadata[beganKey], 10, 64) // absent: 0
+	delivered := consumer.CachedInfo().Delivered
 	return &consumption{
 		client: c, consumer: consumer, cfg: cfg, do: do, began: began,
+		gaps:  gap.New(delivered.Consumer, delivered.Stream),
 		slots: make(chan struct{}, cfg.people), ending: make(chan struct{}),
 		people: make(map[UserKey][]*delivery), known: make(map[uint64]*delivery),
 	}
@@ -125,6 +130,7 @@ func (c *consumption) take(ctx context.Context, m jetstream.Msg) error {
 		c.from = d.seq // others were given something meanwhile
 	}
 	c.count = meta.Sequence.Consumer
+	d.transition.AfterGap = c.gaps.Observe(c.count, d.seq, d.before, meta.NumDelivered == 1) && d.before > c.began
 	if t.Type == Exited && d.seq <= c.began {
 		return m.Ack() // left before the consumer was made, which is told of members only
 	}

@@ -87,6 +87,10 @@ type Transition struct {
 	// Current is set on the members that a watcher is told first: it was so
 	// before the watch began.
 	Current bool
+	// AfterGap is set by [Client.Consume] if earlier transitions of this audience
+	// and user were dropped before the consumer read them. The stream keeps the
+	// last 64.
+	AfterGap bool
 
 	wire       []byte
 	header     nats.Header                   // of the message

@@ -11,6 +11,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -43,6 +44,10 @@ type Config struct {
 	Lease       time.Duration // how long after its last sign of life the node is taken for gone. Default 1 s
 	SessionsMax int           // kept in memory, most of them packed. Default 500,000
 	Retention   bus.Retention // what is old. Owns is the node's to say
+
+	// OpenDestination returns the sender of a stored destination. Default: one that
+	// may use no secret and no private address.
+	OpenDestination func(preset.Config) (preset.Sender, error)
 
 	Tracer Tracer       // default: nothing is traced
 	Logger *slog.Logger // default: none

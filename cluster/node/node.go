@@ -17,6 +17,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/cluster"
+	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -41,6 +42,7 @@ type Node struct {
 	started      time.Time
 	rates        *rates
 	trend        *Trend
+	destinations *destination.Service
 	strays       atomic.Uint64 // messages on the subject of no key that this node has rejected
 
 	current   atomic.Pointer[tenure] // nil before the first, and between two
@@ -50,9 +52,10 @@ type Node struct {
 
 	end     context.CancelFunc // of run
 	running sync.WaitGroup
-	caught  chan struct{} // closed when the node has been ready
-	lost    chan struct{} // has one if something stored was found to be gone
-	failure chan struct{} // closed when the node cannot go on
+	sending sync.WaitGroup // the destinations, whose last requests must not delay the handover
+	caught  chan struct{}  // closed when the node has been ready
+	lost    chan struct{}  // has one if something stored was found to be gone
+	failure chan struct{}  // closed when the node cannot go on
 	failing sync.Once
 	cause   error // why; set before failure is closed
 }
@@ -80,6 +83,7 @@ func Start(ctx context.Context, c Config) (*Node, error) {
 	var background context.Context
 	background, n.end = context.WithCancel(context.Background())
 	n.running.Go(func() { n.run(background) })
+	n.sending.Go(func() { n.destinations.Run(background) })
 	return n, nil
 }
 
@@ -116,7 +120,9 @@ func (n *Node) start(ctx context.Context) error {
 			return err
 		}
 	}
+	n.destinations = destination.NewService(n.conn, destination.ServiceConfig{Open: n.config.OpenDestination, Logger: n.log})
 	n.metrics = newMetrics(n.observed, n.observing)
+	n.metrics.MustRegister(newDestinationCollector(n))
 	n.rates = startRates(func() actors.PartitionCounts { return n.Status().Total }, n.observing.waits, n.observing.late)
 	n.services, err = startServices(n)
 	return err
@@ -347,6 +353,7 @@ func (n *Node) Stop(ctx context.Context) error {
 	n.end()
 	n.running.Wait()
 	err := n.drain(ctx)
+	n.sending.Wait()
 	if n.services != nil {
 		err = errors.Join(err, n.services.stop())
 	}
@@ -452,7 +459,7 @@ func (n *Node) Examine(ctx context.Context) []bus.Finding {
 		_, address, _ := strings.Cut(n.server.ClientURL(), "://")
 		c.URL = "nats://" + address // to name it: within the process nobody dials
 	}
-	return bus.Examine(ctx, c)
+	return append(bus.Examine(ctx, c), n.destinations.Examine(ctx)...)
 }
 
 // Installation is what the node found, or made.

@@ -10,6 +10,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster"
+	"github.com/usher-audiences/usher/internal/destination"
 )
 
 // nodeAnswer is what a node says of itself to another.
@@ -38,6 +39,8 @@ type ClusterStatus struct {
 	Latency      *Latency                       `json:"latency,omitempty"`  // of all nodes; absent without a decision
 	Lateness     *Latency                       `json:"lateness,omitempty"` // likewise, of what time alone decides, after its instant
 	LastHandOver *ChangeOfHands                 `json:"lastHandOver,omitempty"`
+	// Destinations has the stored ones, and then all webhooks as one without a name.
+	Destinations []destination.Status `json:"destinations,omitempty"`
 }
 
 // MemberStatus is one node.
@@ -134,6 +137,8 @@ func (s *services) status(ctx context.Context, _ []byte) (any, error) {
 	ctx, cancel := context.WithTimeout(ctx, gatherMax)
 	defer cancel()
 	var asking sync.WaitGroup
+	var destinations []destination.Status
+	asking.Go(func() { destinations = destination.WithoutWebhookNames(s.node.destinationStatuses(ctx)) })
 	for i, p := range peers {
 		if p.ID == m.member.ID() {
 			own := s.nodeAnswer()
@@ -148,7 +153,9 @@ func (s *services) status(ctx context.Context, _ []byte) (any, error) {
 			told[i].Leased = m.member.Leased()
 		}
 	}
-	return clusterStatus(s.node.config.Name, peers, told, records), nil
+	status := clusterStatus(s.node.config.Name, peers, told, records)
+	status.Destinations = destinations
+	return status, nil
 }
 
 // Cluster is [Status] of who runs the node.

@@ -1,0 +1,97 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/usher-audiences/usher/internal/destination"
+)
+
+// destinationsTimeout bounds reading the destinations' status for a scrape or a query.
+const destinationsTimeout = 2 * time.Second
+
+// Destinations returns the service that runs the stored destinations on this node.
+func (n *Node) Destinations() *destination.Service { return n.destinations }
+
+// destinationStatuses returns none while NATS is unavailable, which the rest of
+// the status and the metrics report.
+func (n *Node) destinationStatuses(ctx context.Context) []destination.Status {
+	if !n.conn.NATS().IsConnected() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, destinationsTimeout)
+	defer cancel()
+	all, err := n.destinations.Statuses(ctx)
+	if err != nil {
+		n.log.Debug("the status of the destinations is unavailable", "err", err)
+		return nil
+	}
+	return all
+}
+
+// destinationCollector exports every destination of the installation, so all
+// nodes export the same values.
+type destinationCollector struct {
+	node           *Node
+	state, skipped *prometheus.Desc
+	numbers        []numberOf[destination.Status]
+}
+
+func newDestinationCollector(n *Node) *destinationCollector {
+	type status = *destination.Status
+	c := &destinationCollector{
+		node:    n,
+		state:   describe("destination_state", "1 for the state that the destination is in, else 0.", "destination", "kind", "audience", "state"),
+		skipped: describe("destination_skipped_total", "Transitions that were not sent, by reason.", "destination", "kind", "audience", "reason"),
+	}
+	add := func(kind prometheus.ValueType, name, help string, value func(status) float64) {
+		c.numbers = append(c.numbers, numberOf[destination.Status]{describe(name, help, "destination", "kind", "audience"), kind, value})
+	}
+	gauge, counter := prometheus.GaugeValue, prometheus.CounterValue
+	add(gauge, "destination_pending", "Transitions that wait for delivery.", func(s status) float64 { return float64(s.Pending) })
+	add(gauge, "destination_lag_seconds", "Age of the oldest pending transition.", func(s status) float64 { return s.LagSeconds })
+	add(gauge, "destination_dead_letters", "Dead letters that wait for a redrive.", func(s status) float64 { return float64(s.DeadLetters) })
+	add(counter, "destination_delivered_total", "Transitions that the destination accepted.", func(s status) float64 { return float64(s.Delivered) })
+	add(counter, "destination_failures_total", "Failed requests, except 429 responses.", func(s status) float64 { return float64(s.Failures) })
+	add(counter, "destination_throttled_total", "429 responses.", func(s status) float64 { return float64(s.Throttled) })
+	add(counter, "destination_gaps_total", "Times that a user's transitions were dropped unread.", func(s status) float64 { return float64(s.Gaps) })
+	return c
+}
+
+// Describe implements prometheus.Collector.
+func (c *destinationCollector) Describe(to chan<- *prometheus.Desc) {
+	to <- c.state
+	to <- c.skipped
+	for _, number := range c.numbers {
+		to <- number.desc
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (c *destinationCollector) Collect(to chan<- prometheus.Metric) {
+	all := c.node.destinationStatuses(context.Background())
+	for i := range all {
+		s := &all[i]
+		send := func(desc *prometheus.Desc, kind prometheus.ValueType, value float64, more ...string) {
+			labels := append([]string{s.Name, string(s.Kind), string(s.Audience)}, more...)
+			if m, err := prometheus.NewConstMetric(desc, kind, value, labels...); err == nil { // a consumer's name may be invalid UTF-8
+				to <- m
+			}
+		}
+		for _, number := range c.numbers {
+			send(number.desc, number.kind, number.value(s))
+		}
+		for _, state := range destination.States() {
+			value := 0.0
+			if state == s.State {
+				value = 1
+			}
+			send(c.state, prometheus.GaugeValue, value, string(state))
+		}
+		for _, reason := range destination.Skips() {
+			send(c.skipped, prometheus.CounterValue, float64(s.Skipped[reason]), string(reason))
+		}
+	}
+}

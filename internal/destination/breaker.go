@@ -1,0 +1,89 @@
+package destination
+
+import (
+	"math/rand/v2"
+	"time"
+)
+
+const (
+	// outageUsers is how many users must fail in a row for an outage.
+	outageUsers = 3
+	// quickProbes is how many untried users are probed without delay when an outage
+	// begins. It tells a run of failing users from a receiver that is down.
+	quickProbes = 32
+	// untriedProbeEvery is the interval of probes while untried users wait. It
+	// bounds how long failing users can delay a new one.
+	untriedProbeEvery = 500 * time.Millisecond
+	// probeWaitMax bounds the interval of probes.
+	probeWaitMax = 30 * time.Second
+)
+
+// backoff returns the delay after failure n, from 1: it doubles from first to
+// longest, less up to a quarter of jitter.
+func backoff(first, longest time.Duration, n int) time.Duration {
+	d := first
+	for ; n > 1 && d < longest; n-- {
+		d *= 2
+	}
+	d = min(d, longest)
+	return d - rand.N(d/4+1)
+}
+
+// breaker tells failures of the receiver from failures of single users. While
+// it is open, single probes are sent and failures use no attempts.
+type breaker struct {
+	state     State // StateOutage or StateBlocked while open, else empty
+	successes uint64
+	streak    int // users who failed since the last success
+
+	quick     int // probes that may still start without delay
+	probes    int // of users who had failed before
+	lastProbe time.Time
+	wait      time.Duration // from lastProbe to the next such probe
+}
+
+func (b *breaker) open() bool { return b.state != "" }
+
+// close ends an outage: the receiver has processed a request.
+func (b *breaker) close() { *b = breaker{successes: b.successes} }
+
+// fail accounts for a failed request. Only a user's first failure is evidence
+// against the receiver, so that a few who always fail cannot keep it paused.
+func (b *breaker) fail(now time.Time, first, blocked bool) {
+	if first {
+		b.streak++
+	}
+	if !b.open() && (!first || !blocked && b.streak < outageUsers) {
+		return
+	}
+	if !b.open() {
+		b.lastProbe, b.wait, b.quick = now, time.Second, quickProbes
+	}
+	if b.state = StateOutage; blocked {
+		b.state, b.quick = StateBlocked, min(b.quick, 1)
+	}
+}
+
+// nextProbe returns when a probe may start.
+func (b *breaker) nextProbe(untried, idle bool) time.Time {
+	switch {
+	case untried && idle && b.quick > 0:
+		return b.lastProbe
+	case untried:
+		return b.lastProbe.Add(untriedProbeEvery)
+	}
+	return b.lastProbe.Add(b.wait)
+}
+
+// probe accounts for a probe, and returns a function that takes it back.
+func (b *breaker) probe(now time.Time, untried bool) (refund func()) {
+	before := b.lastProbe
+	b.lastProbe = now
+	if untried {
+		b.quick = max(b.quick-1, 0)
+	} else {
+		b.probes++
+		b.wait = backoff(time.Second, probeWaitMax, b.probes+1)
+	}
+	return func() { b.lastProbe = before }
+}

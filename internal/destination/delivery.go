@@ -1,0 +1,110 @@
+package destination
+
+import (
+	"encoding/json"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/usher-audiences/usher"
+)
+
+// record is a stored transition. Only the fields that scheduling needs are
+// decoded, because a destination holds many records in memory.
+type record struct {
+	summary
+	subject     string
+	seq         uint64
+	predecessor uint64 // sequence of the previous transition on the subject, or 0
+	stored      time.Time
+	data        []byte
+}
+
+type summary struct {
+	Type       usher.TransitionType `json:"type"`
+	Audience   usher.AudienceKey    `json:"audience"`
+	Key        usher.UserKey        `json:"key"`
+	UserID     string               `json:"userId"`
+	N          uint64               `json:"n"`
+	At         time.Time            `json:"at"`
+	Cause      usher.Cause          `json:"cause"`
+	MergedWith usher.UserKey        `json:"mergedWith"`
+	Imported   bool                 `json:"imported"`
+}
+
+func newRecord(subject string, seq uint64, stored time.Time, header nats.Header, data []byte) (*record, error) {
+	r := &record{subject: subject, seq: seq, stored: stored, data: data}
+	r.predecessor, _ = strconv.ParseUint(header.Get(nats.ExpectedLastSubjSeqHdr), 10, 64) // 0 if absent
+	if err := json.Unmarshal(data, &r.summary); err != nil {
+		return r, fmt.Errorf("decode transition %d: %w", seq, err)
+	}
+	return r, nil
+}
+
+func (r *record) transition() (*usher.Transition, error) {
+	t := new(usher.Transition)
+	return t, t.UnmarshalJSON(r.data)
+}
+
+// isMerge reports whether an identity merge caused a transition of this type.
+func (r *record) isMerge(kind usher.TransitionType) bool {
+	return r.Type == kind && r.Cause == usher.CauseMerge && r.MergedWith != ""
+}
+
+// delivery is a transition on its way to the destination. While it is in a
+// request, only that request's goroutine changes it.
+type delivery struct {
+	*record
+	reply   string // where to acknowledge it
+	arrived time.Time
+	// onlyCurrent skips the transition if a later one exists, which may have been
+	// delivered already.
+	onlyCurrent bool
+
+	waitingSince time.Time // for the other half of an identity merge
+	busy         bool      // in a request
+	failures     int
+	attempts     int // the failures that count towards the limit
+	throttles    int
+	// successesBefore is the breaker's count of successes at the first failure.
+	successesBefore uint64
+	due             time.Time
+}
+
+// Skip is the reason why a transition was not sent.
+type Skip string
+
+// The reasons.
+const (
+	SkipAnonymous   Skip = "anonymous"    // the destination takes known users only
+	SkipLeft        Skip = "left"         // the user left before the trigger was sent
+	SkipErased      Skip = "erased"       // the user was erased
+	SkipExpired     Skip = "expired"      // max_age passed
+	SkipRuleChanged Skip = "rule_changed" // a definition change caused the entry
+	SkipReconciled  Skip = "reconciled"   // a repair caused the entry
+	SkipImported    Skip = "imported"     // an old event caused the entry
+	SkipMerged      Skip = "merged"       // the membership continues under another ID
+	SkipSuperseded  Skip = "superseded"   // a later transition exists
+
+	// skipIgnored is for exits that the destination never sends. It is not counted.
+	skipIgnored Skip = "ignored"
+)
+
+// Skips returns every reason that is counted.
+func Skips() []Skip {
+	return []Skip{
+		SkipAnonymous, SkipLeft, SkipErased, SkipExpired, SkipRuleChanged, SkipReconciled, SkipImported, SkipMerged, SkipSuperseded,
+	}
+}
+
+// outcome is the end of a delivery: it was skipped, failed for good, or else delivered.
+type outcome struct {
+	*delivery
+	skip Skip
+	// failure is stored with the dead letter, where erasure cannot reach it. It
+	// must not quote the transition or the response.
+	failure string
+	err     error
+}

@@ -1,0 +1,85 @@
+package destination
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/usher-audiences/usher/bus"
+)
+
+const (
+	checkName = "destinations"
+	// lagWarning is the lag from which doctor warns.
+	lagWarning = 5 * time.Minute
+)
+
+// Examine returns doctor's findings about the stored destinations and webhooks.
+func (s *Service) Examine(ctx context.Context) []bus.Finding {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	all, err := s.Statuses(ctx)
+	if err != nil {
+		return []bus.Finding{{Severity: bus.Note, Check: checkName, Found: "not checked: " + err.Error(), Remedy: "use an operator's credentials"}}
+	}
+	var findings []bus.Finding
+	for i := range all {
+		findings = append(findings, all[i].findings()...)
+	}
+	return findings
+}
+
+// Lag returns LagSeconds in whole seconds.
+func (s *Status) Lag() time.Duration { return time.Duration(s.LagSeconds) * time.Second }
+
+// SkippedTotal returns the number of skipped transitions, whatever the reason.
+func (c *Counts) SkippedTotal() (n uint64) {
+	for _, count := range c.Skipped {
+		n += count
+	}
+	return n
+}
+
+func (s *Status) findings() []bus.Finding {
+	redrive, resume := "`usher destinations redrive "+s.Name+"`", "`usher destinations resume "+s.Name+"`"
+	start := "check the nodes' logs and their --destination flags"
+	if s.Kind == KindWebhook {
+		redrive, start = "`usher webhooks FILE --parked`", "start `usher webhooks`, or remove its consumer with `nats consumer rm`"
+	}
+	found := fmt.Sprintf("%s: %d pending, lag %v; %d delivered, %d skipped, %d failed requests",
+		s.State, s.Pending, s.Lag(), s.Delivered, s.SkippedTotal(), s.Failures)
+	if s.LastError != "" {
+		found += fmt.Sprintf("; last failure at %s: %s", s.LastErrorAt.Format(time.RFC3339), s.LastError)
+	}
+	var findings []bus.Finding
+	add := func(severity bus.Severity, found, remedy string) {
+		findings = append(findings, bus.Finding{Severity: severity, Check: checkName, About: s.Name, Found: found, Remedy: remedy})
+	}
+	switch {
+	case s.State == StateStopped && s.Problem != "":
+		add(bus.Failure, found, s.Problem)
+	case s.State == StateStopped:
+		add(bus.Warning, found, start)
+	case s.State == StateBlocked:
+		add(bus.Failure, found, "correct its credentials or address; nothing is lost meanwhile")
+	case s.State == StateDisabled:
+		add(bus.Failure, found, "correct its URL, or run "+resume)
+	case s.State == StateOutage:
+		add(bus.Warning, found, "check the receiver; delivery resumes by itself and nothing is lost")
+	case s.State == StatePaused:
+		add(bus.Note, found, "run "+resume)
+	case s.Lag() >= lagWarning || s.Problem != "":
+		add(bus.Warning, found, cmp.Or(s.Problem, "check the receiver's errors and rate limit, and the destination's `rate`"))
+	default:
+		add(bus.Fine, found, "")
+	}
+	if s.DeadLetters > 0 {
+		add(bus.Warning, fmt.Sprintf("dead letters: %d", s.DeadLetters), "fix the cause, then run "+redrive)
+	}
+	if s.Gaps > 0 {
+		add(bus.Note, fmt.Sprintf("gaps: %d; a user was more than %d transitions ahead, and the older ones were dropped", s.Gaps, recordTransitionsMax),
+			"the latest ones were kept, so a mirror is still correct; `linger` or `cooldown` makes an audience change less often")
+	}
+	return findings
+}

@@ -1,0 +1,286 @@
+package destination
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"log/slog"
+	"regexp"
+	"strconv"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/destination/preset"
+)
+
+const (
+	// defaultAttempts last about 20 minutes.
+	defaultAttempts = 12
+	// pendingMax bounds the transitions that an engine holds in memory, whatever
+	// its backlog: ready, waiting for a retry, or behind one that is.
+	pendingMax = 20_000
+	// ackWait is long because an engine sends no progress reports for what it
+	// holds. It ignores the redeliveries, and a takeover does not wait for them.
+	ackWait = 2 * time.Minute
+	// pinTimeout is how long the active engine may be silent before another one
+	// takes over.
+	pinTimeout = 5 * time.Second
+
+	// These names are shared with the SDK's Consume, which created the consumers of
+	// the webhooks of earlier releases.
+	pinGroup = "replicas"
+	beganKey = "usher_began" // the stream's last sequence when an initial sync began
+
+	// ownerKey names the only user for whom nodes change or delete a consumer.
+	ownerKey = "usher_owner"
+	// storedPrefix begins the consumer names of stored destinations. No name that
+	// the SDK accepts begins with it.
+	storedPrefix = "_"
+)
+
+// Config describes an engine. Destination and Sender are required.
+type Config struct {
+	Destination preset.Config
+	Sender      preset.Sender
+	// Created is set for a stored destination, which pauses during an outage. In
+	// one from the webhooks file, every failure uses an attempt.
+	Created time.Time
+	// Since is when a new destination starts. Default: when it first runs.
+	Since time.Time
+	// Revision changes when a destination that 410 disabled is to be tried again.
+	Revision string
+	Logger   *slog.Logger // default: none
+}
+
+// Engine delivers to one destination.
+type Engine struct {
+	cfg     Config
+	nc      *nats.Conn
+	js      jetstream.JetStream
+	durable string
+	filter  *filter
+	log     *slog.Logger
+}
+
+// New returns an engine on a connection with at least a subscriber's permissions.
+func New(nc *nats.Conn, cfg Config) (*Engine, error) {
+	d := &cfg.Destination
+	if valid, _ := regexp.MatchString(`^[A-Za-z0-9-]{1,64}$`, d.Name); !valid && !cfg.stored() {
+		return nil, fmt.Errorf("%w: %q", usher.ErrConsumerName, d.Name)
+	}
+	if valid, _ := regexp.MatchString(`^[^\s.*>/\\]*$`, string(d.Audience)); !valid {
+		return nil, fmt.Errorf("%w: %q", usher.ErrAudience, d.Audience)
+	}
+	js, err := jetstream.New(nc)
+	if err != nil {
+		return nil, err
+	}
+	e := &Engine{
+		cfg: cfg, nc: nc, js: js, durable: cfg.durable(),
+		filter: &filter{cfg: d, read: streamReader(nc)},
+		log:    cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)).With("destination", d.Name),
+	}
+	if cfg.Sender != nil {
+		e.filter.joins = cfg.Sender.Limits().JoinsIdentities
+	}
+	return e, nil
+}
+
+func (c *Config) stored() bool { return !c.Created.IsZero() }
+
+// durable returns the consumer's name. A stored destination gets a new consumer
+// when it is recreated or its audience changes. Subscribers cannot guess the name.
+func (c *Config) durable() string {
+	d := &c.Destination
+	switch {
+	case c.stored():
+		return c.generation() + digest(c.generation()+string(d.Audience))
+	case d.Audience == usher.AllAudiences:
+		return d.Name
+	}
+	return d.Name + "_" + string(d.Audience)
+}
+
+// generation begins the names of all consumers of a stored destination.
+func (c *Config) generation() string {
+	return storedPrefix + c.Destination.Name + "_" + digest(strconv.FormatInt(c.Created.UnixNano(), 10))
+}
+
+func digest(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return hex.EncodeToString(sum[:6])
+}
+
+func (e *Engine) policy() policy {
+	d := &e.cfg.Destination
+	return policy{
+		attempts: cmp.Or(d.Attempts, defaultAttempts), pauses: e.cfg.stored(),
+		retriesRejected: !e.cfg.stored() && cmp.Or(d.To, "http") == "http",
+	}
+}
+
+// lateInitialSync explains `from: members` on a destination that began without it.
+const lateInitialSync = "`from: members` applies only to a new destination: give it another name, or delete it and apply it again"
+
+// Notice returns what a user should know about the start of a new destination,
+// or the empty string.
+func Notice(d *preset.Config) string {
+	switch {
+	case d.Mode == preset.Trigger:
+		return "existing members are not sent: a trigger is for new entries"
+	case !d.FromMembers:
+		return "existing members are not sent: to send them, create the destination with `from: members`"
+	}
+	return ""
+}
+
+// Prepare creates the destination's consumer unless it exists, and reports
+// whether it did. From then on transitions are kept for the destination. For a
+// webhook it returns usher.ErrNoAudience if the audience does not exist.
+func (e *Engine) Prepare(ctx context.Context) (created bool, err error) {
+	_, created, err = e.consumer(ctx)
+	return created, err
+}
+
+func (e *Engine) consumer(ctx context.Context) (c jetstream.Consumer, created bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*callTimeout)
+	defer cancel()
+	stream, err := e.js.Stream(ctx, subject.StreamTransitions)
+	if errors.Is(err, jetstream.ErrStreamNotFound) || errors.Is(err, nats.ErrNoResponders) || errors.Is(err, jetstream.ErrJetStreamNotEnabled) {
+		err = fmt.Errorf("%w: %w", usher.ErrNotInstalled, err)
+	}
+	if err != nil {
+		return nil, false, fmt.Errorf("open the transitions: %w", err)
+	}
+	if c, err = stream.Consumer(ctx, e.durable); !errors.Is(err, jetstream.ErrConsumerNotFound) {
+		return c, false, err
+	}
+	if err := e.checkAudience(ctx); err != nil {
+		return nil, false, err
+	}
+	c, err = stream.CreateConsumer(ctx, e.consumerConfig(stream.CachedInfo().State.LastSeq))
+	if errors.Is(err, jetstream.ErrConsumerExists) { // another process was faster
+		c, err = stream.Consumer(ctx, e.durable)
+		return c, false, err
+	}
+	return c, err == nil, err
+}
+
+func (e *Engine) consumerConfig(lastSeq uint64) jetstream.ConsumerConfig {
+	d := &e.cfg.Destination
+	cfg := jetstream.ConsumerConfig{
+		Durable: e.durable, FilterSubjects: []string{subject.TransitionsAll}, DeliverPolicy: jetstream.DeliverNewPolicy,
+		AckPolicy: jetstream.AckExplicitPolicy, AckWait: ackWait, MaxAckPending: pendingMax, MaxDeliver: -1,
+		PriorityPolicy: jetstream.PriorityPolicyPinned, PriorityGroups: []string{pinGroup}, PinnedTTL: pinTimeout,
+		Metadata: map[string]string{reportKey: (&report{State: StateRunning}).encode()},
+	}
+	if d.Audience != usher.AllAudiences {
+		cfg.FilterSubjects[0] = subject.Transitions(string(d.Audience))
+	}
+	if e.cfg.stored() {
+		cfg.Metadata[ownerKey] = "nodes"
+	}
+	if d.FromMembers {
+		cfg.DeliverPolicy, cfg.Metadata[beganKey] = jetstream.DeliverLastPerSubjectPolicy, strconv.FormatUint(lastSeq, 10)
+	} else if since := e.cfg.Since; !since.IsZero() {
+		cfg.DeliverPolicy, cfg.OptStartTime = jetstream.DeliverByStartTimePolicy, &since
+	}
+	return cfg
+}
+
+// checkAudience refuses a misspelled audience. That no node responds is no
+// reason to refuse.
+func (e *Engine) checkAudience(ctx context.Context) error {
+	if e.cfg.stored() || e.cfg.Destination.Audience == usher.AllAudiences {
+		return nil
+	}
+	client, err := usher.FromConn(e.nc)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	if _, err := client.Count(ctx, e.cfg.Destination.Audience); errors.Is(err, usher.ErrNoAudience) || errors.Is(err, usher.ErrAudience) {
+		return err
+	}
+	return nil
+}
+
+// Run delivers, or stands by while another process does, until ctx ends. Then it
+// finishes the requests in flight and returns nil.
+func (e *Engine) Run(ctx context.Context) error {
+	consumer, _, err := e.consumer(ctx)
+	if err == nil {
+		if e.cfg.Destination.FromMembers && consumer.CachedInfo().Config.Metadata[beganKey] == "" {
+			e.log.Warn("existing members are not sent", "reason", lateInitialSync)
+		}
+		err = newSubscription(e, consumer).run(ctx)
+	}
+	if ctx.Err() != nil {
+		return nil
+	}
+	return err
+}
+
+// Close releases the sender's idle connections.
+func (e *Engine) Close() {
+	if sender, ok := e.cfg.Sender.(interface{ Close() }); ok {
+		sender.Close()
+	}
+}
+
+// acknowledge sends the replies that settle messages, until the server confirms
+// them or ctx ends. One connection keeps their order, so the last confirms all.
+func (e *Engine) acknowledge(ctx context.Context, outcomes []outcome) error {
+	for {
+		err := e.acknowledgeOnce(ctx, outcomes)
+		if err == nil || e.nc.IsClosed() || !sleep(ctx, 250*time.Millisecond) {
+			return err
+		}
+	}
+}
+
+func (e *Engine) acknowledgeOnce(ctx context.Context, outcomes []outcome) error {
+	reconnects, last := e.nc.Stats().Reconnects, len(outcomes)-1
+	for _, o := range outcomes[:last] {
+		if err := e.nc.Publish(o.reply, o.acknowledgement()); err != nil {
+			return err
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	_, err := e.nc.RequestWithContext(ctx, outcomes[last].reply, outcomes[last].acknowledgement())
+	if err == nil && e.nc.Stats().Reconnects != reconnects {
+		return nats.ErrDisconnected
+	}
+	return err
+}
+
+// acknowledgement terminates a failed delivery, which makes the server store a
+// dead letter.
+func (o *outcome) acknowledgement() []byte {
+	if o.failure != "" {
+		return []byte("+TERM " + o.failure)
+	}
+	return []byte("+ACK")
+}
+
+// sleep returns false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

@@ -1,0 +1,142 @@
+package destination
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/destination/preset"
+)
+
+const (
+	// freshFor is how long after its arrival a mirror sends a transition without
+	// checking that its user was not erased.
+	freshFor = 100 * time.Millisecond
+	// recordTransitionsMax is how many transitions a membership record keeps.
+	recordTransitionsMax = 64
+)
+
+// filter decides whether a transition is sent.
+type filter struct {
+	cfg   *preset.Config
+	joins bool // the receiver merges anonymous IDs into users
+	read  reader
+
+	readDenied atomic.Bool
+}
+
+// verdict has one field set.
+type verdict struct {
+	send *record
+	skip Skip
+	wait time.Duration
+}
+
+// onArrival returns the reason to skip a transition that needs no look-up.
+func (f *filter) onArrival(r *record) Skip {
+	trigger := f.cfg.Mode == preset.Trigger
+	switch {
+	case trigger && r.Type == usher.Exited:
+		return skipIgnored
+	case f.cfg.KnownOnly && r.UserID == "":
+		return SkipAnonymous
+	case trigger:
+		return f.ineligible(r)
+	}
+	return ""
+}
+
+// ineligible returns why an entry's cause or age rules out a trigger.
+func (f *filter) ineligible(entry *record) Skip {
+	switch {
+	case entry.Cause == usher.CauseRuleChanged:
+		return SkipRuleChanged
+	case entry.Cause == usher.Cause(SkipReconciled):
+		return SkipReconciled
+	case entry.Imported:
+		return SkipImported
+	case f.cfg.MaxAge > 0 && time.Since(entry.At) > f.cfg.MaxAge:
+		return SkipExpired
+	}
+	return ""
+}
+
+// needsRead reports whether beforeAttempt would read the stream.
+func (f *filter) needsRead(d *delivery) bool {
+	if f.cfg.Mode == preset.Trigger || d.onlyCurrent || f.joins && d.isMerge(usher.Exited) {
+		return true
+	}
+	return (d.failures > 0 || time.Since(d.arrived) >= freshFor) && !f.readDenied.Load()
+}
+
+// beforeAttempt decides on the current state of the membership record.
+func (f *filter) beforeAttempt(ctx context.Context, d *delivery) (verdict, error) {
+	if f.cfg.Mode == preset.Trigger {
+		return f.trigger(ctx, d)
+	}
+	v, err := f.mirror(ctx, d)
+	if errors.Is(err, errReadDenied) && !d.onlyCurrent {
+		f.readDenied.Store(true)
+		return verdict{send: d.record}, nil
+	}
+	return v, err
+}
+
+func (f *filter) mirror(ctx context.Context, d *delivery) (verdict, error) {
+	last, erased, err := f.latest(ctx, d.record)
+	switch {
+	case err != nil || erased:
+		return verdict{skip: SkipErased}, err
+	case last.seq != d.seq && d.onlyCurrent:
+		return verdict{skip: SkipSuperseded}, nil
+	case f.joins && d.isMerge(usher.Exited):
+		return f.mergeExit(ctx, d)
+	case f.joins && d.failures > 0 && last.isMerge(usher.Exited):
+		// The user's own transitions may have been delivered meanwhile.
+		return verdict{skip: SkipMerged}, nil
+	}
+	return verdict{send: d.record}, nil
+}
+
+// latest returns the last transition of r's membership record. A transition that
+// is no longer stored was erased, unless enough later ones have displaced it.
+func (f *filter) latest(ctx context.Context, r *record) (last *record, erased bool, err error) {
+	last, err = f.read(ctx, query{Last: r.subject})
+	if err != nil || last == nil {
+		return nil, err == nil, err
+	}
+	if last.seq == r.seq || last.N >= r.N+recordTransitionsMax {
+		return last, false, nil
+	}
+	same, err := f.read(ctx, query{Seq: r.seq})
+	return last, same == nil, err
+}
+
+func (f *filter) trigger(ctx context.Context, d *delivery) (verdict, error) {
+	if skip := f.ineligible(d.record); skip != "" {
+		return verdict{skip: skip}, nil
+	}
+	if d.isMerge(usher.Entered) && d.UserID != "" {
+		if v, err := f.mergeEntry(ctx, d); err != nil || v.send == nil {
+			return v, err
+		}
+	}
+	entry := d.record
+	for range mergeChainMax {
+		last, erased, err := f.latest(ctx, entry)
+		switch {
+		case err != nil || erased:
+			return verdict{skip: SkipErased}, err
+		case last.seq == entry.seq:
+			return verdict{send: entry}, nil
+		}
+		v, err := f.continuation(ctx, d, entry)
+		if err != nil || v.send == nil {
+			return v, err
+		}
+		entry = v.send
+	}
+	return verdict{skip: SkipLeft}, nil
+}

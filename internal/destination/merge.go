@@ -1,0 +1,146 @@
+package destination
+
+import (
+	"context"
+	"time"
+
+	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/bus/subject"
+)
+
+// An identity merge moves a membership with two transitions, which different
+// partitions store in either order: the anonymous ID's exit and the user's entry.
+//
+// The trigger of a moved membership is always its original entry. If that is
+// still undelivered at the merge, the user's entry is sent in its place, and
+// otherwise the user's entry is skipped. So no list of delivered IDs is needed.
+
+const (
+	// mergeWindow is the most time between the storing of an exit and of the entry
+	// that continues it. It exceeds the 10 s that a user waits for merged history.
+	mergeWindow = 15 * time.Second
+	// mergeWait is how long one half of a merge waits for the other where a wrong
+	// guess loses nothing.
+	mergeWait = 2 * time.Second
+	// entryWait is how long a user's entry waits for an anonymous ID without a
+	// membership record, whose entry may be in flight.
+	entryWait = 200 * time.Millisecond
+	// mergeChainMax is how many consecutive merges are followed.
+	mergeChainMax = 8
+)
+
+// await waits until limit has passed since the delivery first waited, and then
+// returns the fallback.
+func await(d *delivery, limit time.Duration, fallback verdict) verdict {
+	if d.waitingSince.IsZero() {
+		d.waitingSince = time.Now()
+	}
+	waited := time.Since(d.waitingSince)
+	if waited >= limit || time.Since(d.stored) > 4*mergeWindow && limit <= mergeWait {
+		return fallback
+	}
+	return verdict{wait: min(max(waited, 20*time.Millisecond), limit-waited, time.Second)}
+}
+
+// otherSide returns the last transition of the ID that r was merged with.
+func (f *filter) otherSide(ctx context.Context, r *record) (*record, error) {
+	token, err := subject.Encode(string(r.MergedWith))
+	if err != nil {
+		return nil, err
+	}
+	return f.read(ctx, query{Last: subject.Transition(string(r.Audience), token)})
+}
+
+// counterpart searches backwards from last for the other half of r's merge.
+func (f *filter) counterpart(ctx context.Context, r, last *record) (*record, error) {
+	kind := usher.Entered
+	if r.Type == usher.Entered {
+		kind = usher.Exited
+	}
+	for c := last; c != nil && r.stored.Sub(c.stored) <= mergeWindow; {
+		if c.isMerge(kind) && c.MergedWith == r.Key && c.stored.Sub(r.stored) <= mergeWindow {
+			return c, nil
+		}
+		if c.predecessor == 0 {
+			break
+		}
+		var err error
+		if c, err = f.read(ctx, query{Seq: c.predecessor}); err != nil {
+			return nil, err
+		}
+	}
+	return nil, nil
+}
+
+// mergeEntry decides whether a user's merge entry is a trigger of its own.
+func (f *filter) mergeEntry(ctx context.Context, d *delivery) (verdict, error) {
+	send := verdict{send: d.record}
+	last, err := f.otherSide(ctx, d.record)
+	if err != nil {
+		return verdict{}, err
+	}
+	exit, err := f.counterpart(ctx, d.record, last)
+	switch {
+	case err != nil:
+		return verdict{}, err
+	case exit == nil && last != nil && last.Type == usher.Entered:
+		return await(d, mergeWait, send), nil
+	case exit == nil:
+		return await(d, entryWait, send), nil
+	case !f.cfg.KnownOnly || exit.UserID != "":
+		return verdict{skip: SkipMerged}, nil
+	}
+	// The original entry was skipped as anonymous, so this one takes its place.
+	original, err := f.read(ctx, query{Seq: exit.predecessor})
+	if err != nil || original == nil {
+		return send, err
+	}
+	if skip := f.ineligible(original); skip != "" {
+		return verdict{skip: skip}, nil
+	}
+	return send, nil
+}
+
+// continuation returns the user's entry that continues a superseded entry.
+func (f *filter) continuation(ctx context.Context, d *delivery, entry *record) (verdict, error) {
+	left := verdict{skip: SkipLeft}
+	exit, err := f.read(ctx, query{Seq: entry.seq + 1, Next: entry.subject})
+	if err != nil || exit == nil || exit.predecessor != entry.seq || !exit.isMerge(usher.Exited) {
+		return left, err
+	}
+	last, err := f.otherSide(ctx, exit)
+	if err != nil {
+		return left, err
+	}
+	next, err := f.counterpart(ctx, exit, last)
+	switch {
+	case err != nil:
+		return left, err
+	case next != nil && next.UserID != "":
+		return verdict{send: next}, nil
+	case last != nil && last.UserID == "", time.Since(exit.stored) > 4*mergeWindow:
+		return left, nil // the first: a user whom the merged history disqualified
+	case last != nil && last.Type == usher.Entered:
+		return verdict{skip: SkipMerged}, nil // already a member, with a trigger of their own
+	}
+	return await(d, mergeWindow+time.Second, left), nil
+}
+
+// mergeExit omits an exit that would remove a member from a receiver that treats
+// both IDs as one user.
+func (f *filter) mergeExit(ctx context.Context, d *delivery) (verdict, error) {
+	r := d.record
+	for range mergeChainMax {
+		next, err := f.otherSide(ctx, r)
+		switch {
+		case err != nil:
+			return verdict{}, err
+		case next != nil && next.Type == usher.Entered && next.UserID != "":
+			return verdict{skip: SkipMerged}, nil
+		case next == nil || !next.isMerge(usher.Exited) || next.MergedWith == r.Key:
+			return await(d, mergeWait, verdict{send: d.record}), nil
+		}
+		r = next
+	}
+	return verdict{send: d.record}, nil
+}

@@ -1,0 +1,229 @@
+package destination
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/destination/preset"
+)
+
+const (
+	// redriveMax is how many dead letters are in memory at a time.
+	redriveMax = 256
+	// redriveFailuresMax is how many dead letters may fail, without a success,
+	// before a redrive gives up.
+	redriveFailuresMax = 10_000
+)
+
+// Redriven is the result of a redrive.
+type Redriven struct {
+	Sent      int          `json:"sent" doc:"Dead letters that the destination accepted."`
+	Skipped   map[Skip]int `json:"skipped,omitempty" doc:"Dead letters that were dropped without a request, by reason."`
+	Failed    int          `json:"failed" doc:"Dead letters that failed again. They remain."`
+	Untried   int          `json:"untried" doc:"Dead letters that were not reached. They remain."`
+	LastError string       `json:"lastError,omitempty" doc:"The latest failure."`
+
+	// Err is the cause of LastError.
+	Err error `json:"-"`
+}
+
+// Unsent returns the rest of a summary that begins with the number sent, such as
+// ", 1 skipped (1 superseded), 2 failed again".
+func (r *Redriven) Unsent() string {
+	var reasons []string
+	skipped := 0
+	for _, reason := range Skips() {
+		if n := r.Skipped[reason]; n > 0 {
+			reasons, skipped = append(reasons, fmt.Sprintf("%d %s", n, reason)), skipped+n
+		}
+	}
+	text := ""
+	if skipped > 0 {
+		text += fmt.Sprintf(", %d skipped (%s)", skipped, strings.Join(reasons, ", "))
+	}
+	if r.Failed > 0 {
+		text += fmt.Sprintf(", %d failed again", r.Failed)
+	}
+	if r.Untried > 0 {
+		text += fmt.Sprintf(", %d not tried", r.Untried)
+	}
+	return text
+}
+
+// deadLetter is the server's advisory about a terminated delivery.
+type deadLetter struct {
+	Seq    uint64 `json:"stream_seq"`
+	Reason string `json:"reason"`
+}
+
+// redrive is one call of Redrive.
+type redrive struct {
+	*Engine
+	scheduler *scheduler
+	idle      chan struct{} // has a value when open falls to 0
+
+	mu     sync.Mutex
+	result Redriven
+	open   int
+	// unsettled has the reply subjects of the dead letters that were fetched and
+	// remain, by the sequence of their transition.
+	unsettled map[uint64]string
+}
+
+// Redrive makes one more attempt at each dead letter that is still the last
+// transition of its membership, and drops the others. When ctx ends it returns
+// what it has done. The error is about NATS; failed deliveries are in the result.
+func (e *Engine) Redrive(ctx context.Context) (Redriven, error) {
+	call, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	consumer, err := e.js.CreateOrUpdateConsumer(call, subject.StreamParked, jetstream.ConsumerConfig{
+		Durable: e.durable, FilterSubjects: subject.ParkedBy(e.durable),
+		AckPolicy: jetstream.AckExplicitPolicy, AckWait: 30 * time.Second, MaxAckPending: -1,
+	})
+	if err != nil {
+		return Redriven{}, fmt.Errorf("open the dead letters: %w", err)
+	}
+	info := consumer.CachedInfo()
+	r := &redrive{Engine: e, idle: make(chan struct{}, 1), unsettled: make(map[uint64]string)}
+	r.result.Skipped, r.result.Untried = make(map[Skip]int), int(info.NumPending)+info.NumAckPending
+	r.scheduler = e.newScheduler(policy{attempts: 1}, new(tally), r.settle)
+	r.scheduler.extend(time.Now().AddDate(1, 0, 0))
+
+	running, stop := context.WithCancel(ctx)
+	var scheduling sync.WaitGroup
+	scheduling.Go(func() { r.scheduler.run(running) })
+	err = r.feed(ctx, consumer)
+	stop()
+	scheduling.Wait()
+	for _, reply := range r.unsettled {
+		_ = e.nc.Publish(reply, []byte("-NAK")) // if lost, the ack wait releases it
+	}
+	_ = e.nc.FlushTimeout(callTimeout)
+	if ctx.Err() != nil {
+		err = nil
+	}
+	return r.result, err
+}
+
+// feed passes the dead letters to the scheduler, a chunk at a time.
+func (r *redrive) feed(ctx context.Context, consumer jetstream.Consumer) error {
+	// Between chunks no request is in flight, so the result needs no lock.
+	for r.result.Untried > 0 && (r.result.Sent > 0 || r.result.Failed < redriveFailuresMax) {
+		batch, err := consumer.Fetch(min(r.result.Untried, redriveMax), jetstream.FetchMaxWait(2*time.Second))
+		if err != nil {
+			return fmt.Errorf("read the dead letters: %w", err)
+		}
+		var chunk []*delivery
+		fetched := 0
+		for m := range batch.Messages() {
+			fetched++
+			d, failed := r.load(ctx, m)
+			if err = cmp.Or(err, failed); d != nil {
+				chunk = append(chunk, d)
+			}
+		}
+		if err = cmp.Or(err, batch.Error()); err != nil || fetched == 0 { // the rest is with another caller
+			return err
+		}
+		if r.open = len(chunk); r.open == 0 {
+			continue
+		}
+		r.scheduler.add(chunk...)
+		select {
+		case <-r.idle:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+	return nil
+}
+
+// load returns a dead letter's delivery, or nil if it needs none.
+func (r *redrive) load(ctx context.Context, m jetstream.Msg) (*delivery, error) {
+	var letter deadLetter
+	if err := json.Unmarshal(m.Data(), &letter); err != nil {
+		return nil, fmt.Errorf("decode a dead letter: %w", err)
+	}
+	d := &delivery{reply: m.Reply(), onlyCurrent: true}
+	if _, again := r.unsettled[letter.Seq]; again {
+		return nil, nil // it failed in this redrive, and the ack wait has passed
+	}
+	r.unsettled[letter.Seq] = d.reply
+	var err error
+	if d.record, err = r.filter.read(ctx, query{Seq: letter.Seq}); err != nil {
+		return nil, err
+	}
+	skip := SkipSuperseded // displaced by later transitions, or erased
+	if d.record == nil {
+		d.record = &record{seq: letter.Seq}
+	} else if skip = r.filter.onArrival(d.record); skip == "" {
+		return d, nil
+	} else if skip == skipIgnored {
+		skip = SkipLeft
+	}
+	return nil, r.count(ctx, []outcome{{delivery: d, skip: skip}})
+}
+
+func (r *redrive) settle(ctx context.Context, outcomes []outcome) {
+	err := r.count(ctx, outcomes)
+	var corrections []*delivery
+	for _, o := range outcomes {
+		if o.skip != "" || o.failure != "" || r.cfg.Destination.Mode == preset.Trigger {
+			continue
+		}
+		// The running engine may have delivered a later transition while this one
+		// was in flight. Sending the last one again restores the order.
+		last, failed := r.filter.read(ctx, query{Last: o.subject})
+		if err = errors.Join(err, failed); last != nil && last.seq != o.seq {
+			corrections = append(corrections, &delivery{record: last})
+		}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err != nil {
+		r.result.LastError, r.result.Err = err.Error(), err
+	}
+	r.scheduler.add(corrections...)
+	if r.open += len(corrections) - len(outcomes); r.open == 0 {
+		r.idle <- struct{}{}
+	}
+}
+
+// count adds outcomes to the result, and removes the dead letters that did not fail.
+func (r *redrive) count(ctx context.Context, outcomes []outcome) error {
+	var done []outcome
+	r.mu.Lock()
+	for _, o := range outcomes {
+		if o.failure != "" {
+			r.result.LastError, r.result.Err = o.failure, cmp.Or(o.err, errors.New(o.failure))
+		}
+		if o.reply == "" { // a correction
+			continue
+		}
+		switch r.result.Untried--; {
+		case o.failure != "":
+			r.result.Failed++
+			continue
+		case o.skip != "":
+			r.result.Skipped[o.skip]++
+		default:
+			r.result.Sent++
+		}
+		delete(r.unsettled, o.seq)
+		done = append(done, o)
+	}
+	r.mu.Unlock()
+	if len(done) == 0 {
+		return nil
+	}
+	return r.acknowledge(ctx, done)
+}

@@ -1,0 +1,241 @@
+package destination
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/usher-audiences/usher/internal/destination/preset"
+)
+
+const (
+	retryWaitMin = time.Second
+	retryWaitMax = 5 * time.Minute
+	// readersMax bounds the concurrent reads of membership records for one batch.
+	readersMax = 16
+	// throttlesMax is how many 429 responses a delivery gets before it also backs
+	// off alone, in case the limit is the user's.
+	throttlesMax = 3
+)
+
+// errUnreadable replaces a decoder's error, which may quote the transition.
+var errUnreadable = errors.New("this build cannot read the transition")
+
+// policy says what a failure leads to.
+type policy struct {
+	attempts int
+	// pauses makes an outage, 401, 403 and 410 stop the destination instead of
+	// using up the attempts of its transitions.
+	pauses bool
+	// retriesRejected retries other 4xx responses instead of giving up at once.
+	retriesRejected bool
+}
+
+// plan is a request's batch, sorted by what happens to each delivery.
+type plan struct {
+	send    []*delivery
+	items   []preset.Item
+	later   []*delivery // each with its due time
+	settled []outcome
+}
+
+// perform checks, sends and settles a batch.
+func (s *scheduler) perform(ctx context.Context, r *request) {
+	p := s.prepare(ctx, r.batch)
+	started := time.Now()
+	var result preset.Result
+	if len(p.items) > 0 {
+		result = s.sender.Write(ctx, p.items)
+	}
+	s.mu.Lock()
+	for _, d := range r.batch {
+		d.busy = false
+	}
+	for _, d := range p.later {
+		s.delay(d, d.due)
+	}
+	switch {
+	case len(p.items) == 0:
+		for _, refund := range r.refunds {
+			refund()
+		}
+	case result.Outcome == preset.Delivered || ctx.Err() == nil:
+		p.settled = append(p.settled, s.judge(p.send, &result, started)...)
+	}
+	s.mu.Unlock()
+	if len(p.settled) > 0 {
+		s.tally.settle(p.settled)
+		s.settle(ctx, p.settled)
+	}
+	s.finish(r, p.settled)
+}
+
+// prepare applies the filter and encodes what passes it, up to the size limit.
+func (s *scheduler) prepare(ctx context.Context, batch []*delivery) (p plan) {
+	size := 0
+	for i, v := range s.check(ctx, batch) {
+		d := batch[i]
+		if v.send == nil && v.skip != "" {
+			p.settled = append(p.settled, outcome{delivery: d, skip: v.skip})
+			continue
+		}
+		if v.send != nil {
+			item, err := s.encode(d, v.send)
+			if err != nil {
+				s.warn(d, err)
+				p.settled = append(p.settled, outcome{delivery: d, failure: describe(err), err: err})
+				continue
+			}
+			if size += item.Size(); len(p.items) == 0 || s.limits.Bytes == 0 || size <= s.limits.Bytes {
+				p.send, p.items = append(p.send, d), append(p.items, item)
+				continue
+			}
+		}
+		d.due = time.Now().Add(v.wait)
+		p.later = append(p.later, d)
+	}
+	return p
+}
+
+func (s *scheduler) check(ctx context.Context, batch []*delivery) []verdict {
+	verdicts := make([]verdict, len(batch))
+	reads := make(chan int, len(batch))
+	for i, d := range batch {
+		if verdicts[i].send = d.record; s.filter.needsRead(d) {
+			reads <- i
+		}
+	}
+	close(reads)
+	var readers sync.WaitGroup
+	for range min(len(reads), readersMax) {
+		readers.Go(func() {
+			for i := range reads {
+				var err error
+				if verdicts[i], err = s.filter.beforeAttempt(ctx, batch[i]); err != nil {
+					s.warn(batch[i], err)
+					verdicts[i] = verdict{wait: retryWaitMin}
+				}
+			}
+		})
+	}
+	readers.Wait()
+	return verdicts
+}
+
+// encode uses the delivery's own ID even if a later entry is sent in its place,
+// so that the receiver can deduplicate the two.
+func (s *scheduler) encode(d *delivery, send *record) (preset.Item, error) {
+	t, err := d.transition()
+	if err != nil {
+		return preset.Item{}, errUnreadable
+	}
+	id := t.ID()
+	if send.seq != d.seq {
+		if t, err = send.transition(); err != nil {
+			return preset.Item{}, errUnreadable
+		}
+	}
+	return s.sender.Encode(id, t)
+}
+
+func (s *scheduler) warn(d *delivery, err error) {
+	s.logFailure.Do(func() {
+		s.log.Warn("delivery failed", "audience", d.Audience, "sequence", d.seq, "err", err)
+	})
+}
+
+// judge applies a response. It returns the deliveries that have ended and queues
+// the others. The caller holds s.mu.
+func (s *scheduler) judge(batch []*delivery, result *preset.Result, started time.Time) []outcome {
+	now := time.Now()
+	if result.Outcome == preset.Throttled {
+		s.throttled(batch, result, started, now)
+		return nil
+	}
+	s.pacer.accept(now)
+	if result.Outcome == preset.Delivered {
+		return s.delivered(batch, result)
+	}
+	s.tally.fail(result)
+	s.warn(batch[0], result.Err)
+	permanent := s.permanent(result)
+	switch {
+	case s.policy.pauses && result.Outcome == preset.Gone:
+		s.disabled = true
+		s.untried = append(s.untried, batch...)
+		return nil
+	case s.policy.pauses && permanent:
+		s.breaker.close()
+	case s.policy.pauses:
+		d := batch[0]
+		if d.failures == 0 {
+			d.successesBefore = s.breaker.successes
+		}
+		blocked := result.Outcome == preset.Blocked
+		s.breaker.fail(now, d.failures == 0 || blocked && d.successesBefore == s.breaker.successes, blocked)
+	}
+	if half := len(batch) / 2; half > 0 {
+		s.halves = append(s.halves, batch[:half], batch[half:])
+		return nil
+	}
+	d := batch[0]
+	if d.failures++; !s.breaker.open() {
+		d.attempts++
+	}
+	if permanent || d.attempts >= s.policy.attempts {
+		return []outcome{{delivery: d, failure: describe(result.Err), err: result.Err}}
+	}
+	s.delay(d, now.Add(max(backoff(retryWaitMin, retryWaitMax, d.attempts), result.RetryAfter)))
+	return nil
+}
+
+// permanent reports whether a retry of the same transition is pointless.
+func (s *scheduler) permanent(result *preset.Result) bool {
+	switch {
+	case result.Outcome == preset.Rejected:
+		return !s.policy.retriesRejected || result.Status == http.StatusGone
+	case s.policy.pauses:
+		return false
+	}
+	return result.Outcome == preset.Gone || errors.Is(result.Err, preset.ErrPrivate)
+}
+
+func (s *scheduler) delivered(batch []*delivery, result *preset.Result) []outcome {
+	s.breaker.successes++
+	s.breaker.close()
+	settled := make([]outcome, len(batch))
+	for i, d := range batch {
+		settled[i].delivery = d
+		if err := result.Failed[i]; err != nil {
+			settled[i].failure, settled[i].err = describe(err), err
+			s.warn(d, err)
+		}
+	}
+	return settled
+}
+
+func (s *scheduler) throttled(batch []*delivery, result *preset.Result, started, now time.Time) {
+	s.tally.throttle()
+	s.pacer.throttle(started, now, result.RetryAfter)
+	for _, d := range batch {
+		if d.throttles++; d.throttles > throttlesMax && len(batch) == 1 && len(s.lanes) > 1 {
+			s.delay(d, now.Add(backoff(retryWaitMin, retryWaitMax, d.throttles)))
+		} else {
+			s.requeue(d)
+		}
+	}
+}
+
+// describe names a failure. A sender's errors quote neither the transition nor
+// the response.
+func describe(err error) string {
+	const reasonMax = 500
+	if err == nil {
+		return "the request failed"
+	}
+	return strings.Join(strings.Fields(fmt.Sprintf("%.*s", reasonMax, err)), " ")
+}

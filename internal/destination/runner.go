@@ -1,0 +1,234 @@
+package destination
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/destination/catalog"
+)
+
+const (
+	// switchPollEvery is how often a node with destinations looks for a Pause or Resume.
+	switchPollEvery = 250 * time.Millisecond
+	// restartWaitMax bounds the wait before a destination that cannot run is tried again.
+	restartWaitMax = 10 * time.Second
+	sweepEvery     = 30 * time.Second
+	// sweepMax is how many dead letters one sweep reads.
+	sweepMax = 1000
+)
+
+// runner keeps one goroutine for each stored destination of a node.
+type runner struct {
+	*Service
+	workers map[string]*worker
+	running sync.WaitGroup
+	swept   uint64 // the last dead letter that sweep has read
+}
+
+type worker struct {
+	version string
+	stop    context.CancelFunc
+	done    chan struct{}
+}
+
+// Run runs the stored destinations until ctx ends. Every node does so, and for
+// each destination one of them is active.
+func (s *Service) Run(ctx context.Context) {
+	r := &runner{Service: s, workers: make(map[string]*worker)}
+	defer r.running.Wait()
+	changed := make(chan struct{}, 1)
+	r.running.Go(func() {
+		s.control.Watch(ctx, catalog.Kind, func([]control.Resource) {
+			select {
+			case changed <- struct{}{}:
+			default:
+			}
+		})
+	})
+	poll, sweep := time.NewTicker(switchPollEvery), time.NewTicker(sweepEvery)
+	defer poll.Stop()
+	defer sweep.Stop()
+	var switched uint64
+	for stale := false; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+			stale = true
+		case <-sweep.C:
+			r.sweep(ctx)
+		case <-poll.C:
+		}
+		if len(r.workers) > 0 {
+			if latest, err := s.conn.Records(switchRecords).Latest(ctx); err == nil && latest != switched {
+				switched, stale = latest, true
+			}
+		}
+		stale = stale && r.reconcile(ctx) != nil // a failed read is retried at the next poll
+	}
+}
+
+// reconcile restarts the workers of the destinations that have changed.
+func (r *runner) reconcile(ctx context.Context) error {
+	all, err := r.all(ctx)
+	if err != nil {
+		return err
+	}
+	before := r.workers
+	r.workers = make(map[string]*worker, len(all))
+	for _, d := range all {
+		name, version := d.Destination.Name, d.durable()+" "+d.Revision
+		old := before[name]
+		if delete(before, name); old != nil && old.version == version {
+			r.workers[name] = old
+			continue
+		}
+		working, stop := context.WithCancel(ctx)
+		w := &worker{version: version, stop: stop, done: make(chan struct{})}
+		r.workers[name] = w
+		r.running.Go(func() {
+			defer close(w.done)
+			if old != nil {
+				old.stop()
+				<-old.done
+			}
+			r.keep(working, d)
+		})
+	}
+	for _, deleted := range before {
+		deleted.stop()
+	}
+	if len(before) > 0 {
+		r.sweep(ctx)
+	}
+	return nil
+}
+
+// keep runs a destination until ctx ends, and restarts it after a failure.
+func (s *Service) keep(ctx context.Context, d *stored) {
+	var logged string
+	for n := 1; ctx.Err() == nil; n++ {
+		err := s.runOnce(ctx, d)
+		if err == nil || ctx.Err() != nil {
+			return
+		}
+		if err.Error() != logged {
+			logged = err.Error()
+			s.log.Error("a destination cannot run on this node; retrying", "destination", d.Destination.Name, "err", err)
+		}
+		sleep(ctx, backoff(250*time.Millisecond, restartWaitMax, n))
+	}
+}
+
+func (s *Service) runOnce(ctx context.Context, d *stored) error {
+	if d.invalid != nil {
+		return d.invalid
+	}
+	// The consumer comes first, so that transitions are kept and counted while the
+	// destination is paused or lacks a secret.
+	in, err := inspect(ctx, s.conn.NATS())
+	if err != nil {
+		return err
+	}
+	for name := range in.consumers {
+		if strings.HasPrefix(name, d.generation()) && name != d.durable() {
+			d.Since = d.updated // its audience has changed
+		}
+	}
+	bare, err := New(s.conn.NATS(), d.Config)
+	if err != nil {
+		return err
+	}
+	consumer, created, err := bare.consumer(ctx)
+	if notice := Notice(&d.Destination); created {
+		bare.log.Info("destination created", "notice", notice)
+	}
+	if err != nil || d.paused {
+		return err
+	}
+	e, err := s.engine(d)
+	if err == nil {
+		defer e.Close()
+		return e.Run(ctx)
+	}
+	if info := consumer.CachedInfo(); info.NumWaiting == 0 { // no other node runs it either
+		r := readReport(&info.Config)
+		r.Problem = err.Error()
+		bare.update(ctx, info, info.Config.AckWait, r.encode())
+	}
+	return err
+}
+
+// sweep removes what no destination needs any more. A failure is repaired by the
+// next sweep.
+func (r *runner) sweep(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, 2*callTimeout)
+	defer cancel()
+	in, err := inspect(ctx, r.conn.NATS())
+	if err == nil && len(in.consumers) > 0 {
+		var parked jetstream.Stream
+		if parked, err = in.js.Stream(ctx, subject.StreamParked); err == nil {
+			err = errors.Join(r.sweepConsumers(ctx, in, parked), r.sweepDeadLetters(ctx, parked))
+		}
+	}
+	if err != nil {
+		r.log.Debug("destinations were not swept", "err", err)
+	}
+}
+
+// sweepConsumers deletes the positions and dead letters of deleted destinations.
+// The consumers were listed first, so a new destination's cannot look unused.
+func (r *runner) sweepConsumers(ctx context.Context, in *inspector, parked jetstream.Stream) error {
+	all, err := r.all(ctx)
+	if err != nil {
+		return err
+	}
+	for name := range in.consumers {
+		used := slices.ContainsFunc(all, func(d *stored) bool {
+			// The previous audience's consumer stays until the next one exists.
+			return name == d.durable() || strings.HasPrefix(name, d.generation()) && (d.invalid != nil || in.consumers[d.durable()] == nil)
+		})
+		if used || !strings.HasPrefix(name, storedPrefix) {
+			continue
+		}
+		for _, advisories := range subject.ParkedBy(name) {
+			if err := parked.Purge(ctx, jetstream.WithPurgeSubject(advisories)); err != nil {
+				return err
+			}
+		}
+		for _, stream := range []string{subject.StreamParked, subject.StreamTransitions} {
+			if err := in.js.DeleteConsumer(ctx, stream, name); err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// sweepDeadLetters deletes the advisories that the server stores when a pending
+// transition is erased or displaced. They would count as dead letters.
+func (r *runner) sweepDeadLetters(ctx context.Context, parked jetstream.Stream) error {
+	const deleted = "Unacknowledged message was deleted"
+	for n := 0; n < sweepMax && r.swept < parked.CachedInfo().State.LastSeq; n++ {
+		m, err := parked.GetMsg(ctx, r.swept+1, jetstream.WithGetMsgSubject(">"))
+		if errors.Is(err, jetstream.ErrMsgNotFound) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		var letter deadLetter
+		if r.swept = m.Sequence; json.Unmarshal(m.Data, &letter) == nil && letter.Reason == deleted {
+			_ = parked.DeleteMsg(ctx, m.Sequence) // another node may have been faster
+		}
+	}
+	return nil
+}

@@ -1,0 +1,301 @@
+package destination
+
+import (
+	"cmp"
+	"container/heap"
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/destination/preset"
+)
+
+const (
+	// defaultConcurrency bounds a destination's concurrent requests. Retries may use half.
+	defaultConcurrency = 16
+	// batchWait is how long the oldest transition waits for its batch to fill.
+	batchWait = 50 * time.Millisecond
+	// retryShare gives due retries every nth request while first attempts wait.
+	retryShare = 8
+	// stopGrace is how long requests may continue after the scheduler is stopped.
+	stopGrace = 10 * time.Second
+)
+
+// scheduler decides which deliveries are sent when. Each user has a lane of
+// deliveries in stream order. Only a lane's first delivery is in a queue or in a
+// request, which gives order per user and one transition per user in a batch.
+type scheduler struct {
+	sender preset.Sender
+	limits preset.Limits
+	filter *filter
+	policy policy
+	// settle stores outcomes. The users' next deliveries wait until it returns.
+	settle func(context.Context, []outcome)
+	tally  *tally
+	log    *slog.Logger
+
+	concurrency int
+	wake        chan struct{}
+	logFailure  rate.Sometimes
+
+	mu       sync.Mutex
+	lanes    map[usher.UserKey][]*delivery
+	untried  []*delivery   // ready, and never failed alone
+	retries  []*delivery   // ready again
+	halves   [][]*delivery // of failed batches
+	waiting  byDue
+	requests int
+	retrying int // of the requests
+	turn     int
+	pacer    pacer
+	breaker  breaker
+	disabled bool
+	lease    time.Time // no request starts after it
+}
+
+// request is a batch that is being checked and sent.
+type request struct {
+	batch   []*delivery
+	retry   bool
+	refunds []func() // called if nothing is sent
+}
+
+func (e *Engine) newScheduler(p policy, t *tally, settle func(context.Context, []outcome)) *scheduler {
+	limits := e.cfg.Sender.Limits()
+	return &scheduler{
+		sender: e.cfg.Sender, limits: limits, filter: e.filter, policy: p, settle: settle, tally: t, log: e.log,
+		concurrency: cmp.Or(e.cfg.Destination.Concurrency, defaultConcurrency),
+		wake:        make(chan struct{}, 1), logFailure: rate.Sometimes{Interval: time.Second},
+		lanes: make(map[usher.UserKey][]*delivery), pacer: pacer{limit: limits.Rate},
+	}
+}
+
+// add appends deliveries to their users' lanes.
+func (s *scheduler) add(deliveries ...*delivery) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, d := range deliveries {
+		if s.lanes[d.Key] = append(s.lanes[d.Key], d); len(s.lanes[d.Key]) == 1 {
+			s.untried = append(s.untried, d)
+		}
+	}
+	s.signal()
+}
+
+// extend allows requests to start until an instant.
+func (s *scheduler) extend(lease time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.lease = lease
+	s.signal()
+}
+
+func (s *scheduler) signal() {
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
+func (s *scheduler) state() State {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.disabled:
+		return StateDisabled
+	case s.breaker.open() && len(s.lanes) > 0:
+		return s.breaker.state
+	case time.Now().Before(s.pacer.until):
+		return StateThrottled
+	}
+	return StateRunning
+}
+
+// run starts requests until ctx ends, and then waits for those in flight.
+func (s *scheduler) run(ctx context.Context) {
+	work, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	var requests sync.WaitGroup
+	timer := time.NewTimer(time.Hour)
+	defer timer.Stop()
+	for ctx.Err() == nil {
+		r, at := s.next(time.Now())
+		if r != nil {
+			requests.Go(func() { s.perform(work, r) })
+			continue
+		}
+		if timer.Stop(); !at.IsZero() {
+			timer.Reset(time.Until(at))
+		}
+		select {
+		case <-s.wake:
+		case <-timer.C:
+		case <-ctx.Done():
+		}
+	}
+	grace := time.AfterFunc(stopGrace, cancel)
+	defer grace.Stop()
+	requests.Wait()
+}
+
+// next returns a request to start, or else when to ask again. The zero time
+// means at the next signal.
+func (s *scheduler) next(now time.Time) (*request, time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.disabled || now.After(s.lease) || s.requests >= s.concurrency {
+		return nil, time.Time{}
+	}
+	if at := s.pacer.ready(); at.After(now) {
+		return nil, at
+	}
+	for len(s.waiting) > 0 && !s.waiting[0].due.After(now) {
+		s.requeue(heap.Pop(&s.waiting).(*delivery))
+	}
+	pick := s.pick
+	if s.breaker.open() {
+		pick = s.pickProbe
+	}
+	r, at := pick(now)
+	if r == nil {
+		if len(s.waiting) > 0 && (at.IsZero() || s.waiting[0].due.Before(at)) {
+			at = s.waiting[0].due
+		}
+		return nil, at
+	}
+	r.refunds = append(r.refunds, s.pacer.start(now))
+	for _, d := range r.batch {
+		d.busy = true
+	}
+	if s.requests++; r.retry {
+		s.retrying++
+	}
+	return r, time.Time{}
+}
+
+func (s *scheduler) pick(now time.Time) (*request, time.Time) {
+	if len(s.halves) > 0 {
+		return &request{batch: shift(&s.halves)}, time.Time{}
+	}
+	canRetry := len(s.retries) > 0 && s.retrying < max(s.concurrency/2, 1)
+	var at time.Time
+	if !canRetry || s.turn < retryShare {
+		var batch []*delivery
+		if batch, at = s.fill(now); len(batch) > 0 {
+			s.turn++
+			return &request{batch: batch}, time.Time{}
+		}
+	}
+	if !canRetry {
+		return nil, at
+	}
+	s.turn = 0
+	return &request{batch: []*delivery{shift(&s.retries)}, retry: true}, time.Time{}
+}
+
+// fill returns a batch of untried deliveries, or when one will be due.
+func (s *scheduler) fill(now time.Time) (batch []*delivery, at time.Time) {
+	if n := len(s.untried); n > 0 && n < s.limits.Items {
+		if at = s.untried[0].arrived.Add(batchWait); at.After(now) {
+			return nil, at
+		}
+	}
+	for len(s.untried) > 0 && len(batch) < s.limits.Items {
+		if d := shift(&s.untried); s.followsMerge(d) {
+			s.delay(d, now.Add(5*time.Millisecond))
+		} else {
+			batch = append(batch, d)
+		}
+	}
+	return batch, time.Time{}
+}
+
+// followsMerge reports whether a user's entry must wait for the anonymous ID's
+// exit, so that the receiver's last request says "member".
+func (s *scheduler) followsMerge(d *delivery) bool {
+	if !d.isMerge(usher.Entered) || s.filter.cfg.Mode == preset.Trigger {
+		return false
+	}
+	other := s.lanes[d.MergedWith]
+	return len(other) > 0 && (other[0].busy || other[0].seq < d.seq && other[0].failures == 0)
+}
+
+// pickProbe prefers the newest untried user, who is the least likely to be one
+// of a run of failing users.
+func (s *scheduler) pickProbe(now time.Time) (*request, time.Time) {
+	s.untried, s.halves = append(s.untried, slices.Concat(s.halves...)...), nil
+	untried := len(s.untried) > 0
+	if !untried && len(s.retries) == 0 {
+		return nil, time.Time{}
+	}
+	if at := s.breaker.nextProbe(untried, s.requests == 0); at.After(now) {
+		return nil, at
+	}
+	r := &request{refunds: []func(){s.breaker.probe(now, untried)}}
+	if last := len(s.untried) - 1; untried {
+		r.batch, s.untried = []*delivery{s.untried[last]}, slices.Delete(s.untried, last, last+1)
+	} else {
+		r.batch = []*delivery{shift(&s.retries)}
+	}
+	return r, time.Time{}
+}
+
+func (s *scheduler) requeue(d *delivery) {
+	if d.failures > 0 {
+		s.retries = append(s.retries, d)
+	} else {
+		s.untried = append(s.untried, d)
+	}
+}
+
+func (s *scheduler) delay(d *delivery, due time.Time) {
+	d.due = due
+	heap.Push(&s.waiting, d)
+}
+
+// finish frees a request's slot and advances the lanes of its settled deliveries.
+func (s *scheduler) finish(r *request, settled []outcome) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, o := range settled {
+		lane := s.lanes[o.Key]
+		if shift(&lane); len(lane) == 0 {
+			delete(s.lanes, o.Key)
+			continue
+		}
+		s.lanes[o.Key] = lane
+		s.untried = append(s.untried, lane[0])
+	}
+	if s.requests--; r.retry {
+		s.retrying--
+	}
+	s.signal()
+}
+
+// shift removes and returns a queue's first element.
+func shift[T any](queue *[]T) T {
+	var zero T
+	first := (*queue)[0]
+	(*queue)[0], *queue = zero, (*queue)[1:]
+	return first
+}
+
+// byDue is a heap of deliveries, earliest first.
+type byDue []*delivery
+
+func (h *byDue) Len() int           { return len(*h) }
+func (h *byDue) Less(i, j int) bool { return (*h)[i].due.Before((*h)[j].due) }
+func (h *byDue) Swap(i, j int)      { (*h)[i], (*h)[j] = (*h)[j], (*h)[i] }
+func (h *byDue) Push(d any)         { *h = append(*h, d.(*delivery)) }
+
+func (h *byDue) Pop() any {
+	last := len(*h) - 1
+	d := (*h)[last]
+	*h = slices.Delete(*h, last, last+1)
+	return d
+}

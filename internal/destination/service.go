@@ -1,0 +1,190 @@
+package destination
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/destination/catalog"
+	"github.com/usher-audiences/usher/internal/destination/outbound"
+	"github.com/usher-audiences/usher/internal/destination/preset"
+)
+
+// switchRecords is the kind of the records that Pause and Resume write.
+const switchRecords = "destination-switch"
+
+// ServiceConfig describes a Service. The zero value allows no secret and no
+// private address.
+type ServiceConfig struct {
+	// Open returns a destination's sender, with this node's secrets.
+	Open   func(preset.Config) (preset.Sender, error)
+	Logger *slog.Logger // default: none
+}
+
+// Service runs and manages the stored destinations. Statuses, Pause and Resume
+// also work on an operator's connection; Run and Redrive are for nodes.
+type Service struct {
+	conn    *bus.Conn
+	control *control.Service
+	open    func(preset.Config) (preset.Sender, error)
+	log     *slog.Logger
+}
+
+// NewService returns a service. It starts nothing.
+func NewService(conn *bus.Conn, cfg ServiceConfig) *Service {
+	s := &Service{conn: conn, open: cfg.Open, log: cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))}
+	s.control = control.New(conn, control.Config{Logger: s.log})
+	if s.open == nil {
+		s.open = func(d preset.Config) (preset.Sender, error) { return catalog.Open(d, outbound.Policy{}) }
+	}
+	return s
+}
+
+// switchState is an operator's last Pause or Resume.
+type switchState struct {
+	Created time.Time `json:"created"` // of the destination, so that a recreated one starts unpaused
+	Paused  bool      `json:"paused"`
+	At      time.Time `json:"at"`
+}
+
+// stored is a stored destination.
+type stored struct {
+	Config
+	updated time.Time
+	paused  bool
+	invalid error // this build cannot read the document
+}
+
+func (s *Service) load(ctx context.Context, r *control.Resource) (*stored, error) {
+	var state switchState
+	data, err := s.conn.Records(switchRecords).Find(ctx, r.Name)
+	if err == nil && data != nil {
+		err = json.Unmarshal(data, &state)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read whether %s is paused: %w", r.Name, err)
+	}
+	d := &stored{updated: r.Updated, paused: state.Paused && state.Created.Equal(r.Created)}
+	d.Destination, d.invalid = catalog.Parse(catalog.Kind+"/"+r.Name, r.Spec)
+	d.Destination.Name, d.Created, d.Since, d.Logger = r.Name, r.Created, r.Created, s.log
+	d.Revision = fmt.Sprintf("%d-%d", r.Version, state.At.UnixNano())
+	return d, nil
+}
+
+func (s *Service) find(ctx context.Context, name string) (*stored, error) {
+	r, err := s.control.Resource(ctx, catalog.Kind, name)
+	if err != nil {
+		return nil, err
+	}
+	return s.load(ctx, r)
+}
+
+func (s *Service) all(ctx context.Context) ([]*stored, error) {
+	resources, err := s.control.Resources(ctx, catalog.Kind)
+	all := make([]*stored, len(resources))
+	for i := 0; i < len(all) && err == nil; i++ {
+		all[i], err = s.load(ctx, &resources[i])
+	}
+	return all, err
+}
+
+// Statuses returns the stored destinations and then the webhooks, each by name.
+func (s *Service) Statuses(ctx context.Context) ([]Status, error) {
+	in, err := inspect(ctx, s.conn.NATS())
+	if err != nil {
+		return nil, err
+	}
+	all, err := s.all(ctx)
+	if err != nil {
+		return nil, err
+	}
+	statuses := make([]Status, len(all))
+	for i, d := range all {
+		if statuses[i], err = in.stored(ctx, d); err != nil {
+			return nil, err
+		}
+	}
+	webhooks, err := in.webhooks(ctx)
+	return append(statuses, webhooks...), err
+}
+
+func (in *inspector) stored(ctx context.Context, d *stored) (Status, error) {
+	cfg := &d.Destination
+	s := Status{Name: cfg.Name, Kind: KindStored, Audience: cfg.Audience, To: cfg.To, Mode: cfg.Mode, State: StateStopped}
+	if d.invalid != nil {
+		s.Problem = d.invalid.Error()
+		return s, nil
+	}
+	if info := in.consumers[d.durable()]; info != nil {
+		if err := in.fill(ctx, &s, info); err != nil {
+			return s, err
+		}
+		r := readReport(&info.Config)
+		switch {
+		case s.State == StateStopped:
+			s.Problem = r.Problem
+		case cfg.FromMembers && info.Config.Metadata[beganKey] == "":
+			s.Problem = lateInitialSync
+		}
+		if s.State == StateDisabled && r.Revision != d.Revision {
+			s.State = StateRunning
+		}
+	}
+	if d.paused {
+		s.State = StatePaused
+	}
+	return s, nil
+}
+
+// Pause stops a destination's requests within about a second. Its transitions
+// are kept. It returns control.ErrUnchanged if the destination is paused already.
+func (s *Service) Pause(ctx context.Context, name string) error { return s.set(ctx, name, true) }
+
+// Resume restarts a destination, whether it is paused, disabled or probing, and
+// rereads its secrets.
+func (s *Service) Resume(ctx context.Context, name string) error { return s.set(ctx, name, false) }
+
+func (s *Service) set(ctx context.Context, name string, paused bool) error {
+	d, err := s.find(ctx, name)
+	if err != nil {
+		return err
+	}
+	if paused && d.paused {
+		return control.ErrUnchanged
+	}
+	data, err := json.Marshal(switchState{Created: d.Created, Paused: paused, At: time.Now()})
+	if err != nil {
+		return err
+	}
+	return s.conn.Records(switchRecords).Put(ctx, name, data)
+}
+
+// Redrive calls [Engine.Redrive] for a stored destination, even a paused one.
+func (s *Service) Redrive(ctx context.Context, name string) (Redriven, error) {
+	d, err := s.find(ctx, name)
+	if err != nil {
+		return Redriven{}, err
+	}
+	e, err := s.engine(d)
+	if err != nil {
+		return Redriven{}, control.Refusef(control.CodeInvalid, "destination %s cannot run on this node: %v", name, err)
+	}
+	defer e.Close()
+	return e.Redrive(ctx)
+}
+
+func (s *Service) engine(d *stored) (e *Engine, err error) {
+	if d.invalid != nil {
+		return nil, d.invalid
+	}
+	cfg := d.Config
+	if cfg.Sender, err = s.open(cfg.Destination); err != nil {
+		return nil, err
+	}
+	return New(s.conn.NATS(), cfg)
+}

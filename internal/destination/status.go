@@ -1,0 +1,201 @@
+package destination
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/destination/preset"
+)
+
+// Kind says what runs a destination.
+type Kind string
+
+// The kinds.
+const (
+	KindStored  Kind = "stored"  // the nodes
+	KindWebhook Kind = "webhook" // usher webhooks FILE
+)
+
+// Status is a destination's progress.
+type Status struct {
+	Name     string            `json:"name"`
+	Kind     Kind              `json:"kind" enum:"stored,webhook" doc:"The nodes run a stored destination, and usher webhooks runs a webhook."`
+	Audience usher.AudienceKey `json:"audience,omitempty" doc:"Absent for all audiences."`
+	To       string            `json:"to,omitempty" doc:"The preset of a stored destination."`
+	Mode     preset.Mode       `json:"mode,omitempty"`
+	State    State             `json:"state" enum:"running,throttled,outage,blocked,disabled,paused,stopped"`
+	Problem  string            `json:"problem,omitempty" doc:"Why it is stopped, or a setting without effect."`
+
+	Pending     uint64  `json:"pending" doc:"Transitions that are not yet delivered, skipped or dead-lettered."`
+	LagSeconds  float64 `json:"lagSeconds" doc:"The age of the oldest pending transition."`
+	DeadLetters uint64  `json:"deadLetters" doc:"Dead letters that wait for a redrive."`
+	Counts
+}
+
+// States returns every state.
+func States() []State {
+	return []State{StateRunning, StateThrottled, StatePaused, StateOutage, StateBlocked, StateDisabled, StateStopped}
+}
+
+// inspector reads statuses. It needs an operator's permissions.
+type inspector struct {
+	nc        *nats.Conn
+	js        jetstream.JetStream
+	consumers map[string]*jetstream.ConsumerInfo // of the transitions, by name
+}
+
+func inspect(ctx context.Context, nc *nats.Conn) (*inspector, error) {
+	js, err := jetstream.New(nc)
+	if err != nil {
+		return nil, err
+	}
+	stream, err := js.Stream(ctx, subject.StreamTransitions)
+	if err != nil {
+		return nil, fmt.Errorf("open the transitions: %w", err)
+	}
+	in := &inspector{nc: nc, js: js, consumers: make(map[string]*jetstream.ConsumerInfo)}
+	if stream.CachedInfo().State.Consumers == 0 {
+		return in, nil
+	}
+	list := stream.ListConsumers(ctx)
+	for info := range list.Info() {
+		if info.Config.Metadata[reportKey] != "" {
+			in.consumers[info.Name] = info
+		}
+	}
+	if err := list.Err(); err != nil {
+		return nil, fmt.Errorf("list the consumers: %w", err)
+	}
+	return in, nil
+}
+
+// Webhooks returns the status of the destinations of webhooks files, by name. It
+// needs an operator's permissions.
+func Webhooks(ctx context.Context, nc *nats.Conn) ([]Status, error) {
+	in, err := inspect(ctx, nc)
+	if err != nil {
+		return nil, err
+	}
+	return in.webhooks(ctx)
+}
+
+func (in *inspector) webhooks(ctx context.Context) ([]Status, error) {
+	var all []Status
+	for durable, info := range in.consumers {
+		if strings.HasPrefix(durable, storedPrefix) {
+			continue
+		}
+		name, audience, _ := strings.Cut(durable, "_")
+		s := Status{Name: name, Kind: KindWebhook, Audience: usher.AudienceKey(audience)}
+		if err := in.fill(ctx, &s, info); err != nil {
+			return nil, err
+		}
+		all = append(all, s)
+	}
+	slices.SortFunc(all, func(a, b Status) int {
+		return strings.Compare(a.Name+" "+string(a.Audience), b.Name+" "+string(b.Audience))
+	})
+	return all, nil
+}
+
+// fill adds what a destination's consumer shows.
+func (in *inspector) fill(ctx context.Context, s *Status, info *jetstream.ConsumerInfo) (err error) {
+	r := readReport(&info.Config)
+	s.Counts, s.State = r.Counts, r.State
+	if info.NumWaiting == 0 && pinOf(info) == "" {
+		s.State = StateStopped
+	}
+	if s.Pending = info.NumPending + uint64(info.NumAckPending); s.Pending > 0 {
+		filter := info.Config.FilterSubject
+		if len(info.Config.FilterSubjects) > 0 {
+			filter = info.Config.FilterSubjects[0]
+		}
+		from := info.AckFloor.Stream
+		if info.NumAckPending == 0 {
+			from = info.Delivered.Stream
+		}
+		oldest, err := streamReader(in.nc)(ctx, query{Seq: from + 1, Next: filter})
+		if err != nil {
+			return err
+		}
+		if oldest != nil {
+			lag := min(info.TimeStamp.Sub(oldest.stored), info.TimeStamp.Sub(info.Created))
+			s.LagSeconds = max(lag, 0).Round(time.Millisecond).Seconds()
+		}
+	}
+	if s.DeadLetters, err = in.deadLetters(ctx, info.Name); err != nil {
+		return fmt.Errorf("count the dead letters of %s: %w", s.Name, err)
+	}
+	return nil
+}
+
+// deadLetters counts the advisories that no redrive has acknowledged.
+func (in *inspector) deadLetters(ctx context.Context, durable string) (n uint64, err error) {
+	stream, err := in.js.Stream(ctx, subject.StreamParked)
+	if err != nil || stream.CachedInfo().State.Msgs == 0 {
+		return 0, err
+	}
+	consumer, err := stream.Consumer(ctx, durable)
+	if err == nil {
+		return consumer.CachedInfo().NumPending + uint64(consumer.CachedInfo().NumAckPending), nil
+	}
+	if !errors.Is(err, jetstream.ErrConsumerNotFound) {
+		return 0, err
+	}
+	for _, advisories := range subject.ParkedBy(durable) {
+		info, err := stream.Info(ctx, jetstream.WithSubjectFilter(advisories))
+		if err != nil {
+			return 0, err
+		}
+		n += info.State.Subjects[advisories]
+	}
+	return n, nil
+}
+
+// WithoutWebhookNames replaces the webhooks with one unnamed sum, in the worst of
+// their states. A subscriber who knows a webhook's name can read its consumer.
+func WithoutWebhookNames(all []Status) []Status {
+	var stored []Status
+	sum := Status{Kind: KindWebhook, State: StateRunning}
+	for i := range all {
+		s := &all[i]
+		if s.Kind == KindStored {
+			stored = append(stored, *s)
+			continue
+		}
+		if slices.Index(States(), s.State) > slices.Index(States(), sum.State) {
+			sum.State = s.State
+		}
+		sum.Pending += s.Pending
+		sum.LagSeconds = max(sum.LagSeconds, s.LagSeconds)
+		sum.DeadLetters += s.DeadLetters
+		sum.add(&s.Counts)
+	}
+	if len(stored) < len(all) {
+		stored = append(stored, sum)
+	}
+	return stored
+}
+
+func (c *Counts) add(other *Counts) {
+	c.Delivered += other.Delivered
+	c.Failures += other.Failures
+	c.Throttled += other.Throttled
+	c.DeadLettered += other.DeadLettered
+	c.Gaps += other.Gaps
+	for reason, n := range other.Skipped {
+		if c.Skipped == nil {
+			c.Skipped = make(map[Skip]uint64)
+		}
+		c.Skipped[reason] += n
+	}
+}

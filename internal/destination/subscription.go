@@ -1,0 +1,204 @@
+package destination
+
+import (
+	"context"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+	"golang.org/x/time/rate"
+
+	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/gap"
+)
+
+const (
+	pinHeader = "Nats-Pin-Id"
+	// pullMax is how many messages are requested at a time, and pullExpiry how
+	// often the request is renewed, which also keeps the pin.
+	pullMax    = 2000
+	pullExpiry = time.Second
+)
+
+// subscription is one process's use of a destination's consumer.
+//
+// A term is a period in which this process holds the pin and receives every
+// message. It begins with a recovery: messages are only collected until all that
+// the server counts as unacknowledged have arrived, including those that went to
+// an earlier holder. They are then scheduled in stream order.
+type subscription struct {
+	*Engine
+	consumer jetstream.Consumer
+	began    uint64 // see beganKey
+	pollNow  chan struct{}
+	reports  *rate.Limiter
+	logGap   rate.Sometimes
+	running  sync.WaitGroup
+
+	mu       sync.Mutex
+	term     *term // nil on standby
+	stopping int   // schedulers of ended terms that still have requests in flight
+	received uint64
+	gaps     *gap.Detector
+	newGaps  uint64 // not yet in a tally
+	// settled has the recently acknowledged sequences, whose redeliveries may be
+	// on their way.
+	settled map[uint64]time.Time
+}
+
+type term struct {
+	pin   string
+	began time.Time
+	held  map[uint64]*delivery // unacknowledged, by stream sequence
+
+	// These are set when the recovery ends.
+	scheduler *scheduler
+	stop      context.CancelFunc
+}
+
+func newSubscription(e *Engine, consumer jetstream.Consumer) *subscription {
+	info := consumer.CachedInfo()
+	began, _ := strconv.ParseUint(info.Config.Metadata[beganKey], 10, 64) // 0 if absent
+	return &subscription{
+		Engine: e, consumer: consumer, began: began, pollNow: make(chan struct{}, 1),
+		reports: rate.NewLimiter(rate.Every(reportEvery), reportBurst), logGap: rate.Sometimes{Interval: time.Second},
+		gaps: gap.New(info.Delivered.Consumer, info.Delivered.Stream), settled: make(map[uint64]time.Time),
+	}
+}
+
+func (s *subscription) run(ctx context.Context) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	info := s.consumer.CachedInfo()
+	s.update(ctx, info, info.Config.AckWait, "")
+	// The pin is kept until the requests in flight have ended, so pulling outlasts ctx.
+	messages, err := s.consumer.Messages(jetstream.PullPriorityGroup(pinGroup), jetstream.PullMaxMessages(pullMax),
+		jetstream.PullExpiry(pullExpiry), jetstream.WithMessagesErrOnMissingHeartbeat(false))
+	if err != nil {
+		return err
+	}
+	var pulling sync.WaitGroup
+	pulling.Go(func() {
+		for {
+			m, err := messages.Next()
+			if err != nil {
+				cancel(err)
+				return
+			}
+			s.receive(m)
+		}
+	})
+	cancel(s.supervise(ctx))
+	s.running.Wait()
+	messages.Stop()
+	pulling.Wait()
+	s.resign(context.WithoutCancel(ctx))
+	return context.Cause(ctx)
+}
+
+func (s *subscription) receive(m jetstream.Msg) {
+	meta, err := m.Metadata()
+	if err != nil {
+		return // not a stream message
+	}
+	// An unreadable transition becomes a dead letter when it is encoded.
+	r, _ := newRecord(m.Subject(), meta.Sequence.Stream, meta.Timestamp, m.Headers(), m.Data())
+	d := &delivery{record: r, reply: m.Reply(), arrived: time.Now()}
+	first := meta.NumDelivered == 1
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if pin := m.Headers().Get(pinHeader); s.term == nil || s.term.pin != pin || meta.Sequence.Consumer != s.received+1 {
+		s.beginTerm(pin)
+	}
+	s.received = meta.Sequence.Consumer
+	if s.gaps.Observe(s.received, r.seq, r.predecessor, first) && r.predecessor > s.began {
+		s.newGaps++
+		s.logGap.Do(func() {
+			s.log.Warn("transitions were dropped before they were read: a user is more than 64 ahead", "audience", r.Audience, "sequence", r.seq)
+		})
+	}
+	t := s.term
+	if _, settled := s.settled[r.seq]; settled || t.held[r.seq] != nil {
+		return
+	}
+	t.held[r.seq] = d
+	if t.scheduler != nil {
+		d.onlyCurrent = !first // it missed the recovery, so its successors may be ahead
+		s.schedule(t, d)
+	}
+}
+
+// schedule passes a delivery on, or skips it. The caller holds s.mu.
+func (s *subscription) schedule(t *term, d *delivery) {
+	skip := s.filter.onArrival(d.record)
+	if d.seq <= s.began { // an initial sync; after a restore it also meets older transitions
+		if d.onlyCurrent = true; d.Type == usher.Exited {
+			skip = skipIgnored
+		}
+	}
+	if skip == "" {
+		t.scheduler.add(d)
+		return
+	}
+	o := outcome{delivery: d, skip: skip}
+	t.scheduler.tally.settle([]outcome{o})
+	delete(t.held, d.seq)
+	s.settled[d.seq] = d.arrived
+	_ = s.nc.Publish(d.reply, o.acknowledgement()) // if lost, it is redelivered and skipped again
+}
+
+// settle acknowledges the outcomes of a request.
+func (s *subscription) settle(ctx context.Context, outcomes []outcome) {
+	if s.acknowledge(ctx, outcomes) != nil {
+		return // the term is over, and the next one sends them again
+	}
+	now := time.Now()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, o := range outcomes {
+		if s.settled[o.seq] = now; s.term != nil {
+			delete(s.term.held, o.seq)
+		}
+	}
+}
+
+// beginTerm drops what the previous term held: another process may have
+// delivered it since. The caller holds s.mu.
+func (s *subscription) beginTerm(pin string) {
+	s.endTerm()
+	s.term = &term{pin: pin, began: time.Now(), held: make(map[uint64]*delivery)}
+	select {
+	case s.pollNow <- struct{}{}:
+	default:
+	}
+}
+
+func (s *subscription) endTerm() {
+	if s.term != nil && s.term.scheduler != nil {
+		s.stopping++
+		s.term.stop()
+	}
+	s.term = nil
+}
+
+// resign stores the last counts and releases the pin, so that another process
+// takes over at once.
+func (s *subscription) resign(ctx context.Context) {
+	if s.term == nil || !s.nc.IsConnected() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	info, err := s.consumer.Info(ctx)
+	if err != nil || pinOf(info) != s.term.pin {
+		return
+	}
+	if s.term.scheduler != nil {
+		s.update(ctx, info, ackWait, s.report(s.term))
+	}
+	_, _ = s.nc.RequestWithContext(ctx, // if it fails, the pin times out
+		"$JS.API.CONSUMER.UNPIN."+subject.StreamTransitions+"."+s.durable, []byte(`{"group":"`+pinGroup+`"}`))
+}

@@ -41,7 +41,8 @@ func withEngine(more ...string) []string {
 // withNode adds a node and everything below it to a row.
 func withNode(more ...string) []string {
 	return withEngine(append(more, "cluster", "cluster/node", "cluster/past", "cluster/recorded", "ushertest",
-		"internal/api", "internal/auth", "internal/control", "internal/natsconf")...)
+		"internal/api", "internal/auth", "internal/control", "internal/natsconf",
+		"internal/destination", "internal/destination/catalog", "internal/destination/outbound", "internal/destination/preset")...)
 }
 
 func engineLayers() map[string][]string {
@@ -55,6 +56,7 @@ func engineLayers() map[string][]string {
 		"cluster/placement": {},
 		"cluster/testnet":   {},
 		"internal/inflight": {},
+		"internal/gap":      {},
 		// 2, pure state machines
 		"internal/sdkevent": withRules(),
 		"actors/session":    withRules(),
@@ -71,7 +73,7 @@ func engineLayers() map[string][]string {
 		"bus/memory":        withRules("actors/partition", "bus/subject", "bus/bustest"),
 		"cluster":           withRules("bus/subject", "cluster/placement", "cluster/testnet"),
 		// 4, the SDK
-		".": {"rules/membership", "bus/subject", "internal/inflight"},
+		".": {"rules/membership", "bus/subject", "internal/inflight", "internal/gap"},
 		// 5, a node, what it reads from the logs, and the gateway
 		"cluster/past":     withEngine(),
 		"cluster/recorded": withEngine("cluster/node"), // its tests start one
@@ -99,7 +101,7 @@ func productLayers() map[string][]string {
 		"internal/control":         withRules("bus", "bus/backup", "bus/embedded", "bus/subject", "internal/auth", "internal/natsconf"),
 		"internal/control/erasure": withNode(),
 
-		"internal/destination":             withNode("internal/destination/preset"),
+		"internal/destination":             destination("bus", "bus/subject", "internal/control", "internal/gap", "internal/destination/catalog", "internal/destination/outbound"),
 		"internal/destination/preset":      {".", "rules/audience", "rules/membership"},
 		"internal/destination/outbound":    destination("internal/destination/mapping"),
 		"internal/destination/mapping":     destination(),
@@ -144,6 +146,7 @@ func programLayers() map[string][]string {
 		"e2e/chaos":       endToEnd(),
 		"e2e/compat":      endToEnd("internal/migrate"),
 		"e2e/generate":    {"bus/subject", "rules/audience", "rules/membership"},
+		"e2e/delivery":    endToEnd("bus/backup"),
 		"e2e/handover":    endToEnd(),
 		"e2e/program":     {},
 		"e2e/sdks":        endToEnd("bus/gateway"),

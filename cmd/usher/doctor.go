@@ -35,6 +35,7 @@ The command is read-only.
   members        node health, partition ownership, versions and alarms
   rejected       rejected messages and their reasons
   identity       placeholder ids, heavily linked ids and missed merges
+  destinations   lag, failures, skips and dead letters, also of webhooks
   auth           whether HTTP look-ups need a credential
 
 Use operator credentials (deploy/nats/users.conf). Checking servers other than
@@ -112,7 +113,7 @@ func findingsOf(ctx context.Context, flags *access, byNode bool) ([]bus.Finding,
 	if err != nil {
 		return nil, err
 	}
-	return bus.Examine(ctx, cfg), ctx.Err()
+	return examineDestinations(ctx, cfg, bus.Examine(ctx, cfg)), ctx.Err()
 }
 
 // alikeMax is how many findings that differ only in what they are about are

@@ -46,10 +46,12 @@ func printStatus(ctx context.Context, con *console, flags access, asJSON bool) e
 	if err != nil {
 		return err
 	}
+	s.Destinations = withWebhookNames(ctx, nc, s.Destinations)
 	if asJSON {
 		return con.object(s)
 	}
 	printCluster(con, s)
+	printDestinationStatus(con, s.Destinations)
 	return nil
 }
 

@@ -1,21 +1,20 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"os"
-	"slices"
-	"strings"
 	"sync"
 
+	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
-	"go.yaml.in/yaml/v4"
 
-	"github.com/usher-audiences/usher"
-	"github.com/usher-audiences/usher/cmd/usher/webhook"
+	"github.com/usher-audiences/usher/internal/destination"
+	presets "github.com/usher-audiences/usher/internal/destination/catalog"
+	"github.com/usher-audiences/usher/internal/destination/outbound"
 )
 
 type webhooksFlags struct {
@@ -57,10 +56,9 @@ docs/webhooks.md.`,
 			}
 			defer client.Close()
 			if flags.parked {
-				return flags.explain(sendParked(cmd.Context(), con, client, hooks))
+				return flags.explain(sendParked(cmd.Context(), con, client.Conn(), hooks))
 			}
-			con.say("running %s; press Ctrl-C to stop", count(len(hooks), "webhook"))
-			return flags.explain(callWebhooks(cmd.Context(), client, hooks))
+			return flags.explain(callWebhooks(cmd.Context(), con, client.Conn(), hooks))
 		},
 	}
 	flags.addClientFlags(cmd)
@@ -70,58 +68,56 @@ docs/webhooks.md.`,
 	return cmd
 }
 
-// webhookText is a webhook as a file has it.
-type webhookText struct {
-	URL      string `yaml:"url"`
-	Secret   string `yaml:"secret"`
-	Audience string `yaml:"audience"`
-	Body     string `yaml:"body"`
-	Attempts int    `yaml:"attempts"`
-}
-
-func readWebhooks(con *console, path string, private bool, log *slog.Logger) (map[string]*webhook.Hook, error) {
+// readWebhooks reads the file and its secrets.
+func readWebhooks(con *console, path string, private bool, log *slog.Logger) ([]destination.Config, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil, usagef("%w", err)
 	}
-	var file map[string]webhookText
-	if err := yaml.Load(text, &file, yaml.WithKnownFields()); err != nil {
-		return nil, usagef("%s: %s", path, strings.ReplaceAll(err.Error(), " in type main.webhookText", ""))
+	all, err := presets.ParseWebhooks(path, text)
+	if err != nil {
+		return nil, usagef("%w", err)
 	}
-	if len(file) == 0 {
-		return nil, usagef("%s defines no webhook", path)
-	}
-	hooks := make(map[string]*webhook.Hook, len(file))
-	for _, name := range slices.Sorted(maps.Keys(file)) {
-		w := file[name]
-		if w.Body != "" && w.Body != "usher" && w.Body != "segment" {
-			return nil, usagef("%s: %s: body: %q: expected usher or segment", path, name, w.Body)
-		}
-		for _, value := range []*string{&w.URL, &w.Secret} {
-			if *value, err = fromEnvironment(con, *value); err != nil {
-				return nil, usagef("%s: %s: %w", path, name, err)
-			}
-		}
-		hooks[name], err = webhook.New(webhook.Config{
-			Name: name, URL: w.URL, Secret: w.Secret, Audience: usher.AudienceKey(w.Audience),
-			Segment: w.Body == "segment", Attempts: w.Attempts, Private: private, Logger: log,
-		})
+	hooks := make([]destination.Config, len(all))
+	for i := range all {
+		sender, err := presets.Open(all[i], outbound.Policy{Env: con.env, Trusted: true, AllowPrivate: private})
 		if err != nil {
-			return nil, usagef("%s: %w", path, err)
+			return nil, usagef("%s: %s: %w", path, all[i].Name, err)
 		}
+		hooks[i] = destination.Config{Destination: all[i], Sender: sender, Logger: log}
 	}
 	return hooks, nil
 }
 
-// callWebhooks works until ctx ends, or one of them cannot go on.
-func callWebhooks(ctx context.Context, client *usher.Client, hooks map[string]*webhook.Hook) error {
+// callWebhooks runs until ctx ends or a webhook cannot continue.
+func callWebhooks(ctx context.Context, con *console, nc *nats.Conn, hooks []destination.Config) error {
+	engines := make([]*destination.Engine, len(hooks))
+	for i := range hooks {
+		d := &hooks[i].Destination
+		engine, err := destination.New(nc, hooks[i])
+		created := false
+		if err == nil {
+			created, err = engine.Prepare(ctx)
+		}
+		if ctx.Err() != nil {
+			return endedBySignal(ctx)
+		}
+		if err != nil {
+			return fmt.Errorf("webhook %s: %w", d.Name, err)
+		}
+		if notice := destination.Notice(d); created && notice != "" {
+			con.say("webhook %s is new; %s", d.Name, notice)
+		}
+		engines[i] = engine
+	}
+	con.say("running %s; press Ctrl-C to stop", count(len(hooks), "webhook"))
 	working, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var all sync.WaitGroup
-	for name, hook := range hooks {
+	for i, engine := range engines {
 		all.Go(func() {
-			if err := hook.Run(working, client); err != nil {
-				cancel(fmt.Errorf("webhook %s: %w", name, err))
+			if err := engine.Run(working); err != nil {
+				cancel(fmt.Errorf("webhook %s: %w", hooks[i].Destination.Name, err))
 			}
 		})
 	}
@@ -132,12 +128,17 @@ func callWebhooks(ctx context.Context, client *usher.Client, hooks map[string]*w
 	return endedBySignal(ctx)
 }
 
-func sendParked(ctx context.Context, con *console, client *usher.Client, hooks map[string]*webhook.Hook) error {
+func sendParked(ctx context.Context, con *console, nc *nats.Conn, hooks []destination.Config) error {
 	var failed error
-	for _, name := range slices.Sorted(maps.Keys(hooks)) {
-		done, err := hooks[name].Again(ctx, client)
-		con.print("%s: %s sent", name, count(done, "parked transition"))
-		if err != nil {
+	for i := range hooks {
+		name := hooks[i].Destination.Name
+		var result destination.Redriven
+		engine, err := destination.New(nc, hooks[i])
+		if err == nil {
+			result, err = engine.Redrive(ctx)
+		}
+		con.print("%s: %s sent%s", name, count(result.Sent, "parked transition"), result.Unsent())
+		if err = cmp.Or(err, result.Err, context.Cause(ctx)); err != nil {
 			failed = errors.Join(failed, fmt.Errorf("webhook %s: %w", name, err))
 		}
 	}

@@ -119,8 +119,10 @@ func (d *demonstration) start(ctx context.Context, dir string) error {
 	if d.shop, err = openShop(d.flags.http, d.node, d.desk.url()); err != nil {
 		return err
 	}
-	d.looks = webconsole.New(deskOf(d.node, slog.New(slog.DiscardHandler), d.desk, true))
-	d.desk.serve(withConsole(d.node.Operators(), d.looks, true))
+	console := deskOf(d.node, slog.New(slog.DiscardHandler), d.desk, true)
+	console.Loopback = true
+	d.looks = webconsole.New(console)
+	d.desk.serve(d.looks)
 	return nil
 }
 

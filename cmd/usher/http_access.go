@@ -1,24 +1,38 @@
 package main
 
 import (
+	"context"
 	"net/http"
 
 	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/auth"
 	webconsole "github.com/usher-audiences/usher/internal/console"
 )
 
-// withConsole adds the profiles in operators to the console's routes. Private says that
-// the address is a loopback one.
-func withConsole(operators http.Handler, console *webconsole.Console, private bool) http.Handler {
-	console.Loopback = private
+// serveHTTP starts serving the --http address.
+func (s *server) serveHTTP(ctx context.Context) error {
+	cfg := deskOf(s.node, s.log, s.operators, s.flags.anonymous())
+	cfg.RequireAuth, cfg.Loopback, cfg.OIDC = s.flags.requireAuth, isLocal(s.flags.http), s.oidc
+	if cfg.OIDC != nil {
+		if err := auth.RecordOIDC(ctx, s.node.Conn()); err != nil {
+			return err
+		}
+	}
+	s.desk = webconsole.New(cfg)
+	if !s.flags.pprof {
+		s.operators.serve(s.desk)
+		return nil
+	}
+	profiles := withProfiles(http.NotFoundHandler())
 	mux := http.NewServeMux()
-	mux.Handle("/", console)
+	mux.Handle("/", s.desk)
 	mux.HandleFunc("/debug/pprof/", func(w http.ResponseWriter, r *http.Request) {
-		if console.RequireAuth || !webconsole.Here(r) {
-			api.WriteError(w, api.Errorf(http.StatusForbidden, api.CodeForbidden, "profiles are served only to direct local requests, and never with --require-auth"))
+		if !webconsole.Here(r) {
+			api.WriteError(w, api.Errorf(http.StatusForbidden, api.CodeForbidden, "profiles are served only to direct local requests"))
 			return
 		}
-		operators.ServeHTTP(w, r)
+		profiles.ServeHTTP(w, r)
 	})
-	return mux
+	s.operators.serve(mux)
+	return nil
 }

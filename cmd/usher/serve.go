@@ -16,6 +16,7 @@ import (
 	"github.com/usher-audiences/usher/cluster"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/cmd/usher/tracing"
+	"github.com/usher-audiences/usher/internal/auth/sso"
 	webconsole "github.com/usher-audiences/usher/internal/console"
 )
 
@@ -65,8 +66,11 @@ func serve(ctx context.Context, con *console, flags serveFlags) error {
 	s.machine = newMachine(s.log)
 	defer s.machine.restore()
 	// Before anything is started, so that a mistake in a file costs nothing.
+	var err error
+	if s.oidc, err = flags.oidc.client(con); err != nil {
+		return err
+	}
 	if flags.audiences != "" {
-		var err error
 		if s.documents, err = readDocuments(ctx, con, []string{flags.audiences}); err != nil {
 			return err
 		}
@@ -76,7 +80,7 @@ func serve(ctx context.Context, con *console, flags serveFlags) error {
 			}
 		}
 	}
-	err := s.run(ctx)
+	err = s.run(ctx)
 	if stopErr := s.stop(); stopErr != nil {
 		return errors.Join(err, stopErr) // why it ends, then how
 	}
@@ -92,6 +96,7 @@ type server struct {
 	documents *documents // nil without --audiences
 	node      *node.Node
 	operators *listener
+	oidc      *sso.Client         // nil without single sign-on
 	desk      *webconsole.Console // nil without operators
 	door      *listener           // of the gateway; nil without one
 	gateway   *openGateway        // nil until it answers
@@ -176,14 +181,9 @@ func (s *server) start(ctx context.Context) error {
 	}
 	if s.operators != nil {
 		s.operators.limit(partitions, operatorsPart)
-		answers := s.node.Operators()
-		if s.flags.pprof {
-			answers = withProfiles(answers)
+		if err := s.serveHTTP(ctx); err != nil {
+			return err
 		}
-		console := deskOf(s.node, s.log, s.operators, s.flags.anonymous())
-		console.RequireAuth = s.flags.requireAuth
-		s.desk = webconsole.New(console)
-		s.operators.serve(withConsole(answers, s.desk, isLocal(s.flags.http)))
 	}
 	if s.door != nil {
 		s.door.limit(partitions, gatewayPart)

@@ -44,6 +44,7 @@ type serveFlags struct {
 	gateways    gatewayFlags
 	pprof       bool
 	requireAuth bool
+	oidc        oidcFlags
 	open        bool
 	producer    string // passwords
 	subscriber  string
@@ -90,6 +91,7 @@ func (s *serveFlags) add(cmd *cobra.Command) {
 	f.StringArrayVar(&s.noActivity, "no-activity", nil, noActivityUsage+"; fixed at installation")
 	f.BoolVar(&s.linkCalls, "link-calls", false, linkCallsUsage+"; fixed at installation")
 	s.tracing.add(f)
+	s.oidc.add(f)
 	f.StringVar(&s.gateway, "gateway", "", "`ADDRESS`, such as :8080, of the HTTP gateway for Segment, RudderStack and Jitsu SDKs")
 	s.gateways.add(f, "gateway-")
 	f.BoolVar(&s.pprof, "pprof", false, "serve profiles on --http, under /debug/pprof/")
@@ -143,6 +145,8 @@ func (s *serveFlags) check(cmd *cobra.Command) error {
 		return usagef("--prune requires --audiences DIR")
 	case s.user != "" && s.password == "":
 		return usagef("--user %s needs --password", s.user)
+	case s.oidc.config.Issuer != "" && s.http == "":
+		return usagef("--oidc-issuer requires an --http address")
 	case s.pprof && s.http == "":
 		return usagef("--pprof requires an --http address")
 	case s.pprof && s.requireAuth:

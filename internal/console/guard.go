@@ -189,9 +189,3 @@ func deny(w http.ResponseWriter, r *http.Request, err error) {
 	}
 	refuse(w, refusal.Status, refusal.Detail)
 }
-
-// visitorOf returns the caller that the guard admitted.
-func visitorOf(ctx context.Context) auth.Principal {
-	p, _ := auth.PrincipalFrom(ctx)
-	return p
-}

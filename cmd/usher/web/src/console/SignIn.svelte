@@ -20,14 +20,17 @@
 <main>
   <form class="card" onsubmit={enter}>
     <h1>Sign in to Usher</h1>
-    <label for="name">Name</label>
-    <!-- svelte-ignore a11y_autofocus -->
-    <input id="name" bind:value={name} autocomplete="username" autocapitalize="off" spellcheck="false" required autofocus />
-    <label for="password">Password</label>
-    <input id="password" bind:value={password} type="password" autocomplete="current-password" required />
-    {#if trouble}<p class="trouble" role="alert">{trouble}</p>{/if}
-    <button class="button main" disabled={waits}>Sign in</button>
-    <p class="quiet">No account? An operator can create one: <code>usher accounts create NAME</code></p>
+    {#if who.oidc}<a class="button main" href="console/oidc/login">Use single sign-on</a>{/if}
+    {#if who.accounts || !who.oidc}
+      <label for="name">Name</label>
+      <!-- svelte-ignore a11y_autofocus -->
+      <input id="name" bind:value={name} autocomplete="username" autocapitalize="off" spellcheck="false" required autofocus />
+      <label for="password">Password</label>
+      <input id="password" bind:value={password} type="password" autocomplete="current-password" required />
+      {#if trouble}<p class="trouble" role="alert">{trouble}</p>{/if}
+      <button class="button" class:main={!who.oidc} disabled={waits}>Sign in</button>
+      <p class="quiet">No account? An operator can create one: <code>usher accounts create NAME</code></p>
+    {/if}
   </form>
 </main>
 

@@ -11,6 +11,7 @@ export async function reach(path: string, request: RequestInit): Promise<Respons
 /** Who has the page open, and what they may do. */
 class Who {
   accounts = $state(false) // somebody has one, so that all sign in
+  oidc = $state(false) // single sign-on is available
   inside = $state<boolean>() // undefined until it is known
   name = $state('')
   editor = $state(false)
@@ -21,6 +22,7 @@ class Who {
     const found = await fetch('console/session').then((response) => (response.ok ? response.json() : undefined)).catch(() => undefined)
     if (!found) return // it says so elsewhere that the node does not answer
     this.#token = found.token ?? ''
+    this.oidc = found.oidc
     ;[this.accounts, this.inside, this.name, this.editor, this.editors] = [found.accounts, found.in, found.name ?? '', found.editor, found.editors ?? []]
   }
 

@@ -1,0 +1,66 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/usher-audiences/usher/internal/auth"
+	"github.com/usher-audiences/usher/internal/auth/sso"
+)
+
+// oidcSecretVariable has no flag, because other users can read a command line.
+const oidcSecretVariable = "USHER_OIDC_CLIENT_SECRET" //nolint:gosec // a variable's name
+
+// oidcFlags configures single sign-on.
+type oidcFlags struct {
+	config                   sso.Config
+	secretFile               string
+	readers, editors, admins []string
+}
+
+func (o *oidcFlags) add(f *pflag.FlagSet) {
+	f.StringVar(&o.config.Issuer, "oidc-issuer", "", "`URL` of an OpenID Connect provider; enables single sign-on to the console")
+	f.StringVar(&o.config.ClientID, "oidc-client-id", "", "client `ID` at the provider")
+	f.StringVar(&o.secretFile, "oidc-client-secret-file", "", "`FILE` with the client secret (default: $"+oidcSecretVariable+")")
+	f.StringVar(&o.config.ConsoleURL, "oidc-console-url", "", "`URL` of the console in browsers; register URL"+sso.CallbackPath+" with the provider")
+	f.StringSliceVar(&o.config.Scopes, "oidc-scopes", []string{"profile", "email"}, "`SCOPES` to request besides openid; some providers need groups")
+	f.StringVar(&o.config.GroupsClaim, "oidc-groups-claim", "groups", "`CLAIM` that lists a user's groups")
+	f.StringArrayVar(&o.readers, "oidc-reader-group", nil, "`GROUP` whose members are readers; repeatable")
+	f.StringArrayVar(&o.editors, "oidc-editor-group", nil, "`GROUP` whose members are editors; repeatable")
+	f.StringArrayVar(&o.admins, "oidc-admin-group", nil, "`GROUP` whose members are administrators; repeatable")
+}
+
+// client returns nil if single sign-on is not configured.
+func (o *oidcFlags) client(con *console) (*sso.Client, error) {
+	cfg := o.config
+	if cfg.Issuer == "" {
+		if cfg.ClientID+cfg.ConsoleURL+o.secretFile != "" || len(o.readers)+len(o.editors)+len(o.admins) > 0 {
+			return nil, usagef("the --oidc flags require --oidc-issuer")
+		}
+		return nil, nil //nolint:nilnil // single sign-on is optional
+	}
+	cfg.Groups = map[auth.Role][]string{auth.Reader: o.readers, auth.Editor: o.editors, auth.Administrator: o.admins}
+	cfg.ClientSecret, _ = con.env(oidcSecretVariable)
+	if o.secretFile != "" {
+		data, err := os.ReadFile(o.secretFile)
+		if err != nil {
+			return nil, fmt.Errorf("--oidc-client-secret-file: %w", err)
+		}
+		cfg.ClientSecret = strings.TrimSpace(strings.TrimPrefix(string(data), "\ufeff"))
+		if strings.ContainsFunc(cfg.ClientSecret, func(r rune) bool { return r < ' ' || r > '~' }) {
+			return nil, usagef("--oidc-client-secret-file %s: expected one line of ASCII text", o.secretFile)
+		}
+	}
+	client, err := sso.New(cfg)
+	if err != nil {
+		return nil, &usageError{err: &problem{
+			fmt.Errorf("single sign-on: %w", err),
+			"it needs --oidc-issuer, --oidc-client-id, --oidc-console-url, a secret (" + oidcSecretVariable +
+				" or --oidc-client-secret-file) and a group, such as --oidc-reader-group (docs/security.md)",
+		}}
+	}
+	return client, nil
+}

@@ -12,7 +12,7 @@ func (d *drawer) per() *audience.Per {
 	if d.chance(35) {
 		per.Calendar, per.Zone = d.period(), d.timeZone()
 	} else {
-		per.Path = pick(d.Source, "plan", "sku", "sku", "tags", "flag", "price", "cart.total", "context.device.type")
+		per.Path = pick(d.Source, "plan", "sku", "sku", "tags", "flag", "price", "cart.total", "context.device.type", "items.plan")
 	}
 	return per
 }
@@ -23,6 +23,10 @@ func (d *drawer) groupsNeeded() int { return pick(d.Source, 1, 1, 1, 2, 2, 3) }
 func (d *drawer) groupAggregate(c *audience.Aggregate) {
 	if c.Kind != audience.First && c.Kind != audience.Last {
 		c.Per = d.per()
+	}
+	if c.Per != nil && c.Per.Path != "" && c.Formula == "" && d.chance(25) { // paired by row
+		list := pick(d.Source, "items.", "items.", "context.items.")
+		c.Property, c.Per.Path = list+"price", list+pick(d.Source, "plan", "plan", "price")
 	}
 }
 

@@ -58,6 +58,7 @@ func (j *judge) source(c *Aggregate) {
 			j.report(c.FormulaAt, fmt.Sprintf("CEL arithmetic on %s and an integer fails for every event", mixed),
 				"an event's numbers are doubles: write 2.0 for 2, and double(size(x)) for size(x)")
 		}
+		j.unpairedRows(c)
 		return
 	}
 	if formula, ok := arithmeticPath(c.Property); ok {
@@ -66,6 +67,22 @@ func (j *judge) source(c *Aggregate) {
 		return
 	}
 	j.path(c.Place, c.Property)
+}
+
+// unpairedRows warns about a formula over the rows of the list that per goes through. Only
+// a path is paired with its row's key.
+func (j *judge) unpairedRows(c *Aggregate) {
+	if c.Per == nil {
+		return
+	}
+	for end, char := range c.Per.Path {
+		list := c.Per.Path[:end]
+		if char == '.' && (strings.Contains(c.Formula, "."+list+".map(") || strings.Contains(c.Formula, "."+list+".filter(")) {
+			j.report(c.FormulaAt, fmt.Sprintf("every group of %s receives the formula's result for all rows of %s", c.Per.Path, list),
+				fmt.Sprintf("to group each row by itself, send its amount as a property and write a path, such as %s.total", list))
+			return
+		}
+	}
 }
 
 // A minus or a slash counts as an operator only beside a space: unit-price and km/h are names.

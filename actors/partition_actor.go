@@ -20,6 +20,7 @@ type stepper interface {
 	Step(in partition.Input) []partition.Effect
 	Status() partition.Status
 	Rules() *rules.RuleSet
+	Unsaved() *partition.Unsaved
 }
 
 // partitionActor drives the machine of one partition. Its mailbox takes the
@@ -115,6 +116,8 @@ func (a *partitionActor) Receive(ctx actor.Context) {
 		a.ask(ctx, m)
 	case *reconcile:
 		a.compare(ctx)
+	case *listUnsaved:
+		a.listUnsaved(ctx)
 	case drainDue:
 		a.drainFrom = time.Now()
 		a.drain(ctx)

@@ -32,9 +32,7 @@ components:
         conditions:
           items:
             $ref: "#/components/schemas/SessionConditionCount"
-          type:
-            - array
-            - "null"
+          type: array
         erased:
           format: int64
           type: integer
@@ -46,24 +44,18 @@ components:
         linked:
           items:
             type: string
-          type:
-            - array
-            - "null"
+          type: array
         links:
           items:
             $ref: "#/components/schemas/RulesLink"
-          type:
-            - array
-            - "null"
+          type: array
         linksSince:
           format: int64
           type: integer
         memberships:
           items:
             $ref: "#/components/schemas/SessionMembership"
-          type:
-            - array
-            - "null"
+          type: array
         next:
           format: int64
           type:
@@ -83,9 +75,7 @@ components:
             format: int64
             minimum: 0
             type: integer
-          type:
-            - array
-            - "null"
+          type: array
         recentSince:
           format: int64
           minimum: 0
@@ -93,9 +83,7 @@ components:
         registers:
           items:
             $ref: "#/components/schemas/ActorsRegisterView"
-          type:
-            - array
-            - "null"
+          type: array
         revision:
           format: int64
           minimum: 0
@@ -115,9 +103,7 @@ components:
           type: string
         traits:
           additionalProperties: {}
-          type:
-            - object
-            - "null"
+          type: object
         traitsBlocked:
           type: boolean
         userId:
@@ -430,9 +416,7 @@ components:
         versions:
           items:
             $ref: "#/components/schemas/BusVersion"
-          type:
-            - array
-            - "null"
+          type: array
         warnings:
           description: Parts of the request that were ignored.
           items:
@@ -472,9 +456,7 @@ components:
             format: int64
             minimum: 0
             type: integer
-          type:
-            - object
-            - "null"
+          type: object
         commit:
           type: string
         evaluation:
@@ -491,17 +473,13 @@ components:
         members:
           items:
             $ref: "#/components/schemas/MemberStatus"
-          type:
-            - array
-            - "null"
+          type: array
         node:
           type: string
         partitions:
           items:
             $ref: "#/components/schemas/OwnedPartition"
-          type:
-            - array
-            - "null"
+          type: array
         ready:
           type: boolean
         rejectedBy:
@@ -509,9 +487,7 @@ components:
             format: int64
             minimum: 0
             type: integer
-          type:
-            - object
-            - "null"
+          type: object
         total:
           $ref: "#/components/schemas/ActorsPartitionCounts"
         version:
@@ -541,32 +517,24 @@ components:
             format: int64
             minimum: 0
             type: integer
-          type:
-            - array
-            - "null"
+          type: array
         exited:
           items:
             format: int64
             minimum: 0
             type: integer
-          type:
-            - array
-            - "null"
+          type: array
         size:
           items:
             format: int64
             type: integer
-          type:
-            - array
-            - "null"
+          type: array
         timed:
           items:
             format: int64
             minimum: 0
             type: integer
-          type:
-            - array
-            - "null"
+          type: array
       required:
         - size
         - entered
@@ -643,9 +611,7 @@ components:
         findings:
           items:
             $ref: "#/components/schemas/BusFinding"
-          type:
-            - array
-            - "null"
+          type: array
         warnings:
           description: Parts of the request that were ignored.
           items:
@@ -661,9 +627,7 @@ components:
         events:
           items:
             $ref: "#/components/schemas/JournalNamed"
-          type:
-            - array
-            - "null"
+          type: array
         from:
           format: int64
           type: integer
@@ -677,9 +641,7 @@ components:
         rejected:
           items:
             $ref: "#/components/schemas/JournalRejected"
-          type:
-            - array
-            - "null"
+          type: array
         to:
           format: int64
           type: integer
@@ -736,17 +698,13 @@ components:
         events:
           items:
             $ref: "#/components/schemas/JournalEvent"
-          type:
-            - array
-            - "null"
+          type: array
         next:
           items:
             format: int64
             minimum: 0
             type: integer
-          type:
-            - array
-            - "null"
+          type: array
         passed:
           format: int64
           minimum: 0
@@ -773,9 +731,7 @@ components:
             format: int64
             minimum: 0
             type: integer
-          type:
-            - array
-            - "null"
+          type: array
         last:
           anyOf:
             - $ref: "#/components/schemas/JournalEvent"
@@ -788,9 +744,7 @@ components:
         properties:
           items:
             $ref: "#/components/schemas/JournalProperty"
-          type:
-            - array
-            - "null"
+          type: array
         type:
           type: string
       required:
@@ -824,15 +778,11 @@ components:
           items:
             format: double
             type: number
-          type:
-            - array
-            - "null"
+          type: array
         values:
           items:
             $ref: "#/components/schemas/JournalValue"
-          type:
-            - array
-            - "null"
+          type: array
       required:
         - name
         - share
@@ -867,23 +817,17 @@ components:
       properties:
         changes:
           items: {}
-          type:
-            - array
-            - "null"
+          type: array
         events:
           items:
             $ref: "#/components/schemas/JournalEvent"
-          type:
-            - array
-            - "null"
+          type: array
         key:
           type: string
         linked:
           items:
             $ref: "#/components/schemas/JournalEvent"
-          type:
-            - array
-            - "null"
+          type: array
         next:
           format: int64
           minimum: 0
@@ -893,18 +837,14 @@ components:
           type: integer
         shadows:
           items: {}
-          type:
-            - array
-            - "null"
+          type: array
         since:
           format: int64
           type: integer
         unanswered:
           items:
             type: string
-          type:
-            - array
-            - "null"
+          type: array
         warnings:
           description: Parts of the request that were ignored.
           items:
@@ -1101,9 +1041,7 @@ components:
         attributes:
           additionalProperties: {}
           description: by name; missing values are left out
-          type:
-            - object
-            - "null"
+          type: object
         expiresAt:
           description: lower bound for when time alone changes the response; null means never
           format: date-time
@@ -1114,18 +1052,14 @@ components:
           description: attributes that lost events at a memory limit
           items:
             type: string
-          type:
-            - array
-            - "null"
+          type: array
         key:
           type: string
         omitted:
           description: attributes that were dropped at a size limit
           items:
             type: string
-          type:
-            - array
-            - "null"
+          type: array
         position:
           description: position of the user's last applied message; 0-0-0 if there is none
           type: string
@@ -1149,9 +1083,7 @@ components:
         events:
           items:
             $ref: "#/components/schemas/MembershipExplainedEvent"
-          type:
-            - array
-            - "null"
+          type: array
         eventsFound:
           format: int64
           type: integer
@@ -1161,9 +1093,7 @@ components:
         gates:
           items:
             $ref: "#/components/schemas/MembershipGate"
-          type:
-            - array
-            - "null"
+          type: array
         group:
           type: string
         inexact:
@@ -1176,9 +1106,7 @@ components:
         of:
           items:
             $ref: "#/components/schemas/MembershipExplained"
-          type:
-            - array
-            - "null"
+          type: array
         otherMatches:
           format: int64
           type: integer
@@ -1189,18 +1117,12 @@ components:
               type: integer
             maxItems: 2
             minItems: 2
-            type:
-              - array
-              - "null"
-          type:
-            - array
-            - "null"
+            type: array
+          type: array
         steps:
           items:
             $ref: "#/components/schemas/MembershipExplainedStep"
-          type:
-            - array
-            - "null"
+          type: array
         "true":
           type: boolean
         unread:
@@ -1264,9 +1186,7 @@ components:
         ahead:
           items:
             $ref: "#/components/schemas/MembershipAhead"
-          type:
-            - array
-            - "null"
+          type: array
         at:
           format: int64
           type: integer
@@ -1288,9 +1208,7 @@ components:
         gates:
           items:
             $ref: "#/components/schemas/MembershipGate"
-          type:
-            - array
-            - "null"
+          type: array
         key:
           type: string
         member:
@@ -1330,9 +1248,7 @@ components:
         would:
           items:
             $ref: "#/components/schemas/MembershipWould"
-          type:
-            - array
-            - "null"
+          type: array
       required:
         - partition
         - key
@@ -1376,9 +1292,7 @@ components:
         attributes:
           additionalProperties: {}
           description: by name; missing values are left out
-          type:
-            - object
-            - "null"
+          type: object
         expiresAt:
           description: lower bound for when time alone changes the response; null means never
           format: date-time
@@ -1389,24 +1303,18 @@ components:
           description: attributes that lost events at a memory limit
           items:
             type: string
-          type:
-            - array
-            - "null"
+          type: array
         key:
           type: string
         memberships:
           items:
             type: string
-          type:
-            - array
-            - "null"
+          type: array
         omitted:
           description: attributes that were dropped at a size limit
           items:
             type: string
-          type:
-            - array
-            - "null"
+          type: array
         position:
           description: position of the user's last applied message; 0-0-0 if there is none
           type: string
@@ -1556,9 +1464,7 @@ components:
           items:
             format: int64
             type: integer
-          type:
-            - array
-            - "null"
+          type: array
         takeoverTook:
           format: int64
           type: integer
@@ -1666,16 +1572,12 @@ components:
         audiences:
           additionalProperties:
             $ref: "#/components/schemas/RecordedMoves"
-          type:
-            - object
-            - "null"
+          type: object
         conditions:
           items:
             format: int64
             type: integer
-          type:
-            - array
-            - "null"
+          type: array
         done:
           format: int64
           type: integer
@@ -1687,9 +1589,7 @@ components:
             format: int64
             minimum: 0
             type: integer
-          type:
-            - array
-            - "null"
+          type: array
         of:
           format: int64
           type: integer
@@ -1702,9 +1602,7 @@ components:
         people:
           items:
             $ref: "#/components/schemas/RecordedMover"
-          type:
-            - array
-            - "null"
+          type: array
         rough:
           type: boolean
         sampled:
@@ -1717,12 +1615,8 @@ components:
               type: number
             maxItems: 2
             minItems: 2
-            type:
-              - array
-              - "null"
-          type:
-            - array
-            - "null"
+            type: array
+          type: array
         warnings:
           description: Parts of the request that were ignored.
           items:
@@ -1743,9 +1637,7 @@ components:
           items:
             format: int64
             type: integer
-          type:
-            - array
-            - "null"
+          type: array
         begins:
           format: int64
           type: integer
@@ -1760,25 +1652,19 @@ components:
         new:
           items:
             $ref: "#/components/schemas/RecordedLate"
-          type:
-            - array
-            - "null"
+          type: array
         people:
           $ref: "#/components/schemas/RecordedPair"
         with:
           items:
             format: int64
             type: integer
-          type:
-            - array
-            - "null"
+          type: array
         without:
           items:
             format: int64
             type: integer
-          type:
-            - array
-            - "null"
+          type: array
       required:
         - at
         - with
@@ -1799,9 +1685,7 @@ components:
         because:
           items:
             $ref: "#/components/schemas/RecordedObserved"
-          type:
-            - array
-            - "null"
+          type: array
         key:
           type: string
       required:
@@ -1815,9 +1699,7 @@ components:
         because:
           items:
             $ref: "#/components/schemas/RecordedObserved"
-          type:
-            - array
-            - "null"
+          type: array
         enters:
           type: boolean
         key:
@@ -1954,12 +1836,15 @@ components:
     Sizes:
       additionalProperties: false
       properties:
+        at:
+          items:
+            format: int64
+            type: integer
+          type: array
         audiences:
           additionalProperties:
             $ref: "#/components/schemas/Curve"
-          type:
-            - object
-            - "null"
+          type: object
         day:
           $ref: "#/components/schemas/Traffic"
         quiet:
@@ -1975,20 +1860,25 @@ components:
       required:
         - audiences
         - day
+        - at
       type: object
     Traffic:
       additionalProperties: false
       properties:
+        at:
+          items:
+            format: int64
+            type: integer
+          type: array
         events:
           items:
             format: int64
             minimum: 0
             type: integer
-          type:
-            - array
-            - "null"
+          type: array
       required:
         - events
+        - at
       type: object
     Warning:
       additionalProperties: false
@@ -2143,6 +2033,93 @@ paths:
         - {}
       summary: Count the members of an audience
       x-scope: lookup
+  /v1/audiences/{audience}/export:
+    get:
+      description: Streams one row per member. If the export fails midway, it ends with an invalid line and the connection is aborted. A complete one has the trailer `Usher-Rows`.
+      operationId: export-members
+      parameters:
+        - in: path
+          name: audience
+          required: true
+          schema:
+            type: string
+        - description: Traits to include, repeated or separated by commas. A dotted path reads a nested value.
+          explode: true
+          in: query
+          name: traits
+          schema:
+            description: Traits to include, repeated or separated by commas. A dotted path reads a nested value.
+            items:
+              type: string
+            type:
+              - array
+              - "null"
+        - explode: false
+          in: query
+          name: format
+          schema:
+            default: csv
+            enum:
+              - csv
+              - jsonl
+            type: string
+      responses:
+        "200":
+          content:
+            application/x-ndjson:
+              schema:
+                type: string
+            text/csv:
+              schema:
+                type: string
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Export the members of an audience, with traits
+      x-scope: read
   /v1/audiences/{audience}/members:
     get:
       operationId: list-members

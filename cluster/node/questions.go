@@ -15,7 +15,7 @@ import (
 // queries lists what a node serves on NATS and over HTTP. Add a query here with
 // [api.NewQuery]. The receiver is nil when the queries are only described.
 func (s *services) queries() []api.Query {
-	return append(s.firstQueries(), s.profileQuery())
+	return append(s.firstQueries(), s.unsavedQuery(), s.profileQuery())
 }
 
 // firstQueries are those of the first release, which have subjects of their own.
@@ -45,8 +45,10 @@ func (s *services) firstQueries() []api.Query {
 // commands are the requests that change something. They have no HTTP route.
 func (s *services) commands() []api.Query {
 	type forgetFields struct {
-		keyRequest
-		erasureRequest
+		Key   membership.UserKey   `json:"key"`
+		Erase []membership.UserKey `json:"erase"`
+		Job   string               `json:"job"`
+		Lift  membership.UserKey   `json:"lift"`
 	}
 	return []api.Query{
 		api.NewLenientQuery[forgetFields, ErasureProgress](api.Spec{Subject: subject.RequestForget}, s.routed(s.erasureRequests())),

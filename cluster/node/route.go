@@ -17,6 +17,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster"
 	"github.com/usher-audiences/usher/cluster/past"
+	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -280,7 +281,7 @@ func (s *services) listen(m *tenure) error {
 		"count":  s.count,
 	}
 	maps.Copy(answers, rosterAnswers(m.actors))
-	for _, k := range []keyed{sessionRequest(), s.explanationRequest(), s.erasureRequests(), memberRequest(), reconcileRequest(), profileRequest("profile", false)} {
+	for _, k := range []keyed{sessionRequest(), s.explanationRequest(), s.erasureRequests(), memberRequest(), reconcileRequest(), s.unsavedRequest(), profileRequest("profile", false)} {
 		answers[k.name] = func(ctx context.Context, body []byte) (any, error) {
 			q, err := k.read(body)
 			if err != nil {
@@ -309,7 +310,7 @@ func respond(ctx context.Context, r *nats.Msg, answer answerFunc) error {
 	reply := &nats.Msg{Header: nats.Header{}}
 	value, err := answer(ctx, r.Data)
 	if err == nil {
-		reply.Data, err = json.Marshal(value)
+		reply.Data, err = api.Marshal(value)
 	}
 	if err != nil {
 		setError(reply.Header, err)

@@ -34,6 +34,7 @@ func New() *API {
 	c.CreateHooks = nil // they add a $schema field to responses
 	c.Components.Schemas = newRegistry()
 	c.Components.SecuritySchemes = securitySchemes()
+	c.Formats = map[string]huma.Format{jsonType: jsonFormat(), "json": jsonFormat()}
 	c.Transformers = []huma.Transformer{addErrorCode, warnOfParameters}
 	a := &API{mux: http.NewServeMux()}
 	a.huma = humago.New(a.mux, c)

@@ -99,7 +99,7 @@ func (q Query) serveHTTP(w http.ResponseWriter, r *http.Request, op *huma.Operat
 	if err != nil {
 		return nil, err
 	}
-	return json.Marshal(response)
+	return Marshal(response)
 }
 
 func readObject(w http.ResponseWriter, r *http.Request, required bool, fields map[string]json.RawMessage) error {

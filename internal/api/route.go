@@ -88,7 +88,7 @@ func (a *API) complete(r *Route) {
 	if r.Lenient {
 		addWarnings(registry, op.Responses["200"].Content[jsonType].Schema)
 	}
-	markNullable(registry)
+	correctSchemas(registry)
 }
 
 // The names of the security schemes. Both are API tokens.

@@ -36,23 +36,47 @@ func schemaName(t reflect.Type, hint string) string {
 	}
 }
 
-// markNullable allows null where encoding/json writes it and huma does not expect it:
-// for maps and struct pointers that are never omitted. The tag nullable:"false" opts out.
-func markNullable(r huma.Registry) {
+// correctSchemas makes huma's schemas agree with encoding/json and [Marshal].
+func correctSchemas(r huma.Registry) {
 	for name, s := range r.Map() {
-		for _, f := range reflect.VisibleFields(structOf(r.TypeFromRef(schemaPrefix + name))) {
-			field, options, _ := strings.Cut(f.Tag.Get("json"), ",")
-			p := s.Properties[field]
-			switch {
-			case p == nil || f.Tag.Get("nullable") != "":
-			case strings.Contains(options, "omitempty"):
-			case f.Type.Kind() == reflect.Map:
-				p.Nullable = true
-			case f.Type.Kind() == reflect.Pointer && p.Ref != "" && !strings.Contains(options, "omitzero"):
-				s.Properties[field] = &huma.Schema{Description: p.Description, AnyOf: []*huma.Schema{{Ref: p.Ref}, {Type: "null"}}}
-				s.Properties[field].PrecomputeMessages()
+		if t := structOf(r.TypeFromRef(schemaPrefix + name)); t != reflect.TypeFor[huma.ErrorModel]() { // as in the first release
+			for _, f := range reflect.VisibleFields(t) {
+				correctField(r, s, &f)
 			}
 		}
+	}
+}
+
+// correctField adds a field of an unexported embedded struct, which huma skips. Unless the
+// tag nullable says otherwise, a list is never null, and a struct pointer may be.
+func correctField(r huma.Registry, s *huma.Schema, f *reflect.StructField) {
+	name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
+	always := !strings.Contains(options, "omit")
+	if s.Properties[name] == nil && len(f.Index) > 1 && name != "" && name != "-" {
+		s.Properties[name] = huma.SchemaFromField(r, *f, "")
+		if always {
+			s.Required = append(s.Required, name)
+		}
+		s.PrecomputeMessages()
+	}
+	p := s.Properties[name]
+	if p == nil || f.Tag.Get("nullable") != "" {
+		return
+	}
+	forbidNullLists(p)
+	if f.Type.Kind() == reflect.Pointer && p.Ref != "" && always {
+		s.Properties[name] = &huma.Schema{Description: p.Description, AnyOf: []*huma.Schema{{Ref: p.Ref}, {Type: "null"}}}
+		s.PrecomputeMessages()
+	}
+}
+
+func forbidNullLists(s *huma.Schema) {
+	if s.Type == huma.TypeArray {
+		s.Nullable = false
+		forbidNullLists(s.Items)
+	}
+	if values, ok := s.AdditionalProperties.(*huma.Schema); ok {
+		forbidNullLists(values)
 	}
 }
 

@@ -44,7 +44,7 @@ func withWarnings(response any, warnings []Warning) (any, error) {
 	if len(warnings) == 0 {
 		return response, nil
 	}
-	object, err := json.Marshal(response)
+	object, err := Marshal(response)
 	if err != nil {
 		return nil, err
 	}

@@ -18,5 +18,6 @@ type Config struct {
 func New(c Config) *api.API {
 	a := api.New()
 	c.Node.AddRoutes(a)
+	addExport(a, c.Node)
 	return a
 }

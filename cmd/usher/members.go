@@ -1,0 +1,76 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/export"
+	"github.com/usher-audiences/usher/internal/natsconf"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+func newMembers(con *console) *cobra.Command {
+	var flags access
+	var r export.Request
+	cmd := &cobra.Command{
+		Use:   "members AUDIENCE",
+		Short: "Export an audience's members, with traits",
+		Long: `Write one row per member: the key, the time of entry and the current values of
+--traits. Without --traits the rows are sorted by key.
+
+In CSV, text that a spreadsheet would run as a formula begins with an added
+apostrophe. JSON Lines has the exact values. An export that fails midway ends
+with an invalid line, and the command fails.`,
+		Example: `  usher members big-cart --traits email,plan > big-cart.csv
+  usher members big-cart --traits address.city -o jsonl`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r.Audience = membership.AudienceKey(args[0])
+			if err := r.Check(); err != nil {
+				return usagef("%w", err)
+			}
+			return flags.explain(exportMembers(cmd.Context(), con, &flags, r))
+		},
+	}
+	flags.addClientFlags(cmd)
+	cmd.Flags().StringSliceVar(&r.Traits, "traits", nil, "`NAMES` of the traits to include, separated by commas")
+	cmd.Flags().StringVarP((*string)(&r.Format), "output", "o", string(export.CSV), "csv or jsonl")
+	return cmd
+}
+
+func exportMembers(ctx context.Context, con *console, flags *access, r export.Request) error {
+	conn, err := flags.bus(ctx)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	if len(r.Traits) > 0 {
+		if err := natsconf.Require(ctx, conn.NATS(), "--traits"); err != nil {
+			return err
+		}
+	}
+	e, err := export.Prepare(ctx, conn, r)
+	if err != nil {
+		if node.ErrorCode(err) == api.CodeAudienceNotFound {
+			return &problem{err, "`usher get` lists the audiences"}
+		}
+		return err
+	}
+	out := con.out
+	if con.outTerminal {
+		out = con.data()
+	}
+	summary, err := e.Write(ctx, out)
+	if err != nil {
+		return fmt.Errorf("the export is incomplete: %w", err)
+	}
+	if len(summary.Empty) > 0 {
+		con.say("warning: no member has %s; `usher inspect KEY` shows a user's traits", strings.Join(summary.Empty, ", "))
+	}
+	return nil
+}

@@ -1,0 +1,117 @@
+// Package export streams the members of an audience, with chosen traits, as CSV or JSON Lines.
+//
+// Traits come from one sequential pass over the stored snapshots, which activates no user.
+// Members whose snapshot is out of date, or was replaced before the pass reached it, are
+// then read from their partitions' owners.
+package export
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// ErrRequest is wrapped by the errors of [Request.Check].
+var ErrRequest = errors.New("invalid export")
+
+// TraitsMax bounds the traits of an export.
+const TraitsMax = 100
+
+// queryTimeout bounds each query, and so the wait for a failover.
+const queryTimeout = 30 * time.Second
+
+// Request says what to export.
+type Request struct {
+	Audience membership.AudienceKey
+	Traits   []string // names, or dotted paths into objects
+	Format   Format
+}
+
+// Check reports what is wrong with a request.
+func (r *Request) Check() error {
+	switch {
+	case r.Audience == "":
+		return fmt.Errorf("%w: the audience is empty", ErrRequest)
+	case r.Format != CSV && r.Format != JSONL:
+		return fmt.Errorf("%w: format %q: expected %s or %s", ErrRequest, r.Format, CSV, JSONL)
+	case len(r.Traits) > TraitsMax:
+		return fmt.Errorf("%w: %d traits, at most %d", ErrRequest, len(r.Traits), TraitsMax)
+	}
+	for i, name := range r.Traits {
+		if name == "" || slices.Contains(r.Traits[:i], name) {
+			return fmt.Errorf("%w: trait %q is empty or named twice", ErrRequest, name)
+		}
+	}
+	return nil
+}
+
+// Summary describes a finished export.
+type Summary struct {
+	Rows  int
+	Empty []string // the traits that no exported member has
+}
+
+// Export is an export that has been checked and has not written anything yet.
+type Export struct {
+	conn    *bus.Conn
+	request Request
+	first   *node.MembersPage
+}
+
+// Prepare checks a request and that its audience exists. [node.ErrorCode] applies to its errors.
+func Prepare(ctx context.Context, conn *bus.Conn, r Request) (*Export, error) {
+	if err := r.Check(); err != nil {
+		return nil, err
+	}
+	e := &Export{conn: conn, request: r}
+	var err error
+	if e.first, err = e.page(ctx, ""); err != nil {
+		return nil, err
+	}
+	return e, nil
+}
+
+// Write writes one row for each user who is a member throughout the export, with values
+// that are no older than its start. Users who enter or exit meanwhile have one row or none.
+// After an error the output ends with a line that is not a row.
+func (e *Export) Write(ctx context.Context, to io.Writer) (Summary, error) {
+	w := newWriter(to, &e.request)
+	err := e.writeRows(ctx, w)
+	if err != nil {
+		w.markIncomplete(err)
+	}
+	flushed := w.out.Flush()
+	if err == nil {
+		err = flushed
+	}
+	return w.summary(), err
+}
+
+func (e *Export) writeRows(ctx context.Context, w *writer) error {
+	written, err := e.writeSnapshots(ctx, w)
+	if err != nil {
+		return err
+	}
+	for page := e.first; ; {
+		rest := slices.DeleteFunc(page.Members, func(m node.Member) bool { return written.contains(m.Key) })
+		if err := e.writeMembers(ctx, w, rest); err != nil || page.Next == "" {
+			return err
+		}
+		if page, err = e.page(ctx, page.Next); err != nil {
+			return err
+		}
+	}
+}
+
+func (e *Export) page(ctx context.Context, after membership.UserKey) (*node.MembersPage, error) {
+	request := map[string]any{"audience": e.request.Audience, "after": after}
+	return node.Ask[node.MembersPage](ctx, e.conn.NATS(), subject.RequestMembers, request, queryTimeout)
+}

@@ -19,5 +19,6 @@ func New(c Config) *api.API {
 	a := api.New()
 	c.Node.AddRoutes(a)
 	addExport(a, c.Node)
+	addControl(a, c.Node)
 	return a
 }

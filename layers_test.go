@@ -98,7 +98,7 @@ func productLayers() map[string][]string {
 		"internal/export":     withNode(),
 		"internal/migrate":    withRules("actors/session", "actors/partition", "bus", "bus/subject", "bus/embedded"),
 
-		"internal/control":         withRules("bus", "bus/backup", "bus/embedded", "bus/subject", "internal/auth", "internal/natsconf"),
+		"internal/control":         withRules("bus", "bus/backup", "bus/embedded", "bus/subject", "deploy", "internal/auth", "internal/natsconf"),
 		"internal/control/erasure": withNode(),
 
 		"internal/destination":             destination("bus", "bus/subject", "internal/control", "internal/gap", "internal/destination/catalog", "internal/destination/outbound"),

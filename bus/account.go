@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"golang.org/x/crypto/bcrypt"
@@ -52,8 +53,8 @@ func (a *Accounts) Put(ctx context.Context, account *Account, password string) e
 	if err != nil {
 		return err
 	}
-	if len(all) >= accountsMax {
-		return fmt.Errorf("the limit of %d accounts is reached", len(all))
+	if len(all) >= accountsMax && !slices.ContainsFunc(all, func(other Account) bool { return other.Name == account.Name }) {
+		return fmt.Errorf("%w: there are %d accounts; remove one first", ErrLimit, len(all))
 	}
 	name, err := subject.BucketKey(account.Name)
 	if err != nil {

@@ -64,6 +64,10 @@ func (c *compiler) draftValues(defs []audience.Versioned) (audiences []audience.
 	audiences = make([]audience.Versioned, 0, len(defs))
 	for _, d := range defs {
 		name := d.Attribute()
+		if _, isValue := d.When.(*audience.Value); isValue != (name != "") {
+			c.refuse(d.Place, "%s: an attribute must have a value, and an audience a condition", d.Audience)
+			continue
+		}
 		if name == "" {
 			audiences = append(audiences, d)
 			continue
@@ -221,21 +225,23 @@ func (rs *RuleSet) expressionsOf(d *audience.Definition) []*expression {
 	return all
 }
 
-// dependencies returns the keys of the audiences and attributes that a definition refers to.
-func (rs *RuleSet) dependencies(d *audience.Definition) []membership.AudienceKey {
+// Dependencies returns the keys of the audiences and attributes that a definition refers to
+// directly. Every identifier of a formula counts, so some keys may name nothing.
+func Dependencies(d *audience.Definition) []membership.AudienceKey {
 	var keys []membership.AudienceKey
-	audience.Walk(d.When, func(c audience.Condition) {
+	audience.Walk(&audience.Group{Of: d.Roots()}, func(c audience.Condition) {
 		switch c := c.(type) {
 		case *audience.Membership:
 			keys = append(keys, c.Audience)
 		case *audience.AttributeRef:
 			keys = append(keys, audience.AttributeKey(c.Path))
+		case *audience.Value:
+			if c.Of == nil {
+				for _, name := range identifiers(newBaseCELEnv(), c.Formula) {
+					keys = append(keys, audience.AttributeKey(name))
+				}
+			}
 		}
 	})
-	for _, x := range rs.expressionsOf(d) {
-		for _, input := range x.inputs {
-			keys = append(keys, input.def.Audience)
-		}
-	}
 	return keys
 }

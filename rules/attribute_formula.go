@@ -23,7 +23,7 @@ func (c *compiler) formulaExpression(v *audience.Value) *expression {
 	x := &expression{result: cel.DynType}
 	meaning := v.Formula
 	var variables []cel.EnvOption
-	for _, name := range c.identifiers(v.Formula) {
+	for _, name := range identifiers(c.formulaEnv, v.Formula) {
 		if a := c.rs.values.byName[name]; a != nil {
 			input := c.resolve(a, v.Place)
 			x.inputs, variables = append(x.inputs, a), append(variables, cel.Variable(name, input.result))
@@ -43,8 +43,8 @@ func (c *compiler) formulaExpression(v *audience.Value) *expression {
 }
 
 // identifiers returns the names in a formula, sorted; none if it has a syntax error.
-func (c *compiler) identifiers(formula string) []string {
-	parsed, issues := c.formulaEnv.Parse(formula)
+func identifiers(env *cel.Env, formula string) []string {
+	parsed, issues := env.Parse(formula)
 	if issues.Err() != nil {
 		return nil
 	}

@@ -141,8 +141,9 @@ func (w *replayWants) definitions() []audience.Versioned {
 			continue
 		}
 		known[todo[0]] = true
-		d, _ := w.to.definition(todo[0])
-		defs, todo = append(defs, d), append(todo, w.to.dependencies(d.Definition)...)
+		if d, ok := w.to.definition(todo[0]); ok {
+			defs, todo = append(defs, d), append(todo, Dependencies(d.Definition)...)
+		}
 	}
 	return defs
 }

@@ -189,6 +189,9 @@ func only(drafts []*audience.Definition) (*audience.Definition, error) {
 	if len(drafts) != 1 {
 		return nil, fmt.Errorf("%w: %d audiences are defined, expected one", errRequest, len(drafts))
 	}
+	if drafts[0].Attribute() != "" {
+		return nil, fmt.Errorf("%w: an attribute is defined, expected an audience", errRequest)
+	}
 	return drafts[0], nil
 }
 

@@ -172,16 +172,18 @@ func (s *services) counts(ctx context.Context, shadows bool) (*AllCounts, error)
 	return answer, nil
 }
 
-// Definitions returns the definitions of a revision. Those that this node decides by it has
-// at hand: they need not be read.
+// Definitions returns the audiences of a revision, without its attributes. Those of the
+// node's active revision need not be read.
 func (n *Node) Definitions(ctx context.Context, revision uint64) ([]audience.Versioned, error) {
 	if set := n.rules(revision); set != nil {
 		return set.Definitions(), nil
 	}
 	manifest, definitions, err := n.conn.Definitions().Revision(ctx, revision)
-	all := make([]audience.Versioned, len(definitions))
+	all := make([]audience.Versioned, 0, len(definitions))
 	for i, d := range definitions {
-		all[i] = audience.Versioned{Definition: d, Version: manifest.Audiences[i].Version}
+		if d.Attribute() == "" {
+			all = append(all, audience.Versioned{Definition: d, Version: manifest.Audiences[i].Version})
+		}
 	}
 	return all, err
 }

@@ -135,8 +135,8 @@ func called(d *audience.Definition, name membership.AudienceKey) *audience.Defin
 // closure adds to some definitions those that they refer to.
 func closure(wanted []*audience.Definition, defs map[membership.AudienceKey]*audience.Definition) []audience.Versioned {
 	for i := 0; i < len(wanted); i++ { // it grows
-		for _, m := range audience.References(wanted[i].When) {
-			if d := defs[m.Audience]; d != nil && !slices.Contains(wanted, d) {
+		for _, key := range rules.Dependencies(wanted[i]) {
+			if d := defs[key]; d != nil && !slices.Contains(wanted, d) {
 				wanted = append(wanted, d)
 			}
 		}

@@ -84,8 +84,8 @@ func (h *History) At(ctx context.Context, revision uint64) (*rules.RuleSet, erro
 		add(d, manifest.Audiences[i].Version)
 	}
 	for i := 0; i < len(versioned); i++ { // it grows
-		for _, m := range audience.References(versioned[i].When) {
-			if d := h.current[m.Audience]; d != nil {
+		for _, key := range rules.Dependencies(versioned[i].Definition) {
+			if d := h.current[key]; d != nil {
 				add(d, 1)
 			}
 		}

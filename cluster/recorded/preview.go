@@ -54,7 +54,7 @@ func (r *Installation) preview(ctx context.Context, drafts []*audience.Definitio
 		return nil, err
 	}
 	v := &Preview{recorded: r, history: h, recalled: make(map[uint64][][]dryrun.Message)}
-	if len(drafts) == 1 {
+	if len(drafts) == 1 && drafts[0].Attribute() == "" {
 		probes := probesOf(drafts[0])
 		v.named, v.probes = drafts[0].Audience, len(probes)
 		drafts = slices.Concat(probes, more, drafts)

@@ -25,8 +25,8 @@ type getFlags struct {
 func newGet(con *console) *cobra.Command {
 	var flags getFlags
 	cmd := &cobra.Command{
-		Use:   "get [AUDIENCE]",
-		Short: "List or show the active audiences",
+		Use:   "get [AUDIENCE | attribute:NAME]",
+		Short: "List or show the active audiences and attributes",
 		Long: `List the active audiences, or show one. The list also names audiences that have
 had no entry for a day. -o yaml and -o json print definitions that apply can
 read, with defaults written out and without comments. They include the stored
@@ -42,7 +42,7 @@ destinations; name one as destination/NAME.`,
 			}
 			var audience membership.AudienceKey
 			if len(args) == 1 {
-				audience = membership.AudienceKey(args[0])
+				audience = definitionKey(args[0])
 			}
 			return flags.explain(get(cmd.Context(), con, flags, audience))
 		},
@@ -142,7 +142,7 @@ func printTable(con *console, manifest bus.Manifest, definitions []*audience.Def
 	for _, e := range manifest.Audiences {
 		versions[e.Key] = e.Version
 	}
-	con.say("revision %d, %s", manifest.Revision, count(len(definitions), "audience"))
+	con.say("revision %d, %s", manifest.Revision, countDefinitions(definitions))
 	if len(definitions) == 0 {
 		return
 	}

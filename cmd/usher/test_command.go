@@ -129,7 +129,7 @@ func reportTests(con *console, flags testFlags, documents *documents, all []*tes
 		}
 	}
 	if len(all) == 0 {
-		con.say("no tests in %s", count(len(documents.definitions), "audience"))
+		con.say("no tests in %s", countDefinitions(documents.definitions))
 	} else if !flags.asJSON {
 		con.print("%s: %d passed, %d failed", count(len(all), "test"), len(all)-failed, failed)
 	}

@@ -34,7 +34,7 @@ roll back.`,
 					return usagef("VERSION %q: expected a number from `usher versions %s`", args[1], args[0])
 				}
 			}
-			return flags.explain(versions(cmd.Context(), con, &flags, membership.AudienceKey(args[0]), wanted, asJSON))
+			return flags.explain(versions(cmd.Context(), con, &flags, definitionKey(args[0]), wanted, asJSON))
 		},
 	}
 	flags.addClientFlags(cmd)

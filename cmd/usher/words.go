@@ -107,7 +107,7 @@ const (
 func line(t usher.Transition) string {
 	text := fmt.Sprintf("%s %-7s %-*s %-*s %-*s", t.At.Local().Format(clockForm), t.Type,
 		audienceWidth, t.Audience, keyWidth, t.Key, causeWidth, t.Cause)
-	if why := because(t); why != "" {
+	if why := strings.TrimPrefix(because(t)+carriedWords(&t), "; "); why != "" {
 		text += " " + why
 	}
 	return strings.TrimRight(text, " ")

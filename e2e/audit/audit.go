@@ -59,7 +59,8 @@ type Expected struct {
 	// TimeAlone tells that no message was applied to the key since the
 	// register's transition before this one.
 	TimeAlone bool
-	anyVisit  bool // which visit it is, and where that begins and ends, may not be certain
+	anyVisit  bool     // which visit it is, and where that begins and ends, may not be certain
+	anyData   []string // fields that are not certain
 }
 
 // Rejected is a message that must be set aside.

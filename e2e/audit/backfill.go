@@ -24,7 +24,7 @@ type wishes struct {
 // is 0 if it promised to keep it for ever, or what their audience's backfill says.
 func (f *inForce) wish(previous *inForce, keep int64, defs []audience.Versioned) {
 	w := wishes{conditions: make(map[string]int64), context: make(map[string]int64)}
-	for _, d := range defs {
+	for _, d := range f.defs {
 		span := int64(cmp.Or(d.Backfill, audience.DurationMax))
 		if keep > 0 {
 			span = min(span, keep)

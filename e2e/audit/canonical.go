@@ -35,6 +35,8 @@ func meaning(c audience.Condition) string {
 		return text("session", comparisonMeaning(&c.Comparison, nil))
 	case *audience.ContextProperty:
 		return text("context", comparisonMeaning(&c.Comparison, nil))
+	case *audience.AttributeRef:
+		return text("attribute", comparisonMeaning(&c.Comparison, nil))
 	case *audience.Membership:
 		return text("audience", c.Audience, c.NotMember)
 	case *audience.Held:

@@ -25,7 +25,7 @@ func compileExpressions(revisions map[uint64][]audience.Versioned) (expressions,
 	all := make(expressions)
 	for _, defs := range revisions {
 		for _, d := range defs {
-			walk(d.When, func(c audience.Condition) {
+			audience.Walk(&audience.Group{Of: d.Roots()}, func(c audience.Condition) {
 				if a, is := c.(*audience.Aggregate); is {
 					if failed := all.compile(env, a.Formula); failed != nil {
 						err = fmt.Errorf("audience %s: %q: %w", d.Audience, a.Formula, failed)

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -102,7 +103,7 @@ func compareRegister(name string, wanted []Expected, stored []membership.Publish
 				want.Cause = got.Cause
 			}
 		}
-		if wrong := unequal(&want, got); wrong != "" {
+		if wrong := cmp.Or(unequal(&want, got), wrongData(&wanted[place], got)); wrong != "" {
 			differ(Wrong, "%s: %s", describe(got), wrong)
 		}
 		if place+1 < len(wanted) && wanted[place+1].TimeAlone && got.ExpiresAt > wanted[place+1].Position.At {

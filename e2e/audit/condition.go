@@ -38,6 +38,8 @@ func (k *keyAudit) truth(c audience.Condition) bool {
 		return open != nil && holds(k.property(open, c.Path, k.now), &c.Comparison, k.now)
 	case *audience.ContextProperty:
 		return len(k.events) > 0 && holds(k.latestContext(c), k.zoned(&c.Comparison), k.now)
+	case *audience.AttributeRef:
+		return holds(k.attribute(c.Path), k.zoned(&c.Comparison), k.now)
 	case *audience.Membership:
 		return k.audiences[c.Audience].isMember() != c.NotMember
 	case *audience.Held:

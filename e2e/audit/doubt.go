@@ -244,6 +244,8 @@ func (k *keyAudit) depends(d *audience.Definition) bool {
 			out = out || c.Within.Session && k.lacks[lacksVisits]
 		case *audience.Sequence:
 			out = out || (c.Lasts == 0 || c.Within.Session) && k.lacks[lacksVisits]
+		case *audience.AttributeRef:
+			out = out || k.uncertain(k.force.values.attributes[c.Path]) || k.lacks[lacksTraits] && namesZoneTrait(&c.Comparison)
 		case *audience.Membership:
 			out = out || k.doubtful(c.Audience)
 		}

@@ -116,7 +116,7 @@ func takesOver(c, old audience.Condition) (takes, whole bool) {
 	}
 	other := old.(*audience.Aggregate)
 	switch a.Kind {
-	case audience.Distinct:
+	case audience.Distinct, recentKind:
 		return toldApart(a.Operators) <= toldApart(other.Operators), false
 	case audience.Sum, audience.Avg, audience.First:
 		total := a.Within.Lifetime && a.Since == nil
@@ -143,7 +143,9 @@ func (k *keyAudit) counting(c audience.Condition) list {
 	case *audience.Count:
 		out = k.counted(c, &c.Match, c.Within, c.Since)
 		out = out[max(0, len(out)-toldApart(c.Count)-1):]
-		if c.Per != nil {
+		if k.force.values.sources[c] != nil { // a value with per keeps all
+			out = k.counted(c, &c.Match, c.Within, c.Since)
+		} else if c.Per != nil {
 			out, _ = k.newestOfGroups(c)
 		}
 		if c.Since != nil {

@@ -48,6 +48,8 @@ func (k *keyAudit) instants(c audience.Condition, consider func(int64)) {
 		k.sequenceInstants(c, consider)
 	case *audience.Trait:
 		k.dateInstants(k.trait(c.Path), &c.Comparison, consider)
+	case *audience.AttributeRef:
+		k.dateInstants(k.attribute(c.Path), &c.Comparison, consider)
 	case *audience.ContextProperty:
 		if len(k.events) > 0 {
 			k.dateInstants(k.latestContext(c), &c.Comparison, consider)

@@ -367,6 +367,7 @@ func (k *keyAudit) emit(key membership.AudienceKey, a *lifecycle, kind membershi
 	if k.force.active(key) && k.wait == nil {
 		t.Because = k.reasons(k.force.defs[key].When)
 	}
+	k.carry(&t)
 	t.TimeAlone = t.N > 1 && k.lastSeen[r] == k.applied
 	k.lastSeen[r] = k.applied
 	k.position.Order++

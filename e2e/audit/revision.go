@@ -33,6 +33,7 @@ type inForce struct {
 	// definition reads it.
 	read map[string]uint64
 
+	values values
 	wishes wishes // of a backfill
 	// recalled are those who may be given more by it, or later: see recalledFor
 	recalled map[membership.UserKey][]link
@@ -49,7 +50,7 @@ func enforce(previous *inForce, revision, seq uint64, at int64, defs []audience.
 		distinct: make(map[string]audience.Condition),
 		read:     make(map[string]uint64),
 	}
-	for _, d := range defs {
+	for _, d := range f.values.lower(defs) {
 		f.defs[d.Audience] = d
 		walk(d.When, func(c audience.Condition) { f.adopt(c, previous) })
 	}
@@ -62,7 +63,7 @@ func enforce(previous *inForce, revision, seq uint64, at int64, defs []audience.
 
 // adopt gives a condition the start that its meaning had, or now.
 func (f *inForce) adopt(c audience.Condition, previous *inForce) {
-	id := meaning(c)
+	id := meaning(c) + f.values.identitySuffix(c)
 	start := f.revision
 	if previous != nil {
 		if kept, known := previous.origin[id]; known {

@@ -16,6 +16,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/bench"
 	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -24,8 +25,10 @@ const users = 20_000
 // BenchmarkThroughput publishes b.N events as fast as the log takes them and
 // waits until every one is done. Each event is acknowledged by the log before
 // it counts as published; at most inFlight wait for that.
-func BenchmarkThroughput(b *testing.B) {
-	n := start(b, benchmarkSet(b), 0, 0)
+func BenchmarkThroughput(b *testing.B) { throughput(b, benchmarkSet(b)) }
+
+func throughput(b *testing.B, defs []*audience.Definition) {
+	n := start(b, defs, 0, 0)
 	seen := n.transitions(b)
 	events := draw(bench.NewLoad(1, users), b.N)
 	b.ReportAllocs()

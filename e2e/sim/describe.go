@@ -14,5 +14,8 @@ func describe(v audience.Versioned) string {
 	if d.MaxEntries != nil {
 		text += fmt.Sprintf(" max_entries %d per %d", d.MaxEntries.Count, d.MaxEntries.Per)
 	}
+	for _, field := range d.Carry {
+		text += fmt.Sprintf(" carry %s %s", field.Name, audience.CanonicalCondition(field.Value))
+	}
 	return text + " when " + audience.CanonicalCondition(d.When)
 }

@@ -3,6 +3,16 @@
 # a restart takes, so that many deadlines pass while nobody is there.
 audience: repeat-viewers
 when: {event: Product Viewed, count: {gte: 2}, within: 3s}
+carry:
+  seen: {attribute: recent_brands}
+  views: {event: Product Viewed, within: lifetime, on_exit: true}
+  score: {attribute: score, on_exit: true}
+---
+- {attribute: recent_brands, public: true, value: {last: brand, of: Product Viewed, keep: 3, within: lifetime}}
+- {attribute: recent_views, value: {event: Product Viewed, within: 4s}}
+- {attribute: cart_total, value: {sum: price, of: Product Added, since: Order Completed, within: lifetime}}
+- {attribute: score, value: {formula: recent_views + cart_total / 100.0}}
+- {audience: high-score, when: {attribute: score, gte: 3}, carry: {price: {last: price, of: Product Viewed, within: lifetime}}}
 ---
 audience: expensive-taste
 when: {event: Product Viewed, where: {price: {gte: 700}}, within: 5s}

@@ -95,6 +95,8 @@ func leaf(c audience.Condition) string {
 		return "have " + aggregate(c) + within(c.Within) + since(c.Since) + " that " + compared(c.Operators) + inGroups(c.Per)
 	case *audience.Trait:
 		return "have a trait " + c.Path + " that " + compared(c.Operators)
+	case *audience.AttributeRef:
+		return "have an attribute " + c.Path + " that " + compared(c.Operators)
 	case *audience.SessionProperty:
 		return "have a session property " + c.Path + " that " + compared(c.Operators)
 	case *audience.ContextProperty:

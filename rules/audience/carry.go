@@ -78,6 +78,14 @@ func (j *judge) carry(d *Definition, when truth) {
 	}
 }
 
+// carryReaders says once who can read carried data.
+func (j *judge) carryReaders(defs []*Definition) {
+	if i := slices.IndexFunc(defs, func(d *Definition) bool { return len(d.Carry) > 0 }); i >= 0 {
+		j.note(defs[i].Carry[0].Value.Place, "carried data is stored with up to 64 transitions per membership: every subscriber and gateway credential "+
+			"and every destination of the audience can read it; browsers cannot", "")
+	}
+}
+
 // referenceDepthMax bounds how far the judge follows references, which may form a cycle.
 const referenceDepthMax = 4
 

@@ -43,6 +43,7 @@ func Judge(defs []*Definition, idle Millis, meaning Meaning) Diagnostics {
 	for _, d := range defs {
 		j.definition(d)
 	}
+	j.carryReaders(defs)
 	return j.found.Sorted()
 }
 

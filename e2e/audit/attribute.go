@@ -1,0 +1,279 @@
+package audit
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"cel.dev/cel-go/cel"
+
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// A value keeps, inherits and backfills events as a condition does, and so do the conditions
+// of a paused audience. So the auditor turns the source of each value into a paused audience.
+// It does not model the limits of size.
+
+// recentKind stands for last with keep, which is remembered like distinct.
+const recentKind audience.AggregateKind = "recent"
+
+// values is the attributes and carried fields of one rule set.
+type values struct {
+	attributes map[string]*audience.Value
+	holders    map[*audience.Value]*audience.Definition // the paused audience of each source
+	sources    map[audience.Condition]*audience.Value   // by that audience's condition
+	formulas   map[*audience.Value]cel.Program
+}
+
+// lower returns the audiences among defs, and a paused one for each source of a value.
+func (vs *values) lower(defs []audience.Versioned) []audience.Versioned {
+	*vs = values{
+		attributes: make(map[string]*audience.Value), holders: make(map[*audience.Value]*audience.Definition),
+		sources: make(map[audience.Condition]*audience.Value), formulas: make(map[*audience.Value]cel.Program),
+	}
+	var out []audience.Versioned
+	add := func(d *audience.Definition, field string, v *audience.Value) {
+		switch v.Of.(type) {
+		case nil:
+			vs.formulas[v] = parseFormula(v.Formula)
+		case *audience.AttributeRef:
+		default:
+			key := membership.AudienceKey(fmt.Sprintf("~%s.%s", d.Audience, field))
+			holder := &audience.Definition{Audience: key, When: remembering(v), Status: audience.Paused, Backfill: d.Backfill}
+			vs.holders[v], vs.sources[holder.When] = holder, v
+			out = append(out, audience.Versioned{Definition: holder})
+		}
+	}
+	for _, d := range defs {
+		if v, is := d.When.(*audience.Value); is {
+			vs.attributes[d.Attribute()] = v
+			add(d.Definition, "", v)
+			continue
+		}
+		out = append(out, d)
+		for _, field := range d.Carry {
+			add(d.Definition, field.Name, field.Value)
+		}
+	}
+	return out
+}
+
+// remembering returns a condition that remembers what a value's source must.
+func remembering(v *audience.Value) audience.Condition {
+	if audience.PerOf(v.Of) != nil {
+		return v.Of
+	}
+	atLeast := func(n int) []audience.Operator {
+		return []audience.Operator{{Op: audience.OpGte, Operand: float64(n - 1)}} // which keeps n
+	}
+	switch of := v.Of.(type) {
+	case *audience.Count:
+		return &audience.Aggregate{Kind: audience.Sum, Property: "(1 for each event)", Match: of.Match, Within: of.Within, Since: of.Since}
+	case *audience.Aggregate:
+		c := *of
+		if v.Keep > 0 {
+			c.Kind, c.Operators = recentKind, atLeast(v.Keep)
+		} else if c.Kind == audience.Distinct {
+			c.Operators = atLeast(audience.OccurrencesMax)
+		}
+		return &c
+	}
+	return v.Of
+}
+
+// identitySuffix keeps a value's source apart from a condition that reads the same.
+func (vs *values) identitySuffix(c audience.Condition) string {
+	if v := vs.sources[c]; v != nil {
+		return fmt.Sprint(" as a value, keep ", v.Keep)
+	}
+	return ""
+}
+
+func parseFormula(text string) cel.Program {
+	env, err := cel.NewEnv(cel.CrossTypeNumericComparisons(true))
+	if err != nil {
+		panic(fmt.Sprintf("audit: %v", err))
+	}
+	parsed, issues := env.Parse(text)
+	if issues.Err() != nil {
+		panic(fmt.Sprintf("audit: formula %q: %v", text, issues.Err()))
+	}
+	program, err := env.Program(parsed, cel.CostLimit(audience.CELCostMax))
+	if err != nil {
+		panic(fmt.Sprintf("audit: formula %q: %v", text, err))
+	}
+	return program
+}
+
+// attribute computes an attribute at now.
+func (k *keyAudit) attribute(name string) any { return k.yield(k.force.values.attributes[name], true) }
+
+// yield computes a value at now. Pages says whether traits that came with a public key count.
+func (k *keyAudit) yield(v *audience.Value, pages bool) any {
+	if audience.PerOf(v.Of) != nil {
+		return k.yieldGroups(v)
+	}
+	switch of := v.Of.(type) {
+	case nil:
+		return k.yieldFormula(v, pages)
+	case *audience.AttributeRef:
+		return k.yield(k.force.values.attributes[of.Path], pages)
+	case *audience.Count:
+		return float64(len(k.eventsOf(v)))
+	case *audience.Aggregate:
+		if v.Keep > 0 {
+			return recent(of, k.eventsOf(v), v.Keep)
+		}
+		return aggregate(of, k.eventsOf(v))
+	case *audience.Trait:
+		if pages {
+			return k.trait(of.Path)
+		}
+		return at(k.serverTraits, of.Path)
+	case *audience.ContextProperty:
+		if len(k.events) == 0 {
+			return missing
+		}
+		return k.latestContext(of)
+	case *audience.SessionProperty:
+		return k.yieldSession(of)
+	}
+	panic(fmt.Sprintf("audit: unknown value %T", v.Of))
+}
+
+// eventsOf returns the events that a count or an aggregate covers now.
+func (k *keyAudit) eventsOf(v *audience.Value) list {
+	c := k.force.values.holders[v].When.(*audience.Aggregate)
+	return k.counted(c, &c.Match, c.Within, c.Since)
+}
+
+// recent lists the newest distinct members of a property, those of one event in their order.
+func recent(c *audience.Aggregate, events list, keep int) any {
+	var out []any
+	for _, e := range slices.Backward(events) {
+		for _, member := range members(e.source(c)) {
+			// Wrapped, so that a member that is a list counts as one value.
+			if len(out) < keep && distinct([]any{out, []any{member}}) > len(out) {
+				out = append(out, member)
+			}
+		}
+	}
+	if out == nil {
+		return missing
+	}
+	return out
+}
+
+func (k *keyAudit) yieldGroups(v *audience.Value) any {
+	groups := k.groups(v.Of)
+	if len(groups) == 0 {
+		return missing
+	}
+	var out []any
+	for _, g := range groups[:min(len(groups), cmp.Or(v.Keep, audience.KeepMax))] {
+		out = append(out, map[string]any{"key": g.key, "value": g.value})
+	}
+	return out
+}
+
+func (k *keyAudit) yieldSession(c *audience.SessionProperty) any {
+	open := k.open(k.now)
+	if open == nil {
+		return missing
+	}
+	v := k.property(open, c.Path, k.now)
+	switch c.Path {
+	case "duration", "age", "idle":
+		return v.(float64) / 1000
+	case "events", "pages", "number":
+		return v
+	}
+	if text, isText := textOf(v); isText {
+		return text
+	}
+	return missing
+}
+
+func (k *keyAudit) yieldFormula(v *audience.Value, pages bool) any {
+	variables := make(map[string]any)
+	for name, attribute := range k.force.values.attributes {
+		variables[name] = func() any { // computed when it is read
+			seen, err := each(k.yield(attribute, pages), double)
+			if err != nil {
+				panic(fmt.Sprintf("audit: %v", err))
+			}
+			return seen
+		}
+	}
+	out, _, err := k.force.values.formulas[v].Eval(variables)
+	if err != nil {
+		return missing
+	}
+	result, _ := resultJSON(out)
+	return result
+}
+
+// uncertain reports whether a value depends on what may be lacking.
+func (k *keyAudit) uncertain(v *audience.Value) bool {
+	vs := &k.force.values
+	if holder := vs.holders[v]; holder != nil {
+		return k.depends(holder)
+	}
+	if ref, is := v.Of.(*audience.AttributeRef); is {
+		return k.uncertain(vs.attributes[ref.Path])
+	}
+	words := strings.FieldsFunc(v.Formula, func(r rune) bool { return r != '_' && (r < 'a' || r > 'z') && (r < '0' || r > '9') })
+	return slices.ContainsFunc(words, func(name string) bool { return vs.attributes[name] != nil && k.uncertain(vs.attributes[name]) })
+}
+
+// carry fills in the data of a transition. A deleted audience carries nothing.
+func (k *keyAudit) carry(t *Expected) {
+	d, defined := k.force.defs[t.Audience]
+	if !defined {
+		return
+	}
+	for _, field := range d.Carry {
+		if t.Kind == membership.Exited && !field.OnExit {
+			continue
+		}
+		if k.uncertain(field.Value) {
+			t.anyData = append(t.anyData, field.Name)
+		}
+		if v := k.yield(field.Value, field.FromPages); v != missing {
+			if t.Data == nil {
+				t.Data = membership.Values{}
+			}
+			t.Data[field.Name] = v
+		}
+	}
+}
+
+// wrongData says which field of a transition's data is wrong; nothing if none is.
+func wrongData(want *Expected, got *membership.Published) string {
+	wanted, stored := asJSON(want.Data), asJSON(got.Data)
+	names := slices.Concat(slices.Collect(maps.Keys(wanted)), slices.Collect(maps.Keys(stored)))
+	slices.Sort(names)
+	for _, name := range names {
+		if !reflect.DeepEqual(wanted[name], stored[name]) && !slices.Contains(want.anyData, name) && !slices.Contains(got.Inexact, name) {
+			return fmt.Sprintf("data.%s is %s, want %s", name, text(stored[name]), text(wanted[name]))
+		}
+	}
+	return ""
+}
+
+// asJSON returns values as a subscriber reads them.
+func asJSON(v membership.Values) membership.Values {
+	if len(v) == 0 {
+		return nil
+	}
+	var out []membership.Values
+	if err := json.Unmarshal([]byte(text(v)), &out); err != nil {
+		panic(fmt.Sprintf("audit: %v", err))
+	}
+	return out[0]
+}

@@ -1,0 +1,11 @@
+# Ten typical attributes for the shop load. Most match every product view.
+- {attribute: recent_products, public: true, value: {last: product_id, of: Product Viewed, keep: 5, within: 7d}}
+- {attribute: last_category, public: true, value: {last: category, of: Product Viewed, within: 7d}}
+- {attribute: cart_total, public: true, value: {sum: price, of: Product Added, since: Order Completed, within: 7d}}
+- {attribute: views, value: {event: Product Viewed, within: 7d}}
+- {attribute: adds, value: {event: Product Added, within: 7d}}
+- {attribute: orders, value: {event: Order Completed, within: lifetime}}
+- {attribute: lifetime_value, value: {sum: revenue, of: Order Completed, within: lifetime}}
+- {attribute: top_price, value: {max: price, of: Product Viewed, within: 7d}}
+- {attribute: favourite_brand, value: {event: Product Viewed, per: brand, keep: 1, within: 7d}}
+- {attribute: score, value: {formula: views + 5.0 * adds}}

@@ -148,6 +148,7 @@ func programLayers() map[string][]string {
 		"e2e/generate":    {"bus/subject", "rules/audience", "rules/membership"},
 		"e2e/delivery":    endToEnd("bus/backup"),
 		"e2e/handover":    endToEnd(),
+		"e2e/httpapi":     endToEnd(),
 		"e2e/program":     {},
 		"e2e/sdks":        endToEnd("bus/gateway"),
 		"e2e/servers":     endToEnd("bus/backup", "bus/bustest"),

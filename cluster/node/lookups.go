@@ -4,10 +4,13 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
+	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/auth"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -21,8 +24,12 @@ func (n *Node) AddRoutes(a *api.API) {
 		s = n.services
 	}
 	api.Register(a, lookup("count-audiences", "/v1/audiences", "Count the members of all audiences"),
-		func(ctx context.Context, _ *struct{}) (*api.Response[AllCounts], error) {
-			return answered[AllCounts](ctx, n, membersRequest{})
+		func(ctx context.Context, in *countsPage) (*api.Response[AllCounts], error) {
+			all, err := answered[AllCounts](ctx, n, membersRequest{})
+			if err == nil {
+				in.cut(&all.Body)
+			}
+			return all, err
 		})
 	api.Register(a, lookup("count-members", "/v1/audiences/{audience}", "Count the members of an audience"),
 		func(ctx context.Context, in *audiencePath) (*api.Response[audienceCount], error) {
@@ -63,6 +70,20 @@ func forHTTP(handle api.Handler) api.Handler {
 type audienceCount struct {
 	Audience membership.AudienceKey `json:"audience"`
 	Count    int                    `json:"count"`
+}
+
+type countsPage struct {
+	After membership.AudienceKey `query:"after" doc:"cursor: the next field of the previous page"`
+	Limit int                    `query:"limit" minimum:"1" doc:"audiences per page, in order of key; by default all"`
+}
+
+// cut removes the audiences that are not on the page.
+func (p *countsPage) cut(c *AllCounts) {
+	maps.DeleteFunc(c.Audiences, func(key membership.AudienceKey, _ actors.AudienceCounts) bool { return key <= p.After })
+	if p.Limit > 0 && p.Limit < len(c.Audiences) {
+		c.Next = slices.Sorted(maps.Keys(c.Audiences))[p.Limit-1]
+		maps.DeleteFunc(c.Audiences, func(key membership.AudienceKey, _ actors.AudienceCounts) bool { return key > c.Next })
+	}
 }
 
 type audiencePath struct {

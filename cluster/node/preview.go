@@ -28,7 +28,7 @@ type Draft struct {
 // fair share of all people.
 type previewRequest struct {
 	Draft
-	Partition int `json:"partition"`
+	Partition int `json:"partition" required:"false"`
 	// Estimate asks for what can be told soon: without what people did before they
 	// signed in, and of a partition that is read for long by some people.
 	Estimate bool `json:"estimate,omitempty"`

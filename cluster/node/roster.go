@@ -70,6 +70,8 @@ type MemberAnswer struct {
 // and exits the nodes have stored since they started.
 type AllCounts struct {
 	Audiences map[membership.AudienceKey]actors.AudienceCounts `json:"audiences" nullable:"false"`
+	// Next is set only by GET /v1/audiences with a limit.
+	Next membership.AudienceKey `json:"next,omitempty" doc:"cursor to pass as after for the next page; absent on the last page"`
 }
 
 // members answers what is asked on usher.members.

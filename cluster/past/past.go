@@ -70,7 +70,7 @@ func New(d *bus.Definitions, inForce func(revision uint64) *rules.RuleSet, logs 
 // milliseconds.
 type Question struct {
 	Key      membership.UserKey     `json:"key"`
-	Audience membership.AudienceKey `json:"audience"`
+	Audience membership.AudienceKey `json:"audience" required:"false"`
 	// At is an instant that has passed; 0 is now.
 	At int64 `json:"at,omitempty"`
 	// Ahead asks what time alone does from there on.

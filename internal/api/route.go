@@ -86,6 +86,7 @@ func (a *API) complete(r *Route) {
 		op.Responses[strconv.Itoa(status)] = &huma.Response{Description: http.StatusText(status), Content: problem}
 	}
 	if r.Lenient {
+		op.Extensions["x-unknown-fields"] = "warn"
 		addWarnings(registry, op.Responses["200"].Content[jsonType].Schema)
 	}
 	correctSchemas(registry)

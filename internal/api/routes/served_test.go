@@ -4,9 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,6 +18,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/export"
 	"github.com/usher-audiences/usher/ushertest"
@@ -87,6 +91,22 @@ func TestResponsesMatchSchemas(t *testing.T) {
 		}
 		if err := json.Unmarshal(data, &response); err != nil || response.Audience != "buyers" || len(response.Warnings) != 1 || response.Warnings[0].Field != "userId" {
 			t.Errorf("%s does not warn of userId: %s", transport, data)
+		}
+	}
+}
+
+func TestCountsArePaginated(t *testing.T) {
+	t.Parallel()
+	in := ushertest.Start(t)
+	in.Apply("audience: c\nwhen: {event: C}\n---\naudience: a\nwhen: {event: A}\n---\naudience: b\nwhen: {event: B}\n")
+	server := httptest.NewServer(New(Config{Node: in.Node}))
+	defer server.Close()
+	for query, want := range map[string]string{"": "[a b c] ", "limit=2": "[a b] b", "limit=2&after=b": "[c] ", "limit=3": "[a b c] "} {
+		var page node.AllCounts
+		_, body, _, err := fetch(t, server.URL+"/v1/audiences?"+query)
+		err = errors.Join(err, json.Unmarshal([]byte(body), &page))
+		if got := fmt.Sprintf("%v %s", slices.Sorted(maps.Keys(page.Audiences)), page.Next); err != nil || got != want {
+			t.Errorf("%s: got %s, %v; want %s", query, body, err, want)
 		}
 	}
 }

@@ -1,5 +1,17 @@
 components:
   schemas:
+    AccountList:
+      additionalProperties: false
+      properties:
+        accounts:
+          items:
+            $ref: "#/components/schemas/AuthAccount"
+          type: array
+        next:
+          type: string
+      required:
+        - accounts
+      type: object
     ActorsHandOver:
       additionalProperties: false
       properties:
@@ -319,6 +331,31 @@ components:
       required:
         - audiences
       type: object
+    ApplyRequest:
+      additionalProperties: false
+      properties:
+        dryRun:
+          type: boolean
+        prune:
+          description: Delete the definitions that the text lacks, and likewise the resources of the kinds that it has.
+          type: boolean
+        revision:
+          description: Fail with conflict unless this is the newest revision.
+          format: int64
+          minimum: 0
+          type: integer
+        text:
+          description: YAML or JSON documents, as in a definition file.
+          examples:
+            - "{audience: buyers, when: {event: Order Completed}}"
+          minLength: 1
+          type: string
+        wait:
+          description: Wait up to 10 s for the revision to become active.
+          type: boolean
+      required:
+        - text
+      type: object
     AudienceCount:
       additionalProperties: false
       properties:
@@ -359,6 +396,53 @@ components:
         - entered
         - exited
         - timed
+      type: object
+    AuditList:
+      additionalProperties: false
+      properties:
+        next:
+          format: int64
+          minimum: 0
+          type: integer
+        records:
+          items:
+            $ref: "#/components/schemas/ControlAuditRecord"
+          type: array
+      required:
+        - records
+      type: object
+    AuthAccount:
+      additionalProperties: false
+      properties:
+        created:
+          format: date-time
+          type: string
+        name:
+          type: string
+        role:
+          type: string
+      required:
+        - name
+        - role
+        - created
+      type: object
+    AuthToken:
+      additionalProperties: false
+      properties:
+        created:
+          format: date-time
+          type: string
+        expires:
+          format: date-time
+          type: string
+        name:
+          type: string
+        scope:
+          type: string
+      required:
+        - name
+        - scope
+        - created
       type: object
     BusFinding:
       additionalProperties: false
@@ -448,6 +532,36 @@ components:
         - at
         - cause
       type: object
+    ChangeResult:
+      additionalProperties: false
+      properties:
+        active:
+          description: Every partition has activated the revision. False unless wait was requested.
+          type: boolean
+        changed:
+          description: Something was changed. False after a dry run.
+          type: boolean
+        findings:
+          description: Likely mistakes.
+          items:
+            $ref: "#/components/schemas/Finding"
+          type: array
+        items:
+          items:
+            $ref: "#/components/schemas/ControlItem"
+          type: array
+        revision:
+          description: The newest revision of the definitions after the request.
+          format: int64
+          minimum: 0
+          type: integer
+      required:
+        - revision
+        - changed
+        - active
+        - items
+        - findings
+      type: object
     ClusterStatus:
       additionalProperties: false
       properties:
@@ -459,6 +573,10 @@ components:
           type: object
         commit:
           type: string
+        destinations:
+          items:
+            $ref: "#/components/schemas/DestinationStatus"
+          type: array
         evaluation:
           format: int64
           type: integer
@@ -509,6 +627,249 @@ components:
         - go
         - evaluation
       type: object
+    ControlActor:
+      additionalProperties: false
+      properties:
+        kind:
+          description: The kind of credential, such as account or token.
+          type: string
+        name:
+          description: The account, token, operating system user or node. Empty if no credential was required.
+          type: string
+        via:
+          enum:
+            - cli
+            - console
+            - api
+            - serve
+            - nats
+          type: string
+      required:
+        - name
+        - via
+      type: object
+    ControlAuditRecord:
+      additionalProperties: false
+      properties:
+        action:
+          description: What was done, as OBJECT.VERB.
+          examples:
+            - definitions.apply
+          type: string
+        actor:
+          $ref: "#/components/schemas/ControlActor"
+        detail:
+          description: A summary for people.
+          type: string
+        id:
+          description: Increases with each record. There may be gaps.
+          format: int64
+          minimum: 0
+          type: integer
+        items:
+          description: What changed; at most 100 are listed.
+          items:
+            $ref: "#/components/schemas/ControlItem"
+          type: array
+        omitted:
+          description: How many more items changed.
+          format: int64
+          type: integer
+        revision:
+          description: The revision of the definitions that the change created.
+          format: int64
+          minimum: 0
+          type: integer
+        time:
+          description: When the change began, by the NATS server's clock.
+          format: date-time
+          type: string
+        unconfirmed:
+          description: The change is still running, or was interrupted and may be stored wholly or in part.
+          type: boolean
+      required:
+        - id
+        - time
+        - actor
+        - action
+      type: object
+    ControlItem:
+      additionalProperties: false
+      properties:
+        change:
+          enum:
+            - added
+            - changed
+            - removed
+            - unchanged
+          type: string
+        kind:
+          examples:
+            - audience
+          type: string
+        name:
+          type: string
+        version:
+          description: The version after the change; of a removed object, its last.
+          format: int64
+          minimum: 0
+          type: integer
+      required:
+        - kind
+        - name
+      type: object
+    ControlPlaceholderEdit:
+      additionalProperties: false
+      properties:
+        add:
+          items:
+            type: string
+          type: array
+        remove:
+          items:
+            type: string
+          type: array
+        reset:
+          description: Start from the default list.
+          type: boolean
+      type: object
+    CreateKeyRequest:
+      additionalProperties: false
+      properties:
+        consent:
+          description: Consent categories that each event must grant.
+          items:
+            type: string
+          maxItems: 1000
+          type: array
+        dropCrawlers:
+          type: boolean
+        name:
+          maxLength: 64
+          minLength: 1
+          type: string
+        origins:
+          description: The pages that may use the key; none means all.
+          examples:
+            - - https://shop.example
+          items:
+            type: string
+          maxItems: 1000
+          type: array
+        parseUserAgent:
+          type: boolean
+        public:
+          description: The key may be embedded in web pages and apps.
+          type: boolean
+        rate:
+          description: Events per second and gateway; 0 is unlimited.
+          format: int64
+          minimum: 0
+          type: integer
+        serverOnly:
+          description: Track events that this public key may not send.
+          items:
+            type: string
+          maxItems: 1000
+          type: array
+      required:
+        - name
+      type: object
+    CreateTokenRequest:
+      additionalProperties: false
+      properties:
+        expiresIn:
+          description: A duration. The token never expires if this is omitted.
+          examples:
+            - 90d
+          minLength: 1
+          type: string
+        name:
+          pattern: ^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$
+          type: string
+        scope:
+          enum:
+            - lookup
+            - read
+            - edit
+            - admin
+          type: string
+      required:
+        - name
+        - scope
+      type: object
+    CreatedKey:
+      additionalProperties: false
+      properties:
+        consent:
+          description: Consent categories that each event must grant.
+          items:
+            type: string
+          maxItems: 1000
+          type: array
+        created:
+          format: date-time
+          type: string
+        dropCrawlers:
+          type: boolean
+        key:
+          type: string
+        name:
+          type: string
+        origins:
+          description: The pages that may use the key; none means all.
+          examples:
+            - - https://shop.example
+          items:
+            type: string
+          maxItems: 1000
+          type: array
+        parseUserAgent:
+          type: boolean
+        public:
+          type: boolean
+        rate:
+          description: Events per second and gateway; 0 is unlimited.
+          format: int64
+          minimum: 0
+          type: integer
+        secret:
+          description: Signs visitor tokens.
+          type: string
+        serverOnly:
+          description: Track events that this public key may not send.
+          items:
+            type: string
+          maxItems: 1000
+          type: array
+      required:
+        - key
+        - secret
+        - name
+        - public
+        - created
+      type: object
+    CreatedToken:
+      additionalProperties: false
+      properties:
+        created:
+          format: date-time
+          type: string
+        expires:
+          format: date-time
+          type: string
+        name:
+          type: string
+        scope:
+          type: string
+        secret:
+          type: string
+      required:
+        - secret
+        - name
+        - scope
+        - created
+      type: object
     Curve:
       additionalProperties: false
       properties:
@@ -540,6 +901,276 @@ components:
         - entered
         - exited
         - timed
+      type: object
+    DefinitionList:
+      additionalProperties: false
+      properties:
+        definitions:
+          items:
+            $ref: "#/components/schemas/DefinitionSummary"
+          type: array
+        next:
+          type: string
+        revision:
+          format: int64
+          minimum: 0
+          type: integer
+      required:
+        - revision
+        - definitions
+      type: object
+    DefinitionSummary:
+      additionalProperties: false
+      properties:
+        key:
+          description: An audience's key, or attribute:NAME.
+          type: string
+        kind:
+          enum:
+            - audience
+            - attribute
+          type: string
+        name:
+          description: The display name.
+          type: string
+        version:
+          format: int64
+          minimum: 0
+          type: integer
+      required:
+        - key
+        - kind
+        - version
+      type: object
+    DestinationList:
+      additionalProperties: false
+      properties:
+        destinations:
+          items:
+            $ref: "#/components/schemas/DestinationStatus"
+          type: array
+        next:
+          description: The next page's after. Absent on the last page.
+          type: string
+      required:
+        - destinations
+      type: object
+    DestinationRedriven:
+      additionalProperties: false
+      properties:
+        failed:
+          description: Dead letters that failed again. They remain.
+          format: int64
+          type: integer
+        lastError:
+          description: The latest failure.
+          type: string
+        sent:
+          description: Dead letters that the destination accepted.
+          format: int64
+          type: integer
+        skipped:
+          additionalProperties:
+            format: int64
+            type: integer
+          description: Dead letters that were dropped without a request, by reason.
+          type: object
+        untried:
+          description: Dead letters that were not reached. They remain.
+          format: int64
+          type: integer
+      required:
+        - sent
+        - failed
+        - untried
+      type: object
+    DestinationStatus:
+      additionalProperties: false
+      properties:
+        audience:
+          description: Absent for all audiences.
+          type: string
+        deadLettered:
+          description: Transitions that became dead letters.
+          format: int64
+          minimum: 0
+          type: integer
+        deadLetters:
+          description: Dead letters that wait for a redrive.
+          format: int64
+          minimum: 0
+          type: integer
+        delivered:
+          description: Transitions that the destination accepted.
+          format: int64
+          minimum: 0
+          type: integer
+        failures:
+          description: Failed requests, except 429 responses.
+          format: int64
+          minimum: 0
+          type: integer
+        gaps:
+          description: Times that a user's transitions were dropped before the destination read them.
+          format: int64
+          minimum: 0
+          type: integer
+        kind:
+          description: The nodes run a stored destination, and usher webhooks runs a webhook.
+          enum:
+            - stored
+            - webhook
+          type: string
+        lagSeconds:
+          description: The age of the oldest pending transition.
+          format: double
+          type: number
+        lastError:
+          description: The latest failure.
+          type: string
+        lastErrorAt:
+          format: date-time
+          type: string
+        mode:
+          type: string
+        name:
+          type: string
+        pending:
+          description: Transitions that are not yet delivered, skipped or dead-lettered.
+          format: int64
+          minimum: 0
+          type: integer
+        problem:
+          description: Why it is stopped, or a setting without effect.
+          type: string
+        skipped:
+          additionalProperties:
+            format: int64
+            minimum: 0
+            type: integer
+          description: Transitions that were not sent, by reason.
+          type: object
+        state:
+          enum:
+            - running
+            - throttled
+            - outage
+            - blocked
+            - disabled
+            - paused
+            - stopped
+          type: string
+        throttled:
+          description: 429 responses.
+          format: int64
+          minimum: 0
+          type: integer
+        to:
+          description: The preset of a stored destination.
+          type: string
+      required:
+        - name
+        - kind
+        - state
+        - pending
+        - lagSeconds
+        - deadLetters
+        - delivered
+        - failures
+        - throttled
+        - deadLettered
+        - gaps
+      type: object
+    DestinationTestOptions:
+      additionalProperties: false
+      properties:
+        audience:
+          description: The transition's audience, for a destination of all audiences.
+          pattern: ^[a-z0-9-]+$
+          type: string
+        data:
+          description: An object with the carried values of the invented entry.
+        dryRun:
+          description: Only show the request.
+          type: boolean
+        key:
+          description: "Send this user's latest transition, whatever the destination's mode. Default: an invented entry."
+          type: string
+      type: object
+    DestinationTestResponse:
+      additionalProperties: false
+      properties:
+        body:
+          description: The first 4 KB, on one line.
+          type: string
+        error:
+          type: string
+        outcome:
+          enum:
+            - delivered
+            - retry
+            - throttled
+            - blocked
+            - rejected
+            - gone
+          type: string
+        status:
+          description: Absent if there was no response.
+          format: int64
+          type: integer
+      required:
+        - outcome
+      type: object
+    DestinationTestResult:
+      additionalProperties: false
+      properties:
+        request:
+          $ref: "#/components/schemas/OutboundPreview"
+        response:
+          $ref: "#/components/schemas/DestinationTestResponse"
+          description: Absent in a dry run.
+      required:
+        - request
+      type: object
+    EraseRequest:
+      additionalProperties: false
+      properties:
+        keys:
+          items:
+            type: string
+          maxItems: 1000
+          minItems: 1
+          type: array
+        linked:
+          description: Also erase the ids that were merged into these users. This reads every snapshot.
+          type: boolean
+      required:
+        - keys
+      type: object
+    EraseResult:
+      additionalProperties: false
+      properties:
+        erased:
+          items:
+            $ref: "#/components/schemas/ErasureResult"
+          type: array
+      required:
+        - erased
+      type: object
+    ErasureResult:
+      additionalProperties: false
+      properties:
+        found:
+          description: Something was stored under the id. It is on the erasure list either way.
+          type: boolean
+        key:
+          type: string
+        linked:
+          description: The id was not named, but merged into one that was.
+          type: boolean
+      required:
+        - key
+        - found
       type: object
     ErrorDetail:
       additionalProperties: false
@@ -620,6 +1251,32 @@ components:
       required:
         - at
         - findings
+      type: object
+    Finding:
+      additionalProperties: false
+      properties:
+        column:
+          format: int64
+          type: integer
+        line:
+          format: int64
+          type: integer
+        message:
+          type: string
+        nearest:
+          description: The known word that an unknown one resembles.
+          type: string
+        remedy:
+          type: string
+        severity:
+          enum:
+            - error
+            - warning
+            - note
+          type: string
+      required:
+        - severity
+        - message
       type: object
     JournalCatalog:
       additionalProperties: false
@@ -868,6 +1525,51 @@ components:
         - value
         - share
       type: object
+    KeyList:
+      additionalProperties: false
+      properties:
+        keys:
+          items:
+            $ref: "#/components/schemas/WriteKey"
+          type: array
+        next:
+          type: string
+      required:
+        - keys
+      type: object
+    KeyOptions:
+      additionalProperties: false
+      properties:
+        consent:
+          description: Consent categories that each event must grant.
+          items:
+            type: string
+          maxItems: 1000
+          type: array
+        dropCrawlers:
+          type: boolean
+        origins:
+          description: The pages that may use the key; none means all.
+          examples:
+            - - https://shop.example
+          items:
+            type: string
+          maxItems: 1000
+          type: array
+        parseUserAgent:
+          type: boolean
+        rate:
+          description: Events per second and gateway; 0 is unlimited.
+          format: int64
+          minimum: 0
+          type: integer
+        serverOnly:
+          description: Track events that this public key may not send.
+          items:
+            type: string
+          maxItems: 1000
+          type: array
+      type: object
     Latency:
       additionalProperties: false
       properties:
@@ -889,6 +1591,17 @@ components:
         - p99
         - of
         - overSeconds
+      type: object
+    LiftResult:
+      additionalProperties: false
+      properties:
+        lifted:
+          description: The keys that were blocked.
+          items:
+            type: string
+          type: array
+      required:
+        - lifted
       type: object
     Member:
       additionalProperties: false
@@ -1345,6 +2058,25 @@ components:
         - member
         - changes
       type: object
+    OutboundPreview:
+      additionalProperties: false
+      properties:
+        body:
+          type: string
+        headers:
+          additionalProperties:
+            type: string
+          type: object
+        method:
+          type: string
+        url:
+          type: string
+      required:
+        - method
+        - url
+        - headers
+        - body
+      type: object
     OwnedPartition:
       additionalProperties: false
       properties:
@@ -1516,6 +2248,53 @@ components:
         - restarts
         - takeovers
         - handOvers
+      type: object
+    PlaceholderList:
+      additionalProperties: false
+      properties:
+        default:
+          type: boolean
+        ids:
+          items:
+            type: string
+          type: array
+      required:
+        - ids
+        - default
+      type: object
+    PutAccountRequest:
+      additionalProperties: false
+      properties:
+        password:
+          description: At most 72 bytes. Generated if omitted.
+          maxLength: 72
+          minLength: 12
+          type: string
+        role:
+          enum:
+            - reader
+            - editor
+            - admin
+          type: string
+      required:
+        - role
+      type: object
+    PutResourceRequest:
+      additionalProperties: false
+      properties:
+        dryRun:
+          type: boolean
+        text:
+          description: One YAML or JSON document, whose kind and name are those of the path.
+          minLength: 1
+          type: string
+        version:
+          description: Fail with conflict unless the resource has this version; 0 means that it must not exist.
+          format: int64
+          minimum: 0
+          type: integer
+      required:
+        - text
       type: object
     Rates:
       additionalProperties: false
@@ -1749,6 +2528,53 @@ components:
         - without
         - with
       type: object
+    Resource:
+      additionalProperties: false
+      properties:
+        by:
+          type: string
+        created:
+          format: date-time
+          type: string
+        kind:
+          type: string
+        name:
+          type: string
+        spec:
+          additionalProperties: true
+          description: The document in canonical form.
+          type: object
+        text:
+          description: As it was written, with comments; the canonical form if that was not kept.
+          type: string
+        updated:
+          format: date-time
+          type: string
+        version:
+          format: int64
+          minimum: 0
+          type: integer
+      required:
+        - kind
+        - name
+        - version
+        - spec
+        - text
+        - created
+        - updated
+      type: object
+    ResourceList:
+      additionalProperties: false
+      properties:
+        next:
+          type: string
+        resources:
+          items:
+            $ref: "#/components/schemas/Resource"
+          type: array
+      required:
+        - resources
+      type: object
     RulesLink:
       additionalProperties: false
       properties:
@@ -1862,6 +2688,64 @@ components:
         - day
         - at
       type: object
+    StoredAccount:
+      additionalProperties: false
+      properties:
+        created:
+          format: date-time
+          type: string
+        name:
+          type: string
+        password:
+          description: The generated password, which cannot be read again.
+          type: string
+        role:
+          type: string
+      required:
+        - name
+        - role
+        - created
+      type: object
+    StoredDefinition:
+      additionalProperties: false
+      properties:
+        definition:
+          additionalProperties: true
+          description: The canonical form, which audience.schema.json describes.
+          type: object
+        key:
+          type: string
+        revision:
+          description: The newest revision of all definitions.
+          format: int64
+          minimum: 0
+          type: integer
+        text:
+          description: As it was written, with comments; generated YAML if that was not kept.
+          type: string
+        version:
+          format: int64
+          minimum: 0
+          type: integer
+      required:
+        - key
+        - version
+        - revision
+        - text
+        - definition
+      type: object
+    TokenList:
+      additionalProperties: false
+      properties:
+        next:
+          type: string
+        tokens:
+          items:
+            $ref: "#/components/schemas/AuthToken"
+          type: array
+      required:
+        - tokens
+      type: object
     Traffic:
       additionalProperties: false
       properties:
@@ -1879,6 +2763,43 @@ components:
       required:
         - events
         - at
+      type: object
+    UserKeys:
+      additionalProperties: false
+      properties:
+        keys:
+          items:
+            type: string
+          maxItems: 1000
+          minItems: 1
+          type: array
+      required:
+        - keys
+      type: object
+    ValidateRequest:
+      additionalProperties: false
+      properties:
+        text:
+          description: YAML or JSON documents, as in a definition file.
+          examples:
+            - "{audience: buyers, when: {event: Order Completed}}"
+          type: string
+      required:
+        - text
+      type: object
+    ValidateResult:
+      additionalProperties: false
+      properties:
+        findings:
+          items:
+            $ref: "#/components/schemas/Finding"
+          type: array
+        valid:
+          description: There is no error. There may be warnings.
+          type: boolean
+      required:
+        - valid
+        - findings
       type: object
     Warning:
       additionalProperties: false
@@ -1898,6 +2819,50 @@ components:
         - field
         - message
       type: object
+    WriteKey:
+      additionalProperties: false
+      properties:
+        consent:
+          description: Consent categories that each event must grant.
+          items:
+            type: string
+          maxItems: 1000
+          type: array
+        created:
+          format: date-time
+          type: string
+        dropCrawlers:
+          type: boolean
+        name:
+          type: string
+        origins:
+          description: The pages that may use the key; none means all.
+          examples:
+            - - https://shop.example
+          items:
+            type: string
+          maxItems: 1000
+          type: array
+        parseUserAgent:
+          type: boolean
+        public:
+          type: boolean
+        rate:
+          description: Events per second and gateway; 0 is unlimited.
+          format: int64
+          minimum: 0
+          type: integer
+        serverOnly:
+          description: Track events that this public key may not send.
+          items:
+            type: string
+          maxItems: 1000
+          type: array
+      required:
+        - name
+        - public
+        - created
+      type: object
   securitySchemes:
     lookupToken:
       description: A token of any scope, from `usher tokens create`.
@@ -1913,6 +2878,214 @@ info:
   version: "1"
 openapi: 3.1.0
 paths:
+  /v1/accounts:
+    get:
+      operationId: list-accounts
+      parameters:
+        - description: The previous page's next.
+          explode: false
+          in: query
+          name: after
+          schema:
+            description: The previous page's next.
+            type: string
+        - explode: false
+          in: query
+          name: limit
+          schema:
+            default: 100
+            format: int64
+            maximum: 1000
+            minimum: 1
+            type: integer
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/AccountList"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: List console accounts
+      x-scope: admin
+  /v1/accounts/{name}:
+    delete:
+      operationId: remove-account
+      parameters:
+        - in: path
+          name: name
+          required: true
+          schema:
+            type: string
+      responses:
+        "204":
+          description: No Content
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Remove a console account
+      x-scope: admin
+    put:
+      description: Replacing an account ends its sessions.
+      operationId: put-account
+      parameters:
+        - in: path
+          name: name
+          required: true
+          schema:
+            type: string
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/PutAccountRequest"
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/StoredAccount"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "409":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Conflict
+        "413":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Request Entity Too Large
+        "415":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unsupported Media Type
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Create a console account, or replace its role and password
+      x-scope: admin
   /v1/audiences:
     get:
       operationId: count-audiences
@@ -2269,6 +3442,125 @@ paths:
         - {}
       summary: Check whether a user is in an audience
       x-scope: lookup
+  /v1/audit:
+    get:
+      description: "A filtered page may be short or empty although more follow: continue until there is no next."
+      operationId: list-audit
+      parameters:
+        - description: The name of a user, account, token or node.
+          explode: false
+          in: query
+          name: actor
+          schema:
+            description: The name of a user, account, token or node.
+            type: string
+        - explode: false
+          in: query
+          name: via
+          schema:
+            enum:
+              - cli
+              - console
+              - api
+              - serve
+              - nats
+            type: string
+        - description: An action, such as keys.create, or a group, such as keys.
+          explode: false
+          in: query
+          name: action
+          schema:
+            description: An action, such as keys.create, or a group, such as keys.
+            examples:
+              - keys
+            type: string
+        - description: The name of a listed item.
+          explode: false
+          in: query
+          name: object
+          schema:
+            description: The name of a listed item.
+            type: string
+        - explode: false
+          in: query
+          name: since
+          schema:
+            format: date-time
+            type: string
+        - description: Exclusive.
+          explode: false
+          in: query
+          name: until
+          schema:
+            description: Exclusive.
+            format: date-time
+            type: string
+        - description: The previous page's next.
+          explode: false
+          in: query
+          name: after
+          schema:
+            description: The previous page's next.
+            format: int64
+            minimum: 1
+            type: integer
+        - explode: false
+          in: query
+          name: limit
+          schema:
+            default: 100
+            format: int64
+            maximum: 1000
+            minimum: 1
+            type: integer
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/AuditList"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Read the audit log, newest first
+      x-scope: admin
   /v1/catalog:
     post:
       description: On NATS, this query is `usher.catalog`.
@@ -2432,6 +3724,656 @@ paths:
         - {}
       summary: Measure the cost of an audience
       x-scope: read
+  /v1/definitions:
+    get:
+      operationId: list-definitions
+      parameters:
+        - description: The previous page's next.
+          explode: false
+          in: query
+          name: after
+          schema:
+            description: The previous page's next.
+            type: string
+        - explode: false
+          in: query
+          name: limit
+          schema:
+            default: 100
+            format: int64
+            maximum: 1000
+            minimum: 1
+            type: integer
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/DefinitionList"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: List audiences and attributes
+      x-scope: read
+    post:
+      description: Like `usher apply --yes`. If any document is invalid, nothing changes.
+      operationId: apply-definitions
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/ApplyRequest"
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ChangeResult"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "409":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Conflict
+        "413":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Request Entity Too Large
+        "415":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unsupported Media Type
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Create or update definitions and resources
+      x-scope: edit
+  /v1/definitions/{key}:
+    delete:
+      description: The members of an audience exit.
+      operationId: delete-definition
+      parameters:
+        - description: An audience's key, or attribute:NAME.
+          in: path
+          name: key
+          required: true
+          schema:
+            description: An audience's key, or attribute:NAME.
+            type: string
+        - description: Fail with conflict unless the definition has this version.
+          explode: false
+          in: query
+          name: version
+          schema:
+            description: Fail with conflict unless the definition has this version.
+            format: int64
+            minimum: 1
+            type: integer
+        - description: Fail with conflict unless this is the newest revision.
+          explode: false
+          in: query
+          name: revision
+          schema:
+            description: Fail with conflict unless this is the newest revision.
+            format: int64
+            minimum: 1
+            type: integer
+        - explode: false
+          in: query
+          name: dryRun
+          schema:
+            type: boolean
+        - description: Wait up to 10 s for the revision to become active.
+          explode: false
+          in: query
+          name: wait
+          schema:
+            description: Wait up to 10 s for the revision to become active.
+            type: boolean
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ChangeResult"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "409":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Conflict
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Delete a definition
+      x-scope: edit
+    get:
+      operationId: get-definition
+      parameters:
+        - description: An audience's key, or attribute:NAME.
+          in: path
+          name: key
+          required: true
+          schema:
+            description: An audience's key, or attribute:NAME.
+            type: string
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/StoredDefinition"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Get a definition
+      x-scope: read
+  /v1/destinations:
+    get:
+      description: Their documents are at `/v1/resources/destination`.
+      operationId: list-destinations
+      parameters:
+        - description: The previous page's next.
+          explode: false
+          in: query
+          name: after
+          schema:
+            description: The previous page's next.
+            type: string
+        - explode: false
+          in: query
+          name: limit
+          schema:
+            default: 100
+            format: int64
+            maximum: 1000
+            minimum: 1
+            type: integer
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/DestinationList"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: List the stored destinations with their state and counts
+      x-scope: read
+  /v1/destinations/{name}/pause:
+    post:
+      description: Requests stop within about a second. Its transitions are kept.
+      operationId: pause-destination
+      parameters:
+        - in: path
+          name: name
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/DestinationStatus"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Pause a destination
+      x-scope: admin
+  /v1/destinations/{name}/redrive:
+    post:
+      description: It works for at most 20 seconds. Repeat it while `untried` falls.
+      operationId: redrive-destination
+      parameters:
+        - in: path
+          name: name
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/DestinationRedriven"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Retry a destination's dead letters
+      x-scope: admin
+  /v1/destinations/{name}/resume:
+    post:
+      operationId: resume-destination
+      parameters:
+        - in: path
+          name: name
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/DestinationStatus"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Resume a paused or disabled destination
+      x-scope: admin
+  /v1/destinations/{name}/test:
+    post:
+      description: The node that responds sends it, with its secrets. A failed delivery is reported in `response`.
+      operationId: test-destination
+      parameters:
+        - in: path
+          name: name
+          required: true
+          schema:
+            type: string
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/DestinationTestOptions"
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/DestinationTestResult"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "413":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Request Entity Too Large
+        "415":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unsupported Media Type
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Send a test request to a destination
+      x-scope: admin
   /v1/doctor:
     post:
       description: On NATS, this query is `usher.doctor`.
@@ -2509,6 +4451,145 @@ paths:
         - {}
       summary: Run the checks of usher doctor
       x-scope: read
+  /v1/erasures:
+    post:
+      description: Like `usher forget`. The response comes when all are erased. Repeat the request after a failure or a timeout.
+      operationId: erase-users
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/EraseRequest"
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/EraseResult"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "413":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Request Entity Too Large
+        "415":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unsupported Media Type
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Erase users
+      x-scope: admin
+  /v1/erasures/lift:
+    post:
+      operationId: lift-erasures
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/UserKeys"
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/LiftResult"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "413":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Request Entity Too Large
+        "415":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unsupported Media Type
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Accept trait updates for erased users again
+      x-scope: admin
   /v1/events:
     post:
       description: On NATS, this query is `usher.events`.
@@ -2705,6 +4786,289 @@ paths:
         - {}
       summary: Explain a membership now, at a past time or after a hypothetical event
       x-scope: read
+  /v1/keys:
+    get:
+      operationId: list-keys
+      parameters:
+        - description: The previous page's next.
+          explode: false
+          in: query
+          name: after
+          schema:
+            description: The previous page's next.
+            type: string
+        - explode: false
+          in: query
+          name: limit
+          schema:
+            default: 100
+            format: int64
+            maximum: 1000
+            minimum: 1
+            type: integer
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/KeyList"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: List write keys
+      x-scope: admin
+    post:
+      description: Only this response has the key and its secret.
+      operationId: create-key
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/CreateKeyRequest"
+        required: true
+      responses:
+        "201":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/CreatedKey"
+          description: Created
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "409":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Conflict
+        "413":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Request Entity Too Large
+        "415":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unsupported Media Type
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Create a write key
+      x-scope: admin
+  /v1/keys/{name}:
+    delete:
+      operationId: revoke-key
+      parameters:
+        - in: path
+          name: name
+          required: true
+          schema:
+            type: string
+      responses:
+        "204":
+          description: No Content
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Revoke a write key
+      x-scope: admin
+    patch:
+      description: Options that are not given keep their values.
+      operationId: update-key
+      parameters:
+        - in: path
+          name: name
+          required: true
+          schema:
+            type: string
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/KeyOptions"
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/WriteKey"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "413":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Request Entity Too Large
+        "415":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unsupported Media Type
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Change the options of a write key
+      x-scope: admin
   /v1/members:
     post:
       description: With `audience` and `key` the response is one membership, with `audience` alone a page, and otherwise all counts. On NATS, this query is `usher.members`.
@@ -2806,6 +5170,132 @@ paths:
         - {}
       summary: List, check or count the members of audiences
       x-scope: lookup
+  /v1/placeholders:
+    get:
+      operationId: get-placeholders
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/PlaceholderList"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: List the ids that count as missing
+      x-scope: read
+    patch:
+      description: The order is reset, remove, add.
+      operationId: edit-placeholders
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/ControlPlaceholderEdit"
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/PlaceholderList"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "409":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Conflict
+        "413":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Request Entity Too Large
+        "415":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unsupported Media Type
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Change the ids that count as missing
+      x-scope: admin
   /v1/preview:
     post:
       description: On NATS, this query is `usher.preview`.
@@ -2974,6 +5464,341 @@ paths:
         - {}
       summary: Get a user's attributes and memberships
       x-scope: lookup
+  /v1/resources/{kind}:
+    get:
+      operationId: list-resources
+      parameters:
+        - in: path
+          name: kind
+          required: true
+          schema:
+            examples:
+              - destination
+            type: string
+        - description: The previous page's next.
+          explode: false
+          in: query
+          name: after
+          schema:
+            description: The previous page's next.
+            type: string
+        - explode: false
+          in: query
+          name: limit
+          schema:
+            default: 100
+            format: int64
+            maximum: 1000
+            minimum: 1
+            type: integer
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ResourceList"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: List the resources of a kind
+      x-scope: read
+  /v1/resources/{kind}/{name}:
+    delete:
+      description: A kind may require the scope admin.
+      operationId: delete-resource
+      parameters:
+        - in: path
+          name: kind
+          required: true
+          schema:
+            examples:
+              - destination
+            type: string
+        - in: path
+          name: name
+          required: true
+          schema:
+            type: string
+        - description: Fail with conflict unless the resource has this version.
+          explode: false
+          in: query
+          name: version
+          schema:
+            description: Fail with conflict unless the resource has this version.
+            format: int64
+            minimum: 1
+            type: integer
+        - explode: false
+          in: query
+          name: dryRun
+          schema:
+            type: boolean
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ChangeResult"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "409":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Conflict
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Delete a resource
+      x-scope: edit
+    get:
+      operationId: get-resource
+      parameters:
+        - in: path
+          name: kind
+          required: true
+          schema:
+            examples:
+              - destination
+            type: string
+        - in: path
+          name: name
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Resource"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Get a resource
+      x-scope: read
+    put:
+      description: A kind may require the scope admin.
+      operationId: put-resource
+      parameters:
+        - in: path
+          name: kind
+          required: true
+          schema:
+            examples:
+              - destination
+            type: string
+        - in: path
+          name: name
+          required: true
+          schema:
+            type: string
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/PutResourceRequest"
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ChangeResult"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "409":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Conflict
+        "413":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Request Entity Too Large
+        "415":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unsupported Media Type
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Create or replace a resource
+      x-scope: edit
   /v1/session:
     post:
       description: On NATS, this query is `usher.session`.
@@ -3301,6 +6126,284 @@ paths:
         - token: []
         - {}
       summary: Get a user's events and transitions
+      x-scope: read
+  /v1/tokens:
+    get:
+      operationId: list-tokens
+      parameters:
+        - description: The previous page's next.
+          explode: false
+          in: query
+          name: after
+          schema:
+            description: The previous page's next.
+            type: string
+        - explode: false
+          in: query
+          name: limit
+          schema:
+            default: 100
+            format: int64
+            maximum: 1000
+            minimum: 1
+            type: integer
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/TokenList"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: List API tokens, including expired ones
+      x-scope: admin
+    post:
+      description: Only this response has the secret.
+      operationId: create-token
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/CreateTokenRequest"
+        required: true
+      responses:
+        "201":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/CreatedToken"
+          description: Created
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "409":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Conflict
+        "413":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Request Entity Too Large
+        "415":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unsupported Media Type
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Create an API token
+      x-scope: admin
+  /v1/tokens/{name}:
+    delete:
+      operationId: revoke-token
+      parameters:
+        - in: path
+          name: name
+          required: true
+          schema:
+            type: string
+      responses:
+        "204":
+          description: No Content
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Revoke an API token
+      x-scope: admin
+  /v1/validate:
+    post:
+      description: Invalid documents give status 200, with findings.
+      operationId: validate-definitions
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/ValidateRequest"
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ValidateResult"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "409":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Conflict
+        "413":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Request Entity Too Large
+        "415":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unsupported Media Type
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Check definitions and resources against the installation
       x-scope: read
   /v1/versions:
     post:

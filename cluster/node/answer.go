@@ -71,7 +71,8 @@ func startServices(n *Node) (*services, error) {
 	}
 	s.past = past.New(n.conn.Definitions(), n.rules, s.logs, recorded.SessionConfig(&n.installation))
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	if err := errors.Join(s.subscribe(s.queries()), s.subscribe(s.commands()), n.conn.OfferConsumers(), n.conn.RefuseStrays(), s.listen(n.current.Load())); err != nil {
+	commands := append(s.commands(), destinationCommands(n.destinations)...)
+	if err := errors.Join(s.subscribe(s.queries()), s.subscribe(commands), n.conn.OfferConsumers(), n.conn.RefuseStrays(), s.listen(n.current.Load())); err != nil {
 		return nil, errors.Join(err, s.stop())
 	}
 	s.running.Go(func() { n.conn.RejectStrays(s.ctx, n.installation.Partitions, func() { n.strays.Add(1) }) })

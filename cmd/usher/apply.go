@@ -110,6 +110,7 @@ func apply(ctx context.Context, con *console, flags applyFlags, paths []string) 
 		if err := printChange(con, plan, review.forecast, flags.asJSON); err != nil {
 			return err
 		}
+		sayHowDestinationsStart(con, documents.parsed, plan)
 		if flags.dryRun {
 			con.say("dry run: nothing was changed")
 			return nil

@@ -42,6 +42,7 @@ type serveFlags struct {
 	tracing     tracingFlags
 	gateway     string
 	gateways    gatewayFlags
+	outbound    destinationFlags
 	pprof       bool
 	requireAuth bool
 	oidc        oidcFlags
@@ -91,6 +92,7 @@ func (s *serveFlags) add(cmd *cobra.Command) {
 	f.StringArrayVar(&s.noActivity, "no-activity", nil, noActivityUsage+"; fixed at installation")
 	f.BoolVar(&s.linkCalls, "link-calls", false, linkCallsUsage+"; fixed at installation")
 	s.tracing.add(f)
+	s.outbound.add(f)
 	s.oidc.add(f)
 	f.StringVar(&s.gateway, "gateway", "", "`ADDRESS`, such as :8080, of the HTTP gateway for Segment, RudderStack and Jitsu SDKs")
 	s.gateways.add(f, "gateway-")

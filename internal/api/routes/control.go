@@ -26,6 +26,7 @@ func addControl(a *api.API, n *node.Node) {
 	r.addKeys()
 	r.addAccounts()
 	r.addTokens()
+	r.addDestinations()
 	r.addErasures()
 	r.addAudit()
 }

@@ -60,6 +60,13 @@ func (r *reader) stored(root *yaml.Node) preset.Config {
 		r.reportf(root, "a destination starts with destination: NAME")
 		return preset.Config{}
 	}
+	for _, p := range pairs {
+		// An empty audience would mean all audiences, and an empty secret no signature.
+		empty := isNull(p.value) || p.value.Kind == yaml.ScalarNode && p.value.Value == ""
+		if empty && p.key.Value != "description" {
+			r.reportf(p.key, "%s is empty: give it a value, or remove it", audience.ClipWord(p.key.Value))
+		}
+	}
 	name := pairs[i].value
 	cfg := r.destination(name, root, slices.Delete(pairs, i, i+1))
 	for _, path := range literalSecrets(&cfg) {

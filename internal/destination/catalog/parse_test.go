@@ -65,6 +65,8 @@ func TestErrorsHavePlaces(t *testing.T) {
 		web + "audience: [a, b]":                             "audience",
 		web + "url: https://other.example":                   "duplicate",
 		web + "to: brase":                                    "preset",
+		web + "audience:":                                    "empty",
+		web + "secret: ''":                                   "empty",
 		web + "mode: push":                                   "mode",
 		web + "rate: 100":                                    "rate",
 		web + "rate: 0/s":                                    "rate",

@@ -199,10 +199,10 @@ func (e *Encoder) header(fixed map[string]string, first preset.Item) http.Header
 // Preview is a request as it is shown to users: secrets are references or
 // [Redacted].
 type Preview struct {
-	Method string
-	URL    string
-	Header map[string]string
-	Body   string
+	Method string            `json:"method"`
+	URL    string            `json:"url"`
+	Header map[string]string `json:"headers"`
+	Body   string            `json:"body"`
 }
 
 // Preview returns the request that Write would send for a batch.

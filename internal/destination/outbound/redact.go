@@ -49,7 +49,7 @@ func appendForms(forms []string, value string) []string {
 	decoded, _ := url.QueryUnescape(value)
 	forms = append(forms, value, decoded, strings.ToLower(value), strings.ToUpper(value),
 		url.QueryEscape(value), url.PathEscape(value), html.EscapeString(value),
-		unquote(strconv.Quote(value)), unquote(string(asJSON)), strings.ReplaceAll(value, "/", `\/`))
+		base64.StdEncoding.EncodeToString([]byte(value)), unquote(strconv.Quote(value)), unquote(string(asJSON)), strings.ReplaceAll(value, "/", `\/`))
 	// In base64 the form depends on the value's offset within a group of three.
 	for skip := range min(3, len(value)) {
 		rest := value[skip:]

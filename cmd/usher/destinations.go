@@ -1,0 +1,201 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/destination"
+	presets "github.com/usher-audiences/usher/internal/destination/catalog"
+	"github.com/usher-audiences/usher/internal/natsconf"
+)
+
+func newDestinations(con *console) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "destinations",
+		Short: "List, test, pause and redrive destinations",
+		Long: `Manage the stored destinations, which the nodes run. Create or change one with
+usher apply, and remove it with usher delete destination/NAME. See
+docs/destinations.md.`,
+		Example: `  usher destinations list
+  usher destinations test reminder --carry '{"total": 12.5}'
+  usher destinations redrive reminder`,
+		Args: noCommand,
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	for _, sub := range []*cobra.Command{
+		newDestinationsList(con), newDestinationsTest(con), newDestinationsRedrive(con), newDestinationsReceive(con),
+		newDestinationsSwitch(con, "pause", "Stop sending, and keep the transitions", (*destination.Service).PauseAs),
+		newDestinationsSwitch(con, "resume", "Continue after a pause or status 410", (*destination.Service).ResumeAs),
+	} {
+		sub.Args = asUsage(sub.Args)
+		cmd.AddCommand(sub)
+	}
+	return cmd
+}
+
+func (a *access) withDestinations(ctx context.Context, con *console, do func(*destination.Service, *bus.Conn) error) error {
+	return a.withControl(ctx, con, func(svc *control.Service) error {
+		return do(destination.NewService(svc.Conn(), destination.ServiceConfig{Logger: controlConfig(con).Logger}), svc.Conn())
+	})
+}
+
+// askNodeOnce sends a request that must not be repeated.
+func askNodeOnce[Resp any](ctx context.Context, conn *bus.Conn, subject string, request any) (*Resp, error) {
+	if err := natsconf.Require(ctx, conn.NATS(), "this command"); err != nil {
+		return nil, err
+	}
+	const timeout = time.Minute
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	// Ask would repeat the request after a quarter of its own timeout.
+	response, err := node.Ask[Resp](ctx, conn.NATS(), subject, request, 8*timeout)
+	if node.ErrorCode(err) == string(control.CodeInvalid) || node.ErrorCode(err) == string(control.CodeNotFound) {
+		err = cmp.Or(errors.Unwrap(err), err) // without the subject
+	}
+	return response, err
+}
+
+func newDestinationsList(con *console) *cobra.Command {
+	var flags access
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:     "list",
+		Short:   "Show the state and counts of destinations and webhooks",
+		Example: "  usher destinations list --json",
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return flags.withDestinations(cmd.Context(), con, func(svc *destination.Service, _ *bus.Conn) error {
+				all, err := svc.Statuses(cmd.Context())
+				if err == nil && !asJSON {
+					listDestinations(con, all)
+				}
+				for i := 0; i < len(all) && asJSON && err == nil; i++ {
+					err = con.object(all[i])
+				}
+				return err
+			})
+		},
+	}
+	flags.addClientFlags(cmd)
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object per destination")
+	return cmd
+}
+
+func listDestinations(con *console, all []destination.Status) {
+	if len(all) == 0 {
+		con.say("there are no destinations; add one with `usher apply`")
+	}
+	printDestinationStatus(con, all)
+	for i := range all {
+		s := &all[i]
+		if s.Problem != "" {
+			con.print("%s: %s", s.Name, oneLine(s.Problem))
+		}
+		if s.LastError != "" {
+			con.print("%s: last error, at %s: %s", s.Name, instant(s.LastErrorAt.UnixMilli()), oneLine(s.LastError))
+		}
+	}
+}
+
+func newDestinationsSwitch(con *console, verb, short string, change func(*destination.Service, context.Context, control.Actor, string) error) *cobra.Command {
+	var flags access
+	cmd := &cobra.Command{
+		Use:     verb + " NAME",
+		Short:   short,
+		Example: "  usher destinations " + verb + " reminder",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return flags.withDestinations(cmd.Context(), con, func(svc *destination.Service, _ *bus.Conn) error {
+				err := change(svc, cmd.Context(), cliActor(), args[0])
+				if err == nil {
+					con.say("%s is %sd; the nodes follow within about a second", args[0], verb)
+				}
+				return err
+			})
+		},
+	}
+	flags.addClientFlags(cmd)
+	return cmd
+}
+
+func newDestinationsRedrive(con *console) *cobra.Command {
+	var flags access
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:   "redrive NAME",
+		Short: "Retry the dead letters",
+		Long: `Have a node retry each dead letter of a destination. One that a later transition
+has superseded is skipped. The exit code is 1 if any remain.`,
+		Example: "  usher destinations redrive reminder",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return flags.withDestinations(cmd.Context(), con, func(_ *destination.Service, conn *bus.Conn) error {
+				total, err := redriveAll(cmd.Context(), conn, args[0])
+				if total == nil {
+					return err
+				}
+				if asJSON {
+					err = errors.Join(err, con.object(total))
+				} else {
+					con.print("%s: %d sent%s", args[0], total.Sent, total.Unsent())
+				}
+				if left := total.Failed + total.Untried; err == nil && left > 0 {
+					err = fmt.Errorf("%s left: %s", count(left, "dead letter"), cmp.Or(total.LastError, "run the command again"))
+				}
+				return err
+			})
+		},
+	}
+	flags.addClientFlags(cmd)
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print the counts as a JSON object")
+	return cmd
+}
+
+// redriveAll repeats a redrive while it makes progress. With an error it returns
+// what was done before, if anything.
+func redriveAll(ctx context.Context, conn *bus.Conn, name string) (total *destination.Redriven, err error) {
+	for {
+		round, err := askNodeOnce[destination.Redriven](ctx, conn, destination.SubjectRedrive, destination.Command{Name: name, By: cliActor().Name})
+		if err != nil {
+			return total, err
+		}
+		if total == nil {
+			total = &destination.Redriven{Skipped: map[destination.Skip]int{}}
+		}
+		settled := round.Sent
+		for reason, n := range round.Skipped {
+			total.Skipped[reason] += n
+			settled += n
+		}
+		// Each round counts all that remain, so only the last one's counts hold.
+		total.Sent, total.Failed, total.Untried = total.Sent+round.Sent, round.Failed, round.Untried
+		total.LastError = cmp.Or(round.LastError, total.LastError)
+		if round.Untried == 0 || settled == 0 {
+			return total, nil
+		}
+	}
+}
+
+// sayHowDestinationsStart tells of each added destination whether existing members are sent.
+func sayHowDestinationsStart(con *console, documents *control.Documents, plan *control.Plan) {
+	for _, doc := range documents.Resources {
+		added := slices.ContainsFunc(plan.Resources, func(item control.Item) bool {
+			return item.Kind == doc.Kind && item.Name == doc.Name && item.Change == control.Added
+		})
+		if !added || doc.Kind != presets.Kind {
+			continue
+		}
+		if cfg, err := presets.Parse(doc.Place.File, doc.Spec.JSON); err == nil && destination.Notice(&cfg) != "" {
+			con.say("%s: %s", doc.Name, destination.Notice(&cfg))
+		}
+	}
+}

@@ -1,0 +1,210 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"github.com/usher-audiences/usher/cluster/testnet"
+	"github.com/usher-audiences/usher/internal/destination"
+)
+
+// destinationBlocks returns the code blocks of docs/destinations.md in a language.
+func destinationBlocks(t *testing.T, language string) []string {
+	t.Helper()
+	page, err := os.ReadFile("../../docs/destinations.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var blocks []string
+	for _, found := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllSubmatch(page, -1) {
+		blocks = append(blocks, string(found[1]))
+	}
+	return blocks
+}
+
+// TestDestinationGuide runs the guide's commands as written, but for the ports and
+// the folder.
+func TestDestinationGuide(t *testing.T) {
+	t.Parallel()
+	nats := testnet.FreeAddress(t)
+	ports := strings.NewReplacer("127.0.0.1:9000", testnet.FreeAddress(t))
+	file := write(t, "checkout.yaml", ports.Replace(destinationBlocks(t, "yaml")[0]))
+	env := map[string]string{"USHER_NATS": "nats://" + nats, "USHER_ADDRESS": ports.Replace("127.0.0.1:9000")}
+	serveEnv := map[string]string{
+		"USHER_LISTEN": nats, "USHER_HTTP": "", "USHER_PARTITIONS": "2", "USHER_DATA": filepath.Join(filepath.Dir(file), "usher-data"),
+	}
+	var calls []*call
+	for line := range strings.Lines(ports.Replace(strings.Join(destinationBlocks(t, "console")[:2], ""))) {
+		command, isCommand := strings.CutPrefix(strings.TrimSpace(line), "$ usher ")
+		if !isCommand {
+			calls[len(calls)-1].err.await(t, regexp.QuoteMeta(command))
+			continue
+		}
+		var args []string
+		for _, word := range regexp.MustCompile(`'([^']*)'|(\S+)`).FindAllStringSubmatch(command, -1) {
+			args = append(args, strings.Replace(word[1]+word[2], "checkout.yaml", file, 1))
+		}
+		if args[0] == "serve" {
+			calls = append(calls, begin(t, "", serveEnv, args...))
+			continue
+		}
+		c := begin(t, "", env, args...)
+		if calls = append(calls, c); args[0] != "destinations" && c.end(t) != exitOK {
+			t.Fatalf("%s: %s", command, c.err)
+		}
+	}
+	if len(calls) > 5 {
+		t.Errorf("the guide has %d commands, want at most 5", len(calls))
+	}
+	calls[1].out.await(t, regexp.QuoteMeta(destinationBlocks(t, "json")[0]))
+}
+
+func TestDestinationExamples(t *testing.T) {
+	t.Parallel()
+	examples := 0
+	for _, block := range destinationBlocks(t, "yaml") {
+		if !strings.HasPrefix(block, "destination:") {
+			continue
+		}
+		examples++
+		docs, err := resourceKinds().Parse(map[string][]byte{"example.yaml": []byte(block)})
+		if err != nil || len(docs.Resources[0].Spec.Warnings) > 0 {
+			t.Errorf("%s: got %+v (%v)", block, docs, err)
+		}
+	}
+	if examples < 5 {
+		t.Errorf("found %d examples, want one for each preset", examples)
+	}
+}
+
+const destinationSecret = "s3cr3t-0123456789"
+
+// destinationRig is a node with one allowed secret, and a receiver that echoes it.
+type destinationRig struct {
+	t        *testing.T
+	node     *call
+	url, dir string
+	receiver string
+	status   atomic.Int32
+	received *transcript
+	printed  strings.Builder // by all commands
+}
+
+func newDestinationRig(t *testing.T) *destinationRig {
+	r := &destinationRig{t: t, dir: t.TempDir(), received: newTranscript()}
+	r.status.Store(http.StatusBadRequest)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, in *http.Request) {
+		w.WriteHeader(int(r.status.Load()))
+		fmt.Fprint(w, "you sent ", in.Header.Get("Authorization"))
+		fmt.Fprintln(r.received, in.URL.Path, in.Header.Get("Authorization"))
+	}))
+	t.Cleanup(server.Close)
+	r.receiver = server.URL
+	r.node = begin(t, "", map[string]string{"CRM_KEY": destinationSecret, "OTHER_KEY": destinationSecret},
+		"serve", "--listen", "127.0.0.1:0", "--http", "", "--data", r.dir, "--partitions", "2",
+		"--destination-secret", "CRM_KEY="+server.URL, "--destination-allow-private", server.URL)
+	r.url = r.node.err.await(t, `(?s)NATS +(\S+)\n.*Ctrl-C`)[1]
+	return r
+}
+
+// run wants an exit code, and text in the output.
+func (r *destinationRig) run(wantCode int, want string, args ...string) string {
+	r.t.Helper()
+	code, out, said := usherRun(r.t, append(args, "--nats", r.url)...)
+	if r.printed.WriteString(out + said); code != wantCode || !strings.Contains(out+said, want) {
+		r.t.Fatalf("%v: got code %d, want %d and %q:\n%s%s", args, code, wantCode, want, out, said)
+	}
+	return out
+}
+
+// await polls the status of the first destination.
+func (r *destinationRig) await(done func(*destination.Status) bool) {
+	r.t.Helper()
+	until(r.t, "the destination's status", func() bool {
+		var status destination.Status
+		line, _, _ := strings.Cut(r.run(exitOK, "", "destinations", "list", "--json"), "\n")
+		if err := json.Unmarshal([]byte(line), &status); err != nil {
+			r.t.Fatal(err)
+		}
+		return done(&status)
+	})
+}
+
+func TestDestinationCommands(t *testing.T) {
+	t.Parallel()
+	r := newDestinationRig(t)
+	document := func(name, address, secret string) string {
+		return fmt.Sprintf("---\ndestination: %s\naudience: cart\nurl: %s/{user}\nparams: {user: {formula: key}}\nheaders:\n  Authorization: Bearer ${%s}\n", name, address, secret)
+	}
+	file := write(t, "all.yaml", "audience: cart\nwhen: {event: Product Added}\n"+document("crm", r.receiver, "CRM_KEY")+
+		document("moved", "http://127.0.0.1:1", "CRM_KEY")+document("other", r.receiver, "OTHER_KEY"))
+	mustRun(t, "validate", file)
+	r.run(exitOK, "existing members are not sent", "apply", file)
+	r.run(exitOK, "unchanged", "apply", write(t, "again.yaml", r.run(exitOK, "destination: moved", "get", "-o", "yaml")))
+	r.run(exitOK, `"destination":"crm"`, "get", "destination/crm", "--json")
+
+	r.run(exitFailed, "may be sent only to", "destinations", "test", "moved")
+	r.run(exitFailed, "is not allowed", "destinations", "test", "other")
+	r.run(exitFailed, "no such destination", "destinations", "test", "missing")
+	r.run(exitOK, "Bearer ${CRM_KEY}", "destinations", "test", "crm", "--dry-run")
+	if got := r.received.String(); got != "" {
+		t.Fatalf("the receiver got %s", got)
+	}
+	r.run(exitFailed, "you sent [redacted]", "destinations", "test", "crm")
+
+	r.run(exitOK, "", "publish", "ann", `{"event": "Product Added"}`)
+	r.received.await(t, "/ann Bearer "+destinationSecret)
+	r.await(func(s *destination.Status) bool { return s.DeadLetters == 1 })
+	r.run(exitFailed, "0 sent, 1 failed again", "destinations", "redrive", "crm")
+	r.status.Store(http.StatusOK)
+	r.run(exitOK, "1 sent", "destinations", "redrive", "crm")
+	r.run(exitOK, "/ann\n", "destinations", "test", "crm", "--user-key", "ann")
+
+	r.run(exitOK, "", "destinations", "pause", "crm")
+	r.run(exitOK, "paused", "destinations", "list")
+	r.run(exitOK, "", "destinations", "resume", "crm")
+	r.run(exitOK, "", "publish", "bob", `{"event": "Product Added"}`)
+	r.received.await(t, "/bob ")
+	r.run(exitOK, "destinations.redrive", "audit")
+	r.run(exitOK, "removed", "delete", "destination/moved")
+
+	// A backup is a copy of the streams in the data directory.
+	r.node.cancel(&interruption{syscall.SIGTERM})
+	r.node.end(t)
+	if all := r.printed.String() + r.node.err.String(); strings.Contains(all, destinationSecret) {
+		t.Errorf("the secret was printed:\n%s", all)
+	}
+	err := filepath.WalkDir(r.dir, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		data, err := os.ReadFile(path)
+		if strings.Contains(string(data), destinationSecret) {
+			t.Errorf("the secret is stored in %s", path)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestDestinationFlagErrors(t *testing.T) {
+	t.Parallel()
+	for _, flag := range []string{"--destination-secret=KEY", "--destination-secret=KEY=*.example", "--destination-allow-private=10.0.0.0/8"} {
+		code, _, said := usherRun(t, "serve", "--listen", "127.0.0.1:0", "--http", "", "--data", t.TempDir(), flag)
+		if name, _, _ := strings.Cut(flag, "="); code != exitUsage || !strings.Contains(said, name) {
+			t.Errorf("%s: got code %d and %s", flag, code, said)
+		}
+	}
+}

@@ -1,0 +1,146 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/destination"
+	"github.com/usher-audiences/usher/internal/destination/outbound"
+	"github.com/usher-audiences/usher/internal/destination/preset"
+)
+
+type destinationsTestFlags struct {
+	access
+	options destination.TestOptions
+	data    string
+	asJSON  bool
+}
+
+func newDestinationsTest(con *console) *cobra.Command {
+	var flags destinationsTestFlags
+	cmd := &cobra.Command{
+		Use:   "test NAME",
+		Short: "Send one request, and show it with the response",
+		Long: `Have a node send one request to a destination, with that node's secrets, and
+show the request and the response without them. The request is an invented
+entry of the user usher-test, with the cause test.
+
+With --user-key it is that user's latest transition, whatever the destination's
+mode, so a real person may get a message. The exit code is 1 unless the
+destination accepts the request.`,
+		Example: `  usher destinations test reminder --carry '{"cart": [{"name": "Hat"}]}'
+  usher destinations test reminder --user-key u_42 --dry-run`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if flags.options.Data = []byte(flags.data); flags.data != "" && !json.Valid(flags.options.Data) {
+				return usagef(`--carry: expected a JSON object, such as '{"total": 12.5}'`)
+			}
+			return flags.withDestinations(cmd.Context(), con, func(svc *destination.Service, conn *bus.Conn) error {
+				return flags.test(cmd.Context(), con, svc, conn, args[0])
+			})
+		},
+	}
+	flags.addClientFlags(cmd)
+	f := cmd.Flags()
+	f.StringVar(&flags.data, "carry", "", "carried values of the invented entry, as a `JSON` object")
+	f.StringVar(&flags.options.Key, "user-key", "", "send the latest transition of the user `KEY`")
+	f.StringVar(&flags.options.Audience, "audience", "", "the transition's `AUDIENCE`, for a destination of all audiences")
+	f.BoolVar(&flags.options.DryRun, "dry-run", false, "only print the request; needs no secret")
+	f.BoolVar(&flags.asJSON, "json", false, "print the request and the response as a JSON object")
+	return cmd
+}
+
+func (f *destinationsTestFlags) test(ctx context.Context, con *console, svc *destination.Service, conn *bus.Conn, name string) (err error) {
+	var result *destination.TestResult
+	if f.options.DryRun {
+		result, err = svc.Test(ctx, cliActor(), name, &f.options)
+	} else {
+		command := destination.TestCommand{Command: destination.Command{Name: name, By: cliActor().Name}, TestOptions: f.options}
+		result, err = askNodeOnce[destination.TestResult](ctx, conn, destination.SubjectTest, command)
+	}
+	if err != nil {
+		return err
+	}
+	response := result.Response
+	if f.asJSON {
+		err = con.object(result)
+	} else if printRequest(con, &result.Request); response != nil && response.Status != 0 {
+		con.print("%d %s", response.Status, http.StatusText(response.Status))
+		con.print("%s", response.Body)
+	}
+	if err == nil && response != nil && response.Outcome != preset.Delivered {
+		err = fmt.Errorf("not delivered (%s): %s", response.Outcome, response.Error)
+	}
+	return err
+}
+
+func printRequest(con *console, r *outbound.Preview) {
+	con.print("%s %s", r.Method, oneLine(r.URL))
+	for _, name := range slices.Sorted(maps.Keys(r.Header)) {
+		con.print("%s: %s", name, oneLine(r.Header[name]))
+	}
+	con.print("")
+	con.print("%s", oneLine(r.Body))
+	con.print("")
+}
+
+func newDestinationsReceive(con *console) *cobra.Command {
+	var address string
+	cmd := &cobra.Command{
+		Use:   "receive",
+		Short: "Run a local receiver that prints its requests",
+		Long: `Run a receiver for trying out a destination, until interrupted. It prints each
+request and responds 200. Start the node with --destination-allow-private and
+the same address.`,
+		Example: "  usher destinations receive --address 127.0.0.1:9000",
+		Args:    cobra.NoArgs,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return receive(cmd.Context(), con, address) },
+	}
+	cmd.Flags().StringVar(&address, "address", "127.0.0.1:9000", "loopback `ADDRESS` to listen on; port 0 picks a free port")
+	return cmd
+}
+
+func receive(ctx context.Context, con *console, address string) error {
+	if !isLocal(address) {
+		return usagef("--address %s: expected a loopback address, such as 127.0.0.1:9000", address)
+	}
+	l, err := net.Listen("tcp", address)
+	if err != nil {
+		return &problem{err, "choose another --address"}
+	}
+	var printing sync.Mutex
+	server := &http.Server{ReadTimeout: 10 * time.Second, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		const bodyMax = 4 << 20
+		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, bodyMax))
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
+		shown := outbound.Preview{Method: r.Method, URL: r.RequestURI, Header: map[string]string{}, Body: string(body)}
+		for name := range r.Header {
+			if shown.Header[name] = r.Header.Get(name); outbound.SecretName(name) {
+				shown.Header[name] = outbound.Redacted
+			}
+		}
+		printing.Lock()
+		defer printing.Unlock()
+		printRequest(con, &shown)
+	})}
+	con.say("receiving on http://%s", l.Addr())
+	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
+	if err := server.Serve(l); ctx.Err() == nil {
+		return err
+	}
+	return endedBySignal(ctx)
+}

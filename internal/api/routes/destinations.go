@@ -1,0 +1,89 @@
+package routes
+
+import (
+	"context"
+	"net/http"
+	"slices"
+
+	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/auth"
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/destination"
+)
+
+// DestinationList is a page of destinations.
+type DestinationList struct {
+	Destinations []destination.Status `json:"destinations"`
+	Next         string               `json:"next,omitempty" doc:"The next page's after. Absent on the last page."`
+}
+
+type testDestinationInput struct {
+	Name string `path:"name"`
+	Body *destination.TestOptions
+}
+
+func (r *controlRoutes) addDestinations() {
+	action := func(verb, summary, description string) *api.Route {
+		return &api.Route{
+			ID: verb + "-destination", Method: http.MethodPost, Path: "/v1/destinations/{name}/" + verb,
+			Summary: summary, Description: description, Scope: auth.Admin, Errors: []int{http.StatusNotFound},
+		}
+	}
+	manage(r, &api.Route{
+		ID: "list-destinations", Method: http.MethodGet, Path: "/v1/destinations", Scope: auth.Read,
+		Summary:     "List the stored destinations with their state and counts",
+		Description: "Their documents are at `/v1/resources/destination`.",
+	}, (*call).listDestinations)
+	manage(r, action("test", "Send a test request to a destination",
+		"The node that responds sends it, with its secrets. A failed delivery is reported in `response`."), (*call).testDestination)
+	manage(r, action("pause", "Pause a destination", "Requests stop within about a second. Its transitions are kept."), (*call).pauseDestination)
+	manage(r, action("resume", "Resume a paused or disabled destination", ""), (*call).resumeDestination)
+	manage(r, action("redrive", "Retry a destination's dead letters", "It works for at most 20 seconds. Repeat it while `untried` falls."),
+		(*call).redriveDestination)
+}
+
+// storedDestinations leaves out webhooks: their names give access to their consumers.
+func (c *call) storedDestinations(ctx context.Context) ([]destination.Status, error) {
+	all, err := c.node.Destinations().Statuses(ctx)
+	return slices.DeleteFunc(all, func(s destination.Status) bool { return s.Kind != destination.KindStored }), err
+}
+
+func (c *call) listDestinations(ctx context.Context, in *Page) (*DestinationList, error) {
+	all, err := c.storedDestinations(ctx)
+	page, next := paginate(*in, all, func(s *destination.Status) string { return s.Name })
+	return &DestinationList{page, next}, err
+}
+
+// destinationAfter makes a change and returns the destination's status.
+func (c *call) destinationAfter(ctx context.Context, name string, change func(context.Context, control.Actor, string) error) (*destination.Status, error) {
+	if err := change(ctx, c.actor, name); err != nil {
+		return nil, err
+	}
+	all, err := c.storedDestinations(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if i := slices.IndexFunc(all, func(s destination.Status) bool { return s.Name == name }); i >= 0 {
+		return &all[i], nil
+	}
+	return nil, control.Refusef(control.CodeNotFound, "destination %q was deleted", name)
+}
+
+func (c *call) testDestination(ctx context.Context, in *testDestinationInput) (*destination.TestResult, error) {
+	if in.Body == nil {
+		in.Body = new(destination.TestOptions)
+	}
+	return c.node.Destinations().Test(ctx, c.actor, in.Name, in.Body)
+}
+
+func (c *call) redriveDestination(ctx context.Context, in *namePath) (*destination.Redriven, error) {
+	return c.node.Destinations().RedriveAs(ctx, c.actor, in.Name)
+}
+
+func (c *call) pauseDestination(ctx context.Context, in *namePath) (*destination.Status, error) {
+	return c.destinationAfter(ctx, in.Name, c.node.Destinations().PauseAs)
+}
+
+func (c *call) resumeDestination(ctx context.Context, in *namePath) (*destination.Status, error) {
+	return c.destinationAfter(ctx, in.Name, c.node.Destinations().ResumeAs)
+}

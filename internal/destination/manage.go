@@ -1,0 +1,70 @@
+package destination
+
+import (
+	"context"
+	"time"
+
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/destination/catalog"
+)
+
+// The subjects on which operators ask a node to send, because only nodes have
+// the secrets. These requests are not idempotent.
+const (
+	SubjectTest    = subject.AdminPrefix + "destinations.test"
+	SubjectRedrive = subject.AdminPrefix + "destinations.redrive"
+)
+
+// redriveTimeout bounds one audited redrive. The caller repeats it for the rest.
+const redriveTimeout = 20 * time.Second
+
+func (s *Service) audited(ctx context.Context, actor control.Actor, action, name string, change func() error) error {
+	if _, err := s.control.Resource(ctx, catalog.Kind, name); err != nil {
+		return err
+	}
+	entry := &control.Entry{Action: "destinations." + action, Items: []control.Item{{Kind: catalog.Kind, Name: name}}}
+	return s.control.Audited(ctx, actor, entry, change)
+}
+
+// PauseAs is [Service.Pause] with an audit record. Pausing twice is no error.
+func (s *Service) PauseAs(ctx context.Context, actor control.Actor, name string) error {
+	return s.audited(ctx, actor, "pause", name, func() error { return s.Pause(ctx, name) })
+}
+
+// ResumeAs is [Service.Resume] with an audit record.
+func (s *Service) ResumeAs(ctx context.Context, actor control.Actor, name string) error {
+	return s.audited(ctx, actor, "resume", name, func() error { return s.Resume(ctx, name) })
+}
+
+// RedriveAs is [Service.Redrive] with an audit record, for at most 20 seconds.
+func (s *Service) RedriveAs(ctx context.Context, actor control.Actor, name string) (*Redriven, error) {
+	var result Redriven
+	err := s.audited(ctx, actor, "redrive", name, func() (err error) {
+		ctx, cancel := context.WithTimeout(ctx, redriveTimeout)
+		defer cancel()
+		result, err = s.Redrive(ctx, name)
+		return err
+	})
+	return &result, err
+}
+
+// Command is a request on [SubjectRedrive], and the start of one on [SubjectTest].
+type Command struct {
+	Name string `json:"name"`
+	By   string `json:"by,omitempty" maxLength:"200" doc:"The user of the usher command, for the audit log."`
+}
+
+// TestCommand is a request on [SubjectTest].
+type TestCommand struct {
+	Command
+	TestOptions
+}
+
+// Actor returns who the audit log names.
+func (c *Command) Actor() control.Actor {
+	if c.By == "" {
+		return control.Actor{Via: control.ViaNATS}
+	}
+	return control.Actor{Name: c.By, Kind: "user", Via: control.ViaCLI}
+}

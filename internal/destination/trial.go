@@ -1,0 +1,155 @@
+package destination
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/destination/catalog"
+	"github.com/usher-audiences/usher/internal/destination/outbound"
+	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// sampleUser is the user of an invented transition.
+const sampleUser = "usher-test"
+
+// TestOptions select the transition of a test request.
+type TestOptions struct {
+	Key      string          `json:"key,omitempty" doc:"Send this user's latest transition, whatever the destination's mode. Default: an invented entry."`
+	Audience string          `json:"audience,omitempty" pattern:"^[a-z0-9-]+$" doc:"The transition's audience, for a destination of all audiences."`
+	Data     json.RawMessage `json:"data,omitempty" doc:"An object with the carried values of the invented entry."`
+	DryRun   bool            `json:"dryRun,omitempty" doc:"Only show the request."`
+}
+
+// TestResult is a test request and its response, without secrets.
+type TestResult struct {
+	Request  outbound.Preview `json:"request"`
+	Response *TestResponse    `json:"response,omitempty" doc:"Absent in a dry run."`
+}
+
+// TestResponse is how a test request ended.
+type TestResponse struct {
+	Outcome preset.Outcome `json:"outcome" enum:"delivered,retry,throttled,blocked,rejected,gone"`
+	Status  int            `json:"status,omitempty" doc:"Absent if there was no response."`
+	Body    string         `json:"body,omitempty" doc:"The first 4 KB, on one line."`
+	Error   string         `json:"error,omitempty"`
+}
+
+// Test sends one request with this node's secrets, even if the destination is
+// paused. It changes no count and no position. A dry run needs no node, and is
+// not audited.
+func (s *Service) Test(ctx context.Context, actor control.Actor, name string, o *TestOptions) (*TestResult, error) {
+	d, err := s.find(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	encoder, err := catalog.Encoder(d.Destination)
+	if err = cmp.Or(d.invalid, err); err != nil {
+		return nil, control.Refusef(control.CodeInvalid, "destination %s: %v", name, err)
+	}
+	t, err := s.sample(ctx, &d.Destination, o)
+	if err != nil {
+		return nil, err
+	}
+	item, err := encoder.Encode(t.ID(), t)
+	if err != nil {
+		if o.Key == "" {
+			err = fmt.Errorf("%w (an invented entry carries only the data that the test gives)", err)
+		}
+		return nil, control.Refusef(control.CodeInvalid, "%v", err)
+	}
+	batch := []preset.Item{item}
+	result := &TestResult{Request: encoder.Preview(batch)}
+	if o.DryRun {
+		return result, nil
+	}
+	err = s.audited(ctx, actor, "test", name, func() (err error) {
+		result.Response, err = s.sendTest(ctx, &d.Destination, batch)
+		return err
+	})
+	return result, err
+}
+
+func (s *Service) sendTest(ctx context.Context, cfg *preset.Config, batch []preset.Item) (*TestResponse, error) {
+	sender, err := s.open(*cfg)
+	if err != nil {
+		return nil, control.Refusef(control.CodeInvalid, "destination %s cannot run on this node: %v", cfg.Name, err)
+	}
+	var result preset.Result
+	var body string
+	if overHTTP, ok := sender.(*outbound.Sender); ok {
+		defer overHTTP.Close()
+		result, body = overHTTP.Test(ctx, batch)
+	} else {
+		result = sender.Write(ctx, batch)
+	}
+	if refused := result.Failed[0]; refused != nil {
+		result.Outcome, result.Err = preset.Rejected, refused
+	}
+	response := &TestResponse{Outcome: result.Outcome, Status: result.Status, Body: body}
+	if result.Err != nil {
+		response.Error = result.Err.Error()
+	}
+	return response, nil
+}
+
+// sample returns the transition that the options ask for.
+func (s *Service) sample(ctx context.Context, cfg *preset.Config, o *TestOptions) (*usher.Transition, error) {
+	audience := cmp.Or(string(cfg.Audience), o.Audience)
+	var wire []byte
+	var err error
+	switch {
+	case o.Audience != "" && o.Audience != audience:
+		return nil, control.Refusef(control.CodeInvalid, "destination %s sends only the audience %s", cfg.Name, audience)
+	case o.Key == "":
+		wire, err = invent(cmp.Or(audience, "example"), o.Data)
+	case len(o.Data) > 0:
+		return nil, control.Refusef(control.CodeInvalid, "give a key or data, not both: a user's transition has its own data")
+	default:
+		wire, err = s.latest(ctx, audience, o.Key)
+	}
+	if err != nil {
+		return nil, err
+	}
+	t := new(usher.Transition)
+	return t, json.Unmarshal(wire, t)
+}
+
+func invent(audience string, data json.RawMessage) ([]byte, error) {
+	now := time.Now().UnixMilli()
+	fields := map[string]any{
+		"type": usher.Entered, "audience": audience, "version": 1, "key": sampleUser, "userId": sampleUser, "n": 1,
+		"position": membership.Position{At: now}.String(), "at": membership.FormatTime(now), "cause": "test",
+		"expiresAt": nil, "because": []any{},
+	}
+	if len(data) > 0 {
+		var object map[string]json.RawMessage
+		if json.Unmarshal(data, &object) != nil || object == nil {
+			return nil, control.Refusef(control.CodeInvalid, `data must be a JSON object, such as {"total": 12.5}`)
+		}
+		fields["data"] = object
+	}
+	return json.Marshal(fields)
+}
+
+// latest returns a user's latest transition of an audience, or of any.
+func (s *Service) latest(ctx context.Context, audience, key string) ([]byte, error) {
+	token, err := subject.Encode(key)
+	if err != nil {
+		return nil, control.Refusef(control.CodeInvalid, "key: %v", err)
+	}
+	last, err := streamReader(s.conn.NATS())(ctx, query{Last: subject.Transition(cmp.Or(audience, "*"), token)})
+	if err != nil {
+		return nil, err
+	}
+	if last == nil {
+		return nil, control.Refusef(control.CodeNotFound, "this user has no transition of %s", cmp.Or(audience, "any audience"))
+	}
+	return last.data, nil
+}

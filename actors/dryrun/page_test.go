@@ -14,7 +14,13 @@ import (
 // TestPage runs every example of the page for those who write audiences: each
 // has tests, they pass, and nothing in it is doubtful.
 func TestPage(t *testing.T) {
-	text, err := os.ReadFile("../../docs/audiences.md")
+	runPage(t, "audiences.md", 20)
+	runPage(t, "attributes.md", 3)
+}
+
+func runPage(t *testing.T, name string, examplesMin int) {
+	t.Helper()
+	text, err := os.ReadFile("../../docs/" + name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +39,7 @@ func TestPage(t *testing.T) {
 		examples++
 		t.Run(heading, func(t *testing.T) { runExample(t, source) })
 	}
-	if examples < 20 {
+	if examples < examplesMin {
 		t.Errorf("got %d examples: the page is not read well", examples)
 	}
 }
@@ -87,7 +93,7 @@ func runBlocks(t *testing.T, defs []*audience.Definition) (tests int) {
 				t.Fatalf("%s: %v", d.Tests[i].Name, err)
 			}
 			if !out.Passed() {
-				t.Errorf("%s: %s: got %s, want %s", d.Audience, d.Tests[i].Name, happened(out), expected(out))
+				t.Errorf("%s: %s: got %s, want %s; wrong value: %v", d.Audience, d.Tests[i].Name, happened(out), expected(out), out.Wrong)
 			}
 		}
 	}

@@ -238,7 +238,8 @@ func (s *scheduler) pickProbe(now time.Time) (*request, time.Time) {
 	}
 	r := &request{refunds: []func(){s.breaker.probe(now, untried)}}
 	if last := len(s.untried) - 1; untried {
-		r.batch, s.untried = []*delivery{s.untried[last]}, slices.Delete(s.untried, last, last+1)
+		r.batch = []*delivery{s.untried[last]}
+		s.untried = slices.Delete(s.untried, last, last+1)
 	} else {
 		r.batch = []*delivery{shift(&s.retries)}
 	}

@@ -1,0 +1,111 @@
+package destination
+
+import (
+	"maps"
+	"net/http"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/destination/preset"
+)
+
+func TestTriggerSkips(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		cfg := storedConfig(preset.Config{Mode: preset.Trigger, KnownOnly: true, MaxAge: 10 * time.Minute})
+		r := newRig(t, cfg, preset.Limits{}, always(http.StatusServiceUnavailable))
+		r.toggle("old")
+		pass(9 * time.Minute)
+		r.toggle("pays", "erased", "stays", "returns", "anon")
+		r.move("edited", usher.CauseRuleChanged, "")
+		r.move("repaired", "reconciled", "")
+		pass(time.Second)
+		r.toggle("pays", "returns", "returns")
+		r.mu.Lock()
+		delete(r.last, "transitions.cart.erased")
+		r.mu.Unlock()
+		pass(2 * time.Minute)
+		r.setResponse(always(http.StatusOK))
+		pass(5 * time.Minute)
+		_, delivered := r.seen()
+		if slices.Sort(delivered); !slices.Equal(delivered, []string{"returns entered", "stays entered"}) {
+			t.Errorf("delivered %v", delivered)
+		}
+		want := map[Skip]uint64{SkipExpired: 1, SkipLeft: 2, SkipErased: 1, SkipAnonymous: 1, SkipRuleChanged: 1, SkipReconciled: 1}
+		if got := r.tally.snapshot().Skipped; !maps.Equal(got, want) {
+			t.Errorf("skipped %v", got)
+		}
+	})
+}
+
+// play runs the steps of a sign-in, each followed by a pause of 100 ms.
+func (r *rig) play(steps ...string) {
+	for _, step := range steps {
+		switch step {
+		case "anon", "user":
+			r.toggle(step)
+		case "anon by edit":
+			r.move("anon", usher.CauseRuleChanged, "")
+		case "anon merges":
+			r.move("anon", usher.CauseMerge, "user")
+		case "user merges":
+			r.move("user", usher.CauseMerge, "anon")
+		case "renamed":
+			r.move("user", usher.CauseMerge, "new")
+			r.move("new", usher.CauseMerge, "user")
+		case "down":
+			r.setResponse(always(http.StatusBadGateway))
+		case "up":
+			r.setResponse(always(http.StatusOK))
+		default:
+			d, _ := time.ParseDuration(step)
+			pass(d)
+		}
+		pass(100 * time.Millisecond)
+	}
+	r.setResponse(always(http.StatusOK))
+	pass(10 * time.Minute)
+}
+
+func TestSignIn(t *testing.T) {
+	t.Parallel()
+	trigger, known := preset.Config{Mode: preset.Trigger}, preset.Config{Mode: preset.Trigger, KnownOnly: true}
+	type list = []string
+	for name, c := range map[string]struct {
+		cfg         preset.Config
+		steps, want list
+	}{
+		"delivered before":           {trigger, list{"anon", "anon merges", "user merges"}, list{"anon entered"}},
+		"the exit is stored last":    {trigger, list{"anon", "user merges", "anon merges"}, list{"anon entered"}},
+		"undelivered":                {trigger, list{"down", "anon", "anon merges", "user merges"}, list{"user entered"}},
+		"the entry is slow":          {trigger, list{"down", "anon", "anon merges", "up", "9s", "user merges"}, list{"user entered"}},
+		"the entry is very slow":     {trigger, list{"down", "anon", "anon merges", "up", "40s", "user merges"}, list{"user entered"}},
+		"undelivered, then pays":     {trigger, list{"down", "anon", "anon merges", "user merges", "user"}, nil},
+		"undelivered, then renamed":  {trigger, list{"down", "anon", "anon merges", "user merges", "renamed"}, list{"new entered"}},
+		"the user does not qualify":  {trigger, list{"down", "anon", "anon merges"}, nil},
+		"the user is a member":       {trigger, list{"user", "down", "anon", "anon merges"}, list{"user entered"}},
+		"only both histories match":  {trigger, list{"user merges"}, list{"user entered"}},
+		"an earlier sign-in":         {trigger, list{"anon", "anon merges", "1h", "user merges"}, list{"anon entered", "user entered"}},
+		"a member by an edit":        {trigger, list{"anon by edit", "anon merges", "user merges"}, nil},
+		"known only":                 {known, list{"anon", "anon merges", "user merges"}, list{"user entered"}},
+		"known only, by an edit":     {known, list{"anon by edit", "anon merges", "user merges"}, nil},
+		"mirror":                     {preset.Config{}, list{"anon", "anon merges", "user merges"}, list{"anon entered", "user entered"}},
+		"mirror, exit last":          {preset.Config{}, list{"anon", "user merges", "anon merges"}, list{"anon entered", "user entered"}},
+		"mirror, not qualified":      {preset.Config{}, list{"anon", "anon merges"}, list{"anon entered", "anon exited"}},
+		"mirror, retry after a sale": {preset.Config{}, list{"down", "anon", "anon merges", "up", "user merges", "user"}, list{"user entered", "user exited", "anon exited"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				r := newRig(t, storedConfig(c.cfg), preset.Limits{JoinsIdentities: true}, always(http.StatusOK))
+				r.play(c.steps...)
+				if _, delivered := r.seen(); !slices.Equal(delivered, c.want) {
+					t.Errorf("delivered %v, want %v", delivered, c.want)
+				}
+				if ids := slices.Compact(r.ids); name == "undelivered" && len(ids) != 1 {
+					t.Errorf("the attempts have the IDs %v", ids)
+				}
+			})
+		})
+	}
+}

@@ -70,6 +70,8 @@ type Transition struct {
 	// instant at which time made the difference.
 	At    time.Time
 	Cause Cause
+	// Imported is set on an entry that an event or sign-in more than a day old caused.
+	Imported bool
 	// MergedWith is who else it is about where somebody signed in: of the
 	// anonymous id's transitions the user, of the user's that id.
 	MergedWith UserKey
@@ -124,7 +126,7 @@ func (t *Transition) UnmarshalJSON(data []byte) error {
 		Type: TransitionType(p.Kind.String()), Audience: p.Audience, Version: p.Version, Key: p.Key,
 		UserID: p.UserID, AnonymousID: p.AnonymousID, SessionID: p.SessionID,
 		N: p.N, Position: p.Position, At: time.UnixMilli(p.Position.At).UTC(), Cause: p.Cause, MergedWith: p.MergedWith,
-		MessageID: p.MessageID, Event: p.EventName, Because: p.Because,
+		Imported: p.Imported, MessageID: p.MessageID, Event: p.EventName, Because: p.Because,
 		Data: p.Data, Inexact: p.Inexact, Omitted: p.Omitted,
 		wire: append([]byte(nil), data...),
 	}

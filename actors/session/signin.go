@@ -331,6 +331,7 @@ func (st *step) join(t *rules.Transfer) {
 	if t.Late {
 		on.cause = membership.CauseEvent
 	}
+	on.imported = !t.Late && st.imported(t.Link.At)
 	if on.other = t.From; t.Recalled && s.wait != nil {
 		on.trigger = trigger{} // the sign-in keeps its own
 	}

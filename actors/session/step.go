@@ -231,7 +231,7 @@ func (st *step) event(e *rules.Event) *membership.Rejection {
 	st.ev.Hold(string(s.key), s.userID, s.anonymousID)
 	st.ev.Greet()
 	on := st.onMessage(membership.CauseEvent)
-	on.messageID, on.eventName = e.MessageID, e.Name
+	on.messageID, on.eventName, on.imported = e.MessageID, e.Name, st.imported(o)
 	began, rejection := st.happen(e, o, active)
 	if rejection != nil {
 		return rejection
@@ -260,11 +260,18 @@ func (st *step) merge(update map[string]any, public bool, o int64) *membership.R
 
 // evaluation is one evaluation: where it stands and why it takes place.
 type evaluation struct {
-	at    int64
-	seq   uint64 // of the message; 0 for a deadline
-	visit string // the id of the one that just ended: it is the transitions'
+	at       int64
+	seq      uint64 // of the message; 0 for a deadline
+	visit    string // the id of the one that just ended: it is the transitions'
+	imported bool
 	trigger
 }
+
+// importedAfter is the age, in milliseconds, beyond which an event is imported history.
+const importedAfter = 24 * 60 * 60 * 1000
+
+// imported reports whether an event time is that of imported history.
+func (st *step) imported(eventTime int64) bool { return st.in.At-eventTime > importedAfter }
 
 // trigger is what the transitions of an evaluation report as its cause.
 type trigger struct {
@@ -311,6 +318,7 @@ func (st *step) transition(t *membership.Transition, e *evaluation, c *rules.Cha
 		AnonymousID: st.s.anonymousID,
 		Position:    membership.Position{At: e.at, Seq: e.seq},
 		Cause:       e.cause,
+		Imported:    e.imported && c.Kind == membership.Entered,
 		MergedWith:  e.other,
 		MessageID:   e.messageID,
 		EventName:   e.eventName,

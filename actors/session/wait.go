@@ -99,7 +99,9 @@ func (st *step) answered(ref linkRef) {
 	if w == nil || len(w.awaited) > 0 {
 		return
 	}
-	st.resume(st.onMessage(""))
+	on := st.onMessage("")
+	on.imported = st.imported(ref.at)
+	st.resume(on)
 	for _, owed := range w.owed {
 		st.answer(owed)
 	}

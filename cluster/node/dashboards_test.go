@@ -126,7 +126,7 @@ func TestDashboard(t *testing.T) {
 	if err := json.Unmarshal(text, &dashboard); err != nil {
 		t.Fatal(err)
 	}
-	r := registryForTest()
+	r := registryWithDestination()
 	known, shown := labelsOf(t, r), map[string]bool{}
 	expressions := 0
 	eachString(dashboard, "expr", func(expression string) {
@@ -221,7 +221,7 @@ func TestAlerts(t *testing.T) {
 	if err := yaml.Unmarshal(text, &rules); err != nil {
 		t.Fatal(err)
 	}
-	known := labelsOf(t, registryForTest())
+	known := labelsOf(t, registryWithDestination())
 	var alerts []string
 	for _, g := range rules.Groups {
 		for _, r := range g.Rules {
@@ -270,7 +270,7 @@ func explained(t *testing.T) (names []string) {
 // TestExpressionsAreChecked gives the check expressions that are wrong.
 func TestExpressionsAreChecked(t *testing.T) {
 	t.Parallel()
-	known := labelsOf(t, registryForTest())
+	known := labelsOf(t, registryWithDestination())
 	for expression, ok := range map[string]bool{
 		`sum by (instance) (rate(usher_messages_total{job=~"$job"}[$__rate_interval]))`: true,
 		`sum(rate(usher_mesages_total[1m]))`:                                            false,

@@ -34,17 +34,17 @@ func (n *Node) destinationStatuses(ctx context.Context) []destination.Status {
 // destinationCollector exports every destination of the installation, so all
 // nodes export the same values.
 type destinationCollector struct {
-	node           *Node
+	statuses       func(context.Context) []destination.Status
 	state, skipped *prometheus.Desc
 	numbers        []numberOf[destination.Status]
 }
 
-func newDestinationCollector(n *Node) *destinationCollector {
+func newDestinationCollector(statuses func(context.Context) []destination.Status) *destinationCollector {
 	type status = *destination.Status
 	c := &destinationCollector{
-		node:    n,
-		state:   describe("destination_state", "1 for the state that the destination is in, else 0.", "destination", "kind", "audience", "state"),
-		skipped: describe("destination_skipped_total", "Transitions that were not sent, by reason.", "destination", "kind", "audience", "reason"),
+		statuses: statuses,
+		state:    describe("destination_state", "1 for the state that the destination is in, else 0.", "destination", "kind", "audience", "state"),
+		skipped:  describe("destination_skipped_total", "Transitions that were not sent, by reason.", "destination", "kind", "audience", "reason"),
 	}
 	add := func(kind prometheus.ValueType, name, help string, value func(status) float64) {
 		c.numbers = append(c.numbers, numberOf[destination.Status]{describe(name, help, "destination", "kind", "audience"), kind, value})
@@ -71,7 +71,7 @@ func (c *destinationCollector) Describe(to chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (c *destinationCollector) Collect(to chan<- prometheus.Metric) {
-	all := c.node.destinationStatuses(context.Background())
+	all := c.statuses(context.Background())
 	for i := range all {
 		s := &all[i]
 		send := func(desc *prometheus.Desc, kind prometheus.ValueType, value float64, more ...string) {

@@ -122,7 +122,7 @@ func (n *Node) start(ctx context.Context) error {
 	}
 	n.destinations = destination.NewService(n.conn, destination.ServiceConfig{Open: n.config.OpenDestination, Logger: n.log})
 	n.metrics = newMetrics(n.observed, n.observing)
-	n.metrics.MustRegister(newDestinationCollector(n))
+	n.metrics.MustRegister(newDestinationCollector(n.destinationStatuses))
 	n.rates = startRates(func() actors.PartitionCounts { return n.Status().Total }, n.observing.waits, n.observing.late)
 	n.services, err = startServices(n)
 	return err

@@ -159,3 +159,28 @@ groups:
           summary: 'Nodes run different builds'
           description: 'Nodes of {{ $value }} builds have run side by side for an hour: an upgrade was not finished.'
           runbook_url: 'https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherBuildsDisagree'
+      - alert: UsherDestinationFailing
+        expr: 'max by (job, destination, kind, audience, state) (usher_destination_state{state=~"blocked|disabled|stopped"}) == 1'
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: 'A destination has stopped sending'
+          description: 'Destination {{ $labels.destination }} is {{ $labels.state }}. Its transitions are kept.'
+          runbook_url: 'https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherDestinationFailing'
+      - alert: UsherDestinationLagging
+        expr: 'max by (job, destination, kind, audience) (usher_destination_lag_seconds) > 1800
+          unless max by (job, destination, kind, audience) (usher_destination_state{state="paused"}) == 1'
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'A destination is behind'
+          description: 'A transition has waited over 30 minutes for {{ $labels.destination }}.'
+          runbook_url: 'https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherDestinationLagging'
+      - alert: UsherDeadLetters
+        expr: 'max by (job, destination, kind, audience) (usher_destination_dead_letters) > 0'
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'A destination has dead letters'
+          description: 'Destination {{ $labels.destination }} has {{ $value }} dead letters.'
+          runbook_url: 'https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherDeadLetters'

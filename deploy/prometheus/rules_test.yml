@@ -119,3 +119,42 @@ tests:
               summary: Nodes disagree about cluster membership
               description: A node cannot read the node records, or has joined another installation.
               runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherMembersDisagree
+
+  - name: destinations alert once for all nodes, and a paused one does not lag
+    interval: 1m
+    input_series:
+      - {series: 'usher_destination_state{job="usher", instance="a", destination="crm", kind="stored", audience="cart", state="blocked"}', values: '1x10'}
+      - {series: 'usher_destination_state{job="usher", instance="b", destination="crm", kind="stored", audience="cart", state="blocked"}', values: '1x10'}
+      - {series: 'usher_destination_state{job="usher", instance="a", destination="crm", kind="stored", audience="cart", state="paused"}', values: '0x10'}
+      - {series: 'usher_destination_state{job="usher", instance="a", destination="mail", kind="stored", audience="cart", state="blocked"}', values: '0x10'}
+      - {series: 'usher_destination_state{job="usher", instance="a", destination="mail", kind="stored", audience="cart", state="paused"}', values: '1x10'}
+      - {series: 'usher_destination_lag_seconds{job="usher", instance="a", destination="crm", kind="stored", audience="cart"}', values: '2000x10'}
+      - {series: 'usher_destination_lag_seconds{job="usher", instance="a", destination="mail", kind="stored", audience="cart"}', values: '2000x10'}
+      - {series: 'usher_destination_dead_letters{job="usher", instance="a", destination="crm", kind="stored", audience="cart"}', values: '3000x10'}
+      - {series: 'usher_destination_dead_letters{job="usher", instance="b", destination="crm", kind="stored", audience="cart"}', values: '3000x10'}
+      - {series: 'usher_destination_dead_letters{job="usher", instance="a", destination="mail", kind="stored", audience="cart"}', values: '0x10'}
+    alert_rule_test:
+      - alertname: UsherDestinationFailing
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: usher, destination: crm, kind: stored, audience: cart, state: blocked}
+            exp_annotations:
+              summary: A destination has stopped sending
+              description: Destination crm is blocked. Its transitions are kept.
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherDestinationFailing
+      - alertname: UsherDestinationLagging
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: usher, destination: crm, kind: stored, audience: cart}
+            exp_annotations:
+              summary: A destination is behind
+              description: A transition has waited over 30 minutes for crm.
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherDestinationLagging
+      - alertname: UsherDeadLetters
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: usher, destination: crm, kind: stored, audience: cart}
+            exp_annotations:
+              summary: A destination has dead letters
+              description: Destination crm has 3000 dead letters.
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherDeadLetters

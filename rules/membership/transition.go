@@ -61,6 +61,7 @@ type Transition struct {
 	Audience    AudienceKey
 	Version     uint64 // of the audience's definition
 	Shadow      bool   // published under shadow.> only
+	Imported    bool   // an entry that an event or sign-in more than a day old caused
 	Key         UserKey
 	UserID      string
 	AnonymousID string

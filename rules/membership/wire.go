@@ -104,6 +104,7 @@ type wireTransition struct {
 	Data        Values      `json:"data,omitempty"`
 	Inexact     []string    `json:"inexact,omitempty"`
 	Omitted     []string    `json:"omitted,omitempty"`
+	Imported    bool        `json:"imported,omitempty"`
 	Shadow      bool        `json:"shadow,omitempty"`
 }
 
@@ -128,7 +129,7 @@ func (p *Published) UnmarshalJSON(data []byte) error {
 	*p = Published{N: w.N, Transition: Transition{
 		Audience: w.Audience, Version: w.Version, Key: w.Key, UserID: w.UserID,
 		AnonymousID: w.AnonymousID, SessionID: w.SessionID, Cause: w.Cause, MergedWith: w.MergedWith,
-		Because: w.Because, Shadow: w.Shadow, ExpiresAt: Never,
+		Because: w.Because, Shadow: w.Shadow, Imported: w.Imported, ExpiresAt: Never,
 		Data: w.Data, Inexact: w.Inexact, Omitted: w.Omitted,
 	}}
 	var err error

@@ -80,6 +80,9 @@ func (p *Published) appendRest(dst []byte) []byte {
 		dst = p.Because[i].append(dst)
 	}
 	dst = p.appendData(append(dst, ']'))
+	if p.Imported {
+		dst = append(dst, `,"imported":true`...)
+	}
 	if p.Shadow {
 		dst = append(dst, `,"shadow":true`...)
 	}

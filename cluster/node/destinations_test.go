@@ -1,0 +1,27 @@
+package node
+
+import (
+	"context"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/testutil"
+
+	"github.com/usher-audiences/usher/internal/destination"
+)
+
+// registryWithDestination has every metric of a node that runs a destination.
+func registryWithDestination() *prometheus.Registry {
+	r := registryForTest()
+	r.MustRegister(newDestinationCollector(func(context.Context) []destination.Status {
+		return []destination.Status{{Name: "crm", Kind: destination.KindStored, State: destination.StateRunning}}
+	}))
+	return r
+}
+
+func TestDestinationMetricsLint(t *testing.T) {
+	t.Parallel()
+	if problems, err := testutil.GatherAndLint(registryWithDestination()); err != nil || len(problems) > 0 {
+		t.Errorf("%v, %v", problems, err)
+	}
+}

@@ -1,0 +1,3 @@
+// Package delivery tests destinations and webhooks against real nodes and HTTP
+// receivers, and holds their benchmarks.
+package delivery

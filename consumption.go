@@ -190,7 +190,7 @@ const beforePause = 100 * time.Millisecond
 // again, when that replica gives it back or has been silent for too long.
 func (c *consumption) early(ctx context.Context, d *delivery) bool {
 	c.mu.Lock()
-	sure := d.before <= c.floor || d.before >= c.from || time.Since(d.came) > 2*c.cfg.takeover
+	sure := d.transition.AfterGap || d.before <= c.floor || d.before >= c.from || time.Since(d.came) > 2*c.cfg.takeover
 	c.mu.Unlock()
 	if sure {
 		return false

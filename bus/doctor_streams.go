@@ -194,7 +194,8 @@ func (e *examination) consumers(ctx context.Context, stream jetstream.Stream) {
 }
 
 func (e *examination) consumer(c *jetstream.ConsumerInfo) {
-	if c.Config.Durable == "" || c.NumWaiting > 0 || c.PushBound {
+	stored := strings.HasPrefix(c.Name, "_") // a stored destination's, which has a check of its own
+	if c.Config.Durable == "" || c.NumWaiting > 0 || c.PushBound || stored {
 		return
 	}
 	last := c.Created

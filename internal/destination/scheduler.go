@@ -87,6 +87,26 @@ func (s *scheduler) add(deliveries ...*delivery) {
 	s.signal()
 }
 
+// dropDisplaced removes and returns the deliveries that the stream has dropped in
+// favor of a user's newest one. The server no longer counts them as pending.
+func (s *scheduler) dropDisplaced(newest *delivery) (dropped []*delivery) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	lane := s.lanes[newest.Key]
+	if len(lane) <= recordTransitionsMax {
+		return nil
+	}
+	kept := slices.DeleteFunc(lane[1:], func(d *delivery) bool {
+		displaced := d.subject == newest.subject && d.N+recordTransitionsMax <= newest.N
+		if displaced {
+			dropped = append(dropped, d)
+		}
+		return displaced
+	})
+	s.lanes[newest.Key] = lane[:1+len(kept)]
+	return dropped
+}
+
 // extend allows requests to start until an instant.
 func (s *scheduler) extend(lease time.Time) {
 	s.mu.Lock()

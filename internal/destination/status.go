@@ -170,6 +170,7 @@ func WithoutWebhookNames(all []Status) []Status {
 		s := &all[i]
 		if s.Kind == KindStored {
 			stored = append(stored, *s)
+			stored[len(stored)-1].Problem = "" // it may name a node's secrets and files
 			continue
 		}
 		if slices.Index(States(), s.State) > slices.Index(States(), sum.State) {

@@ -129,6 +129,12 @@ func (s *subscription) receive(m jetstream.Msg) {
 		d.onlyCurrent = !first // it missed the recovery, so its successors may be ahead
 		s.schedule(t, d)
 	}
+	if t.scheduler != nil && len(t.held) > pendingMax {
+		for _, dropped := range t.scheduler.dropDisplaced(d) {
+			delete(t.held, dropped.seq)
+			s.newGaps++
+		}
+	}
 }
 
 // schedule passes a delivery on, or skips it. The caller holds s.mu.

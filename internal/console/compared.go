@@ -12,12 +12,15 @@ import (
 func compared(ops []audience.Operator) string {
 	words := make([]string, len(ops))
 	for i := range ops {
-		words[i] = operator(&ops[i])
+		words[i] = modified(&ops[i], operator(&ops[i]))
 	}
 	return strings.Join(words, " and ")
 }
 
 func operator(o *audience.Operator) string {
+	if rows, ok := o.Operand.(*audience.Rows); ok {
+		return hasRows(rows)
+	}
 	value := operand(o.Operand)
 	if o.Ref != "" {
 		value = "the value of " + o.Ref
@@ -29,7 +32,7 @@ func operator(o *audience.Operator) string {
 		audience.OpStartsWith: "starts with %s", audience.OpEndsWith: "ends with %s", audience.OpMatches: "matches %s",
 		audience.OpBefore: "is before %s", audience.OpAfter: "is after %s", audience.OpWithinLast: "is within the last %s",
 		audience.OpMoreThanAgo: "is more than %s ago", audience.OpIncludes: "includes %s", audience.OpIncludesAny: "includes %s",
-		audience.OpIncludesAll: "includes %s",
+		audience.OpIncludesAll: "includes %s", audience.OpWithinNext: "is within the next %s",
 	}[o.Op]
 	list, many := o.Operand.([]any)
 	switch {

@@ -196,6 +196,8 @@ func times(ops []audience.Operator) (text string, none bool) {
 
 func within(w audience.Window) string {
 	switch {
+	case w.This != "":
+		return " in this calendar " + string(w.This) + inZone(w.Zone)
 	case w.Lifetime:
 		return " at any time"
 	case w.Session:

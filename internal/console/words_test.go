@@ -27,6 +27,11 @@ func TestInShort(t *testing.T) {
 		"{any: [{audience: vip}, {session: duration, gte: 5m}]}":                                                   "who match any of these conditions: are in vip or have a session property duration that is 5 minutes or more",
 		"{sum: price, of: Product Added, since: Order Completed, gte: 1000}":                                       "who have a sum of price in Product Added in this session since the last Order Completed that is 1000 or more",
 		"{none: [{trait: plan, exists: true}, {audience: vip, is: not_member}]}":                                   "who match none of these conditions: have a trait plan that is set or are not in vip",
+		"{trait: cards, some: {type: credit, due: {within_next: 7d}}, count: 2}":                                   "who have a trait cards that has 2 or more rows (where type is credit and due is within the next 7 days)",
+		"{trait: cards, some: {}, count: 0}":                                                                       "who have a trait cards that has no row",
+		"{trait: born, yearly: true, within_last: 1d, tz: Asia/Tokyo}":                                             "who have a trait born that has an anniversary within the last 1 day in Asia/Tokyo",
+		"{page: Home, within: {this: week, tz: {trait: zone}}}":                                                    "who viewed the page Home in this calendar week in the zone of trait zone (else UTC)",
+		"{context: app.version, lt: '1.10', version: true}":                                                        "who have a latest context field app.version that is less than 1.10 as a version",
 	} {
 		if got := inShort(defined(t, when)); got != "Users "+want {
 			t.Errorf("%s:\n got %s\nwant Users %s", when, got, want)

@@ -79,6 +79,7 @@ const fixedValues: Cases = {
 const anyValues: Cases = {
   ...fixedValues,
   within_last: ['3d', { within_last: '3d' }],
+  within_next: ['2d', { within_next: '2d' }],
   more_than_ago: ['4h', { more_than_ago: '4h' }],
 }
 

@@ -1,6 +1,6 @@
 <script lang="ts">
   import { type Properties, values } from './catalog.svelte'
-  import { addFilter, formatOperand, isEditable, isNumeric, operatorsFor, operatorsOf, parseOperand, setOperator, subjectOf, takesDuration, takesList } from './comparison'
+  import { addFilter, formatOperand, isEditable, isNumeric, needsYaml, operatorsFor, operatorsOf, parseOperand, setOperator, subjectOf, takesDuration, takesList } from './comparison'
   import type { Draft } from './draft.svelte'
   import { filterKey, operators, type Slot } from './sentence'
   import Sides from './Sides.svelte'
@@ -16,6 +16,7 @@
   const inWhere = $derived(slot.property !== undefined)
   const path = $derived(inWhere ? [...slot.path, 'where', slot.property!] : slot.path)
   const given = $derived(operatorsOf(plain(draft.doc, path)))
+  const yamlOnly = $derived(needsYaml(plain(draft.doc, path)))
   const op = $derived(Object.keys(given)[0] ?? 'eq')
   const operand = $derived(given[op])
   const offered = $derived(Object.keys(operators).filter((o) => o === op || (!(o in given) && operatorsFor(inWhere ? {} : condition).includes(o))))
@@ -66,7 +67,7 @@
     <button class="button">Add</button>
   </form>
 {:else}
-  {#if isNumeric(op) && (!inWhere || lay.length > 1)}<Sides {draft} {path} value={operatorsOf} seen={inWhere ? lay : undefined} />{/if}
+  {#if !yamlOnly && isNumeric(op) && (!inWhere || lay.length > 1)}<Sides {draft} {path} value={operatorsOf} seen={inWhere ? lay : undefined} />{/if}
   <form
     onsubmit={(e) => {
       e.preventDefault()
@@ -74,7 +75,7 @@
     }}
   >
     <b>{property}</b>
-    {#if isEditable(op, operand)}
+    {#if !yamlOnly && isEditable(op, operand)}
       <select aria-label="Comparison" value={op === 'exists' && operand === false ? notExists : op} onchange={(e) => change(e.currentTarget.value)}>
         {#each offered as word (word)}
           <option value={word}>{operators[word]}</option>

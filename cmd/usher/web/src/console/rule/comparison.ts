@@ -5,7 +5,7 @@ import { type Mapping, isMapping, type Path, plain, read, rename, set } from './
 const numeric = ['gte', 'gt', 'lte', 'lt', 'between']
 const textual = ['contains', 'not_contains', 'starts_with', 'ends_with', 'matches', 'before', 'after']
 const lists = ['in', 'not_in', 'includes_any', 'includes_all', 'between']
-const relative = ['within_last', 'more_than_ago']
+const relative = ['within_last', 'within_next', 'more_than_ago']
 
 const forCounts = ['eq', 'neq', 'in', 'not_in', ...numeric]
 const forNumbers = [...forCounts, 'exists']
@@ -54,6 +54,11 @@ export function operatorsOf(comparison: unknown): Mapping {
 export function isEditable(op: string, operand: unknown): boolean {
   if (op === 'ref' || isMapping(operand)) return false
   return !Array.isArray(operand) || operand.every((item) => !isMapping(item) && !String(item).includes(','))
+}
+
+/** Reports whether a comparison has a key that the controls cannot show and that changes how its operands are read. */
+export function needsYaml(comparison: unknown): boolean {
+  return isMapping(comparison) && ['some', 'version', 'yearly'].some((key) => key in comparison)
 }
 
 export const formatOperand = (operand: unknown): string => [operand ?? ''].flat().join(', ')

@@ -189,8 +189,14 @@ const often = (n: number): string => (n === 1 ? 'once' : `${n} times`)
 export function window(within: unknown): string {
   if (within === undefined || within === 'session') return 'in this session'
   if (within === 'lifetime') return 'at any time'
+  if (isMapping(within) && 'this' in within) return `in this calendar ${String(within.this)}${zone(within.tz)}`
   if (within && typeof within === 'object') return `in this session, within ${span((within as Plain).last)}`
   return 'within ' + span(within)
+}
+
+function zone(tz: unknown): string {
+  if (isMapping(tz)) return ` in the zone of trait ${String(tz.trait)} (else ${String(tz.else ?? 'UTC')})`
+  return tz ? ` in ${String(tz)}` : ''
 }
 
 const units: Record<string, string> = { d: 'day', h: 'hour', m: 'minute', s: 'second', ms: 'millisecond' }
@@ -205,7 +211,7 @@ export function span(v: unknown): string {
 export const operators: Record<string, string> = {
   eq: 'is', neq: 'is not', in: 'is one of', not_in: 'is none of', gte: 'is at least', gt: 'is greater than', lte: 'is at most', lt: 'is less than', between: 'is between',
   contains: 'contains', not_contains: 'does not contain', starts_with: 'starts with', ends_with: 'ends with', matches: 'matches', exists: 'is set',
-  before: 'is before', after: 'is after', within_last: 'is within the last', more_than_ago: 'is more than … ago', includes: 'includes', includes_any: 'includes one of', includes_all: 'includes all of',
+  before: 'is before', after: 'is after', within_last: 'is within the last', within_next: 'is within the next', more_than_ago: 'is more than … ago', includes: 'includes', includes_any: 'includes one of', includes_all: 'includes all of',
 }
 
 /** What a value must be, as it follows on its name. */
@@ -213,9 +219,21 @@ export function compared(v: unknown): string {
   if (Array.isArray(v)) return 'is ' + listed(v.map(String), 'or')
   if (v === null || v === undefined) return '…'
   if (typeof v !== 'object') return `is ${String(v)}`
-  const entries = Object.entries(v as Plain)
-  if (entries.length === 0) return '…'
-  return entries.map(([op, operand]) => operator(op, operand)).join(' and ')
+  const { some, count, version, yearly, tz, ...rest } = v as Plain
+  if (some !== undefined) return rows(some, count)
+  const words = Object.entries(rest).map(([op, operand]) => {
+    const text = operator(op, operand)
+    return yearly && op.startsWith('within_') ? text.replace(/^is/, 'has an anniversary') + zone(tz) : text
+  })
+  return (words.join(' and ') || '…') + (version ? ' as a version' : '')
+}
+
+/** Describes `some` and the `count` beside it. */
+function rows(fields: unknown, count: unknown): string {
+  let text = count === undefined ? 'has a row' : `has a number of rows that ${compared(count)}`
+  if (typeof count === 'number') text = count === 0 ? 'has no row' : `has ${count} or more rows`
+  const tests = Object.entries(isMapping(fields) ? fields : {}).map(([name, value]) => `${name} ${compared(value)}`)
+  return tests.length ? `${text} (where ${tests.join(' and ')})` : text
 }
 
 function operator(op: string, v: unknown): string {
@@ -225,5 +243,6 @@ function operator(op: string, v: unknown): string {
   const text = Array.isArray(v) ? listed(v.map(String), op === 'between' || op === 'includes_all' ? 'and' : 'or') : v && typeof v === 'object' ? compared(v) : String(v ?? '…')
   if (op === 'more_than_ago') return `is more than ${span(v)} ago`
   if (op === 'within_last') return `is within the last ${span(v)}`
+  if (op === 'within_next') return `is within the next ${span(v)}`
   return `${operators[op] ?? op} ${text}`
 }

@@ -68,7 +68,7 @@ test-all: test ## make test, then linter, race detector, chaos, browsers, SDKs, 
 	@$(LANES) \
 		'e2e | idle: install lint | idle: properties' \
 		'web-check | alerts' \
-		'browser | event-sdks databases languages nginx compat | idle: race-build' \
+		'browser | event-sdks databases languages nginx oidc compat | idle: race-build' \
 		'race | bench-once'
 
 # Steps of `make test`.
@@ -128,6 +128,14 @@ compat: ## compatibility with the last release and with older NATS servers; need
 alerts: bin/promtool ## the tests of the Prometheus alert rules
 	bin/promtool check rules deploy/prometheus/rules.yml
 	bin/promtool test rules deploy/prometheus/rules_test.yml
+
+.PHONY: oidc
+oidc: bin/installed/oidc ## single sign-on against npm's oidc-provider; needs Node
+	$(TEST) ./cmd/usher -- -tags sdks -run '^TestOIDCProvider$$'
+
+bin/installed/oidc: Makefile | bin/installed
+	npm install --silent --no-save --prefix bin/oidc oidc-provider@9.16.1
+	@touch $@
 
 .PHONY: nginx
 nginx: bin/installed/nginx ## the console and the gateway behind nginx

@@ -19,16 +19,15 @@ func (s *server) serveHTTP(ctx context.Context) error {
 		}
 	}
 	s.desk = webconsole.New(cfg)
-	if !s.flags.pprof {
-		s.operators.serve(s.desk)
-		return nil
+	profiles := http.NotFoundHandler()
+	if s.flags.pprof {
+		profiles = withProfiles(profiles)
 	}
-	profiles := withProfiles(http.NotFoundHandler())
 	mux := http.NewServeMux()
 	mux.Handle("/", s.desk)
 	mux.HandleFunc("/debug/pprof/", func(w http.ResponseWriter, r *http.Request) {
-		if !webconsole.Here(r) {
-			api.WriteError(w, api.Errorf(http.StatusForbidden, api.CodeForbidden, "profiles are served only to direct local requests"))
+		if cfg.RequireAuth || !webconsole.Here(r) {
+			api.WriteError(w, api.Errorf(http.StatusForbidden, api.CodeForbidden, "profiles are served only to direct local requests, and never with --require-auth"))
 			return
 		}
 		profiles.ServeHTTP(w, r)

@@ -159,6 +159,9 @@ func (s *state) verify(t *testing.T, n *node) {
 	if got := request(t, http.MethodPost, n.http+"/console/session", "", login); got != http.StatusNoContent {
 		t.Errorf("console login: status %d, want 204", got)
 	}
+	if got := request(t, http.MethodGet, n.http+"/v1/audiences", "", ""); got != http.StatusOK {
+		t.Errorf("look-up without a credential: status %d, want 200", got)
+	}
 	if got := consumeOne(t, n); got != "waiting" {
 		t.Errorf("the consumer resumed with %s, want waiting", got)
 	}

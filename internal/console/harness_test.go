@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -28,6 +29,13 @@ const (
 // startInstallation runs a node with the audience buyers.
 func startInstallation(tb testing.TB) *node.Node {
 	tb.Helper()
+	n, _ := startStoppable(tb)
+	return n
+}
+
+// startStoppable also returns a function that stops the node before the test ends.
+func startStoppable(tb testing.TB) (*node.Node, func()) {
+	tb.Helper()
 	audiences, err := rules.Parse("buyers.yaml", []byte(buyersText))
 	if err != nil {
 		tb.Fatal(err)
@@ -38,11 +46,16 @@ func startInstallation(tb testing.TB) *node.Node {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	tb.Cleanup(func() { _ = n.Stop(context.Background()) }) // a test may have stopped it
+	stop := sync.OnceFunc(func() {
+		if err := n.Stop(context.Background()); err != nil { // the test's context has ended
+			tb.Error(err)
+		}
+	})
+	tb.Cleanup(stop)
 	if err := n.AwaitReady(tb.Context()); err != nil {
 		tb.Fatal(err)
 	}
-	return n
+	return n, stop
 }
 
 // client calls a console. Consoles share nothing but storage, so two of them on one node

@@ -94,3 +94,20 @@ func TestSignInRefusals(t *testing.T) {
 		}
 	}
 }
+
+// TestFailsClosed: a node that cannot read the credentials accepts none, and admits nobody
+// without one.
+func TestFailsClosed(t *testing.T) {
+	t.Parallel()
+	n, stop := startStoppable(t)
+	nobody := serveConsole(t, console.Config{Node: n})
+	callers := map[string]client{"nobody": nobody, "token": nobody.withToken(t, auth.Read), "session": nobody.withAccount(t, auth.Reader)}
+	callers["token"].want(t, "GET /console/words", http.StatusOK)
+	stop()
+	for name, c := range callers {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c.await(t, "GET /console/words", http.StatusServiceUnavailable) // the route itself needs no storage
+		})
+	}
+}

@@ -1,0 +1,105 @@
+package main
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/usher-audiences/usher/internal/auth"
+	"github.com/usher-audiences/usher/internal/control"
+)
+
+const (
+	modeStrict = "strict"
+	modeLegacy = "legacy"
+)
+
+func newAuth(con *console) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "auth",
+		Short: "Set the authentication mode and end console sessions",
+		Args:  noCommand,
+		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	for _, sub := range []*cobra.Command{newAuthMode(con), newAuthSignOut(con)} {
+		sub.Args = asUsage(sub.Args)
+		cmd.AddCommand(sub)
+	}
+	return cmd
+}
+
+func newAuthMode(con *console) *cobra.Command {
+	var flags access
+	cmd := &cobra.Command{
+		Use:   "mode [strict|legacy]",
+		Short: "Print or set what HTTP callers may do without a credential",
+		Long: `Print the installation's authentication mode, or set it on all nodes.
+
+  strict   From the first account, token or single sign-on, every data route
+           needs a credential, also from this machine. New installations start
+           in this mode.
+  legacy   Direct look-ups need no credential, and neither does the local
+           console while no account exists. Upgraded and migrated installations
+           start in this mode.
+
+A node with --require-auth always requires a credential.`,
+		Example: `  usher auth mode
+  usher auth mode strict`,
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 1 && args[0] != modeStrict && args[0] != modeLegacy {
+				return usagef("mode %q: expected strict or legacy", args[0])
+			}
+			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
+				if len(args) == 1 {
+					if err := svc.SetStrictAuth(cmd.Context(), cliActor(), args[0] == modeStrict); err != nil {
+						return err
+					}
+				}
+				policy, err := auth.NewPolicyReader(svc.Conn()).Read(cmd.Context())
+				if err == nil {
+					printAuthMode(con, policy)
+				}
+				return err
+			})
+		},
+	}
+	flags.addClientFlags(cmd)
+	return cmd
+}
+
+func printAuthMode(con *console, policy auth.Policy) {
+	switch {
+	case policy.Closed:
+		con.print(modeStrict)
+		con.say("every data route needs a credential")
+	case policy.Strict:
+		con.print(modeStrict)
+		con.say("every data route will need a credential once an account or token exists")
+	default:
+		con.print(modeLegacy)
+		con.say("direct look-ups need no credential")
+	}
+}
+
+func newAuthSignOut(con *console) *cobra.Command {
+	var flags access
+	cmd := &cobra.Command{
+		Use:   "sign-out NAME",
+		Short: "End a user's console sessions on all nodes",
+		Long: `End the console sessions of an account or a single sign-on user. Run it after
+removing someone from a group at the identity provider: a session otherwise
+keeps its role for up to 12 hours.`,
+		Example: `  usher auth sign-out ann@example.com`,
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
+				ended, err := svc.SignOut(cmd.Context(), cliActor(), args[0])
+				if err == nil {
+					con.say("ended %s", count(ended, "session"))
+				}
+				return err
+			})
+		},
+	}
+	flags.addClientFlags(cmd)
+	return cmd
+}

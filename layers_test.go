@@ -125,7 +125,7 @@ func programLayers() map[string][]string {
 	}
 	return map[string][]string{
 		"cmd/usher": withNode(
-			"bus/backup", "bus/gateway",
+			"bus/backup", "bus/gateway", "cluster/testnet",
 			"cmd/usher/customer", "cmd/usher/customer/table", "cmd/usher/demo", "cmd/usher/desk",
 			"cmd/usher/feed", "cmd/usher/tracing", "cmd/usher/web", "cmd/usher/webhook",
 			"internal/api/routes", "internal/auth/sso", "internal/console", "internal/control/erasure", "internal/export", "internal/migrate",
@@ -162,7 +162,7 @@ func programLayers() map[string][]string {
 
 // forTests lists the packages that only tests, and each other, may import.
 func forTests() []string {
-	return []string{"bus/bustest", "bus/memory", "cluster/testnet", "ushertest", "e2e"}
+	return []string{"bus/bustest", "bus/memory", "cluster/testnet", "internal/destination/conformance", "ushertest", "e2e"}
 }
 
 // pure maps each pure package to the third-party modules it may import.

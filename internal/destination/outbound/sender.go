@@ -146,7 +146,9 @@ func (s *Sender) exchange(ctx context.Context, batch []preset.Item, show bool) (
 	}
 	request.Header = s.header(r.header, batch[0])
 	response, cut, err := s.send(ctx, r, request)
-	if err != nil {
+	if errors.Is(err, preset.ErrPrivate) {
+		return s.private(), ""
+	} else if err != nil {
 		return failure(err, s.redactor(r, request)), ""
 	}
 	result := preset.Result{
@@ -210,12 +212,19 @@ func refusal(status int, reason error) string {
 	}
 }
 
+// private is the result of a request that the guard refused. It does not name the
+// address, which would reveal what internal names resolve to.
+func (s *Sender) private() preset.Result {
+	remedy := "`usher serve --destination-allow-private HOST:PORT`"
+	if s.transport.policy.Trusted {
+		remedy = "--allow-private"
+	}
+	return preset.Result{Outcome: preset.Blocked, Err: fmt.Errorf("%w; allow it with %s", preset.ErrPrivate, remedy)}
+}
+
 // failure classifies a request without a response. The error is rebuilt from
 // redacted text, so that unwrapping it cannot reach a secret.
 func failure(err error, redact redactor) preset.Result {
-	if errors.Is(err, preset.ErrPrivate) {
-		return preset.Result{Outcome: preset.Blocked, Err: preset.ErrPrivate}
-	}
 	if failed, ok := errors.AsType[*url.Error](err); ok {
 		err = failed.Err // without the URL
 	}

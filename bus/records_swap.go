@@ -5,7 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
+
+	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
 )
@@ -72,4 +75,21 @@ func (r *Records) Latest(ctx context.Context) (uint64, error) {
 		return 0, notInstalled(err)
 	}
 	return m.Seq, nil
+}
+
+// Permitted returns the server's refusal if the connection's role may not read records. A
+// denied request gets no response, so it would otherwise end only by timing out.
+func (r *Records) Permitted(ctx context.Context) error {
+	nc, get := r.defs.conn.nc, apiMessageGet+bucketStream(subject.BucketDefinitions)
+	ctx, cancel := context.WithTimeout(ctx, r.defs.conn.cfg.RequestTimeout)
+	defer cancel()
+	before := nc.LastError()
+	// A refusal arrives before the flush's response. Other failures are left to the next request.
+	_ = nc.PublishRequest(get, nc.NewInbox(), []byte(`{"last_by_subj": "`+definitionSubject(headKey)+`"}`))
+	_ = nc.FlushWithContext(ctx)
+	err := nc.LastError()
+	if err != before && errors.Is(err, nats.ErrPermissionViolation) && strings.Contains(err.Error(), get) { //nolint:errorlint // whether it is a new error
+		return err
+	}
+	return nil
 }

@@ -140,11 +140,14 @@ func auditSlot(id uint64) string { return strconv.FormatUint(id%AuditMax, 10) }
 
 // appendAudit stores a new record, and returns it with its storage revision.
 func (s *Service) appendAudit(ctx context.Context, actor Actor, entry *Entry, unconfirmed bool) (*storedAudit, uint64, error) {
+	records := s.conn.Records(auditKind)
+	if err := records.Permitted(ctx); err != nil {
+		return nil, 0, err
+	}
 	id, err := s.nextAuditID(ctx)
 	if err != nil {
 		return nil, 0, err
 	}
-	records := s.conn.Records(auditKind)
 	head, err := records.Get(ctx, auditHead) // for the server's clock
 	if err != nil {
 		return nil, 0, err

@@ -59,7 +59,7 @@ func deleteNamed(ctx context.Context, con *console, svc *control.Service, flags 
 	}
 	plan, err := svc.Apply(ctx, cliActor(), request)
 	if control.CodeOf(err) == control.CodeNotFound {
-		return &problem{err, "nothing was deleted; `usher get` lists the audiences"}
+		return &problem{err, "nothing was deleted; `usher get` lists the audiences, and `usher destinations list` the destinations"}
 	}
 	if err != nil {
 		return err

@@ -167,6 +167,19 @@ func TestParseResources(t *testing.T) {
 	}
 }
 
+// A leading comment must not swallow a file whose lines end in a lone carriage return.
+func TestParseCarriageReturns(t *testing.T) {
+	t.Parallel()
+	text := strings.ReplaceAll("# why\n"+buyers+"---\n"+hook("a", "x"), "\n", "\r")
+	d, err := Kinds{hookKind()}.Parse(map[string][]byte{"a.yaml": []byte(text)})
+	if err != nil || len(d.Definitions) != 1 || len(d.Resources) != 1 {
+		t.Fatalf("got %+v, %v, want an audience and a hook", d, err)
+	}
+	if got := d.texts[d.Definitions[0]]; strings.Contains(got, "hook") {
+		t.Errorf("the audience's text is %q", got)
+	}
+}
+
 func TestResourceLimit(t *testing.T) {
 	t.Parallel()
 	f := install(t)

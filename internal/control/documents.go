@@ -96,7 +96,7 @@ func sourceTexts(source []byte, definitions []*audience.Definition, resources []
 	slices.SortFunc(places, func(a, b audience.Place) int { return cmp.Compare(a.Line, b.Line) })
 	texts, next := make(map[audience.Place]string, len(places)), 1
 	for _, text := range documentBreak.Split(string(source), -1) {
-		next += strings.Count(text, "\n") + 1 // the first line of the next document
+		next += strings.Count(text, "\n") + strings.Count(text, "\r") - strings.Count(text, "\r\n") + 1 // the first line of the next document
 		here := 0
 		for here < len(places) && places[here].Line < next {
 			here++

@@ -93,7 +93,7 @@ func (p *parser) readYAMLChunk(chunk string, lines int) []*parserNode {
 // yamlBlank reports whether chunk holds only blank lines, comments,
 // directives and document markers.
 func yamlBlank(chunk string) bool {
-	for line := range strings.Lines(chunk) {
+	for line := range strings.FieldsFuncSeq(chunk, func(r rune) bool { return r == '\n' || r == '\r' }) {
 		line = strings.TrimSpace(strings.TrimPrefix(line, "---"))
 		if line != "" && line[0] != '#' && line[0] != '%' {
 			return false

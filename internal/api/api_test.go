@@ -51,6 +51,13 @@ func testAPI() *API {
 	Register(a, Route{ID: "get", Method: http.MethodGet, Path: "/v1/get", Scope: auth.Read, Lenient: true}, func(context.Context, *struct{}) (*Response[inner], error) {
 		return &Response[inner]{}, nil
 	})
+	type parameters struct {
+		Version int    `query:"version"`
+		After   string `query:"after"`
+	}
+	Register(a, Route{ID: "delete", Method: http.MethodDelete, Path: "/v1/delete", Scope: auth.Edit}, func(context.Context, *parameters) (*struct{}, error) {
+		return &struct{}{}, nil
+	})
 	return a
 }
 
@@ -82,6 +89,13 @@ func TestHTTP(t *testing.T) {
 		{"PUT /v1/put", `{"key": "a", "password": "hunter2"}`, 422, CodeUnknownField},
 		{"PUT /v1/put?a=1", `{"key": "a"}`, 422, CodeUnknownField},
 		{"PUT /v1/put", `{"key": "busy"}`, 503, CodeUnavailable},
+		{"PUT /v1/put", `{"key": "a", "limit": null}`, 422, CodeInvalidRequest},
+		{"PUT /v1/put", `{"key": "a", "inner": {"name": null}}`, 422, CodeInvalidRequest},
+		{"PUT /v1/put", `{"key": "` + strings.Repeat("a", bodyMax) + `"}`, 413, CodeTooLarge},
+		{"POST /v1/echo", `{"key": "a", "limit": null}`, 422, CodeInvalidRequest},
+		{"DELETE /v1/delete?version=1&after=", ``, 204, ``},
+		{"DELETE /v1/delete?version=", ``, 422, CodeInvalidRequest},
+		{"DELETE /v1/delete?version=1&version=2", ``, 422, CodeInvalidRequest},
 		{"POST /v1/old", `{"KEY": "a"}`, 200, `{"key":"a"}`},
 		{"GET /v1/echo", ``, 405, CodeMethodNotAllowed},
 		{"POST /v1/internal", `{"key": "a"}`, 404, CodeNotFound},

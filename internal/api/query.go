@@ -108,8 +108,8 @@ func (q Query) serve(ctx context.Context, body []byte, warnings []Warning) (any,
 	}
 	var result huma.ValidateResult
 	huma.Validate(q.registry, q.schema, huma.NewPathBuffer([]byte("body"), len("body")), huma.ModeWriteToServer, request, &result)
-	if len(result.Errors) > 0 {
-		return nil, invalid(result.Errors)
+	if failures := slices.Concat(result.Errors, nullFields(q.registry, q.schema, request, "body")); len(failures) > 0 {
+		return nil, invalid(failures)
 	}
 	return q.handle(ctx, body)
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"slices"
@@ -39,7 +40,10 @@ type Response[T any] struct{ Body T }
 // with an [*Error]; any other error is a 500.
 func Register[In, Out any](a *API, r Route, handle func(context.Context, *In) (*Out, error)) {
 	op := a.declare(&r)
-	op.MaxBodyBytes = r.BodyMax
+	op.MaxBodyBytes = cmp.Or(r.BodyMax, bodyMax)
+	if !r.Lenient {
+		op.Middlewares = huma.Middlewares{a.refuseBlanks}
+	}
 	huma.Register(a.huma, op, func(ctx context.Context, in *In) (*Out, error) {
 		out, err := handle(ctx, in)
 		if err != nil {

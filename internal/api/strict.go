@@ -1,0 +1,76 @@
+package api
+
+import (
+	"bytes"
+	"encoding/json"
+	"io"
+	"maps"
+	"net/http"
+	"slices"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/adapters/humago"
+)
+
+// refuseBlanks refuses what huma would silently drop: a null field, an empty parameter
+// and the repetitions of a parameter. A null revision must not switch off its check.
+func (a *API) refuseBlanks(ctx huma.Context, next func(huma.Context)) {
+	r, w := humago.Unwrap(ctx)
+	op := ctx.Operation()
+	failures := blankParameters(r, op)
+	if op.RequestBody != nil && op.RequestBody.Content[jsonType] != nil {
+		data, err := io.ReadAll(io.LimitReader(r.Body, op.MaxBodyBytes))
+		if err != nil {
+			WriteError(w, Errorf(http.StatusBadRequest, CodeInvalidRequest, "cannot read the request body: %v", err))
+			return
+		}
+		r.Body = io.NopCloser(io.MultiReader(bytes.NewReader(data), r.Body))
+		var body any
+		if json.Unmarshal(data, &body) == nil { // else huma reports the syntax or the size
+			failures = append(failures, nullFields(a.OpenAPI().Components.Schemas, op.RequestBody.Content[jsonType].Schema, body, "body")...)
+		}
+	}
+	if len(failures) > 0 {
+		WriteError(w, invalid(failures))
+		return
+	}
+	next(ctx)
+}
+
+func blankParameters(r *http.Request, op *huma.Operation) []error {
+	var failures []error
+	query := r.URL.Query()
+	for _, p := range op.Parameters {
+		if p.In != "query" {
+			continue
+		}
+		values, s := query[p.Name], p.Schema
+		if s.Type == huma.TypeArray {
+			s = s.Items
+		} else if len(values) > 1 {
+			failures = append(failures, &huma.ErrorDetail{Location: "query." + p.Name, Message: "given more than once"})
+		}
+		if anyText := s.Type == huma.TypeString && s.Format == "" && s.Enum == nil && s.MinLength == nil; !anyText && slices.Contains(values, "") {
+			failures = append(failures, &huma.ErrorDetail{Location: "query." + p.Name, Message: "expected a value"})
+		}
+	}
+	return failures
+}
+
+// nullFields reports the fields of a request that are null and may not be.
+func nullFields(r huma.Registry, s *huma.Schema, value any, location string) []error {
+	if s.Ref != "" {
+		s = r.SchemaFromRef(s.Ref)
+	}
+	if value == nil && s.Type != "" && !s.Nullable {
+		return []error{&huma.ErrorDetail{Location: location, Message: "must not be null: omit it instead"}}
+	}
+	var failures []error
+	object, _ := value.(map[string]any)
+	for _, name := range slices.Sorted(maps.Keys(object)) {
+		if field := s.Properties[name]; field != nil {
+			failures = append(failures, nullFields(r, field, object[name], location+"."+name)...)
+		}
+	}
+	return failures
+}

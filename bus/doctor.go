@@ -27,7 +27,7 @@ const (
 
 // Finding is one thing that an examination has looked at.
 type Finding struct {
-	Severity Severity `json:"severity"`
+	Severity Severity `json:"severity" enum:"ok,note,warning,error"`
 	Check    string   `json:"check"`            // what was looked at, a word or two
 	About    string   `json:"about,omitempty"`  // a server, stream, subject ...
 	Found    string   `json:"found"`            // a sentence

@@ -16,7 +16,7 @@ import (
 type Version struct {
 	Revision uint64    `json:"revision"`
 	Version  uint64    `json:"version"` // the one that was deleted, if Change says so
-	Change   string    `json:"change"`  // added, changed or removed
+	Change   string    `json:"change" enum:"added,changed,removed"`
 	At       time.Time `json:"at"`
 	By       string    `json:"by,omitempty"` // who changed it, where that is known
 	YAML     string    `json:"yaml,omitempty"`

@@ -323,6 +323,9 @@ components:
           additionalProperties:
             $ref: "#/components/schemas/AudienceCounts"
           type: object
+        next:
+          description: cursor to pass as after for the next page; absent on the last page
+          type: string
         warnings:
           description: Parts of the request that were ignored.
           items:
@@ -456,6 +459,11 @@ components:
         remedy:
           type: string
         severity:
+          enum:
+            - ok
+            - note
+            - warning
+            - error
           type: string
       required:
         - severity
@@ -471,6 +479,10 @@ components:
         by:
           type: string
         change:
+          enum:
+            - added
+            - changed
+            - removed
           type: string
         revision:
           format: int64
@@ -1321,7 +1333,9 @@ components:
         at:
           format: int64
           type: integer
-        body: {}
+        body:
+          additionalProperties: true
+          type: object
         key:
           type: string
         messageId:
@@ -1390,9 +1404,7 @@ components:
             type: integer
           type: array
         last:
-          anyOf:
-            - $ref: "#/components/schemas/JournalEvent"
-            - type: "null"
+          $ref: "#/components/schemas/JournalEvent"
         name:
           type: string
         people:
@@ -1473,7 +1485,8 @@ components:
       additionalProperties: false
       properties:
         changes:
-          items: {}
+          items:
+            $ref: "#/components/schemas/Transition"
           type: array
         events:
           items:
@@ -1493,7 +1506,8 @@ components:
           format: int64
           type: integer
         shadows:
-          items: {}
+          items:
+            $ref: "#/components/schemas/Transition"
           type: array
         since:
           format: int64
@@ -1737,6 +1751,9 @@ components:
         shadow:
           type: boolean
         type:
+          enum:
+            - entered
+            - exited
           type: string
       required:
         - audience
@@ -2042,6 +2059,32 @@ components:
         - at
         - expiresAt
       type: object
+    MembershipReason:
+      additionalProperties: false
+      properties:
+        condition:
+          type: string
+        inexact:
+          type: boolean
+        needs:
+          type: string
+        observed: {}
+        "true":
+          type: boolean
+      required:
+        - condition
+        - observed
+        - needs
+        - "true"
+      type: object
+    MembershipWireEvent:
+      additionalProperties: false
+      properties:
+        messageId:
+          type: string
+        name:
+          type: string
+      type: object
     MembershipWould:
       additionalProperties: false
       properties:
@@ -2052,7 +2095,9 @@ components:
             - "null"
         member:
           type: boolean
-        then: {}
+        then:
+          additionalProperties: true
+          type: object
       required:
         - then
         - member
@@ -2764,6 +2809,74 @@ components:
         - events
         - at
       type: object
+    Transition:
+      additionalProperties: false
+      properties:
+        anonymousId:
+          type: string
+        at:
+          type: string
+        audience:
+          type: string
+        because:
+          items:
+            $ref: "#/components/schemas/MembershipReason"
+          type: array
+        cause:
+          type: string
+        data:
+          additionalProperties: {}
+          type: object
+        event:
+          $ref: "#/components/schemas/MembershipWireEvent"
+        expiresAt:
+          type:
+            - string
+            - "null"
+        imported:
+          type: boolean
+        inexact:
+          items:
+            type: string
+          type: array
+        key:
+          type: string
+        mergedWith:
+          type: string
+        "n":
+          format: int64
+          minimum: 0
+          type: integer
+        omitted:
+          items:
+            type: string
+          type: array
+        position:
+          type: string
+        sessionId:
+          type: string
+        shadow:
+          type: boolean
+        type:
+          type: string
+        userId:
+          type: string
+        version:
+          format: int64
+          minimum: 0
+          type: integer
+      required:
+        - type
+        - audience
+        - version
+        - key
+        - "n"
+        - position
+        - at
+        - cause
+        - expiresAt
+        - because
+      type: object
     UserKeys:
       additionalProperties: false
       properties:
@@ -3089,6 +3202,23 @@ paths:
   /v1/audiences:
     get:
       operationId: count-audiences
+      parameters:
+        - description: "cursor: the next field of the previous page"
+          explode: false
+          in: query
+          name: after
+          schema:
+            description: "cursor: the next field of the previous page"
+            type: string
+        - description: audiences per page, in order of key; by default all
+          explode: false
+          in: query
+          name: limit
+          schema:
+            description: audiences per page, in order of key; by default all
+            format: int64
+            minimum: 1
+            type: integer
       responses:
         "200":
           content:
@@ -3143,6 +3273,7 @@ paths:
         - {}
       summary: Count the members of all audiences
       x-scope: lookup
+      x-unknown-fields: warn
   /v1/audiences/{audience}:
     get:
       operationId: count-members
@@ -3206,6 +3337,7 @@ paths:
         - {}
       summary: Count the members of an audience
       x-scope: lookup
+      x-unknown-fields: warn
   /v1/audiences/{audience}/export:
     get:
       description: Streams one row per member. If the export fails midway, it ends with an invalid line and the connection is aborted. A complete one has the trailer `Usher-Rows`.
@@ -3372,6 +3504,7 @@ paths:
         - {}
       summary: List the members of an audience
       x-scope: lookup
+      x-unknown-fields: warn
   /v1/audiences/{audience}/members/{key}:
     get:
       operationId: is-member
@@ -3442,6 +3575,7 @@ paths:
         - {}
       summary: Check whether a user is in an audience
       x-scope: lookup
+      x-unknown-fields: warn
   /v1/audit:
     get:
       description: "A filtered page may be short or empty although more follow: continue until there is no next."
@@ -3642,6 +3776,7 @@ paths:
         - {}
       summary: Summarize incoming and rejected events by name
       x-scope: read
+      x-unknown-fields: warn
   /v1/cost:
     post:
       description: On NATS, this query is `usher.cost`.
@@ -3724,6 +3859,7 @@ paths:
         - {}
       summary: Measure the cost of an audience
       x-scope: read
+      x-unknown-fields: warn
   /v1/definitions:
     get:
       operationId: list-definitions
@@ -4451,6 +4587,7 @@ paths:
         - {}
       summary: Run the checks of usher doctor
       x-scope: read
+      x-unknown-fields: warn
   /v1/erasures:
     post:
       description: Like `usher forget`. The response comes when all are erased. Repeat the request after a failure or a timeout.
@@ -4685,6 +4822,7 @@ paths:
         - {}
       summary: Sample incoming events
       x-scope: read
+      x-unknown-fields: warn
   /v1/explain:
     post:
       description: On NATS, this query is `usher.explain`.
@@ -4717,7 +4855,6 @@ paths:
                   type: boolean
               required:
                 - key
-                - audience
               type: object
         required: true
       responses:
@@ -4786,6 +4923,7 @@ paths:
         - {}
       summary: Explain a membership now, at a past time or after a hypothetical event
       x-scope: read
+      x-unknown-fields: warn
   /v1/keys:
     get:
       operationId: list-keys
@@ -5170,6 +5308,7 @@ paths:
         - {}
       summary: List, check or count the members of audiences
       x-scope: lookup
+      x-unknown-fields: warn
   /v1/placeholders:
     get:
       operationId: get-placeholders
@@ -5330,7 +5469,6 @@ paths:
                   format: int64
                   type: integer
               required:
-                - partition
                 - definitions
               type: object
         required: true
@@ -5400,6 +5538,7 @@ paths:
         - {}
       summary: Preview the impact of a definition change
       x-scope: read
+      x-unknown-fields: warn
   /v1/profiles/{key}:
     get:
       description: Values are as of the time of the request. An unknown user has the values of an empty history. On NATS, this query is `usher.lookup.profile`.
@@ -5881,6 +6020,7 @@ paths:
         - {}
       summary: Get a user's state
       x-scope: read
+      x-unknown-fields: warn
   /v1/sizes:
     post:
       description: On NATS, this query is `usher.sizes`.
@@ -5961,6 +6101,7 @@ paths:
         - {}
       summary: Get recent audience sizes, entries and exits
       x-scope: read
+      x-unknown-fields: warn
   /v1/status:
     post:
       description: On NATS, this query is `usher.status`.
@@ -6038,6 +6179,7 @@ paths:
         - {}
       summary: Get the status and latency of nodes and partitions
       x-scope: read
+      x-unknown-fields: warn
   /v1/timeline:
     post:
       description: On NATS, this query is `usher.timeline`.
@@ -6127,6 +6269,7 @@ paths:
         - {}
       summary: Get a user's events and transitions
       x-scope: read
+      x-unknown-fields: warn
   /v1/tokens:
     get:
       operationId: list-tokens
@@ -6494,3 +6637,4 @@ paths:
         - {}
       summary: Get an audience's version history
       x-scope: read
+      x-unknown-fields: warn

@@ -37,7 +37,7 @@ type Named struct {
 	People     int        `json:"people"` // with such an event among those that were read: at least so many
 	Curve      []uint64   `json:"curve"`  // the count in each twentieth of the time
 	Properties []Property `json:"properties"`
-	Last       *Event     `json:"last"`
+	Last       *Event     `json:"last" nullable:"false"`
 
 	read   int
 	people map[membership.UserKey]struct{}

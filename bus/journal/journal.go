@@ -58,7 +58,7 @@ type Event struct {
 	Type      string             `json:"type"` // track, page, screen, identify, group, alias; or traits for a trait update
 	Name      string             `json:"name,omitempty"`
 	MessageID string             `json:"messageId,omitempty"`
-	Body      json.RawMessage    `json:"body"` // as it came; what came as MessagePack is JSON here
+	Body      json.RawMessage    `json:"body" raw:"object"` // as it came; what came as MessagePack is JSON here
 }
 
 // read gives the messages of a stream from a sequence up to another, at most

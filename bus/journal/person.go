@@ -31,8 +31,8 @@ type Timeline struct {
 	// Changes are the person's transitions, as they were published, the latest
 	// first: of each audience at most the last 64. Shadows are those of audiences
 	// with that status. Only the first part has them.
-	Changes []json.RawMessage `json:"changes,omitempty"`
-	Shadows []json.RawMessage `json:"shadows,omitempty"`
+	Changes []json.RawMessage `json:"changes,omitempty" raw:"transitions"`
+	Shadows []json.RawMessage `json:"shadows,omitempty" raw:"transitions"`
 	// Next is what to give as before for the part behind this one; 0 where the
 	// log begins. Since is how far back this part goes, in Unix milliseconds.
 	Next  uint64 `json:"next"`

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"maps"
 	"path"
 	"reflect"
 	"strings"
@@ -38,10 +39,13 @@ func schemaName(t reflect.Type, hint string) string {
 
 // correctSchemas makes huma's schemas agree with encoding/json and [Marshal].
 func correctSchemas(r huma.Registry) {
-	for name, s := range r.Map() {
-		if t := structOf(r.TypeFromRef(schemaPrefix + name)); t != reflect.TypeFor[huma.ErrorModel]() { // as in the first release
-			for _, f := range reflect.VisibleFields(t) {
-				correctField(r, s, &f)
+	for known := 0; known < len(r.Map()); { // a correction may add schemas
+		known = len(r.Map())
+		for name, s := range maps.Clone(r.Map()) {
+			if t := structOf(r.TypeFromRef(schemaPrefix + name)); t != reflect.TypeFor[huma.ErrorModel]() { // as in the first release
+				for _, f := range reflect.VisibleFields(t) {
+					correctField(r, s, &f)
+				}
 			}
 		}
 	}
@@ -62,6 +66,12 @@ func correctField(r huma.Registry, s *huma.Schema, f *reflect.StructField) {
 	p := s.Properties[name]
 	if p == nil || f.Tag.Get("nullable") != "" {
 		return
+	}
+	switch f.Tag.Get("raw") { // what a json.RawMessage, or a list of them, holds
+	case "object":
+		p.Type, p.AdditionalProperties = huma.TypeObject, true
+	case "transitions":
+		p.Items = r.Schema(reflect.TypeFor[membership.Published](), true, "")
 	}
 	forbidNullLists(p)
 	if f.Type.Kind() == reflect.Pointer && p.Ref != "" && always {

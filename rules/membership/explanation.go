@@ -46,14 +46,14 @@ const AheadMax = 64
 type Ahead struct {
 	Audience AudienceKey `json:"audience"`
 	Shadow   bool        `json:"shadow,omitempty"`
-	Type     string      `json:"type"` // entered or exited
-	At       int64       `json:"at"`   // exactly, Unix milliseconds
+	Type     string      `json:"type" enum:"entered,exited"`
+	At       int64       `json:"at"` // exactly, Unix milliseconds
 	Cause    Cause       `json:"cause"`
 }
 
 // Would is how the key would stand right after something that has not happened.
 type Would struct {
-	Then   json.RawMessage `json:"then"` // an event, or traits
+	Then   json.RawMessage `json:"then" raw:"object"` // an event, or traits
 	Member bool            `json:"member"`
 	// Changes is when time alone would change that, exactly.
 	Changes *int64 `json:"changes"`

@@ -11,7 +11,7 @@
   const would = $derived((why.would ?? []).filter((w) => w.member !== why.member || (w.changes ?? 0) !== (next?.at ?? 0)))
 
   function what(w: Would): string {
-    if (!w.then.traits) return w.then.event || w.then.name || w.then.type || 'An event'
+    if (!w.then.traits) return String(w.then.event || w.then.name || w.then.type || 'An event')
     const [name, v] = Object.entries(w.then.traits)[0]!
     return v === null ? `${name} is deleted` : `${name} becomes ${value(v)}`
   }

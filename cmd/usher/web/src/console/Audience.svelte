@@ -1,5 +1,6 @@
 <script lang="ts">
   import { onMount } from 'svelte'
+  import type { Schemas } from './api'
   import { keepAsking, question } from './ask'
   import { live } from './live.svelte'
   import type { Why } from './person'
@@ -9,11 +10,7 @@
   /** One audience: what it is, and who is in it. */
   let { key }: { key: string } = $props()
 
-  interface Page {
-    count: number
-    members: { key: string; since: string }[]
-    next?: string
-  }
+  type Page = Schemas['MembersPage']
 
   const every = 2000
   const limit = 20
@@ -30,7 +27,7 @@
   async function read(signal?: AbortSignal) {
     try {
       const from = after
-      const found = await question<Page>('members', { audience: key, shadows: true, after: from, limit }, signal)
+      const found = (await question('members', { audience: key, shadows: true, after: from, limit }, signal)) as Page
       if (from === after) [page, trouble] = [found, '']
       await foresee(found.members, signal)
     } catch (error) {
@@ -48,7 +45,7 @@
     const next = async (): Promise<void> => {
       const m = due.shift()
       if (!m || signal?.aborted) return
-      const why = await question<Why>('explain', { key: m.key, audience: key, ahead: true }, signal)
+      const why = await question('explain', { key: m.key, audience: key, ahead: true }, signal)
       known.set(m.key, { at: why.ahead?.find((a) => a.audience === key && a.type === 'exited')?.at, asked: now })
       return next()
     }

@@ -12,12 +12,6 @@
 
   /** What comes in: by name over the last hour, and as it comes. */
 
-  interface Latest {
-    events: Recorded[]
-    next: number[]
-    passed: number
-  }
-
   const every = 1000
   const most = 100
   const seldom = 10_000 // the names, which change little
@@ -40,14 +34,14 @@
   /** Of each name the properties, those first that tell most events apart. */
   const telling = $derived(new Map(catalog?.events.map((n) => [called(n), [...n.properties].sort((a, b) => b.distinct - a.distinct).map((p) => p.name)])))
 
-  onMount(() => keepAsking(seldom, async (signal) => void (catalog = await question<Catalog>('catalog', {}, signal))))
+  onMount(() => keepAsking(seldom, async (signal) => void (catalog = await question('catalog', {}, signal))))
   onMount(() =>
     keepAsking(every, async (signal) => {
       if (live.held) return
       const wanted = text.trim()
       const after = wanted === asked ? next : [] // others from the beginning
       try {
-        const found = await question<Latest>('events', { text: wanted, after }, signal)
+        const found = await question('events', { text: wanted, after }, signal)
         const fresh = [...found.events].reverse()
         events = after.length ? [...fresh, ...(events ?? [])].slice(0, most) : fresh
         ;[next, asked, passed, trouble] = [found.next, wanted, found.passed, '']

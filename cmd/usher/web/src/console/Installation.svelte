@@ -1,51 +1,13 @@
 <script lang="ts">
   import { onMount } from 'svelte'
+  import type { Schemas } from './api'
   import { keepAsking, question } from './ask'
   import { live } from './live.svelte'
   import { count, milliseconds, number, rate, span, unusable, waiting, when } from './words'
 
-  interface Member {
-    name: string
-    id: string
-    answers: boolean
-    ready: boolean
-    leaving: boolean
-    leased: boolean
-    uptimeSeconds: number
-    rejoins: number
-    partitions: number
-    sessions: number
-    rates: { messages: number; transitions: number }
-  }
-  interface Partition {
-    partition: number
-    owner: string
-    from?: string
-    cause: string
-    since: string
-    state: string
-    lag: number
-    sessions: number
-    checkpointAge: number
-    takeoverTook: number
-  }
-  interface Status {
-    version: string
-    ready: boolean
-    members: Member[]
-    partitions: Partition[]
-    total: { lag: number; sessions: number; transitions: number; rejected: number }
-    alarms: Record<string, number> | null
-    rejectedBy: Record<string, number> | null
-    lateness?: { p99: number }
-  }
-  interface Finding {
-    severity: 'ok' | 'note' | 'warning' | 'error'
-    check: string
-    about?: string
-    found: string
-    remedy?: string
-  }
+  type Member = Schemas['MemberStatus']
+  type Status = Schemas['ClusterStatus']
+  type Finding = Schemas['BusFinding']
 
   const every = 1000
   const handsMax = 12 // changes of hands that are shown
@@ -74,7 +36,7 @@
     void examine()
     return keepAsking(every, async (signal) => {
       try {
-        ;[status, trouble] = [await question<Status>('status', {}, signal), '']
+        ;[status, trouble] = [await question('status', {}, signal), '']
         slow = new Set(status.partitions.filter((p) => (lags[p.partition] ??= waiting())(p.lag)).map((p) => p.partition))
       } catch (error) {
         if (!signal.aborted) trouble = (error as Error).message
@@ -85,7 +47,7 @@
   async function examine() {
     examining = true
     try {
-      const found = await question<{ at: string; findings: Finding[] }>('doctor')
+      const found = await question('doctor', {})
       ;[findings, examined] = [found.findings, Date.parse(found.at)]
     } catch (error) {
       trouble = (error as Error).message

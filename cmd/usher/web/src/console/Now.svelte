@@ -18,7 +18,7 @@
   let errors = $state(0) // that doctor finds, alarms among them
   onMount(() =>
     keepAsking(examined, async (signal) => {
-      const { findings } = await question<{ findings: { severity: string }[] }>('doctor', {}, signal)
+      const { findings } = await question('doctor', {}, signal)
       errors = findings.filter((found) => found.severity === 'error').length
     }),
   )

@@ -119,9 +119,9 @@
     keepAsking(every, async (signal) => {
       if (!key) return
       try {
-        const k = await question<Known>('session', { key }, signal)
+        const k = await question('session', { key }, signal)
         if (!line || k.seq !== known?.seq) {
-          line = await question<Timeline>('timeline', { key, limit: page }, signal)
+          line = await question('timeline', { key, limit: page }, signal)
           next ??= line.next
         }
         known = k
@@ -144,7 +144,7 @@
       if (told === asked) return
       const late = setTimeout(() => (reading = true), patience)
       try {
-        const found = await question<Why>('explain', { ...fully, key, audience, at, from, until: far, draft }, signal)
+        const found = await question('explain', { ...fully, key, audience, at, from, until: far, draft }, signal)
         if (asked === `${Number(route.query.get('at'))} ${chosen} ${of}`) [why, told] = [found, asked]
       } finally {
         clearTimeout(late)
@@ -153,7 +153,7 @@
       return
     }
     told = ''
-    const found = await question<Why>('explain', { ...fully, key, audience }, signal)
+    const found = await question('explain', { ...fully, key, audience }, signal)
     if (at !== undefined || audience !== chosen) return // somebody looks at something else by now
     why = found
     void lookBack(audience, from, far, signal)
@@ -165,7 +165,7 @@
     looking = true
     const { seq } = known
     try {
-      const recorded = await question<Why>('explain', { key, audience, from, until }, signal)
+      const recorded = await question('explain', { key, audience, from, until }, signal)
       spans = { of: audience, seq, from, until, tree: recorded.when }
     } catch {
       // the lanes are there without it
@@ -193,7 +193,7 @@
   async function back() {
     most += 50
     while (next && events.length < most) {
-      const more = await question<Timeline>('timeline', { key, limit: page, before: next })
+      const more = await question('timeline', { key, limit: page, before: next })
       ;[earlier, next] = [[...earlier, ...more.events], more.next]
     }
   }

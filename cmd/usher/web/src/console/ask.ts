@@ -1,3 +1,4 @@
+import type { QueryName, QueryRequest, QueryResponse } from './api'
 import { reach, who } from './who.svelte'
 
 /** Asks the node, and throws what it says if it does not answer. */
@@ -7,7 +8,7 @@ export async function ask<A>(path: string, query: Record<string, string> = {}, s
 }
 
 /** Asks what any client may ask, over NATS or HTTP: docs/any-language.md has the questions. */
-export async function question<A>(name: string, body: object = {}, signal?: AbortSignal): Promise<A> {
+export async function question<N extends QueryName>(name: N, body: QueryRequest<N>, signal?: AbortSignal): Promise<QueryResponse<N>> {
   return answered('console/v1/' + name, { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body), signal })
 }
 

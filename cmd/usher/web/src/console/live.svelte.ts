@@ -1,3 +1,4 @@
+import type { Schemas } from './api'
 import { ask, reconnected } from './ask'
 import { who } from './who.svelte'
 import { waiting } from './words'
@@ -75,12 +76,7 @@ export class Row {
 
 type Size = [now: number, entered: number, exited: number]
 
-export interface Curve {
-  size: number[]
-  entered: number[]
-  exited: number[]
-  timed: number[] // of those who exited: by time alone
-}
+export type Curve = Schemas['Curve']
 
 export interface Figures {
   at: number

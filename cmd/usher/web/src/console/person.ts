@@ -1,122 +1,36 @@
 // What the node answers about people. Instants are Unix milliseconds.
 
+import type { Schemas } from './api'
 import { byTime, observation, value } from './words'
 
-export interface Known {
-  partition: number
-  key: string
-  signedInAs?: string
-  linked?: string[]
-  at: number
-  seq: number // 0: nothing is known
-  session: { start: number; lastActivity: number; ends: number; events: number; pages: number } | null
-  sessions: number
-  idle: number // how long without activity ends a visit
-  traits: Record<string, unknown> | null
-  memberships: { audience: string; since: number; shadow?: boolean }[]
-  registers: { audience: string; shadow?: boolean; type: string }[]
-}
+export type Known = Schemas['ActorsInspection']
 
-export interface Why {
-  at: number
-  audience: string
-  version: number
-  status: string
-  member: boolean
-  since: number | null
-  changes: number | null
-  when: Explained
-  gates: Gate[] | null
-  session?: number | null
-  ends?: number | null
-  ahead?: Ahead[]
-  would?: Would[]
-  begins?: number // the log: nothing is known from before
-}
+export type Why = Schemas['MembershipExplanation']
 
 /** How it would be right after something that has not happened. */
-export interface Would {
-  then: { event?: string; name?: string; type?: string; traits?: Record<string, unknown> }
-  member: boolean
-  changes: number | null // by time alone
-}
+export type Would = Schemas['MembershipWould']
 
 /** What time alone does, unless something happens before. */
-export interface Ahead {
-  audience: string
-  shadow?: boolean
-  type: 'entered' | 'exited'
-  at: number
-  cause: string
-}
+export type Ahead = Schemas['MembershipAhead']
 
-export interface Gate {
-  rule: string
-  text: string
-  until: number | null
-}
+export type Gate = Schemas['MembershipGate']
 
 /** An event that counts, and where it stands in the log. */
-export interface Counted {
-  partition: number
-  sequence: number
-  occurred: number
-}
+export type Counted = Schemas['MembershipExplainedEvent']
 
-export interface Explained {
-  condition: string
-  group?: string
-  observed: unknown
-  needs: string
-  true: boolean
-  missing?: string
-  unread?: string
-  unwanted?: boolean
-  events?: Counted[]
-  eventsFound?: number
-  fades?: number | null
-  steps?: { step: string; done: boolean; event?: Counted; waits?: boolean; until?: number }[]
-  changes: number | null
-  of?: Explained[]
-  gates?: Gate[]
-  spans?: [number, number][] // when it was true, and will be by time alone
-}
+export type Explained = Schemas['MembershipExplained']
 
 /** The conditions that have none below them. */
 export function leaves(x: Explained): Explained[] {
   return x.of?.length && x.group !== 'held' ? x.of.flatMap(leaves) : [x]
 }
 
-export interface Recorded {
-  partition: number
-  sequence: number
-  at: number
-  occurred: number
-  key: string
-  type: string
-  name?: string
-  body: Record<string, unknown>
-}
+export type Recorded = Schemas['JournalEvent']
 
 /** A transition as it was published. */
-export interface Change {
-  audience: string
-  type: 'entered' | 'exited'
-  at: string
-  cause: string
-  event?: string
-  expiresAt?: string
-  because?: { condition: string; observed: unknown; needs?: string; true: boolean }[]
-}
+export type Change = Schemas['Transition']
 
-export interface Timeline {
-  events: Recorded[] // the latest first
-  linked?: Recorded[] // likewise, under other ids before signing in
-  changes?: Change[]
-  shadows?: Change[]
-  next: number // 0: the log begins
-  since: number
-}
+export type Timeline = Schemas['JournalTimeline']
 
 /** A time in which somebody was in an audience; without an end, still. */
 export interface Stay {

@@ -1,5 +1,6 @@
 <script lang="ts">
   import { onMount, type Snippet, untrack } from 'svelte'
+  import type { Schemas } from '../api'
   import { ask, keepAsking, question } from '../ask'
   import Chart from '../Chart.svelte'
   import { drafts } from '../drafts'
@@ -46,13 +47,13 @@
 
   let words = $state.raw<[string, string][]>()
   let recipes = $state.raw<{ name: string; yaml: string }[]>([])
-  let cost = $state.raw<{ events: number; changes: number; nanoseconds: number; bytes: number }>()
+  let cost = $state.raw<Schemas['RecordedCost']>()
   let asks = $state<'apply' | 'delete'>()
   let waits = $state(false)
   let said = $state('')
 
   onMount(() => {
-    if (key) void question<typeof cost>('cost', { audience: key }).then((c) => (cost = c)).catch(() => {}) // the page is complete without
+    if (key) void question('cost', { audience: key }).then((c) => (cost = c)).catch(() => {}) // the page is complete without
     else void ask<typeof recipes>('console/recipes').then((r) => (recipes = r)).catch(() => {})
     const stop = keepAsking(5000, (signal) => catalog.look(signal))
     return stop

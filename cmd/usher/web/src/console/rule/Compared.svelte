@@ -1,5 +1,6 @@
 <script lang="ts">
   import { onMount } from 'svelte'
+  import type { Schemas } from '../api'
   import { keepAsking, question } from '../ask'
   import Chart from '../Chart.svelte'
   import { type Curve, live } from '../live.svelte'
@@ -9,10 +10,7 @@
   /** An audience, and the shadow in which a change of it is tried, live beside each other. */
   let { is, would, at, take }: { is: string; would: string; at: string; take?: () => void } = $props() // at: which of them the page is about
 
-  interface Only {
-    count: number
-    members: { key: string; since: string }[]
-  }
+  type Only = Schemas['MembersPage']
 
   const every = 2000
   const few = 8 // people
@@ -24,9 +22,9 @@
 
   onMount(() =>
     keepAsking(every, async (signal) => {
-      const members = (audience: string, except: string) => question<Only>('members', { audience, except, shadows: true, limit: few }, signal)
+      const members = (audience: string, except: string) => question('members', { audience, except, shadows: true, limit: few }, signal) as Promise<Only>
       const curve = async (audience: string) => {
-        const { at, audiences } = await question<{ at: number[]; audiences: Record<string, Curve> }>('sizes', { audience }, signal)
+        const { at, audiences } = await question('sizes', { audience }, signal)
         return { at, curve: audiences[audience] }
       }
       const [a, b, of, beside] = await Promise.all([members(is, would), members(would, is), curve(is), curve(would)])

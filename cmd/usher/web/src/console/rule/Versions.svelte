@@ -1,5 +1,6 @@
 <script lang="ts">
   import { diffLines } from 'diff'
+  import type { Schemas } from '../api'
   import { question } from '../ask'
   import { live } from '../live.svelte'
   import { when } from '../words'
@@ -8,14 +9,7 @@
   /** The versions of an audience. To go back to one makes a draft of it. */
   let { key, draft }: { key: string; draft: Draft } = $props()
 
-  interface Version {
-    revision: number
-    version: number
-    change: 'added' | 'changed' | 'removed'
-    at: string
-    by?: string
-    yaml: string
-  }
+  type Version = Schemas['BusVersion']
 
   let open = $state(false)
   let all = $state.raw<Version[]>([])
@@ -25,7 +19,7 @@
 
   async function read(before = 0) {
     try {
-      const found = await question<{ versions: Version[]; next: number }>('versions', { audience: key, before })
+      const found = await question('versions', { audience: key, before })
       ;[all, next, trouble] = [before ? [...all, ...found.versions] : found.versions, found.next, '']
     } catch (error) {
       trouble = (error as Error).message
@@ -34,7 +28,7 @@
 
   /** The lines in which a version differs from the one before it. */
   const difference = (v: Version, before?: Version) =>
-    before && v.change === 'changed' ? diffLines(before.yaml, v.yaml).filter((part) => part.added || part.removed) : []
+    before && v.change === 'changed' ? diffLines(before.yaml ?? '', v.yaml ?? '').filter((part) => part.added || part.removed) : []
 
   function toggle() {
     open = !open
@@ -42,7 +36,7 @@
   }
 
   function take(v: Version) {
-    draft.edit(() => v.yaml)
+    draft.edit(() => v.yaml ?? '')
     open = false
   }
 </script>

@@ -1,5 +1,5 @@
 import { question } from '../ask'
-import type { Catalog as Told, Named, Property } from '../catalog'
+import type { Named, Property } from '../catalog'
 
 /** What has come in lately, so that it can be chosen instead of typed. */
 class Catalog {
@@ -7,7 +7,7 @@ class Catalog {
   readonly traits = $derived(byName(this.seen.filter((n) => n.type === 'traits' || n.type === 'identify').flatMap((n) => n.properties)))
 
   async look(signal: AbortSignal): Promise<void> {
-    this.seen = (await question<Told>('catalog', {}, signal)).events
+    this.seen = (await question('catalog', {}, signal)).events
   }
 
   /** Those of a call as the language has it: event, page or screen. */

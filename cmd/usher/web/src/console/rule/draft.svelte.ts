@@ -1,3 +1,4 @@
+import type { QueryRequest, Schemas } from '../api'
 import { ask, question, Refusal, send } from '../ask'
 import type { Stored } from '../drafts'
 import { plain, read } from './text'
@@ -18,36 +19,12 @@ export interface Checked {
   changes?: 'added' | 'changed' | 'unchanged'
 }
 
-export interface Observed {
-  condition: string
-  observed: unknown
-}
+export type Observed = Schemas['RecordedObserved']
 
-export interface Forecast {
-  at: number
-  done: number
-  of: number
-  audiences: Record<string, { members: number; enter: number; leave: number }>
-  conditions: number[]
-  people: { key: string; enters: boolean; because: Observed[] }[]
-  rough?: boolean // what people did before they signed in is left out
-  spread?: [number, number][] // numbers, each with how many people have it
-}
+export type Forecast = Schemas['RecordedForecast']
 
 /** What the draft would have done over a time that has passed, beside the definition in force. */
-export interface Hindsight {
-  done: number // partitions that are counted
-  of: number
-  at: number[]
-  with: number[] // people in it, by the draft
-  without: number[]
-  entered: number
-  leftOut: number
-  people: { with: number; without: number }
-  changes: { with: number; without: number }
-  new: { key: string; at: number; because: Observed[] }[]
-  begins: number // the log
-}
+export type Hindsight = Schemas['RecordedHindsight'] & Pick<Forecast, 'done' | 'of'>
 
 export interface Applied {
   audience: string
@@ -154,7 +131,8 @@ export class Draft {
     let all: Hindsight | undefined
     let since = until - span
     for (let partition = 0; !all || partition < all.of; partition++) {
-      const { done, of, past } = await question<{ done: number; of: number; past: Hindsight }>('preview', { definitions, partition, since, until }, signal)
+      const { done, of, past } = await question('preview', { definitions, partition, since, until }, signal)
+      if (!past) throw new Error('The node returned no backtest.')
       if (!all && past.begins > since + span / 10 && past.begins < until - 1000) {
         since = past.begins // a young log: the curves are of the time that it has
         partition--
@@ -190,8 +168,8 @@ export class Draft {
 }
 
 /** Asks of one partition after the other. Each has a fair share of all people, so there is an estimate after the first. */
-export async function parts(body: object, signal: AbortSignal, tell: (so: Forecast) => void): Promise<void> {
-  const of = (partition: number, estimate = false) => question<Forecast>('preview', { ...body, partition, estimate }, signal)
+export async function parts(body: QueryRequest<'preview'>, signal: AbortSignal, tell: (so: Forecast) => void): Promise<void> {
+  const of = (partition: number, estimate = false) => question('preview', { ...body, partition, estimate }, signal)
   const first = await of(0, true)
   if (!first.rough || first.of > 1) tell(first)
   let all = first.rough ? await of(0) : first

@@ -68,7 +68,7 @@ test-all: test ## make test, then linter, race detector, chaos, browsers, SDKs, 
 	@$(LANES) \
 		'e2e | idle: install lint | idle: properties' \
 		'web-check | alerts' \
-		'browser | event-sdks databases languages nginx oidc compat | idle: race-build' \
+		'browser | event-sdks databases languages nginx oidc schemathesis compat | idle: race-build' \
 		'race | bench-once'
 
 # Steps of `make test`.
@@ -137,6 +137,15 @@ bin/installed/oidc: Makefile | bin/installed
 	npm install --silent --no-save --prefix bin/oidc oidc-provider@9.16.1
 	@touch $@
 
+.PHONY: schemathesis
+schemathesis: bin/installed/schemathesis ## generated requests to every operation of the HTTP API
+	$(TEST) ./e2e/httpapi -- -tags sdks -run '^TestSchemathesis$$'
+
+bin/installed/schemathesis: | bin/installed
+	python3 -m venv bin/schemathesis
+	bin/schemathesis/bin/pip install -q schemathesis==4.32.5
+	@touch $@
+
 .PHONY: nginx
 nginx: bin/installed/nginx ## the console and the gateway behind nginx
 	$(TEST) ./cmd/usher -- -tags nginx -run '^TestBehindNginx'
@@ -160,12 +169,12 @@ event-sdks: $(addprefix bin/installed/,chromium python node java) bin/events/seg
 test-web: web-check browser ## web-check and browser
 
 .PHONY: web
-web: bin/installed/web ## check and build the web pages; the output is committed
-	cd $(WEB) && npm run check && npm run build
+web: bin/installed/web ## generate the API types, check and build the web pages; the output is committed
+	cd $(WEB) && npm run types && npm run check && npm run build
 
 .PHONY: web-check
 web-check: web ## fail if the committed web pages differ from what the sources build
-	@changed=$$(git status --porcelain -- $(WEB)/dist cmd/usher/feed/usher.js); \
+	@changed=$$(git status --porcelain -- $(WEB)/dist $(WEB)/src/console/openapi.d.ts cmd/usher/feed/usher.js); \
 	if [ -n "$$changed" ]; then echo "commit the output of 'make web':"; echo "$$changed"; exit 1; fi
 
 .PHONY: browser

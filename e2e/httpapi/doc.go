@@ -1,0 +1,2 @@
+// Package httpapi tests and measures the HTTP API of a real `usher serve`.
+package httpapi

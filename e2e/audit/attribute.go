@@ -129,17 +129,17 @@ func (k *keyAudit) yield(v *audience.Value, pages bool) any {
 		if v.Keep > 0 {
 			return recent(of, k.eventsOf(v), v.Keep)
 		}
-		return aggregate(of, k.eventsOf(v))
+		return k.selectRows(aggregate(of, k.eventsOf(v)), of.Operators)
 	case *audience.Trait:
 		if pages {
-			return k.trait(of.Path)
+			return k.selectRows(k.trait(of.Path), of.Operators)
 		}
-		return at(k.serverTraits, of.Path)
+		return k.selectRows(at(k.serverTraits, of.Path), of.Operators)
 	case *audience.ContextProperty:
 		if len(k.events) == 0 {
 			return missing
 		}
-		return k.latestContext(of)
+		return k.selectRows(k.latestContext(of), of.Operators)
 	case *audience.SessionProperty:
 		return k.yieldSession(of)
 	}

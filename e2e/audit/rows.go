@@ -51,6 +51,18 @@ func matchingRows(v any, rows *audience.Rows, now int64) []any {
 	return out
 }
 
+// selectRows is a value, or with some its matching rows.
+func (k *keyAudit) selectRows(v any, ops []audience.Operator) any {
+	if len(ops) == 0 {
+		return v
+	}
+	some := k.zoned(&audience.Comparison{Operators: ops}).Operators[0]
+	if rows := matchingRows(v, some.Operand.(*audience.Rows), k.now); rows != nil { //nolint:forcetypeassert // the parser's promise
+		return rows
+	}
+	return missing
+}
+
 // someHolds evaluates some with its count.
 func someHolds(v any, rows *audience.Rows, now int64) bool {
 	n := len(matchingRows(v, rows, now))

@@ -27,6 +27,20 @@ func (d *drawer) some(path string, userZone, timed bool, depth int) audience.Com
 	return compare(path, audience.OpSome, rows)
 }
 
+// rowsValue draws a value that is the matching rows of a trait, a context or an event.
+func (d *drawer) rowsValue() *audience.Value {
+	kind := d.IntN(4)
+	c := d.some("items", true, kind > 0, 1)
+	c.Operators[0].Operand.(*audience.Rows).Count = nil
+	switch kind {
+	case 0:
+		return &audience.Value{Of: &audience.Aggregate{Kind: pick(d.Source, audience.First, audience.Last), Property: c.Path, Match: d.match(), Within: d.window(), Operators: c.Operators}}
+	case 1:
+		return &audience.Value{Of: &audience.ContextProperty{Comparison: c}}
+	}
+	return &audience.Value{Of: &audience.Trait{Comparison: c}}
+}
+
 func (d *drawer) rowField(userZone, timed bool, depth int) audience.Comparison {
 	switch n := d.IntN(10); {
 	case n < 2 && timed:

@@ -156,6 +156,9 @@ func (v *Values) condition() audience.Condition {
 // value draws a value that may refer to the first few attributes.
 func (v *Values) value(attributes int, carried bool) *audience.Value {
 	d := v.editor
+	if d.chance(12) {
+		return d.rowsValue()
+	}
 	var of audience.Condition
 	switch n := d.IntN(14); {
 	case n < 2 && attributes > 0:

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"time"
@@ -23,10 +24,7 @@ type zoneRule struct {
 
 // newZoneRule compiles a tz. The parser has refused unknown names.
 func newZoneRule(z audience.TimeZone) *zoneRule {
-	rule := &zoneRule{fallback: audience.LookupZone(z.Name)}
-	if rule.fallback == nil {
-		rule.fallback = time.UTC
-	}
+	rule := &zoneRule{fallback: cmp.Or(new(audience.Zones).Find(z.Name), time.UTC)}
 	if z.Trait != "" {
 		rule.trait = newTraitLeaf(z.Trait, nil)
 	}
@@ -39,7 +37,7 @@ func (z *zoneRule) location(e *Evaluator) *time.Location {
 		return z.fallback
 	}
 	if v := z.trait.value(e.state.Traits); v.kind == textValue {
-		if zone := audience.LookupZone(v.text); zone != nil {
+		if zone := e.zones.Find(v.text); zone != nil {
 			return zone
 		}
 	}

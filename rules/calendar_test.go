@@ -9,6 +9,7 @@ import (
 
 func TestPeriodBounds(t *testing.T) {
 	t.Parallel()
+	var zones audience.Zones
 	for _, tc := range []struct {
 		name, zone     string
 		period         audience.Period
@@ -29,7 +30,7 @@ func TestPeriodBounds(t *testing.T) {
 			t.Fatal(err)
 		}
 		format := func(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339) }
-		if start, end := periodBounds(tc.period, at.UnixMilli(), audience.LookupZone(tc.zone)); format(start) != tc.start || format(end) != tc.end {
+		if start, end := periodBounds(tc.period, at.UnixMilli(), zones.Find(tc.zone)); format(start) != tc.start || format(end) != tc.end {
 			t.Errorf("%s: got %s to %s, want %s to %s", tc.name, format(start), format(end), tc.start, tc.end)
 		}
 	}
@@ -38,13 +39,14 @@ func TestPeriodBounds(t *testing.T) {
 // A window in the user's zone must keep whatever the most extreme zones can count.
 func TestPeriodFloorCoversEveryZone(t *testing.T) {
 	t.Parallel()
+	var zones audience.Zones
 	e, from := NewEvaluator(), time.Date(2026, 2, 20, 0, 0, 0, 0, time.UTC).UnixMilli()
 	for _, period := range []audience.Period{audience.PeriodDay, audience.PeriodWeek, audience.PeriodMonth} {
 		w := newWindow(audience.Window{This: period, Zone: audience.TimeZone{Trait: "zone"}})
 		for now := from; now < from+20*dayMillis; now += dayMillis / 48 {
 			e.At(now)
 			for _, zone := range []string{"Etc/GMT+12", "Pacific/Kiritimati", "America/Adak", "Pacific/Chatham"} {
-				if start, _ := periodBounds(period, now, audience.LookupZone(zone)); start < w.floor(e) {
+				if start, _ := periodBounds(period, now, zones.Find(zone)); start < w.floor(e) {
 					t.Fatalf("%s at %d: %s begins at %d, before the floor %d", period, now, zone, start, w.floor(e))
 				}
 			}

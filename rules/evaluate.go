@@ -50,6 +50,7 @@ type Evaluator struct {
 	left []memberRecord
 
 	period   cachedPeriod
+	zones    audience.Zones // that traits have named
 	missing  value
 	recalled []occurrence // see remembered
 	held     []string     // see Hold

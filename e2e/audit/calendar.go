@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"sort"
+	"sync"
 	"time"
 
 	"github.com/usher-audiences/usher/rules/audience"
@@ -11,18 +12,23 @@ import (
 
 // location is the zone that a tz stands for, given the user's current traits.
 func (k *keyAudit) location(z audience.TimeZone) *time.Location {
-	if name, isText := k.trait(z.Trait).(string); isText && z.Trait != "" && audience.LookupZone(name) != nil {
-		return audience.LookupZone(name)
+	if name, isText := k.trait(z.Trait).(string); isText && z.Trait != "" && name != "" && fixedZone(name) != nil {
+		return fixedZone(name)
 	}
 	return fixedZone(z.Name)
 }
 
-// fixedZone is the zone with a name that the parser has checked.
+// The results of fixedZone and firstOf, which are slow, by their arguments.
+var knownZones, knownStarts sync.Map
+
+// fixedZone is the zone with a name, UTC for none, and nil for an unknown one.
 func fixedZone(name string) *time.Location {
-	if name == "" {
-		return time.UTC
+	where, known := knownZones.Load(name)
+	if !known {
+		found, _ := audience.Zone(name) // data, not evaluation
+		where, _ = knownZones.LoadOrStore(name, found)
 	}
-	return audience.LookupZone(name) // data, not evaluation
+	return where.(*time.Location) //nolint:forcetypeassert // stored above
 }
 
 // periodNumber numbers the local days, weeks or months in ascending order.
@@ -42,8 +48,14 @@ func periodNumber(period audience.Period, at int64, where *time.Location) int {
 // has at least a given number.
 func firstOf(period audience.Period, number int, near int64, where *time.Location) int64 {
 	const reach = 33 * dayMillis
-	from := near - reach
-	return from + int64(sort.Search(2*reach, func(ms int) bool { return periodNumber(period, from+int64(ms), where) >= number }))
+	key := [...]any{period, number, where}
+	start, known := knownStarts.Load(key)
+	if !known {
+		from := near - reach
+		start = from + int64(sort.Search(2*reach, func(ms int) bool { return periodNumber(period, from+int64(ms), where) >= number }))
+		knownStarts.Store(key, start)
+	}
+	return start.(int64) //nolint:forcetypeassert // stored above
 }
 
 // periodOf is the first instant of the period that contains at.

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"sync"
-	"time"
 )
 
 // Period is a unit of the calendar.
@@ -28,35 +26,6 @@ type TimeZone struct {
 	// trait is missing or names no known zone.
 	Name string
 }
-
-// LookupZone returns the built-in time zone with an IANA name, or nil. Unlike [Zone] it
-// is cheap enough to call for every event. It is safe for concurrent use.
-func LookupZone(name string) *time.Location {
-	if name == "UTC" {
-		return time.UTC
-	}
-	if load := zoneLoaders()[name]; load != nil {
-		return load()
-	}
-	return nil
-}
-
-// zoneLoaders has one function per built-in zone, which loads it on first use.
-var zoneLoaders = sync.OnceValue(func() map[string]func() *time.Location {
-	var zones Zones
-	zones.open()
-	loaders := make(map[string]func() *time.Location, len(zones.files))
-	for name, file := range zones.files {
-		loaders[name] = sync.OnceValue(func() *time.Location {
-			zone, err := loadZone(name, file)
-			if err != nil { // a directory of the archive
-				return nil
-			}
-			return zone
-		})
-	}
-	return loaders
-})
 
 // period reads day, week or month.
 func (p *parser) period(n *parserNode, what string) Period {
@@ -88,7 +57,7 @@ func (p *parser) timeZone(n *parserNode) TimeZone {
 // knownZone reads the name of a built-in zone.
 func (p *parser) knownZone(n *parserNode) string {
 	name := p.zone(n)
-	if name != "" && LookupZone(name) == nil {
+	if name != "" && name != "UTC" && zoneFiles[name] == nil {
 		d := Diagnostic{Place: n.Place, Message: fmt.Sprintf("there is no time zone %q", ClipWord(name))}
 		if len(p.diags) < diagnosticsMax { // the search is slow, and later errors are not listed
 			d.Nearest = new(Zones).Nearest(name)

@@ -5,6 +5,7 @@ import (
 	_ "embed" // for zoneinfo
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -20,7 +21,6 @@ var zoneinfo string
 // Zones loads time zones, each once, from the database in the program. What
 // the machine has is not looked at: every node must decide alike.
 type Zones struct {
-	files map[string]*zip.File
 	known map[string]*time.Location
 }
 
@@ -30,51 +30,59 @@ func Zone(name string) (*time.Location, error) { return new(Zones).Load(name) }
 
 // Load is [Zone], which remembers.
 func (z *Zones) Load(name string) (*time.Location, error) {
-	if name == "" || name == "UTC" {
+	if name == "" {
 		return time.UTC, nil
 	}
+	if zone := z.Find(name); zone != nil {
+		return zone, nil
+	}
+	return nil, fmt.Errorf("there is no time zone %q", ClipWord(name))
+}
+
+// Find is Load for a name that may be anything. It returns nil for one that is empty or
+// unknown, and remembers only the known ones.
+func (z *Zones) Find(name string) *time.Location {
+	if name == "UTC" {
+		return time.UTC
+	}
 	if found := z.known[name]; found != nil {
-		return found, nil
+		return found
 	}
-	if z.files == nil {
-		z.open()
+	file := zoneFiles[name]
+	if file == nil {
+		return nil
 	}
-	file := z.files[name]
-	if file == nil || strings.HasSuffix(name, "/") {
-		return nil, fmt.Errorf("there is no time zone %q", ClipWord(name))
-	}
-	zone, err := loadZone(name, file)
+	zone, err := loadZone(file.Name, file)
 	if err != nil {
 		panic(fmt.Sprintf("audience: time zone %s of the database in the program: %v", name, err))
 	}
-	z.known[name] = zone
-	return zone, nil
+	if z.known == nil {
+		z.known = make(map[string]*time.Location)
+	}
+	z.known[file.Name] = zone
+	return zone
 }
 
 // Nearest returns the zone whose name is most like name, "" if none is.
 func (z *Zones) Nearest(name string) string {
-	if z.files == nil {
-		z.open()
-	}
-	var names []string
-	for known := range z.files {
-		if !strings.HasSuffix(known, "/") {
-			names = append(names, known)
-		}
-	}
-	slices.Sort(names)
-	return NearestWord(name, names)
+	return NearestWord(name, slices.Sorted(maps.Keys(zoneFiles)))
 }
 
-func (z *Zones) open() {
+// zoneFiles indexes zoneinfo by the zone's name. It is never changed.
+var zoneFiles = indexZones()
+
+func indexZones() map[string]*zip.File {
 	archive, err := zip.NewReader(strings.NewReader(zoneinfo), int64(len(zoneinfo)))
 	if err != nil {
 		panic("audience: the time zone database in the program: " + err.Error())
 	}
-	z.files, z.known = make(map[string]*zip.File, len(archive.File)), make(map[string]*time.Location)
+	files := make(map[string]*zip.File, len(archive.File))
 	for _, f := range archive.File {
-		z.files[f.Name] = f
+		if !strings.HasSuffix(f.Name, "/") {
+			files[f.Name] = f
+		}
 	}
+	return files
 }
 
 func loadZone(name string, file *zip.File) (*time.Location, error) {

@@ -41,9 +41,8 @@ func TestZone(t *testing.T) {
 // TestZonesLoad loads every zone there is.
 func TestZonesLoad(t *testing.T) {
 	var z Zones
-	z.open()
 	loaded := 0
-	for name := range z.files {
+	for name := range zoneFiles {
 		if strings.HasSuffix(name, "/") {
 			continue
 		}

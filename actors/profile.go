@@ -43,7 +43,8 @@ type lastUpdate struct {
 type updater struct {
 	publish func(key membership.UserKey, update []byte)
 	seed    maphash.Seed
-	encoded []byte
+
+	values, encoded []byte // scratch
 }
 
 // publishUpdate publishes the public attributes if the step just applied has changed them. A
@@ -57,9 +58,10 @@ func (a *sessionActor) publishUpdate(in *rules.Input) {
 	if u.publish == nil || !a.home.evaluator.PublicTouched() {
 		return
 	}
-	attributes := a.session.Attributes(a.home.evaluator, true)
-	var compared int
-	u.encoded, compared = attributes.AppendUpdate(u.encoded[:0])
+	values, attributes := a.home.evaluator.AppendPublic(u.values[:0])
+	attributes.Position = a.session.Position()
+	encoded, compared := attributes.AppendUpdate(u.encoded[:0], values)
+	u.values, u.encoded = values, encoded
 	update := lastUpdate{hash: maphash.Bytes(u.seed, u.encoded[:compared]), expires: membership.Never}
 	if attributes.ExpiresAt != nil {
 		update.expires = attributes.ExpiresAt.UnixMilli()

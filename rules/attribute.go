@@ -114,14 +114,44 @@ func (e *Evaluator) Attributes(publicOnly bool) membership.Attributes {
 	if publicOnly {
 		limit = membership.DataMax
 	}
-	attributes := membership.Attributes{
-		Key: e.key, Values: out.values, Inexact: out.inexact, Omitted: e.fit(out.values, limit), At: time.UnixMilli(e.now).UTC(),
-	}
-	if out.next <= membership.TimeMax {
-		expires := time.UnixMilli(out.next).UTC()
-		attributes.ExpiresAt = &expires
-	}
+	attributes := e.attributesOf(&out)
+	attributes.Omitted = e.fit(out.values, limit)
 	return attributes
+}
+
+// AppendPublic is [Evaluator.Attributes] of the public ones, but appends their values as a JSON
+// object. It runs for most events, so it builds no map unless fields must be dropped.
+func (e *Evaluator) AppendPublic(dst []byte) ([]byte, membership.Attributes) {
+	out, from := collected{next: membership.Never}, len(dst)
+	dst = append(dst, '{')
+	for _, a := range e.set.attributes() {
+		if !a.public {
+			continue
+		}
+		y := e.compute(a.value, false)
+		if out.note(a.name, y); y.value == nil {
+			continue
+		}
+		if len(dst) > from+1 {
+			dst = append(dst, ',')
+		}
+		dst = append(append(append(dst, '"'), a.name...), `":`...) // names need no escapes
+		dst = membership.AppendValue(dst, y.value)
+	}
+	if dst = append(dst, '}'); len(dst)-from > membership.DataMax {
+		fitted := e.Attributes(true)
+		return fitted.Values.AppendJSON(dst[:from]), fitted
+	}
+	return dst, e.attributesOf(&out)
+}
+
+func (e *Evaluator) attributesOf(c *collected) membership.Attributes {
+	a := membership.Attributes{Key: e.key, Values: c.values, Inexact: c.inexact, At: time.UnixMilli(e.now).UTC()}
+	if c.next <= membership.TimeMax {
+		expires := time.UnixMilli(c.next).UTC()
+		a.ExpiresAt = &expires
+	}
+	return a
 }
 
 // collected is the values of several fields, which are added in the order of their names.
@@ -131,12 +161,16 @@ type collected struct {
 	next    int64
 }
 
-func (c *collected) add(name string, y yielded) {
+// note takes all of a field but its value.
+func (c *collected) note(name string, y yielded) {
 	c.next = min(c.next, y.next)
 	if y.inexact {
 		c.inexact = append(c.inexact, name)
 	}
-	if y.value == nil {
+}
+
+func (c *collected) add(name string, y yielded) {
+	if c.note(name, y); y.value == nil {
 		return
 	}
 	if c.values == nil {

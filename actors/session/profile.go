@@ -19,7 +19,8 @@ func (s *Session) Profile(ev *rules.Evaluator, now int64, public bool) membershi
 	}
 	ev.Begin(state, s.key, s.set, s.idle)
 	ev.At(now)
-	p := membership.Profile{Attributes: s.Attributes(ev, public), Memberships: []membership.AudienceKey{}}
+	p := membership.Profile{Attributes: ev.Attributes(public), Memberships: []membership.AudienceKey{}}
+	p.Position = s.Position()
 	for _, m := range rules.Memberships(state, s.set) {
 		if d, _ := s.set.Definition(m.Audience); !m.Shadow && (!public || d.Public()) {
 			p.Memberships = append(p.Memberships, m.Audience)
@@ -36,13 +37,8 @@ func (s *Session) Profile(ev *rules.Evaluator, now int64, public bool) membershi
 	return p
 }
 
-// Attributes returns the key's attributes, or only the public ones, as of the step that the
-// evaluator has just applied to this session.
-func (s *Session) Attributes(ev *rules.Evaluator, public bool) membership.Attributes {
-	a := ev.Attributes(public)
-	a.Position = membership.Position{At: s.at, Seq: s.seq}.String()
-	return a
-}
+// Position returns the position of the last applied input, as a profile has it.
+func (s *Session) Position() string { return membership.Position{At: s.at, Seq: s.seq}.String() }
 
 // expired reports whether an input at now would find the key forgotten.
 func (s *Session) expired(now int64) bool {

@@ -101,6 +101,13 @@ func TestValuesOverTheSizeLimitAreOmitted(t *testing.T) {
 			t.Fatal(err)
 		}
 		public := r.profile(true)
+		var update membership.Attributes
+		values, rest := r.ev.AppendPublic(nil)
+		rest.Position = public.Position
+		encoded, _ := rest.AppendUpdate(nil, values)
+		if err := json.Unmarshal(encoded, &update); err != nil || !reflect.DeepEqual(update, public.Attributes) {
+			t.Errorf("%v: the update differs from the public profile: %v, %.200s", c.sizes, err, encoded)
+		}
 		if !slices.Equal(read.Omitted, c.omitted) || len(read.Data) != 3-len(c.omitted) || !slices.Equal(public.Omitted, c.omitted) || len(r.profile(false).Values) != 3 {
 			t.Errorf("%v: data omits %v and the public profile %v, want %v", c.sizes, read.Omitted, public.Omitted, c.omitted)
 		}

@@ -18,6 +18,7 @@ type world struct {
 	source    *generate.Source // of the order of things and of faults
 	traffic   *generate.Traffic
 	audiences *generate.Audiences
+	values    *generate.Values // nil in most runs
 	bus       *memory.Bus
 
 	now    int64 // true time, Unix nanoseconds
@@ -95,6 +96,9 @@ func newWorld(cfg Config) *world {
 	w.traffic = generate.New(cfg.Seed, 2).Traffic(users)
 	w.traffic.Malformed, w.traffic.Panics = 15, 8
 	w.audiences = generate.New(cfg.Seed, 3).Audiences(cfg.Language, start)
+	if cfg.Language == generate.Whole && cfg.Seed%5 == 3 {
+		w.values = generate.New(cfg.Seed, 29).Values(start)
+	}
 	_, defs := w.audiences.Grow(w.begins())
 	w.define(defs)
 	for id := range nodes {
@@ -109,6 +113,9 @@ func (w *world) define(defs []audience.Versioned) {
 		for _, kind := range generate.Kinds(v.Definition) {
 			w.kinds[kind]++
 		}
+	}
+	if w.values != nil {
+		defs = w.values.Extend(uint64(len(w.bus.Definitions())+1), defs)
 	}
 	if w.cfg.SignIns {
 		defs = slices.Concat(defs, ledger(uint64(len(w.bus.Definitions())+1)))

@@ -63,12 +63,12 @@ func (p *Published) appendData(dst []byte) []byte {
 	return appendMarks(dst, p.Inexact, p.Omitted)
 }
 
-// AppendUpdate appends the attributes as the message on usher.attributes.<key>. The first
-// compared bytes of what it appends are equal for equal values and marks.
-func (a *Attributes) AppendUpdate(dst []byte) (out []byte, compared int) {
+// AppendUpdate appends the message on usher.attributes.<key>, with a JSON object in place of
+// a.Values. The first compared bytes of what it appends are equal for equal values and marks.
+func (a *Attributes) AppendUpdate(dst, values []byte) (out []byte, compared int) {
 	from := len(dst)
 	dst = appendQuoted(append(dst, `{"key":`...), string(a.Key))
-	dst = appendMarks(a.Values.AppendJSON(append(dst, `,"attributes":`...)), a.Inexact, a.Omitted)
+	dst = appendMarks(append(append(dst, `,"attributes":`...), values...), a.Inexact, a.Omitted)
 	compared = len(dst) - from
 	dst = appendQuoted(append(dst, `,"position":`...), a.Position)
 	dst = appendInstant(append(dst, `,"at":`...), a.At.UnixMilli())

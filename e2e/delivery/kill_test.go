@@ -21,13 +21,15 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/e2e/program"
+	"github.com/usher-audiences/usher/e2e/servers"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination"
 )
 
 var (
-	kills = flag.Int("kills", 2, "rounds of TestKilledNodes, of about 10 s each")
-	seed  = flag.Uint64("seed", 1, "seed of TestKilledNodes")
+	kills     = flag.Int("kills", 2, "rounds of TestKilledNodes, of about 10 s each")
+	clustered = flag.Bool("cluster", false, "run TestKilledNodes on three NATS servers, and kill those too")
+	seed      = flag.Uint64("seed", 1, "seed of TestKilledNodes")
 )
 
 // nodeVariable makes the test binary a node of the NATS server that it names.
@@ -39,7 +41,7 @@ func TestMain(m *testing.M) {
 		os.Exit(m.Run())
 	}
 	n, err := node.Start(context.Background(), node.Config{
-		NATS: &bus.Config{URL: url}, Installation: bus.Installation{Partitions: 2}, OpenDestination: open,
+		NATS: &bus.Config{URL: url, User: "usher", Password: "usher"}, Installation: bus.Installation{Partitions: 2}, OpenDestination: open,
 	})
 	if err == nil {
 		fmt.Println("started")
@@ -59,24 +61,36 @@ func startProcess(t *testing.T, url string) *program.Program {
 	return p
 }
 
-// startCluster starts a NATS server and two nodes in processes of their own.
-func startCluster(t *testing.T) (s *site, url string, nodes []*program.Program) {
-	t.Helper()
-	s = &site{TB: t}
-	server, err := embedded.Start(embedded.Config{Data: t.TempDir(), Listen: "127.0.0.1:0", Partitions: 2})
+// startServers starts NATS. The function kills and restarts a server of a cluster.
+func startServers(s *site) (url string, restart func(round int)) {
+	s.Helper()
+	if *clustered {
+		cluster := servers.Start(s, servers.Config{Servers: 3, Partitions: 2})
+		return cluster.URL(), func(round int) {
+			cluster.Server(round % 3).Kill()
+			cluster.Server(round % 3).Start()
+			cluster.AwaitReady(s)
+		}
+	}
+	server, err := embedded.Start(embedded.Config{Data: s.TempDir(), Listen: "127.0.0.1:0", Partitions: 2})
 	s.must(err)
-	t.Cleanup(func() { s.must(server.Shutdown()) })
-	url = server.ClientURL()
-	nodes = []*program.Program{startProcess(t, url), startProcess(t, url)}
-	conn, err := bus.Connect(t.Context(), bus.Config{URL: url})
+	s.Cleanup(func() { s.must(server.Shutdown()) })
+	return server.ClientURL(), func(int) {}
+}
+
+// startNodes starts two nodes in processes of their own, and connects the site.
+func startNodes(t *testing.T, s *site, url string) []*program.Program {
+	t.Helper()
+	nodes := []*program.Program{startProcess(t, url), startProcess(t, url)}
+	conn, err := bus.Connect(t.Context(), bus.Config{URL: url, User: "operator", Password: "operator"})
 	s.must(err)
 	t.Cleanup(conn.Close)
-	s.client, err = usher.Connect(url)
+	s.client, err = usher.Connect(url, usher.WithUser("operator", "operator"))
 	s.must(err)
 	t.Cleanup(s.client.Close)
 	s.control, s.service = control.New(conn, control.Config{Kinds: kinds()}), destination.NewService(conn, destination.ServiceConfig{Open: open})
 	s.applyCart()
-	return s, url, nodes
+	return nodes
 }
 
 // flaky fails three requests in ten, and a few of them for good.
@@ -120,7 +134,9 @@ func staleTriggers(s *site, random *rand.Rand) func(*call) int {
 // attempted after its exit.
 func TestKilledNodes(t *testing.T) {
 	t.Parallel()
-	s, url, nodes := startCluster(t)
+	s := &site{TB: t}
+	url, restartServer := startServers(s)
+	nodes := startNodes(t, s, url)
 	random, failures := rand.New(rand.NewPCG(*seed, 0)), rand.New(rand.NewPCG(*seed, 1))
 	mirror := receive(t, func(*call) int { return flaky(failures) })
 	trigger := receive(t, staleTriggers(s, rand.New(rand.NewPCG(*seed, 2))))
@@ -141,6 +157,7 @@ func TestKilledNodes(t *testing.T) {
 		nodes[i].Kill(t)
 		traffic()
 		nodes[i] = startProcess(t, url)
+		restartServer(round)
 	}
 	s.await("trigger", func(s *destination.Status) bool { return s.Pending == 0 && s.Skipped[destination.SkipLeft] > 0 })
 	s.until("the nodes have read the log", func() bool {

@@ -174,6 +174,9 @@ func (s *Service) store(ctx context.Context, actor Actor, plan *Plan) error {
 	}
 	plan.Definitions = made
 	begun := !made.Empty()
+	if len(plan.writes) > 0 {
+		s.conn.ReadClock(ctx) // a destination starts at Created, by the servers' clock
+	}
 	for _, w := range plan.writes {
 		if w.item.Change == Added || w.item.Change == Changed {
 			w.next.Updated, w.next.By = s.conn.Now().UTC().Truncate(time.Millisecond), actor.Name

@@ -11,6 +11,10 @@ const (
 	// quickProbes is how many untried users are probed without delay when an outage
 	// begins. It tells a run of failing users from a receiver that is down.
 	quickProbes = 32
+	// relapseWithin is how soon after a success a new outage suggests that most users
+	// fail while the receiver works. Each relapse multiplies the quick probes.
+	relapseWithin = time.Minute
+	relapseFactor = 8
 	// untriedProbeEvery is the interval of probes while untried users wait. It
 	// bounds how long failing users can delay a new one.
 	untriedProbeEvery = 500 * time.Millisecond
@@ -36,8 +40,10 @@ type breaker struct {
 	successes uint64
 	streak    int // users who failed since the last success
 
-	quick     int // probes that may still start without delay
-	probes    int // of users who had failed before
+	recovered time.Time // when a success last ended an outage
+	allowance int       // of quick probes, in the current or last outage
+	quick     int       // probes that may still start without delay
+	probes    int       // of users who had failed before
 	lastProbe time.Time
 	wait      time.Duration // from lastProbe to the next such probe
 }
@@ -45,7 +51,12 @@ type breaker struct {
 func (b *breaker) open() bool { return b.state != "" }
 
 // close ends an outage: the receiver has processed a request.
-func (b *breaker) close() { *b = breaker{successes: b.successes} }
+func (b *breaker) close() {
+	if b.open() {
+		b.recovered = time.Now()
+	}
+	*b = breaker{successes: b.successes, recovered: b.recovered, allowance: b.allowance}
+}
 
 // fail accounts for a failed request. Only a user's first failure is evidence
 // against the receiver, so that a few who always fail cannot keep it paused.
@@ -57,7 +68,10 @@ func (b *breaker) fail(now time.Time, first, blocked bool) {
 		return
 	}
 	if !b.open() {
-		b.lastProbe, b.wait, b.quick = now, time.Second, quickProbes
+		if b.allowance = min(relapseFactor*b.allowance, pendingMax); now.Sub(b.recovered) > relapseWithin {
+			b.allowance = quickProbes
+		}
+		b.lastProbe, b.wait, b.quick = now, time.Second, b.allowance
 	}
 	if b.state = StateOutage; blocked {
 		b.state, b.quick = StateBlocked, min(b.quick, 1)

@@ -257,13 +257,27 @@ func (s *scheduler) pickProbe(now time.Time) (*request, time.Time) {
 		return nil, at
 	}
 	r := &request{refunds: []func(){s.breaker.probe(now, untried)}}
-	if last := len(s.untried) - 1; untried {
-		r.batch = []*delivery{s.untried[last]}
-		s.untried = slices.Delete(s.untried, last, last+1)
+	if untried {
+		i := s.nextUntried()
+		r.batch = []*delivery{s.untried[i]}
+		s.untried = slices.Delete(s.untried, i, i+1)
 	} else {
 		r.batch = []*delivery{shift(&s.retries)}
 	}
 	return r, time.Time{}
+}
+
+// nextUntried returns the index of the next probe. Receivers often fail only for
+// anonymous users, so spaced probes take the newest known user if there is one.
+func (s *scheduler) nextUntried() int {
+	if s.breaker.quick == 0 {
+		for i, d := range slices.Backward(s.untried) {
+			if d.UserID != "" {
+				return i
+			}
+		}
+	}
+	return len(s.untried) - 1
 }
 
 func (s *scheduler) requeue(d *delivery) {

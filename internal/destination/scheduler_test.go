@@ -200,6 +200,24 @@ func TestFailingUsersDelayNobody(t *testing.T) {
 	}
 }
 
+func TestUsersAmongFailingOnes(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		r := newRig(t, storedConfig(preset.Config{}), preset.Limits{}, func(items []string) int {
+			return map[bool]int{true: http.StatusInternalServerError, false: http.StatusOK}[strings.HasPrefix(items[0], "anon")]
+		})
+		r.extend(time.Time{})
+		for i := range 20 {
+			r.toggle(fmt.Sprint("known", i))
+			r.toggleMany(fmt.Sprint("anon", i, "-"), 100)
+		}
+		r.extend(time.Now().Add(time.Hour))
+		pass(10 * time.Second)
+		if requests, delivered := r.seen(); len(delivered) != 20 {
+			t.Errorf("%d delivered in %d requests", len(delivered), requests)
+		}
+	})
+}
+
 func TestThrottling(t *testing.T) {
 	t.Parallel()
 	bucket := func(burst int) func() bool { return rate.NewLimiter(10, burst).Allow }

@@ -1,4 +1,4 @@
-package table
+package source
 
 import (
 	"context"
@@ -53,7 +53,7 @@ func (t Table) postgresRows(result *pgconn.ResultReader, each func(Row) error) (
 			}
 		}
 		values := result.Values()
-		row := o.row(values[o.key], func(to []byte, i int) []byte { return appendPostgres(to, types, kinds[i], values[i]) })
+		row := o.row(keyOf(&o.layout, values), func(to []byte, i int) []byte { return appendPostgres(to, types, kinds[i], values[i]) })
 		if err := each(row); err != nil {
 			return nil, err
 		}

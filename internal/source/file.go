@@ -1,4 +1,4 @@
-package table
+package source
 
 import (
 	"bufio"
@@ -11,6 +11,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -167,7 +168,7 @@ func (t Table) csvRows(ctx context.Context, r *csv.Reader, held *leash, each fun
 			line, _ := r.FieldPos(0)
 			row.Bad = fmt.Errorf("line %d: a quoted field contains whole rows; is its quote closed?", line)
 		case err == nil:
-			row = o.row([]byte(record[o.key]), value)
+			row = o.row([]byte(keyOf(&o.layout, record)), value)
 		}
 		if err := each(row); err != nil {
 			return nil, err
@@ -239,6 +240,8 @@ func (o *objects) row(line []byte) Row {
 	}
 	key := members[o.Key]
 	switch {
+	case o.Key == "":
+		key = nil
 	case len(key) == 0 || key.Kind() == 'n':
 		return Row{Bad: ErrNoKey}
 	case key.Kind() == '"':
@@ -275,4 +278,21 @@ func (o *objects) assemble(key []byte, members map[string]jsontext.Value) Row {
 	b = append(b, '}')
 	o.buffer = b
 	return Row{Key: key, Object: o.buffer}
+}
+
+func fileReader(t Table) (reader, error) {
+	switch t.extension() {
+	case ".csv", ".tsv":
+		return readCSV, nil
+	case ".jsonl", ".ndjson":
+		return readLines, nil
+	case ".parquet":
+		return readParquet, nil
+	}
+	return nil, fmt.Errorf("%q: %w", t.From, ErrSource)
+}
+
+// extension is that of a file's name, in small letters and without .gz.
+func (t Table) extension() string {
+	return filepath.Ext(strings.TrimSuffix(strings.ToLower(t.From), ".gz"))
 }

@@ -1,4 +1,4 @@
-package table
+package source
 
 import (
 	"context"
@@ -62,7 +62,11 @@ func parquetRows(ctx context.Context, r *parquet.GenericReader[any], fields []pa
 			return append(to, text...)
 		}
 		var key []byte
-		switch k := plain(fields[o.key], values[fields[o.key].Name()]).(type) {
+		var stored any
+		if o.key >= 0 {
+			stored = plain(fields[o.key], values[fields[o.key].Name()])
+		}
+		switch k := stored.(type) {
 		case nil:
 		case string:
 			key = []byte(k)

@@ -1,4 +1,4 @@
-package table
+package source
 
 import (
 	"context"
@@ -91,7 +91,7 @@ func (t Table) mysqlRows(rows *sql.Rows, each func(Row) error) ([]string, error)
 		if err := rows.Scan(into...); err != nil {
 			return nil, err
 		}
-		if err := each(o.row(values[o.key], value)); err != nil {
+		if err := each(o.row(keyOf(&o.layout, values), value)); err != nil {
 			return nil, err
 		}
 	}

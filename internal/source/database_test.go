@@ -1,6 +1,6 @@
 //go:build databases
 
-package table
+package source
 
 import (
 	"bufio"

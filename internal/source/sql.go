@@ -1,4 +1,4 @@
-package table
+package source
 
 import "strings"
 
@@ -9,12 +9,16 @@ func (t Table) sql(quote func(string) string) string {
 	if t.Query != "" || len(t.Columns) == 0 {
 		b.WriteString("*")
 	} else {
-		b.WriteString(quote(t.Key))
+		var names []string
+		if t.Key != "" {
+			names = append(names, quote(t.Key))
+		}
 		for _, c := range t.Columns {
 			if c.Name != t.Key {
-				b.WriteString(", " + quote(c.Name))
+				names = append(names, quote(c.Name))
 			}
 		}
+		b.WriteString(strings.Join(names, ", "))
 	}
 	b.WriteString(" FROM ")
 	if t.Query != "" {

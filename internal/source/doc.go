@@ -1,0 +1,7 @@
+// Package source reads rows from databases, files, folders and object storage,
+// each row as a key and a JSON object. [Open] returns the [Reader] for a [Table].
+//
+// Rows are streamed in source order and none is retained. Numbers keep all their
+// digits, instants become RFC 3339 in UTC, JSON keeps its structure, and a value
+// of unknown type is text.
+package source

@@ -1,0 +1,80 @@
+package source
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// layout says what becomes of each column of a table.
+type layout struct {
+	key    int      // -1 if the table has no key
+	labels [][]byte // `"name":`, nil for a column that is not wanted
+	names  []string
+}
+
+func (t Table) layout(columns []string) (layout, error) {
+	l := layout{key: slices.Index(columns, t.Key), labels: make([][]byte, len(columns))}
+	if l.key < 0 && t.Key != "" {
+		return l, missing(t.Key, columns)
+	}
+	wanted := t.Columns
+	if len(wanted) == 0 {
+		for i, name := range columns {
+			if i != l.key && name != "" { // a row may end in a comma
+				wanted = append(wanted, Column{name, name})
+			}
+		}
+	}
+	for _, c := range wanted {
+		i := slices.Index(columns, c.Name)
+		if i < 0 {
+			return l, missing(c.Name, columns)
+		}
+		if l.labels[i] != nil {
+			return l, fmt.Errorf("column %q appears twice", c.Name)
+		}
+		l.labels[i] = append(appendText(nil, []byte(c.As)), ':')
+		l.names = append(l.names, c.As)
+	}
+	return l, nil
+}
+
+func missing(name string, columns []string) error {
+	return fmt.Errorf("%w: %q; available columns: %s", ErrColumn, name, strings.Join(columns, ", "))
+}
+
+// object puts rows together, in one piece of memory.
+type object struct {
+	layout
+	buffer []byte
+}
+
+// row appends what value gives for each wanted column.
+func (o *object) row(key []byte, value func(to []byte, column int) []byte) Row {
+	if len(key) == 0 && o.key >= 0 {
+		return Row{Bad: ErrNoKey}
+	}
+	b := o.buffer[:0]
+	b = append(b, '{')
+	for i, label := range o.labels {
+		if label == nil {
+			continue
+		}
+		if len(b) > 1 {
+			b = append(b, ',')
+		}
+		b = value(append(b, label...), i)
+	}
+	b = append(b, '}')
+	o.buffer = b
+	return Row{Key: key, Object: o.buffer}
+}
+
+// keyOf returns the key column of a row, or the zero value if the table has no key.
+func keyOf[T any](l *layout, values []T) (key T) {
+	if l.key >= 0 {
+		key = values[l.key]
+	}
+	return key
+}

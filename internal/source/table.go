@@ -1,0 +1,138 @@
+package source
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+)
+
+// Table says where rows are, and which part of them is wanted.
+type Table struct {
+	// From is the URL of a database (postgres redshift mysql mariadb), or the path
+	// of a file whose name ends in .csv, .tsv, .jsonl, .ndjson or .parquet; all but
+	// the last may be gzipped, with .gz after it.
+	From string
+	// Name is the table's in the database, with its schema if need be, and Query
+	// an SQL query in place of it. A file has neither.
+	Name, Query string
+	// Key is the column that says whose row it is. If it is empty, rows have no key.
+	Key string
+	// Columns are those wanted. None means all but the key.
+	Columns []Column
+	// Types declares the types of columns, by their names in the source.
+	Types map[string]string
+	// Format and Encoding override what is detected for files.
+	Format, Encoding string
+	// Warn receives each warning about values that may be misread. It may be nil.
+	Warn func(message string)
+	// Stdin is read when From is "-". If it is nil, that source is refused.
+	Stdin io.Reader
+	// Env looks up credentials that From does not contain. If it is nil, none are used.
+	Env func(name string) (string, bool)
+	// Root confines file access: if it is set, From is a path inside it.
+	Root *os.Root
+}
+
+// Column is one column of a table, and what it is to be called.
+type Column struct{ Name, As string }
+
+// Row is one row. It may be kept only until the function that it was given to
+// returns.
+type Row struct {
+	// Key is the text of the key column.
+	Key []byte
+	// Object is a JSON object of the wanted columns; what is null in the table is
+	// null in it.
+	Object []byte
+	// Bad says why the row cannot be used. The others go on.
+	Bad error
+}
+
+var (
+	// ErrSource is returned when From names nothing that can be read.
+	ErrSource = errors.New("expected a database URL, such as postgres://user@host/name or mysql://user@host/name, or a file that ends in .csv, .tsv, .jsonl, .ndjson (.gz too) or .parquet")
+	// ErrColumn is returned when a table has no column of a wanted name.
+	ErrColumn = errors.New("no such column")
+	// ErrNoKey marks a row whose key is empty or null.
+	ErrNoKey = errors.New("the key is empty")
+	// ErrChanged is returned when a file was written to while it was read.
+	ErrChanged = errors.New("the file changed while it was read: write a new file and rename it")
+)
+
+// Reader streams the rows of one source.
+type Reader interface {
+	// Read calls each for every row and stops at the first error that it returns. It
+	// returns the column names that the objects use. If Read fails, the rows delivered
+	// so far are not the whole source.
+	Read(ctx context.Context, each func(Row) error) (columns []string, err error)
+}
+
+// Open returns the reader for a table. It checks the description without reading
+// anything, and a reader holds no resources between calls to Read.
+func Open(t Table) (Reader, error) {
+	find := fileReader
+	if t.Database() {
+		find = databaseReader
+	}
+	read, err := find(t)
+	switch {
+	case err != nil:
+		return nil, err
+	case t.Database() && (t.Name == "") == (t.Query == ""):
+		return nil, errors.New("a database source needs either a table or a query")
+	case !t.Database() && t.Name+t.Query != "":
+		return nil, errors.New("a file source takes no table or query")
+	}
+	return tableReader{t, read}, nil
+}
+
+// reader is the implementation of one kind of source.
+type reader func(context.Context, Table, func(Row) error) ([]string, error)
+
+type tableReader struct {
+	table Table
+	read  reader
+}
+
+func (r tableReader) Read(ctx context.Context, each func(Row) error) ([]string, error) {
+	names, err := r.read(ctx, r.table, each)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", r.table, err)
+	}
+	return names, nil
+}
+
+// Read opens the table and reads it; see [Reader].
+func (t Table) Read(ctx context.Context, each func(Row) error) ([]string, error) {
+	r, err := Open(t)
+	if err != nil {
+		return nil, err
+	}
+	return r.Read(ctx, each)
+}
+
+// Validate checks, without reading, that the table can be opened and has a key.
+func (t Table) Validate() error {
+	if _, err := Open(t); err != nil {
+		return err
+	}
+	if t.Key == "" {
+		return errors.New("no key: name the column that holds the user id")
+	}
+	return nil
+}
+
+// String names the table in messages, without its password.
+func (t Table) String() string {
+	switch {
+	case t.Name != "":
+		return t.Name
+	case t.Query != "":
+		return "query " + strings.Join(strings.Fields(t.Query), " ")
+	default:
+		return t.From
+	}
+}

@@ -155,7 +155,7 @@ test-sdks: databases languages event-sdks ## databases, languages and event-sdks
 
 .PHONY: databases
 databases: bin/installed/databases ## table sync against PostgreSQL and MariaDB
-	$(TEST) ./cmd/usher/customer/table -- -tags databases
+	$(TEST) ./internal/source -- -tags databases
 
 .PHONY: languages
 languages: bin/installed/python bin/installed/node ## the programs of docs/any-language.md; needs Python and Node

@@ -41,22 +41,23 @@ func withEngine(more ...string) []string {
 // withNode adds a node and everything below it to a row.
 func withNode(more ...string) []string {
 	return withEngine(append(more, "cluster", "cluster/node", "cluster/past", "cluster/recorded", "ushertest",
-		"internal/api", "internal/auth", "internal/control", "internal/natsconf",
+		"internal/api", "internal/auth", "internal/control", "internal/natsconf", "internal/ofrep",
 		"internal/destination", "internal/destination/catalog", "internal/destination/outbound", "internal/destination/preset")...)
 }
 
 func engineLayers() map[string][]string {
 	return map[string][]string{
 		// 1, pure leaves
-		"rules/membership":  {},
-		"rules/audience":    {"rules/membership"},
-		"rules":             {"rules/audience", "rules/membership"},
-		"bus/subject":       {},
-		"deploy":            {}, // text
-		"cluster/placement": {},
-		"cluster/testnet":   {},
-		"internal/inflight": {},
-		"internal/gap":      {},
+		"rules/membership":    {},
+		"rules/audience":      {"rules/membership"},
+		"rules":               {"rules/audience", "rules/membership"},
+		"bus/subject":         {},
+		"deploy":              {}, // text
+		"cluster/placement":   {},
+		"cluster/testnet":     {},
+		"internal/inflight":   {},
+		"internal/gap":        {},
+		"internal/visibility": {"rules/membership"},
 		// 2, pure state machines
 		"internal/sdkevent": withRules(),
 		"actors/session":    withRules(),
@@ -65,7 +66,7 @@ func engineLayers() map[string][]string {
 		// 3, adapters
 		"internal/natsconf": {"deploy", "bus/embedded", "bus/subject"},
 		"actors":            withRules("actors/session", "actors/partition", "bus/subject", "cluster/placement", "bus/memory"),
-		"bus":               withRules("actors/partition", "bus/subject", "bus/bustest", "bus/embedded", "internal/inflight", "internal/natsconf"),
+		"bus":               withRules("actors/partition", "bus/subject", "bus/bustest", "bus/embedded", "internal/inflight", "internal/natsconf", "internal/visibility"),
 		"bus/backup":        {"bus", "bus/subject"},
 		"bus/bustest":       withRules("actors/partition", "bus/subject"),
 		"bus/embedded":      {"bus/subject", "deploy"},
@@ -95,6 +96,7 @@ func productLayers() map[string][]string {
 		"internal/api":        {"internal/auth", "bus/subject", "rules/membership"},
 		"internal/api/routes": withNode("internal/control/erasure", "internal/export"),
 		"internal/console":    withNode("internal/api/routes", "internal/auth/sso", "cmd/usher/web"),
+		"internal/ofrep":      {"bus/subject", "rules/membership"},
 		"internal/export":     withNode(),
 		"internal/migrate":    withRules("actors/session", "actors/partition", "bus", "bus/subject", "bus/embedded"),
 
@@ -135,7 +137,7 @@ func programLayers() map[string][]string {
 		"cmd/usher/customer/table": {},
 		"cmd/usher/demo":           withRules(".", "actors/session"),
 		"cmd/usher/desk":           withNode("cmd/usher/web", "internal/console", "internal/control"),
-		"cmd/usher/feed":           {".", "bus/subject", "rules/membership", "internal/natsconf", "ushertest"},
+		"cmd/usher/feed":           withNode("bus/gateway", "internal/visibility"),
 		"cmd/usher/tracing":        {"actors", "actors/partition", "bus/subject", "rules/membership"},
 		"cmd/usher/web":            {},
 		"cmd/usher/webhook":        {".", "ushertest", "internal/destination", "internal/destination/catalog", "internal/destination/outbound", "internal/destination/preset"},

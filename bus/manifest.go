@@ -174,6 +174,10 @@ func (d *Definitions) publish(ctx context.Context, from headState, planned *plan
 	if err != nil {
 		return false, fmt.Errorf("encode revision %d: %w", m.Revision, err)
 	}
+	if err := d.hideAhead(ctx, planned); err != nil {
+		return false, err
+	}
+	defer d.syncVisibility(ctx)
 	stored, err := d.create(ctx, revisionKey+strconv.FormatUint(m.Revision, 10), data)
 	if err != nil || !stored {
 		return false, err

@@ -168,5 +168,6 @@ func (w *watch) tell(ctx context.Context, revision uint64) {
 		w.told = revision
 		w.each(partition.RevisionAvailable{Revision: revision})
 		w.bus.repairPlaceholders(revision)
+		w.bus.start(func() { w.bus.sets.defs.syncVisibility(w.bus.ctx) })
 	}
 }

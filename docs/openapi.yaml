@@ -1778,6 +1778,9 @@ components:
           type:
             - string
             - "null"
+        identified:
+          description: "only in public profiles: the key is a user ID"
+          type: boolean
         inexact:
           description: attributes that lost events at a memory limit
           items:
@@ -2029,6 +2032,9 @@ components:
           type:
             - string
             - "null"
+        identified:
+          description: "only in public profiles: the key is a user ID"
+          type: boolean
         inexact:
           description: attributes that lost events at a memory limit
           items:

@@ -183,6 +183,9 @@ func withoutPrefix(r *http.Request) *http.Request {
 	for _, root := range roots() {
 		at = max(at, strings.LastIndex(full, root))
 	}
+	if i := strings.LastIndex(full, "/ofrep/v1/evaluate/"); i >= 0 { // it contains a root, and so may a flag's key
+		at = i
+	}
 	short := r.WithContext(context.WithValue(r.Context(), prefixKey{}, full[:at]))
 	u := *r.URL
 	u.Path, u.RawPath = path.Clean(full[at:]), ""

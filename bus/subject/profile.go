@@ -3,6 +3,13 @@ package subject
 // RequestProfile is the query for a user's attributes and memberships.
 const RequestProfile = LookupPrefix + "profile"
 
+// RequestPublicProfile is the query for the part of a profile that a browser may see.
+const RequestPublicProfile = PublicPrefix + "profile"
+
+// RequestPublicFlags is the query for a public profile with the names of all public
+// audiences and attributes.
+const RequestPublicFlags = PublicPrefix + "flags"
+
 const attributesPrefix = "usher.attributes."
 
 // AttributesAll matches the attribute updates of all users.

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -41,6 +42,7 @@ type services struct {
 	forecasts forecasts
 	examined  examination
 	erasures  erasureJobs
+	flagNames atomic.Pointer[flagNames]
 
 	stopping  sync.Mutex           // excludes that something begins while stop waits
 	countings map[string]*counting // under stopping: by the asker's name for it

@@ -40,6 +40,7 @@ func openShop(address string, n *node.Node, console string) (*shop, error) {
 	mux := http.NewServeMux()
 	mux.Handle("/", web.Pages("shop.html"))
 	mux.Handle("/v1/", answers)
+	mux.Handle("/ofrep/", answers)
 	mux.Handle("/console", http.RedirectHandler(console, http.StatusFound)) // a browser adds whom it is about
 	door := &listener{listener: l}
 	door.limit(demoPartitions, gatewayPart)

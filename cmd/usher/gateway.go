@@ -18,6 +18,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/gateway"
 	"github.com/usher-audiences/usher/cmd/usher/feed"
+	"github.com/usher-audiences/usher/internal/ofrep"
 )
 
 // gatewayFlags say how events are taken over HTTP.
@@ -137,6 +138,15 @@ func serveFeed(g *gateway.Gateway, f *feed.Feed) {
 	g.Handle("GET /v1/me/stream", func(w http.ResponseWriter, r *http.Request, key gateway.Key) { f.ServeStream(w, r, site(r, &key)) })
 	g.Handle("POST /v1/me/token", func(w http.ResponseWriter, r *http.Request, key gateway.Key) { f.ServeToken(w, r, site(r, &key)) })
 	g.Handle("GET /v1/usher.js", func(w http.ResponseWriter, r *http.Request, _ gateway.Key) { f.ServeScript(w, r) })
+	for _, route := range []string{ofrep.BulkRoute, ofrep.SingleRoute} {
+		g.Handle(route, func(w http.ResponseWriter, r *http.Request, key gateway.Key) {
+			if !key.Public { // its holder expects every flag, and would silently get the public ones
+				gateway.Refuse(w, http.StatusForbidden, "invalid_write_key", "a gateway serves flags only to a public write key: send a lookup token to a node's HTTP address")
+				return
+			}
+			f.ServeFlags(w, r, site(r, &key))
+		})
+	}
 }
 
 func (o *openGateway) stop() error {

@@ -120,7 +120,7 @@ func (d *Console) anonymous(r *http.Request) (caller, error) {
 		return c, nil
 	case fromElsewhere(r):
 		return caller{}, errCrossOrigin()
-	case strings.HasPrefix(r.URL.Path, "/v1/"):
+	case strings.HasPrefix(r.URL.Path, "/v1/") || isOFREP(r):
 		return caller{}, unauthenticated(`a token is required: create one with "usher tokens create NAME" and send it as "Authorization: Bearer TOKEN"`)
 	}
 	if why := d.closedTo(r, policy); why != "" {
@@ -144,8 +144,10 @@ func isDirectLookup(r *http.Request) bool {
 func isSafe(r *http.Request) bool { return r.Method == http.MethodGet || r.Method == http.MethodHead }
 
 func isAPI(r *http.Request) bool {
-	return strings.HasPrefix(strings.TrimPrefix(r.URL.Path, "/console"), "/v1/")
+	return strings.HasPrefix(strings.TrimPrefix(r.URL.Path, "/console"), "/v1/") || isOFREP(r)
 }
+
+func isOFREP(r *http.Request) bool { return strings.HasPrefix(r.URL.Path, "/ofrep/") }
 
 // insufficient explains how a caller can obtain a scope.
 func insufficient(p auth.Principal, scope auth.Scope) error {

@@ -10,6 +10,7 @@ import (
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/auth"
 	"github.com/usher-audiences/usher/internal/auth/sso"
+	"github.com/usher-audiences/usher/internal/ofrep"
 )
 
 // route is an entry of the route table. Nothing else is served, except the static pages.
@@ -39,6 +40,8 @@ func (d *Console) routeTable(ctx context.Context, p *pulse) []route {
 		{"GET /console/recipes", auth.Read, answering(cookbook)},
 		{"POST /console/change/apply", auth.Edit, d.apply},
 		{"POST /console/change/delete", auth.Edit, d.remove},
+		{ofrep.BulkRoute, auth.Lookup, d.serveFlags},
+		{ofrep.SingleRoute, auth.Lookup, d.serveFlags},
 	}
 	for _, r := range d.API.Routes() {
 		method, path, _ := strings.Cut(r.Pattern, " ")
@@ -47,6 +50,13 @@ func (d *Console) routeTable(ctx context.Context, p *pulse) []route {
 			route{method + " /console" + path, r.Scope, http.StripPrefix("/console", d.API).ServeHTTP})
 	}
 	return table
+}
+
+// serveFlags serves OFREP with all audiences and attributes of any user.
+func (d *Console) serveFlags(w http.ResponseWriter, r *http.Request) {
+	ofrep.Serve(w, r, func(ctx context.Context, target ofrep.Target) (*ofrep.Flags, error) {
+		return d.node.Flags(ctx, target.Key)
+	})
 }
 
 // mount puts every route behind the guard.
@@ -66,7 +76,7 @@ func (d *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch _, pattern := d.mux.Handler(r); {
 	case pattern != "":
 		d.mux.ServeHTTP(w, r)
-	case strings.HasPrefix(r.URL.Path, "/v1/") || strings.HasPrefix(r.URL.Path, "/console/"):
+	case strings.HasPrefix(r.URL.Path, "/v1/") || strings.HasPrefix(r.URL.Path, "/console/") || isOFREP(r):
 		d.guard(w, r, auth.Lookup, http.HandlerFunc(d.noRoute))
 	default:
 		d.servePage(w, r)

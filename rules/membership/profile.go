@@ -59,6 +59,9 @@ type Attributes struct {
 	Inexact []string `json:"inexact,omitempty" doc:"attributes that lost events at a memory limit"`
 	// Omitted names the attributes that were dropped at a size limit.
 	Omitted []string `json:"omitted,omitempty" doc:"attributes that were dropped at a size limit"`
+	// Identified is set on public attributes if Key is a user ID, which the token of an
+	// anonymous visitor must not read.
+	Identified bool `json:"identified,omitempty" doc:"only in public profiles: the key is a user ID"`
 	// Position is that of the user's last applied message, as [ParsePosition] reads it. The
 	// later position wins; at equal positions, the later At.
 	Position string `json:"position" doc:"position of the user's last applied message; 0-0-0 if there is none"`

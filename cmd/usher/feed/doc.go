@@ -1,11 +1,12 @@
 // Package feed tells a browser which audiences its visitor is in, and then each
 // change, as server-sent events.
 //
-// A [Feed] answers three requests:
+// A [Feed] answers these requests:
 //
-//	GET  /v1/me/stream   the memberships, then each entry and exit
+//	GET  /v1/me/stream   the memberships, then each entry and exit, and public attributes
 //	POST /v1/me/token    a token for a visitor who has not signed in
 //	GET  /v1/usher.js    a script that asks for both
+//	POST /ofrep/v1/evaluate/flags[/{key}]   the same values for OpenFeature
 //
 // A page needs no more than this, beside its event SDK:
 //

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"sync"
 	"time"
 
@@ -46,6 +47,11 @@ type Feed struct {
 	close   context.CancelFunc
 	hearing sync.WaitGroup
 
+	visibility visibilityReader
+	seed       maphash.Seed
+	files      filesCheck
+	evaluating chan struct{} // bounds the OFREP queries in flight
+
 	opening sync.Mutex
 	hub     *hub // nil until a browser listens
 }
@@ -56,7 +62,8 @@ func New(cfg Config) (*Feed, error) {
 	if err != nil {
 		return nil, fmt.Errorf("feed: %w", err)
 	}
-	f := &Feed{cfg: cfg, js: js, reading: make(chan struct{}, readingMax)}
+	f := &Feed{cfg: cfg, js: js, reading: make(chan struct{}, readingMax), seed: maphash.MakeSeed()}
+	f.visibility.nc, f.evaluating = cfg.Conn, make(chan struct{}, pollersMax)
 	f.closing, f.close = context.WithCancel(context.Background())
 	return f, nil
 }
@@ -101,6 +108,10 @@ func (f *Feed) join(s *stream) (*hub, error) {
 		}
 		f.hub = h
 		f.hearing.Go(f.watch)
+		f.hearing.Go(f.followVisibility)
+		for range pollersMax {
+			f.hearing.Go(func() { h.runPolls(f.closing) })
+		}
 		for range tellersMax {
 			f.hearing.Go(func() { h.tell(f.closing) })
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/visibility"
 )
 
 const (
@@ -38,6 +39,10 @@ type hub struct {
 	nc  *nats.Conn
 	sub *nats.Subscription
 
+	announcements *nats.Subscription
+	announced     chan struct{} // the visibility record has changed
+	polls         chan *stream
+
 	mu      sync.Mutex
 	more    *sync.Cond // there is something to do, or the end
 	due     []*stream  // with something to do, each once at most
@@ -45,25 +50,38 @@ type hub struct {
 	gaps    uint64 // when the connection was lost, and messages dropped, so far
 	heard   uint64 // sequence of the last transition heard
 	streams map[subject.Token]map[*stream]struct{}
-	count   int // of all streams
+	count   int                // of all streams
+	updates *nats.Subscription // nil until there is a public attribute
 }
 
 // errands is what a stream has to do; the hub's lock protects it.
 type errands struct {
-	changes []change
-	behind  bool // changes may have been missed
-	beat    bool
-	taken   bool // somebody has the stream in hand, or it is in the queue
+	changes    []change
+	behind     bool // changes may have been missed
+	beat       bool
+	review     bool // the visibility record may have changed
+	attributes *snapshot
+	taken      bool // somebody has the stream in hand, or it is in the queue
 }
 
 func newHub(nc *nats.Conn) (*hub, error) {
 	h := &hub{nc: nc, gaps: nc.Stats().Reconnects, streams: make(map[subject.Token]map[*stream]struct{})}
+	h.announced, h.polls = make(chan struct{}, 1), make(chan *stream, streamsMax)
 	h.more = sync.NewCond(&h.mu)
 	h.mu.Lock() // until the subscription is known
 	defer h.mu.Unlock()
 	var err error
 	if h.sub, err = nc.Subscribe(subject.AudiencesAll, h.hear); err != nil {
 		return nil, err
+	}
+	h.announcements, err = nc.Subscribe(subject.KeysChanged+visibility.Key, func(*nats.Msg) {
+		select {
+		case h.announced <- struct{}{}:
+		default:
+		}
+	})
+	if err != nil {
+		return nil, errors.Join(err, h.sub.Unsubscribe())
 	}
 	// Without the round trip the server may not know the subscription yet.
 	return h, nc.FlushTimeout(readMax)
@@ -78,10 +96,14 @@ func (h *hub) close() error {
 	for _, s := range h.all() {
 		h.leave(s)
 	}
-	if err := h.sub.Unsubscribe(); err != nil && !errors.Is(err, nats.ErrConnectionClosed) {
-		return err
+	err := errors.Join(h.sub.Unsubscribe(), h.announcements.Unsubscribe())
+	if h.updates != nil { // without streams, nothing sets it any more
+		err = errors.Join(err, h.updates.Unsubscribe())
 	}
-	return nil
+	if errors.Is(err, nats.ErrConnectionClosed) {
+		return nil
+	}
+	return err
 }
 
 // hear runs on the subscription's goroutine and never waits.
@@ -128,7 +150,7 @@ func (h *hub) next(s *stream) (errands, bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	now := s.errands
-	s.errands = errands{taken: now.behind || now.beat || len(now.changes) > 0}
+	s.errands = errands{taken: now.behind || now.beat || now.review || now.attributes != nil || len(now.changes) > 0}
 	return now, s.errands.taken
 }
 
@@ -197,6 +219,9 @@ func (h *hub) leave(s *stream) {
 		return
 	}
 	h.count--
+	if s.polling.timer != nil {
+		s.polling.timer.Stop()
+	}
 	delete(h.streams[s.person], s)
 	if len(h.streams[s.person]) == 0 {
 		delete(h.streams, s.person)
@@ -249,7 +274,7 @@ func (h *hub) see(ctx context.Context, s *stream) {
 		if !more {
 			return
 		}
-		if err := s.do(ctx, &now); err != nil {
+		if err := s.do(ctx, h, &now); err != nil {
 			h.leave(s)
 			return
 		}

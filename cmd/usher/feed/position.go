@@ -27,6 +27,22 @@ func (p position) id() string {
 	return strconv.FormatUint(p.sequence*checkRange+uint64(p.stored.UnixNano())%checkRange, 10)
 }
 
+// eventID returns the ID of the browser's state. It does not reveal hidden transitions.
+func (s *stream) eventID() string {
+	if epoch := s.epoch(); epoch != "" {
+		return s.sent.id() + "-" + epoch
+	}
+	return s.sent.id()
+}
+
+// epoch identifies the set of hidden audiences. It is empty until there was one.
+func (s *stream) epoch() string {
+	if s.visible.Epoch == 0 {
+		return ""
+	}
+	return strconv.FormatUint(s.visible.Epoch, 10)
+}
+
 // isOverwrittenBy reports whether c was stored after p yet does not follow it, which
 // means that the stream was rewound.
 func (p position) isOverwrittenBy(c change) bool {

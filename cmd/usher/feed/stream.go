@@ -10,14 +10,15 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
-	"github.com/nats-io/nats.go/jetstream"
 	"github.com/synadia-io/orbit.go/jetstreamext"
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/visibility"
 )
 
 //go:embed usher.js
@@ -77,7 +78,8 @@ type Change struct {
 // audiences that the visitor is in, then an event "entered" or "exited" each time
 // that changes. It resumes after a Last-Event-ID, or starts with "memberships" again
 // if that transition is no longer stored, as after a restore. The token comes in the
-// query: a browser's EventSource sets no headers.
+// query: a browser's EventSource sets no headers. Hidden audiences are left out. If the
+// installation has public attributes, an event "attributes" has them all at each change.
 func (f *Feed) ServeStream(w http.ResponseWriter, r *http.Request, site Site) {
 	v, err := verify(site.Secret, r.URL.Query().Get("token"))
 	if err != nil {
@@ -89,7 +91,7 @@ func (f *Feed) ServeStream(w http.ResponseWriter, r *http.Request, site Site) {
 		refuse(w, fmt.Errorf("%w: %w", ErrToken, err))
 		return
 	}
-	s := &stream{feed: f, valid: site.Valid, visitor: v, person: token, beaten: time.Now()}
+	s := &stream{feed: f, valid: site.Valid, visitor: v, person: token, beaten: time.Now(), resumed: r.Header.Get("Last-Event-ID") != ""}
 	h, err := f.join(s)
 	if err != nil {
 		refuse(w, err)
@@ -104,6 +106,10 @@ func (f *Feed) ServeStream(w http.ResponseWriter, r *http.Request, site Site) {
 		refuse(w, err)
 		return
 	}
+	if err := s.followAttributes(h, false); err != nil {
+		h.leave(s)
+	}
+	s.established = true
 	h.see(f.closing, s)
 	if shared != nil {
 		shared.wait(r.Context().Done())
@@ -132,8 +138,16 @@ type stream struct {
 	valid   func(context.Context) bool // the key; nil is always
 	visitor visitor
 	person  subject.Token
-	last    position // of the last change that the browser has
+	resumed bool     // the browser sent an event ID
+	last    position // of the last transition that was sent or skipped as hidden
+	sent    position // of the last transition that was sent
 	errands errands  // the hub's
+	polling polling  // the hub's
+
+	visible     *visibility.Record // as last read
+	followed    map[string]uint64  // the public attributes when polling last started
+	established bool               // the first events have been sent
+	sentHash    uint64             // of the last attributes that were sent
 
 	early      []byte // what is told before there is a connection
 	connection net.Conn
@@ -178,17 +192,22 @@ func (s *stream) takeOver(to *hub, w http.ResponseWriter) (*response, error) {
 }
 
 // do tells the browser what there is to tell.
-func (s *stream) do(ctx context.Context, now *errands) error {
-	if now.behind || slices.ContainsFunc(now.changes, s.last.isOverwrittenBy) {
-		now.changes = nil // resume reads them
-		if err := s.resume(ctx, s.last.id()); err != nil {
-			return err
-		}
+func (s *stream) do(ctx context.Context, h *hub, now *errands) error {
+	var err error
+	switch {
+	case now.behind || slices.ContainsFunc(now.changes, s.last.isOverwrittenBy):
+		err = s.resume(ctx, s.eventID()) // it reads now.changes again
+	case now.review || len(now.changes) > 0:
+		err = s.tell(ctx, now.changes...)
 	}
-	for _, c := range now.changes {
-		if err := s.tell(c); err != nil {
-			return err
-		}
+	if err == nil {
+		err = s.followAttributes(h, now.behind)
+	}
+	if err == nil && now.attributes != nil {
+		err = s.sendAttributes(now.attributes)
+	}
+	if err != nil {
+		return err
 	}
 	if !now.beat {
 		return nil
@@ -210,14 +229,19 @@ func (s *stream) begin(ctx context.Context, lastEventID string) error {
 	return s.resume(ctx, lastEventID)
 }
 
-// resume sends the changes after an event ID. If the ID names no stored transition
-// of the visitor, the browser's state is unknown, so the memberships come first.
+// resume sends the changes after an event ID. If the ID names no stored transition of the
+// visitor, or other audiences were hidden then, the memberships come first.
 func (s *stream) resume(ctx context.Context, eventID string) error {
+	if err := s.readVisibility(); err != nil {
+		return err
+	}
+	eventID, epoch, _ := strings.Cut(eventID, "-")
 	last, found, err := s.locate(ctx, eventID)
 	if err != nil {
 		return err
 	}
-	if s.last = last; !found {
+	if s.last, s.sent = last, last; !found || epoch != s.epoch() {
+		s.last, s.sent = position{}, position{}
 		if err := s.tellMemberships(ctx); err != nil {
 			return err
 		}
@@ -232,7 +256,7 @@ func (s *stream) tellMemberships(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	memberships := []*Change{}
+	var latest []change
 	for m, err := range messages {
 		if errors.Is(err, jetstreamext.ErrNoMessages) {
 			break // the visitor has never been in any
@@ -240,18 +264,34 @@ func (s *stream) tellMemberships(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		c, err := s.read(change{m.Sequence, m.Time, m.Data})
+		latest = append(latest, change{m.Sequence, m.Time, m.Data})
+	}
+	if err := s.readVisibility(); err != nil { // after the transitions, so that it covers them
+		return err
+	}
+	memberships := []*Change{}
+	for _, stored := range latest {
+		c, err := s.read(stored)
 		if err != nil {
 			return err
 		}
-		if c.Type == usher.Entered {
+		if s.advance(stored, c) && c.Type == usher.Entered {
 			memberships = append(memberships, c)
-		}
-		if m.Sequence > s.last.sequence {
-			s.last = position{m.Sequence, m.Time}
 		}
 	}
 	return s.send("memberships", memberships)
+}
+
+// advance moves the stream past a transition and reports whether the browser may see it.
+func (s *stream) advance(stored change, c *Change) bool {
+	at, visible := position{stored.sequence, stored.stored}, !s.visible.Hides(c.Audience)
+	if at.sequence > s.last.sequence {
+		s.last = at
+	}
+	if visible && at.sequence > s.sent.sequence {
+		s.sent = at
+	}
+	return visible
 }
 
 // catchUp tells what the stream of transitions holds after the last change that
@@ -262,7 +302,7 @@ func (s *stream) catchUp(ctx context.Context) error {
 		if err != nil || c == nil {
 			return err
 		}
-		if err := s.tell(*c); err != nil {
+		if err := s.tell(ctx, *c); err != nil {
 			return err
 		}
 	}
@@ -270,46 +310,27 @@ func (s *stream) catchUp(ctx context.Context) error {
 
 // next reads the visitor's first transition at or after a sequence, nil if there is none.
 func (s *stream) next(ctx context.Context, from uint64) (*change, error) {
-	ctx, cancel := context.WithTimeout(ctx, readMax)
-	defer cancel()
-	query, err := json.Marshal(map[string]any{"seq": from, "next_by_subj": subject.UserTransitions(s.person)})
-	if err != nil {
-		return nil, err
-	}
-	m, err := s.feed.cfg.Conn.RequestWithContext(ctx, "$JS.API.STREAM.MSG.GET."+subject.StreamTransitions, query)
-	if err != nil {
-		return nil, err
-	}
-	var answer struct {
-		Error   *jetstream.APIError `json:"error"`
-		Message struct {
-			Sequence uint64    `json:"seq"`
-			Time     time.Time `json:"time"`
-			Data     []byte    `json:"data"`
-		} `json:"message"`
-	}
-	switch err := json.Unmarshal(m.Data, &answer); {
-	case err != nil:
-		return nil, err
-	case answer.Error != nil && answer.Error.ErrorCode == jetstream.JSErrCodeMessageNotFound:
-		return nil, nil
-	case answer.Error != nil:
-		return nil, answer.Error
-	}
-	return &change{answer.Message.Sequence, answer.Message.Time, answer.Message.Data}, nil
+	return getMessage(ctx, s.feed.cfg.Conn, subject.StreamTransitions, map[string]any{"seq": from, "next_by_subj": subject.UserTransitions(s.person)})
 }
 
-// tell tells of a change, once.
-func (s *stream) tell(c change) error {
-	if c.sequence <= s.last.sequence {
-		return nil
-	}
-	told, err := s.read(c)
-	if err != nil {
+// tell sends each change once, unless its audience is hidden.
+func (s *stream) tell(ctx context.Context, changes ...change) error {
+	if err := s.refresh(ctx); err != nil {
 		return err
 	}
-	s.last = position{c.sequence, c.stored}
-	return s.send(string(told.Type), told)
+	for _, c := range changes {
+		if c.sequence <= s.last.sequence {
+			continue
+		}
+		told, err := s.read(c)
+		if err == nil && s.advance(c, told) {
+			err = s.send(string(told.Type), told)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // read returns what a browser is told of a stored transition. It ends the
@@ -337,7 +358,7 @@ func (s *stream) send(event string, data any) error {
 	if err != nil {
 		return err
 	}
-	return s.write(fmt.Appendf(nil, "event: %s\nid: %s\ndata: %s\n\n", event, s.last.id(), text))
+	return s.write(fmt.Appendf(nil, "event: %s\nid: %s\ndata: %s\n\n", event, s.eventID(), text))
 }
 
 func (s *stream) write(text []byte) error {

@@ -24,6 +24,12 @@ export interface Transition {
 
 export type Listener = (transition: Transition) => void
 
+/** The value of an attribute. Treat it as read-only. */
+export type Value = string | number | boolean | null | Value[] | { [name: string]: Value }
+
+/** Receives an attribute's new value, or `undefined` if it no longer has one. */
+export type AttributeListener<T = Value> = (value: T | undefined, attribute: string) => void
+
 /** A signed token, the token endpoint's response, or nothing if no user is signed in. */
 export type TokenResult = string | Response | null | undefined
 
@@ -42,13 +48,18 @@ export interface ConnectOptions {
 export interface Usher {
   /** Adds a listener for an audience, or for all with `*`. An `entered` listener is called for current memberships. */
   on(type: Transition['type'], audience: string, listener: Listener): Usher
+  /** Adds a listener for a public attribute, or for all with `*`. It is called for current values. */
+  on<T = Value>(type: 'changed', attribute: string, listener: AttributeListener<T>): Usher
   /** Removes a listener that was added with the same arguments. */
   off(type: Transition['type'], audience: string, listener: Listener): Usher
+  off<T = Value>(type: 'changed', attribute: string, listener: AttributeListener<T>): Usher
+  /** Returns a public attribute, or `undefined` if it has no value. The result is the same object until it changes. */
+  get<T = Value>(attribute: string): T | undefined
   /** Reports whether the visitor is a member. It is false until the stream has connected. */
   has(audience: string): boolean
   /** Reconnects with these options. The script connects without options when it loads. */
   connect(options?: ConnectOptions): void
-  /** Signs out: raises `exited` for every membership, then follows the event SDK's anonymous visitor. */
+  /** Signs out: clears attributes and memberships, with events, then follows the event SDK's anonymous visitor. */
   reset(): void
 }
 

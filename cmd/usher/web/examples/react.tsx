@@ -1,4 +1,4 @@
-// A React page that shows an offer to the members of an audience. The page loads usher.js before this module.
+// A React page that shows an offer and recently viewed products. The page loads usher.js before this module.
 
 import { AnalyticsBrowser } from '@segment/analytics-next'
 import { StrictMode, useCallback, useSyncExternalStore } from 'react'
@@ -16,6 +16,23 @@ function useAudience(audience: string): boolean {
   return useSyncExternalStore(subscribe, isMember, () => false)
 }
 
+function useAttribute<T>(attribute: string): T | undefined {
+  const subscribe = useCallback(
+    (notify: () => void) => {
+      usher.on('changed', attribute, notify)
+      return () => void usher.off('changed', attribute, notify)
+    },
+    [attribute],
+  )
+  const value = () => usher.get<T>(attribute)
+  return useSyncExternalStore(subscribe, value, () => undefined)
+}
+
+function RecentProducts() {
+  const products = useAttribute<string[]>('recent_products')
+  return products ? <p>Recently viewed: {products.join(', ')}</p> : null
+}
+
 function Offer() {
   return useAudience('hesitating') ? <p>Questions about pricing? Talk to us.</p> : null
 }
@@ -28,6 +45,8 @@ usher.connect({ analytics, token: () => fetch('/usher-token') })
 createRoot(root).render(
   <StrictMode>
     <Offer />
+    <RecentProducts />
+    <button onClick={() => analytics.track('Product Viewed', { product_id: 'kettle' })}>Kettle</button>
     <button onClick={() => analytics.page('Pricing')}>Pricing</button>
     <button onClick={() => analytics.reset()}>Sign out</button>
   </StrictMode>,

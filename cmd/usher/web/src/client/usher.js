@@ -4,6 +4,7 @@
   const [, base, key] = document.currentScript.src.match(/^(.*\/v1)\/usher\.js(\?.*)$/)
   const otherTabs = window.BroadcastChannel ? new BroadcastChannel('usher' + key) : {}
   const members = new Map()
+  let values = new Map() // public attributes
   let listeners = []
   let options = {}
   let signedOut = false // the token function is not called until the next sign-in
@@ -13,9 +14,11 @@
   let attempt = 0
   let generation = 0 // responses of an earlier generation are dropped
 
-  function call(listener, change) {
+  const matches = (pattern, name) => pattern === '*' || pattern === name
+
+  function call(listener, ...args) {
     try {
-      listener(change)
+      listener(...args)
     } catch (error) {
       setTimeout(() => {
         throw error
@@ -28,7 +31,7 @@
     else members.delete(change.audience)
     for (const [type, audience, listener] of listeners) {
       if (change.type === 'entered' && !members.has(change.audience)) return // a listener signed out
-      if (type === change.type && (audience === '*' || audience === change.audience)) call(listener, change)
+      if (type === change.type && matches(audience, change.audience)) call(listener, change)
     }
   }
 
@@ -41,6 +44,27 @@
     for (const c of list) if (started === generation && !members.has(c.audience)) apply(c)
   }
 
+  // An unchanged value keeps its identity, and listeners run only after all values are replaced.
+  function replaceValues(object) {
+    const before = values
+    const changed = []
+    values = new Map(Object.entries(object))
+    for (const [name] of new Map([...before, ...values])) {
+      if (JSON.stringify(before.get(name)) === JSON.stringify(values.get(name))) values.set(name, before.get(name))
+      else changed.push(name)
+    }
+    for (const name of changed) {
+      for (const [type, pattern, listener] of listeners) {
+        if (type === 'changed' && matches(pattern, name)) call(listener, values.get(name), name)
+      }
+    }
+  }
+
+  function clear() {
+    replaceValues({})
+    replaceMembers([], 'reset')
+  }
+
   function close() {
     source?.close()
     source = sourceId = undefined
@@ -51,11 +75,12 @@
     const stream = (source = new EventSource(`${base}/me/stream${key}&token=${encodeURIComponent(token)}`))
     sourceId = id
     asUser = !id
-    for (const type of ['memberships', 'entered', 'exited']) {
+    for (const type of ['memberships', 'entered', 'exited', 'attributes']) {
       stream.addEventListener(type, (event) => {
         attempt = 0
         const data = JSON.parse(event.data)
         if (type === 'memberships') replaceMembers(data, 'resync')
+        else if (type === 'attributes') replaceValues(data.attributes)
         else apply(data)
       })
     }
@@ -93,7 +118,7 @@
       const token = await userToken()
       if (started !== generation) return
       if (/^[\w-]+\.[\w-]+\.[\w=-]+$/.test(token)) return listen(token)
-      if (asUser) replaceMembers([], 'reset')
+      if (asUser) clear()
       const id = options.anonymousId || anonymousId()
       if (!id) return retry()
       if (id !== sourceId) {
@@ -164,7 +189,7 @@
     options = { analytics: options.analytics, token: options.token?.call && options.token }
     signedOut = true
     restart()
-    replaceMembers([], 'reset')
+    clear()
   }
 
   function reset() {
@@ -174,10 +199,11 @@
   }
 
   const usher = (window.usher = {
-    on(type, audience, listener) {
-      listeners = [...listeners, [type, audience, listener]]
-      for (const c of members.values()) {
-        if (type === 'entered' && (audience === '*' || audience === c.audience)) call(listener, c)
+    on(type, pattern, listener) {
+      listeners = [...listeners, [type, pattern, listener]]
+      for (const [name, c] of members) if (type === 'entered' && matches(pattern, name)) call(listener, c)
+      for (const [name] of values) {
+        if (type === 'changed' && matches(pattern, name)) call(listener, values.get(name), name)
       }
       return usher
     },
@@ -186,6 +212,7 @@
       return usher
     },
     has: (audience) => members.has(audience),
+    get: (name) => values.get(name),
     connect(given) {
       options = { analytics: options.analytics, ...given }
       signedOut = false

@@ -1,0 +1,116 @@
+package bus
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/visibility"
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+func isHidden(def *audience.Definition) bool { return def.Attribute() == "" && !def.Public() }
+
+// LatestRevision returns the number of the newest revision, 0 if there is none.
+func (d *Definitions) LatestRevision(ctx context.Context) (uint64, error) {
+	head, err := d.head(ctx)
+	return head.revision, err
+}
+
+// hideAhead tells gateways of a revision's hidden audiences. It must succeed before the
+// revision is stored, so that no transition can precede it.
+func (d *Definitions) hideAhead(ctx context.Context, planned *plan) error {
+	var keys []membership.AudienceKey
+	for _, def := range planned.docs {
+		if isHidden(def) {
+			keys = append(keys, def.Audience)
+		}
+	}
+	if len(keys) == 0 {
+		return nil
+	}
+	return d.editVisibility(ctx, func(r *visibility.Record) error {
+		for _, key := range keys {
+			r.Hidden[key] = max(r.Hidden[key], planned.next.Revision)
+		}
+		return nil
+	})
+}
+
+// syncVisibility brings the gateways' record up to the newest revision. The author of a
+// revision and every node call it, so a failure is only logged.
+func (d *Definitions) syncVisibility(ctx context.Context) {
+	err := d.editVisibility(ctx, func(r *visibility.Record) error {
+		m, defs, err := d.Current(ctx) // after the record was read, so it is never older
+		if err != nil {
+			return err
+		}
+		attributes := make(map[string]uint64)
+		for i, def := range defs {
+			switch name := def.Attribute(); {
+			case name != "" && def.Public():
+				attributes[name] = m.Audiences[i].Version
+			case isHidden(def) && !r.Hides(def.Audience):
+				r.Hidden[def.Audience] = m.Revision
+			case def.Public() && r.Hidden[def.Audience] <= m.Revision: // else a later revision is about to hide it
+				delete(r.Hidden, def.Audience)
+			}
+		}
+		if len(attributes) > 0 || r.Attributes != nil {
+			r.Attributes = attributes
+		}
+		return nil
+	})
+	if err != nil && ctx.Err() == nil {
+		d.conn.log.Warn("browsers may not see newly public audiences and attributes", "err", err)
+	}
+}
+
+// editVisibility changes the record by compare-and-set. Edit runs again after a conflict.
+func (d *Definitions) editVisibility(ctx context.Context, edit func(*visibility.Record) error) error {
+	recordSubject := bucketSubject(subject.BucketKeys, visibility.Key)
+	return d.persevere(ctx, "store the visibility of audiences for gateways", func() error {
+		for {
+			before, seq, err := d.readVisibility(ctx, recordSubject)
+			if err != nil {
+				return err
+			}
+			after := before
+			after.Hidden = make(map[membership.AudienceKey]uint64)
+			maps.Copy(after.Hidden, before.Hidden)
+			if err := edit(&after); err != nil || after.Equal(&before) {
+				return err
+			}
+			if !maps.EqualFunc(before.Hidden, after.Hidden, func(_, _ uint64) bool { return true }) {
+				after.Epoch++
+			}
+			data, err := json.Marshal(after)
+			if err != nil {
+				return err
+			}
+			r, err := d.conn.storeWait(ctx, expecting(recordSubject, data, seq))
+			switch {
+			case err != nil || r.Error == nil:
+				return err
+			case !r.refused():
+				return r.Error
+			}
+		}
+	})
+}
+
+func (d *Definitions) readVisibility(ctx context.Context, recordSubject string) (r visibility.Record, seq uint64, err error) {
+	m, err := d.conn.getMessageWait(ctx, bucketStream(subject.BucketKeys), getQuery{Last: recordSubject})
+	if err != nil || m == nil {
+		return r, 0, err
+	}
+	if len(m.Data) > 0 { // else it was deleted
+		if err := json.Unmarshal(m.Data, &r); err != nil {
+			return r, 0, fmt.Errorf("read %s: %w", visibility.Key, err)
+		}
+	}
+	return r, m.Seq, nil
+}

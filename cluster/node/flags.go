@@ -1,0 +1,102 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/usher-audiences/usher/actors"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/ofrep"
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+func publicProfileRequest() keyed { return profileRequest("public-profile", true) }
+
+func (s *services) publicProfileQuery() api.Query {
+	return api.NewQuery(api.Spec{Subject: subject.RequestPublicProfile}, func(ctx context.Context, r *keyRequest) (*membership.Profile, error) {
+		flags, err := s.flags(ctx, r, true)
+		if err != nil {
+			return nil, err
+		}
+		return &flags.Profile, nil
+	})
+}
+
+func (s *services) publicFlagsQuery() api.Query {
+	return api.NewQuery(api.Spec{Subject: subject.RequestPublicFlags}, func(ctx context.Context, r *keyRequest) (*ofrep.Flags, error) {
+		return s.flags(ctx, r, true)
+	})
+}
+
+// Flags returns a user's whole profile with the names of all audiences and attributes.
+func (n *Node) Flags(ctx context.Context, key membership.UserKey) (*ofrep.Flags, error) {
+	return n.services.flags(ctx, &keyRequest{key}, false)
+}
+
+func (s *services) flags(ctx context.Context, r *keyRequest, public bool) (*ofrep.Flags, error) {
+	request := profileRequest("profile", false)
+	if public {
+		request = publicProfileRequest()
+	}
+	p, err := routedTo[keyRequest, membership.Profile](s, request)(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	names, err := s.latestNames(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("%w: read the definitions: %w", actors.ErrUnavailable, err)
+	}
+	if !public {
+		return &ofrep.Flags{Profile: *p, Names: names.all}, nil
+	}
+	// The partition may lag behind a revision that hides something.
+	private := func(name string) bool { return !slices.Contains(names.public.Attributes, name) }
+	maps.DeleteFunc(p.Values, func(name string, _ any) bool { return private(name) })
+	p.Inexact, p.Omitted = slices.DeleteFunc(p.Inexact, private), slices.DeleteFunc(p.Omitted, private)
+	p.Memberships = slices.DeleteFunc(p.Memberships, func(key membership.AudienceKey) bool { return !slices.Contains(names.public.Audiences, key) })
+	return &ofrep.Flags{Profile: *p, Names: names.public}, nil
+}
+
+// flagNames lists the definitions of one revision.
+type flagNames struct {
+	revision    uint64
+	all, public ofrep.Names
+}
+
+func (s *services) latestNames(ctx context.Context) (*flagNames, error) {
+	ctx, cancel := context.WithTimeout(ctx, lookMax)
+	defer cancel()
+	definitions := s.node.conn.Definitions()
+	revision, err := definitions.LatestRevision(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if names := s.flagNames.Load(); names != nil && names.revision == revision {
+		return names, nil
+	}
+	_, defs, err := definitions.Revision(ctx, revision)
+	if err != nil {
+		return nil, err
+	}
+	names := &flagNames{revision: revision}
+	for _, def := range defs {
+		addName(&names.all, def)
+		if def.Public() && def.Status != audience.Shadow {
+			addName(&names.public, def)
+		}
+	}
+	s.flagNames.Store(names)
+	return names, nil
+}
+
+func addName(names *ofrep.Names, def *audience.Definition) {
+	if name := def.Attribute(); name != "" {
+		names.Attributes = append(names.Attributes, name)
+	} else {
+		names.Audiences = append(names.Audiences, def.Audience)
+	}
+}

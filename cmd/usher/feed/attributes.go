@@ -1,0 +1,267 @@
+package feed
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/micro"
+
+	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+const (
+	// pollEvery bounds how long a page misses a lost update.
+	pollEvery = 30 * time.Second
+	// pollMin is the shortest pause between two polls for one stream.
+	pollMin = 250 * time.Millisecond
+	// pollersMax bounds the polls in flight. They have their own goroutines, so a slow node
+	// delays no transition.
+	pollersMax = 32
+	// queryMax bounds one query to the nodes.
+	queryMax = 2 * time.Second
+)
+
+// snapshot is a visitor's public attributes at one position.
+type snapshot struct {
+	membership.Attributes
+	position membership.Position
+}
+
+func parseSnapshot(data []byte) (*snapshot, error) {
+	s := new(snapshot)
+	err := json.Unmarshal(data, &s.Attributes)
+	if err == nil {
+		s.position, err = membership.ParsePosition(s.Position)
+	}
+	return s, err
+}
+
+// version orders the snapshots of one visitor.
+type version struct {
+	position membership.Position
+	at       time.Time
+}
+
+func (v version) follows(s *snapshot) bool {
+	order := v.position.Compare(s.position)
+	return order > 0 || order == 0 && v.at.After(s.At)
+}
+
+// polling is the state of a stream's attribute polls. The hub's lock protects it.
+type polling struct {
+	timer    *time.Timer   // nil until the installation has a public attribute
+	running  bool          // a poll is queued or in flight
+	backoff  time.Duration // the next pause; it is shorter after a failure or a definition change
+	latest   version
+	accepted uint64 // snapshots so far
+}
+
+// query sends a public query about a visitor to any node.
+func query(ctx context.Context, nc *nats.Conn, subj string, key usher.UserKey) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, queryMax)
+	defer cancel()
+	request, err := json.Marshal(map[string]usher.UserKey{"key": key})
+	if err != nil {
+		return nil, err
+	}
+	m, err := nc.RequestWithContext(ctx, subj, request)
+	if err != nil {
+		return nil, err
+	}
+	if m.Header.Get(micro.ErrorCodeHeader) != "" {
+		return nil, errors.New(m.Header.Get(micro.ErrorHeader))
+	}
+	return m.Data, nil
+}
+
+// hearUpdate runs on the subscription's goroutine.
+func (h *hub) hearUpdate(m *nats.Msg) {
+	person := subject.Token(strings.TrimPrefix(m.Subject, subject.Attributes("")))
+	h.mu.Lock()
+	wanted := len(h.streams[person]) > 0
+	h.mu.Unlock()
+	if !wanted {
+		return
+	}
+	update, err := parseSnapshot(m.Data)
+	if err != nil {
+		return // the next poll replaces it
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for s := range h.streams[person] {
+		if s.polling.timer != nil && !s.polling.latest.follows(update) {
+			h.accept(s, update)
+		}
+	}
+}
+
+// accept queues a snapshot for sending and schedules the next poll. The caller holds the lock.
+func (h *hub) accept(s *stream, a *snapshot) {
+	p := &s.polling
+	p.latest = version{a.position, a.At}
+	p.accepted++
+	s.errands.attributes = a
+	h.queue(s)
+	pause := p.pause()
+	if a.ExpiresAt != nil { // both instants are the nodes', so this gateway's clock does not matter
+		pause = min(pause, max(a.ExpiresAt.Sub(a.At), pollMin))
+	}
+	p.timer.Reset(pause)
+}
+
+// pause returns the backoff with jitter, which spreads the polls of streams that began together.
+func (p *polling) pause() time.Duration {
+	return p.backoff - rand.N(p.backoff/4) //nolint:gosec // jitter
+}
+
+// pollNow polls for a stream at once, and then with growing pauses: partitions activate a
+// changed definition some time after it is stored, and publish no update for it.
+func (h *hub) pollNow(s *stream, backoff time.Duration) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if _, open := h.streams[s.person][s]; !open {
+		return context.Canceled
+	}
+	if h.updates == nil { // not earlier: the first release's NATS files deny it
+		var err error
+		if h.updates, err = h.nc.Subscribe(subject.AttributesAll, h.hearUpdate); err != nil {
+			return err
+		}
+	}
+	s.polling.backoff = backoff
+	if s.polling.timer == nil {
+		s.polling.timer = time.AfterFunc(0, func() { h.queuePoll(s) })
+	} else {
+		s.polling.timer.Reset(0)
+	}
+	return nil
+}
+
+func (h *hub) queuePoll(s *stream) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if _, open := h.streams[s.person][s]; !open {
+		return
+	}
+	if !s.polling.running {
+		select {
+		case h.polls <- s:
+			s.polling.running = true
+			return
+		default:
+		}
+	}
+	s.polling.timer.Reset(pollMin)
+}
+
+// runPolls polls for one stream after another, until ctx ends.
+func (h *hub) runPolls(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case s := <-h.polls:
+			h.poll(ctx, s)
+		}
+	}
+}
+
+func (h *hub) poll(ctx context.Context, s *stream) {
+	p := &s.polling
+	h.mu.Lock()
+	_, open := h.streams[s.person][s]
+	before := p.accepted
+	h.mu.Unlock()
+	if !open {
+		return
+	}
+	var a *snapshot
+	data, err := query(ctx, h.nc, subject.RequestPublicProfile, s.visitor.key)
+	if err == nil {
+		a, err = parseSnapshot(data)
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	p.running = false
+	if _, open := h.streams[s.person][s]; !open {
+		return
+	}
+	if err != nil {
+		if p.accepted == 0 && !s.resumed { // the page may hold another visitor's values
+			h.accept(s, new(snapshot))
+		}
+		if p.backoff == pollEvery {
+			p.backoff = pollMin
+		}
+		p.backoff = min(2*p.backoff, pollEvery-time.Second) // below pollEvery until a poll succeeds
+		p.timer.Reset(p.pause())
+		return
+	}
+	// An erasure resets the position, so a response loses only to an update that overtook it.
+	if p.accepted == before || !p.latest.follows(a) {
+		h.accept(s, a)
+	}
+	p.backoff = min(4*p.backoff, pollEvery)
+}
+
+// attributesEvent is the data of the event "attributes". It replaces all earlier values.
+type attributesEvent struct {
+	Values  membership.Values `json:"attributes"`
+	Inexact []string          `json:"inexact,omitempty"`
+	Omitted []string          `json:"omitted,omitempty"`
+}
+
+// followAttributes starts polling once there are public attributes, and polls again when
+// their definitions change or updates may have been missed.
+func (s *stream) followAttributes(h *hub, missed bool) error {
+	public := s.visible.Attributes
+	if public == nil || s.followed != nil && !missed && maps.Equal(public, s.followed) {
+		return nil
+	}
+	backoff := pollEvery
+	if s.established && !missed {
+		backoff = pollMin
+	}
+	s.followed = public
+	return h.pollNow(s, backoff)
+}
+
+// sendAttributes sends a snapshot, unless the browser has these values.
+func (s *stream) sendAttributes(a *snapshot) error {
+	if s.visitor.anonymous && a.Identified {
+		return errNotAnonymous
+	}
+	// A partition that lags behind the definitions may still count an attribute as public.
+	private := func(name string) bool { return s.visible.Attributes[name] == 0 }
+	event := attributesEvent{
+		Values:  make(membership.Values, len(a.Values)),
+		Inexact: slices.DeleteFunc(slices.Clone(a.Inexact), private), Omitted: slices.DeleteFunc(slices.Clone(a.Omitted), private),
+	}
+	for name, value := range a.Values {
+		if !private(name) {
+			event.Values[name] = value
+		}
+	}
+	data, err := json.Marshal(event)
+	if err != nil {
+		return err
+	}
+	hash := maphash.Bytes(s.feed.seed, data)
+	if hash == s.sentHash {
+		return nil
+	}
+	s.sentHash = hash
+	return s.write(fmt.Appendf(nil, "event: attributes\ndata: %s\n\n", data))
+}

@@ -1,0 +1,86 @@
+package ofrep
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// Names lists the audiences and attributes that a caller may read.
+type Names struct {
+	Audiences  []membership.AudienceKey `json:"audiences,omitempty"`
+	Attributes []string                 `json:"attributes,omitempty"`
+}
+
+// Flags is everything needed to evaluate one user's flags.
+type Flags struct {
+	Profile membership.Profile `json:"profile"`
+	Names   Names              `json:"names"`
+}
+
+// attributePrefix selects an attribute even if an audience has the same name.
+const attributePrefix = "attribute:"
+
+// evaluation is the result for one flag: a value, an error, or neither.
+type evaluation struct {
+	Key          string         `json:"key,omitempty"`
+	Value        any            `json:"value,omitempty"`
+	Reason       string         `json:"reason,omitempty"`
+	Variant      string         `json:"variant,omitempty"`
+	Metadata     map[string]any `json:"metadata,omitempty"`
+	ErrorCode    string         `json:"errorCode,omitempty"`
+	ErrorDetails string         `json:"errorDetails,omitempty"`
+}
+
+func (f *Flags) all() []evaluation {
+	all := make([]evaluation, 0, len(f.Names.Audiences)+len(f.Names.Attributes))
+	for _, key := range f.Names.Audiences {
+		all = append(all, f.audience(key))
+	}
+	for _, name := range f.Names.Attributes {
+		key := name
+		if slices.Contains(f.Names.Audiences, membership.AudienceKey(name)) {
+			key = attributePrefix + name
+		}
+		all = append(all, f.attribute(key, name))
+	}
+	return all
+}
+
+func (f *Flags) one(key string) evaluation {
+	if audience := membership.AudienceKey(key); slices.Contains(f.Names.Audiences, audience) {
+		return f.audience(audience)
+	}
+	name := strings.TrimPrefix(key, attributePrefix)
+	if !slices.Contains(f.Names.Attributes, name) {
+		return evaluation{Key: key, ErrorCode: codeNotFound, ErrorDetails: "there is no such audience or attribute"}
+	}
+	e := f.attribute(key, name)
+	if e.Reason == reasonDefault { // server providers take a success without a value for a malformed response
+		return evaluation{Key: key, ErrorCode: codeNotFound, ErrorDetails: "the attribute has no value for this user"}
+	}
+	return e
+}
+
+func (f *Flags) audience(key membership.AudienceKey) evaluation {
+	member, variant := slices.Contains(f.Profile.Memberships, key), "non-member"
+	if member {
+		variant = "member"
+	}
+	return evaluation{Key: string(key), Value: member, Reason: reasonMatch, Variant: variant}
+}
+
+func (f *Flags) attribute(key, name string) evaluation {
+	if slices.Contains(f.Profile.Omitted, name) {
+		return evaluation{Key: key, ErrorCode: codeGeneral, ErrorDetails: "the value was omitted because the profile exceeds its size limit"}
+	}
+	e := evaluation{Key: key, Value: f.Profile.Values[name], Reason: reasonMatch}
+	if e.Value == nil {
+		e.Reason = reasonDefault
+	}
+	if slices.Contains(f.Profile.Inexact, name) {
+		e.Metadata = map[string]any{"inexact": true}
+	}
+	return e
+}

@@ -17,17 +17,21 @@ func definitionKey(argument string) membership.AudienceKey {
 	return membership.AudienceKey(argument)
 }
 
-// countDefinitions says how many audiences there are, and how many attributes if any.
-func countDefinitions(definitions []*audience.Definition) string {
-	attributes := 0
+func countAttributes(definitions []*audience.Definition) (attributes int) {
 	for _, d := range definitions {
 		if d.Attribute() != "" {
 			attributes++
 		}
 	}
+	return attributes
+}
+
+// countDefinitions says how many audiences there are, and how many attributes if any.
+func countDefinitions(definitions []*audience.Definition) string {
+	attributes := countAttributes(definitions)
 	text := count(len(definitions)-attributes, "audience")
 	if attributes > 0 {
-		text += " and " + count(attributes, "attribute")
+		text += ", " + count(attributes, "attribute")
 	}
 	return text
 }

@@ -233,8 +233,8 @@ func explainStart(err error, external bool) error {
 func (s *server) banner(ctx context.Context) {
 	var audiences int
 	var revision uint64
-	if manifest, _, err := s.node.Conn().Definitions().Current(ctx); err == nil {
-		audiences, revision = len(manifest.Audiences), manifest.Revision
+	if manifest, definitions, err := s.node.Conn().Definitions().Current(ctx); err == nil {
+		audiences, revision = len(definitions)-countAttributes(definitions), manifest.Revision
 	}
 	address := "none"
 	if s.operators != nil {

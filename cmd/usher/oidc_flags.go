@@ -12,7 +12,7 @@ import (
 )
 
 // oidcSecretVariable has no flag, because other users can read a command line.
-const oidcSecretVariable = "USHER_OIDC_CLIENT_SECRET" //nolint:gosec // a variable's name
+const oidcSecretVariable = "USHER_OIDC_CLIENT_SECRET"
 
 // oidcFlags configures single sign-on.
 type oidcFlags struct {
@@ -40,7 +40,7 @@ func (o *oidcFlags) client(con *console) (*sso.Client, error) {
 		if cfg.ClientID+cfg.ConsoleURL+o.secretFile != "" || len(o.readers)+len(o.editors)+len(o.admins) > 0 {
 			return nil, usagef("the --oidc flags require --oidc-issuer")
 		}
-		return nil, nil //nolint:nilnil // single sign-on is optional
+		return nil, nil
 	}
 	cfg.Groups = map[auth.Role][]string{auth.Reader: o.readers, auth.Editor: o.editors, auth.Administrator: o.admins}
 	cfg.ClientSecret, _ = con.env(oidcSecretVariable)

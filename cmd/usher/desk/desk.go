@@ -29,7 +29,11 @@ type Desk struct {
 }
 
 // Line is one line of a rule in words.
-type Line = console.Line
+type Line struct {
+	Depth int    `json:"depth"`
+	Join  string `json:"join,omitempty"` // "and" or "or", before this line
+	Text  string `json:"text"`
+}
 
 // New starts a console. The caller must close it.
 func New(cfg Config) *Desk {

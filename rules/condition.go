@@ -20,6 +20,8 @@ type condition struct {
 	kin   uint64      // see kinship
 	value *valueUse   // set for a value source, which has no truth
 
+	source audience.Condition // as it was first written
+
 	blank   bool       // its truth for a key of which nothing is known
 	asked   bool       // its truth is found when it is asked for, and not recorded
 	scoped  bool       // its truth depends on which visit is open

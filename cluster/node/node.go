@@ -18,6 +18,7 @@ import (
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/cluster"
 	"github.com/usher-audiences/usher/internal/destination"
+	"github.com/usher-audiences/usher/internal/history"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -104,6 +105,9 @@ func (n *Node) start(ctx context.Context) error {
 	evaluation, err := n.conn.Definitions().Evaluation(ctx)
 	if errors.Is(err, bus.ErrEvaluation) {
 		return err
+	}
+	if err := history.NoteRetention(ctx, n.conn, n.config.Retention.Keep); err != nil {
+		n.log.Warn("the retention was not recorded, so reports of history may be wrong", "err", err)
 	}
 	upgrade := evaluation != 0 && evaluation != rules.EvaluationVersion
 	if !upgrade {
@@ -459,7 +463,7 @@ func (n *Node) Examine(ctx context.Context) []bus.Finding {
 		_, address, _ := strings.Cut(n.server.ClientURL(), "://")
 		c.URL = "nats://" + address // to name it: within the process nobody dials
 	}
-	return append(bus.Examine(ctx, c), n.destinations.Examine(ctx)...)
+	return append(append(bus.Examine(ctx, c), n.destinations.Examine(ctx)...), history.Examine(ctx, n.conn)...)
 }
 
 // Installation is what the node found, or made.

@@ -49,6 +49,10 @@ for confirmation if more than a tenth of the members would exit, or if it would
 overwrite a concurrent change; --yes confirms both. It returns when the revision
 is active on every partition.
 
+A new condition knows only the retained log. apply reports those whose window
+reaches further back; see usher import. If the missing events would put users
+into an audience, it asks on a terminal, and otherwise only warns.
+
 With --json, each line has the counts members (before the change), enter and
 leave. They are null with --count=false, for an unchanged audience, and for an
 installation's first audiences. Lines for attributes and resources have kind and
@@ -92,14 +96,12 @@ func apply(ctx context.Context, con *console, flags applyFlags, paths []string) 
 	}
 	return flags.withControl(ctx, con, func(svc *control.Service) error {
 		documents.warnOfLog(ctx, con, svc.Conn())
-		review := &applyReview{con: con, conn: svc.Conn(), documents: documents, flags: &flags}
+		review := &applyReview{con: con, conn: svc.Conn(), svc: svc, documents: documents, flags: &flags}
 		request := &control.Request{Documents: documents.parsed, Prune: flags.prune, DryRun: flags.dryRun}
 		request.Run = func(ctx context.Context, doing string, step func() (*control.Plan, error)) (*control.Plan, error) {
 			return patiently(ctx, con, doing, step)
 		}
-		if flags.count {
-			request.Confirm = review.confirm
-		}
+		request.Confirm = review.confirm
 		plan, err := svc.Apply(ctx, cliActor(), request)
 		if err != nil {
 			if ctx.Err() != nil && (errors.Is(err, context.Canceled) || errors.Is(err, context.Cause(ctx))) {
@@ -134,6 +136,7 @@ func (d *documents) warnOfLog(ctx context.Context, con *console, conn *bus.Conn)
 type applyReview struct {
 	con       *console
 	conn      *bus.Conn
+	svc       *control.Service
 	documents *documents
 	flags     *applyFlags
 
@@ -142,11 +145,17 @@ type applyReview struct {
 }
 
 func (r *applyReview) confirm(ctx context.Context, plan *control.Plan) error {
+	var doubts []string
+	if admitting := reviewHistory(ctx, r.con, r.svc, plan); len(admitting) > 0 && r.con.interactive() && !r.flags.asJSON {
+		doubts = append(doubts, listed(admitting)+" would include users whose earlier events are unknown")
+	}
+	if !r.flags.count {
+		return r.ask(ctx, doubts)
+	}
 	if newer := plan.Concurrent[r.concurrent:]; len(newer) > 0 {
 		r.con.say("%s changed concurrently; nothing was applied yet, recomputing the preview", listedItems(newer))
 		r.concurrent = len(plan.Concurrent)
 	}
-	var doubts []string
 	if replaced := plan.Overwrites(); len(replaced) > 0 {
 		doubts = append(doubts, "this would overwrite a concurrent change to "+listedItems(replaced)+" just now")
 	}
@@ -160,6 +169,10 @@ func (r *applyReview) confirm(ctx context.Context, plan *control.Plan) error {
 	if pruned := slices.DeleteFunc(slices.Clone(plan.Resources), func(item control.Item) bool { return item.Change != control.Removed }); len(pruned) > 0 {
 		doubts = append(doubts, listedItems(pruned)+" would be deleted")
 	}
+	return r.ask(ctx, doubts)
+}
+
+func (r *applyReview) ask(ctx context.Context, doubts []string) error {
 	if len(doubts) == 0 || r.flags.dryRun || r.flags.yes {
 		return nil
 	}

@@ -61,6 +61,7 @@ whole partition since its last failover or rebalance.`,
 				return con.object(x)
 			}
 			printExplanation(con, x)
+			flags.sayHistory(cmd.Context(), con, membership.AudienceKey(args[0]))
 			return nil
 		},
 	}
@@ -117,4 +118,19 @@ func explain(ctx context.Context, con *console, flags *explainFlags, audience me
 		con.say("the retained log of %s starts at %s; earlier events are unknown", oneLine(string(key)), sinceWords(*x.Begins))
 	}
 	return x, err
+}
+
+// sayHistory reports the audience's incomplete history, if the credentials may read it.
+func (f *explainFlags) sayHistory(ctx context.Context, con *console, audience membership.AudienceKey) {
+	if f.log != "" || f.at != "" {
+		return
+	}
+	conn, err := f.bus(ctx)
+	if err != nil {
+		return
+	}
+	defer conn.Close()
+	if conn.Records("history").Permitted(ctx) == nil {
+		sayHistory(ctx, con, conn, audience)
+	}
 }

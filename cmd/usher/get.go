@@ -80,6 +80,9 @@ func get(ctx context.Context, con *console, flags getFlags, audience membership.
 			output = "yaml"
 		}
 	}
+	if flags.output == "" { // scripts name a format
+		defer sayHistory(ctx, con, conn, audience)
+	}
 	switch output {
 	case "json":
 		err = printJSON(con, definitions)

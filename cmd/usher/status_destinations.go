@@ -10,6 +10,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/destination"
+	"github.com/usher-audiences/usher/internal/history"
 )
 
 // withWebhookNames replaces the unnamed sum of the webhooks in a node's status
@@ -57,5 +58,5 @@ func examineDestinations(ctx context.Context, cfg bus.Config, findings []bus.Fin
 		return append(findings, bus.Finding{Severity: bus.Note, Check: "destinations", Found: "not checked: " + err.Error()})
 	}
 	defer conn.Close()
-	return append(findings, destination.NewService(conn, destination.ServiceConfig{}).Examine(ctx)...)
+	return slices.Concat(findings, destination.NewService(conn, destination.ServiceConfig{}).Examine(ctx), history.Examine(ctx, conn))
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/auth"
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/history"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -129,6 +130,8 @@ type changeResult struct {
 	Active   bool           `json:"active" doc:"Every partition has activated the revision. False unless wait was requested."`
 	Items    []control.Item `json:"items" nullable:"false"`
 	Findings []finding      `json:"findings" nullable:"false" doc:"Likely mistakes."`
+
+	Incomplete []history.Condition `json:"incomplete,omitempty" doc:"The conditions of added and changed definitions whose history does not cover their window."`
 }
 
 type finding struct {
@@ -173,19 +176,21 @@ func (c *call) apply(ctx context.Context, in *struct{ Body applyRequest }) (*cha
 
 // change makes a request, unless it names a resource that the caller may not change.
 func (c *call) change(ctx context.Context, request *control.Request, wait bool) (*changeResult, error) {
-	request.Confirm = func(_ context.Context, plan *control.Plan) error {
+	var gaps []history.Condition
+	request.Confirm = func(ctx context.Context, plan *control.Plan) error {
 		for _, item := range plan.Resources {
 			if kind, err := c.Kinds().Find(item.Kind); err != nil || kind.Admin && !c.scope.Includes(auth.Admin) {
 				return api.Errorf(http.StatusForbidden, api.CodeForbidden, "changing a %s requires the scope %s", item.Kind, auth.Admin)
 			}
 		}
+		gaps, _ = c.Gaps(ctx, plan) // advice must not prevent a change
 		return nil
 	}
 	plan, err := c.Apply(ctx, c.actor, request)
 	if err != nil {
 		return nil, err
 	}
-	result := &changeResult{Revision: plan.Definitions.Revision, Items: plan.Items(), Findings: []finding{}}
+	result := &changeResult{Revision: plan.Definitions.Revision, Items: plan.Items(), Findings: []finding{}, Incomplete: gaps}
 	result.Changed = !request.DryRun && len(plan.Changes()) > 0
 	if request.Documents != nil {
 		result.Findings = findings("warning", request.Documents.Warnings(c.node.Installation().Idle))

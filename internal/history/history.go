@@ -1,0 +1,161 @@
+// Package history tracks since when each condition has counted every event.
+//
+// That follows from the stored revisions, the log's retention and the finished imports. A
+// record holds the result up to one revision, and readers apply the later revisions to it,
+// so no writer of definitions has to maintain it.
+package history
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"math"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/rules"
+)
+
+// Always is the start of a history that lacks nothing.
+const Always = math.MinInt64 / 2
+
+// coverage is what one condition has counted. Times are Unix milliseconds.
+type coverage struct {
+	// Revision is the one that added the condition.
+	Revision uint64 `json:"r"`
+	// Live is the start of the live traffic that it has counted.
+	Live int64 `json:"l"`
+	// Imported is the start of imported history, which ends at Live, by [rules.Selector].
+	Imported map[string]int64 `json:"i,omitempty"`
+}
+
+// conditionsRecord is the coverage of every lookback of a revision, by its id.
+type conditionsRecord struct {
+	Revision   uint64              `json:"revision"`
+	Conditions map[uint64]coverage `json:"conditions"`
+}
+
+// History is the coverage of one revision's conditions.
+type History struct {
+	set     *rules.RuleSet
+	log     *logRecord
+	record  conditionsRecord
+	stored  uint64 // the bucket's revision of the record
+	applied int    // revisions since the stored record
+}
+
+// Load returns the history of the newest revision. It writes nothing.
+func Load(ctx context.Context, conn *bus.Conn) (*History, error) {
+	log, _, err := readLog(ctx, conn)
+	if err != nil {
+		return nil, err
+	}
+	h := &History{log: log}
+	if h.stored, err = read(ctx, conn, conditionsKey, &h.record); err != nil {
+		return nil, err
+	}
+	newest, err := conn.Definitions().Newest(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if h.set, _, err = conn.Definitions().Compiled(ctx, h.record.Revision); err != nil {
+		return nil, err
+	}
+	for h.record.Revision < newest {
+		set, at, err := conn.Definitions().Compiled(ctx, h.record.Revision+1)
+		if err != nil {
+			return nil, err
+		}
+		h = h.After(set, at.UnixMilli())
+	}
+	return h, nil
+}
+
+// Save stores the history, so that later readers need not apply its revisions again.
+// Losing against another writer is no error.
+func (h *History) Save(ctx context.Context, conn *bus.Conn) error {
+	if h.applied == 0 || len(h.log.Retentions) == 0 { // no node has recorded the retention yet
+		return nil
+	}
+	err := swap(ctx, conn, conditionsKey, &h.record, h.stored)
+	if errors.Is(err, bus.ErrRecordChanged) || errors.Is(err, errTooLarge) {
+		return nil
+	}
+	return err
+}
+
+// Rules returns the revision's rule set.
+func (h *History) Rules() *rules.RuleSet { return h.set }
+
+// After returns the history once the next revision is stored at an instant.
+func (h *History) After(set *rules.RuleSet, at int64) *History {
+	conditions := make(map[uint64]coverage, len(h.record.Conditions))
+	for _, l := range set.Lookbacks() {
+		if kept, ok := h.record.Conditions[l.ID]; ok {
+			conditions[l.ID] = kept
+		}
+	}
+	for _, o := range rules.Origins(h.set, set) {
+		c := coverage{Revision: set.Revision(), Live: max(h.log.begins(at), at-int64(o.Backfill))}
+		for _, from := range o.Inherits {
+			floor := int64(Always)
+			if from.Span != rules.Everything {
+				floor = at - int64(from.Span)
+			}
+			old := h.record.Conditions[from.ID]
+			c.Live = min(c.Live, max(old.Live, floor))
+			for selector, since := range old.Imported {
+				c.extend(selector, max(since, floor))
+			}
+		}
+		conditions[o.ID] = c
+	}
+	return &History{set: set, log: h.log, record: conditionsRecord{set.Revision(), conditions}, stored: h.stored, applied: h.applied + 1}
+}
+
+// extend records that some events are counted from an earlier instant.
+func (c *coverage) extend(selector string, since int64) {
+	if since >= c.since(selector) {
+		return
+	}
+	imported := map[string]int64{}
+	maps.Copy(imported, c.Imported) // earlier revisions share it
+	imported[selector] = since
+	c.Imported = imported
+}
+
+func (c *coverage) since(selector string) int64 {
+	if imported, ok := c.Imported[selector]; ok {
+		return min(c.Live, imported)
+	}
+	return c.Live
+}
+
+// Live returns the start of the live traffic that a condition has counted.
+func (h *History) Live(id uint64) int64 { return h.record.Conditions[id].Live }
+
+// Imported is a claim that a condition has counted some events from an instant on.
+type Imported struct {
+	ID     uint64
+	Events rules.Selector
+	Since  int64
+}
+
+// RecordImport stores what an import that was planned on h has added. It skips conditions
+// that were edited or recreated since.
+func (h *History) RecordImport(ctx context.Context, conn *bus.Conn, added []Imported) error {
+	for {
+		now, err := Load(ctx, conn)
+		if err != nil {
+			return err
+		}
+		for _, a := range added {
+			if c, ok := now.record.Conditions[a.ID]; ok && c.Revision <= h.record.Revision {
+				c.extend(a.Events.String(), a.Since)
+				now.record.Conditions[a.ID] = c
+			}
+		}
+		if err := swap(ctx, conn, conditionsKey, &now.record, now.stored); !errors.Is(err, bus.ErrRecordChanged) {
+			return err
+		}
+	}
+}

@@ -1,0 +1,184 @@
+package history
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/backup"
+	"github.com/usher-audiences/usher/bus/embedded"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
+)
+
+const day = 24 * 60 * 60 * 1000
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func parse(t *testing.T, text string) []*audience.Definition {
+	t.Helper()
+	defs, err := rules.Parse("test.yaml", []byte(text))
+	must(t, err)
+	return defs
+}
+
+// fresh is an installation that started at 0 and keeps three days.
+func fresh(t *testing.T) *History {
+	t.Helper()
+	empty, err := rules.Compile(0, nil)
+	must(t, err)
+	return &History{set: empty, log: &logRecord{Retentions: []retention{{0, 3 * day}}}}
+}
+
+func apply(t *testing.T, h *History, onDay int64, text string) *History {
+	t.Helper()
+	var versioned []audience.Versioned
+	for _, d := range parse(t, text) {
+		versioned = append(versioned, audience.Versioned{Definition: d, Version: 1})
+	}
+	set, err := rules.Compile(h.set.Revision()+1, versioned)
+	must(t, err)
+	return h.After(set, onDay*day)
+}
+
+func TestSinceAcrossEdits(t *testing.T) {
+	t.Parallel()
+	h := fresh(t)
+	for _, edit := range []struct {
+		day   int64
+		when  string
+		since int64
+	}{
+		{1, "{event: A, within: 30d}", 0}, // the first start bounds it
+		{10, "{not: {event: A, within: 30d}}", 0},
+		{20, "{event: A, within: 60d}", 0},
+		{100, "{event: A, within: 90d}", 40},           // the previous window bounds it
+		{101, "{event: A, count: 9, within: 90d}", 98}, // too few were remembered
+		{110, "{event: B, within: 30d}", 107},
+		{120, "{event: C, within: 30d}\nbackfill: {replay: 1d}", 119},
+		{130, "{sum: total, of: A, within: lifetime, gte: 5}", 127},
+		{140, "{sum: total, of: A, within: lifetime, gte: 9}", 127},
+		{150, "{event: A, within: 30d}", 147}, // recreated
+	} {
+		h = apply(t, h, edit.day, "audience: a\nwhen: "+edit.when)
+		got := h.Conditions(time.UnixMilli(edit.day*day), "a")
+		if len(got) != 1 || got[0].Since.UnixMilli() != edit.since*day || got[0].Complete {
+			t.Errorf("day %d: got %+v, want incomplete since day %d", edit.day, got, edit.since)
+		}
+	}
+	if gaps := h.Gaps(time.UnixMilli(177*day-1), "a"); len(gaps) != 1 || gaps[0].CompleteAt.UnixMilli() != 177*day {
+		t.Errorf("got %+v, want a gap until day 177", gaps)
+	}
+	if gaps := h.Gaps(time.UnixMilli(177*day), "a"); len(gaps) != 0 {
+		t.Errorf("got %+v after the window has filled", gaps)
+	}
+}
+
+func TestAdmits(t *testing.T) {
+	t.Parallel()
+	const others = "audience: buyers\nwhen: {event: A, within: 30d}\n---\nattribute: spent\nvalue: {sum: total, of: A, within: lifetime}\n---\n"
+	for when, want := range map[string][]bool{
+		"{event: A, within: 30d}":                                       {false},
+		"{none: [{event: A, within: 30d}]}":                             {true},
+		"{event: A, count: 0, within: {this: month}}":                   {true},
+		"{not: {event: A, count: 0, within: 30d}}":                      {false},
+		"{event: A, count: {eq: 1}, within: lifetime}":                  {true},
+		"{sum: total, of: A, lt: 50, within: 30d}":                      {true},
+		"{audience: buyers, is: not_member}":                            {true},
+		"{held: {not: {audience: buyers}}, for: 1m}":                    {true},
+		"{attribute: spent, lt: 10}":                                    {true},
+		"{attribute: spent, gte: 10}":                                   {false},
+		"{not: {sequence: [{event: A}, {event: B}], within: lifetime}}": {true},
+		"{none: [{event: A}, {event: A, within: 10m}]}":                 nil,
+	} {
+		var got []bool
+		for _, c := range apply(t, fresh(t), 9, others+"audience: a\nwhen: "+when).Gaps(time.UnixMilli(9*day), "a") {
+			got = append(got, c.Admits)
+		}
+		if !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: admits %v, want %v", when, got, want)
+		}
+	}
+}
+
+func TestChangedRetention(t *testing.T) {
+	t.Parallel()
+	log := logRecord{Retentions: []retention{{5 * day, day}, {10 * day, 30 * day}}}
+	for at, want := range map[int64]int64{3: 2, 9: 8, 12: 9, 50: 20} {
+		if got := log.begins(at * day); got != want*day {
+			t.Errorf("on day %d the log begins on day %d, want %d", at, got/day, want)
+		}
+	}
+}
+
+func connect(t *testing.T) *bus.Conn {
+	t.Helper()
+	server, err := embedded.Start(embedded.Config{Data: t.TempDir(), Partitions: 1})
+	must(t, err)
+	t.Cleanup(func() { _ = server.Shutdown() })
+	conn, err := bus.Connect(t.Context(), bus.Config{InProcess: server.InProcess()})
+	must(t, err)
+	t.Cleanup(conn.Close)
+	return conn
+}
+
+// The revisions are stored without any history record, as by the first release.
+func TestDerivedStoredAndRestored(t *testing.T) {
+	t.Parallel()
+	ctx, conn := t.Context(), connect(t)
+	_, err := conn.Install(ctx, bus.Installation{Partitions: 1})
+	must(t, err)
+	store := func(when string) {
+		_, err := conn.Definitions().Apply(ctx, parse(t, "audience: a\nwhen: "+when), bus.ApplyOptions{})
+		must(t, err)
+	}
+	load := func(conn *bus.Conn) (*History, []Condition) {
+		h, err := Load(ctx, conn)
+		must(t, err)
+		return h, h.Conditions(time.Now(), "a")
+	}
+	store("{event: [A, B], within: 7d}")
+	store("{not: {event: [A, B], within: lifetime}}")
+	installed, err := conn.Installed(ctx)
+	must(t, err)
+	if _, got := load(conn); len(got) != 1 || got[0].Since.UnixMilli() != installed.UnixMilli() || got[0].CompleteAt != nil {
+		t.Fatalf("got %+v, want history since %v", got, installed)
+	}
+	if found := Examine(ctx, conn); len(found) != 1 || found[0].Severity != bus.Warning || found[0].About != "a" {
+		t.Errorf("doctor found %+v", found)
+	}
+
+	must(t, NoteRetention(ctx, conn, 0))
+	h, _ := load(conn)
+	must(t, h.Save(ctx, conn))
+	l := h.Rules().Lookbacks()[0]
+	must(t, h.RecordImport(ctx, conn, []Imported{{l.ID, l.Events[0], Always}}))
+	if _, got := load(conn); got[0].Complete {
+		t.Error("complete, although only one of two events was imported")
+	}
+	must(t, h.RecordImport(ctx, conn, []Imported{{l.ID, l.Events[1], 5 * day}}))
+	store("{not: {event: [A, B], count: 2, within: lifetime}}")
+
+	path := filepath.Join(t.TempDir(), "backup")
+	out, err := os.Create(path)
+	must(t, err)
+	_, err = backup.Write(ctx, conn, out, func(backup.Progress) {})
+	must(t, errors.Join(err, out.Close()))
+	file, err := backup.Open(path)
+	must(t, err)
+	defer func() { _ = file.Close() }()
+	restored := connect(t)
+	must(t, file.Restore(ctx, restored, func(backup.Progress) {}))
+	if _, got := load(restored); got[0].Since.UnixMilli() != 5*day {
+		t.Errorf("after an edit and a restore: got %+v, want history since day 5", got)
+	}
+}

@@ -1,0 +1,119 @@
+package history
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// spanMin is the longest window that is never reported: it fills within one session or two.
+const spanMin = audience.Millis(time.Hour / time.Millisecond)
+
+// Condition is the history of one condition or value of a definition.
+type Condition struct {
+	Key        membership.AudienceKey `json:"key" doc:"The audience, or attribute:NAME."`
+	Condition  string                 `json:"condition"`
+	Complete   bool                   `json:"complete" doc:"Its history covers its whole window."`
+	Since      *time.Time             `json:"since,omitempty" doc:"It has counted every event from then on. Absent if it has counted all."`
+	CompleteAt *time.Time             `json:"completeAt,omitempty" doc:"When time alone completes it. Absent if it is complete or counts a lifetime."`
+	Admits     bool                   `json:"admits" doc:"Missing events can put users into the audience."`
+	Problem    string                 `json:"problem,omitempty"`
+	Remedy     string                 `json:"remedy,omitempty"`
+}
+
+// Keys returns the keys of all audiences and attributes.
+func (h *History) Keys() []membership.AudienceKey {
+	keys := slices.Clone(h.set.Audiences())
+	for _, a := range h.set.Attributes() {
+		keys = append(keys, a.Audience)
+	}
+	return keys
+}
+
+// Conditions returns the history of the definitions' conditions with windows over an hour.
+func (h *History) Conditions(now time.Time, keys ...membership.AudienceKey) []Condition {
+	all := []Condition{}
+	for _, key := range keys {
+		for _, l := range h.set.LookbacksOf(key) {
+			if l.Span > spanMin {
+				all = append(all, h.describe(key, &l, now))
+			}
+		}
+	}
+	return all
+}
+
+// Gaps returns those of [History.Conditions] that are incomplete.
+func (h *History) Gaps(now time.Time, keys ...membership.AudienceKey) []Condition {
+	return slices.DeleteFunc(h.Conditions(now, keys...), func(c Condition) bool { return c.Complete })
+}
+
+func (h *History) describe(key membership.AudienceKey, l *rules.Lookback, now time.Time) Condition {
+	c := Condition{Key: key, Condition: l.Label, Admits: l.Admits, Complete: true}
+	covered := h.record.Conditions[l.ID]
+	from := int64(Always)
+	for _, s := range l.Events {
+		from = max(from, covered.since(s.String()))
+	}
+	if from == Always {
+		return c
+	}
+	since := time.UnixMilli(from).UTC()
+	c.Since = &since
+	c.Remedy = "load the earlier events with `usher import`"
+	if l.Span != rules.Everything {
+		at := time.UnixMilli(from + int64(l.Span)).UTC()
+		if !at.After(now) {
+			c.Remedy = ""
+			return c
+		}
+		c.CompleteAt = &at
+		c.Remedy += ", or wait until " + minute(at.Add(time.Minute-time.Millisecond))
+	}
+	c.Complete = false
+	c.Problem = fmt.Sprintf("%q has no history before %s", l.Label, minute(since))
+	if l.Admits {
+		c.Problem += ", so users with earlier events are wrongly included"
+	}
+	return c
+}
+
+func minute(t time.Time) string { return t.Format("2006-01-02 15:04 MST") }
+
+// Examine returns doctor's findings: one for each definition with incomplete history, which
+// is a warning if that admits users.
+func Examine(ctx context.Context, conn *bus.Conn) []bus.Finding {
+	const check = "history"
+	h, err := Load(ctx, conn)
+	if err != nil {
+		return []bus.Finding{{Severity: bus.Note, Check: check, Found: "unknown: " + err.Error()}}
+	}
+	var found []bus.Finding
+	for _, key := range h.Keys() {
+		gaps := h.Gaps(conn.Now(), key)
+		if len(gaps) == 0 {
+			continue
+		}
+		f := bus.Finding{Severity: bus.Note, Check: check, About: string(key)}
+		var problems, remedies []string
+		for i := range gaps {
+			if gaps[i].Admits {
+				f.Severity = bus.Warning
+			}
+			problems, remedies = append(problems, gaps[i].Problem), append(remedies, gaps[i].Remedy)
+		}
+		f.Found, f.Remedy = strings.Join(problems, "; "), strings.Join(slices.Compact(remedies), "\n")
+		found = append(found, f)
+	}
+	if len(found) == 0 {
+		return []bus.Finding{{Severity: bus.Fine, Check: check, Found: "every condition's history covers its window"}}
+	}
+	return found
+}

@@ -1,0 +1,245 @@
+package rules
+
+import (
+	"slices"
+
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// Selector names the events of one call type that a condition counts: a name, a prefix
+// pattern, or "*".
+type Selector struct {
+	Call audience.CallType
+	Name string
+}
+
+// Matches reports whether an event is among those selected.
+func (s Selector) Matches(call audience.CallType, name string) bool {
+	return s.Call == call && Names{s.Name}.Has(name)
+}
+
+// String returns the call type and the name, such as "track Order Completed".
+func (s Selector) String() string { return audience.CallTypes()[s.Call] + " " + s.Name }
+
+// Lookback describes a condition or value that counts events regardless of sessions.
+type Lookback struct {
+	ID     uint64 // equal for equivalent conditions
+	Label  string
+	Span   audience.Millis // how far back it counts at most; [Everything] for a lifetime
+	Events []Selector
+	// Admits reports that missing events can put a user into the audience.
+	// Only [RuleSet.LookbacksOf] sets it.
+	Admits bool
+}
+
+// Lookbacks returns every condition and value that counts events regardless of sessions.
+func (rs *RuleSet) Lookbacks() []Lookback {
+	var all []Lookback
+	for i := range rs.conds {
+		if c := &rs.conds[i]; c.span() > 0 {
+			all = append(all, c.lookback())
+		}
+	}
+	return all
+}
+
+func (c *condition) lookback() Lookback {
+	l := Lookback{ID: c.id, Label: c.label, Span: c.span()}
+	audience.Walk(c.source, func(part audience.Condition) {
+		for _, m := range part.Events() {
+			names := m.Names
+			if len(names) == 0 {
+				names = []string{"*"}
+			}
+			for _, name := range names {
+				if s := (Selector{m.Call, name}); !slices.Contains(l.Events, s) {
+					l.Events = append(l.Events, s)
+				}
+			}
+		}
+	})
+	return l
+}
+
+// windowed is a leaf that embeds a [window].
+type windowed interface{ longest() audience.Millis }
+
+// longest returns how far back the window reaches at most, or 0 if a session bounds it.
+func (w *window) longest() audience.Millis {
+	switch {
+	case w.session:
+		return 0
+	case w.period == audience.PeriodDay:
+		return dayMillis
+	case w.period == audience.PeriodWeek:
+		return 7 * dayMillis
+	case w.period == audience.PeriodMonth:
+		return 31 * dayMillis
+	case w.last > 0:
+		return audience.Millis(w.last)
+	}
+	return Everything
+}
+
+// longest is 0 for a sequence that is true until a session ends.
+func (l *sequenceLeaf) longest() audience.Millis {
+	switch {
+	case l.lifetime:
+		return Everything
+	case l.session || l.lasts == 0:
+		return 0
+	}
+	return min(audience.Millis(l.lasts+l.last), Everything)
+}
+
+func (c *condition) span() audience.Millis {
+	if l, ok := c.leaf.(windowed); ok && c.feeds != nil {
+		return l.longest()
+	}
+	return 0
+}
+
+// LookbacksOf returns the lookbacks that decide an audience or an attribute, also through
+// the audiences and attributes that it refers to, followed by those that it carries.
+func (rs *RuleSet) LookbacksOf(key membership.AudienceKey) []Lookback {
+	d, ok := rs.definition(key)
+	if !ok {
+		return nil
+	}
+	w := lookbackWalk{set: rs, seen: make(map[signedCondition]bool), inputs: make(map[signedAttribute]bool)}
+	if d.Attribute() == "" {
+		w.node(&rs.decisions[rs.decisionByName[string(key)]].root, false)
+	}
+	for _, x := range rs.expressionsOf(d.Definition) {
+		w.expression(x, false)
+	}
+	return w.found
+}
+
+type signedCondition struct {
+	cond    condIndex
+	negated bool
+}
+
+type signedAttribute struct {
+	attribute *attribute
+	admits    bool
+}
+
+type lookbackWalk struct {
+	set    *RuleSet
+	seen   map[signedCondition]bool
+	inputs map[signedAttribute]bool
+	found  []Lookback
+}
+
+func (w *lookbackWalk) node(n *node, negated bool) {
+	for i := range n.kids {
+		w.node(&n.kids[i], negated != (n.kind == notNode))
+	}
+	if n.kind != leafNode || w.seen[signedCondition{n.cond, negated}] {
+		return
+	}
+	w.seen[signedCondition{n.cond, negated}] = true
+	c := &w.set.conds[n.cond]
+	admits := c.blank != negated // it has the wanted result without any event
+	switch l := c.leaf.(type) {
+	case *membershipLeaf:
+		w.node(&w.set.decisions[l.decision].root, negated)
+	case *heldLeaf:
+		w.node(&w.set.decisions[l.decision].root, negated)
+	case *attributeLeaf:
+		w.expression(l.attribute.value, admits)
+	case *countLeaf:
+		w.add(c, admits || len(l.turns) > 1) // a range is also reached from above
+	default:
+		w.add(c, admits)
+	}
+}
+
+func (w *lookbackWalk) expression(x *expression, admits bool) {
+	if x.draft != nil {
+		w.add(&w.set.conds[x.source], admits)
+	}
+	for _, a := range x.inputs {
+		if !w.inputs[signedAttribute{a, admits}] {
+			w.inputs[signedAttribute{a, admits}] = true
+			w.expression(a.value, admits)
+		}
+	}
+}
+
+func (w *lookbackWalk) add(c *condition, admits bool) {
+	if c.span() == 0 {
+		return
+	}
+	i := slices.IndexFunc(w.found, func(l Lookback) bool { return l.ID == c.id })
+	if i < 0 {
+		i, w.found = len(w.found), append(w.found, c.lookback())
+	}
+	w.found[i].Admits = w.found[i].Admits || admits
+}
+
+// Origin says where the state of a new condition comes from.
+type Origin struct {
+	ID uint64
+	// Backfill is how much of the log it asks for; 0 if it inherits a total instead.
+	Backfill audience.Millis
+	// Inherits lists the previous conditions that remember all that it needs of their spans.
+	Inherits []Inherited
+}
+
+// Inherited is a previous condition whose state a new one takes over.
+type Inherited struct {
+	ID   uint64
+	Span audience.Millis
+}
+
+// Origins returns the origin of each lookback that is new when to follows from.
+func Origins(from, to *RuleSet) []Origin {
+	wants := replayWants{from: from, to: to, conds: make(map[condIndex]audience.Millis)}
+	for _, d := range append(to.Definitions(), to.Attributes()...) {
+		if !from.has(d.Audience, d) {
+			wants.audience(d)
+		}
+	}
+	diff := &ruleDiff{from: from, to: to}
+	diff.findHeirs()
+	heirs := make(map[condIndex]heir, len(diff.heirs))
+	for _, h := range diff.heirs {
+		heirs[h.to] = h
+	}
+	var all []Origin
+	for i := range to.conds {
+		c, at := &to.conds[i], condIndex(i) //nolint:gosec // an index
+		if _, kept := from.condition(c.id); kept || c.span() == 0 {
+			continue
+		}
+		o := Origin{ID: c.id}
+		if !heirs[at].whole {
+			o.Backfill = wants.conds[at]
+		}
+		for _, old := range heirs[at].from {
+			if before := &from.conds[old]; before.span() > 0 && before.suffices(c) {
+				o.Inherits = append(o.Inherits, Inherited{before.id, before.span()})
+			}
+		}
+		all = append(all, o)
+	}
+	return all
+}
+
+// suffices reports whether a condition remembers as many events as its heir can tell apart.
+func (c *condition) suffices(heir *condition) bool {
+	switch l := c.leaf.(type) {
+	case *countLeaf:
+		next, ok := heir.leaf.(*countLeaf)
+		return ok && next.settled <= l.keep
+	case groupingLeaf:
+		next, ok := heir.leaf.(groupingLeaf)
+		enough := l.grouped().enough
+		return ok && (enough == 0 || next.grouped().enough > 0 && next.grouped().enough <= enough)
+	}
+	return true
+}

@@ -41,7 +41,7 @@ func withEngine(more ...string) []string {
 // withNode adds a node and everything below it to a row.
 func withNode(more ...string) []string {
 	return withEngine(append(more, "cluster", "cluster/node", "cluster/past", "cluster/recorded", "ushertest",
-		"internal/api", "internal/auth", "internal/control", "internal/natsconf", "internal/ofrep",
+		"internal/api", "internal/auth", "internal/control", "internal/history", "internal/natsconf", "internal/ofrep",
 		"internal/destination", "internal/destination/catalog", "internal/destination/outbound", "internal/destination/preset")...)
 }
 
@@ -100,7 +100,9 @@ func productLayers() map[string][]string {
 		"internal/export":     withNode(),
 		"internal/migrate":    withRules("actors/session", "actors/partition", "bus", "bus/subject", "bus/embedded"),
 
-		"internal/control":         withRules("bus", "bus/backup", "bus/embedded", "bus/subject", "deploy", "internal/auth", "internal/natsconf"),
+		"internal/control":         withRules("bus", "bus/backup", "bus/embedded", "bus/subject", "deploy", "internal/auth", "internal/history", "internal/natsconf"),
+		"internal/history":         withRules("bus", "bus/backup", "bus/embedded"),
+		"internal/importer":        withNode(),
 		"internal/control/erasure": withNode(),
 
 		"internal/destination":             destination("bus", "bus/subject", "internal/control", "internal/gap", "internal/destination/catalog", "internal/destination/outbound"),
@@ -130,7 +132,7 @@ func programLayers() map[string][]string {
 			"bus/backup", "bus/gateway", "cluster/testnet",
 			"cmd/usher/customer", "cmd/usher/customer/table", "cmd/usher/demo", "cmd/usher/desk",
 			"cmd/usher/feed", "cmd/usher/tracing", "cmd/usher/web", "cmd/usher/webhook",
-			"internal/api/routes", "internal/auth/sso", "internal/console", "internal/control/erasure", "internal/export", "internal/migrate",
+			"internal/api/routes", "internal/auth/sso", "internal/console", "internal/control/erasure", "internal/export", "internal/importer", "internal/migrate",
 			"internal/destination", "internal/destination/catalog", "internal/destination/outbound", "internal/destination/preset",
 		),
 		"cmd/usher/customer":       withRules(".", "bus/subject", "cmd/usher/customer/table"),

@@ -558,6 +558,11 @@ components:
           items:
             $ref: "#/components/schemas/Finding"
           type: array
+        incomplete:
+          description: The conditions of added and changed definitions whose history does not cover their window.
+          items:
+            $ref: "#/components/schemas/HistoryCondition"
+          type: array
         items:
           items:
             $ref: "#/components/schemas/ControlItem"
@@ -1289,6 +1294,53 @@ components:
       required:
         - severity
         - message
+      type: object
+    HistoryCondition:
+      additionalProperties: false
+      properties:
+        admits:
+          description: Missing events can put users into the audience.
+          type: boolean
+        complete:
+          description: Its history covers its whole window.
+          type: boolean
+        completeAt:
+          description: When time alone completes it. Absent if it is complete or counts a lifetime.
+          format: date-time
+          type: string
+        condition:
+          type: string
+        key:
+          description: The audience, or attribute:NAME.
+          type: string
+        problem:
+          type: string
+        remedy:
+          type: string
+        since:
+          description: It has counted every event from then on. Absent if it has counted all.
+          format: date-time
+          type: string
+      required:
+        - key
+        - condition
+        - complete
+        - admits
+      type: object
+    HistoryResponse:
+      additionalProperties: false
+      properties:
+        conditions:
+          items:
+            $ref: "#/components/schemas/HistoryCondition"
+          type: array
+        revision:
+          format: int64
+          minimum: 0
+          type: integer
+      required:
+        - revision
+        - conditions
       type: object
     JournalCatalog:
       additionalProperties: false
@@ -4930,6 +4982,86 @@ paths:
       summary: Explain a membership now, at a past time or after a hypothetical event
       x-scope: read
       x-unknown-fields: warn
+  /v1/history:
+    post:
+      description: Conditions within a session or a window of at most an hour are not listed. On NATS, this query is `usher.admin.history`.
+      operationId: ask-history
+      requestBody:
+        content:
+          application/json:
+            schema:
+              additionalProperties: false
+              properties:
+                key:
+                  description: An audience's key, or attribute:NAME. Without it, all definitions.
+                  type: string
+              type: object
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/HistoryResponse"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "413":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Request Entity Too Large
+        "415":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unsupported Media Type
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Get since when each condition's history is complete
+      x-scope: read
   /v1/keys:
     get:
       operationId: list-keys

@@ -1,0 +1,45 @@
+package main
+
+import (
+	"strings"
+	"testing"
+)
+
+const lapsedText = `audience: lapsed
+when:
+  all:
+    - {event: Page Seen, within: 1h}
+    - none: [{event: Order Completed, within: 30d}]
+`
+
+func TestIncompleteHistoryIsShown(t *testing.T) {
+	t.Parallel()
+	in := serveForTest(t)
+	file := write(t, "lapsed.yaml", lapsedText)
+
+	out, question := newTranscript(), newTranscript()
+	terminal := &console{
+		in: strings.NewReader("n\n"), out: out, err: question, outTerminal: true, errTerminal: true,
+		env: func(string) (string, bool) { return "", false },
+	}
+	if code := run(t.Context(), []string{"apply", file, "--nats", in.url}, terminal); code != exitUsage || !strings.Contains(question.String(), "[y/N]") {
+		t.Fatalf("on a terminal: exit code %d\n%s%s", code, out, question)
+	}
+	if listed, _ := mustRun(t, "get", "--nats", in.url); listed != "" {
+		t.Fatalf("stored without confirmation: %s", listed)
+	}
+
+	for _, args := range [][]string{{"apply", file}, {"get"}, {"get", "lapsed"}, {"explain", "lapsed", "u1"}} {
+		if _, said := mustRun(t, append(args, "--nats", in.url)...); !strings.Contains(said, "warning: lapsed: ") || !strings.Contains(said, "usher import") {
+			t.Errorf("%s does not warn:\n%s", args, said)
+		}
+	}
+	for _, args := range [][]string{{"doctor", "--json"}, {"doctor", "--json", "--by-node"}} {
+		if _, found, _ := usherRun(t, append(args, "--nats", in.url)...); !strings.Contains(found, `"severity":"warning","check":"history","about":"lapsed"`) {
+			t.Errorf("%s does not warn:\n%s", args, found)
+		}
+	}
+	if got := sendJSON(t, in.http, "POST /v1/history", "Accept", "*/*", map[string]string{"key": "lapsed"}); !strings.Contains(got, `"complete":false`) {
+		t.Errorf("the API says %s", got)
+	}
+}

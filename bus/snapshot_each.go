@@ -30,6 +30,7 @@ func (c *Conn) EachSnapshot(ctx context.Context, last uint64, visit func(key mem
 		seen   uint64
 		failed error // of visit
 	)
+	prefix := bucketSubject(subject.BucketSnapshots, "")
 	each := func(m *nats.Msg, meta metadata) error {
 		if meta.seq > last {
 			return errEnough
@@ -38,15 +39,15 @@ func (c *Conn) EachSnapshot(ctx context.Context, last uint64, visit func(key mem
 		if len(m.Data) == 0 {
 			return errMarker
 		}
-		key, err := subject.FromBucketKey(m.Subject[strings.LastIndexByte(m.Subject, '.')+1:])
-		if err == nil {
+		_, name, _ := strings.Cut(strings.TrimPrefix(m.Subject, prefix), ".")
+		if key, err := subject.FromBucketKey(name); err == nil && !strings.Contains(name, ".") { // else it is a part
 			failed = visit(membership.UserKey(key), m.Data)
 		}
 		return failed
 	}
 	for attempts := 1; ; attempts++ {
 		before := seen
-		cfg := consumerConfig{Deliver: deliverFrom, StartSeq: seen + 1, Filters: []string{bucketSubject(subject.BucketSnapshots, "*.*")}}
+		cfg := consumerConfig{Deliver: deliverFrom, StartSeq: seen + 1} // with a filter, the server first counts all subjects
 		switch err := c.sweep(ctx, bucketStream(subject.BucketSnapshots), cfg, last, each); {
 		case err == nil || failed != nil:
 			return failed

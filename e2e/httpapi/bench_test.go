@@ -19,6 +19,7 @@ var members = flag.Int("members", 2000, "members of the audience that the benchm
 func BenchmarkLookup(b *testing.B) {
 	const interval = time.Millisecond
 	n := start(b, *members)
+	n.awaitIdle()
 	took := make([]time.Duration, b.N)
 	var requests sync.WaitGroup
 	b.ResetTimer()
@@ -43,14 +44,16 @@ func BenchmarkLookup(b *testing.B) {
 	b.ReportMetric(took[b.N*99/100].Seconds()*1000, "p99-ms")
 }
 
-// BenchmarkExport exports two traits from a node that has just started. The memory is
+// BenchmarkExport exports two traits from a restarted node that is idle. The memory is
 // resident memory: the node's growth, with its NATS server, and all of the command's.
-// Use -benchtime 1x -members 1000000.
+// Use -benchtime 1x -members 1000000. A node lets garbage grow into free memory; GOGC=10
+// shows what it needs.
 func BenchmarkExport(b *testing.B) {
 	n := start(b, *members)
 	measure := func(name string, export func(b *testing.B, to *lineCounter)) {
 		n.restart(b)
 		n.awaitMembers(b, *members)
+		n.awaitIdle()
 		b.Run(name, func(b *testing.B) {
 			stop := watchMemory(n.Cmd.Process.Pid)
 			for b.Loop() {
@@ -80,6 +83,27 @@ func BenchmarkExport(b *testing.B) {
 	})
 }
 
+// awaitIdle waits for the end of the node's background work, such as the scans after a start.
+func (n *node) awaitIdle() {
+	const interval, busy = 500 * time.Millisecond, 0.15
+	used := statOf(n.Cmd.Process.Pid).CPUTime()
+	for deadline := time.Now().Add(n.Patience); time.Now().Before(deadline); {
+		<-time.After(interval)
+		before := used
+		if used = statOf(n.Cmd.Process.Pid).CPUTime(); used-before < busy*interval.Seconds() {
+			return
+		}
+	}
+}
+
+// statOf returns zero values without /proc, and once the process has ended.
+func statOf(pid int) (stat procfs.ProcStat) {
+	if p, err := procfs.NewProc(pid); err == nil {
+		stat, _ = p.Stat()
+	}
+	return stat
+}
+
 type lineCounter int
 
 func (c *lineCounter) Write(p []byte) (int, error) {
@@ -87,16 +111,9 @@ func (c *lineCounter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// watchMemory samples a process's resident megabytes until stop is called. Without /proc they are 0.
+// watchMemory samples a process's resident megabytes until stop is called.
 func watchMemory(pid int) (stop func() (first, peak float64)) {
-	resident := func() float64 {
-		p, err := procfs.NewProc(pid)
-		if err != nil {
-			return 0
-		}
-		stat, _ := p.Stat() // zero once the process has ended
-		return float64(stat.ResidentMemory()) / 1e6
-	}
+	resident := func() float64 { return float64(statOf(pid).ResidentMemory()) / 1e6 }
 	first := resident()
 	peak, done := first, make(chan struct{})
 	var sampling sync.WaitGroup

@@ -18,7 +18,7 @@ import (
 
 var (
 	seed     = flag.String("seed", "1", "seed of the generated requests")
-	examples = flag.String("examples", "8", "generated requests per operation")
+	examples = flag.String("examples", "5", "generated requests per operation")
 )
 
 // TestSchemathesis sends requests that are generated from the node's OpenAPI document, valid

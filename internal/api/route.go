@@ -71,6 +71,9 @@ func (a *API) declare(r *Route) huma.Operation {
 	}
 }
 
+// integerMax is the greatest integer that every JSON client represents exactly.
+const integerMax = 1<<53 - 1
+
 // complete adds the errors and warnings of a registered route to the document.
 func (a *API) complete(r *Route) {
 	item := a.OpenAPI().Paths[r.Path]
@@ -83,6 +86,12 @@ func (a *API) complete(r *Route) {
 	})
 	if op.RequestBody != nil {
 		statuses = append(statuses, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType)
+	}
+	for _, p := range op.Parameters {
+		if s := p.Schema; s.Type == huma.TypeInteger && s.Maximum == nil { // a uint64 is described as int64
+			s.Maximum = new(float64(integerMax))
+			s.PrecomputeMessages()
+		}
 	}
 	registry := a.OpenAPI().Components.Schemas
 	problem := map[string]*huma.MediaType{problemType: {Schema: problemSchema(registry)}}

@@ -32,7 +32,7 @@ type Config struct {
 }
 
 // Hook delivers to one receiver.
-type Hook struct{ cfg destination.Config }
+type Hook struct{ cfg *destination.Config }
 
 // New validates the configuration.
 func New(cfg Config) (*Hook, error) {
@@ -47,12 +47,12 @@ func New(cfg Config) (*Hook, error) {
 	if err != nil {
 		return nil, fmt.Errorf("webhook %s: %w", cfg.Name, err)
 	}
-	return &Hook{destination.Config{Destination: d, Sender: sender, Logger: cfg.Logger}}, nil
+	return &Hook{&destination.Config{Destination: d, Sender: sender, Logger: cfg.Logger}}, nil
 }
 
 // Run delivers from the stored position until ctx ends.
 func (h *Hook) Run(ctx context.Context, client *usher.Client) error {
-	engine, err := destination.New(client.Conn(), h.cfg)
+	engine, err := destination.New(client.Conn(), *h.cfg)
 	if err != nil {
 		return err
 	}
@@ -62,7 +62,7 @@ func (h *Hook) Run(ctx context.Context, client *usher.Client) error {
 // Again redrives the dead letters. It returns how many were sent, and a failure
 // if there was one.
 func (h *Hook) Again(ctx context.Context, client *usher.Client) (int, error) {
-	engine, err := destination.New(client.Conn(), h.cfg)
+	engine, err := destination.New(client.Conn(), *h.cfg)
 	if err != nil {
 		return 0, err
 	}

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -175,6 +176,12 @@ func TestParked(t *testing.T) {
 	r := receive(t, func(int) int { mu.Lock(); defer mu.Unlock(); return status })
 	h := run(t, i, webhook.Config{Name: "parked", URL: r.URL, Secret: secret, Private: true})
 	began(t, i, r)
+	track(t, i, "Product Added", "ann") // it stays her last transition, so a redrive sends it
+	for c := range r.calls {
+		if strings.Contains(string(c.body), `"key":"ann"`) {
+			break
+		}
+	}
 	mu.Lock()
 	status = http.StatusOK
 	mu.Unlock()
@@ -194,9 +201,8 @@ func TestPrivateAddresses(t *testing.T) {
 	r := receive(t, always(http.StatusOK))
 	to := strings.Replace(r.URL, "127.0.0.1", "localhost", 1)
 	h := run(t, i, webhook.Config{Name: "inside", URL: to, Secret: secret})
-	for err := error(nil); err == nil; {
-		track(t, i, "Product Added", "ann")
-		track(t, i, "Order Completed", "ann")
+	for n, err := 0, error(nil); err == nil; n++ {
+		track(t, i, "Product Added", strconv.Itoa(n))
 		if _, err = h.Again(t.Context(), i.Client); err != nil && !strings.Contains(err.Error(), webhook.ErrPrivate.Error()) {
 			t.Fatal(err)
 		}

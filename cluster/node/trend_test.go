@@ -16,7 +16,7 @@ func TestTrend(t *testing.T) {
 	p, start := newTrend(), time.UnixMilli(1_000_000)
 	at := func(now time.Time) *AllCounts {
 		s := uint64(now.Sub(start) / time.Second)
-		return &AllCounts{map[membership.AudienceKey]actors.AudienceCounts{"steady": {Members: int(s - s/2), Entered: s, Exited: s / 2}}}
+		return &AllCounts{Audiences: map[membership.AudienceKey]actors.AudienceCounts{"steady": {Members: int(s - s/2), Entered: s, Exited: s / 2}}}
 	}
 	again := false
 	for now := start; now.Before(start.Add(48 * time.Hour)); now = now.Add(time.Second) {
@@ -59,7 +59,7 @@ func TestTrend(t *testing.T) {
 			t.Fatalf("after %v: %d entered and %d left in %v", lived, entered, exited, span)
 		}
 	}
-	p.take(start.Add(50*time.Hour), &AllCounts{map[membership.AudienceKey]actors.AudienceCounts{"new": {Members: 7, Entered: 900}}}, 0)
+	p.take(start.Add(50*time.Hour), &AllCounts{Audiences: map[membership.AudienceKey]actors.AudienceCounts{"new": {Members: 7, Entered: 900}}}, 0)
 	if got := p.Sizes(""); got.Audiences["steady"] != nil || got.Audiences["new"].Entered[0] != 0 {
 		t.Errorf("an audience that has gone is kept, or one that is new has a past: %+v", got.Audiences)
 	}
@@ -71,7 +71,7 @@ func TestQuiet(t *testing.T) {
 	t.Parallel()
 	p, start := newTrend(), time.UnixMilli(1_000_000)
 	look := func(after time.Duration, entered uint64) map[membership.AudienceKey]int64 {
-		p.take(start.Add(after), &AllCounts{map[membership.AudienceKey]actors.AudienceCounts{"sale": {Entered: entered}, "never": {}}}, 0)
+		p.take(start.Add(after), &AllCounts{Audiences: map[membership.AudienceKey]actors.AudienceCounts{"sale": {Entered: entered}, "never": {}}}, 0)
 		return p.Sizes("").Quiet
 	}
 	look(0, 1)
@@ -104,7 +104,7 @@ func TestTrendOfMany(t *testing.T) {
 		for i := range tracksMax + 1 {
 			all[membership.AudienceKey(strconv.Itoa(i))] = actors.AudienceCounts{Entered: uint64(i * minute), Exited: uint64(minute)} //nolint:gosec // not negative
 		}
-		return &AllCounts{all}
+		return &AllCounts{Audiences: all}
 	}
 	for minute := range 30 {
 		now := start.Add(time.Duration(minute) * time.Minute)

@@ -19,16 +19,22 @@ func (c *compiler) draftAttribute(d *draft, cond *audience.AttributeRef) {
 
 func (l *attributeLeaf) comparison() comparison { return l.compare }
 
-func (l *attributeLeaf) truth(e *Evaluator, _ condIndex) (holds bool, next int64) {
+func (l *attributeLeaf) truth(e *Evaluator, c condIndex) (holds bool, next int64) {
 	y := e.compute(l.attribute.value, false)
 	v := valueOf(y.value)
-	compare := l.compare.inUserZone(e)
-	return compare.holds(&v, e.now), min(y.next, compare.changes(&v, e.now))
+	if !l.compare.timed() {
+		return l.compare.holds(&v, e.now), y.next
+	}
+	e.keepTimelineOf(c, &v)
+	holds, next = e.timedTruth(c, l.compare, place{}, func() value { return v })
+	return holds, min(y.next, next)
 }
 
-func (l *attributeLeaf) observed(e *Evaluator, _ condIndex) observation {
+func (l *attributeLeaf) observed(e *Evaluator, c condIndex) observation {
 	y := e.compute(l.attribute.value, false)
-	return observation{l.compare.observe(e, valueOf(y.value)).value, y.inexact}
+	v := valueOf(y.value)
+	e.keepTimelineOf(c, &v)
+	return observation{e.observeTimed(c, l.compare, place{}, v).value, y.inexact}
 }
 
 func (l *attributeLeaf) lacks(_ *Evaluator, c audience.Condition, observed any) string {

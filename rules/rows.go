@@ -189,18 +189,17 @@ func (c comparison) observe(e *Evaluator, v value) observation {
 }
 
 // yield returns a value as an attribute or a carried field has it: for some, the matching
-// rows, or nothing if there are none.
-func (c comparison) yield(e *Evaluator, v value) yielded {
-	if c.rowTest() == nil {
-		return yielded{value: v.plain(), next: membership.Never}
+// rows, or nothing if there are none. The comparison must not be timed.
+func (c comparison) yield(v value) yielded {
+	y := yielded{next: membership.Never}
+	test := c.rowTest()
+	if test == nil {
+		y.value = v.plain()
+		return y
 	}
-	c = c.inUserZone(e)
-	t, y := newTimeline(c, e.now), yielded{next: membership.Never}
 	var rows []any
 	for row := range v.rows {
-		t.flips = t.row(c.rowTest(), row)
-		holds, next := t.truth(e.now)
-		if y.next = min(y.next, next); holds {
+		if test.matches(row, 0) {
 			rows = append(rows, row)
 		}
 	}

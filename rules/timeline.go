@@ -76,7 +76,8 @@ type timeline struct {
 	dates       int        // how many values were read
 	matched     truthCount // the matching rows, if the comparison is a some
 
-	// What the value and its time zones were read from.
+	// The value, and what it and its time zones were read from.
+	input  value
 	traits Traits
 	event  place
 }
@@ -187,14 +188,77 @@ func (e *Evaluator) timedTruth(c condIndex, compare comparison, event place, rea
 		return compare.holds(&v, e.now), compare.changes(&v, e.now)
 	}
 	t := newTimeline(compare, e.now)
-	t.flips, t.traits, t.event = t.compare(compare, &v), st.Traits, event
+	t.flips, t.input, t.traits, t.event = t.compare(compare, &v), v, st.Traits, event
 	if t.dates > e.few {
-		if st.summaries == nil {
-			st.summaries = make(map[condIndex]summary)
-		}
-		st.summaries[c] = t
+		st.cache(c, t)
 	}
 	return t.truth(e.now)
+}
+
+func (s *State) cache(c condIndex, of summary) {
+	if s.summaries == nil {
+		s.summaries = make(map[condIndex]summary)
+	}
+	s.summaries[c] = of
+}
+
+// keepTimelineOf drops a condition's cached timeline unless it is that of a value. An
+// attribute can change without a change of the traits.
+func (e *Evaluator) keepTimelineOf(c condIndex, v *value) {
+	t, ok := e.state.summaries[c].(*timeline)
+	if !ok {
+		return
+	}
+	if v.kind == listValue && t.input.kind == listValue {
+		if a, b := v.list(), t.input.list(); len(a) == len(b) && len(a) > 0 && &a[0] == &b[0] {
+			return // lists are never changed in place
+		}
+	}
+	if !t.input.equal(v) {
+		delete(e.state.summaries, c)
+	}
+}
+
+// rowTimelines is when each row of a value matches some. It is a cache like [timeline].
+type rowTimelines struct {
+	*timeline
+	serverTraits bool // see computing
+	rows         []any
+	matches      []flips // by row
+}
+
+// timedRows is [comparison.yield] for a comparison that may be timed. Its arguments are those
+// of [Evaluator.timedTruth].
+func (e *Evaluator) timedRows(c condIndex, compare comparison, event place, read func() value) yielded {
+	if !compare.timed() {
+		return compare.yield(read())
+	}
+	t, ok := e.state.summaries[c].(*rowTimelines)
+	if !ok || !t.current(e, event) || t.serverTraits != e.computing.serverTraits {
+		delete(e.state.summaries, c)
+		v, zoned := read(), compare.inUserZone(e)
+		t = &rowTimelines{timeline: newTimeline(zoned, e.now), serverTraits: e.computing.serverTraits}
+		t.traits, t.event = e.state.Traits, event
+		for row := range v.rows {
+			t.rows, t.matches = append(t.rows, row), append(t.matches, t.row(zoned.rowTest(), row))
+		}
+		if t.dates > e.few {
+			e.state.cache(c, t)
+		}
+	}
+	y := yielded{next: membership.Never}
+	var rows []any
+	for i := range t.rows {
+		t.flips = t.matches[i]
+		holds, next := t.truth(e.now)
+		if y.next = min(y.next, next); holds {
+			rows = append(rows, t.rows[i])
+		}
+	}
+	if rows != nil {
+		y.value = rows
+	}
+	return y
 }
 
 // observeTimed is [comparison.observe] that takes the number of rows from a cached timeline.

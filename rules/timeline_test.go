@@ -95,3 +95,34 @@ func BenchmarkDatesInRows(b *testing.B) {
 		})
 	}
 }
+
+// An attribute of timed rows, and a timed comparison of it, must follow time and updates
+// when the list is long enough to be cached.
+func TestCachedRowsInAttributes(t *testing.T) {
+	t.Parallel()
+	e := NewEvaluator()
+	e.Begin(&State{}, "u", compileText(t, `
+- {attribute: due, value: {trait: list, some: {at: {within_next: 40ms}}}}
+- {audience: a, when: {attribute: due, some: {at: {within_next: 5ms}}, count: {eq: 5}}}`), 1000)
+	e.At(timelineStart)
+	e.Greet()
+	first := int64(0) // the earliest of 60 consecutive dates
+	for now := int64(timelineStart); now < timelineStart+300; now++ {
+		e.At(now)
+		e.Expire()
+		if (now-timelineStart)%150 == 0 {
+			first = now + 50
+			var list []any
+			for at := first; at < first+60; at++ {
+				list = append(list, map[string]any{"at": float64(at)})
+			}
+			_ = e.Merge(map[string]any{"list": list}, false, now, 1, 0) // far below the limit
+		}
+		e.Evaluate()
+		ahead := func(span int64) int { return int(max(0, min(now+span, first+59)-max(now+1, first)+1)) }
+		rows, _ := e.Attributes(false).Values["due"].([]any)
+		if member := len(Memberships(e.state, e.set)) == 1; len(rows) != ahead(40) || member != (ahead(5) == 5) {
+			t.Fatalf("at %d: %d rows, member %t; want %d rows, %d of them within 5 ms", now-timelineStart, len(rows), member, ahead(40), ahead(5))
+		}
+	}
+}

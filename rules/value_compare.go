@@ -116,14 +116,8 @@ func (c comparison) timed() bool {
 }
 
 // changes returns a lower bound of the instants after now at which time alone
-// changes the comparison.
+// changes the comparison. For some, use [Evaluator.timedTruth].
 func (c comparison) changes(v *value, now int64) int64 {
-	if c.needsTimeline(v) {
-		t := newTimeline(c, now)
-		t.flips = t.compare(c, v)
-		_, next := t.truth(now)
-		return next
-	}
 	next := membership.Never
 	for i := range c {
 		if p := &c[i]; p.timed() {

@@ -200,7 +200,7 @@ func (l *aggregateValue) yield(e *Evaluator, c condIndex) yielded {
 	}
 	if !l.recent {
 		if v := l.of(e, c, &live); !math.IsInf(v.number, 0) && !math.IsNaN(v.number) {
-			y.value = l.compare.yield(e, v).value // never timed
+			y.value = l.compare.yield(v).value
 		}
 	} else if n > 0 {
 		values := e.state.valuesOf(c)
@@ -219,16 +219,18 @@ func (w *window) slides(e *Evaluator, refs []reference) int64 {
 	return e.state.moments[refs[0].moment()].at + w.last
 }
 
-func (l *traitLeaf) yield(e *Evaluator, _ condIndex) yielded {
-	traits := e.state.Traits
-	if e.computing.serverTraits {
-		traits = slices.DeleteFunc(slices.Clone(traits), func(t trait) bool { return t.public })
-	}
-	return l.compare.yield(e, l.value(traits))
+func (l *traitLeaf) yield(e *Evaluator, c condIndex) yielded {
+	return e.timedRows(c, l.compare, place{}, func() value {
+		traits := e.state.Traits
+		if e.computing.serverTraits {
+			traits = slices.DeleteFunc(slices.Clone(traits), func(t trait) bool { return t.public })
+		}
+		return l.value(traits)
+	})
 }
 
-func (l *contextLeaf) yield(e *Evaluator, _ condIndex) yielded {
-	return l.compare.yield(e, e.state.contextValue(l.at))
+func (l *contextLeaf) yield(e *Evaluator, c condIndex) yielded {
+	return e.timedRows(c, l.compare, e.state.latest, func() value { return e.state.contextValue(l.at) })
 }
 
 // yield gives durations in seconds, which is how the language reads a bare number.

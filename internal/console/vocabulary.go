@@ -18,7 +18,7 @@ func vocabulary(*http.Request) (any, error) {
 	}
 	meanings := make(map[string]string)
 	delete(schema.Definitions, "destination") // the editor is for audiences
-	gather(schema.Definitions, meanings)
+	gather(schema.Definitions, schema.Definitions, meanings)
 	words := make([][2]string, 0, len(meanings))
 	for word, meaning := range meanings {
 		words = append(words, [2]string{word, meaning})
@@ -28,22 +28,25 @@ func vocabulary(*http.Request) (any, error) {
 }
 
 // gather adds every property that a JSON schema describes.
-func gather(schema any, into map[string]string) {
+func gather(schema any, definitions map[string]any, into map[string]string) {
 	switch s := schema.(type) {
 	case []any:
 		for _, one := range s {
-			gather(one, into)
+			gather(one, definitions, into)
 		}
 	case map[string]any:
 		properties, _ := s["properties"].(map[string]any)
 		for word, one := range properties {
 			described, _ := one.(map[string]any)
+			if ref, _ := described["$ref"].(string); strings.HasSuffix(ref, "_"+word) { // an operator
+				described, _ = definitions[strings.TrimPrefix(ref, "#/definitions/")].(map[string]any)
+			}
 			if meaning, _ := described["description"].(string); meaning != "" && (into[word] == "" || meaning < into[word]) {
 				into[word] = meaning
 			}
 		}
 		for _, one := range s {
-			gather(one, into)
+			gather(one, definitions, into)
 		}
 	}
 }

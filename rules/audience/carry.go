@@ -136,21 +136,26 @@ func (j *judge) sessionScoped(v *Value) bool {
 	return false
 }
 
-func schemaCarry() schema {
-	field := schemaValue(schema{
+// schemaField is a value with the keys that only a carried field may have.
+func schemaField() schema {
+	return schemaValue(schema{
 		"on_exit":    schema{"type": "boolean", "description": "true puts the field into exits too."},
 		"from_pages": schema{"type": "boolean", "description": "true lets the field read traits that were set with a public key."},
 	})
+}
+
+func schemaCarry() schema {
 	names := schema{"pattern": "^[A-Za-z_][A-Za-z0-9_]*$", "maxLength": KeyMax}
-	return schema{"type": "object", "maxProperties": CarryMax, "propertyNames": names, "additionalProperties": field}
+	return schema{"type": "object", "maxProperties": CarryMax, "propertyNames": names, "additionalProperties": schemaRef("field")}
 }
 
 func schemaAttribute() schema {
+	value := schema{"allOf": []any{schemaRef("field")}, "not": schemaAnyOf(schema{"required": []string{"on_exit"}}, schema{"required": []string{"from_pages"}})}
 	return schemaMapping("One attribute.", schema{
 		"attribute":   schema{"type": "string", "pattern": "^[a-z][a-z0-9_]*$", "maxLength": KeyMax, "description": "The name: lower case, digits and underscores."},
 		"name":        schemaDescribed(schemaRef("text"), "A display name."),
 		"description": schemaDescribed(schemaRef("text"), "What the attribute is for."),
-		"value":       schemaDescribed(schemaValue(nil), "A condition without its comparison, or a formula."),
+		"value":       schemaDescribed(value, "A condition without its comparison, or a formula."),
 		"public":      schema{"type": "boolean", "description": "true lets the user's own browser read the attribute."},
 		"backfill":    schemaMapping("", schema{"replay": schemaRef("duration")}, "replay"),
 		"tests":       schema{"type": "array", "items": schemaRef("test"), "minItems": 1},

@@ -24,7 +24,7 @@ func countKind() kind {
 		schema: func(word string) schema {
 			return schemaPer(word, schemaMapping("", schema{
 				word: schemaEvents(schema{})[word], "where": schemaRef("where"), "within": schemaRef("window"), "since": schemaRef("event"),
-				"count": schemaComparison(operandScope{value: operandCount}),
+				"count": schemaRef("count"),
 			}, word))
 		},
 	}

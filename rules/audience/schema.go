@@ -52,6 +52,8 @@ func schemaDefinitions() schema {
 		"names":      schemaNames(),
 		"event":      schemaMatch(operandScope{}),
 		"window":     schemaWindow(),
+		"count":      schemaComparison(operandScope{value: operandCount}),
+		"field":      schemaField(),
 		"zone":       schemaTimeZone(),
 		"step":       schemaStep(),
 		"test":       schemaTest(),
@@ -64,6 +66,7 @@ func schemaDefinitions() schema {
 	}
 	defs["document"] = schema{"if": schema{"required": []string{"destination"}}, "then": schemaRef("destination"), "else": schemaRef("definition")}
 	defs["destination"] = schemaDestination()
+	schemaOperatorDefinitions(defs)
 	for _, k := range kinds() {
 		for _, w := range k.words {
 			defs["when_"+w.word] = k.schema(w.word)

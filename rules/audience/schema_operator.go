@@ -11,23 +11,41 @@ func schemaComparison(scope operandScope) schema {
 // schemaOperators adds the operators that fit a scope to the keys that may
 // stand beside them.
 func schemaOperators(scope operandScope, properties schema) schema {
-	descriptions := operatorMeanings()
 	for _, word := range scope.words() {
-		switch word {
-		case "count":
-			properties[word] = schemaComparison(operandScope{value: operandCount})
-		case "tz":
-			properties[word] = schemaRef("zone")
-		case "ci", "yearly", "version":
-			properties[word] = schema{"type": "boolean"}
-		case "ref":
-			properties[word] = schemaStepRef()
-		default:
-			properties[word] = schemaOperand(Op(word), scope)
-		}
-		properties[word] = schemaDescribed(properties[word], descriptions[word])
+		properties[word] = schemaRef(scope.schemaName(word))
 	}
 	return properties
+}
+
+// schemaName names the definition of an operator or a modifier in a scope.
+func (s operandScope) schemaName(word string) string {
+	if s.steps != nil && (word == "ref" || opTakesRef(Op(word))) {
+		return "step_" + word
+	}
+	return [...]string{"value", "value", "number", "count", "hour", "duration"}[s.value] + "_" + word
+}
+
+// schemaOperatorDefinitions defines each operator once per type of operand.
+func schemaOperatorDefinitions(defs schema) {
+	descriptions := operatorMeanings()
+	for _, scope := range []operandScope{{steps: &stepNames{}}, {}, {value: operandNumber}, {value: operandCount}, {value: operandHour}, {value: operandDuration}} {
+		for _, word := range scope.words() {
+			var s schema
+			switch word {
+			case "count":
+				s = schemaRef("count")
+			case "tz":
+				s = schemaRef("zone")
+			case "ci", "yearly", "version":
+				s = schema{"type": "boolean"}
+			case "ref":
+				s = schemaStepRef()
+			default:
+				s = schemaOperand(Op(word), scope)
+			}
+			defs[scope.schemaName(word)] = schemaDescribed(s, descriptions[word])
+		}
+	}
 }
 
 // schemaStepRef names a property of an earlier step.

@@ -5,32 +5,173 @@ import (
 	"bytes"
 	"compress/gzip"
 	"context"
-	"encoding/csv"
 	"errors"
 	"fmt"
 	"io"
-	"maps"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 )
 
-// rowMax bounds one row of a file, in bytes: a quote that nobody closes would
-// else take the rest of the file into memory.
+// rowMax bounds one row of a file, in bytes, so that an unclosed quote cannot take the
+// rest of the file into memory.
 const rowMax = 1 << 20
 
-// namesMax bounds the names that rows of JSON lines may have together.
-const namesMax = 1000
+// sampleSize is how much of a file is inspected to detect its format and header.
+const sampleSize = 1 << 16
 
 var errLong = errors.New("a row is longer than 1 MB; in CSV, a quote may not be closed")
 
-// opened gives a file to read, and wants it to be the same at the end.
-func opened(t Table, read func(*os.File, os.FileInfo) error) error {
-	file, err := os.Open(t.From)
+const (
+	formatCSV     = "csv"
+	formatTSV     = "tsv"
+	formatLines   = "jsonl"
+	formatJSON    = "json"
+	formatParquet = "parquet"
+	formatXLSX    = "xlsx"
+)
+
+func formats() []string {
+	return []string{formatCSV, formatTSV, formatLines, formatJSON, formatParquet, formatXLSX}
+}
+
+// formatOf returns the format that a file's name implies, or "".
+func formatOf(name string) string {
+	extension := strings.TrimPrefix(filepath.Ext(strings.TrimSuffix(strings.ToLower(name), ".gz")), ".")
+	if extension == "ndjson" {
+		return formatLines
+	}
+	if slices.Contains(formats(), extension) {
+		return extension
+	}
+	return ""
+}
+
+// Schemaless reports whether the rows may name their own fields, as JSON objects do, so
+// that a selected column can be absent without an error.
+func (t Table) Schemaless() bool {
+	format := t.Format
+	if format == "" {
+		format = formatOf(t.From)
+	}
+	return !t.Database() && (format == "" || format == formatLines || format == formatJSON)
+}
+
+// fileReader returns the reader for a file, a folder, standard input or an S3 prefix.
+func fileReader(t Table) (reader, error) {
+	if t.Format != "" && !slices.Contains(formats(), t.Format) {
+		return nil, fmt.Errorf("unknown format %q: expected one of %s", t.Format, strings.Join(formats(), ", "))
+	}
+	if _, err := encodingOf(t.Encoding); err != nil {
+		return nil, err
+	}
+	switch {
+	case t.From == "-" && t.Stdin == nil:
+		return nil, errors.New("standard input is not available here")
+	case t.inS3():
+		if _, err := parseS3(t); err != nil {
+			return nil, err
+		}
+	case t.From == "" || t.From != "-" && t.Format == "" && formatOf(t.From) == "" && !t.isFolder() && !strings.HasSuffix(t.From, "/"):
+		return nil, fmt.Errorf("%q: %w", t, ErrSource)
+	}
+	return readFiles, nil
+}
+
+// input is one open file.
+type input struct {
+	Table
+	name      string
+	bytes     io.Reader
+	random    *io.SectionReader // nil for a stream
+	constants []constant        // columns that the file's path supplies
+	// unverified is set for a part of a folder that has no completion marker.
+	unverified bool
+	warned     map[string]bool // shared by the parts of a folder
+}
+
+// constant is a column with one value for a whole file.
+type constant struct{ name, value string }
+
+// warn reports a message once for each subject.
+func (in *input) warn(subject, format string, args ...any) {
+	if in.Warn != nil && !in.warned[subject] {
+		in.warned[subject] = true
+		in.Warn(in.Table.String() + ": " + fmt.Sprintf(format, args...))
+	}
+}
+
+func readFiles(ctx context.Context, t Table, each func(Row) error) (names []string, err error) {
+	var fixed []string // the columns of the first part that declares them
+	err = t.eachFile(ctx, func(in *input) error {
+		format, err := in.detect()
+		if err != nil {
+			return err
+		}
+		found, err := in.rows(ctx, format, each)
+		if err != nil {
+			return err
+		}
+		if sorted := slices.Sorted(slices.Values(found)); format != formatLines && format != formatJSON {
+			if fixed != nil && !slices.Equal(fixed, sorted) {
+				return fmt.Errorf("its columns (%s) differ from those of earlier parts (%s)", strings.Join(sorted, ", "), strings.Join(fixed, ", "))
+			}
+			fixed = sorted
+		}
+		for _, name := range found {
+			if !slices.Contains(names, name) {
+				names = append(names, name)
+			}
+		}
+		return nil
+	})
+	return names, err
+}
+
+// eachFile opens the files of the source one after another.
+func (t Table) eachFile(ctx context.Context, read func(*input) error) error {
+	in := &input{Table: t, name: t.From, warned: make(map[string]bool)}
+	switch {
+	case t.From == "-":
+		in.bytes = t.Stdin
+		return read(in)
+	case t.inS3():
+		bucket, err := openS3(t)
+		if err != nil {
+			return err
+		}
+		return bucket.read(ctx, in, read)
+	case t.isFolder():
+		return readParts(ctx, folder{t}, in, read)
+	default:
+		return t.withFile(t.From, in, read)
+	}
+}
+
+func (t Table) stat(path string) (fs.FileInfo, error) {
+	if t.Root != nil {
+		return t.Root.Stat(path)
+	}
+	return os.Stat(path)
+}
+
+func (t Table) openFile(path string) (*os.File, error) {
+	if t.Root != nil {
+		return t.Root.Open(path)
+	}
+	return os.Open(path) //nolint:gosec // the user names the file
+}
+
+func (t Table) isFolder() bool {
+	info, err := t.stat(t.From)
+	return err == nil && info.IsDir()
+}
+
+// withFile reads a local file and fails if it changed meanwhile.
+func (t Table) withFile(path string, in *input, read func(*input) error) error {
+	file, err := t.openFile(path)
 	if err != nil {
 		return err
 	}
@@ -39,7 +180,12 @@ func opened(t Table, read func(*os.File, os.FileInfo) error) error {
 	if err != nil {
 		return err
 	}
-	if err := read(file, before); err != nil {
+	in.bytes = file
+	if !before.Mode().IsRegular() { // a pipe
+		return read(in)
+	}
+	in.random = io.NewSectionReader(file, 0, before.Size())
+	if err := read(in); err != nil {
 		return err
 	}
 	after, err := file.Stat()
@@ -49,250 +195,99 @@ func opened(t Table, read func(*os.File, os.FileInfo) error) error {
 	return err
 }
 
-// unzipped reads through gzip if the name says so.
-func unzipped(t Table, file io.Reader) (io.Reader, error) {
-	if !strings.HasSuffix(strings.ToLower(t.From), ".gz") {
-		return file, nil
+// sample returns the first bytes of the input without consuming them.
+func (in *input) sample() ([]byte, error) {
+	buffered := bufio.NewReaderSize(in.bytes, sampleSize)
+	in.bytes = buffered
+	start, err := buffered.Peek(sampleSize)
+	if errors.Is(err, io.EOF) {
+		return start, nil
 	}
-	return gzip.NewReader(bufio.NewReader(file))
-}
-
-// leash ends the reading of a row that is too long.
-type leash struct {
-	from io.Reader
-	read int // since the row before
-}
-
-func (l *leash) Read(p []byte) (int, error) {
-	if l.read > rowMax {
-		return 0, errLong
-	}
-	n, err := l.from.Read(p)
-	l.read += n
-	return n, err
-}
-
-// readCSV reads a file whose first row names the columns. An empty field is null.
-func readCSV(ctx context.Context, t Table, each func(Row) error) (names []string, err error) {
-	err = opened(t, func(file *os.File, _ os.FileInfo) error {
-		text, err := unzipped(t, file)
-		if err != nil {
-			return err
-		}
-		held := &leash{from: text}
-		r, err := t.csvReader(held)
-		if err != nil {
-			return err
-		}
-		names, err = t.csvRows(ctx, r, held, each)
-		return err
-	})
-	return names, err
-}
-
-// csvReader finds out what stands between the fields: where a comma is the decimal
-// sign, spreadsheets save .csv with semicolons, and some begin with a line that says so.
-func (t Table) csvReader(from io.Reader) (*csv.Reader, error) {
-	text := bufio.NewReaderSize(from, 1<<16)
-	start, err := text.Peek(1 << 16)
-	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, err
-	}
-	first, _, ended := bytes.Cut(bytes.TrimPrefix(start, []byte("\ufeff")), []byte("\n"))
-	if !ended && bytes.IndexByte(bytes.TrimRight(first, "\r"), '\r') >= 0 {
-		return nil, errors.New("its lines end in a carriage return alone: save it as CSV with line feeds")
-	}
-	r := csv.NewReader(text)
-	r.ReuseRecord = true
-	said, declared := bytes.CutPrefix(bytes.TrimRight(first, "\r"), []byte("sep="))
-	declared = declared && len(said) == 1
-	switch {
-	case t.extension() == ".tsv":
-		r.Comma = '\t'
-	case declared:
-		r.Comma = rune(said[0])
-	default:
-		for _, other := range ";\t|" {
-			if bytes.Count(first, []byte(string(other))) > bytes.Count(first, []byte(string(r.Comma))) {
-				r.Comma = other
-			}
-		}
-	}
-	r.TrimLeadingSpace = r.Comma != '\t' // else empty fields would go, too
-	if declared {
-		if _, err = r.Read(); err != nil {
-			return nil, err
-		}
-		r.FieldsPerRecord = 0 // as many as the next has
-	}
-	return r, nil
-}
-
-func (t Table) csvRows(ctx context.Context, r *csv.Reader, held *leash, each func(Row) error) ([]string, error) {
-	header, err := r.Read()
 	if err != nil {
-		return nil, fmt.Errorf("cannot read the header row: %w", err)
-	}
-	header = slices.Clone(header)
-	header[0] = strings.TrimPrefix(header[0], "\ufeff")
-	for i := range header {
-		header[i] = strings.TrimSpace(header[i])
-	}
-	var o object
-	if o.layout, err = t.layout(header); err != nil {
 		return nil, err
 	}
-	var record []string
-	var scratch []byte
-	value := func(to []byte, i int) []byte {
-		if record[i] == "" {
-			return appendNull(to)
-		}
-		scratch = append(scratch[:0], record[i]...)
-		return appendText(to, scratch)
-	}
-	for ctx.Err() == nil {
-		held.read = 0
-		record, err = r.Read()
-		var wrong *csv.ParseError
-		row := Row{Bad: err}
-		switch {
-		case errors.Is(err, io.EOF):
-			return o.names, nil
-		case err != nil && !errors.As(err, &wrong):
-			return nil, err
-		case err != nil && errors.Is(err, csv.ErrQuote) && wrong.Line > wrong.StartLine:
-			// The rows in between were read as part of one field.
-			return nil, fmt.Errorf("line %d: a quote is not closed, which hides the rows up to line %d", wrong.StartLine, wrong.Line)
-		case err == nil && slices.ContainsFunc(record, func(field string) bool { return holdsRows(field, r.Comma, len(record)) }):
-			line, _ := r.FieldPos(0)
-			row.Bad = fmt.Errorf("line %d: a quoted field contains whole rows; is its quote closed?", line)
-		case err == nil:
-			row = o.row([]byte(keyOf(&o.layout, record)), value)
-		}
-		if err := each(row); err != nil {
-			return nil, err
-		}
-	}
-	return nil, context.Cause(ctx)
+	return start, nil
 }
 
-// swallowedMin is how many lines of one field must look like rows for the field to be
-// taken for an unclosed quote that a later quote happens to end.
-const swallowedMin = 5
-
-// holdsRows reports whether every line of a field after its first has the width of a row.
-func holdsRows(field string, comma rune, width int) bool {
-	if width < 2 || strings.Count(field, "\n") < swallowedMin {
-		return false
+// detect removes compression, decodes text to UTF-8 and returns the format.
+func (in *input) detect() (string, error) {
+	start, err := in.sample()
+	if err == nil && bytes.HasPrefix(start, []byte("\x1f\x8b")) {
+		in.random = nil
+		if in.bytes, err = gzip.NewReader(in.bytes); err == nil {
+			start, err = in.sample()
+		}
 	}
-	lines := strings.Split(field, "\n")
-	return !slices.ContainsFunc(lines[1:len(lines)-1], func(line string) bool { return strings.Count(line, string(comma)) != width-1 })
-}
-
-// readLines reads a file of which each line is a JSON object.
-func readLines(ctx context.Context, t Table, each func(Row) error) (names []string, err error) {
-	err = opened(t, func(file *os.File, _ os.FileInfo) error {
-		text, err := unzipped(t, file)
-		if err != nil {
-			return err
-		}
-		o := objects{Table: t, names: make(map[string]bool)}
-		lines := bufio.NewScanner(text)
-		lines.Buffer(make([]byte, 1<<16), rowMax)
-		number := 0
-		for ; ctx.Err() == nil && lines.Scan(); number++ {
-			if len(lines.Bytes()) == 0 {
-				continue
-			}
-			row := o.row(lines.Bytes())
-			if row.Bad != nil {
-				row.Bad = fmt.Errorf("line %d: %w", number+1, row.Bad)
-			}
-			if err := each(row); err != nil {
-				return err
-			}
-			if len(o.names) > namesMax {
-				return fmt.Errorf("the rows have more than %d different field names: select some with --columns", namesMax)
-			}
-		}
-		names = slices.Sorted(maps.Keys(o.names))
-		if errors.Is(lines.Err(), bufio.ErrTooLong) {
-			return fmt.Errorf("line %d: %w", number+1, errLong)
-		}
-		return errors.Join(lines.Err(), context.Cause(ctx))
-	})
-	return names, err
-}
-
-// objects turns JSON objects into rows, with their members sorted by name, so
-// that another order is no change.
-type objects struct {
-	Table
-	names  map[string]bool
-	buffer []byte
-}
-
-func (o *objects) row(line []byte) Row {
-	var members map[string]jsontext.Value
-	if err := json.Unmarshal(line, &members); err != nil {
-		return Row{Bad: fmt.Errorf("not a JSON object: %w", err)}
+	if err != nil {
+		return "", err
 	}
-	key := members[o.Key]
+	format := in.Format
+	if format == "" {
+		format = formatOf(in.name)
+	}
 	switch {
-	case o.Key == "":
-		key = nil
-	case len(key) == 0 || key.Kind() == 'n':
-		return Row{Bad: ErrNoKey}
-	case key.Kind() == '"':
-		key, _ = jsontext.AppendUnquote(nil, key) // it was read as JSON a moment ago
-	case key.Kind() != '0':
-		return Row{Bad: fmt.Errorf("the key is neither text nor a number: %s", key)}
+	case format == formatParquet || format == "" && bytes.HasPrefix(start, []byte("PAR1")):
+		return formatParquet, nil
+	case bytes.HasPrefix(start, []byte("\xd0\xcf\x11\xe0")):
+		return "", errors.New("this is an .xls file or an encrypted workbook: save it as .xlsx or CSV")
+	case format == formatXLSX || bytes.HasPrefix(start, []byte("PK\x03\x04")):
+		return formatXLSX, nil
 	}
-	return o.assemble(key, members)
+	if in.bytes, err = decoded(in.bytes, start, in.Encoding); err == nil {
+		start, err = in.sample()
+	}
+	start = bytes.TrimSpace(start)
+	switch {
+	case err != nil || format != "" && format != formatJSON && format != formatLines:
+		return format, err
+	case isDocument(start) && (format != formatLines || start[0] == '[' && !isLine(start)):
+		return formatJSON, nil
+	case format != "" || len(start) == 0 || start[0] == '{':
+		return formatLines, nil
+	default:
+		return formatCSV, nil
+	}
 }
 
-func (o *objects) assemble(key []byte, members map[string]jsontext.Value) Row {
-	wanted := o.Columns
-	if len(wanted) == 0 {
-		for _, name := range slices.Sorted(maps.Keys(members)) {
-			if name != o.Key {
-				wanted = append(wanted, Column{name, name})
-			}
-		}
+func (in *input) rows(ctx context.Context, format string, each func(Row) error) ([]string, error) {
+	switch format {
+	case formatCSV, formatTSV:
+		return in.readCSV(ctx, format == formatTSV, each)
+	case formatLines:
+		return in.readLines(ctx, each)
+	case formatJSON:
+		return in.readJSON(ctx, each)
 	}
-	b := o.buffer[:0]
-	b = append(b, '{')
-	for i, c := range wanted {
-		if i > 0 {
-			b = append(b, ',')
+	if in.random == nil { // both remaining formats keep their index at the end
+		file, err := newTemporary()
+		if err != nil {
+			return nil, err
 		}
-		b = append(appendText(b, []byte(c.As)), ':')
-		if v := members[c.Name]; len(v) > 0 {
-			o.names[c.As] = true
-			b = appendJSON(b, v)
-		} else {
-			b = appendNull(b)
+		defer file.discard()
+		size, err := io.Copy(file, in.bytes)
+		if err != nil {
+			return nil, err
 		}
+		in.random = io.NewSectionReader(file, 0, size)
 	}
-	b = append(b, '}')
-	o.buffer = b
-	return Row{Key: key, Object: o.buffer}
+	if format == formatXLSX {
+		return in.readXLSX(ctx, each)
+	}
+	return in.readParquet(ctx, each)
 }
 
-func fileReader(t Table) (reader, error) {
-	switch t.extension() {
-	case ".csv", ".tsv":
-		return readCSV, nil
-	case ".jsonl", ".ndjson":
-		return readLines, nil
-	case ".parquet":
-		return readParquet, nil
+// temporary is a file that does not outlive the process, where the system allows that.
+type temporary struct{ *os.File }
+
+func newTemporary() (temporary, error) {
+	file, err := os.CreateTemp("", "usher-source-*")
+	if err == nil {
+		_ = os.Remove(file.Name()) // where this fails, discard does it
 	}
-	return nil, fmt.Errorf("%q: %w", t.From, ErrSource)
+	return temporary{file}, err
 }
 
-// extension is that of a file's name, in small letters and without .gz.
-func (t Table) extension() string {
-	return filepath.Ext(strings.TrimSuffix(strings.ToLower(t.From), ".gz"))
+func (t temporary) discard() {
+	_ = t.Close()
+	_ = os.Remove(t.Name())
 }

@@ -14,7 +14,7 @@ type layout struct {
 }
 
 func (t Table) layout(columns []string) (layout, error) {
-	l := layout{key: slices.Index(columns, t.Key), labels: make([][]byte, len(columns))}
+	l := layout{key: indexOf(columns, t.Key), labels: make([][]byte, len(columns))}
 	if l.key < 0 && t.Key != "" {
 		return l, missing(t.Key, columns)
 	}
@@ -27,7 +27,7 @@ func (t Table) layout(columns []string) (layout, error) {
 		}
 	}
 	for _, c := range wanted {
-		i := slices.Index(columns, c.Name)
+		i := indexOf(columns, c.Name)
 		if i < 0 {
 			return l, missing(c.Name, columns)
 		}
@@ -77,4 +77,21 @@ func keyOf[T any](l *layout, values []T) (key T) {
 		key = values[l.key]
 	}
 	return key
+}
+
+// indexOf finds a column by its exact name or, failing that, by the only name that
+// differs from it in case. It returns -1 if there is none.
+func indexOf(columns []string, name string) int {
+	if name == "" {
+		return -1
+	}
+	if i := slices.Index(columns, name); i >= 0 {
+		return i
+	}
+	alike := func(column string) bool { return strings.EqualFold(column, name) }
+	i := slices.IndexFunc(columns, alike)
+	if slices.ContainsFunc(columns[i+1:], alike) {
+		return -1
+	}
+	return i
 }

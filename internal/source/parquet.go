@@ -1,170 +1,385 @@
 package source
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"time"
+	"slices"
 
 	"github.com/go-json-experiment/json"
-	"github.com/google/uuid"
+	"github.com/go-json-experiment/json/jsontext"
 	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/compress"
 	"github.com/parquet-go/parquet-go/deprecated"
 	"github.com/parquet-go/parquet-go/format"
 )
 
-// readParquet reads row after row. Lists and groups of columns stay such.
-func readParquet(ctx context.Context, t Table, each func(Row) error) (names []string, err error) {
-	err = opened(t, func(file *os.File, info os.FileInfo) error {
-		f, err := parquet.OpenFile(file, info.Size())
-		if err != nil {
-			return err
-		}
-		fields := f.Schema().Fields()
-		columns := make([]string, len(fields))
-		for i, field := range fields {
-			columns[i] = field.Name()
-		}
-		var o object
-		if o.layout, err = t.layout(columns); err != nil {
-			return err
-		}
-		names = o.names
-		r := parquet.NewGenericReader[any](f, f.Schema())
-		defer func() { _ = r.Close() }() // it was only read
-		return parquetRows(ctx, r, fields, &o, each)
-	})
-	return names, err
+// The library decodes pages. Records are assembled here from repetition and definition
+// levels, because the library's own records lose the logical types of nested values
+// and the digits of decimals.
+
+var errLevels = errors.New("the columns of the file do not have the same rows")
+
+// field is a node of a Parquet schema.
+type field struct {
+	*format.SchemaElement
+	children []*field
+	leaves   []*leaf
+	// The levels at which the field is present and at which it repeats.
+	definition, repetition int
 }
 
-func parquetRows(ctx context.Context, r *parquet.GenericReader[any], fields []parquet.Field, o *object, each func(Row) error) error {
-	read := make([]any, 1)
-	for n := 1; ctx.Err() == nil; n++ {
-		read[0] = nil
-		count, err := r.Read(read)
-		if count == 0 && errors.Is(err, io.EOF) {
-			return nil
+// leaf is the position in one column of the current row group.
+type leaf struct {
+	index  int
+	pages  parquet.Pages
+	page   parquet.Page
+	values parquet.ValueReader
+	buffer [128]parquet.Value
+	unread []parquet.Value
+}
+
+// peek returns the next value, or nil at the end of the row group.
+func (l *leaf) peek() (*parquet.Value, error) {
+	for len(l.unread) == 0 {
+		if l.values == nil {
+			parquet.Release(l.page)
+			var err error
+			if l.page, err = l.pages.ReadPage(); errors.Is(err, io.EOF) {
+				return nil, nil //nolint:nilnil // documented
+			} else if err != nil {
+				return nil, err
+			}
+			l.values = l.page.Values()
 		}
+		n, err := l.values.ReadValues(l.buffer[:])
 		if err != nil && !errors.Is(err, io.EOF) {
-			return fmt.Errorf("row %d: %w", n, err)
+			return nil, err
 		}
-		values, ok := read[0].(map[string]any)
-		if !ok {
-			return fmt.Errorf("row %d is not a record", n)
+		if l.unread = l.buffer[:n]; err != nil || n == 0 {
+			l.values = nil
 		}
-		value := func(to []byte, i int) []byte {
-			text, err := json.Marshal(plain(fields[i], values[fields[i].Name()]), json.Deterministic(true))
-			if err != nil { // NaN
-				return appendNull(to)
-			}
-			return append(to, text...)
+	}
+	return &l.unread[0], nil
+}
+
+func (l *leaf) take() (parquet.Value, error) {
+	v, err := l.peek()
+	if v == nil {
+		return parquet.Value{}, cmp.Or(err, errLevels)
+	}
+	l.unread = l.unread[1:]
+	return *v, nil
+}
+
+// schemaParser builds the tree of fields from the file's depth-first list.
+type schemaParser struct {
+	rest   []format.SchemaElement
+	leaves int
+}
+
+func (p *schemaParser) field(parent *field) *field {
+	f := &field{SchemaElement: &p.rest[0]}
+	p.rest = p.rest[1:]
+	if parent != nil {
+		f.definition, f.repetition = parent.definition, parent.repetition
+		if f.is(format.Optional) || f.is(format.Repeated) {
+			f.definition++
 		}
-		var key []byte
-		var stored any
-		if o.key >= 0 {
-			stored = plain(fields[o.key], values[fields[o.key].Name()])
+		if f.is(format.Repeated) {
+			f.repetition++
 		}
-		switch k := stored.(type) {
-		case nil:
-		case string:
-			key = []byte(k)
-		default:
-			key = fmt.Append(nil, k)
+	}
+	if f.NumChildren.V == 0 && f.Type.Valid {
+		f.leaves = []*leaf{{index: p.leaves}}
+		p.leaves++
+	}
+	for range f.NumChildren.V {
+		child := p.field(f)
+		f.children, f.leaves = append(f.children, child), append(f.leaves, child.leaves...)
+	}
+	return f
+}
+
+func (f *field) is(r format.FieldRepetitionType) bool {
+	return f.RepetitionType.Valid && f.RepetitionType.V == r
+}
+
+func (f *field) converted(types ...deprecated.ConvertedType) bool {
+	return f.ConvertedType.Valid && slices.Contains(types, f.ConvertedType.V)
+}
+
+func (f *field) hasVariant() bool {
+	_, ok := f.LogicalType.Value.(*format.VariantType)
+	return ok || slices.ContainsFunc(f.children, (*field).hasVariant)
+}
+
+// absent reports whether the field is null or empty here, and if so consumes that fact.
+func (f *field) absent() (bool, error) {
+	if len(f.leaves) == 0 {
+		return true, nil
+	}
+	v, err := f.leaves[0].peek()
+	if v == nil || v.DefinitionLevel() >= f.definition {
+		return false, err
+	}
+	for _, l := range f.leaves {
+		if _, err := l.take(); err != nil {
+			return false, err
 		}
-		if err := each(o.row(key, value)); err != nil {
+	}
+	return true, nil
+}
+
+// repeat calls item for each occurrence of a repeated field.
+func (f *field) repeat(item func() error) error {
+	if absent, err := f.absent(); absent || err != nil {
+		return err
+	}
+	for {
+		if err := item(); err != nil {
+			return err
+		}
+		if v, err := f.leaves[0].peek(); v == nil || v.RepetitionLevel() < f.repetition {
 			return err
 		}
 	}
-	return context.Cause(ctx)
 }
 
-// plain returns a value as JSON should show it: the library gives instants and
-// days as the numbers that are stored.
-func plain(node parquet.Node, value any) any {
-	switch v := value.(type) {
-	case nil:
-		return nil
-	case []any:
-		return plainList(node, v)
-	case map[string]any:
-		return plainGroup(node, v)
-	case deprecated.Int96: // an instant, as Spark and Impala write it
-		const unixEpoch = 2440588 // its Julian day
-		return time.Unix((int64(v[2])-unixEpoch)*86400, int64(v[1])<<32|int64(v[0])).UTC()
-	case float32:
-		return finite(float64(v), v)
-	case float64:
-		return finite(v, v)
-	}
-	if !node.Leaf() || node.Type().LogicalType() == nil {
-		return value
-	}
-	return logical(node, value)
+// appendList appends the occurrences of a repeated field as a JSON array.
+func (f *field) appendList(to []byte, item func([]byte) ([]byte, error)) ([]byte, error) {
+	to = append(to, '[')
+	start := len(to)
+	err := f.repeat(func() (err error) {
+		if len(to) > start {
+			to = append(to, ',')
+		}
+		if to, err = item(to); err == nil && len(to)-start > 16*rowMax {
+			return errLong
+		}
+		return err
+	})
+	return append(to, ']'), err
 }
 
-// finite returns nil for what JSON cannot say.
-func finite(f float64, value any) any {
-	if f-f != 0 {
-		return nil
+// appendValue appends the field's next value as JSON.
+func (f *field) appendValue(to []byte) ([]byte, error) {
+	if f.is(format.Repeated) {
+		return f.appendList(to, f.appendPresent)
+	}
+	if absent, err := f.absent(); absent || err != nil {
+		return appendNull(to), err
+	}
+	return f.appendPresent(to)
+}
+
+func (f *field) appendPresent(to []byte) ([]byte, error) {
+	if len(f.children) == 0 {
+		v, err := f.leaves[0].take()
+		if err != nil {
+			return nil, err
+		}
+		return f.appendScalar(to, v), nil
+	}
+	_, isList := f.LogicalType.Value.(*format.ListType)
+	_, isMap := f.LogicalType.Value.(*format.MapType)
+	isList, isMap = isList || f.converted(deprecated.List), isMap || f.converted(deprecated.Map, deprecated.MapKeyValue)
+	inner := f.children[0]
+	switch wraps := len(f.children) == 1 && inner.is(format.Repeated); {
+	case wraps && isMap && len(inner.children) == 2:
+		return inner.appendMap(to)
+	case wraps && (isList || isMap) && len(inner.children) == 1 && inner.Name != "array" && inner.Name != f.Name+"_tuple":
+		return inner.appendList(to, inner.children[0].appendValue) // a map without values is a list of its keys
+	case wraps && isList: // the two-level form of older writers
+		return inner.appendValue(to)
+	}
+	members := make(map[string]jsontext.Value, len(f.children))
+	for _, child := range f.children {
+		var err error
+		if members[child.Name], err = child.appendValue(nil); err != nil {
+			return nil, err
+		}
+	}
+	return appendSorted(to, members)
+}
+
+// appendMap appends repeated pairs as an object. The last of equal keys wins.
+func (f *field) appendMap(to []byte) ([]byte, error) {
+	members := make(map[string]jsontext.Value)
+	err := f.repeat(func() error {
+		key, err := f.children[0].appendValue(nil)
+		if err == nil {
+			members[string(unquoted(key))], err = f.children[1].appendValue(nil)
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return appendSorted(to, members)
+}
+
+func appendSorted(to []byte, value any) ([]byte, error) {
+	text, err := json.Marshal(value, json.Deterministic(true))
+	return append(to, text...), err
+}
+
+// unquoted returns the text of a JSON string, and any other value as it is written.
+func unquoted(value []byte) []byte {
+	if len(value) > 0 && value[0] == '"' {
+		value, _ = jsontext.AppendUnquote(nil, value) // callers pass valid JSON
 	}
 	return value
 }
 
-func logical(node parquet.Node, value any) any {
-	switch kind := node.Type().LogicalType().Value.(type) {
-	case *format.TimestampType:
-		at, ok := value.(int64)
-		if !ok {
-			return value
+// emptyPages accepts the zero bytes that some writers store for a page of nulls.
+type emptyPages struct{ compress.Codec }
+
+func (c emptyPages) Decode(dst, src []byte) ([]byte, error) {
+	if len(src) == 0 {
+		return dst[:0], nil
+	}
+	return c.Codec.Decode(dst, src)
+}
+
+// guarded turns a panic of the library on a damaged file into an error.
+func guarded(call func() error) (err error) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("the Parquet file is damaged or unsupported: %v", cause)
 		}
-		switch kind.Unit.Value.(type) {
-		case *format.MilliSeconds:
-			return time.UnixMilli(at).UTC()
-		case *format.MicroSeconds:
-			return time.UnixMicro(at).UTC()
+	}()
+	return call()
+}
+
+// parquetTable is an open file with the values of its current row.
+type parquetTable struct {
+	object
+	file     *parquet.File
+	fields   []*field // nil for a column that is not read
+	values   [][]byte
+	variants *parquet.GenericReader[any] // the library decodes VARIANT columns; nil without any
+}
+
+func (in *input) readParquet(ctx context.Context, each func(Row) error) ([]string, error) {
+	var p parquetTable
+	if err := guarded(func() error { return p.open(in) }); err != nil {
+		return nil, err
+	}
+	if p.variants != nil {
+		defer func() { _ = p.variants.Close() }() // it was only read
+	}
+	for _, group := range p.file.RowGroups() {
+		if err := p.readGroup(ctx, group, each); err != nil {
+			return nil, err
+		}
+	}
+	return p.names, nil
+}
+
+func (p *parquetTable) open(in *input) (err error) {
+	var codecs []compress.Codec
+	for _, code := range []format.CompressionCodec{format.Snappy, format.Gzip, format.Brotli, format.Zstd, format.Lz4Raw} {
+		codecs = append(codecs, emptyPages{parquet.LookupCompressionCodec(code)})
+	}
+	p.file, err = parquet.OpenFile(in.random, in.random.Size(), parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true), parquet.FileCompressionCodecs(codecs...))
+	if err != nil {
+		return fmt.Errorf("not a whole Parquet file: %w", err)
+	}
+	p.fields = (&schemaParser{rest: p.file.Metadata().Schema}).field(nil).children
+	var columns []string
+	for _, f := range p.fields {
+		columns = append(columns, f.Name)
+	}
+	columns, extra := in.withConstants(columns)
+	if p.layout, err = in.layout(columns); err != nil {
+		return err
+	}
+	p.values = make([][]byte, len(p.fields))
+	for _, value := range extra {
+		text := appendNull(nil)
+		if value != "" {
+			text = appendText(nil, []byte(value))
+		}
+		p.values = append(p.values, text)
+	}
+	for i, f := range p.fields {
+		if p.labels[i] == nil && i != p.key {
+			p.fields[i] = nil
+		} else if f.hasVariant() && p.variants == nil {
+			p.variants = parquet.NewGenericReader[any](p.file, p.file.Schema())
+		}
+	}
+	return nil
+}
+
+func (p *parquetTable) readGroup(ctx context.Context, group parquet.RowGroup, each func(Row) error) error {
+	var leaves []*leaf
+	for _, f := range p.fields {
+		if f != nil {
+			leaves = append(leaves, f.leaves...)
+		}
+	}
+	for _, l := range leaves {
+		*l = leaf{index: l.index, pages: group.ColumnChunks()[l.index].Pages()}
+	}
+	defer func() {
+		for _, l := range leaves {
+			_ = l.pages.Close() // they were only read
+		}
+	}()
+	for range group.NumRows() {
+		if err := cmp.Or(context.Cause(ctx), guarded(p.next)); err != nil {
+			return err
+		}
+		key, bad := p.currentKey()
+		row := Row{Bad: bad}
+		if bad == nil {
+			row = p.row(key, func(to []byte, i int) []byte { return append(to, p.values[i]...) })
+		}
+		if err := each(row); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// next reads the values of one row.
+func (p *parquetTable) next() (err error) {
+	var decoded map[string]any
+	if p.variants != nil {
+		record := make([]any, 1)
+		if n, err := p.variants.Read(record); n == 0 {
+			return cmp.Or(err, errLevels)
+		}
+		decoded, _ = record[0].(map[string]any)
+	}
+	for i, f := range p.fields {
+		switch {
+		case f == nil:
+		case decoded != nil && f.hasVariant():
+			p.values[i], err = appendSorted(p.values[i][:0], decoded[f.Name])
 		default:
-			return time.Unix(0, at).UTC()
+			p.values[i], err = f.appendValue(p.values[i][:0])
 		}
-	case *format.DateType:
-		if day, ok := value.(int32); ok {
-			return time.Unix(int64(day)*86400, 0).UTC().Format(time.DateOnly)
-		}
-	case *format.UUIDType:
-		if text, ok := value.([]byte); ok {
-			if id, err := uuid.FromBytes(text); err == nil {
-				return id.String()
-			}
+		if err != nil {
+			return fmt.Errorf("column %s: %w", f.Name, err)
 		}
 	}
-	return value
+	return nil
 }
 
-func plainList(node parquet.Node, list []any) any {
-	element := node
-	if !node.Leaf() && node.Type().LogicalType() != nil {
-		if _, ok := node.Type().LogicalType().Value.(*format.ListType); ok {
-			element = node.Fields()[0] // the group that repeats
-			if !element.Leaf() && len(element.Fields()) == 1 {
-				element = element.Fields()[0]
-			}
-		}
+func (p *parquetTable) currentKey() ([]byte, error) {
+	key := keyOf(&p.layout, p.values)
+	switch kind := jsontext.Value(key).Kind(); {
+	case key == nil || kind == 'n':
+		return nil, nil
+	case kind == '[' || kind == '{':
+		return nil, fmt.Errorf("the key is neither text nor a number: %.60s", key)
+	case p.key < len(p.fields) && p.fields[p.key].inexact(key):
+		return nil, fmt.Errorf("the key %s is a floating-point number too large to hold every digit", key)
 	}
-	for i, v := range list {
-		list[i] = plain(element, v)
-	}
-	return list
-}
-
-func plainGroup(node parquet.Node, group map[string]any) any {
-	if node.Leaf() { // JSON
-		return group
-	}
-	for _, field := range node.Fields() {
-		if v, ok := group[field.Name()]; ok {
-			group[field.Name()] = plain(field, v)
-		}
-	}
-	return group
+	return unquoted(key), nil
 }

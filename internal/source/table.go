@@ -11,9 +11,8 @@ import (
 
 // Table says where rows are, and which part of them is wanted.
 type Table struct {
-	// From is the URL of a database (postgres redshift mysql mariadb), or the path
-	// of a file whose name ends in .csv, .tsv, .jsonl, .ndjson or .parquet; all but
-	// the last may be gzipped, with .gz after it.
+	// From is the URL of a database, the path of a file or a folder, an s3:// URL, or
+	// "-" for standard input.
 	From string
 	// Name is the table's in the database, with its schema if need be, and Query
 	// an SQL query in place of it. A file has neither.
@@ -34,6 +33,11 @@ type Table struct {
 	Env func(name string) (string, bool)
 	// Root confines file access: if it is set, From is a path inside it.
 	Root *os.Root
+	// Accept allows gaps in the numbers of a folder's part files.
+	Accept bool
+	// OnParts receives the number of parts of a folder or S3 prefix, and whether a
+	// _SUCCESS file or a manifest marks it as complete. It may be nil.
+	OnParts func(count int, marked bool)
 }
 
 // Column is one column of a table, and what it is to be called.
@@ -53,7 +57,7 @@ type Row struct {
 
 var (
 	// ErrSource is returned when From names nothing that can be read.
-	ErrSource = errors.New("expected a database URL, such as postgres://user@host/name or mysql://user@host/name, or a file that ends in .csv, .tsv, .jsonl, .ndjson (.gz too) or .parquet")
+	ErrSource = errors.New("expected a database URL, such as postgres://user@host/name or mysql://user@host/name, a folder, an s3:// URL, or a file that ends in .csv, .tsv, .jsonl, .ndjson, .json (.gz too), .parquet or .xlsx")
 	// ErrColumn is returned when a table has no column of a wanted name.
 	ErrColumn = errors.New("no such column")
 	// ErrNoKey marks a row whose key is empty or null.
@@ -86,7 +90,10 @@ func Open(t Table) (Reader, error) {
 	case !t.Database() && t.Name+t.Query != "":
 		return nil, errors.New("a file source takes no table or query")
 	}
-	return tableReader{t, read}, nil
+	if err := t.checkTypes(); err != nil {
+		return nil, err
+	}
+	return tableReader{t, typed(read)}, nil
 }
 
 // reader is the implementation of one kind of source.
@@ -132,6 +139,10 @@ func (t Table) String() string {
 		return t.Name
 	case t.Query != "":
 		return "query " + strings.Join(strings.Fields(t.Query), " ")
+	case t.From == "-":
+		return "standard input"
+	case t.inS3():
+		return s3Name(t.From)
 	default:
 		return t.From
 	}

@@ -59,6 +59,9 @@ func TestCSV(t *testing.T) {
 	}
 	for _, path := range []string{file(t, "a.csv", []byte(text)), file(t, "a.csv.gz", zipped.Bytes()), file(t, "a.tsv", []byte(strings.ReplaceAll(text, ",", "\t")))} {
 		rows, names := all(t, Table{From: path, Key: "id"})
+		if strings.HasSuffix(path, ".tsv") { // TSV need not be quoted
+			want[4] = `u4 {"plan":"\"a\"b","a note":null}`
+		}
 		wantRows(t, rows, want)
 		wantRows(t, names, []string{"plan", "a note"})
 	}

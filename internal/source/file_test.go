@@ -1,0 +1,246 @@
+package source
+
+import (
+	"archive/zip"
+	"bytes"
+	"compress/gzip"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"golang.org/x/text/encoding/unicode"
+)
+
+// readWarned reads a table into lines, as all does, and returns its warnings.
+func readWarned(t *testing.T, table Table) (rows []string, warnings string) {
+	t.Helper()
+	table.Warn = func(message string) { warnings += message + "\n" }
+	rows, _ = all(t, table)
+	return rows, warnings
+}
+
+func readFailure(t *testing.T, table Table) error {
+	t.Helper()
+	_, err := table.Read(t.Context(), func(Row) error { return nil })
+	return err
+}
+
+func gzipText(text string) string {
+	var b bytes.Buffer
+	w := gzip.NewWriter(&b)
+	_, _ = io.WriteString(w, text)
+	_ = w.Close()
+	return b.String()
+}
+
+func workbookOf(rows string) string {
+	var b bytes.Buffer
+	w := zip.NewWriter(&b)
+	for name, text := range map[string]string{
+		"xl/workbook.xml":            `<workbook xmlns:r="r"><sheets><sheet name="old" state="hidden" r:id="a"/><sheet name="new" r:id="b"/></sheets></workbook>`,
+		"xl/_rels/workbook.xml.rels": `<Relationships><Relationship Id="a" Target="none.xml"/><Relationship Id="b" Target="worksheets/2.xml"/></Relationships>`,
+		"xl/sharedStrings.xml":       `<sst><si><t>id</t></si><si><r><t>Mün</t></r><r><t>chen</t></r></si></sst>`,
+		"xl/styles.xml": `<styleSheet><numFmts><numFmt numFmtId="164" formatCode="00000"/><numFmt numFmtId="165" formatCode="0.0 &quot;days&quot;"/></numFmts>` +
+			`<cellXfs><xf/><xf numFmtId="14"/><xf numFmtId="22"/><xf numFmtId="164"/><xf numFmtId="165"/></cellXfs></styleSheet>`,
+		"xl/worksheets/2.xml": "<worksheet><sheetData>" + rows + "</sheetData></worksheet>",
+	} {
+		part, _ := w.Create(name)
+		_, _ = io.WriteString(part, text)
+	}
+	_ = w.Close()
+	return b.String()
+}
+
+func inline(text string) string { return `<c t="inlineStr"><is><t>` + text + `</t></is></c>` }
+
+func TestSameTableInEveryForm(t *testing.T) {
+	t.Parallel()
+	const plain = "id,city\r\nu1,München\r\n"
+	utf16 := func(order unicode.Endianness, mark unicode.BOMPolicy, text string) string {
+		encoded, _ := unicode.UTF16(order, mark).NewEncoder().String(text)
+		return encoded
+	}
+	for name, c := range map[string]struct{ text, warning string }{
+		"bom.csv":      {text: byteOrderMark + "\"id\",\"city\"\r\n\"u1\",\"München\"\r\n"},
+		"1252.csv":     {"id;city\nu1;M\xfcnchen\n", "Windows-1252"},
+		"1252.jsonl":   {"{\"id\":\"u1\",\"city\":\"M\xfcnchen\"}\n", "Windows-1252"},
+		"le.csv":       {text: utf16(unicode.LittleEndian, unicode.UseBOM, plain)},
+		"be.csv":       {text: utf16(unicode.BigEndian, unicode.UseBOM, plain)},
+		"unmarked.csv": {text: utf16(unicode.LittleEndian, unicode.IgnoreBOM, plain)},
+		"le.jsonl":     {text: utf16(unicode.LittleEndian, unicode.UseBOM, `{"id":"u1","city":"München"}`)},
+		"title.csv":    {text: "Customers\n\nid;city\nu1;München\n;\n"},
+		"padded.csv":   {text: "Customers,\n,\n" + plain},
+		"total.csv":    {plain + "Total,1\n", "Total"},
+		"twice.csv":    {text: "id,city\n" + plain},
+		"case.csv":     {text: "ID,city\nu1,München"},
+		"lines.json":   {text: `{"ID":"u1","city":"München"}` + "\n"},
+		"array.json":   {text: "[\n {\"id\": \"u1\",\n \"city\": \"München\"}\n]\n"},
+		"a.json.gz":    {text: gzipText(`[{"id":"u1","city":"München"}]`)},
+		"a.xlsx": {text: workbookOf("<row>" + inline("Customers") + `</row><row><c t="s"><v>0</v></c>` + inline("city") +
+			"</row><row>" + inline("u1") + `<c t="s"><v>1</v></c></row>`)},
+	} {
+		for _, table := range []Table{{From: file(t, name, []byte(c.text)), Key: "id"}, {From: "-", Stdin: strings.NewReader(c.text), Key: "id"}} {
+			rows, warnings := readWarned(t, table)
+			wantRows(t, rows, []string{`u1 {"city":"München"}`})
+			if !strings.Contains(warnings, c.warning) || c.warning == "" && warnings != "" {
+				t.Errorf("%s: warnings %q, want %q", name, warnings, c.warning)
+			}
+		}
+	}
+	rows, _ := all(t, Table{From: file(t, "a.csv", []byte("id,city\nu1,\x93\x8c\x8b\x9e\n")), Key: "id", Encoding: "shift_jis"})
+	wantRows(t, rows, []string{`u1 {"city":"東京"}`})
+	rows, _ = all(t, Table{From: file(t, "a.tsv", []byte("id\tx\ntotal\t27\" monitor\n007\t\"Big\" one\n")), Key: "id"})
+	wantRows(t, rows, []string{`total {"x":"27\" monitor"}`, `007 {"x":"\"Big\" one"}`})
+	if readFailure(t, Table{From: file(t, "cut.json", []byte(`[{"id":"u1"},{"id":"u2"}`)), Key: "id"}) == nil {
+		t.Error("half an array is read without an error")
+	}
+}
+
+func TestWorksheetCells(t *testing.T) {
+	t.Parallel()
+	for stored, want := range map[string]string{
+		`<c r="B2" s="1"><v>46418</v></c>`:   `"2027-01-31"`,
+		`<c r="B2" s="2"><v>46418.5</v></c>`: `"2027-01-31T12:00:00Z"`,
+		`<c s="3"><v>7</v></c>`:              `"00007"`,
+		`<c s="4"><v>2.5</v></c>`:            `2.5`,
+		`<c><v>0.30000000000000004</v></c>`:  `0.3`,
+		`<c t="b"><v>1</v></c>`:              `true`,
+		`<c r="C2"><v>1</v></c>`:             `null`,
+	} {
+		text := workbookOf("<row>" + inline("id") + inline("x") + "</row><row><c><v>1.234567E6</v></c>" + stored + "</row>")
+		rows, _ := all(t, Table{From: file(t, "a.xlsx", []byte(text)), Key: "id"})
+		wantRows(t, rows, []string{`1234567 {"x":` + want + "}"})
+	}
+}
+
+func TestDeclaredTypes(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ text, kind, want string }{
+		{`\N`, typeNullable, "null"}, {"NULL", typeNullable, "null"}, {"pro  ", typeTrimmed, `"pro"`}, {"yes", typeBoolean, "true"},
+		{"1249,50", typeDecimalComma, "1249.5"}, {"1.249,50 €", typeDecimalComma, "1249.5"},
+		{"12,400.00", typeNumber, "12400"}, {"($1,200.10)", typeNumber, "-1200.1"}, {"1.5E+06", typeNumber, "1500000"},
+		{"1/31/2027", typeDateMDY, `"2027-01-31"`}, {"01.02.2027 9:30", typeDateDMY, `"2027-02-01T09:30:00Z"`}, {"Jan 31, 2027", typeDateMDY, `"2027-01-31"`},
+	} {
+		table := Table{From: file(t, "a.csv", []byte("id;x\nu;"+c.text+"\n")), Key: "id"}
+		rows, warnings := readWarned(t, table)
+		wantRows(t, rows, []string{`u {"x":` + string(appendText(nil, []byte(c.text))) + "}"})
+		if !strings.Contains(warnings, "--column-type x=") || !strings.Contains(warnings, c.kind) {
+			t.Errorf("%q: warnings %q", c.text, warnings)
+		}
+		table.Types, table.Columns = map[string]string{"x": c.kind}, []Column{{"x", "y"}}
+		rows, warnings = readWarned(t, table)
+		wantRows(t, append(rows, warnings), []string{`u {"y":` + c.want + "}", ""})
+	}
+	for _, text := range []string{"007", "-1.5", "2027-01-31", "1.2.3", "NA", "None", "+49 170 123 456", "10.0.0.1", "TRUE"} {
+		if _, warnings := readWarned(t, Table{From: file(t, "a.csv", []byte("id;x\nu;"+text)), Key: "id"}); warnings != "" {
+			t.Errorf("%q: %s", text, warnings)
+		}
+	}
+	for text, kind := range map[string]string{"1249,50": typeNumber, "1.5": typeDecimalComma, "31/1/2027": typeDateMDY, "1/2/27": typeDateMDY, "maybe": typeBoolean} {
+		rows, _ := all(t, Table{From: file(t, "a.csv", []byte("id;x\nu;"+text)), Key: "id", Types: map[string]string{"x": kind}})
+		if !strings.HasPrefix(rows[0], "bad: column x") {
+			t.Errorf("%q as %s: %s", text, kind, rows)
+		}
+	}
+	for key, kind := range map[string]string{"1042.0": typeNumber, "1042 ": typeTrimmed} {
+		table := Table{From: file(t, "a.csv", []byte("id,x\n"+key+",\n")), Key: "id"}
+		if rows, warnings := readWarned(t, table); rows[0] != key+` {"x":null}` || !strings.Contains(warnings, "id="+kind) {
+			t.Errorf("key %q: %q, warnings %q", key, rows, warnings)
+		}
+		table.Types = map[string]string{"id": kind}
+		rows, _ := all(t, table)
+		wantRows(t, rows, []string{`1042 {"x":null}`})
+		if table.Types["typo"] = kind; !errors.Is(readFailure(t, table), ErrColumn) {
+			t.Error("a type for an unknown column is accepted")
+		}
+	}
+}
+
+func folderOf(t *testing.T, files map[string]string) string {
+	t.Helper()
+	dir := t.TempDir()
+	for name, text := range files {
+		path := filepath.Join(dir, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return dir
+}
+
+func TestFolder(t *testing.T) {
+	t.Parallel()
+	parts, marked := 0, false
+	rows, names := all(t, Table{Key: "id", OnParts: func(n int, m bool) { parts, marked = n, m }, From: folderOf(t, map[string]string{
+		"_SUCCESS": "", ".DS_Store": "x", "land=DE/.part-00000.csv.crc": "x", "land=DE/part-00000.csv": "id,a\nu,1\n",
+		"land=U%2FK/part-00007.gz": gzipText("id,a\nv,2\n"), "land=FR/part-00003.csv": "",
+	})})
+	wantRows(t, append(rows, names...), []string{`u {"a":"1","land":"DE"}`, `v {"a":"2","land":"U/K"}`, "a", "land"})
+	if parts != 3 || !marked {
+		t.Errorf("%d parts, marked %v", parts, marked)
+	}
+	const part = "id,a\nu,1\n"
+	for name, files := range map[string]map[string]string{
+		"no parts":     {"_SUCCESS": ""},
+		"gap":          {"part-00000-x.csv": part, "part-00002-x.csv": part, "_SUCCESS": ""},
+		"no first":     {"part-00001.csv": part},
+		"BigQuery gap": {"e000000000000.csv": part, "e000000000002.csv": part},
+		"temporary":    {"a.csv": part, "_temporary/0/b.csv": part},
+		"copying":      {"a.csv": part, ".b.csv.Xy12zQ": part},
+		"empty":        {"a.csv": part, "b.csv": ""},
+		"cut CSV":      {"a.csv": part, "b.csv": "id,a\nv,1"},
+		"cut lines":    {"a.jsonl": `{"id":"u"}` + "\n" + `{"id":`},
+		"checksum":     {"part-00000.csv": part, ".part-00001.csv.crc": "x"},
+		"manifest":     {"a.csv": part, "manifest": `{"entries":[{"url":"s3://b/a.csv"},{"url":"s3://b/b.csv"}]}`},
+	} {
+		if err := readFailure(t, Table{From: folderOf(t, files), Key: "id"}); !errors.Is(err, ErrIncomplete) {
+			t.Errorf("%s: got %v, want %v", name, err, ErrIncomplete)
+		}
+	}
+	for name, text := range map[string]string{"b.csv": "id,b\nv,1\n", "b.csv.gz": gzipText(part)[:25], "b.parquet": "PAR1", "_delta_log/0.json": "{}"} {
+		if readFailure(t, Table{From: folderOf(t, map[string]string{"a.csv": part, name: text}), Key: "id"}) == nil {
+			t.Errorf("%s is accepted", name)
+		}
+	}
+	dir := folderOf(t, map[string]string{"part-00002.csv": part})
+	_, err := Table{From: dir, Key: "id", Accept: true}.Read(t.Context(), func(Row) error { return os.WriteFile(filepath.Join(dir, "late.csv"), nil, 0o600) })
+	if !errors.Is(err, ErrChanged) {
+		t.Errorf("a part that arrives during the read: %v", err)
+	}
+}
+
+func TestRootConfinesFiles(t *testing.T) {
+	t.Parallel()
+	dir := folderOf(t, map[string]string{"allowed/in/a.csv": "id\nu\n", "other.csv": "id\nv\n"})
+	root, err := os.OpenRoot(filepath.Join(dir, "allowed"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = root.Close() }()
+	rows, _ := all(t, Table{From: "in", Key: "id", Root: root})
+	wantRows(t, rows, []string{"u {}"})
+	if err := os.Symlink("../../other.csv", filepath.Join(dir, "allowed/in/b.csv")); err != nil {
+		t.Fatal(err)
+	}
+	for _, from := range []string{"in", "../other.csv", filepath.Join(dir, "other.csv")} {
+		if readFailure(t, Table{From: from, Key: "id", Root: root}) == nil {
+			t.Errorf("%s is read", from)
+		}
+	}
+}
+
+func TestS3URL(t *testing.T) {
+	t.Parallel()
+	for from, valid := range map[string]bool{
+		"s3://k:hidden@b/p?endpoint=http://127.0.0.1:1": true, "s3://k:hidden@b/p": false, "s3://b/p?endpoint=http://127.0.0.1:1": false,
+		"s3://k:hid/hidden@b/p": false, "s3://k:/hidden@b/p": false, "s3://b/p?secret=hidden": false,
+	} {
+		table := Table{From: from, Key: "id"}
+		if err := table.Validate(); (err == nil) != valid || strings.Contains(errors.Join(err, errors.New(table.String())).Error(), "hidden") {
+			t.Errorf("%s: %s: %v", from, table, err)
+		}
+	}
+}

@@ -1,0 +1,198 @@
+package source
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// namesMax bounds the distinct field names of all rows together.
+const namesMax = 1000
+
+// isLine reports whether the first line of a text is a whole JSON value and more follow.
+func isLine(start []byte) bool {
+	line, _, more := bytes.Cut(start, []byte("\n"))
+	return more && jsontext.Value(line).IsValid()
+}
+
+// isDocument reports whether trimmed text starts an array or an indented object.
+func isDocument(start []byte) bool {
+	line, _, _ := bytes.Cut(start, []byte("\n"))
+	return bytes.HasPrefix(start, []byte("[")) || string(bytes.TrimSpace(line)) == "{"
+}
+
+// readLines reads a file with one JSON object on each line.
+func (in *input) readLines(ctx context.Context, each func(Row) error) ([]string, error) {
+	o := objects{in: in, names: make(map[string]bool), each: each}
+	lines := bufio.NewScanner(in.bytes)
+	lines.Buffer(make([]byte, sampleSize), rowMax)
+	number, whole := 0, true
+	for ; ctx.Err() == nil && lines.Scan(); number++ {
+		line := bytes.TrimPrefix(bytes.TrimSpace(lines.Bytes()), []byte(byteOrderMark))
+		if len(line) == 0 {
+			continue
+		}
+		if !utf8.Valid(line) && jsontext.Value(line).IsValid(jsontext.AllowInvalidUTF8(true)) {
+			line = []byte(in.legacyText(string(line)))
+		}
+		row := o.row(line)
+		whole = row.Bad == nil || jsontext.Value(line).IsValid()
+		if err := o.deliver(row, "line", number+1); err != nil {
+			return nil, err
+		}
+	}
+	if errors.Is(lines.Err(), bufio.ErrTooLong) {
+		return nil, fmt.Errorf("line %d: %w", number+1, errLong)
+	}
+	if in.unverified && !whole {
+		return nil, errCut
+	}
+	return slices.Sorted(maps.Keys(o.names)), errors.Join(lines.Err(), context.Cause(ctx))
+}
+
+// leash fails when one row takes too much input.
+type leash struct {
+	from io.Reader
+	read int // since the previous row
+}
+
+func (l *leash) Read(p []byte) (int, error) {
+	if l.read > rowMax {
+		return 0, errLong
+	}
+	n, err := l.from.Read(p[:min(len(p), sampleSize)])
+	l.read += n
+	return n, err
+}
+
+// readJSON streams an array of objects, or a sequence of indented objects.
+func (in *input) readJSON(ctx context.Context, each func(Row) error) ([]string, error) {
+	o := objects{in: in, names: make(map[string]bool), each: each}
+	held := &leash{from: in.bytes}
+	d := jsontext.NewDecoder(held, jsontext.AllowDuplicateNames(true)) // o.row refuses such a row alone
+	for number := 1; ctx.Err() == nil; {
+		held.read = 0
+		if kind := d.PeekKind(); kind == ']' || kind == '[' && d.StackDepth() == 0 {
+			if _, err := d.ReadToken(); err != nil {
+				return nil, err
+			}
+			continue
+		}
+		value, err := d.ReadValue()
+		if errors.Is(err, io.EOF) && d.StackDepth() == 0 {
+			return slices.Sorted(maps.Keys(o.names)), nil
+		}
+		if err != nil {
+			return nil, fmt.Errorf("element %d: %w", number, err)
+		}
+		if err := o.deliver(o.row(value), "element", number); err != nil {
+			return nil, err
+		}
+		number++
+	}
+	return nil, context.Cause(ctx)
+}
+
+// objects turns JSON objects into rows. It sorts their members by name, so that
+// another order is no change.
+type objects struct {
+	in     *input
+	each   func(Row) error
+	names  map[string]bool
+	buffer []byte
+}
+
+func (o *objects) deliver(row Row, unit string, number int) error {
+	if row.Bad != nil {
+		row.Bad = fmt.Errorf("%s %d: %w", unit, number, row.Bad)
+	}
+	if len(o.names) > namesMax {
+		return fmt.Errorf("the rows have more than %d different field names: select some with --columns", namesMax)
+	}
+	return o.each(row)
+}
+
+// memberName returns the name under which an object has a column: that name itself,
+// or the only one that differs from it in case.
+func memberName(members map[string]jsontext.Value, column string) string {
+	if _, ok := members[column]; ok {
+		return column
+	}
+	found, n := column, 0
+	for name := range members {
+		if strings.EqualFold(name, column) {
+			found, n = name, n+1
+		}
+	}
+	if n > 1 {
+		return column
+	}
+	return found
+}
+
+func (o *objects) row(line []byte) Row {
+	var members map[string]jsontext.Value
+	if err := json.Unmarshal(line, &members); err != nil {
+		return Row{Bad: fmt.Errorf("not a JSON object: %w", err)}
+	}
+	if members == nil {
+		return Row{Bad: ErrNoKey}
+	}
+	for _, c := range o.in.constants {
+		if _, ok := members[c.name]; !ok && c.value != "" {
+			members[c.name] = appendText(nil, []byte(c.value))
+		}
+	}
+	if o.in.Key == "" {
+		return o.assemble(nil, members, "")
+	}
+	name := memberName(members, o.in.Key)
+	key := members[name]
+	switch {
+	case len(key) == 0 || key.Kind() == 'n':
+		return Row{Bad: ErrNoKey}
+	case key.Kind() == '"':
+		key, _ = jsontext.AppendUnquote(nil, key) // it was read as JSON a moment ago
+	case key.Kind() != '0':
+		return Row{Bad: fmt.Errorf("the key is neither text nor a number: %s", key)}
+	}
+	return o.assemble(key, members, name)
+}
+
+func (o *objects) assemble(key []byte, members map[string]jsontext.Value, keyName string) Row {
+	wanted := o.in.Columns
+	if len(wanted) == 0 {
+		for _, name := range slices.Sorted(maps.Keys(members)) {
+			if name != keyName {
+				wanted = append(wanted, Column{name, name})
+			}
+		}
+	}
+	b := o.buffer[:0]
+	b = append(b, '{')
+	for i, c := range wanted {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		b = append(appendText(b, []byte(c.As)), ':')
+		if v := members[memberName(members, c.Name)]; len(v) > 0 {
+			o.names[c.As] = true
+			b = appendJSON(b, v)
+		} else {
+			b = appendNull(b)
+		}
+	}
+	b = append(b, '}')
+	o.buffer = b
+	return Row{Key: key, Object: o.buffer}
+}

@@ -1,0 +1,213 @@
+package source
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/csv"
+	"fmt"
+	"io"
+	"math/big"
+	"math/rand/v2"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/go-json-experiment/json/jsontext"
+	"github.com/parquet-go/parquet-go"
+)
+
+// TestCSVRoundTrip reads back whatever encoding/csv writes.
+func TestCSVRoundTrip(t *testing.T) {
+	t.Parallel()
+	pieces := []string{"a", "é", `"`, `""`, ",", ";", "\t", "|", "\n", " ", "0", `\`}
+	for seed := range uint64(200) {
+		random := rand.New(rand.NewPCG(seed, 1))
+		var b bytes.Buffer
+		w := csv.NewWriter(&b)
+		w.Comma, w.UseCRLF = rune(",;\t|"[random.IntN(4)]), random.IntN(2) == 0
+		_ = w.Write([]string{"a", "id", "b"})
+		var want []string
+		for i := range 10 {
+			var text [2]string
+			value := [2]string{"null", "null"}
+			for j := range text {
+				for range random.IntN(5) {
+					text[j] += pieces[random.IntN(len(pieces))]
+					value[j] = string(appendText(nil, []byte(text[j])))
+				}
+			}
+			_ = w.Write([]string{text[0], strconv.Itoa(i), text[1]})
+			want = append(want, fmt.Sprintf(`%d {"a":%s,"b":%s}`, i, value[0], value[1]))
+		}
+		w.Flush()
+		if rows, _ := all(t, Table{From: "-", Stdin: &b, Key: "id"}); !slices.Equal(rows, want) {
+			t.Fatalf("seed %d: got %q, want %q", seed, rows, want)
+		}
+	}
+}
+
+// TestParquetRoundTrip reads back random nested records, across pages and row groups.
+func TestParquetRoundTrip(t *testing.T) {
+	t.Parallel()
+	type item struct {
+		Sizes []int32 `parquet:"sizes,list" json:"sizes"`
+		Tag   *string `parquet:"tag,optional" json:"tag"`
+	}
+	type record struct {
+		Big   uint64            `parquet:"big" json:"big"`
+		Items []item            `parquet:"items,list" json:"items"`
+		Map   map[string]string `parquet:"map" json:"map"`
+	}
+	random := rand.New(rand.NewPCG(1, 2))
+	var records []record
+	var want []string
+	for range 500 {
+		r := record{Big: random.Uint64(), Map: map[string]string{}}
+		for range random.IntN(4) {
+			tag := strconv.Itoa(random.IntN(9))
+			one := item{Sizes: []int32{1, -2, 3}[:random.IntN(4)], Tag: []*string{nil, &tag}[random.IntN(2)]}
+			r.Items, r.Map[tag] = append(r.Items, one), "v"+tag
+		}
+		text, _ := appendSorted([]byte(" "), r)
+		records, want = append(records, r), append(want, string(text))
+	}
+	var b bytes.Buffer
+	if err := parquet.Write(&b, records, parquet.MaxRowsPerRowGroup(170), parquet.PageBufferSize(256), parquet.Compression(&parquet.Snappy)); err != nil {
+		t.Fatal(err)
+	}
+	rows, _ := all(t, Table{From: "-", Stdin: &b})
+	wantRows(t, rows, want)
+}
+
+func TestDecimalsAreExact(t *testing.T) {
+	t.Parallel()
+	random := rand.New(rand.NewPCG(3, 4))
+	for range 500 {
+		n, scale := new(big.Int).Mul(big.NewInt(random.Int64()-1<<62), big.NewInt(random.Int64N(1<<random.IntN(62)))), random.Int64N(20)
+		stored := new(big.Int).Mod(n, new(big.Int).Lsh(big.NewInt(1), 128)).FillBytes(make([]byte, 16))
+		text := appendDecimal(nil, parquet.FixedLenByteArrayValue(stored), int32(scale))
+		got, _ := new(big.Rat).SetString(string(text))
+		if !jsontext.Value(text).IsValid() || got.Cmp(new(big.Rat).SetFrac(n, new(big.Int).Exp(big.NewInt(10), big.NewInt(scale), nil))) != 0 {
+			t.Fatalf("%v at scale %d is %s", n, scale, text)
+		}
+	}
+}
+
+func parquetSample(tb testing.TB) []byte {
+	tb.Helper()
+	type record struct {
+		ID    float64 `parquet:"id"`
+		Clock int32   `parquet:"clock,time(millisecond)"`
+		Fixed [2]byte `parquet:"fixed"`
+	}
+	var b bytes.Buffer
+	if err := parquet.Write(&b, []record{{1234567, 34_200_500, [2]byte{0, 1}}, {ID: 1 << 60}}); err != nil {
+		tb.Fatal(err)
+	}
+	return b.Bytes()
+}
+
+func TestParquetScalars(t *testing.T) {
+	t.Parallel()
+	rows, _ := all(t, Table{From: file(t, "a.parquet", parquetSample(t)), Key: "id"})
+	wantRows(t, []string{rows[0], rows[1][:4]}, []string{`1234567 {"clock":"09:30:00.5","fixed":"0001"}`, "bad:"})
+}
+
+func leadingNumber(line []byte) (int64, bool) {
+	first, _, _ := bytes.Cut(line, []byte(" "))
+	n, err := strconv.ParseInt(string(first), 10, 64)
+	return n, err == nil
+}
+
+func TestSortIsStable(t *testing.T) {
+	t.Parallel()
+	random := rand.New(rand.NewPCG(5, 6))
+	for _, memory := range []int{1, 500, sortMemory} {
+		s := &lineSorter{time: leadingNumber, memory: memory}
+		var got, want []string
+		for i := range 200 {
+			want = append(want, fmt.Sprintf("%d %d", random.IntN(30), i))
+			if err := s.add([]byte(want[i])); err != nil {
+				t.Fatal(err)
+			}
+		}
+		slices.SortStableFunc(want, func(a, b string) int {
+			x, _ := leadingNumber([]byte(a))
+			y, _ := leadingNumber([]byte(b))
+			return cmp.Compare(x, y)
+		})
+		if err := s.each(func(line []byte) error { got = append(got, string(line)); return nil }); err != nil {
+			t.Fatal(err)
+		}
+		s.discard()
+		wantRows(t, got, want)
+	}
+}
+
+func TestEvent(t *testing.T) {
+	t.Parallel()
+	for row, want := range map[string]string{
+		`{"ID":"m","USER_ID":7,"event":"a_b","event_text":"A B","timestamp":"t","received_at":"r","price":"1","x":null,"type":"red","context_page_url":"u"}`: `{"context":{"page":{"url":"u"}},` +
+			`"event":"A B","messageId":"m","properties":{"price":"1","type":"red"},"timestamp":"t","type":"track","userId":"7"}`,
+		`{"user_id":"\\N","anonymous_id":"a","type":"identify","plan":"pro"}`:     `{"anonymousId":"a","traits":{"plan":"pro"},"type":"identify"}`,
+		`{"userId":"u","message_id":"m","id":5,"properties":"{\"price\": 1.50}"}`: `{"messageId":"m","properties":{"id":5,"price":1.50},"type":"track","userId":"u"}`,
+	} {
+		if got, err := Event([]byte(row)); err != nil || string(got) != want {
+			t.Errorf("%s:\n got %s, %v\nwant %s", row, got, err, want)
+		}
+	}
+}
+
+// FuzzRead requires valid JSON, or an error, for any bytes in any format.
+func FuzzRead(f *testing.F) {
+	for i, seed := range []string{
+		"t\nid;x\n\"a\"\"\n\";1.249,50\nTotal;1", "\xff\xfei\x00d\x00", `{"id":1,"x":"1/2/2027"}`, `[{"id":"u","x":[]}]`,
+		string(parquetSample(f)), workbookOf("<row>" + inline("id") + "</row><row><c><v>1</v></c></row>"),
+	} {
+		f.Add([]byte(seed), uint8(i))
+	}
+	kinds := []string{typeDecimalComma, typeText, typeDateMDY, typeJSON, typeNumber, typeBoolean}
+	f.Fuzz(func(t *testing.T, data []byte, kind uint8) {
+		table := Table{From: "-", Stdin: bytes.NewReader(data), Key: "id", Warn: func(string) {}}
+		if int(kind) < len(kinds) {
+			table.Types = map[string]string{"x": kinds[kind]}
+		}
+		_, _ = table.Read(t.Context(), func(row Row) error {
+			if row.Bad != nil {
+				return nil
+			}
+			if len(row.Key) == 0 || !jsontext.Value(row.Object).IsValid(jsontext.AllowDuplicateNames(true)) {
+				t.Errorf("key %q, object %q", row.Key, row.Object)
+			}
+			if event, err := Event(row.Object); err == nil && !jsontext.Value(event).IsValid() {
+				t.Errorf("event %q", event)
+			}
+			return nil
+		})
+	})
+}
+
+// BenchmarkCSV reads 500,000 rows of eight columns, and reports the heap in use at the end.
+func BenchmarkCSV(b *testing.B) {
+	var block strings.Builder
+	for i := range 1000 {
+		fmt.Fprintf(&block, "u_%d,user%[1]d@example.com,pro,%[1]d.50,2026-11-23T09:00:00Z,TRUE,\"Berlin, DE\",%[1]d Main Street\n", i)
+	}
+	rows := 0
+	var memory runtime.MemStats
+	for b.Loop() {
+		text := []io.Reader{strings.NewReader("id,email,plan,mrr,seen,active,city,street\n")}
+		for range 500 {
+			text = append(text, strings.NewReader(block.String()))
+		}
+		table := Table{From: "-", Stdin: io.MultiReader(text...), Key: "id", Warn: func(string) {}}
+		if _, err := table.Read(b.Context(), func(row Row) error { rows++; return row.Bad }); err != nil {
+			b.Fatal(err)
+		}
+		runtime.ReadMemStats(&memory)
+	}
+	b.ReportMetric(float64(rows)/b.Elapsed().Seconds(), "rows/s")
+	b.ReportMetric(float64(memory.HeapInuse)/1e6, "heap-MB")
+}

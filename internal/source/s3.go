@@ -1,0 +1,134 @@
+package source
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"path"
+	"strings"
+
+	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
+)
+
+func (t Table) inS3() bool { return strings.HasPrefix(t.From, "s3://") }
+
+// s3Location is a parsed s3://[KEY:SECRET@]bucket/prefix?endpoint=URL&region=NAME.
+type s3Location struct {
+	bucket, prefix, region string
+	endpoint               *url.URL
+	key, secret, token     string
+}
+
+// parseS3 takes credentials from the URL or from Table.Env, and from nowhere else.
+func parseS3(t Table) (s3Location, error) {
+	u, err := url.Parse(t.From)
+	if err != nil || u.Host == "" || strings.Contains(u.Host, ":") || u.Fragment != "" {
+		// The cause may quote the secret.
+		return s3Location{}, errors.New("expected s3://bucket/prefix?endpoint=URL&region=NAME, with any KEY:SECRET@ percent-encoded")
+	}
+	env := func(name string) (value string) {
+		if t.Env != nil {
+			value, _ = t.Env(name)
+		}
+		return value
+	}
+	options := u.Query()
+	for name := range options {
+		if name != "endpoint" && name != "region" {
+			return s3Location{}, fmt.Errorf("unknown S3 option %q: expected endpoint or region", name)
+		}
+	}
+	l := s3Location{bucket: u.Host, prefix: strings.TrimPrefix(u.Path, "/"), key: u.User.Username()}
+	if l.secret, _ = u.User.Password(); u.User == nil {
+		l.key, l.secret, l.token = env("AWS_ACCESS_KEY_ID"), env("AWS_SECRET_ACCESS_KEY"), env("AWS_SESSION_TOKEN")
+	}
+	if l.key == "" || l.secret == "" {
+		return l, errors.New("no S3 credentials: use s3://KEY:SECRET@bucket/prefix, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+	}
+	l.region = cmp.Or(options.Get("region"), env("AWS_REGION"), env("AWS_DEFAULT_REGION"))
+	endpoint := cmp.Or(options.Get("endpoint"), env("AWS_ENDPOINT_URL_S3"), env("AWS_ENDPOINT_URL"))
+	if endpoint == "" && l.region != "" {
+		endpoint = "https://s3." + l.region + ".amazonaws.com"
+	}
+	l.endpoint, err = url.Parse(endpoint)
+	if err != nil || l.endpoint.Host == "" || l.endpoint.Scheme != "http" && l.endpoint.Scheme != "https" || strings.Trim(l.endpoint.Path, "/") != "" {
+		return l, errors.New("no S3 endpoint: add ?region=NAME for Amazon S3, or ?endpoint=https://HOST for another service")
+	}
+	return l, nil
+}
+
+// bucket is one object, or the objects under a prefix.
+type bucket struct {
+	s3Location
+	client *minio.Client
+	base   string // what entry names are relative to
+}
+
+func openS3(t Table) (*bucket, error) {
+	l, err := parseS3(t)
+	if err != nil {
+		return nil, err
+	}
+	client, err := minio.New(l.endpoint.Host, &minio.Options{
+		Creds: credentials.NewStaticV4(l.key, l.secret, l.token), Secure: l.endpoint.Scheme == "https",
+		Region: cmp.Or(l.region, "us-east-1"), MaxRetries: 5,
+	})
+	b := &bucket{s3Location: l, client: client, base: l.prefix}
+	if l.prefix != "" && !strings.HasSuffix(l.prefix, "/") {
+		b.base += "/" // customers must not include customers_old
+	}
+	return b, err
+}
+
+func (b *bucket) list(ctx context.Context) ([]entry, error) {
+	var entries []entry
+	for object := range b.client.ListObjectsIter(ctx, b.bucket, minio.ListObjectsOptions{Prefix: b.base, Recursive: true}) {
+		switch {
+		case object.Err != nil:
+			return nil, object.Err
+		case len(entries) >= filesMax:
+			return nil, errManyFiles
+		case !strings.HasSuffix(object.Key, "/"):
+			entries = append(entries, entry{strings.TrimPrefix(object.Key, b.base), object.Size, object.ETag})
+		}
+	}
+	return entries, context.Cause(ctx)
+}
+
+// read reads the object that the prefix names or, if there is none, the parts under it.
+func (b *bucket) read(ctx context.Context, in *input, read func(*input) error) error {
+	if b.base == b.prefix {
+		return readParts(ctx, b, in, read)
+	}
+	info, err := b.client.StatObject(ctx, b.bucket, b.prefix, minio.StatObjectOptions{})
+	if err != nil || info.Size == 0 { // the listing reports any lasting error
+		return readParts(ctx, b, in, read)
+	}
+	b.base, in.name = path.Split(b.prefix)
+	return b.with(ctx, entry{in.name, info.Size, info.ETag}, in, read)
+}
+
+func (b *bucket) with(ctx context.Context, e entry, in *input, read func(*input) error) error {
+	body, info, _, err := minio.Core{Client: b.client}.GetObject(ctx, b.bucket, b.base+e.name, minio.GetObjectOptions{})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = body.Close() }() // it was only read
+	if info.Size != e.size || info.ETag != "" && e.version != "" && info.ETag != e.version {
+		return ErrChanged
+	}
+	in.bytes = body
+	return read(in)
+}
+
+// s3Name returns an S3 URL without credentials and options.
+func s3Name(from string) string {
+	u, err := url.Parse(from)
+	if err != nil || strings.Contains(u.Host, ":") || u.Fragment != "" { // a secret that is not percent-encoded
+		return "s3://"
+	}
+	return "s3://" + u.Host + u.Path
+}

@@ -1,0 +1,280 @@
+package source
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"maps"
+	"math/big"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// The types that Table.Types can declare.
+const (
+	typeText         = "text"
+	typeTrimmed      = "trimmed"
+	typeNullable     = "nullable"
+	typeNumber       = "number"
+	typeDecimalComma = "decimal-comma"
+	typeBoolean      = "boolean"
+	typeDateMDY      = "date-mdy"
+	typeDateDMY      = "date-dmy"
+	typeJSON         = "json"
+)
+
+func (t Table) checkTypes() error {
+	known := []string{typeText, typeTrimmed, typeNullable, typeNumber, typeDecimalComma, typeBoolean, typeDateMDY, typeDateDMY, typeJSON}
+	for _, column := range slices.Sorted(maps.Keys(t.Types)) {
+		if !slices.Contains(known, t.Types[column]) {
+			return fmt.Errorf("column %s: unknown type %q: expected one of %s", column, t.Types[column], strings.Join(known, ", "))
+		}
+	}
+	return nil
+}
+
+// typeOf returns the declared type of a column, or "".
+func (t Table) typeOf(column string) string {
+	columns := slices.Sorted(maps.Keys(t.Types))
+	if i := indexOf(columns, column); i >= 0 {
+		return t.Types[columns[i]]
+	}
+	return ""
+}
+
+// typed adds declared types and key checks to a reader of any kind.
+func typed(read reader) reader {
+	return func(ctx context.Context, t Table, each func(Row) error) ([]string, error) {
+		c := converter{table: t, keyType: t.typeOf(t.Key), types: make(map[string]string)}
+		for _, column := range t.Columns {
+			c.types[column.As] = t.typeOf(column.Name)
+		}
+		names, err := read(ctx, t, func(row Row) error {
+			if row.Bad == nil && t.Key != "" {
+				row.Key, row.Bad = c.key(row.Key)
+			}
+			if row.Bad == nil && len(t.Types) > 0 {
+				row.Object, row.Bad = c.object(row.Object)
+			}
+			return each(row)
+		})
+		if err != nil {
+			return nil, err
+		}
+		columns := append(slices.Clone(names), t.Key)
+		for _, column := range t.Columns {
+			columns = append(columns, column.Name)
+		}
+		for _, column := range slices.Sorted(maps.Keys(t.Types)) {
+			if len(names) > 0 && !slices.ContainsFunc(columns, func(name string) bool { return strings.EqualFold(name, column) }) {
+				return nil, fmt.Errorf("a type is declared for a column that is not read: %w", missing(column, names))
+			}
+		}
+		return names, nil
+	}
+}
+
+type converter struct {
+	table   Table
+	keyType string
+	types   map[string]string // by the name in the object
+	warned  bool
+	decoder jsontext.Decoder
+	buffer  []byte
+}
+
+var floatKey = regexp.MustCompile(`^-?\d+\.0+$`)
+
+// key applies the key's declared type. Without one the key stays as written, because
+// another spelling is another user.
+func (c *converter) key(key []byte) ([]byte, error) {
+	if len(key) == 0 {
+		return nil, ErrNoKey
+	}
+	if c.keyType == "" {
+		c.checkKey(key)
+		return key, nil
+	}
+	if (c.keyType == typeNumber || c.keyType == typeDecimalComma) && bytes.ContainsAny(key, "eE") {
+		return nil, fmt.Errorf("the key %q has an exponent and may have lost digits", key)
+	}
+	value, ok := convert(nil, string(key), c.keyType)
+	if !ok {
+		return nil, fmt.Errorf("the key %q is not of type %s", key, c.keyType)
+	}
+	if value[0] == '"' {
+		value, _ = jsontext.AppendUnquote(nil, value) // convert wrote it
+	} else if string(value) == "null" {
+		value = nil
+	}
+	if len(value) == 0 {
+		return nil, ErrNoKey
+	}
+	return value, nil
+}
+
+func (c *converter) checkKey(key []byte) {
+	if c.warned || c.table.Warn == nil {
+		return
+	}
+	remedy := ""
+	switch point := bytes.IndexByte(key, '.') >= 0; {
+	case key[0] == ' ' || key[len(key)-1] == ' ' || key[len(key)-1] == '\t' || bytes.HasSuffix(key, []byte("\u00a0")):
+		remedy = typeTrimmed
+	case isNullMarker(string(key)):
+		remedy = typeNullable
+	case point && key[0] <= '9' && (floatKey.Match(key) || exponent.Match(key)):
+		remedy = typeNumber
+	default:
+		return
+	}
+	c.warned = true
+	c.table.Warn(fmt.Sprintf("%s: the key %q is used as it stands and may match no user; declare --column-type %s=%s (%[3]s=%[5]s keeps it)",
+		c.table, key, c.table.Key, remedy, typeText))
+}
+
+func (c *converter) object(object []byte) ([]byte, error) {
+	d := &c.decoder
+	d.Reset(bytes.NewBuffer(object))
+	if _, err := d.ReadToken(); err != nil {
+		return nil, err
+	}
+	b := append(c.buffer[:0], '{')
+	for d.PeekKind() == '"' {
+		token, err := d.ReadToken()
+		if err != nil {
+			return nil, err
+		}
+		name := token.String()
+		value, err := d.ReadValue()
+		if err != nil {
+			return nil, err
+		}
+		kind, known := c.types[name]
+		if !known {
+			kind = c.table.typeOf(name)
+			c.types[name] = kind
+		}
+		if len(b) > 1 {
+			b = append(b, ',')
+		}
+		b = append(appendText(b, []byte(name)), ':')
+		var ok bool
+		if b, ok = convertValue(b, value, kind); !ok {
+			return nil, fmt.Errorf("column %s: %.60s is not of type %s", name, value, kind)
+		}
+	}
+	b = append(b, '}')
+	c.buffer = b
+	return b, nil
+}
+
+func convertValue(to []byte, value jsontext.Value, kind string) ([]byte, bool) {
+	switch {
+	case kind == "" || value.Kind() == 'n' || value.Kind() == '0' && (kind == typeNumber || kind == typeDecimalComma):
+		return append(to, value...), true
+	case value.Kind() == '"':
+		value, _ = jsontext.AppendUnquote(nil, value) // it was read as JSON a moment ago
+	}
+	return convert(to, string(value), kind)
+}
+
+// convert appends text as a JSON value of a declared type.
+func convert(to []byte, text, kind string) ([]byte, bool) {
+	if kind == typeText {
+		return appendText(to, []byte(text)), true
+	}
+	if text = strings.TrimSpace(text); text == "" || kind != typeTrimmed && isNullMarker(text) {
+		return appendNull(to), true
+	}
+	switch kind {
+	case typeNumber, typeDecimalComma:
+		number, ok := parseNumber(text, kind == typeDecimalComma)
+		return append(to, number...), ok
+	case typeBoolean:
+		truth, ok := parseBoolean(text)
+		return strconv.AppendBool(to, truth), ok
+	case typeDateMDY, typeDateDMY:
+		return appendDate(to, text, kind == typeDateDMY)
+	case typeJSON:
+		return appendJSON(to, []byte(text)), jsontext.Value(text).IsValid()
+	default:
+		return appendText(to, []byte(text)), true
+	}
+}
+
+func parseBoolean(text string) (truth, ok bool) {
+	switch strings.ToLower(text) {
+	case "true", "t", "yes", "y", "on", "1":
+		return true, true
+	case "false", "f", "no", "n", "off", "0":
+		return false, true
+	}
+	return false, false
+}
+
+// parseNumber returns a number that has grouping or a currency sign as exact JSON.
+func parseNumber(text string, decimalComma bool) (string, bool) {
+	pattern, point := pointNumber, '.'
+	if decimalComma {
+		pattern, point = commaNumber, ','
+	}
+	if plain := strings.Replace(text, string(point), ".", 1); exponent.MatchString(plain) {
+		number, _ := new(big.Rat).SetString(plain) // the pattern admits only numbers
+		digits, _ := number.FloatPrec()
+		return number.FloatString(digits), true
+	}
+	if !pattern.MatchString(text) || strings.Contains(text, "(") != strings.Contains(text, ")") {
+		return "", false
+	}
+	whole, fraction, _ := strings.Cut(strings.Map(func(r rune) rune {
+		switch {
+		case r == point:
+			return '.'
+		case r >= '0' && r <= '9':
+			return r
+		}
+		return -1
+	}, text), ".")
+	if whole = strings.TrimLeft(whole, "0"); whole == "" {
+		whole = "0"
+	}
+	if fraction = strings.TrimRight(fraction, "0"); fraction != "" {
+		whole += "." + fraction
+	}
+	if strings.ContainsAny(text, "-(") && whole != "0" {
+		whole = "-" + whole
+	}
+	return whole, true
+}
+
+// appendDate appends a date, or a date and time in UTC, in ISO form. Two-digit years
+// are refused: their century would be a guess.
+func appendDate(to []byte, text string, dayFirst bool) ([]byte, bool) {
+	if _, err := time.Parse(time.RFC3339, text); err == nil {
+		return appendText(to, []byte(text)), true
+	}
+	numeric := "1/2/2006"
+	if dayFirst {
+		numeric = "2/1/2006"
+	}
+	text = strings.ReplaceAll(text, ",", "")
+	first, rest, _ := strings.Cut(text, " ")
+	text = strings.TrimSpace(strings.NewReplacer(".", "/", "-", "/").Replace(first) + " " + rest)
+	for _, day := range []string{numeric, "2006/1/2", "2/Jan/2006", "2 Jan 2006", "2 January 2006", "Jan 2 2006", "January 2 2006"} {
+		if at, err := time.Parse(day, text); err == nil {
+			return appendText(to, []byte(at.Format(time.DateOnly))), true
+		}
+		for _, clock := range []string{" 15:04:05", " 15:04", " 3:04:05 PM", " 3:04 PM"} {
+			if at, err := time.Parse(day+clock, text); err == nil {
+				return appendTime(to, at), true
+			}
+		}
+	}
+	return to, false
+}

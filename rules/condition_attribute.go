@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // attributeLeaf compares an attribute. It is touched with any of the attribute's sources, and
@@ -19,7 +20,26 @@ func (c *compiler) draftAttribute(d *draft, cond *audience.AttributeRef) {
 
 func (l *attributeLeaf) comparison() comparison { return l.compare }
 
+// truth gives the next change of the value, which is cheap. For an explanation it looks
+// ahead to the change that flips the result.
 func (l *attributeLeaf) truth(e *Evaluator, c condIndex) (holds bool, next int64) {
+	holds, next = l.current(e, c)
+	if !e.telling {
+		return holds, next
+	}
+	defer func(now int64) { e.now = now }(e.now)
+	for steps := 0; steps < audience.OccurrencesMax && next <= membership.TimeMax; steps++ {
+		e.now = next
+		still, after := l.current(e, c)
+		if still != holds {
+			break
+		}
+		next = after
+	}
+	return holds, next
+}
+
+func (l *attributeLeaf) current(e *Evaluator, c condIndex) (holds bool, next int64) {
 	y := e.compute(l.attribute.value, false)
 	v := valueOf(y.value)
 	if !l.compare.timed() {

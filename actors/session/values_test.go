@@ -165,6 +165,27 @@ func TestPublicProfile(t *testing.T) {
 	}
 }
 
+func TestExplainTellsWhenAnAttributeConditionFlips(t *testing.T) {
+	t.Parallel()
+	r := newValuesRun(t, `
+- {attribute: n, value: {event: A, within: 1h}}
+- {audience: some, when: {attribute: n, gte: 2}}
+- {audience: many, when: {attribute: n, gte: 100}}
+`, session.Config{})
+	for range 50 {
+		r.send(`"event":"A"`)
+	}
+	if x, _ := r.s.Explain(r.at, "some", nil); x.When.Observed != 50.0 || *x.When.Changes != r.at-1+3_600_000 {
+		t.Errorf("got %+v, changes at %d", x.When, *x.When.Changes)
+	}
+	if x, _ := r.s.Explain(r.at, "many", nil); x.When.Changes != nil || x.When.Missing == "" {
+		t.Errorf("got %+v", x.When)
+	}
+	if r.send(`"event":"A"`); r.profile(false).Values["n"] != 51.0 {
+		t.Errorf("after looking ahead: got %v", r.profile(false).Values)
+	}
+}
+
 func TestExpiredUserHasAnEmptyProfile(t *testing.T) {
 	t.Parallel()
 	const hour = 60 * 60 * 1000

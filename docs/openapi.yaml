@@ -3275,6 +3275,7 @@ paths:
           schema:
             description: audiences per page, in order of key; by default all
             format: int64
+            maximum: 9007199254740991
             minimum: 1
             type: integer
       responses:
@@ -3694,6 +3695,7 @@ paths:
           schema:
             description: The previous page's next.
             format: int64
+            maximum: 9007199254740991
             minimum: 1
             type: integer
         - explode: false
@@ -4080,6 +4082,7 @@ paths:
           schema:
             description: Fail with conflict unless the definition has this version.
             format: int64
+            maximum: 9007199254740991
             minimum: 1
             type: integer
         - description: Fail with conflict unless this is the newest revision.
@@ -4089,6 +4092,7 @@ paths:
           schema:
             description: Fail with conflict unless this is the newest revision.
             format: int64
+            maximum: 9007199254740991
             minimum: 1
             type: integer
         - explode: false
@@ -5846,6 +5850,7 @@ paths:
           schema:
             description: Fail with conflict unless the resource has this version.
             format: int64
+            maximum: 9007199254740991
             minimum: 1
             type: integer
         - explode: false

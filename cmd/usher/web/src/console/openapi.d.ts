@@ -426,6 +426,26 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/history": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Get since when each condition's history is complete
+         * @description Conditions within a session or a window of at most an hour are not listed. On NATS, this query is `usher.admin.history`.
+         */
+        post: operations["ask-history"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/keys": {
         parameters: {
             query?: never;
@@ -987,6 +1007,8 @@ export interface components {
             changed: boolean;
             /** @description Likely mistakes. */
             findings: components["schemas"]["Finding"][];
+            /** @description The conditions of added and changed definitions whose history does not cover their window. */
+            incomplete?: components["schemas"]["HistoryCondition"][];
             items: components["schemas"]["ControlItem"][];
             /**
              * Format: int64
@@ -1369,6 +1391,32 @@ export interface components {
             /** @enum {string} */
             severity: "error" | "warning" | "note";
         };
+        HistoryCondition: {
+            /** @description Missing events can put users into the audience. */
+            admits: boolean;
+            /** @description Its history covers its whole window. */
+            complete: boolean;
+            /**
+             * Format: date-time
+             * @description When time alone completes it. Absent if it is complete or counts a lifetime.
+             */
+            completeAt?: string;
+            condition: string;
+            /** @description The audience, or attribute:NAME. */
+            key: string;
+            problem?: string;
+            remedy?: string;
+            /**
+             * Format: date-time
+             * @description It has counted every event from then on. Absent if it has counted all.
+             */
+            since?: string;
+        };
+        HistoryResponse: {
+            conditions: components["schemas"]["HistoryCondition"][];
+            /** Format: int64 */
+            revision: number;
+        };
         JournalCatalog: {
             events: components["schemas"]["JournalNamed"][];
             /** Format: int64 */
@@ -1583,6 +1631,8 @@ export interface components {
              * @description lower bound for when time alone changes the response; null means never
              */
             expiresAt: string | null;
+            /** @description only in public profiles: the key is a user ID */
+            identified?: boolean;
             /** @description attributes that lost events at a memory limit */
             inexact?: string[];
             key: string;
@@ -1690,6 +1740,8 @@ export interface components {
              * @description lower bound for when time alone changes the response; null means never
              */
             expiresAt: string | null;
+            /** @description only in public profiles: the key is a user ID */
+            identified?: boolean;
             /** @description attributes that lost events at a memory limit */
             inexact?: string[];
             key: string;
@@ -4369,6 +4421,114 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["MembershipExplanation"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Request Entity Too Large */
+            413: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unsupported Media Type */
+            415: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Internal Server Error */
+            500: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "ask-history": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": {
+                    /** @description An audience's key, or attribute:NAME. Without it, all definitions. */
+                    key?: string;
+                };
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["HistoryResponse"];
                 };
             };
             /** @description Bad Request */

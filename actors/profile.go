@@ -59,7 +59,7 @@ func (a *sessionActor) publishUpdate(in *rules.Input) {
 		return
 	}
 	values, attributes := a.home.evaluator.AppendPublic(u.values[:0])
-	attributes.Position = a.session.Position()
+	attributes.Position, attributes.Identified = a.session.Position(), a.session.Identified()
 	encoded, compared := attributes.AppendUpdate(u.encoded[:0], values)
 	u.values, u.encoded = values, encoded
 	update := lastUpdate{hash: maphash.Bytes(u.seed, u.encoded[:compared]), expires: membership.Never}

@@ -20,7 +20,7 @@ func (s *Session) Profile(ev *rules.Evaluator, now int64, public bool) membershi
 	ev.Begin(state, s.key, s.set, s.idle)
 	ev.At(now)
 	p := membership.Profile{Attributes: ev.Attributes(public), Memberships: []membership.AudienceKey{}}
-	p.Position = s.Position()
+	p.Position, p.Identified = s.Position(), public && s.Identified()
 	for _, m := range rules.Memberships(state, s.set) {
 		if d, _ := s.set.Definition(m.Audience); !m.Shadow && (!public || d.Public()) {
 			p.Memberships = append(p.Memberships, m.Audience)
@@ -39,6 +39,9 @@ func (s *Session) Profile(ev *rules.Evaluator, now int64, public bool) membershi
 
 // Position returns the position of the last applied input, as a profile has it.
 func (s *Session) Position() string { return membership.Position{At: s.at, Seq: s.seq}.String() }
+
+// Identified reports whether a message has named the key as a user ID.
+func (s *Session) Identified() bool { return s.userID == string(s.key) }
 
 // expired reports whether an input at now would find the key forgotten.
 func (s *Session) expired(now int64) bool {

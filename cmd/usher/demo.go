@@ -142,7 +142,8 @@ func (d *demonstration) audiences() ([]*audience.Definition, error) {
 	for _, definition := range definitions {
 		d.tally.introduce(definition)
 	}
-	return definitions, nil
+	attributes, err := rules.Parse("attributes.yaml", demo.Attributes())
+	return append(definitions, attributes...), err
 }
 
 // show plays the shop and shows what comes of it, until the time is over or

@@ -69,6 +69,9 @@ func (a *Attributes) AppendUpdate(dst, values []byte) (out []byte, compared int)
 	from := len(dst)
 	dst = appendQuoted(append(dst, `{"key":`...), string(a.Key))
 	dst = appendMarks(append(append(dst, `,"attributes":`...), values...), a.Inexact, a.Omitted)
+	if a.Identified {
+		dst = append(dst, `,"identified":true`...)
+	}
 	compared = len(dst) - from
 	dst = appendQuoted(append(dst, `,"position":`...), a.Position)
 	dst = appendInstant(append(dst, `,"at":`...), a.At.UnixMilli())

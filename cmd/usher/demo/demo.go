@@ -19,6 +19,12 @@ const Idle = 8 * time.Second
 //go:embed audiences/*.yaml
 var audiences embed.FS
 
+//go:embed attributes.yaml
+var attributes string
+
+// Attributes returns the definitions of the public attributes behind the shop's recommendations.
+func Attributes() []byte { return []byte(attributes) }
+
 // Audiences returns the definitions' files, by name.
 func Audiences() (map[string][]byte, error) {
 	files := map[string][]byte{}

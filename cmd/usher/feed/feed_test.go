@@ -49,21 +49,7 @@ func startWith(t *testing.T, serve func(http.Handler) *httptest.Server) *site {
 		t.Fatal(err)
 	}
 	t.Cleanup(nc.Close)
-	f, err := feed.New(feed.Config{Conn: nc})
-	if err != nil {
-		t.Fatal(err)
-	}
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET /v1/me/stream", func(w http.ResponseWriter, r *http.Request) { f.ServeStream(w, r, feed.Site{Secret: secret}) })
-	mux.HandleFunc("POST /v1/me/token", func(w http.ResponseWriter, r *http.Request) { f.ServeToken(w, r, feed.Site{Secret: secret}) })
-	server := serve(mux)
-	t.Cleanup(func() {
-		if err := f.Close(); err != nil {
-			t.Error(err)
-		}
-		server.Close()
-	})
-	return &site{Installation: i, t: t, feed: f, url: server.URL, client: server.Client()}
+	return serveFeed(t, i, nc, serve)
 }
 
 func (s *site) track(event, user, anonymous string) {

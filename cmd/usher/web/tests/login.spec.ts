@@ -20,6 +20,17 @@ when: {event: Upgraded}
 ---
 audience: hesitating
 when: {page: Pricing}
+---
+attribute: recent_products
+value: {last: product_id, of: Product Viewed, keep: 5, within: 1d}
+public: true
+---
+attribute: pings
+value: {event: Pinged}
+public: true
+---
+attribute: upgrades
+value: {event: Upgraded}
 `
 
 let node: Node
@@ -114,6 +125,49 @@ test('analytics.reset() ends the stream of the previous user', async ({ page, si
 
   await identify(page, (site.user = userWithCart()))
   await expect.poll(() => page.evaluate(() => [usher.has('cart'), usher.has('vip')])).toEqual([true, false])
+})
+
+test('public attributes follow a login, and a reset clears them at once', async ({ page, site }) => {
+  const view = (id: string) =>
+    page.evaluate(async (id) => void (await analytics.track('Product Viewed', { product_id: id })), id)
+  const listen = `usher.on('changed', 'recent_products', (value, name) => heard.push(name + ' ' + value))`
+  await site.open(page, segment(`${withEndpoint}; ${listen}`))
+  await expect.poll(() => page.evaluate(() => usher.get('pings'))).toBe(0)
+  await view('kettle')
+  await expectHeard(page, 'recent_products kettle')
+
+  const before = await page.evaluateHandle(() => usher.get('recent_products'))
+  await trackInPage(page, 'Pinged')
+  await expect.poll(() => page.evaluate(() => usher.get('pings'))).toBe(1)
+  await expectHeard(page, 'recent_products kettle')
+  expect(await page.evaluate((before) => usher.get('recent_products') === before, before)).toBe(true)
+  const replayed = await page.evaluate(() => {
+    const names: string[] = []
+    const note = (_: unknown, name: string) => names.push(name)
+    usher.on('changed', '*', note).off('changed', '*', note)
+    return [names, usher.get('upgrades'), usher.get('constructor')]
+  })
+  expect(replayed).toEqual([['pings', 'recent_products'], undefined, undefined])
+
+  await identify(page, (site.user = randomUUID()))
+  await view('teapot')
+  await expect.poll(() => page.evaluate(() => usher.get('recent_products'))).toEqual(['teapot', 'kettle'])
+  const cleared = await page.evaluate(() => (void analytics.reset(), [heard.at(-1), usher.get('pings')]))
+  expect(cleared).toEqual(['recent_products undefined', undefined])
+  await view('mug')
+  await expect.poll(() => page.evaluate(() => usher.get('recent_products'))).toEqual(['mug'])
+})
+
+test('an audience is hidden and shown again while the page is open', async ({ page, site }) => {
+  const risk = 'audience: risk\nwhen: {event: Declined}\n'
+  node.apply(risk)
+  await site.open(page, segment(''))
+  await trackInPage(page, 'Declined')
+  await expectHeard(page, 'entered risk')
+  node.apply(risk + 'public: false\n')
+  await expectHeard(page, 'entered risk', 'exited risk')
+  node.apply(risk)
+  await expectHeard(page, 'entered risk', 'exited risk', 'entered risk')
 })
 
 test('a reset in another tab ends the stream in this one', async ({ page, site, context }) => {
@@ -216,7 +270,11 @@ test('the React example of docs/browser.md', async ({ page, site }) => {
   await expect(offer).toBeHidden()
   await page.getByRole('button', { name: 'Pricing' }).click()
   await expect(offer).toBeVisible()
+  const recent = page.getByText('Recently viewed: kettle')
+  await page.getByRole('button', { name: 'Kettle' }).click()
+  await expect(recent).toBeVisible()
   await page.getByRole('button', { name: 'Sign out' }).click()
+  await expect(recent).toBeHidden()
   await expect(offer).toBeHidden()
   await page.getByRole('button', { name: 'Pricing' }).click() // as the new anonymous visitor
   await expect(offer).toBeVisible()

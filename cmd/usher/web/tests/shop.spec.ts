@@ -55,6 +55,23 @@ test('the page reacts to clicks alone, and to silence', async ({ page }) => {
   expect(wrong).toEqual([])
 })
 
+test('recommendations follow the most viewed category, also after a reload', async ({ page }) => {
+  const wrong = await enter(page)
+  const recommended = page.getByRole('region', { name: 'Recommended for you' }).getByRole('button')
+  await expect(recommended).toHaveCount(0)
+  await shop(page, /Fjord 14/)
+  await expect(recommended).toHaveText([/Dune 13/, /Heath 16/])
+  for (const name of [/Hush 2/, /Murmur/]) {
+    await shop(page, 'Headphones')
+    await shop(page, name)
+  }
+  await expect(recommended).toHaveText([/Hush 2/, /Boom/])
+  await page.reload()
+  await expect(recommended).toHaveText([/Hush 2/, /Murmur/, /Boom/])
+  await page.screenshot({ path: test.info().outputPath('recommendations.png') })
+  expect(wrong).toEqual([])
+})
+
 test('it can be used by everybody, in each light and on a phone', async ({ page }) => {
   await enter(page)
   for (const colorScheme of ['light', 'dark'] as const) {

@@ -31,6 +31,17 @@
   </button>
 {/snippet}
 
+{#snippet recommendations(shown: Product[])}
+  {@const picks = products.filter((p) => p.category === you.favorite?.key && !shown.some((s) => s.id === p.id))}
+  {#if you.favorite && picks.length > 0}
+    <section aria-labelledby="recommended">
+      <h2 id="recommended" class="more">Recommended for you</h2>
+      <p class="lead">You viewed {you.favorite.key} most. Usher updates the attribute <code>favorite_category</code> with each click.</p>
+      <div class="goods">{#each picks as product (product.id)}{@render card(product)}{/each}</div>
+    </section>
+  {/if}
+{/snippet}
+
 <div class="shop">
   <header>
     <button class="name" onclick={() => you.go('home', 'Home')}>Halyard</button>
@@ -57,6 +68,7 @@
       <div class="goods">
         {#each shelf as product (product.id)}{@render card(product)}{/each}
       </div>
+      {@render recommendations(shelf)}
     {:else if you.page === 'product' && you.product}
       {@const product = you.product}
       <div class="one">
@@ -71,6 +83,7 @@
           {/if}
         </div>
       </div>
+      {@render recommendations([product])}
     {:else if you.page === 'pricing'}
       <h1>Choose your plan</h1>
       <p class="lead">All plans include the full catalog. Paid plans add faster delivery and longer support.</p>
@@ -182,9 +195,13 @@
     font-weight: 640;
     letter-spacing: -0.02em;
   }
-  h3 {
+  h3,
+  .more {
     margin: 30px 0 14px;
     font-size: 16px;
+  }
+  .more {
+    margin-bottom: 0;
   }
   .lead {
     color: var(--ink-2);

@@ -1,6 +1,6 @@
 import { AnalyticsBrowser } from '@segment/analytics-next'
 import type { Transition as Change } from '../../../feed/usher'
-import { type Product } from './goods'
+import { type Product, products } from './goods'
 
 /** What one line of "As it happened" says, newest first. */
 export interface Happening {
@@ -25,14 +25,15 @@ const happeningsMax = 40
 
 /**
  * Visitor is you: what you did, sent by an ordinary event SDK, and what Usher
- * says of you. The page changes by `members` and by nothing else.
+ * says of you. The page changes by `members` and by public attributes.
  */
 export class Visitor {
   page = $state<Page>('home')
   category = $state<Product['category']>('laptops')
   product = $state<Product>()
   cart = $state<Product[]>([])
-  looked = $state<Product[]>([])
+  looked = $state<Product[]>([]) // the attribute recent_products
+  favorite = $state<{ key: string; value: number }>() // the attribute favorite_category
   members = $state<Record<string, Told>>({})
   happened = $state<Happening[]>([])
   now = $state(Date.now())
@@ -48,6 +49,10 @@ export class Visitor {
   constructor() {
     setInterval(() => (this.now = Date.now()), 250)
     window.usher.on('entered', '*', (c) => this.#change(c)).on('exited', '*', (c) => this.#change(c))
+    window.usher.on<string[]>('changed', 'recent_products', (ids = []) => {
+      this.looked = ids.flatMap((id) => products.filter((p) => p.id === id))
+    })
+    window.usher.on<{ key: string; value: number }[]>('changed', 'favorite_category', (top) => (this.favorite = top?.[0]))
     void this.#begin()
   }
 
@@ -71,7 +76,6 @@ export class Visitor {
     this.product = product
     this.page = 'product'
     scrollTo(0, 0)
-    this.looked = [product, ...this.looked.filter((p) => p.id !== product.id)].slice(0, 3)
     this.#did('You viewed', product.name, () => this.#sdk.track('Product Viewed', about(product)))
   }
 

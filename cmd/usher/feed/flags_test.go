@@ -1,0 +1,56 @@
+package feed_test
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/usher-audiences/usher"
+)
+
+const anonymous = `{"context": {"targetingKey": "` + somebody + `"}}`
+
+// evaluate sends an OFREP request and returns the body of the response.
+func (s *site) evaluate(flag, request string, want int) string {
+	s.t.Helper()
+	response, err := s.client.Post(s.url+"/ofrep/v1/evaluate/flags"+flag, "application/json", strings.NewReader(request))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	defer func() { _ = response.Body.Close() }()
+	body, err := io.ReadAll(response.Body)
+	if err != nil || response.StatusCode != want {
+		s.t.Fatalf("%s %.80s: got %d %s, want %d; %v", flag, request, response.StatusCode, body, want, err)
+	}
+	return string(body)
+}
+
+func TestFlags(t *testing.T) {
+	t.Parallel()
+	s := startAsGateway(t, false, strings.Join([]string{cart, risk + hidden, recent + public, score, "audience: trial\nstatus: shadow\nwhen: {event: Viewed}\n"}, "---\n"))
+	s.view("kettle", "u_42", "")
+	s.track("Declined", "u_42", "")
+	s.track("Product Added", "u_42", "")
+	s.Await(usher.Entered, "cart", "u_42")
+	request := func(key, token string) string {
+		return fmt.Sprintf(`{"context": {"targetingKey": %q, "usherToken": %q, "plan": 3}}`, key, token)
+	}
+	user := request("u_42", s.sign("u_42"))
+	const want = `{"flags":[{"key":"cart","value":true,"reason":"TARGETING_MATCH","variant":"member"},{"key":"recent","value":["kettle"],"reason":"TARGETING_MATCH"}]}`
+	if got := s.evaluate("", user, http.StatusOK); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+	unknown := s.evaluate("/unknown", user, http.StatusNotFound)
+	for _, key := range []string{"risk", "score", "attribute:score", "trial"} {
+		if got := s.evaluate("/"+key, user, http.StatusNotFound); got != strings.Replace(unknown, "unknown", key, 1) {
+			t.Errorf("got %s, want the response to an unknown flag", got)
+		}
+	}
+	s.evaluate("", request("u_42", ""), http.StatusBadRequest)
+	s.evaluate("", request("u_42", "nonsense"), http.StatusForbidden)
+	s.evaluate("", request("u_42", s.sign("u_43")), http.StatusForbidden)
+	s.stopNode()
+	s.evaluate("", user, http.StatusServiceUnavailable)
+}

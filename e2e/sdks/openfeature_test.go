@@ -1,0 +1,63 @@
+//go:build sdks
+
+package sdks
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/usher-audiences/usher/e2e/program"
+)
+
+const flagDefinitions = `audience: viewer
+when: {event: Viewed}
+---
+audience: risk
+public: false
+when: {event: Viewed}
+---
+attribute: recent
+value: {last: id, of: Viewed, keep: 2}
+public: true
+---
+attribute: latest
+value: {last: id, of: Viewed}
+public: true
+---
+attribute: views
+value: {event: Viewed}
+`
+
+// TestOpenFeature reads flags with the unmodified OFREP providers: from a node with a lookup
+// token, and from a gateway in Chromium with a public key. The script holds the assertions.
+func TestOpenFeature(t *testing.T) {
+	t.Parallel()
+	binary, err := program.Build("../../cmd/usher")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(filepath.Dir(binary)) })
+	node := program.Start(t, exec.Command(binary, "serve", "--data", t.TempDir(), "--partitions", "2",
+		"--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--gateway", "127.0.0.1:0"))
+	address := func(name string) string { return node.Await(t, node.Err, `(?m)^ +`+name+` +(\S+)`)[1] }
+	run := func(args ...string) string {
+		t.Helper()
+		cmd := exec.Command(binary, append(args, "--nats", address("NATS"))...)
+		cmd.Stdin = strings.NewReader(flagDefinitions)
+		out, err := cmd.Output()
+		if err != nil {
+			t.Fatalf("usher %v: %v", args, err)
+		}
+		return strings.TrimSpace(string(out))
+	}
+	run("apply", "-")
+	cmd := exec.CommandContext(t.Context(), "node", "testdata/openfeature.cjs", address("console"), address("events"),
+		run("tokens", "create", "flags", "--scope", "lookup"), run("keys", "create", "page", "--public", "--json"), run("keys", "create", "backend"))
+	cmd.Env = append(os.Environ(), "NODE_PATH=../../bin/events/node_modules")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v:\n%s", err, out)
+	}
+}

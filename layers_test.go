@@ -139,7 +139,7 @@ func programLayers() map[string][]string {
 		"cmd/usher/customer/table": {},
 		"cmd/usher/demo":           withRules(".", "actors/session"),
 		"cmd/usher/desk":           withNode("cmd/usher/web", "internal/console", "internal/control"),
-		"cmd/usher/feed":           withNode("bus/gateway", "internal/visibility"),
+		"cmd/usher/feed":           withNode("bus/gateway", "deploy", "internal/visibility"),
 		"cmd/usher/tracing":        {"actors", "actors/partition", "bus/subject", "rules/membership"},
 		"cmd/usher/web":            {},
 		"cmd/usher/webhook":        {".", "ushertest", "internal/destination", "internal/destination/catalog", "internal/destination/outbound", "internal/destination/preset"},

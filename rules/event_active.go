@@ -6,7 +6,7 @@ package rules
 func (ev *Event) Inactive() bool {
 	for i := range ev.values {
 		if v := &ev.values[i]; v.slot == ev.from.paths.active.slot {
-			return v.scalar() && v.is(&value{kind: boolValue}, caseExact)
+			return v.scalar() && v.reads("false", caseExact)
 		}
 	}
 	return false

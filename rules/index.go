@@ -181,9 +181,6 @@ func groupedByValue(from *valueIndex[*matcher]) *valueIndex[*candidates] {
 	for number, ms := range from.numbers {
 		to.numbers[number] = split(ms)
 	}
-	for i, ms := range from.bools {
-		to.bools[i] = split(ms)
-	}
 	return to
 }
 

@@ -110,7 +110,6 @@ func (l *matcherList) each(f func(*matcher)) {
 		for _, c := range k.by.numbers {
 			all = append(all, c...)
 		}
-		all = append(append(all, k.by.bools[0]...), k.by.bools[1]...)
 	}
 	for _, c := range all {
 		for _, m := range c.plain {

@@ -4,13 +4,12 @@ import "github.com/usher-audiences/usher/rules/audience"
 
 // valueIndex finds what needs one of certain scalar values. Each value has one
 // place there, and what is read as the same has the same: a text that is
-// written as a number stands with that number, "true" with true. So what is
+// written as a number stands with that number, a boolean with 1 or 0. So what is
 // found may still not fit ("7.0" finds what needs the text "7"), but nothing is
 // missed, and nothing found twice through one scalar.
 type valueIndex[T any] struct {
 	texts   map[string][]T
 	numbers map[float64][]T
-	bools   [2][]T
 }
 
 // keys are the places of the values one of which a value must have to satisfy
@@ -47,11 +46,8 @@ func (c comparison) keys() []value {
 
 // indexed returns a scalar as its place in an index.
 func indexed(v *value) value {
-	if n, ok := v.asNumber(); ok {
+	if n, ok := v.indexNumber(); ok {
 		return value{kind: numberValue, number: n}
-	}
-	if v.kind == textValue && (v.text == "true" || v.text == "false") {
-		return value{kind: boolValue, truth: v.text == "true"}
 	}
 	return value{kind: v.kind, truth: v.truth, text: v.text}
 }
@@ -62,42 +58,35 @@ func (vi *valueIndex[T]) add(keys []value, x T) {
 		vi.texts, vi.numbers = make(map[string][]T), make(map[float64][]T)
 	}
 	for i := range keys {
-		switch k := &keys[i]; k.kind {
-		case textValue:
-			vi.texts[k.text] = append(vi.texts[k.text], x)
-		case numberValue:
+		if k := &keys[i]; k.kind == numberValue {
 			vi.numbers[k.number] = append(vi.numbers[k.number], x)
-		default:
-			vi.bools[k.bit()] = append(vi.bools[k.bit()], x)
+		} else {
+			vi.texts[k.text] = append(vi.texts[k.text], x)
 		}
 	}
 }
 
 // find returns what a scalar could satisfy.
 func (vi *valueIndex[T]) find(v *value) []T {
-	switch v.kind {
-	case textValue:
-		if n, ok := audience.ParseNumber(v.text); ok {
-			return vi.numbers[n]
-		}
-		if v.text == "true" || v.text == "false" {
-			return vi.bools[(&value{truth: v.text == "true"}).bit()]
-		}
-		return vi.texts[v.text]
-	case numberValue:
-		return vi.numbers[v.number]
-	case boolValue:
-		return vi.bools[v.bit()]
-	default:
-		return nil
+	if n, ok := v.indexNumber(); ok {
+		return vi.numbers[n]
 	}
+	if v.kind == textValue {
+		return vi.texts[v.text]
+	}
+	return nil
 }
 
-func (v *value) bit() int {
-	if v.truth {
-		return 1
+// indexNumber returns the number under which a numeric or boolean scalar is indexed.
+func (v *value) indexNumber() (float64, bool) {
+	if n, ok := v.asNumber(); ok {
+		return n, true
 	}
-	return 0
+	truth, ok := v.asBoolean()
+	if truth {
+		return 1, ok
+	}
+	return 0, ok
 }
 
 // match appends the matchers of which some member of the value at the path has

@@ -192,13 +192,30 @@ func (v *value) is(operand *value, mode caseMode) bool {
 		n, ok := v.asNumber()
 		return ok && n == operand.number
 	case boolValue:
-		return v.kind == boolValue && v.truth == operand.truth ||
-			v.kind == textValue && (v.text == "true" && operand.truth || v.text == "false" && !operand.truth)
+		truth, ok := v.asBoolean()
+		return ok && truth == operand.truth
 	case textValue:
 		return v.reads(operand.text, mode)
 	default:
 		return false
 	}
+}
+
+// asBoolean reads a scalar as spreadsheets and databases write booleans.
+func (v *value) asBoolean() (truth, ok bool) {
+	if v.kind == boolValue {
+		return v.truth, true
+	}
+	if v.kind == textValue {
+		switch v.text {
+		case "true", "True", "TRUE", "t":
+			return true, true
+		case "false", "False", "FALSE", "f":
+			return false, true
+		}
+	}
+	n, ok := v.asNumber()
+	return n == 1, ok && (n == 0 || n == 1)
 }
 
 // reads reports whether a scalar's text is s.

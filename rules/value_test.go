@@ -42,7 +42,8 @@ func comparisonCases() []comparisonCase {
 		{`"Pro"`, audience.OpEq, "pro", false}, {`""`, audience.OpEq, "", true},
 		// True and false.
 		{`true`, audience.OpEq, true, true}, {`"true"`, audience.OpEq, true, true}, {`"false"`, audience.OpEq, false, true}, {`"false"`, audience.OpEq, true, false},
-		{`"True"`, audience.OpEq, true, false}, {`1`, audience.OpEq, true, false}, {`"yes"`, audience.OpEq, true, false},
+		{`"True"`, audience.OpEq, true, true}, {`1`, audience.OpEq, true, true}, {`"f"`, audience.OpEq, false, true}, {`"0"`, audience.OpEq, false, true},
+		{`2`, audience.OpEq, true, false}, {`2`, audience.OpEq, false, false}, {`"TRUE"`, audience.OpEq, "TRUE", true}, {`"TRUE"`, audience.OpEq, "true", false}, {`"yes"`, audience.OpEq, true, false},
 		{`"7"`, audience.OpIn, list("x", 7.0), true}, {`7`, audience.OpIn, list("x", "7"), true}, {`"x"`, audience.OpIn, list(), false}, {`"x"`, audience.OpNotIn, list(), true},
 		// An order, with a number, quoted or not.
 		{`10`, audience.OpGt, 9.0, true}, {`"10"`, audience.OpGt, 9.0, true}, {`"10"`, audience.OpGt, "9", true}, {`10`, audience.OpGte, "10", true}, {`10`, audience.OpLte, "9.5", false},
@@ -117,7 +118,7 @@ func TestComparisonsIgnoreCase(t *testing.T) {
 	for _, tc := range []comparisonCase{
 		{`"Pro"`, audience.OpEq, "pRO", true}, {`"Pro"`, audience.OpNeq, "pRO", false}, {`"Pro"`, audience.OpIn, []any{"x", "PRO"}, true}, {`["a","Pro"]`, audience.OpIncludes, "pro", true},
 		{`"B"`, audience.OpGt, "a", true}, {`"abc"`, audience.OpContains, "B", true}, {`"ABC"`, audience.OpEndsWith, "bc", true}, {`"ABC"`, audience.OpMatches, "b", true},
-		{`true`, audience.OpEq, "TRUE", true}, {`"TRUE"`, audience.OpEq, "true", true}, {`"TRUE"`, audience.OpEq, true, false}, {`true`, audience.OpContains, "RU", true},
+		{`true`, audience.OpEq, "TRUE", true}, {`"TRUE"`, audience.OpEq, "true", true}, {`"TRUE"`, audience.OpEq, true, true}, {`true`, audience.OpContains, "RU", true},
 	} {
 		v := jsonValue(tc.value)
 		if got := compareWith(t, true, audience.Operator{Op: tc.op, Operand: tc.operand}).holds(&v, testNow); got != tc.want {
@@ -150,7 +151,7 @@ func TestOneMemberFitsAll(t *testing.T) {
 // drawnPlain draws a plain value of those that are easily mistaken for each
 // other.
 func drawnPlain(t *rapid.T, depth int) any {
-	scalars := []any{nil, true, false, "true", "True", "", 7.0, "7", "7.0", "007", math.Copysign(0, -1), "-0", 7.5, "7.5", "a", "A", "ab", "b", 1e21, "1e21",
+	scalars := []any{nil, true, false, "true", "True", "f", 1.0, "1", "0", "", 7.0, "7", "7.0", "007", math.Copysign(0, -1), "-0", 7.5, "7.5", "a", "A", "ab", "b", 1e21, "1e21",
 		json.Number("2053013555631882655"), "2053013555631882655", 1_000_000_000.0, "1000000000000", "2001-09-09", "2001-09-09T01:46:40Z"}
 	if depth > 0 && rapid.IntRange(0, 2).Draw(t, "composite") == 0 {
 		list := make([]any, rapid.IntRange(0, 3).Draw(t, "members"))

@@ -134,7 +134,11 @@ func equal(v, operand any, ci bool) bool {
 		return compareTexts(text, operand, ci) == 0
 	case bool:
 		text, _ := textOf(v)
-		return text == strconv.FormatBool(operand)
+		n, isNumber := number(v)
+		if operand {
+			return text == "true" || text == "True" || text == "TRUE" || text == "t" || isNumber && n == 1
+		}
+		return text == "false" || text == "False" || text == "FALSE" || text == "f" || isNumber && n == 0
 	}
 	wanted, _ := number(operand)
 	n, isNumber := number(v)

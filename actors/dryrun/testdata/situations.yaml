@@ -330,8 +330,8 @@ audience: n6
 when: {trait: v, eq: true}
 tests:
   - {name: "ttrue", traits: {v: "true"}, timeline: [], expect: [{at: 0s, entered: true}]}
-  - {name: "True", traits: {v: "True"}, timeline: [], expect: []}
-  - {name: "1", traits: {v: 1}, timeline: [], expect: []}
+  - {name: "True", traits: {v: "True"}, timeline: [], expect: [{at: 0s, entered: true}]}
+  - {name: "1", traits: {v: 1}, timeline: [], expect: [{at: 0s, entered: true}]}
 ---
 audience: n7
 when: {trait: v, gte: "100"}

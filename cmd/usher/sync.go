@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
-	"github.com/robfig/cron/v3"
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/cmd/usher/customer"
@@ -87,26 +86,6 @@ most of its rows, nothing is sent unless you pass --accept.`,
 	flags.placeholders.addTo(f)
 	f.BoolVar(&flags.asJSON, "json", false, "print the result of each run as a JSON object")
 	return cmd
-}
-
-// schedule says when to run again; nil never does.
-type schedule func(ended time.Time) time.Time
-
-func parseSchedule(text string) (schedule, error) {
-	if text == "" {
-		return nil, nil
-	}
-	if pause, err := time.ParseDuration(text); err == nil {
-		if pause <= 0 {
-			return nil, usagef("every %q: the interval must be positive", text)
-		}
-		return func(ended time.Time) time.Time { return ended.Add(pause) }, nil
-	}
-	times, err := cron.ParseStandard(text)
-	if err != nil {
-		return nil, usagef("every %q: expected a duration, such as 5m, or a cron expression, such as \"0 3 * * *\": %w", text, err)
-	}
-	return times.Next, nil
 }
 
 func syncTraits(ctx context.Context, con *console, flags syncFlags, source string) error {

@@ -83,7 +83,7 @@ func readSyncFile(con *console, path string) (*syncFile, error) {
 // resolved returns a URL, or the path of a file, as it is meant.
 func resolved(con *console, path, from string) (string, error) {
 	from, missing := fromEnvironment(con, from)
-	if from != "" && !strings.Contains(from, "://") && !filepath.IsAbs(from) {
+	if from != "" && !strings.Contains(from, "://") && !(table.Table{From: from}).Database() && !filepath.IsAbs(from) {
 		from = filepath.Join(filepath.Dir(path), from)
 	}
 	return from, missing

@@ -3,7 +3,6 @@ package main
 import (
 	"crypto/sha256"
 	"fmt"
-	"net/url"
 	"path/filepath"
 	"strings"
 
@@ -36,15 +35,15 @@ func sourceIdentity(t table.Table, env func(string) (string, bool)) (string, err
 	if !t.Database() {
 		return filepath.Abs(t.From)
 	}
-	u, err := url.Parse(t.From)
+	u, err := t.DatabaseURL()
 	if err != nil {
-		return "", table.ErrSource // the cause may quote the password
+		return "", err
 	}
 	parts := []string{u.User.Username(), strings.ToLower(u.Host), u.Path}
 	postgres := u.Scheme != "mysql" && u.Scheme != "mariadb"
 	for _, setting := range [][2]string{
 		{"host", "PGHOST"}, {"port", "PGPORT"}, {"dbname", "PGDATABASE"}, {"user", "PGUSER"},
-		{"service", "PGSERVICE"}, {"options", "PGOPTIONS"}, {"search_path"},
+		{"service", "PGSERVICE"}, {"options", "PGOPTIONS"}, {"search_path"}, {"schema"}, {"currentSchema"},
 	} {
 		value := u.Query().Get(setting[0])
 		if value == "" && postgres && setting[1] != "" {

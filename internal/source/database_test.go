@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -18,6 +19,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
@@ -159,7 +161,7 @@ INSERT INTO shop."Customers" (id, share, since) VALUES (2, 'NaN', 'infinity'), (
 	}
 	rows, _ := all(t, Table{From: url, Name: "shop.Customers", Key: "id"})
 	wantRows(t, rows, []string{
-		`9007199254740993 {"plan":"pro \"x\"","mrr":120.50,"seats":3,"share":0.1,"vip":true,"since":"2026-01-01T21:34:05.678Z","seen":"2026-01-02T03:04:05Z","born":"2026-01-02","about":{"a":[1,null]},"tags":["x","y z",null],"sizes":[1,2],"uid":"00000000-0000-0000-0000-000000000001","tier":"gold","code":"a  ","nothing":null}`,
+		`9007199254740993 {"plan":"pro \"x\"","mrr":120.50,"seats":3,"share":0.1,"vip":true,"since":"2026-01-01T21:34:05.678Z","seen":"2026-01-02T03:04:05Z","born":"2026-01-02","about":{"a":[1,null]},"tags":["x","y z",null],"sizes":[1,2],"uid":"00000000-0000-0000-0000-000000000001","tier":"gold","code":"a","nothing":null}`,
 		`2 {"plan":null,"mrr":null,"seats":null,"share":null,"vip":null,"since":"infinity","seen":null,"born":null,"about":null,"tags":null,"sizes":null,"uid":null,"tier":null,"code":null,"nothing":null}`,
 		"bad: the key is empty",
 	})
@@ -181,6 +183,30 @@ INSERT INTO shop."Customers" (id, share, since) VALUES (2, 'NaN', 'infinity'), (
 		if _, err := wrong.Read(t.Context(), func(Row) error { return nil }); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
+	}
+}
+
+func TestPostgresTypesAndAddresses(t *testing.T) {
+	url := servePostgres(t)
+	if err := execPostgres(t.Context(), url, "CREATE DATABASE latin ENCODING 'LATIN1' TEMPLATE template0"); err != nil {
+		t.Fatal(err)
+	}
+	url = strings.TrimSuffix(url, "postgres") + "latin"
+	if err := execPostgres(t.Context(), url+"?client_encoding=UTF8", `
+CREATE SCHEMA "Shop"; SET search_path TO "Shop";
+CREATE TYPE tier AS ENUM ('gold', 'a,b');
+CREATE TABLE c (id char(5), city text, ids uuid[], tiers tier[], spent money, owed money[], grid int[][], notes text[]);
+INSERT INTO c VALUES ('u1', 'München', '{00000000-0000-0000-0000-000000000001}', '{gold,"a,b"}', 1249.5, '{-0.05}', '{{1,2},{3,NULL}}', '{"","NULL"}')`); err != nil {
+		t.Fatal(err)
+	}
+	port := url[strings.LastIndex(url, ":")+1 : strings.LastIndex(url, "/")]
+	for _, from := range []string{
+		url + "?schema=Shop&pgbouncer=true&ssl-mode=DISABLED",
+		"jdbc:" + url + "?currentSchema=Shop",
+		"host=127.0.0.1 port=" + port + ` user=shop password='a \'b' dbname=latin schema=Shop`,
+	} {
+		rows, _ := all(t, Table{From: from, Name: "c", Key: "id"})
+		wantRows(t, rows, []string{`u1 {"city":"München","ids":["00000000-0000-0000-0000-000000000001"],"tiers":["gold","a,b"],"spent":1249.50,"owed":[-0.05],"grid":[1,2,3,null],"notes":["","NULL"]}`})
 	}
 }
 
@@ -217,7 +243,7 @@ func TestPostgresTableChangesShape(t *testing.T) {
 
 func TestMariaDB(t *testing.T) {
 	url := serveMariaDB(t)
-	config, err := mysqlConfig(url + "?multiStatements=true")
+	config, err := mysqlConfig(Table{From: url + "?multiStatements=true"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -239,4 +265,14 @@ func TestMariaDB(t *testing.T) {
 	})
 	rows, _ = all(t, Table{From: url, Query: "SELECT id, mrr FROM shop.customers ORDER BY id LIMIT 1;", Key: "id"})
 	wantRows(t, rows, []string{`2 {"mrr":null}`})
+
+	if _, err := db.ExecContext(t.Context(), `SET sql_mode=''; CREATE TABLE shop.odd (id BINARY(16), born DATE, n INT(5) ZEROFILL, d DECIMAL(6,2) ZEROFILL, bits BIT(16), s SET('a','b'), empty_set SET('a'));
+		INSERT INTO shop.odd VALUES (x'00112233445546778899aabbccddeeff', '0000-00-00', 42, 0.5, 16706, 'a,b', '')`); err != nil {
+		t.Fatal(err)
+	}
+	rows, _ = all(t, Table{From: strings.TrimSuffix(url, "mysql") + "?schema=shop&ssl-mode=PREFERRED&connection_limit=1", Name: "odd", Key: "id"})
+	wantRows(t, rows, []string{`00112233-4455-4677-8899-aabbccddeeff {"born":null,"n":42,"d":0.50,"bits":16706,"s":["a","b"],"empty_set":[]}`})
+	if _, err := (Table{From: url + "?ssl-mode=REQUIRED", Name: "shop.odd", Key: "id"}).Read(t.Context(), func(Row) error { return nil }); !errors.Is(err, mysql.ErrNoTLS) {
+		t.Errorf("got %v, want a refusal to connect without TLS", err)
+	}
 }

@@ -1,11 +1,15 @@
 package source
 
 import (
+	"cmp"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"database/sql"
 	"errors"
+	"fmt"
 	"net"
-	"net/url"
+	"os"
 	"strings"
 
 	"github.com/go-sql-driver/mysql"
@@ -13,7 +17,7 @@ import (
 
 // readMySQL streams one SELECT, of MySQL or MariaDB.
 func readMySQL(ctx context.Context, t Table, each func(Row) error) (names []string, err error) {
-	config, err := mysqlConfig(t.From)
+	config, err := mysqlConfig(t)
 	if err != nil {
 		return nil, err
 	}
@@ -41,18 +45,24 @@ func readMySQL(ctx context.Context, t Table, each func(Row) error) (names []stri
 
 // mysqlConfig reads mysql://user:password@host:port/name?option=value, with the
 // options of the driver.
-func mysqlConfig(from string) (*mysql.Config, error) {
-	u, err := url.Parse(from)
+func mysqlConfig(t Table) (*mysql.Config, error) {
+	u, err := t.DatabaseURL()
 	if err != nil {
 		return nil, err
 	}
+	dropPoolOptions(u)
+	schema, user, password := takeOption(u, "schema"), takeOption(u, "user"), takeOption(u, "password")
+	mode, authority := takeOption(u, "ssl-mode", "ssl_mode", "sslmode", "sslMode"), takeOption(u, "ssl-ca", "ssl_ca")
 	config, err := mysql.ParseDSN("/?" + u.RawQuery)
 	if err != nil {
 		return nil, err
 	}
-	config.User = u.User.Username()
+	if err := mysqlTLS(config, u.Hostname(), mode, authority); err != nil {
+		return nil, err
+	}
 	config.Passwd, _ = u.User.Password()
-	config.DBName = strings.TrimPrefix(u.Path, "/")
+	config.User, config.Passwd = cmp.Or(u.User.Username(), user), cmp.Or(config.Passwd, password)
+	config.DBName = cmp.Or(strings.TrimPrefix(u.Path, "/"), schema)
 	config.Net, config.Addr = "tcp", u.Host
 	if u.Port() == "" {
 		config.Addr = net.JoinHostPort(u.Hostname(), "3306")
@@ -62,6 +72,38 @@ func mysqlConfig(from string) (*mysql.Config, error) {
 	}
 	config.Params["time_zone"] = "'+00:00'"
 	return config, nil
+}
+
+// mysqlTLS applies the TLS options of MySQL's own clients, and has certificates verified
+// against the URL's host.
+func mysqlTLS(config *mysql.Config, host, mode, authority string) error {
+	switch strings.ReplaceAll(strings.ToLower(mode), "-", "_") {
+	case "":
+	case "disabled", "disable":
+		return nil
+	case "preferred", "prefer":
+		config.TLS, config.AllowFallbackToPlaintext = &tls.Config{InsecureSkipVerify: true}, true
+	case "required", "require":
+		config.TLS = &tls.Config{InsecureSkipVerify: true}
+	case "verify_ca", "verify_identity", "verify_full":
+		config.TLS = &tls.Config{}
+	default:
+		return fmt.Errorf("ssl-mode=%s: expected DISABLED, PREFERRED, REQUIRED, VERIFY_CA or VERIFY_IDENTITY", mode)
+	}
+	if authority != "" {
+		pem, err := os.ReadFile(authority)
+		if err != nil {
+			return fmt.Errorf("ssl-ca: %w", err)
+		}
+		config.TLS = &tls.Config{RootCAs: x509.NewCertPool()}
+		if !config.TLS.RootCAs.AppendCertsFromPEM(pem) {
+			return fmt.Errorf("ssl-ca: %s holds no PEM certificate", authority)
+		}
+	}
+	if config.TLS != nil {
+		config.TLS.ServerName = host
+	}
+	return nil
 }
 
 func (t Table) mysqlRows(rows *sql.Rows, each func(Row) error) ([]string, error) {
@@ -87,45 +129,17 @@ func (t Table) mysqlRows(rows *sql.Rows, each func(Row) error) ([]string, error)
 		}
 		return kinds[i](to, values[i])
 	}
+	keyType := ""
+	if key := keyOf(&o.layout, types); key != nil {
+		keyType = key.DatabaseTypeName()
+	}
 	for rows.Next() {
 		if err := rows.Scan(into...); err != nil {
 			return nil, err
 		}
-		if err := each(o.row(keyOf(&o.layout, values), value)); err != nil {
+		if err := each(o.row(mysqlKey(keyType, keyOf(&o.layout, values)), value)); err != nil {
 			return nil, err
 		}
 	}
 	return o.names, rows.Err()
-}
-
-// mysqlKind returns how values of a type are written. BOOLEAN is a TINYINT there,
-// so it stays 0 or 1.
-func mysqlKind(name string) func(to, text []byte) []byte {
-	switch strings.TrimPrefix(name, "UNSIGNED ") {
-	case "TINYINT", "SMALLINT", "MEDIUMINT", "INT", "BIGINT", "DECIMAL", "FLOAT", "DOUBLE", "YEAR":
-		return appendNumber
-	case "DATETIME", "TIMESTAMP":
-		return appendMySQLInstant
-	case "JSON":
-		return appendJSON
-	case "BIT":
-		return appendBits
-	default:
-		return appendText
-	}
-}
-
-func appendMySQLInstant(to, text []byte) []byte {
-	if strings.HasPrefix(string(text), "0000-00-00") { // how MySQL writes that there is none
-		return appendNull(to)
-	}
-	return appendInstant(to, text, "2006-01-02 15:04:05.999999999")
-}
-
-// appendBits appends 0 or 1 for one bit, and more in hexadecimal.
-func appendBits(to, text []byte) []byte {
-	if len(text) == 1 && text[0] <= 1 {
-		return append(to, '0'+text[0])
-	}
-	return appendText(to, text)
 }

@@ -2,20 +2,18 @@ package source
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"net/url"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/jackc/pgx/v5/pgtype"
 )
 
 // readPostgres streams one SELECT. Values come as text, which PostgreSQL and
 // Redshift write alike.
 func readPostgres(ctx context.Context, t Table, each func(Row) error) (names []string, err error) {
-	config, err := pgconn.ParseConfig(postgresURL(t.From))
+	config, setup, err := postgresConfig(t)
 	if err != nil {
 		return nil, err
 	}
@@ -24,12 +22,20 @@ func readPostgres(ctx context.Context, t Table, each func(Row) error) (names []s
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, conn.Close(context.WithoutCancel(ctx))) }()
-	if _, err := conn.Exec(ctx, "SET datestyle TO ISO").ReadAll(); err != nil {
+	if _, err := conn.Exec(ctx, setup).ReadAll(); err != nil {
 		return nil, err
 	}
 	query := t.sql(func(name string) string { return pgx.Identifier{name}.Sanitize() })
+	described, err := conn.Prepare(ctx, "", query, nil)
+	if err != nil {
+		return nil, err
+	}
+	types, err := lookUpTypes(ctx, conn, described.Fields)
+	if err != nil {
+		return nil, err
+	}
 	result := conn.ExecParams(ctx, query, nil, nil, nil, nil) // one statement, whatever the query holds
-	names, err = t.postgresRows(result, each)
+	names, err = t.postgresRows(result, types, each)
 	if err != nil {
 		// Else closing would read the rest of the table.
 		_ = conn.CancelRequest(context.WithoutCancel(ctx)) // the connection ends in any case
@@ -38,13 +44,49 @@ func readPostgres(ctx context.Context, t Table, each func(Row) error) (names []s
 	if err != nil {
 		return nil, err
 	}
+	if closed == nil && conn.TxStatus() == 'T' {
+		_, closed = conn.Exec(ctx, "COMMIT").ReadAll()
+	}
 	return names, closed
 }
 
-func (t Table) postgresRows(result *pgconn.ResultReader, each func(Row) error) ([]string, error) {
+// postgresConfig returns the connection settings, and the statements that prepare a connection.
+func postgresConfig(t Table) (config *pgconn.Config, setup string, err error) {
+	u, err := t.DatabaseURL()
+	if err != nil {
+		return nil, "", err
+	}
+	if u.Scheme == "redshift" {
+		if u.Scheme = "postgres"; u.Port() == "" {
+			u.Host += ":5439"
+		}
+	}
+	dropPoolOptions(u)
+	if mode := takeOption(u, "ssl-mode", "ssl_mode"); mode != "" {
+		mode = strings.NewReplacer("_", "-", "identity", "full", "required", "require", "preferred", "prefer", "disabled", "disable").Replace(strings.ToLower(mode))
+		u.RawQuery = strings.TrimPrefix(u.RawQuery+"&sslmode="+url.QueryEscape(mode), "&")
+	}
+	set := "SET "
+	if takeOption(u, "pgbouncer") == "true" { // a pooler keeps settings for one transaction only
+		setup, set = "BEGIN; ", "SET LOCAL "
+	}
+	setup += set + "datestyle TO ISO"
+	if schema := takeOption(u, "schema", "currentSchema"); schema != "" {
+		setup += "; " + set + "search_path TO " + pgx.Identifier{schema}.Sanitize()
+	}
+	if config, err = pgconn.ParseConfig(u.String()); err != nil {
+		if invalid, ok := errors.AsType[*pgconn.ParseConfigError](err); ok {
+			invalid.ConnString = "the address" // it may hold a password
+		}
+		return nil, "", err
+	}
+	config.RuntimeParams["client_encoding"] = "UTF8"
+	return config, setup, nil
+}
+
+func (t Table) postgresRows(result *pgconn.ResultReader, types *postgresTypes, each func(Row) error) ([]string, error) {
 	var o object
 	var kinds []uint32
-	types := pgtype.NewMap()
 	for result.NextRow() {
 		if kinds == nil {
 			var err error
@@ -53,8 +95,8 @@ func (t Table) postgresRows(result *pgconn.ResultReader, each func(Row) error) (
 			}
 		}
 		values := result.Values()
-		row := o.row(keyOf(&o.layout, values), func(to []byte, i int) []byte { return appendPostgres(to, types, kinds[i], values[i]) })
-		if err := each(row); err != nil {
+		key := unpadded(keyOf(&o.layout, kinds), keyOf(&o.layout, values))
+		if err := each(o.row(key, func(to []byte, i int) []byte { return types.appendValue(to, kinds[i], values[i]) })); err != nil {
 			return nil, err
 		}
 	}
@@ -73,62 +115,4 @@ func (t Table) postgresLayout(fields []pgconn.FieldDescription) (layout, []uint3
 	}
 	l, err := t.layout(columns)
 	return l, kinds, err
-}
-
-// postgresURL also takes what Redshift is called elsewhere.
-func postgresURL(from string) string {
-	if rest, ok := strings.CutPrefix(from, "redshift://"); ok {
-		u, err := url.Parse("postgres://" + rest)
-		if err == nil && u.Port() == "" {
-			u.Host += ":5439"
-			return u.String()
-		}
-		return "postgres://" + rest
-	}
-	return from
-}
-
-// redshiftSuper is the type of Redshift that holds JSON.
-const redshiftSuper = 4000
-
-func appendPostgres(to []byte, types *pgtype.Map, kind uint32, text []byte) []byte {
-	if text == nil {
-		return appendNull(to)
-	}
-	switch kind {
-	case pgtype.TextOID, pgtype.VarcharOID, pgtype.UUIDOID:
-		return appendText(to, text)
-	case pgtype.Int2OID, pgtype.Int4OID, pgtype.Int8OID, pgtype.Float4OID, pgtype.Float8OID, pgtype.NumericOID:
-		return appendNumber(to, text)
-	case pgtype.BoolOID:
-		if text[0] == 't' {
-			return append(to, "true"...)
-		}
-		return append(to, "false"...)
-	case pgtype.TimestampOID, pgtype.TimestamptzOID:
-		return appendInstant(to, text, "2006-01-02 15:04:05.999999999Z07", "2006-01-02 15:04:05.999999999Z07:00", "2006-01-02 15:04:05.999999999")
-	case pgtype.JSONOID, pgtype.JSONBOID, redshiftSuper:
-		return appendJSON(to, text)
-	}
-	return appendArray(to, types, kind, text)
-}
-
-// appendArray appends an array as a list, and what is none as text.
-func appendArray(to []byte, types *pgtype.Map, kind uint32, text []byte) []byte {
-	known, ok := types.TypeForOID(kind)
-	if !ok {
-		return appendText(to, text)
-	}
-	if _, ok := known.Codec.(*pgtype.ArrayCodec); !ok {
-		return appendText(to, text)
-	}
-	value, err := known.Codec.DecodeValue(types, kind, pgtype.TextFormatCode, text)
-	if err != nil {
-		return appendText(to, text)
-	}
-	list, err := json.Marshal(value)
-	if err != nil {
-		return appendText(to, text)
-	}
-	return append(to, list...)
 }

@@ -1,0 +1,73 @@
+package main
+
+import (
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/robfig/cron/v3"
+
+	"github.com/usher-audiences/usher/rules/audience"
+)
+
+// schedule says when to run again; nil never does.
+type schedule func(ended time.Time) time.Time
+
+func parseSchedule(text string) (schedule, error) {
+	if text == "" {
+		return nil, nil
+	}
+	pause, err := time.ParseDuration(text)
+	if days, other := audience.ParseDuration(text); err != nil && other == nil {
+		pause, err = time.Duration(days)*time.Millisecond, nil
+	}
+	if err == nil {
+		if pause <= 0 {
+			return nil, usagef("every %q: the interval must be positive", text)
+		}
+		return func(ended time.Time) time.Time { return ended.Add(pause) }, nil
+	}
+	fields := strings.Fields(text)
+	if len(fields) >= 5 {
+		fields[len(fields)-1] = sundayAsZero(fields[len(fields)-1])
+	}
+	times, err := cron.ParseStandard(strings.Join(fields, " ") + padding(fields))
+	if err != nil {
+		return nil, usagef("every %q: expected a duration, such as 5m or 1d, or a cron expression, such as \"0 3 * * *\": %w", text, err)
+	}
+	if times.Next(time.Now()).IsZero() {
+		return nil, usagef("every %q: no such date exists", text)
+	}
+	return times.Next, nil
+}
+
+// padding keeps the cron parser from panicking on a time zone without an expression.
+func padding(fields []string) string {
+	if len(fields) == 1 && strings.Contains(fields[0], "TZ=") {
+		return " "
+	}
+	return ""
+}
+
+// sundayAsZero rewrites a day-of-week field in which 7 stands for Sunday, as in crontab.
+func sundayAsZero(field string) string {
+	parts := strings.Split(field, ",")
+	for i, part := range parts {
+		days, step, stepped := strings.Cut(part, "/")
+		first, ranged := strings.CutSuffix(days, "-7")
+		from, err := strconv.Atoi(first)
+		every, invalid := strconv.Atoi(step)
+		if !stepped {
+			every, invalid = 1, nil
+		}
+		if err != nil || invalid != nil || every < 1 || from < 0 || from > 7 || !ranged && from != 7 {
+			continue
+		}
+		var list []string
+		for day := from; day <= 7; day += min(every, 8) {
+			list = append(list, strconv.Itoa(day%7))
+		}
+		parts[i] = strings.Join(list, ",")
+	}
+	return strings.Join(parts, ",")
+}

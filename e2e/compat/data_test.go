@@ -77,6 +77,7 @@ type state struct {
 	key, revokedKey, password string
 	definitions               any
 	transitions               []string
+	closed                    bool // this build created the installation, so its account closed look-ups
 }
 
 // populate stores one example of every kind of state.
@@ -159,8 +160,12 @@ func (s *state) verify(t *testing.T, n *node) {
 	if got := request(t, http.MethodPost, n.http+"/console/session", "", login); got != http.StatusNoContent {
 		t.Errorf("console login: status %d, want 204", got)
 	}
-	if got := request(t, http.MethodGet, n.http+"/v1/audiences", "", ""); got != http.StatusOK {
-		t.Errorf("look-up without a credential: status %d, want 200", got)
+	want := http.StatusOK
+	if s.closed {
+		want = http.StatusUnauthorized
+	}
+	if got := request(t, http.MethodGet, n.http+"/v1/audiences", "", ""); got != want {
+		t.Errorf("look-up without a credential: status %d, want %d", got, want)
 	}
 	if got := consumeOne(t, n); got != "waiting" {
 		t.Errorf("the consumer resumed with %s, want waiting", got)

@@ -84,6 +84,7 @@ func serveBackupRestore(t *testing.T, c *servers.Cluster) *node {
 	t.Helper()
 	n := serveOn(t, current, c)
 	stored := populate(t, n)
+	stored.closed = true
 	backup := filepath.Join(t.TempDir(), "backup.zip")
 	n.run(t, "backup", backup)
 	n.stop(t)

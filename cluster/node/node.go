@@ -59,6 +59,9 @@ type Node struct {
 	failure chan struct{}  // closed when the node cannot go on
 	failing sync.Once
 	cause   error // why; set before failure is closed
+
+	stopOnce sync.Once
+	stopErr  error
 }
 
 // Start starts the server, if there is none elsewhere, sets up the
@@ -352,8 +355,14 @@ func (n *Node) Err() error {
 
 // Stop hands the partitions over, within ctx, and ends everything. Nothing is
 // lost if ctx ends first: the error then wraps [actors.ErrNotDrained], and the
-// next owner reads again what was not saved. It is called once.
+// next owner reads again what was not saved. Further calls wait for the first
+// and return its result.
 func (n *Node) Stop(ctx context.Context) error {
+	n.stopOnce.Do(func() { n.stopErr = n.shutDown(ctx) })
+	return n.stopErr
+}
+
+func (n *Node) shutDown(ctx context.Context) error {
 	n.end()
 	n.running.Wait()
 	err := n.drain(ctx)

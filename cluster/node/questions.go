@@ -27,6 +27,7 @@ func (s *services) firstQueries() []api.Query {
 		api.NewLenientQuery[membersRequest, MembersPage](api.Spec{
 			Subject: subject.RequestMembers, Scope: auth.Lookup, Summary: "List, check or count the members of audiences",
 			Description: "With `audience` and `key` the response is one membership, with `audience` alone a page, and otherwise all counts.",
+			Ignored:     ignoredKey,
 		}, s.members, MemberAnswer{}, AllCounts{}),
 		api.NewLenientQuery[sizesRequest, Sizes](read(subject.RequestSizes, "Get recent audience sizes, entries and exits"), s.sizes),
 		api.NewLenientQuery[struct{}, ClusterStatus](read(subject.RequestStatus, "Get the status and latency of nodes and partitions"), s.status),

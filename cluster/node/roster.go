@@ -253,7 +253,10 @@ func gather[A any](ctx context.Context, s *services, name string, r membersReque
 			answer, err := askOwner[A](ctx, s, m, id, name, mine)
 			mu.Lock()
 			defer mu.Unlock()
-			answers, failed = append(answers, answer), errors.Join(failed, err)
+			answers = append(answers, answer)
+			if err != nil && (failed == nil || failed.Error() != err.Error()) { // owners often fail alike
+				failed = errors.Join(failed, err)
+			}
 		})
 	}
 	asking.Wait()

@@ -94,6 +94,10 @@ func TestHTTP(t *testing.T) {
 		{"PUT /v1/put", `{"key": "` + strings.Repeat("a", bodyMax) + `"}`, 413, CodeTooLarge},
 		{"POST /v1/echo", `{"key": "a", "limit": null}`, 422, CodeInvalidRequest},
 		{"DELETE /v1/delete?version=1&after=", ``, 204, ``},
+		{"DELETE /v1/delete", "{ }\n", 204, ``},
+		{"DELETE /v1/delete", `{"dryRun": true}`, 422, CodeUnknownField},
+		{"DELETE /v1/delete", `version=1`, 422, CodeUnknownField},
+		{"GET /v1/echoes/a", `{"limit": 1}`, 422, CodeUnknownField},
 		{"DELETE /v1/delete?version=", ``, 422, CodeInvalidRequest},
 		{"DELETE /v1/delete?version=1&version=2", ``, 422, CodeInvalidRequest},
 		{"POST /v1/old", `{"KEY": "a"}`, 200, `{"key":"a"}`},
@@ -125,13 +129,16 @@ func serve(t *testing.T, a *API, request, body string) *httptest.ResponseRecorde
 func TestLenientRoutesWarn(t *testing.T) {
 	t.Parallel()
 	a := testAPI()
-	for request, want := range map[string][]string{"POST /v1/old?limit=1": {"limit", "userId"}, "GET /v1/get?b=1&a=2": {"a", "b"}, "GET /v1/get": nil} {
+	for request, want := range map[string][]string{"POST /v1/old?limit=1": {"limit", "userId"}, "GET /v1/get?b=1&a=2": {"body", "a", "b"}, "GET /v1/get": {"body"}} {
 		w := serve(t, a, request, `{"key": "a", "userId": "b"}`)
 		var response struct{ Warnings []Warning }
 		err := json.Unmarshal(w.Body.Bytes(), &response)
 		if err != nil || !slices.EqualFunc(response.Warnings, want, func(w Warning, field string) bool { return w.Code == CodeUnknownField && w.Field == field }) {
 			t.Errorf("%s: got %s, want warnings of %v", request, w.Body, want)
 		}
+	}
+	if w := serve(t, a, "GET /v1/get", ""); strings.Contains(w.Body.String(), "warnings") {
+		t.Errorf("got %s, want no warnings", w.Body)
 	}
 	if w := serve(t, a, "POST /v1/old", `{"key": "busy", "userId": "b"}`); w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), "userId") {
 		t.Errorf("an error does not name the unknown field: %d %s", w.Code, w.Body)

@@ -31,6 +31,8 @@ type Spec struct {
 	// of the request. The other fields are the query parameters of a GET and otherwise
 	// the body. Default: "POST /v1/NAME".
 	Route string
+	// Ignored, if set, reports the known fields of a lenient query's request that have no effect.
+	Ignored func(body []byte) []Warning
 }
 
 // Name returns the subject without its prefix, with dashes for dots.
@@ -131,6 +133,9 @@ func (q Query) serveLeniently(ctx context.Context, body []byte, warnings []Warni
 	var fields map[string]json.RawMessage
 	_ = json.Unmarshal(body, &fields) // the handler has judged the syntax
 	warnings = append(warnings, unknownNames(slices.Collect(maps.Keys(fields)), slices.Collect(maps.Keys(q.schema.Properties)), strings.EqualFold)...)
+	if q.Ignored != nil {
+		warnings = append(warnings, q.Ignored(body)...)
+	}
 	switch {
 	case err == nil:
 		return withWarnings(response, warnings)

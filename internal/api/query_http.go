@@ -86,6 +86,8 @@ func (q Query) serveHTTP(w http.ResponseWriter, r *http.Request, op *huma.Operat
 		if err := readObject(w, r, op.RequestBody.Required, fields); err != nil {
 			return nil, err
 		}
+	} else if err := refuseBody(r); err != nil {
+		return nil, err
 	}
 	warnings, err := q.readParameters(r, op, fields)
 	if err != nil {

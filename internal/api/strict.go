@@ -18,6 +18,12 @@ func (a *API) refuseBlanks(ctx huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(ctx)
 	op := ctx.Operation()
 	failures := blankParameters(r, op)
+	if op.RequestBody == nil {
+		if err := refuseBody(r); err != nil {
+			WriteError(w, err)
+			return
+		}
+	}
 	if op.RequestBody != nil && op.RequestBody.Content[jsonType] != nil {
 		data, err := io.ReadAll(io.LimitReader(r.Body, op.MaxBodyBytes))
 		if err != nil {
@@ -35,6 +41,26 @@ func (a *API) refuseBlanks(ctx huma.Context, next func(huma.Context)) {
 		return
 	}
 	next(ctx)
+}
+
+// refuseBody refuses a body on a route that reads none: a DELETE with {"dryRun": true}
+// must not delete. Some clients always send {}, which is accepted.
+func refuseBody(r *http.Request) error {
+	if !hasBody(r) {
+		return nil
+	}
+	return Errorf(http.StatusUnprocessableEntity, CodeUnknownField, "this route takes no request body: send its options as query parameters")
+}
+
+// hasBody consumes the start of the body and reports whether it is more than an empty object.
+func hasBody(r *http.Request) bool {
+	const peekMax = 64
+	if r.Body == nil {
+		return false
+	}
+	data, err := io.ReadAll(io.LimitReader(r.Body, peekMax))
+	text := string(bytes.Join(bytes.Fields(data), nil))
+	return err != nil || len(data) == peekMax || text != "" && text != "{}"
 }
 
 func blankParameters(r *http.Request, op *huma.Operation) []error {

@@ -10,10 +10,14 @@ import (
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/adapters/humago"
 )
 
 // fieldsMax bounds the fields that a response warns of or complains about.
 const fieldsMax = 20
+
+// CodeIgnoredField is the warning of a known field that had no effect.
+const CodeIgnoredField = "ignored_field"
 
 // Warning reports a part of a request that was ignored.
 type Warning struct {
@@ -58,11 +62,19 @@ func withWarnings(response any, warnings []Warning) (any, error) {
 	return json.RawMessage(data), nil
 }
 
-// warnOfParameters adds the unknown query parameters of a lenient route to its response.
+// warnOfParameters adds the unknown query parameters of a lenient route, and a body that
+// it does not read, to its response.
 func warnOfParameters(ctx huma.Context, status string, v any) (any, error) {
 	u, op := ctx.URL(), ctx.Operation()
-	if lenient, _ := op.Metadata[lenientKey].(bool); !lenient || status != "200" || u.RawQuery == "" {
+	if lenient, _ := op.Metadata[lenientKey].(bool); !lenient || status != "200" {
 		return v, nil
+	}
+	var warnings []Warning
+	if r, _ := humago.Unwrap(ctx); op.RequestBody == nil && hasBody(r) {
+		warnings = []Warning{{CodeUnknownField, "body", "the request body was ignored: this route takes none"}}
+	}
+	if u.RawQuery == "" {
+		return withWarnings(v, warnings)
 	}
 	var known []string
 	for _, p := range op.Parameters {
@@ -70,7 +82,8 @@ func warnOfParameters(ctx huma.Context, status string, v any) (any, error) {
 			known = append(known, p.Name)
 		}
 	}
-	return withWarnings(v, unknownNames(slices.Collect(maps.Keys(u.Query())), known, func(a, b string) bool { return a == b }))
+	unknown := unknownNames(slices.Collect(maps.Keys(u.Query())), known, func(a, b string) bool { return a == b })
+	return withWarnings(v, append(warnings, unknown...))
 }
 
 // addWarnings adds the warnings field to the schema of a response, or of its alternatives.

@@ -23,7 +23,7 @@ const (
 
 // AuditQuery selects audit records. Zero fields select all.
 type AuditQuery struct {
-	Actor  string
+	Actor  string // "deploy", or with its kind, "token:deploy"
 	Via    Via
 	Action string // "keys.create", or "keys" for all of its verbs
 	Name   string // of a listed item
@@ -101,7 +101,7 @@ func (q *AuditQuery) check() error {
 }
 
 func (q *AuditQuery) matches(r *AuditRecord) bool {
-	return (q.Actor == "" || r.Actor.Name == q.Actor) &&
+	return (q.Actor == "" || r.Actor.Name == q.Actor || r.Actor.Kind+":"+r.Actor.Name == q.Actor) &&
 		(q.Via == "" || r.Actor.Via == q.Via) &&
 		(q.Action == "" || r.Action == q.Action || strings.HasPrefix(r.Action, q.Action+".")) &&
 		(q.Name == "" || slices.ContainsFunc(r.Items, func(item Item) bool { return item.Name == q.Name })) &&

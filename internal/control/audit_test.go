@@ -76,6 +76,8 @@ func TestAuditFilters(t *testing.T) {
 		{AuditQuery{Before: 3}, []uint64{2, 1}},
 		{AuditQuery{Before: 1}, nil},
 		{AuditQuery{Actor: "ci", Limit: 1}, []uint64{3, 2}},
+		{AuditQuery{Actor: "token:ci"}, []uint64{3, 2}},
+		{AuditQuery{Actor: "account:ci"}, nil},
 		{AuditQuery{Via: ViaCLI}, []uint64{1}},
 		{AuditQuery{Action: "keys"}, []uint64{2, 1}},
 		{AuditQuery{Action: "keys.revoke", Name: "shop"}, []uint64{2}},

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -54,6 +55,9 @@ func (r *Request) Check() error {
 	for i, name := range r.Traits {
 		if name == "" || slices.Contains(r.Traits[:i], name) {
 			return fmt.Errorf("%w: trait %q is empty or named twice", ErrRequest, name)
+		}
+		if strings.TrimSpace(name) != name {
+			return fmt.Errorf("%w: trait %q begins or ends with a space: separate names by commas only", ErrRequest, name)
 		}
 	}
 	return nil

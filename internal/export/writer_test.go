@@ -87,6 +87,7 @@ func TestCheck(t *testing.T) {
 		"no audience": {Format: CSV},
 		"format":      {Audience: "a", Format: "xlsx"},
 		"empty trait": {Audience: "a", Format: CSV, Traits: []string{""}},
+		"space":       {Audience: "a", Format: CSV, Traits: []string{"email", " plan"}},
 		"twice":       {Audience: "a", Format: CSV, Traits: []string{"a", "a"}},
 		"too many":    {Audience: "a", Format: CSV, Traits: make([]string, TraitsMax+1)},
 	} {

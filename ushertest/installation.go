@@ -68,6 +68,7 @@ func Start(t testing.TB, changes ...func(c *node.Config)) *Installation {
 		t.Fatal(err)
 	}
 	i.watching.Go(func() { i.watch(watcher) })
+	context.AfterFunc(t.Context(), watcher.Stop) // a watcher that is recreating its consumer ignores the context
 	return i
 }
 

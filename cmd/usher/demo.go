@@ -101,6 +101,7 @@ func (d *demonstration) start(ctx context.Context, dir string) error {
 		Server:       embedded.Config{Data: dir, Listen: "127.0.0.1:0", Elsewhere: operatorsPart + gatewayPart},
 		Installation: bus.Installation{Partitions: demoPartitions, Idle: audience.Millis(demo.Idle.Milliseconds())},
 		Audiences:    audiences,
+		Kinds:        resourceKinds(),
 		Logger:       slog.New(slog.NewTextHandler(d.con.err, &slog.HandlerOptions{Level: slog.LevelError})),
 	})
 	if err != nil {

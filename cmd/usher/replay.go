@@ -19,6 +19,7 @@ const speedMax = 0
 
 type replayFlags struct {
 	access
+	logFlags
 	placeholders placeholderList
 
 	speedText  string
@@ -33,8 +34,8 @@ func newReplay(con *console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "replay FILE",
 		Short: "Publish recorded events",
-		Long: `Publish the events in FILE at the pace of their timestamps. FILE holds JSON
-Lines in the format of usher simulate, optionally gzipped; - is standard input.
+		Long: `Publish the events in FILE at the pace of their timestamps. FILE is an event
+log as usher simulate reads it; - is standard input. --sort orders it by time.
 
 --speed 10 is ten times as fast, and --speed max is unthrottled. Events keep
 their timestamps, and may fall into expired windows, unless --shift-to-now
@@ -59,6 +60,7 @@ fails if no line is valid. Events without a messageId are not deduplicated.`,
 	f.StringVar(&flags.speedText, "speed", "1", "speed as a `FACTOR` of the recorded pace, or max")
 	f.BoolVar(&flags.shiftToNow, "shift-to-now", false, "replace each timestamp with the time of publishing")
 	flags.placeholders.addFallbackTo(f)
+	flags.addLogFlags(f)
 	f.BoolVar(&flags.strict, "strict", false, "stop at the first invalid line")
 	f.BoolVar(&flags.asJSON, "json", false, "print the result as a JSON object")
 	return cmd
@@ -85,7 +87,7 @@ type replayResult struct {
 }
 
 func replayFile(ctx context.Context, con *console, flags replayFlags, file string) error {
-	source, err := openSource(con, file)
+	source, err := openLog(ctx, con, file, &flags.logFlags)
 	if err != nil {
 		return err
 	}
@@ -102,14 +104,15 @@ func replayFile(ctx context.Context, con *console, flags replayFlags, file strin
 	r.progress = newProgress(con, source, "replay")
 	err = r.run(ctx)
 	r.progress.done()
+	source.warn(con)
 	r.report()
 	switch {
 	case err != nil:
 		return err
 	case r.result.Refused > 0:
-		return fmt.Errorf("%s: %s not stored", file, count(r.result.Refused, "event"))
+		return fmt.Errorf("%s: %s not stored", source.name, count(r.result.Refused, "event"))
 	case r.sent == 0 && r.result.Bad > 0:
-		return &problem{fmt.Errorf("%s: no line is a valid event", file), recordingWanted + "; use `usher apply` for audience definitions"}
+		return &problem{fmt.Errorf("%s: no line is a valid event", source.name), recordingWanted + "; use `usher apply` for audience definitions"}
 	default:
 		return nil
 	}

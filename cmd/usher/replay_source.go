@@ -3,18 +3,19 @@ package main
 import (
 	"bufio"
 	"bytes"
-	"compress/gzip"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/actors/dryrun"
+	readers "github.com/usher-audiences/usher/internal/source"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -32,7 +33,7 @@ type recordedLine struct {
 }
 
 // recordingWanted is the remedy for what is no recording.
-const recordingWanted = "pass a JSON Lines file, optionally gzipped, or - for standard input"
+const recordingWanted = "pass a JSON Lines file, optionally gzipped, an event table, a folder of those, or - for standard input"
 
 // badLine is a line that is no usable event or trait update.
 type badLine struct {
@@ -48,8 +49,12 @@ type source struct {
 	number int // of the line read last
 	lines  *bufio.Reader
 	size   int64 // bytes of the file, compressed or not; 0 if unknown
-	read   atomic.Int64
+	read   *atomic.Int64
 	close  func()
+	order  disorder
+
+	mu       sync.Mutex
+	warnings []string
 
 	placeholders membership.Placeholders // ids that next treats as missing
 }
@@ -58,51 +63,43 @@ type source struct {
 // reads is not copied through the buffer.
 const sourceBuffer = 1 << 14
 
-// openSource opens a file, or standard input for "-". Gzip is told by its
-// first bytes, whatever the name.
+// openSource opens an event log with the default options.
 func openSource(con *console, name string) (*source, error) {
-	s := &source{name: name, close: func() {}}
-	input := con.in
-	if name != "-" {
-		file, err := os.Open(name)
-		if err != nil {
-			return nil, &problem{err, recordingWanted}
-		}
-		s.close = func() { _ = file.Close() } // it was only read
-		if info, err := file.Stat(); err == nil {
-			if info.IsDir() {
-				s.close()
-				return nil, &problem{fmt.Errorf("%s is a directory", name), recordingWanted}
-			}
-			s.size = info.Size()
-		}
-		input = file
-	} else {
-		s.name = "standard input"
+	return openLog(context.Background(), con, name, &logFlags{})
+}
+
+// openLog opens a file, a folder, an S3 prefix, or standard input for "-".
+func openLog(ctx context.Context, con *console, name string, flags *logFlags) (*source, error) {
+	s := &source{}
+	t := readers.Table{From: name, Warn: func(message string) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.warnings = append(s.warnings, "warning: "+message)
+	}}
+	flags.applyTo(&t, con)
+	log, err := readers.OpenLog(ctx, t, readers.LogOrder{Time: lineTime, Always: flags.sort})
+	if err != nil {
+		return nil, &problem{err, recordingWanted}
 	}
-	buffered := bufio.NewReaderSize(&counted{input, &s.read}, sourceBuffer)
-	if magic, err := buffered.Peek(2); err == nil && magic[0] == 0x1f && magic[1] == 0x8b {
-		unzipped, err := gzip.NewReader(buffered)
-		if err != nil {
-			s.close()
-			return nil, fmt.Errorf("%s: invalid gzip file: %w", s.name, err)
-		}
-		buffered = bufio.NewReaderSize(unzipped, sourceBuffer)
+	s.name, s.size, s.read, s.lines = t.String(), log.Size, &log.Consumed, bufio.NewReaderSize(log, sourceBuffer)
+	s.close = func() {
+		_ = log.Close() // it was only read
+		s.warn(con)
 	}
-	s.lines = buffered
 	return s, nil
 }
 
-// counted counts what is read through it.
-type counted struct {
-	io.Reader
-	n *atomic.Int64
-}
-
-func (c *counted) Read(p []byte) (int, error) {
-	n, err := c.Reader.Read(p)
-	c.n.Add(int64(n))
-	return n, err
+// warn prints the warnings that have not been printed yet.
+func (s *source) warn(con *console) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if text := s.order.warning(s.name); text != "" {
+		s.warnings = append(s.warnings, text)
+	}
+	for _, text := range s.warnings {
+		con.say("%s", text)
+	}
+	s.warnings, s.order = nil, disorder{}
 }
 
 func (s *source) place() string { return fmt.Sprintf("%s:%d", s.name, s.number) }
@@ -121,6 +118,9 @@ func (s *source) next() (recordedLine, error) {
 		}
 		if len(bytes.TrimSpace(line)) == 0 {
 			continue
+		}
+		if why, ok := bytes.CutPrefix(line, []byte(readers.BadRowPrefix)); ok {
+			return recordedLine{}, s.bad("%s", why)
 		}
 		m, err := dryrun.ReadLine(line, s.placeholders)
 		switch {
@@ -181,6 +181,9 @@ func (s *source) parse(m dryrun.Message) (recordedLine, error) {
 			return recordedLine{}, s.bad("timestamp is %v", err)
 		}
 		e.timestamp = time.UnixMilli(at)
+		if m.At == dryrun.FromTimestamp {
+			s.order.see(at)
+		}
 	case m.At != dryrun.FromTimestamp:
 		e.timestamp = time.UnixMilli(m.At)
 		if e.payload, err = withTimestamp(m.Body, e.timestamp); err != nil {

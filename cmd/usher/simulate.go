@@ -9,12 +9,14 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/actors/dryrun"
+	readers "github.com/usher-audiences/usher/internal/source"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -22,6 +24,7 @@ import (
 
 type simulateFlags struct {
 	access
+	logFlags
 	placeholders placeholderList
 
 	audiences string
@@ -52,6 +55,9 @@ ingested at its timestamp or at the latest time so far, or
 
 with TIME in RFC 3339. Time stops at the last line, unless --end extends it.
 Invalid lines are reported and skipped; --strict stops at the first.
+--sort orders a log that is newest first or grouped by user. FILE can also be an
+event table (CSV, Parquet, .xlsx, a JSON array), a folder or an s3:// prefix;
+tables and folders are always sorted.
 
 --from 2h replays a live installation's retained log instead, and prints the
 transitions of the last two hours. It uses the definitions that were active at
@@ -84,8 +90,9 @@ match by audience, key, type and time, and by n where the log is complete.`,
 	f.StringVar(&flags.end, "end", "", "advance time to `TIME` after the last line")
 	flags.addVisitFlags(f, "")
 	flags.placeholders.addTo(f)
+	flags.addLogFlags(f)
 	f.BoolVar(&flags.strict, "strict", false, "stop at the first invalid line")
-	instead(f, []string{"from", "diff"}, []string{"log", "end", "idle", "no-activity", "link-calls", "placeholders", "strict"})
+	instead(f, []string{"from", "diff"}, []string{"log", "end", "idle", "no-activity", "link-calls", "placeholders", "strict", "sort", "column-type", "format", "encoding"})
 	return cmd
 }
 
@@ -97,6 +104,8 @@ func (s *simulateFlags) check(cmd *cobra.Command) error {
 		return usagef("--from %v: expected a positive duration, such as 2h", s.from)
 	case s.from > 0 && (changed("log") || changed("end") || changed("idle") || changed("no-activity") || changed("link-calls") || changed("placeholders") || changed("strict")):
 		return usagef("--log, --end, --session-timeout (--idle), --no-activity, --link-calls, --placeholders and --strict apply to a file and cannot be combined with --from")
+	case s.from > 0 && (s.sort || len(s.Types) > 0 || s.Format+s.Encoding != ""):
+		return usagef("--sort, --column-type, --format and --encoding apply to a file and cannot be combined with --from")
 	case s.from > 0:
 		return nil
 	case s.diff:
@@ -131,7 +140,7 @@ func simulate(ctx context.Context, con *console, flags simulateFlags) error {
 	if err != nil {
 		return err
 	}
-	source, err := openSource(con, flags.log)
+	source, err := openLog(ctx, con, flags.log, &flags.logFlags)
 	if err != nil {
 		return &usageError{err: err}
 	}
@@ -150,6 +159,7 @@ func simulate(ctx context.Context, con *console, flags simulateFlags) error {
 	s.progress = newProgress(con, source, "simulate")
 	err = s.lines(ctx)
 	s.progress.done()
+	source.warn(con)
 	if err := errors.Join(err, finish()); err != nil {
 		return err
 	}
@@ -231,6 +241,11 @@ func everywhere() membership.Position { return membership.Position{At: membershi
 // used.
 func (s *simulation) take(b *batch) error {
 	bad := s.people.take(b)
+	for i := range b.decoded {
+		if e := b.decoded[i].Event(); e != nil && e.Timestamp != membership.Never && !strings.Contains(b.line(i), `"body"`) {
+			s.source.order.see(e.Timestamp)
+		}
+	}
 	last := everywhere()
 	if s.flags.strict && len(bad) > 0 {
 		last = b.place(bad[0].line)
@@ -241,6 +256,9 @@ func (s *simulation) take(b *batch) error {
 		var unusable *membership.Rejection
 		if !errors.As(x.err, &unusable) {
 			return fmt.Errorf("%s:%d: %w", s.source.name, b.lines[x.line].number, x.err)
+		}
+		if why, ok := strings.CutPrefix(b.line(x.line), readers.BadRowPrefix); ok {
+			unusable = &membership.Rejection{Reason: unusable.Reason, Detail: why}
 		}
 		if err := s.refuse(b.lines[x.line].number, unusable); err != nil {
 			return err
@@ -284,7 +302,7 @@ func (s *simulation) report() error {
 		count(s.people.keys(), "user"), count(s.bad, "line"), count(s.transitions, "transition"), took, float64(s.used+s.bad)/took)
 	if s.used == 0 && s.bad > 0 {
 		return &problem{fmt.Errorf("no line of %s is valid", s.source.name),
-			`expected JSON Lines, each a Segment-spec event or {"t": TIME, "kind": ..., "body": {...}}; ` + "`jq -c '.[]'` converts an array"}
+			`expected JSON Lines, each a Segment-spec event or {"t": TIME, "kind": ..., "body": {...}}, or a table with user_id, event and timestamp`}
 	}
 	return nil
 }

@@ -14,10 +14,12 @@ import (
 
 	"github.com/usher-audiences/usher/cmd/usher/customer"
 	"github.com/usher-audiences/usher/cmd/usher/customer/table"
+	readers "github.com/usher-audiences/usher/internal/source"
 )
 
 type syncFlags struct {
 	access
+	fileFlags
 	placeholders placeholderList
 
 	table, query, key string
@@ -41,9 +43,10 @@ traits (reverse ETL). SOURCE is a database, read with --table or --query,
   postgres://user:password@host/name   PostgreSQL; redshift://... for Redshift
   mysql://user:password@host/name      MySQL and MariaDB
 
-or a .csv, .tsv, .jsonl, .ndjson (optionally .gz) or .parquet file. --key names
-the column that holds the user id. Every other column becomes a trait, unless
---columns selects some.
+or a .csv, .tsv, .jsonl, .ndjson, .json (optionally .gz), .parquet or .xlsx
+file, a folder of part files, s3://bucket/prefix?region=NAME, or - for standard
+input. --key names the column that holds the user id. Every other column becomes
+a trait, unless --columns selects some.
 
 FILE.yaml holds the same settings, plus tables with several rows per user.
 Each of those becomes one trait with a list of objects.
@@ -84,6 +87,7 @@ most of its rows, nothing is sent unless you pass --accept.`,
 	f.BoolVar(&flags.accept, "accept", false, "proceed although a table lost a column or most of its rows, or a list has unreadable rows")
 	f.BoolVar(&flags.again, "again", false, "resend unchanged values too, for example after a restore")
 	flags.placeholders.addTo(f)
+	flags.addFileFlags(f)
 	f.BoolVar(&flags.asJSON, "json", false, "print the result of each run as a JSON object")
 	return cmd
 }
@@ -164,6 +168,9 @@ func (f *syncFlags) feed(con *console, source string) (*syncing, error) {
 	case name == "":
 		name = filepath.Base(source)
 	}
+	if err := s.connectTables(); err != nil {
+		return nil, err
+	}
 	if err := s.Validate(); err != nil {
 		return nil, usagef("%w", err)
 	}
@@ -177,6 +184,8 @@ func remedied(err error) error {
 		return &problem{err, "wait for it to finish, or give this sync its own --state-name"}
 	case errors.Is(err, customer.ErrShape):
 		return &problem{err, "nothing was sent; if the change is intended, preview it with --accept --dry-run, then run once with --accept; if this is a second sync of the same source, give it a --state-name"}
+	case errors.Is(err, readers.ErrIncomplete):
+		return &problem{err, "nothing was sent; run the sync again when the export has finished"}
 	case errors.Is(err, customer.ErrBadRows):
 		return &problem{err, "nothing was sent; repair the rows, and check that --key names the user id"}
 	case errors.Is(err, nats.ErrPermissionViolation):

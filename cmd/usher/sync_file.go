@@ -29,6 +29,7 @@ type syncTable struct {
 	Query   string       `yaml:"query"`
 	Key     string       `yaml:"key"`
 	Columns []syncColumn `yaml:"columns"`
+	Options fileFlags    `yaml:",inline"`
 }
 
 // syncColumn is the name of a column, or {trait: column}.
@@ -83,7 +84,7 @@ func readSyncFile(con *console, path string) (*syncFile, error) {
 // resolved returns a URL, or the path of a file, as it is meant.
 func resolved(con *console, path, from string) (string, error) {
 	from, missing := fromEnvironment(con, from)
-	if from != "" && !strings.Contains(from, "://") && !(table.Table{From: from}).Database() && !filepath.IsAbs(from) {
+	if from != "" && from != "-" && !strings.Contains(from, "://") && !(table.Table{From: from}).Database() && !filepath.IsAbs(from) {
 		from = filepath.Join(filepath.Dir(path), from)
 	}
 	return from, missing
@@ -111,7 +112,7 @@ func (f *syncFile) feed() customer.Feed {
 }
 
 func (t *syncTable) table() table.Table {
-	result := table.Table{From: t.From, Name: t.Table, Query: t.Query, Key: t.Key}
+	result := table.Table{From: t.From, Name: t.Table, Query: t.Query, Key: t.Key, Types: t.Options.Types, Format: t.Options.Format, Encoding: t.Options.Encoding}
 	for _, column := range t.Columns {
 		result.Columns = append(result.Columns, table.Column(column))
 	}

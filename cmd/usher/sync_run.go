@@ -42,6 +42,7 @@ func (s *syncing) once(ctx context.Context, to customer.Publisher, preview func(
 	start := time.Now()
 	var p customer.Progress
 	shown := s.follow(&p)
+	s.warnThrough(shown.say)
 	bad := 0
 	result, err := s.Run(ctx, to, customer.Options{
 		Accept: s.flags.accept, Again: s.flags.again, Preview: preview, Progress: &p, Placeholders: s.flags.placeholders.Placeholders,

@@ -3,6 +3,7 @@ package main
 import (
 	"crypto/sha256"
 	"fmt"
+	"net/url"
 	"path/filepath"
 	"strings"
 
@@ -32,6 +33,11 @@ func (s *syncing) locateState(label string) error {
 // sourceIdentity returns a file's absolute path, or what selects the data of a database.
 // Passwords and transport options are left out, so that rotating them keeps the state.
 func sourceIdentity(t table.Table, env func(string) (string, bool)) (string, error) {
+	if rest, ok := strings.CutPrefix(t.From, "s3://"); ok {
+		_, options, _ := strings.Cut(rest, "?")
+		values, _ := url.ParseQuery(options) // Validate has parsed the URL
+		return values.Get("endpoint") + " " + strings.TrimSuffix(t.String(), "/"), nil
+	}
 	if !t.Database() {
 		return filepath.Abs(t.From)
 	}

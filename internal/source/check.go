@@ -67,6 +67,8 @@ func mayBeLocal(text string) bool {
 			digits++
 		case b == '.':
 			points++
+		case b >= 'A' && b <= 'Z' || b >= 'a' && b <= 'z':
+			return len(text) <= 40 && (digits > 0 && (b == 'e' || b == 'E') && text[i-1] <= '9' && text[i-1] >= '0' || startsDateWord(text[i:]))
 		case b == '_' || b == '@' || b == '-' && i == 4 && digits == 4 || b == '+' && i == 0:
 			return false
 		}
@@ -76,6 +78,14 @@ func mayBeLocal(text string) bool {
 		plain++
 	}
 	return digits > 0 && len(text) <= 40 && plain < len(text)
+}
+
+func startsDateWord(text string) bool {
+	switch text[:min(3, len(text))] {
+	case "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec", "AM", "PM", "UTC":
+		return true
+	}
+	return false
 }
 
 func (c *check) finish(in *input) {

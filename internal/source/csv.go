@@ -184,6 +184,9 @@ func (in *input) readCSV(ctx context.Context, tabs bool, each func(Row) error) (
 		return nil, err
 	}
 	header, err := s.next()
+	if errors.Is(err, io.EOF) {
+		return nil, errors.New("the file is empty: expected a header row")
+	}
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the header row: %w", err)
 	}

@@ -25,10 +25,11 @@ func isLine(start []byte) bool {
 	return more && jsontext.Value(line).IsValid()
 }
 
-// isDocument reports whether trimmed text starts an array or an indented object.
+// isDocument reports whether trimmed text starts an array of objects or an indented object.
 func isDocument(start []byte) bool {
 	line, _, _ := bytes.Cut(start, []byte("\n"))
-	return bytes.HasPrefix(start, []byte("[")) || string(bytes.TrimSpace(line)) == "{"
+	rest, isArray := bytes.CutPrefix(start, []byte("["))
+	return isArray && bytes.IndexAny(bytes.TrimSpace(rest), "{]") == 0 || string(bytes.TrimSpace(line)) == "{"
 }
 
 // readLines reads a file with one JSON object on each line.

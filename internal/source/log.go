@@ -97,7 +97,14 @@ func (l *Log) write(ctx context.Context, t Table, order LogOrder, to io.Writer) 
 		read := typed(func(ctx context.Context, _ Table, each func(Row) error) ([]string, error) {
 			return in.rows(ctx, format, each)
 		})
-		_, err = read(ctx, t, func(row Row) error { return sorted.add(eventLine(row, format)) })
+		rows := 0
+		_, err = read(ctx, t, func(row Row) error {
+			rows++
+			return sorted.add(eventLine(row, format))
+		})
+		if err == nil && rows == 0 && in.name == t.From {
+			return errors.New("it has no events: expected JSON Lines, or a table with a row for each event")
+		}
 		return err
 	})
 	if errors.Is(err, ErrChanged) && l.Size > 0 { // a log may grow while it is read

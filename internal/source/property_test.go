@@ -3,6 +3,7 @@ package source
 import (
 	"bytes"
 	"cmp"
+	"encoding/binary"
 	"encoding/csv"
 	"fmt"
 	"io"
@@ -16,6 +17,9 @@ import (
 
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/compress"
+	"github.com/parquet-go/parquet-go/deprecated"
+	"github.com/parquet-go/parquet-go/encoding/thrift"
 )
 
 // TestCSVRoundTrip reads back whatever encoding/csv writes.
@@ -210,4 +214,60 @@ func BenchmarkCSV(b *testing.B) {
 	}
 	b.ReportMetric(float64(rows)/b.Elapsed().Seconds(), "rows/s")
 	b.ReportMetric(float64(memory.HeapInuse)/1e6, "heap-MB")
+}
+
+// TestParquetMapWithoutValues annotates a group of keys as a map in the footer, since the
+// library does not write one.
+func TestParquetMapWithoutValues(t *testing.T) {
+	t.Parallel()
+	type pair struct {
+		Key int32 `parquet:"key"`
+	}
+	type keys struct {
+		Pairs []pair `parquet:"key_value"`
+	}
+	type record struct {
+		Keys keys `parquet:"keys"`
+	}
+	var b bytes.Buffer
+	if err := parquet.Write(&b, []record{{keys{[]pair{{1}, {2}}}}, {}}); err != nil {
+		t.Fatal(err)
+	}
+	data := b.Bytes()
+	f, err := parquet.OpenFile(bytes.NewReader(data), int64(len(data)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.Metadata().Schema[1].ConvertedType = thrift.New(deprecated.Map)
+	footer, err := thrift.Marshal(new(thrift.CompactProtocol), f.Metadata())
+	if err != nil {
+		t.Fatal(err)
+	}
+	pages := data[:len(data)-8-int(binary.LittleEndian.Uint32(data[len(data)-8:]))]
+	data = slices.Concat(pages, footer, binary.LittleEndian.AppendUint32(nil, uint32(len(footer))), []byte("PAR1"))
+	rows, _ := all(t, Table{From: file(t, "a.parquet", data)})
+	wantRows(t, rows, []string{` {"keys":[1,2]}`, ` {"keys":[]}`})
+}
+
+// omitEmpty stores nothing for a page without values, as parquet-mr does.
+type omitEmpty struct{ compress.Codec }
+
+func (c omitEmpty) Encode(dst, src []byte) ([]byte, error) {
+	if len(src) == 0 {
+		return dst[:0], nil
+	}
+	return c.Codec.Encode(dst, src)
+}
+
+func TestParquetEmptyPage(t *testing.T) {
+	t.Parallel()
+	type record struct {
+		Value *float32 `parquet:"value,optional"`
+	}
+	var b bytes.Buffer
+	if err := parquet.Write(&b, []record{{}}, parquet.DataPageVersion(2), parquet.Compression(omitEmpty{&parquet.Snappy})); err != nil {
+		t.Fatal(err)
+	}
+	rows, _ := all(t, Table{From: "-", Stdin: &b})
+	wantRows(t, rows, []string{` {"value":null}`})
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cmd/usher/customer/table"
@@ -33,6 +32,7 @@ func (r *reading) read(ctx context.Context) (shape, error) {
 	found := shape{
 		Format: shapeFormat, Rows: make(map[string]int64), Usable: make(map[string]int64),
 		Columns: make(map[string][]string), Absent: make(map[string][]string), Filled: make(map[string]int64),
+		Parts: make(map[string]parts),
 	}
 	for number, name := range append([]string{""}, r.listNames()...) {
 		t := r.People
@@ -42,6 +42,8 @@ func (r *reading) read(ctx context.Context) (shape, error) {
 		if number > 0 && slices.Contains(found.Names, name) {
 			return found, fmt.Errorf("trait %s is both a list and a column of %s: rename one of them", name, r.People)
 		}
+		t.Accept = r.options.Accept
+		t.OnParts = func(count int, marked bool) { found.Parts[name] = parts{count, marked, r.Unset || number > 0} }
 		names, n, err := r.table(ctx, byte(number), t)
 		if err == nil {
 			err = r.check(t, number, n)
@@ -85,7 +87,7 @@ func (r *reading) check(t table.Table, number int, n tally) error {
 func (r *reading) table(ctx context.Context, number byte, t table.Table) (names []string, n tally, err error) {
 	mark := []byte{number}
 	var nulls [][]byte // how a row without each field looks
-	if name := strings.ToLower(t.From); strings.Contains(name, ".jsonl") || strings.Contains(name, ".ndjson") {
+	if t.Schemaless() {
 		for _, c := range t.Columns {
 			nulls, n.filled = append(nulls, append(appendString(nil, c.As), ":null"...)), append(n.filled, 0)
 		}

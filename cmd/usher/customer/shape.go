@@ -29,11 +29,21 @@ type shape struct {
 	// Filled counts, by trait, the people with rows in a list or with a value in a
 	// selected JSON Lines field. A changed key format or a renamed field empties those.
 	Filled map[string]int64 `json:"filled,omitempty"`
+	// Parts describes each table that is a folder or an S3 prefix.
+	Parts map[string]parts `json:"parts,omitempty"`
 	// LegacyRun is when the last run of the first ledger format ended, if there was one.
 	LegacyRun time.Time `json:"legacyRun,omitzero"`
 }
 
 const shapeFormat = 2
+
+// parts describes the files of one table.
+type parts struct {
+	Count  int  `json:"count"`
+	Marked bool `json:"marked"` // as complete, by a _SUCCESS file or a manifest
+	// removes is set if an absent row takes something away from a user.
+	removes bool
+}
 
 // seed makes the hash of a row depend on the names of the traits.
 func (s shape) seed() uint64 { return xxhash.Sum64String(strings.Join(s.Names, "\x00")) }
@@ -107,6 +117,13 @@ func (s shape) tableLosses(found shape, name string, reported []string) (wrong [
 	}
 	if now == 0 && before > 0 || before >= shrunkMin && now < before/2 {
 		wrong = append(wrong, fmt.Sprintf("%s had %d usable rows and now has %d", label, before, now))
+	}
+	switch was, is := s.Parts[name], found.Parts[name]; {
+	case !is.removes:
+	case is.Count < was.Count:
+		wrong = append(wrong, fmt.Sprintf("%s had %d part files and now has %d", label, was.Count, is.Count))
+	case !is.Marked && (was.Marked || now < before):
+		wrong = append(wrong, label+" may be partly written: it has no _SUCCESS file, and it had such a file, or more rows, in the last run")
 	}
 	if found.Usable[name] == 0 {
 		return wrong // its columns are unknown

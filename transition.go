@@ -40,6 +40,7 @@ const (
 	CauseDeadline     = membership.CauseDeadline
 	CauseRuleChanged  = membership.CauseRuleChanged
 	CauseMerge        = membership.CauseMerge
+	CauseImport       = membership.CauseImport
 )
 
 // TransitionType says which way a person went.
@@ -70,7 +71,7 @@ type Transition struct {
 	// instant at which time made the difference.
 	At    time.Time
 	Cause Cause
-	// Imported is set on an entry that an event or sign-in more than a day old caused.
+	// Imported is set on an entry caused by an import, or by an event or sign-in more than a day old.
 	Imported bool
 	// MergedWith is who else it is about where somebody signed in: of the
 	// anonymous id's transitions the user, of the user's that id.

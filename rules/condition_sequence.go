@@ -96,7 +96,11 @@ func (l *sequenceLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) 
 	}
 	newest := at == int(e.state.records[i].n)
 	e.put(i, at, newOccurrence(&e.place, uint64(as)), values...)
-	l.trim(e, c, i)
+	if e.place.part == importPartition { // the events after it are still to come
+		l.trimBefore(e, c, i, e.place.at)
+	} else {
+		l.trim(e, c, i)
+	}
 	// A beginning that nothing follows satisfies nothing yet.
 	return !newest || as>>(len(l.steps)-1) != 0
 }
@@ -105,11 +109,14 @@ func (l *sequenceLeaf) join(e *Evaluator, _ condIndex, i int, o occurrence, valu
 	e.placeIn(i, o, values)
 }
 
-func (l *sequenceLeaf) trim(e *Evaluator, c condIndex, i int) {
+func (l *sequenceLeaf) trim(e *Evaluator, c condIndex, i int) { l.trimBefore(e, c, i, e.now) }
+
+// trimBefore is trim that folds nothing at or after an instant.
+func (l *sequenceLeaf) trimBefore(e *Evaluator, c condIndex, i int, before int64) {
 	if int(e.state.records[i].n) <= l.folds {
 		return
 	}
-	l.fold(e, c, i, e.state.joinable(e.idle, e.now)-l.last)
+	l.fold(e, c, i, min(before, e.state.joinable(e.idle, e.now))-l.last)
 	if n := int(e.state.records[i].n); n > l.keep {
 		e.state.records[i].lost = true
 		e.drop(i, 0, n-l.keep)
@@ -227,8 +234,10 @@ func (l *sequenceLeaf) fold(e *Evaluator, c condIndex, i int, before int64) {
 	e.chains.run(e, l, old, values)
 	kept := e.chains.ends(l, old)
 	e.drop(i, 0, n)
+	absent := uint64(1) << len(l.steps) // the newest such event stays: it also breaks imported chains
 	for at := n - 1; at >= 0; at-- {
-		if kept[at] != 0 {
+		if kept[at] != 0 || old[at].bits&absent != 0 {
+			absent &^= old[at].bits
 			old[at].bits |= kept[at]
 			e.put(i, 0, old[at], values[at*width:(at+1)*width]...)
 		}

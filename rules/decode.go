@@ -328,6 +328,8 @@ func (x *extractor) finishCall() bool {
 		x.ev.Call = audience.GroupCall
 	case "alias":
 		x.ev.Call = audience.Alias
+	case ImportType:
+		return x.finishImport()
 	case "":
 		return x.reject(membership.ReasonUnknownType, "no type: expected "+audience.OneOf("", audience.CallTypes(), "or"))
 	default:

@@ -244,6 +244,16 @@ func (e *Evaluator) Count(ev *Event, seq uint64, partition int, active bool) (be
 
 // feed feeds the event at hand to the conditions that look for it.
 func (e *Evaluator) feed() {
+	e.gatherFed()
+	for _, f := range e.fed {
+		if e.set.conds[f.cond].feeds.feed(e, f.cond, f.as) {
+			e.touch(f.cond)
+		}
+	}
+}
+
+// gatherFed lists the conditions that the event at hand feeds.
+func (e *Evaluator) gatherFed() {
 	e.fed = e.fed[:0]
 	for _, m := range e.matched {
 		for _, f := range m.feeds {
@@ -253,11 +263,6 @@ func (e *Evaluator) feed() {
 		}
 	}
 	e.state.reserve(len(e.fed))
-	for _, f := range e.fed {
-		if e.set.conds[f.cond].feeds.feed(e, f.cond, f.as) {
-			e.touch(f.cond)
-		}
-	}
 }
 
 // alsoAs adds to what an event that feeds a condition already feeds it as.

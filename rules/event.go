@@ -39,6 +39,7 @@ type Event struct {
 	SessionID   string
 	Traits      map[string]any // identify only
 	Public      bool           // it came with a key that stands in a web page
+	Import      *Import        // set for a message of type [ImportType], which is no event itself
 
 	noID string // the member beside the userId that is neither text nor a number, if one is
 	// values are the extracted values, each path once, and from whose rules
@@ -53,7 +54,7 @@ type Event struct {
 // of its values.
 func (ev *Event) reset(rs *RuleSet, body string) {
 	ev.UserID, ev.AnonymousID, ev.PreviousID, ev.MessageID = "", "", "", ""
-	ev.SessionID, ev.Name, ev.Traits, ev.Public = "", "", nil, false
+	ev.SessionID, ev.Name, ev.Traits, ev.Public, ev.Import = "", "", nil, false, nil
 	ev.noID, ev.values, ev.from, ev.body = "", ev.values[:0], rs, body
 }
 

@@ -228,5 +228,8 @@ func explainEvents(x *membership.Explained, os []occurrence) {
 }
 
 func explainedEvent(o *occurrence) membership.ExplainedEvent {
+	if o.part == importPartition {
+		return membership.ExplainedEvent{Partition: -1, At: o.at, Occurred: o.at, Name: ImportName}
+	}
 	return membership.ExplainedEvent{Partition: int(o.part), Sequence: o.seq, At: o.at + int64(o.late), Occurred: o.at}
 }

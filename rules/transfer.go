@@ -53,6 +53,8 @@ type Transfer struct {
 	Partial bool
 	// Rename says of a link that the key was the previousId of a server's alias call.
 	Rename bool
+	// Imported says that an import caused it.
+	Imported bool
 	// Passed says of a past which keys it came through by links of this rank, in their
 	// order and without From: those of one instant may lead in a circle.
 	Passed []membership.UserKey
@@ -97,7 +99,11 @@ const transferVersion = 6
 // AppendTransfer appends a transfer to dst as MessagePack.
 func (rs *RuleSet) AppendTransfer(dst []byte, t *Transfer) []byte {
 	w := NewSnapshotWriter(dst)
-	w.List(15)
+	fields := transferFields(transferVersion)
+	if t.Imported {
+		fields++
+	}
+	w.List(fields)
 	w.Uint(transferVersion)
 	w.Uint(uint64(t.Kind))
 	w.Text(string(t.To))
@@ -113,6 +119,9 @@ func (rs *RuleSet) AppendTransfer(dst []byte, t *Transfer) []byte {
 	}
 	w.Bool(t.Partial)
 	w.Bool(t.Rename)
+	if t.Imported {
+		w.Bool(true)
+	}
 	w.List(len(t.Counted))
 	for _, id := range t.Counted {
 		w.Uint(id)
@@ -218,7 +227,8 @@ func (t *Transfer) readHead(r *SnapshotReader) {
 	if t.version = r.Uint(); t.version < 2 || t.version > transferVersion {
 		r.Fail("version %d, not %d", t.version, transferVersion)
 	}
-	if fields != transferFields(t.version) {
+	imported := t.version >= 6 && fields == transferFields(t.version)+1
+	if fields != transferFields(t.version) && !imported {
 		r.Fail("%d fields in version %d", fields, t.version)
 	}
 	t.Kind = TransferKind(r.Count(int64(AnswerTransfer)))
@@ -233,6 +243,7 @@ func (t *Transfer) readHead(r *SnapshotReader) {
 	}
 	if t.version >= 6 { // since evaluation 16
 		t.Partial, t.Rename = r.Bool(), r.Bool()
+		t.Imported = imported && r.Bool()
 	}
 }
 

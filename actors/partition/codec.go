@@ -171,7 +171,7 @@ func (d *decoder) cause() membership.Cause {
 	read := membership.Cause(d.string())
 	for _, known := range [...]membership.Cause{
 		membership.CauseEvent, membership.CauseTraits, membership.CauseWindow, membership.CauseSessionStart, membership.CauseSessionEnd,
-		membership.CauseDeadline, membership.CauseRuleChanged, membership.CauseMerge, membership.CauseReconciled,
+		membership.CauseDeadline, membership.CauseRuleChanged, membership.CauseMerge, membership.CauseReconciled, membership.CauseImport,
 	} {
 		if read == known {
 			return known

@@ -15,7 +15,11 @@ const snapshotVersion = 5
 // session's state alone.
 func (s *Session) Encode(dst []byte) []byte {
 	w := rules.NewSnapshotWriter(dst)
-	w.List(11)
+	fields := 11
+	if s.imported != nil {
+		fields++
+	}
+	w.List(fields)
 	w.Uint(snapshotVersion)
 	w.Uint(s.set.Revision())
 	w.Int(s.at)
@@ -29,6 +33,9 @@ func (s *Session) Encode(dst []byte) []byte {
 	}
 	s.writeLinks(w)
 	s.writeWait(w)
+	if s.imported != nil {
+		s.imported.Write(w)
+	}
 	s.state.Write(w, s.set)
 	return w.Bytes()
 }
@@ -69,7 +76,8 @@ func (s *Session) readHead(r *rules.SnapshotReader) (revision uint64) {
 	if version < 2 || version > snapshotVersion {
 		r.Fail("version %d, not %d", version, snapshotVersion)
 	}
-	if fields != 10+int(version/5) { //nolint:gosec // 0 or 1: version 5 has a wait
+	hasLedger := version >= 5 && fields == 12
+	if fields != 10+int(version/5) && !hasLedger { //nolint:gosec // 0 or 1: version 5 has a wait
 		r.Fail("%d fields in version %d", fields, version)
 	}
 	revision = r.Uint()
@@ -87,6 +95,9 @@ func (s *Session) readHead(r *rules.SnapshotReader) (revision uint64) {
 	s.readLinks(r, version)
 	if version >= 5 { // since evaluation 16
 		s.readWait(r)
+	}
+	if hasLedger {
+		s.imported = rules.ReadImportLedger(r)
 	}
 	return revision
 }

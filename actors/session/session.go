@@ -81,6 +81,7 @@ type register struct {
 	counted     ring
 	linked      *links // nil for a key that never signed in, nor was given anything
 	wait        *wait  // nil unless decisions are deferred
+	imported    *rules.ImportLedger
 }
 
 // New returns the session of a key of which nothing is known.

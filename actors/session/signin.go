@@ -225,6 +225,7 @@ func (st *step) signsIn(e *rules.Event, others []membership.UserKey, o int64) {
 }
 
 func (st *step) transfer(t *rules.Transfer) {
+	t.Imported = st.importing && t.Kind != rules.AnswerTransfer
 	payload := st.s.set.AppendTransfer(nil, t)
 	for len(payload) > rules.TransferMax && st.ev.Halve(t) {
 		payload = st.s.set.AppendTransfer(payload[:0], t)

@@ -103,6 +103,7 @@ type step struct {
 	left      *membership.Rejection // see Output
 	anew      bool                  // nothing is known of the key before the input
 	again     bool                  // the event was counted before
+	importing bool                  // the input is an import, or a transfer that one caused
 }
 
 // fire lets time pass up to the input's log time: one evaluation at each
@@ -144,7 +145,7 @@ func (st *step) forget() {
 		return
 	}
 	st.ev.Forget()
-	s.userID, s.anonymousID, s.counted, s.linked = "", "", ring{}, nil
+	s.userID, s.anonymousID, s.counted, s.linked, s.imported = "", "", ring{}, nil, nil
 	st.anew = true
 }
 
@@ -154,6 +155,9 @@ func (st *step) apply() *membership.Rejection {
 	switch st.in.Kind {
 	case rules.EventInput:
 		st.s.heard = st.in.At
+		if st.in.Event.Import != nil {
+			return st.importEvents(st.in.Event)
+		}
 		return st.event(st.in.Event)
 	case rules.TraitsInput:
 		st.s.heard = st.in.At
@@ -164,6 +168,7 @@ func (st *step) apply() *membership.Rejection {
 		if !st.in.Transfer.Recalled {
 			st.s.heard = st.in.At
 		}
+		st.importing = st.in.Transfer.Imported
 		st.take(st.in.Transfer)
 	}
 	return nil
@@ -203,7 +208,7 @@ func (st *step) rules(rs *rules.RuleSet, b *rules.Backfill) {
 	}
 	st.ev.Heirless = st.s.without&RuleHeirs != 0
 	st.ev.Replace(rs, b)
-	st.s.set = rs
+	st.s.set, st.s.imported = rs, st.ev.ReplaceImports(st.s.imported)
 	st.evaluate(st.onMessage(membership.CauseRuleChanged))
 }
 
@@ -286,6 +291,9 @@ func (st *step) onMessage(cause membership.Cause) evaluation {
 
 // evaluate decides, and appends the transitions.
 func (st *step) evaluate(e evaluation) {
+	if st.importing {
+		e.cause = membership.CauseImport
+	}
 	changes := st.decide(&e)
 	if len(changes) == 0 {
 		return
@@ -318,7 +326,7 @@ func (st *step) transition(t *membership.Transition, e *evaluation, c *rules.Cha
 		AnonymousID: st.s.anonymousID,
 		Position:    membership.Position{At: e.at, Seq: e.seq},
 		Cause:       e.cause,
-		Imported:    e.imported && c.Kind == membership.Entered,
+		Imported:    (e.imported || e.cause == membership.CauseImport) && c.Kind == membership.Entered,
 		MergedWith:  e.other,
 		MessageID:   e.messageID,
 		EventName:   e.eventName,

@@ -123,11 +123,16 @@ func (st *step) decide(e *evaluation) []rules.Change {
 	}
 	w := *st.s.wait
 	byMessage := e.cause != "" && e.cause != membership.CauseSessionEnd
-	if byMessage && (e.cause == membership.CauseMerge || w.trigger.cause != membership.CauseMerge) {
+	if byMessage && precedence(e.cause) >= precedence(w.trigger.cause) {
 		w.trigger = trigger{e.cause, membership.UserKey(strings.Clone(string(e.other))), strings.Clone(e.messageID), strings.Clone(e.eventName)}
 		st.s.wait = &w
 	}
 	return st.ev.Defer(w.until)
+}
+
+// precedence orders the causes that deferred transitions may report.
+func precedence(cause membership.Cause) int {
+	return slices.Index([]membership.Cause{membership.CauseMerge, membership.CauseImport}, cause)
 }
 
 func (s *Session) writeWait(w *rules.SnapshotWriter) {

@@ -239,6 +239,9 @@ func (o *Own) owns(j *Journal, m *Message) bool {
 // nil.
 func (j *Journal) Name(ctx context.Context, o *Own, x *membership.Explanation) error {
 	return x.EachEvent(func(ev *membership.ExplainedEvent) error {
+		if ev.Partition < 0 { // imported
+			return nil
+		}
 		if o != nil && ev.Partition == o.Partition {
 			i, found := slices.BinarySearchFunc(o.Messages, ev.Sequence, func(m Message, seq uint64) int { return cmp.Compare(m.Sequence, seq) })
 			if found {

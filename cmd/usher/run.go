@@ -105,7 +105,7 @@ func commands(con *console) []*cobra.Command {
 			newApply(con), newGet(con), newVersions(con), newDelete(con), newValidate(con), newTest(con), newSimulate(con), newCost(con), newSchema(con),
 		},
 		groupData: {
-			newWatch(con), newEvents(con), newPublish(con), newSync(con), newReplay(con),
+			newWatch(con), newEvents(con), newPublish(con), newSync(con), newImport(con), newReplay(con),
 			newMembers(con), newInspect(con), newTimeline(con), newExplain(con), newForget(con), newErasures(con),
 		},
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/history"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -62,6 +63,7 @@ type finding struct {
 	Message  string `json:"message"`
 	Remedy   string `json:"remedy,omitempty"`
 	Nearest  string `json:"nearest,omitempty"` // the known word that an unknown one resembles
+	Admits   bool   `json:"admits,omitempty"`  // missing history would include users: ask before applying
 }
 
 // checked is what is said of a draft. Changes says what applying it would do:
@@ -85,8 +87,9 @@ func (d *Console) check(r *http.Request) (any, error) {
 		out.Findings = append(out.Findings, finding{Severity: "error", Message: "nothing is defined here", Remedy: "start with \"audience: KEY\""})
 		return out, nil
 	}
+	var gaps []history.Condition
 	if err == nil {
-		out.Changes, err = d.try(r.Context(), drafts)
+		out.Changes, gaps, err = d.try(r.Context(), drafts)
 	}
 	var wrong audience.Diagnostics
 	if errors.As(err, &wrong) {
@@ -97,23 +100,37 @@ func (d *Console) check(r *http.Request) (any, error) {
 		return nil, err
 	}
 	out.add("warning", rules.Judge(drafts, d.node.Installation().Idle))
+	for i := range gaps {
+		f := finding{Severity: "note", Message: gaps[i].Problem, Remedy: gaps[i].Remedy, Admits: gaps[i].Admits}
+		if f.Admits {
+			f.Severity = "warning"
+		}
+		out.Findings = append(out.Findings, f)
+	}
 	return out, nil
 }
 
-// try says what applying the drafts would do.
-func (d *Console) try(ctx context.Context, drafts []*audience.Definition) (string, error) {
-	plan, err := d.node.Control().Apply(ctx, control.Actor{}, &control.Request{Documents: &control.Documents{Definitions: drafts}, DryRun: true})
+// try says what applying the drafts would do, and which of their conditions would lack history.
+func (d *Console) try(ctx context.Context, drafts []*audience.Definition) (string, []history.Condition, error) {
+	svc := d.node.Control()
+	plan, err := svc.Apply(ctx, control.Actor{}, &control.Request{Documents: &control.Documents{Definitions: drafts}, DryRun: true})
+	if control.CodeOf(err) == control.CodeOutdated {
+		return "", nil, audience.Diagnostics{{Place: drafts[0].Place, Message: err.Error()}}
+	}
+	if err != nil {
+		return "", nil, err
+	}
+	gaps, _ := svc.Gaps(ctx, plan) // advice must not prevent a change
 	switch {
-	case control.CodeOf(err) == control.CodeOutdated:
-		return "", audience.Diagnostics{{Place: drafts[0].Place, Message: err.Error()}}
-	case err != nil:
-		return "", err
 	case len(plan.Definitions.Added) > 0:
-		return "added", nil
+		return "added", gaps, nil
 	case len(plan.Definitions.Changed) > 0:
-		return "changed", nil
+		return "changed", gaps, nil
 	default:
-		return "unchanged", nil
+		if h, err := history.Load(ctx, svc.Conn()); err == nil && len(drafts) > 0 {
+			gaps = h.Gaps(svc.Conn().Now(), drafts[0].Audience)
+		}
+		return "unchanged", gaps, nil
 	}
 }
 
@@ -124,6 +141,6 @@ func (c *checked) add(severity string, found audience.Diagnostics) {
 		if f.Note {
 			word = "note"
 		}
-		c.Findings = append(c.Findings, finding{word, f.Line, f.Column, f.Message, f.Remedy, f.Nearest})
+		c.Findings = append(c.Findings, finding{word, f.Line, f.Column, f.Message, f.Remedy, f.Nearest, false})
 	}
 }

@@ -46,6 +46,7 @@ const (
 	CauseDeadline     Cause = "deadline"
 	CauseRuleChanged  Cause = "rule_changed"
 	CauseMerge        Cause = "merge"
+	CauseImport       Cause = "import"
 	// CauseReconciled is that of a transition which says again what was lost, or
 	// takes back what came of messages that were lost.
 	CauseReconciled Cause = "reconciled"
@@ -61,7 +62,7 @@ type Transition struct {
 	Audience    AudienceKey
 	Version     uint64 // of the audience's definition
 	Shadow      bool   // published under shadow.> only
-	Imported    bool   // an entry that an event or sign-in more than a day old caused
+	Imported    bool   // an entry caused by an import, or by an event or sign-in more than a day old
 	Key         UserKey
 	UserID      string
 	AnonymousID string

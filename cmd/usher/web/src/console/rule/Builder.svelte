@@ -44,6 +44,7 @@
   const ready = $derived(who.editor && !down && draft.changed && draft.checked?.changes !== undefined && draft.key !== '')
   const instead = $derived(draft.stored.version && draft.doc.errors.length === 0 ? changes(read(draft.stored.yaml), draft.doc) : [])
   const emptied = $derived(Object.entries(draft.forecast?.audiences ?? {}).filter(([, m]) => 10 * m.leave > m.members))
+  const admitting = $derived(draft.checked?.findings.filter((f) => f.admits) ?? [])
 
   let words = $state.raw<[string, string][]>()
   let recipes = $state.raw<{ name: string; yaml: string }[]>([])
@@ -127,7 +128,7 @@
   // Somebody who applies while it is still counted is asked when it is known.
   $effect(() => {
     if (asks === 'apply' && !ready) asks = undefined // the last edit turned out to be invalid
-    else if (asks === 'apply' && draft.counted && emptied.length === 0) untrack(() => void apply())
+    else if (asks === 'apply' && draft.counted && emptied.length + admitting.length === 0) untrack(() => void apply())
   })
 
   function begun() {
@@ -276,6 +277,12 @@
 {#if asks === 'delete'}
   <Ask title="Delete {draft.name || key}?" yes="Delete" act={takeAway} cancel={() => (asks = undefined)}>
     <p>{row?.size ? `${people(row.size)} will exit immediately, and subscribers will receive the exits.` : 'This audience has no members.'}</p>
+  </Ask>
+{:else if asks === 'apply' && admitting.length}
+  <Ask title="History is incomplete" yes="Apply anyway" act={apply} cancel={() => (asks = undefined)}>
+    {#each admitting as f, i (i)}<p>{f.message}. To correct this, {f.remedy}.</p>{/each}
+    {#each emptied as [of, m] (of)}<p>{number(m.leave)} of {people(m.members)} would exit <code>{of}</code>.</p>{/each}
+    {#if !draft.counted}<p role="status">The impact is still being calculated.</p>{/if}
   </Ask>
 {:else if asks === 'apply' && !draft.counted}
   <Ask title="Calculating the impact" yes="Apply without waiting" act={apply} cancel={() => (asks = undefined)}>

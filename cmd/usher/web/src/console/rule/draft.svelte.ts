@@ -12,6 +12,8 @@ export interface Finding {
   message: string
   remedy?: string
   nearest?: string
+  /** Missing history would put users into the audience. */
+  admits?: boolean
 }
 
 export interface Checked {

@@ -1,0 +1,42 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestImportFlatTable(t *testing.T) {
+	t.Parallel()
+	in := serveForTest(t)
+	on := func(args ...string) []string { return append(args, "--nats", in.url) }
+	mustRun(t, on("apply", write(t, "a.yaml", `audience: lapsed
+when:
+  all:
+    - {sum: total, of: Order Completed, within: lifetime, eq: 30}
+    - none: [{event: Order Completed, within: 30d}]
+`))...)
+	ago := func(days int) string { return time.Now().UTC().AddDate(0, 0, -days).Format(time.DateTime) }
+	rows := fmt.Sprintf("id,Customer,placed_at,total\n1,ann,%s,10\n2,ann,%s,20\n2,ann,%[2]s,20\n3,bob,%s,30\n4,,%[3]s,5\n", ago(90), ago(60), ago(7))
+	args := on("import", write(t, "orders.csv", rows), "--event", "Order Completed", "--key", "customer", "--time", "placed_at")
+
+	if code, _, said := usherRun(t, args...); code == exitOK || !strings.Contains(said, "row 5:") {
+		t.Fatalf("with a row without a user: exit code %d\n%s", code, said)
+	}
+	args = append(args, "--skip-invalid", "--json")
+	if out, said := mustRun(t, args...); !strings.Contains(out, `"usable":4`) || !strings.Contains(said, "warning: lapsed:") {
+		t.Errorf("a source that ends a week ago must not complete the history:\n%s%s", out, said)
+	}
+	if _, said := mustRun(t, append(args, "--covers-from", "lifetime")...); strings.Contains(said, "lapsed") {
+		t.Errorf("still incomplete:\n%s", said)
+	}
+	if out, _ := mustRun(t, on("members", "lapsed")...); !strings.Contains(out, "ann") || strings.Contains(out, "bob") {
+		t.Errorf("members:\n%s", out)
+	}
+	for _, command := range [][]string{{"explain", "lapsed", "bob"}, {"timeline", "ann"}, {"audit"}} {
+		if out, _ := mustRun(t, on(command...)...); !strings.Contains(out, "import") {
+			t.Errorf("%s does not mention the import:\n%s", command, out)
+		}
+	}
+}

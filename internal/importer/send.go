@@ -1,0 +1,222 @@
+package importer
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/cluster/node"
+)
+
+// The record of an unfinished import, in the definitions bucket.
+const (
+	recordKind  = "import"
+	progressKey = "progress"
+)
+
+const (
+	// pollEvery is how often the nodes' backlog is checked.
+	pollEvery = 100 * time.Millisecond
+	// backlogMax is how many unprocessed messages pause a throttled import. An unthrottled one
+	// allows backlogUnthrottled.
+	backlogMax         = 200
+	backlogUnthrottled = 20_000
+)
+
+// Sender sends a batch to an installation whose nodes are running.
+type Sender struct {
+	// Conn needs an operator's permissions.
+	Conn *bus.Conn
+	// Rate limits the events per second. Zero is no limit.
+	Rate int
+	// Progress, if set, is called after each message with the events that are done.
+	Progress func(events int)
+	// CheckpointEvery is the least time between two records of progress.
+	CheckpointEvery time.Duration
+}
+
+// Result is the outcome of a finished import.
+type Result struct {
+	// Resumed is how many events an interrupted import had already sent.
+	Resumed int `json:"resumed"`
+	// EndsEarly is the source's newest event, if the source ends too long before a cutoff to
+	// extend that condition's history.
+	EndsEarly time.Time `json:"endsEarly,omitzero"`
+}
+
+// checkpoint says how far an import has come. It applies only to the same events and cutoffs.
+type checkpoint struct {
+	Batch  string `json:"batch"`
+	Parts  int    `json:"parts"`
+	Events int    `json:"events"`
+}
+
+type sending struct {
+	*Sender
+	client       *usher.Client
+	done         checkpoint
+	due, polled  time.Time
+	checkpointed time.Time
+}
+
+// Send sends a batch, waits until the nodes have evaluated it, and updates the history record.
+// It skips what an interrupted Send of the same batch has stored.
+func (s *Sender) Send(ctx context.Context, b *Batch) (*Result, error) {
+	cutoffs, err := b.cutoffs()
+	if err != nil {
+		return nil, err
+	}
+	if err := b.resolve(); err != nil {
+		return nil, err
+	}
+	revision := b.history.Rules().Revision()
+	if _, err := node.AwaitRevision(ctx, s.Conn.NATS(), revision); err != nil {
+		return nil, fmt.Errorf("wait for revision %d: %w", revision, err)
+	}
+	run := &sending{Sender: s, checkpointed: time.Now()}
+	if run.client, err = usher.FromConn(s.Conn.NATS()); err != nil {
+		return nil, err
+	}
+	defer run.client.Close()
+	if err := run.resume(ctx, fmt.Sprintf("%d-%x-%x-%x", revision, hash(cutoffs), b.users.digest, b.unlinked.digest)); err != nil {
+		return nil, err
+	}
+	result := &Result{Resumed: run.done.Events}
+	for run.done.Parts < parts {
+		if err := b.messages(run.done.Parts, cutoffs, func(m message) error { return run.send(ctx, m) }); err != nil {
+			return nil, err
+		}
+		run.done.Parts++
+		if err := run.checkpoint(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if err := run.awaitNodes(ctx); err != nil {
+		return nil, err
+	}
+	added, endsEarly := b.coverage()
+	result.EndsEarly = endsEarly
+	if err := b.history.RecordImport(ctx, s.Conn, added); err != nil {
+		return nil, fmt.Errorf("the events are imported, but the history record is not updated: %w", err)
+	}
+	return result, s.Conn.Records(recordKind).Put(ctx, progressKey, []byte("{}"))
+}
+
+func (s *sending) resume(ctx context.Context, batch string) error {
+	data, err := s.Conn.Records(recordKind).Find(ctx, progressKey)
+	if json.Unmarshal(data, &s.done) != nil || s.done.Batch != batch {
+		s.done = checkpoint{Batch: batch}
+	}
+	return err
+}
+
+func (s *sending) checkpoint(ctx context.Context) error {
+	if s.done.Parts < parts && time.Since(s.checkpointed) < s.CheckpointEvery {
+		return nil
+	}
+	if err := s.client.Flush(ctx); err != nil {
+		return err
+	}
+	s.checkpointed = time.Now()
+	data, err := json.Marshal(s.done)
+	if err != nil {
+		return err
+	}
+	return s.Conn.Records(recordKind).Put(ctx, progressKey, data)
+}
+
+func (s *sending) send(ctx context.Context, m message) error {
+	if err := s.throttle(ctx, m.events); err != nil {
+		return err
+	}
+	if err := s.client.PublishRawAsync(ctx, m.key, m.payload); err != nil {
+		return err
+	}
+	if s.done.Events += m.events; s.Progress != nil {
+		s.Progress(s.done.Events)
+	}
+	return nil
+}
+
+// throttle waits for the rate limit, and while the nodes are behind.
+func (s *sending) throttle(ctx context.Context, events int) error {
+	limit := uint64(backlogUnthrottled)
+	if s.Rate > 0 {
+		const burst = 5 * time.Millisecond
+		if earliest := time.Now().Add(-burst); s.due.Before(earliest) {
+			s.due = earliest
+		}
+		if err := pause(ctx, time.Until(s.due)); err != nil {
+			return err
+		}
+		s.due, limit = s.due.Add(time.Duration(events)*time.Second/time.Duration(s.Rate)), backlogMax
+	}
+	for time.Since(s.polled) >= pollEvery {
+		status, err := node.Status(ctx, s.Conn.NATS())
+		if err != nil {
+			return fmt.Errorf("check the nodes' backlog: %w", err)
+		}
+		if status.Total.Lag+uint64(status.Total.Held) <= limit { //nolint:gosec // a count
+			s.polled = time.Now()
+		} else if err := pause(ctx, pollEvery); err != nil {
+			return err
+		}
+	}
+	return ctx.Err()
+}
+
+// awaitNodes waits until the nodes have read what the logs hold now, and then briefly for
+// the transitions. Under live traffic, some are always in flight.
+func (s *sending) awaitNodes(ctx context.Context) error {
+	streams, err := jetstream.New(s.Conn.NATS())
+	if err != nil {
+		return err
+	}
+	ends := map[int]uint64{}
+	for patience := 20; ; {
+		status, err := node.Status(ctx, s.Conn.NATS())
+		if err != nil {
+			return fmt.Errorf("the events are stored, but the nodes' progress is unknown: %w", err)
+		}
+		read := true
+		for i := range status.Partitions {
+			p := &status.Partitions[i]
+			if _, known := ends[p.Partition]; !known {
+				stream, err := streams.Stream(ctx, subject.LogStream(p.Partition))
+				if err != nil {
+					return err
+				}
+				ends[p.Partition] = stream.CachedInfo().State.LastSeq
+			}
+			read = read && p.Seq >= ends[p.Partition]
+		}
+		if t := &status.Total; read {
+			if patience--; patience == 0 || t.Lag == 0 && t.Held+t.Unacknowledged+t.Giving == 0 {
+				return nil
+			}
+		}
+		if err := pause(ctx, pollEvery); err != nil {
+			return err
+		}
+	}
+}
+
+func pause(ctx context.Context, d time.Duration) error {
+	if d <= 0 {
+		return nil
+	}
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}

@@ -1,0 +1,132 @@
+package importer
+
+import (
+	"bufio"
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/usher-audiences/usher/rules/audience"
+)
+
+// buckets is how many parts the users are divided into. One part is in memory at a time.
+const buckets = 128
+
+// record is an event of a key, or a sign-in of an anonymous key.
+type record struct {
+	key       string
+	at        int64
+	call      audience.CallType
+	name      string
+	messageID string
+	body      string // the event without ids
+	user      string // of a sign-in, which has no body
+}
+
+func compareRecords(a, b record) int {
+	if order := cmp.Or(strings.Compare(a.key, b.key), cmp.Compare(a.at, b.at)); order != 0 {
+		return order
+	}
+	return cmp.Or(cmp.Compare(a.call, b.call), strings.Compare(a.name, b.name),
+		strings.Compare(a.messageID, b.messageID), strings.Compare(a.body, b.body), strings.Compare(a.user, b.user))
+}
+
+func hash(data []byte) uint64 {
+	h := fnv.New64a()
+	_, _ = h.Write(data) // does not fail
+	return h.Sum64()
+}
+
+// spool groups records by key in temporary files.
+type spool struct {
+	dir     string
+	files   [buckets]*os.File
+	writers [buckets]*bufio.Writer
+	buffer  []byte
+	digest  uint64 // of all records, in any order
+}
+
+func (s *spool) add(r *record) error {
+	i := hash([]byte(r.key)) % buckets
+	if s.files[i] == nil {
+		file, err := os.CreateTemp(s.dir, "usher-import-*")
+		if err != nil {
+			return fmt.Errorf("create a temporary file: %w", err)
+		}
+		_ = os.Remove(file.Name()) // so that a kill leaves no events behind; close tries again
+		s.files[i], s.writers[i] = file, bufio.NewWriterSize(file, 32<<10)
+	}
+	b := append(binary.AppendVarint(s.buffer[:0], r.at), byte(r.call))
+	for _, text := range [...]string{r.key, r.name, r.messageID, r.body, r.user} {
+		b = append(binary.AppendUvarint(b, uint64(len(text))), text...)
+	}
+	s.buffer, s.digest = b, s.digest+hash(b)
+	_, err := s.writers[i].Write(b)
+	return err
+}
+
+// each calls visit with the records of each key of a bucket, sorted by time and name.
+func (s *spool) each(bucket int, visit func([]record) error) error {
+	all, err := s.load(bucket)
+	if err != nil {
+		return fmt.Errorf("read a temporary file: %w", err)
+	}
+	slices.SortFunc(all, compareRecords)
+	for len(all) > 0 {
+		n := 1
+		for n < len(all) && all[n].key == all[0].key {
+			n++
+		}
+		if err := visit(all[:n]); err != nil {
+			return err
+		}
+		all = all[n:]
+	}
+	return nil
+}
+
+func (s *spool) load(bucket int) ([]record, error) {
+	file := s.files[bucket]
+	if file == nil {
+		return nil, nil
+	}
+	if err := s.writers[bucket].Flush(); err != nil {
+		return nil, err
+	}
+	size, err := file.Seek(0, io.SeekCurrent)
+	if err != nil {
+		return nil, err
+	}
+	data := make([]byte, size)
+	if _, err := file.ReadAt(data, 0); err != nil {
+		return nil, err
+	}
+	var all []record
+	for len(data) > 0 {
+		at, n := binary.Varint(data)
+		r := record{at: at, call: audience.CallType(data[n])}
+		data = data[n+1:]
+		for _, text := range [...]*string{&r.key, &r.name, &r.messageID, &r.body, &r.user} {
+			length, n := binary.Uvarint(data)
+			*text, data = string(data[n:][:length]), data[n:][length:]
+		}
+		all = append(all, r)
+	}
+	return all, nil
+}
+
+func (s *spool) close() (err error) {
+	for _, file := range s.files {
+		if file != nil {
+			err = errors.Join(err, file.Close())
+			_ = os.Remove(file.Name()) // usually gone already
+		}
+	}
+	return err
+}

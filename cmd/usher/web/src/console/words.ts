@@ -65,6 +65,7 @@ export function cause(cause: string): string {
     session_end: 'Session ended',
     rule_changed: 'Definition changed',
     merge: 'Identity merge',
+    import: 'Past events imported',
     reconciled: 'Reconciled after data loss',
   }
   return words[cause] ?? 'Event'

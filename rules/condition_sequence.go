@@ -116,7 +116,11 @@ func (l *sequenceLeaf) trimBefore(e *Evaluator, c condIndex, i int, before int64
 	if int(e.state.records[i].n) <= l.folds {
 		return
 	}
-	l.fold(e, c, i, min(before, e.state.joinable(e.idle, e.now))-l.last)
+	before = min(before, e.state.joinable(e.idle, e.now)) - l.last
+	if l.absence != nil { // only the newest chain stays, so it must be complete
+		before = min(before, e.now-l.absence.after)
+	}
+	l.fold(e, c, i, before)
 	if n := int(e.state.records[i].n); n > l.keep {
 		e.state.records[i].lost = true
 		e.drop(i, 0, n-l.keep)

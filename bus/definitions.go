@@ -3,6 +3,7 @@ package bus
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -138,7 +139,9 @@ func (d *Definitions) DeleteOn(ctx context.Context, revision uint64, keys ...mem
 }
 
 func (d *Definitions) remove(ctx context.Context, opts ApplyOptions, keys []membership.AudienceKey) (Change, error) {
-	return d.change(ctx, opts, func(set *definitionSet) error {
+	var remaining *definitionSet
+	change, err := d.change(ctx, opts, func(set *definitionSet) error {
+		remaining = set
 		var unknown []string
 		for _, key := range keys {
 			if !set.remove(key) {
@@ -150,6 +153,12 @@ func (d *Definitions) remove(ctx context.Context, opts ApplyOptions, keys []memb
 		}
 		return nil
 	})
+	if _, invalid := errors.AsType[audience.Diagnostics](err); invalid && remaining != nil {
+		if uses := remaining.usesOf(change.Removed); len(uses) > 0 {
+			return change, uses
+		}
+	}
+	return change, err
 }
 
 // Current returns the newest revision with its definitions, by key. Without

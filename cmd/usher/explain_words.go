@@ -48,8 +48,13 @@ func printExplanation(con *console, x *membership.Explanation) {
 
 // printAhead writes what time alone does to the person elsewhere.
 func printAhead(con *console, x *membership.Explanation) {
+	headed := false
 	for _, a := range x.Ahead {
 		if a.Audience != x.Audience {
+			if !headed {
+				headed = true
+				con.print("in other audiences, without further events:")
+			}
 			con.print("  %s %-7s %s", instant(a.At), a.Type, a.Audience)
 		}
 	}

@@ -102,8 +102,13 @@ func (c *compiler) formulaDiagnostic(d audience.Diagnostic, v *audience.Value) a
 		for _, a := range c.rs.attributes() {
 			names = append(names, a.name)
 		}
-		d.Nearest = audience.NearestWord(strings.TrimSuffix(word, "'"), names)
-		d.Remedy = "the variables of this formula are attributes: define each in its own document"
+		word = strings.TrimSuffix(word, "'")
+		if slices.Contains(identifiers(c.formulaEnv, v.Formula), word) {
+			d.Message, d.Nearest = fmt.Sprintf("formula: there is no attribute %q", word), audience.NearestWord(word, names)
+			d.Remedy = "the variables of this formula are attributes: define each in its own document"
+		} else {
+			d.Message, d.Nearest, d.Remedy = fmt.Sprintf("formula: there is no function %q", word), "", "formulas have the standard functions of CEL"
+		}
 	}
 	if strings.Contains(d.Message, "no matching overload") && strings.Contains(d.Message, "int") {
 		d.Remedy = doublesRemedy

@@ -67,6 +67,8 @@ func (j *judge) source(c *Aggregate) {
 		return
 	}
 	j.path(c.Place, c.Property)
+	j.unfilteredRows(c)
+	j.eventTime(c)
 }
 
 // unpairedRows warns about a formula over the rows of the list that per goes through. Only

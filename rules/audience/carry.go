@@ -31,7 +31,11 @@ func (p *parser) carry(n *parserNode) []Carried {
 		if !isIdentifier(f.name) || len(f.name) > KeyMax {
 			p.report(f.Place, fmt.Sprintf("field %q must be at most %d letters, digits and underscores, and not start with a digit", ClipWord(f.name), KeyMax), "")
 		}
-		if value, ok := p.mapping(f.value, "field "+ClipWord(f.name)); ok {
+		if f.value.kind == parserString {
+			name := ClipWord(f.value.text)
+			p.report(f.value.Place, fmt.Sprintf("field %s must be a mapping, got text", ClipWord(f.name)),
+				fmt.Sprintf("say where the value comes from, as in {trait: %s} or {attribute: %[1]s}", name))
+		} else if value, ok := p.mapping(f.value, "field "+ClipWord(f.name)); ok {
 			fields = append(fields, p.carried(f.name, value))
 		}
 	}

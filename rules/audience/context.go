@@ -26,6 +26,7 @@ func (c *ContextProperty) Events() []*Match { return nil }
 func (c *ContextProperty) canonical(f canonicalForm) string { return f.value("context", &c.Comparison) }
 
 func (c *ContextProperty) judge(j *judge) truth {
+	j.position(c.Place, c.Path)
 	j.operators(c.Operators)
 	j.versionPath(&c.Comparison)
 	ever := j.leaf(c, c.compared())

@@ -331,6 +331,7 @@ func (m *Match) covers(of *Match) bool {
 
 // path warns about a path that names the object it already starts at.
 func (j *judge) path(at Place, path string) {
+	j.position(at, path)
 	if rest, ok := strings.CutPrefix(path, "properties."); ok {
 		j.report(at, fmt.Sprintf("path %q looks inside a property called properties", path), fmt.Sprintf("paths already start at properties: write %s", rest))
 	}

@@ -41,6 +41,7 @@ func (c *Trait) Events() []*Match { return nil }
 func (c *Trait) canonical(f canonicalForm) string { return f.value("trait", &c.Comparison) }
 
 func (c *Trait) judge(j *judge) truth {
+	j.position(c.Place, c.Path)
 	j.operators(c.Operators)
 	j.versionPath(&c.Comparison)
 	ever := j.leaf(c, c.compared())

@@ -1,5 +1,7 @@
 package audience
 
+import "fmt"
+
 // Window says which occurrences count. Exactly one of these holds: Lifetime;
 // Session with Last 0; Last > 0 without Session; Session and Last > 0 both;
 // This is set.
@@ -30,6 +32,10 @@ func (p *parser) windowOf(m parserMapping) Window {
 // windowDuration reads the length of a window.
 func (p *parser) windowDuration(n *parserNode) Millis {
 	if n.kind == parserString {
+		if period := periodMeant(n.text); period != "" {
+			p.report(n.Place, fmt.Sprintf("within: %q is not a duration", n.text), fmt.Sprintf("for the current calendar %s, write within: {this: %[1]s}", period))
+			return 0
+		}
 		if near := NearestWord(n.text, []string{"session", "lifetime"}); near != "" {
 			p.unknown(n.Place, "window", n.text, []string{"session", "lifetime"})
 			return 0
@@ -37,6 +43,19 @@ func (p *parser) windowDuration(n *parserNode) Millis {
 	}
 	d, _ := p.duration(n, "within")
 	return d
+}
+
+// periodMeant returns the calendar period that text such as "today" or "this week" names.
+func periodMeant(text string) string {
+	switch text {
+	case "today", "this day":
+		return "day"
+	case "this week", "this_week":
+		return "week"
+	case "this month", "this_month":
+		return "month"
+	}
+	return ""
 }
 
 // windowMapping reads {session: true, last: D} or {this: PERIOD}.

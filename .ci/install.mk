@@ -12,12 +12,12 @@ apt = @if ! { $(1); } >/dev/null 2>&1; then \
 	fi
 
 .PHONY: install
-install: $(INSTALLED) bin/promtool bin/events/segment-go $(GOLANGCI) ## install everything that test-all needs
+install: $(INSTALLED) bin/promtool bin/weed bin/events/segment-go $(GOLANGCI) ## install everything that test-all needs
 
 .PHONY: tools
 tools: $(GOLANGCI) ## install the linter into bin
 
-$(INSTALLED) bin/promtool $(GOLANGCI): | bin/installed
+$(INSTALLED) bin/promtool bin/weed $(GOLANGCI): | bin/installed
 $(INSTALLED): .ci/install.mk
 
 bin/installed:
@@ -65,6 +65,15 @@ bin/promtool:
 	dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; chmod 777 "$$dir"; \
 	(cd "$$dir"; apt-get download -qq prometheus 2>/dev/null || { apt-get update -qq; apt-get download -qq prometheus; }); \
 	dpkg-deb -x "$$dir"/prometheus_*.deb "$$dir"/files; mv "$$dir"/files/usr/bin/promtool $@
+
+# SeaweedFS is the S3 server of the source tests.
+bin/weed:
+	@if command -v weed >/dev/null; then ln -sf "$$(command -v weed)" $@; \
+	elif command -v micromamba >/dev/null; then \
+		micromamba create -q -y -p $(CURDIR)/bin/seaweedfs -c conda-forge seaweedfs=4.18 && ln -sf seaweedfs/bin/weed $@; \
+	else \
+		echo "The S3 test needs SeaweedFS 4.18: install micromamba, or put weed on the PATH." >&2; exit 1; \
+	fi
 
 # conda-forge has a prebuilt linter. Compiling it takes minutes.
 $(GOLANGCI):

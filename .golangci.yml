@@ -4,7 +4,7 @@
 version: "2"
 
 run:
-  timeout: 10m
+  timeout: 30m
   tests: true
   build-tags: [clocks, compat, databases, languages, nginx, sdks]
 

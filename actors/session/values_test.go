@@ -103,7 +103,7 @@ func TestValuesOverTheSizeLimitAreOmitted(t *testing.T) {
 		public := r.profile(true)
 		var update membership.Attributes
 		values, rest := r.ev.AppendPublic(nil)
-		rest.Position = public.Position
+		rest.Position, rest.Identified = public.Position, public.Identified
 		encoded, _ := rest.AppendUpdate(nil, values)
 		if err := json.Unmarshal(encoded, &update); err != nil || !reflect.DeepEqual(update, public.Attributes) {
 			t.Errorf("%v: the update differs from the public profile: %v, %.200s", c.sizes, err, encoded)

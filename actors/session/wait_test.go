@@ -109,7 +109,7 @@ func TestEvaluatedOnceOnTheJoinedHistory(t *testing.T) {
 			return []session.Output{p.give(p.give(p.event("u", `{"type":"identify","userId":"u","anonymousId":"b"}`)))}
 		},
 		"a rename": func(p *people) []session.Output {
-			return []session.Output{p.give(p.give(p.event("v", `{"type":"alias","userId":"v","previousId":"u"}`)))}
+			return []session.Output{p.give(p.event("v", `{"type":"alias","userId":"v","previousId":"u"}`))}
 		},
 		"a change of rules": func(p *people) []session.Output {
 			p.rs = compileYAML(p.t, 2, couponYAML+"linger: 1m\n")

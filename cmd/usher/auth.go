@@ -16,8 +16,13 @@ func newAuth(con *console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "auth",
 		Short: "Set the authentication mode and end console sessions",
-		Args:  noCommand,
-		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+		Long: `The authentication mode decides whether direct local callers need a credential
+once an account or token exists. A console session lasts until it expires or
+is signed out.`,
+		Example: `  usher auth mode
+  usher auth sign-out ada`,
+		Args: noCommand,
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	for _, sub := range []*cobra.Command{newAuthMode(con), newAuthSignOut(con)} {
 		sub.Args = asUsage(sub.Args)

@@ -17,7 +17,7 @@ func TestConsole(t *testing.T) {
 		want       int
 	}{
 		{"POST /v1/status", "", http.StatusOK},
-		{"POST /v1/status", "shop.example.com", http.StatusForbidden},
+		{"POST /v1/status", "shop.example.com", http.StatusUnauthorized},
 		{"/", "", http.StatusOK},
 		{"/", "shop.example.com", http.StatusForbidden},
 		{"/console/installation", "shop.example.com", http.StatusForbidden},

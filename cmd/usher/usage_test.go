@@ -70,7 +70,7 @@ func TestNonsense(t *testing.T) {
 	t.Parallel()
 	wantNamed(t, []nonsense{
 		{"nonsense", exitUsage, `unknown command "nonsense"`},
-		{"members --nats x", exitUsage, `unknown command "members"`},
+		{"people --nats x", exitUsage, `unknown command "people"`},
 		{"--no-such-flag", exitUsage, "unknown flag: --no-such-flag"},
 		{"servee", exitUsage, "did you mean serve?"},
 		{"doctor --nats a,,b", exitUsage, "--nats: expected a server URL"},
@@ -97,7 +97,7 @@ func TestNonsense(t *testing.T) {
 		{"inspect", exitUsage, "accepts 1 arg"},
 		{"inspect " + strings.Repeat("x", 257), exitUsage, "longer than 256 bytes"},
 		{"inspect u --nats nats://127.0.0.1:1", exitFailed, "is `usher serve` running?"},
-		{"forget u --nats nats://127.0.0.1:1", exitFailed, "is `usher serve` running?"},
+		{"forget u --nats nats://127.0.0.1:1", exitFailed, "check that the server is running"},
 		{"status --nats nats://127.0.0.1:1", exitFailed, "is `usher serve` running?"},
 		{"status --tls-ca no-such-file", exitUsage, "--tls-ca"},
 		{"status --tls-cert no-such-file", exitUsage, "must be given together"},

@@ -133,18 +133,9 @@ alerts: bin/promtool ## the tests of the Prometheus alert rules
 oidc: bin/installed/oidc ## single sign-on against npm's oidc-provider; needs Node
 	$(TEST) ./cmd/usher -- -tags sdks -run '^TestOIDCProvider$$'
 
-bin/installed/oidc: Makefile | bin/installed
-	npm install --silent --no-save --prefix bin/oidc oidc-provider@9.16.1
-	@touch $@
-
 .PHONY: schemathesis
 schemathesis: bin/installed/schemathesis ## generated requests to every operation of the HTTP API
 	$(TEST) ./e2e/httpapi -- -tags sdks -run '^TestSchemathesis$$'
-
-bin/installed/schemathesis: | bin/installed
-	python3 -m venv bin/schemathesis
-	bin/schemathesis/bin/pip install -q schemathesis==4.32.5
-	@touch $@
 
 .PHONY: nginx
 nginx: bin/installed/nginx ## the console and the gateway behind nginx

@@ -2,7 +2,7 @@
 # their program is missing, which needs root; everything else goes into bin.
 # A file in bin/installed records each completed step.
 
-INSTALLED := $(addprefix bin/installed/,chromium databases nginx java python node web)
+INSTALLED := $(addprefix bin/installed/,chromium databases nginx java python node web oidc schemathesis)
 
 # $(call apt,CONDITION,PACKAGES) installs PACKAGES unless the shell CONDITION holds.
 # RUNLEVEL=1 keeps their services from starting.
@@ -49,7 +49,18 @@ bin/installed/python:
 bin/installed/node:
 	npm install --silent --no-save --prefix bin/node @nats-io/transport-node@3.4.0
 	npm install --silent --no-save --prefix bin/events @segment/analytics-node@3.1.0 @rudderstack/rudder-sdk-node@3.1.1 \
-		@segment/analytics-next@1.84.3 @rudderstack/analytics-js@3.34.1 playwright-core@1.66.0
+		@segment/analytics-next@1.84.3 @rudderstack/analytics-js@3.34.1 playwright-core@1.66.0 \
+		@openfeature/core@1.12.0 @openfeature/server-sdk@1.23.0 @openfeature/web-sdk@1.10.0 \
+		@openfeature/ofrep-core@0.1.4 @openfeature/ofrep-provider@0.1.3 @openfeature/ofrep-web-provider@0.4.3
+	@touch $@
+
+bin/installed/oidc:
+	npm install --silent --no-save --prefix bin/oidc oidc-provider@9.16.1
+	@touch $@
+
+bin/installed/schemathesis:
+	python3 -m venv bin/schemathesis
+	bin/schemathesis/bin/pip install -q schemathesis==4.32.5
 	@touch $@
 
 bin/installed/web: $(WEB)/package-lock.json

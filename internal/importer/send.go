@@ -23,6 +23,8 @@ const (
 const (
 	// pollEvery is how often the nodes' backlog is checked.
 	pollEvery = 100 * time.Millisecond
+	// pausesMax bounds one wait, so that a backlog of live events slows an import but never stops it.
+	pausesMax = 10
 	// backlogMax is how many unprocessed messages pause a throttled import. An unthrottled one
 	// allows backlogUnthrottled.
 	backlogMax         = 200
@@ -157,12 +159,12 @@ func (s *sending) throttle(ctx context.Context, events int) error {
 		}
 		s.due, limit = s.due.Add(time.Duration(events)*time.Second/time.Duration(s.Rate)), backlogMax
 	}
-	for time.Since(s.polled) >= pollEvery {
+	for pauses := 0; time.Since(s.polled) >= pollEvery; pauses++ {
 		status, err := node.Status(ctx, s.Conn.NATS())
 		if err != nil {
 			return fmt.Errorf("check the nodes' backlog: %w", err)
 		}
-		if status.Total.Lag+uint64(status.Total.Held) <= limit { //nolint:gosec // a count
+		if status.Total.Lag+uint64(status.Total.Held) <= limit || pauses == pausesMax { //nolint:gosec // a count
 			s.polled = time.Now()
 		} else if err := pause(ctx, pollEvery); err != nil {
 			return err

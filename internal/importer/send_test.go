@@ -148,6 +148,9 @@ func BenchmarkImportBesideLive(b *testing.B) {
 	})
 	live.Go(func() {
 		for entry := range watcher.All() {
+			if ctx.Err() != nil {
+				return
+			}
 			var i int
 			if _, err := fmt.Sscanf(string(entry.Key), "live%d", &i); err == nil {
 				latencies = append(latencies, time.Since(due(i)))

@@ -100,6 +100,9 @@ func listDestinations(con *console, all []destination.Status) {
 		if s.Problem != "" {
 			con.print("%s: %s", s.Name, oneLine(s.Problem))
 		}
+		if s.Gaps > 0 {
+			con.print("%s: gaps: %d; a user was too far ahead, and older transitions were dropped", s.Name, s.Gaps)
+		}
 		if s.LastError != "" {
 			con.print("%s: last error, at %s: %s", s.Name, instant(s.LastErrorAt.UnixMilli()), oneLine(s.LastError))
 		}

@@ -129,6 +129,26 @@ func TestPauseDisableAndDelete(t *testing.T) {
 	})
 }
 
+func TestRepeatedPauseAndResume(t *testing.T) {
+	t.Parallel()
+	s, r := start(t), receive(t, always(http.StatusGone))
+	s.apply("{destination: crm, url: '%s'}", r.URL)
+	twice := func(change func(context.Context, string) error) {
+		t.Helper()
+		s.must(change(t.Context(), "crm"))
+		if err := change(t.Context(), "crm"); !errors.Is(err, control.ErrUnchanged) {
+			t.Fatalf("the second call returned %v", err)
+		}
+	}
+	s.add("ann")
+	s.await("crm", is(destination.StateDisabled))
+	r.set(always(http.StatusOK))
+	twice(s.service.Resume)
+	s.await("crm", func(s *destination.Status) bool { return s.Delivered == 1 })
+	twice(s.service.Pause)
+	twice(s.service.Resume)
+}
+
 func TestMonitoring(t *testing.T) {
 	t.Parallel()
 	s, r := start(t), receive(t, always(http.StatusBadRequest))

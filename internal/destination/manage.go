@@ -20,7 +20,7 @@ const (
 const redriveTimeout = 20 * time.Second
 
 func (s *Service) audited(ctx context.Context, actor control.Actor, action, name string, change func() error) error {
-	if _, err := s.control.Resource(ctx, catalog.Kind, name); err != nil {
+	if _, err := s.resource(ctx, name); err != nil {
 		return err
 	}
 	entry := &control.Entry{Action: "destinations." + action, Items: []control.Item{{Kind: catalog.Kind, Name: name}}}
@@ -32,7 +32,7 @@ func (s *Service) PauseAs(ctx context.Context, actor control.Actor, name string)
 	return s.audited(ctx, actor, "pause", name, func() error { return s.Pause(ctx, name) })
 }
 
-// ResumeAs is [Service.Resume] with an audit record.
+// ResumeAs is [Service.Resume] with an audit record. Resuming twice is no error.
 func (s *Service) ResumeAs(ctx context.Context, actor control.Actor, name string) error {
 	return s.audited(ctx, actor, "resume", name, func() error { return s.Resume(ctx, name) })
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/usher-audiences/usher/bus"
@@ -77,11 +78,25 @@ func (s *Service) load(ctx context.Context, r *control.Resource) (*stored, error
 }
 
 func (s *Service) find(ctx context.Context, name string) (*stored, error) {
-	r, err := s.control.Resource(ctx, catalog.Kind, name)
+	r, err := s.resource(ctx, name)
 	if err != nil {
 		return nil, err
 	}
 	return s.load(ctx, r)
+}
+
+// resource returns a stored destination. Statuses also lists webhooks, so the
+// error for a webhook's name says how to manage it.
+func (s *Service) resource(ctx context.Context, name string) (*control.Resource, error) {
+	r, err := s.control.Resource(ctx, catalog.Kind, name)
+	if control.CodeOf(err) == control.CodeNotFound {
+		webhooks, _ := Webhooks(ctx, s.conn.NATS()) // only for the hint
+		if slices.ContainsFunc(webhooks, func(w Status) bool { return w.Name == name }) {
+			return nil, control.Refusef(control.CodeNotFound,
+				"%s is a webhook, not a stored destination: stop or start `usher webhooks FILE`, and redrive with its --parked", name)
+		}
+	}
+	return r, err
 }
 
 func (s *Service) all(ctx context.Context) ([]*stored, error) {
@@ -145,8 +160,8 @@ func (in *inspector) stored(ctx context.Context, d *stored) (Status, error) {
 // are kept. It returns control.ErrUnchanged if the destination is paused already.
 func (s *Service) Pause(ctx context.Context, name string) error { return s.set(ctx, name, true) }
 
-// Resume restarts a destination, whether it is paused, disabled or probing, and
-// rereads its secrets.
+// Resume restarts a destination that is paused, disabled, probing or throttled, and
+// rereads its secrets. It returns control.ErrUnchanged for any other.
 func (s *Service) Resume(ctx context.Context, name string) error { return s.set(ctx, name, false) }
 
 func (s *Service) set(ctx context.Context, name string, paused bool) error {
@@ -157,11 +172,31 @@ func (s *Service) set(ctx context.Context, name string, paused bool) error {
 	if paused && d.paused {
 		return control.ErrUnchanged
 	}
+	if !paused && !d.paused {
+		if held, err := s.heldBack(ctx, d); err != nil || !held {
+			return cmp.Or(err, control.ErrUnchanged)
+		}
+	}
 	data, err := json.Marshal(switchState{Created: d.Created, Paused: paused, At: time.Now()})
 	if err != nil {
 		return err
 	}
 	return s.conn.Records(switchRecords).Put(ctx, name, data)
+}
+
+// heldBack reports whether the receiver's responses keep a destination from
+// sending. A report of an earlier revision does not count: a restart is under way.
+func (s *Service) heldBack(ctx context.Context, d *stored) (bool, error) {
+	in, err := inspect(ctx, s.conn.NATS())
+	if err != nil {
+		return false, err
+	}
+	info := in.consumers[d.durable()]
+	if info == nil {
+		return false, nil
+	}
+	r := readReport(&info.Config)
+	return r.Revision == d.Revision && r.State != StateRunning, nil
 }
 
 // Redrive calls [Engine.Redrive] for a stored destination, even a paused one.

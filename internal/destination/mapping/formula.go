@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"cel.dev/cel-go/cel"
+	"cel.dev/cel-go/common/overloads"
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 
@@ -37,6 +38,8 @@ func newEnv() (*cel.Env, error) {
 		cel.ASTValidators(cel.ValidateRegexLiterals(), cel.ValidateTimestampLiterals(), cel.ValidateDurationLiterals()),
 		cel.Function("join", cel.MemberOverload("list_join",
 			[]*cel.Type{cel.ListType(cel.DynType), cel.StringType}, cel.StringType, cel.BinaryBinding(join))),
+		cel.Function(overloads.TypeConvertString, cel.Overload(overloads.DoubleToString,
+			[]*cel.Type{cel.DoubleType}, cel.StringType, cel.UnaryBinding(decimal))),
 	}
 	for _, v := range declared() {
 		options = append(options, cel.Variable(v.name, v.kind))
@@ -58,6 +61,13 @@ func compileError(issue *cel.Error) error {
 		message += "; the variables are " + strings.Join(names, ", ")
 	}
 	return errors.New(message)
+}
+
+// decimal replaces CEL's string(double), which writes the order number 1234567 as
+// 1.234567e+06.
+func decimal(number ref.Val) ref.Val {
+	text, _ := Text(number.Value())
+	return types.String(text)
 }
 
 // join concatenates the items of a list as text. Unlike the function of CEL's

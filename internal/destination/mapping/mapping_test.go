@@ -42,6 +42,8 @@ func TestFormulas(t *testing.T) {
 		`data.order`:                                               `9007199254740993`,
 		`[id, entered, transition.type, transition.n, event.name]`: `["id-1",true,"entered",5,"Product Added"]`,
 		`[userId, anonymousId, because]`:                           `["ann","",[]]`,
+		`string(data.cart[0].price * 100000.0 + 1.0)`:              `"1200001"`,
+		`[string(dyn(1234567.5)), string(7), string(data.order)]`:  `["1234567.5","7","9007199254740993"]`,
 		`data.?coupon`:                                             ``,
 		`data.?coupon.orValue("none")`:                             `"none"`,
 		`data.?email`:                                              `"ann@example.com"`,

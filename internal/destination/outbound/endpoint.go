@@ -62,6 +62,37 @@ func newEndpoint(template, defaultPath string, params []string, values secrets) 
 	return e, nil
 }
 
+// escapeSecrets percent-encodes each secret that is a query parameter's value or
+// part of the user and password. One elsewhere is left to be expanded as it is,
+// since it may be a whole URL, path or query.
+func escapeSecrets(template string, values secrets) string {
+	// The path of a file may contain a URL's delimiters.
+	masked := referencePattern.ReplaceAllStringFunc(template, func(reference string) string { return strings.Repeat("x", len(reference)) })
+	var out strings.Builder
+	done := 0
+	for _, at := range referencePattern.FindAllStringIndex(template, -1) {
+		before, value := masked[:at[0]], values.expand(template[at[0]:at[1]])
+		switch {
+		case inQueryValue.MatchString(before):
+			value = url.QueryEscape(value)
+		case inAuthority.MatchString(before) && beforeHost.MatchString(masked[at[1]:]):
+			value = strings.ReplaceAll(escapeParam(value), "%3A", ":") // it may be USER:PASSWORD
+		default:
+			continue
+		}
+		out.WriteString(template[done:at[0]] + value)
+		done = at[1]
+	}
+	return out.String() + template[done:]
+}
+
+// These match the text before or after a position in a URL.
+var (
+	inQueryValue = regexp.MustCompile(`\?.*=[^&]*$`)
+	inAuthority  = regexp.MustCompile(`^\w+://[^/?#]*$`)
+	beforeHost   = regexp.MustCompile(`^[^/?#]*@`)
+)
+
 // fill returns the URL with the values of its parameters.
 func (e *endpoint) fill(values map[string]string) string {
 	text := e.url.String()

@@ -105,6 +105,34 @@ func TestParamsCannotBeInTheHost(t *testing.T) {
 	}
 }
 
+func TestSecretsInURLs(t *testing.T) {
+	t.Parallel()
+	const key = "a+b/c d&e=#?@%41"
+	got := make(chan [4]string, 1)
+	address := serve(t, func(_ http.ResponseWriter, r *http.Request) {
+		user, password, _ := r.BasicAuth()
+		got <- [4]string{r.URL.Path, r.URL.Query().Get("key"), user, password}
+	})
+	policy := Policy{AllowPrivate: true, Env: environment("KEY", key, "LOGIN", "me:p/w", "PATH", "a/b", "QUERY", "x=1&key=%2B", "HOOK", address+"/h?key=%2B")}
+	for _, name := range []string{"KEY", "LOGIN", "PATH", "QUERY", "HOOK"} {
+		must(t, policy.AllowSecret(name+"="+address))
+	}
+	for template, want := range map[string][4]string{
+		address + "/?x=1&key=${KEY}&y=2":                  {"/", key},
+		address + "/${PATH}?x=1&${QUERY}":                 {"/a/b", "+"},
+		"${HOOK}":                                         {"/h", "+"},
+		strings.Replace(address, "//", "//me:${KEY}@", 1): {"/", "", "me", key},
+		strings.Replace(address, "//", "//${LOGIN}@", 1):  {"/", "", "me", "p/w"},
+	} {
+		s, err := open(t, preset.Config{URL: template}, policy)
+		must(t, err)
+		must(t, s.Write(t.Context(), one()).Err)
+		if got := <-got; got != want {
+			t.Errorf("%s: got %q, want %q", template, got, want)
+		}
+	}
+}
+
 func TestEchoes(t *testing.T) {
 	t.Parallel()
 	for name, echo := range map[string]func(r *http.Request) string{

@@ -91,8 +91,12 @@ func (s *Sender) resolve() (*resolved, error) {
 
 func (s *Sender) bind(values secrets) (*resolved, error) {
 	r := &resolved{values: values, header: map[string]string{}, hidden: slices.Collect(maps.Values(values))}
+	template := s.cfg.URL
+	if !s.transport.policy.Trusted { // a webhooks file's variables are substituted as text
+		template = escapeSecrets(template, values)
+	}
 	var err error
-	if r.endpoint, err = newEndpoint(s.cfg.URL, s.format.Path, slices.Sorted(maps.Keys(s.cfg.Params)), values); err != nil {
+	if r.endpoint, err = newEndpoint(template, s.format.Path, slices.Sorted(maps.Keys(s.cfg.Params)), values); err != nil {
 		return nil, err
 	}
 	if err := s.transport.check(r.endpoint.url); err != nil {

@@ -1,0 +1,17 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/usher-audiences/usher/internal/destination"
+)
+
+func TestDestinationsListShowsGaps(t *testing.T) {
+	t.Parallel()
+	var out strings.Builder
+	listDestinations(&console{out: &out}, []destination.Status{{Name: "crm", Counts: destination.Counts{Gaps: 2}}, {Name: "push"}})
+	if got := out.String(); !strings.Contains(got, "crm: gaps: 2") || strings.Contains(got, "push: gaps") {
+		t.Errorf("got %s", got)
+	}
+}

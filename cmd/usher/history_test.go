@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 )
@@ -41,5 +42,13 @@ func TestIncompleteHistoryIsShown(t *testing.T) {
 	}
 	if got := sendJSON(t, in.http, "POST /v1/history", "Accept", "*/*", map[string]string{"key": "lapsed"}); !strings.Contains(got, `"complete":false`) {
 		t.Errorf("the API says %s", got)
+	}
+	var page struct{ Token string }
+	if err := json.Unmarshal([]byte(sendJSON(t, in.http, "GET /console/session", "Accept", "*/*", nil)), &page); err != nil {
+		t.Fatal(err)
+	}
+	draft := map[string]any{"audience": "quiet", "when": map[string]any{"event": "Order Completed", "count": 0, "within": "90d"}}
+	if got := sendJSON(t, in.http, "POST /console/check", "Usher-Token", page.Token, draft); !strings.Contains(got, `"admits":true`) {
+		t.Errorf("the console says %s", got)
 	}
 }

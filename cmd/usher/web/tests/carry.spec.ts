@@ -10,5 +10,10 @@ test('the builder keeps carry, public and attribute conditions', () => {
   const [shown, other] = sentence(parseDocument(text))
   expect(parse(shown!.yaml!)).toEqual(compared)
   const edited = set(set(text, [...other!.path, 'count'], 2), ['linger'], '1m')
-  expect(parse(edited)).toEqual({ audience: 'a', when: { all: [compared, { event: 'Other', count: 2 }] }, linger: '1m', ...rest })
+  expect(parse(edited)).toEqual({
+    audience: 'a',
+    when: { all: [compared, { event: 'Other', count: 2 }] },
+    linger: '1m',
+    ...rest,
+  })
 })

@@ -202,6 +202,10 @@ type referring struct {
 // returns what the i-th of refs refers to.
 func (r *referring) holds(own *value, earlier func(i int) value, occurred int64) bool {
 	one := false // member has to fit all that denies nothing
+	var lists listIndex
+	if !own.scalar() {
+		lists = r.indexLists(earlier)
+	}
 	for i := range r.refs {
 		if !r.refs[i].denies() {
 			one = true
@@ -209,7 +213,7 @@ func (r *referring) holds(own *value, earlier func(i int) value, occurred int64)
 		}
 		w := earlier(i)
 		for v := range own.scalars {
-			if r.refs[i].fitsAny(&v, &w) {
+			if lists.fitsAny(&r.refs[i], i, &v, &w) {
 				return false
 			}
 		}
@@ -218,19 +222,19 @@ func (r *referring) holds(own *value, earlier func(i int) value, occurred int64)
 		return true
 	}
 	for v := range own.scalars {
-		if r.rest.fits(&v, occurred) && r.fits(&v, earlier) {
+		if r.rest.fits(&v, occurred) && r.fits(&v, earlier, lists) {
 			return true
 		}
 	}
 	return false
 }
 
-func (r *referring) fits(v *value, earlier func(i int) value) bool {
+func (r *referring) fits(v *value, earlier func(i int) value, lists listIndex) bool {
 	for i := range r.refs {
 		if r.refs[i].denies() {
 			continue
 		}
-		if w := earlier(i); !r.refs[i].fitsAny(v, &w) {
+		if w := earlier(i); !lists.fitsAny(&r.refs[i], i, v, &w) {
 			return false
 		}
 	}

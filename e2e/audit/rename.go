@@ -45,6 +45,7 @@ func (k *keyAudit) forwarded(g gift) (out []gift) {
 	k.arrived(k.key, g.link.at)
 	if g.link.at > k.linkedUntil() {
 		out = k.withhold(k.handOver(*g.link, false, g.unstored))
+		k.applied++ // what follows is caused by the link too, not by time
 	}
 	return append(out, k.answered(k.key, g.link.at)...)
 }

@@ -232,7 +232,7 @@ func TestInvalidValuesAreRefused(t *testing.T) {
 	for definitions, want := range map[string]string{
 		`{attribute: a, value: {attribute: a}}`:                                              "a -> a",
 		`[{attribute: a, value: {formula: b + 1.0}}, {attribute: b, value: {attribute: a}}]`: "a -> b -> a",
-		`{attribute: a, value: {formula: nothing}}`:                                          "undeclared",
+		`{attribute: a, value: {formula: nothing}}`:                                          "there is no attribute",
 		`{audience: a, when: {attribute: b, gt: 1}}`:                                         "no attribute",
 		`{audience: a, when: {event: A}, carry: {x: {attribute: b}}}`:                        "no attribute",
 		`[{attribute: a, value: {event: A}}, {attribute: b, value: {formula: a * 2}}]`:       "2.0",

@@ -18,6 +18,9 @@ func sendJSON(t *testing.T, base, route, header, value string, body any) string 
 	if err != nil {
 		t.Fatal(err)
 	}
+	if body == nil {
+		data = nil
+	}
 	method, path, _ := strings.Cut(route, " ")
 	r, err := http.NewRequestWithContext(t.Context(), method, base+path, strings.NewReader(string(data)))
 	if err != nil {

@@ -143,7 +143,7 @@ func TestRedriveSkipsSuperseded(t *testing.T) {
 func TestWebhookContinuesConsumer(t *testing.T) {
 	t.Parallel()
 	s, subscriber := startRoles(t)
-	s.add("done", "parked", "held")
+	s.add("done")
 	var seen sync.Map
 	stop := s.background(func(ctx context.Context) error {
 		return subscriber.Consume(ctx, "crm", "cart", func(_ context.Context, tr usher.Transition) error {
@@ -151,6 +151,8 @@ func TestWebhookContinuesConsumer(t *testing.T) {
 			return map[usher.UserKey]error{"parked": usher.ErrPark, "held": errors.New("down")}[tr.Key]
 		}, usher.FromMembers())
 	})
+	s.until("the consumer exists", func() bool { _, ok := seen.Load(usher.UserKey("done")); return ok })
+	s.add("parked", "held") // an initial entry would be skipped once it is superseded
 	s.until("all are consumed", func() bool {
 		return !slices.ContainsFunc([]usher.UserKey{"done", "parked", "held"}, func(key usher.UserKey) bool { _, ok := seen.Load(key); return !ok })
 	})

@@ -130,12 +130,12 @@ func programLayers() map[string][]string {
 	return map[string][]string{
 		"cmd/usher": withNode(
 			"bus/backup", "bus/gateway", "cluster/testnet",
-			"cmd/usher/customer", "cmd/usher/customer/table", "internal/source", "cmd/usher/demo", "cmd/usher/desk",
+			"cmd/usher/customer", "internal/source", "cmd/usher/demo", "cmd/usher/desk",
 			"cmd/usher/feed", "cmd/usher/tracing", "cmd/usher/web", "cmd/usher/webhook",
 			"internal/api/routes", "internal/auth/sso", "internal/console", "internal/control/erasure", "internal/export", "internal/importer", "internal/migrate",
 			"internal/destination", "internal/destination/catalog", "internal/destination/outbound", "internal/destination/preset",
 		),
-		"cmd/usher/customer":       withRules(".", "bus/subject", "cmd/usher/customer/table"),
+		"cmd/usher/customer":       withRules(".", "bus/subject", "internal/source"),
 		"cmd/usher/customer/table": {"internal/source"},
 		"internal/source":          {},
 		"cmd/usher/demo":           withRules(".", "actors/session"),

@@ -259,7 +259,8 @@ func (l *groupLeaf) join(e *Evaluator, _ condIndex, i int, o occurrence, values 
 		e.placeIn(i, o, values)
 	case l.of != nil || !found:
 		e.put(i, at, o, values...)
-		for l.enough > 0 && l.dropSurplus(e, i, o.at, key) {
+		for more := l.enough > 0; more; {
+			more = l.dropSurplus(e, i, o.at, key)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"math"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -290,7 +291,7 @@ func collect(n *pathNode, x any, into map[int32]any) {
 // collectRows takes the values of all paths beneath a node, which path leads to from a list.
 func collectRows(n *pathNode, path []string, rows []any, into map[int32]any) {
 	for _, k := range n.kids {
-		longer := append(path[:len(path):len(path)], k.name)
+		longer := slices.Concat(path, []string{k.name})
 		if v := throughRows(rows, longer); k.slot >= 0 && v.kind != missingValue {
 			into[k.slot] = v.plain()
 		}

@@ -13,8 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/cmd/usher/customer"
-	"github.com/usher-audiences/usher/cmd/usher/customer/table"
-	readers "github.com/usher-audiences/usher/internal/source"
+	table "github.com/usher-audiences/usher/internal/source"
 )
 
 type syncFlags struct {
@@ -184,7 +183,7 @@ func remedied(err error) error {
 		return &problem{err, "wait for it to finish, or give this sync its own --state-name"}
 	case errors.Is(err, customer.ErrShape):
 		return &problem{err, "nothing was sent; if the change is intended, preview it with --accept --dry-run, then run once with --accept; if this is a second sync of the same source, give it a --state-name"}
-	case errors.Is(err, readers.ErrIncomplete):
+	case errors.Is(err, table.ErrIncomplete):
 		return &problem{err, "nothing was sent; run the sync again when the export has finished"}
 	case errors.Is(err, customer.ErrBadRows):
 		return &problem{err, "nothing was sent; repair the rows, and check that --key names the user id"}

@@ -11,7 +11,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/usher-audiences/usher/cmd/usher/customer"
-	"github.com/usher-audiences/usher/cmd/usher/customer/table"
+	table "github.com/usher-audiences/usher/internal/source"
 )
 
 // syncFile is a file that says what to sync.

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/usher-audiences/usher/cmd/usher/customer/table"
+	table "github.com/usher-audiences/usher/internal/source"
 )
 
 // locateState chooses the sync's state directory: the explicit name, or else the label

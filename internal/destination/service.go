@@ -125,7 +125,7 @@ func (s *Service) Statuses(ctx context.Context) ([]Status, error) {
 		}
 	}
 	webhooks, err := in.webhooks(ctx)
-	return append(statuses, webhooks...), err
+	return slices.Concat(statuses, webhooks), err
 }
 
 func (in *inspector) stored(ctx context.Context, d *stored) (Status, error) {
@@ -133,7 +133,7 @@ func (in *inspector) stored(ctx context.Context, d *stored) (Status, error) {
 	s := Status{Name: cfg.Name, Kind: KindStored, Audience: cfg.Audience, To: cfg.To, Mode: cfg.Mode, State: StateStopped}
 	if d.invalid != nil {
 		s.Problem = d.invalid.Error()
-		return s, nil
+		return s, nil //nolint:nilerr // the status reports it
 	}
 	if info := in.consumers[d.durable()]; info != nil {
 		if err := in.fill(ctx, &s, info); err != nil {

@@ -99,7 +99,7 @@ type constant struct{ name, value string }
 func (in *input) warn(subject, format string, args ...any) {
 	if in.Warn != nil && !in.warned[subject] {
 		in.warned[subject] = true
-		in.Warn(in.Table.String() + ": " + fmt.Sprintf(format, args...))
+		in.Warn(in.String() + ": " + fmt.Sprintf(format, args...))
 	}
 }
 

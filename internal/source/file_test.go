@@ -145,7 +145,7 @@ func TestDeclaredTypes(t *testing.T) {
 			t.Errorf("%q as %s: %s", text, kind, rows)
 		}
 	}
-	for key, kind := range map[string]string{"1042.0": typeNumber, "1042 ": typeTrimmed} {
+	for kind, key := range map[string]string{typeNumber: "1042.0", typeTrimmed: "1042 "} {
 		table := Table{From: file(t, "a.csv", []byte("id,x\n"+key+",\n")), Key: "id"}
 		if rows, warnings := readWarned(t, table); rows[0] != key+` {"x":null}` || !strings.Contains(warnings, "id="+kind) {
 			t.Errorf("key %q: %q, warnings %q", key, rows, warnings)
@@ -222,7 +222,7 @@ func TestRootConfinesFiles(t *testing.T) {
 	defer func() { _ = root.Close() }()
 	rows, _ := all(t, Table{From: "in", Key: "id", Root: root})
 	wantRows(t, rows, []string{"u {}"})
-	if err := os.Symlink("../../other.csv", filepath.Join(dir, "allowed/in/b.csv")); err != nil {
+	if err := os.Symlink("../../other.csv", filepath.Join(dir, "allowed", "in", "b.csv")); err != nil {
 		t.Fatal(err)
 	}
 	for _, from := range []string{"in", "../other.csv", filepath.Join(dir, "other.csv")} {

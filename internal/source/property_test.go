@@ -179,10 +179,7 @@ func FuzzRead(f *testing.F) {
 			table.Types = map[string]string{"x": kinds[kind]}
 		}
 		_, _ = table.Read(t.Context(), func(row Row) error {
-			if row.Bad != nil {
-				return nil
-			}
-			if len(row.Key) == 0 || !jsontext.Value(row.Object).IsValid(jsontext.AllowDuplicateNames(true)) {
+			if row.Bad == nil && (len(row.Key) == 0 || !jsontext.Value(row.Object).IsValid(jsontext.AllowDuplicateNames(true))) {
 				t.Errorf("key %q, object %q", row.Key, row.Object)
 			}
 			if event, err := Event(row.Object); err == nil && !jsontext.Value(event).IsValid() {

@@ -122,7 +122,7 @@ func (c *converter) checkKey(key []byte) {
 	if c.warned || c.table.Warn == nil {
 		return
 	}
-	remedy := ""
+	var remedy string
 	switch point := bytes.IndexByte(key, '.') >= 0; {
 	case key[0] == ' ' || key[len(key)-1] == ' ' || key[len(key)-1] == '\t' || bytes.HasSuffix(key, []byte("\u00a0")):
 		remedy = typeTrimmed
@@ -144,7 +144,8 @@ func (c *converter) object(object []byte) ([]byte, error) {
 	if _, err := d.ReadToken(); err != nil {
 		return nil, err
 	}
-	b := append(c.buffer[:0], '{')
+	b := c.buffer[:0]
+	b = append(b, '{')
 	for d.PeekKind() == '"' {
 		token, err := d.ReadToken()
 		if err != nil {

@@ -12,7 +12,7 @@ var rowPosition = regexp.MustCompile(`\[(-?\d+|\*)?\]|\.0(\.|$)`)
 
 // position warns about a path that tries to index a list.
 func (j *judge) position(at Place, path string) {
-	if found := rowPosition.FindStringIndex(path); found != nil && found[0] > 0 {
+	if found := rowPosition.FindStringIndex(path); len(found) > 0 && found[0] > 0 {
 		plain := rowPosition.ReplaceAllString(path, "$2")
 		j.report(at, fmt.Sprintf("path %q is read as names: it cannot index a list", path), fmt.Sprintf("write %s, which goes through every row", plain))
 	}

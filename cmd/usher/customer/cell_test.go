@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/usher-audiences/usher/cmd/usher/customer/table"
+	table "github.com/usher-audiences/usher/internal/source"
 )
 
 // fileFeed returns a feed of one file in a new directory.

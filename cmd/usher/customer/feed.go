@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/usher-audiences/usher"
-	"github.com/usher-audiences/usher/cmd/usher/customer/table"
+	table "github.com/usher-audiences/usher/internal/source"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 

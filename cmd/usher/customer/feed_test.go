@@ -15,7 +15,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/usher-audiences/usher"
-	"github.com/usher-audiences/usher/cmd/usher/customer/table"
+	table "github.com/usher-audiences/usher/internal/source"
 )
 
 // log is what a log would know of everybody's traits.

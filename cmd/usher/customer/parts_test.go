@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/usher-audiences/usher"
-	"github.com/usher-audiences/usher/cmd/usher/customer/table"
+	table "github.com/usher-audiences/usher/internal/source"
 )
 
 func TestLostPartIsNoRemoval(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/cmd/usher/customer/table"
+	table "github.com/usher-audiences/usher/internal/source"
 )
 
 // reading takes all rows of all tables into one sorter. The first byte of a value

@@ -29,7 +29,7 @@ func startAsGateway(t *testing.T, older bool, definitions string) *site {
 	t.Helper()
 	const mappings = `mappings {"events.*": "usher.log.{{partition(2,1)}}.events", "traits.*": "usher.log.{{partition(2,1)}}.traits"}`
 	text := fmt.Sprintf("system_account: SYS\nno_auth_user: test\naccounts {\nSYS {\n%s}\nUSHER {\njetstream: enabled\n%s\nusers: [{user: test}]\n%s}\n%s}\n",
-		deploy.System, mappings, regexp.MustCompile(`(?ms)^users: \[.*?^\]`).ReplaceAllString(deploy.Nodes, ""), deploy.Users)
+		deploy.System, mappings, regexp.MustCompile(`(?s)\nusers: \[.*?\n\]`).ReplaceAllString(deploy.Nodes, ""), deploy.Users)
 	if older {
 		text = regexp.MustCompile(`(?m)^(.*subscribe: \[.*), "usher.attributes.>".*$`).ReplaceAllString(text, "$1]")
 		text = regexp.MustCompile(`(?m)^.*# revision 2$`).ReplaceAllString(text, "")

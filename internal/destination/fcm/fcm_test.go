@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/oauth2/jws"
+	"golang.org/x/oauth2/jws" //nolint:staticcheck // verifies what x/oauth2 signs with it
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/internal/destination/conformance"

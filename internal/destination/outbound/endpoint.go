@@ -146,7 +146,7 @@ func checkURL(template string, params map[string]any) error {
 		return preset.Invalid("url", "is required")
 	}
 	standIn := referencePattern.ReplaceAllString(template, "1")
-	if at := referencePattern.FindStringIndex(template); at != nil && !strings.Contains(template[:at[0]], "://") {
+	if at := referencePattern.FindStringIndex(template); len(at) > 0 && !strings.Contains(template[:at[0]], "://") {
 		if len(params) == 0 {
 			return nil // the scheme and host are in the secret
 		}

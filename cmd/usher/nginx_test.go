@@ -50,9 +50,11 @@ func TestBehindNginx(t *testing.T) {
 	t.Run("without --require-auth", func(t *testing.T) {
 		t.Parallel()
 		i := serveForTest(t, "--pprof")
+		// The documented limit until the first credential exists, and the reason for the flag.
+		unmarked := startNginx(t, bare, i)
+		unmarked.want(t, "GET /v1/audiences", http.StatusOK)
 		checkAccess(t, i, startNginx(t, documented, i), startNginx(t, protoOnly, i))
-		// The documented limit, and the reason for the flag.
-		startNginx(t, bare, i).want(t, "GET /v1/audiences", http.StatusOK)
+		unmarked.want(t, "GET /v1/audiences", http.StatusUnauthorized)
 	})
 }
 

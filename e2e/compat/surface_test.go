@@ -33,10 +33,25 @@ func TestGoAPI(t *testing.T) {
 	mustCommand(t, root, apidiff, "-m", "-w", after, module)
 	exempt := regexp.MustCompile(`^- (package ` + regexp.QuoteMeta(module) + `/e2e\b|\./e2e\b|\S*(Version|\.EvaluationOldest): value changed)`)
 	for line := range strings.Lines(mustCommand(t, root, apidiff, "-m", "-incompatible", before, after)) {
-		if !exempt.MatchString(line) {
+		if !exempt.MatchString(line) && !isAlias(line) {
 			t.Error(strings.TrimSpace(line))
 		}
 	}
+	mustCommand(t, releaseSource.path(t), apidiff, "-w", before, movedFrom)
+	if changes := mustCommand(t, root, apidiff, "-allow-internal", "-incompatible", before, movedTo); strings.TrimSpace(changes) != "" {
+		t.Errorf("%s, which %s forwards to:\n%s", movedTo, movedFrom, changes)
+	}
+}
+
+// A package whose types are now aliases. apidiff reports each as a change, so TestGoAPI
+// compares the released package with the new one instead.
+const movedFrom, movedTo = module + "/cmd/usher/customer/table", module + "/internal/source"
+
+// isAlias reports whether a change only replaces a type by its namesake in movedTo.
+func isAlias(line string) bool {
+	_, change, _ := strings.Cut(strings.TrimSpace(line), ": changed from ")
+	from, to, _ := strings.Cut(change, " to ")
+	return strings.Contains(to, movedTo+".") && strings.ReplaceAll(from, movedFrom+".", "") == strings.ReplaceAll(to, movedTo+".", "")
 }
 
 // TestFlags fails if a command or flag is gone, or a flag changed its shorthand,

@@ -140,7 +140,7 @@ when:
 
   // Without a draft the page follows what others apply.
   node.apply(text.replace('when:', 'name: They look\nwhen:'))
-  await expect(page.getByText('Version 4 is active.')).toBeVisible()
+  await expect(page.getByText(/^Version 4, by .+, is active\.$/)).toBeVisible()
   await expect(page.getByText('lookers, version 4')).toBeVisible()
   await expect(page.getByRole('textbox', { name: 'Name' })).toHaveValue('They look')
   await expect(yaml(page)).toContainText('count: 1')

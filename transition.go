@@ -40,6 +40,7 @@ const (
 	CauseDeadline     = membership.CauseDeadline
 	CauseRuleChanged  = membership.CauseRuleChanged
 	CauseMerge        = membership.CauseMerge
+	CauseReconciled   = membership.CauseReconciled
 	CauseImport       = membership.CauseImport
 )
 

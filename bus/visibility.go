@@ -14,12 +14,6 @@ import (
 
 func isHidden(def *audience.Definition) bool { return def.Attribute() == "" && !def.Public() }
 
-// LatestRevision returns the number of the newest revision, 0 if there is none.
-func (d *Definitions) LatestRevision(ctx context.Context) (uint64, error) {
-	head, err := d.head(ctx)
-	return head.revision, err
-}
-
 // hideAhead tells gateways of a revision's hidden audiences. It must succeed before the
 // revision is stored, so that no transition can precede it.
 func (d *Definitions) hideAhead(ctx context.Context, planned *plan) error {

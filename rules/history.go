@@ -150,12 +150,23 @@ func (w *lookbackWalk) node(n *node, negated bool) {
 	case *heldLeaf:
 		w.node(&w.set.decisions[l.decision].root, negated)
 	case *attributeLeaf:
-		w.expression(l.attribute.value, admits)
+		w.expression(l.attribute.value, admits || !negated && l.compare.boundedAbove())
 	case *countLeaf:
 		w.add(c, admits || len(l.turns) > 1) // a range is also reached from above
+	case *aggregateLeaf:
+		w.add(c, admits || !negated && l.kind != audience.Last && l.compare.boundedAbove())
+	case *groupLeaf:
+		w.add(c, admits || !negated && l.compare.boundedAbove())
 	default:
 		w.add(c, admits)
 	}
+}
+
+// boundedAbove reports whether a value can fail the comparison by growing.
+func (c comparison) boundedAbove() bool {
+	return slices.ContainsFunc(c, func(p predicate) bool {
+		return slices.Contains([]audience.Op{audience.OpEq, audience.OpIn, audience.OpBetween, audience.OpLt, audience.OpLte}, p.op)
+	})
 }
 
 func (w *lookbackWalk) expression(x *expression, admits bool) {

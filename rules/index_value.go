@@ -82,7 +82,7 @@ func (v *value) indexNumber() (float64, bool) {
 	if n, ok := v.asNumber(); ok {
 		return n, true
 	}
-	truth, ok := v.asBoolean()
+	truth, ok := v.booleanWord()
 	if truth {
 		return 1, ok
 	}

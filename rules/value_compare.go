@@ -203,7 +203,7 @@ type referring struct {
 func (r *referring) holds(own *value, earlier func(i int) value, occurred int64) bool {
 	one := false // member has to fit all that denies nothing
 	var lists listIndex
-	if !own.scalar() {
+	if own.kind == listValue {
 		lists = r.indexLists(earlier)
 	}
 	for i := range r.refs {

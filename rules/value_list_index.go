@@ -10,7 +10,7 @@ type listIndex []map[string][]value
 func (r *referring) indexLists(earlier func(i int) value) (index listIndex) {
 	for i := range r.refs {
 		ref, list := &r.refs[i], earlier(i)
-		if list.scalar() || ref.op != audience.OpEq && ref.op != audience.OpNeq && ref.op != audience.OpIncludes {
+		if list.kind != listValue || ref.op != audience.OpEq && ref.op != audience.OpNeq && ref.op != audience.OpIncludes {
 			continue
 		}
 		if index == nil {

@@ -203,6 +203,15 @@ func (v *value) is(operand *value, mode caseMode) bool {
 
 // asBoolean reads a scalar as spreadsheets and databases write booleans.
 func (v *value) asBoolean() (truth, ok bool) {
+	if truth, ok = v.booleanWord(); ok {
+		return truth, true
+	}
+	n, ok := v.asNumber()
+	return n == 1, ok && (n == 0 || n == 1)
+}
+
+// booleanWord is asBoolean without the numbers.
+func (v *value) booleanWord() (truth, ok bool) {
 	if v.kind == boolValue {
 		return v.truth, true
 	}
@@ -214,8 +223,7 @@ func (v *value) asBoolean() (truth, ok bool) {
 			return false, true
 		}
 	}
-	n, ok := v.asNumber()
-	return n == 1, ok && (n == 0 || n == 1)
+	return false, false
 }
 
 // reads reports whether a scalar's text is s.

@@ -254,6 +254,24 @@ func TestReferences(t *testing.T) {
 	}
 }
 
+// TestIndexedReferences compares two lists through the index and pair by pair.
+func TestIndexedReferences(t *testing.T) {
+	lists := []string{`[]`, `["a","B"]`, `["b",12]`, `["12",true]`, `["TRUE",null,{}]`, `[120.00,"ß"]`, `[120]`}
+	for _, mode := range []caseMode{caseExact, caseFolded} {
+		for _, a := range lists {
+			for _, b := range lists {
+				own, earlier, want := jsonValue(a), jsonValue(b), false
+				for v := range own.scalars {
+					want = want || (&refersTo{audience.OpEq, mode}).fitsAny(&v, &earlier)
+				}
+				if refer(audience.OpEq, mode, &own, &earlier) != want || refer(audience.OpNeq, mode, &own, &earlier) == want {
+					t.Errorf("%s and %s, mode %v: want equal members: %t", a, b, mode, want)
+				}
+			}
+		}
+	}
+}
+
 func refer(op audience.Op, mode caseMode, own, earlier *value) bool {
 	r := referring{refs: []refersTo{{op, mode}}}
 	return r.holds(own, func(int) value { return *earlier }, 0)

@@ -17,13 +17,13 @@ const mergeTimeout = 10_000
 // Messages count as usual, but nothing is decided: the key is evaluated once, when the last
 // link is answered or at the deadline. A wait is never changed in place.
 type wait struct {
-	until   int64     // the deadline, which further sign-ins do not extend
+	until   int64     // the deadline, which only an import's next message extends
 	awaited []linkRef // links whose answer is outstanding
 	// owed are links along which more may follow from this key. They are answered when
 	// its own are, so that the end of a chain of ids is also evaluated once.
 	owed []linkRef
-	// trigger is reported by the transitions that were deferred: the latest merge, or
-	// else the latest message.
+	// trigger is reported by the transitions that were deferred: the latest import,
+	// else the latest merge, else the latest message.
 	trigger trigger
 }
 

@@ -143,6 +143,7 @@ type erasureJob struct {
 	running chan struct{}               // closed when the current attempt ends; nil between attempts
 	err     error                       // of the last attempt
 	ended   time.Time
+	audited bool // its record is in the audit log
 }
 
 // erase starts or resumes a job, and waits briefly for it.
@@ -222,8 +223,9 @@ func (s *services) attemptJob(n *actors.Node, r *erasureRequest, job *erasureJob
 	}
 	all.Wait()
 	err := cmp.Or(errs...)
-	if err == nil && len(keys) > 0 { // this attempt has completed the job
+	if err == nil && !job.audited { // only the running attempt uses it
 		err = s.recordDirect(ctx, r, control.ErasureEntry(len(r.Erase)))
+		job.audited = err == nil
 	}
 	s.erasures.mu.Lock()
 	defer s.erasures.mu.Unlock()

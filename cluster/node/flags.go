@@ -71,7 +71,7 @@ func (s *services) latestNames(ctx context.Context) (*flagNames, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookMax)
 	defer cancel()
 	definitions := s.node.conn.Definitions()
-	revision, err := definitions.LatestRevision(ctx)
+	revision, err := definitions.Newest(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 // AddRoutes adds the node's look-ups and queries to an API. None of them changes
-// anything. A nil node adds routes that can only be described.
+// definitions or users. A nil node adds routes that can only be described.
 func (n *Node) AddRoutes(a *api.API) {
 	var s *services
 	if n != nil {

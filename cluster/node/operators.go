@@ -11,7 +11,7 @@ import (
 
 // Operators answers what a load balancer and Prometheus ask, GET /healthz,
 // /readyz and /metrics, and look-ups below /v1. Nothing that it serves changes
-// anything. It asks nobody who he is, and tells who is in which audience: it is
+// definitions or users. It asks nobody who he is, and tells who is in which audience: it is
 // for an address that only the installation's own machines reach.
 func (n *Node) Operators() http.Handler {
 	mux := http.NewServeMux()

@@ -12,9 +12,6 @@ import (
 	"github.com/usher-audiences/usher/internal/api"
 )
 
-// Serve responds on NATS, until the node stops, to queries that another package declares.
-func (n *Node) Serve(queries ...api.Query) error { return n.services.subscribe(queries) }
-
 func (s *services) subscribe(queries []api.Query) error {
 	s.stopping.Lock()
 	defer s.stopping.Unlock()

@@ -46,10 +46,11 @@ func (s *services) firstQueries() []api.Query {
 // commands are the requests that change something. They have no HTTP route.
 func (s *services) commands() []api.Query {
 	type forgetFields struct {
-		Key   membership.UserKey   `json:"key"`
-		Erase []membership.UserKey `json:"erase"`
-		Job   string               `json:"job"`
-		Lift  membership.UserKey   `json:"lift"`
+		Key      membership.UserKey   `json:"key"`
+		Erase    []membership.UserKey `json:"erase"`
+		Job      string               `json:"job"`
+		Lift     membership.UserKey   `json:"lift"`
+		Recorded bool                 `json:"recorded"`
 	}
 	return []api.Query{
 		api.NewLenientQuery[forgetFields, ErasureProgress](api.Spec{Subject: subject.RequestForget}, s.routed(s.erasureRequests())),

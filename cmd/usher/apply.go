@@ -149,6 +149,9 @@ func (r *applyReview) confirm(ctx context.Context, plan *control.Plan) error {
 	if admitting := reviewHistory(ctx, r.con, r.svc, plan); len(admitting) > 0 && r.con.interactive() && !r.flags.asJSON {
 		doubts = append(doubts, listed(admitting)+" would include users whose earlier events are unknown")
 	}
+	if pruned := slices.DeleteFunc(slices.Clone(plan.Resources), func(item control.Item) bool { return item.Change != control.Removed }); len(pruned) > 0 {
+		doubts = append(doubts, listedItems(pruned)+" would be deleted")
+	}
 	if !r.flags.count {
 		return r.ask(ctx, doubts)
 	}
@@ -165,9 +168,6 @@ func (r *applyReview) confirm(ctx context.Context, plan *control.Plan) error {
 	}
 	if len(emptying) > 0 {
 		doubts = append(doubts, "more than a tenth of the members of "+listed(emptying)+" would exit")
-	}
-	if pruned := slices.DeleteFunc(slices.Clone(plan.Resources), func(item control.Item) bool { return item.Change != control.Removed }); len(pruned) > 0 {
-		doubts = append(doubts, listedItems(pruned)+" would be deleted")
 	}
 	return r.ask(ctx, doubts)
 }

@@ -121,6 +121,9 @@ func dataRoutes(t *testing.T) map[string]clearance {
 			routes[f[1]+" "+f[0]] = needs[f[2]]
 		}
 	}
+	if len(routes) < 50 {
+		t.Fatalf("found only %d routes: the golden file was not parsed", len(routes))
+	}
 	return routes
 }
 
@@ -131,7 +134,7 @@ func checkRoutes(t *testing.T, c httpCaller, has clearance) {
 	for route, needs := range dataRoutes(t) {
 		got := c.status(t, route, "{") // a handler that is reached changes nothing
 		refused := got == http.StatusUnauthorized || got == http.StatusForbidden
-		if refused != (has < needs) || !refused && route == "GET /v1/audiences" && got != http.StatusOK {
+		if refused != (has < needs) || got == http.StatusInternalServerError || !refused && route == "GET /v1/audiences" && got != http.StatusOK {
 			t.Errorf("%s needs clearance %d: got status %d with clearance %d", route, needs, got, has)
 		}
 	}

@@ -165,7 +165,7 @@ func (f *syncFlags) feed(con *console, source string) (*syncing, error) {
 	case name == "" && s.People.Database():
 		name = "query"
 	case name == "":
-		name = filepath.Base(source)
+		name = filepath.Base(s.People.String()) // without the credentials of an S3 URL
 	}
 	if err := s.connectTables(); err != nil {
 		return nil, err

@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
 
 	table "github.com/usher-audiences/usher/internal/source"
@@ -45,5 +46,17 @@ func TestSyncStateOfDatabases(t *testing.T) {
 		if dir(other[0], other[1]) == base {
 			t.Errorf("%q shares the state %s", other, base)
 		}
+	}
+}
+
+func TestSyncStateOmitsS3Credentials(t *testing.T) {
+	t.Parallel()
+	flags := syncFlags{key: "id"}
+	s, err := flags.feed(&console{env: func(string) (string, bool) { return "", false }}, "s3://key:hunter2@bucket?endpoint=http%3A%2F%2F127.0.0.1%3A1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if strings.Contains(s.Dir+s.Legacy, "hunter2") {
+		t.Errorf("the state is in %s", s.Dir)
 	}
 }

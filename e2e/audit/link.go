@@ -32,7 +32,7 @@ type gift struct {
 	slight   bool  // it may be that nothing is remembered of what is given, and it is not
 	past     *past
 	at       int64 // of the link that a past or an answer belongs to
-	given    int64 // log time at which a renamed key repeated its link
+	given    int64 // log time at which a renamed key sent itself the link
 	partial  bool  // an answer follows the past
 }
 

@@ -35,7 +35,8 @@ func TestNewGrantsAreListed(t *testing.T) {
 
 // covers reports whether line a contains line b. A list may have been split into lines.
 func covers(a, b natsconf.Grant) bool {
-	return a.File == b.File && a.Account == b.Account && strings.Contains(a.Line, b.Line)
+	sameList := a.List == b.List || a.Account == "PRODUCERS" // whose one-line lists were split
+	return a.File == b.File && a.Account == b.Account && sameList && strings.Contains(a.Line, b.Line)
 }
 
 // TestReleaseNATSFiles runs this build under the release's deploy/nats files.

@@ -237,7 +237,7 @@ func (w *world) checkLedger() []audit.Difference {
 		w.faults["mark in the ledger"]++
 		have, twice := holders[membership.AudienceKey(name)], holders[membership.AudienceKey("twice-"+name)]
 		right := way[len(way)-1]
-		_, forwarded := w.book.forwarded(m.key, m.at) // a change may overtake the repeated link
+		_, forwarded := w.book.forwarded(m.key, m.at) // a change may overtake the link that forwards it
 		lacks := len(have) == 0 && !m.counts && (!sure || len(way) > 2 || w.book.renamed(right, m.at) || forwarded || !w.promised(i))
 		once := len(have) == 1 || len(have) > 1 && m.again // whoever has the repetition
 		if !once && !lacks || len(twice) > 0 && !m.again || sure && !lacks && !slices.Contains(have, right) {

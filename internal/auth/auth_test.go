@@ -68,7 +68,7 @@ func TestStoredFormat(t *testing.T) {
 	if got, want := hash("abc"), "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"; got != want {
 		t.Errorf("got hash %s, want %s", got, want)
 	}
-	if later := (Token{Scope: "unknown"}); later.Permits(Lookup) {
+	if Scope("unknown").Includes(Lookup) {
 		t.Error("an unknown scope permits look-ups")
 	}
 }

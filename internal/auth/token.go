@@ -22,9 +22,6 @@ type Token struct {
 	Expires time.Time `json:"expires,omitzero"` // zero: never
 }
 
-// Permits reports whether the token covers a scope.
-func (t *Token) Permits(s Scope) bool { return t.Scope.Includes(s) }
-
 // Expired reports whether the token has expired at an instant.
 func (t *Token) Expired(now time.Time) bool { return !t.Expires.IsZero() && !now.Before(t.Expires) }
 

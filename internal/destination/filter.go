@@ -53,7 +53,7 @@ func (f *filter) ineligible(entry *record) Skip {
 	switch {
 	case entry.Cause == usher.CauseRuleChanged:
 		return SkipRuleChanged
-	case entry.Cause == usher.Cause(SkipReconciled):
+	case entry.Cause == usher.CauseReconciled:
 		return SkipReconciled
 	case entry.Imported:
 		return SkipImported

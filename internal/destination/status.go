@@ -169,8 +169,9 @@ func WithoutWebhookNames(all []Status) []Status {
 	for i := range all {
 		s := &all[i]
 		if s.Kind == KindStored {
-			stored = append(stored, *s)
-			stored[len(stored)-1].Problem = "" // it may name a node's secrets and files
+			public := *s
+			public.Problem, public.LastError = "", "" // they may name a node's secrets and files
+			stored = append(stored, public)
 			continue
 		}
 		if slices.Index(States(), s.State) > slices.Index(States(), sum.State) {

@@ -49,7 +49,7 @@ func (m *Mapping) Line(row []byte) ([]byte, error) {
 				return nil, fmt.Errorf("no column %q; the row has %s", field.column, strings.Join(slices.Sorted(maps.Keys(columns)), ", "))
 			}
 		}
-		if found {
+		if found && string(columns[column]) != `"\\N"` { // how database dumps write null
 			event[field.member] = columns[column]
 		}
 		if field.member != "messageId" { // an order's id is a property too
@@ -74,10 +74,23 @@ func isLine(columns map[string]json.RawMessage) bool {
 		return false
 	}
 	if columns["properties"] != nil {
-		return bytes.HasPrefix(columns["properties"], []byte("{")) || string(columns["properties"]) == "null"
+		isObject := bytes.HasPrefix(columns["properties"], []byte("{")) || string(columns["properties"]) == "null"
+		return isObject && (columns["type"] != nil || !hasOwnColumns(columns))
 	}
 	calls := []string{`"page"`, `"screen"`, `"identify"`, `"group"`, `"alias"`}
 	return slices.Contains(calls, string(columns["type"])) || columns["event"] == nil
+}
+
+// hasOwnColumns reports whether a row has columns that are no members of a call.
+func hasOwnColumns(columns map[string]json.RawMessage) bool {
+	for name := range columns {
+		switch name {
+		case "userId", "anonymousId", "event", "properties", "context", "messageId", "timestamp", "originalTimestamp", "sentAt", "receivedAt", "integrations":
+		default:
+			return true
+		}
+	}
+	return false
 }
 
 // find returns the first of the names that is a column, in any letter case.

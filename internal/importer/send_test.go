@@ -84,6 +84,8 @@ func TestMapping(t *testing.T) {
 	const call = `{"userId":"u","event":"A","timestamp":1,"properties":{"a":1}}`
 	for row, want := range map[string]string{
 		call: call,
+		`{"userId":"u","event":"A","timestamp":1,"properties":{"a":1},"total":5}`:                              `{"context":null,"event":"A","properties":{"a":1,"total":5},"timestamp":1,"type":"track","userId":"u"}`,
+		`{"user_id":"\\N","anonymous_id":"a","event":"A","timestamp":1}`:                                       `{"anonymousId":"a","context":null,"event":"A","properties":{},"timestamp":1,"type":"track"}`,
 		`{"USER_ID":12345678901234567890,"EVENT_TEXT":"A","event":"a","TIMESTAMP":1,"properties":"{\"a\":1}"}`: `{"context":null,"event":"A","properties":{"a":1,"event":"a"},"timestamp":1,"type":"track","userId":12345678901234567890}`,
 		`{"userId":"u","event":"A","timestamp":1,"total":5}`:                                                   `{"context":null,"event":"A","properties":{"total":5},"timestamp":1,"type":"track","userId":"u"}`,
 	} {

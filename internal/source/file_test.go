@@ -183,18 +183,22 @@ func TestFolder(t *testing.T) {
 		t.Errorf("%d parts, marked %v", parts, marked)
 	}
 	const part = "id,a\nu,1\n"
+	rows, _ = all(t, Table{Key: "id", From: folderOf(t, map[string]string{"b=1/p.csv": part, "manifest": `{"entries":[{"url":"s3://b/x/b=1/p.csv"}]}`})})
+	wantRows(t, rows, []string{`u {"a":"1","b":"1"}`})
 	for name, files := range map[string]map[string]string{
-		"no parts":     {"_SUCCESS": ""},
-		"gap":          {"part-00000-x.csv": part, "part-00002-x.csv": part, "_SUCCESS": ""},
-		"no first":     {"part-00001.csv": part},
-		"BigQuery gap": {"e000000000000.csv": part, "e000000000002.csv": part},
-		"temporary":    {"a.csv": part, "_temporary/0/b.csv": part},
-		"copying":      {"a.csv": part, ".b.csv.Xy12zQ": part},
-		"empty":        {"a.csv": part, "b.csv": ""},
-		"cut CSV":      {"a.csv": part, "b.csv": "id,a\nv,1"},
-		"cut lines":    {"a.jsonl": `{"id":"u"}` + "\n" + `{"id":`},
-		"checksum":     {"part-00000.csv": part, ".part-00001.csv.crc": "x"},
-		"manifest":     {"a.csv": part, "manifest": `{"entries":[{"url":"s3://b/a.csv"},{"url":"s3://b/b.csv"}]}`},
+		"no parts":                {"_SUCCESS": ""},
+		"gap":                     {"part-00000-x.csv": part, "part-00002-x.csv": part, "_SUCCESS": ""},
+		"no first":                {"part-00001.csv": part},
+		"BigQuery gap":            {"e000000000000.csv": part, "e000000000002.csv": part},
+		"temporary":               {"a.csv": part, "_temporary/0/b.csv": part},
+		"copying":                 {"a.csv": part, ".b.csv.Xy12zQ": part},
+		"empty":                   {"a.csv": part, "b.csv": ""},
+		"cut CSV":                 {"a.csv": part, "b.csv": "id,a\nv,1"},
+		"cut lines":               {"a.jsonl": `{"id":"u"}` + "\n" + `{"id":`},
+		"other folder's checksum": {"a=1/part-00000.csv": part, "a=2/.part-00000.csv.crc": "x"},
+		"other folder's manifest": {"a=1/p.csv": part, "manifest": `{"entries":[{"url":"s3://b/x/a=1/p.csv"},{"url":"s3://b/x/a=2/p.csv"}]}`},
+		"checksum":                {"part-00000.csv": part, ".part-00001.csv.crc": "x"},
+		"manifest":                {"a.csv": part, "manifest": `{"entries":[{"url":"s3://b/a.csv"},{"url":"s3://b/b.csv"}]}`},
 	} {
 		if err := readFailure(t, Table{From: folderOf(t, files), Key: "id"}); !errors.Is(err, ErrIncomplete) {
 			t.Errorf("%s: got %v, want %v", name, err, ErrIncomplete)

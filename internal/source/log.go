@@ -83,9 +83,11 @@ func (l *Log) write(ctx context.Context, t Table, order LogOrder, to io.Writer) 
 	out := bufio.NewWriterSize(to, sampleSize)
 	sorted := &lineSorter{time: order.Time, memory: sortMemory}
 	defer sorted.discard()
+	growable := false // JSON Lines may grow while it is read
 	err := t.eachFile(ctx, func(in *input) error {
 		in.bytes = countingReader{in.bytes, &l.Consumed}
 		format, err := in.logFormat()
+		growable = format == formatLines
 		switch {
 		case err != nil:
 			return err
@@ -107,7 +109,7 @@ func (l *Log) write(ctx context.Context, t Table, order LogOrder, to io.Writer) 
 		}
 		return err
 	})
-	if errors.Is(err, ErrChanged) && l.Size > 0 { // a log may grow while it is read
+	if errors.Is(err, ErrChanged) && l.Size > 0 && growable {
 		err = nil
 	}
 	if err == nil {
@@ -119,6 +121,9 @@ func (l *Log) write(ctx context.Context, t Table, order LogOrder, to io.Writer) 
 // logFormat is detect, except that unnamed text is JSON Lines unless it starts with the
 // header of an event table. It waits for only the first bytes of standard input.
 func (in *input) logFormat() (string, error) {
+	if in.Format != "" {
+		return in.detect()
+	}
 	if in.random == nil {
 		stream := bufio.NewReaderSize(in.bytes, sampleSize)
 		in.bytes = stream

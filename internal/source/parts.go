@@ -96,7 +96,7 @@ func selectParts(ctx context.Context, s store, entries []entry, base *input) (pa
 		case name == "_SUCCESS":
 			marked = marked || dir == ""
 		case strings.HasPrefix(name, ".part") && strings.HasSuffix(name, ".crc"):
-			promised = append(promised, strings.TrimSuffix(name[1:], ".crc"))
+			promised = append(promised, dir+strings.TrimSuffix(name[1:], ".crc"))
 		case manifest.MatchString(name):
 			in := *base
 			listed, err := readManifest(ctx, s, e, &in)
@@ -113,11 +113,11 @@ func selectParts(ctx context.Context, s store, entries []entry, base *input) (pa
 	}
 	present := make(map[string]bool)
 	for _, part := range parts {
-		if present[path.Base(part.name)] = true; part.size == 0 && !marked {
+		if present[part.name] = true; part.size == 0 && !marked {
 			return nil, false, fmt.Errorf("%w: %s is empty, and there is no _SUCCESS file", ErrIncomplete, part.name)
 		}
 	}
-	if i := slices.IndexFunc(promised, func(name string) bool { return !present[name] }); i >= 0 {
+	if i := slices.IndexFunc(promised, func(name string) bool { return !isPresent(present, name) }); i >= 0 {
 		return nil, false, fmt.Errorf("%w: %s has a checksum or manifest entry, but is missing", ErrIncomplete, promised[i])
 	}
 	if base.Accept {
@@ -126,7 +126,15 @@ func selectParts(ctx context.Context, s store, entries []entry, base *input) (pa
 	return parts, marked, checkNumbers(parts)
 }
 
-// readManifest returns the file names in a Redshift manifest.
+// isPresent reports whether a part is listed. A manifest's URL ends in the part's path.
+func isPresent(present map[string]bool, name string) bool {
+	for more := strings.Contains(name, "://"); more && !present[name]; {
+		_, name, more = strings.Cut(name, "/")
+	}
+	return present[name]
+}
+
+// readManifest returns the URLs in a Redshift manifest.
 func readManifest(ctx context.Context, s store, e entry, in *input) (names []string, err error) {
 	var m struct {
 		Entries []struct {
@@ -135,7 +143,7 @@ func readManifest(ctx context.Context, s store, e entry, in *input) (names []str
 	}
 	err = s.with(ctx, e, in, func(in *input) error { return json.UnmarshalRead(io.LimitReader(in.bytes, 64<<20), &m) })
 	for _, listed := range m.Entries {
-		names = append(names, path.Base(listed.URL))
+		names = append(names, listed.URL)
 	}
 	return names, err
 }

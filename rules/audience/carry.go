@@ -105,7 +105,7 @@ func (j *judge) entersByTime(c Condition, negated bool, depth int) bool {
 	case *Aggregate:
 		return !c.Within.Lifetime && (negated || !onlyLowerBounds(c.Operators))
 	case *Trait:
-		return slices.ContainsFunc(c.Operators, func(o Operator) bool { return o.Op == OpMoreThanAgo || o.Op == OpWithinLast })
+		return slices.ContainsFunc(c.Operators, func(o Operator) bool { return o.Op == OpMoreThanAgo || o.Op == OpWithinLast || o.Op == OpWithinNext })
 	case *Membership:
 		other := j.byKey[c.Audience]
 		return other != nil && depth < referenceDepthMax && j.entersByTime(other.When, negated != c.NotMember, depth+1)

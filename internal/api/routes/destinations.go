@@ -73,11 +73,21 @@ func (c *call) testDestination(ctx context.Context, in *testDestinationInput) (*
 	if in.Body == nil {
 		in.Body = new(destination.TestOptions)
 	}
-	return c.node.Destinations().Test(ctx, c.actor, in.Name, in.Body)
+	result, err := c.node.Destinations().Test(ctx, c.actor, in.Name, in.Body)
+	return result, unrepeatable(err)
 }
 
 func (c *call) redriveDestination(ctx context.Context, in *namePath) (*destination.Redriven, error) {
-	return c.node.Destinations().RedriveAs(ctx, c.actor, in.Name)
+	result, err := c.node.Destinations().RedriveAs(ctx, c.actor, in.Name)
+	return result, unrepeatable(err)
+}
+
+// unrepeatable reports a failure as 500 instead of 503, on which clients would send again.
+func unrepeatable(err error) error {
+	if err == nil || control.CodeOf(err) != "" {
+		return err
+	}
+	return api.Errorf(http.StatusInternalServerError, api.CodeInternal, "%v", err)
 }
 
 func (c *call) pauseDestination(ctx context.Context, in *namePath) (*destination.Status, error) {

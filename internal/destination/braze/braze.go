@@ -94,11 +94,10 @@ func partialFailures(body []byte, items int, result *preset.Result) {
 	result.Failed = map[int]error{}
 	for _, raw := range reply.Errors {
 		var failure struct {
-			Type  string `json:"type"`
-			Index *int   `json:"index"`
+			Index *int `json:"index"`
 		}
 		if json.Unmarshal(raw, &failure) == nil && failure.Index != nil && *failure.Index >= 0 && *failure.Index < items {
-			result.Failed[*failure.Index] = errors.New("refused by Braze: " + failure.Type)
+			result.Failed[*failure.Index] = errors.New("refused by Braze") // its reason may quote personal data
 			continue
 		}
 		// Sending halves to find the item would repeat the accepted events.

@@ -20,7 +20,7 @@ import (
 const (
 	// responseMax bounds the bytes that are read of a response.
 	responseMax = 64 << 10
-	// reasonMax bounds the bytes of an error text, and shownMax those of a Reply.
+	// reasonMax bounds the bytes of an error text, and shownMax those of a test's response body.
 	reasonMax, shownMax = 400, 4 << 10
 	// reloadEvery is how often secrets are read again, so that a file can be rotated.
 	reloadEvery = 10 * time.Second

@@ -2,11 +2,13 @@
   import Audience from './Audience.svelte'
   import Events from './Events.svelte'
   import Installation from './Installation.svelte'
+  import Lazy from './Lazy.svelte'
   import { live, type Row } from './live.svelte'
   import Now from './Now.svelte'
   import Person from './Person.svelte'
   import { audience, person, route } from './route.svelte'
   import SignIn from './SignIn.svelte'
+  import { lazyViews } from './views'
   import { who } from './who.svelte'
   import { clock } from './words'
 
@@ -16,8 +18,9 @@
     ['events', 'Events', '#/events'],
     ['installation', 'Cluster', '#/installation'],
   ] as const
-  const at = $derived(route.view === 'audiences' ? 'now' : route.view)
-  const title = $derived(route.of && route.view === 'audiences' ? live.nameOf(route.of) : route.of || (views.find((v) => v[0] === at)?.[1] ?? ''))
+  const lazy = $derived(lazyViews.get(route.view))
+  const at = $derived(route.view === 'audiences' ? 'now' : (lazy?.under ?? route.view))
+  const title = $derived(route.of && route.view === 'audiences' ? live.nameOf(route.of) : route.of || (lazy?.title ?? views.find((v) => v[0] === at)?.[1] ?? ''))
   let wanted = $state('')
   let field = $state<HTMLInputElement>()
 
@@ -87,6 +90,8 @@
     <Events />
   {:else if route.view === 'installation'}
     <Installation />
+  {:else if lazy}
+    {#key `${route.view}/${route.of}`}<Lazy load={lazy.load} props={{}} />{/key}
   {:else}
     <Now />
   {/if}

@@ -1,0 +1,12 @@
+import type { Component } from 'svelte'
+
+/** A view that is loaded on first use. It reads its subject from `route`, and is recreated when `route.of` changes. */
+export interface LazyView {
+  title: string
+  /** The navigation entry that is current while the view is shown. The default is the view's own. */
+  under?: string
+  load: () => Promise<{ default: Component }>
+}
+
+/** The lazily loaded views, by the first part of their address: `#/NAME` or `#/NAME/SUBJECT`. */
+export const lazyViews = new Map<string, LazyView>([])

@@ -15,6 +15,7 @@ class Who {
   inside = $state<boolean>() // undefined until it is known
   name = $state('')
   editor = $state(false)
+  admin = $state(false)
   editors = $state.raw<string[]>([]) // who may change audiences, for those who may not
   #token = ''
 
@@ -23,6 +24,7 @@ class Who {
     if (!found) return // it says so elsewhere that the node does not answer
     this.#token = found.token ?? ''
     this.oidc = found.oidc
+    this.admin = found.scope === 'admin'
     ;[this.accounts, this.inside, this.name, this.editor, this.editors] = [found.accounts, found.in, found.name ?? '', found.editor, found.editors ?? []]
   }
 

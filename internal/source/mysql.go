@@ -11,6 +11,7 @@ import (
 	"net"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/go-sql-driver/mysql"
 )
@@ -30,7 +31,17 @@ func readMySQL(ctx context.Context, t Table, each func(Row) error) (names []stri
 	query := t.sql(func(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" })
 	ctx, cancel := context.WithCancel(ctx) // else closing would read the rest of the table
 	defer cancel()
-	rows, err := db.QueryContext(ctx, query)
+	conn, err := db.Conn(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = conn.Close() }() // closing the pool reports a failure
+	if t.ReadOnly {
+		if _, err := conn.ExecContext(ctx, "START TRANSACTION READ ONLY"); err != nil {
+			return nil, err
+		}
+	}
+	rows, err := conn.QueryContext(ctx, query)
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +82,23 @@ func mysqlConfig(t Table) (*mysql.Config, error) {
 		config.Params = make(map[string]string)
 	}
 	config.Params["time_zone"] = "'+00:00'"
-	return config, nil
+	return config, t.restrictMySQL(config)
+}
+
+// restrictMySQL applies Table.Confined and Table.ReadOnly, whatever the URL's options allow.
+func (t Table) restrictMySQL(config *mysql.Config) error {
+	if t.Confined {
+		config.AllowAllFiles = false // else the server can ask for any file, as for LOAD DATA LOCAL
+		config.Timeout = cmp.Or(config.Timeout, 30*time.Second)
+	}
+	if !t.ReadOnly {
+		return nil
+	}
+	config.MultiStatements = false
+	if query := strings.ToUpper(t.Query); strings.Contains(query, "OUTFILE") || strings.Contains(query, "DUMPFILE") {
+		return errors.New("a read-only query must not contain OUTFILE or DUMPFILE, which write on the server")
+	}
+	return nil
 }
 
 // mysqlTLS applies the TLS options of MySQL's own clients, and has certificates verified

@@ -3,6 +3,7 @@ package source
 import (
 	"context"
 	"errors"
+	"maps"
 	"net/url"
 	"strings"
 
@@ -45,7 +46,11 @@ func readPostgres(ctx context.Context, t Table, each func(Row) error) (names []s
 		return nil, err
 	}
 	if closed == nil && conn.TxStatus() == 'T' {
-		_, closed = conn.Exec(ctx, "COMMIT").ReadAll()
+		end := "COMMIT"
+		if t.ReadOnly { // such a transaction still permits NOTIFY and, in older servers, large objects
+			end = "ROLLBACK"
+		}
+		_, closed = conn.Exec(ctx, end).ReadAll()
 	}
 	return names, closed
 }
@@ -70,15 +75,29 @@ func postgresConfig(t Table) (config *pgconn.Config, setup string, err error) {
 	if takeOption(u, "pgbouncer") == "true" { // a pooler keeps settings for one transaction only
 		setup, set = "BEGIN; ", "SET LOCAL "
 	}
+	if t.ReadOnly {
+		setup, set = "BEGIN READ ONLY; ", "SET LOCAL "
+	}
 	setup += set + "datestyle TO ISO"
+	if t.Cursor != nil {
+		setup += "; " + set + "timezone TO 'UTC'"
+	}
 	if schema := takeOption(u, "schema", "currentSchema"); schema != "" {
 		setup += "; " + set + "search_path TO " + pgx.Identifier{schema}.Sanitize()
+	}
+	if t.Confined {
+		if err := confinePostgres(u); err != nil {
+			return nil, "", err
+		}
 	}
 	if config, err = pgconn.ParseConfig(u.String()); err != nil {
 		if invalid, ok := errors.AsType[*pgconn.ParseConfigError](err); ok {
 			invalid.ConnString = "the address" // it may hold a password
 		}
 		return nil, "", err
+	}
+	if t.Confined {
+		maps.DeleteFunc(config.RuntimeParams, func(name, _ string) bool { return !u.Query().Has(name) })
 	}
 	config.RuntimeParams["client_encoding"] = "UTF8"
 	return config, setup, nil

@@ -31,5 +31,8 @@ func (t Table) sql(quote func(string) string) string {
 			b.WriteString(quote(part))
 		}
 	}
+	if c := t.Cursor; c != nil && c.From != "" {
+		b.WriteString(" WHERE (" + quote(c.Column) + " >= " + c.literal() + " OR " + quote(c.Column) + " IS NULL)")
+	}
 	return b.String()
 }

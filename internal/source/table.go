@@ -38,6 +38,13 @@ type Table struct {
 	// OnParts receives the number of parts of a folder or S3 prefix, and whether a
 	// _SUCCESS file or a manifest marks it as complete. It may be nil.
 	OnParts func(count int, marked bool)
+	// Cursor selects the rows that changed recently. It may be nil.
+	Cursor *Cursor
+	// ReadOnly has the database refuse a query that writes.
+	ReadOnly bool
+	// Confined restricts a database client to the settings in From: it uses no environment
+	// variable, no file that From does not name, and no default credentials.
+	Confined bool
 }
 
 // Column is one column of a table, and what it is to be called.
@@ -53,6 +60,8 @@ type Row struct {
 	Object []byte
 	// Bad says why the row cannot be used. The others go on.
 	Bad error
+	// Cursor is the value of the column that Table.Cursor names.
+	Cursor Position
 }
 
 var (
@@ -77,6 +86,9 @@ type Reader interface {
 // Open returns the reader for a table. It checks the description without reading
 // anything, and a reader holds no resources between calls to Read.
 func Open(t Table) (Reader, error) {
+	if t.Root != nil && (t.Database() || t.inS3()) {
+		return nil, errors.New("expected a path inside the directory")
+	}
 	find := fileReader
 	if t.Database() {
 		find = databaseReader
@@ -90,10 +102,10 @@ func Open(t Table) (Reader, error) {
 	case !t.Database() && t.Name+t.Query != "":
 		return nil, errors.New("a file source takes no table or query")
 	}
-	if err := t.checkTypes(); err != nil {
+	if err := errors.Join(t.checkTypes(), t.checkCursor()); err != nil {
 		return nil, err
 	}
-	return tableReader{t, typed(read)}, nil
+	return tableReader{t, withCursor(typed(read))}, nil
 }
 
 // reader is the implementation of one kind of source.

@@ -959,6 +959,88 @@ components:
         - kind
         - version
       type: object
+    DeliveriesRequest:
+      additionalProperties: false
+      properties:
+        keys:
+          description: The user's key, and any ids that were merged into it.
+          items:
+            type: string
+          maxItems: 40
+          minItems: 1
+          type: array
+      required:
+        - keys
+      type: object
+    DeliveryList:
+      additionalProperties: false
+      properties:
+        deliveries:
+          items:
+            $ref: "#/components/schemas/DestinationDelivery"
+          type: array
+      required:
+        - deliveries
+      type: object
+    DestinationDelivery:
+      additionalProperties: false
+      properties:
+        at:
+          description: The time of the transition.
+          format: date-time
+          type: string
+        audience:
+          type: string
+        destination:
+          type: string
+        exit:
+          $ref: "#/components/schemas/DestinationExit"
+          description: "For the skip reason left: the exit that cancelled the trigger."
+        key:
+          type: string
+        outcome:
+          description: A failed delivery is a dead letter.
+          enum:
+            - pending
+            - delivered
+            - skipped
+            - failed
+          type: string
+        reason:
+          description: The skip reason, or the error.
+          type: string
+        settledAt:
+          description: When it was delivered, was skipped or failed.
+          format: date-time
+          type: string
+        type:
+          enum:
+            - entered
+            - exited
+          type: string
+      required:
+        - destination
+        - key
+        - audience
+        - type
+        - at
+        - outcome
+      type: object
+    DestinationExit:
+      additionalProperties: false
+      properties:
+        at:
+          format: date-time
+          type: string
+        cause:
+          type: string
+        event:
+          description: The name of the event that caused it.
+          type: string
+      required:
+        - at
+        - cause
+      type: object
     DestinationList:
       additionalProperties: false
       properties:
@@ -971,6 +1053,23 @@ components:
           type: string
       required:
         - destinations
+      type: object
+    DestinationPreview:
+      additionalProperties: false
+      properties:
+        findings:
+          description: Likely mistakes.
+          items:
+            $ref: "#/components/schemas/Finding"
+          type: array
+        request:
+          $ref: "#/components/schemas/OutboundPreview"
+        response:
+          $ref: "#/components/schemas/DestinationTestResponse"
+          description: Absent in a dry run.
+      required:
+        - findings
+        - request
       type: object
     DestinationRedriven:
       additionalProperties: false
@@ -1669,6 +1768,96 @@ components:
       required:
         - lifted
       type: object
+    ListsBadRow:
+      additionalProperties: false
+      properties:
+        problem:
+          type: string
+        row:
+          description: From 1. In CSV the header is row 1, and blank lines are not counted.
+          format: int64
+          type: integer
+        value:
+          description: The start of its ID.
+          type: string
+      required:
+        - row
+        - problem
+      type: object
+    ListsRequest:
+      additionalProperties: false
+      properties:
+        column:
+          description: The CSV column with the user IDs.
+          type: string
+        dryRun:
+          description: Only check the text and count.
+          type: boolean
+        name:
+          description: "The display name. Default: unchanged."
+          type: string
+        text:
+          description: One user ID on each line, or CSV with a header row if column is given. At most 100,000 IDs.
+          minLength: 1
+          type: string
+        version:
+          description: Fail with conflict unless the audience has this version; 0 means that it must not exist.
+          format: int64
+          minimum: 0
+          type: integer
+      required:
+        - text
+      type: object
+    ListsResult:
+      additionalProperties: false
+      properties:
+        added:
+          description: IDs that were not members.
+          format: int64
+          type: integer
+        bad:
+          description: Rows that were left out.
+          format: int64
+          type: integer
+        badRows:
+          description: The first 100 of them.
+          items:
+            $ref: "#/components/schemas/ListsBadRow"
+          type: array
+        duplicates:
+          description: Rows that repeat an ID.
+          format: int64
+          type: integer
+        ids:
+          description: Distinct usable IDs.
+          format: int64
+          type: integer
+        removed:
+          description: Members that the upload lacks.
+          format: int64
+          type: integer
+        replaces:
+          description: The list existed before.
+          type: boolean
+        sample:
+          description: The first of them.
+          items:
+            type: string
+          type: array
+        warnings:
+          items:
+            type: string
+          type: array
+      required:
+        - ids
+        - sample
+        - duplicates
+        - bad
+        - badRows
+        - replaces
+        - added
+        - removed
+      type: object
     Member:
       additionalProperties: false
       properties:
@@ -2364,6 +2553,21 @@ components:
       required:
         - ids
         - default
+      type: object
+    PreviewDestinationRequest:
+      additionalProperties: false
+      properties:
+        data:
+          description: An object with the carried values of the invented entry.
+        key:
+          description: "Use this user's latest transition. Default: an invented entry."
+          type: string
+        text:
+          description: One destination, as YAML or JSON.
+          minLength: 1
+          type: string
+      required:
+        - text
       type: object
     PutAccountRequest:
       additionalProperties: false
@@ -4231,6 +4435,76 @@ paths:
         - {}
       summary: Get a definition
       x-scope: read
+  /v1/deliveries:
+    post:
+      description: At most 100, newest first, of the stored destinations. An outcome appears within about a second.
+      operationId: list-deliveries
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/DeliveriesRequest"
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/DeliveryList"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "413":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Request Entity Too Large
+        "415":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unsupported Media Type
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: List a user's recent deliveries, skips and failures
+      x-scope: read
   /v1/destinations:
     get:
       description: Their documents are at `/v1/resources/destination`.
@@ -4300,6 +4574,82 @@ paths:
         - {}
       summary: List the stored destinations with their state and counts
       x-scope: read
+  /v1/destinations/preview:
+    post:
+      description: Nothing is stored or sent.
+      operationId: preview-destination
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/PreviewDestinationRequest"
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/DestinationPreview"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "413":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Request Entity Too Large
+        "415":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unsupported Media Type
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Show the request that a destination's document would send
+      x-scope: admin
   /v1/destinations/{name}/pause:
     post:
       description: Requests stop within about a second. Its transitions are kept.
@@ -5349,6 +5699,89 @@ paths:
         - {}
       summary: Change the options of a write key
       x-scope: admin
+  /v1/lists/{audience}:
+    put:
+      description: Bad rows are left out and reported. The response comes when every change is stored. Repeat the request after a 503.
+      operationId: upload-list
+      parameters:
+        - in: path
+          name: audience
+          required: true
+          schema:
+            pattern: ^[a-z0-9-]+$
+            type: string
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/ListsRequest"
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/ListsResult"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "409":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Conflict
+        "413":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Request Entity Too Large
+        "415":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unsupported Media Type
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Create or replace an audience from a list of user IDs
+      x-scope: edit
   /v1/members:
     post:
       description: With `audience` and `key` the response is one membership, with `audience` alone a page, and otherwise all counts. On NATS, this query is `usher.members`.

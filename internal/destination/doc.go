@@ -8,5 +8,6 @@
 //
 // All state is in NATS and none of it is personal data. The position is the
 // consumer's, counters are in its metadata, and a dead letter is the server's
-// advisory that names a stream sequence.
+// advisory that names a stream sequence. A stored destination's outcomes are also
+// kept by sequence.
 package destination

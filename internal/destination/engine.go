@@ -67,6 +67,8 @@ type Engine struct {
 	durable string
 	filter  *filter
 	log     *slog.Logger
+
+	outcomes *outcomeLog // nil for a webhook
 }
 
 // New returns an engine on a connection with at least a subscriber's permissions.
@@ -222,6 +224,7 @@ func (e *Engine) Run(ctx context.Context) error {
 		if e.cfg.Destination.FromMembers && consumer.CachedInfo().Config.Metadata[beganKey] == "" {
 			e.log.Warn("existing members are not sent", "reason", lateInitialSync)
 		}
+		defer e.outcomes.start(ctx)()
 		err = newSubscription(e, consumer).run(ctx)
 	}
 	if ctx.Err() != nil {

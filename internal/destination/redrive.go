@@ -98,6 +98,7 @@ func (e *Engine) Redrive(ctx context.Context) (Redriven, error) {
 	r.scheduler = e.newScheduler(policy{attempts: 1}, new(tally), r.settle)
 	r.scheduler.extend(time.Now().AddDate(1, 0, 0))
 
+	defer e.outcomes.start(ctx)()
 	running, stop := context.WithCancel(ctx)
 	var scheduling sync.WaitGroup
 	scheduling.Go(func() { r.scheduler.run(running) })
@@ -200,6 +201,7 @@ func (r *redrive) settle(ctx context.Context, outcomes []outcome) {
 
 // count adds outcomes to the result, and removes the dead letters that did not fail.
 func (r *redrive) count(ctx context.Context, outcomes []outcome) error {
+	r.outcomes.add(outcomes...)
 	var done []outcome
 	r.mu.Lock()
 	for _, o := range outcomes {

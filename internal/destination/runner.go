@@ -180,7 +180,7 @@ func (r *runner) sweep(ctx context.Context) {
 			err = errors.Join(r.sweepConsumers(ctx, in, parked), r.sweepDeadLetters(ctx, parked))
 		}
 	}
-	if err != nil {
+	if err = errors.Join(err, r.sweepOutcomes(ctx)); err != nil {
 		r.log.Debug("destinations were not swept", "err", err)
 	}
 }

@@ -34,6 +34,7 @@ type Service struct {
 	control *control.Service
 	open    func(preset.Config) (preset.Sender, error)
 	log     *slog.Logger
+	parsed  parseCache
 }
 
 // NewService returns a service. It starts nothing.
@@ -71,7 +72,7 @@ func (s *Service) load(ctx context.Context, r *control.Resource) (*stored, error
 		return nil, fmt.Errorf("read whether %s is paused: %w", r.Name, err)
 	}
 	d := &stored{updated: r.Updated, paused: state.Paused && state.Created.Equal(r.Created)}
-	d.Destination, d.invalid = catalog.Parse(catalog.Kind+"/"+r.Name, r.Spec)
+	d.Destination, d.invalid = s.parsed.parse(r)
 	d.Destination.Name, d.Created, d.Since, d.Logger = r.Name, r.Created, r.Created, s.log
 	d.Revision = fmt.Sprintf("%d-%d", r.Version, state.At.UnixNano())
 	return d, nil
@@ -101,6 +102,10 @@ func (s *Service) resource(ctx context.Context, name string) (*control.Resource,
 
 func (s *Service) all(ctx context.Context) ([]*stored, error) {
 	resources, err := s.control.Resources(ctx, catalog.Kind)
+	if err != nil {
+		return nil, err
+	}
+	s.parsed.retain(resources)
 	all := make([]*stored, len(resources))
 	for i := 0; i < len(all) && err == nil; i++ {
 		all[i], err = s.load(ctx, &resources[i])
@@ -221,5 +226,8 @@ func (s *Service) engine(d *stored) (e *Engine, err error) {
 	if cfg.Sender, err = s.open(cfg.Destination); err != nil {
 		return nil, err
 	}
-	return New(s.conn.NATS(), cfg)
+	if e, err = New(s.conn.NATS(), cfg); err == nil {
+		e.outcomes = s.outcomeLog(e.durable)
+	}
+	return e, err
 }

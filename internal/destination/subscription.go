@@ -151,6 +151,7 @@ func (s *subscription) schedule(t *term, d *delivery) {
 	}
 	o := outcome{delivery: d, skip: skip}
 	t.scheduler.tally.settle([]outcome{o})
+	s.outcomes.add(o)
 	delete(t.held, d.seq)
 	s.settled[d.seq] = d.arrived
 	_ = s.nc.Publish(d.reply, o.acknowledgement()) // if lost, it is redelivered and skipped again
@@ -158,6 +159,7 @@ func (s *subscription) schedule(t *term, d *delivery) {
 
 // settle acknowledges the outcomes of a request.
 func (s *subscription) settle(ctx context.Context, outcomes []outcome) {
+	s.outcomes.add(outcomes...)
 	if s.acknowledge(ctx, outcomes) != nil {
 		return // the term is over, and the next one sends them again
 	}

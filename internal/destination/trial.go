@@ -49,31 +49,44 @@ func (s *Service) Test(ctx context.Context, actor control.Actor, name string, o 
 	if err != nil {
 		return nil, err
 	}
-	encoder, err := catalog.Encoder(d.Destination)
-	if err = cmp.Or(d.invalid, err); err != nil {
-		return nil, control.Refusef(control.CodeInvalid, "destination %s: %v", name, err)
+	if d.invalid != nil {
+		return nil, control.Refusef(control.CodeInvalid, "destination %s: %v", name, d.invalid)
 	}
-	t, err := s.sample(ctx, &d.Destination, o)
-	if err != nil {
-		return nil, err
-	}
-	item, err := encoder.Encode(t.ID(), t)
-	if err != nil {
-		if o.Key == "" {
-			err = fmt.Errorf("%w (an invented entry carries only the data that the test gives)", err)
-		}
-		return nil, control.Refusef(control.CodeInvalid, "%v", err)
-	}
-	batch := []preset.Item{item}
-	result := &TestResult{Request: encoder.Preview(batch)}
-	if o.DryRun {
-		return result, nil
+	result, batch, err := s.encodeSample(ctx, &d.Destination, o)
+	if err != nil || o.DryRun {
+		return result, err
 	}
 	err = s.audited(ctx, actor, "test", name, func() (err error) {
 		result.Response, err = s.sendTest(ctx, &d.Destination, batch)
 		return err
 	})
 	return result, err
+}
+
+// Preview returns the request that a destination, which need not be stored, would send.
+func (s *Service) Preview(ctx context.Context, cfg *preset.Config, o *TestOptions) (*TestResult, error) {
+	result, _, err := s.encodeSample(ctx, cfg, o)
+	return result, err
+}
+
+func (s *Service) encodeSample(ctx context.Context, cfg *preset.Config, o *TestOptions) (*TestResult, []preset.Item, error) {
+	encoder, err := catalog.Encoder(*cfg)
+	if err != nil {
+		return nil, nil, control.Refusef(control.CodeInvalid, "destination %s: %v", cfg.Name, err)
+	}
+	t, err := s.sample(ctx, cfg, o)
+	if err != nil {
+		return nil, nil, err
+	}
+	item, err := encoder.Encode(t.ID(), t)
+	if err != nil {
+		if o.Key == "" {
+			err = fmt.Errorf("%w (an invented entry carries only the data that the test gives)", err)
+		}
+		return nil, nil, control.Refusef(control.CodeInvalid, "%v", err)
+	}
+	batch := []preset.Item{item}
+	return &TestResult{Request: encoder.Preview(batch)}, batch, nil
 }
 
 func (s *Service) sendTest(ctx context.Context, cfg *preset.Config, batch []preset.Item) (*TestResponse, error) {

@@ -2,6 +2,7 @@ package routes
 
 import (
 	"context"
+	"encoding/json"
 	"net/http"
 	"slices"
 
@@ -9,6 +10,8 @@ import (
 	"github.com/usher-audiences/usher/internal/auth"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination"
+	"github.com/usher-audiences/usher/internal/destination/catalog"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // DestinationList is a page of destinations.
@@ -40,6 +43,60 @@ func (r *controlRoutes) addDestinations() {
 	manage(r, action("resume", "Resume a paused or disabled destination", ""), (*call).resumeDestination)
 	manage(r, action("redrive", "Retry a destination's dead letters", "It works for at most 20 seconds. Repeat it while `untried` falls."),
 		(*call).redriveDestination)
+	manage(r, &api.Route{
+		ID: "preview-destination", Method: http.MethodPost, Path: "/v1/destinations/preview", Scope: auth.Admin,
+		Summary: "Show the request that a destination's document would send", Errors: []int{http.StatusNotFound},
+		Description: "Nothing is stored or sent.",
+	}, (*call).previewDestination)
+	manage(r, &api.Route{
+		ID: "list-deliveries", Method: http.MethodPost, Path: "/v1/deliveries", Scope: auth.Read,
+		Summary:     "List a user's recent deliveries, skips and failures",
+		Description: "At most 100, newest first, of the stored destinations. An outcome appears within about a second.",
+	}, (*call).listDeliveries)
+}
+
+type previewDestinationRequest struct {
+	Text string          `json:"text" minLength:"1" doc:"One destination, as YAML or JSON."`
+	Key  string          `json:"key,omitempty" doc:"Use this user's latest transition. Default: an invented entry."`
+	Data json.RawMessage `json:"data,omitempty" doc:"An object with the carried values of the invented entry."`
+}
+
+type destinationPreview struct {
+	destination.TestResult
+	Findings []finding `json:"findings" nullable:"false" doc:"Likely mistakes."`
+}
+
+func (c *call) previewDestination(ctx context.Context, in *struct{ Body previewDestinationRequest }) (*destinationPreview, error) {
+	d, err := c.parse([]byte(in.Body.Text))
+	if err != nil {
+		return nil, err
+	}
+	if len(d.Definitions) > 0 || len(d.Resources) != 1 || d.Resources[0].Kind != catalog.Kind {
+		return nil, control.Refusef(control.CodeInvalid, "the text must be one destination")
+	}
+	spec := &d.Resources[0].Spec
+	cfg, err := catalog.Parse("text", spec.JSON)
+	if err != nil {
+		return nil, err
+	}
+	result, err := c.node.Destinations().Preview(ctx, &cfg, &destination.TestOptions{Key: in.Body.Key, Data: in.Body.Data})
+	if err != nil {
+		return nil, err
+	}
+	return &destinationPreview{*result, findings("warning", spec.Warnings)}, nil
+}
+
+type deliveriesRequest struct {
+	Keys []membership.UserKey `json:"keys" minItems:"1" maxItems:"40" nullable:"false" doc:"The user's key, and any ids that were merged into it."`
+}
+
+type deliveryList struct {
+	Deliveries []destination.Delivery `json:"deliveries" nullable:"false"`
+}
+
+func (c *call) listDeliveries(ctx context.Context, in *struct{ Body deliveriesRequest }) (*deliveryList, error) {
+	found, err := c.node.Destinations().Deliveries(ctx, (&UserKeys{in.Body.Keys}).distinct())
+	return &deliveryList{found}, err
 }
 
 // storedDestinations leaves out webhooks: their names give access to their consumers.

@@ -40,7 +40,13 @@ func TestManageDestinations(t *testing.T) {
 	}
 	const resource, crm = "/v1/resources/destination/crm", "POST /v1/destinations/crm/"
 	m.expect("PUT "+resource, document("s3cr3t-value"), http.StatusUnprocessableEntity, "!s3cr3t")
+	const preview = "POST /v1/destinations/preview"
+	m.expect(preview, fields{"text": document("${KEY}")["text"], "data": fields{"id": "draft"}}, http.StatusOK, "draft", "dead letter", `!"response"`)
+	m.expect(preview, document("s3cr3t-value"), http.StatusUnprocessableEntity, "!s3cr3t")
+	m.expect(preview, fields{"text": "audience: a\nwhen: {event: A}"}, http.StatusUnprocessableEntity)
+	m.expect("POST /v1/deliveries", fields{"keys": []string{""}}, http.StatusUnprocessableEntity)
 	m.expect("PUT "+resource, document("${KEY}"), http.StatusOK)
+	m.expect("POST /v1/deliveries", fields{"keys": []string{"nobody"}}, http.StatusOK, `"deliveries":[]`)
 
 	data := fields{"id": 9007199254740993}
 	m.expect(crm+"test", nil, http.StatusUnprocessableEntity, "map.id")

@@ -1,0 +1,63 @@
+package routes
+
+import (
+	"encoding/json"
+	"net/http"
+	"testing"
+
+	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/auth"
+	"github.com/usher-audiences/usher/ushertest"
+)
+
+func TestUploadList(t *testing.T) {
+	t.Parallel()
+	in := ushertest.Start(t)
+	in.Apply("audience: buyers\nwhen: {event: Bought}")
+	m := &manager{t, in.Node, api.New(), auth.Edit}
+	addControl(m.api, in.Node)
+	const vip = "PUT /v1/lists/vip-1"
+
+	m.expect("PUT /v1/lists/buyers", fields{"text": "ann"}, http.StatusConflict, "already_exists")
+	m.expect(vip, fields{"text": "null\n"}, http.StatusUnprocessableEntity)
+	m.expect(vip, fields{"text": "id\nann", "column": "user"}, http.StatusUnprocessableEntity)
+	m.expect(vip, fields{"text": "ann\nnull", "dryRun": true}, http.StatusOK, `"ids":1`, `"bad":1`, `"replaces":false`)
+	m.expect("GET /v1/definitions/vip-1", nil, http.StatusNotFound)
+
+	m.expect(vip, fields{"text": "ann\nbob\nb.o b", "name": "VIP", "version": 0}, http.StatusOK, `"added":3`)
+	for _, key := range []usher.UserKey{"ann", "bob", "b.o b"} {
+		if entry := in.Await(usher.Entered, "vip-1", key); entry.Cause != usher.CauseTraits {
+			t.Errorf("%s entered with the cause %s", key, entry.Cause)
+		}
+	}
+	m.expect(vip, fields{"text": "ann", "version": 0}, http.StatusConflict)
+	m.expect(vip, fields{"text": "plan;user\npro;bob\nfree;carl", "column": "user"}, http.StatusOK, `"added":1`, `"removed":2`, `"replaces":true`)
+	in.Await(usher.Exited, "vip-1", "ann")
+	in.Await(usher.Exited, "vip-1", "b.o b")
+	in.Await(usher.Entered, "vip-1", "carl")
+
+	// No wait between these two: the second must replace members that it cannot see yet.
+	m.expect(vip, fields{"text": "bob\ndora"}, http.StatusOK)
+	m.expect(vip, fields{"text": "bob"}, http.StatusOK)
+	in.Await(usher.Exited, "vip-1", "carl")
+	in.Await(usher.Exited, "vip-1", "dora")
+	members, err := in.Client.Members(t.Context(), "vip-1")
+	if err != nil || len(members) != 1 || members[0].Key != "bob" || members[0].N != 1 {
+		t.Errorf("got %+v, %v; want bob, with his first entry", members, err)
+	}
+
+	var stored struct {
+		Definition struct {
+			Name   string
+			Public *bool
+			When   struct{ In []string }
+		}
+	}
+	err = json.Unmarshal(m.expect("GET /v1/definitions/vip-1", nil, http.StatusOK), &stored)
+	if d := stored.Definition; err != nil || d.Name != "VIP" || d.Public == nil || *d.Public || len(d.When.In) != 1 {
+		t.Errorf("got %+v, %v; want a hidden audience named VIP, with one tag", d, err)
+	}
+	m.scope = auth.Admin
+	m.expect("GET /v1/audit?action=lists", nil, http.StatusOK, "2 ids, 1 added, 2 removed", "!carl")
+}

@@ -1,0 +1,206 @@
+package destination
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+	"github.com/synadia-io/orbit.go/jetstreamext"
+
+	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/destination/preset"
+)
+
+const (
+	// deliveriesMax bounds the result of Deliveries, and the transitions that it
+	// examines for each destination.
+	deliveriesMax = 100
+	// membershipsMax is how many of a key's memberships Deliveries reads: those that
+	// changed last.
+	membershipsMax = 20
+)
+
+// Outcome says what became of a transition at a destination.
+type Outcome string
+
+// The outcomes.
+const (
+	OutcomePending   Outcome = "pending"
+	OutcomeDelivered Outcome = "delivered"
+	OutcomeSkipped   Outcome = "skipped"
+	OutcomeFailed    Outcome = "failed"
+)
+
+// Delivery is one transition of a user at one destination.
+type Delivery struct {
+	Destination string               `json:"destination"`
+	Key         usher.UserKey        `json:"key"`
+	Audience    usher.AudienceKey    `json:"audience"`
+	Type        usher.TransitionType `json:"type" enum:"entered,exited"`
+	At          time.Time            `json:"at" doc:"The time of the transition."`
+	Outcome     Outcome              `json:"outcome" enum:"pending,delivered,skipped,failed" doc:"A failed delivery is a dead letter."`
+	SettledAt   time.Time            `json:"settledAt,omitzero" doc:"When it was delivered, was skipped or failed."`
+	Reason      string               `json:"reason,omitempty" doc:"The skip reason, or the error."`
+	Exit        *Exit                `json:"exit,omitempty" doc:"For the skip reason left: the exit that cancelled the trigger."`
+}
+
+// Exit is the transition that ended a membership.
+type Exit struct {
+	At    time.Time   `json:"at"`
+	Cause usher.Cause `json:"cause"`
+	Event string      `json:"event,omitempty" doc:"The name of the event that caused it."`
+}
+
+// Deliveries returns what the stored destinations did with the recent transitions of
+// some keys, newest first. It needs a node's permissions.
+func (s *Service) Deliveries(ctx context.Context, keys []usher.UserKey) ([]Delivery, error) {
+	all, err := s.all(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all = slices.DeleteFunc(all, func(d *stored) bool { return d.invalid != nil })
+	js, err := jetstream.New(s.conn.NATS())
+	if err != nil {
+		return nil, err
+	}
+	var transitions []*record
+	for _, key := range keys {
+		own, err := transitionsOf(ctx, js, key, all)
+		if err != nil {
+			return nil, err
+		}
+		transitions = append(transitions, own...)
+	}
+	slices.SortFunc(transitions, newestFirst)
+	found := []Delivery{}
+	for _, d := range all {
+		own, err := s.deliveriesTo(ctx, js, d, transitions)
+		if err != nil {
+			return nil, fmt.Errorf("destination %s: %w", d.Destination.Name, err)
+		}
+		found = append(found, own...)
+	}
+	slices.SortStableFunc(found, func(a, b Delivery) int { return b.At.Compare(a.At) })
+	return found[:min(len(found), deliveriesMax)], nil
+}
+
+func newestFirst(a, b *record) int { return cmp.Compare(b.seq, a.seq) }
+
+func (d *stored) follows(audience usher.AudienceKey) bool {
+	return d.Destination.Audience == usher.AllAudiences || d.Destination.Audience == audience
+}
+
+// transitionsOf returns a key's transitions of the audiences that destinations follow.
+func transitionsOf(ctx context.Context, js jetstream.JetStream, key usher.UserKey, all []*stored) ([]*record, error) {
+	token, err := subject.Encode(string(key))
+	if err != nil {
+		return nil, control.Refusef(control.CodeInvalid, "key: %v", err)
+	}
+	if len(all) == 0 {
+		return nil, nil
+	}
+	latest, err := collectRecords(jetstreamext.GetLastMsgsFor(ctx, js, subject.StreamTransitions, []string{subject.UserTransitions(token)}))
+	if err != nil {
+		return nil, err
+	}
+	latest = slices.DeleteFunc(latest, func(r *record) bool {
+		return !slices.ContainsFunc(all, func(d *stored) bool { return d.follows(r.Audience) })
+	})
+	slices.SortFunc(latest, newestFirst)
+	var transitions []*record
+	for _, last := range latest[:min(len(latest), membershipsMax)] {
+		own, err := collectRecords(jetstreamext.GetBatch(ctx, js, subject.StreamTransitions, recordTransitionsMax, jetstreamext.GetBatchSubject(last.subject)))
+		if err != nil {
+			return nil, err
+		}
+		transitions = append(transitions, own...)
+	}
+	return transitions, nil
+}
+
+// collectRecords reads a batch of stored transitions, without the unreadable ones.
+func collectRecords(messages iter.Seq2[*jetstream.RawStreamMsg, error], err error) ([]*record, error) {
+	if err != nil {
+		return nil, fmt.Errorf("read a user's transitions: %w", err)
+	}
+	var records []*record
+	for m, err := range messages {
+		if errors.Is(err, jetstreamext.ErrNoMessages) {
+			break
+		}
+		if err != nil {
+			return nil, fmt.Errorf("read a user's transitions: %w", err)
+		}
+		if r, err := newRecord(m.Subject, m.Sequence, m.Time, m.Header, m.Data); err == nil {
+			records = append(records, r)
+		}
+	}
+	return records, nil
+}
+
+// deliveriesTo leaves out the transitions that are neither recorded nor pending: those
+// from before the destination, and those whose outcome is no longer kept.
+func (s *Service) deliveriesTo(ctx context.Context, js jetstream.JetStream, d *stored, transitions []*record) ([]Delivery, error) {
+	own := slices.DeleteFunc(slices.Clone(transitions), func(r *record) bool { return !d.follows(r.Audience) })
+	if own = own[:min(len(own), deliveriesMax)]; len(own) == 0 {
+		return nil, nil
+	}
+	isPending, err := pendingAt(ctx, js, d)
+	if err != nil {
+		return nil, err
+	}
+	entries, err := s.outcomeLog(d.durable()).find(ctx, own)
+	if err != nil {
+		return nil, err
+	}
+	var found []Delivery
+	for _, r := range own {
+		v := Delivery{Destination: d.Destination.Name, Key: r.Key, Audience: r.Audience, Type: r.Type, At: r.At, Outcome: OutcomePending}
+		if e, recorded := entries[r.seq]; recorded {
+			v.Outcome, v.Reason, v.SettledAt = e.Outcome, e.Reason, time.UnixMilli(e.settled).UTC()
+		} else if !isPending(r) {
+			continue
+		}
+		if v.Outcome == OutcomeSkipped && v.Reason == string(SkipLeft) {
+			v.Exit = exitAfter(r, own)
+		}
+		found = append(found, v)
+	}
+	return found, nil
+}
+
+// pendingAt returns a test of whether a destination has yet to settle a transition.
+func pendingAt(ctx context.Context, js jetstream.JetStream, d *stored) (func(*record) bool, error) {
+	since, settled := d.updated, uint64(0)
+	consumer, err := js.Consumer(ctx, subject.StreamTransitions, d.durable())
+	if err == nil {
+		info := consumer.CachedInfo()
+		since, settled = *cmp.Or(info.Config.OptStartTime, &info.Created), info.AckFloor.Stream
+	} else if !errors.Is(err, jetstream.ErrConsumerNotFound) {
+		return nil, err
+	}
+	return func(r *record) bool {
+		return r.seq > settled && !r.stored.Before(since) && (d.Destination.Mode != preset.Trigger || r.Type == usher.Entered)
+	}, nil
+}
+
+// exitAfter returns the exit that followed an entry, unless an identity merge moved the
+// membership: then the user left under another ID.
+func exitAfter(entry *record, transitions []*record) *Exit {
+	i := slices.IndexFunc(transitions, func(r *record) bool { return r.predecessor == entry.seq })
+	if i < 0 || transitions[i].isMerge(usher.Exited) {
+		return nil
+	}
+	t, err := transitions[i].transition()
+	if err != nil {
+		return nil
+	}
+	return &Exit{At: t.At, Cause: t.Cause, Event: t.Event}
+}

@@ -1,0 +1,275 @@
+package destination
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/usher-audiences/usher/bus"
+)
+
+// A stored destination's outcomes are kept by stream sequence, in a ring of pages in
+// the definitions bucket:
+//
+//	outcomes.<consumer>          the index: the first sequence of each page
+//	outcomes<consumer>.<slot>    a page; slot is its number modulo pagesMax
+//
+// Only a stored transition links a sequence to a user, so erasing the transition is
+// enough, and one write covers up to a page of deliveries.
+
+const (
+	outcomeRecords = "outcomes"
+	// pageEntries fill a page. Retries may add more to it later.
+	pageEntries = 1000
+	pagesMax    = 500
+	// unflushedMax bounds the entries in memory while NATS is unavailable.
+	unflushedMax = 100_000
+	flushEvery   = 500 * time.Millisecond
+	// swapAttemptsMax bounds the retries after another process wrote the same record.
+	swapAttemptsMax = 4
+)
+
+// outcomeIndex lists the retained pages. A page ends where the next one starts.
+type outcomeIndex struct {
+	First  int      `json:"first"` // the number of the oldest page
+	Starts []uint64 `json:"starts"`
+}
+
+// pageOf returns the position in Starts of a sequence's page, or -1 if that was dropped.
+func (x *outcomeIndex) pageOf(seq uint64) int {
+	i, found := slices.BinarySearch(x.Starts, seq)
+	if found {
+		return i
+	}
+	return i - 1
+}
+
+func (x *outcomeIndex) slot(i int) string { return strconv.Itoa((x.First + i) % pagesMax) }
+
+// extend starts pages for the sorted entries that do not fit the last page, which holds
+// last. It reports whether it started any.
+func (x *outcomeIndex) extend(last, entries []logEntry) (changed bool) {
+	if len(x.Starts) == 0 {
+		x.Starts, changed = []uint64{0}, true
+	}
+	size, end := len(last), x.Starts[len(x.Starts)-1]
+	if size > 0 {
+		end = last[size-1].seq
+	}
+	for i := range entries {
+		if entries[i].seq <= end {
+			continue
+		}
+		if end = entries[i].seq; size >= pageEntries {
+			x.Starts, size, changed = append(x.Starts, end), 0, true
+		}
+		size++
+	}
+	if excess := len(x.Starts) - pagesMax; excess > 0 {
+		x.First, x.Starts = x.First+excess, x.Starts[excess:]
+	}
+	return changed
+}
+
+// outcomeLog stores how the deliveries of one consumer ended. It never delays a delivery:
+// it drops entries instead. add and start do nothing on a nil log.
+type outcomeLog struct {
+	name           string
+	indexes, pages *bus.Records
+	log            *slog.Logger
+
+	mu        sync.Mutex
+	unflushed []logEntry
+}
+
+func (s *Service) outcomeLog(durable string) *outcomeLog {
+	return &outcomeLog{name: durable, indexes: s.conn.Records(outcomeRecords), pages: s.conn.Records(outcomeRecords + durable), log: s.log}
+}
+
+func (l *outcomeLog) add(outcomes ...outcome) {
+	if l == nil {
+		return
+	}
+	now := time.Now().UnixMilli()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, o := range outcomes {
+		e := logEntry{seq: o.seq, at: o.At.UnixMilli(), settled: now, ending: ending{Outcome: OutcomeDelivered}}
+		switch {
+		case o.skip == skipIgnored || o.skip == SkipErased || o.At.IsZero() || len(l.unflushed) >= unflushedMax:
+			continue
+		case o.skip != "":
+			e.ending = ending{OutcomeSkipped, string(o.skip)}
+		case o.failure != "":
+			e.ending = ending{OutcomeFailed, o.failure}
+		}
+		l.unflushed = append(l.unflushed, e)
+	}
+}
+
+// start flushes periodically. The returned function flushes the rest and stops.
+func (l *outcomeLog) start(ctx context.Context) (stop func()) {
+	if l == nil {
+		return func() {}
+	}
+	ctx = context.WithoutCancel(ctx) // requests in flight still end after ctx
+	running, cancel := context.WithCancel(ctx)
+	var flushing sync.WaitGroup
+	flushing.Go(func() {
+		for sleep(running, flushEvery) {
+			l.flush(running)
+		}
+		l.flush(ctx)
+	})
+	return func() {
+		cancel()
+		flushing.Wait()
+	}
+}
+
+// flush stores the added entries. After a failure it keeps those that it has not stored.
+func (l *outcomeLog) flush(ctx context.Context) {
+	l.mu.Lock()
+	entries := l.unflushed
+	l.unflushed = nil
+	l.mu.Unlock()
+	if len(entries) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	slices.SortStableFunc(entries, bySequence)
+	err := bus.ErrRecordChanged
+	for n := 0; n < swapAttemptsMax && errors.Is(err, bus.ErrRecordChanged); n++ {
+		entries, err = l.store(ctx, entries)
+	}
+	if err != nil {
+		l.log.Debug("delivery outcomes were not stored; retrying", "consumer", l.name, "err", err)
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.unflushed = append(entries, l.unflushed...)
+		l.unflushed = l.unflushed[:min(len(l.unflushed), unflushedMax)]
+	}
+}
+
+// store writes sorted entries, and returns those that it did not reach.
+func (l *outcomeLog) store(ctx context.Context, entries []logEntry) ([]logEntry, error) {
+	index, err := l.reserve(ctx, entries)
+	for err == nil && len(entries) > 0 {
+		i := index.pageOf(entries[0].seq)
+		n := slices.IndexFunc(entries, func(e logEntry) bool { return i+1 < len(index.Starts) && e.seq >= index.Starts[i+1] })
+		if n < 0 {
+			n = len(entries)
+		}
+		if i >= 0 {
+			err = l.addToPage(ctx, index, i, entries[:n])
+		}
+		if err == nil {
+			entries = entries[n:]
+		}
+	}
+	return entries, err
+}
+
+// reserve returns the index, with pages for the entries.
+func (l *outcomeLog) reserve(ctx context.Context, entries []logEntry) (*outcomeIndex, error) {
+	index, revision, err := l.readIndex(ctx)
+	var last []logEntry
+	if err == nil && len(index.Starts) > 0 {
+		last, _, err = l.readPage(ctx, index, len(index.Starts)-1)
+	}
+	if err != nil && !errors.Is(err, errPageDamaged) {
+		return nil, err
+	}
+	if !index.extend(last, entries) {
+		return index, nil
+	}
+	data, _ := json.Marshal(index) // it has no value that can fail
+	_, err = l.indexes.Swap(ctx, l.name, data, revision)
+	return index, err
+}
+
+// addToPage replaces a damaged page.
+func (l *outcomeLog) addToPage(ctx context.Context, index *outcomeIndex, i int, entries []logEntry) error {
+	stored, revision, err := l.readPage(ctx, index, i)
+	if err == nil || errors.Is(err, errPageDamaged) {
+		_, err = l.pages.Swap(ctx, index.slot(i), encodePage(index.Starts[i], mergeEntries(stored, entries)), revision)
+	}
+	return err
+}
+
+func (l *outcomeLog) readIndex(ctx context.Context) (*outcomeIndex, uint64, error) {
+	index := new(outcomeIndex)
+	r, err := l.indexes.Get(ctx, l.name)
+	if err == nil && r.Data != nil {
+		err = json.Unmarshal(r.Data, index)
+	}
+	if err != nil {
+		return nil, 0, fmt.Errorf("read the index of delivery outcomes: %w", err)
+	}
+	return index, r.Revision, nil
+}
+
+func (l *outcomeLog) readPage(ctx context.Context, index *outcomeIndex, i int) ([]logEntry, uint64, error) {
+	r, err := l.pages.Get(ctx, index.slot(i))
+	if err != nil {
+		return nil, 0, fmt.Errorf("read delivery outcomes: %w", err)
+	}
+	entries, err := decodePage(index.Starts[i], r.Data)
+	return entries, r.Revision, err
+}
+
+// find returns the stored outcomes of transitions, by sequence.
+func (l *outcomeLog) find(ctx context.Context, transitions []*record) (map[uint64]logEntry, error) {
+	index, _, err := l.readIndex(ctx)
+	if err != nil {
+		return nil, err
+	}
+	found, pages := make(map[uint64]logEntry), make(map[int][]logEntry)
+	for _, r := range transitions {
+		i := index.pageOf(r.seq)
+		if _, read := pages[i]; !read && i >= 0 {
+			if pages[i], _, err = l.readPage(ctx, index, i); err != nil {
+				return nil, err
+			}
+		}
+		if j, ok := slices.BinarySearchFunc(pages[i], logEntry{seq: r.seq}, bySequence); ok && pages[i][j].at == r.At.UnixMilli() {
+			found[r.seq] = pages[i][j]
+		}
+	}
+	return found, nil
+}
+
+// sweepOutcomes deletes the outcomes of consumers that no destination uses. They are
+// listed first, so that a new destination's cannot look unused.
+func (s *Service) sweepOutcomes(ctx context.Context) error {
+	var names []string
+	err := s.conn.Records(outcomeRecords).Each(ctx, func(name string, _ []byte) error {
+		names = append(names, name)
+		return nil
+	})
+	if err != nil || len(names) == 0 {
+		return err
+	}
+	all, err := s.all(ctx)
+	for _, name := range names {
+		used := slices.ContainsFunc(all, func(d *stored) bool {
+			return name == d.durable() || d.invalid != nil && strings.HasPrefix(name, d.generation())
+		})
+		if err != nil || used {
+			continue
+		}
+		l := s.outcomeLog(name)
+		if err = l.pages.Purge(ctx, "*"); err == nil {
+			err = l.indexes.Purge(ctx, name)
+		}
+	}
+	return err
+}

@@ -1,0 +1,238 @@
+// Package lists makes an audience of an uploaded list of user IDs.
+//
+// Each upload has a random tag. It sets the trait list_<audience> of the listed users to
+// the tag, and the audience's condition names the tag. So a list stores nothing that
+// erasure and backups do not already cover, a page cannot add itself to it, and an upload
+// replaces the previous one even for members whom look-ups do not show yet.
+package lists
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/rules/audience"
+)
+
+const (
+	traitPrefix = "list_"
+	// uploadTimeout bounds an upload, which outlives its request once it has begun.
+	uploadTimeout = 5 * time.Minute
+	sampleMax     = 5
+)
+
+// Request is an upload.
+type Request struct {
+	Text    string  `json:"text" minLength:"1" doc:"One user ID on each line, or CSV with a header row if column is given. At most 100,000 IDs."`
+	Column  string  `json:"column,omitempty" doc:"The CSV column with the user IDs."`
+	Name    string  `json:"name,omitempty" doc:"The display name. Default: unchanged."`
+	Version *uint64 `json:"version,omitempty" doc:"Fail with conflict unless the audience has this version; 0 means that it must not exist."`
+	DryRun  bool    `json:"dryRun,omitempty" doc:"Only check the text and count."`
+}
+
+// Result describes an upload.
+type Result struct {
+	IDs        int      `json:"ids" doc:"Distinct usable IDs."`
+	Sample     []string `json:"sample" nullable:"false" doc:"The first of them."`
+	Duplicates int      `json:"duplicates" doc:"Rows that repeat an ID."`
+	Bad        int      `json:"bad" doc:"Rows that were left out."`
+	BadRows    []BadRow `json:"badRows" nullable:"false" doc:"The first 100 of them."`
+	Warnings   []string `json:"warnings,omitempty"`
+	Replaces   bool     `json:"replaces" doc:"The list existed before."`
+	Added      int      `json:"added" doc:"IDs that were not members."`
+	Removed    int      `json:"removed" doc:"Members that the upload lacks."`
+}
+
+// list is the definition of an uploaded list.
+type list struct {
+	key     usher.AudienceKey
+	version uint64 // 0 if it is new
+	tags    []string
+	fields  map[string]json.RawMessage
+}
+
+func (l *list) trait() string { return traitPrefix + string(l.key) }
+
+// Upload creates or replaces a list. After an error that is no refusal, the audience may
+// hold part of both lists: repeat the upload.
+func Upload(ctx context.Context, svc *control.Service, actor control.Actor, key usher.AudienceKey, r *Request) (*Result, error) {
+	l, err := load(ctx, svc.Conn(), key, r)
+	if err != nil {
+		return nil, err
+	}
+	u := &upload{list: l, svc: svc, actor: actor, tag: "u" + strings.ToLower(rand.Text()[:12])}
+	if _, err := u.define(ctx, []string{u.tag}, true); err != nil {
+		return nil, err
+	}
+	placeholders, err := svc.Conn().Definitions().Placeholders(ctx)
+	if err != nil {
+		return nil, err
+	}
+	f, err := read(ctx, r, placeholders)
+	if err != nil {
+		return nil, err
+	}
+	if u.client, err = usher.FromConn(svc.Conn().NATS()); err != nil {
+		return nil, err
+	}
+	defer u.client.Close()
+	removed, err := u.compare(ctx, f)
+	if err != nil || r.DryRun {
+		return &f.Result, err
+	}
+	if f.IDs == 0 {
+		return nil, control.Refusef(control.CodeInvalid, "the text has no usable user ID; a dry run lists its bad rows")
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), uploadTimeout)
+	defer cancel()
+	entry := &control.Entry{
+		Action: "lists.upload", Items: []control.Item{{Kind: control.KindAudience, Name: string(key)}},
+		Detail: fmt.Sprintf("%d ids, %d added, %d removed, %d bad rows", f.IDs, f.Added, f.Removed, f.Bad),
+	}
+	return &f.Result, svc.Audited(ctx, actor, entry, func() error { return u.replace(ctx, f.ids, removed) })
+}
+
+// load returns the definition that an upload starts from.
+func load(ctx context.Context, conn *bus.Conn, key usher.AudienceKey, r *Request) (*list, error) {
+	manifest, all, err := conn.Definitions().Current(ctx)
+	if err != nil {
+		return nil, err
+	}
+	l := &list{key: key, fields: map[string]json.RawMessage{"audience": marshal(key), "public": marshal(false)}}
+	i := slices.IndexFunc(all, func(d *audience.Definition) bool { return d.Audience == key })
+	if i >= 0 {
+		l.version, l.fields = manifest.Audiences[i].Version, nil
+		if err := json.Unmarshal(all[i].Canonical(), &l.fields); err != nil {
+			return nil, err
+		}
+		if l.tags = tagsOf(l.fields["when"], l.trait()); l.tags == nil {
+			return nil, control.Refusef(control.CodeExists, "the audience %s exists and is not an uploaded list, or its condition was edited: choose another key", key)
+		}
+	}
+	if r.Version != nil && *r.Version != l.version {
+		return nil, control.Refusef(control.CodeConflict, "the audience %s has version %d, not %d", key, l.version, *r.Version)
+	}
+	if r.Name != "" {
+		l.fields["name"] = marshal(r.Name)
+	}
+	return l, nil
+}
+
+// tagsOf returns the tags in a list's condition, or nil for any other condition.
+func tagsOf(when json.RawMessage, trait string) []string {
+	var c struct {
+		Trait string   `json:"trait"`
+		In    []string `json:"in"`
+	}
+	decoder := json.NewDecoder(strings.NewReader(string(when)))
+	decoder.DisallowUnknownFields()
+	if decoder.Decode(&c) != nil || c.Trait != trait {
+		return nil
+	}
+	return c.In
+}
+
+func marshal(v any) json.RawMessage {
+	data, _ := json.Marshal(v) // only text, booleans, times and collections of them
+	return data
+}
+
+// upload is one call of Upload.
+type upload struct {
+	*list
+	svc    *control.Service
+	actor  control.Actor
+	client *usher.Client
+	tag    string
+}
+
+// compare counts the changes, and returns the members that the file lacks.
+func (u *upload) compare(ctx context.Context, f *file) (removed []usher.UserKey, err error) {
+	f.Added, f.Replaces = f.IDs, u.version > 0
+	if !f.Replaces {
+		return nil, nil
+	}
+	members, err := u.client.Members(ctx, u.key)
+	for i := range members {
+		if key := members[i].Key; f.listed[key] {
+			f.Added--
+		} else if f.Removed++; members[i].UserID != "" {
+			removed = append(removed, key)
+		}
+	}
+	return removed, err
+}
+
+// replace accepts both the old tags and the new one while the traits change, so that
+// users who are on both lists have no transition.
+func (u *upload) replace(ctx context.Context, ids, removed []usher.UserKey) error {
+	revision, err := u.define(ctx, append(slices.Clone(u.tags), u.tag), false)
+	if err != nil {
+		return err
+	}
+	// The later of two concurrent uploads has the later timestamp, so its tag stays.
+	at := u.svc.Conn().Now().UTC()
+	// Entries before the revision is active would have the cause rule_changed, which triggers skip.
+	if _, err = node.AwaitRevision(ctx, u.svc.Conn().NATS(), revision); err == nil {
+		err = u.setTrait(ctx, ids, u.tag, at)
+	}
+	if err == nil {
+		err = u.setTrait(ctx, removed, nil, at)
+	}
+	if err == nil && len(u.tags) > 0 {
+		_, err = u.define(ctx, []string{u.tag}, false)
+	}
+	if err != nil { // no longer a refusal, so it must lose its code
+		return fmt.Errorf("the list is stored only in part; upload it again: %s", err.Error())
+	}
+	return nil
+}
+
+// define stores the audience with some tags, unless it has changed meanwhile.
+func (u *upload) define(ctx context.Context, tags []string, dryRun bool) (revision uint64, err error) {
+	u.fields["when"] = marshal(map[string]any{"trait": u.trait(), "in": tags})
+	documents, err := u.svc.Kinds().Parse(map[string][]byte{"list": marshal(u.fields)})
+	if err != nil {
+		return 0, err
+	}
+	// Its text is what the console's editor shows.
+	text, err := documents.Definitions[0].YAML()
+	if err == nil {
+		documents, err = u.svc.Kinds().Parse(map[string][]byte{"list": []byte(text)})
+	}
+	if err != nil {
+		return 0, err
+	}
+	plan, err := u.svc.Apply(ctx, u.actor, &control.Request{
+		Documents: documents, DryRun: dryRun, Versions: map[control.Ref]uint64{control.RefOf(u.key): u.version},
+	})
+	if err != nil || dryRun {
+		return 0, err
+	}
+	for _, item := range plan.Changes() {
+		u.version = item.Version
+	}
+	return plan.Definitions.Revision, nil
+}
+
+func (u *upload) setTrait(ctx context.Context, ids []usher.UserKey, value any, at time.Time) error {
+	update := struct {
+		UserID    usher.UserKey   `json:"userId"`
+		Timestamp time.Time       `json:"timestamp"`
+		Traits    json.RawMessage `json:"traits"`
+	}{Timestamp: at, Traits: marshal(map[string]any{u.trait(): value})}
+	for _, update.UserID = range ids {
+		if err := u.client.UpdateTraitsRawAsync(ctx, update.UserID, marshal(update)); err != nil {
+			return err
+		}
+	}
+	return u.client.Flush(ctx)
+}

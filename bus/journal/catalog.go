@@ -7,26 +7,28 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
+	"unique"
 
 	"github.com/nats-io/nats.go/jetstream"
-	"github.com/synadia-io/orbit.go/jetstreamext"
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Catalog is what has come in lately, by name. Where that is much, a part of it
-// was read, spread over the time and over the partitions, which are a fair sample
-// of people; the counts are then estimates.
+// Catalog summarizes recent events by name. Names and counts are complete unless Estimated
+// is set or Omitted is not zero.
 type Catalog struct {
-	From     int64      `json:"from"` // Unix milliseconds; later than asked for where nothing had come in before
-	To       int64      `json:"to"`
-	Messages uint64     `json:"messages"` // that came in
-	Read     int        `json:"read"`     // of them
-	Events   []Named    `json:"events"`   // the most frequent first, at most 200
-	Rejected []Rejected `json:"rejected"` // what could not be used, of the latest 200
+	From      int64      `json:"from"` // Unix milliseconds; later than asked for where nothing had come in before
+	To        int64      `json:"to"`
+	Messages  uint64     `json:"messages"` // that came in
+	Read      int        `json:"read"`     // of them
+	Events    []Named    `json:"events"`   // the most frequent first
+	Rejected  []Rejected `json:"rejected"` // what could not be used, of the latest 200
+	Estimated bool       `json:"estimated,omitempty" doc:"only part of the events were read: counts are estimates, and rare names may be missing"`
+	Omitted   int        `json:"omitted,omitempty" doc:"names that were left out because of a limit"`
 }
 
 // Named are the events of one name.
@@ -38,10 +40,17 @@ type Named struct {
 	Curve      []uint64   `json:"curve"`  // the count in each twentieth of the time
 	Properties []Property `json:"properties"`
 	Last       *Event     `json:"last" nullable:"false"`
+	Sampled    int        `json:"sampled,omitempty" doc:"events on which people and properties are based; they are estimates if this is less than count"`
 
-	read   int
+	seen   []place // every counted event
 	people map[membership.UserKey]struct{}
 	by     map[string]*Property
+}
+
+// place locates a counted event.
+type place struct {
+	*span
+	*sighting
 }
 
 // Property is what a property was like, or a trait.
@@ -79,17 +88,17 @@ type Rejected struct {
 }
 
 const (
-	catalogNamesMax      = 200
+	catalogNamesMax      = 1000
+	catalogNameBytesMax  = 256
 	catalogPropertiesMax = 50
 	catalogValuesMax     = 100
 	catalogShownMax      = 8
 	catalogCurve         = 20
 
-	// What is read at most: of so many partitions, in so many slices, each of so
-	// many messages.
-	samplePartitions = 8
-	sampleSlices     = 20
-	sampleMessages   = 30
+	// catalogSampleMax bounds the events that are read whole, for their users and properties.
+	catalogSampleMax = 4000
+	// catalogBytesMax bounds the names of a response, which is one NATS message.
+	catalogBytesMax = 900 << 10
 
 	rejectedMax     = 200
 	rejectedBodyMax = 200
@@ -97,103 +106,158 @@ const (
 
 // Catalog looks at what came in since an instant.
 func (j *Journal) Catalog(ctx context.Context, from time.Time) (*Catalog, error) {
-	c := &Catalog{From: from.UnixMilli(), To: time.Now().UnixMilli(), Events: []Named{}}
-	var mu sync.Mutex
-	var sample []*Event
-	looked := min(j.partitions, samplePartitions)
-	err := together(looked, atOnce, func(i int) error {
-		p := i * j.partitions / looked
-		events, all, err := j.sample(ctx, p, from)
-		mu.Lock()
-		defer mu.Unlock()
-		c.Messages += all
-		sample = append(sample, events...)
-		return err
-	})
+	unlock, err := j.census.lock(ctx)
 	if err != nil {
 		return nil, err
 	}
-	names := make(map[[2]string]*Named)
-	if len(sample) > 0 {
-		c.From = slices.MinFunc(sample, func(a, b *Event) int { return cmp.Compare(a.At, b.At) }).At
+	defer unlock()
+	spans, scale, err := j.count(ctx, from)
+	if err != nil {
+		return nil, err
 	}
-	for _, ev := range sample {
-		c.take(names, ev)
+	c := &Catalog{From: from.UnixMilli(), To: time.Now().UnixMilli(), Events: []Named{}, Estimated: scale > 1}
+	names := c.group(spans)
+	c.Messages = scaled(c.Read, scale)
+	if err := j.describe(ctx, names); err != nil {
+		return nil, err
 	}
-	c.Messages = c.Messages * uint64(j.partitions) / uint64(looked) //nolint:gosec // both are above 0
 	for _, n := range names {
-		c.Events = append(c.Events, *n)
+		if n.Last != nil { // else its events were erased after they were counted
+			n.finish(c.From, c.To, scale)
+			c.Events = append(c.Events, *n)
+		}
 	}
-	slices.SortFunc(c.Events, func(a, b Named) int {
-		return cmp.Or(cmp.Compare(b.read, a.read), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Type, b.Type))
-	})
-	c.Events = c.Events[:min(len(c.Events), catalogNamesMax)]
-	for i := range c.Events {
-		c.Events[i].finish(float64(c.Messages) / float64(c.Read))
-	}
+	c.fit()
 	c.Rejected, err = j.rejected(ctx)
 	return c, err
 }
 
-// sample reads slices of a log that are equally far from one another, and tells how
-// many events and trait updates there are: as large a part of the log as of the slices,
-// since a log has messages of the installation's own between them.
-func (j *Journal) sample(ctx context.Context, p int, from time.Time) ([]*Event, uint64, error) {
-	first := uint64(0)
-	messages, err := jetstreamext.GetBatch(ctx, j.streams, subject.LogStream(p), 1, jetstreamext.GetBatchStartTime(from))
-	if err == nil {
-		var all []*jetstream.RawStreamMsg
-		if all, err = collect(messages); len(all) > 0 {
-			first = all[0].Sequence
-		}
-	}
-	if err != nil || first == 0 {
-		return nil, 0, err
-	}
-	last, err := j.last(ctx, p)
-	if err != nil || last < first {
-		return nil, 0, err
-	}
-	var events []*Event
-	take := func(m *jetstream.RawStreamMsg) {
-		if ev := j.event(p, m); ev != nil {
-			events = append(events, ev)
-		}
-	}
-	all := last - first + 1
-	parts, looked := uint64(1), uint64(0)
-	if all > sampleSlices*sampleMessages {
-		parts = sampleSlices
-	}
-	for i := range parts {
-		begin, end := first+i*all/parts, last
-		if parts > 1 {
-			end = begin + sampleMessages - 1
-		}
-		looked += end - begin + 1
-		for ; begin <= end; begin += stretchMax {
-			if err := j.read(ctx, subject.LogStream(p), begin, min(end, begin+stretchMax-1), take); err != nil {
-				return nil, 0, err
+func scaled(n int, scale float64) uint64 { return uint64(float64(n)*scale + 0.5) }
+
+// group returns the names of the counted events, the most frequent first. Beyond the limit,
+// paths of unnamed pages are dropped first, because a site may have any number of them.
+func (c *Catalog) group(spans []*span) []*Named {
+	byName := make(map[unique.Handle[eventName]]*Named)
+	for _, s := range spans {
+		for i := range s.events {
+			ev := &s.events[i]
+			if ev.seq < s.from {
+				continue
 			}
+			if c.Read++; c.Read == 1 || ev.at < c.From {
+				c.From = ev.at
+			}
+			n := byName[ev.name]
+			if n == nil {
+				n = &Named{Type: ev.name.Value().typ, Name: ev.name.Value().name}
+				byName[ev.name] = n
+			}
+			n.seen = append(n.seen, place{s, ev})
 		}
 	}
-	return events, (all*uint64(len(events)) + looked/2) / looked, nil
+	frequent := func(a, b *Named) int {
+		return cmp.Or(cmp.Compare(len(b.seen), len(a.seen)), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Type, b.Type))
+	}
+	var named, paths []*Named
+	for _, n := range slices.SortedFunc(maps.Values(byName), frequent) {
+		switch {
+		case len(n.Name) > catalogNameBytesMax:
+		case n.Type == "page" && strings.HasPrefix(n.Name, "/"):
+			paths = append(paths, n)
+		default:
+			named = append(named, n)
+		}
+	}
+	names := slices.Concat(named, paths)
+	names = names[:min(len(names), catalogNamesMax)]
+	c.Omitted = len(byName) - len(names)
+	slices.SortFunc(names, frequent)
+	return names
 }
 
-func (c *Catalog) take(names map[[2]string]*Named, ev *Event) {
-	c.Read++
-	n := names[[2]string{ev.Type, ev.Name}]
-	if n == nil {
-		n = &Named{Type: ev.Type, Name: ev.Name, Curve: make([]uint64, catalogCurve), people: make(map[membership.UserKey]struct{}), by: make(map[string]*Property)}
-		names[[2]string{ev.Type, ev.Name}] = n
+// describe reads a sample of each name's events: all of a rare name, and equally many of the
+// frequent ones, evenly spread over time and including the latest.
+func (j *Journal) describe(ctx context.Context, names []*Named) error {
+	var owners []*Named
+	var places []place
+	for i, n := range slices.Backward(names) {
+		slices.SortFunc(n.seen, func(a, b place) int {
+			return cmp.Or(cmp.Compare(b.at, a.at), cmp.Compare(b.seq, a.seq), cmp.Compare(a.partition, b.partition))
+		})
+		share := min(len(n.seen), (catalogSampleMax-len(places))/(i+1))
+		for k := range share {
+			owners, places = append(owners, n), append(places, n.seen[k*len(n.seen)/share])
+		}
 	}
-	n.read++
+	events, err := j.eventsAt(ctx, places)
+	if err != nil {
+		return err
+	}
+	for i, ev := range events {
+		if ev == nil { // erased or expired: the next request counts its block again
+			delete(j.census.blocks, places[i].blockID)
+			continue
+		}
+		owners[i].take(ev)
+	}
+	return nil
+}
+
+// eventsAt reads the event at each place; it is nil if it has been removed.
+func (j *Journal) eventsAt(ctx context.Context, places []place) ([]*Event, error) {
+	streams := make([]func() (jetstream.Stream, error), j.partitions)
+	for p := range streams {
+		streams[p] = sync.OnceValues(func() (jetstream.Stream, error) { return j.streams.Stream(ctx, subject.LogStream(p)) })
+	}
+	events := make([]*Event, len(places))
+	errs := make([]error, len(places))
+	_ = together(len(places), singlesAtOnce, func(i int) error { // it would repeat one error thousands of times
+		stream, err := streams[places[i].partition]()
+		var m *jetstream.RawStreamMsg
+		if err == nil {
+			m, err = stream.GetMsg(ctx, places[i].seq)
+		}
+		if err == nil {
+			events[i] = j.event(places[i].partition, m)
+		} else if !errors.Is(err, jetstream.ErrMsgNotFound) {
+			errs[i] = err
+		}
+		return nil
+	})
+	return events, cmp.Or(errs...)
+}
+
+// fit keeps the response within one message. The rarest names lose their properties and their
+// latest body first, and are then omitted.
+func (c *Catalog) fit() {
+	sizeOf := func(n *Named) int {
+		data, _ := json.Marshal(n) // a failure is reported when the response is encoded
+		return len(data)
+	}
+	size := 0
+	for i := range c.Events {
+		size += sizeOf(&c.Events[i])
+	}
+	for i := len(c.Events) - 1; i >= 0 && size > catalogBytesMax; i-- {
+		n := &c.Events[i]
+		size -= sizeOf(n)
+		n.Properties, n.Last.Body = []Property{}, json.RawMessage("{}")
+		size += sizeOf(n)
+	}
+	for ; size > catalogBytesMax; c.Omitted++ {
+		last := len(c.Events) - 1
+		size -= sizeOf(&c.Events[last])
+		c.Events = c.Events[:last]
+	}
+}
+
+// take adds a sampled event. The latest comes first.
+func (n *Named) take(ev *Event) {
+	if n.Last == nil {
+		n.Last, n.people, n.by = ev, make(map[membership.UserKey]struct{}), make(map[string]*Property)
+	}
+	n.Sampled++
 	n.people[ev.Key] = struct{}{}
-	at := (ev.At - c.From) * catalogCurve / max(1, c.To-c.From+1)
-	n.Curve[min(max(at, 0), catalogCurve-1)]++
-	if n.Last == nil || ev.At > n.Last.At {
-		n.Last = ev
-	}
 	var body struct {
 		Properties map[string]json.RawMessage `json:"properties"`
 		Traits     map[string]json.RawMessage `json:"traits"`
@@ -247,16 +311,21 @@ func (p *Property) take(value json.RawMessage) {
 	}
 }
 
-// finish puts the counts in order; each message that was read stands for so many.
-func (n *Named) finish(each float64) {
-	n.Count, n.People = uint64(float64(n.read)*each+0.5), len(n.people)
-	for i := range n.Curve {
-		n.Curve[i] = uint64(float64(n.Curve[i])*each + 0.5)
+// finish computes the counts and shares; each counted event stands for scale events.
+func (n *Named) finish(from, to int64, scale float64) {
+	n.Count, n.People = scaled(len(n.seen), scale), len(n.people)
+	var curve [catalogCurve]int
+	for _, ev := range n.seen {
+		curve[min(max((ev.at-from)*catalogCurve/max(1, to-from+1), 0), catalogCurve-1)]++
 	}
+	for _, count := range curve {
+		n.Curve = append(n.Curve, scaled(count, scale))
+	}
+	n.seen = nil
 	n.Properties = []Property{}
 	for _, name := range slices.Sorted(maps.Keys(n.by)) {
 		p := n.by[name]
-		p.Share, p.Distinct, p.Values = float64(p.read)/float64(n.read), len(p.values), []Value{}
+		p.Share, p.Distinct, p.Values = float64(p.read)/float64(n.Sampled), len(p.values), []Value{}
 		frequent := slices.SortedFunc(maps.Keys(p.values), func(a, b string) int { return cmp.Or(cmp.Compare(p.values[b], p.values[a]), cmp.Compare(a, b)) })
 		for _, v := range frequent[:min(len(frequent), catalogShownMax)] {
 			p.Values = append(p.Values, Value{json.RawMessage(v), float64(p.values[v]) / float64(p.read)})

@@ -34,6 +34,7 @@ type Journal struct {
 	streams    jetstream.JetStream
 	partitions int
 	nothing    *rules.RuleSet // reads of an event what it is, and no values
+	census     *census
 }
 
 // New returns a journal that reads over a connection which somebody else closes.
@@ -43,7 +44,7 @@ func New(nc *nats.Conn, partitions int) (*Journal, error) {
 		return nil, err
 	}
 	nothing, err := rules.Compile(0, nil)
-	return &Journal{streams, partitions, nothing}, err
+	return &Journal{streams, partitions, nothing, newCensus()}, err
 }
 
 // Event is one event or trait update as it was recorded.

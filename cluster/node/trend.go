@@ -12,7 +12,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/sizes"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -20,7 +22,7 @@ const (
 	// tracksMax bounds the audiences whose past is remembered; of more of them it is only
 	// known who came and went lately.
 	// curvesMax bounds those that are told at a time, and stored.
-	tracksMax = 5000
+	tracksMax = sizes.AudiencesMax
 	curvesMax = 100
 	// recentMax is the time over which entries and exits are added up.
 	recentMax = 5 * time.Minute
@@ -64,7 +66,7 @@ type Sizes struct {
 type Trend struct {
 	mu   sync.Mutex
 	past Sizes
-	last AllCounts // at the last look: its counters rise for as long as the nodes run
+	last AllCounts // at the last look: see [Node.RecordedCounts]
 	seen uint64    // likewise, of events
 	came entries   // of each audience that is followed
 	many [2]tally  // of more audiences than tracksMax: the last two, recentMax apart
@@ -98,6 +100,7 @@ func (t *Trend) take(now time.Time, c *AllCounts, seen uint64) {
 	if len(c.Audiences) > tracksMax {
 		clear(p.Audiences)
 		clear(t.came)
+		t.last = AllCounts{}
 		if last := t.many[1]; last.of == nil || now.Sub(last.at) >= recentMax {
 			t.many = [2]tally{last, {now, c}}
 		}
@@ -116,7 +119,7 @@ func (t *Trend) take(now time.Time, c *AllCounts, seen uint64) {
 			curve.Size = fold(curve.Size, how, func(_, later int) int { return later })
 			curve.Entered, curve.Exited, curve.Timed = fold(curve.Entered, how, sum), fold(curve.Exited, how, sum), fold(curve.Timed, how, sum)
 		}
-		last, known := t.last.Audiences[key]
+		last, known := t.before(key)
 		curve.Size = append(curve.Size, counted.Members)
 		curve.Entered = append(curve.Entered, rise(last.Entered, counted.Entered, known))
 		curve.Exited = append(curve.Exited, rise(last.Exited, counted.Exited, known))
@@ -126,6 +129,12 @@ func (t *Trend) take(now time.Time, c *AllCounts, seen uint64) {
 		}
 	}
 	t.last = *c
+}
+
+// before returns an audience's counts at the last look, and whether there was one. An audience
+// that was created since then started from zero.
+func (t *Trend) before(key membership.AudienceKey) (c actors.AudienceCounts, known bool) {
+	return t.last.Audiences[key], t.last.Audiences != nil
 }
 
 func sum(a, b uint64) uint64 { return a + b }
@@ -160,10 +169,10 @@ func (t *Trend) Recent(now time.Time, c *AllCounts) (moved func(membership.Audie
 	}
 	type moves struct{ entered, exited uint64 }
 	all := make(map[membership.AudienceKey]moves, len(t.past.Audiences))
-	for key, curve := range t.past.Audiences {
-		last, known := t.last.Audiences[key]
-		m := moves{rise(last.Entered, c.Audiences[key].Entered, known), rise(last.Exited, c.Audiences[key].Exited, known)}
-		for i := from + 1; i < len(curve.Size); i++ {
+	for key, counted := range c.Audiences {
+		last, known := t.before(key)
+		m := moves{rise(last.Entered, counted.Entered, known), rise(last.Exited, counted.Exited, known)}
+		for i, curve := from+1, t.past.Audiences[key]; curve != nil && i < len(curve.Size); i++ {
 			m.entered, m.exited = m.entered+curve.Entered[i], m.exited+curve.Exited[i]
 		}
 		all[key] = m
@@ -181,8 +190,8 @@ func (t *Trend) movedOfMany(now time.Time, c *AllCounts) (moved func(membership.
 		return func(membership.AudienceKey) (entered, exited uint64) { return 0, 0 }, 0
 	}
 	return func(key membership.AudienceKey) (entered, exited uint64) {
-		before, known := from.of.Audiences[key]
-		return rise(before.Entered, c.Audiences[key].Entered, known), rise(before.Exited, c.Audiences[key].Exited, known)
+		before := from.of.Audiences[key] // zero for a new audience
+		return rise(before.Entered, c.Audiences[key].Entered, true), rise(before.Exited, c.Audiences[key].Exited, true)
 	}, now.Sub(from.at)
 }
 
@@ -232,10 +241,10 @@ type kept struct {
 }
 
 func (t *Trend) keep() ([]byte, error) {
-	sizes := t.Sizes("")
+	past := t.Sizes("")
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return json.Marshal(kept{sizes, t.came})
+	return json.Marshal(kept{past, t.came})
 }
 
 // restore begins with what was stored, unless that does not fit together.
@@ -279,6 +288,9 @@ func (s *services) sizes(_ context.Context, body []byte) (any, error) {
 
 // follow looks at the audiences until ctx ends, and has one node store how they were.
 func (n *Node) follow(ctx context.Context) {
+	var recording sync.WaitGroup
+	defer recording.Wait()
+	recording.Go(func() { n.recordSizes(ctx) })
 	definitions := n.conn.Definitions()
 	if data, err := definitions.Sizes(ctx); err == nil && data != nil {
 		n.trend.restore(data)
@@ -291,7 +303,7 @@ func (n *Node) follow(ctx context.Context) {
 			return
 		case <-next.C:
 		}
-		counts, err := n.services.counts(ctx, true)
+		counts, err := n.RecordedCounts(ctx)
 		status, statusErr := n.services.status(ctx, nil)
 		if s, ok := status.(*ClusterStatus); ok && err == nil && statusErr == nil {
 			n.trend.take(time.Now(), counts, s.Total.Messages)

@@ -86,7 +86,7 @@ func (p *pulse) find(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	now, err := p.node.Counts(r.Context())
+	now, err := p.node.RecordedCounts(r.Context())
 	if err != nil {
 		return nil, err
 	}
@@ -164,7 +164,7 @@ func (p *pulse) look(ctx context.Context) (took time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, lookMax)
 	defer cancel()
 	now := time.Now()
-	found, err := p.node.Counts(ctx)
+	found, err := p.node.RecordedCounts(ctx)
 	status, statusErr := p.node.Cluster(ctx)
 	took = time.Since(now)
 	if err = cmp.Or(err, statusErr); err != nil {

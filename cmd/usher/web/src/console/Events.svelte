@@ -8,7 +8,7 @@
   import Named from './Named.svelte'
   import { nameOf, particulars, type Recorded, values } from './person'
   import { person, route } from './route.svelte'
-  import { clock, number, roughly, short, unusable, when } from './words'
+  import { clock, count, number, roughly, short, unusable, when } from './words'
 
   /** What comes in: by name over the last hour, and as it comes. */
 
@@ -27,7 +27,7 @@
   const id = (e: Recorded) => `${e.partition}.${e.sequence}`
 
   let catalog = $state.raw<Catalog>()
-  const about = $derived(catalog !== undefined && catalog.read < catalog.messages)
+  const about = $derived(catalog?.estimated ?? false)
   const called = (n: { type: string; name?: string }) => `${n.type} ${n.name ?? ''}`
   const chosen = $derived(catalog?.events.find((n) => called(n) === route.query.get('name')) ?? catalog?.events[0])
 
@@ -62,11 +62,13 @@
       {#each catalog.events as n (called(n))}
         <li>
           <button aria-pressed={n === chosen} onclick={() => route.set('name', called(n))}>
-            <span class="one-line" title={nameOf(n)}><b>{nameOf(n)}</b> {n.name && n.type !== 'track' ? n.type : ''}</span><span class="figure">{number(n.count)}</span><Curve values={n.curve} plain />
+            <span class="one-line" title={nameOf(n)}><b>{nameOf(n)}</b> {n.name && n.type !== 'track' ? n.type : ''}</span><span class="figure">{about ? '≈ ' : ''}{number(n.count)}</span><Curve values={n.curve} plain />
           </button>
         </li>
       {/each}
     </ul>
+    {#if about}<p class="limit quiet">≈ marks estimates from {number(catalog.read)} events. Rare names may be missing.</p>{/if}
+    {#if catalog.omitted}<p class="limit quiet">{count(catalog.omitted, 'more name')} not listed. Filter the live events to find one.</p>{/if}
     {#if catalog.rejected.length}
       <h2 class="unusable">Rejected events <span class="quiet">recent</span></h2>
       <ul>
@@ -132,6 +134,10 @@
   h2 span {
     font-weight: 400;
     font-size: 12px;
+  }
+  .limit {
+    border-top: 1px solid var(--line);
+    padding: 8px 18px;
   }
   .unusable {
     border-top: 1px solid var(--line);

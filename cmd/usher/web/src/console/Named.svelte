@@ -4,12 +4,13 @@
   import { nameOf } from './person'
   import { live } from './live.svelte'
   import { audience, beginning, person } from './route.svelte'
-  import { clock, number, rate, roughly, short, value } from './words'
+  import { clock, count, number, rate, roughly, short, value } from './words'
 
   /** The events of one name: how many, what they carry, and one as it came. */
   let { of: n, from, to, about }: { of: Named; from: number; to: number; about: boolean } = $props()
 
   const over = $derived(to - from)
+  const sampled = $derived((n.sampled ?? n.count) < n.count) // users and properties come from part of the events
   const percent = (share: number) => `${rate(share * 100)} %`
   const wide = 8 // that many values are shown with bars; more as a list
   const usersMax = 5 // audiences that are named
@@ -45,7 +46,7 @@
 
 <section class="card" aria-label={nameOf(n)}>
   <h2>{nameOf(n)} <span class="quiet">{n.type}</span></h2>
-  <p class="quiet">{about ? '≈ ' : ''}{number(n.count)} {n.count === 1 ? 'event' : 'events'} from {about ? 'at least ' : ''}{number(n.people)} {n.people === 1 ? 'user' : 'users'} in {roughly(over)}, currently {rate(n.curve.at(-1)! / (Math.max(over, 1000) / 60_000 / n.curve.length))} per minute{#if users.length}; used by {#each users.slice(0, usersMax) as r, i (r.key)}{i ? ', ' : ''}<a class="user" href={audience(r.key)}>{r.name}</a>{/each}{#if users.length > usersMax} and {number(users.length - usersMax)} more{/if}{/if}</p>
+  <p class="quiet">{about ? '≈ ' : ''}{number(n.count)} {n.count === 1 ? 'event' : 'events'} from {sampled ? 'at least ' : ''}{number(n.people)} {n.people === 1 ? 'user' : 'users'} in {roughly(over)}, currently {rate(n.curve.at(-1)! / (Math.max(over, 1000) / 60_000 / n.curve.length))} per minute{#if users.length}; used by {#each users.slice(0, usersMax) as r, i (r.key)}{i ? ', ' : ''}<a class="user" href={audience(r.key)}>{r.name}</a>{/each}{#if users.length > usersMax} and {number(users.length - usersMax)} more{/if}{/if}</p>
   {#if call}
     <p class="ways">
       <a class="button main" href={beginning(call, n.name!, where)}>New audience from this event</a>
@@ -53,6 +54,7 @@
     </p>
   {/if}
   <div class="curve"><Curve values={n.curve} plain /><p class="ends"><span>{clock(from)}</span><span>{clock(to)}</span></p></div>
+  {#if sampled && n.properties.length}<p class="quiet">≈ Properties are estimated from a sample of {count(n.sampled!, 'event')}.</p>{/if}
   <dl>
     {#each n.properties as p (p.name)}
       <div>

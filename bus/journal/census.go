@@ -1,0 +1,180 @@
+package journal
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"slices"
+	"time"
+	"unique"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/nats-io/nats.go/jetstream"
+	"github.com/synadia-io/orbit.go/jetstreamext"
+
+	"github.com/usher-audiences/usher/bus/subject"
+)
+
+const (
+	// censusMax bounds the log messages whose names are counted. A longer period is sampled.
+	censusMax = 500_000
+	// A request reads up to censusReadMin new messages however long that takes, and more
+	// until censusReadTime has passed. Later requests read the rest.
+	censusReadMin  = 50_000
+	censusReadTime = 500 * time.Millisecond
+)
+
+// eventName identifies a row of the catalog.
+type eventName struct{ typ, name string }
+
+// sighting is one event in a log, without its user or body.
+type sighting struct {
+	name unique.Handle[eventName]
+	seq  uint64
+	at   int64 // ingestion time, Unix milliseconds
+}
+
+// blockID names the [stretchMax] messages of a log from sequence index*stretchMax+1.
+type blockID struct {
+	partition int
+	index     uint64
+}
+
+// rank orders blocks pseudo-randomly. It never changes, so consecutive requests sample the
+// same blocks and rare names do not come and go.
+func (id blockID) rank() uint64 {
+	key := binary.LittleEndian.AppendUint64(make([]byte, 0, 16), id.index)
+	return xxhash.Sum64(binary.AppendVarint(key, int64(id.partition)))
+}
+
+// block holds the events of one block as far as it has been read.
+type block struct {
+	next   uint64 // the first sequence that has not been read
+	events []sighting
+}
+
+// span is the part of a block that lies in the requested period.
+type span struct {
+	blockID
+	from, to uint64
+	*block
+	counted bool
+}
+
+func (s *span) size() uint64 { return s.to - s.from + 1 }
+
+// census caches the names of recent events, so that each message is read once.
+type census struct {
+	turn   chan struct{} // held by the request that uses blocks
+	blocks map[blockID]*block
+}
+
+func newCensus() *census { return &census{turn: make(chan struct{}, 1)} }
+
+// lock waits until no other request uses the census.
+func (c *census) lock(ctx context.Context) (unlock func(), err error) {
+	select {
+	case c.turn <- struct{}{}:
+		return func() { <-c.turn }, nil
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+}
+
+// count returns the spans that were counted since from, and the number of messages that each
+// counted message stands for, which is 1 if none was left out. The caller holds the lock.
+func (j *Journal) count(ctx context.Context, from time.Time) (counted []*span, scale float64, err error) {
+	byLog := make([][]*span, j.partitions)
+	err = together(j.partitions, atOnce, func(p int) (err error) {
+		byLog[p], err = j.spans(ctx, p, from)
+		return err
+	})
+	if err != nil {
+		return nil, 0, err
+	}
+	all := slices.Concat(byLog...)
+	total := messagesIn(all)
+	chosen := j.census.choose(all)
+	if err := j.fill(ctx, chosen); err != nil {
+		return nil, 0, err
+	}
+	counted = slices.DeleteFunc(chosen, func(s *span) bool { return !s.counted })
+	if read := messagesIn(counted); read < total {
+		return counted, float64(total) / float64(read), nil
+	}
+	return counted, 1, nil
+}
+
+func messagesIn(spans []*span) (n uint64) {
+	for _, s := range spans {
+		n += s.size()
+	}
+	return n
+}
+
+// spans divides a log, from an instant to its last event, into blocks.
+func (j *Journal) spans(ctx context.Context, p int, from time.Time) ([]*span, error) {
+	messages, err := jetstreamext.GetBatch(ctx, j.streams, subject.LogStream(p), 1, jetstreamext.GetBatchStartTime(from))
+	if err != nil {
+		return nil, err
+	}
+	first, err := collect(messages)
+	if err != nil || len(first) == 0 {
+		return nil, err
+	}
+	last, err := j.last(ctx, p)
+	var spans []*span
+	for seq := first[0].Sequence; seq <= last; {
+		index := (seq - 1) / stretchMax
+		to := min(last, (index+1)*stretchMax)
+		spans = append(spans, &span{blockID: blockID{p, index}, from: seq, to: to})
+		seq = to + 1
+	}
+	return spans, err
+}
+
+// choose returns the spans to count, in order of rank, and evicts all other blocks.
+func (c *census) choose(all []*span) []*span {
+	slices.SortFunc(all, func(a, b *span) int { return cmp.Compare(a.rank(), b.rank()) })
+	kept, size := make(map[blockID]*block), uint64(0)
+	for _, s := range all {
+		if size += s.size(); size > censusMax {
+			break
+		}
+		if s.block = c.blocks[s.blockID]; s.block == nil {
+			s.block = &block{next: s.index*stretchMax + 1}
+		}
+		kept[s.blockID] = s.block
+	}
+	c.blocks = kept
+	return all[:len(kept)]
+}
+
+// fill reads what the cache lacks of each span, within one request's budget.
+func (j *Journal) fill(ctx context.Context, spans []*span) error {
+	var unread []*span
+	required, size := 0, uint64(0)
+	for _, s := range spans {
+		if s.counted = s.next > s.to; s.counted {
+			continue
+		}
+		unread = append(unread, s)
+		if size += s.to - max(s.next, s.from) + 1; size <= censusReadMin {
+			required++
+		}
+	}
+	deadline := time.Now().Add(censusReadTime)
+	return together(len(unread), atOnce, func(i int) error {
+		if i >= required && time.Now().After(deadline) {
+			return nil
+		}
+		s := unread[i]
+		s.counted = true
+		return j.read(ctx, subject.LogStream(s.partition), s.next, s.to, func(m *jetstream.RawStreamMsg) {
+			s.next = m.Sequence + 1
+			if ev := j.event(s.partition, m); ev != nil {
+				s.events = append(s.events, sighting{unique.Make(eventName{ev.Type, ev.Name}), m.Sequence, ev.At})
+			}
+		})
+	})
+}

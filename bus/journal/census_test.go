@@ -1,0 +1,41 @@
+package journal
+
+import "testing"
+
+// Beyond the limit, the sample is spread evenly and barely changes as the period moves on.
+func TestCensusSampleIsEvenAndStable(t *testing.T) {
+	t.Parallel()
+	const partitions, blocks = 4, 2000
+	period := func(first uint64) (all []*span) {
+		for p := range partitions {
+			for i := first; i < first+blocks; i++ {
+				all = append(all, &span{blockID: blockID{p, i}, from: i*stretchMax + 1, to: (i + 1) * stretchMax})
+			}
+		}
+		return all
+	}
+	c := newCensus()
+	chosen := c.choose(period(0))
+	if messagesIn(chosen) != censusMax {
+		t.Fatalf("%d messages were chosen", messagesIn(chosen))
+	}
+	var cells [partitions][2]int
+	for _, s := range chosen {
+		cells[s.partition][2*s.index/blocks]++
+		s.next = s.to + 1
+	}
+	for p, halves := range cells {
+		if min(halves[0], halves[1]) < 90 || max(halves[0], halves[1]) > 160 {
+			t.Errorf("partition %d: %v blocks in each half of the period, want about 125", p, halves)
+		}
+	}
+	unread := 0
+	for _, s := range c.choose(period(blocks / 100)) {
+		if s.next <= s.to {
+			unread++
+		}
+	}
+	if unread > 30 || len(c.blocks) != len(chosen) {
+		t.Errorf("after 1%% of the period, %d of %d blocks are new", unread, len(c.blocks))
+	}
+}

@@ -1,0 +1,289 @@
+package sizes
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+	"github.com/synadia-io/orbit.go/jetstreamext"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+const (
+	// A step runs every stepEvery, or less often so that heads are written at writeRate, and so
+	// that counting members, which is slow with very many audiences, takes 1/compareShare of the time.
+	stepEvery    = time.Second
+	writeRate    = 20 << 10 // bytes per second
+	compareShare = 20
+	// stepMax bounds one step.
+	stepMax = 5 * time.Minute
+	// idleEvery is how often sizes are compared while there are no transitions. Erasures and
+	// deletions can change them without one.
+	idleEvery = 15 * time.Second
+	// batchMax bounds the transitions of one request, and countMax those between two writes.
+	batchMax = 500
+	countMax = 100_000
+)
+
+// Config connects a recorder to its node.
+type Config struct {
+	// Started is when the node started. An installation's first recorder counts from the start of that hour.
+	Started time.Time
+	// Responsible reports whether this node should record now. Several may, at the cost of wasted work.
+	Responsible func() bool
+	// Members returns the size of every defined audience.
+	Members func(context.Context) (map[membership.AudienceKey]int, error)
+	Logger  *slog.Logger
+}
+
+// Recorder keeps the records up to date.
+type Recorder struct {
+	Config
+	conn     *bus.Conn
+	streams  jetstream.JetStream
+	now      func() time.Time
+	compared time.Time     // when sizes were last compared after an idle step
+	took     time.Duration // by the last comparison
+}
+
+// NewRecorder returns a recorder that uses a node's connection.
+func NewRecorder(conn *bus.Conn, cfg Config) (*Recorder, error) {
+	streams, err := jetstream.New(conn.NATS())
+	return &Recorder{Config: cfg, conn: conn, streams: streams, now: conn.Now}, err
+}
+
+// Run records until ctx ends. A failed step loses nothing: the next one repeats it.
+func (r *Recorder) Run(ctx context.Context) {
+	next := time.NewTimer(0)
+	defer next.Stop()
+	failing := false
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-next.C:
+		}
+		pause := stepEvery
+		if r.Responsible() {
+			size, more, err := r.step(ctx)
+			if errors.Is(err, bus.ErrRecordChanged) {
+				err = nil // another node recorded first
+			}
+			if err != nil && !failing && ctx.Err() == nil {
+				r.Logger.Warn("size history is delayed", "err", err)
+			}
+			failing = err != nil
+			if pause = max(pause, time.Duration(size)*time.Second/writeRate, compareShare*r.took); more {
+				pause = 0
+			}
+		}
+		next.Reset(pause)
+	}
+}
+
+// step counts new transitions or archives a finished hour. It returns the size of the head, and
+// whether more work is waiting.
+func (r *Recorder) step(ctx context.Context) (size int, more bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, stepMax)
+	defer cancel()
+	records := r.conn.Records(headKind)
+	first := floor(r.Started.UnixMilli(), hour)
+	h := &head{Since: first, Time: first, Hour: first, Audiences: map[membership.AudienceKey]*tally{}}
+	revision, found, err := load(ctx, records, headKey, h)
+	if err != nil {
+		return 0, false, err
+	}
+	before, err := json.Marshal(h)
+	if err != nil {
+		return 0, false, err
+	}
+	if h.Next != 0 {
+		more, err = true, r.archive(ctx, h)
+	} else {
+		more, err = r.advance(ctx, h)
+	}
+	if err != nil {
+		return len(before), false, err
+	}
+	after, err := json.Marshal(h)
+	if err == nil && (!found || !bytes.Equal(before, after)) {
+		_, err = records.Swap(ctx, headKey, after, revision)
+	}
+	return len(after), more && err == nil, err
+}
+
+// advance counts the transitions after the head's position and, having caught up, updates the sizes.
+func (r *Recorder) advance(ctx context.Context, h *head) (more bool, err error) {
+	now, room, from := r.now(), h.room(), h.Seq
+	for counted := 0; counted < countMax; counted += batchMax {
+		batch, err := r.read(ctx, h)
+		if err != nil {
+			return false, err
+		}
+		for _, m := range batch {
+			if at := floor(m.Time.UnixMilli(), hour); at > h.Hour {
+				h.Next = at
+				return true, nil
+			}
+			h.count(m, &room)
+		}
+		if len(batch) == batchMax {
+			continue
+		}
+		if at := floor(now.UnixMilli(), hour); at > h.Hour {
+			h.Next = at
+			return true, nil
+		}
+		if h.Seq != from {
+			r.compared = time.Time{} // once more when idle: a node counts a member after storing its transition
+			return false, r.compare(ctx, h, &room)
+		}
+		if now.Sub(r.compared) < idleEvery {
+			return false, nil
+		}
+		r.compared = now
+		return false, errors.Join(r.rewind(ctx, h), r.compare(ctx, h, &room))
+	}
+	return true, nil
+}
+
+// read returns the next transitions. A lagging replica returns fewer, and skips none.
+func (r *Recorder) read(ctx context.Context, h *head) ([]*jetstream.RawStreamMsg, error) {
+	start := jetstreamext.GetBatchSeq(h.Seq + 1)
+	if h.Seq == 0 {
+		start = jetstreamext.GetBatchStartTime(time.UnixMilli(h.Time))
+	}
+	messages, err := jetstreamext.GetBatch(ctx, r.streams, subject.StreamTransitions, batchMax, start)
+	if err != nil {
+		return nil, fmt.Errorf("read transitions: %w", err)
+	}
+	var batch []*jetstream.RawStreamMsg
+	for m, err := range messages {
+		if errors.Is(err, jetstreamext.ErrNoMessages) {
+			break
+		}
+		if err != nil {
+			return nil, fmt.Errorf("read transitions: %w", err)
+		}
+		batch = append(batch, m)
+	}
+	return batch, nil
+}
+
+// rewind continues by time if the stream ends before the head's position, because it was recreated
+// or restored from a backup.
+func (r *Recorder) rewind(ctx context.Context, h *head) error {
+	extent, err := r.conn.Transitions(ctx)
+	if err == nil && extent.Last < h.Seq {
+		h.Seq, h.Time = 0, h.Time+1
+	}
+	return err
+}
+
+// compare takes the sizes from the nodes, and deletes the history of deleted audiences.
+func (r *Recorder) compare(ctx context.Context, h *head, room *int) error {
+	began := time.Now()
+	members, err := r.Members(ctx)
+	r.took = min(time.Since(began), time.Second)
+	if err != nil { // partitions are moving: the sizes derived from transitions stand until the next step
+		r.compared = time.Time{}
+		r.Logger.Debug("audience sizes are unavailable", "err", err)
+		return nil
+	}
+	for key := range h.Audiences {
+		if _, defined := members[key]; defined {
+			continue
+		}
+		if err := r.conn.Records(archiveKind).Purge(ctx, string(key)); err != nil {
+			return err
+		}
+		delete(h.Audiences, key)
+	}
+	for key, n := range members {
+		if n > 0 || h.Audiences[key] != nil {
+			h.tally(key, room).size = uint64(max(n, 0))
+		}
+	}
+	return nil
+}
+
+// archive moves the finished hour to the audiences' records. Repeating it changes nothing.
+func (r *Recorder) archive(ctx context.Context, h *head) error {
+	records := r.conn.Records(archiveKind)
+	for key, t := range h.Audiences {
+		if !t.changed() {
+			continue
+		}
+		var a archive
+		revision, _, err := load(ctx, records, string(key), &a)
+		if err != nil {
+			return err
+		}
+		if a.add(Point{h.Hour, t.size, t.hour}) {
+			data, err := json.Marshal(a)
+			if err != nil {
+				return err
+			}
+			if _, err := records.Swap(ctx, string(key), data, revision); err != nil {
+				return err
+			}
+		}
+		t.hour, t.archivedSize = Moves{}, t.size
+	}
+	h.Hour, h.Next = h.Next, 0
+	return nil
+}
+
+// count adds one message of the transitions stream.
+func (h *head) count(m *jetstream.RawStreamMsg, room *int) {
+	h.Seq, h.Time = m.Sequence, m.Time.UnixMilli()
+	key, _, ok := subject.ParseTransition(m.Subject)
+	standing, err := membership.ParseStanding(m.Data)
+	if !ok || err != nil {
+		return
+	}
+	t, move := h.tally(membership.AudienceKey(key), room), Moves{Entered: 1}
+	if standing.Kind == membership.Entered {
+		t.size++
+	} else {
+		t.size -= min(t.size, 1)
+		if move = (Moves{Exited: 1}); standing.Cause.ByTime() {
+			move.Timed = 1
+		}
+	}
+	t.hour.add(move)
+	t.total.add(move)
+}
+
+// room returns the bytes that are left for further audiences.
+func (h *head) room() int {
+	room := headBytesMax
+	for key := range h.Audiences {
+		room -= len(key) + tallyBytes
+	}
+	return room
+}
+
+// tally returns an audience's counts, or a throwaway if there is no room for them.
+func (h *head) tally(key membership.AudienceKey, room *int) *tally {
+	t := h.Audiences[key]
+	if t != nil {
+		return t
+	}
+	t = &tally{partial: h.Overflow}
+	if size := len(key) + tallyBytes; len(h.Audiences) < AudiencesMax && size <= *room {
+		*room -= size
+		h.Audiences[key] = t
+	} else {
+		h.Overflow = true
+	}
+	return t
+}

@@ -1444,6 +1444,9 @@ components:
     JournalCatalog:
       additionalProperties: false
       properties:
+        estimated:
+          description: "only part of the events were read: counts are estimates, and rare names may be missing"
+          type: boolean
         events:
           items:
             $ref: "#/components/schemas/JournalNamed"
@@ -1454,6 +1457,10 @@ components:
         messages:
           format: int64
           minimum: 0
+          type: integer
+        omitted:
+          description: names that were left out because of a limit
+          format: int64
           type: integer
         read:
           format: int64
@@ -1565,6 +1572,10 @@ components:
           items:
             $ref: "#/components/schemas/JournalProperty"
           type: array
+        sampled:
+          description: events on which people and properties are based; they are estimates if this is less than count
+          format: int64
+          type: integer
         type:
           type: string
       required:
@@ -2994,6 +3005,91 @@ components:
         - audiences
         - day
         - at
+      type: object
+    SizesHistory:
+      additionalProperties: false
+      properties:
+        audience:
+          type: string
+        before:
+          description: members before the first period
+          format: int64
+          minimum: 0
+          type: integer
+        partial:
+          description: transitions may be missing, because more audiences have had members than are recorded
+          type: boolean
+        points:
+          description: oldest first; the last period is still running
+          items:
+            $ref: "#/components/schemas/SizesPoint"
+          type: array
+        step:
+          description: "length of a period in milliseconds: an hour for up to 7 days, else a UTC day"
+          format: int64
+          type: integer
+        total:
+          $ref: "#/components/schemas/SizesMoves"
+          description: sum over the points
+      required:
+        - audience
+        - step
+        - before
+        - points
+        - total
+      type: object
+    SizesMoves:
+      additionalProperties: false
+      properties:
+        entered:
+          format: int64
+          minimum: 0
+          type: integer
+        exited:
+          format: int64
+          minimum: 0
+          type: integer
+        timed:
+          description: exits that were caused by time alone
+          format: int64
+          minimum: 0
+          type: integer
+      required:
+        - entered
+        - exited
+        - timed
+      type: object
+    SizesPoint:
+      additionalProperties: false
+      properties:
+        at:
+          description: start of the period, in Unix milliseconds
+          format: int64
+          type: integer
+        entered:
+          format: int64
+          minimum: 0
+          type: integer
+        exited:
+          format: int64
+          minimum: 0
+          type: integer
+        size:
+          description: members at the end of the period
+          format: int64
+          minimum: 0
+          type: integer
+        timed:
+          description: exits that were caused by time alone
+          format: int64
+          minimum: 0
+          type: integer
+      required:
+        - at
+        - size
+        - entered
+        - exited
+        - timed
       type: object
     StoredAccount:
       additionalProperties: false
@@ -6597,6 +6693,94 @@ paths:
       summary: Get a user's state
       x-scope: read
       x-unknown-fields: warn
+  /v1/size-history:
+    post:
+      description: On NATS, this query is `usher.admin.size-history`.
+      operationId: ask-size-history
+      requestBody:
+        content:
+          application/json:
+            schema:
+              additionalProperties: false
+              properties:
+                audience:
+                  type: string
+                days:
+                  description: default 90
+                  format: int64
+                  maximum: 90
+                  minimum: 1
+                  type: integer
+              required:
+                - audience
+              type: object
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/SizesHistory"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "413":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Request Entity Too Large
+        "415":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unsupported Media Type
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Get an audience's size, entries and exits over up to 90 days
+      x-scope: read
   /v1/sizes:
     post:
       description: On NATS, this query is `usher.sizes`.

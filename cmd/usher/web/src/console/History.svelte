@@ -25,7 +25,9 @@
   const row = $derived(live.row(key))
   const curve = $derived(recent?.audiences[key])
   const sum = (all: number[]) => all.reduce((a, b) => a + b, 0)
-  const total = $derived(curve ? { entered: sum(curve.entered), exited: sum(curve.exited), timed: sum(curve.timed) } : history?.total)
+  const total = $derived(
+    curve ? { entered: sum(curve.entered), exited: sum(curve.exited), timed: sum(curve.timed) } : history?.total,
+  )
   const period = $derived.by(() => {
     if (recent && curve) return `over the last ${roughly(recent.at.at(-1)! - recent.at[0]!)}`
     return history ? `by ${history.step < 86_400_000 ? 'hour' : 'day (UTC)'}` : ''
@@ -52,7 +54,9 @@
       Members {period}
       {#if total}
         <span class="quiet">
-          {number(total.entered)} entered, {number(total.exited)} exited{total.timed ? `, ${number(total.timed)} of them by timer` : ''}
+          {number(total.entered)} entered, {number(total.exited)} exited{total.timed
+            ? `, ${number(total.timed)} of them by timer`
+            : ''}
         </span>
       {/if}
     </h2>

@@ -19,19 +19,32 @@
   const x = (i: number) => left + i * each
   const y = (size: number) => floor - (size / most) * (floor - top)
   const bar = (n: number) => (n ? Math.max(1, (n / busiest) * barMax) : 0)
-  const line = $derived([history.before, ...points.map((p) => p.size)].map((size, i) => `${x(i).toFixed(1)} ${y(size).toFixed(1)}`).join('L'))
+  const line = $derived(
+    [history.before, ...points.map((p) => p.size)]
+      .map((size, i) => `${x(i).toFixed(1)} ${y(size).toFixed(1)}`)
+      .join('L'),
+  )
 
   /** Days are UTC days; hours are in the reader's zone. */
   function label(at: number): string {
     const daily = history.step >= 86_400_000
-    const date = new Date(at).toLocaleDateString('en-GB', { day: 'numeric', month: 'short', timeZone: daily ? 'UTC' : undefined })
+    const date = new Date(at).toLocaleDateString('en-GB', {
+      day: 'numeric',
+      month: 'short',
+      timeZone: daily ? 'UTC' : undefined,
+    })
     return daily ? date : `${date} ${clock(at).slice(0, 5)}`
   }
 </script>
 
 <div bind:clientWidth={width}>
   {#if width}
-    <svg {width} {height} role="img" aria-label="{number(points.at(-1)?.size ?? 0)} members now, {number(history.before)} at the start">
+    <svg
+      {width}
+      {height}
+      role="img"
+      aria-label="{number(points.at(-1)?.size ?? 0)} members now, {number(history.before)} at the start"
+    >
       {#each [0, most] as size (size)}
         <path class="grid" d="M{left} {y(size)}H{width}" />
         <text x={left - 8} y={y(size) + 4} text-anchor="end">{number(size)}</text>
@@ -45,7 +58,13 @@
         <g>
           <title>{label(p.at)}: {number(p.size)} members, {number(p.entered)} entered, {number(p.exited)} exited</title>
           <rect class="period" x={x(i)} y={top} width={each} height={axis + barMax - top} />
-          <rect class="entered" x={x(i) + each * 0.1} y={axis - bar(p.entered)} width={each * 0.8} height={bar(p.entered)} />
+          <rect
+            class="entered"
+            x={x(i) + each * 0.1}
+            y={axis - bar(p.entered)}
+            width={each * 0.8}
+            height={bar(p.entered)}
+          />
           <rect class="exited" x={x(i) + each * 0.1} y={axis + 1} width={each * 0.8} height={bar(p.exited)} />
         </g>
         {#if i % labelEvery === 0 && x(i) < width - 70}<text x={x(i)} y={height - 4}>{label(p.at)}</text>{/if}

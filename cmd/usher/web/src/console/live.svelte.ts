@@ -112,6 +112,7 @@ export interface Listed {
   status: 'active' | 'shadow' | 'paused'
   version: number
   events?: string[]
+  measured?: boolean // it has a holdout or a goal
 }
 
 const feedMax = 60

@@ -631,6 +631,26 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/size-history": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Get an audience's size, entries and exits over up to 90 days
+         * @description On NATS, this query is `usher.admin.size-history`.
+         */
+        post: operations["ask-size-history"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/sizes": {
         parameters: {
             query?: never;
@@ -1418,11 +1438,18 @@ export interface components {
             revision: number;
         };
         JournalCatalog: {
+            /** @description only part of the events were read: counts are estimates, and rare names may be missing */
+            estimated?: boolean;
             events: components["schemas"]["JournalNamed"][];
             /** Format: int64 */
             from: number;
             /** Format: int64 */
             messages: number;
+            /**
+             * Format: int64
+             * @description names that were left out because of a limit
+             */
+            omitted?: number;
             /** Format: int64 */
             read: number;
             rejected: components["schemas"]["JournalRejected"][];
@@ -1465,6 +1492,11 @@ export interface components {
             /** Format: int64 */
             people: number;
             properties: components["schemas"]["JournalProperty"][];
+            /**
+             * Format: int64
+             * @description events on which people and properties are based; they are estimates if this is less than count
+             */
+            sampled?: number;
             type: string;
         };
         JournalProperty: {
@@ -2032,6 +2064,57 @@ export interface components {
             };
             /** @description Parts of the request that were ignored. */
             warnings?: components["schemas"]["Warning"][];
+        };
+        SizesHistory: {
+            audience: string;
+            /**
+             * Format: int64
+             * @description members before the first period
+             */
+            before: number;
+            /** @description transitions may be missing, because more audiences have had members than are recorded */
+            partial?: boolean;
+            /** @description oldest first; the last period is still running */
+            points: components["schemas"]["SizesPoint"][];
+            /**
+             * Format: int64
+             * @description length of a period in milliseconds: an hour for up to 7 days, else a UTC day
+             */
+            step: number;
+            /** @description sum over the points */
+            total: components["schemas"]["SizesMoves"];
+        };
+        SizesMoves: {
+            /** Format: int64 */
+            entered: number;
+            /** Format: int64 */
+            exited: number;
+            /**
+             * Format: int64
+             * @description exits that were caused by time alone
+             */
+            timed: number;
+        };
+        SizesPoint: {
+            /**
+             * Format: int64
+             * @description start of the period, in Unix milliseconds
+             */
+            at: number;
+            /** Format: int64 */
+            entered: number;
+            /** Format: int64 */
+            exited: number;
+            /**
+             * Format: int64
+             * @description members at the end of the period
+             */
+            size: number;
+            /**
+             * Format: int64
+             * @description exits that were caused by time alone
+             */
+            timed: number;
         };
         StoredAccount: {
             /** Format: date-time */
@@ -5904,6 +5987,118 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["ActorsInspection"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Request Entity Too Large */
+            413: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unsupported Media Type */
+            415: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Internal Server Error */
+            500: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "ask-size-history": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": {
+                    audience: string;
+                    /**
+                     * Format: int64
+                     * @description default 90
+                     */
+                    days?: number;
+                };
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SizesHistory"];
                 };
             };
             /** @description Bad Request */

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"net/http"
+	"strings"
 
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/auth"
@@ -13,6 +14,8 @@ import (
 func (s *server) serveHTTP(ctx context.Context) error {
 	cfg := deskOf(s.node, s.log, s.operators, s.flags.anonymous())
 	cfg.RequireAuth, cfg.Loopback, cfg.OIDC = s.flags.requireAuth, isLocal(s.flags.http), s.oidc
+	cfg.Setup = s.flags.logFormat != "json" // only the text banner shows the code
+	cfg.Gateway = s.gatewayURL()
 	if cfg.OIDC != nil {
 		if err := auth.RecordOIDC(ctx, s.node.Conn()); err != nil {
 			return err
@@ -34,4 +37,18 @@ func (s *server) serveHTTP(ctx context.Context) error {
 	})
 	s.operators.serve(mux)
 	return nil
+}
+
+// gatewayURL returns where a page reaches the node's gateway, or "" if it has none.
+func (s *server) gatewayURL() string {
+	switch flags := &s.flags.gateways; {
+	case s.door == nil:
+		return ""
+	case flags.publicURL.url != nil:
+		return flags.publicURL.String()
+	case flags.cert != "":
+		return "https" + strings.TrimPrefix(s.door.local(), "http")
+	default:
+		return s.door.local()
+	}
 }

@@ -31,6 +31,11 @@ type Config struct {
 	// Loopback says that the address is a loopback one, so that a request without a
 	// credential must use a loopback name.
 	Loopback bool
+	// Setup lets a local user create the first account with [Console.SetupCode]. It has no
+	// effect without Open, or with RequireAuth.
+	Setup bool
+	// Gateway is the URL of the node's event gateway, for the snippet; empty if it has none.
+	Gateway string
 	// OIDC enables single sign-on. Nil disables it.
 	OIDC *sso.Client
 	// API serves the routes below /v1. Default: those of Node.
@@ -45,6 +50,8 @@ type Console struct {
 	sessions  *auth.Sessions
 	policy    *auth.PolicyReader
 	localCSRF string // the CSRF token of local users without an account
+	setupCode string
+	settingUp sync.Mutex
 	routes    []auth.Route
 	mux       *http.ServeMux
 	pages     http.Handler
@@ -59,7 +66,7 @@ func New(cfg Config) *Console {
 		cfg.API = routes.New(routes.Config{Node: n})
 	}
 	d := &Console{
-		Config: cfg, node: n, localCSRF: rand.Text(),
+		Config: cfg, node: n, localCSRF: rand.Text(), setupCode: rand.Text(),
 		tokens: auth.NewVerifier(auth.NewTokens(n.Conn())), sessions: auth.NewSessions(n.Conn()), policy: auth.NewPolicyReader(n.Conn()),
 	}
 	var ctx context.Context

@@ -38,6 +38,8 @@ func (d *Console) routeTable(ctx context.Context, p *pulse) []route {
 		{"POST /console/check", auth.Read, answering(d.check)},
 		{"GET /console/words", auth.Read, answering(vocabulary)},
 		{"GET /console/recipes", auth.Read, answering(cookbook)},
+		{"GET /console/setup", auth.Read, answering(d.describeSetup)},
+		{"POST /console/setup", auth.Edit, d.setUp},
 		{"POST /console/change/apply", auth.Edit, d.apply},
 		{"POST /console/change/delete", auth.Edit, d.remove},
 		{ofrep.BulkRoute, auth.Lookup, d.serveFlags},

@@ -254,6 +254,9 @@ func (s *server) banner(ctx context.Context) {
 	s.con.say("  operators  %s  (/healthz /readyz /metrics)", address)
 	if s.operators != nil {
 		s.con.say("  console    %s/  (in a browser on this machine)", s.operators.local())
+		if code := s.desk.SetupCode(ctx); code != "" {
+			s.con.say("  setup      %s/#/start?code=%s", s.operators.local(), code)
+		}
 	}
 	if s.gateway != nil {
 		s.con.say("  events     %s", events)

@@ -54,6 +54,9 @@ type Config struct {
 	// PublishAttributes is given a user's public attributes as JSON when a message has changed
 	// them. It is called from any goroutine and must not keep update. Default: no updates.
 	PublishAttributes func(key membership.UserKey, update []byte)
+	// PublishHeldOut is given the transitions of held-out users, again after a replay. It is
+	// called from any goroutine and must not keep t. Default: they are dropped.
+	PublishHeldOut func(t *membership.Transition)
 }
 
 func (c Config) validate() (Config, error) {

@@ -78,7 +78,7 @@ func newPartitionActor(n *Node, number int, t *turns) *partitionActor {
 		node: n, number: number, gauge: &n.gauges[number],
 		machine: n.newMachine(number),
 		home: home{
-			evaluator: rules.NewEvaluator(), gauge: &n.gauges[number],
+			evaluator: rules.NewEvaluator(), gauge: &n.gauges[number], heldOut: n.config.PublishHeldOut,
 			updater: updater{publish: n.config.PublishAttributes, seed: maphash.MakeSeed()},
 		},
 		sessions: make(map[membership.UserKey]*actor.PID),

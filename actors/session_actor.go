@@ -10,6 +10,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // SessionKind is the kind of the virtual actor that a session is.
@@ -33,6 +34,7 @@ type home struct {
 	encoded   []byte            // scratch memory of captures
 	stepped   steppedAnswers
 	updater   updater
+	heldOut   func(*membership.Transition)
 }
 
 // steppedAnswers is the memory of answers that every message has. They are used again
@@ -128,6 +130,10 @@ func (a *sessionActor) step(in rules.Input) {
 	}
 	if !out.Skipped && err == nil {
 		a.publishUpdate(&in)
+		a.publishHeldOut(out.HeldOut)
+	}
+	if out.Anew && in.Kind == rules.TickInput { // the user has expired, and the snapshot may stay for an enrollment
+		a.trail = trail{since: in.Seq + 1}
 	}
 	if out.Duplicate {
 		a.home.gauge.duplicates.Add(1)

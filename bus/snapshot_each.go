@@ -25,6 +25,11 @@ var errMarker = errors.New("empty record")
 // so that the server reads its files sequentially. A key is visited at most once, and not if
 // its snapshot is replaced first. Of a snapshot in parts, data is only the main record.
 func (c *Conn) EachSnapshot(ctx context.Context, last uint64, visit func(key membership.UserKey, data []byte) error) error {
+	return c.eachSnapshot(ctx, last, last, visit)
+}
+
+// eachSnapshot visits the snapshots up to last, and later ones up to limit until it has caught up.
+func (c *Conn) eachSnapshot(ctx context.Context, last, limit uint64, visit func(key membership.UserKey, data []byte) error) error {
 	const attemptsMax = 5 // in a row without progress
 	var (
 		seen   uint64
@@ -32,7 +37,7 @@ func (c *Conn) EachSnapshot(ctx context.Context, last uint64, visit func(key mem
 	)
 	prefix := bucketSubject(subject.BucketSnapshots, "")
 	each := func(m *nats.Msg, meta metadata) error {
-		if meta.seq > last {
+		if meta.seq > limit {
 			return errEnough
 		}
 		seen = meta.seq

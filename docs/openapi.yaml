@@ -45,6 +45,10 @@ components:
           items:
             $ref: "#/components/schemas/SessionConditionCount"
           type: array
+        enrollments:
+          additionalProperties:
+            $ref: "#/components/schemas/RulesEnrollment"
+          type: object
         erased:
           format: int64
           type: integer
@@ -553,6 +557,11 @@ components:
         changed:
           description: Something was changed. False after a dry run.
           type: boolean
+        endsMeasurements:
+          description: The audiences whose holdout or goal is edited or deleted, which discards their lift results.
+          items:
+            type: string
+          type: array
         findings:
           description: Likely mistakes.
           items:
@@ -1768,6 +1777,16 @@ components:
         - of
         - overSeconds
       type: object
+    LiftLine:
+      additionalProperties: false
+      properties:
+        error:
+          type: string
+        progress:
+          $ref: "#/components/schemas/MeasureProgress"
+        report:
+          $ref: "#/components/schemas/MeasureReport"
+      type: object
     LiftResult:
       additionalProperties: false
       properties:
@@ -1868,6 +1887,155 @@ components:
         - replaces
         - added
         - removed
+      type: object
+    MeasureArm:
+      additionalProperties: false
+      properties:
+        closed:
+          description: Users whose goal window has closed. The other figures cover only these.
+          format: int64
+          type: integer
+        converted:
+          format: int64
+          type: integer
+        enrolled:
+          format: int64
+          type: integer
+        rate:
+          description: From 0 to 1.
+          format: double
+          type: number
+        rateHigh:
+          format: double
+          type: number
+        rateLow:
+          description: The lower bound of the rate's 95% Wilson interval.
+          format: double
+          type: number
+        revenue:
+          format: double
+          type: number
+        revenuePerPerson:
+          format: double
+          type: number
+      required:
+        - enrolled
+        - closed
+        - converted
+        - rate
+        - rateLow
+        - rateHigh
+        - revenue
+        - revenuePerPerson
+      type: object
+    MeasureGoal:
+      additionalProperties: false
+      properties:
+        event:
+          description: The goal's events, in words.
+          type: string
+        sum:
+          description: The property that is revenue.
+          type: string
+        withinMs:
+          format: int64
+          type: integer
+      required:
+        - event
+        - withinMs
+      type: object
+    MeasureInterval:
+      additionalProperties: false
+      properties:
+        estimate:
+          format: double
+          type: number
+        high:
+          format: double
+          type: number
+        low:
+          format: double
+          type: number
+      required:
+        - estimate
+        - low
+        - high
+      type: object
+    MeasureProgress:
+      additionalProperties: false
+      properties:
+        scanned:
+          format: int64
+          minimum: 0
+          type: integer
+        total:
+          description: An estimate, never below scanned.
+          format: int64
+          minimum: 0
+          type: integer
+      required:
+        - scanned
+        - total
+      type: object
+    MeasureReport:
+      additionalProperties: false
+      properties:
+        asOf:
+          description: Every message ingested before this time is included.
+          format: date-time
+          type: string
+        audience:
+          type: string
+        goal:
+          $ref: "#/components/schemas/MeasureGoal"
+        heldOut:
+          $ref: "#/components/schemas/MeasureArm"
+        holdoutPercent:
+          description: 0 without a holdout.
+          format: double
+          type: number
+        mixed:
+          description: Enrolled users whose merged ids were in both groups. Each counts in the group of its first enrollment.
+          format: int64
+          type: integer
+        rateDifference:
+          $ref: "#/components/schemas/MeasureInterval"
+          description: Treated minus held out, with the 95% Newcombe interval.
+        revenueDifference:
+          $ref: "#/components/schemas/MeasureInterval"
+          description: Revenue per user, treated minus held out, with the 95% normal interval. Absent until each group has 10 conversions.
+        started:
+          description: The first enrollment.
+          format: date-time
+          type: string
+        summary:
+          description: The result in one sentence.
+          type: string
+        treated:
+          $ref: "#/components/schemas/MeasureArm"
+        unreadable:
+          description: Damaged snapshots, whose users are left out.
+          format: int64
+          type: integer
+        verdict:
+          enum:
+            - too_early
+            - higher
+            - lower
+            - inconclusive
+            - no_holdout
+            - no_goal
+          type: string
+      required:
+        - audience
+        - holdoutPercent
+        - asOf
+        - treated
+        - heldOut
+        - mixed
+        - unreadable
+        - verdict
+        - summary
       type: object
     Member:
       additionalProperties: false
@@ -2893,6 +3061,27 @@ components:
       required:
         - resources
       type: object
+    RulesEnrollment:
+      additionalProperties: false
+      properties:
+        at:
+          format: int64
+          type: integer
+        converted:
+          type: boolean
+        heldOut:
+          type: boolean
+        mixed:
+          type: boolean
+        revenue:
+          format: double
+          type: number
+      required:
+        - at
+        - heldOut
+        - converted
+        - revenue
+      type: object
     RulesLink:
       additionalProperties: false
       properties:
@@ -3783,6 +3972,86 @@ paths:
         - token: []
         - {}
       summary: Export the members of an audience, with traits
+      x-scope: read
+  /v1/audiences/{audience}/lift:
+    get:
+      description: Reads every user's saved state. An audience without a holdout and a goal gives the code `not_measured`.
+      operationId: get-lift
+      parameters:
+        - in: path
+          name: audience
+          required: true
+          schema:
+            type: string
+        - description: "Respond with JSON Lines: progress, then one line with the report or an error."
+          explode: false
+          in: query
+          name: progress
+          schema:
+            description: "Respond with JSON Lines: progress, then one line with the report or an error."
+            type: boolean
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/MeasureReport"
+            application/x-ndjson:
+              schema:
+                $ref: "#/components/schemas/LiftLine"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "409":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Conflict
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Compare an audience's treated and held-out users
       x-scope: read
   /v1/audiences/{audience}/members:
     get:

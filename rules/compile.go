@@ -114,6 +114,9 @@ func CompileFor(evaluation int, revision uint64, defs []audience.Versioned) (*Ru
 	}
 	for _, d := range defs {
 		trees[d.Audience] = c.tree(d.When)
+		if d.Measured() {
+			c.draftMeasurement(d.Definition)
+		}
 	}
 	if len(c.refused) > 0 {
 		return nil, c.refused.Sorted()

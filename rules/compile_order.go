@@ -59,7 +59,8 @@ func references(t *tree, refs map[membership.AudienceKey]bool) {
 
 func (c *compiler) decideAudience(key membership.AudienceKey, sofar membership.AudienceKey, t *tree) {
 	d := c.rs.defs[key]
-	c.decision(decision{name: string(key), meaning: meaning(d.Definition), audience: d, sofar: sofar}, t)
+	measured := c.rs.measurements[MeasurementID(d.Definition)]
+	c.decision(decision{name: string(key), meaning: meaning(d.Definition), audience: d, sofar: sofar, measurement: measured}, t)
 }
 
 // decision numbers a decision and ties it to the conditions that can change
@@ -167,5 +168,6 @@ func meaning(d *audience.Definition) string {
 	if d.MaxEntries != nil {
 		fmt.Fprintf(&b, " %d/%d", d.MaxEntries.Count, d.MaxEntries.Per)
 	}
+	b.WriteString(d.Measurement())
 	return b.String()
 }

@@ -171,7 +171,7 @@ func (l *groupLeaf) lacks(_ *Evaluator, _ audience.Condition, observed any) stri
 func (l *groupLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
 	floor := l.floor(e)
 	if as&since != 0 {
-		l.passLoss(e, c, max(floor, e.place.at))
+		e.state.clearLoss(c, max(floor, e.place.at))
 		e.begin(c, floor)
 		return true
 	}
@@ -179,7 +179,7 @@ func (l *groupLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
 	if len(samples) == 0 {
 		return false
 	}
-	l.passLoss(e, c, floor)
+	e.state.clearLoss(c, floor)
 	i, _, ok := e.room(c, floor)
 	if !ok {
 		return true // older occurrences may have been dropped
@@ -196,12 +196,12 @@ func (l *groupLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
 	return true
 }
 
-// passLoss makes a condition exact again if its oldest occurrence is about to be dropped for
+// clearLoss makes a condition exact again if its oldest occurrence is about to be dropped for
 // lying before an instant: so did those that were dropped at a limit.
-func (l *groupLeaf) passLoss(e *Evaluator, c condIndex, instant int64) {
-	if i, ok := e.state.search(c); ok && e.state.records[i].lost {
-		refs := e.state.referencesOf(i)
-		e.state.records[i].lost = e.state.before(refs[sinces(refs):], instant) == 0
+func (s *State) clearLoss(c condIndex, instant int64) {
+	if i, ok := s.search(c); ok && s.records[i].lost {
+		refs := s.referencesOf(i)
+		s.records[i].lost = s.before(refs[sinces(refs):], instant) == 0
 	}
 }
 

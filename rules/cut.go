@@ -20,14 +20,13 @@ func (e *Evaluator) Cut(since, at int64) *State {
 	left := slices.Clone(e.left)
 	past := e.cut(at)
 	if e.left = left; past != nil {
-		past.members, past.lives = older.members, older.lives
+		older.moveLifecycles(past)
 		if len(past.sums) == 0 { // totals cannot be divided
 			past.sums, older.sums = older.sums, nil
 		}
 	} else {
-		e.state.members, e.state.lives = older.members, older.lives
+		older.moveLifecycles(e.state)
 	}
-	older.members, older.lives = nil, nil
 	_ = e.Join(&Transfer{past: older}) // every trait has room: it was here
 	return past
 }
@@ -44,6 +43,7 @@ func (e *Evaluator) cut(at int64) *State {
 		past.visitsBefore, st.visitsBefore = st.visitsBefore, 0
 	}
 	st.cutVisits(past, at, e.idle)
+	st.cutTrials(past, at)
 	kept := Traits{}
 	for _, t := range st.Traits {
 		if t.at <= at {
@@ -62,13 +62,16 @@ func (e *Evaluator) cut(at int64) *State {
 	} else {
 		past.latest, past.context = place{}, nil
 	}
-	st.known = st.reaches(membership.Never)
+	st.known = st.historyReaches(membership.Never)
 	e.renew(before)
 	return past
 }
 
 // reaches reports whether anything is known that happened up to an instant.
-func (s *State) reaches(at int64) bool {
+func (s *State) reaches(at int64) bool { return s.historyReaches(at) || s.trialsReach(at) }
+
+// historyReaches is reaches without measurements.
+func (s *State) historyReaches(at int64) bool {
 	return (s.visitsBefore > 0 || len(s.sums) > 0) && s.beganBy(at) || s.latest != place{} && s.latest.at <= at ||
 		slices.ContainsFunc(s.visits, func(v visit) bool { return v.begin <= at }) ||
 		slices.ContainsFunc(s.strays, func(x stray) bool { return x.at <= at }) ||
@@ -159,6 +162,7 @@ func (e *Evaluator) Join(t *Transfer) *membership.Rejection {
 		st.latest, st.context = past.latest, slices.Clone(past.context)
 	}
 	e.joinLifecycles(past)
+	e.joinTrials(past)
 	e.renew(before)
 	if len(left) == 0 {
 		return nil
@@ -264,8 +268,7 @@ func (e *Evaluator) Divide(t *Transfer, since, at int64) (gone *State) {
 	defer func() { t.spent = gone != nil && !t.past.reaches(membership.Never) }()
 	t.past = e.apart(t.past, func() {
 		if gone = e.Cut(since, at); gone != nil && e.state.reaches(membership.Never) {
-			e.state.members, e.state.lives = gone.members, gone.lives
-			gone.members, gone.lives = nil, nil
+			gone.moveLifecycles(e.state)
 		}
 	})
 	return gone

@@ -211,11 +211,12 @@ func (e *Evaluator) Greet() {
 	e.markAll(e.set.first)
 }
 
-// Forget makes the key one of which nothing is known. Nobody may be waiting
-// for a decision.
+// Forget makes the key one of which nothing is known but its enrollments. Nobody may
+// be waiting for a decision.
 func (e *Evaluator) Forget() {
 	e.saveOccurrences()
-	*e.state = State{passing: e.state.passing}
+	*e.state = State{passing: e.state.passing, trials: e.state.trials}
+	e.state.expireTrials(e.set)
 }
 
 // Count takes an event in, which entered the log at the evaluator's instant.
@@ -235,6 +236,9 @@ func (e *Evaluator) Count(ev *Event, seq uint64, partition int, active bool) (be
 	e.takeContext()
 	e.matched = e.set.events.match(e, ev, e.place.at, e.matched[:0])
 	e.feed()
+	if e.set.measurements != nil {
+		e.countGoals()
+	}
 	for i := range ev.values {
 		e.values[ev.values[i].slot] = nil
 	}

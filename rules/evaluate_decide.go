@@ -24,6 +24,8 @@ type decision struct {
 	// sofar is the greatest audience key up to this decision: deleted
 	// audiences with a smaller key leave before it.
 	sofar membership.AudienceKey
+
+	measurement *measurement // nil without a holdout and a goal
 }
 
 func (d *decision) paused() bool {
@@ -46,6 +48,8 @@ type Change struct {
 	Audience audience.Versioned
 	Kind     membership.TransitionKind
 	Shadow   bool
+	// HeldOut says that the user is in the control group: the change must not be stored or delivered.
+	HeldOut bool
 	// RawChanged says that the truth of when changed, not only what the
 	// lifecycle made of it.
 	RawChanged bool
@@ -155,7 +159,8 @@ func (e *Evaluator) decideAudience(d decisionIndex) {
 		rec.member, due = e.admit(dec, &life)
 	}
 	rec.wake = min(rec.wake, due)
-	if rec.member != was.member && !granted {
+	rec.withheld = rec.member && e.withholds(dec)
+	if rec.member != was.member && !granted || was.member && rec.withheld != was.withheld {
 		rec.since = e.now
 	}
 	published := e.published(d, was)
@@ -165,7 +170,7 @@ func (e *Evaluator) decideAudience(d decisionIndex) {
 	e.keep(rec)
 	e.keepLife(dec, rec, life)
 	e.announce(d, published, rec)
-	if rec.member != was.member || rec.member != published.member {
+	if rec.shown() != was.shown() || rec.shown() != published.shown() {
 		e.markAll(dec.targets)
 	}
 }
@@ -285,7 +290,7 @@ func (e *Evaluator) keepLife(dec *decision, rec memberRecord, life lifeRecord) {
 
 // announce appends the change of a membership. An audience that became a
 // shadow, or ceased to be one, changes the register: its member leaves under
-// the one and enters under the other.
+// the one and enters under the other. So does a member who changes groups.
 func (e *Evaluator) announce(d decisionIndex, was, rec memberRecord) {
 	dec := &e.set.decisions[d]
 	shadow := dec.audience.Status == audience.Shadow
@@ -296,12 +301,13 @@ func (e *Evaluator) announce(d decisionIndex, was, rec memberRecord) {
 		}
 	}
 	c := Change{Audience: dec.audience, RawChanged: rec.raw != was.raw, decision: d}
-	if was.member && (!rec.member || before != shadow) {
-		c.Kind, c.Shadow = membership.Exited, before
+	moves := before != shadow || was.withheld != rec.withheld
+	if was.member && (!rec.member || moves) {
+		c.Kind, c.Shadow, c.HeldOut = membership.Exited, before, was.withheld
 		e.append(dec.sofar, c)
 	}
-	if rec.member && (!was.member || before != shadow) {
-		c.Kind, c.Shadow = membership.Entered, shadow
+	if rec.member && (!was.member || moves) {
+		c.Kind, c.Shadow, c.HeldOut = membership.Entered, shadow, rec.withheld
 		e.append(dec.sofar, c)
 	}
 }
@@ -315,7 +321,7 @@ func (e *Evaluator) append(sofar membership.AudienceKey, c Change) {
 // isMember reports what was last decided.
 func (e *Evaluator) isMember(d decisionIndex) bool {
 	i, ok := searchMember(e.state.members, d)
-	return ok && e.state.members[i].member
+	return ok && e.state.members[i].shown()
 }
 
 // membershipChanges returns a lower bound of the instants at which time alone

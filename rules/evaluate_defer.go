@@ -24,13 +24,16 @@ func (e *Evaluator) Defer(until int64) []Change {
 // to the evaluation that resumes.
 func (e *Evaluator) postpone(d decisionIndex, until int64) {
 	dec, rec := &e.set.decisions[d], e.record(d)
-	rec.wake = until
-	e.keep(rec)
 	published := e.published(d, rec)
+	rec.wake = until
+	if e.replaced != nil && e.replaced.shadowed[d] { // no longer a shadow: a held-out user must not enter
+		rec.withheld = rec.member && e.withholds(dec)
+	}
+	e.keep(rec)
 	if dec.audience.Definition != nil {
 		e.announce(d, published, rec)
 	}
-	if published.member != rec.member {
+	if published.shown() != rec.shown() {
 		e.markAll(dec.targets)
 	}
 }

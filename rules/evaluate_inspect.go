@@ -43,12 +43,12 @@ type Membership struct {
 }
 
 // Memberships returns the audiences that a key is a member of, as they were last
-// decided, in the order of evaluation.
+// decided, in the order of evaluation. A held-out user is not a member.
 func Memberships(st *State, rs *RuleSet) []Membership {
 	var out []Membership
 	for i := range st.members {
 		rec := &st.members[i]
-		if a := &rs.decisions[rec.decision].audience; a.Definition != nil && rec.member {
+		if a := &rs.decisions[rec.decision].audience; a.Definition != nil && rec.shown() {
 			out = append(out, Membership{a.Audience, a.Version, rec.since, a.Status == audience.Shadow})
 		}
 	}

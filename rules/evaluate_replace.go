@@ -23,9 +23,8 @@ type ruleDiff struct {
 	// shadowed says of audiences whose status changed between active and
 	// shadow what it was.
 	shadowed map[decisionIndex]bool
-	// deleted are the audiences that a key may have to leave, of that key, in
-	// order.
-	deleted []audience.Versioned
+	// deleted are the exits of the key at hand from deleted audiences, in order.
+	deleted []Change
 	heirs   []heir
 	held    []heldHeir
 }
@@ -47,6 +46,7 @@ func (e *Evaluator) Replace(rs *RuleSet, b *Backfill) {
 		legacies, held = nil, nil
 	}
 	e.remap(diff)
+	e.state.dropEndedTrials(rs)
 	e.use(rs)
 	e.replaced = diff
 	if b != nil {
@@ -95,20 +95,19 @@ func (e *Evaluator) leavers(diff *ruleDiff) {
 	for _, rec := range e.state.members {
 		dec := &e.set.decisions[rec.decision]
 		if rec.member && diff.decisions[rec.decision] < 0 && dec.audience.Definition != nil {
-			diff.deleted = append(diff.deleted, dec.audience)
+			diff.deleted = append(diff.deleted, Change{
+				Audience: dec.audience, Kind: membership.Exited, Shadow: dec.audience.Status == audience.Shadow, HeldOut: rec.withheld, gone: true,
+			})
 		}
 	}
-	slices.SortFunc(diff.deleted, func(a, b audience.Versioned) int { return cmp.Compare(a.Audience, b.Audience) })
+	slices.SortFunc(diff.deleted, func(a, b Change) int { return cmp.Compare(a.Audience.Audience, b.Audience.Audience) })
 }
 
 // leaveDeleted announces the exits from deleted audiences whose turn it is.
 func (e *Evaluator) leaveDeleted(due func(membership.AudienceKey) bool) {
-	for e.replaced != nil && len(e.replaced.deleted) > 0 && due(e.replaced.deleted[0].Audience) {
-		gone := e.replaced.deleted[0]
+	for e.replaced != nil && len(e.replaced.deleted) > 0 && due(e.replaced.deleted[0].Audience.Audience) {
+		e.changes = append(e.changes, e.replaced.deleted[0])
 		e.replaced.deleted = e.replaced.deleted[1:]
-		e.changes = append(e.changes, Change{
-			Audience: gone, Kind: membership.Exited, Shadow: gone.Status == audience.Shadow, gone: true,
-		})
 	}
 }
 

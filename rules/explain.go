@@ -27,10 +27,13 @@ func Explain(st *State, key membership.UserKey, rs *RuleSet, idle audience.Milli
 	rec := e.record(d)
 	out := membership.Explanation{
 		Key: key, Audience: name, Version: v.Version, Revision: rs.revision, Status: statusWord(v.Status), At: now,
-		Member: rec.member, Changes: explainedAt(e.membershipChanges(d)), When: e.explain(v.When),
+		Member: rec.shown(), Changes: explainedAt(e.membershipChanges(d)), When: e.explain(v.When),
 	}
-	if rec.member {
+	if rec.shown() {
 		out.Since = explainedAt(rec.since)
+	}
+	if e.holdoutGates(&rs.decisions[d]) != nil {
+		out.Changes = nil
 	}
 	if v := e.openVisit(); v != nil {
 		out.Session, out.Ends = explainedAt(v.begin), explainedAt(e.visitEnd())

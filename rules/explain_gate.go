@@ -15,6 +15,9 @@ func (e *Evaluator) gates(dec *decision, d decisionIndex, rec memberRecord) []me
 	if dec.paused() {
 		return append(out, membership.Gate{Rule: "status", Text: "paused: it has no members"})
 	}
+	if held := e.holdoutGates(dec); held != nil {
+		return held
+	}
 	life := e.life(d, false)
 	if rec.member {
 		if !rec.raw {

@@ -17,6 +17,7 @@ type matcher struct {
 	read  *reading // all that cel does
 	feeds []fed    // the conditions that look for what this selects
 	reads []*reading
+	goals []*measurement // whose goal it is
 }
 
 // slotComparison compares the value at one path of an event.

@@ -48,6 +48,9 @@ type RuleSet struct {
 	context []contextPath // by path
 	entry   []entryNodes  // by index in entryPaths
 	values  *valueSet     // nil without attributes and carry
+
+	measurements map[uint64]*measurement // by id; nil without holdouts and goals
+	heldOutOf    *membership.AudienceKey // see HoldingOut
 }
 
 // Revision returns the revision the set was compiled as.

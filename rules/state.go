@@ -55,6 +55,8 @@ type State struct {
 	// What was decided, sorted by decision.
 	members []memberRecord
 	lives   []lifeRecord
+
+	trials *[]trial // sorted by id; nil if there are none
 }
 
 // Known reports whether anything is known of the key.
@@ -68,9 +70,14 @@ type memberRecord struct {
 	// grant is set from the merge of an id that was a member until the next decision. If the
 	// rule is true then, the key enters regardless of hold_for, cooldown and max_entries.
 	grant bool
-	since int64 // when member last changed; of a held condition: raw
-	wake  int64 // when to decide again though no condition's record says so
+	// withheld is set for a member who is held out: only the lifecycle sees the membership.
+	withheld bool
+	since    int64 // when member last changed; of a held condition: raw
+	wake     int64 // when to decide again though no condition's record says so
 }
+
+// shown reports whether others see a member.
+func (r memberRecord) shown() bool { return r.member && !r.withheld }
 
 // lifeRecord is what the lifecycle of an audience has to remember.
 type lifeRecord struct {
@@ -137,6 +144,7 @@ func (s *State) FreeSince(rs *RuleSet) int64 {
 // replaced and never changed in place is shared.
 func (s *State) copyRecords(t *State) {
 	s.Traits, s.known, s.visitsBefore, s.latest = t.Traits, t.known, t.visitsBefore, t.latest
+	s.trials = t.trials
 	s.visits = overwrite(s.visits, t.visits)
 	s.strays = overwrite(s.strays, t.strays)
 	s.deeds = overwrite(s.deeds, t.deeds)

@@ -13,7 +13,12 @@ import (
 // under their keys, so that what is written does not depend on how the rule
 // set numbers them.
 func (s *State) Write(w *SnapshotWriter, rs *RuleSet) {
-	w.List(12)
+	if s.trials == nil {
+		w.List(stateFields)
+	} else {
+		w.List(stateFields + 1)
+		s.writeTrials(w)
+	}
 	w.Bool(s.known)
 	s.writeVisits(w)
 	w.List(3 * len(s.deeds))
@@ -59,11 +64,27 @@ func (s *State) Write(w *SnapshotWriter, rs *RuleSet) {
 	s.writeLifecycles(w, rs)
 }
 
+// The flags of a stored memberRecord.
+const (
+	grantFlag = 1 << iota
+	withheldFlag
+)
+
+func (r memberRecord) flags() (flags uint64) {
+	if r.grant {
+		flags |= grantFlag
+	}
+	if r.withheld {
+		flags |= withheldFlag
+	}
+	return flags
+}
+
 func (s *State) writeLifecycles(w *SnapshotWriter, rs *RuleSet) {
 	w.List(len(s.members))
 	for _, rec := range s.members {
-		fields := 5
-		if rec.grant {
+		fields, flags := 5, rec.flags()
+		if flags != 0 {
 			fields++
 		}
 		w.List(fields)
@@ -72,8 +93,8 @@ func (s *State) writeLifecycles(w *SnapshotWriter, rs *RuleSet) {
 		w.Bool(rec.member)
 		w.Int(rec.since)
 		w.Int(rec.wake)
-		if rec.grant {
-			w.Uint(1)
+		if flags != 0 {
+			w.Uint(flags)
 		}
 	}
 	w.List(len(s.lives))
@@ -158,6 +179,7 @@ func (s *State) writeCondition(w *SnapshotWriter, rs *RuleSet, i int, places []i
 // Read reads a state that was written under a rule set of the same revision.
 func (s *State) Read(r *SnapshotReader, rs *RuleSet) {
 	s.ReadThroughTraits(r)
+	s.checkTrials(r, rs)
 	s.latest.read(r)
 	s.readMoments(r)
 	s.readConditions(r, rs)
@@ -170,8 +192,7 @@ func (s *State) Read(r *SnapshotReader, rs *RuleSet) {
 // ReadThroughTraits reads the start of a state, up to and including its traits. That part
 // needs no rule set.
 func (s *State) ReadThroughTraits(r *SnapshotReader) {
-	*s = State{}
-	r.Fields(12)
+	s.ReadThroughTrials(r)
 	s.known = r.Bool()
 	s.readVisits(r)
 	for range r.List() / 3 {
@@ -445,7 +466,8 @@ func (s *State) readMembers(r *SnapshotReader, rs *RuleSet) {
 		d, known := readDecision(r, rs, last)
 		rec := memberRecord{decision: d, raw: r.Bool(), member: r.Bool(), since: r.Int(), wake: r.Int()}
 		if fields == 6 {
-			rec.grant = r.Count(1) == 1
+			flags := r.Count(grantFlag | withheldFlag)
+			rec.grant, rec.withheld = flags&grantFlag != 0, flags&withheldFlag != 0
 		} else if fields != 5 {
 			r.Fail("a decision of %d fields", fields)
 		}

@@ -92,7 +92,11 @@ func (c *compiler) draftAggregateValue(d *draft, of *audience.Aggregate, keep in
 
 func (l *aggregateValue) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
 	floor := l.floor(e)
-	l.recover(e, c, as, floor)
+	if as&since != 0 {
+		e.state.clearLoss(c, max(floor, e.place.at))
+	} else {
+		e.state.clearLoss(c, floor)
+	}
 	if as&since != 0 || !l.counts && !l.recent {
 		touched = l.aggregateLeaf.feed(e, c, as)
 		if i, ok := e.state.search(c); ok && l.kind == audience.First {
@@ -117,19 +121,6 @@ func (l *aggregateValue) feed(e *Evaluator, c condIndex, as marks) (touched bool
 	}
 	l.trim(e, c, i)
 	return true
-}
-
-// recover clears the mark of lost occurrences once a newer one has stopped counting.
-func (l *aggregateValue) recover(e *Evaluator, c condIndex, as marks, floor int64) {
-	i, ok := e.state.search(c)
-	if !ok || !e.state.records[i].lost {
-		return
-	}
-	if as&since != 0 {
-		floor = max(floor, e.place.at)
-	}
-	refs := e.state.referencesOf(i)
-	e.state.records[i].lost = e.state.before(refs, floor) <= sinces(refs)
 }
 
 // insertRecent remembers the members of an event's value, the first as the newest.

@@ -54,7 +54,8 @@ func Check(set *rules.RuleSet, name membership.AudienceKey, test *audience.Test,
 	c := &check{test: test, audience: name, user: userOf(test), out: &Outcome{}, attributes: sortedByTime(test.Attributes)}
 	c.out.Expected = slices.Clone(test.Expect)
 	slices.SortStableFunc(c.out.Expected, func(a, b audience.TestExpectation) int { return cmp.Compare(a.At, b.At) })
-	c.run = New(set, config, c.note)
+	c.conversions = slices.SortedStableFunc(slices.Values(test.Conversions), func(a, b audience.TestConversion) int { return cmp.Compare(a.At, b.At) })
+	c.run = New(withGroups(set, name, test), config, c.note)
 	if err := c.play(); err != nil {
 		return nil, err
 	}
@@ -71,7 +72,8 @@ type check struct {
 	out      *Outcome
 	seq      uint64
 	// attributes are the expectations that are not checked yet.
-	attributes []audience.TestAttributes
+	attributes  []audience.TestAttributes
+	conversions []audience.TestConversion // likewise
 }
 
 // userOf returns the first user that the timeline names: traits at the
@@ -106,6 +108,7 @@ func (c *check) play() error {
 		if err := c.compareAttributes(in.At); err != nil {
 			return err
 		}
+		c.compareConversions(in.At)
 		// Time passes first, so that the moments stand in their order.
 		if err := c.run.Advance(c.test.Start + int64(in.At)); err != nil {
 			return err
@@ -119,6 +122,7 @@ func (c *check) play() error {
 	if err := c.compareAttributes(c.until() + 1); err != nil {
 		return err
 	}
+	c.compareConversions(c.until() + 1)
 	return c.run.Advance(c.test.Start + int64(c.until()))
 }
 
@@ -134,6 +138,9 @@ func (c *check) until() audience.Millis {
 	}
 	for i := range c.test.Attributes {
 		last = max(last, c.test.Attributes[i].At)
+	}
+	for i := range c.test.Conversions {
+		last = max(last, c.test.Conversions[i].At)
 	}
 	return last
 }

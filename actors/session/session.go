@@ -42,6 +42,9 @@ func (c Config) validate() Config {
 type Output struct {
 	// Transitions are in position order. They are the caller's to keep.
 	Transitions []membership.Transition
+	// HeldOut are the transitions of audiences from which the user is held out. They have no
+	// data and take no place in the order of positions. They must not be stored or delivered.
+	HeldOut []membership.Transition
 	// Transfers go into other keys' logs, in this order.
 	Transfers []rules.EncodedTransfer
 	// Left tells what of the input could not be applied: what found no room, or who was
@@ -116,14 +119,22 @@ func (s *Session) Heard() int64 { return s.heard }
 
 // Silent returns the log time since when the key is silent: that of its last
 // event or trait update, or of the end of a cooldown after it. It is
-// membership.Never while the key is a member of an audience or time alone may change
-// something.
+// membership.Never while the key is a member of an audience, is enrolled in a measurement,
+// or time alone may change something.
 //
 // A key that has been silent for Config.Forget is forgotten by the next input,
 // whatever that is: it is applied as if nothing had ever been known of the key.
 // So it makes no difference whether its snapshot is still there by then, and
 // who removes it needs no place in the log for that.
 func (s *Session) Silent() int64 {
+	if s.state.Enrolled() {
+		return membership.Never
+	}
+	return s.silentSince()
+}
+
+// silentSince is [Session.Silent] regardless of enrollments, which outlive the rest.
+func (s *Session) silentSince() int64 {
 	if s.next != membership.Never {
 		return membership.Never
 	}

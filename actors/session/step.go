@@ -66,9 +66,9 @@ func (s *Session) StepIn(m *Scratch, ev *rules.Evaluator, in rules.Input) (out O
 		return Output{}, rejection
 	}
 	s.at, s.seq = in.At, in.Seq
-	s.next = st.deadline()
+	s.next = s.withExpiry(st.deadline())
 	m.transitions, m.reasons = st.out, st.reasons
-	return Output{Transitions: st.out, Transfers: st.transfers, Left: st.left, Order: st.order, Next: s.next, Duplicate: st.again, Anew: st.anew}, nil
+	return Output{Transitions: st.out, HeldOut: st.heldOut, Transfers: st.transfers, Left: st.left, Order: st.order, Next: s.next, Duplicate: st.again, Anew: st.anew}, nil
 }
 
 // panicPlace returns file:line of the code that panicked. It is called while
@@ -97,6 +97,7 @@ type step struct {
 	ev        *rules.Evaluator
 	in        rules.Input
 	out       []membership.Transition
+	heldOut   []membership.Transition
 	reasons   []membership.Reason // of all of them
 	order     int                 // of the next transition at the message's position
 	transfers []rules.EncodedTransfer
@@ -141,11 +142,14 @@ func (st *step) forget() {
 		return
 	}
 	s.next = st.deadline()
-	if silent := s.Silent(); silent == membership.Never || st.in.At-silent < int64(s.forget) {
+	if silent := s.silentSince(); silent == membership.Never || st.in.At-silent < int64(s.forget) {
 		return
 	}
 	st.ev.Forget()
 	s.userID, s.anonymousID, s.counted, s.linked, s.imported = "", "", ring{}, nil, nil
+	if s.state.Enrolled() {
+		s.heard = 0 // nothing is left to expire
+	}
 	st.anew = true
 }
 
@@ -304,11 +308,16 @@ func (st *step) evaluate(e evaluation) {
 	}
 	st.out = slices.Grow(st.out, len(changes))
 	for i := range changes {
-		st.out = append(st.out, membership.Transition{})
-		t := &st.out[len(st.out)-1]
+		to := &st.out
+		if changes[i].HeldOut {
+			to = &st.heldOut
+		}
+		*to = append(*to, membership.Transition{})
+		t := &(*to)[len(*to)-1]
 		st.transition(t, &e, &changes[i])
-		t.Position.Order = order
-		order++
+		if t.Position.Order = order; !changes[i].HeldOut {
+			order++
+		}
 	}
 	if e.seq != 0 {
 		st.order = order
@@ -333,7 +342,9 @@ func (st *step) transition(t *membership.Transition, e *evaluation, c *rules.Cha
 		ExpiresAt:   st.ev.ExpiresAt(c),
 		Because:     st.because(c),
 	}
-	st.ev.Carry(t, c)
+	if !c.HeldOut {
+		st.ev.Carry(t, c)
+	}
 	if t.SessionID = e.visit; e.visit == "" {
 		t.SessionID = st.ev.SessionID()
 	}

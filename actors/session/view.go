@@ -30,6 +30,8 @@ type View struct {
 	Traits      map[string]any       `json:"traits"`
 	Memberships []Membership         `json:"memberships"`
 	Conditions  []ConditionCount     `json:"conditions"`
+	// Enrollments are the user's groups and results, by measured audience.
+	Enrollments map[membership.AudienceKey]rules.Enrollment `json:"enrollments,omitempty"`
 }
 
 // OpenSession is the open session of a View.
@@ -81,6 +83,7 @@ func (s *Session) View() View {
 		Traits:      s.state.Traits.Map(),
 		Memberships: make([]Membership, 0, len(seen.Memberships)),
 		Conditions:  make([]ConditionCount, 0, len(seen.Conditions)),
+		Enrollments: s.Enrollments(),
 	}
 	if visit, open := seen.Visit, seen.Open; open {
 		v.Session = &OpenSession{

@@ -41,9 +41,12 @@ type Config struct {
 	// Kinds are the kinds of stored resource that [Node.Control] accepts.
 	Kinds control.Kinds
 
-	Lease       time.Duration // how long after its last sign of life the node is taken for gone. Default 1 s
-	SessionsMax int           // kept in memory, most of them packed. Default 500,000
-	Retention   bus.Retention // what is old. Owns is the node's to say
+	// CheckpointEvery is the least time between two checkpoints of a partition. A quiet one waits
+	// six times as long, and so do lift reports. Default 5 s.
+	CheckpointEvery time.Duration
+	Lease           time.Duration // how long after its last sign of life the node is taken for gone. Default 1 s
+	SessionsMax     int           // kept in memory, most of them packed. Default 500,000
+	Retention       bus.Retention // what is old. Owns is the node's to say
 
 	// OpenDestination returns the sender of a stored destination. Default: one that
 	// may use no secret and no private address.

@@ -72,7 +72,8 @@ func (n *Node) enter(ctx context.Context, m *tenure) error {
 		SessionsMax: n.config.SessionsMax, Keep: cmp.Or(n.config.Retention.Keep, bus.KeepDefault),
 		Session:   recorded.SessionConfig(&n.installation),
 		Reconcile: n.server != nil, Now: n.conn.Now, Joined: n.takeOver, Lost: n.lose,
-		Logger: n.log, Tracer: n.observing.tracer, Observer: n.observing, PublishAttributes: n.publishAttributes,
+		Logger: n.log, Tracer: n.observing.tracer, Observer: n.observing, PublishAttributes: n.publishAttributes, PublishHeldOut: n.publishHeldOut,
+		CheckpointEvery: n.config.CheckpointEvery,
 	})
 	return err
 }

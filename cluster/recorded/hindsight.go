@@ -129,6 +129,9 @@ func (r *Installation) defined(ctx context.Context) (map[membership.AudienceKey]
 func called(d *audience.Definition, name membership.AudienceKey) *audience.Definition {
 	alike := *d
 	alike.Audience, alike.Status = name, audience.Active
+	if name != d.Audience { // another key would hold out other users
+		alike.Holdout = nil
+	}
 	return &alike
 }
 

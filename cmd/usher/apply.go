@@ -45,9 +45,10 @@ such as destinations. --prune deletes resources only of the kinds that they
 define.
 
 apply first previews how many users would enter and exit each audience. It asks
-for confirmation if more than a tenth of the members would exit, or if it would
-overwrite a concurrent change; --yes confirms both. It returns when the revision
-is active on every partition.
+for confirmation if more than a tenth of the members would exit, if it would
+overwrite a concurrent change, or if an edit of holdout or goal would end a
+measurement, whose result it prints; --yes confirms all of these. It returns
+when the revision is active on every partition.
 
 A new condition knows only the retained log. apply reports those whose window
 reaches further back; see usher import. If the missing events would put users
@@ -151,6 +152,10 @@ func (r *applyReview) confirm(ctx context.Context, plan *control.Plan) error {
 	}
 	if pruned := slices.DeleteFunc(slices.Clone(plan.Resources), func(item control.Item) bool { return item.Change != control.Removed }); len(pruned) > 0 {
 		doubts = append(doubts, listedItems(pruned)+" would be deleted")
+	}
+	if ended := plan.EndsMeasurements; len(ended) > 0 {
+		sayEndedMeasurements(ctx, r.con, r.conn, ended)
+		doubts = append(doubts, "the lift result of "+listed(ended)+" would be discarded")
 	}
 	if !r.flags.count {
 		return r.ask(ctx, doubts)

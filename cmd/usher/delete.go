@@ -50,10 +50,11 @@ func deleteNamed(ctx context.Context, con *console, svc *control.Service, flags 
 	}
 	var leaving *recorded.Forecast
 	asked := len(audiences) == 0
-	request.Confirm = func(ctx context.Context, _ *control.Plan) (err error) {
+	request.Confirm = func(ctx context.Context, plan *control.Plan) (err error) {
 		if !asked {
 			asked = true
-			leaving, err = agreeToDelete(ctx, con, svc.Conn(), audiences, flags.yes)
+			sayEndedMeasurements(ctx, con, svc.Conn(), plan.EndsMeasurements)
+			leaving, err = agreeToDelete(ctx, con, svc.Conn(), audiences, flags.yes, len(plan.EndsMeasurements) > 0)
 		}
 		return err
 	}
@@ -70,9 +71,9 @@ func deleteNamed(ctx context.Context, con *console, svc *control.Service, flags 
 	return awaitRevision(ctx, con, svc.Conn(), plan.Definitions.Revision, flags.wait)
 }
 
-// agreeToDelete tells how many would leave, and asks unless nobody would. Without a node
-// to tell it, it asks as well, and returns nil.
-func agreeToDelete(ctx context.Context, con *console, conn *bus.Conn, keys []membership.AudienceKey, yes bool) (*recorded.Forecast, error) {
+// agreeToDelete tells how many would leave, and asks unless nobody would and no lift result
+// is lost. Without a node to tell it, it asks as well, and returns nil.
+func agreeToDelete(ctx context.Context, con *console, conn *bus.Conn, keys []membership.AudienceKey, yes, measured bool) (*recorded.Forecast, error) {
 	counts, err := node.Counts(ctx, conn.NATS())
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
@@ -91,7 +92,7 @@ func agreeToDelete(ctx context.Context, con *console, conn *bus.Conn, keys []mem
 			}
 		}
 	}
-	if yes || err == nil && all == 0 {
+	if yes || err == nil && all == 0 && !measured {
 		return leaving, nil
 	}
 	con.say("delete %s? [y/N]", listed(keys))

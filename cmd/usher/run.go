@@ -106,7 +106,7 @@ func commands(con *console) []*cobra.Command {
 		},
 		groupData: {
 			newWatch(con), newEvents(con), newPublish(con), newSync(con), newImport(con), newReplay(con),
-			newMembers(con), newInspect(con), newTimeline(con), newExplain(con), newForget(con), newErasures(con),
+			newMembers(con), newLift(con), newInspect(con), newTimeline(con), newExplain(con), newForget(con), newErasures(con),
 		},
 	}
 	var all []*cobra.Command

@@ -27,6 +27,8 @@ func newerFeature(def *audience.Definition) string {
 		return fmt.Sprintf("public attribute %q", name)
 	case name == "" && !def.Public():
 		return fmt.Sprintf("public: false of audience %q", def.Audience)
+	case def.Holdout != nil:
+		return fmt.Sprintf("the holdout of audience %q", def.Audience)
 	default:
 		return ""
 	}

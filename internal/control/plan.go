@@ -21,6 +21,8 @@ type Plan struct {
 	Resources   []Item
 	// Concurrent is what others changed since the request's first plan.
 	Concurrent []Item
+	// EndsMeasurements are the audiences whose holdout or goal is edited or deleted, which discards their results.
+	EndsMeasurements []membership.AudienceKey
 
 	writes []resourceWrite
 }
@@ -112,6 +114,9 @@ func (s *Service) plan(ctx context.Context, r *Request) (*Plan, error) {
 		return nil, err
 	}
 	plan := &Plan{Definitions: change}
+	if plan.EndsMeasurements, err = s.endedMeasurements(ctx, r, &change); err != nil {
+		return nil, err
+	}
 	if err := s.planResources(ctx, r, plan); err != nil {
 		return nil, err
 	}

@@ -49,11 +49,14 @@ func (d *Definition) Public() bool {
 	return !d.Hidden
 }
 
-// Roots returns When, followed by the carried values.
+// Roots returns When, followed by the carried values and a condition over the goal's events.
 func (d *Definition) Roots() []Condition {
 	roots := []Condition{d.When}
 	for i := range d.Carry {
 		roots = append(roots, d.Carry[i].Value)
+	}
+	if d.Goal != nil {
+		roots = append(roots, d.Goal.condition())
 	}
 	return roots
 }
@@ -141,6 +144,7 @@ func (d *Definition) canonicalHead() canonicalObject {
 	if len(d.Carry) > 0 {
 		out.set("carry", canonicalCarry(d.Carry))
 	}
+	d.canonicalMeasurement(&out, canonicalForm{})
 	return out
 }
 

@@ -111,9 +111,12 @@ func canonicalTest(t Test) any {
 	out := map[string]any{
 		"start":    time.UnixMilli(t.Start).UTC().Format("2006-01-02T15:04:05.000Z07:00"),
 		"timeline": canonicalList(t.Timeline, canonicalInput),
-		"expect": append(canonicalList(t.Expect, canonicalExpectation), canonicalList(t.Attributes, func(a TestAttributes) any {
+		"expect": slices.Concat(canonicalList(t.Expect, canonicalExpectation), canonicalList(t.Attributes, func(a TestAttributes) any {
 			return map[string]any{"at": a.At, "attributes": a.Values}
-		})...),
+		}), canonicalList(t.Conversions, canonicalConversion)),
+	}
+	if t.HeldOut {
+		out["held_out"] = true
 	}
 	if t.Name != "" {
 		out["name"] = t.Name

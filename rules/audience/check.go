@@ -43,6 +43,7 @@ func CheckSet(defs []*Definition) error {
 	}
 	c.references()
 	c.attributes()
+	c.measurements()
 	c.cycles()
 	if len(c.diags) == 0 {
 		return nil

@@ -26,6 +26,8 @@ type Definition struct {
 	Backfill     Millis // backfill: {replay: D}; 0 sets no limit
 	BackfillAt   Place  // where backfill was written
 	Carry        []Carried
+	Holdout      *Holdout
+	Goal         *Goal
 	Hidden       bool // an audience says public: false
 	Exposed      bool // an attribute says public: true
 	Tests        []Test
@@ -87,6 +89,10 @@ type Test struct {
 	Expect   []TestExpectation
 	// Attributes are the lines of expect that check attributes.
 	Attributes []TestAttributes
+	// HeldOut puts the test's users into the audience's control group. Otherwise nobody is held out.
+	HeldOut bool
+	// Conversions are the lines of expect that check the goal.
+	Conversions []TestConversion
 }
 
 // TestInput is one line of a test's timeline: an event, or a trait update,

@@ -164,6 +164,7 @@ func (j *judge) definition(d *Definition) {
 	if d.Attribute() != "" {
 		return
 	}
+	defer j.measurement(d)
 	defer j.carry(d, t)
 	if s, ok := d.When.(*Sequence); ok && s.Lasts > 0 && d.HoldFor >= s.Lasts {
 		j.report(d.Place, fmt.Sprintf("hold_for, %s, is not shorter than lasts, %s: the sequence expires before a user can enter, unless it completes again", d.HoldFor, s.Lasts),

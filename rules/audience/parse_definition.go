@@ -11,7 +11,7 @@ import (
 func definitionKeys() []string {
 	return []string{
 		"audience", "name", "description", "when", "everyone", "status", "hold_for", "linger",
-		"cooldown", "max_entries", "on_session_end", "backfill", "carry", "public", "tests",
+		"cooldown", "max_entries", "on_session_end", "backfill", "carry", "public", "holdout", "goal", "tests",
 	}
 }
 
@@ -24,6 +24,7 @@ func (p *parser) definition(n *parserNode) *Definition {
 	}
 	if m.get("attribute") != nil && m.get("audience") == nil {
 		if d = p.attributeDefinition(m); len(p.diags) == 0 {
+			p.checkMeasuredTests(d)
 			p.checkSize(d)
 		}
 		return d
@@ -40,6 +41,7 @@ func (p *parser) definition(n *parserNode) *Definition {
 		p.definitionField(d, f)
 	}
 	if len(p.diags) == 0 {
+		p.checkMeasuredTests(d)
 		p.checkSize(d)
 	}
 	return d
@@ -76,6 +78,10 @@ func (p *parser) definitionField(d *Definition, f parserField) {
 		d.Backfill, d.BackfillAt = p.backfill(v), f.Place
 	case "carry":
 		d.Carry = p.carry(v)
+	case "holdout":
+		d.Holdout = p.holdout(v)
+	case "goal":
+		d.Goal = p.goal(v)
 	case "public":
 		d.Hidden = !p.boolean(v, "public")
 	case "tests":
@@ -146,6 +152,7 @@ func parserExample(what string) string {
 		"at_least": "at_least: {n: 2, of: [...]}", "held": "{held: {event: A}, for: 5m}", "bucket": "bucket: {percent: 10, salt: s}",
 		"time": "time: {hour: {gte: 9, lt: 17}, tz: Europe/London}", "an absent step": "{absent: Order Completed, for: 30m}",
 		"max_entries": "max_entries: {count: 1, per: day}", "backfill": "backfill: {replay: 24h}", "where": "where: {plan: pro, price: {gte: 10}}",
+		"holdout": "holdout: {percent: 10}", "goal": "goal: {event: Order Completed, within: 7d}",
 		"a test": "{timeline: [{at: 0s, track: A}], expect: [{at: 0s, entered: true}]}",
 	}[what]
 	if example == "" {

@@ -25,7 +25,7 @@ func (p *parser) test(n *parserNode) Test {
 	if !ok {
 		return t
 	}
-	p.only(m, "a test", []string{"name", "start", "traits", "timeline", "expect"})
+	p.only(m, "a test", []string{"name", "start", "traits", "held_out", "timeline", "expect"})
 	p.needs(m, "a test", "timeline", "expect")
 	if name := m.get("name"); name != nil {
 		t.Name, _ = p.str(name, "name")
@@ -35,6 +35,9 @@ func (p *parser) test(n *parserNode) Test {
 	}
 	if traits := m.get("traits"); traits != nil {
 		t.Traits = p.object(traits, "traits")
+	}
+	if heldOut := m.get("held_out"); heldOut != nil {
+		t.HeldOut = p.boolean(heldOut, "held_out")
 	}
 	t.Timeline = p.timeline(m.get("timeline"), t.Start)
 	p.expectations(&t, m.get("expect"))
@@ -188,9 +191,12 @@ func (p *parser) expectations(t *Test, n *parserNode) {
 		return
 	}
 	for _, item := range n.items {
-		if (parserMapping{fields: item.fields}).get("attributes") != nil {
+		switch line := (parserMapping{fields: item.fields}); {
+		case line.get("attributes") != nil:
 			t.Attributes = append(t.Attributes, p.expectedAttributes(item))
-		} else {
+		case line.get("converted") != nil:
+			t.Conversions = append(t.Conversions, p.expectedConversion(item))
+		default:
 			t.Expect = append(t.Expect, p.expectation(item))
 		}
 	}
@@ -212,7 +218,7 @@ func (p *parser) expectation(n *parserNode) TestExpectation {
 	if !ok {
 		return e
 	}
-	p.only(m, "a line of expect", []string{"at", "entered", "exited", "data", "attributes"})
+	p.only(m, "a line of expect", []string{"at", "entered", "exited", "data", "attributes", "converted"})
 	if data := m.get("data"); data != nil {
 		e.Data = canonicalText(p.object(data, "data"))
 	}

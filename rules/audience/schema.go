@@ -181,6 +181,8 @@ func schemaDefinition() schema {
 		"on_session_end": schemaWord([]string{"keep", "exit"}),
 		"backfill":       schemaMapping("", schema{"replay": schemaRef("duration")}, "replay"),
 		"carry":          schemaCarry(),
+		"holdout":        schemaHoldout(),
+		"goal":           schemaGoal(),
 		"public":         schema{"type": "boolean"},
 		"tests":          schema{"type": "array", "items": schemaRef("test"), "minItems": 1},
 		"max_entries": schemaMapping("", schema{
@@ -252,13 +254,14 @@ func schemaTest() schema {
 	}
 	expected := schemaMapping("", schema{
 		"at": schemaRef("duration"), "entered": schema{"const": true}, "exited": schema{"const": true},
-		"data": schemaRef("object"), "attributes": schemaRef("object"),
+		"data": schemaRef("object"), "attributes": schemaRef("object"), "converted": schema{"type": "boolean"}, "revenue": schema{"type": "number"},
 	}, "at")
 	return schemaMapping("", schema{
 		"name":     schemaRef("text"),
 		"start":    schemaRef("instant"),
 		"traits":   schemaRef("object"),
+		"held_out": schema{"type": "boolean"},
 		"timeline": schema{"type": "array", "items": schemaMapping("", line, "at")},
-		"expect":   schema{"type": "array", "items": schemaOne(expected, []string{"entered", "exited", "attributes"})},
+		"expect":   schema{"type": "array", "items": schemaOne(expected, []string{"entered", "exited", "attributes", "converted"})},
 	}, "timeline", "expect")
 }

@@ -17,6 +17,8 @@ func definitionMeanings() map[string]string {
 		"on_session_end": "exit ends the membership with the session; keep (the default) leaves it to the condition.",
 		"backfill":       "Limits how far back new conditions are backfilled from the log.",
 		"carry":          "Values for the data of entries, by field name.",
+		"holdout":        "Keeps a random share of the users who enter out of the audience, as a control group.",
+		"goal":           "The event that is a conversion, for how long after the first entry, and its revenue.",
 		"public":         "false hides the audience from browsers.",
 		"tests":          "Timelines with their expected transitions; usher test runs them.",
 	}

@@ -14,7 +14,7 @@ func writtenOrder() []string {
 		"audience", "attribute", "name", "description", "status", "everyone", "public", "when", "value",
 		"event", "page", "screen", "type", "sum", "avg", "min", "max", "distinct", "first", "last", "of", "trait", "session", "context",
 		"sequence", "as", "absent", "where", "some", "count", "within", "since", "lasts", "held", "for",
-		"hold_for", "linger", "cooldown", "max_entries", "on_session_end", "carry", "backfill", "tests", "start", "traits", "timeline", "at", "expect",
+		"hold_for", "linger", "cooldown", "max_entries", "on_session_end", "carry", "holdout", "goal", "backfill", "tests", "start", "traits", "held_out", "timeline", "at", "expect",
 	}
 }
 

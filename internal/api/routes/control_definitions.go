@@ -132,6 +132,8 @@ type changeResult struct {
 	Findings []finding      `json:"findings" nullable:"false" doc:"Likely mistakes."`
 
 	Incomplete []history.Condition `json:"incomplete,omitempty" doc:"The conditions of added and changed definitions whose history does not cover their window."`
+
+	EndsMeasurements []membership.AudienceKey `json:"endsMeasurements,omitempty" doc:"The audiences whose holdout or goal is edited or deleted, which discards their lift results."`
 }
 
 type finding struct {
@@ -194,6 +196,10 @@ func (c *call) change(ctx context.Context, request *control.Request, wait bool) 
 	result.Changed = !request.DryRun && len(plan.Changes()) > 0
 	if request.Documents != nil {
 		result.Findings = findings("warning", request.Documents.Warnings(c.node.Installation().Idle))
+	}
+	result.EndsMeasurements = plan.EndsMeasurements
+	for _, key := range plan.EndsMeasurements {
+		result.Findings = append(result.Findings, finding{Severity: "warning", Message: "this change ends the measurement of " + string(key) + " and discards its lift result"})
 	}
 	result.Active = wait && !request.DryRun && c.node.Activated(ctx, result.Revision)
 	return result, nil

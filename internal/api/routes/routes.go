@@ -19,6 +19,7 @@ func New(c Config) *api.API {
 	a := api.New()
 	c.Node.AddRoutes(a)
 	addExport(a, c.Node)
+	addLift(a, c.Node)
 	addControl(a, c.Node)
 	return a
 }

@@ -1,0 +1,14 @@
+package actors
+
+import "github.com/usher-audiences/usher/rules/membership"
+
+// publishHeldOut hands on the transitions of a held-out user. They bypass the partition: no
+// register, checkpoint or destination ever sees them.
+func (a *sessionActor) publishHeldOut(transitions []membership.Transition) {
+	if a.home.heldOut == nil {
+		return
+	}
+	for i := range transitions {
+		a.home.heldOut(&transitions[i])
+	}
+}

@@ -1,0 +1,36 @@
+package session
+
+import (
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// Enrollments returns the user's enrollments by audience, or nil if there are none.
+func (s *Session) Enrollments() map[membership.AudienceKey]rules.Enrollment {
+	return s.state.Enrollments(s.set)
+}
+
+// DecodeEnrollment returns the enrollment in a measurement from what Encode wrote. It needs no
+// rule set, and reads only the start of the state.
+func DecodeEnrollment(state []byte, measurement uint64, within audience.Millis) (enrollment rules.Enrollment, enrolled bool, err error) {
+	var s Session
+	r := rules.NewSnapshotReader(state)
+	s.readHead(r)
+	s.state.ReadThroughTrials(r)
+	enrollment, enrolled = s.state.Enrollment(measurement, within)
+	return enrollment, enrolled, r.Err()
+}
+
+// withExpiry returns the session's next deadline, given that of its rules. An enrolled user's
+// snapshot is not purged, so a deadline has everything but the enrollments forgotten in time.
+func (s *Session) withExpiry(next int64) int64 {
+	if next != membership.Never || !s.state.Enrolled() || s.forget == 0 || s.heard == 0 {
+		return next
+	}
+	free := s.state.FreeSince(s.set)
+	if free == membership.Never {
+		return next
+	}
+	return max(max(s.heard, free)+int64(s.forget), s.at+1)
+}

@@ -1,0 +1,218 @@
+package session_test
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+const (
+	offerRule    = "audience: offer\nwhen: {event: Viewed, within: 1h}\n"
+	offerMeasure = "holdout: {percent: 50}\ngoal: {event: Bought, within: 1d, sum: total}\n"
+	offerExpiry  = 100 * 60 * 60 * 1000
+)
+
+// trialRun steps sessions by hand, and reloads each from its snapshot before every step.
+type trialRun struct {
+	t        *testing.T
+	set      *rules.RuleSet
+	sessions map[membership.UserKey]*session.Session
+	now      int64
+	seq      uint64
+	pending  []rules.EncodedTransfer
+	log      []string // transitions
+}
+
+func newTrialRun(t *testing.T, source string) *trialRun {
+	r := &trialRun{t: t, sessions: make(map[membership.UserKey]*session.Session), now: audience.TestStart}
+	r.define(source)
+	return r
+}
+
+func (r *trialRun) define(source string) {
+	r.t.Helper()
+	defs, err := rules.Parse("", []byte(source))
+	if err == nil {
+		r.set, err = rules.Compile(r.seq+1, []audience.Versioned{{Definition: defs[0], Version: 1}})
+	}
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	r.seq++
+	for key := range r.sessions {
+		r.step(key, rules.Input{Kind: rules.RulesInput, Rules: r.set})
+	}
+}
+
+func (r *trialRun) step(key membership.UserKey, in rules.Input) {
+	r.t.Helper()
+	cfg := session.Config{Forget: offerExpiry}
+	s := session.New(key, r.set, cfg)
+	if old := r.sessions[key]; old != nil {
+		var err error
+		if s, err = session.Decode(key, old.Encode(nil), old.Rules(), cfg); err != nil || s.Next() != old.Next() {
+			r.t.Fatalf("%s does not read back: %v", key, err)
+		}
+	}
+	r.seq++
+	r.now++
+	in.At, in.Seq, r.sessions[key] = r.now, r.seq, s
+	out, err := s.Step(rules.NewEvaluator(), in)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	for _, t := range out.Transitions {
+		if !t.Shadow {
+			r.log = append(r.log, fmt.Sprint(t.Key, " ", t.Kind))
+		}
+	}
+	r.pending = append(r.pending, out.Transfers...)
+}
+
+func (r *trialRun) send(format string, args ...any) {
+	r.t.Helper()
+	e, err := r.set.DecodeEvent(fmt.Appendf(nil, format, args...), membership.JSON)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	r.step(e.Key, rules.Input{Kind: rules.EventInput, Event: e})
+}
+
+func (r *trialRun) deliver() {
+	for ; len(r.pending) > 0; r.pending = r.pending[1:] {
+		t, err := r.set.DecodeTransfer(r.pending[0].Payload)
+		if err != nil {
+			r.t.Fatal(err)
+		}
+		r.step(t.To, rules.Input{Kind: rules.TransferInput, Transfer: t})
+	}
+}
+
+// expect checks the transitions since the last call.
+func (r *trialRun) expect(want ...string) {
+	r.t.Helper()
+	if !slices.Equal(r.log, want) {
+		r.t.Errorf("got transitions %q, want %q", r.log, want)
+	}
+	r.log = nil
+}
+
+func (r *trialRun) enrollment(key membership.UserKey) rules.Enrollment {
+	return r.sessions[key].Enrollments()["offer"]
+}
+
+// TestSplitIsPinned fixes the groups of the keys that the other tests use.
+func TestSplitIsPinned(t *testing.T) {
+	t.Parallel()
+	r := newTrialRun(t, offerRule+offerMeasure)
+	for _, key := range []string{"held4", "held5", "treated4", "treated5"} {
+		r.send(`{"userId":%q,"event":"Viewed"}`, key)
+	}
+	r.expect("treated4 entered", "treated5 entered")
+}
+
+func TestEarlierEnrollmentWinsAMerge(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		visitor, user  membership.UserKey
+		viewers        []membership.UserKey
+		want           []string // from the merge
+		heldOut, mixed bool
+	}{
+		{"held4", "treated4", []membership.UserKey{"held4"}, nil, true, false},
+		{"treated4", "held4", []membership.UserKey{"treated4"}, []string{"treated4 exited", "held4 entered"}, false, false},
+		{"held4", "treated4", []membership.UserKey{"held4", "treated4"}, []string{"treated4 exited"}, true, true},
+		{"held4", "treated4", []membership.UserKey{"treated4", "held4"}, nil, false, true},
+		{"treated4", "held4", []membership.UserKey{"treated4", "held4"}, []string{"treated4 exited", "held4 entered"}, false, true},
+		{"held4", "held5", []membership.UserKey{"held5", "held4"}, nil, true, false},
+	} {
+		r := newTrialRun(t, offerRule+offerMeasure)
+		for _, key := range c.viewers {
+			r.send(`{"anonymousId":%q,"event":"Viewed"}`, key)
+		}
+		want := rules.Enrollment{At: r.enrollment(c.viewers[0]).At, HeldOut: c.heldOut, Mixed: c.mixed}
+		r.log = nil
+		r.send(`{"type":"identify","anonymousId":%q,"userId":%q}`, c.visitor, c.user)
+		r.deliver()
+		r.expect(c.want...)
+		if got := r.enrollment(c.user); got != want || r.sessions[c.visitor].Enrollments() != nil {
+			t.Errorf("%+v: got %+v", c, got)
+		}
+	}
+}
+
+func TestEnrollmentOutlivesExpiry(t *testing.T) {
+	t.Parallel()
+	r := newTrialRun(t, offerRule+offerMeasure)
+	r.send(`{"anonymousId":"held4","type":"identify","traits":{"email":"ann@example.com"}}`)
+	r.send(`{"anonymousId":"held4","event":"Viewed"}`)
+	r.send(`{"anonymousId":"held4","event":"Bought","properties":{"total":5}}`)
+	want, heard := r.enrollment("held4"), r.now
+	for s := r.sessions["held4"]; s.Next() != membership.Never; s = r.sessions["held4"] {
+		r.now = s.Next() - 1
+		r.step("held4", rules.Input{Kind: rules.TickInput})
+	}
+	if s := r.sessions["held4"]; r.now != heard+offerExpiry || s.Silent() != membership.Never || bytes.Contains(s.Encode(nil), []byte("example.com")) {
+		t.Errorf("%d ms later: silent since %d, with %q", r.now-heard, s.Silent(), s.Encode(nil))
+	}
+	r.send(`{"type":"identify","anonymousId":"held4","userId":"treated4"}`)
+	r.deliver()
+	r.send(`{"userId":"treated4","event":"Viewed"}`)
+	r.expect()
+	if got := r.enrollment("treated4"); got != want || want.Revenue != 5 || r.sessions["held4"].Silent() == membership.Never {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+func TestEditingMeasurements(t *testing.T) {
+	t.Parallel()
+	r := newTrialRun(t, offerRule)
+	r.send(`{"userId":"held4","event":"Viewed"}`)
+	r.define(offerRule + offerMeasure)
+	r.expect("held4 entered", "held4 exited")
+	first := r.enrollment("held4")
+	for _, edit := range []string{"linger: 1m", "status: paused", "status: shadow", "status: active"} {
+		if r.define(offerRule + offerMeasure + edit); r.enrollment("held4") != first {
+			t.Errorf("%s: got %+v, want %+v", edit, r.enrollment("held4"), first)
+		}
+	}
+	r.expect()
+	r.define(offerRule)
+	r.expect("held4 entered")
+	if r.define(offerRule + offerMeasure + "status: shadow"); r.sessions["held4"].Enrollments() != nil {
+		t.Error("a shadow enrolled its member")
+	}
+	r.expect("held4 exited")
+	r.send(`{"type":"identify","anonymousId":"a","userId":"held4"}`) // the user waits while the audience becomes active
+	r.define(offerRule + offerMeasure)
+	r.deliver()
+	r.expect()
+	if got := r.enrollment("held4"); got.At <= first.At || !got.HeldOut {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestManyGoalEventsKeepTheirTotal(t *testing.T) {
+	t.Parallel()
+	r := newTrialRun(t, offerRule+offerMeasure)
+	size := 0
+	for i := range 600 { // a third before the window, a third in it, and a third after it
+		switch i {
+		case 200:
+			r.send(`{"userId":"u","event":"Viewed"}`)
+		case 400:
+			r.now += 24 * 60 * 60 * 1000
+		}
+		r.send(`{"userId":"u","event":"Bought","properties":{"total":2}}`)
+		size = len(r.sessions["u"].Encode(nil))
+	}
+	if got := r.enrollment("u"); got.Revenue != 400 || size > 4096 {
+		t.Errorf("got %+v in %d bytes", got, size)
+	}
+}

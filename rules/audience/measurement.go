@@ -1,0 +1,199 @@
+package audience
+
+import (
+	"fmt"
+	"math"
+	"slices"
+)
+
+// MeasurementsMax bounds the audiences of an installation that have a holdout or a goal.
+const MeasurementsMax = 200
+
+// Holdout keeps a random share of the users who enter an audience out of it, as a control group.
+type Holdout struct {
+	Percent float64
+	Salt    string // another one starts a new measurement with a new split
+}
+
+// Share returns how many of the [BucketShares] parts are held out; 0 for a nil holdout.
+func (h *Holdout) Share() int {
+	if h == nil {
+		return 0
+	}
+	return int(math.Round(h.Percent * (BucketShares / 100)))
+}
+
+// Goal says which event is a conversion, and for how long after a user's enrollment.
+type Goal struct {
+	Match  Match
+	Within Millis
+	Sum    string // the path of the revenue; empty for none
+}
+
+// Measured reports whether the audience enrolls its users in a measurement.
+func (d *Definition) Measured() bool { return d.Holdout != nil || d.Goal != nil }
+
+// Measurement returns the identity of the audience's measurement, or "" if it has none.
+// An edit continues the measurement exactly if it keeps this text.
+func (d *Definition) Measurement() string {
+	if !d.Measured() {
+		return ""
+	}
+	out := canonicalObject{{"audience", canonicalText(string(d.Audience))}}
+	d.canonicalMeasurement(&out, canonicalForm{identity: true})
+	return out.text()
+}
+
+func (d *Definition) canonicalMeasurement(out *canonicalObject, f canonicalForm) {
+	if h := d.Holdout; h != nil {
+		members := canonicalObject{{"percent", canonicalText(h.Percent)}}
+		canonicalSet(&members, "salt", h.Salt)
+		out.set("holdout", members.text())
+	}
+	if g := d.Goal; g != nil {
+		members := f.match(&g.Match)
+		members.set("within", canonicalText(g.Within))
+		canonicalSet(&members, "sum", g.Sum)
+		out.set("goal", members.text())
+	}
+}
+
+// condition returns a condition over the goal's events, for checks that walk conditions.
+func (g *Goal) condition() Condition {
+	if g.Sum == "" {
+		return &Count{Place: g.Match.Place, Match: g.Match, Within: Window{Lifetime: true}}
+	}
+	return &Aggregate{Place: g.Match.Place, Kind: Sum, Property: g.Sum, Match: g.Match, Within: Window{Lifetime: true}}
+}
+
+func (p *parser) holdout(n *parserNode) *Holdout {
+	m, ok := p.mapping(n, "holdout")
+	if !ok {
+		return nil
+	}
+	p.only(m, "holdout", []string{"percent", "salt"})
+	if !p.needs(m, "holdout", "percent") {
+		return nil
+	}
+	percent := m.get("percent")
+	h := &Holdout{Percent: percent.number}
+	switch {
+	case percent.kind != parserNumber:
+		p.wrongKind(percent, "percent", "a number")
+	case h.Percent < 0.01 || h.Percent > 99.99:
+		p.report(percent.Place, "percent must be from 0.01 to 99.99, got "+percent.text, "10 holds out one user in ten; to hold out nobody, remove holdout")
+	case float64(h.Share())/(BucketShares/100) != h.Percent:
+		p.report(percent.Place, "percent has at most two decimals, got "+percent.text, "")
+	}
+	if salt := m.get("salt"); salt != nil {
+		h.Salt, _ = p.str(salt, "salt")
+	}
+	return h
+}
+
+func (p *parser) goal(n *parserNode) *Goal {
+	m, ok := p.mapping(n, "goal")
+	if !ok {
+		return nil
+	}
+	p.only(m, "goal", append(eventWords(), "where", "within", "sum"))
+	words := slices.DeleteFunc(slices.Clone(m.fields), func(f parserField) bool { return !slices.Contains(eventWords(), f.name) })
+	if len(words) != 1 {
+		p.report(n.Place, "goal needs one of event, page, screen and type", parserExample("goal"))
+		return nil
+	}
+	g := &Goal{Match: p.match(words[0], m, nil)}
+	if p.needs(m, "goal", "within") {
+		g.Within, _ = p.duration(m.get("within"), "within")
+	}
+	if sum := m.get("sum"); sum != nil {
+		g.Sum = p.path(sum, "sum")
+	}
+	return g
+}
+
+// measurement judges an audience's holdout and goal.
+func (j *judge) measurement(d *Definition) {
+	if g := d.Goal; g != nil {
+		j.match(&g.Match)
+		if g.Sum != "" {
+			j.path(g.Match.Place, g.Sum)
+		}
+	}
+	switch {
+	case d.Measured() && d.Status == Shadow:
+		j.note(d.Place, fmt.Sprintf("audience %q enrolls nobody while it is a shadow: its measurement starts when it becomes active", d.Audience), "")
+	case d.Holdout != nil && d.Goal == nil:
+		j.report(d.Place, fmt.Sprintf("audience %q has a holdout but no goal, so usher lift reports only the sizes of its groups", d.Audience),
+			"add one now, as in goal: {event: Order Completed, within: 7d}; adding it later starts a new measurement")
+	case d.Holdout != nil && d.Holdout.Percent < 1:
+		j.note(d.Place, fmt.Sprintf("audience %q holds out %v%%, fewer than one user in a hundred", d.Audience, d.Holdout.Percent), "for one in ten, write percent: 10")
+	}
+}
+
+// measurements refuses more than [MeasurementsMax] measured audiences.
+func (c *checkedSet) measurements() {
+	n := 0
+	for _, d := range c.order {
+		if !d.Measured() {
+			continue
+		}
+		if n++; n > MeasurementsMax {
+			c.report(d.Place, fmt.Sprintf("more than %d audiences have a holdout or a goal", MeasurementsMax), "remove both from finished campaigns")
+			return
+		}
+	}
+}
+
+// TestConversion is the result that a test expects for its user at an instant, after its messages.
+type TestConversion struct {
+	Place
+	At        Millis
+	Converted bool
+	Revenue   *float64 // nil if it is not checked
+}
+
+func (p *parser) expectedConversion(n *parserNode) TestConversion {
+	m, _ := p.mapping(n, "a line of expect")
+	p.only(m, "a line with converted", []string{"at", "converted", "revenue"})
+	c := TestConversion{Place: n.Place, Converted: p.boolean(m.get("converted"), "converted")}
+	if p.needs(m, "a line of expect", "at") {
+		c.At, _ = p.span(m.get("at"), "at")
+	}
+	if revenue := m.get("revenue"); revenue != nil {
+		if c.Revenue = &revenue.number; revenue.kind != parserNumber {
+			p.wrongKind(revenue, "revenue", "a number")
+		}
+	}
+	return c
+}
+
+// checkMeasuredTests refuses tests of a holdout or a goal that the definition does not have.
+func (p *parser) checkMeasuredTests(d *Definition) {
+	for i := range d.Tests {
+		t := &d.Tests[i]
+		if t.HeldOut && d.Holdout == nil {
+			p.report(t.Place, "the test says held_out, but the definition has no holdout", parserExample("holdout"))
+		}
+		if len(t.Conversions) > 0 && d.Goal == nil {
+			p.report(t.Conversions[0].Place, "the test expects converted, but the definition has no goal", parserExample("goal"))
+		}
+	}
+}
+
+func canonicalConversion(c TestConversion) any {
+	out := map[string]any{"at": c.At, "converted": c.Converted}
+	if c.Revenue != nil {
+		out["revenue"] = *c.Revenue
+	}
+	return out
+}
+
+func schemaHoldout() schema {
+	return schemaMapping("", schema{"percent": schema{"type": "number", "minimum": 0.01, "maximum": 99.99}, "salt": schemaRef("text")}, "percent")
+}
+
+func schemaGoal() schema {
+	properties := schemaEvents(schema{"where": schemaRef("where"), "within": schemaRef("duration"), "sum": schemaRef("path")})
+	return schemaOne(schemaMapping("", properties, "within"), eventWords())
+}

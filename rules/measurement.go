@@ -1,0 +1,205 @@
+package rules
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// MeasurementID identifies an audience's measurement in stored state. It is 0 if there is none.
+func MeasurementID(d *audience.Definition) uint64 {
+	if !d.Measured() {
+		return 0
+	}
+	return max(1, textID(d.Measurement()))
+}
+
+// measurement is an audience's compiled holdout and goal.
+type measurement struct {
+	id       uint64
+	audience membership.AudienceKey
+	identity string
+	share    uint64 // of audience.BucketShares, held out
+	within   int64  // 0 without a goal
+	sum      *pathNode
+}
+
+// draftMeasurement compiles the measurement of an audience that has one.
+func (c *compiler) draftMeasurement(d *audience.Definition) {
+	m := &measurement{id: MeasurementID(d), audience: d.Audience, identity: d.Measurement(), share: uint64(d.Holdout.Share())} //nolint:gosec // not negative
+	if g := d.Goal; g != nil {
+		m.within = int64(g.Within)
+		if g.Sum != "" {
+			m.sum = c.rs.paths.add(g.Sum)
+		}
+		by := c.matcher(&g.Match)
+		by.goals = append(by.goals, m)
+	}
+	if c.rs.measurements == nil {
+		c.rs.measurements = make(map[uint64]*measurement)
+	}
+	c.rs.measurements[m.id] = m
+}
+
+// HoldingOut returns a rule set for tests, in which everybody is held out of one audience and
+// nobody of any other. With an empty key nobody is held out.
+func (rs *RuleSet) HoldingOut(key membership.AudienceKey) *RuleSet {
+	if rs.measurements == nil {
+		return rs
+	}
+	with := *rs
+	with.heldOutOf = &key
+	return &with
+}
+
+// enroll returns the enrollment of the key at hand, as of now. The hash is cryptographic so
+// that the splits of two measurements are independent, whatever the keys look like.
+func (e *Evaluator) enroll(m *measurement) enrollment {
+	sum := sha256.Sum256([]byte(m.identity + "/" + string(e.key)))
+	heldOut := binary.BigEndian.Uint64(sum[:8])%audience.BucketShares < m.share
+	if forced := e.set.heldOutOf; forced != nil {
+		heldOut = *forced == m.audience
+	}
+	return enrollment{at: e.now, rank: binary.BigEndian.Uint32(sum[8:]), heldOut: heldOut}
+}
+
+// withholds reports whether a member of an audience is held out. A member of an active
+// audience is enrolled first.
+func (e *Evaluator) withholds(dec *decision) bool {
+	m := dec.measurement
+	if m == nil {
+		return false
+	}
+	t := e.state.trial(m.id)
+	if !t.enrolled() && dec.audience.Status == audience.Active {
+		t.enrollment = e.enroll(m)
+		e.state.putTrial(t)
+	}
+	return t.heldOut
+}
+
+// revenueMax bounds the numbers that count as revenue, so that sums and squares stay finite.
+const revenueMax = 1e15
+
+// countGoals records the event at hand for each measurement whose goal it is.
+func (e *Evaluator) countGoals() {
+	for i, by := range e.matched {
+		if len(by.goals) == 0 || slices.Contains(e.matched[:i], by) { // matched by a name and a pattern
+			continue
+		}
+		for _, m := range by.goals {
+			t := e.state.trial(m.id)
+			t.addGoals(m, goalEvent{e.place.at, e.revenue(m)})
+			e.state.putTrial(t)
+		}
+	}
+}
+
+func (e *Evaluator) revenue(m *measurement) (total float64) {
+	if m.sum == nil {
+		return 0
+	}
+	e.eventValue(m.sum.slot).each(func(member *value) {
+		if x, ok := member.asNumber(); ok && math.Abs(x) <= revenueMax {
+			total += x
+		}
+	})
+	return total
+}
+
+// Enrollment is one user's part in a measurement.
+type Enrollment struct {
+	At      int64 `json:"at"` // Unix milliseconds
+	HeldOut bool  `json:"heldOut"`
+	// Mixed says that ids of both groups were merged into this user.
+	Mixed     bool    `json:"mixed,omitempty"`
+	Converted bool    `json:"converted"`
+	Revenue   float64 `json:"revenue"`
+}
+
+// Enrollment returns the user's enrollment in a measurement, given the window of its goal.
+func (s *State) Enrollment(id uint64, within audience.Millis) (Enrollment, bool) {
+	t := s.trial(id)
+	if !t.enrolled() {
+		return Enrollment{}, false
+	}
+	out := Enrollment{At: t.at, HeldOut: t.heldOut, Mixed: t.mixed}
+	for _, g := range t.goals {
+		if t.converts(g, int64(within)) {
+			out.Converted = true
+			out.Revenue += g.revenue
+		}
+	}
+	out.Revenue = asWritten(out.Revenue)
+	return out, true
+}
+
+// Enrollments returns the user's enrollments by audience, or nil if there are none.
+func (s *State) Enrollments(rs *RuleSet) map[membership.AudienceKey]Enrollment {
+	if !s.Enrolled() {
+		return nil
+	}
+	out := make(map[membership.AudienceKey]Enrollment)
+	for _, t := range s.allTrials() {
+		if m := rs.measurements[t.id]; m != nil && t.enrolled() {
+			out[m.audience], _ = s.Enrollment(m.id, audience.Millis(m.within))
+		}
+	}
+	return out
+}
+
+// Enrolled reports whether the user is enrolled in any measurement.
+func (s *State) Enrolled() bool { return s.trials != nil && s.enrolledBy(membership.Never-1) }
+
+// holdoutGates returns the gate that keeps a held-out user out of an audience, if there is one.
+func (e *Evaluator) holdoutGates(dec *decision) []membership.Gate {
+	if dec.measurement == nil {
+		return nil
+	}
+	t := e.state.trial(dec.measurement.id)
+	if !t.heldOut {
+		return nil
+	}
+	text := fmt.Sprintf("in the %v%% control group since %s: not a member until the measurement ends", dec.audience.Holdout.Percent, membership.FormatTime(t.at))
+	return []membership.Gate{{Rule: "holdout", Text: text}}
+}
+
+// unenrolled returns the enrollment of a user who has none.
+func unenrolled() enrollment { return enrollment{at: membership.Never} }
+
+// enrollment is when a user first entered a measured audience, and in which group.
+type enrollment struct {
+	at      int64  // Never if the user is not enrolled
+	rank    uint32 // orders enrollments of one instant, independently of their groups
+	heldOut bool
+	mixed   bool
+}
+
+func (en enrollment) enrolled() bool { return en.at != membership.Never }
+
+// converts reports whether a goal event lies in the enrollment's window.
+func (en enrollment) converts(g goalEvent, within int64) bool {
+	return en.enrolled() && g.at > en.at && g.at-en.at < within
+}
+
+// join returns the enrollment of two ids that are one user: the earlier one.
+func (en enrollment) join(other enrollment) enrollment {
+	if !en.enrolled() {
+		return other
+	}
+	if !other.enrolled() {
+		return en
+	}
+	mixed := en.mixed || other.mixed || en.heldOut != other.heldOut
+	if cmp.Or(cmp.Compare(other.at, en.at), cmp.Compare(other.rank, en.rank)) < 0 {
+		en = other
+	}
+	en.mixed = mixed
+	return en
+}

@@ -1,0 +1,215 @@
+package rules
+
+import (
+	"cmp"
+	"math"
+	"slices"
+)
+
+// goalsMax bounds the goal events that a user remembers per measurement.
+const goalsMax = 64
+
+// trial is a user's state in one measurement. Users who are not enrolled remember goal events
+// too, because a merge may give them an earlier enrollment.
+//
+// Trials and their goals are never changed in place, so a step is undone by keeping a pointer.
+type trial struct {
+	id uint64
+	enrollment
+	goals []goalEvent // sorted
+}
+
+type goalEvent struct {
+	at      int64 // event time
+	revenue float64
+}
+
+func (s *State) allTrials() []trial {
+	if s.trials == nil {
+		return nil
+	}
+	return *s.trials
+}
+
+func (s *State) searchTrial(id uint64) (int, bool) {
+	return slices.BinarySearchFunc(s.allTrials(), id, func(t trial, id uint64) int { return cmp.Compare(t.id, id) })
+}
+
+// trial returns the state in a measurement, an empty one if there is none.
+func (s *State) trial(id uint64) trial {
+	if i, ok := s.searchTrial(id); ok {
+		return s.allTrials()[i]
+	}
+	return trial{id: id, enrollment: unenrolled()}
+}
+
+// putTrial stores a trial, or removes it if it is empty.
+func (s *State) putTrial(t trial) {
+	i, found := s.searchTrial(t.id)
+	old := s.allTrials()
+	all := append(make([]trial, 0, len(old)+1), old[:i]...)
+	if t.enrolled() || len(t.goals) > 0 {
+		all = append(all, t)
+	}
+	if found {
+		i++
+	}
+	if all = append(all, old[i:]...); len(all) == 0 {
+		s.trials = nil
+		return
+	}
+	s.trials = &all
+}
+
+// addGoals adds goal events. Beyond goalsMax it drops the oldest outside the enrollment's
+// window. If all are inside, the newest two become one, which keeps the user's result.
+func (t *trial) addGoals(m *measurement, more ...goalEvent) {
+	goals := slices.Concat(t.goals, more)
+	slices.SortFunc(goals, func(a, b goalEvent) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.revenue, b.revenue)) })
+	for len(goals) > goalsMax {
+		i := slices.IndexFunc(goals, func(g goalEvent) bool { return !t.converts(g, m.within) })
+		if i < 0 {
+			i = len(goals) - 1
+			goals[i-1].revenue += goals[i].revenue
+		}
+		goals = slices.Delete(goals, i, i+1)
+	}
+	t.goals = goals
+}
+
+// enrolledBy reports whether some enrollment is from an instant or earlier.
+func (s *State) enrolledBy(at int64) bool {
+	return slices.ContainsFunc(s.allTrials(), func(t trial) bool { return t.enrolled() && t.at <= at })
+}
+
+// trialsReach reports whether a merge up to an instant has something to take from the trials:
+// a goal event, or the enrollment of an expired user. Other enrollments follow the history.
+func (s *State) trialsReach(at int64) bool {
+	if s.trials == nil {
+		return false
+	}
+	return s.enrolledBy(at) && !s.historyReaches(math.MaxInt64) ||
+		slices.ContainsFunc(s.allTrials(), func(t trial) bool { return len(t.goals) > 0 && t.goals[0].at <= at })
+}
+
+// cutTrials moves the enrollments, and the goal events up to an instant, to a past.
+func (s *State) cutTrials(past *State, at int64) {
+	for _, t := range s.allTrials() {
+		n := len(t.goals)
+		for n > 0 && t.goals[n-1].at > at {
+			n--
+		}
+		past.putTrial(trial{t.id, t.enrollment, t.goals[:n]})
+		s.putTrial(trial{t.id, unenrolled(), t.goals[n:]})
+	}
+}
+
+// moveLifecycles moves memberships and enrollments to a state that has none.
+func (s *State) moveLifecycles(to *State) {
+	to.members, to.lives = s.members, s.lives
+	s.members, s.lives = nil, nil
+	for _, t := range s.allTrials() {
+		to.putTrial(trial{t.id, t.enrollment, to.trial(t.id).goals})
+		s.putTrial(trial{t.id, unenrolled(), t.goals})
+	}
+}
+
+// joinTrials takes in another id's enrollments and goal events.
+func (e *Evaluator) joinTrials(past *State) {
+	for _, theirs := range past.allTrials() {
+		if m := e.set.measurements[theirs.id]; m != nil {
+			own := e.state.trial(m.id)
+			own.enrollment = own.join(theirs.enrollment)
+			own.addGoals(m, theirs.goals...)
+			e.state.putTrial(own)
+		}
+	}
+}
+
+// dropEndedTrials drops the trials of measurements that a rule set does not have.
+func (s *State) dropEndedTrials(rs *RuleSet) {
+	for _, t := range s.allTrials() {
+		if rs.measurements[t.id] == nil {
+			s.putTrial(trial{id: t.id, enrollment: unenrolled()})
+		}
+	}
+}
+
+// expireTrials keeps only what reports need: enrollments and their conversions.
+func (s *State) expireTrials(rs *RuleSet) {
+	for _, t := range s.allTrials() {
+		within := rs.measurements[t.id].within
+		t.goals = slices.DeleteFunc(slices.Clone(t.goals), func(g goalEvent) bool { return !t.converts(g, within) })
+		s.putTrial(t)
+	}
+}
+
+// trialFields is how many fields of a stored trial precede its goal events.
+const trialFields = 5
+
+func (s *State) writeTrials(w *SnapshotWriter) {
+	w.List(len(s.allTrials()))
+	for _, t := range s.allTrials() {
+		w.List(trialFields + 2*len(t.goals))
+		w.Uint(t.id)
+		w.Int(t.at)
+		w.Uint(uint64(t.rank))
+		w.Bool(t.heldOut)
+		w.Bool(t.mixed)
+		for _, g := range t.goals {
+			w.Int(g.at)
+			w.Uint(math.Float64bits(g.revenue))
+		}
+	}
+}
+
+// stateFields is how many fields a stored state has. One with trials has them as an extra first field.
+const stateFields = 12
+
+// ReadThroughTrials reads the start of a state, which has all that [State.Enrollment] needs.
+// That part needs no rule set.
+func (s *State) ReadThroughTrials(r *SnapshotReader) {
+	*s = State{}
+	switch n := r.List(); n {
+	case stateFields:
+	case stateFields + 1:
+		s.readTrials(r)
+	default:
+		r.Fail("a state of %d fields", n)
+	}
+}
+
+func (s *State) readTrials(r *SnapshotReader) {
+	var all []trial
+	for range r.List() {
+		fields := r.List() - trialFields
+		t := trial{id: r.Uint(), enrollment: enrollment{r.Int(), uint32(r.Count(math.MaxUint32)), r.Bool(), r.Bool()}} //nolint:gosec // counted up to that
+		if fields < 0 || fields%2 != 0 || len(all) > 0 && all[len(all)-1].id >= t.id {
+			r.Fail("a measurement is malformed or out of order")
+		}
+		for range fields / 2 {
+			g := goalEvent{r.instant(), math.Float64frombits(r.Uint())}
+			if math.IsNaN(g.revenue) || math.IsInf(g.revenue, 0) {
+				r.Fail("a revenue that is not a number")
+			}
+			t.goals = append(t.goals, g)
+		}
+		if r.err != nil {
+			return
+		}
+		all = append(all, t)
+	}
+	if len(all) > 0 {
+		s.trials = &all
+	}
+}
+
+// checkTrials fails for a snapshot's measurement that its rule set does not have. A transfer
+// may have one.
+func (s *State) checkTrials(r *SnapshotReader, rs *RuleSet) {
+	for _, t := range s.allTrials() {
+		if rs.measurements[t.id] == nil && !r.lenient {
+			r.Fail("measurement %x is unknown", t.id)
+		}
+	}
+}

@@ -78,7 +78,7 @@ func engineLayers() map[string][]string {
 		// 5, a node, what it reads from the logs, and the gateway
 		"cluster/past":     withEngine(),
 		"cluster/recorded": withEngine("cluster/node"), // its tests start one
-		"cluster/node":     withNode("cluster/placement"),
+		"cluster/node":     withNode("cluster/placement", "internal/sizes"),
 		"bus/gateway":      withEngine("internal/sdkevent", "internal/natsconf", "ushertest"),
 		"ushertest":        withEngine("cluster/node"),
 	}
@@ -103,6 +103,7 @@ func productLayers() map[string][]string {
 
 		"internal/control":         withRules("bus", "bus/backup", "bus/embedded", "bus/subject", "deploy", "internal/auth", "internal/history", "internal/natsconf"),
 		"internal/history":         withRules("bus", "bus/backup", "bus/embedded"),
+		"internal/sizes":           {"bus", "bus/backup", "bus/embedded", "bus/subject", "rules/membership"},
 		"internal/importer":        withNode(),
 		"internal/control/erasure": withNode(),
 

@@ -64,6 +64,8 @@ type listed struct {
 	Status  string                 `json:"status"`
 	Version uint64                 `json:"version"`
 	Events  []string               `json:"events,omitempty"` // that its rule names, each with its type before it
+	// Measured is set if it has a holdout or a goal.
+	Measured bool `json:"measured,omitempty"`
 }
 
 // foundMax bounds the audiences that are found at a time.
@@ -219,7 +221,7 @@ func list(definitions []audience.Versioned, first func(a, b audience.Versioned) 
 	}
 	all := make([]listed, len(definitions))
 	for i, d := range definitions {
-		all[i] = listed{d.Audience, nameOf(d), cmp.Or(d.Description, inShort(d.Definition)), statusWord(d.Status), d.Version, eventsOf(d.Definition)}
+		all[i] = listed{d.Audience, nameOf(d), cmp.Or(d.Description, inShort(d.Definition)), statusWord(d.Status), d.Version, eventsOf(d.Definition), d.Measured()}
 	}
 	return all
 }

@@ -96,6 +96,26 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/audiences/{audience}/lift": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Compare an audience's treated and held-out users
+         * @description Reads every user's saved state. An audience without a holdout and a goal gives the code `not_measured`.
+         */
+        get: operations["get-lift"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/audiences/{audience}/members": {
         parameters: {
             query?: never;
@@ -232,6 +252,26 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/deliveries": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * List a user's recent deliveries, skips and failures
+         * @description At most 100, newest first, of the stored destinations. An outcome appears within about a second.
+         */
+        post: operations["list-deliveries"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/destinations": {
         parameters: {
             query?: never;
@@ -246,6 +286,26 @@ export interface paths {
         get: operations["list-destinations"];
         put?: never;
         post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/destinations/preview": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Show the request that a destination's document would send
+         * @description Nothing is stored or sent.
+         */
+        post: operations["preview-destination"];
         delete?: never;
         options?: never;
         head?: never;
@@ -486,6 +546,26 @@ export interface paths {
          * @description Options that are not given keep their values.
          */
         patch: operations["update-key"];
+        trace?: never;
+    };
+    "/v1/lists/{audience}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /**
+         * Create or replace an audience from a list of user IDs
+         * @description Bad rows are left out and reported. The response comes when every change is stored. Repeat the request after a 503.
+         */
+        put: operations["upload-list"];
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
         trace?: never;
     };
     "/v1/members": {
@@ -812,6 +892,9 @@ export interface components {
             /** Format: int64 */
             at: number;
             conditions: components["schemas"]["SessionConditionCount"][];
+            enrollments?: {
+                [key: string]: components["schemas"]["RulesEnrollment"];
+            };
             /** Format: int64 */
             erased?: number;
             /** Format: int64 */
@@ -1025,6 +1108,8 @@ export interface components {
             active: boolean;
             /** @description Something was changed. False after a dry run. */
             changed: boolean;
+            /** @description The audiences whose holdout or goal is edited or deleted, which discards their lift results. */
+            endsMeasurements?: string[];
             /** @description Likely mistakes. */
             findings: components["schemas"]["Finding"][];
             /** @description The conditions of added and changed definitions whose history does not cover their window. */
@@ -1211,10 +1296,57 @@ export interface components {
             /** Format: int64 */
             version: number;
         };
+        DeliveriesRequest: {
+            /** @description The user's key, and any ids that were merged into it. */
+            keys: string[];
+        };
+        DeliveryList: {
+            deliveries: components["schemas"]["DestinationDelivery"][];
+        };
+        DestinationDelivery: {
+            /**
+             * Format: date-time
+             * @description The time of the transition.
+             */
+            at: string;
+            audience: string;
+            destination: string;
+            /** @description For the skip reason left: the exit that cancelled the trigger. */
+            exit?: components["schemas"]["DestinationExit"];
+            key: string;
+            /**
+             * @description A failed delivery is a dead letter.
+             * @enum {string}
+             */
+            outcome: "pending" | "delivered" | "skipped" | "failed";
+            /** @description The skip reason, or the error. */
+            reason?: string;
+            /**
+             * Format: date-time
+             * @description When it was delivered, was skipped or failed.
+             */
+            settledAt?: string;
+            /** @enum {string} */
+            type: "entered" | "exited";
+        };
+        DestinationExit: {
+            /** Format: date-time */
+            at: string;
+            cause: string;
+            /** @description The name of the event that caused it. */
+            event?: string;
+        };
         DestinationList: {
             destinations: components["schemas"]["DestinationStatus"][];
             /** @description The next page's after. Absent on the last page. */
             next?: string;
+        };
+        DestinationPreview: {
+            /** @description Likely mistakes. */
+            findings: components["schemas"]["Finding"][];
+            request: components["schemas"]["OutboundPreview"];
+            /** @description Absent in a dry run. */
+            response?: components["schemas"]["DestinationTestResponse"];
         };
         DestinationRedriven: {
             /**
@@ -1577,9 +1709,164 @@ export interface components {
             /** Format: double */
             p99: number;
         };
+        LiftLine: {
+            error?: string;
+            progress?: components["schemas"]["MeasureProgress"];
+            report?: components["schemas"]["MeasureReport"];
+        };
         LiftResult: {
             /** @description The keys that were blocked. */
             lifted: string[];
+        };
+        ListsBadRow: {
+            problem: string;
+            /**
+             * Format: int64
+             * @description From 1. In CSV the header is row 1, and blank lines are not counted.
+             */
+            row: number;
+            /** @description The start of its ID. */
+            value?: string;
+        };
+        ListsRequest: {
+            /** @description The CSV column with the user IDs. */
+            column?: string;
+            /** @description Only check the text and count. */
+            dryRun?: boolean;
+            /** @description The display name. Default: unchanged. */
+            name?: string;
+            /** @description One user ID on each line, or CSV with a header row if column is given. At most 100,000 IDs. */
+            text: string;
+            /**
+             * Format: int64
+             * @description Fail with conflict unless the audience has this version; 0 means that it must not exist.
+             */
+            version?: number;
+        };
+        ListsResult: {
+            /**
+             * Format: int64
+             * @description IDs that were not members.
+             */
+            added: number;
+            /**
+             * Format: int64
+             * @description Rows that were left out.
+             */
+            bad: number;
+            /** @description The first 100 of them. */
+            badRows: components["schemas"]["ListsBadRow"][];
+            /**
+             * Format: int64
+             * @description Rows that repeat an ID.
+             */
+            duplicates: number;
+            /**
+             * Format: int64
+             * @description Distinct usable IDs.
+             */
+            ids: number;
+            /**
+             * Format: int64
+             * @description Members that the upload lacks.
+             */
+            removed: number;
+            /** @description The list existed before. */
+            replaces: boolean;
+            /** @description The first of them. */
+            sample: string[];
+            warnings?: string[];
+        };
+        MeasureArm: {
+            /**
+             * Format: int64
+             * @description Users whose goal window has closed. The other figures cover only these.
+             */
+            closed: number;
+            /** Format: int64 */
+            converted: number;
+            /** Format: int64 */
+            enrolled: number;
+            /**
+             * Format: double
+             * @description From 0 to 1.
+             */
+            rate: number;
+            /** Format: double */
+            rateHigh: number;
+            /**
+             * Format: double
+             * @description The lower bound of the rate's 95% Wilson interval.
+             */
+            rateLow: number;
+            /** Format: double */
+            revenue: number;
+            /** Format: double */
+            revenuePerPerson: number;
+        };
+        MeasureGoal: {
+            /** @description The goal's events, in words. */
+            event: string;
+            /** @description The property that is revenue. */
+            sum?: string;
+            /** Format: int64 */
+            withinMs: number;
+        };
+        MeasureInterval: {
+            /** Format: double */
+            estimate: number;
+            /** Format: double */
+            high: number;
+            /** Format: double */
+            low: number;
+        };
+        MeasureProgress: {
+            /** Format: int64 */
+            scanned: number;
+            /**
+             * Format: int64
+             * @description An estimate, never below scanned.
+             */
+            total: number;
+        };
+        MeasureReport: {
+            /**
+             * Format: date-time
+             * @description Every message ingested before this time is included.
+             */
+            asOf: string;
+            audience: string;
+            goal?: components["schemas"]["MeasureGoal"];
+            heldOut: components["schemas"]["MeasureArm"];
+            /**
+             * Format: double
+             * @description 0 without a holdout.
+             */
+            holdoutPercent: number;
+            /**
+             * Format: int64
+             * @description Enrolled users whose merged ids were in both groups. Each counts in the group of its first enrollment.
+             */
+            mixed: number;
+            /** @description Treated minus held out, with the 95% Newcombe interval. */
+            rateDifference?: components["schemas"]["MeasureInterval"];
+            /** @description Revenue per user, treated minus held out, with the 95% normal interval. Absent until each group has 10 conversions. */
+            revenueDifference?: components["schemas"]["MeasureInterval"];
+            /**
+             * Format: date-time
+             * @description The first enrollment.
+             */
+            started?: string;
+            /** @description The result in one sentence. */
+            summary: string;
+            treated: components["schemas"]["MeasureArm"];
+            /**
+             * Format: int64
+             * @description Damaged snapshots, whose users are left out.
+             */
+            unreadable: number;
+            /** @enum {string} */
+            verdict: "too_early" | "higher" | "lower" | "inconclusive" | "no_holdout" | "no_goal";
         };
         Member: {
             key: string;
@@ -1888,6 +2175,14 @@ export interface components {
             default: boolean;
             ids: string[];
         };
+        PreviewDestinationRequest: {
+            /** @description An object with the carried values of the invented entry. */
+            data?: unknown;
+            /** @description Use this user's latest transition. Default: an invented entry. */
+            key?: string;
+            /** @description One destination, as YAML or JSON. */
+            text: string;
+        };
         PutAccountRequest: {
             /** @description At most 72 bytes. Generated if omitted. */
             password?: string;
@@ -2016,6 +2311,15 @@ export interface components {
         ResourceList: {
             next?: string;
             resources: components["schemas"]["Resource"][];
+        };
+        RulesEnrollment: {
+            /** Format: int64 */
+            at: number;
+            converted: boolean;
+            heldOut: boolean;
+            mixed?: boolean;
+            /** Format: double */
+            revenue: number;
         };
         RulesLink: {
             /** Format: int64 */
@@ -2724,6 +3028,104 @@ export interface operations {
             };
             /** @description Not Found */
             404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Internal Server Error */
+            500: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "get-lift": {
+        parameters: {
+            query?: {
+                /** @description Respond with JSON Lines: progress, then one line with the report or an error. */
+                progress?: boolean;
+            };
+            header?: never;
+            path: {
+                audience: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["MeasureReport"];
+                    "application/x-ndjson": components["schemas"]["LiftLine"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Conflict */
+            409: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -3616,6 +4018,102 @@ export interface operations {
             };
         };
     };
+    "list-deliveries": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["DeliveriesRequest"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["DeliveryList"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Request Entity Too Large */
+            413: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unsupported Media Type */
+            415: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Internal Server Error */
+            500: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
     "list-destinations": {
         parameters: {
             query?: {
@@ -3658,6 +4156,111 @@ export interface operations {
             };
             /** @description Forbidden */
             403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Internal Server Error */
+            500: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "preview-destination": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["PreviewDestinationRequest"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["DestinationPreview"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Request Entity Too Large */
+            413: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unsupported Media Type */
+            415: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -5016,6 +5619,113 @@ export interface operations {
             };
             /** @description Not Found */
             404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Request Entity Too Large */
+            413: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unsupported Media Type */
+            415: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Internal Server Error */
+            500: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "upload-list": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                audience: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["ListsRequest"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ListsResult"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+            /** @description Conflict */
+            409: {
                 headers: {
                     [name: string]: unknown;
                 };

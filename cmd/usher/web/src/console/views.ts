@@ -9,4 +9,6 @@ export interface LazyView {
 }
 
 /** The lazily loaded views, by the first part of their address: `#/NAME` or `#/NAME/SUBJECT`. */
-export const lazyViews = new Map<string, LazyView>([])
+export const lazyViews = new Map<string, LazyView>([
+  ['lift', { title: 'Lift', under: 'now', load: () => import('./lift/Lift.svelte') }],
+])

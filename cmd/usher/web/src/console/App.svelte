@@ -16,11 +16,13 @@
     ['now', 'Overview', '#/'],
     ['people', 'Users', '#/people'],
     ['events', 'Events', '#/events'],
+    ['destinations', 'Destinations', '#/destinations'],
     ['installation', 'Cluster', '#/installation'],
+    ['settings', 'Settings', '#/settings'],
   ] as const
   const lazy = $derived(lazyViews.get(route.view))
   const at = $derived(route.view === 'audiences' ? 'now' : (lazy?.under ?? route.view))
-  const title = $derived(route.of && route.view === 'audiences' ? live.nameOf(route.of) : route.of || (lazy?.title ?? views.find((v) => v[0] === at)?.[1] ?? ''))
+  const title = $derived(route.of && route.view === 'audiences' ? live.nameOf(route.of) : (route.view === 'settings' ? '' : route.of) || (lazy?.title ?? views.find((v) => v[0] === at)?.[1] ?? ''))
   let wanted = $state('')
   let field = $state<HTMLInputElement>()
 
@@ -149,10 +151,11 @@
   }
   form {
     position: relative;
+    flex: 0 1 280px;
     margin-left: auto;
   }
   input {
-    width: 280px;
+    width: 100%;
     height: 30px;
     border: 1px solid var(--edge);
     border-radius: 6px;
@@ -219,9 +222,19 @@
   .stale :global(.figure) {
     color: var(--ink-2);
   }
+  @media (max-width: 1199px) {
+    header {
+      gap: 14px;
+    }
+    nav a {
+      padding-inline: 6px;
+    }
+    .clock span {
+      display: none;
+    }
+  }
   @media (max-width: 899px) {
     form,
-    .clock span,
     header kbd {
       display: none;
     }
@@ -235,15 +248,16 @@
       z-index: 2;
       inset: auto 0 0;
       gap: 0;
+      overflow-x: auto;
       border-top: 1px solid var(--line);
       background: var(--card);
     }
     nav a {
-      flex: 1;
-      margin-top: -1px;
+      flex: auto;
       border-top: 2px solid transparent;
       border-bottom: 0;
-      padding: 14px 4px;
+      padding: 14px 2px;
+      font-size: 12px;
       text-align: center;
     }
     main {

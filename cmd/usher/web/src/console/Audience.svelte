@@ -2,6 +2,7 @@
   import { onMount } from 'svelte'
   import type { Schemas } from './api'
   import { keepAsking, question } from './ask'
+  import Lazy from './Lazy.svelte'
   import { live } from './live.svelte'
   import type { Why } from './person'
   import { person } from './route.svelte'
@@ -63,6 +64,7 @@
   {#if page}
     <section class="card" aria-label="Members">
       <h2>Members <span class="quiet">{count(page.count, 'user')}{row?.status === 'shadow' ? ', in shadow mode' : ''}{page.members.some((m) => ends.get(m.key)?.at) ? '; exit times assume no further events' : ''}</span></h2>
+      <Lazy load={() => import('./members/Actions.svelte')} props={{ audience: key, members: page.members }} />
       <ul>
         {#each page.members as m (m.key)}
           {@const end = ends.get(m.key)?.at}

@@ -1,12 +1,22 @@
 <script lang="ts" generics="Props extends Record<string, unknown>">
-  import type { Component } from 'svelte'
+  import { type Component, onMount } from 'svelte'
 
-  /** Shows a component from a chunk of its own, and says so if the chunk cannot be loaded. */
+  /** Shows a component from a chunk of its own, and says so if the chunk cannot be loaded. It loads once. */
   let { load, props }: { load: () => Promise<{ default: Component<Props> }>; props: Props } = $props()
+
+  let Loaded = $state.raw<Component<Props>>()
+  let failed = $state(false)
+
+  onMount(() => {
+    load().then(
+      (chunk) => (Loaded = chunk.default),
+      () => (failed = true),
+    )
+  })
 </script>
 
-{#await load() then { default: Loaded }}
+{#if Loaded}
   <Loaded {...props} />
-{:catch}
+{:else if failed}
   <p class="quiet" role="status">This part failed to load: the node is unreachable or was upgraded. Reload the page.</p>
-{/await}
+{/if}

@@ -132,6 +132,7 @@
   {#if text || live.more}
     <span class="quiet" role="status">{text ? `${number(elsewhere && only === 'all' ? elsewhere.all : wanted.length)} of ${number(live.all)}` : `${number(sorted.length)} of ${number(live.all)}`}</span>
   {/if}
+  <a class="button upload" href="#/upload">Upload a list</a>
   <a class="button new" href="#/audiences" aria-keyshortcuts="n">New audience <kbd aria-hidden="true">n</kbd></a>
 </div>
 <div class="box" class:dense bind:this={box} bind:clientHeight={room} onscroll={() => (top = box!.scrollTop)}>
@@ -216,8 +217,10 @@
     color: var(--ink-3);
     opacity: 1;
   }
-  .new {
+  .upload {
     margin-left: auto;
+  }
+  .new {
     background: var(--ink);
     color: var(--card);
   }
@@ -360,6 +363,7 @@
     }
   }
   @media (max-width: 699px) {
+    .upload,
     .new {
       display: none;
     }

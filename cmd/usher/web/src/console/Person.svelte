@@ -4,11 +4,13 @@
   import { keepAsking, question } from './ask'
   import { drafts } from './drafts'
   import Lanes from './Lanes.svelte'
+  import Lazy from './Lazy.svelte'
   import { live } from './live.svelte'
   import Moment from './Moment.svelte'
   import Overview from './Overview.svelte'
   import { type Explained, type Known, leaves, nameOf, particulars, type Recorded, stays, type Timeline, traitsTold, type Visit, visits, type Why } from './person'
   import { audience, person, route } from './route.svelte'
+  import { who } from './who.svelte'
   import { clock, count, number, short, span, value, when } from './words'
 
   /** One person: what he did, what he is in, and why. Without a key, a field to find one. */
@@ -35,6 +37,7 @@
   let most = $state(shown)
   let opened = $state<string>()
   let spans = $state.raw<{ of: string; seq: number; from: number; until: number; tree: Explained }>() // of the conditions
+  let erasing = $state(false)
   let looking = false
   let reading = $state(false) // the log, for an instant that has passed
   let told = '' // the past instant that was asked for last
@@ -282,6 +285,7 @@
         <Lanes lanes={drawn} events={[...events].reverse().filter((e) => e.at >= frame[0] && e.at <= frame[1])} told={traitsSet.filter((t) => t.at >= frame[0] && t.at <= frame[1])} from={frame[0]} to={frame[1]} at={Math.max(frame[0], instant)} present={at === undefined} why={whyShown} {chosen} {counted} sessions={sessions.filter((s) => s.n > 0 && s.to >= frame[0] && s.from <= frame[1])} {choose} {open} />
         {#if never.length > others}<p class="under"><button class="more" onclick={() => (all = !all)}>{all ? 'Fewer audiences' : count(never.length - others, 'more audience')}</button></p>{/if}
       </section>
+      <Lazy load={() => import('./destinations/Deliveries.svelte')} props={{ key, linked: known.linked ?? [] }} />
       <div class="two">
         <section class="card answer" aria-label="Explanation" aria-live="polite">
           {#if reading}<p class="quiet">Reading the log for {when(instant, live.now)}. The first request can be slow for a user with many events.</p>{/if}
@@ -310,8 +314,12 @@
           {#if events.length > most || next}<button class="more" onclick={back}>Earlier</button>{/if}
         </section>
       </div>
+      {#if who.admin}<p class="erase"><button class="button" onclick={() => (erasing = true)}>Erase this user</button></p>{/if}
     {/if}
   </div>
+  {#if erasing}
+    <Lazy load={() => import('./members/Erase.svelte')} props={{ keys: [key], close: (erased: boolean) => (erased ? (location.hash = '#/people') : (erasing = false)) }} />
+  {/if}
 {/if}
 
 <style>
@@ -398,6 +406,10 @@
   }
   .last a {
     font-weight: 620;
+  }
+  .erase {
+    order: 2;
+    margin-top: 14px;
   }
   .nobody {
     padding: 18px;

@@ -22,7 +22,7 @@ export async function refusalOf(response: Response): Promise<Refusal> {
 /** Reads every page of a list whose items are in `field`. */
 export async function listAll<T>(path: string, field: string, signal?: AbortSignal): Promise<T[]> {
   const all: T[] = []
-  for (let after: string | undefined = ''; after !== undefined; ) {
+  for (let after: string | undefined = ''; after !== undefined;) {
     const query: URLSearchParams = new URLSearchParams({ limit: '1000', ...(after && { after }) })
     const page = await rest<Record<string, T[]> & { next?: string }>('GET', `${path}?${query}`, undefined, signal)
     all.push(...(page[field] ?? []))

@@ -1,0 +1,24 @@
+<script lang="ts">
+  import '../manage/manage.css'
+  import { getResource } from '../manage/resource'
+  import { route } from '../route.svelte'
+  import { who } from '../who.svelte'
+  import Editor from './Editor.svelte'
+  import Statuses from './Statuses.svelte'
+
+  const name = route.of
+</script>
+
+<div class="manage">
+  {#if who.admin && !name && route.query.has('new')}
+    <Editor />
+  {:else if who.admin && name && route.query.has('edit')}
+    {#await getResource('destination', name) then stored}
+      <Editor {stored} />
+    {:catch error}
+      <p class="warning" role="status">{error.message}</p>
+    {/await}
+  {:else}
+    <Statuses {name} />
+  {/if}
+</div>

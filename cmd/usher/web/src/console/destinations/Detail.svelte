@@ -1,0 +1,131 @@
+<script lang="ts">
+  import type { Schemas } from '../api'
+  import { live } from '../live.svelte'
+  import Definition from '../manage/Definition.svelte'
+  import DeleteResource from '../manage/DeleteResource.svelte'
+  import NeedsAdmin from '../manage/NeedsAdmin.svelte'
+  import { Action } from '../manage/request.svelte'
+  import { rest } from '../rest'
+  import { audience } from '../route.svelte'
+  import { who } from '../who.svelte'
+  import { count, number, span, when } from '../words'
+  import Test from './Test.svelte'
+  import { destination, presetName, skipReason, states, type Status } from './words'
+
+  /** One destination's progress, and what an administrator can do about it. */
+  let { status, refresh }: { status: Status; refresh: () => Promise<void> } = $props()
+
+  const action = new Action()
+  let testing = $state(false)
+  let redriven = $state.raw<Schemas['DestinationRedriven']>()
+
+  const name = $derived(status.name)
+  const shown = $derived(states[status.state])
+  const skips = $derived(Object.entries(status.skipped ?? {}).sort((a, b) => b[1] - a[1]))
+  const sum = (counts = {} as Record<string, number>) => Object.values(counts).reduce((a, b) => a + b, 0)
+
+  const run = (verb: 'pause' | 'resume' | 'redrive') =>
+    action.run(async () => {
+      redriven = undefined
+      const result = await rest<Schemas['DestinationRedriven']>('POST', `destinations/${name}/${verb}`)
+      if (verb === 'redrive') redriven = result
+      await refresh()
+    })
+</script>
+
+<div class="heading">
+  <div>
+    <h1>{name} <span class="tag {shown.tone}" data-testid="state">{shown.label}</span></h1>
+    <p class="quiet">
+      Sends {status.mode === 'trigger' ? 'new entries' : 'entries and exits'} of
+      {#if status.audience}<a href={audience(status.audience)}>{live.nameOf(status.audience)}</a>{:else}all audiences{/if}
+      to: {presetName(status.to)}
+    </p>
+  </div>
+  {#if who.admin}
+    <div class="actions">
+      <button class="button main" onclick={() => (testing = true)}>Send a test</button>
+      {#if status.state !== 'running' && status.state !== 'stopped'}
+        <button class="button" disabled={action.busy} onclick={() => run('resume')}>Resume</button>
+      {/if}
+      {#if status.state !== 'paused'}
+        <button class="button" disabled={action.busy} onclick={() => run('pause')}>Pause</button>
+      {/if}
+      <a class="button" href="{destination(name)}?edit">Edit</a>
+      <DeleteResource kind="destination" {name} back="#/destinations">
+        This drops its {count(status.pending, 'pending transition')}, {count(status.deadLetters, 'dead letter')} and delivery
+        history. Users stay in the other tool.
+      </DeleteResource>
+    </div>
+  {/if}
+</div>
+<NeedsAdmin to="test, pause or change a destination" />
+{#if action.error}<p class="failure" role="alert">{action.error}</p>{/if}
+{#if shown.meaning || status.problem}<p class="warning">{shown.meaning} {status.problem}</p>{/if}
+<section class="card panel" aria-label="Progress">
+  <dl class="figures">
+    <div>
+      <dt>delivered</dt>
+      <dd class="figure" data-testid="delivered">{number(status.delivered)}</dd>
+    </div>
+    <div>
+      <dt>pending</dt>
+      <dd class="figure">{number(status.pending)}</dd>
+    </div>
+    <div>
+      <dt>lag</dt>
+      <dd class="figure">{span(status.lagSeconds * 1000)}</dd>
+    </div>
+    <div>
+      <dt>skipped</dt>
+      <dd class="figure">{number(sum(status.skipped))}</dd>
+    </div>
+    <div>
+      <dt>failed requests</dt>
+      <dd class="figure">{number(status.failures)}</dd>
+    </div>
+    <div>
+      <dt>throttled requests</dt>
+      <dd class="figure">{number(status.throttled)}</dd>
+    </div>
+    {#if status.gaps}<div>
+        <dt>gaps</dt>
+        <dd class="figure">{number(status.gaps)}</dd>
+      </div>{/if}
+  </dl>
+</section>
+<div class="columns">
+  <div class="manage">
+    <section class="card panel" aria-label="Errors">
+      <div class="heading">
+        <h2>{count(status.deadLetters, 'dead letter')}</h2>
+        {#if who.admin}
+          <button class="button" disabled={action.busy || !status.deadLetters} onclick={() => run('redrive')}>
+            Redrive
+          </button>
+        {/if}
+      </div>
+      <p class="quiet">A dead letter is a transition that failed for good. A redrive makes one more attempt at each.</p>
+      {#if redriven}
+        <p class={redriven.failed || redriven.untried ? 'warning' : 'notice'} role="status">
+          {number(redriven.sent)} sent, {number(sum(redriven.skipped))} skipped, {number(redriven.failed)} failed again{redriven.untried
+            ? `, ${number(redriven.untried)} not reached: redrive again`
+            : ''}. {redriven.lastError}
+        </p>
+      {/if}
+      {#if status.lastError && status.lastErrorAt}
+        <p><b>Last error, {when(Date.parse(status.lastErrorAt), live.now)}:</b> {status.lastError}</p>
+      {/if}
+    </section>
+    <section class="card panel" aria-label="Skips">
+      <h2>Skips</h2>
+      {#each skips as [reason, n] (reason)}
+        <p class="heading"><span>{skipReason(reason)}</span><b>{number(n)}</b></p>
+      {:else}
+        <p class="quiet">Nothing was skipped.</p>
+      {/each}
+    </section>
+  </div>
+  <Definition kind="destination" {name} />
+</div>
+{#if testing}<Test {status} close={() => (testing = false)} />{/if}

@@ -1,0 +1,175 @@
+<script lang="ts">
+  import { untrack } from 'svelte'
+  import type { Schemas } from '../api'
+  import { live } from '../live.svelte'
+  import { readFields, withChanges } from '../manage/document'
+  import { Action, debounced, Latest } from '../manage/request.svelte'
+  import { putResource, type Resource } from '../manage/resource'
+  import SelectField from '../manage/SelectField.svelte'
+  import TextField from '../manage/TextField.svelte'
+  import { rest } from '../rest'
+  import { audience, route } from '../route.svelte'
+  import { carriedChoice, documentOf, type Form, formOf, transitionChoices } from './form'
+  import MemberField from './MemberField.svelte'
+  import Request from './Request.svelte'
+  import Rows from './Rows.svelte'
+  import { destination, presets } from './words'
+
+  /** Adds a destination, or edits a stored one. */
+  let { stored }: { stored?: Resource } = $props()
+
+  const original = untrack(() => stored?.text ?? '')
+  const before = formOf(original ? readFields(original) : { audience: route.query.get('audience') })
+  let form = $state(structuredClone(before))
+  let member = $state('')
+  const saving = new Action()
+  const preview = new Latest<Schemas['DestinationPreview']>()
+  const carried = new Latest<string[]>()
+
+  const http = $derived(form.to === 'http')
+  const needsURL = $derived(http || form.to === 'braze')
+  const exampleSecret = $derived(`\${${http ? 'SIGNING_SECRET' : form.to.toUpperCase() + '_KEY'}}`)
+  const from = $derived(form.audience.trim())
+  const choices = $derived([...transitionChoices, ...(carried.value ?? []).map(carriedChoice)])
+
+  function textOf(f: Form): string {
+    // A body format belongs to one preset.
+    const body = f.to === before.to ? {} : { body: '' }
+    return withChanges(original, { ...documentOf(before), body: before.to }, { ...documentOf(f), ...body })
+  }
+
+  $effect(() => {
+    const key = from
+    return debounced(carried, async (signal) => {
+      if (!key) return []
+      const path = `definitions/${encodeURIComponent(key)}`
+      const found = await rest<Schemas['StoredDefinition']>('GET', path, undefined, signal)
+      return Object.keys(found.definition.carry ?? {})
+    })
+  })
+
+  $effect(() => {
+    const [draft, key] = [$state.snapshot(form), member]
+    draft.name ||= 'draft'
+    draft.url ||= needsURL ? 'https://example.com' : ''
+    draft.credentials ||= exampleSecret
+    return debounced(preview, async (signal) =>
+      rest('POST', 'destinations/preview', { text: textOf(draft), key: key || undefined }, signal),
+    )
+  })
+
+  async function save(event: SubmitEvent) {
+    event.preventDefault()
+    if (await saving.run(async () => putResource('destination', form.name, textOf($state.snapshot(form)), stored))) {
+      location.hash = destination(form.name)
+    }
+  }
+</script>
+
+<h1>{stored ? `Edit ${stored.name}` : 'New destination'}</h1>
+<div class="columns">
+  <form class="manage" onsubmit={save}>
+    <section class="card panel" aria-label="Connection">
+      <div class="fields">
+        <TextField
+          label="Name"
+          hint="Letters, digits and dashes."
+          bind:value={form.name}
+          required
+          pattern="[A-Za-z0-9][A-Za-z0-9\-]*"
+          maxlength={64}
+          disabled={!!stored}
+        />
+        <SelectField label="Send to" bind:value={form.to} options={presets} />
+        {#if http}
+          <TextField label="Signing secret" hint="Optional." bind:value={form.secret} placeholder={exampleSecret} />
+        {:else}
+          <TextField label="Credentials" bind:value={form.credentials} placeholder={exampleSecret} required />
+        {/if}
+        <TextField
+          label="URL"
+          wide
+          hint={needsURL ? '' : "Optional. The default is the vendor's."}
+          bind:value={form.url}
+          required={needsURL}
+          placeholder="https://"
+        />
+      </div>
+      <p class="quiet">
+        Secrets are not stored: enter a reference such as <code>{exampleSecret}</code>, which the operator allows with
+        <code>usher serve --destination-secret NAME=HOST</code>.
+      </p>
+      <Rows bind:rows={form.headers} noun="Header" choices={transitionChoices} first="text" />
+    </section>
+    <section class="card panel" aria-label="What to send">
+      <div class="fields">
+        <TextField
+          label="Audience"
+          hint={from ? carried.error || live.nameOf(from) : 'Its key. Leave empty for all audiences.'}
+          bind:value={form.audience}
+          list="audience-keys"
+        />
+        <SelectField
+          label="Mode"
+          hint={form.mode === 'trigger'
+            ? 'For messages. Skipped if the user leaves before it is sent.'
+            : 'Keeps a copy of the membership in the other tool.'}
+          bind:value={form.mode}
+          options={[
+            ['mirror', 'Mirror: entries and exits'],
+            ['trigger', 'Trigger: new entries only'],
+          ]}
+        />
+        <TextField label="Rate limit" hint="Optional. Requests, such as 100/s or 600/m." bind:value={form.rate} />
+        {#if form.mode === 'trigger'}
+          <TextField label="Maximum age" hint="Optional. Skip older entries, such as 10m." bind:value={form.maxAge} />
+        {/if}
+      </div>
+      <datalist id="audience-keys">
+        {#each (live.rows ?? []).slice(0, 200) as row (row.key)}<option value={row.key}>{row.name}</option>{/each}
+      </datalist>
+      <label class="check"><input type="checkbox" bind:checked={form.knownOnly} />Skip anonymous users</label>
+      {#if !stored && form.mode === 'mirror'}
+        <label class="check">
+          <input type="checkbox" bind:checked={form.fromMembers} />Start with the current members
+        </label>
+      {/if}
+      {#if stored && from !== before.audience}
+        <p class="warning">Changing the audience drops this destination's backlog and dead letters.</p>
+      {/if}
+    </section>
+    <section class="card panel" aria-label="Fields">
+      <h2>Fields</h2>
+      <p class="quiet">
+        {http ? 'They replace the default body, the whole transition.' : "They are merged into the vendor's payload."}
+        A dot nests, as in <code>profile.email</code>. To send a trait or a cart, carry it in the
+        {#if from}<a href={audience(from)}>audience</a>{:else}audience{/if}.
+      </p>
+      <Rows bind:rows={form.map} noun="Field" {choices} first="userId" />
+    </section>
+    {#if saving.error}<p class="failure" role="alert">{saving.error}</p>{/if}
+    <div class="actions">
+      <button class="button main" disabled={saving.busy}>{stored ? 'Save' : 'Create destination'}</button>
+      <a class="button" href={stored ? destination(stored.name) : '#/destinations'}>Cancel</a>
+    </div>
+  </form>
+  <section class="card panel preview" aria-label="Preview">
+    <MemberField label="Preview with" audience={from} real bind:key={member} />
+    {#if preview.error}
+      <p class="warning" role="status">{preview.error}</p>
+    {:else if preview.value}
+      {#each preview.value.findings as finding, i (i)}
+        <p class="warning">{finding.message.replace(/^destination \S+ /, 'Warning: ')}; {finding.remedy}.</p>
+      {/each}
+      <Request request={preview.value.request} />
+    {/if}
+    <p class="quiet">A preview sends nothing.</p>
+  </section>
+</div>
+
+<style>
+  .preview {
+    position: sticky;
+    top: 14px;
+  }
+</style>

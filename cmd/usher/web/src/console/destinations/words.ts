@@ -1,0 +1,51 @@
+import type { Schemas } from '../api'
+
+export type Status = Schemas['DestinationStatus']
+
+export const presets = [
+  ['http', 'HTTP endpoint'],
+  ['segment', 'Segment'],
+  ['braze', 'Braze'],
+  ['klaviyo', 'Klaviyo'],
+  ['fcm', 'Firebase Cloud Messaging'],
+] as const
+
+export const presetName = (to = 'http') => presets.find(([name]) => name === to)?.[1] ?? to
+
+export const states: Record<Status['state'], { label: string; tone: string; meaning?: string }> = {
+  running: { label: 'Running', tone: 'good' },
+  throttled: {
+    label: 'Throttled',
+    tone: 'slow',
+    meaning: 'The receiver asked for a pause. Sending resumes by itself.',
+  },
+  paused: { label: 'Paused', tone: 'slow', meaning: 'Nothing is sent. Transitions are kept until you resume.' },
+  outage: { label: 'Outage', tone: 'bad', meaning: 'The receiver is failing. Transitions are kept until it recovers.' },
+  blocked: {
+    label: 'Blocked',
+    tone: 'bad',
+    meaning: 'The credentials or the address were refused. Transitions are kept until that is corrected.',
+  },
+  disabled: {
+    label: 'Disabled',
+    tone: 'bad',
+    meaning: 'The receiver responded 410 Gone. Resume or edit to try again.',
+  },
+  stopped: { label: 'Stopped', tone: 'bad', meaning: 'No node is running this destination.' },
+}
+
+const skips: Record<string, string> = {
+  left: 'Left the audience before the message was sent',
+  expired: 'The entry was older than the maximum age',
+  rule_changed: 'Entered because the audience was created or edited',
+  reconciled: 'Entered because of a repair',
+  imported: 'Entered because of an imported or old event',
+  merged: 'The membership continues under another ID',
+  anonymous: 'Anonymous, and the destination takes known users only',
+  erased: 'The user was erased',
+  superseded: 'A later transition replaced it',
+}
+
+export const skipReason = (reason: string) => skips[reason] ?? reason
+
+export const destination = (name: string) => `#/destinations/${encodeURIComponent(name)}`

@@ -1,0 +1,25 @@
+<script lang="ts">
+  import Field from './Field.svelte'
+
+  let {
+    label,
+    hint,
+    options,
+    disabled = false,
+    value = $bindable(),
+  }: {
+    label: string
+    hint?: string
+    options: readonly (readonly [value: string, label: string])[]
+    disabled?: boolean
+    value: string
+  } = $props()
+</script>
+
+<Field {label} {hint}>
+  {#snippet children(control)}
+    <select bind:value {disabled} {...control}>
+      {#each options as [option, name] (option)}<option value={option}>{name}</option>{/each}
+    </select>
+  {/snippet}
+</Field>

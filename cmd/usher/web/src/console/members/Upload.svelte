@@ -1,0 +1,168 @@
+<script lang="ts">
+  import type { Schemas } from '../api'
+  import { live } from '../live.svelte'
+  import Field from '../manage/Field.svelte'
+  import '../manage/manage.css'
+  import { Action, debounced, Latest } from '../manage/request.svelte'
+  import SelectField from '../manage/SelectField.svelte'
+  import Table from '../manage/Table.svelte'
+  import TextField from '../manage/TextField.svelte'
+  import { rest } from '../rest'
+  import { audience, route } from '../route.svelte'
+  import { who } from '../who.svelte'
+  import { count, number } from '../words'
+
+  // Creates a list, or replaces the one that the address names.
+
+  type Result = Schemas['ListsResult']
+
+  const bytesMax = 12 << 20 // leaves room for JSON's escapes in the route's limit
+  const existing = route.of
+
+  let name = $state('')
+  let typedKey = $state<string>()
+  let text = $state('')
+  let column = $state('')
+  let done = $state.raw<Result>()
+  const reading = new Action()
+  const uploading = new Action()
+  const check = new Latest<{ of: object; result: Result }>()
+
+  const slug = $derived(
+    name
+      .toLowerCase()
+      .normalize('NFKD')
+      .replace(/\p{M}/gu, '')
+      .match(/[a-z0-9]+/g)
+      ?.join('-') ?? '',
+  )
+  const key = $derived(existing || (typedKey ?? slug))
+  const columns = $derived(columnsOf(text))
+  const request = $derived({ key, text, column: column || undefined })
+  /** The check of what the form holds now, and not of an earlier state. */
+  const checked = $derived(!check.error && check.value?.of === request ? check.value.result : undefined)
+  const shown = $derived(done ?? checked)
+
+  function columnsOf(csv: string): string[] {
+    const header = /^\s*(?:sep=.\s*)?(.*)/.exec(csv.slice(0, 65536))?.[1] ?? ''
+    const names = header.match(/"[^"]*"|[^,;\t|]+/g) ?? []
+    return [...new Set(names.map((n) => n.trim().replace(/^"(.*)"$/, '$1')))].filter(Boolean)
+  }
+
+  const put = ({ key, ...body }: typeof request, more: object, signal?: AbortSignal) =>
+    rest<Result>('PUT', `lists/${encodeURIComponent(key || 'new-list')}`, { ...body, ...more }, signal)
+
+  $effect(() => {
+    const of = request
+    if (of.text) return debounced(check, async (signal) => ({ of, result: await put(of, { dryRun: true }, signal) }))
+  })
+
+  async function read(file?: File) {
+    text = ''
+    if (!file) return
+    if (file.size > bytesMax) throw new Error('The file is larger than 12 MB. Remove the columns other than the IDs.')
+    const bytes = new Uint8Array(await file.arrayBuffer())
+    const encoding = { '255,254': 'utf-16le', '254,255': 'utf-16be' }[bytes.subarray(0, 2).join()] ?? 'utf-8'
+    const decoded = new TextDecoder(encoding).decode(bytes)
+    if (decoded.includes('\0')) throw new Error('This is not a text file. Save it as CSV.')
+    if (!decoded.trim()) throw new Error('The file is empty.')
+    const names = columnsOf(decoded)
+    const named = (pattern: RegExp) => names.find((n) => pattern.test(n))
+    column = named(/^user[ _-]?id$/i) ?? named(/^(id|key|(customer|external)[ _-]?id)$/i) ?? (names[1] ? names[0]! : '')
+    text = decoded
+  }
+
+  function upload(event: SubmitEvent) {
+    event.preventDefault()
+    void uploading.run(async () => (done = await put(request, { name: name.trim() || undefined })))
+  }
+</script>
+
+<div class="manage">
+  <h1>{existing ? `Replace the list ${live.nameOf(existing)}` : 'Upload a list'}</h1>
+  {#if who.inside && !who.editor}
+    <p class="quiet">Only an editor can upload a list.</p>
+  {:else if done}
+    <p class="notice" role="status">
+      Uploaded {count(done.ids, 'ID')}: {number(done.added)} added, {number(done.removed)} removed.
+      <a href={audience(key)}>Open the audience</a>
+    </p>
+  {:else}
+    <form class="card panel" onsubmit={upload}>
+      <p class="quiet">
+        The listed users become the members of an audience until you upload the list again. Use the user IDs that your
+        events send, not anonymous IDs.
+      </p>
+      <div class="fields">
+        {#if !existing}
+          <TextField label="Name" bind:value={name} required />
+          <TextField
+            label="Key"
+            hint="Lowercase letters, digits and dashes."
+            bind:value={() => key, (typed) => (typedKey = typed)}
+            required
+            pattern="[a-z0-9\-]+"
+          />
+        {/if}
+        <Field label="File" hint="CSV, or one ID on each line. At most 100,000 IDs." wide>
+          {#snippet children(control)}
+            <input
+              type="file"
+              accept=".csv,.tsv,.txt"
+              onchange={({ currentTarget }) => reading.run(() => read(currentTarget.files?.[0]))}
+              {...control}
+            />
+          {/snippet}
+        </Field>
+        {#if text}
+          <SelectField
+            label="User IDs are in"
+            bind:value={column}
+            options={[['', 'Every line (no header)'], ...columns.map((c) => [c, `Column “${c}”`] as const)]}
+          />
+        {/if}
+      </div>
+      {#if checked}
+        <p role="status">
+          <b>{count(checked.ids, 'ID')}</b>{checked.ids ? `, beginning with ${checked.sample.join(', ')}` : ''}.
+          {#if checked.duplicates}{count(checked.duplicates, 'duplicate')} ignored.{/if}
+        </p>
+        {#if checked.replaces}
+          <p class="warning">
+            This replaces the existing list: it adds {count(checked.added, 'user')} and removes {number(
+              checked.removed,
+            )}.
+          </p>
+        {/if}
+      {/if}
+      {#each [reading.error, text && check.error, uploading.error].filter(Boolean) as error, i (i)}
+        <p class="failure" role="alert">{error}</p>
+      {/each}
+      <div class="actions">
+        <button class="button main" disabled={!checked?.ids || uploading.busy}>
+          {uploading.busy ? 'Uploading' : checked?.replaces ? 'Replace the list' : 'Upload the list'}
+        </button>
+        <a class="button" href={existing ? audience(existing) : '#/'}>Cancel</a>
+      </div>
+    </form>
+  {/if}
+  {#each shown?.warnings ?? [] as warning, i (i)}<p class="warning">{warning}</p>{/each}
+  {#if shown?.bad}
+    <h2>
+      {count(shown.bad, 'bad row')} left out{shown.bad > shown.badRows.length
+        ? `; the first ${shown.badRows.length}`
+        : ''}
+    </h2>
+    <Table label="Bad rows" columns={['Row', 'Value', 'Problem']}>
+      {#each shown.badRows as { row, value, problem } (row)}
+        <tr><td>{number(row)}</td><td class="mono">{value}</td><td class="wraps">{problem}</td></tr>
+      {/each}
+    </Table>
+  {/if}
+</div>
+
+<style>
+  div.manage {
+    max-width: 760px;
+  }
+</style>

@@ -1,0 +1,86 @@
+<script lang="ts">
+  import { untrack } from 'svelte'
+  import type { Schemas } from '../api'
+  import Dialog from '../manage/Dialog.svelte'
+  import SelectField from '../manage/SelectField.svelte'
+  import TextField from '../manage/TextField.svelte'
+  import { rest } from '../rest'
+  import LinesField from './LinesField.svelte'
+  import { lines } from './words'
+
+  /** Creates a write key, or changes the options of one. */
+  let {
+    key,
+    saved,
+    close,
+  }: { key?: Schemas['WriteKey']; saved: (created?: Schemas['CreatedKey']) => Promise<void>; close: () => void } =
+    $props()
+
+  let form = $state(
+    untrack(() => ({
+      name: key?.name ?? '',
+      use: key?.public === false ? 'server' : 'public',
+      origins: key?.origins?.join('\n') ?? '',
+      serverOnly: key?.serverOnly?.join('\n') ?? '',
+      consent: key?.consent?.join('\n') ?? '',
+      rate: String(key?.rate || ''),
+      parseUserAgent: key?.parseUserAgent ?? false,
+      dropCrawlers: key?.dropCrawlers ?? false,
+    })),
+  )
+  const isPublic = $derived(form.use === 'public')
+
+  async function submit() {
+    const options: Schemas['KeyOptions'] = {
+      ...(isPublic && { origins: lines(form.origins), serverOnly: lines(form.serverOnly) }),
+      consent: lines(form.consent),
+      rate: Number(form.rate),
+      parseUserAgent: form.parseUserAgent,
+      dropCrawlers: form.dropCrawlers,
+    }
+    if (!key) return saved(await rest('POST', 'keys', { name: form.name.trim(), public: isPublic, ...options }))
+    await rest('PATCH', `keys/${encodeURIComponent(key.name)}`, options)
+    return saved()
+  }
+</script>
+
+<Dialog title={key ? `Edit ${key.name}` : 'New write key'} verb={key ? 'Save' : 'Create key'} {submit} {close}>
+  <div class="fields">
+    <TextField label="Name" bind:value={form.name} required maxlength={64} disabled={!!key} />
+    <SelectField
+      label="Used by"
+      bind:value={form.use}
+      disabled={!!key}
+      options={[
+        ['public', 'Pages and apps (public)'],
+        ['server', 'Servers (secret)'],
+      ]}
+    />
+    {#if isPublic}
+      <LinesField
+        label="Allowed origins"
+        hint="One on each line, such as https://shop.example. Empty allows all."
+        bind:value={form.origins}
+      />
+      <LinesField
+        label="Server-only events"
+        hint="One on each line. This key may not send them."
+        bind:value={form.serverOnly}
+      />
+    {/if}
+    <LinesField
+      label="Required consent"
+      hint="Categories that each event must grant, one on each line."
+      bind:value={form.consent}
+    />
+    <TextField
+      label="Rate limit"
+      hint="Events per second and gateway. Empty is unlimited."
+      bind:value={form.rate}
+      inputmode="numeric"
+      pattern="[0-9]*"
+    />
+  </div>
+  <label class="check"><input type="checkbox" bind:checked={form.parseUserAgent} />Add device, browser and OS</label>
+  <label class="check"><input type="checkbox" bind:checked={form.dropCrawlers} />Drop events from bots</label>
+</Dialog>

@@ -1,0 +1,61 @@
+<script lang="ts">
+  import type { Schemas } from '../api'
+  import { Polled } from '../manage/request.svelte'
+  import Table from '../manage/Table.svelte'
+  import { listAll } from '../rest'
+  import { number } from '../words'
+  import KeyForm from './KeyForm.svelte'
+  import Remove from './Remove.svelte'
+  import Secrets from './Secrets.svelte'
+  import { day } from './words'
+
+  type Key = Schemas['WriteKey']
+
+  const keys = new Polled(10_000, (signal) => listAll<Key>('keys', 'keys', signal))
+  let editing = $state.raw<{ key?: Key }>()
+  let created = $state.raw<Schemas['CreatedKey']>()
+
+  async function saved(key?: Schemas['CreatedKey']) {
+    await keys.refresh()
+    ;[editing, created] = [undefined, key]
+  }
+</script>
+
+<div class="heading">
+  <p class="quiet">A write key lets a site, an app or a server send events to the gateway.</p>
+  <button class="button main" onclick={() => (editing = {})}>New write key</button>
+</div>
+{#if keys.error}<p class="warning" role="status">{keys.error}</p>{/if}
+{#if keys.value}
+  <Table
+    label="Write keys"
+    columns={['Name', 'Type', 'Origins', 'Rate limit', 'Created', 'Actions']}
+    right={['Actions']}
+  >
+    {#each keys.value as key (key.name)}
+      <tr>
+        <th scope="row">{key.name}</th>
+        <td>{key.public ? 'Public' : 'Server'}</td>
+        <td class="wraps">{key.origins?.join(', ') || 'All'}</td>
+        <td>{key.rate ? `${number(key.rate)}/s` : 'None'}</td>
+        <td>{day(key.created)}</td>
+        <td class="right">
+          <button class="button small" aria-label="Edit {key.name}" onclick={() => (editing = { key })}>Edit</button>
+          <Remove verb="Revoke" collection="keys" name={key.name} done={() => keys.refresh()}>
+            Every gateway refuses events with this key from now on. This cannot be undone.
+          </Remove>
+        </td>
+      </tr>
+    {:else}
+      <tr><td class="quiet" colspan="6">No write keys yet.</td></tr>
+    {/each}
+  </Table>
+{/if}
+{#if editing}<KeyForm key={editing.key} {saved} close={() => (editing = undefined)} />{/if}
+{#if created}
+  <Secrets
+    title="Write key {created.name}"
+    secrets={{ 'Write key': created.key, 'Secret for signing visitor tokens': created.secret }}
+    close={() => (created = undefined)}
+  />
+{/if}

@@ -1,0 +1,206 @@
+import { expect, type Page, test } from '@playwright/test'
+import axe from 'axe-core'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { json } from 'node:stream/consumers'
+import { Node } from './node'
+import * as steps from './steps/operate'
+
+const { button, field, link } = steps
+
+const cart = `audience: cart
+name: Open cart
+when: {event: Product Added, since: Order Completed}
+carry:
+  product: {last: name, of: Product Added, within: 1d}
+`
+
+async function signIn(page: Page, node: Node, name: string, password: string) {
+  await page.goto(node.console)
+  await field(page, 'Name').fill(name)
+  await field(page, 'Password').fill(password)
+  await button(page, 'Sign in').click()
+  await expect(page.getByTitle('Sign out')).toBeVisible()
+}
+
+async function signInAsAdmin(page: Page, node: Node) {
+  const password = node.run('accounts', 'create', 'root', '--admin').trim()
+  await expect
+    .poll(async () => (await (await page.request.get(new URL('console/session', node.console).href)).json()).accounts)
+    .toBe(true)
+  await signIn(page, node, 'root', password)
+}
+
+/** Checks the current view with axe, alternating between wide light and narrow dark. SHOTS names a folder for pictures. */
+function inspector(page: Page) {
+  const looks = [
+    ['light', 1440],
+    ['dark', 390],
+    ['dark', 1440],
+  ] as const
+  let turn = 0
+  return async (name: string) => {
+    const folder = process.env.SHOTS
+    for (const [colorScheme, width] of folder ? looks : [looks[turn++ % 2]!]) {
+      await page.emulateMedia({ colorScheme })
+      await page.setViewportSize({ width, height: 900 })
+      if (folder) await page.screenshot({ path: `${folder}/${name}-${colorScheme}-${width}.png`, fullPage: true })
+      const { violations } = (await page.evaluate(`(() => { ${axe.source}; return axe.run() })()`)) as axe.AxeResults
+      expect(violations.map((v) => `${name} ${v.id}: ${v.nodes.map((n) => n.target).join(', ')}`)).toEqual([])
+      expect(await page.evaluate(() => document.documentElement.scrollWidth), name).toBeLessThanOrEqual(width)
+    }
+    await page.setViewportSize({ width: 1440, height: 900 })
+  }
+}
+
+test('a destination is mapped, tested, paused and redriven, and a user shows its outcomes', async ({ page }) => {
+  const accepted: unknown[] = []
+  let status = 200
+  await using receiver = createServer(async (request, response) => {
+    const body = await json(request)
+    if (status === 200) accepted.push(body)
+    response.writeHead(status, { Connection: 'close' }).end()
+  })
+  await once(receiver.listen(0, '127.0.0.1'), 'listening')
+  const host = `127.0.0.1:${(receiver.address() as AddressInfo).port}`
+  await using node = await new Node().start('--destination-allow-private', host)
+  const add = (key: string) => node.run('publish', key, '{"event": "Product Added", "properties": {"name": "<b>Hat"}}')
+  const inspect = inspector(page)
+  node.apply(cart)
+  add('ann')
+  await signInAsAdmin(page, node)
+
+  const fields = { 'user.id': 'User ID', product: 'Carried: product' }
+  await steps.draftDestination(page, {
+    name: 'reminder',
+    audience: 'cart',
+    url: `http://${host}/`,
+    trigger: true,
+    fields,
+  })
+  await expect(page.getByTestId('request-body')).toHaveText(/"product": "<b>Hat".*"id": "ann"/s)
+  await inspect('destination-form')
+  await field(page, 'Signing secret').fill('literal')
+  await expect(page.getByRole('region', { name: 'Preview' }).getByRole('status')).toContainText('secret')
+  await field(page, 'Signing secret').clear()
+  await steps.createDestination(page)
+  expect(await steps.sendTest(page, 'reminder')).toBe('Delivered: HTTP status 200.')
+  expect(accepted).toEqual([{ user: { id: 'usher-test' } }])
+
+  status = 400
+  add('bob')
+  await expect(page.getByRole('region', { name: 'Errors' })).toContainText(/1 dead letter.*Last error.*400/s)
+  await inspect('destination')
+  status = 200
+  await button(page, 'Redrive').click()
+  await expect(page.getByText('1 sent, 0 skipped, 0 failed again')).toBeVisible()
+  expect(accepted.at(-1)).toEqual({ user: { id: 'bob' }, product: '<b>Hat' })
+
+  status = 503
+  node.run('publish', 'bob', '{"event": "Order Completed"}')
+  add('bob')
+  await button(page, 'Pause').click()
+  await expect(page.getByTestId('state')).toHaveText('Paused')
+  node.run('publish', 'bob', '{"event": "Order Completed"}')
+  await button(page, 'Resume').click()
+  await steps.search(page, 'bob')
+  await expect(page.getByRole('region', { name: 'Deliveries' }).getByRole('listitem')).toHaveText([
+    /Skipped\s+reminder.*Order Completed at .*, before the message was sent/s,
+    /Delivered\s+reminder/,
+  ])
+  await inspect('deliveries')
+
+  // An edit keeps what the form does not show.
+  const kept = ['# by the CRM team', 'attempts: 3', '9007199254740993', '"a.b"']
+  node.apply(`${kept[0]}\ndestination: crm\nurl: http://${host}/\n${kept[1]}\nmap: {"a.b": ${kept[2]}}\n`)
+  await steps.openDestination(page, 'crm')
+  await link(page, 'Edit').click()
+  await button(page, 'Add field').click()
+  await field(page, 'Field 2 name').fill('user')
+  await button(page, 'Save').click()
+  const definition = page.getByRole('region', { name: 'Definition' })
+  await expect(definition).toContainText('userId')
+  for (const part of kept) await expect(definition).toContainText(part.replaceAll('"', ''))
+  await steps.confirm(page, 'Delete', 'Delete')
+  await expect(page.getByRole('rowheader')).toHaveText(['reminder'])
+  await inspect('destinations')
+})
+
+test('lists are uploaded, exported and erased, and credentials are managed and audited', async ({ page }) => {
+  await using node = await new Node().start()
+  const inspect = inspector(page)
+  node.apply(cart)
+  node.run('publish', 'ann', '{"type": "identify", "traits": {"email": "ann@example.com", "plan": "pro"}}')
+  await signInAsAdmin(page, node)
+  const members = page.getByRole('region', { name: 'Members' }).getByRole('listitem').getByRole('link')
+
+  const csv = 'name,User ID\nAnn,ann\nBob,bob\nNobody,\nAnn again,ann\nRounded,1.2E+15\n'
+  expect(await steps.uploadList(page, 'Gala guests', csv)).toContain('2 IDs: 2 added, 0 removed')
+  await expect(page.getByRole('region', { name: 'Bad rows' }).getByRole('row')).toHaveText([/Row/, /^4/, /^6/])
+  await link(page, 'Open the audience').click()
+  await expect(members).toHaveText(['ann', 'bob'])
+  await link(page, 'Replace the list').click()
+  await steps.chooseListFile(page, Buffer.from('\ufeffann\r\nzoë\r\nnull\r\n', 'utf16le'))
+  await expect(page.getByText('it adds 1 user and removes 1')).toBeVisible()
+  await inspect('upload')
+  await button(page, 'Replace the list').click()
+  await link(page, 'Open the audience').click()
+  await expect(members).toHaveText(['ann', 'zoë'])
+  await button(page, 'Export CSV').click()
+  await expect(page.getByRole('checkbox', { name: 'plan' })).toBeVisible()
+  await inspect('export')
+  await page.keyboard.press('Escape')
+  const rows = await steps.exportMembers(page, 'gala-guests', ['email'])
+  expect(rows.map((row) => row.replace(/,\d[^,]*/, '')).sort()).toEqual([
+    'ann,ann@example.com',
+    'key,since,email',
+    'zoë,',
+  ])
+  await steps.eraseUser(page, 'ann')
+  await steps.search(page, 'gala-guests')
+  await expect(members).toHaveText(['zoë'])
+  await steps.openSettings(page, 'Erasure')
+  await field(page, 'User IDs or anonymous IDs').fill('ann')
+  await button(page, 'Erase').click()
+  await inspect('erase')
+  await button(page, 'Erase permanently').click()
+  await expect(page.getByText('Nothing was stored for ann')).toBeVisible()
+  await button(page, 'Close').click()
+
+  expect(await steps.createKey(page, 'shop', 'public')).not.toBe('')
+  await button(page, 'Edit shop').click()
+  await field(page, 'Allowed origins').fill('shop.example')
+  await button(page, 'Save').click()
+  await expect(page.getByRole('alert')).toContainText('origins')
+  await inspect('key-form')
+  await field(page, 'Allowed origins').fill('https://shop.example')
+  await button(page, 'Save').click()
+  await expect(page.getByRole('row', { name: /shop/ })).toContainText('https://shop.example')
+  await inspect('keys')
+  await steps.confirm(page, 'Revoke shop', 'Revoke')
+
+  const headers = { Authorization: `Bearer ${await steps.createToken(page, 'ci', 'lookup')}` }
+  const lookUp = async () => (await fetch(new URL('v1/audiences', node.console), { headers })).status
+  await expect.poll(lookUp).toBe(200)
+  await inspect('tokens')
+  await steps.confirm(page, 'Revoke ci', 'Revoke')
+  await expect.poll(lookUp).toBe(401)
+
+  const password = await steps.createAccount(page, 'rita', 'reader')
+  await inspect('accounts')
+  await steps.openSettings(page, 'Audit log')
+  const log = page.getByRole('region', { name: 'Audit log' })
+  await expect(log).toContainText('lists.upload')
+  await inspect('audit')
+  await field(page, 'Action').selectOption('keys')
+  await expect(log.getByRole('row')).toHaveText([/Time/, /root.*keys.revoke/, /keys.update/, /keys.create/])
+
+  await page.context().clearCookies()
+  await signIn(page, node, 'rita', password)
+  for (const view of ['Settings', 'Destinations']) {
+    await steps.openView(page, view)
+    await expect(page.getByRole('heading', { name: view, exact: true })).toBeVisible()
+    await expect(page.getByText('Only an administrator can')).toBeVisible()
+  }
+})

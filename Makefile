@@ -145,7 +145,7 @@ nginx: bin/installed/nginx ## the console and the gateway behind nginx
 test-sdks: databases languages event-sdks ## databases, languages and event-sdks
 
 .PHONY: databases
-databases: bin/installed/databases bin/weed ## sources: PostgreSQL, MariaDB and SeaweedFS
+databases: bin/installed/databases bin/installed/fakesnow bin/weed ## sources: PostgreSQL, MariaDB, fakesnow and SeaweedFS
 	$(TEST) ./internal/source -- -tags databases
 
 .PHONY: languages

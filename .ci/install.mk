@@ -2,7 +2,7 @@
 # their program is missing, which needs root; everything else goes into bin.
 # A file in bin/installed records each completed step.
 
-INSTALLED := $(addprefix bin/installed/,chromium databases nginx java python node web oidc schemathesis)
+INSTALLED := $(addprefix bin/installed/,chromium databases fakesnow nginx java python node web oidc schemathesis)
 
 # $(call apt,CONDITION,PACKAGES) installs PACKAGES unless the shell CONDITION holds.
 # RUNLEVEL=1 keeps their services from starting.
@@ -29,6 +29,11 @@ bin/installed/chromium:
 
 bin/installed/databases:
 	$(call apt,PATH=$$PATH:/usr/sbin command -v mariadbd && ls /usr/lib/postgresql/*/bin/initdb,postgresql mariadb-server)
+	@touch $@
+
+bin/installed/fakesnow:
+	python3 -m venv bin/fakesnow
+	bin/fakesnow/bin/pip install -q --no-compile fakesnow==0.12.1 snowflake-connector-python==4.8.1 duckdb==2.0.1 sqlglot==30.22.0 pyarrow==27.0.0
 	@touch $@
 
 bin/installed/nginx:

@@ -95,6 +95,10 @@ func databaseReader(t Table) (reader, error) {
 		return readPostgres, nil
 	case "mysql", "mariadb":
 		return readMySQL, nil
+	case "snowflake":
+		return snowflakeReader(t, u)
+	case "bigquery":
+		return bigQueryReader(t, u)
 	}
 	return nil, fmt.Errorf("%s://: %w", u.Scheme, ErrSource)
 }

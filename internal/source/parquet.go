@@ -373,13 +373,18 @@ func (p *parquetTable) next() (err error) {
 
 func (p *parquetTable) currentKey() ([]byte, error) {
 	key := keyOf(&p.layout, p.values)
-	switch kind := jsontext.Value(key).Kind(); {
-	case key == nil || kind == 'n':
+	return keyOfValue(key, key != nil && p.key < len(p.fields) && p.fields[p.key].inexact(key))
+}
+
+// keyOfValue returns the key that a JSON value stands for, or nil for null.
+func keyOfValue(value []byte, inexact bool) ([]byte, error) {
+	switch kind := jsontext.Value(value).Kind(); {
+	case value == nil || kind == 'n':
 		return nil, nil
 	case kind == '[' || kind == '{':
-		return nil, fmt.Errorf("the key is neither text nor a number: %.60s", key)
-	case p.key < len(p.fields) && p.fields[p.key].inexact(key):
-		return nil, fmt.Errorf("the key %s is a floating-point number too large to hold every digit", key)
+		return nil, fmt.Errorf("the key is neither text nor a number: %.60s", value)
+	case inexact:
+		return nil, fmt.Errorf("the key %s is a floating-point number too large to hold every digit", value)
 	}
-	return unquoted(key), nil
+	return unquoted(value), nil
 }

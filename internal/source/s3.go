@@ -29,12 +29,6 @@ func parseS3(t Table) (s3Location, error) {
 		// The cause may quote the secret.
 		return s3Location{}, errors.New("expected s3://bucket/prefix?endpoint=URL&region=NAME, with any KEY:SECRET@ percent-encoded")
 	}
-	env := func(name string) (value string) {
-		if t.Env != nil {
-			value, _ = t.Env(name)
-		}
-		return value
-	}
 	options := u.Query()
 	for name := range options {
 		if name != "endpoint" && name != "region" {
@@ -43,13 +37,13 @@ func parseS3(t Table) (s3Location, error) {
 	}
 	l := s3Location{bucket: u.Host, prefix: strings.TrimPrefix(u.Path, "/"), key: u.User.Username()}
 	if l.secret, _ = u.User.Password(); u.User == nil {
-		l.key, l.secret, l.token = env("AWS_ACCESS_KEY_ID"), env("AWS_SECRET_ACCESS_KEY"), env("AWS_SESSION_TOKEN")
+		l.key, l.secret, l.token = t.env("AWS_ACCESS_KEY_ID"), t.env("AWS_SECRET_ACCESS_KEY"), t.env("AWS_SESSION_TOKEN")
 	}
 	if l.key == "" || l.secret == "" {
 		return l, errors.New("no S3 credentials: use s3://KEY:SECRET@bucket/prefix, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
 	}
-	l.region = cmp.Or(options.Get("region"), env("AWS_REGION"), env("AWS_DEFAULT_REGION"))
-	endpoint := cmp.Or(options.Get("endpoint"), env("AWS_ENDPOINT_URL_S3"), env("AWS_ENDPOINT_URL"))
+	l.region = cmp.Or(options.Get("region"), t.env("AWS_REGION"), t.env("AWS_DEFAULT_REGION"))
+	endpoint := cmp.Or(options.Get("endpoint"), t.env("AWS_ENDPOINT_URL_S3"), t.env("AWS_ENDPOINT_URL"))
 	if endpoint == "" && l.region != "" {
 		endpoint = "https://s3." + l.region + ".amazonaws.com"
 	}

@@ -1,0 +1,240 @@
+package source
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"net/url"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// errResponse marks a response that does not follow a warehouse's API reference.
+var errResponse = errors.New("unexpected response")
+
+// env returns a variable from Table.Env, or "".
+func (t Table) env(name string) (value string) {
+	if t.Env != nil {
+		value, _ = t.Env(name)
+	}
+	return value
+}
+
+// warehouseOptions returns the options of a URL. An error does not quote them: a secret
+// that is not percent-encoded can end up in any part.
+func warehouseOptions(u *url.URL, known ...string) (url.Values, error) {
+	options, err := url.ParseQuery(u.RawQuery)
+	valid := err == nil && u.Fragment == ""
+	for name := range options {
+		valid = valid && slices.Contains(known, name)
+	}
+	if !valid {
+		return nil, fmt.Errorf("invalid %s option: expected %s, with percent-encoded values", u.Scheme, strings.Join(known, ", "))
+	}
+	return options, nil
+}
+
+// parseEndpoint returns the base URL of an API, without a trailing slash.
+func parseEndpoint(endpoint string) (string, error) {
+	u, err := url.Parse(endpoint)
+	if err != nil || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Scheme != "https" && u.Scheme != "http" {
+		return "", errors.New("invalid endpoint: expected https://HOST")
+	}
+	return strings.TrimSuffix(u.String(), "/"), nil
+}
+
+// readKeyFile leaves the path out of its error, in case the key itself was given as the path.
+func readKeyFile(path string) ([]byte, error) {
+	key, err := os.ReadFile(path)
+	if failed, ok := errors.AsType[*fs.PathError](err); ok {
+		return nil, fmt.Errorf("read the key file: %w", failed.Err)
+	}
+	return key, err
+}
+
+// warehouseSQL is Table.sql for a session whose time zone is not ours to set. since is the
+// comparison with a time cursor, as a format for the column and a literal with an offset.
+func (t Table) warehouseSQL(quote func(string) string, since string) string {
+	if t.Cursor == nil || ParsePosition(t.Cursor.From).Kind != TimePosition {
+		return t.sql(quote)
+	}
+	column, literal := quote(t.Cursor.Column), strings.TrimSuffix(t.Cursor.literal(), "'")+"+00:00'"
+	t.Cursor = nil
+	return t.sql(quote) + " WHERE (" + fmt.Sprintf(since, column, literal) + " OR " + column + " IS NULL)"
+}
+
+// cellFormat appends the JSON form of a cell that is not null. Both warehouses send
+// scalars as JSON strings.
+type cellFormat func(to []byte, cell jsontext.Value) ([]byte, error)
+
+func (f cellFormat) append(to []byte, cell jsontext.Value) ([]byte, error) {
+	if len(cell) == 0 || cell.Kind() == 'n' {
+		return appendNull(to), nil
+	}
+	return f(to, cell)
+}
+
+// scalar makes a cellFormat of a function that converts a cell's text.
+func scalar(convert func(to []byte, text string) ([]byte, error)) cellFormat {
+	return func(to []byte, cell jsontext.Value) ([]byte, error) {
+		if cell.Kind() != '"' {
+			return to, errors.New("the value is not a JSON string")
+		}
+		return convert(to, string(unquoted(cell)))
+	}
+}
+
+func textCell(to []byte, text string) ([]byte, error) { return appendText(to, []byte(text)), nil }
+
+func booleanCell(to []byte, text string) ([]byte, error) {
+	value, err := strconv.ParseBool(text)
+	return strconv.AppendBool(to, value), err
+}
+
+func floatCell(to []byte, text string) ([]byte, error) {
+	value, err := strconv.ParseFloat(text, 64)
+	return appendFloat(to, value), err
+}
+
+var decimalText = regexp.MustCompile(`^-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d+)?$`)
+
+// decimalCell keeps every digit, but no trailing zeros: the key 42.00 is the user 42.
+func decimalCell(to []byte, text string) ([]byte, error) {
+	if !decimalText.MatchString(text) {
+		return to, fmt.Errorf("%q is not a number", text)
+	}
+	if strings.Contains(text, ".") && !strings.ContainsAny(text, "eE") {
+		text = strings.TrimSuffix(strings.TrimRight(text, "0"), ".")
+	}
+	return append(to, text...), nil
+}
+
+func jsonCell(to []byte, text string) ([]byte, error) {
+	value := jsontext.Value(text)
+	err := value.Compact()
+	return append(to, value...), err
+}
+
+// timeCell returns the format of cells in which parse finds a time, written in a layout.
+func timeCell(layout string, parse func(string) (time.Time, error)) cellFormat {
+	return scalar(func(to []byte, text string) ([]byte, error) {
+		at, err := parse(text)
+		return appendFormatted(to, at.UTC(), layout), err
+	})
+}
+
+type resultColumn struct {
+	name   string
+	format cellFormat
+	float  bool
+}
+
+// resultRows converts the rows of a query's result and counts them.
+type resultRows struct {
+	object
+	columns []resultColumn
+	each    func(Row) error
+	count   int64
+	keyText []byte
+}
+
+func (t Table) resultRows(columns []resultColumn, each func(Row) error) (*resultRows, error) {
+	if len(columns) == 0 {
+		return nil, fmt.Errorf("%w: the result has no columns", errResponse)
+	}
+	names := make([]string, len(columns))
+	for i, c := range columns {
+		names[i] = c.name
+	}
+	l, err := t.layout(names)
+	return &resultRows{object: object{layout: l}, columns: columns, each: each}, err
+}
+
+// add delivers one row. A cell that does not fit its column's type ends the read.
+func (r *resultRows) add(cells []jsontext.Value) (err error) {
+	r.count++
+	if len(cells) != len(r.columns) {
+		return fmt.Errorf("%w: row %d has %d values for %d columns", errResponse, r.count, len(cells), len(r.columns))
+	}
+	value := func(to []byte, i int) []byte {
+		longer, invalid := r.columns[i].format.append(to, cells[i])
+		if invalid != nil {
+			err = fmt.Errorf("%w: row %d, column %s: %w", errResponse, r.count, r.columns[i].name, invalid)
+			return appendNull(to)
+		}
+		return longer
+	}
+	var key []byte
+	var row Row
+	if r.key >= 0 {
+		r.keyText = value(r.keyText[:0], r.key)
+		key, row.Bad = keyOfValue(r.keyText, r.columns[r.key].inexact(r.keyText))
+	}
+	if row.Bad == nil {
+		row = r.row(key, value)
+	}
+	if err != nil {
+		return err
+	}
+	return r.each(row)
+}
+
+// inexact reports whether a floating-point value is too large to tell whole numbers apart.
+func (c resultColumn) inexact(value []byte) bool {
+	if !c.float {
+		return false
+	}
+	n, _ := strconv.ParseFloat(string(value), 64) // appendFloat wrote it
+	return math.Abs(n) >= 1<<53
+}
+
+// finish returns the column names if as many rows arrived as the warehouse announced.
+func (r *resultRows) finish(total int64) ([]string, error) {
+	if r.count != total {
+		return nil, fmt.Errorf("%w: received %d of %d rows", errResponse, r.count, total)
+	}
+	return r.names, nil
+}
+
+// eachElement decodes the array in one member of a response's object, one element at a time.
+func eachElement[T any](r *response, member string, each func(T) error) error {
+	body, err := r.open()
+	if err != nil {
+		return err
+	}
+	decoder := jsontext.NewDecoder(body)
+	_, err = decoder.ReadToken()
+	for err == nil && decoder.PeekKind() != '}' {
+		var name jsontext.Token
+		if name, err = decoder.ReadToken(); err != nil {
+			break
+		}
+		if name.String() != member || decoder.PeekKind() != '[' {
+			err = decoder.SkipValue()
+			continue
+		}
+		for _, err = decoder.ReadToken(); err == nil && decoder.PeekKind() != ']'; {
+			var element T
+			if err = json.UnmarshalDecode(decoder, &element); err == nil {
+				if err := each(element); err != nil {
+					return err
+				}
+			}
+		}
+		if err == nil {
+			_, err = decoder.ReadToken()
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %w", errResponse, err)
+	}
+	return nil
+}

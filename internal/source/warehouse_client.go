@@ -1,0 +1,204 @@
+package source
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/go-json-experiment/json"
+	"github.com/klauspost/compress/gzip"
+)
+
+const (
+	// responseMax bounds one page of a result as it is transferred, usually compressed.
+	responseMax = 256 << 20
+	// attemptsMax gives a request about a minute of retries.
+	attemptsMax    = 10
+	requestTimeout = 5 * time.Minute
+	cancelTimeout  = 5 * time.Second
+	backoffMin     = 100 * time.Millisecond
+	backoffMax     = 30 * time.Second
+	pollMax        = 5 * time.Second
+)
+
+// apiError is a warehouse's refusal of a request.
+type apiError struct {
+	status        int
+	code, message string
+	// temporary marks a refusal that a retry may overcome.
+	temporary  bool
+	retryAfter string
+}
+
+func (e *apiError) Error() string {
+	if e.code == "" {
+		return fmt.Sprintf("%s (HTTP %d)", e.message, e.status)
+	}
+	return fmt.Sprintf("%s (HTTP %d, %s)", e.message, e.status, e.code)
+}
+
+func temporaryStatus(status int) bool {
+	return status == http.StatusTooManyRequests || status >= http.StatusInternalServerError && status != http.StatusNotImplemented
+}
+
+// response is a complete HTTP response. Its body stays compressed, so that a failed
+// transfer can be retried before any of its rows is delivered.
+type response struct {
+	status  int
+	body    []byte
+	gzipped bool
+}
+
+func (r *response) open() (io.Reader, error) {
+	if !r.gzipped {
+		return bytes.NewReader(r.body), nil
+	}
+	body, err := gzip.NewReader(bytes.NewReader(r.body))
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errResponse, err)
+	}
+	return body, nil
+}
+
+func (r *response) decode(into any) error {
+	body, err := r.open()
+	if err != nil {
+		return err
+	}
+	if err := json.UnmarshalRead(body, into); err != nil {
+		return fmt.Errorf("%w: %w", errResponse, err)
+	}
+	return nil
+}
+
+// apiClient calls the REST API of a warehouse. Every request must be safe to repeat.
+type apiClient struct {
+	http   http.Client
+	base   string
+	header http.Header
+	// token returns the bearer token for a request.
+	token func(context.Context) (string, error)
+	// explain fills in an error from the body of a refusal.
+	explain func(*response, *apiError)
+}
+
+func newAPIClient(base string, explain func(*response, *apiError)) *apiClient {
+	return &apiClient{
+		http: http.Client{Transport: http.DefaultTransport.(*http.Transport).Clone(), Timeout: requestTimeout},
+		base: base, explain: explain,
+		header: http.Header{
+			"Accept": {"application/json"}, "Content-Type": {"application/json"},
+			"Accept-Encoding": {"gzip"}, "User-Agent": {"usher (gzip)"}, // Google compresses only for such an agent
+		},
+	}
+}
+
+// call sends a POST, or a GET if body is nil, and decodes the response unless into is nil.
+// Network errors and temporary refusals are retried with exponential backoff.
+func (c *apiClient) call(ctx context.Context, path string, body, into any) (*response, error) {
+	for attempt, backoff := 1, backoffMin; ; attempt, backoff = attempt+1, min(2*backoff, backoffMax) {
+		r, err := c.send(ctx, path, body)
+		if err == nil && into != nil {
+			return r, r.decode(into)
+		}
+		refusal, refused := errors.AsType[*apiError](err)
+		_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
+		if err == nil || refused && !refusal.temporary || untrusted || errors.Is(err, errResponse) {
+			return r, err
+		}
+		if attempt == attemptsMax {
+			return nil, fmt.Errorf("gave up after %d attempts: %w", attempt, err)
+		}
+		wait := backoff + rand.N(backoff/2)
+		if refused {
+			if seconds, err := strconv.ParseUint(refusal.retryAfter, 10, 16); err == nil {
+				wait = min(time.Duration(seconds)*time.Second, backoffMax)
+			}
+		}
+		if stopped := pause(ctx, wait); stopped != nil {
+			return nil, fmt.Errorf("%w; last attempt: %w", stopped, err)
+		}
+	}
+}
+
+func (c *apiClient) send(ctx context.Context, path string, body any) (*response, error) {
+	method, payload := http.MethodGet, new(bytes.Buffer)
+	if body != nil {
+		method = http.MethodPost
+		if err := json.MarshalWrite(payload, body); err != nil {
+			return nil, &apiError{status: http.StatusBadRequest, message: "the query is not valid UTF-8"}
+		}
+	}
+	token, err := c.token(ctx)
+	if err != nil {
+		return nil, err
+	}
+	request, err := http.NewRequestWithContext(ctx, method, c.base+path, payload)
+	if err != nil {
+		return nil, err
+	}
+	request.Header = c.header.Clone()
+	request.Header.Set("Authorization", "Bearer "+token)
+	received, err := c.http.Do(request)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = received.Body.Close() }() // it was only read
+	r := &response{status: received.StatusCode, gzipped: received.Header.Get("Content-Encoding") == "gzip"}
+	if r.body, err = io.ReadAll(io.LimitReader(received.Body, responseMax+1)); err != nil {
+		return nil, err
+	}
+	if len(r.body) > responseMax {
+		return nil, fmt.Errorf("%w: a page is larger than %d MiB", errResponse, responseMax>>20)
+	}
+	if r.status == http.StatusOK || r.status == http.StatusAccepted {
+		return r, nil
+	}
+	refusal := &apiError{status: r.status, temporary: temporaryStatus(r.status), retryAfter: received.Header.Get("Retry-After")}
+	if c.explain(r, refusal); refusal.message == "" {
+		refusal.message = http.StatusText(r.status)
+	}
+	refusal.message = strings.ReplaceAll(strings.Join(strings.Fields(refusal.message), " "), token, "[token]")
+	return nil, refusal
+}
+
+// await calls poll, at growing intervals, until a query is done. If it gives up, it
+// posts to cancelPath, because a running query costs money.
+func (c *apiClient) await(ctx context.Context, cancelPath string, poll func() (done bool, err error)) error {
+	for wait := backoffMin; ; wait = min(2*wait, pollMax) {
+		done, err := poll()
+		if err == nil && done {
+			return nil
+		}
+		if err == nil {
+			err = pause(ctx, wait)
+		}
+		if err != nil {
+			c.cancel(ctx, cancelPath)
+			return err
+		}
+	}
+}
+
+func (c *apiClient) cancel(ctx context.Context, path string) {
+	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
+	defer stop()
+	_, _ = c.send(ctx, path, struct{}{}) // the caller reports why the read failed
+}
+
+func pause(ctx context.Context, wait time.Duration) error {
+	select {
+	case <-time.After(wait):
+		return ctx.Err()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}

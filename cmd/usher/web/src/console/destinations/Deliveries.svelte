@@ -46,7 +46,7 @@
           <span>
             <a href={destination(d.destination)}><b>{d.destination}</b></a>
             <a class="quiet" href={person(d.key, d.audience, Date.parse(d.at))}>
-              {d.type}
+              for the {d.type === 'entered' ? 'entry into' : 'exit from'}
               {live.nameOf(d.audience)} at {when(Date.parse(d.at), live.now)}{d.key === key
                 ? ''
                 : ` as ${short(d.key)}`}

@@ -35,7 +35,7 @@
   function textOf(f: Form): string {
     // A body format belongs to one preset.
     const body = f.to === before.to ? {} : { body: '' }
-    return withChanges(original, { ...documentOf(before), body: before.to }, { ...documentOf(f), ...body })
+    return withChanges(original, documentOf(before), { ...documentOf(f), ...body })
   }
 
   $effect(() => {

@@ -12,11 +12,12 @@ export const writeValue = (value: unknown) =>
 
 export const readFields = (text: string) => (readValue(text) ?? {}) as Fields
 
-/** Returns the text with the fields in which `after` differs from `before`. An empty field is removed. */
+/** Returns the text with the fields in which `after` differs from `before`, or else from the text. An empty field is removed. */
 export function withChanges(text: string, before: Fields, after: Fields): string {
   const document = text ? parseDocument(text, { intAsBigInt: true }) : new Document({})
+  const old = { ...readFields(text), ...before }
   for (const [name, value] of Object.entries(after)) {
-    if (text && writeValue(value ?? '') === writeValue(before[name] ?? '')) continue
+    if (text && writeValue(value ?? '') === writeValue(old[name] ?? '')) continue
     if (value === undefined || value === '') document.delete(name)
     else document.set(name, value)
   }

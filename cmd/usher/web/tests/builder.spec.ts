@@ -2,18 +2,13 @@ import { once } from 'node:events'
 import { createServer, request } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { expect, type Page, test } from '@playwright/test'
-import axe from 'axe-core'
+import { accessible } from './accessible'
 import { added, bigCart, Node } from './node'
 
 const rule = (page: Page) => page.getByRole('region', { name: 'Definition' })
 const yaml = (page: Page) => page.getByRole('textbox', { name: 'YAML' })
 const word = (page: Page, name: string) => rule(page).getByRole('button', { name, exact: true })
 const apply = (page: Page) => page.getByRole('button', { name: /^Apply/ })
-
-async function accessible(page: Page) {
-  const { violations } = (await page.evaluate(`(() => { ${axe.source}; return axe.run() })()`)) as axe.AxeResults
-  expect(violations.map((v) => `${v.id}: ${v.nodes.map((n) => n.target).join(', ')}`)).toEqual([])
-}
 
 test('the audience of the README, by clicks', async ({ page }) => {
   await using node = await new Node().start()

@@ -5,7 +5,7 @@ import { Node } from './node'
 /** Conditions that the builder has no controls for, each with the words that it shows. */
 const conditions: [unknown, string][] = [
   [
-    { trait: 'cards', some: { type: 'credit', due: { within_next: '7d' } }, count: 2 },
+    { event: 'Paid', where: { cards: { some: { type: 'credit', due: { within_next: '7d' } }, count: 2 } } },
     'has 2 or more rows (where type is credit and due is within the next 7 days)',
   ],
   [

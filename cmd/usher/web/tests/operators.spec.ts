@@ -78,9 +78,9 @@ const fixedValues: Cases = {
 }
 const anyValues: Cases = {
   ...fixedValues,
-  within_last: ['3d', { within_last: '3d' }],
-  within_next: ['2d', { within_next: '2d' }],
-  more_than_ago: ['4h', { more_than_ago: '4h' }],
+  within_last: ['3', { within_last: '3d' }],
+  within_next: ['2', { within_next: '2d' }],
+  more_than_ago: ['4', { more_than_ago: '4d' }],
 }
 
 type Kind = [slot: string, cases: Cases, rule: (comparison: Record<string, unknown>) => unknown]
@@ -105,6 +105,7 @@ const kinds: Kind[] = [
   ],
   ['when.any.1 ', anyValues, (c) => ({ any: [{ event: 'A' }, { trait: 'plan', ...c }] })],
   ['when ', anyValues, (c) => ({ context: 'locale', ...c })],
+  ['when where.price', anyValues, (c) => ({ trait: 'orders', some: where(c).where })],
   ['when ', numbers, (c) => ({ session: 'pages', ...c })],
   ['when ', fixedValues, (c) => ({ session: 'entry.page', ...c })],
   ...['sum', 'avg', 'min', 'max'].map((word) => aggregate(word, numbers)),
@@ -244,6 +245,11 @@ test('half-typed YAML causes no page error', async ({ page, node }) => {
   await expect(editor(page)).toContainText('Viewed')
   await expect(preview(page)).toContainText('+3')
   expect(() => node.run('get', 'a')).toThrow()
+
+  // Typed YAML without `public` is hidden too.
+  await button(page, /^Apply/).click()
+  await expect(page.getByText('a, version 1')).toBeVisible()
+  expect(parse(node.run('get', 'a')).public).toBe(false)
 })
 
 base('typed text becomes a number only if nothing is lost', () => {

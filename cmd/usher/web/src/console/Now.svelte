@@ -65,13 +65,14 @@
   <section class="card" aria-label="Audiences">
     {#if live.rows && live.all === 0}
       <Empty title="No audiences yet." command="usher apply big-cart.yaml">
-        Create an audience here, or apply a YAML file from a terminal.
-        {#snippet other()}<a class="button main" href="#/audiences">New audience</a>{/snippet}
+        Get started to connect your site and pick a recipe, or apply a YAML file from a terminal.
+        {#snippet other()}<a class="button" href="#/audiences">New audience</a><a class="button main" href="#/start">Get started</a>{/snippet}
       </Empty>
     {:else if live.rows}
       {#if f?.seen === 0 && rows.every((r) => !r.members)}
         <Empty title="No events received yet." command={`usher publish u_42 '{"event": "Product Added", "properties": {"price": 120}}'`}>
           Publish a test event from a terminal, or connect an event source.
+          {#snippet other()}<a class="button main" href="#/start">Connect your site</a>{/snippet}
         </Empty>
       {/if}
       <List />

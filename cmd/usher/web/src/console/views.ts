@@ -11,4 +11,6 @@ export interface LazyView {
 /** The lazily loaded views, by the first part of their address: `#/NAME` or `#/NAME/SUBJECT`. */
 export const lazyViews = new Map<string, LazyView>([
   ['lift', { title: 'Lift', under: 'now', load: () => import('./lift/Lift.svelte') }],
+  ['start', { title: 'Get started', under: 'now', load: () => import('./start/Start.svelte') }],
+  ['attributes', { title: 'Attributes', under: 'now', load: () => import('./attributes/Attributes.svelte') }],
 ])

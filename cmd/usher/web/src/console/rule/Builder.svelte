@@ -2,23 +2,23 @@
   import { onMount, type Snippet, untrack } from 'svelte'
   import type { Schemas } from '../api'
   import { ask, keepAsking, question } from '../ask'
-  import Chart from '../Chart.svelte'
   import { drafts } from '../drafts'
+  import History from '../History.svelte'
   import { live } from '../live.svelte'
   import { audience, route } from '../route.svelte'
   import { who } from '../who.svelte'
-  import { count, number, rate, roughly, when } from '../words'
+  import { count, number, rate, when } from '../words'
   import Ask from './Ask.svelte'
   import { catalog } from './catalog.svelte'
   import Compared from './Compared.svelte'
-  import { Draft, type Finding } from './draft.svelte'
+  import Definition from './Definition.svelte'
+  import { Draft } from './draft.svelte'
   import Outcome from './Outcome.svelte'
   import Past from './Past.svelte'
-  import { changes } from './sentence'
-  import Sentence from './Sentence.svelte'
+  import { fill, guess, type Recipe } from './recipes'
+  import { changes, endsMeasurement } from './settings'
   import { plain, read, remove, set } from './text'
   import Versions from './Versions.svelte'
-  import Yaml from './Yaml.svelte'
 
   /** One audience, as a sentence and as YAML, and what a change of it would do. */
   let { key, trouble, children }: { key: string; trouble: string; children: Snippet } = $props() // its members, and trouble with them
@@ -26,11 +26,10 @@
   const draft = new Draft()
   const statuses = ['active', 'shadow', 'paused'] as const
   const keeping = 300 // ms until comments and layout of what somebody applied are stored, too
-  const template = 'audience: new-audience\nname: New audience\nwhen:\n'
+  const template = 'audience: new-audience\nname: New audience\npublic: false\nwhen:\n'
   const beside = '-next' // after the key of an audience: the shadow in which a change of it is tried
   const budget = 100 // entries and exits per 1,000 events, as usher validate has it
   const people = (n: number) => count(n, 'user')
-  const sum = (all: number[]) => all.reduce((a, b) => a + b, 0)
   const row = $derived(live.row(key))
   /** The audience and the shadow that is tried beside it, whichever of them this is; nothing if there are not both. */
   const compared = $derived.by(() => {
@@ -44,10 +43,10 @@
   const ready = $derived(who.editor && !down && draft.changed && draft.checked?.changes !== undefined && draft.key !== '')
   const instead = $derived(draft.stored.version && draft.doc.errors.length === 0 ? changes(read(draft.stored.yaml), draft.doc) : [])
   const emptied = $derived(Object.entries(draft.forecast?.audiences ?? {}).filter(([, m]) => 10 * m.leave > m.members))
+  const restarts = $derived(draft.stored.version > 0 && endsMeasurement(read(draft.stored.yaml), draft.doc))
   const admitting = $derived(draft.checked?.findings.filter((f) => f.admits) ?? [])
 
-  let words = $state.raw<[string, string][]>()
-  let recipes = $state.raw<{ name: string; yaml: string }[]>([])
+  let recipes = $state.raw<Recipe[]>([])
   let cost = $state.raw<Schemas['RecordedCost']>()
   let asks = $state<'apply' | 'delete'>()
   let waits = $state(false)
@@ -67,7 +66,6 @@
 
   function load() {
     draft.trouble = ''
-    if (!words?.length) void ask<[string, string][]>('console/words').catch(() => []).then((w) => (words = w))
     if (draft.text) return
     const begun = drafts.get(key)
     if (begun && !route.query.size) [draft.text, draft.stored] = [begun.text, begun.stored]
@@ -106,7 +104,7 @@
 
   function cook(event: Event & { currentTarget: HTMLSelectElement }) {
     const recipe = recipes.find((r) => r.name === event.currentTarget.value)
-    if (recipe) draft.edit(() => recipe.yaml)
+    if (recipe) draft.edit(() => fill(recipe.yaml, (p) => guess(p, catalog.names(p.kind))))
     event.currentTarget.value = ''
   }
 
@@ -128,11 +126,18 @@
   // Somebody who applies while it is still counted is asked when it is known.
   $effect(() => {
     if (asks === 'apply' && !ready) asks = undefined // the last edit turned out to be invalid
-    else if (asks === 'apply' && draft.counted && emptied.length + admitting.length === 0) untrack(() => void apply())
+    else if (asks === 'apply' && draft.counted && !restarts && emptied.length + admitting.length === 0) untrack(() => void apply())
   })
 
   function begun() {
-    if (ready && !waits) asks = 'apply'
+    if (!ready || waits) return
+    hideIfNew()
+    asks = 'apply'
+  }
+
+  /** The language's default is visible, so pasted YAML without `public` is hidden before it is first applied. */
+  function hideIfNew() {
+    if (!draft.stored.version && !draft.doc.has('public')) draft.edit((t) => set(t, ['public'], false))
   }
 
   async function apply() {
@@ -148,6 +153,7 @@
 
   async function shadow() {
     waits = true
+    hideIfNew()
     const next = draft.key + beside
     const other = live.row(next)
     const done = await draft.apply(set(set(draft.text, ['audience'], next), ['status'], 'shadow'), other?.version ?? 0)
@@ -165,16 +171,6 @@
     ;[asks, waits] = [undefined, true]
     if (await draft.delete()) location.hash = '#/'
     else waits = false
-  }
-
-  function replace(f: Finding) {
-    draft.edit((text) => {
-      const all = text.split('\n')
-      const line = all[f.line! - 1]!
-      const at = [...line].slice(0, f.column! - 1).join('').length
-      all[f.line! - 1] = line.slice(0, at) + line.slice(at).replace(/^["']?[\w.-]+["']?/, f.nearest!)
-      return all.join('\n')
-    })
   }
 
   function onkey(e: KeyboardEvent) {
@@ -196,7 +192,7 @@
       <h1>{draft.name || key}</h1>
     {/if}
     {#if !absent}<p class="quiet">
-      <code>{draft.key || key}</code>{#if !key}, new, not applied{:else if draft.stored.version}, version {draft.stored.version}{#if draft.stored.at}, applied {when(Date.parse(draft.stored.at), live.now)}{#if draft.stored.by} by {draft.stored.by}{/if}{/if}{#if row?.size !== undefined && row.status !== 'paused'}, {count(row.size, 'member')}{/if}{#if cost?.events}, <span class:dear={cost.changes > budget} title="Measured on the latest {number(cost.events)} events: {number(Math.round(cost.nanoseconds))} ns of CPU per event, {number(Math.round(cost.bytes))} bytes per user">{rate(cost.changes)} transitions per 1,000 events</span>{/if}{/if}
+      <code>{draft.key || key}</code>{#if !key}, new, not applied{:else if draft.stored.version}, version {draft.stored.version}{#if draft.stored.at}, applied {when(Date.parse(draft.stored.at), live.now)}{draft.stored.by ? ` by ${draft.stored.by}` : ''}{/if}{#if row?.size !== undefined && row.status !== 'paused'}, {count(row.size, 'member')}{/if}{#if cost?.events}, <span class:dear={cost.changes > budget} title="Measured on the latest {number(cost.events)} events: {number(Math.round(cost.nanoseconds))} ns of CPU per event, {number(Math.round(cost.bytes))} bytes per user">{rate(cost.changes)} transitions per 1,000 events</span>{/if}{/if}
     </p>{/if}
   </div>
   {#if draft.text}
@@ -229,32 +225,14 @@
 {/if}
 
 {#if draft.text}
-  <section class="card rule" aria-label="Definition">
-    <Sentence {draft} />
-    <div class="yaml" class:wide={key}>
-      <h2>YAML <span class="quiet">synced with the builder</span></h2>
-      {#if words}<Yaml {draft} {words} />{/if}
-      <ul class="findings" aria-live="polite">
-        {#each draft.checked?.findings ?? [] as f, i (i)}
-          <li class={f.severity}>
-            <b>{f.line ? `Line ${f.line}: ` : ''}{f.message}</b>
-            {#if f.remedy}<p>{f.remedy}</p>{/if}
-            {#if f.nearest && f.line}<button class="button" onclick={() => replace(f)}>Replace with {f.nearest}</button>{/if}
-          </li>
-        {/each}
-      </ul>
-    </div>
-  </section>
-  <div class="below" class:fresh={!key} class:alone={!draft.forecast && !compared && !(key && row?.curve)}>
+  <Definition {draft} compact={key !== ''} />
+  <div class="below" class:fresh={!key} class:alone={!draft.forecast && !compared && !(key && row)}>
     {#if draft.forecast}
       <div><Outcome {draft} {key} /><Past {draft} {key} /></div>
     {:else if compared}
       <Compared {...compared} at={key} take={key === compared.is && who.editor ? take : undefined} />
-    {:else if key && row?.curve}
-      <section class="card lately" aria-label="Size history">
-        <h2>Members over the last {roughly(live.looks.at(-1)! - live.looks[0]!)} <span class="quiet">{number(sum(row.curve.entered))} entered, {number(sum(row.curve.exited))} exited{#if sum(row.curve.timed)}, {number(sum(row.curve.timed))} of them by timer{/if}</span></h2>
-        <Chart at={live.looks} lines={[{ values: row.curve.size, draft: row.status === 'shadow', words: 'now' }]} />
-      </section>
+    {:else if key && row}
+      <History {key} />
     {/if}
     {@render children()}
   </div>
@@ -278,8 +256,9 @@
   <Ask title="Delete {draft.name || key}?" yes="Delete" act={takeAway} cancel={() => (asks = undefined)}>
     <p>{row?.size ? `${people(row.size)} will exit immediately, and subscribers will receive the exits.` : 'This audience has no members.'}</p>
   </Ask>
-{:else if asks === 'apply' && admitting.length}
-  <Ask title="History is incomplete" yes="Apply anyway" act={apply} cancel={() => (asks = undefined)}>
+{:else if asks === 'apply' && (restarts || admitting.length)}
+  <Ask title={restarts ? 'This ends the current measurement' : 'History is incomplete'} yes="Apply anyway" act={apply} cancel={() => (asks = undefined)}>
+    {#if restarts}<p>Changing the holdout or the goal discards the results so far. Read the <a class="link" href="#/lift/{key}">lift report</a> first; your draft is kept.</p>{/if}
     {#each admitting as f, i (i)}<p>{f.message}. To correct this, {f.remedy}.</p>{/each}
     {#each emptied as [of, m] (of)}<p>{number(m.leave)} of {people(m.members)} would exit <code>{of}</code>.</p>{/each}
     {#if !draft.counted}<p role="status">The impact is still being calculated.</p>{/if}
@@ -346,18 +325,11 @@
     color: var(--ink);
     font-weight: 620;
   }
-  .rule {
-    display: grid;
-    grid-template-columns: minmax(0, 9fr) minmax(0, 5fr);
-    margin-bottom: 14px;
-  }
-  .yaml {
-    min-width: 0;
-    border-left: 1px solid var(--line);
-    padding: 14px 0 0;
-  }
   select {
     width: 190px;
+  }
+  .link {
+    text-decoration: underline;
   }
   .dear {
     color: var(--attention);
@@ -379,36 +351,9 @@
     gap: 0 14px;
     align-items: start;
   }
-  .lately {
-    padding: 14px 18px 10px;
-  }
-  .lately h2 {
-    padding: 0 0 10px;
-  }
   h2 {
-    padding: 0 18px 6px;
     font-size: 13px;
     font-weight: 620;
-  }
-  h2 span {
-    margin-left: 6px;
-    font-weight: 400;
-  }
-  .findings li {
-    border-top: 1px solid var(--line);
-    padding: 8px 18px;
-  }
-  .findings b {
-    font-weight: 620;
-  }
-  .findings .error b {
-    color: var(--error);
-  }
-  .findings .warning b {
-    color: var(--attention);
-  }
-  .findings .button {
-    margin-top: 6px;
   }
   .trouble,
   .said {
@@ -429,7 +374,6 @@
     padding: 14px 18px;
   }
   .theirs h2 {
-    padding: 0;
     color: var(--attention);
   }
   .theirs pre {
@@ -478,13 +422,8 @@
     color: inherit;
   }
   @media (max-width: 899px) {
-    .below,
-    .rule {
+    .below {
       grid-template-columns: minmax(0, 1fr);
-    }
-    .yaml {
-      border-top: 1px solid var(--line);
-      border-left: 0;
     }
   }
   @media (max-width: 699px) {

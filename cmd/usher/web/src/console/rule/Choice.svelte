@@ -2,16 +2,20 @@
   import { onMount, type Snippet } from 'svelte'
   import { live } from '../live.svelte'
   import { count } from '../words'
-  import { byName, catalog, type Properties, values } from './catalog.svelte'
+  import { byName, catalog, type Properties, rowFields } from './catalog.svelte'
   import { acceptsFilter, addFilter } from './comparison'
   import type { Draft } from './draft.svelte'
+  import FieldName from './FieldName.svelte'
   import Names from './Names.svelte'
   import Often from './Often.svelte'
-  import { filterKey, type Slot } from './sentence'
+  import Property from './Property.svelte'
+  import { aggregates, filterKey, keyIn, type Slot } from './sentence'
+  import { periods } from './settings'
   import Sides from './Sides.svelte'
   import Span from './Span.svelte'
   import { isMapping, type Path, plain, rename as renamed, set } from './text'
   import Value from './Value.svelte'
+  import Window from './Window.svelte'
 
   /** What can stand in the place of a word. Each choice is in the YAML at once. */
   let { draft, slot, done, children }: { draft: Draft; slot: Slot; done: (next?: string | true) => void; children?: Snippet } = $props()
@@ -26,15 +30,27 @@
   const titles: Record<string, string> = {
     names: 'Event name', count: 'Frequency', window: 'Time window', value: 'Filter', property: 'Property name',
     duration: 'Duration', group: 'Match type', audience: 'Audience', member: 'Membership', more: 'Options',
+    factor: 'Quantity', aggregate: 'Calculation', period: 'Period', number: 'Number', field: 'Field name',
+  }
+
+  const ranges: Record<string, { label: string; min: number; max?: number; step: number }> = {
+    percent: { label: 'Percent', min: 0.01, max: 99.99, step: 0.01 },
+    keep: { label: 'Values', min: 1, max: 100, step: 1 },
+    count: { label: 'Entries', min: 1, step: 1 },
   }
 
   function seenOf(c: Record<string, unknown>) {
+    const inner = c.of ?? c.absent
+    if (isMapping(inner)) return seenOf(inner)
     for (const call of ['event', 'page', 'screen']) if (call in c) return catalog.of(call, [c[call]].flat()[0])
-    return catalog.of('event', [c.of ?? c.absent].flat()[0])
+    return catalog.of('event', [inner].flat()[0])
   }
 
   /** The properties that can be chosen here, with what was seen of them. */
-  const properties = $derived<Properties>(slot.key === 'trait' || 'trait' in condition ? catalog.traits : byName(event?.properties))
+  const properties = $derived.by((): Properties => {
+    if (!('trait' in condition)) return byName(event?.properties)
+    return slot.filters === 'some' ? rowFields(catalog.traits, String(condition.trait)) : catalog.traits
+  })
 
   const put = (path: Path, to: unknown) => draft.edit((t) => set(t, path, to))
 
@@ -43,8 +59,8 @@
     done(true)
   }
 
-  function rename(word: string) {
-    draft.edit((t) => renamed(t, slot.path, slot.key, word))
+  function rename(word: string, from = slot.key, path = slot.path) {
+    draft.edit((t) => renamed(t, path, from, word))
     done()
   }
 
@@ -79,33 +95,42 @@
   {#if children}
     {@render children()}
   {:else if slot.kind === 'names'}
-    <Names {slot} {value} choose={(to) => choose([...slot.path, slot.key], to)} where={['event', 'page', 'screen'].includes(slot.key) && acceptsFilter(condition) ? (name) => {
+    <Names {slot} {value} {choose} where={['event', 'page', 'screen'].includes(slot.key) && acceptsFilter(condition) ? (name) => {
           draft.edit((t) => addFilter(t, slot.path, name))
           done(filterKey(name))
         } : undefined} />
   {:else if slot.kind === 'count'}
-    <Sides {draft} path={slot.path} value={(c) => (c as Record<string, unknown> | undefined)?.count} times />
+    {#if !('some' in condition)}<Sides {draft} path={slot.path} value={(c) => (c as Record<string, unknown> | undefined)?.count} times />{/if}
     <Often {value} put={(to) => put([...slot.path, 'count'], to)} {done} />
   {:else if slot.kind === 'window'}
-    {#each [['session', 'in this session'], ['lifetime', 'at any time']] as [word, text] (word)}
-      <button class="option" aria-pressed={(value ?? 'session') === word} onclick={() => choose([...slot.path, 'within'], word)}>{text}</button>
-    {/each}
-    <Span label="within" value={typeof value === 'string' && !['session', 'lifetime'].includes(value) ? value : '10m'} put={(to) => put([...slot.path, 'within'], to)} {done} />
+    <Window path={[...slot.path, 'within']} {value} calendar={!('sequence' in condition)} {put} {choose} {done} />
   {:else if slot.kind === 'duration'}
-    <Span label="for" {value} put={(to) => put([...slot.path, slot.key], to)} {done} />
+    <Span label={slot.key === 'within' ? 'within' : 'for'} {value} put={(to) => put([...slot.path, slot.key], to)} {done} />
   {:else if slot.kind === 'value'}
     <Value {draft} {slot} {condition} {properties} {done} />
-  {:else if slot.kind === 'property'}
+  {:else if slot.kind === 'property' || slot.kind === 'factor'}
+    <Property {slot} {condition} {properties} {choose} />
+  {:else if slot.kind === 'aggregate'}
+    {#each Object.entries(aggregates) as [word, text] (word)}
+      <button class="option" aria-pressed={word in condition} onclick={() => rename(word, keyIn(condition, aggregates))}>{text}</button>
+    {/each}
+  {:else if slot.kind === 'period'}
+    {#each Object.entries(periods) as [word, text] (word)}
+      <button class="option" aria-pressed={value === word} onclick={() => choose([...slot.path, slot.key], word)}>{text}</button>
+    {/each}
+  {:else if slot.kind === 'number'}
+    {@const { label, ...range } = ranges[slot.key]!}
     <form
       onsubmit={(e) => {
         e.preventDefault()
-        done(true)
+        done()
       }}
     >
-      <input aria-label="Property" list="properties" value={value ?? ''} oninput={(e) => put([...slot.path, slot.key], e.currentTarget.value)} autocomplete="off" spellcheck="false" />
-      <datalist id="properties">{#each properties as [name, v] (name)}<option value={name}>{values(v)}</option>{/each}</datalist>
+      <label>{label} <input type="number" required {...range} {value} oninput={(e) => e.currentTarget.validity.valid && put([...slot.path, slot.key], e.currentTarget.valueAsNumber)} /></label>
       <button class="button">Done</button>
     </form>
+  {:else if slot.kind === 'field'}
+    <FieldName name={slot.text} taken={Object.keys(plain(draft.doc, ['carry']) as object).filter((name) => name !== slot.text)} actions={['Done']} submit={(name) => rename(name, slot.text, ['carry'])} />
   {:else if slot.kind === 'group'}
     {#each [['all', 'all of these'], ['any', 'any of these'], ['none', 'none of these']] as [word, text] (word)}
       <button class="option" aria-pressed={slot.key === word} onclick={() => rename(word!)}>{text}</button>

@@ -3,15 +3,16 @@
   import { number } from '../words'
   import { catalog, values } from './catalog.svelte'
   import type { Slot } from './sentence'
+  import type { Path } from './text'
 
   /** Events by name: those that came in lately, the most frequent first. Others can be typed. */
-  let { slot, value, choose, where }: { slot: Slot; value: unknown; choose: (to: unknown) => void; where?: (property: string) => void } = $props()
+  let { slot, value, choose, where }: { slot: Slot; value: unknown; choose: (path: Path, to: unknown) => void; where?: (property: string) => void } = $props()
 
-  const most = 8
+  const most = 50
 
   // Where the language has a mapping, its name is what is chosen.
   const inner = $derived(value && typeof value === 'object' && !Array.isArray(value) ? (value as Record<string, unknown>) : undefined)
-  const call = $derived(inner ? (Object.keys(inner).find((k) => ['event', 'page', 'screen'].includes(k)) ?? 'event') : ['page', 'screen'].includes(slot.key) ? slot.key : 'event')
+  const call = $derived(inner ? (Object.keys(inner).find((k) => ['event', 'page', 'screen', 'type'].includes(k)) ?? 'event') : ['page', 'screen', 'type'].includes(slot.key) ? slot.key : 'event')
   const chosen = $derived([inner ? inner[call] : value].flat().filter(Boolean).map(String))
   let typed = $state('')
   let marked = $state(0)
@@ -23,13 +24,14 @@
 
   const take = (names: string[]) => {
     const to = names.length === 1 ? names[0] : names
-    choose(inner ? { ...inner, [call]: to } : to)
+    choose([...slot.path, slot.key, ...(inner ? [call] : [])], to)
   }
 
   function key(e: KeyboardEvent) {
     if (e.key === 'ArrowDown' || e.key === 'ArrowUp') {
       e.preventDefault()
       marked = Math.max(0, Math.min(options.length - 1, marked + (e.key === 'ArrowDown' ? 1 : -1)))
+      document.getElementById(`name-${marked}`)?.scrollIntoView({ block: 'nearest' })
     } else if (e.key === 'Enter' && options[marked]) {
       e.preventDefault()
       take([options[marked]!])
@@ -40,7 +42,7 @@
 <div class="names" class:wide={where}>
   <input
     role="combobox"
-    aria-label={call === 'event' ? 'Event' : call === 'page' ? 'Page' : 'Screen'}
+    aria-label={call[0]!.toUpperCase() + call.slice(1)}
     aria-expanded="true"
     aria-controls="names"
     aria-activedescendant={options.length ? `name-${marked}` : undefined}
@@ -58,7 +60,7 @@
         <li role="option" id="name-{i}" aria-selected={chosen.includes(name)} class:marked={marked === i} onmouseenter={() => (marked = i)} onclick={() => take([name])}>
           <span class="one-line">{name}</span>
           <span class="curve"><Curve values={catalog.of(call, name)?.curve ?? []} plain /></span>
-          <span class="quiet">{unseen && i === options.length - 1 ? 'not seen yet' : number(catalog.of(call, name)?.count ?? 0)}</span>
+          <span class="quiet">{unseen && i === options.length - 1 ? 'not seen yet' : (catalog.estimated ? '≈ ' : '') + number(catalog.of(call, name)?.count ?? 0)}</span>
         </li>
       {/each}
     </ul>
@@ -94,6 +96,10 @@
     grid-template-columns: repeat(auto-fit, minmax(240px, 1fr));
     gap: 8px;
     min-height: 160px;
+  }
+  ul {
+    max-height: 250px;
+    overflow-y: auto;
   }
   li {
     display: flex;

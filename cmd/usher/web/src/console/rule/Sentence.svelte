@@ -1,9 +1,13 @@
 <script lang="ts">
   import { number } from '../words'
+  import { additions, conditionChips, settingChips, valueChips } from './chips'
   import Choice from './Choice.svelte'
   import type { Draft } from './draft.svelte'
-  import { type Line, lives, sentence, type Slot } from './sentence'
-  import { append, at, join, type Path, remove, set } from './text'
+  import FieldName from './FieldName.svelte'
+  import { factorsOf, isFactor, product } from './product'
+  import { isBlank, type Line, sentence, type Slot } from './sentence'
+  import { allLines, isPublic, settings, unshown } from './settings'
+  import { append, isMapping, join, type Mapping, type Path, plain, remove, set } from './text'
 
   /** A rule in words. Each underlined word can be changed, and changes its own place in the YAML. */
   let { draft }: { draft: Draft } = $props()
@@ -14,78 +18,93 @@
   const readable = $derived(draft.doc.errors.length === 0)
   let last = $state.raw<{ lines: Line[]; rest: Line[] }>({ lines: [], rest: [] })
   $effect.pre(() => {
-    if (readable) last = { lines: sentence(draft.doc), rest: lives(draft.doc) }
+    if (readable) last = { lines: sentence(draft.doc), rest: settings(draft.doc) }
   })
-  const empty = $derived(last.lines.length === 0)
+  const empty = $derived((draft.isAttribute ? last.rest : last.lines).length === 0)
   const share = $derived(draft.forecast ? draft.forecast.of / draft.forecast.done : 1)
+  const yamlOnly = $derived(unshown(draft.doc))
 
   const id = (path: Path) => path.join('.')
   const people = (line: Line) => (line.order === undefined ? undefined : draft.forecast?.conditions[line.order])
+  const isOpen = (path: Path, slot: string) => opened?.line === id(path) && opened.slot === slot
+  const toggle = (path: Path, slot: string) => (opened = isOpen(path, slot) ? undefined : { line: id(path), slot })
 
-  const chips: [string, unknown][] = [
-    ['performed an event', { event: '', within: 'session' }],
-    ['viewed a page', { page: '' }],
-    ['has a trait', { trait: '' }],
-    ['session property', { session: 'pages', gte: 3 }],
-    ['event sequence', { sequence: [{ event: '' }, { event: '' }] }],
-    ['event without follow-up', { sequence: [{ event: '' }, { absent: '', for: '2m' }] }],
-    ['audience membership', { audience: '' }],
-    ['any of these', { any: [{ event: '' }, { event: '' }] }],
-    ['none of these', { none: [{ event: '', within: 'lifetime' }] }],
-    ['time of day', { time: { hour: { gte: 9, lt: 17 } } }],
-  ]
-  const adds: Record<string, [string, unknown]> = {
-    count: ['Set frequency', 2],
-    where: ['Filter by property', {}],
-    within: ['Set time window', '10m'],
-    since: ['Count since an event', ''],
+  function mappingAt(path: Path): Mapping {
+    const found = plain(draft.doc, path)
+    return isMapping(found) ? found : {}
   }
 
-  /** Opens the first word that is still to be chosen below a path. */
+  /** Opens the first word that is still to be chosen below a path. An event comes before its properties. */
   function choose(path: Path) {
-    const open = sentence(draft.doc).flatMap((l) => l.parts.filter((p): p is Slot => typeof p !== 'string' && p.text.includes('…') && `${id(l.path)}.`.startsWith(`${id(path)}.`)).map((p) => ({ line: id(l.path), slot: p.key })))
-    opened = open[0]
+    const line = allLines(draft.doc).find((l) => `${id(l.path)}.`.startsWith(`${id(path)}.`) && l.parts.some(isBlank))
+    const blanks: Slot[] = line?.parts.filter(isBlank) ?? []
+    opened = line && { line: id(line.path), slot: (blanks.find((p) => p.kind === 'names') ?? blanks[0]!).key }
   }
 
   function add(condition: unknown) {
-    const when = draft.doc.get('when')
-    if (!when) draft.edit((t) => set(t, ['when'], condition))
-    else if (at(draft.doc, ['when', 'all'])) draft.edit((t) => append(t, ['when', 'all'], condition))
+    if (!plain(draft.doc, ['when'])) draft.edit((t) => set(t, ['when'], condition))
+    else if (plain(draft.doc, ['when', 'all'])) draft.edit((t) => append(t, ['when', 'all'], condition))
     else draft.edit((t) => join(t, ['when'], 'all', condition))
-    const all = draft.doc.getIn(['when', 'all']) as { items?: unknown[] } | undefined
-    choose(all?.items ? ['when', 'all', all.items.length - 1] : ['when'])
+    const all = plain(draft.doc, ['when', 'all'])
+    choose(Array.isArray(all) ? ['when', 'all', all.length - 1] : ['when'])
   }
 
-  function addTo(line: Line, key: string) {
-    if (key === 'or') {
-      const group = line.path.slice(0, -1)
-      const other = { event: '' }
-      if (group[group.length - 1] === 'any') draft.edit((t) => append(t, group, other))
-      else draft.edit((t) => join(t, line.path, 'any', other))
-      choose(group[group.length - 1] === 'any' ? group : line.path)
-      return
+  function addSetting(key: string, value: unknown) {
+    draft.edit((t) => set(t, [key], value))
+    choose([key])
+  }
+
+  function carry(name: string, kind: string) {
+    const value = valueChips[kind]
+    const first = Object.keys(mappingAt(['carry'])).length === 0
+    draft.edit((t) => (first ? set(t, ['carry'], { [name]: value }) : set(t, ['carry', name], value)))
+    choose(['carry', name])
+  }
+
+  function addOr(line: Line) {
+    const group = line.path.slice(0, -1)
+    const other = { event: '' }
+    if (group.at(-1) === 'any') draft.edit((t) => append(t, group, other))
+    else draft.edit((t) => join(t, line.path, 'any', other))
+    choose(group.at(-1) === 'any' ? group : line.path)
+  }
+
+  /** The entries of a line's menu that add or remove its optional parts. */
+  function optionsOf({ path, may }: Line): [string, () => void][] {
+    const c = mappingAt(path)
+    const factors = factorsOf(c.sum)
+    const edit = (change: (text: string) => string, next?: string) => () => {
+      draft.edit(change)
+      close(next ?? true)
     }
-    if (key === 'where') {
-      opened = { line: id(line.path), slot: 'where' }
-      return
-    }
-    draft.edit((t) => set(t, [...line.path, key], adds[key]![1]))
-    opened = { line: id(line.path), slot: key }
+    return may.flatMap((key): [string, () => void][] => {
+      const { add, drop, initial } = additions[key]!
+      switch (key) {
+        case 'where':
+        case 'some':
+          return !c[key] || (isMapping(c[key]) && !('cel' in c[key])) ? [[add, () => close(`new ${key}`)]] : []
+        case 'step':
+          return [[add, edit((t) => append(t, [...path, 'sequence'], initial))]]
+        case 'factor':
+          if (factors) return [[drop!, edit((t) => set(t, [...path, 'sum'], factors[0]))]]
+          return isFactor(c.sum) ? [[add, edit((t) => set(t, [...path, 'sum'], product(String(c.sum), 'quantity')), key)]] : []
+        default:
+          if (key in c && c[key] !== false) return [[drop!, edit((t) => remove(t, [...path, key]))]]
+          return [[add, edit((t) => set(t, [...path, key], initial), initial === true ? undefined : key)]]
+      }
+    })
   }
 
   const said = (line: Line) => line.yaml ?? line.parts.map((p) => (typeof p === 'string' ? p : p.text)).join(' ')
 
+  /** Removes a line, and the groups that would be empty without it. */
   function takeAway(line: Line) {
-    if (line.path.length === 1 && line.path[0] !== 'when') {
-      draft.edit((t) => remove(t, line.path))
-      close()
-      return
+    let path = line.path
+    for (let parent; path.length > 1 && Object.keys((parent = plain(draft.doc, path.slice(0, -1))) as object).length === 1; ) {
+      path = path.slice(0, Array.isArray(parent) ? -2 : -1)
     }
-    const list = line.path.slice(0, -1)
-    const members = draft.doc.getIn(list) as { items?: unknown[] } | undefined
-    const lonely = line.path.length > 2 && members?.items?.length === 1
-    const path = lonely ? list.slice(0, -1) : line.path
-    draft.edit((t) => (path.length === 1 ? set(t, ['when'], null) : remove(t, path)))
+    const required = path.length === 1 && (path[0] === 'when' || path[0] === 'value')
+    draft.edit((t) => (required ? set(t, path, null) : remove(t, path)))
     opened = undefined
     of?.querySelector<HTMLElement>('button')?.focus()
   }
@@ -96,8 +115,8 @@
     opened = typeof next === 'string' && was ? { line: was.line, slot: next } : undefined
     if (opened) return
     if (was && next) {
-      const [top, ...rest] = was.line.split('.')
-      choose(top === 'when' && rest[0] === 'all' ? [top, 'all', rest[1]!] : ['when'])
+      const path = was.line.split('.')
+      choose(path[0] === 'carry' ? [was.line] : path.slice(0, path[1] === 'all' ? 3 : 1))
       if (opened) return
     }
     if (was) requestAnimationFrame(() => of?.querySelector<HTMLElement>(`[data-slot="${CSS.escape(`${was.line} ${was.slot}`)}"]`)?.focus())
@@ -109,71 +128,101 @@
     {#if typeof part === 'string'}
       {part}{' '}
     {:else}
-      {@const open = opened?.line === id(line.path) && opened.slot === part.key}
+      {@const open = isOpen(line.path, part.key)}
       <span class="place"><button
         class="slot"
         class:open
-        class:blank={part.text.includes('…')}
+        class:blank={isBlank(part)}
         data-slot="{id(line.path)} {part.key}"
         aria-expanded={open}
-        onclick={() => (opened = open ? undefined : { line: id(line.path), slot: part.key })}>{part.text}</button
+        onclick={() => toggle(line.path, part.key)}>{part.text}</button
       >{#if open}<Choice {draft} slot={part} done={close} />{/if}</span>{' '}
     {/if}
   {/each}
 {/snippet}
 
 {#snippet more(line: Line)}
-  {@const open = opened?.line === id(line.path) && opened.slot === 'more'}
+  {@const open = isOpen(line.path, 'more')}
   <span class="place"
-    ><button class="more" aria-label="Options for: {said(line)}" aria-expanded={open} data-slot="{id(line.path)} more" onclick={() => (opened = open ? undefined : { line: id(line.path), slot: 'more' })}>⋯</button>{#if open}
+    ><button class="more" aria-label="Options for: {said(line)}" aria-expanded={open} data-slot="{id(line.path)} more" onclick={() => toggle(line.path, 'more')}>⋯</button>{#if open}
       <Choice {draft} slot={{ kind: 'more', text: '', path: line.path, key: '' }} done={close}>
-        {#each line.may as key (key)}<button class="option" onclick={() => addTo(line, key)}>{adds[key]![0]}</button>{/each}
-        {#if line.order !== undefined}<button class="option" onclick={() => addTo(line, 'or')}>Add an OR condition</button>{/if}
+        {#each optionsOf(line) as [text, act] (text)}<button class="option" onclick={act}>{text}</button>{/each}
+        {#if line.order !== undefined}<button class="option" onclick={() => addOr(line)}>Add an OR condition</button>{/if}
         <button class="option" onclick={() => takeAway(line)}>Remove</button>
       </Choice>{/if}</span
   >
 {/snippet}
 
+{#snippet content(line: Line)}
+  <div>
+    {@render words(line)}
+    {#if line.yaml}<pre title="Edit this in the YAML">{line.yaml}</pre>{/if}
+    {#each ['where', 'some'] as const as filters (filters)}
+      {#if isOpen(line.path, `new ${filters}`)}<Choice {draft} slot={{ kind: 'value', text: '', path: line.path, key: filters, filters }} done={close} />{/if}
+    {/each}
+    {@render more(line)}
+  </div>
+{/snippet}
+
 <div class="sentence" class:old={!readable} class:there={draft.stored.version} bind:this={of}>
   <p class="head">
-    <span>{empty ? 'Include users who …' : 'Include users who'}</span>
+    <span>{draft.isAttribute ? 'For each user, compute' : 'Include users who'}{empty ? ' …' : ''}</span>
     {#if draft.forecast}<span class="people">matching users</span>{/if}
   </p>
   <ul>
     {#each last.lines as line (id(line.path))}
       <li class:within={line.depth > 0} class:step={line.step} style:margin-left="{(line.depth + (line.step ? 1 : 0)) * 30}px">
         <span class="join">{line.join}{#if line.step}<i>{line.step}</i>{/if}</span>
-        <div>
-          {#if line.yaml}
-            <pre title="Edit this condition in the YAML">{line.yaml}</pre>
-          {:else}
-            {@render words(line)}
-            {#if opened?.line === id(line.path) && opened.slot === 'where'}
-              <Choice {draft} slot={{ kind: 'value', text: '', path: line.path, key: 'where' }} done={close} />
-            {/if}
-          {/if}
-          {@render more(line)}
-        </div>
+        {@render content(line)}
         {#if people(line) !== undefined}<span class="people">{share > 1 ? '≈ ' : ''}{number(Math.round(people(line)! * share))}</span>{/if}
       </li>
     {/each}
-    {#each last.rest as line (id(line.path))}
-      <li class="life"><span class="join"></span><div>{@render words(line)}{@render more(line)}</div></li>
-    {/each}
   </ul>
-  {#if !readable}<p class="quiet">The YAML has errors. The builder shows the last valid definition.</p>{/if}
-  {#if readable}
-    <div class="chips" role="group" aria-label="Add a condition">
+  {#if readable && (empty || !draft.isAttribute)}
+    <div class="chips" role="group" aria-label={draft.isAttribute ? 'Choose a value' : 'Add a condition'}>
       <span class="join" aria-hidden="true">{empty ? '' : 'and'}</span>
       <div>
-        {#each chips as [text, condition] (text)}<button onclick={() => add(condition)}>{text}</button>{/each}
-        {#if !empty}
-          {#if !draft.doc.has('hold_for')}<button onclick={() => draft.edit((t) => set(t, ['hold_for'], '10s'))}>delay entry</button>{/if}
-          {#if !draft.doc.has('linger')}<button onclick={() => draft.edit((t) => set(t, ['linger'], '30s'))}>delay exit</button>{/if}
+        {#if draft.isAttribute}
+          {#each Object.entries(valueChips) as [text, value] (text)}<button class="chip" onclick={() => addSetting('value', value)}>{text}</button>{/each}
+        {:else}
+          {#each Object.entries(conditionChips) as [text, condition] (text)}<button class="chip" onclick={() => add(condition)}>{text}</button>{/each}
         {/if}
       </div>
     </div>
   {/if}
+  <div class:settings={!draft.isAttribute}>
+    <ul>
+      {#each last.rest as line (id(line.path))}
+        <li><span class="join"></span>{@render content(line)}</li>
+      {/each}
+    </ul>
+    {#if readable && !empty && !draft.isAttribute}
+      <div class="chips" role="group" aria-label="Add a setting">
+        <span></span>
+        <div>
+          {#each settingChips as [text, key, value] (key)}
+            {#if !draft.doc.has(key)}<button class="chip" onclick={() => addSetting(key, value)}>{text}</button>{/if}
+          {/each}
+          <span class="place"
+            ><button class="chip" data-slot="carry new" aria-expanded={isOpen(['carry'], 'new')} onclick={() => toggle(['carry'], 'new')}>carry data</button>{#if isOpen(['carry'], 'new')}
+              <Choice {draft} slot={{ kind: 'field', text: '', path: ['carry'], key: '' }} done={close}>
+                <FieldName name="" taken={Object.keys(mappingAt(['carry']))} actions={Object.keys(valueChips)} submit={carry} />
+              </Choice>{/if}</span
+          >
+        </div>
+      </div>
+    {/if}
+    {#if readable}
+      {@const visible = isPublic(draft.doc, draft.stored.version > 0)}
+      <p class="note">
+        <label><input type="checkbox" role="switch" checked={visible} onchange={(e) => draft.edit((t) => set(t, ['public'], e.currentTarget.checked))} /> Visible to browsers</label>
+        <span class="quiet">{visible ? `A visitor's page can read ${draft.isAttribute ? 'their own value' : 'whether they are a member'}.` : 'Only your servers and destinations can read it.'}</span>
+      </p>
+      {#if yamlOnly.length}<p class="note quiet">Also set in the YAML: {yamlOnly.join(', ')}.</p>{/if}
+    {:else}
+      <p class="note quiet">The YAML has errors. The builder shows the last valid definition.</p>
+    {/if}
+  </div>
 </div>
 
 <style>
@@ -281,12 +330,12 @@
   .chips {
     margin-top: 10px;
   }
-  .chips div {
+  .chips > div {
     display: flex;
     flex-wrap: wrap;
     gap: 8px;
   }
-  .chips button {
+  .chip {
     height: 28px;
     border: 1px dashed var(--edge);
     border-radius: 6px;
@@ -295,7 +344,27 @@
     color: var(--ink-2);
     font-size: 13px;
   }
-  .chips button:hover {
+  .settings {
+    margin-top: 14px;
+    border-top: 1px solid var(--line);
+    padding-top: 6px;
+  }
+  .note {
+    padding: 10px 0 0 40px;
+    font-size: 13px;
+    line-height: 20px;
+  }
+  .note label {
+    margin-right: 8px;
+    font-weight: 560;
+    white-space: nowrap;
+  }
+  .note input {
+    margin: 0 4px 0 0;
+    accent-color: var(--in-fill);
+    vertical-align: -2px;
+  }
+  .chip:hover {
     border-style: solid;
     color: var(--ink);
   }

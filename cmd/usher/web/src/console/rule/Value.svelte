@@ -2,9 +2,11 @@
   import { type Properties, values } from './catalog.svelte'
   import { addFilter, formatOperand, isEditable, isNumeric, needsYaml, operatorsFor, operatorsOf, parseOperand, setOperator, subjectOf, takesDuration, takesList } from './comparison'
   import type { Draft } from './draft.svelte'
+  import Duration from './Duration.svelte'
+  import Picker from './Picker.svelte'
   import { filterKey, operators, type Slot } from './sentence'
   import Sides from './Sides.svelte'
-  import { type Mapping, plain, remove } from './text'
+  import { type Mapping, plain, remove, set } from './text'
 
   /** What a property, a trait or a sum must be: an operator and what it is compared with. */
   let { draft, slot, condition, properties, done }: { draft: Draft; slot: Slot; condition: Mapping; properties: Properties; done: (next?: string) => void } = $props()
@@ -12,9 +14,9 @@
   const notExists = 'not_exists' // the menu entry for exists: false
 
   // In where: the operators stand below the property; elsewhere in the condition itself.
-  const fresh = $derived(slot.key === 'where')
+  const fresh = $derived(slot.filters !== undefined && slot.property === undefined)
   const inWhere = $derived(slot.property !== undefined)
-  const path = $derived(inWhere ? [...slot.path, 'where', slot.property!] : slot.path)
+  const path = $derived(inWhere ? [...slot.path, slot.filters!, slot.property!] : slot.path)
   const given = $derived(operatorsOf(plain(draft.doc, path)))
   const yamlOnly = $derived(needsYaml(plain(draft.doc, path)))
   const op = $derived(Object.keys(given)[0] ?? 'eq')
@@ -24,7 +26,8 @@
   const seen = $derived(properties.get(property))
   // A sum or a distinct count is a number, whatever the type of its property.
   const kind = $derived(inWhere || operatorsFor(condition).includes('contains') ? seen?.kind : 'number')
-  let name = $state('')
+  /** Recent values that can be the operand. */
+  const choices = $derived(['eq', 'neq', 'in', 'not_in', 'exists'].includes(op) && kind === seen?.kind ? (seen?.values ?? []).map((v) => v.value).filter((v) => typeof v !== 'object' && isEditable('in', [v])) : [])
   let typed = $state('')
   /** The text as typed, such as "1.50" or "a,", for as long as it means the operand. */
   const text = $derived(formatOperand(parseOperand(typed, op, kind)) === formatOperand(operand) ? typed : formatOperand(operand))
@@ -41,33 +44,32 @@
   function change(to: string) {
     if (to === 'exists' || to === notExists) put('exists', to === 'exists')
     else if (takesDuration(to)) put(to, takesDuration(op) ? operand : '7d')
-    else put(to, parseOperand(op === 'exists' || takesDuration(op) ? '' : text, to, kind))
+    else put(to, parseOperand(op === 'exists' || takesDuration(op) ? '' : text, to, kind, operand))
+  }
+
+  function pick(value: unknown) {
+    if (takesList(op)) return put(op, [...new Set([operand ?? [], value].flat())])
+    put(op === 'exists' ? 'eq' : op, value)
+    done()
   }
 
   function takeAway() {
     const where = path.slice(0, -1)
     const alone = Object.keys((plain(draft.doc, where) ?? {}) as object).length === 1
-    draft.edit((t) => remove(t, alone ? where : path))
+    draft.edit((t) => (alone && slot.filters === 'some' ? set(t, where, {}) : remove(t, alone ? where : path)))
     done()
   }
 
-  function begin(e: SubmitEvent) {
-    e.preventDefault()
-    if (!name.trim()) return
-    draft.edit((t) => addFilter(t, slot.path, name.trim()))
-    done(filterKey(name.trim()))
+  function begin(name: string) {
+    draft.edit((t) => addFilter(t, slot.path, name, slot.filters))
+    done(filterKey(name))
   }
 </script>
 
 {#if fresh}
-  <form onsubmit={begin}>
-    <span>where</span>
-    <input aria-label="Property" list="own" bind:value={name} placeholder="property" autocomplete="off" spellcheck="false" />
-    <datalist id="own">{#each properties as [name, v] (name)}<option value={name}>{values(v)}</option>{/each}</datalist>
-    <button class="button">Add</button>
-  </form>
+  <Picker label="Property" action="Add" options={[...properties].map(([name, p]) => [name, values(p)])} choose={begin} />
 {:else}
-  {#if !yamlOnly && isNumeric(op) && (!inWhere || lay.length > 1)}<Sides {draft} {path} value={operatorsOf} seen={inWhere ? lay : undefined} />{/if}
+  {#if !yamlOnly && isNumeric(op) && (!inWhere || (slot.filters === 'where' && lay.length > 1))}<Sides {draft} {path} value={operatorsOf} seen={inWhere ? lay : undefined} />{/if}
   <form
     onsubmit={(e) => {
       e.preventDefault()
@@ -82,8 +84,10 @@
           {#if word === 'exists'}<option value={notExists}>is not set</option>{/if}
         {/each}
       </select>
-      {#if op !== 'exists'}
-        <input aria-label="Value" list="seen" value={text} placeholder={takesList(op) ? 'a, b' : 'value'} oninput={(e) => put(op, parseOperand((typed = e.currentTarget.value), op, kind))} autocomplete="off" spellcheck="false" />
+      {#if takesDuration(op)}
+        <Duration value={operand} put={(to) => put(op, to)} />
+      {:else if op !== 'exists'}
+        <input aria-label="Value" list="seen" value={text} placeholder={takesList(op) ? 'a, b' : 'value'} oninput={(e) => put(op, parseOperand((typed = e.currentTarget.value), op, kind, operand))} autocomplete="off" spellcheck="false" />
         <datalist id="seen">{#each seen?.values ?? [] as { value }, i (i)}<option value={String(value)}></option>{/each}</datalist>
       {/if}
     {:else}
@@ -91,7 +95,12 @@
     {/if}
     {#if inWhere}<button type="button" class="button" onclick={takeAway}>Remove</button>{/if}
     <button class="button">Done</button>
-    {#if seen}<p class="quiet">Recent values: {values(seen)}</p>{/if}
+    {#if choices.length && !yamlOnly && isEditable(op, operand)}
+      <p class="quiet" role="group" aria-label="Recent values">
+        Recent values:
+        {#each choices as value, i (i)}<button type="button" class="button" onclick={() => pick(value)}><span class="one-line">{String(value)}</span></button>{/each}
+      </p>
+    {:else if seen}<p class="quiet">Recent values: {values(seen)}</p>{/if}
   </form>
 {/if}
 
@@ -100,6 +109,15 @@
     width: 180px;
   }
   p {
+    display: flex;
+    flex-wrap: wrap;
+    align-items: center;
+    gap: 6px;
     width: 100%;
+  }
+  p button {
+    max-width: 200px;
+    height: 26px;
+    color: var(--ink);
   }
 </style>

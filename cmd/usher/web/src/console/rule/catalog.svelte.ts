@@ -1,18 +1,28 @@
+import type { Schemas } from '../api'
 import { question } from '../ask'
 import type { Named, Property } from '../catalog'
+import { isMapping } from './text'
 
 /** What has come in lately, so that it can be chosen instead of typed. */
 class Catalog {
   seen = $state.raw<Named[]>([]) // the most frequent first
+  rejected = $state.raw<Schemas['JournalRejected'][]>([])
+  estimated = $state(false) // the counts come from a sample
   readonly traits = $derived(byName(this.seen.filter((n) => n.type === 'traits' || n.type === 'identify').flatMap((n) => n.properties)))
 
   async look(signal: AbortSignal): Promise<void> {
-    this.seen = (await question('catalog', {}, signal)).events
+    const found = await question('catalog', {}, signal)
+    ;[this.seen, this.rejected, this.estimated] = [found.events, found.rejected, found.estimated ?? false]
   }
 
   /** Those of a call as the language has it: event, page or screen. */
   called(call: string): Named[] {
     return this.seen.filter((n) => n.name && n.type === (call === 'event' ? 'track' : call))
+  }
+
+  /** The names of traits, or of a call's events. */
+  names(kind: string): string[] {
+    return kind === 'trait' ? [...this.traits.keys()] : this.called(kind).map((n) => n.name!)
   }
 
   of(call: string, name: unknown): Named | undefined {
@@ -22,11 +32,27 @@ class Catalog {
 
 export type Properties = ReadonlyMap<string, Property>
 
-export const byName = (all: Property[] = []): Properties => new Map(all.map((p) => [p.name, p]))
+export const byName = (all: Property[] = []): Properties => new Map([...all, ...all.flatMap(fieldsOf)].map((p) => [p.name, p]))
+
+/** Returns the fields of an object, or of a list's rows, under their dotted paths. It knows them from the most frequent values. */
+function fieldsOf(p: Property): Property[] {
+  const fields = new Map<string, Set<unknown>>()
+  for (const [name, value] of p.values.flatMap((v) => v.value).filter(isMapping).flatMap(Object.entries)) {
+    if (typeof value !== 'object') fields.set(name, (fields.get(name) ?? new Set()).add(value))
+  }
+  return [...fields].map(([name, seen]) => {
+    const types = new Set([...seen].map((value) => (typeof value === 'string' ? 'text' : typeof value)))
+    return { name: `${p.name}.${name}`, kind: types.size === 1 ? [...types][0]! : 'mixed', share: p.share, distinct: seen.size, values: [...seen].map((value) => ({ value, share: 1 / seen.size })) }
+  })
+}
+
+/** Returns the fields of a list's rows, by their paths within a row. */
+export const rowFields = (all: Properties, list: string): Properties => new Map([...all].filter(([name]) => name.startsWith(`${list}.`)).map(([name, p]) => [name.slice(list.length + 1), p]))
 
 /** In a few words: the range of numbers, or the most frequent values. */
 export function values(p: Property): string {
   if (p.kind === 'number' && p.least !== undefined && p.least !== p.most) return `${p.least} to ${p.most}`
+  if (p.values.some(({ value }) => [value].flat().some(isMapping))) return p.kind
   return p.values.slice(0, 3).map(({ value }) => String(value)).join(', ')
 }
 

@@ -12,7 +12,7 @@ const forNumbers = [...forCounts, 'exists']
 const forFixedValues = [...forNumbers, ...textual, 'includes', 'includes_any', 'includes_all']
 const all = [...forFixedValues, ...relative]
 
-const subjects = ['trait', 'context', 'session', 'sum', 'avg', 'min', 'max', 'distinct', 'first', 'last']
+const subjects = ['trait', 'context', 'session', 'attribute', 'sum', 'avg', 'min', 'max', 'distinct', 'first', 'last']
 const sessionNumbers = ['events', 'pages', 'number', 'duration', 'age', 'idle']
 
 export const isNumeric = (op: string): boolean => numeric.includes(op)
@@ -52,8 +52,10 @@ export function operatorsOf(comparison: unknown): Mapping {
 
 /** Reports whether a text field can show an operand and read it back unchanged. */
 export function isEditable(op: string, operand: unknown): boolean {
-  if (op === 'ref' || isMapping(operand)) return false
-  return !Array.isArray(operand) || operand.every((item) => !isMapping(item) && !String(item).includes(','))
+  const rounded = (item: unknown) => Number.isInteger(item) && !Number.isSafeInteger(item)
+  if (op === 'ref' || isMapping(operand) || rounded(operand)) return false
+  const fits = (item: unknown) => !isMapping(item) && !rounded(item) && /^[^,\s]([^,]*[^,\s])?$/.test(String(item))
+  return !Array.isArray(operand) || operand.every(fits)
 }
 
 /** Reports whether a comparison has a key that the controls cannot show and that changes how its operands are read. */
@@ -63,12 +65,16 @@ export function needsYaml(comparison: unknown): boolean {
 
 export const formatOperand = (operand: unknown): string => [operand ?? ''].flat().join(', ')
 
-/** Reads typed text as the operand of op. kind is the property's type in recent events, if known. */
-export function parseOperand(text: string, op: string, kind?: string): unknown {
-  if (!takesList(op)) return parseValue(text, op, kind)
+/**
+ * Reads typed text as the operand of op. kind is the property's type in recent events, if known.
+ * Text values of the previous operand stay text, even if they look like numbers.
+ */
+export function parseOperand(text: string, op: string, kind?: string, previous?: unknown): unknown {
+  const parse = (item: string) => parseValue(item, op, [previous].flat().includes(item.trim()) ? 'text' : kind)
+  if (!takesList(op)) return parse(text)
   return text
     .split(',')
-    .map((item) => parseValue(item, op, kind))
+    .map(parse)
     .filter((item) => item !== '')
 }
 
@@ -93,9 +99,14 @@ export function setOperator(yaml: string, path: Path, from: string, to: string, 
 /** Reports whether a filter can be added to a condition, which a CEL expression in `where` rules out. */
 export const acceptsFilter = ({ where }: Mapping): boolean => !where || (isMapping(where) && !('cel' in where))
 
-/** Adds a `where` filter on a property to the condition at path, unless it has one. */
-export function addFilter(yaml: string, path: Path, property: string): string {
-  const where = plain(read(yaml), [...path, 'where'])
-  if (!isMapping(where)) return set(yaml, [...path, 'where'], { [property]: { exists: true } })
-  return Object.hasOwn(where, property) ? yaml : set(yaml, [...path, 'where', property], { exists: true })
+/** The keys that hold filters: `where` on an event's properties, `some` on the fields of a list's rows. */
+export type Filters = 'where' | 'some'
+
+/** Adds a filter on a property to the condition at path, unless it has one. */
+export function addFilter(yaml: string, path: Path, property: string, key: Filters = 'where'): string {
+  const filters = plain(read(yaml), [...path, key])
+  if (!isMapping(filters) || Object.keys(filters).length === 0) {
+    return set(yaml, [...path, key], { [property]: { exists: true } })
+  }
+  return Object.hasOwn(filters, property) ? yaml : set(yaml, [...path, key, property], { exists: true })
 }

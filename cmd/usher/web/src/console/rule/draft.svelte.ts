@@ -46,7 +46,8 @@ export class Draft {
   theirs = $state.raw<Stored | null>() // what somebody else made of it meanwhile; null: deleted
   trouble = $state('')
   readonly doc = $derived(read(this.text))
-  readonly key = $derived(String(plain(this.doc, ['audience']) ?? ''))
+  readonly isAttribute = $derived(plain(this.doc, ['attribute']) !== undefined)
+  readonly key = $derived(this.isAttribute ? `attribute:${String(plain(this.doc, ['attribute']) ?? '')}` : String(plain(this.doc, ['audience']) ?? ''))
   readonly name = $derived(String(plain(this.doc, ['name']) ?? ''))
   readonly changed = $derived(this.text !== this.stored.yaml)
   /** The impact preview. It exists only while the draft and the stored version are those that it was computed for. */
@@ -101,7 +102,7 @@ export class Draft {
   }
 
   async #judge(text: string, version: number, signal: AbortSignal) {
-    if (this.doc.errors.length === 0 && plain(this.doc, ['when']) === null) {
+    if (this.doc.errors.length === 0 && plain(this.doc, [this.isAttribute ? 'value' : 'when']) === null) {
       this.checked = { findings: [] } // nothing is said yet, and so nothing wrong
       return
     }
@@ -110,7 +111,7 @@ export class Draft {
       signal.throwIfAborted()
       this.checked = checked
       this.#preview = this.past = undefined
-      if (this.changed && checked.changes) await parts({ definitions: text }, signal, (forecast) => signal.aborted || (this.#preview = { text, version, forecast }))
+      if (this.changed && checked.changes && !this.isAttribute) await parts({ definitions: text }, signal, (forecast) => signal.aborted || (this.#preview = { text, version, forecast }))
       this.trouble = ''
     } catch (error) {
       if (signal.aborted) return

@@ -1,9 +1,11 @@
-import { type Document, isMap, isSeq, stringify } from 'yaml'
-import { at, isMapping, type Path, plain } from './text'
+import { type Document, stringify } from 'yaml'
+import type { Filters } from './comparison'
+import { factorsOf } from './product'
+import { isMapping, type Path, plain } from './text'
 
 /** A rule as a sentence, whose words know where in the YAML they stand. */
 
-export type Kind = 'names' | 'count' | 'window' | 'value' | 'property' | 'duration' | 'group' | 'audience' | 'member' | 'more'
+export type Kind = 'names' | 'count' | 'window' | 'value' | 'property' | 'factor' | 'duration' | 'group' | 'aggregate' | 'audience' | 'member' | 'period' | 'number' | 'field' | 'more'
 
 /** A word that can be changed. Path is that of the mapping it stands in. */
 export interface Slot {
@@ -11,7 +13,8 @@ export interface Slot {
   text: string
   path: Path
   key: string // the word of the language, such as within
-  property?: string // set for a where filter, whose key is filterKey(property)
+  filters?: Filters // set for a filter
+  property?: string // of a filter, whose key is filterKey(property); without it, a filter is being added
 }
 
 export interface Line {
@@ -22,48 +25,35 @@ export interface Line {
   order?: number // of the condition, as the node counts them
   step?: number // of a sequence, from 1
   yaml?: string // what the sentence cannot say
-  may: string[] // what can be added: where, count, within, since
+  may: string[] // the optional keys that can be added or removed
 }
 
 type Plain = Record<string, unknown>
 
 const groups = ['all', 'any', 'none']
-const aggregates: Record<string, string> = { sum: 'sum of', avg: 'average', min: 'minimum', max: 'maximum', distinct: 'distinct count of', first: 'first', last: 'last' }
+export const aggregates: Record<string, string> = { sum: 'sum of', avg: 'average', min: 'minimum', max: 'maximum', distinct: 'distinct count of', first: 'first', last: 'last' }
 const calls: Record<string, string> = { event: 'performed', page: 'viewed the page', screen: 'viewed the screen', type: 'sent a call of type' }
-const lifecycle: [string, string, string][] = [
-  ['hold_for', 'Users enter after matching for', ''],
-  ['linger', 'Members stay for', 'after they stop matching'],
-  ['cooldown', 'Users cannot re-enter for', ''],
-]
+const subjects: Record<string, string> = { trait: 'trait', session: 'session property', context: 'latest context field', attribute: 'attribute' }
+const eventKeys = ['where', 'within', 'since']
 
 /** What stands between the first condition and the last. */
 export function sentence(doc: Document): Line[] {
   const lines: Line[] = []
   const of = new Writer(doc, lines)
-  const when = at(doc, ['when'])
-  if (isMap(when) && when.items.length) of.condition(['when'], 0, '')
+  const when = plain(doc, ['when'])
+  if (isMapping(when) && Object.keys(when).length) of.condition(['when'], 0, '')
   return lines
 }
 
-/** What a definition says of when people enter and leave, beside the rule. */
-export function lives(doc: Document): Line[] {
-  return lifecycle
-    .filter(([key]) => at(doc, [key]) !== undefined)
-    .map(([key, before, after]) => ({ depth: 0, join: '', path: [key], parts: [before, slot('duration', span(plain(doc, [key])), [], key), after], may: [] }))
-}
-
-/** Which words of a sentence are others now, as long as it has the same conditions. */
-export function changes(before: Document, after: Document): string[] {
-  const words = (doc: Document) => new Map([...sentence(doc), ...lives(doc)].flatMap((l) => l.parts.flatMap((p) => (typeof p === 'string' ? [] : [[`${l.path.join('.')} ${p.key}`, p.text] as const]))))
-  const [was, is] = [words(before), words(after)]
-  if (was.size !== is.size || [...is.keys()].some((at) => !was.has(at))) return []
-  return [...is].flatMap(([at, text]) => (was.get(at) === text ? [] : [`${text} instead of ${was.get(at)}`]))
-}
-
-/** The slot key of a where filter. The prefix keeps a property named `count` apart from the keyword. */
+/** The slot key of a filter. The prefix keeps a property named `count` apart from the keyword. */
 export const filterKey = (property: string): string => `where.${property}`
 
-const slot = (kind: Kind, text: string, path: Path, key: string): Slot => ({ kind, text, path, key })
+export const slot = (kind: Kind, text: string, path: Path, key: string): Slot => ({ kind, text, path, key })
+
+/** Reports whether a slot is still to be chosen. */
+export const isBlank = (part: string | Slot): part is Slot => typeof part !== 'string' && part.text.endsWith('…')
+
+export const asYaml = (value: unknown): string => stringify(value, { lineWidth: 0 }).trimEnd()
 
 class Writer {
   #order = 0
@@ -76,31 +66,34 @@ class Writer {
     const written = plain(this.doc, path) ?? {}
     const c = isMapping(written) ? written : {}
     const order = this.#order++
-    const line = (parts: Line['parts'], may: string[] = []) => this.lines.push({ depth, join, path, parts, order, may: may.filter((key) => !(key in c)) })
-    const word = Object.keys(c)[0] ?? ''
-    const group = groups.find((g) => g in c)
-    if (group && isSeq(at(this.doc, [...path, group]))) {
+    const line = (parts: Line['parts'], may: string[] = []) => this.lines.push({ depth, join, path, parts, order, may })
+    const call = keyIn(c, calls)
+    const aggregate = keyIn(c, aggregates)
+    const subject = keyIn(c, subjects)
+    const group = groups.find((g) => Array.isArray(c[g]))
+    if (group) {
       const top = group === 'all' && path.length === 1
       if (!top) line(['match', slot('group', group, path, group), 'of these conditions'])
       const members = c[group] as unknown[]
       members.forEach((_, i) => this.condition([...path, group, i], top ? depth : depth + 1, i === 0 ? (top ? join : '') : group === 'all' ? 'and' : 'or'))
-    } else if (computed(c)) {
-      this.lines.push({ depth, join, path, parts: [], order, yaml: stringify(written, { lineWidth: 0 }).trimEnd(), may: [] })
-    } else if (word in calls || 'event' in c || 'page' in c) {
-      line(this.#did(c, path), ['count', 'where', 'within', 'since'])
-    } else if (Object.keys(c).some((key) => key in aggregates)) {
-      line(this.#aggregate(c, path), ['where', 'within', 'since'])
-    } else if ('sequence' in c && isSeq(at(this.doc, [...path, 'sequence']))) {
-      line(['completed this sequence', ...this.#window(c, path)])
-      this.#steps((c.sequence as unknown[]).map((step) => (isMapping(step) ? step : {})), [...path, 'sequence'], depth)
-    } else if ('trait' in c || 'session' in c || 'context' in c) {
-      const key = 'trait' in c ? 'trait' : 'session' in c ? 'session' : 'context'
-      const before = { trait: 'have a trait', session: 'have a session property', context: 'have a latest context field' }[key]
-      line([before, slot('property', String(c[key] || '…'), path, key), 'that', slot('value', compared(without(c, key)), path, '')])
-    } else if ('audience' in c) {
+    } else if (call && hasOnly(c, call, 'count', ...eventKeys)) {
+      line(did(c, call, path), ['count', ...eventKeys])
+    } else if (aggregate && isPlainAggregate(c, aggregate)) {
+      const comparison = slot('value', compared(without(c, aggregate, 'of', ...eventKeys)), path, '')
+      line([aggregate === 'avg' ? 'have an' : 'have a', ...aggregated(c, aggregate, path), 'that', comparison, ...period(c, path)], aggregateKeys(aggregate))
+    } else if (Array.isArray(c.sequence) && hasOnly(c, 'sequence', 'within', 'lasts')) {
+      const lasts = 'lasts' in c ? ['and match for', slot('duration', span(c.lasts), path, 'lasts'), 'afterwards'] : []
+      const steps = c.sequence.map((step) => (isMapping(step) ? step : {}))
+      line(['completed this sequence', ...within(c, path), ...lasts], steps.some((step) => 'absent' in step) ? ['lasts'] : ['lasts', 'step'])
+      this.#steps(steps, [...path, 'sequence'], depth)
+    } else if (subject) {
+      const start = [`have ${subject === 'attribute' ? 'an' : 'a'} ${subjects[subject]}`, slot('property', String(c[subject] || '…'), path, subject)]
+      if (isMapping(c.some) && hasOnly(c, subject, 'some', 'count')) line([...start, 'with', slot('count', items(c.count), path, 'count'), ...filters(c, 'some', path)], ['some'])
+      else line([...start, 'that', slot('value', compared(without(c, subject)), path, '')])
+    } else if ('audience' in c && hasOnly(c, 'audience', 'is')) {
       line([slot('member', c.is === 'not_member' ? 'are not in' : 'are in', path, 'is'), slot('audience', String(c.audience || '…'), path, 'audience')])
     } else {
-      this.lines.push({ depth, join, path, parts: [], order, yaml: stringify(written, { lineWidth: 0 }).trimEnd(), may: [] })
+      this.lines.push({ depth, join, path, parts: [], order, yaml: asYaml(written), may: [] })
       this.#inner(c)
     }
   }
@@ -116,59 +109,96 @@ class Writer {
     }
   }
 
-  #window(c: Plain, path: Path): Line['parts'] {
-    const text = window(c.within)
-    const short = text.replace(/^within /, '')
-    return short === text ? [slot('window', text, path, 'within')] : ['within', slot('window', short, path, 'within')]
-  }
-
-  #did(c: Plain, path: Path): Line['parts'] {
-    const call = Object.keys(calls).find((k) => k in c) ?? 'event'
-    const never = times(c.count) === 'never'
-    const parts: Line['parts'] = [never ? ({ event: 'did not perform', page: 'did not view the page', screen: 'did not view the screen' }[call] ?? 'did not send a call of type') : calls[call]!, slot('names', names(c[call]), path, call)]
-    if ('count' in c) parts.push(slot('count', times(c.count), path, 'count'))
-    parts.push(...this.#where(c, path), ...this.#window(c, path), ...this.#since(c, path))
-    return parts
-  }
-
-  #aggregate(c: Plain, path: Path): Line['parts'] {
-    const key = Object.keys(c).find((k) => k in aggregates)!
-    const rest = without(c, key, 'of', 'where', 'within', 'since')
-    return [`have ${key === 'avg' ? 'an' : 'a'} ${aggregates[key]}`, slot('property', String(c[key] || '…'), path, key), 'in', slot('names', names(c.of), path, 'of'), ...this.#where(c, path), 'that', slot('value', compared(rest), path, ''), ...this.#window(c, path), ...this.#since(c, path)]
-  }
-
-  #since(c: Plain, path: Path): Line['parts'] {
-    return 'since' in c ? ['since the last', slot('names', names(c.since), path, 'since')] : []
-  }
-
-  #where(c: Plain, path: Path): Line['parts'] {
-    if (typeof c.where === 'string') return ['where', c.where]
-    if (c.where && typeof c.where === 'object' && 'cel' in c.where) return ['where', String((c.where as Plain).cel)]
-    return Object.entries((c.where ?? {}) as Plain).flatMap(([name, value], i) => [i ? 'and' : 'where', { ...slot('value', `${name} ${compared(value)}`, path, filterKey(name)), property: name }])
-  }
-
   #steps(steps: Plain[], path: Path, depth: number) {
     steps.forEach((step, i) => {
       const here = [...path, i]
       const absent = 'absent' in step
-      const key = absent ? 'absent' : (Object.keys(calls).find((k) => k in step) ?? 'event')
-      const parts: Line['parts'] = [...(absent ? ['then no'] : []), slot('names', names(step[key]), here, key), ...this.#where(step, here)]
+      const key = absent ? 'absent' : (keyIn(step, calls) ?? 'event')
+      const parts: Line['parts'] = [...(absent ? ['then no'] : []), slot('names', names(step[key]), here, key), ...filters(step, 'where', here)]
       if (absent) parts.push('for', slot('duration', span(step.for), here, 'for'))
       else if ('within' in step) parts.push('within', slot('duration', span(step.within), here, 'within'))
       if (step.as) parts.push(`(${String(step.as)})`)
-      this.lines.push({ depth, join: '', path: here, parts, step: i + 1, may: ['where'].filter((k) => !(k in step)) })
+      this.lines.push({ depth, join: '', path: here, parts, step: i + 1, may: absent || i === 0 ? ['where'] : ['where', 'within'] })
     })
   }
 }
 
-/** Whether a condition has `per` or a formula. The builder has no controls for them, so it shows the YAML. */
-const computed = (c: Plain): boolean => 'per' in c || Object.keys(aggregates).some((key) => isMapping(c[key]))
+/** Describes the value of an attribute or a carried field. It returns nothing for one that only YAML can show. */
+export function valueWords(c: Plain, path: Path): Pick<Line, 'parts' | 'may'> | undefined {
+  const [call, aggregate, subject] = [keyIn(c, calls), keyIn(c, aggregates), keyIn(c, subjects)]
+  if (call && hasOnly(c, call, ...eventKeys)) {
+    const counted = ['the number of', slot('names', names(c[call]), path, call), call === 'event' ? 'events' : call === 'type' ? 'calls' : `${call} views`]
+    return { parts: [...counted, ...filters(c, 'where', path), ...period(c, path)], may: eventKeys }
+  }
+  if (aggregate && isPlainAggregate(c, aggregate) && hasOnly(c, aggregate, 'of', 'keep', ...eventKeys)) {
+    const keep = 'keep' in c ? ['as a list of up to', slot('number', `${String(c.keep)} values`, path, 'keep')] : []
+    return { parts: ['the', ...aggregated(c, aggregate, path), ...period(c, path), ...keep], may: [...aggregateKeys(aggregate), ...(aggregate === 'last' || 'keep' in c ? ['keep'] : [])] }
+  }
+  if (subject && hasOnly(c, subject)) return { parts: [`the ${subjects[subject]}`, slot('property', String(c[subject] || '…'), path, subject)], may: [] }
+  return undefined
+}
 
-const without = (c: Plain, ...keys: string[]): Plain => Object.fromEntries(Object.entries(c).filter(([k]) => !keys.includes(k)))
+/** Describes a goal. It returns nothing for one that only YAML can show. */
+export function goalWords(c: Plain, path: Path): Pick<Line, 'parts' | 'may'> | undefined {
+  const call = keyIn(c, calls)
+  if (!call || !hasOnly(c, call, 'where', 'within', 'sum') || isMapping(c.sum)) return undefined
+  const revenue = 'sum' in c ? ['and the revenue is its', slot('property', String(c.sum || '…'), path, 'sum')] : []
+  const event = [call === 'event' ? 'The goal is' : `The goal is the ${call}`, slot('names', names(c[call]), path, call), ...filters(c, 'where', path)]
+  return { parts: [...event, 'within', slot('duration', span(c.within), path, 'within'), 'of the first entry', ...revenue], may: ['where', 'sum'] }
+}
+
+function within(c: Plain, path: Path): Line['parts'] {
+  const text = window(c.within)
+  const short = text.replace(/^within /, '')
+  return short === text ? [slot('window', text, path, 'within')] : ['within', slot('window', short, path, 'within')]
+}
+
+const period = (c: Plain, path: Path): Line['parts'] => [...within(c, path), ...('since' in c ? ['since the last', slot('names', names(c.since), path, 'since')] : [])]
+
+const negations: Record<string, string> = { event: 'did not perform', page: 'did not view the page', screen: 'did not view the screen', type: 'did not send a call of type' }
+
+function did(c: Plain, call: string, path: Path): Line['parts'] {
+  const name = slot('names', names(c[call]), path, call)
+  const often = times(c.count)
+  const start = often === 'never' ? [slot('count', negations[call]!, path, 'count'), name] : [calls[call]!, name, ...('count' in c ? [slot('count', often, path, 'count')] : [])]
+  return [...start, ...filters(c, 'where', path), ...period(c, path)]
+}
+
+function aggregated(c: Plain, key: string, path: Path): Line['parts'] {
+  const factors = factorsOf(c[key])
+  const property = factors ? [slot('property', factors[0], path, key), 'times', slot('factor', factors[1], path, 'factor')] : [slot('property', String(c[key] || '…'), path, key)]
+  return [slot('aggregate', aggregates[key]!, path, 'aggregate'), ...property, 'in', slot('names', names(c.of), path, 'of'), ...filters(c, 'where', path)]
+}
+
+const aggregateKeys = (key: string): string[] => (key === 'sum' ? ['factor', ...eventKeys] : eventKeys)
+
+function filters(c: Plain, key: Filters, path: Path): Line['parts'] {
+  const all = c[key]
+  if (typeof all === 'string') return ['where', all]
+  if (!isMapping(all)) return []
+  if (key === 'where' && 'cel' in all) return ['where', String(all.cel)]
+  if (key === 'some' && Object.keys(all).length === 0) return [{ ...slot('value', 'where …', path, key), filters: key }]
+  return Object.entries(all).flatMap(([name, value], i) => [i ? 'and' : 'where', { ...slot('value', `${name} ${compared(value)}`, path, filterKey(name)), filters: key, property: name }])
+}
+
+function items(count: unknown): string {
+  if (count === undefined) return 'an item'
+  if (times(count) === 'never') return 'no item'
+  return typeof count === 'number' ? `${count} or more items` : `a number of items that ${compared(count)}`
+}
+
+/** Reports whether the controls can show an aggregate. They cannot show `per`, or a formula other than a product. */
+const isPlainAggregate = (c: Plain, key: string): boolean => !('per' in c) && (!isMapping(c[key]) || factorsOf(c[key]) !== undefined)
+
+export const keyIn = (c: Plain, words: Plain): string | undefined => Object.keys(c).find((key) => Object.hasOwn(words, key))
+
+export const hasOnly = (c: Plain, ...keys: string[]): boolean => Object.keys(c).every((key) => keys.includes(key))
+
+export const without = (c: Plain, ...keys: string[]): Plain => Object.fromEntries(Object.entries(c).filter(([k]) => !keys.includes(k)))
 
 export function names(v: unknown): string {
   if (Array.isArray(v)) return listed(v.map(String), 'or') || '…'
-  if (v && typeof v === 'object') return names(Object.entries(v).find(([k]) => k in calls)?.[1]) + ('where' in v ? ' …' : '')
+  if (v && typeof v === 'object') return names(Object.entries(v).find(([k]) => k in calls)?.[1]) + ('where' in v ? ' (filtered in the YAML)' : '')
   return v === null || v === undefined || v === '' ? '…' : String(v)
 }
 

@@ -1,4 +1,4 @@
-import { type Document, isCollection, isMap, isNode, isScalar, isSeq, type Pair, parseDocument, stringify, type YAMLMap, YAMLParseError, type YAMLSeq } from 'yaml'
+import { type Document, isCollection, isMap, isNode, isScalar, isSeq, type Node, type Pair, parseDocument, Scalar, stringify, visit, YAMLMap, YAMLParseError, type YAMLSeq } from 'yaml'
 
 /** Changes one place of a YAML text, and leaves all other lines as they were written. */
 
@@ -22,13 +22,26 @@ export function read(text: string): Document.Parsed {
 
 export const at = (doc: Document, path: Path): unknown => (path.length ? doc.getIn(path, true) : doc.contents)
 
-export const plain = (doc: Document, path: Path): unknown => {
-  const found = at(doc, path)
+/** Returns the value at a path, also through aliases. */
+export function plain(doc: Document, path: Path): unknown {
   try {
-    return isNode(found) ? found.toJS(doc) : found
+    return path.reduce<unknown>((value, key) => (value && typeof value === 'object' && Object.hasOwn(value, key) ? (value as Mapping)[key] : undefined), valueOf(doc))
   } catch {
     return undefined // an unresolved alias, which read reports
   }
+}
+
+const values = new WeakMap<Document, unknown>()
+
+function valueOf(doc: Document): unknown {
+  if (!values.has(doc)) values.set(doc, doc.toJS())
+  return values.get(doc)
+}
+
+/** One change in two forms: what the document must mean afterwards, and how to make it in the syntax tree. */
+interface Change {
+  meaning: (all: unknown) => unknown
+  tree: (doc: Document) => void
 }
 
 /** Puts a value at a path: in place of the one there, or as a new key at the end of its mapping. */
@@ -36,7 +49,7 @@ export function set(text: string, path: Path, value: unknown): string {
   const doc = read(text)
   if (doc.errors.length) return text
   const there = at(doc, path)
-  const wanted = (all: unknown) => put(all, path, value)
+  const wanted: Change = { meaning: (all) => put(all, path, value), tree: (d) => d.setIn(path, d.createNode(value)) }
   if (isNode(there) && there.range && !(isScalar(there) && there.value === null)) {
     const [from, to] = [there.range[0], end(text, there)]
     return checked(text, text.slice(0, from) + inline(value) + text.slice(to), wanted)
@@ -52,10 +65,10 @@ export function set(text: string, path: Path, value: unknown): string {
   if (!isMap(map) || map.items.length === 0 || typeof key !== 'string') return anew(text, wanted)
   const last = map.items[map.items.length - 1]!
   const to = endOfPair(text, last)
-  if (map.flow) return checked(text, `${text.slice(0, to)}, ${key}: ${inline(value)}${text.slice(to)}`, wanted)
+  if (map.flow) return checked(text, `${text.slice(0, to)}, ${inline(key)}: ${inline(value)}${text.slice(to)}`, wanted)
   const indent = column(text, (map.items[0]!.key as { range: [number] }).range[0])
   const line = lineEnd(text, to)
-  return checked(text, `${text.slice(0, line)}\n${' '.repeat(indent)}${key}:${below(value, indent, key)}${text.slice(line)}`, wanted)
+  return checked(text, `${text.slice(0, line)}\n${' '.repeat(indent)}${inline(key)}:${below(value, indent, key)}${text.slice(line)}`, wanted)
 }
 
 /** Adds a value to the list at a path. */
@@ -63,8 +76,10 @@ export function append(text: string, path: Path, value: unknown): string {
   const doc = read(text)
   if (doc.errors.length) return text
   const list = at(doc, path)
-  const wanted = (all: unknown) => put(all, path, [...((plain(doc, path) as unknown[] | null) ?? []), value])
-  if (!isSeq(list) || list.items.length === 0) return set(text, path, [value])
+  const items = plain(doc, path)
+  if (!Array.isArray(items) || items.length === 0) return set(text, path, [value])
+  const wanted: Change = { meaning: (all) => put(all, path, [...items, value]), tree: (d) => d.addIn(path, d.createNode(value)) }
+  if (!isSeq(list)) return anew(text, wanted)
   const last = list.items[list.items.length - 1]
   if (!isNode(last)) return anew(text, wanted)
   const to = end(text, last)
@@ -80,7 +95,8 @@ export function remove(text: string, path: Path): string {
   if (doc.errors.length) return text
   const parent = at(doc, path.slice(0, -1))
   const key = path[path.length - 1]!
-  const wanted = (all: unknown) => put(all, path, undefined)
+  if (plain(doc, path) === undefined) return text
+  const wanted: Change = { meaning: (all) => put(all, path, undefined), tree: (d) => d.deleteIn(path) }
   if (!isCollection(parent) || parent.items.length < 2) return anew(text, wanted)
   const index = isMap(parent) ? parent.items.indexOf(pairOf(parent, key)) : Number(key)
   const [from, to] = extent(text, parent as YAMLMap | YAMLSeq, index)
@@ -99,11 +115,17 @@ export function remove(text: string, path: Path): string {
 /** Gives a key of the mapping at a path another name. */
 export function rename(text: string, path: Path, from: string, to: string): string {
   const doc = read(text)
+  const old = plain(doc, path)
+  if (doc.errors.length || !isMapping(old) || !Object.hasOwn(old, from) || Object.hasOwn(old, to)) return text
+  const wanted: Change = {
+    meaning: (all) => put(put(all, [...path, from], undefined), [...path, to], old[from]),
+    tree: (d) => (pairOf(at(d, path) as YAMLMap, from).key = new Scalar(to)),
+  }
   const map = at(doc, path)
-  if (!isMap(map) || !map.has(from)) return text
+  if (!isMap(map) || !map.has(from)) return anew(text, wanted)
   const { range } = pairOf(map, from).key as { range: [number, number] }
-  const quote = /^["']/.exec(text.slice(range[0]))?.[0] ?? '' // JSON's "a":1 needs its quotes
-  return text.slice(0, range[0]) + quote + to + quote + text.slice(range[1])
+  const name = /^["']/.test(text.slice(range[0])) ? JSON.stringify(to) : inline(to) // JSON's "a":1 needs its quotes
+  return checked(text, text.slice(0, range[0]) + name + text.slice(range[1]), wanted)
 }
 
 /** Makes the condition at a path the first member of a group, beside another. */
@@ -112,7 +134,10 @@ export function join(text: string, path: Path, word: string, other: unknown): st
   if (doc.errors.length) return text
   const node = at(doc, path)
   const old = plain(doc, path)
-  const wanted = (all: unknown) => put(all, path, { [word]: [old, other] })
+  const wanted: Change = {
+    meaning: (all) => put(all, path, { [word]: [old, other] }),
+    tree: (d) => d.setIn(path, d.createNode({ [word]: [at(d, path), other] })),
+  }
   if (!isMap(node) || !node.range) return anew(text, wanted)
   const key = path[path.length - 1]
   const [from, to] = [node.range[0], end(text, node)]
@@ -135,23 +160,42 @@ export function join(text: string, path: Path, word: string, other: unknown): st
 }
 
 /** The text if it says what is wanted; else the same document written anew. */
-function checked(before: string, after: string, wanted: (all: unknown) => unknown): string {
-  const doc = read(after)
-  const want = wanted(read(before).toJS())
-  return doc.errors.length === 0 && same(doc.toJS(), want) ? after : anew(before, wanted)
+function checked(before: string, after: string, wanted: Change): string {
+  return says(after, wanted.meaning(read(before).toJS())) ? after : anew(before, wanted)
 }
 
-function anew(text: string, wanted: (all: unknown) => unknown): string {
+function says(text: string, value: unknown): boolean {
   const doc = read(text)
-  const want = wanted(doc.toJS()) as Record<string, unknown>
-  for (const [key, value] of Object.entries(want)) {
-    if (!same(doc.get(key) && plain(doc, [key]), value)) doc.set(key, doc.createNode(value))
-  }
-  if (isMap(doc.contents)) for (const { key } of [...doc.contents.items]) if (!(String(key) in want)) doc.delete(String(key))
-  return doc.toString({ lineWidth: 0 })
+  return doc.errors.length === 0 && same(doc.toJS(), value)
 }
 
-const same = (a: unknown, b: unknown): boolean => JSON.stringify(sorted(a)) === JSON.stringify(sorted(b))
+/** Changes the syntax tree, which keeps comments and long integers. If that changes anything else, it returns the text as it was. */
+function anew(text: string, wanted: Change): string {
+  const doc: Document = parseDocument(text, { intAsBigInt: true })
+  expandAliases(doc)
+  doc.contents ??= new YAMLMap()
+  try {
+    wanted.tree(doc)
+  } catch {
+    return text // the path leads through a scalar
+  }
+  const after = doc.toString({ lineWidth: 0, flowCollectionPadding: false })
+  return says(after, wanted.meaning(read(text).toJS())) ? after : text
+}
+
+/** Replaces every alias by a copy of its value, so that a change affects one place only. */
+function expandAliases(doc: Document) {
+  const anchored = new Map<string, Node>()
+  visit(doc, {
+    Alias: (_, alias) => anchored.get(alias.source)!.clone() as Node,
+    Value(_, node) {
+      if (node.anchor) anchored.set(node.anchor, node)
+      node.anchor = undefined
+    },
+  })
+}
+
+export const same = (a: unknown, b: unknown): boolean => JSON.stringify(sorted(a)) === JSON.stringify(sorted(b))
 
 const sorted = (v: unknown): unknown =>
   Array.isArray(v) ? v.map(sorted) : v && typeof v === 'object' ? Object.fromEntries(Object.entries(v).sort(([a], [b]) => (a < b ? -1 : 1)).map(([k, x]) => [k, sorted(x)])) : v
@@ -189,7 +233,7 @@ function below(value: unknown, indent: number, key?: unknown): string {
 
 function block(value: unknown, indent: number): string {
   if (value === null || typeof value !== 'object') return inline(value)
-  const entries = Array.isArray(value) ? value.map((v) => `- ${block(v, indent + 2)}`) : Object.entries(value).map(([k, v]) => `${k}:${below(v, indent)}`)
+  const entries = Array.isArray(value) ? value.map((v) => `- ${block(v, indent + 2)}`) : Object.entries(value).map(([k, v]) => `${inline(k)}:${below(v, indent)}`)
   return entries.join(`\n${' '.repeat(indent)}`)
 }
 

@@ -1,0 +1,191 @@
+<script lang="ts">
+  import { onMount } from 'svelte'
+  import type { Schemas } from '../api'
+  import { keepAsking } from '../ask'
+  import { drafts } from '../drafts'
+  import { rest } from '../rest'
+  import Ask from '../rule/Ask.svelte'
+  import { catalog } from '../rule/catalog.svelte'
+  import Definition from '../rule/Definition.svelte'
+  import { Draft } from '../rule/draft.svelte'
+  import { set } from '../rule/text'
+  import Versions from '../rule/Versions.svelte'
+  import { who } from '../who.svelte'
+  import { prefix } from './list'
+
+  /** Creates an attribute, or edits the one with a name. */
+  let { name }: { name: string } = $props()
+
+  const template = 'attribute: new_attribute\nvalue:\n'
+  const draft = new Draft()
+  const key = $derived(prefix + name)
+  const ready = $derived(who.editor && draft.changed && draft.isAttribute && draft.checked?.changes !== undefined)
+  let asks = $state<'apply' | 'delete'>()
+  let waits = $state(false)
+  let user = $state('')
+  let lookedUp = $state('')
+
+  onMount(() => {
+    const begun = drafts.get(key)
+    if (begun) [draft.text, draft.stored] = [begun.text, begun.stored]
+    else if (name) void draft.load(key)
+    else draft.text = template
+    return keepAsking(5000, (signal) => catalog.look(signal))
+  })
+
+  $effect(() => {
+    if (draft.changed && draft.text !== template) drafts.set(key, { text: draft.text, stored: draft.stored })
+    else if (draft.text) drafts.delete(key)
+  })
+
+  $effect(() => (draft.text ? draft.judge() : undefined))
+
+  async function apply() {
+    ;[asks, waits, lookedUp] = [undefined, true, '']
+    const text = draft.text
+    const done = await draft.apply(text)
+    waits = false
+    if (!done) return
+    draft.stored = { yaml: text, version: done.version }
+    drafts.delete(key)
+    location.hash = `#/attributes/${done.audience.slice(prefix.length)}`
+  }
+
+  async function remove() {
+    asks = undefined
+    if (!(await draft.delete())) return
+    drafts.delete(key)
+    location.hash = '#/attributes'
+  }
+
+  /** Resolves a conflict: the draft becomes an edit of their version, or is replaced by it. */
+  function rebase(keepDraft: boolean) {
+    draft.stored = draft.theirs ?? { yaml: '', version: 0 }
+    if (!keepDraft) draft.text = draft.stored.yaml
+    draft.theirs = undefined
+  }
+
+  async function lookUp(event: SubmitEvent) {
+    event.preventDefault()
+    try {
+      const profile = await rest<Schemas['MembershipProfile']>('GET', `profiles/${encodeURIComponent(user.trim())}`)
+      lookedUp = JSON.stringify(profile.attributes?.[name]) ?? 'No value.'
+    } catch (error) {
+      lookedUp = (error as Error).message
+    }
+  }
+</script>
+
+<div class="head">
+  <div class="title">
+    <a class="quiet" href="#/attributes">Attributes</a>
+    <h1 class:unseen={!name}>{name || 'New attribute'}</h1>
+    {#if !name}
+      <input
+        aria-label="Name"
+        value={draft.key.slice(prefix.length)}
+        oninput={(e) =>
+          draft.edit((t) => set(t, ['attribute'], e.currentTarget.value.toLowerCase().replace(/[^a-z0-9]/g, '_')))}
+        autocomplete="off"
+        spellcheck="false"
+      />
+    {/if}
+  </div>
+  {#if draft.stored.version}
+    {#if who.editor}<button class="button" onclick={() => (asks = 'delete')}>Delete</button>{/if}
+    <Versions {key} {draft} />
+  {/if}
+  {#if draft.text}
+    <button class="button" disabled={!draft.changed} onclick={() => (draft.text = draft.stored.yaml || template)}>
+      Discard
+    </button>
+    <button class="button main" disabled={!ready || waits} onclick={name ? () => (asks = 'apply') : apply}>
+      Apply
+    </button>
+  {/if}
+</div>
+
+{#if draft.trouble}<p class="trouble" role="alert">{draft.trouble}</p>{/if}
+{#if !who.editor}<p class="trouble">Applying requires an editor account.</p>{/if}
+{#if draft.theirs !== undefined}
+  <section class="trouble" aria-label="Edit conflict">
+    <p>Your change was not applied: {draft.theirs ? 'another version is stored.' : 'the attribute was deleted.'}</p>
+    {#if draft.theirs}
+      <pre>{draft.theirs.yaml}</pre>
+      <button class="button" onclick={() => rebase(false)}>Use that version</button>
+    {/if}
+    <button class="button" onclick={() => rebase(true)}>Keep my draft</button>
+  </section>
+{/if}
+
+{#if draft.text}<Definition {draft} compact={name !== ''} />{/if}
+
+{#if draft.stored.version}
+  <form class="card" onsubmit={lookUp}>
+    <label>The active version's value for user <input bind:value={user} required autocomplete="off" /></label>
+    <button class="button">Look up</button>
+    <output class="mono">{lookedUp}</output>
+  </form>
+{/if}
+
+{#if asks === 'delete'}
+  <Ask title="Delete {name}?" yes="Delete" act={remove} cancel={() => (asks = undefined)}>
+    <p>Its values disappear from profiles and pages. An attribute that a definition uses cannot be deleted.</p>
+  </Ask>
+{:else if asks === 'apply'}
+  <Ask title="Change {name}?" yes="Apply the change" act={apply} cancel={() => (asks = undefined)}>
+    <p>Audiences that use this attribute are evaluated again, so users may enter or exit them.</p>
+  </Ask>
+{/if}
+
+<style>
+  .head,
+  form {
+    display: flex;
+    flex-wrap: wrap;
+    align-items: end;
+    gap: 10px;
+    margin-bottom: 14px;
+  }
+  .title {
+    flex: 1 1 320px;
+    min-width: 0;
+  }
+  h1,
+  .title input {
+    display: block;
+    max-width: 100%;
+    font-size: 22px;
+    font-weight: 620;
+    line-height: 28px;
+    overflow-wrap: anywhere;
+  }
+  input {
+    height: 32px;
+    border: 1px solid var(--edge);
+    border-radius: 6px;
+    padding: 0 8px;
+    background: var(--page);
+  }
+  form {
+    align-items: center;
+    padding: 14px 18px;
+  }
+  label input {
+    margin-left: 6px;
+  }
+  output {
+    overflow-wrap: anywhere;
+  }
+  .trouble {
+    margin-bottom: 14px;
+    border-radius: 8px;
+    padding: 8px 14px;
+    background: var(--attention-soft);
+    color: var(--attention);
+    overflow-wrap: anywhere;
+  }
+  pre {
+    white-space: pre-wrap;
+  }
+</style>

@@ -1,0 +1,54 @@
+// What the builder's buttons insert. An empty name is opened for the author to choose.
+
+export const conditionChips: Record<string, unknown> = {
+  'performed an event': { event: '', within: 'session' },
+  'did not perform an event': { event: '', count: 0, within: '30d' },
+  'viewed a page': { page: '' },
+  'sum of a property': { sum: '', of: '', gte: 100 },
+  'has a trait': { trait: '' },
+  'has an item in a list': { trait: '', some: {} },
+  'has a date coming up': { trait: '', within_next: '7d' },
+  'has an attribute': { attribute: '' },
+  'session property': { session: 'pages', gte: 3 },
+  'event sequence': { sequence: [{ event: '' }, { event: '' }] },
+  'event without follow-up': { sequence: [{ event: '' }, { absent: '', for: '15m' }], lasts: '1d' },
+  'audience membership': { audience: '' },
+  'any of these': { any: [{ event: '' }, { event: '' }] },
+  'none of these': { none: [{ event: '', within: 'lifetime' }] },
+  'time of day': { time: { hour: { gte: 9, lt: 17 } } },
+}
+
+/** The values of attributes and carried fields. Their windows outlast a session, as a delayed entry may. */
+export const valueChips: Record<string, unknown> = {
+  'the last value of a property': { last: '', of: '', within: '7d' },
+  'a list of recent values': { last: '', of: '', keep: 5, within: '7d' },
+  'a sum': { sum: '', of: '', within: '30d' },
+  'a number of events': { event: '', within: '30d' },
+  'a trait': { trait: '' },
+  'an attribute': { attribute: '' },
+}
+
+export const settingChips: [text: string, key: string, value: unknown][] = [
+  ['delay entry', 'hold_for', '10s'],
+  ['delay exit', 'linger', '30s'],
+  ['frequency cap', 'max_entries', { count: 1, per: 'day' }],
+  ['wait before re-entry', 'cooldown', '1d'],
+  ['holdout', 'holdout', { percent: 10 }],
+  ['goal', 'goal', { event: '', within: '7d' }],
+]
+
+/** The optional parts of a line, with the menu entries that add and remove them. */
+export const additions: Record<string, { add: string; drop?: string; initial?: unknown }> = {
+  count: { add: 'Set frequency', drop: 'Remove the frequency', initial: 2 },
+  where: { add: 'Filter by property' },
+  some: { add: 'Filter by field' },
+  within: { add: 'Set time window', drop: 'Remove the time window', initial: '10m' },
+  since: { add: 'Count since an event', drop: 'Count regardless of other events', initial: '' },
+  lasts: { add: 'Set how long it matches', drop: 'Remove how long it matches', initial: '1d' },
+  step: { add: 'Add a step', initial: { event: '' } },
+  factor: { add: 'Multiply by a quantity', drop: 'Do not multiply' },
+  keep: { add: 'Keep several values', drop: 'Keep one value', initial: 5 },
+  sum: { add: 'Measure revenue', drop: 'Do not measure revenue', initial: '' },
+  on_exit: { add: 'Send with exits too', drop: 'Send with entries only', initial: true },
+  from_pages: { add: 'Trust traits set by browsers', drop: 'Ignore traits set by browsers', initial: true },
+}

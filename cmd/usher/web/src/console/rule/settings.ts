@@ -1,0 +1,103 @@
+// The parts of a definition beside `when`, as lines of the sentence.
+
+import type { Document } from 'yaml'
+import { asYaml, goalWords, hasOnly, type Line, sentence, slot, span, valueWords, without } from './sentence'
+import { isMapping, type Mapping, type Path, plain, same } from './text'
+
+type Words = Pick<Line, 'parts' | 'may'>
+
+/** The periods of a frequency cap. */
+export const periods: Record<string, string> = { session: 'per session', day: 'per day (UTC)', lifetime: 'ever' }
+
+const durations: [key: string, before: string, after: string][] = [
+  ['hold_for', 'Users enter after matching for', ''],
+  ['linger', 'Members stay for', 'after they stop matching'],
+  ['cooldown', 'Users cannot re-enter for', ''],
+]
+
+const mappings: Record<string, (c: Mapping, path: Path) => Words | undefined> = {
+  value: valueWords,
+  max_entries: capWords,
+  holdout: holdoutWords,
+  goal: goalWords,
+}
+
+function capWords(c: Mapping, path: Path): Words | undefined {
+  if (!hasOnly(c, 'count', 'per')) return undefined
+  const count = slot('number', c.count === 1 ? 'once' : `${String(c.count ?? '…')} times`, path, 'count')
+  return { parts: ['Users enter at most', count, slot('period', periods[String(c.per)] ?? '…', path, 'per')], may: [] }
+}
+
+function holdoutWords(c: Mapping, path: Path): Words | undefined {
+  if (!hasOnly(c, 'percent', 'salt')) return undefined
+  const percent = slot('number', c.percent === undefined ? '…' : `${String(c.percent)}%`, path, 'percent')
+  return { parts: ['Hold out', percent, 'of matching users as a control group'], may: [] }
+}
+
+function carriedWords(c: Mapping, path: Path): Words | undefined {
+  const value = valueWords(without(c, 'on_exit', 'from_pages'), path)
+  if (!value) return undefined
+  const name = String(path.at(-1))
+  const start = [c.on_exit ? 'Entries and exits carry' : 'Entries carry', slot('field', name, path, 'field'), 'with']
+  const readsTraits = 'trait' in c || 'attribute' in c
+  const trust = c.from_pages ? '(also traits set by browsers)' : '(not traits set by browsers)'
+  return {
+    parts: [...start, ...value.parts, readsTraits ? trust : ''],
+    may: [...value.may, 'on_exit', ...(readsTraits ? ['from_pages'] : [])],
+  }
+}
+
+/** Returns a line for each setting. One that the controls cannot show is given as YAML. */
+export function settings(doc: Document): Line[] {
+  const line = (path: Path, words: Words | undefined): Line => {
+    const shown = words ?? { parts: [], may: [], yaml: asYaml({ [path.join('.')]: plain(doc, path) }) }
+    return { depth: 0, join: '', path, ...shown }
+  }
+  const mapping = (path: Path, describe: (typeof mappings)[string]): Line[] => {
+    const value = plain(doc, path)
+    if (value === undefined || (value === null && path[0] === 'value')) return []
+    return [line(path, isMapping(value) ? describe(value, path) : undefined)]
+  }
+  const carry = plain(doc, ['carry'])
+  return [
+    ...durations
+      .filter(([key]) => plain(doc, [key]) !== undefined)
+      .map(([key, before, after]) =>
+        line([key], { parts: [before, slot('duration', span(plain(doc, [key])), [], key), after], may: [] }),
+      ),
+    ...Object.entries(mappings).flatMap(([key, describe]) => mapping([key], describe)),
+    ...Object.keys(isMapping(carry) ? carry : {}).flatMap((name) => mapping(['carry', name], carriedWords)),
+  ]
+}
+
+export const allLines = (doc: Document): Line[] => [...sentence(doc), ...settings(doc)]
+
+/** Returns the keys of a definition that neither a line nor another control shows. */
+export function unshown(doc: Document): string[] {
+  const shown = ['audience', 'attribute', 'name', 'status', 'public', 'when', 'carry', ...Object.keys(mappings)]
+  const all = plain(doc, [])
+  return Object.keys(without(isMapping(all) ? all : {}, ...shown, ...durations.map(([key]) => key)))
+}
+
+/** Reports whether browsers can read a definition once it is applied. Only a stored audience is visible by default. */
+export const isPublic = (doc: Document, stored: boolean): boolean =>
+  (plain(doc, ['public']) ?? (stored && !doc.has('attribute'))) === true
+
+/** Reports whether an edit changes the holdout or the goal of an audience that has either. */
+export function endsMeasurement(before: Document, after: Document): boolean {
+  const measurement = (doc: Document) => [plain(doc, ['holdout']), plain(doc, ['goal'])]
+  return measurement(before).some(Boolean) && !same(measurement(before), measurement(after))
+}
+
+/** Lists the words that an edit replaced, as long as the definition has the same lines. */
+export function changes(before: Document, after: Document): string[] {
+  const words = (doc: Document) =>
+    new Map(
+      allLines(doc).flatMap((l) =>
+        l.parts.flatMap((p) => (typeof p === 'string' ? [] : [[`${l.path.join('.')} ${p.kind} ${p.key}`, p.text]])),
+      ) as [string, string][],
+    )
+  const [was, is] = [words(before), words(after)]
+  if (was.size !== is.size || [...is.keys()].some((at) => !was.has(at))) return []
+  return [...is].flatMap(([at, text]) => (was.get(at) === text ? [] : [`${text} instead of ${was.get(at)}`]))
+}

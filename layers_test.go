@@ -104,7 +104,7 @@ func productLayers() map[string][]string {
 		"internal/control":         withRules("bus", "bus/backup", "bus/embedded", "bus/subject", "deploy", "internal/auth", "internal/history", "internal/natsconf"),
 		"internal/history":         withRules("bus", "bus/backup", "bus/embedded"),
 		"internal/sizes":           {"bus", "bus/backup", "bus/embedded", "bus/subject", "rules/membership"},
-		"internal/importer":        withNode(),
+		"internal/importer":        withNode("internal/sdkevent", "internal/source"),
 		"internal/control/erasure": withNode(),
 
 		"internal/destination":             destination("bus", "bus/subject", "internal/control", "internal/gap", "internal/destination/catalog", "internal/destination/outbound"),

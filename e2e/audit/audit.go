@@ -76,10 +76,14 @@ type Verdict struct {
 	// Transfers are those that the logs lack, and those that nothing gives; of
 	// all logs that were judged together, in the first one's verdict.
 	Transfers []Difference
-	Keys      int
-	Messages  int
-	LogTime   int64 // at the end of the log
-	doubts    map[membership.UserKey]map[membership.AudienceKey][]doubt
+	// Enrollments are those at the end of the log, and HeldOut the transitions that are not stored.
+	Enrollments []Enrollment
+	HeldOut     []HeldOut
+	Judged      []membership.UserKey // every key that had a message or a transfer, in any order
+	Keys        int
+	Messages    int
+	LogTime     int64 // at the end of the log
+	doubts      map[membership.UserKey]map[membership.AudienceKey][]doubt
 }
 
 // step is one usable message in one key's history, or a transfer to it.

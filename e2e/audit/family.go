@@ -3,6 +3,7 @@ package audit
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math"
 	"runtime"
 	"slices"
@@ -61,8 +62,12 @@ func judgeFamilies(logs []*timeline, fs []*family, stray []Difference) {
 	first.Transfers = stray
 	for f := range results {
 		first.Transfers = append(first.Transfers, f.found...)
+		manyGoals := slices.ContainsFunc(slices.Collect(maps.Values(f.keys)), func(k *keyAudit) bool { return k.manyGoals })
 		for _, k := range f.keys {
-			v := &logs[f.home(k.key)].verdict
+			tl := logs[f.home(k.key)]
+			v := &tl.verdict
+			v.Enrollments = append(v.Enrollments, k.enrollments(tl.forces[k.current], manyGoals)...)
+			v.HeldOut, v.Judged = append(v.HeldOut, k.heldOut...), append(v.Judged, k.key)
 			v.Transitions = append(v.Transitions, k.out...)
 			if len(k.doubts) > 0 {
 				v.doubts[k.key] = k.doubts

@@ -1,6 +1,10 @@
 package audit
 
-import "github.com/usher-audiences/usher/rules/membership"
+import (
+	"slices"
+
+	"github.com/usher-audiences/usher/rules/membership"
+)
 
 // forgets reports whether the key is forgotten when a message, or a change of
 // rules, comes. What time alone would have done until then was to be done.
@@ -23,14 +27,17 @@ func (k *keyAudit) free(now int64) bool {
 	return true
 }
 
-// anew is the key with nothing known of it. Its registers go on, and what was not
+// anew is the key with nothing known of it but its enrollments. Its registers go on, and what was not
 // certain of it is certain again.
 func (k *keyAudit) anew(cfg *Config, force *inForce, at int64, seq uint64) *keyAudit {
 	next := newKeyAudit(k.key, cfg, force)
 	next.current, next.late, next.news = k.current, k.late, k.news
 	next.counts, next.lastSeen, next.applied, next.out, next.doubts = k.counts, k.lastSeen, k.applied, k.out, k.doubts
-	for _, ds := range next.doubts {
-		if last := &ds[len(ds)-1]; last.until == nil {
+	doubted := k.outlive(next)
+	for key, ds := range next.doubts {
+		if slices.Contains(doubted, key) {
+			next.audiences[key].doubtful = true
+		} else if last := &ds[len(ds)-1]; last.until == nil {
 			last.until = &membership.Position{At: at, Seq: seq}
 		}
 	}

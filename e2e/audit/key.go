@@ -47,6 +47,10 @@ type keyAudit struct {
 	remnant   bool                     // such a thing is all that was left when the key signed in
 	selected  map[*audience.Match]list // of the events
 
+	goals     goals
+	manyGoals bool // it has had more than goalsMax
+	heldOut   []HeldOut
+
 	now       int64
 	heard     int64               // log time of the last message
 	forgotten bool                // until the next message
@@ -82,6 +86,7 @@ func newKeyAudit(key membership.UserKey, cfg *Config, force *inForce) *keyAudit 
 		lacks:     make(map[string]bool),
 		doubts:    make(map[membership.AudienceKey][]doubt),
 		audiences: make(map[membership.AudienceKey]*lifecycle),
+		goals:     make(goals),
 		heldSince: make(map[string]int64),
 		pasts:     make(map[string]list),
 		replayed:  make(map[string]*entry),
@@ -158,7 +163,7 @@ func (k *keyAudit) apply(s step) []gift {
 		k.namedAt, out = s.at, k.forward(e.o, s.at)
 	}
 	if l := k.owner(e.o, nil); l != nil {
-		late := &past{rank: l.rank, givers: k.giversAlong(l, nil), late: l.given(e), under: k.force, at: k.now}
+		late := &past{rank: l.rank, givers: k.giversAlong(l, nil), late: l.given(e), goals: k.goalsOf(e), under: k.force, at: k.now}
 		if e.messageID != "" {
 			late.messageIDs = []string{e.messageID}
 		}
@@ -207,6 +212,7 @@ func (k *keyAudit) experience(e *entry) {
 	why := cause{word: membership.CauseTraits}
 	wasOpen := k.open(k.now) != nil
 	k.learn(e)
+	k.addGoals(k.goalsOf(e))
 	if !e.update {
 		why = cause{word: membership.CauseEvent, event: e}
 		if open := k.open(k.now); !wasOpen && open != nil && len(open.activity) == 1 {
@@ -229,9 +235,11 @@ func (k *keyAudit) change(cfg *Config, force *inForce, steps []step) {
 		cfg = &own
 	}
 	if k.forgets(cfg, force.at, force.seq) {
+		k.endMeasurements(force)
 		return
 	}
 	k.passTo(force.at)
+	k.endMeasurements(force)
 	k.applied++
 	k.place(force.at, force.seq)
 	k.position.Order = max(k.position.Order, force.order0)
@@ -334,7 +342,7 @@ func (k *keyAudit) evaluateOne(key membership.AudienceKey, why cause) {
 	a.offered = false
 	switch {
 	case is && !was:
-		a.shadow = d.Status == audience.Shadow
+		a.shadow, a.withheld = d.Status == audience.Shadow, k.withholds(a, d.Definition)
 		if a.member = true; !carried {
 			a.enter(d.Definition, k.now)
 		}
@@ -342,15 +350,17 @@ func (k *keyAudit) evaluateOne(key membership.AudienceKey, why cause) {
 	case was && !is:
 		k.emit(key, a, membership.Exited, d.Version, why, flipped)
 		a.leave(d.Definition, k.now)
-	case is && a.shadow != (d.Status == audience.Shadow):
-		k.emit(key, a, membership.Exited, d.Version, why, flipped)
-		a.shadow = !a.shadow
-		k.emit(key, a, membership.Entered, d.Version, why, flipped)
+	case is:
+		k.move(key, why, flipped)
 	}
 }
 
 // emit writes a transition down at the next position.
 func (k *keyAudit) emit(key membership.AudienceKey, a *lifecycle, kind membership.TransitionKind, version uint64, why cause, flipped bool) {
+	if a.withheld {
+		k.heldOut = append(k.heldOut, HeldOut{k.key, key, kind, k.position.At})
+		return
+	}
 	r := register{audience: key, shadow: a.shadow}
 	k.counts[r]++
 	t := Expected{}

@@ -20,9 +20,12 @@ type lifecycle struct {
 	entries    []int64 // when, the newest that max_entries may need
 	doubtful   bool    // it rests on something that may be lacking
 	offered    bool    // a merged id was a member; cleared by the next evaluation
+
+	enrollment *enrollment // nil unless the key is enrolled
+	withheld   bool        // the member is held out
 }
 
-func (a *lifecycle) isMember() bool { return a != nil && a.member }
+func (a *lifecycle) isMember() bool { return a != nil && a.member && !a.withheld }
 
 // carried reports whether the membership of a merged id goes on.
 func (a *lifecycle) carried() bool { return a.offered && a.truth }
@@ -97,7 +100,7 @@ func (a *lifecycle) enter(d *audience.Definition, now int64) {
 // leave remembers the exit for the cooldown, if there is one: the log of whoever is given
 // it may be behind.
 func (a *lifecycle) leave(d *audience.Definition, now int64) {
-	if a.member = false; d.Cooldown > 0 {
+	if a.member, a.withheld = false, false; d.Cooldown > 0 {
 		a.exited, a.lastExit = true, now
 	}
 }

@@ -47,6 +47,7 @@ type past struct {
 	repeated   list
 	heldSince  map[string]int64
 	lifecycles map[membership.AudienceKey]*lifecycle
+	goals      goals
 	late       *entry // that came after the link, alone
 	lacks      map[string]bool
 	faded      int64    // see keyAudit
@@ -154,7 +155,9 @@ func (k *keyAudit) handOver(l link, renamed, unstored bool) (out []gift) {
 	if renamed {
 		out = k.forward(k.now, k.now)
 	}
-	if unstored && !k.matters(gone) || len(gone) == 0 && !k.repeats(since, at) {
+	goalsGone, goalsLeft := k.goals.split(since, at)
+	measured := len(goalsGone) > 0 && !k.manyGoals || len(says) == 0 && firstEnrollment(k.audiences) <= at
+	if !measured && (unstored && !k.matters(gone) || len(gone) == 0 && !k.repeats(since, at)) {
 		return out
 	}
 	torn := k.torn(k.list, func(e *entry) int {
@@ -173,6 +176,7 @@ func (k *keyAudit) handOver(l link, renamed, unstored bool) (out []gift) {
 		entries: gone, messageIDs: slices.Clone(k.messageIDs), heldSince: k.heldSince, lifecycles: k.audiences,
 		backfilled: make(map[string]list), replayed: make(map[string]*entry), repeated: slices.Clone(k.repeated),
 	}
+	p.goals, k.goals = goalsGone, goalsLeft
 	for id, events := range k.pasts {
 		p.backfilled[id], k.pasts[id] = events.split(since, at)
 		if len(left) == 0 && len(k.pasts[id]) > 0 {
@@ -255,16 +259,17 @@ func (k *keyAudit) beginAnew(user membership.UserKey) {
 		}
 		a.flip(truth, k.now)
 		is := a.decide(d.Definition, k, false)
-		was := before[key].isMember()
+		old := cmp.Or(before[key], &lifecycle{})
 		a.shadow = d.Status == audience.Shadow
 		if is {
 			a.enter(d.Definition, k.now)
+			a.withheld = k.withholds(a, d.Definition)
 		}
-		switch {
-		case is && !was:
+		if old.member && (!is || old.withheld != a.withheld) {
+			k.emit(key, &lifecycle{shadow: a.shadow, withheld: old.withheld}, membership.Exited, d.Version, why, false)
+		}
+		if is && (!old.member || old.withheld != a.withheld) {
 			k.emit(key, a, membership.Entered, d.Version, why, false)
-		case was && !is:
-			k.emit(key, a, membership.Exited, d.Version, why, false)
 		}
 	}
 	if len(k.list) == 0 {
@@ -285,6 +290,7 @@ func (k *keyAudit) join(from membership.UserKey, p *past) []gift {
 	var along []*link // of each
 	stays := *p
 	stays.entries, stays.backfilled, stays.replayed = nil, make(map[string]list), make(map[string]*entry)
+	stays.goals = make(goals)
 	whose := func(e *entry) *past {
 		l := k.owner(e.o, p)
 		if l == nil {
@@ -295,11 +301,39 @@ func (k *keyAudit) join(from membership.UserKey, p *past) []gift {
 			i, along = len(out), append(along, l)
 			out = append(out, gift{from: k.key, to: l.to, at: l.at, past: &past{
 				rank: l.rank, givers: k.giversAlong(l, p), messageIDs: p.messageIDs, lacks: p.lacks, faded: p.faded, under: k.force, at: max(p.at, k.now),
-				backfilled: make(map[string]list), replayed: make(map[string]*entry), repeated: p.repeated,
+				backfilled: make(map[string]list), replayed: make(map[string]*entry), repeated: p.repeated, goals: make(goals),
 			}})
 		}
 		return out[i].past
 	}
+	p.divide(whose)
+	if len(out) > 0 {
+		lacks := k.torn(p.entries, func(e *entry) int { return slices.Index(along, k.owner(e.o, p)) })
+		maps.Copy(lacks, p.lacks)
+		maps.Copy(lacks, k.overtook(p))
+		stays.lacks = lacks
+		given := k.whoKnows(p.entries, p.lacks)
+		var parts []*past
+		for i := range out {
+			out[i].past.lacks, out[i].slight = lacks, !given.matters(out[i].past.entries)
+			parts = append(parts, out[i].past)
+		}
+		if len(stays.entries)+len(stays.goals) > 0 {
+			parts = append(parts, &stays)
+		}
+		p.goAlong(parts, given)
+		if len(stays.entries)+len(stays.goals) == 0 {
+			return out
+		}
+	}
+	k.crossed(p, stays.entries, len(out) > 0)
+	k.takeIn(&stays)
+	k.merge(from, stays.lifecycles)
+	return out
+}
+
+// divide gives each thing that a past holds to the part that whose names.
+func (p *past) divide(whose func(*entry) *past) {
 	for _, e := range p.entries {
 		of := whose(e)
 		of.entries = append(of.entries, e)
@@ -313,29 +347,15 @@ func (k *keyAudit) join(from membership.UserKey, p *past) []gift {
 	for path, e := range p.replayed {
 		whose(e).replayed[path] = e
 	}
-	if len(out) > 0 {
-		lacks := k.torn(p.entries, func(e *entry) int { return slices.Index(along, k.owner(e.o, p)) })
-		maps.Copy(lacks, p.lacks)
-		maps.Copy(lacks, k.overtook(p))
-		stays.lacks = lacks
-		given := k.whoKnows(p.entries, p.lacks)
-		var parts []*past
-		for i := range out {
-			out[i].past.lacks, out[i].slight = lacks, !given.matters(out[i].past.entries)
-			parts = append(parts, out[i].past)
-		}
-		if len(stays.entries) > 0 {
-			parts = append(parts, &stays)
-		}
-		p.goAlong(parts, given)
-		if len(stays.entries) == 0 {
-			return out
+	for _, measurement := range slices.Sorted(maps.Keys(p.goals)) {
+		for _, e := range p.goals[measurement] {
+			of := whose(e)
+			of.goals[measurement] = append(of.goals[measurement], e)
 		}
 	}
-	k.crossed(p, stays.entries, len(out) > 0)
-	k.takeIn(&stays)
-	k.merge(from, stays.lifecycles)
-	return out
+	if first := firstEnrollment(p.lifecycles); len(p.entries) == 0 && first != membership.Never { // of an expired key
+		whose(&entry{o: first})
+	}
 }
 
 // heardOf takes over which messageIds another has counted.
@@ -352,7 +372,7 @@ func (k *keyAudit) heardOf(ids []string) {
 func (p *past) goAlong(parts []*past, given *keyAudit) {
 	doubted := make(map[membership.AudienceKey]*lifecycle)
 	for key, a := range p.lifecycles {
-		if a.truth || a.member || a.offered || a.exited || len(a.entries) > 0 {
+		if a.truth || a.member || a.offered || a.exited || len(a.entries) > 0 || a.enrollment != nil {
 			doubt := *a
 			doubt.doubtful = true
 			doubted[key] = &doubt
@@ -403,6 +423,7 @@ func (k *keyAudit) takeIn(p *past) {
 			k.heldSince[id] = since
 		}
 	}
+	k.addGoals(p.goals)
 	k.lack(maps.Clone(p.lacks))
 	k.lack(k.letGo(p))
 	k.adopt(k.force)
@@ -415,11 +436,11 @@ func (k *keyAudit) joinLate(from membership.UserKey, p *past) []gift {
 		given, lacks := k.whoKnows(list{p.late}, nil), k.overtook(p)
 		maps.Copy(lacks, p.lacks)
 		return []gift{{from: k.key, to: l.to, at: l.at, slight: !given.matters(list{p.late}), past: &past{
-			rank: l.rank, givers: k.giversAlong(l, p), late: l.given(p.late), messageIDs: p.messageIDs, under: k.force, at: max(p.at, k.now), lacks: lacks,
+			rank: l.rank, givers: k.giversAlong(l, p), late: l.given(p.late), goals: p.goals, messageIDs: p.messageIDs, under: k.force, at: max(p.at, k.now), lacks: lacks,
 		}}}
 	}
 	k.crossed(p, list{p.late}, false)
-	k.takeIn(&past{entries: list{p.late}, lacks: p.lacks, at: p.at})
+	k.takeIn(&past{entries: list{p.late}, goals: p.goals, lacks: p.lacks, at: p.at})
 	k.evaluate(cause{word: membership.CauseEvent, with: from})
 	return nil
 }

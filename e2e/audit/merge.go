@@ -15,6 +15,7 @@ func (k *keyAudit) merge(from membership.UserKey, others map[membership.Audience
 			continue
 		}
 		a.addLimits(other, d.Definition)
+		a.addEnrollment(other.enrollment, d.Definition)
 		if other.doubtful {
 			k.doubtOf(key)
 		}

@@ -3,7 +3,6 @@ package audit
 import (
 	"slices"
 
-	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -97,11 +96,8 @@ func (w *wait) note(why cause) {
 
 // moveRegister moves a waiting member whose audience became a shadow, or ceased to be one.
 func (k *keyAudit) moveRegister(key membership.AudienceKey, why cause) {
-	a, d := k.audiences[key], k.force.defs[key]
-	if a.member && a.shadow != (d.Status == audience.Shadow) {
-		k.emit(key, a, membership.Exited, d.Version, why, false)
-		a.shadow = !a.shadow
-		k.emit(key, a, membership.Entered, d.Version, why, false)
+	if k.audiences[key].member {
+		k.move(key, why, false)
 	}
 }
 

@@ -219,6 +219,7 @@ func (a *apart) compare(c *twinCase) (apartVerdict, error) {
 	for p := range partitions {
 		certain, kept := verdicts[p].Certain(a.reads[p].transitions)
 		v.diffs = append(v.diffs, audit.Compare(certain, kept)...)
+		v.diffs = append(v.diffs, a.reads[p].compareMeasurements(&verdicts[p])...)
 		v.stored, v.certain = v.stored+len(a.reads[p].transitions), v.certain+len(kept)
 	}
 	return v, nil

@@ -47,6 +47,7 @@ func (w *world) auditAll(stored [][]membership.Published) ([]audit.Difference, e
 	for p := range partitions {
 		certain, kept := verdicts[p].Certain(stored[p])
 		out = append(out, audit.Compare(certain, kept)...)
+		out = append(out, w.checkEnrollments(p, &verdicts[p])...)
 		w.faults["transition judged by the auditor"] += len(kept)
 		w.faults["transition that the auditor is not certain of"] += len(stored[p]) - len(kept)
 	}

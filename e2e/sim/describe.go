@@ -17,5 +17,5 @@ func describe(v audience.Versioned) string {
 	for _, field := range d.Carry {
 		text += fmt.Sprintf(" carry %s %s", field.Name, audience.CanonicalCondition(field.Value))
 	}
-	return text + " when " + audience.CanonicalCondition(d.When)
+	return text + " " + d.Measurement() + " when " + audience.CanonicalCondition(d.When)
 }

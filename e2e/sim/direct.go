@@ -51,6 +51,7 @@ type direct struct {
 	order     int                     // of the next transition that follows from the message at hand
 
 	transitions []membership.Published
+	heldOut     []audit.HeldOut
 	rejected    []audit.Rejected
 }
 
@@ -229,6 +230,9 @@ func (d *direct) give(s *session.Session, in rules.Input) error {
 		p = p.Clone()
 		d.transitions = append(d.transitions, p)
 		heard.transitions = append(heard.transitions, p.Transition)
+	}
+	for _, t := range out.HeldOut {
+		d.heldOut = append(d.heldOut, audit.HeldOut{Key: t.Key, Audience: t.Audience, Kind: t.Kind, At: t.Position.At})
 	}
 	d.heard = append(d.heard, heard)
 	if !d.logged {

@@ -58,9 +58,17 @@ func (w *world) unusable(key membership.UserKey) (damaged bool) {
 }
 
 // held is what a key is a member of by its session, active or not.
-func (w *world) held(o *owner, key membership.UserKey) (memberships []membership.Transition) {
-	if s := o.sessions[key]; s != nil {
+func (w *world) held(o *owner, key membership.UserKey) []membership.Transition {
+	if s := w.latest(o, key); s != nil {
 		return s.Memberships()
+	}
+	return nil
+}
+
+// latest returns a key's session, active or not, or nil if it has none.
+func (w *world) latest(o *owner, key membership.UserKey) (s *session.Session) {
+	if s = o.sessions[key]; s != nil {
+		return s
 	}
 	w.bus.ReadSnapshot(o.p, partition.ReadSnapshot{Key: key}, func(in partition.SnapshotRead) {
 		snapshot, err := partition.DecodeSnapshot(in.Data)
@@ -68,11 +76,8 @@ func (w *world) held(o *owner, key membership.UserKey) (memberships []membership
 			return // none, or damaged: nobody has needed it
 		}
 		w.bus.ReadRuleSet(partition.ReadRuleSet{Revision: snapshot.Revision, Evaluation: snapshot.Evaluation}, func(set partition.RuleSetRead) {
-			s, err := session.Decode(key, snapshot.State, set.Rules, w.sessions())
-			if err == nil {
-				memberships = s.Memberships()
-			}
+			s, _ = session.Decode(key, snapshot.State, set.Rules, w.sessions()) // nil if it is damaged
 		})
 	})
-	return memberships
+	return s
 }

@@ -154,6 +154,7 @@ func (c *twinCase) judge(seed uint64) ([]audit.Difference, audit.Verdict, error)
 	if len(diffs) > 0 && len(d.recalled) > 0 { // how much of it was remembered is not certain
 		diffs = audit.Compare(verdict.Certain(d.transitions))
 	}
+	diffs = append(diffs, d.compareMeasurements(&verdict)...)
 	return append(diffs, audit.CompareRejected(verdict.Rejected, d.rejected)...), verdict, nil
 }
 

@@ -16,6 +16,7 @@ import (
 func TestPage(t *testing.T) {
 	runPage(t, "audiences.md", 20)
 	runPage(t, "attributes.md", 3)
+	runPage(t, "measurement.md", 1)
 }
 
 func runPage(t *testing.T, name string, examplesMin int) {

@@ -2,6 +2,7 @@ package session_test
 
 import (
 	"bytes"
+	"encoding/hex"
 	"fmt"
 	"slices"
 	"testing"
@@ -147,6 +148,9 @@ func TestEarlierEnrollmentWinsAMerge(t *testing.T) {
 	}
 }
 
+// expiredSnapshot has an enrollment and a conversion. Later versions must go on reading it.
+const expiredSnapshot = "9b0501cf0000019b8c4fd2030700a0a09090909d9197cfcaf8bf060c97ae3acf0000019b76daa802cefbba624ec3c2cf0000019b76daa803cf4014000000000000c291009090909400000000909090909090"
+
 func TestEnrollmentOutlivesExpiry(t *testing.T) {
 	t.Parallel()
 	r := newTrialRun(t, offerRule+offerMeasure)
@@ -160,6 +164,9 @@ func TestEnrollmentOutlivesExpiry(t *testing.T) {
 	}
 	if s := r.sessions["held4"]; r.now != heard+offerExpiry || s.Silent() != membership.Never || bytes.Contains(s.Encode(nil), []byte("example.com")) {
 		t.Errorf("%d ms later: silent since %d, with %q", r.now-heard, s.Silent(), s.Encode(nil))
+	}
+	if got := hex.EncodeToString(r.sessions["held4"].Encode(nil)); got != expiredSnapshot {
+		t.Errorf("the stored format has changed: %s", got)
 	}
 	r.send(`{"type":"identify","anonymousId":"held4","userId":"treated4"}`)
 	r.deliver()

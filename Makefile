@@ -32,6 +32,10 @@ export RETRY ?=
 CALM ?= 25s
 ROUNDS ?= 5
 
+# The binary is static. Tests share its build cache, except that the race detector needs cgo.
+export CGO_ENABLED := $(if $(RACE),1,0)
+race race-build: export CGO_ENABLED := 1
+
 WEB := cmd/usher/web
 TEST := .ci/go-test
 LANES := .ci/lanes
@@ -54,7 +58,7 @@ help: ## list the targets
 
 # The flags are those of e2e/program.Build, which reuses this binary.
 .PHONY: build
-build: ## build bin/usher, without symbols for a debugger
+build: ## build bin/usher: static, without symbols for a debugger
 	$(GO) build -ldflags='-s -w' -o bin/usher ./cmd/usher
 
 .PHONY: test
@@ -68,7 +72,7 @@ test-all: test ## make test, then linter, race detector, chaos, browsers, SDKs, 
 	@$(LANES) \
 		'e2e | idle: install lint | idle: properties' \
 		'web-check | alerts' \
-		'browser | event-sdks databases languages nginx oidc schemathesis compat | idle: race-build' \
+		'browser | event-sdks databases languages nginx oidc schemathesis deployment compat | idle: race-build' \
 		'race | bench-once'
 
 # Steps of `make test`.
@@ -140,6 +144,10 @@ schemathesis: bin/installed/schemathesis ## generated requests to every operatio
 .PHONY: nginx
 nginx: bin/installed/nginx ## the console and the gateway behind nginx
 	$(TEST) ./cmd/usher -- -tags nginx -run '^TestBehindNginx'
+
+.PHONY: deployment
+deployment: bin/helm ## lint the Helm chart; run its commands and those of the Compose cluster as processes
+	$(TEST) ./e2e/deployment -- -tags sdks
 
 .PHONY: test-sdks
 test-sdks: databases languages event-sdks ## databases, languages and event-sdks

@@ -12,12 +12,12 @@ apt = @if ! { $(1); } >/dev/null 2>&1; then \
 	fi
 
 .PHONY: install
-install: $(INSTALLED) bin/promtool bin/weed bin/events/segment-go $(GOLANGCI) ## install everything that test-all needs
+install: $(INSTALLED) bin/helm bin/promtool bin/weed bin/events/segment-go $(GOLANGCI) ## install everything that test-all needs
 
 .PHONY: tools
 tools: $(GOLANGCI) ## install the linter into bin
 
-$(INSTALLED) bin/promtool bin/weed $(GOLANGCI): | bin/installed
+$(INSTALLED) bin/helm bin/promtool bin/weed $(GOLANGCI): | bin/installed
 $(INSTALLED): .ci/install.mk
 
 bin/installed:
@@ -89,6 +89,14 @@ bin/weed:
 		micromamba create -q -y -p $(CURDIR)/bin/seaweedfs -c conda-forge seaweedfs=4.18 && ln -sf seaweedfs/bin/weed $@; \
 	else \
 		echo "The S3 test needs SeaweedFS 4.18: install micromamba, or put weed on the PATH." >&2; exit 1; \
+	fi
+
+bin/helm:
+	@if command -v helm >/dev/null; then ln -sf "$$(command -v helm)" $@; \
+	elif command -v micromamba >/dev/null; then \
+		micromamba create -q -y -p $(CURDIR)/bin/kubernetes-helm -c conda-forge kubernetes-helm=4.2.0 && ln -sf kubernetes-helm/bin/helm $@; \
+	else \
+		echo "The chart's test needs Helm: install micromamba, or put helm on the PATH." >&2; exit 1; \
 	fi
 
 # conda-forge has a prebuilt linter. Compiling it takes minutes.

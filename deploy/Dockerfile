@@ -18,9 +18,11 @@ COPY --from=build /out/usher /usr/local/bin/usher
 COPY --from=build --chown=65532:65532 /out/data /data
 # `usher demo` keeps what it stores there.
 COPY --from=build --chown=65532:65532 /out/tmp /tmp
+# The default state folder of `usher sync`. Mount a volume there to keep it.
+COPY --from=build --chown=65532:65532 /out/data /usher-sync
 USER 65532:65532
 VOLUME /data
-EXPOSE 4222 8081
+EXPOSE 4222 8080 8081
 ENTRYPOINT ["/usr/local/bin/usher"]
 # To try it:
 #

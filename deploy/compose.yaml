@@ -11,38 +11,135 @@
 # The token grants the operator role. USHER_PRODUCER_PASSWORD and
 # USHER_SUBSCRIBER_PASSWORD enable the users producer and subscriber.
 #
-# NATS is then on 127.0.0.1:4222 and HTTP on 127.0.0.1:8081 of this machine:
+# NATS is then on 127.0.0.1:4222, the console and the HTTP API on 127.0.0.1:8081,
+# and the gateway on 127.0.0.1:8080 of this machine:
 #
 #   usher watch --nats tls://127.0.0.1:4222 --tls-ca deploy/tls/server.pem --token choose-one
 #
 # With --profile observe, before `up`, come Prometheus on 127.0.0.1:9090 with the
 # alert rules, and Grafana on 127.0.0.1:3000 with the dashboard.
+#
+# The profile cluster is a separate installation: three NATS servers, two nodes and
+# a gateway. README.md has its commands.
 
 name: usher
 
+x-usher: &usher
+  build:
+    context: ..
+    dockerfile: deploy/Dockerfile
+  # Time for SIGTERM's drain, as in the systemd unit.
+  stop_grace_period: 60s
+  restart: unless-stopped
+  read_only: true
+  tmpfs: [/tmp]
+  cap_drop: [ALL]
+  security_opt: [no-new-privileges:true]
+
+x-nats: &nats
+  profiles: [cluster]
+  image: nats:2.15.2-alpine
+  command: [--config, /etc/usher-nats/cluster.conf]
+  restart: unless-stopped
+
+# A password without a value here is passed through. NATS does not start if one is unset.
+x-nats-environment: &nats-environment
+  USHER_NODE_PASSWORD:
+  USHER_GATEWAY_PASSWORD:
+  USHER_PRODUCER_PASSWORD:
+  USHER_SUBSCRIBER_PASSWORD:
+  USHER_OPERATOR_PASSWORD:
+  USHER_SYSTEM_PASSWORD:
+  USHER_NATS_ROUTE_PASSWORD:
+  USHER_NATS_STORE: '"/data"'
+  USHER_NATS_LISTEN: 0.0.0.0:4222
+  USHER_NATS_HTTP: 127.0.0.1:8222
+  USHER_NATS_ROUTE_LISTEN: 0.0.0.0:6222
+  USHER_NATS_ROUTES: >-
+    [nats://usher:${USHER_NATS_ROUTE_PASSWORD:-}@n1:6222,
+    nats://usher:${USHER_NATS_ROUTE_PASSWORD:-}@n2:6222,
+    nats://usher:${USHER_NATS_ROUTE_PASSWORD:-}@n3:6222]
+
+x-node: &node
+  <<: *usher
+  profiles: [cluster]
+  depends_on: [n1, n2, n3]
+  environment:
+    USHER_NATS: &servers nats://n1:4222,nats://n2:4222,nats://n3:4222
+    USHER_USER: usher
+    USHER_PASSWORD: ${USHER_NODE_PASSWORD:-}
+    USHER_PARTITIONS: "64"
+    USHER_REPLICAS: "3"
+    USHER_HTTP: 0.0.0.0:8081
+    USHER_LOG_FORMAT: json
+    TZ:
+
 services:
   usher:
-    build:
-      context: ..
-      dockerfile: deploy/Dockerfile
+    <<: *usher
     environment:
       USHER_TOKEN: ${USHER_TOKEN:?set it to a secret of your choice}
       USHER_PRODUCER_PASSWORD: ${USHER_PRODUCER_PASSWORD:-}
       USHER_SUBSCRIBER_PASSWORD: ${USHER_SUBSCRIBER_PASSWORD:-}
       USHER_TLS_CERT: /etc/usher/tls/server.pem
       USHER_TLS_KEY: /etc/usher/tls/server-key.pem
+      USHER_GATEWAY: 0.0.0.0:8080
+      TZ:
     ports:
       - 127.0.0.1:4222:4222
+      - 127.0.0.1:8080:8080
       - 127.0.0.1:8081:8081
     volumes:
       - data:/data
       - ./tls:/etc/usher/tls:ro
-    # Time for SIGTERM's drain, as in the systemd unit.
-    stop_grace_period: 60s
-    restart: unless-stopped
-    read_only: true
-    cap_drop: [ALL]
-    security_opt: [no-new-privileges:true]
+
+  n1:
+    <<: *nats
+    environment:
+      <<: *nats-environment
+      USHER_NATS_NAME: n1
+      USHER_NATS_ROUTE_ADVERTISE: n1:6222
+    ports: ["127.0.0.1:4231:4222"]
+    volumes: ["./nats:/etc/usher-nats:ro", "n1:/data"]
+
+  n2:
+    <<: *nats
+    environment:
+      <<: *nats-environment
+      USHER_NATS_NAME: n2
+      USHER_NATS_ROUTE_ADVERTISE: n2:6222
+    ports: ["127.0.0.1:4232:4222"]
+    volumes: ["./nats:/etc/usher-nats:ro", "n2:/data"]
+
+  n3:
+    <<: *nats
+    environment:
+      <<: *nats-environment
+      USHER_NATS_NAME: n3
+      USHER_NATS_ROUTE_ADVERTISE: n3:6222
+    ports: ["127.0.0.1:4233:4222"]
+    volumes: ["./nats:/etc/usher-nats:ro", "n3:/data"]
+
+  node1:
+    <<: *node
+    command: [serve, --name=node1]
+    ports: ["127.0.0.1:8091:8081"]
+
+  node2:
+    <<: *node
+    command: [serve, --name=node2]
+    ports: ["127.0.0.1:8092:8081"]
+
+  gateway:
+    <<: *usher
+    profiles: [cluster]
+    depends_on: [node1, node2]
+    command: [gateway, "--listen=0.0.0.0:8080", --log-format=json]
+    environment:
+      USHER_NATS: *servers
+      USHER_USER: gateway
+      USHER_PASSWORD: ${USHER_GATEWAY_PASSWORD:-}
+    ports: ["127.0.0.1:8090:8080"]
 
   prometheus:
     profiles: [observe]
@@ -71,4 +168,7 @@ services:
 
 volumes:
   data:
+  n1:
+  n2:
+  n3:
   prometheus:

@@ -53,8 +53,8 @@ func layOut(t *testing.T) *image {
 	return i
 }
 
-// link adds the libraries that the program needs here. The image's is linked
-// without any; to build it so for this test alone would take minutes.
+// link adds the libraries that the program needs here. Under make it needs
+// none, like the image's.
 func (i *image) link(t *testing.T, binary string) {
 	t.Helper()
 	listed, err := exec.Command("ldd", binary).CombinedOutput()
@@ -113,12 +113,12 @@ func (i *image) run(t *testing.T, args ...string) *program.Program {
 		command = []string{"unshare", "--map-root-user", "chroot", i.root}
 	}
 	// A container has nothing of this environment.
-	command = slices.Concat([]string{"env", "-i", "PATH=" + os.Getenv("PATH")}, command, i.entrypoint, args)
+	command = slices.Concat([]string{"env", "-i", "PATH=" + os.Getenv("PATH"), "TZ=Asia/Kolkata"}, command, i.entrypoint, args)
 	return program.Start(t, exec.Command(command[0], command[1:]...)) //nolint:gosec // the test's own words
 }
 
-// TestImage runs the container's image as its first user does: as it is, and the
-// demo in it.
+// TestImage runs the container's image as its first user does: as it is, in a
+// time zone, with a sync and the demo in it.
 func TestImage(t *testing.T) {
 	t.Parallel()
 	i := layOut(t)
@@ -134,6 +134,13 @@ func TestImage(t *testing.T) {
 	address := p.Await(t, p.Err, `"nats":"nats://[^"]*:(\d+)"`)[1]
 	if out := mustRun(t, "status", "--nats", "nats://127.0.0.1:"+address); !strings.Contains(out, "1 node: ready") {
 		t.Errorf("status:\n%s", out)
+	}
+	p.Await(t, p.Err, `"time":"[^"]*\+05:30"`)
+	if err := os.WriteFile(filepath.Join(i.root, "users.csv"), []byte("id,plan\nu1,pro\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if sync := i.run(t, "sync", "users.csv", "--key", "id", "--nats", "nats://127.0.0.1:"+address); sync.End(t) != 0 {
+		t.Errorf("sync:\n%s%s", sync.Out, sync.Err)
 	}
 	p.Kill(t)
 

@@ -1,0 +1,32 @@
+# Release archives, in bin/release. To build them without publishing:
+#
+#   goreleaser release --snapshot --clean
+version: 2
+project_name: usher
+dist: bin/release
+
+builds:
+  - main: ./cmd/usher
+    env: [CGO_ENABLED=0]
+    # The binary takes its version from the git tag that Go records.
+    flags: [-trimpath, -buildvcs=true]
+    ldflags: [-s -w]
+    mod_timestamp: "{{ .CommitTimestamp }}"
+    goos: [linux, darwin, windows]
+    goarch: [amd64, arm64]
+
+archives:
+  - formats: [tar.gz]
+    format_overrides:
+      - goos: windows
+        formats: [zip]
+    files: [LICENSE, README.md, CHANGELOG.md, deploy/nats/*, deploy/systemd/*]
+
+checksum:
+  name_template: checksums.txt
+
+changelog:
+  disable: true
+
+release:
+  draft: true

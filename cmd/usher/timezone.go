@@ -1,0 +1,3 @@
+package main
+
+import _ "time/tzdata" // TZ works without zone files, as in the container image

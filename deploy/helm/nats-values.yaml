@@ -1,0 +1,63 @@
+# Values for version 1 or later of the official NATS chart, nats/nats. The ConfigMap and the
+# Secret come from the Usher chart, which must be installed in the same namespace.
+fullnameOverride: nats
+
+config:
+  cluster:
+    enabled: true
+    replicas: 3
+    merge:
+      no_advertise: true
+      routes: << $USHER_NATS_ROUTES >>
+      authorization:
+        user: usher
+        password: << $USHER_NATS_ROUTE_PASSWORD >>
+  # deploy/nats/storage.conf explains these settings.
+  jetstream:
+    enabled: true
+    fileStore:
+      pvc:
+        size: 100Gi
+    memoryStore:
+      enabled: true
+      maxSize: 256Mi
+    merge:
+      sync_interval: 1s
+  merge:
+    max_payload: << 1MB >>
+    write_deadline: 2s
+    write_timeout: retry
+    usher$include: ../usher-nats/account.conf
+
+container:
+  image:
+    tag: 2.15.2-alpine
+  env:
+    GOMEMLIMIT: 3GiB
+    USHER_NATS_ROUTES: >-
+      [nats://usher:$(USHER_NATS_ROUTE_PASSWORD)@nats-0.nats-headless:6222,
+      nats://usher:$(USHER_NATS_ROUTE_PASSWORD)@nats-1.nats-headless:6222,
+      nats://usher:$(USHER_NATS_ROUTE_PASSWORD)@nats-2.nats-headless:6222]
+  merge:
+    envFrom:
+      - secretRef: {name: usher-passwords}
+    resources:
+      requests: {cpu: "2", memory: 4Gi}
+      limits: {memory: 4Gi}
+  patch:
+    - op: add
+      path: /volumeMounts/-
+      value: {name: usher, mountPath: /etc/usher-nats}
+
+podTemplate:
+  topologySpreadConstraints:
+    kubernetes.io/hostname: {maxSkew: 1, whenUnsatisfiable: DoNotSchedule}
+  patch:
+    - op: add
+      path: /spec/volumes/-
+      value:
+        name: usher
+        configMap: {name: usher-nats}
+
+natsBox:
+  enabled: false

@@ -6,11 +6,11 @@ import (
 	readers "github.com/usher-audiences/usher/internal/source"
 )
 
-// fileFlags say how a source's files and values are read. Its YAML form is part of a sync file.
+// fileFlags say how a source's files and values are read.
 type fileFlags struct {
-	Types    map[string]string `yaml:"types"`
-	Format   string            `yaml:"format"`
-	Encoding string            `yaml:"encoding"`
+	Types    map[string]string
+	Format   string
+	Encoding string
 }
 
 func (o *fileFlags) addFileFlags(f *pflag.FlagSet) {

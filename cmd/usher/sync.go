@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
-	"github.com/usher-audiences/usher/cmd/usher/customer"
 	table "github.com/usher-audiences/usher/internal/source"
+	"github.com/usher-audiences/usher/internal/syncs"
+	"github.com/usher-audiences/usher/internal/traitsync"
 )
 
 type syncFlags struct {
@@ -96,9 +96,9 @@ func syncTraits(ctx context.Context, con *console, flags syncFlags, source strin
 	if err != nil {
 		return err
 	}
-	next, err := parseSchedule(flags.every)
+	next, err := syncs.ParseSchedule(flags.every)
 	if err != nil {
-		return err
+		return usagef("%w", err)
 	}
 	if flags.dryRun {
 		return s.preview(ctx)
@@ -115,45 +115,27 @@ func syncTraits(ctx context.Context, con *console, flags syncFlags, source strin
 		return err
 	}
 	s.flags.accept, s.flags.again = false, false // they were for what was there when it began
-	for {
-		if err := sleepUntil(ctx, next(time.Now())); err != nil {
-			return err
-		}
+	return next.Repeat(ctx, func() {
 		if err := s.run(ctx, client); err != nil && ctx.Err() == nil {
 			con.say("usher: %v\n  the next run will retry", err)
 		}
-	}
-}
-
-func sleepUntil(ctx context.Context, at time.Time) error {
-	timer := time.NewTimer(time.Until(at))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	})
 }
 
 // feed makes of flags or a file what is to be read.
 func (f *syncFlags) feed(con *console, source string) (*syncing, error) {
 	s := &syncing{con: con, flags: f}
-	name := f.table
+	state := traitsync.StateLocation{Root: f.state, Name: f.stateName, Env: con.env}
 	if ext := filepath.Ext(source); ext == ".yaml" || ext == ".yml" {
 		if f.table+f.query+f.key != "" || len(f.columns) > 0 || f.unset {
 			return nil, usagef("%s already defines the source: remove --table, --query, --key, --columns and --unset-removed", source)
 		}
-		file, err := readSyncFile(con, source)
+		file, err := traitsync.ReadFile(source, con.env)
 		if err != nil {
-			return nil, err
+			return nil, usagef("%w", err)
 		}
-		s.Feed = file.feed()
-		if f.every == "" {
-			f.every = file.Every
-		}
-		f.stateName = cmp.Or(f.stateName, file.StateName)
-		name = strings.TrimSuffix(filepath.Base(source), ext)
+		s.Feed, f.every = file.Feed, cmp.Or(f.every, file.Every)
+		state.Name, state.Label = cmp.Or(state.Name, file.StateName), strings.TrimSuffix(filepath.Base(source), ext)
 	} else {
 		s.People = table.Table{From: source, Name: f.table, Query: f.query, Key: f.key}
 		for _, column := range f.columns {
@@ -161,35 +143,43 @@ func (f *syncFlags) feed(con *console, source string) (*syncing, error) {
 		}
 		s.Unset = f.unset
 	}
+	f.applyTo(&s.People, con)
+	piped := 0
+	traitsync.EditTables(&s.Feed, func(t *table.Table) {
+		if t.Stdin, t.Env = con.in, con.env; t.From == "-" {
+			piped++
+		}
+	})
 	switch {
-	case name == "" && s.People.Database():
-		name = "query"
-	case name == "":
-		name = filepath.Base(s.People.String()) // without the credentials of an S3 URL
+	case piped > 1 || piped > 0 && f.every != "":
+		return nil, usagef("standard input can be read only once: it supplies one table, and cannot be combined with --every")
+	case s.People.From == "-" && state.Name == "" && !f.dryRun:
+		return nil, usagef("standard input needs --state-name NAME, which identifies this table between runs")
 	}
-	if err := s.connectTables(); err != nil {
-		return nil, err
+	err := s.Validate()
+	if err == nil {
+		err = state.Apply(&s.Feed)
 	}
-	if err := s.Validate(); err != nil {
+	if err != nil {
 		return nil, usagef("%w", err)
 	}
-	return s, s.locateState(name)
+	return s, nil
 }
 
 // remedied adds what to do about an error of a run.
 func remedied(err error) error {
 	switch {
-	case errors.Is(err, customer.ErrInUse):
+	case errors.Is(err, traitsync.ErrInUse):
 		return &problem{err, "wait for it to finish, or give this sync its own --state-name"}
-	case errors.Is(err, customer.ErrShape):
+	case errors.Is(err, traitsync.ErrShape):
 		return &problem{err, "nothing was sent; if the change is intended, preview it with --accept --dry-run, then run once with --accept; if this is a second sync of the same source, give it a --state-name"}
 	case errors.Is(err, table.ErrIncomplete):
 		return &problem{err, "nothing was sent; run the sync again when the export has finished"}
-	case errors.Is(err, customer.ErrBadRows):
+	case errors.Is(err, traitsync.ErrBadRows):
 		return &problem{err, "nothing was sent; repair the rows, and check that --key names the user id"}
 	case errors.Is(err, nats.ErrPermissionViolation):
 		return &problem{err, "this command needs producer permissions; see deploy/nats/users.conf"}
-	case errors.Is(err, customer.ErrNotSent):
+	case errors.Is(err, traitsync.ErrNotSent):
 		return &problem{err, "run the sync again to send the rest"}
 	case errors.Is(err, table.ErrColumn):
 		return &problem{err, "check --key and --columns, or key and columns in the YAML file"}

@@ -10,24 +10,25 @@ import (
 	"github.com/vbauerster/mpb/v8"
 	"github.com/vbauerster/mpb/v8/decor"
 
-	"github.com/usher-audiences/usher/cmd/usher/customer"
+	table "github.com/usher-audiences/usher/internal/source"
+	"github.com/usher-audiences/usher/internal/traitsync"
 )
 
 // syncing is one feed, run once or many times.
 type syncing struct {
-	customer.Feed
+	traitsync.Feed
 	con   *console
 	flags *syncFlags
 }
 
 // syncResult is what one run reports.
 type syncResult struct {
-	customer.Result
+	traitsync.Result
 	Seconds float64 `json:"seconds"`
 	Rate    float64 `json:"rowsPerSecond"` // over the whole run
 }
 
-func (s *syncing) run(ctx context.Context, to customer.Publisher) error {
+func (s *syncing) run(ctx context.Context, to traitsync.Publisher) error {
 	r, err := s.once(ctx, to, nil)
 	if s.flags.asJSON {
 		_ = s.con.object(r) // nobody is left to tell
@@ -38,13 +39,15 @@ func (s *syncing) run(ctx context.Context, to customer.Publisher) error {
 	return err
 }
 
-func (s *syncing) once(ctx context.Context, to customer.Publisher, preview func([]byte) error) (syncResult, error) {
+func (s *syncing) once(ctx context.Context, to traitsync.Publisher, preview func([]byte) error) (syncResult, error) {
 	start := time.Now()
-	var p customer.Progress
+	var p traitsync.Progress
 	shown := s.follow(&p)
-	s.warnThrough(shown.say)
+	traitsync.EditTables(&s.Feed, func(t *table.Table) {
+		t.Warn = func(message string) { shown.say("warning: " + message) }
+	})
 	bad := 0
-	result, err := s.Run(ctx, to, customer.Options{
+	result, err := s.Run(ctx, to, traitsync.Options{
 		Accept: s.flags.accept, Again: s.flags.again, Preview: preview, Progress: &p, Placeholders: s.flags.placeholders.Placeholders,
 		Bad: func(err error) {
 			if bad++; bad <= badLinesShown {
@@ -73,7 +76,7 @@ type followed struct {
 	done func()
 }
 
-func (s *syncing) follow(p *customer.Progress) followed {
+func (s *syncing) follow(p *traitsync.Progress) followed {
 	start := time.Now()
 	text := func() string {
 		took := time.Since(start).Seconds()

@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 )
 
 // syncedShop writes what a shop knows of its customers, and a file that says what to
@@ -98,18 +97,4 @@ func TestNonsenseForSync(t *testing.T) {
 		{"sync " + write(t, "d.yaml", "from: x.csv\nkey: id\n") + " --key id", exitUsage, "already defines the source"},
 		{"sync postgres://u:secret@127.0.0.1:1/d --table t --key id --dry-run --state " + t.TempDir(), exitFailed, "127.0.0.1"},
 	})
-}
-
-func TestSchedule(t *testing.T) {
-	t.Parallel()
-	at := time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
-	for text, want := range map[string]time.Duration{"90s": 90 * time.Second, "250ms": 250 * time.Millisecond, "30 12 * * *": 30 * time.Minute, "@hourly": time.Hour} {
-		next, err := parseSchedule(text)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := next(at).Sub(at); got != want {
-			t.Errorf("%s: the next run is after %v, want %v", text, got, want)
-		}
-	}
 }

@@ -37,21 +37,35 @@ func TestGoAPI(t *testing.T) {
 			t.Error(strings.TrimSpace(line))
 		}
 	}
-	mustCommand(t, releaseSource.path(t), apidiff, "-w", before, movedFrom)
-	if changes := mustCommand(t, root, apidiff, "-allow-internal", "-incompatible", before, movedTo); strings.TrimSpace(changes) != "" {
-		t.Errorf("%s, which %s forwards to:\n%s", movedTo, movedFrom, changes)
+	for from, to := range movedPackages() {
+		mustCommand(t, releaseSource.path(t), apidiff, "-w", before, from)
+		for line := range strings.Lines(mustCommand(t, root, apidiff, "-allow-internal", "-incompatible", before, to)) {
+			if strings.TrimSpace(line) != "" && !isAlias(line) {
+				t.Errorf("%s, which %s forwards to: %s", to, from, line)
+			}
+		}
 	}
 }
 
-// A package whose types are now aliases. apidiff reports each as a change, so TestGoAPI
-// compares the released package with the new one instead.
-const movedFrom, movedTo = module + "/cmd/usher/customer/table", module + "/internal/source"
+// movedPackages maps each package whose types are now aliases to its new location. apidiff
+// reports each alias as a change, so TestGoAPI compares the released package with the new one.
+func movedPackages() map[string]string {
+	return map[string]string{
+		module + "/cmd/usher/customer":       module + "/internal/traitsync",
+		module + "/cmd/usher/customer/table": module + "/internal/source",
+	}
+}
 
-// isAlias reports whether a change only replaces a type by its namesake in movedTo.
+// isAlias reports whether a change only replaces types by their namesakes in a new location.
 func isAlias(line string) bool {
 	_, change, _ := strings.Cut(strings.TrimSpace(line), ": changed from ")
 	from, to, _ := strings.Cut(change, " to ")
-	return strings.Contains(to, movedTo+".") && strings.ReplaceAll(from, movedFrom+".", "") == strings.ReplaceAll(to, movedTo+".", "")
+	moved := false
+	for old, now := range movedPackages() {
+		moved = moved || strings.Contains(to, now+".")
+		from, to = strings.ReplaceAll(from, old+".", ""), strings.ReplaceAll(to, now+".", "")
+	}
+	return moved && from == to
 }
 
 // TestFlags fails if a command or flag is gone, or a flag changed its shorthand,

@@ -45,7 +45,7 @@ const cursorLabel = "usher:cursor"
 func ParsePosition(text string) Position {
 	if len(text) >= len(time.DateOnly) && text[4] == '-' {
 		text = strings.Replace(text, " ", "T", 1)
-		for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04:05Z07", "2006-01-02T15:04:05 MST", time.DateOnly} {
+		for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04:05Z07", "2006-01-02T15:04:05 UTC", time.DateOnly} {
 			if at, err := time.Parse(layout, text); err == nil {
 				return Position{TimePosition, at.UnixMicro()}
 			}

@@ -1,6 +1,6 @@
 //go:build unix
 
-package customer
+package traitsync
 
 import (
 	"errors"

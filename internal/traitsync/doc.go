@@ -1,4 +1,4 @@
-// Package customer brings what a company knows of its customers into their traits,
+// Package traitsync brings what a company knows of its customers into their traits,
 // and sends only what changed.
 //
 // A run reads the tables whole, at the pace of the source, into files that are
@@ -12,4 +12,4 @@
 // its keys as being in doubt, and once the log has stored it, what was sent. So the
 // next run passes over what is done, and sends again what is in doubt: an update
 // may be stored twice, which changes nothing, and none is lost.
-package customer
+package traitsync

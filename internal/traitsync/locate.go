@@ -1,6 +1,7 @@
-package main
+package traitsync
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"net/url"
@@ -10,29 +11,45 @@ import (
 	table "github.com/usher-audiences/usher/internal/source"
 )
 
-// locateState chooses the sync's state directory: the explicit name, or else the label
-// (its file or table name) with a hash of the source.
-func (s *syncing) locateState(label string) error {
-	if name := s.flags.stateName; name != "" {
-		if !filepath.IsLocal(name) || name != filepath.Base(name) || name == "." {
-			return usagef("state name %q: expected a plain name without path separators", name)
+// StateLocation chooses the directory that holds a feed's state.
+type StateLocation struct {
+	Root string
+	// Name is the directory's name. If it is empty, the name is Label with a hash of the source.
+	Name string
+	// Label defaults to the name of the table or file.
+	Label string
+	Env   Env
+}
+
+// Apply sets the feed's Dir and Legacy.
+func (l StateLocation) Apply(f *Feed) error {
+	if l.Name != "" {
+		if !filepath.IsLocal(l.Name) || l.Name != filepath.Base(l.Name) || l.Name == "." {
+			return fmt.Errorf("state name %q: expected a plain name without path separators", l.Name)
 		}
-		s.Dir = filepath.Join(s.flags.state, name)
+		f.Dir = filepath.Join(l.Root, l.Name)
 		return nil
 	}
-	source, err := sourceIdentity(s.People, s.con.env)
+	label := cmp.Or(l.Label, f.People.Name)
+	switch {
+	case label == "" && f.People.Database():
+		label = "query"
+	case label == "":
+		label = filepath.Base(f.People.String()) // without the credentials of an S3 URL
+	}
+	source, err := sourceIdentity(f.People, l.Env)
 	if err != nil {
 		return err
 	}
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q", []string{source, s.People.Name, strings.TrimSpace(s.People.Query), s.People.Key}))
-	s.Legacy = filepath.Join(s.flags.state, strings.ReplaceAll(label, string(filepath.Separator), "-"))
-	s.Dir = fmt.Sprintf("%s-%x", s.Legacy, sum[:8])
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q", []string{source, f.People.Name, strings.TrimSpace(f.People.Query), f.People.Key}))
+	f.Legacy = filepath.Join(l.Root, strings.ReplaceAll(label, string(filepath.Separator), "-"))
+	f.Dir = fmt.Sprintf("%s-%x", f.Legacy, sum[:8])
 	return nil
 }
 
 // sourceIdentity returns a file's absolute path, or what selects the data of a database.
 // Passwords and transport options are left out, so that rotating them keeps the state.
-func sourceIdentity(t table.Table, env func(string) (string, bool)) (string, error) {
+func sourceIdentity(t table.Table, env Env) (string, error) {
 	if rest, ok := strings.CutPrefix(t.From, "s3://"); ok {
 		_, options, _ := strings.Cut(rest, "?")
 		values, _ := url.ParseQuery(options) // Validate has parsed the URL

@@ -1,6 +1,8 @@
-package main
+package syncs
 
 import (
+	"context"
+	"fmt"
 	"strconv"
 	"strings"
 	"time"
@@ -10,10 +12,23 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// schedule says when to run again; nil never does.
-type schedule func(ended time.Time) time.Time
+// Schedule returns when the next run is due after one has ended.
+type Schedule func(ended time.Time) time.Time
 
-func parseSchedule(text string) (schedule, error) {
+// Repeat calls run on the schedule until ctx ends.
+func (next Schedule) Repeat(ctx context.Context, run func()) error {
+	for {
+		select {
+		case <-time.After(time.Until(next(time.Now()))):
+			run()
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// ParseSchedule reads a duration or a cron expression. It returns nil for an empty text.
+func ParseSchedule(text string) (Schedule, error) {
 	if text == "" {
 		return nil, nil
 	}
@@ -23,7 +38,7 @@ func parseSchedule(text string) (schedule, error) {
 	}
 	if err == nil {
 		if pause <= 0 {
-			return nil, usagef("every %q: the interval must be positive", text)
+			return nil, fmt.Errorf("every %q: the interval must be positive", text)
 		}
 		return func(ended time.Time) time.Time { return ended.Add(pause) }, nil
 	}
@@ -33,10 +48,10 @@ func parseSchedule(text string) (schedule, error) {
 	}
 	times, err := cron.ParseStandard(strings.Join(fields, " ") + padding(fields))
 	if err != nil {
-		return nil, usagef("every %q: expected a duration, such as 5m or 1d, or a cron expression, such as \"0 3 * * *\": %w", text, err)
+		return nil, fmt.Errorf("every %q: expected a duration, such as 5m or 1d, or a cron expression, such as \"0 3 * * *\": %w", text, err)
 	}
 	if times.Next(time.Now()).IsZero() {
-		return nil, usagef("every %q: no such date exists", text)
+		return nil, fmt.Errorf("every %q: no such date exists", text)
 	}
 	return times.Next, nil
 }

@@ -47,7 +47,7 @@ func (b *Bus) ErasureProgress(p int) (deleted, left uint64) {
 }
 
 // Erase removes what there is of a key before a position from p's log, from the
-// rejected messages, from the registers and from the snapshots. It is
+// rejected messages, the registers, the snapshots and the state of syncs. It is
 // idempotent, and what lies at or after the position stays.
 //
 // Messages of the log, rejected ones and registers are overwritten on disk. The
@@ -124,6 +124,9 @@ func (b *Bus) erase(ctx context.Context, p int, batch []*erasing) error {
 		if err := b.eraseSnapshot(ctx, p, e); err != nil {
 			return fmt.Errorf("erase the snapshot: %w", err)
 		}
+	}
+	if err := b.eraseSynced(ctx, batch); err != nil {
+		return err
 	}
 	return b.noteErased(ctx)
 }

@@ -185,7 +185,7 @@ func (s *keySet) note(key membership.UserKey) {
 	}
 }
 
-// keysOutsideLogs finds the listed keys that have a snapshot, a transition or a rejected message.
+// keysOutsideLogs finds the listed keys that have a snapshot, a transition, a rejected message or an entry in a sync's state.
 func (b *Bus) keysOutsideLogs(ctx context.Context, list *partition.ErasureList) (*keySet, error) {
 	found := &keySet{list, make(map[membership.UserKey]partition.Tombstone)}
 	lastToken := func(m *nats.Msg) string { return m.Subject[strings.LastIndexByte(m.Subject, '.')+1:] }
@@ -196,6 +196,9 @@ func (b *Bus) keysOutsideLogs(ctx context.Context, list *partition.ErasureList) 
 			return []membership.UserKey{membership.UserKey(key)}
 		},
 		bucketStream(subject.BucketSnapshots): func(m *nats.Msg) []membership.UserKey {
+			if keys, ofSync := syncedKeys(m.Subject, m.Data); ofSync {
+				return keys
+			}
 			key, _ := subject.FromBucketKey(lastToken(m)) // empty if it is no key
 			return []membership.UserKey{membership.UserKey(key)}
 		},

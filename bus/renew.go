@@ -84,7 +84,7 @@ func (b *Bus) renewAfterErasure(ctx context.Context) error {
 	}
 	begun := time.Now()
 	// Parts of large snapshots stay where they are: each has most of a file for itself.
-	if err := b.renew(ctx, subject.BucketSnapshots, "*.*"); err != nil {
+	if err := b.renew(ctx, subject.BucketSnapshots, "*.*", syncPrefix+">"); err != nil {
 		return err
 	}
 	if err := b.awaitUnnamed(ctx); err != nil {
@@ -135,16 +135,20 @@ func (b *Bus) dropIndex(ctx context.Context, stream string) (dropped bool, err e
 
 // renew stores the records under keys that fit a filter anew, unless somebody has
 // replaced them meanwhile.
-func (b *Bus) renew(ctx context.Context, bucket, filter string) error {
+func (b *Bus) renew(ctx context.Context, bucket string, filters ...string) error {
 	if err := b.beginFile(ctx, bucket); err != nil {
 		return err
 	}
 	state, err := b.streamState(ctx, bucketStream(bucket))
-	if err != nil {
-		return err
+	for i := 0; i < len(filters) && err == nil; i++ {
+		err = b.renewUpTo(ctx, bucket, filters[i], state.Last)
 	}
-	err = b.eachRecord(ctx, bucket, filter, func(m *storedMessage) error {
-		if m.Seq > state.Last {
+	return err
+}
+
+func (b *Bus) renewUpTo(ctx context.Context, bucket, filter string, last uint64) error {
+	err := b.eachRecord(ctx, bucket, filter, func(m *storedMessage) error {
+		if m.Seq > last {
 			return errEnough
 		}
 		header, err := m.header()

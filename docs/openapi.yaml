@@ -632,6 +632,10 @@ components:
             minimum: 0
             type: integer
           type: object
+        syncs:
+          items:
+            $ref: "#/components/schemas/SyncsStatus"
+          type: array
         total:
           $ref: "#/components/schemas/ActorsPartitionCounts"
         version:
@@ -3325,6 +3329,230 @@ components:
         - revision
         - text
         - definition
+      type: object
+    SyncList:
+      additionalProperties: false
+      properties:
+        next:
+          description: The next page's after. Absent on the last page.
+          type: string
+        syncs:
+          items:
+            $ref: "#/components/schemas/SyncsStatus"
+          type: array
+      required:
+        - syncs
+      type: object
+    SyncSourceList:
+      additionalProperties: false
+      properties:
+        sources:
+          items:
+            $ref: "#/components/schemas/SyncsSource"
+          type: array
+      required:
+        - sources
+      type: object
+    SyncsPreview:
+      additionalProperties: false
+      properties:
+        columns:
+          description: The names of the traits.
+          items:
+            type: string
+          type: array
+        more:
+          description: The table has further rows.
+          type: boolean
+        rows:
+          items:
+            $ref: "#/components/schemas/SyncsPreviewRow"
+          type: array
+        warnings:
+          items:
+            type: string
+          type: array
+      required:
+        - columns
+        - rows
+        - more
+        - warnings
+      type: object
+    SyncsPreviewRequest:
+      additionalProperties: false
+      properties:
+        limit:
+          description: "Default: 10."
+          format: int64
+          maximum: 100
+          minimum: 1
+          type: integer
+        name:
+          description: A stored sync.
+          type: string
+        text:
+          description: In place of name, a YAML or JSON document. It may lack the key.
+          maxLength: 65536
+          type: string
+      type: object
+    SyncsPreviewRow:
+      additionalProperties: false
+      properties:
+        error:
+          description: Why the row would be skipped.
+          type: string
+        key:
+          type: string
+        traits:
+          additionalProperties: {}
+          type: object
+      required:
+        - key
+        - traits
+      type: object
+    SyncsRun:
+      additionalProperties: false
+      properties:
+        bad:
+          description: Unusable rows and users. The node logs the first ones.
+          format: int64
+          type: integer
+        code:
+          enum:
+            - source_changed
+            - bad_rows
+            - source_unknown
+            - not_sent
+            - failed
+          type: string
+        error:
+          type: string
+        mode:
+          enum:
+            - full
+            - incremental
+          type: string
+        node:
+          type: string
+        orphans:
+          description: Keys of a list that have no row in the main table.
+          format: int64
+          type: integer
+        people:
+          description: Users with a row in the main table.
+          format: int64
+          type: integer
+        removed:
+          description: Users whose traits were unset because their row is gone.
+          format: int64
+          type: integer
+        rows:
+          description: Rows read, of all tables.
+          format: int64
+          type: integer
+        seconds:
+          format: double
+          type: number
+        started:
+          format: date-time
+          type: string
+        unchanged:
+          description: Users who were not sent, including erased ones.
+          format: int64
+          type: integer
+        updated:
+          format: int64
+          type: integer
+      required:
+        - started
+        - seconds
+        - node
+        - mode
+        - rows
+        - people
+        - updated
+        - unchanged
+        - removed
+        - bad
+        - orphans
+      type: object
+    SyncsRunOptions:
+      additionalProperties: false
+      properties:
+        accept:
+          description: Proceed although a table lost a column or most of its rows.
+          type: boolean
+        full:
+          description: Read all rows although the sync has a cursor.
+          type: boolean
+        resend:
+          description: Send unchanged values too, which overwrites newer ones.
+          type: boolean
+      type: object
+    SyncsSource:
+      additionalProperties: false
+      properties:
+        kind:
+          enum:
+            - connection
+            - directory
+          type: string
+        name:
+          type: string
+        type:
+          description: postgres, mysql, snowflake, bigquery, s3 or files.
+          type: string
+      required:
+        - name
+        - kind
+        - type
+      type: object
+    SyncsStatus:
+      additionalProperties: false
+      properties:
+        cursor:
+          type: string
+        every:
+          description: Absent if the sync runs only on request.
+          type: string
+        failures:
+          description: Failed runs since the last successful one.
+          format: int64
+          type: integer
+        lastRun:
+          $ref: "#/components/schemas/SyncsRun"
+        lastSuccess:
+          description: When the last successful run ended.
+          format: date-time
+          type: string
+        name:
+          type: string
+        nextRun:
+          format: date-time
+          type: string
+        node:
+          description: The node that is running it.
+          type: string
+        source:
+          description: The connection or directory, and the table or path.
+          type: string
+        state:
+          enum:
+            - idle
+            - queued
+            - running
+            - failed
+          type: string
+        version:
+          format: int64
+          minimum: 0
+          type: integer
+      required:
+        - name
+        - version
+        - source
+        - state
+        - failures
       type: object
     TokenList:
       additionalProperties: false
@@ -7209,6 +7437,347 @@ paths:
       summary: Get the status and latency of nodes and partitions
       x-scope: read
       x-unknown-fields: warn
+  /v1/sync-sources:
+    get:
+      description: They are those of the node that responds.
+      operationId: list-sync-sources
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/SyncSourceList"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: List the connections and directories that syncs may read
+      x-scope: admin
+  /v1/syncs:
+    get:
+      description: Their documents are at `/v1/resources/sync`.
+      operationId: list-syncs
+      parameters:
+        - description: The previous page's next.
+          explode: false
+          in: query
+          name: after
+          schema:
+            description: The previous page's next.
+            type: string
+        - explode: false
+          in: query
+          name: limit
+          schema:
+            default: 100
+            format: int64
+            maximum: 1000
+            minimum: 1
+            type: integer
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/SyncList"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: List the stored syncs with their last runs
+      x-scope: read
+  /v1/syncs/preview:
+    post:
+      description: The node that responds reads them, and sends nothing. An unreadable source gives 422 with the code `source_failed`.
+      operationId: preview-sync
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/SyncsPreviewRequest"
+        required: true
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/SyncsPreview"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "413":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Request Entity Too Large
+        "415":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unsupported Media Type
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Read the first rows of a sync's main table
+      x-scope: admin
+  /v1/syncs/{name}:
+    get:
+      operationId: get-sync
+      parameters:
+        - in: path
+          name: name
+          required: true
+          schema:
+            type: string
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/SyncsStatus"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Get the status of a stored sync
+      x-scope: read
+  /v1/syncs/{name}/run:
+    post:
+      description: The run is queued, and begins after any current one. Poll the status for its result.
+      operationId: run-sync
+      parameters:
+        - in: path
+          name: name
+          required: true
+          schema:
+            type: string
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/SyncsRunOptions"
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/SyncsStatus"
+          description: OK
+        "400":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Bad Request
+        "401":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unauthorized
+        "403":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Forbidden
+        "404":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Not Found
+        "413":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Request Entity Too Large
+        "415":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unsupported Media Type
+        "422":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Unprocessable Entity
+        "500":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Internal Server Error
+        "503":
+          content:
+            application/problem+json:
+              schema:
+                $ref: "#/components/schemas/ErrorModel"
+          description: Service Unavailable
+      security:
+        - token: []
+        - {}
+      summary: Run a stored sync now
+      x-scope: admin
   /v1/timeline:
     post:
       description: On NATS, this query is `usher.timeline`.

@@ -74,6 +74,7 @@ func startServices(n *Node) (*services, error) {
 	s.past = past.New(n.conn.Definitions(), n.rules, s.logs, recorded.SessionConfig(&n.installation))
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	commands := append(s.commands(), destinationCommands(n.destinations)...)
+	commands = append(commands, syncPreviewCommand(n.syncs))
 	if err := errors.Join(s.subscribe(s.queries()), s.subscribe(commands), n.conn.OfferConsumers(), n.conn.RefuseStrays(), s.listen(n.current.Load())); err != nil {
 		return nil, errors.Join(err, s.stop())
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/syncs"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -51,6 +52,8 @@ type Config struct {
 	// OpenDestination returns the sender of a stored destination. Default: one that
 	// may use no secret and no private address.
 	OpenDestination func(preset.Config) (preset.Sender, error)
+	// SyncEngine reads the sources of stored syncs. Default: there are none.
+	SyncEngine syncs.Engine
 
 	Tracer Tracer       // default: nothing is traced
 	Logger *slog.Logger // default: none

@@ -3,11 +3,13 @@ package node
 import (
 	"context"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/usher-audiences/usher/internal/destination"
+	"github.com/usher-audiences/usher/internal/syncs"
 )
 
 // registryWithDestination has every metric of a node that runs a destination.
@@ -15,6 +17,8 @@ func registryWithDestination() *prometheus.Registry {
 	r := registryForTest()
 	r.MustRegister(newDestinationCollector(func(context.Context) []destination.Status {
 		return []destination.Status{{Name: "crm", Kind: destination.KindStored, State: destination.StateRunning}}
+	}), newSyncCollector(func(context.Context) []syncs.Status {
+		return []syncs.Status{{Name: "crm", LastSuccess: time.Unix(1, 0), LastRun: &syncs.Run{Code: syncs.CodeFailed}}}
 	}))
 	return r
 }

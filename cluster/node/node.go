@@ -19,6 +19,7 @@ import (
 	"github.com/usher-audiences/usher/cluster"
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/history"
+	"github.com/usher-audiences/usher/internal/syncs"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -44,6 +45,7 @@ type Node struct {
 	rates        *rates
 	trend        *Trend
 	destinations *destination.Service
+	syncs        *syncs.Service
 	strays       atomic.Uint64 // messages on the subject of no key that this node has rejected
 
 	current   atomic.Pointer[tenure] // nil before the first, and between two
@@ -53,7 +55,7 @@ type Node struct {
 
 	end     context.CancelFunc // of run
 	running sync.WaitGroup
-	sending sync.WaitGroup // the destinations, whose last requests must not delay the handover
+	sending sync.WaitGroup // the destinations and syncs, whose last requests must not delay the handover
 	caught  chan struct{}  // closed when the node has been ready
 	lost    chan struct{}  // has one if something stored was found to be gone
 	failure chan struct{}  // closed when the node cannot go on
@@ -88,6 +90,7 @@ func Start(ctx context.Context, c Config) (*Node, error) {
 	background, n.end = context.WithCancel(context.Background())
 	n.running.Go(func() { n.run(background) })
 	n.sending.Go(func() { n.destinations.Run(background) })
+	n.sending.Go(func() { n.syncs.Run(background) })
 	return n, nil
 }
 
@@ -128,8 +131,9 @@ func (n *Node) start(ctx context.Context) error {
 		}
 	}
 	n.destinations = destination.NewService(n.conn, destination.ServiceConfig{Open: n.config.OpenDestination, Logger: n.log})
+	n.syncs = syncs.NewService(n.conn, syncs.Config{Engine: n.config.SyncEngine, Node: n.config.Name, Logger: n.log})
 	n.metrics = newMetrics(n.observed, n.observing)
-	n.metrics.MustRegister(newDestinationCollector(n.destinationStatuses))
+	n.metrics.MustRegister(newDestinationCollector(n.destinationStatuses), newSyncCollector(n.syncStatuses))
 	n.rates = startRates(func() actors.PartitionCounts { return n.Status().Total }, n.observing.waits, n.observing.late)
 	n.services, err = startServices(n)
 	return err

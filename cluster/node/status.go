@@ -11,6 +11,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster"
 	"github.com/usher-audiences/usher/internal/destination"
+	"github.com/usher-audiences/usher/internal/syncs"
 )
 
 // nodeAnswer is what a node says of itself to another.
@@ -41,6 +42,7 @@ type ClusterStatus struct {
 	LastHandOver *ChangeOfHands                 `json:"lastHandOver,omitempty"`
 	// Destinations has the stored ones, and then all webhooks as one without a name.
 	Destinations []destination.Status `json:"destinations,omitempty"`
+	Syncs        []syncs.Status       `json:"syncs,omitempty"` // the stored ones
 }
 
 // MemberStatus is one node.
@@ -139,6 +141,8 @@ func (s *services) status(ctx context.Context, _ []byte) (any, error) {
 	var asking sync.WaitGroup
 	var destinations []destination.Status
 	asking.Go(func() { destinations = destination.WithoutWebhookNames(s.node.destinationStatuses(ctx)) })
+	var synced []syncs.Status
+	asking.Go(func() { synced = s.node.syncStatuses(ctx) })
 	for i, p := range peers {
 		if p.ID == m.member.ID() {
 			own := s.nodeAnswer()
@@ -154,7 +158,7 @@ func (s *services) status(ctx context.Context, _ []byte) (any, error) {
 		}
 	}
 	status := clusterStatus(s.node.config.Name, peers, told, records)
-	status.Destinations = destinations
+	status.Destinations, status.Syncs = destinations, synced
 	return status, nil
 }
 

@@ -10,11 +10,12 @@ import (
 
 	"github.com/usher-audiences/usher/internal/control"
 	presets "github.com/usher-audiences/usher/internal/destination/catalog"
+	"github.com/usher-audiences/usher/internal/traitsync"
 )
 
 // resourceKinds are the kinds of stored resource that definition files may hold.
 func resourceKinds() control.Kinds {
-	return control.Kinds{presets.Resource()}
+	return control.Kinds{presets.Resource(), traitsync.Resource()}
 }
 
 // withControl connects, and passes the installation's write path to do.

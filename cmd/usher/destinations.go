@@ -16,6 +16,7 @@ import (
 	"github.com/usher-audiences/usher/internal/destination"
 	presets "github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/natsconf"
+	"github.com/usher-audiences/usher/internal/syncs"
 )
 
 func newDestinations(con *console) *cobra.Command {
@@ -58,7 +59,8 @@ func askNodeOnce[Resp any](ctx context.Context, conn *bus.Conn, subject string, 
 	defer cancel()
 	// Ask would repeat the request after a quarter of its own timeout.
 	response, err := node.Ask[Resp](ctx, conn.NATS(), subject, request, 8*timeout)
-	if node.ErrorCode(err) == string(control.CodeInvalid) || node.ErrorCode(err) == string(control.CodeNotFound) {
+	switch control.Code(node.ErrorCode(err)) { //nolint:exhaustive // the others keep their context
+	case control.CodeInvalid, control.CodeNotFound, control.CodeDefinition, syncs.CodeSourceFailed:
 		err = cmp.Or(errors.Unwrap(err), err) // without the subject
 	}
 	return response, err

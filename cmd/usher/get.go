@@ -11,7 +11,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/node"
-	presets "github.com/usher-audiences/usher/internal/destination/catalog"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -30,7 +30,7 @@ func newGet(con *console) *cobra.Command {
 		Long: `List the active audiences, or show one. The list also names audiences that have
 had no entry for a day. -o yaml and -o json print definitions that apply can
 read, with defaults written out and without comments. They include the stored
-destinations; name one as destination/NAME.`,
+destinations and syncs; name one as destination/NAME or sync/NAME.`,
 		Example: `  usher get
   usher get high-intent -o yaml
   usher get destination/reminder
@@ -64,8 +64,8 @@ func get(ctx context.Context, con *console, flags getFlags, audience membership.
 		return err
 	}
 	defer conn.Close()
-	if name, ok := strings.CutPrefix(string(audience), presets.Kind+"/"); ok {
-		return getDestinations(ctx, con, conn, name, flags.output, false)
+	if kind, name, ok := strings.Cut(string(audience), "/"); ok {
+		return getResources(ctx, con, conn, control.Ref{Kind: kind, Name: name}, flags.output, false)
 	}
 	manifest, definitions, err := conn.Definitions().Current(ctx)
 	if err != nil {
@@ -103,7 +103,7 @@ func get(ctx context.Context, con *console, flags getFlags, audience membership.
 	if err != nil || audience != "" {
 		return err
 	}
-	return getDestinations(ctx, con, conn, "", output, len(definitions) > 0)
+	return getResources(ctx, con, conn, control.Ref{}, output, len(definitions) > 0)
 }
 
 func only(definitions []*audience.Definition, name membership.AudienceKey) []*audience.Definition {

@@ -98,7 +98,7 @@ const (
 func commands(con *console) []*cobra.Command {
 	grouped := map[string][]*cobra.Command{
 		groupRun: {
-			newDemo(con), newServe(con), newGateway(con), newKeys(con), newPlaceholders(con), newAccounts(con), newTokens(con), newAuth(con), newAudit(con), newDestinations(con), newWebhooks(con), newStatus(con), newDoctor(con),
+			newDemo(con), newServe(con), newGateway(con), newKeys(con), newPlaceholders(con), newAccounts(con), newTokens(con), newAuth(con), newAudit(con), newDestinations(con), newSyncs(con), newWebhooks(con), newStatus(con), newDoctor(con),
 			newReconcile(con), newBackup(con), newRestore(con), newMigrate(con), newVersion(con),
 		},
 		groupDefine: {

@@ -153,6 +153,9 @@ func (s *server) start(ctx context.Context) error {
 	if cfg.OpenDestination, err = s.flags.outbound.opener(s.con); err != nil {
 		return err
 	}
+	if cfg.SyncEngine, err = s.flags.syncSources.catalog(s.con); err != nil {
+		return err
+	}
 	if s.flags.http != "" {
 		if s.operators, err = listen("http", s.flags.http); err != nil {
 			return err

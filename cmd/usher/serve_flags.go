@@ -43,6 +43,7 @@ type serveFlags struct {
 	gateway     string
 	gateways    gatewayFlags
 	outbound    destinationFlags
+	syncSources syncSourceFlags
 	pprof       bool
 	requireAuth bool
 	oidc        oidcFlags
@@ -93,6 +94,7 @@ func (s *serveFlags) add(cmd *cobra.Command) {
 	f.BoolVar(&s.linkCalls, "link-calls", false, linkCallsUsage+"; fixed at installation")
 	s.tracing.add(f)
 	s.outbound.add(f)
+	s.syncSources.add(f)
 	s.oidc.add(f)
 	f.StringVar(&s.gateway, "gateway", "", "`ADDRESS`, such as :8080, of the HTTP gateway for Segment, RudderStack and Jitsu SDKs")
 	s.gateways.add(f, "gateway-")

@@ -52,6 +52,7 @@ func printStatus(ctx context.Context, con *console, flags access, asJSON bool) e
 	}
 	printCluster(con, s)
 	printDestinationStatus(con, s.Destinations)
+	printSyncStatus(con, s.Syncs)
 	return nil
 }
 

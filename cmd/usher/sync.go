@@ -41,6 +41,8 @@ traits (reverse ETL). SOURCE is a database, read with --table or --query,
 
   postgres://user:password@host/name   PostgreSQL; redshift://... for Redshift
   mysql://user:password@host/name      MySQL and MariaDB
+  snowflake://user@account/db/schema   Snowflake
+  bigquery://project/dataset           BigQuery
 
 or a .csv, .tsv, .jsonl, .ndjson, .json (optionally .gz), .parquet or .xlsx
 file, a folder of part files, s3://bucket/prefix?region=NAME, or - for standard

@@ -184,3 +184,11 @@ groups:
           summary: 'A destination has dead letters'
           description: 'Destination {{ $labels.destination }} has {{ $value }} dead letters.'
           runbook_url: 'https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherDeadLetters'
+      - alert: UsherSyncFailing
+        expr: 'max by (job, sync) (usher_sync_consecutive_failures) > 0'
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'A stored sync is failing'
+          description: 'Failed runs of sync {{ $labels.sync }} in a row: {{ $value }}. Its traits are going stale.'
+          runbook_url: 'https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherSyncFailing'

@@ -158,3 +158,20 @@ tests:
               summary: A destination has dead letters
               description: Destination crm has 3000 dead letters.
               runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherDeadLetters
+
+  - name: a sync alerts once for all nodes, and not if it recovers
+    interval: 1m
+    input_series:
+      - {series: 'usher_sync_consecutive_failures{job="usher", instance="a", sync="crm", code="failed"}', values: '2x20'}
+      - {series: 'usher_sync_consecutive_failures{job="usher", instance="b", sync="crm", code="failed"}', values: '2x20'}
+      - {series: 'usher_sync_consecutive_failures{job="usher", instance="a", sync="plans", code="failed"}', values: '1x5 stale'}
+      - {series: 'usher_sync_consecutive_failures{job="usher", instance="a", sync="plans"}', values: '_x6 0x14'}
+    alert_rule_test:
+      - alertname: UsherSyncFailing
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: usher, sync: crm}
+            exp_annotations:
+              summary: A stored sync is failing
+              description: 'Failed runs of sync crm in a row: 2. Its traits are going stale.'
+              runbook_url: https://github.com/usher-audiences/usher/blob/main/docs/operations.md#UsherSyncFailing

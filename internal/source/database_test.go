@@ -3,153 +3,21 @@
 package source
 
 import (
-	"bufio"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
-	"io"
-	"net"
-	"os"
-	"os/exec"
-	"os/user"
-	"path/filepath"
-	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/go-sql-driver/mysql"
-	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/usher-audiences/usher/internal/testdb"
 )
 
-// database is a server of a test, on loopback. It runs as somebody without
-// privileges where the test is root's: both refuse to be root.
-type database struct {
-	dir   string
-	owner *syscall.Credential // nil is whoever runs the test
-}
-
-func newDatabase(t *testing.T) *database {
-	t.Helper()
-	dir, err := os.MkdirTemp("", "usher-database-") // t.TempDir is open to its owner alone
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	d := &database{dir: dir}
-	if os.Getuid() == 0 {
-		nobody, err := user.Lookup("nobody")
-		if err != nil {
-			t.Fatal(err)
-		}
-		uid, _ := strconv.Atoi(nobody.Uid)
-		gid, _ := strconv.Atoi(nobody.Gid)
-		if err := os.Chown(dir, uid, gid); err != nil {
-			t.Fatal(err)
-		}
-		d.owner = &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
-	}
-	return d
-}
-
-// command finds a program, also where Debian keeps those of PostgreSQL.
-func (d *database) command(t *testing.T, name string, args ...string) *exec.Cmd {
-	t.Helper()
-	path, err := exec.LookPath(name)
-	if err != nil {
-		found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/" + name)
-		if len(found) == 0 {
-			t.Fatalf("%v: `make test-sdks` installs it", err)
-		}
-		path = found[len(found)-1]
-	}
-	c := exec.Command(path, args...)
-	c.Dir, c.SysProcAttr = d.dir, &syscall.SysProcAttr{Credential: d.owner}
-	c.Env = append(os.Environ(), "TMPDIR="+d.dir) // the machine's own may be closed to the owner
-	return c
-}
-
-func (d *database) run(t *testing.T, name string, args ...string) {
-	t.Helper()
-	if out, err := d.command(t, name, args...).CombinedOutput(); err != nil {
-		t.Fatalf("%s: %v\n%s", name, err, out)
-	}
-}
-
-// serve starts the server on a free port, once more if somebody else took it, and
-// returns the port when the server says that it is ready.
-func (d *database) serve(t *testing.T, ready, name string, args func(port string) []string) string {
-	t.Helper()
-	var said strings.Builder
-	for range 5 {
-		free, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, port, _ := net.SplitHostPort(free.Addr().String())
-		free.Close()
-		c := d.command(t, name, args(port)...)
-		stderr, err := c.StderrPipe()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := c.Start(); err != nil {
-			t.Fatal(err)
-		}
-		for lines := bufio.NewScanner(stderr); lines.Scan(); {
-			said.WriteString(lines.Text() + "\n")
-			if !strings.Contains(lines.Text(), ready) {
-				continue
-			}
-			drained := make(chan struct{})
-			go func() { defer close(drained); _, _ = io.Copy(io.Discard, stderr) }()
-			t.Cleanup(func() {
-				_ = c.Process.Signal(syscall.SIGQUIT)
-				<-drained
-				_ = c.Wait()
-			})
-			return port
-		}
-		_ = c.Wait()
-	}
-	t.Fatalf("%s does not start:\n%s", name, &said)
-	return ""
-}
-
-func servePostgres(t *testing.T) string {
-	t.Helper()
-	d := newDatabase(t)
-	d.run(t, "initdb", "-D", "data", "-U", "shop", "--auth=trust", "-E", "UTF8", "--locale=C", "--no-sync")
-	port := d.serve(t, "ready to accept connections", "postgres", func(port string) []string {
-		return []string{"-D", "data", "-c", "listen_addresses=127.0.0.1", "-p", port, "-k", d.dir, "-c", "fsync=off"}
-	})
-	return "postgres://shop@127.0.0.1:" + port + "/postgres"
-}
-
-func serveMariaDB(t *testing.T) string {
-	t.Helper()
-	d := newDatabase(t)
-	d.run(t, "mariadb-install-db", "--no-defaults", "--datadir="+d.dir+"/data", "--auth-root-authentication-method=normal", "--skip-test-db")
-	port := d.serve(t, "ready for connections", "mariadbd", func(port string) []string {
-		return []string{"--no-defaults", "--datadir=" + d.dir + "/data", "--bind-address=127.0.0.1", "--port=" + port, "--socket=" + d.dir + "/s"}
-	})
-	return "mysql://root@127.0.0.1:" + port + "/mysql"
-}
-
-func execPostgres(ctx context.Context, url, text string) error {
-	conn, err := pgconn.Connect(ctx, url)
-	if err != nil {
-		return err
-	}
-	defer conn.Close(ctx)
-	_, err = conn.Exec(ctx, text).ReadAll()
-	return err
-}
-
 func TestPostgres(t *testing.T) {
-	url := servePostgres(t)
-	if err := execPostgres(t.Context(), url, `
+	url := testdb.Postgres(t)
+	if err := testdb.ExecPostgres(t.Context(), url, `
 CREATE SCHEMA shop;
 CREATE TYPE tier AS ENUM ('gold');
 CREATE TABLE shop."Customers" (id bigint, plan text, mrr numeric(10,2), seats int, share float8, vip bool, since timestamptz, seen timestamp,
@@ -187,12 +55,12 @@ INSERT INTO shop."Customers" (id, share, since) VALUES (2, 'NaN', 'infinity'), (
 }
 
 func TestPostgresTypesAndAddresses(t *testing.T) {
-	url := servePostgres(t)
-	if err := execPostgres(t.Context(), url, "CREATE DATABASE latin ENCODING 'LATIN1' TEMPLATE template0"); err != nil {
+	url := testdb.Postgres(t)
+	if err := testdb.ExecPostgres(t.Context(), url, "CREATE DATABASE latin ENCODING 'LATIN1' TEMPLATE template0"); err != nil {
 		t.Fatal(err)
 	}
 	url = strings.TrimSuffix(url, "postgres") + "latin"
-	if err := execPostgres(t.Context(), url+"?client_encoding=UTF8", `
+	if err := testdb.ExecPostgres(t.Context(), url+"?client_encoding=UTF8", `
 CREATE SCHEMA "Shop"; SET search_path TO "Shop";
 CREATE TYPE tier AS ENUM ('gold', 'a,b');
 CREATE TABLE c (id char(5), city text, ids uuid[], tiers tier[], spent money, owed money[], grid int[][], notes text[]);
@@ -213,9 +81,9 @@ INSERT INTO c VALUES ('u1', 'München', '{00000000-0000-0000-0000-000000000001}'
 // TestPostgresTableChangesShape: who alters a table while it is read waits until it
 // is read, and every row of one reading has the same columns.
 func TestPostgresTableChangesShape(t *testing.T) {
-	url := servePostgres(t)
+	url := testdb.Postgres(t)
 	const count = 300_000 // more than the connection holds
-	if err := execPostgres(t.Context(), url, fmt.Sprintf("CREATE TABLE c AS SELECT i AS id, 'pro'::text AS plan FROM generate_series(1, %d) i", count)); err != nil {
+	if err := testdb.ExecPostgres(t.Context(), url, fmt.Sprintf("CREATE TABLE c AS SELECT i AS id, 'pro'::text AS plan FROM generate_series(1, %d) i", count)); err != nil {
 		t.Fatal(err)
 	}
 	altered := make(chan error, 1)
@@ -223,7 +91,7 @@ func TestPostgresTableChangesShape(t *testing.T) {
 	_, err := Table{From: url, Name: "c", Key: "id"}.Read(t.Context(), func(row Row) error {
 		if read++; read == 1 {
 			go func() {
-				altered <- execPostgres(context.WithoutCancel(t.Context()), url, "ALTER TABLE c RENAME plan TO tariff")
+				altered <- testdb.ExecPostgres(context.WithoutCancel(t.Context()), url, "ALTER TABLE c RENAME plan TO tariff")
 			}()
 		}
 		if string(row.Object) != `{"plan":"pro"}` {
@@ -242,7 +110,7 @@ func TestPostgresTableChangesShape(t *testing.T) {
 }
 
 func TestMariaDB(t *testing.T) {
-	url := serveMariaDB(t)
+	url := testdb.MariaDB(t)
 	config, err := mysqlConfig(Table{From: url + "?multiStatements=true"})
 	if err != nil {
 		t.Fatal(err)
@@ -272,7 +140,48 @@ func TestMariaDB(t *testing.T) {
 	}
 	rows, _ = all(t, Table{From: strings.TrimSuffix(url, "mysql") + "?schema=shop&ssl-mode=PREFERRED&connection_limit=1", Name: "odd", Key: "id"})
 	wantRows(t, rows, []string{`00112233-4455-4677-8899-aabbccddeeff {"born":null,"n":42,"d":0.50,"bits":16706,"s":["a","b"],"empty_set":[]}`})
+	if _, err := db.ExecContext(t.Context(), `CREATE TABLE shop.c (id INT, plan TEXT, at TIMESTAMP(6) NULL) ENGINE=MyISAM;
+		INSERT INTO shop.c VALUES (1, 'a', '2026-01-02 03:04:05.000001'), (2, 'b', '2026-01-02 03:04:05.000002'), (3, 'c', NULL);
+		CREATE FUNCTION shop.bump() RETURNS INT BEGIN DELETE FROM shop.c; RETURN 1; END`); err != nil {
+		t.Fatal(err)
+	}
+	checkRestricted(t, url, "shop.c", map[string]string{
+		"SELECT shop.bump() AS id":                                 "READ ONLY",
+		"SELECT 1) a; DELETE FROM shop.c; SELECT * FROM (SELECT 1": "syntax",
+		"SELECT 1 AS id INTO outfile 'x'":                          "OUTFILE",
+	})
 	if _, err := (Table{From: url + "?ssl-mode=REQUIRED", Name: "shop.odd", Key: "id"}).Read(t.Context(), func(Row) error { return nil }); !errors.Is(err, mysql.ErrNoTLS) {
 		t.Errorf("got %v, want a refusal to connect without TLS", err)
 	}
+}
+
+func TestPostgresCursorAndReadOnly(t *testing.T) {
+	url := testdb.Postgres(t)
+	if err := testdb.ExecPostgres(t.Context(), url, `ALTER ROLE shop SET timezone TO 'America/Los_Angeles';
+CREATE TABLE c (id int, plan text, at timestamptz);
+INSERT INTO c VALUES (1, 'a', '2026-01-02 03:04:05.000001Z'), (2, 'b', '2026-01-02 03:04:05.000002Z'), (3, 'c', NULL);
+CREATE FUNCTION bump() RETURNS int LANGUAGE sql AS 'DELETE FROM c; SELECT 1'`); err != nil {
+		t.Fatal(err)
+	}
+	checkRestricted(t, url, "c", map[string]string{
+		"SELECT bump() AS id": "read-only",
+		"SELECT set_config('transaction_read_only', 'off', true), bump() AS id": "read-write",
+		"SELECT 1) a; COMMIT; DELETE FROM c; SELECT * FROM (SELECT 1":           "multiple commands",
+	})
+}
+
+// checkRestricted wants each query to fail with a text, and then the table's rows by their cursor.
+func checkRestricted(t *testing.T, url, name string, writes map[string]string) {
+	t.Helper()
+	table := Table{From: url, Key: "id", Confined: true, ReadOnly: true}
+	for query, want := range writes {
+		table.Query = query
+		if _, err := table.Read(t.Context(), func(Row) error { return nil }); err == nil || !strings.Contains(errors.Unwrap(err).Error(), want) {
+			t.Errorf("%s: got %v, want %q", query, err, want)
+		}
+	}
+	table.Query, table.Name, table.Columns, table.Cursor = "", name, []Column{{"plan", "plan"}}, &Cursor{"at", "2026-01-02T03:04:05.000002Z"}
+	wantRows(t, cursorRows(t, table), []string{`2 {"plan":"b"} 2026-01-02T03:04:05.000002Z`, `3 {"plan":"c"} `, "plan"})
+	table.Query, table.Name, table.Cursor = "SELECT * FROM "+name+" -- all", "", &Cursor{"id", "3"}
+	wantRows(t, cursorRows(t, table), []string{`3 {"plan":"c"} 3`, "plan"})
 }

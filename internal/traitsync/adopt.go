@@ -92,7 +92,7 @@ func (r *reading) copyEntries(from, to *ledger, a adoption) error {
 // overlap calls each for every entry of a ledger, with the source's person of that
 // key, or nil.
 func (r *reading) overlap(l *ledger, each func(key []byte, s sent, p *person) error) error {
-	rows, err := r.rows.sorted()
+	people, err := r.sortedPeople()
 	if err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (r *reading) overlap(l *ledger, each func(key []byte, s sent, p *person) er
 	}
 	defer entries.close()
 	absent := func(key []byte, s sent) error { return each(key, s, nil) }
-	for people := newPeople(rows, r.listNames()); ; {
+	for {
 		p, err := people.next()
 		if errors.Is(err, io.EOF) {
 			return entries.rest(absent)

@@ -12,4 +12,7 @@
 // its keys as being in doubt, and once the log has stored it, what was sent. So the
 // next run passes over what is done, and sends again what is in doubt: an update
 // may be stored twice, which changes nothing, and none is lost.
+//
+// [Feed.Run] keeps the ledger in a directory, for "usher sync". [Catalog.Run] runs a stored
+// sync on a node, keeps the ledger in JetStream, and can read by a cursor column.
 package traitsync

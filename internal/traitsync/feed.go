@@ -124,7 +124,8 @@ func (f Feed) Run(ctx context.Context, to Publisher, options Options) (result Re
 	if err != nil {
 		return result, err
 	}
-	c := &comparison{reading: r, ledger: l, shape: now, to: to}
+	c := &comparison{ledger: l, to: to}
+	c.differ = newDiffer(r, &now, c)
 	if err := c.run(ctx); err != nil || options.Preview != nil {
 		return result, err
 	}

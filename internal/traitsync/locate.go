@@ -63,7 +63,7 @@ func sourceIdentity(t table.Table, env Env) (string, error) {
 		return "", err
 	}
 	parts := []string{u.User.Username(), strings.ToLower(u.Host), u.Path}
-	postgres := u.Scheme != "mysql" && u.Scheme != "mariadb"
+	postgres := u.Scheme == "postgres" || u.Scheme == "postgresql" || u.Scheme == "redshift"
 	for _, setting := range [][2]string{
 		{"host", "PGHOST"}, {"port", "PGPORT"}, {"dbname", "PGDATABASE"}, {"user", "PGUSER"},
 		{"service", "PGSERVICE"}, {"options", "PGOPTIONS"}, {"search_path"}, {"schema"}, {"currentSchema"},

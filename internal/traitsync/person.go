@@ -26,17 +26,25 @@ type person struct {
 // people groups sorted rows by key.
 type people struct {
 	rows  *merged
-	names []string // of the lists
+	skip  int // bytes before each key that only sort it
 	p     person
 	key   []byte // of the next person
 	value []byte
 	err   error
 }
 
-func newPeople(rows *merged, names []string) *people {
-	p := &people{rows: rows, names: names, p: person{lists: make([][]byte, len(names)), hashes: make([]uint64, len(names)+1)}}
+// sortedPeople returns the people from the first on.
+func (r *reading) sortedPeople() (*people, error) {
+	rows, err := r.rows.sorted()
+	if err != nil {
+		return nil, err
+	}
+	p := &people{rows: rows, p: person{lists: make([][]byte, len(r.Lists)), hashes: make([]uint64, len(r.Lists)+1)}}
+	if r.pages != nil {
+		p.skip = pageBytes
+	}
 	p.key, p.value, p.err = rows.next()
-	return p
+	return p, nil
 }
 
 // next returns the next person, valid until the next call, or io.EOF.
@@ -45,13 +53,13 @@ func (ps *people) next() (*person, error) {
 		return nil, ps.err
 	}
 	p := &ps.p
-	p.key = append(p.key[:0], ps.key...)
+	p.key = append(p.key[:0], ps.key[ps.skip:]...)
 	p.row, p.rows, p.large = nil, 0, false
 	clear(p.hashes)
 	for i := range p.lists {
 		p.lists[i] = p.lists[i][:0]
 	}
-	for ps.err == nil && bytes.Equal(ps.key, p.key) {
+	for ps.err == nil && bytes.Equal(ps.key[ps.skip:], p.key) {
 		p.add(ps.value)
 		ps.key, ps.value, ps.err = ps.rows.next()
 	}

@@ -3,11 +3,13 @@ package traitsync
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
 
+	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	table "github.com/usher-audiences/usher/internal/source"
 )
@@ -19,6 +21,26 @@ type reading struct {
 	options Options
 	result  *Result
 	rows    *sorter
+
+	// The rest is for stored syncs.
+	partial   bool     // only rows that changed recently are read
+	pages     *pageSet // collects the pages of the rows, which are then sorted by page first
+	seeCursor func(table.Position)
+	sortKey   []byte
+}
+
+const pageBytes = 2
+
+// add sorts in a usable row.
+func (r *reading) add(mark []byte, row *table.Row) error {
+	if r.pages == nil {
+		return r.rows.add(row.Key, mark, row.Object)
+	}
+	r.seeCursor(row.Cursor)
+	page := bus.SyncPageOf(row.Key)
+	r.pages[page] = true
+	r.sortKey = append(binary.BigEndian.AppendUint16(r.sortKey[:0], page), row.Key...)
+	return r.rows.add(r.sortKey, mark, row.Object)
 }
 
 // tally counts the rows of one table.
@@ -74,7 +96,7 @@ func (r *reading) read(ctx context.Context) (shape, error) {
 // sent whole, so a row that cannot be read would disappear from somebody's list.
 func (r *reading) check(t table.Table, number int, n tally) error {
 	switch {
-	case number > 0 && r.options.Accept:
+	case number > 0 && r.options.Accept || r.partial:
 		return nil
 	case n.rows > 0 && n.usable == 0:
 		return fmt.Errorf("%s: %w: all %d are bad", t, ErrBadRows, n.rows)
@@ -119,7 +141,7 @@ func (r *reading) table(ctx context.Context, number byte, t table.Table) (names 
 				n.filled[i]++
 			}
 		}
-		return r.rows.add(row.Key, mark, row.Object)
+		return r.add(mark, &row)
 	})
 	return names, n, err
 }
@@ -132,7 +154,7 @@ func (r *reading) bad(err error) {
 // survey counts the people who have rows in each list. It returns [ErrBadRows] if the
 // source has people and none of them can be sent.
 func (r *reading) survey(found shape) error {
-	rows, err := r.rows.sorted()
+	people, err := r.sortedPeople()
 	if err != nil {
 		return err
 	}
@@ -141,7 +163,7 @@ func (r *reading) survey(found shape) error {
 	for _, name := range lists {
 		found.Filled[name] = 0
 	}
-	for people := newPeople(rows, lists); !usable || len(lists) > 0; {
+	for !usable || len(lists) > 0 {
 		p, err := people.next()
 		if errors.Is(err, io.EOF) {
 			break

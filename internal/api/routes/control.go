@@ -27,6 +27,7 @@ func addControl(a *api.API, n *node.Node) {
 	r.addAccounts()
 	r.addTokens()
 	r.addDestinations()
+	r.addSyncs()
 	r.addLists()
 	r.addErasures()
 	r.addAudit()

@@ -1,0 +1,233 @@
+package bus
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// The state of stored syncs is in the snapshots' bucket:
+//
+//	sync.heads.<id>   what applies to the whole sync; stored first and purged last
+//	sync.<id>.<page>  an entry for each user whose key hashes to that page
+//
+// A backup copies that bucket before the logs, so a restored state never claims an update
+// that the restored logs lack, and an erasure removes its old copies from the disk.
+const (
+	syncPrefix     = "sync."
+	syncHeads      = syncPrefix + "heads."
+	syncPageFormat = 1
+)
+
+var errSyncPage = errors.New("a page of the sync's state is damaged: delete the sync and apply it again")
+
+// SyncState is what a stored sync remembers between runs. Operators may read it, and only
+// nodes may write it.
+type SyncState struct {
+	conn *Conn
+	id   string
+}
+
+// SyncPage holds the entries of the users with one [SyncPageOf].
+type SyncPage struct {
+	Number   uint16
+	Revision uint64            // 0 if the page is not stored
+	Entries  map[string][]byte // by user key
+}
+
+// SyncPageOf returns the page of a user's entry. With 65,536 pages, ten million users need
+// neither as many subjects nor large rewrites for one change.
+func SyncPageOf(key []byte) uint16 { return uint16(xxhash.Sum64(key) >> 48) }
+
+// SyncState returns the state with an id, which is a single token of a bucket key.
+func (c *Conn) SyncState(id string) *SyncState { return &SyncState{c, id} }
+
+// SyncStates returns the ids of the stored states.
+func (c *Conn) SyncStates(ctx context.Context) ([]string, error) {
+	return c.snapshotKeysBelow(ctx, syncHeads)
+}
+
+// snapshotKeysBelow returns the last token of each key with a prefix.
+func (c *Conn) snapshotKeysBelow(ctx context.Context, prefix string) ([]string, error) {
+	prefix = bucketSubject(subject.BucketSnapshots, prefix)
+	var info struct {
+		State struct {
+			Subjects map[string]uint64 `json:"subjects"`
+		} `json:"state"`
+	}
+	err := c.persevere(ctx, c.cfg.Patience, "list the state of syncs", func() error {
+		request := map[string]string{"subjects_filter": prefix + "*"} // a response holds up to 100,000
+		return c.call(ctx, &c.gates.long, apiStreamInfo+bucketStream(subject.BucketSnapshots), request, &info)
+	})
+	var tokens []string
+	for subj := range info.State.Subjects {
+		tokens = append(tokens, strings.TrimPrefix(subj, prefix))
+	}
+	return tokens, err
+}
+
+func (s *SyncState) pageKey(n uint16) string { return syncPrefix + s.id + "." + strconv.Itoa(int(n)) }
+
+func (s *SyncState) get(ctx context.Context, key string) (r Record, err error) {
+	err = s.conn.persevere(ctx, s.conn.cfg.Patience, "read the state of a sync", func() error {
+		q := getQuery{Last: bucketSubject(subject.BucketSnapshots, key)}
+		m, err := s.conn.getWait(ctx, &s.conn.gates.parts, bucketStream(subject.BucketSnapshots), q)
+		if m != nil {
+			r = Record{Data: m.Data, Revision: m.Seq, Time: m.Time}
+		}
+		return err
+	})
+	return r, err
+}
+
+func (s *SyncState) swap(ctx context.Context, key string, data []byte, revision uint64) (uint64, error) {
+	if limit := int(s.conn.nc.MaxPayload()) - snapshotHeadersMax; len(data) > limit {
+		return 0, fmt.Errorf("a record of the sync's state has %d bytes, at most %d: sync fewer rows or columns", len(data), limit)
+	}
+	var reply pubReply
+	err := s.conn.persevere(ctx, s.conn.cfg.Patience, "store the state of a sync", func() (err error) {
+		reply, err = s.conn.storeThrough(ctx, &s.conn.gates.parts, expecting(bucketSubject(subject.BucketSnapshots, key), data, revision))
+		if err == nil && reply.Error != nil && !reply.refused() {
+			return reply.Error
+		}
+		return err
+	})
+	if err == nil && reply.refused() {
+		err = ErrRecordChanged
+	}
+	return reply.Seq, err
+}
+
+// Head returns the record that applies to the whole sync.
+func (s *SyncState) Head(ctx context.Context) (Record, error) { return s.get(ctx, syncHeads+s.id) }
+
+// SwapHead stores the head like [SyncState.SwapPage], and returns its new revision.
+func (s *SyncState) SwapHead(ctx context.Context, data []byte, revision uint64) (uint64, error) {
+	return s.swap(ctx, syncHeads+s.id, data, revision)
+}
+
+// Pages returns the numbers of the stored pages.
+func (s *SyncState) Pages(ctx context.Context) ([]uint16, error) {
+	tokens, err := s.conn.snapshotKeysBelow(ctx, syncPrefix+s.id+".")
+	var numbers []uint16
+	for _, token := range tokens {
+		if n, invalid := strconv.ParseUint(token, 10, 16); invalid == nil {
+			numbers = append(numbers, uint16(n))
+		}
+	}
+	return numbers, err
+}
+
+// Page reads a page. One that is not stored has no entries.
+func (s *SyncState) Page(ctx context.Context, n uint16) (SyncPage, error) {
+	r, err := s.get(ctx, s.pageKey(n))
+	if err != nil {
+		return SyncPage{}, err
+	}
+	entries, err := decodeSyncPage(r.Data)
+	return SyncPage{n, r.Revision, entries}, err
+}
+
+// SwapPage stores a page if it still has its revision, and updates that. The error wraps
+// [ErrRecordChanged] if it has another, which an erasure or a lost acknowledgement causes too.
+func (s *SyncState) SwapPage(ctx context.Context, p *SyncPage) error {
+	data := []byte{syncPageFormat}
+	for key, value := range p.Entries {
+		data = append(binary.AppendUvarint(data, uint64(len(key))), key...)
+		data = append(binary.AppendUvarint(data, uint64(len(value))), value...)
+	}
+	revision, err := s.swap(ctx, s.pageKey(p.Number), data, p.Revision)
+	if err == nil {
+		p.Revision = revision
+	}
+	return err
+}
+
+func decodeSyncPage(data []byte) (map[string][]byte, error) {
+	entries := make(map[string][]byte, len(data)/64)
+	if len(data) == 0 {
+		return entries, nil
+	}
+	if data[0] != syncPageFormat {
+		return nil, errSyncPage
+	}
+	for data = data[1:]; len(data) > 0; {
+		var fields [2][]byte
+		for i := range fields {
+			size, n := binary.Uvarint(data)
+			if n <= 0 || size > uint64(len(data[n:])) {
+				return nil, errSyncPage
+			}
+			fields[i], data = data[n:][:size:size], data[n:][size:]
+		}
+		entries[string(fields[0])] = fields[1]
+	}
+	return entries, nil
+}
+
+// Purge deletes the state.
+func (s *SyncState) Purge(ctx context.Context) error {
+	for _, key := range []string{syncPrefix + s.id + ".*", syncHeads + s.id} {
+		if _, err := s.conn.purge(ctx, bucketStream(subject.BucketSnapshots), bucketSubject(subject.BucketSnapshots, key), 0); err != nil {
+			return fmt.Errorf("delete the state of a sync: %w", err)
+		}
+	}
+	return nil
+}
+
+// eraseSynced removes the entries of a batch of users from every sync's state. Their
+// tombstones are stored by now, so a run that adds one later finds them: see [BlockedKeys].
+func (b *Bus) eraseSynced(ctx context.Context, batch []*erasing) error {
+	ids, err := b.SyncStates(ctx)
+	if err != nil {
+		return err
+	}
+	for _, id := range ids {
+		for _, e := range batch {
+			if err := b.SyncState(id).erase(ctx, e); err != nil {
+				return fmt.Errorf("erase from the state of a sync: %w", err)
+			}
+		}
+	}
+	return nil
+}
+
+func (s *SyncState) erase(ctx context.Context, e *erasing) error {
+	for {
+		n := SyncPageOf([]byte(e.Key))
+		page, err := s.Page(ctx, n)
+		if errors.Is(err, errSyncPage) { // it may hold the key, and is of no use
+			_, err = s.conn.purge(ctx, bucketStream(subject.BucketSnapshots), bucketSubject(subject.BucketSnapshots, s.pageKey(n)), 0)
+		}
+		if _, found := page.Entries[string(e.Key)]; err != nil || !found {
+			return err
+		}
+		e.found = true
+		delete(page.Entries, string(e.Key))
+		if err := s.SwapPage(ctx, &page); !errors.Is(err, ErrRecordChanged) {
+			return err
+		}
+	}
+}
+
+// syncedKeys returns the keys in a record of the snapshots' bucket, if that belongs to a sync.
+func syncedKeys(subj string, data []byte) (keys []membership.UserKey, ofSync bool) {
+	if !strings.HasPrefix(subj, bucketSubject(subject.BucketSnapshots, syncPrefix)) {
+		return nil, false
+	}
+	entries, _ := decodeSyncPage(data) // a head has none
+	for _, key := range slices.Sorted(maps.Keys(entries)) {
+		keys = append(keys, membership.UserKey(key))
+	}
+	return keys, true
+}

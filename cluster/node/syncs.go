@@ -1,0 +1,90 @@
+package node
+
+import (
+	"context"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/syncs"
+)
+
+// Syncs returns the service that runs the stored syncs on this node.
+func (n *Node) Syncs() *syncs.Service { return n.syncs }
+
+// syncStatuses returns none while NATS is unavailable, like destinationStatuses.
+func (n *Node) syncStatuses(ctx context.Context) []syncs.Status {
+	if !n.conn.NATS().IsConnected() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, destinationsTimeout)
+	defer cancel()
+	all, err := n.syncs.Statuses(ctx)
+	if err != nil {
+		n.log.Debug("the status of the syncs is unavailable", "err", err)
+	}
+	return all
+}
+
+// syncPreviewCommand is the request that needs this node's sources.
+func syncPreviewCommand(s *syncs.Service) api.Query {
+	return api.NewQuery(api.Spec{Subject: syncs.SubjectPreview, Summary: "Preview the rows of a sync"},
+		func(ctx context.Context, c *syncs.PreviewCommand) (*syncs.Preview, error) {
+			preview, err := s.Preview(ctx, c.Actor(), &c.PreviewRequest)
+			return preview, destinationError(err)
+		})
+}
+
+// syncCollector exports every sync of the installation, so all nodes export the same values.
+type syncCollector struct {
+	statuses                                func(context.Context) []syncs.Status
+	state, failures, success, seconds, rows *prometheus.Desc
+}
+
+func newSyncCollector(statuses func(context.Context) []syncs.Status) *syncCollector {
+	return &syncCollector{
+		statuses: statuses,
+		state:    describe("sync_state", "1 for the state that the sync is in, else 0.", "sync", "state"),
+		failures: describe("sync_consecutive_failures", "Failed runs since the last successful one; the code is the last run's.", "sync", "code"),
+		success:  describe("sync_last_success_timestamp_seconds", "When the last successful run ended.", "sync"),
+		seconds:  describe("sync_last_run_duration_seconds", "How long the last run took.", "sync"),
+		rows:     describe("sync_last_run_rows", "Rows that the last run read, and users that it updated, removed or found bad.", "sync", "result"),
+	}
+}
+
+// Describe implements prometheus.Collector.
+func (c *syncCollector) Describe(to chan<- *prometheus.Desc) {
+	for _, desc := range []*prometheus.Desc{c.state, c.failures, c.success, c.seconds, c.rows} {
+		to <- desc
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (c *syncCollector) Collect(to chan<- prometheus.Metric) {
+	all := c.statuses(context.Background())
+	for i := range all {
+		s := &all[i]
+		send := func(desc *prometheus.Desc, value float64, more ...string) {
+			if m, err := prometheus.NewConstMetric(desc, prometheus.GaugeValue, value, append([]string{s.Name}, more...)...); err == nil {
+				to <- m
+			}
+		}
+		for _, state := range syncs.States() {
+			value := 0.0
+			if state == s.State {
+				value = 1
+			}
+			send(c.state, value, string(state))
+		}
+		if !s.LastSuccess.IsZero() {
+			send(c.success, float64(s.LastSuccess.Unix()))
+		}
+		if run := s.LastRun; run != nil {
+			send(c.failures, float64(s.Failures), string(run.Code))
+			send(c.seconds, run.Seconds)
+			for result, n := range map[string]int64{"read": run.Rows, "updated": run.Updated, "removed": run.Removed, "bad": run.Bad} {
+				send(c.rows, float64(n), result)
+			}
+		}
+	}
+}

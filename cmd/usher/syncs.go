@@ -1,0 +1,188 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/syncs"
+)
+
+func newSyncs(con *console) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "syncs",
+		Short: "List, run and preview stored syncs",
+		Long: `Manage the stored syncs, which the nodes run on a schedule. Create or change one
+with usher apply, and remove it with usher delete sync/NAME. See docs/stored-syncs.md.`,
+		Example: `  usher syncs list
+  usher syncs preview crm.yaml
+  usher syncs run crm`,
+		Args: noCommand,
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	for _, sub := range []*cobra.Command{newSyncsList(con), newSyncsRun(con), newSyncsPreview(con)} {
+		sub.Args = asUsage(sub.Args)
+		cmd.AddCommand(sub)
+	}
+	return cmd
+}
+
+func syncService(con *console, svc *control.Service) *syncs.Service {
+	return syncs.NewService(svc.Conn(), syncs.Config{Logger: controlConfig(con).Logger})
+}
+
+func newSyncsList(con *console) *cobra.Command {
+	var flags access
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:     "list",
+		Short:   "Show the state and last run of each stored sync",
+		Example: "  usher syncs list --json",
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
+				all, err := syncService(con, svc).Statuses(cmd.Context())
+				switch {
+				case err != nil:
+				case asJSON:
+					for i := 0; i < len(all) && err == nil; i++ {
+						err = con.object(all[i])
+					}
+				case len(all) == 0:
+					con.say("there are no stored syncs; add one with `usher apply`")
+				default:
+					printSyncStatus(con, all)
+				}
+				return err
+			})
+		},
+	}
+	flags.addClientFlags(cmd)
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object per sync")
+	return cmd
+}
+
+func printSyncStatus(con *console, all []syncs.Status) {
+	if len(all) == 0 {
+		return
+	}
+	width := len("SYNC")
+	for i := range all {
+		width = max(width, len(all[i].Name))
+	}
+	clock := func(at time.Time) string {
+		if at.IsZero() {
+			return "-"
+		}
+		return at.UTC().Format(time.RFC3339)
+	}
+	con.print("")
+	con.print("%-*s %-7s %-20s %-11s %9s %9s %9s %6s  %s", width, "SYNC", "STATE", "LAST RUN", "MODE", "ROWS", "UPDATED", "REMOVED", "BAD", "NEXT RUN")
+	for i := range all {
+		s := &all[i]
+		r := cmp.Or(s.LastRun, &syncs.Run{Mode: "-"})
+		con.print("%-*s %-7s %-20s %-11s %9d %9d %9d %6d  %s", width, s.Name, s.State, clock(r.Started), r.Mode, r.Rows, r.Updated, r.Removed, r.Bad, clock(s.NextRun))
+	}
+	for i := range all {
+		if r := all[i].LastRun; r != nil && r.Error != "" {
+			con.print("%s: the last run failed: %s", all[i].Name, oneLine(r.Error))
+		}
+	}
+}
+
+func newSyncsRun(con *console) *cobra.Command {
+	var flags access
+	var options syncs.RunOptions
+	var detach, asJSON bool
+	cmd := &cobra.Command{
+		Use:   "run NAME",
+		Short: "Run a stored sync now",
+		Long: `Queue a run of a stored sync, and wait until a node has finished it. The exit
+code is 1 if the run fails. Interrupting the command does not stop the run.`,
+		Example: `  usher syncs run crm
+  usher syncs run crm --accept`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
+				service := syncService(con, svc)
+				ticket, err := service.Request(cmd.Context(), cliActor(), args[0], options)
+				if err != nil {
+					return err
+				}
+				if con.say("%s is queued for the nodes", args[0]); detach {
+					return nil
+				}
+				run, err := service.Await(cmd.Context(), ticket)
+				if err != nil {
+					return err
+				}
+				return printSyncRun(con, run, asJSON)
+			})
+		},
+	}
+	flags.addClientFlags(cmd)
+	f := cmd.Flags()
+	f.BoolVar(&options.Full, "all-rows", false, "read all rows although the sync has a cursor")
+	f.BoolVar(&options.Accept, "accept", false, "proceed although a table lost a column or most of its rows")
+	f.BoolVar(&options.Resend, "resend", false, "resend unchanged values too, which overwrites newer ones")
+	f.BoolVar(&detach, "detach", false, "do not wait for the run")
+	f.BoolVar(&asJSON, "json", false, "print the result as a JSON object")
+	return cmd
+}
+
+func printSyncRun(con *console, r *syncs.Run, asJSON bool) (err error) {
+	if asJSON {
+		err = con.object(r)
+	} else {
+		con.print("%s run on %s: %d rows read, %d updated, %d unchanged, %d removed, %d bad, in %.1f s",
+			r.Mode, r.Node, r.Rows, r.Updated, r.Unchanged, r.Removed, r.Bad, r.Seconds)
+	}
+	if r.Error != "" {
+		return errors.New(r.Error)
+	}
+	return err
+}
+
+func newSyncsPreview(con *console) *cobra.Command {
+	var flags access
+	var request syncs.PreviewCommand
+	cmd := &cobra.Command{
+		Use:   "preview NAME|FILE.yaml",
+		Short: "Print the first rows of a sync",
+		Long: `Have a node read the first rows of a stored sync's main table, or of a document
+that is not applied yet. Each row is printed as a JSON object. Nothing is sent.`,
+		Example: `  usher syncs preview crm
+  usher syncs preview crm.yaml --limit 3`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if request.Name, request.By = args[0], cliActor().Name; filepath.Ext(args[0]) != "" {
+				text, err := os.ReadFile(args[0])
+				if err != nil {
+					return usagef("%w", err)
+				}
+				request.Name, request.Text = "", string(text)
+			}
+			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
+				preview, err := askNodeOnce[syncs.Preview](cmd.Context(), svc.Conn(), syncs.SubjectPreview, request)
+				if err != nil {
+					return err
+				}
+				for _, warning := range preview.Warnings {
+					con.say("warning: %s", warning)
+				}
+				for i := 0; i < len(preview.Rows) && err == nil; i++ {
+					err = con.object(preview.Rows[i])
+				}
+				return err
+			})
+		},
+	}
+	flags.addClientFlags(cmd)
+	cmd.Flags().IntVar(&request.Limit, "limit", 10, "print at most `N` rows, up to 100")
+	return cmd
+}

@@ -1,0 +1,38 @@
+package main
+
+import (
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+func TestStoredSync(t *testing.T) {
+	t.Parallel()
+	i := serveForTest(t, "--sync-directory", "exports="+filepath.Dir(write(t, "people.csv", "id,plan\nu1,pro\n")))
+	watching := begin(t, "", nil, "watch", "--nats", i.url)
+	watching.err.await(t, "watching")
+	crm := write(t, "crm.yaml", "sync: crm\ndirectory: exports\npath: people.csv\nkey: id\n")
+	others := write(t, "others.yaml", "audience: pro\nwhen: {trait: plan, eq: pro}\n---\nsync: lost\ndirectory: exports\npath: lost.csv\nkey: id\n")
+	for _, step := range []struct {
+		command, want string
+		code          int
+	}{
+		{"syncs preview " + crm, `{"key":"u1","traits":{"plan":"pro"}}`, exitOK},
+		{"apply " + crm + " " + others, ``, exitOK},
+		{"syncs run crm --json", `"updated":1,`, exitOK},
+		{"syncs run lost", `lost.csv`, exitFailed},
+		{"syncs run missing", `missing`, exitFailed},
+		{"syncs list --json", `"name":"crm".*"state":"idle".*\n.*"name":"lost".*"state":"failed"`, exitOK},
+		{"status", `crm +idle .* full +1 +1 +0 +0 .*\nlost +failed .*\nlost: .*lost.csv`, exitOK},
+		{"get sync/crm", `^sync: crm\ndirectory: exports\n`, exitOK},
+		{"get -o yaml", `(?s)audience: pro.*---\nsync: crm.*---\nsync: lost`, exitOK},
+		{"delete sync/lost", ``, exitOK},
+	} {
+		code, out, said := usherRun(t, append(strings.Fields(step.command), "--nats", i.url)...)
+		if code != step.code || !regexp.MustCompile(step.want).MatchString(out+said) {
+			t.Errorf("usher %s: exit code %d, want %d and %s\n%s%s", step.command, code, step.code, step.want, out, said)
+		}
+	}
+	watching.out.await(t, `entered pro +u1 `)
+}

@@ -1,0 +1,150 @@
+package syncs
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"strings"
+	"time"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/control"
+)
+
+// Config configures a [Service]. The zero value can report and request runs, but has no
+// source to read.
+type Config struct {
+	Engine Engine
+	Node   string // this node's name
+	// Lease is how long after its last renewal another node takes a run over. Default: 10 s.
+	Lease  time.Duration
+	Logger *slog.Logger
+}
+
+// Service runs and manages the stored syncs. Run and Preview are for nodes; the other methods
+// also work on an operator's connection.
+type Service struct {
+	conn    *bus.Conn
+	control *control.Service
+	config  Config
+}
+
+// NewService returns a service. It starts nothing.
+func NewService(conn *bus.Conn, cfg Config) *Service {
+	if cfg.Engine == nil {
+		cfg.Engine = noEngine{}
+	}
+	cfg.Lease, cfg.Logger = cmp.Or(cfg.Lease, 10*time.Second), cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
+	return &Service{conn, control.New(conn, control.Config{Logger: cfg.Logger}), cfg}
+}
+
+// Sources returns the connections and directories of this node.
+func (s *Service) Sources() []Source { return append([]Source{}, s.config.Engine.Sources()...) }
+
+func (s *Service) find(ctx context.Context, name string) (*stored, error) {
+	r, err := s.control.Resource(ctx, Kind, name)
+	if err != nil {
+		return nil, err
+	}
+	return newStored(r), nil
+}
+
+func (s *Service) read(ctx context.Context, name string) (*stored, *record, error) {
+	sync, err := s.find(ctx, name)
+	if err != nil {
+		return nil, nil, err
+	}
+	data, err := s.conn.Records(recordKind).Find(ctx, name)
+	return sync, sync.own(decodeRecord(data)), err
+}
+
+// Status returns the status of one sync. The error has [control.CodeNotFound] if there is none.
+func (s *Service) Status(ctx context.Context, name string) (*Status, error) {
+	sync, r, err := s.read(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return new(sync.status(r, s.conn.Now())), nil
+}
+
+// Statuses returns the status of every sync, by name.
+func (s *Service) Statuses(ctx context.Context) ([]Status, error) {
+	resources, err := s.control.Resources(ctx, Kind)
+	if err != nil || len(resources) == 0 {
+		return nil, err
+	}
+	records, err := s.records(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all := make([]Status, len(resources))
+	for i := range resources {
+		sync := newStored(&resources[i])
+		all[i] = sync.status(sync.own(records[sync.Name]), s.conn.Now())
+	}
+	return all, nil
+}
+
+// Ticket identifies a requested run.
+type Ticket struct {
+	Status *Status // just after the request
+	state  string
+	number uint64
+}
+
+// Request queues a run and records that in the audit log. It begins after any current run,
+// and requests that wait together share one run.
+func (s *Service) Request(ctx context.Context, actor control.Actor, name string, options RunOptions) (*Ticket, error) {
+	sync, err := s.find(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	entry := &control.Entry{Action: "syncs.run", Items: []control.Item{{Kind: Kind, Name: name}}}
+	if options != (RunOptions{}) {
+		entry.Detail = fmt.Sprintf("full: %t, accept: %t, resend: %t", options.Full, options.Accept, options.Resend)
+	}
+	var r *record
+	err = s.control.Audited(ctx, actor, entry, func() (err error) {
+		r, err = s.edit(ctx, sync, func(r *record) error {
+			r.Request = options.with(r.Request)
+			r.Requested++
+			return nil
+		})
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &Ticket{new(sync.status(r, s.conn.Now())), r.State, r.Requested}, nil
+}
+
+// Await returns the requested run, or a later one, once it has finished.
+func (s *Service) Await(ctx context.Context, t *Ticket) (*Run, error) {
+	for {
+		_, r, err := s.read(ctx, t.Status.Name)
+		switch {
+		case err != nil:
+			return nil, err
+		case r.State != t.state:
+			return nil, control.Refusef(control.CodeNotFound, "sync %q was deleted", t.Status.Name)
+		case r.Served >= t.number:
+			return r.LastRun, nil
+		}
+		select {
+		case <-time.After(pollInterval / 5):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// errorMax bounds the bytes of a stored error.
+const errorMax = 1000
+
+func clip(text string) string {
+	if len(text) > errorMax {
+		return strings.ToValidUTF8(text[:errorMax], "") + "..."
+	}
+	return text
+}

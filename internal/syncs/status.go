@@ -1,0 +1,154 @@
+// Package syncs schedules the stored syncs and reports their status. Every node runs a
+// [Service]. A node takes a sync that is due by a compare-and-set on its record, and renews
+// that lease while it runs; after a failure another node takes over.
+//
+// Reading sources is left to an [Engine], so that a node does not link database drivers.
+package syncs
+
+import (
+	"cmp"
+	"encoding/json"
+	"time"
+
+	"github.com/usher-audiences/usher/internal/control"
+)
+
+// Kind is the key that introduces a sync's document.
+const Kind = "sync"
+
+// State is what a sync is doing.
+type State string
+
+// The states.
+const (
+	StateIdle    State = "idle"
+	StateQueued  State = "queued"
+	StateRunning State = "running"
+	StateFailed  State = "failed" // idle after a failed run
+)
+
+// States returns all states.
+func States() []State { return []State{StateIdle, StateQueued, StateRunning, StateFailed} }
+
+// Code is the cause of a failed run.
+type Code string
+
+// The codes.
+const (
+	CodeSourceChanged Code = "source_changed"
+	CodeBadRows       Code = "bad_rows"
+	CodeSourceUnknown Code = "source_unknown"
+	CodeNotSent       Code = "not_sent"
+	CodeFailed        Code = "failed"
+)
+
+// Mode says which rows a run has read.
+type Mode string
+
+// The modes.
+const (
+	ModeFull        Mode = "full"
+	ModeIncremental Mode = "incremental"
+)
+
+// Status describes one stored sync.
+type Status struct {
+	Name        string    `json:"name"`
+	Version     uint64    `json:"version"`
+	Source      string    `json:"source"               doc:"The connection or directory, and the table or path."`
+	Every       string    `json:"every,omitempty"      doc:"Absent if the sync runs only on request."`
+	Cursor      string    `json:"cursor,omitempty"`
+	State       State     `json:"state"                enum:"idle,queued,running,failed"`
+	Node        string    `json:"node,omitempty"       doc:"The node that is running it."`
+	NextRun     time.Time `json:"nextRun,omitzero"     required:"false"`
+	LastSuccess time.Time `json:"lastSuccess,omitzero" required:"false" doc:"When the last successful run ended."`
+	LastRun     *Run      `json:"lastRun,omitempty"`
+	Failures    int       `json:"failures"             doc:"Failed runs since the last successful one."`
+}
+
+// Run describes a finished run.
+type Run struct {
+	Started   time.Time `json:"started"`
+	Seconds   float64   `json:"seconds"`
+	Node      string    `json:"node"`
+	Mode      Mode      `json:"mode"            enum:"full,incremental"`
+	Rows      int64     `json:"rows"            doc:"Rows read, of all tables."`
+	People    int64     `json:"people"          doc:"Users with a row in the main table."`
+	Updated   int64     `json:"updated"`
+	Unchanged int64     `json:"unchanged"       doc:"Users who were not sent, including erased ones."`
+	Removed   int64     `json:"removed"         doc:"Users whose traits were unset because their row is gone."`
+	Bad       int64     `json:"bad"             doc:"Unusable rows and users. The node logs the first ones."`
+	Orphans   int64     `json:"orphans"         doc:"Keys of a list that have no row in the main table."`
+	Error     string    `json:"error,omitempty"`
+	Code      Code      `json:"code,omitempty"  enum:"source_changed,bad_rows,source_unknown,not_sent,failed"`
+}
+
+// RunOptions change one run. Each of them makes it a full run.
+type RunOptions struct {
+	Full   bool `json:"full,omitempty"   doc:"Read all rows although the sync has a cursor."`
+	Accept bool `json:"accept,omitempty" doc:"Proceed although a table lost a column or most of its rows."`
+	Resend bool `json:"resend,omitempty" doc:"Send unchanged values too, which overwrites newer ones."`
+}
+
+func (o RunOptions) with(other *RunOptions) *RunOptions {
+	if other != nil {
+		o = RunOptions{o.Full || other.Full, o.Accept || other.Accept, o.Resend || other.Resend}
+	}
+	return &o
+}
+
+// stored is a sync's document, as far as scheduling and the status need it.
+type stored struct {
+	*control.Resource
+	source, every, cursor string
+	next                  Schedule
+}
+
+func newStored(r *control.Resource) *stored {
+	var d struct{ Connection, Directory, Table, Path, Query, Every, Cursor string }
+	_ = json.Unmarshal(r.Spec, &d) // a run reports an invalid document
+	s := &stored{Resource: r, source: d.Connection + d.Directory, every: d.Every, cursor: d.Cursor}
+	if d.Query != "" {
+		d.Table = "query"
+	}
+	if part := cmp.Or(d.Table, d.Path); part != "" {
+		s.source += ": " + part
+	}
+	s.next, _ = ParseSchedule(d.Every)
+	return s
+}
+
+// due returns when a node should take the sync, or false if none should.
+func (s *stored) due(r *record) (time.Time, bool) {
+	switch {
+	case r.Lease != nil:
+		return r.Lease.Expires, true
+	case r.Request != nil:
+		return time.Time{}, true
+	case s.next == nil:
+		return time.Time{}, false
+	case r.Version != s.Version:
+		return time.Time{}, true
+	}
+	at := s.next(r.Ended.UTC()) // nodes may have different time zones
+	return at, !at.IsZero()
+}
+
+func (s *stored) status(r *record, now time.Time) Status {
+	out := Status{
+		Name: s.Name, Version: s.Version, Source: s.source, Every: s.every, Cursor: s.cursor,
+		State: StateIdle, LastSuccess: r.LastSuccess, LastRun: r.LastRun, Failures: r.Failures,
+	}
+	at, scheduled := s.due(r)
+	switch {
+	case scheduled && !at.After(now):
+		out.State = StateQueued
+	case r.Lease != nil:
+		out.State, out.Node = StateRunning, r.Lease.Node
+	default:
+		if out.NextRun = at; r.Failures > 0 {
+			out.State = StateFailed
+		}
+	}
+	return out
+}

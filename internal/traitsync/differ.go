@@ -1,0 +1,154 @@
+package traitsync
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// change is one person's update.
+type change struct {
+	key     string
+	payload []byte      // nil if there is nothing to send
+	pending cellDigests // to remember while it is in flight
+	settled sent        // to remember once it is stored
+}
+
+// batchMax bounds the changes that are under way, and batchBytes their size.
+const (
+	batchMax   = 8192
+	batchBytes = 8 << 20
+)
+
+// recorder takes a differ's decisions to a state.
+type recorder interface {
+	// keep is given the entry of a person who needs no update.
+	keep(key []byte, s sent) error
+	change(ctx context.Context, one change) error
+}
+
+// differ decides what each person is sent, wherever the state is kept.
+type differ struct {
+	*reading
+	shape *shape
+	out   recorder
+
+	seed  uint64
+	whole bool      // every row of every table could be read
+	names []string  // of all traits that anyone may have from this sync
+	dated time.Time // the timestamp of updates; zero for none
+	dirty bool      // the state has changed
+}
+
+func newDiffer(r *reading, s *shape, out recorder) differ {
+	return differ{reading: r, shape: s, out: out, seed: s.seed(), whole: r.result.Bad == 0, names: slices.Concat(s.Names, s.Gone)}
+}
+
+// person sends the cells that changed. Before is nil for a person who was never sent.
+func (d *differ) person(ctx context.Context, p *person, before *sent) error {
+	now := p.hash(d.seed)
+	same := before != nil && now == before.hash
+	if same && len(before.cells) > 0 && !d.options.Again {
+		d.result.Unchanged++
+		return d.out.keep(p.key, *before)
+	}
+	names := d.names
+	if before == nil {
+		names = nil
+	}
+	cells, err := d.usableCells(p, names)
+	if err != nil {
+		d.bad(fmt.Errorf("%s: %w", p.key, err))
+		if before == nil {
+			return nil
+		}
+		return d.out.keep(p.key, *before)
+	}
+	d.dirty = true
+	one := d.update(p.key, cells, before)
+	one.settled.hash = now
+	if one.payload == nil || same && !d.options.Again {
+		d.result.Unchanged++
+		return d.out.keep(p.key, one.settled)
+	}
+	return d.out.change(ctx, one)
+}
+
+// update builds the message that brings a person from the ledger's entry to the cells.
+func (d *differ) update(key []byte, cells []cell, before *sent) change {
+	one := change{key: string(key)}
+	which, was := changedCells, cellDigests(nil)
+	if before == nil {
+		which = allCells
+	} else if was = before.cells; d.options.Again {
+		which = ownedCells
+	}
+	var send []cell
+	send, one.pending, one.settled.cells = diff(cells, was, which)
+	at := d.dated
+	if before != nil && len(was) == 0 {
+		// The first ledger format does not say which cells changed. Dated at its last
+		// run, the whole row replaces what it sent and leaves anything newer.
+		send, at, one.pending = cells, d.shape.LegacyRun, nil
+	}
+	if len(send) > 0 {
+		one.payload = message(key, send, at)
+	}
+	return one
+}
+
+// usableCells returns a person's cells, or the reason why the person cannot be sent.
+func (r *reading) usableCells(p *person, names []string) ([]cell, error) {
+	if p.rows > 1 {
+		return nil, fmt.Errorf("%d rows of %s have this key: put a table with several rows per user under lists", p.rows, r.People)
+	}
+	cells, err := p.cells(r.listNames(), names)
+	if err == nil {
+		_, err = rules.DecodeTraits(message(p.key, cells, time.Time{}), membership.JSON) // as the log will
+	}
+	return cells, err
+}
+
+// gone is told of every key in the ledger that has no row any more.
+func (d *differ) gone(ctx context.Context, key []byte, before sent) error {
+	if !d.Unset || !d.whole { // a row that cannot be read may be this one
+		return d.out.keep(key, before)
+	}
+	cells := make([]cell, len(d.names))
+	for i, name := range d.names {
+		cells[i].name = name
+	}
+	d.dirty = true
+	one := d.update(key, cells, &before)
+	one.settled = sent{hash: unset}
+	return d.out.change(ctx, one)
+}
+
+func (d *differ) count(one change) {
+	if one.settled.hash == unset {
+		d.result.Removed++
+	} else {
+		d.result.Updated++
+	}
+}
+
+// publish returns once the log has stored a batch.
+func publish(ctx context.Context, to Publisher, batch []change) error {
+	for _, one := range batch {
+		if one.payload == nil {
+			continue
+		}
+		if err := to.UpdateTraitsRawAsync(ctx, usher.UserKey(one.key), one.payload); err != nil {
+			return fmt.Errorf("%w: %w", ErrNotSent, err)
+		}
+	}
+	if err := to.Flush(ctx); err != nil {
+		return fmt.Errorf("%w: %w", ErrNotSent, err)
+	}
+	return nil
+}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -26,7 +27,7 @@ const (
 	traitPrefix = "list_"
 	// uploadTimeout bounds an upload, which outlives its request once it has begun.
 	uploadTimeout = 5 * time.Minute
-	sampleMax     = 5
+	queryTimeout  = 30 * time.Second
 )
 
 // Request is an upload.
@@ -80,10 +81,6 @@ func Upload(ctx context.Context, svc *control.Service, actor control.Actor, key 
 	if err != nil {
 		return nil, err
 	}
-	if u.client, err = usher.FromConn(svc.Conn().NATS()); err != nil {
-		return nil, err
-	}
-	defer u.client.Close()
 	removed, err := u.compare(ctx, f)
 	if err != nil || r.DryRun {
 		return &f.Result, err
@@ -148,10 +145,9 @@ func marshal(v any) json.RawMessage {
 // upload is one call of Upload.
 type upload struct {
 	*list
-	svc    *control.Service
-	actor  control.Actor
-	client *usher.Client
-	tag    string
+	svc   *control.Service
+	actor control.Actor
+	tag   string
 }
 
 // compare counts the changes, and returns the members that the file lacks.
@@ -160,15 +156,23 @@ func (u *upload) compare(ctx context.Context, f *file) (removed []usher.UserKey,
 	if !f.Replaces {
 		return nil, nil
 	}
-	members, err := u.client.Members(ctx, u.key)
-	for i := range members {
-		if key := members[i].Key; f.listed[key] {
-			f.Added--
-		} else if f.Removed++; members[i].UserID != "" {
-			removed = append(removed, key)
+	for after := usher.UserKey(""); ; {
+		request := map[string]any{"audience": u.key, "shadows": true, "after": after}
+		page, err := node.Ask[node.MembersPage](ctx, u.svc.Conn().NATS(), subject.RequestMembers, request, queryTimeout)
+		if err != nil {
+			return nil, fmt.Errorf("read the current members: %w", err)
+		}
+		for _, m := range page.Members {
+			if f.listed[m.Key] {
+				f.Added--
+			} else {
+				f.Removed, removed = f.Removed+1, append(removed, m.Key)
+			}
+		}
+		if after = page.Next; after == "" {
+			return removed, nil
 		}
 	}
-	return removed, err
 }
 
 // replace accepts both the old tags and the new one while the traits change, so that
@@ -224,15 +228,20 @@ func (u *upload) define(ctx context.Context, tags []string, dryRun bool) (revisi
 }
 
 func (u *upload) setTrait(ctx context.Context, ids []usher.UserKey, value any, at time.Time) error {
+	client, err := usher.FromConn(u.svc.Conn().NATS())
+	if err != nil {
+		return err
+	}
+	defer client.Close()
 	update := struct {
 		UserID    usher.UserKey   `json:"userId"`
 		Timestamp time.Time       `json:"timestamp"`
 		Traits    json.RawMessage `json:"traits"`
 	}{Timestamp: at, Traits: marshal(map[string]any{u.trait(): value})}
 	for _, update.UserID = range ids {
-		if err := u.client.UpdateTraitsRawAsync(ctx, update.UserID, marshal(update)); err != nil {
+		if err := client.UpdateTraitsRawAsync(ctx, update.UserID, marshal(update)); err != nil {
 			return err
 		}
 	}
-	return u.client.Flush(ctx)
+	return client.Flush(ctx)
 }

@@ -21,6 +21,9 @@ const (
 	IDsMax = 100_000
 	// badRowsMax is how many bad rows a Result lists.
 	badRowsMax = 100
+	sampleMax  = 5
+	// stdinPrefix begins the messages of package source about a stream.
+	stdinPrefix = "standard input: "
 )
 
 // BadRow is a row that was left out.
@@ -46,13 +49,14 @@ func read(ctx context.Context, r *Request, placeholders membership.Placeholders)
 		placeholders: placeholders, rounded: regexp.MustCompile(`^\d[.,]\d+E\+\d+$`),
 	}
 	var err error
-	if text := strings.TrimPrefix(r.Text, "\ufeff"); r.Column == "" {
+	text := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimPrefix(r.Text, "\ufeff"))
+	if r.Column == "" {
 		err = f.readLines(text)
 	} else {
 		err = f.readCSV(ctx, text, r.Column)
 	}
 	if err != nil {
-		return nil, control.Refusef(control.CodeInvalid, "%w", err)
+		return nil, control.Refusef(control.CodeInvalid, "%s", strings.TrimPrefix(err.Error(), stdinPrefix))
 	}
 	f.IDs = len(f.ids)
 	return f, nil
@@ -60,7 +64,7 @@ func read(ctx context.Context, r *Request, placeholders membership.Placeholders)
 
 func (f *file) readLines(text string) error {
 	row := 0
-	for line := range strings.Lines(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text)) {
+	for line := range strings.Lines(text) {
 		row++
 		switch id := strings.TrimSpace(line); {
 		case id == "":
@@ -86,7 +90,7 @@ func (f *file) readCSV(ctx context.Context, text, column string) error {
 	table := source.Table{
 		From: "-", Stdin: strings.NewReader(text), Format: "csv", Encoding: "utf-8", Key: column,
 		Columns: []source.Column{{Name: column, As: "id"}}, Types: map[string]string{column: "text"},
-		Warn: func(message string) { f.Warnings = append(f.Warnings, message) },
+		Warn: func(message string) { f.Warnings = append(f.Warnings, strings.TrimPrefix(message, stdinPrefix)) },
 	}
 	row := 1
 	_, err := table.Read(ctx, func(r source.Row) error {

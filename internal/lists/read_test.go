@@ -16,7 +16,7 @@ func TestRead(t *testing.T) {
 		{"User ID\nann\nid", "", "[ann id], 0 repeated, bad [1]"},
 		{"ann,pro\n\"bob\"\nnull\n1.23457E+15\na\x00b\nJos\ufffd\n" + strings.Repeat("x", 2000) + "\n1e5", "", "[1e5], 0 repeated, bad [1 2 3 4 5 6 7]"},
 		{"name;ID\nAnn;007\nBob;\n\"C;\";\"a,b\"\nDora\nAnn;007\n", "id", "[007 a,b], 1 repeated, bad [3 5]"},
-		{"id\nZoë\n9007199254740993", "id", "[Zoë 9007199254740993], 0 repeated, bad []"},
+		{"id\rZoë\r9007199254740993", "id", "[Zoë 9007199254740993], 0 repeated, bad []"},
 	} {
 		f, err := read(t.Context(), &Request{Text: c.text, Column: c.column}, membership.Placeholders{})
 		if err != nil {

@@ -48,6 +48,24 @@ func TestSmallIsWhole(t *testing.T) {
 	}
 }
 
+func TestEventBeforeAFoldIsInexact(t *testing.T) {
+	t.Parallel()
+	rapid.Check(t, func(t *rapid.T) {
+		b := newBounded(t, "audience: a\nwhen: {sequence: [{event: A}, {event: B, within: 1s}], within: lifetime}\n")
+		b.fold(8)
+		at := int64(100_000)
+		for range rapid.IntRange(9, 20).Draw(t, "events") {
+			at += 100 * idle
+			if got := b.feed(at, at, `{"event":"B","userId":"u"}`); got.Inexact {
+				t.Fatalf("in order: got %+v", got)
+			}
+		}
+		if got := b.feed(at, 100_000+100*idle-1, `{"event":"A","userId":"u"}`); got.True || !got.Inexact {
+			t.Fatalf("got %+v, want false and inexact", got)
+		}
+	})
+}
+
 // TestBoundsTellWhenTheyMatter runs conditions that keep little beside the
 // same that keep enough: where they differ, the first say that they are
 // inexact.

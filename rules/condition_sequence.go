@@ -16,8 +16,9 @@ import (
 // events may come in any order, and nothing has to be taken back. Beyond
 // fewOccurrences a sequenceIndex gives the same answers without that pass.
 //
-// Beyond foldedFrom events it keeps, of what no late event reaches, only the
-// newest that ends a beginning of the sequence, marked as such.
+// At its limit of events it folds the old ones: it keeps only the newest that
+// ends a beginning of the sequence, marked as such. It does not fold earlier,
+// because a merge or an import can bring events of any age.
 type sequenceLeaf struct {
 	window         // session, and the bound from the first to the last step
 	lifetime bool  // neither
@@ -26,7 +27,7 @@ type sequenceLeaf struct {
 	absence  *sequenceStep // the last step, if it is one; not among steps
 	paths    []*pathNode   // of the values that are remembered of each event
 	keep     int           // occurrencesMax, and
-	folds    int           // foldedFrom, less in a test
+	folds    int           // from how many it folds; less in a test
 	plan     sequencePlan
 }
 
@@ -56,9 +57,9 @@ const (
 	stepsMarked = 1<<stepBits - 1
 )
 
-// foldedFrom is from how many events on those that no late event reaches are
-// folded.
-const foldedFrom = 64
+// foldEnd marks the newest event of a fold. One that arrives later and stands
+// before it makes the result inexact.
+const foldEnd = 1 << (2 * stepBits)
 
 func (l *sequenceLeaf) scoped() bool { return !l.lifetime }
 
@@ -95,6 +96,7 @@ func (l *sequenceLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) 
 		values = append(values, clonePlain(e.eventValue(path.slot).plain()))
 	}
 	newest := at == int(e.state.records[i].n)
+	noteFolded(e, i, at)
 	e.put(i, at, newOccurrence(&e.place, uint64(as)), values...)
 	if e.place.part == importPartition { // the events after it are still to come
 		l.trimBefore(e, c, i, e.place.at)
@@ -106,7 +108,22 @@ func (l *sequenceLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) 
 }
 
 func (l *sequenceLeaf) join(e *Evaluator, _ condIndex, i int, o occurrence, values []any) {
-	e.placeIn(i, o, values)
+	at, _ := e.state.upTo(e.state.referencesOf(i), &o.moment)
+	noteFolded(e, i, at)
+	if o.bits&foldEnd != 0 { // the record's own events may stand in the other's fold
+		e.state.records[i].lost = true
+	}
+	e.put(i, at, o, values...)
+}
+
+// noteFolded marks the i-th record as inexact if a place in it has been folded.
+func noteFolded(e *Evaluator, i, at int) {
+	rec := &e.state.records[i]
+	bits := e.state.bitsOf(rec.cond)
+	const foldedMax = 2 * audience.StepsMax // more than a fold leaves
+	for ; at < min(len(bits), foldedMax); at++ {
+		rec.lost = rec.lost || bits[at]&foldEnd != 0
+	}
 }
 
 func (l *sequenceLeaf) trim(e *Evaluator, c condIndex, i int) { l.trimBefore(e, c, i, e.now) }
@@ -226,7 +243,7 @@ func (l *sequenceLeaf) lacks(*Evaluator, audience.Condition, any) string { retur
 // newest complete chain.
 func (l *sequenceLeaf) fold(e *Evaluator, c condIndex, i int, before int64) {
 	n := e.state.before(e.state.referencesOf(i), before)
-	if n <= len(l.steps)+1 || l.refers() && (l.lifetime || l.absence != nil) {
+	if n <= len(l.steps)+2 || l.refers() && (l.lifetime || l.absence != nil) {
 		return
 	}
 	old := make([]occurrence, n)
@@ -237,6 +254,7 @@ func (l *sequenceLeaf) fold(e *Evaluator, c condIndex, i int, before int64) {
 	values := slices.Clone(e.state.valuesOf(c)[:n*width])
 	e.chains.run(e, l, old, values)
 	kept := e.chains.ends(l, old)
+	kept[n-1] |= foldEnd
 	e.drop(i, 0, n)
 	absent := uint64(1) << len(l.steps) // the newest such event stays: it also breaks imported chains
 	for at := n - 1; at >= 0; at-- {
@@ -250,7 +268,7 @@ func (l *sequenceLeaf) fold(e *Evaluator, c condIndex, i int, before int64) {
 
 // draftSequence compiles a sequence.
 func (c *compiler) draftSequence(d *draft, cond *audience.Sequence) {
-	l := &sequenceLeaf{window: newWindow(cond.Within), lifetime: cond.Within.Lifetime, lasts: int64(cond.Lasts), keep: audience.OccurrencesMax, folds: foldedFrom}
+	l := &sequenceLeaf{window: newWindow(cond.Within), lifetime: cond.Within.Lifetime, lasts: int64(cond.Lasts), keep: audience.OccurrencesMax, folds: audience.OccurrencesMax}
 	names := make(map[string]int)
 	for i := range cond.Steps {
 		s := &cond.Steps[i]

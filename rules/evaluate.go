@@ -25,15 +25,16 @@ type Evaluator struct {
 	// to see that it matters.
 	Heirless bool
 
-	set   *RuleSet
-	state *State
-	key   membership.UserKey
-	idle  audience.Millis
-	now   int64
-	saved State // the state as Begin found it
-	undo  undoLog
-	owned int64 // see Owned
-	few   int   // fewOccurrences, another in a test
+	set    *RuleSet
+	state  *State
+	key    membership.UserKey
+	idle   audience.Millis
+	now    int64
+	saved  State // the state as Begin found it
+	undo   undoLog
+	owned  int64         // see Owned
+	ledger *ImportLedger // see Imported
+	few    int           // fewOccurrences, another in a test
 
 	expiring   bool // time alone causes the evaluation at this instant
 	scheduling bool // a lower bound of the next change will do: see nextChange
@@ -87,6 +88,7 @@ func NewEvaluator() *Evaluator { return &Evaluator{few: fewOccurrences} }
 func (e *Evaluator) Begin(st *State, key membership.UserKey, rs *RuleSet, idle audience.Millis) {
 	e.use(rs)
 	e.state, e.key, e.idle, e.owned = st, key, idle, firstInstant
+	e.ledger = nil
 	e.save()
 	e.visitEnded, e.computing.publicTouched = false, false
 	e.recalled = e.recalled[:0]
@@ -235,7 +237,7 @@ func (e *Evaluator) Count(ev *Event, seq uint64, partition int, active bool) (be
 	}
 	e.takeContext()
 	e.matched = e.set.events.match(e, ev, e.place.at, e.matched[:0])
-	e.feed()
+	e.feed(ev)
 	if e.set.measurements != nil {
 		e.countGoals()
 	}
@@ -247,8 +249,9 @@ func (e *Evaluator) Count(ev *Event, seq uint64, partition int, active bool) (be
 }
 
 // feed feeds the event at hand to the conditions that look for it.
-func (e *Evaluator) feed() {
+func (e *Evaluator) feed(ev *Event) {
 	e.gatherFed()
+	e.skipImported(ev)
 	for _, f := range e.fed {
 		if e.set.conds[f.cond].feeds.feed(e, f.cond, f.as) {
 			e.touch(f.cond)

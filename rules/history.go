@@ -28,6 +28,8 @@ type Lookback struct {
 	Label  string
 	Span   audience.Millis // how far back it counts at most; [Everything] for a lifetime
 	Events []Selector
+	// AddsUp reports that it keeps a total and forgets the events in it.
+	AddsUp bool
 	// Admits reports that missing events can put a user into the audience.
 	// Only [RuleSet.LookbacksOf] sets it.
 	Admits bool
@@ -45,7 +47,7 @@ func (rs *RuleSet) Lookbacks() []Lookback {
 }
 
 func (c *condition) lookback() Lookback {
-	l := Lookback{ID: c.id, Label: c.label, Span: c.span()}
+	l := Lookback{ID: c.id, Label: c.label, Span: c.span(), AddsUp: c.sumsLifetime()}
 	audience.Walk(c.source, func(part audience.Condition) {
 		for _, m := range part.Events() {
 			names := m.Names

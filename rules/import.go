@@ -33,37 +33,79 @@ const (
 // Import is the member "import" of a message of type [ImportType].
 type Import struct {
 	Cutoffs []ImportCutoff `json:"cutoffs"`
-	// Events have no ids. They are sorted by time, and those of one name are adjacent.
-	Events []json.RawMessage `json:"events"`
+	// Events are the objects in the member "events". They have no ids and are sorted by
+	// time, and those of one name are adjacent.
+	Events []string `json:"-"`
 	// Ordinal counts the events of the first one's time and name in earlier messages.
 	Ordinal uint64 `json:"ordinal,omitempty"`
 	// More defers the key's evaluation until the next message of the import.
 	More bool `json:"more,omitempty"`
+	// Ingested holds, by index in Events, the ingestion time of an event's live copy, or 0
+	// if it is known to have none. Other events are compared with what a condition remembers.
+	Ingested map[int]int64 `json:"ingested,omitempty"`
+	// Seconds says that the timestamps are truncated to seconds.
+	Seconds bool `json:"seconds,omitempty"`
 }
 
 // ImportCutoff lists the conditions that take the events before an instant. Others take none.
 type ImportCutoff struct {
-	Before     int64    `json:"before"`
+	Before int64 `json:"before"`
+	// Live is the ingestion time from which they have counted live events. It replaces
+	// Before for an event with a known live copy.
+	Live       int64    `json:"live"`
 	Conditions []uint64 `json:"conditions"`
 }
 
 // finishImport reads an import message. Web pages cannot send one.
 func (x *extractor) finishImport() bool {
-	var message struct {
-		Import *Import `json:"import"`
-	}
-	if x.ev.Public || json.Unmarshal([]byte(x.sc.s), &message) != nil || message.Import == nil {
+	message := readImport(x.sc.s)
+	if x.ev.Public || message == nil {
 		return x.reject(membership.ReasonUnknownType, `the type "import" is reserved for usher import`)
 	}
-	x.ev.Call, x.ev.Name, x.ev.Import = audience.Track, ImportName, message.Import
+	x.ev.Call, x.ev.Name, x.ev.Import = audience.Track, ImportName, message
 	return true
+}
+
+// readImport returns the member "import" of a valid JSON object, or nil if that is no
+// [Import]. Its events share the body's memory.
+func readImport(body string) (message *Import) {
+	sc := scanner{s: body}
+	sc.peek()
+	for ok := sc.open('}'); ok; ok = sc.more('}') {
+		if name, _ := sc.name(); name != "import" || sc.peek() != '{' {
+			sc.skip()
+			continue
+		}
+		var events []string
+		others := []byte{'{'}
+		for ok := sc.open('}'); ok; ok = sc.more('}') {
+			from := sc.i
+			if name, _ := sc.name(); name != "events" || sc.peek() != '[' {
+				sc.skip()
+				others = append(append(others, body[from:sc.i]...), ',')
+				continue
+			}
+			for ok := sc.open(']'); ok; ok = sc.more(']') {
+				sc.peek()
+				start := sc.i
+				sc.skip()
+				events = append(events, body[start:sc.i])
+			}
+		}
+		others[len(others)-1] = '}'
+		if message = (&Import{Events: events}); json.Unmarshal(others, message) != nil {
+			return nil
+		}
+	}
+	return message
 }
 
 // Importer feeds the events of one import message to conditions. It affects neither
 // sessions, traits nor the latest context.
 type Importer struct {
 	e       *Evaluator
-	rest    []json.RawMessage
+	message *Import
+	read    int // how many of its events
 	event   Event
 	mark    importMark // of event
 	ordinal uint64
@@ -74,11 +116,13 @@ type Importer struct {
 
 	targets map[condIndex]*importTarget
 	ledger  *ImportLedger
+	copies  []importCopy // that the ledger lacks
 }
 
 // importTarget is a condition during one import message.
 type importTarget struct {
 	before int64
+	since  int64          // see ImportCutoff.Live
 	total  *importedTotal // nil unless it is a total that an event has matched
 	added  []importMark   // to the total
 
@@ -90,11 +134,11 @@ type importTarget struct {
 
 // Import begins an import message at its first event. The ledger may be nil.
 func (e *Evaluator) Import(message *Import, ledger *ImportLedger) *Importer {
-	im := &Importer{e: e, rest: message.Events, ordinal: message.Ordinal, ledger: ledger.clone(), targets: make(map[condIndex]*importTarget)}
+	im := &Importer{e: e, message: message, ordinal: message.Ordinal, ledger: ledger.clone(), targets: make(map[condIndex]*importTarget)}
 	for _, cutoff := range message.Cutoffs {
 		for _, id := range cutoff.Conditions {
 			if c, ok := e.set.condition(id); ok && e.set.conds[c].span() > 0 {
-				im.targets[c] = &importTarget{before: min(cutoff.Before, e.now)}
+				im.targets[c] = &importTarget{before: min(cutoff.Before, e.now), since: cutoff.Live}
 			}
 		}
 	}
@@ -107,11 +151,11 @@ func (e *Evaluator) Import(message *Import, ledger *ImportLedger) *Importer {
 func (im *Importer) Next() (at int64, ok bool) { return im.mark.at, !im.ended }
 
 func (im *Importer) advance(first bool) {
-	if im.ended = len(im.rest) == 0; im.ended {
+	if im.ended = im.read == len(im.message.Events); im.ended {
 		return
 	}
-	fields, _ := strings.CutPrefix(string(im.rest[0]), "{")
-	im.rest = im.rest[1:]
+	fields, _ := strings.CutPrefix(im.message.Events[im.read], "{")
+	im.read++
 	im.refused = im.e.set.decodeInto(&im.event, `{"userId":"-",`+fields)
 	if at := im.event.Timestamp; im.refused == nil && (at == membership.Never || !first && at < im.mark.at) {
 		im.refused = &membership.Rejection{Reason: membership.ReasonBadTimestamp, Detail: "imported events need timestamps in ascending order"}
@@ -119,9 +163,7 @@ func (im *Importer) advance(first bool) {
 	if im.ended = im.refused != nil; im.ended {
 		return
 	}
-	h := fnv.New32a()
-	_, _ = h.Write(append([]byte{byte(im.event.Call)}, im.event.Name...)) // does not fail
-	name := uint64(h.Sum32())
+	name := importedName(&im.event)
 	switch {
 	case first:
 	case im.mark.at == im.event.Timestamp && im.mark.name() == name:
@@ -130,6 +172,13 @@ func (im *Importer) advance(first bool) {
 		im.ordinal = 0
 	}
 	im.mark = importMark{im.event.Timestamp, name<<ordinalBits | im.ordinal%ImportOrdinalsMax}
+}
+
+// importedName returns the hash that stands for an event's call and name in its place.
+func importedName(ev *Event) uint64 {
+	h := fnv.New32a()
+	_, _ = h.Write(append([]byte{byte(ev.Call)}, ev.Name...)) // does not fail
+	return uint64(h.Sum32())
 }
 
 // Count feeds the next event to the state at hand.
@@ -142,9 +191,10 @@ func (im *Importer) Count() {
 	}
 	e.matched = e.set.events.match(e, ev, e.place.at, e.matched[:0])
 	e.gatherFed()
+	copied := im.liveCopy()
 	for _, f := range e.fed {
-		if t := im.targets[f.cond]; t != nil && im.mark.at < t.before {
-			im.feed(f, t)
+		if t := im.targets[f.cond]; t != nil && (im.mark.at < t.before || copied > 0 && im.mark.at <= e.now) {
+			im.feed(f, t, copied)
 		}
 	}
 	for i := range ev.values {
@@ -154,10 +204,37 @@ func (im *Importer) Count() {
 	im.advance(false)
 }
 
-func (im *Importer) feed(f fed, t *importTarget) {
+// unknownCopy says that an event may or may not have arrived live.
+const unknownCopy = -1
+
+// liveCopy returns the ingestion time of the current event's live copy, 0 if it has none,
+// or unknownCopy. The ledger keeps it for imports that run after the log has dropped the copy.
+func (im *Importer) liveCopy() int64 {
+	if ingested, ok := im.ledger.liveCopy(im.mark); ok {
+		return ingested
+	}
+	ingested, ok := im.message.Ingested[im.read-1]
+	if !ok {
+		return unknownCopy
+	}
+	if ingested > 0 {
+		im.copies = append(im.copies, importCopy{im.mark, ingested})
+	}
+	return ingested
+}
+
+// resolution returns how many milliseconds a timestamp stands for.
+func (im *Importer) resolution() int64 {
+	if im.message.Seconds {
+		return 1000
+	}
+	return 1
+}
+
+func (im *Importer) feed(f fed, t *importTarget, copied int64) {
 	e, cond := im.e, &im.e.set.conds[f.cond]
 	if t.state != e.state {
-		t.state, t.live = e.state, e.liveBefore(f.cond, t.before)
+		t.state, t.live = e.state, e.liveBefore(f.cond, t.before+im.resolution()-1)
 		if cond.sumsLifetime() {
 			t.total = im.ledger.total(cond.id)
 			t.live = t.total.noteLive(t.live)
@@ -168,7 +245,7 @@ func (im *Importer) feed(f fed, t *importTarget) {
 			t.tied = im.earlier
 		}
 	}
-	if t.tied < liveTwins(cond, f.as, t.live, t.at) {
+	if copied > 0 && copied >= t.since || copied != 0 && t.tied < liveTwins(cond, f.as, t.live, t.at, t.at+im.resolution()) {
 		t.tied++
 		return // it also arrived live
 	}
@@ -194,11 +271,11 @@ func (e *Evaluator) liveBefore(c condIndex, before int64) []occurrence {
 	return slices.CompactFunc(live, func(a, b occurrence) bool { return a.moment == b.moment })
 }
 
-// liveTwins counts the live events of an instant that feed a condition as an imported one does.
-func liveTwins(c *condition, as marks, live []occurrence, at int64) (n int) {
+// liveTwins counts the live events from at to before until that feed a condition as an imported one does.
+func liveTwins(c *condition, as marks, live []occurrence, at, until int64) (n int) {
 	_, sequence := c.leaf.(*sequenceLeaf)
 	for _, o := range after(live, at) {
-		if o.at > at {
+		if o.at >= until {
 			break
 		}
 		if sequence && o.bits&stepsMarked == uint64(as) || !sequence && o.since == (as&since != 0) {
@@ -215,5 +292,6 @@ func (im *Importer) End() (*ImportLedger, *membership.Rejection) {
 			total.add(im.targets[c].added)
 		}
 	}
+	im.ledger.addCopies(im.copies)
 	return im.ledger.compact(), im.refused
 }

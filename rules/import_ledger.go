@@ -6,11 +6,39 @@ import (
 )
 
 // ImportLedger records which imported events the lifetime sums of one key have taken. Other
-// conditions need none: they remember an event's place for as long as it matters. The ledger
-// stays with the key that the import named, also when its history moves to a user. A nil
-// ledger is empty, and none is changed once [Importer.End] has returned it.
+// conditions need none: they remember an event's place for as long as it matters. It also
+// records which imported events arrived live. The ledger stays with the key that the import
+// named, also when its history moves to a user. A nil ledger is empty, and none is changed
+// once [Importer.End] has returned it.
 type ImportLedger struct {
 	totals []*importedTotal // by id
+	copies []importCopy     // by mark
+}
+
+// importCopy says when an imported event was also ingested live.
+type importCopy struct {
+	mark     importMark
+	ingested int64
+}
+
+// ImportCopiesMax is how many imported events with a live copy a key records, the newest.
+const ImportCopiesMax = 16_384
+
+func (l *ImportLedger) liveCopy(m importMark) (ingested int64, ok bool) {
+	i, ok := slices.BinarySearchFunc(l.copies, m, func(c importCopy, m importMark) int { return compareMarks(c.mark, m) })
+	if !ok {
+		return 0, false
+	}
+	return l.copies[i].ingested, true
+}
+
+func (l *ImportLedger) addCopies(added []importCopy) {
+	if len(added) == 0 {
+		return
+	}
+	all := slices.Concat(l.copies, added)
+	slices.SortFunc(all, func(a, b importCopy) int { return compareMarks(a.mark, b.mark) })
+	l.copies = all[max(0, len(all)-ImportCopiesMax):]
 }
 
 // importMark identifies an imported event of a key.
@@ -36,9 +64,14 @@ type importedTotal struct {
 	live []importMark
 }
 
-// singleMarksMax is how many imported events a total tells apart. Beyond it, the events of
-// one message and name are recorded as a range.
-const singleMarksMax = 512
+// Limits of a condition with [Lookback.AddsUp].
+const (
+	// ImportMarksMax is how many imported events it tells apart. Beyond it, the events of
+	// one message and name are recorded as a range.
+	ImportMarksMax = 512
+	// SummandsMax is how many live events it remembers before it adds them up.
+	SummandsMax = addedFrom
+)
 
 // sumsLifetime reports whether a condition adds up events and then forgets their places.
 func (c *condition) sumsLifetime() bool {
@@ -62,7 +95,7 @@ func (l *ImportLedger) clone() *ImportLedger {
 	if l == nil {
 		return &ImportLedger{}
 	}
-	out := &ImportLedger{make([]*importedTotal, len(l.totals))}
+	out := &ImportLedger{make([]*importedTotal, len(l.totals)), l.copies}
 	for i, t := range l.totals {
 		copied := *t
 		out.totals[i] = &copied
@@ -71,7 +104,7 @@ func (l *ImportLedger) clone() *ImportLedger {
 }
 
 func (l *ImportLedger) compact() *ImportLedger {
-	if l.totals = slices.DeleteFunc(l.totals, func(t *importedTotal) bool { return len(t.ranges)+len(t.live) == 0 }); len(l.totals) == 0 {
+	if l.totals = slices.DeleteFunc(l.totals, func(t *importedTotal) bool { return len(t.ranges)+len(t.live) == 0 }); len(l.totals)+len(l.copies) == 0 {
 		return nil
 	}
 	return l
@@ -94,7 +127,7 @@ func (t *importedTotal) has(m importMark) bool {
 
 // add records the events of one message, which are in order.
 func (t *importedTotal) add(added []importMark) {
-	singly := len(t.ranges)+len(added) <= singleMarksMax
+	singly := len(t.ranges)+len(added) <= ImportMarksMax
 	var ranges []importRange
 	for _, m := range added {
 		if !singly {
@@ -128,7 +161,7 @@ func (e *Evaluator) ReplaceImports(l *ImportLedger) *ImportLedger {
 	if l == nil {
 		return nil
 	}
-	next, diff := &ImportLedger{}, e.diff
+	next, diff := &ImportLedger{copies: l.copies}, e.diff
 	for _, t := range l.totals {
 		move := func(id uint64) { *next.total(id) = importedTotal{id, t.ranges, t.live} }
 		if _, kept := diff.to.condition(t.id); kept {
@@ -145,7 +178,17 @@ func (e *Evaluator) ReplaceImports(l *ImportLedger) *ImportLedger {
 
 // Write writes a ledger that is not nil.
 func (l *ImportLedger) Write(w *SnapshotWriter) {
-	w.List(len(l.totals))
+	w.List(len(l.totals) + min(len(l.copies), 1))
+	if len(l.copies) > 0 {
+		w.List(1) // in place of a total, which has more fields
+		w.List(3 * len(l.copies))
+		var previous importCopy
+		for _, c := range l.copies {
+			c.mark.write(w, previous.mark)
+			w.Int(c.ingested - previous.ingested)
+			previous = c
+		}
+	}
 	for _, t := range l.totals {
 		w.List(3)
 		w.Uint(t.id)
@@ -177,7 +220,12 @@ func readMark(r *SnapshotReader, from importMark) importMark {
 func ReadImportLedger(r *SnapshotReader) *ImportLedger {
 	l := &ImportLedger{}
 	for range r.List() {
-		r.Fields(3)
+		if fields := r.List(); fields == 1 {
+			l.readCopies(r)
+			continue
+		} else if fields != 3 {
+			r.Fail("an imported total of %d fields", fields)
+		}
 		t := l.total(r.Uint())
 		var previous importMark
 		for range r.List() / 4 {
@@ -190,4 +238,12 @@ func ReadImportLedger(r *SnapshotReader) *ImportLedger {
 		}
 	}
 	return l.compact()
+}
+
+func (l *ImportLedger) readCopies(r *SnapshotReader) {
+	var c importCopy
+	for range r.List() / 3 {
+		c = importCopy{readMark(r, c.mark), c.ingested + r.Int()}
+		l.copies = append(l.copies, c)
+	}
 }

@@ -256,6 +256,7 @@ func (st *step) event(e *rules.Event) *membership.Rejection {
 // happen lets an event count, and merges its traits. It reports whether it
 // began a visit.
 func (st *step) happen(e *rules.Event, o int64, active bool) (began bool, rejection *membership.Rejection) {
+	st.ev.Imported(st.s.imported)
 	began = st.ev.Count(e, st.in.Seq, st.in.Partition, active)
 	if e.Call == audience.Identify {
 		rejection = st.merge(e.Traits, e.Public, o)

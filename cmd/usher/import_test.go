@@ -25,7 +25,7 @@ when:
 		t.Fatalf("with a row without a user: exit code %d\n%s", code, said)
 	}
 	args = append(args, "--skip-invalid", "--json")
-	if out, said := mustRun(t, args...); !strings.Contains(out, `"usable":4`) || !strings.Contains(said, "warning: lapsed:") {
+	if out, said := mustRun(t, args...); !strings.Contains(out, `"usable":3`) || !strings.Contains(said, "warning: lapsed:") {
 		t.Errorf("a source that ends a week ago must not complete the history:\n%s%s", out, said)
 	}
 	if _, said := mustRun(t, append(args, "--covers-from", "lifetime")...); strings.Contains(said, "lapsed") {
@@ -33,6 +33,10 @@ when:
 	}
 	if out, _ := mustRun(t, on("members", "lapsed")...); !strings.Contains(out, "ann") || strings.Contains(out, "bob") {
 		t.Errorf("members:\n%s", out)
+	}
+	again := write(t, "e.jsonl", fmt.Sprintf(`{"userId":"cy","event":"Order Completed","timestamp":%q}`, ago(30)))
+	if _, said := mustRun(t, on("replay", again)...); !strings.Contains(said, "usher import") {
+		t.Errorf("a replay of the imported period gave no warning:\n%s", said)
 	}
 	for _, command := range [][]string{{"explain", "lapsed", "bob"}, {"timeline", "ann"}, {"audit"}} {
 		if out, _ := mustRun(t, on(command...)...); !strings.Contains(out, "import") {

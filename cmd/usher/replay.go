@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/importer"
 	"github.com/usher-audiences/usher/rules"
 )
 
@@ -101,6 +102,9 @@ func replayFile(ctx context.Context, con *console, flags replayFlags, file strin
 	}
 	defer client.Close()
 	r := &replay{con: con, flags: flags, client: client, source: source, start: time.Now()}
+	if err := r.findImports(ctx); err != nil {
+		return err
+	}
 	r.progress = newProgress(con, source, "replay")
 	err = r.run(ctx)
 	r.progress.done()
@@ -129,6 +133,18 @@ type replay struct {
 	first    time.Time // timestamp of the first event that has one
 	sent     int
 	result   replayResult
+
+	importedFrom, importedUntil int64 // see importer.Period
+}
+
+func (r *replay) findImports(ctx context.Context) error {
+	nc, err := r.flags.conn()
+	if err != nil {
+		return err
+	}
+	defer nc.Close()
+	r.importedFrom, r.importedUntil = importer.Period(ctx, nc)
+	return nil
 }
 
 // badLinesShown bounds the bad lines that are named one by one.
@@ -174,6 +190,10 @@ func (r *replay) refuse(ctx context.Context, bad *badLine) error {
 func (r *replay) send(ctx context.Context, e recordedLine) error {
 	if err := r.wait(ctx, e.timestamp); err != nil {
 		return err
+	}
+	if at := e.timestamp.UnixMilli(); !r.flags.shiftToNow && r.importedFrom <= at && at <= r.importedUntil {
+		r.importedUntil = 0 // warn once
+		r.progress.say("warning: usher import has loaded events of this period; copies of them count twice if they are anonymous or have other times")
 	}
 	payload := e.payload
 	if r.flags.shiftToNow {

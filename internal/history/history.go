@@ -22,6 +22,8 @@ const Always = math.MinInt64 / 2
 type coverage struct {
 	// Revision is the one that added the condition.
 	Revision uint64 `json:"r"`
+	// Inherits says that it took over the state of an earlier condition.
+	Inherits bool `json:"h,omitempty"`
 	// Live is the start of the live traffic that it has counted.
 	Live int64 `json:"l"`
 	// Imported is the start of imported history, which ends at Live, by [rules.Selector].
@@ -95,7 +97,7 @@ func (h *History) After(set *rules.RuleSet, at int64) *History {
 		}
 	}
 	for _, o := range rules.Origins(h.set, set) {
-		c := coverage{Revision: set.Revision(), Live: max(h.log.begins(at), at-int64(o.Backfill))}
+		c := coverage{Revision: set.Revision(), Inherits: len(o.Inherits) > 0, Live: max(h.log.begins(at), at-int64(o.Backfill))}
 		for _, from := range o.Inherits {
 			floor := int64(Always)
 			if from.Span != rules.Everything {
@@ -132,6 +134,15 @@ func (c *coverage) since(selector string) int64 {
 
 // Live returns the start of the live traffic that a condition has counted.
 func (h *History) Live(id uint64) int64 { return h.record.Conditions[id].Live }
+
+// Existed reports whether a condition may hold events that were imported under a revision.
+func (h *History) Existed(id, revision uint64) bool {
+	c := h.record.Conditions[id]
+	return c.Revision <= revision || c.Inherits
+}
+
+// LogBegins returns the ingestion time from which the retention guarantees a complete log.
+func (h *History) LogBegins(now int64) int64 { return h.log.begins(now) }
 
 // Imported is a claim that a condition has counted some events from an instant on.
 type Imported struct {

@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -16,16 +17,16 @@ const parts = 2 * buckets
 type message struct {
 	key     membership.UserKey
 	payload []byte
-	events  int // including the duplicates that it leaves out
+	events  int // the usable ones
 }
 
 // cutoffs returns the encoded cutoffs of the conditions that the source fills.
 func (b *Batch) cutoffs() ([]byte, error) {
 	cutoffs := []rules.ImportCutoff{}
 	for _, t := range b.filled() {
-		i := slices.IndexFunc(cutoffs, func(c rules.ImportCutoff) bool { return c.Before == t.before })
+		i := slices.IndexFunc(cutoffs, func(c rules.ImportCutoff) bool { return c.Before == t.before && c.Live == t.live })
 		if i < 0 {
-			i, cutoffs = len(cutoffs), append(cutoffs, rules.ImportCutoff{Before: t.before})
+			i, cutoffs = len(cutoffs), append(cutoffs, rules.ImportCutoff{Before: t.before, Live: t.live})
 		}
 		cutoffs[i].Conditions = append(cutoffs[i].Conditions, t.ID)
 	}
@@ -38,69 +39,89 @@ func (b *Batch) cutoffs() ([]byte, error) {
 
 // resolve gives each anonymous event to the user of the source's first sign-in at or after it.
 func (b *Batch) resolve() error {
-	if b.resolved {
-		return nil
-	}
-	b.resolved = true
 	for bucket := range buckets {
-		err := b.anonymous.each(bucket, func(records []record) error {
-			signIns := slices.DeleteFunc(slices.Clone(records), func(r record) bool { return r.user == "" })
-			for _, r := range records {
-				if r.user != "" {
-					continue
-				}
-				for len(signIns) > 0 && signIns[0].at < r.at {
-					signIns = signIns[1:]
-				}
-				to := &b.unlinked
-				if len(signIns) > 0 {
-					r.key, to = signIns[0].user, &b.users
-				}
-				if err := to.add(&r); err != nil {
-					return err
-				}
-			}
-			return nil
-		})
-		if err != nil {
+		if err := b.anonymous.each(bucket, b.resolveKey); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// messages calls send with the messages of one part, each key's oldest first.
-func (b *Batch) messages(part int, cutoffs []byte, send func(message) error) error {
-	if err := b.resolve(); err != nil {
-		return err
+func (b *Batch) resolveKey(records []record) error {
+	inSource := slices.DeleteFunc(slices.Clone(records), func(r record) bool { return r.user == "" || r.ingested != 0 })
+	inLog := slices.DeleteFunc(slices.Clone(records), func(r record) bool { return r.user == "" || r.ingested == 0 })
+	sourceTimes := map[[2]string]int64{} // by name and id, since a live copy must follow its event
+	for i := range records {
+		if r := &records[i]; r.ingested == 0 && r.messageID != "" {
+			sourceTimes[[2]string{r.name, r.messageID}] = r.at
+		}
 	}
-	from, idField := &b.users, "userId"
+	for _, r := range records {
+		if r.user != "" {
+			continue
+		}
+		at, copied := sourceTimes[[2]string{r.name, r.messageID}]
+		if !copied {
+			at = r.at
+		}
+		user := userAt(inSource, at)
+		if r.ingested == 0 {
+			b.usages[eventName{r.call, r.name}].note(r.at, digests{Owners: hash(r.at, r.key, user)})
+		}
+		if user == "" {
+			if err := b.unlinked.add(&r); err != nil {
+				return err
+			}
+			if r.ingested != 0 && !copied { // the source may have this event under its user
+				user = userAt(inLog, at)
+			}
+		}
+		if r.key = user; user != "" {
+			if err := b.users.add(&r); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// userAt returns the user of the first sign-in at or after an instant, or "".
+func userAt(signIns []record, at int64) string {
+	i, _ := slices.BinarySearchFunc(signIns, at, func(r record, at int64) int { return cmp.Compare(r.at, at) })
+	if i == len(signIns) {
+		return ""
+	}
+	return signIns[i].user
+}
+
+// eachKey calls visit with the records of each key of one part.
+func (b *Batch) eachKey(part int, visit func([]record) error) error {
 	if part >= buckets {
-		from, idField = &b.unlinked, "anonymousId"
+		return b.unlinked.each(part-buckets, visit)
 	}
-	return from.each(part%buckets, func(records []record) error {
+	return b.users.each(part, visit)
+}
+
+// messages calls send with the messages of one part of a planned batch, each key's oldest first.
+func (b *Batch) messages(part int, cutoffs []byte, send func(message) error) error {
+	idField := "userId"
+	if part >= buckets {
+		idField = "anonymousId"
+	}
+	return b.eachKey(part, func(records []record) error {
 		key := records[0].key
 		id, err := json.Marshal(key)
 		if err != nil {
 			return err
 		}
-		duplicates := len(records)
-		records = deduplicate(records)
-		duplicates -= len(records)
-		for ordinal := 0; len(records) > 0; duplicates = 0 {
+		// An early event with a live copy is sent too, so that its key records the copy.
+		events := slices.DeleteFunc(b.match(records).events, func(e event) bool { return !e.early() && !e.usable() })
+		for ordinal := 0; len(events) > 0; {
 			// The oldest event dates the message, so that an erasure drops it.
-			payload := fmt.Appendf(nil, `{"type":%q,%q:%s,"timestamp":%q,"import":{"cutoffs":%s,"ordinal":%d,"events":[`,
-				rules.ImportType, idField, id, membership.FormatTime(records[0].at), cutoffs, ordinal)
-			n := 0
-			for ; n < len(records) && (n == 0 || len(payload)+len(records[n].body)+len(`,],"more":false}}`) <= rules.EventMax); n++ {
-				payload = append(append(payload, records[n].body...), ',')
-				if ordinal++; n+1 == len(records) || !tied(&records[n], &records[n+1]) {
-					ordinal = 0
-				}
-			}
-			records = records[n:]
-			payload = fmt.Appendf(payload[:len(payload)-1], `],"more":%t}}`, len(records) > 0)
-			if err := send(message{membership.UserKey(key), payload, n + duplicates}); err != nil {
+			m := message{key: membership.UserKey(key), payload: fmt.Appendf(nil, `{"type":%q,%q:%s,"timestamp":%q,"import":{"cutoffs":%s,"seconds":%t,"ordinal":%d,"events":[`,
+				rules.ImportType, idField, id, membership.FormatTime(events[0].at), cutoffs, b.resolution == second, ordinal)}
+			events, ordinal = m.fill(events, ordinal)
+			if err := send(m); err != nil {
 				return err
 			}
 		}
@@ -108,15 +129,31 @@ func (b *Batch) messages(part int, cutoffs []byte, send func(message) error) err
 	})
 }
 
-func tied(a, b *record) bool { return a.at == b.at && a.call == b.call && a.name == b.name }
-
-// deduplicate keeps the first event of each name and messageId.
-func deduplicate(records []record) []record {
-	seen := make(map[[2]string]bool)
-	return slices.DeleteFunc(records, func(r record) bool {
-		id := [2]string{r.name, r.messageID}
-		again := seen[id]
-		seen[id] = r.messageID != ""
-		return again
-	})
+// fill completes a message with as many events as fit. It returns the others, and the
+// ordinal of their first.
+func (m *message) fill(events []event, ordinal int) ([]event, int) {
+	const overhead = len(`,"99999":9999999999999,],"ingested":{},"more":false}}`)
+	var ingested []byte
+	n := 0
+	for ; n < len(events) && (n == 0 || len(m.payload)+len(events[n].body)+len(ingested)+overhead <= rules.EventMax); n++ {
+		e := &events[n]
+		m.payload = append(append(m.payload, e.body...), ',')
+		if e.copied != 0 || e.distinct {
+			ingested = fmt.Appendf(ingested, `"%d":%d,`, n, e.copied)
+		}
+		if e.usable() {
+			m.events++
+		}
+		if ordinal++; n+1 == len(events) || !tied(e.record, events[n+1].record) {
+			ordinal = 0
+		}
+	}
+	m.payload[len(m.payload)-1] = ']'
+	if len(ingested) > 0 {
+		m.payload = fmt.Appendf(m.payload, `,"ingested":{%s}`, ingested[:len(ingested)-1])
+	}
+	m.payload = fmt.Appendf(m.payload, `,"more":%t}}`, n < len(events))
+	return events[n:], ordinal
 }
+
+func tied(a, b *record) bool { return a.at == b.at && a.call == b.call && a.name == b.name }

@@ -20,10 +20,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-const (
-	day    int64 = 24 * 60 * 60 * 1000
-	cutoff       = 20_000 * day
-)
+const cutoff = 20_000 * day
 
 func must(t testing.TB, err error) {
 	t.Helper()
@@ -40,10 +37,15 @@ type offline struct {
 	run         *dryrun.Run
 	log         []dryrun.Message
 	transitions []membership.Published
+
+	options   Options
+	purged    int // how many messages of the log an import no longer finds
+	summaries []summary
 }
 
-func (o *offline) Rules() *rules.RuleSet { return o.run.Rules() }
-func (*offline) Live(uint64) int64       { return cutoff }
+func (o *offline) Rules() *rules.RuleSet  { return o.run.Rules() }
+func (*offline) Live(uint64) int64        { return cutoff }
+func (*offline) Existed(_, _ uint64) bool { return true }
 
 func compile(t *testing.T, revision uint64, text string) *rules.RuleSet {
 	t.Helper()
@@ -87,14 +89,49 @@ func (o *offline) edit(at int64, text string) {
 	}))
 }
 
-func (o *offline) messages(now int64, lines []string) (all []message) {
+// plan returns a planned batch, which the caller closes.
+func (o *offline) plan(now int64, lines []string) *Batch {
 	o.t.Helper()
-	b, err := NewBatch(o, time.UnixMilli(now), Options{TempDir: o.t.TempDir()})
+	o.options.TempDir = o.t.TempDir()
+	b, err := NewBatch(o, time.UnixMilli(now), o.options)
 	must(o.t, err)
-	defer func() { must(o.t, b.Close()) }()
+	b.earlier = o.summaries
 	for _, line := range lines {
 		must(o.t, b.Add([]byte(line)))
 	}
+	add := b.logReader()
+	for _, m := range o.log[o.purged:] {
+		must(o.t, add(m.Body, membership.JSON, m.At))
+	}
+	if b.logBegins = history.Always; o.purged > 0 {
+		b.logBegins = now
+	}
+	must(o.t, b.plan())
+	return b
+}
+
+// check returns the code of the refusal, or else those of the warnings.
+func (o *offline) check(now int64, lines []string) string {
+	o.t.Helper()
+	b := o.plan(now, lines)
+	defer func() { must(o.t, b.Close()) }()
+	warnings, err := b.check()
+	var refusal *Refusal
+	if errors.As(err, &refusal) {
+		return "refused: " + refusal.Code
+	}
+	var codes []string
+	for _, w := range warnings {
+		codes = append(codes, w.Code)
+	}
+	return strings.Join(codes, " ")
+}
+
+func (o *offline) messages(now int64, lines []string) (all []message) {
+	o.t.Helper()
+	b := o.plan(now, lines)
+	defer func() { must(o.t, b.Close()) }()
+	o.summaries = b.addSummaries(o.summaries)
 	cutoffs, err := b.cutoffs()
 	must(o.t, err)
 	for part := range parts {
@@ -273,7 +310,7 @@ func TestBadInput(t *testing.T) {
 	o.expect("u", "spent", 1)
 }
 
-func randomDefinitions(r *rand.Rand, sequences bool) string {
+func randomDefinitions(r *rand.Rand) string {
 	pick := func(of ...string) string { return of[r.IntN(len(of))] }
 	var text strings.Builder
 	for i := range 12 {
@@ -284,7 +321,7 @@ func randomDefinitions(r *rand.Rand, sequences bool) string {
 		if strings.HasPrefix(value, "event") {
 			when = fmt.Sprintf("{%s, %s, count: {%s: %s}%s}", value, scope, pick("gte", "lt", "eq"), n, pick("", "", ", per: k"))
 		}
-		if sequences && r.IntN(4) == 0 {
+		if r.IntN(4) == 0 {
 			when = "{sequence: [{event: A}, {event: B, within: 1d}, " + pick("{event: C}", "{absent: C, for: 2d}") + "], within: " + pick("lifetime", "9d, lasts: 20d") + "}"
 		}
 		fmt.Fprintf(&text, "audience: a%d\nwhen: {all: [{event: [A, B, C], within: lifetime}, {%s: [%s]}]}\n---\nattribute: v%d\nvalue: {%s, %s}\n---\n",
@@ -299,12 +336,12 @@ type timedLine struct {
 }
 
 // randomTraffic returns 60 days before the cutoff and 10 after. Each device has one user.
-func randomTraffic(r *rand.Rand, anonymous bool) (all []timedLine) {
+func randomTraffic(r *rand.Rand) (all []timedLine) {
 	gap := []int64{day / 10, day / 2, 3 * day}[r.IntN(3)]
 	for at := cutoff - 60*day; at < cutoff+10*day; at += 1 + r.Int64N(gap) {
 		user := r.IntN(3)
 		id := fmt.Sprintf(`"userId":"u%d"`, user)
-		if anonymous && r.IntN(4) == 0 {
+		if r.IntN(4) == 0 {
 			id = fmt.Sprintf(`"anonymousId":"d%d"`, user)
 		}
 		line := fmt.Sprintf(`{%s,"event":"%c","messageId":"m%d","timestamp":%q,"properties":{"v":%d,"k":"%c"}}`,
@@ -324,26 +361,31 @@ func TestImportThenLiveEqualsAllLive(t *testing.T) {
 	t.Parallel()
 	for seed := range *seeds {
 		r := rand.New(rand.NewPCG(seed, 31))
-		sequences := seed%2 == 0 // live, a long sequence can miss the steps of an id that merges days later
-		definitions, traffic := randomDefinitions(r, sequences), randomTraffic(r, !sequences)
+		definitions, traffic := randomDefinitions(r), randomTraffic(r)
+		replayed := cutoff - []int64{0, 0, 5 * day, 50 * day}[r.IntN(4)] // from then on, events also arrive live
 		set := compile(t, 1, definitions)
 		live, imported := newOffline(t, set), newOffline(t, set)
 		var source []string
 		for _, e := range traffic {
 			live.send(e.at, e.line)
+			if e.at >= replayed && strings.Contains(e.line, "messageId") { // the warehouse has another clock
+				e.line = strings.Replace(e.line, membership.FormatTime(e.at), membership.FormatTime(e.at+r.Int64N(10*minute)-5*minute), 1)
+			}
 			source = append(source, e.line)
 		}
 		source = append(source, source[:len(source)/5]...)
 		r.Shuffle(len(source), func(i, j int) { source[i], source[j] = source[j], source[i] })
 		end := cutoff + 10*day
 		for _, e := range traffic {
-			if e.at >= cutoff {
-				if r.IntN(len(traffic)/7+1) == 0 {
-					imported.load(e.at, source)
-				}
-				imported.send(e.at, e.line)
+			if e.at > cutoff+hour && r.IntN(len(traffic)/7+1) == 0 {
+				imported.load(e.at, source)
+			}
+			if e.at >= replayed {
+				imported.send(max(e.at, cutoff), e.line)
 			}
 		}
+		imported.load(end, source)
+		imported.purged = len(imported.log)
 		imported.load(end, source)
 		for _, at := range []int64{end + 60_000, end + 8*day} {
 			must(t, errors.Join(live.run.Advance(at), imported.run.Advance(at)))

@@ -74,7 +74,7 @@ func (s *Sender) Send(ctx context.Context, b *Batch) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := b.resolve(); err != nil {
+	if err := b.plan(); err != nil {
 		return nil, err
 	}
 	revision := b.history.Rules().Revision()
@@ -86,8 +86,11 @@ func (s *Sender) Send(ctx context.Context, b *Batch) (*Result, error) {
 		return nil, err
 	}
 	defer run.client.Close()
-	if err := run.resume(ctx, fmt.Sprintf("%d-%x-%x-%x", revision, hash(cutoffs), b.users.digest, b.unlinked.digest)); err != nil {
+	if err := run.resume(ctx, fmt.Sprintf("%d-%x-%x", revision, hash(0, string(cutoffs), string(b.options.Similar)), b.survey.digest)); err != nil {
 		return nil, err
+	}
+	if err := b.recordSummaries(ctx, s.Conn); err != nil {
+		return nil, fmt.Errorf("record the import: %w", err)
 	}
 	result := &Result{Resumed: run.done.Events}
 	for run.done.Parts < parts {
@@ -150,7 +153,7 @@ func (s *sending) send(ctx context.Context, m message) error {
 func (s *sending) throttle(ctx context.Context, events int) error {
 	limit := uint64(backlogUnthrottled)
 	if s.Rate > 0 {
-		const burst = 5 * time.Millisecond
+		const burst = 50 * time.Millisecond // makes up for late timers and for loading a part
 		if earliest := time.Now().Add(-burst); s.due.Before(earliest) {
 			s.due = earliest
 		}

@@ -18,7 +18,7 @@ import (
 // buckets is how many parts the users are divided into. One part is in memory at a time.
 const buckets = 128
 
-// record is an event of a key, or a sign-in of an anonymous key.
+// record is an event of a key, or a sign-in of an anonymous key, from the source or the log.
 type record struct {
 	key       string
 	at        int64
@@ -27,6 +27,7 @@ type record struct {
 	messageID string
 	body      string // the event without ids
 	user      string // of a sign-in, which has no body
+	ingested  int64  // 0 unless it is from the log
 }
 
 func compareRecords(a, b record) int {
@@ -37,10 +38,15 @@ func compareRecords(a, b record) int {
 		strings.Compare(a.messageID, b.messageID), strings.Compare(a.body, b.body), strings.Compare(a.user, b.user))
 }
 
-func hash(data []byte) uint64 {
+// hash is the same in every run. Sums of hashes identify sets of events.
+func hash(at int64, texts ...string) uint64 {
 	h := fnv.New64a()
-	_, _ = h.Write(data) // does not fail
-	return h.Sum64()
+	for _, text := range texts {
+		_, _ = h.Write([]byte(text)) // does not fail
+		_, _ = h.Write([]byte{0})
+	}
+	x := (h.Sum64() ^ uint64(at)) * 0x9e3779b97f4a7c15 //nolint:gosec // only bits
+	return (x ^ x>>32) * 0x9e3779b97f4a7c15
 }
 
 // spool groups records by key in temporary files.
@@ -48,12 +54,12 @@ type spool struct {
 	dir     string
 	files   [buckets]*os.File
 	writers [buckets]*bufio.Writer
+	counts  [buckets]int
 	buffer  []byte
-	digest  uint64 // of all records, in any order
 }
 
 func (s *spool) add(r *record) error {
-	i := hash([]byte(r.key)) % buckets
+	i := hash(0, r.key) >> 32 % buckets
 	if s.files[i] == nil {
 		file, err := os.CreateTemp(s.dir, "usher-import-*")
 		if err != nil {
@@ -62,11 +68,12 @@ func (s *spool) add(r *record) error {
 		_ = os.Remove(file.Name()) // so that a kill leaves no events behind; close tries again
 		s.files[i], s.writers[i] = file, bufio.NewWriterSize(file, 32<<10)
 	}
-	b := append(binary.AppendVarint(s.buffer[:0], r.at), byte(r.call))
+	b := append(binary.AppendVarint(binary.AppendVarint(s.buffer[:0], r.ingested), r.at), byte(r.call))
 	for _, text := range [...]string{r.key, r.name, r.messageID, r.body, r.user} {
 		b = append(binary.AppendUvarint(b, uint64(len(text))), text...)
 	}
-	s.buffer, s.digest = b, s.digest+hash(b)
+	s.buffer = b
+	s.counts[i]++
 	_, err := s.writers[i].Write(b)
 	return err
 }
@@ -107,14 +114,16 @@ func (s *spool) load(bucket int) ([]record, error) {
 	if _, err := file.ReadAt(data, 0); err != nil {
 		return nil, err
 	}
-	var all []record
+	all, texts := make([]record, 0, s.counts[bucket]), string(data) // which the records share
 	for len(data) > 0 {
+		ingested, n := binary.Varint(data)
+		data = data[n:]
 		at, n := binary.Varint(data)
-		r := record{at: at, call: audience.CallType(data[n])}
+		r := record{ingested: ingested, at: at, call: audience.CallType(data[n])}
 		data = data[n+1:]
 		for _, text := range [...]*string{&r.key, &r.name, &r.messageID, &r.body, &r.user} {
 			length, n := binary.Uvarint(data)
-			*text, data = string(data[n:][:length]), data[n:][length:]
+			*text, data = texts[len(texts)-len(data)+n:][:length], data[n:][length:]
 		}
 		all = append(all, r)
 	}

@@ -154,7 +154,7 @@ func TestEvent(t *testing.T) {
 	t.Parallel()
 	for row, want := range map[string]string{
 		`{"ID":"m","USER_ID":7,"event":"a_b","event_text":"A B","timestamp":"t","received_at":"r","price":"1","x":null,"type":"red","context_page_url":"u"}`: `{"context":{"page":{"url":"u"}},` +
-			`"event":"A B","messageId":"m","properties":{"price":"1","type":"red"},"timestamp":"t","type":"track","userId":"7"}`,
+			`"event":"A B","messageId":"m","properties":{"ID":"m","price":"1","type":"red"},"timestamp":"t","type":"track","userId":"7"}`,
 		`{"user_id":"\\N","anonymous_id":"a","type":"identify","plan":"pro"}`:     `{"anonymousId":"a","traits":{"plan":"pro"},"type":"identify"}`,
 		`{"userId":"u","message_id":"m","id":5,"properties":"{\"price\": 1.50}"}`: `{"messageId":"m","properties":{"id":5,"price":1.50},"type":"track","userId":"u"}`,
 	} {

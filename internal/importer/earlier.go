@@ -1,0 +1,188 @@
+package importer
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// summariesKey is the record of the earlier imports.
+const summariesKey = "summaries"
+
+// summariesMax bounds that record. The newest stay.
+const summariesMax = 4000
+
+// summary describes the events of one name that an import sent. It holds no personal data.
+type summary struct {
+	Name       uint64 `json:"name"` // a hash, since a page may be named by its path
+	Revision   uint64 `json:"revision"`
+	From       int64  `json:"from"`
+	Until      int64  `json:"until"` // inclusive
+	Resolution int64  `json:"resolution"`
+	digests
+}
+
+// digests are sums of hashes.
+type digests struct {
+	Events uint64 `json:"events"` // of each event's key and time
+	Owners uint64 `json:"owners"` // of each anonymous event and the user that the source gives it
+}
+
+func (d *digests) add(more digests) { d.Events, d.Owners = d.Events+more.Events, d.Owners+more.Owners }
+
+// comparison is an earlier import, and what the source has in its period.
+type comparison struct {
+	earlier summary
+	found   digests
+	addsUp  bool // it went into a lifetime sum that is filled again
+}
+
+func readSummaries(ctx context.Context, conn *bus.Conn) (all []summary, revision uint64, err error) {
+	record, err := conn.Records(recordKind).Get(ctx, summariesKey)
+	if err == nil && record.Data != nil {
+		err = json.Unmarshal(record.Data, &all)
+	}
+	if err != nil {
+		return nil, 0, fmt.Errorf("read the record of earlier imports: %w", err)
+	}
+	return all, record.Revision, nil
+}
+
+// Period returns the times of the oldest and the newest event that imports have sent, in
+// Unix milliseconds. From is after until if there is no import, or the connection may not
+// read that record. It replaces the connection's error handler.
+func Period(ctx context.Context, nc *nats.Conn) (from, until int64) {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	nc.SetErrorHandler(func(*nats.Conn, *nats.Subscription, error) { cancel() }) // a denied request gets no reply
+	streams, err := jetstream.New(nc)
+	if err != nil {
+		return membership.Never, 0
+	}
+	bucket, err := streams.KeyValue(ctx, subject.BucketDefinitions)
+	if err != nil {
+		return membership.Never, 0
+	}
+	var all []summary
+	if entry, err := bucket.Get(ctx, recordKind+"."+summariesKey); err != nil || json.Unmarshal(entry.Value(), &all) != nil {
+		return membership.Never, 0
+	}
+	from = membership.Never
+	for _, s := range all {
+		from, until = min(from, s.From), max(until, s.Until+s.Resolution-1)
+	}
+	return from, until
+}
+
+// startSummary prepares a new usage for comparing its events with earlier imports.
+func (b *Batch) startSummary(u *usage, ev *rules.Event) {
+	u.summary = summary{Name: hash(int64(ev.Call), ev.Name), Revision: b.history.Rules().Revision(), From: membership.Never}
+	for _, s := range b.earlier {
+		if s.Name != u.summary.Name {
+			continue
+		}
+		holders := slices.DeleteFunc(slices.Clone(u.targets), func(t *target) bool { return !b.history.Existed(t.ID, s.Revision) })
+		if len(holders) > 0 {
+			u.earlier = append(u.earlier, comparison{earlier: s, addsUp: slices.ContainsFunc(holders, func(t *target) bool { return t.AddsUp })})
+		}
+	}
+}
+
+// note adds one event of the source to the digests.
+func (u *usage) note(at int64, d digests) {
+	if s := &u.summary; at < u.before {
+		s.From, s.Until = min(s.From, at), max(s.Until, at)
+		s.add(d)
+	}
+	for i := range u.earlier {
+		if c := &u.earlier[i]; c.earlier.From <= at && at <= c.earlier.Until {
+			c.found.add(d)
+		}
+	}
+}
+
+// earlyNames returns the names that have events before a cutoff, sorted.
+func (b *Batch) earlyNames() []eventName {
+	names := slices.DeleteFunc(slices.Collect(maps.Keys(b.usages)), func(name eventName) bool {
+		return b.usages[name] == nil || b.usages[name].summary.From == membership.Never
+	})
+	slices.SortFunc(names, func(a, b eventName) int { return cmp.Or(cmp.Compare(a.name, b.name), cmp.Compare(a.call, b.call)) })
+	return names
+}
+
+// checkEarlier compares the source with earlier imports of the same period. Conditions
+// recognize an imported event by its key, name and time, so those must not have changed.
+func (b *Batch) checkEarlier() (warnings []Warning, err error) {
+	for _, name := range b.earlyNames() {
+		u := b.usages[name]
+		for _, c := range u.earlier {
+			margin := max(b.resolution, c.earlier.Resolution)
+			if u.summary.From >= c.earlier.Until+margin || u.summary.Until <= c.earlier.From-margin {
+				continue
+			}
+			earlier := fmt.Sprintf("an earlier import had %q from %s to %s", name.name, membership.FormatTime(c.earlier.From), membership.FormatTime(c.earlier.Until))
+			const remedy = "import the same source as before, fill only new audiences with --for, or pass --force if these are other events"
+			switch same := c.found.Events == c.earlier.Events; {
+			case !same && b.resolution != c.earlier.Resolution && !b.options.Force:
+				return nil, &Refusal{"other_resolution", earlier + " with timestamps of another precision, so the same events would count twice; nothing was imported", remedy}
+			case same && c.addsUp && c.found.Owners != c.earlier.Owners && !b.options.Force:
+				return nil, &Refusal{"other_owners", earlier + " with other identify calls, so a lifetime sum could count anonymous events twice; nothing was imported", remedy}
+			case !same && len(warnings) == 0:
+				warnings = append(warnings, Warning{"other_events", earlier + ", and this source differs from it: " + c.consequence()})
+			}
+		}
+	}
+	return warnings, nil
+}
+
+func (c *comparison) consequence() string {
+	text := "events with an equal user, name and time count once, and all others are added"
+	if c.addsUp {
+		text += fmt.Sprintf(", except between a user's earlier ones if a lifetime sum has over %d of those", rules.ImportMarksMax)
+	}
+	if c.addsUp && c.earlier.Owners != 0 {
+		text += "; such a sum can count an anonymous event twice if the source now assigns it differently"
+	}
+	return text
+}
+
+// addSummaries appends the batch's summaries to earlier ones, in place of equal ones.
+func (b *Batch) addSummaries(all []summary) []summary {
+	for _, name := range b.earlyNames() {
+		s := b.usages[name].summary
+		s.Resolution = b.resolution
+		all = append(slices.DeleteFunc(all, func(old summary) bool { old.Revision = s.Revision; return old == s }), s)
+	}
+	return all[max(0, len(all)-summariesMax):]
+}
+
+// recordSummaries adds the batch to the record of imports. That precedes sending, so that
+// an interrupted import is in it too.
+func (b *Batch) recordSummaries(ctx context.Context, conn *bus.Conn) error {
+	for {
+		all, revision, err := readSummaries(ctx, conn)
+		if err != nil {
+			return err
+		}
+		data, err := json.Marshal(b.addSummaries(all))
+		if err != nil {
+			return err
+		}
+		if _, err := conn.Records(recordKind).Swap(ctx, summariesKey, data, revision); !errors.Is(err, bus.ErrRecordChanged) {
+			return err
+		}
+	}
+}

@@ -1,0 +1,165 @@
+package importer
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// Refusal is a reason not to import anything, with its remedy.
+type Refusal struct {
+	Code, Problem, Remedy string
+}
+
+func (r *Refusal) Error() string { return r.Problem }
+
+// Warning is a reason why some result may be wrong. Its code is stable.
+type Warning struct {
+	Code    string `json:"code"`
+	Message string `json:"message"`
+}
+
+// survey is the outcome of comparing all of a source with the log.
+type survey struct {
+	duplicates, live, usable int
+
+	digest   uint64 // of the early events
+	byID     int    // events that have the messageId of a live one
+	similar  int
+	example  [2]record // of the similar ones
+	unpaired int       // see matching
+	notLive  int       // events after a cutoff that the log lacks
+	assumed  int       // events after a cutoff that the log no longer covers
+	near     int       // events close to a cutoff that the log no longer covers
+	sums     int       // the most events of one user in a lifetime sum
+	copies   int       // the most early events of one user that arrived live
+}
+
+// plan assigns the anonymous events and compares the source with the log. Nothing can be
+// added afterwards.
+func (b *Batch) plan() error {
+	if b.survey != nil {
+		return nil
+	}
+	if err := b.resolve(); err != nil {
+		return err
+	}
+	s, err := b.compare()
+	if err == nil && s.byID > 0 {
+		b.idsMatch = true // so events with different ids are different
+		s, err = b.compare()
+	}
+	if err != nil {
+		return err
+	}
+	b.survey, b.Counts.Duplicates, b.Counts.Live, b.Counts.Usable = s, s.duplicates, s.live, s.usable
+	return nil
+}
+
+func (b *Batch) compare() (*survey, error) {
+	s := &survey{}
+	for part := range parts {
+		if err := b.eachKey(part, func(records []record) error { b.surveyKey(s, b.match(records)); return nil }); err != nil {
+			return nil, err
+		}
+	}
+	return s, nil
+}
+
+func (b *Batch) surveyKey(s *survey, m *matching) {
+	if s.similar == 0 && len(m.similar) > 0 {
+		s.example = [2]record{*m.similar[0][0], *m.similar[0][1]}
+	}
+	s.duplicates, s.byID, s.similar = s.duplicates+m.duplicates, s.byID+m.byID, s.similar+len(m.similar)
+	s.unpaired += m.unpaired
+	sums, copies, margin := 0, 0, max(skewMax, b.resolution)
+	for i := range m.events {
+		e := &m.events[i]
+		if e.usable() {
+			s.usable++
+		} else {
+			s.live++
+		}
+		if e.usage.addsUp {
+			sums++
+		}
+		if e.early() {
+			s.digest += hash(e.at, e.key, e.name, e.body)
+		}
+		switch {
+		case e.copied != 0 && e.early():
+			copies++
+		case e.copied != 0:
+		case slices.ContainsFunc(e.usage.targets, func(t *target) bool { return t.live < b.logBegins && max(e.at-t.live, t.live-e.at) < margin }):
+			s.near++
+		case e.at >= max(e.usage.earliest, b.logBegins):
+			s.notLive++
+		case e.at >= e.usage.earliest:
+			s.assumed++
+		}
+	}
+	s.sums, s.copies = max(s.sums, sums), max(s.copies, copies)
+}
+
+// check refuses a planned batch that would probably count events twice, and warns of what
+// it cannot rule out.
+func (b *Batch) check() ([]Warning, error) {
+	s := b.survey
+	if s.similar > 0 && b.options.Similar == "" {
+		own, live := &s.example[0], &s.example[1]
+		return nil, &Refusal{"similar_events", fmt.Sprintf(
+			"%s may also have arrived live, with another id and time; nothing was imported. For example, %q of %q is dated %s here and %s in the event log",
+			countEvents(s.similar), own.name, own.key, membership.FormatTime(own.at), membership.FormatTime(live.at)),
+			"name the column that holds the messageId with --id, or decide with --similar same or --similar different"}
+	}
+	warnings, err := b.checkEarlier()
+	warn := func(code, format string, args ...any) {
+		warnings = append(warnings, Warning{code, fmt.Sprintf(format, args...)})
+	}
+	if s.notLive > 0 {
+		warn("not_live", "%s after the cutoff never arrived live and will not count; if such events began to arrive later, pass that time as --live-since", countEvents(s.notLive))
+	}
+	if s.unpaired > 0 {
+		warn("unpaired", "the source lacks %s of the event log, but has others of their user and name within a day; if those are copies, as with a wrong time zone, they count twice", countEvents(s.unpaired))
+	}
+	if s.copies > rules.ImportCopiesMax {
+		warn("many_copies", "%d events of one user also arrived live; Usher records %d, so importing them again after the retention can count the others twice", s.copies, rules.ImportCopiesMax)
+	}
+	if unchecked := b.unchecked(); unchecked != "" {
+		warn("unchecked", "%s", unchecked)
+	}
+	return warnings, err
+}
+
+// unchecked describes what the log was too short to rule out, or returns "".
+func (b *Batch) unchecked() string {
+	s, from := b.survey, membership.Never
+	for _, t := range b.filled() {
+		from = min(from, t.live)
+	}
+	if from >= b.logBegins {
+		return ""
+	}
+	risks := []string{fmt.Sprintf("the live traffic from %s to %s was not checked, so a copy that arrived then is recognized only by an equal time",
+		membership.FormatTime(from), membership.FormatTime(min(b.logBegins, b.now)))}
+	if s.near > 0 {
+		risks = append(risks, countEvents(s.near)+" close to the cutoff can count twice or not at all if their times differ")
+	}
+	if s.sums > rules.SummandsMax {
+		risks = append(risks, fmt.Sprintf("if old events were replayed then, a lifetime sum over more than %d counts them twice", rules.SummandsMax))
+	}
+	if s.assumed > 0 {
+		risks = append(risks, "if "+countEvents(s.assumed)+" after the cutoff never arrived live, pass --live-since")
+	}
+	return strings.Join(risks, "; ")
+}
+
+func countEvents(n int) string {
+	if n == 1 {
+		return "1 event"
+	}
+	return fmt.Sprint(n, " events")
+}

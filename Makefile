@@ -155,6 +155,7 @@ test-sdks: databases languages event-sdks ## databases, languages and event-sdks
 .PHONY: databases
 databases: bin/installed/databases bin/installed/fakesnow bin/weed ## sources: PostgreSQL, MariaDB, fakesnow and SeaweedFS
 	$(TEST) ./internal/source -- -tags databases
+	$(TEST) ./internal/traitsync -- -tags databases -run Postgres -bench Postgres -benchtime 1x
 
 .PHONY: languages
 languages: bin/installed/python bin/installed/node ## the programs of docs/any-language.md; needs Python and Node

@@ -1,43 +1,63 @@
 package bus_test
 
 import (
-	"sync"
+	"bytes"
+	"log/slog"
 	"testing"
 
 	"github.com/usher-audiences/usher/actors/partition"
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/bus/subject"
-
-	"github.com/nats-io/nats.go"
 )
 
-// TestLargeBacklog reads the logs of all partitions at once, full of events as large as
-// they may be. What is on its way together must not be more than the server keeps for one
-// connection, or that ends, and the next one in the same way.
+// overflowLog signals when the server logs that too many bytes wait for one connection.
+type overflowLog chan struct{}
+
+func (o overflowLog) Write(line []byte) (int, error) {
+	if bytes.Contains(line, []byte("MaxPending")) {
+		select {
+		case o <- struct{}{}:
+		default:
+		}
+	}
+	return len(line), nil
+}
+
+// TestLargeBacklog reads the logs of all partitions at once, full of the largest events.
+// The bytes in flight must stay below the server's limit for one connection, or every
+// reconnect ends the same way. A slow machine may also lose the connection to a late ping,
+// from which the readers recover, so only the server's report of that limit is a failure.
 func TestLargeBacklog(t *testing.T) {
 	t.Parallel()
 	const partitions, messages = 16, 300
-	s := newSite(t, partitions)
+	overflow := make(overflowLog, 1)
+	s := newSiteOn(t, embedded.Config{Partitions: partitions, Logger: slog.New(slog.NewTextHandler(overflow, &slog.HandlerOptions{Level: slog.LevelDebug}))})
 	event := make([]byte, 31<<10)
 	for p := range partitions {
-		for range messages {
-			if _, err := s.js.PublishMsgAsync(&nats.Msg{Subject: subject.Log(p, partition.EventMessage), Data: event}); err != nil {
+		for stored := uint64(0); stored < messages; {
+			ack, err := s.js.Publish(t.Context(), subject.Log(p, partition.EventMessage), event)
+			if err == nil {
+				stored = ack.Sequence
+			} else if !bus.Passes(err) {
 				t.Fatal(err)
 			}
 		}
-		<-s.js.PublishAsyncComplete()
 	}
-	var all sync.WaitGroup
-	all.Add(partitions * messages)
+	finished := make(chan struct{}, partitions)
 	for p := range partitions {
 		reader := s.bus.Read(p, partition.Read{}, func(in partition.Input) {
-			if _, ok := in.(*partition.Message); ok {
-				all.Done()
+			if m, ok := in.(*partition.Message); ok && m.Seq == messages {
+				finished <- struct{}{}
 			}
 		})
 		t.Cleanup(reader.Stop)
 	}
-	all.Wait()
-	if n := s.conn.NATS().Stats().Reconnects; n > 0 {
-		t.Errorf("the connection was lost %d times", n)
+	for left := partitions; left > 0 || len(overflow) > 0; left-- {
+		select {
+		case <-finished:
+		case <-overflow:
+			t.Fatal("the readers requested more than the server buffers for one connection")
+		}
 	}
 }

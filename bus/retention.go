@@ -268,6 +268,7 @@ func (b *Bus) forgetKeys(ctx context.Context, p int, silent audience.Millis) (in
 	}
 	var found, inParts []place
 	cfg := consumerConfig{Deliver: deliverAll, Filters: []string{bucketSubject(subject.BucketSnapshots, snapshotKey(p, "*"))}}
+	cfg.through = &b.gates.records // a snapshot may be megabytes, too large for the timeout of small requests
 	err = b.sweep(ctx, stream, cfg, state.Last, func(m *nats.Msg, meta metadata) error {
 		if partition.Forgettable(m.Data, c, silent) {
 			at := place{strings.Clone(m.Subject), meta.seq}

@@ -79,7 +79,7 @@ func TestSnapshotLargerThanAMessage(t *testing.T) {
 
 func TestForgottenSnapshotLeavesNoParts(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, 1)
+	s := newSiteOn(t, embedded.Config{Partitions: 1, PayloadMax: 64 << 10})
 	data := partition.EncodeSnapshot(&partition.Snapshot{
 		AppliedAt: 1, AppliedSeq: 1, Next: membership.Never, Silent: 1, State: make([]byte, s.conn.NATS().MaxPayload()),
 	})

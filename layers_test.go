@@ -23,6 +23,7 @@ const module = "github.com/usher-audiences/usher"
 func layers() map[string][]string {
 	table := engineLayers()
 	maps.Copy(table, productLayers())
+	maps.Copy(table, commandLayers())
 	maps.Copy(table, programLayers())
 	return table
 }
@@ -124,6 +125,13 @@ func productLayers() map[string][]string {
 	}
 }
 
+// commandLayers has the rows of the packages that implement the commands.
+func commandLayers() map[string][]string {
+	return map[string][]string{
+		"internal/feed": withNode("bus/gateway", "deploy", "internal/visibility"),
+	}
+}
+
 // programLayers has the rows of the program, and of the tests that use it from outside.
 func programLayers() map[string][]string {
 	endToEnd := func(more ...string) []string {
@@ -133,16 +141,17 @@ func programLayers() map[string][]string {
 		"cmd/usher": withNode(
 			"bus/backup", "bus/gateway", "cluster/testnet",
 			"cmd/usher/customer", "internal/source", "cmd/usher/demo", "cmd/usher/desk",
-			"cmd/usher/feed", "cmd/usher/tracing", "cmd/usher/web", "cmd/usher/webhook",
+			"cmd/usher/tracing", "cmd/usher/web", "cmd/usher/webhook",
 			"internal/api/routes", "internal/auth/sso", "internal/console", "internal/control/erasure", "internal/export", "internal/importer", "internal/measure", "internal/migrate",
 			"internal/destination", "internal/destination/catalog", "internal/destination/outbound", "internal/destination/preset",
+			"internal/feed",
 		),
 		"cmd/usher/customer":       withRules(".", "bus/subject", "internal/source"),
 		"cmd/usher/customer/table": {"internal/source"},
 		"internal/source":          {},
 		"cmd/usher/demo":           withRules(".", "actors/session"),
 		"cmd/usher/desk":           withNode("cmd/usher/web", "internal/console", "internal/control"),
-		"cmd/usher/feed":           withNode("bus/gateway", "deploy", "internal/visibility"),
+		"cmd/usher/feed":           {"internal/feed"},
 		"cmd/usher/tracing":        {"actors", "actors/partition", "bus/subject", "rules/membership"},
 		"cmd/usher/web":            {},
 		"cmd/usher/webhook":        {".", "ushertest", "internal/destination", "internal/destination/catalog", "internal/destination/outbound", "internal/destination/preset"},

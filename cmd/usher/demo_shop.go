@@ -10,8 +10,8 @@ import (
 
 	"github.com/usher-audiences/usher/bus/gateway"
 	"github.com/usher-audiences/usher/cluster/node"
-	"github.com/usher-audiences/usher/cmd/usher/feed"
 	"github.com/usher-audiences/usher/cmd/usher/web"
+	"github.com/usher-audiences/usher/internal/feed"
 )
 
 // shop is the page of the demo: its clicks come in by a gateway, as those of any

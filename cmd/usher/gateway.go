@@ -17,7 +17,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/gateway"
-	"github.com/usher-audiences/usher/cmd/usher/feed"
+	"github.com/usher-audiences/usher/internal/feed"
 	"github.com/usher-audiences/usher/internal/ofrep"
 )
 

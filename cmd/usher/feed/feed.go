@@ -1,150 +1,23 @@
+// Package feed forwards to the browser feed of the usher program.
+//
+// Deprecated: the feed is part of the gateway. Run "usher serve --gateway" or "usher gateway".
 package feed
 
-import (
-	"context"
-	"errors"
-	"fmt"
-	"hash/maphash"
-	"sync"
-	"time"
+import "github.com/usher-audiences/usher/internal/feed"
 
-	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
+type (
+	// Config configures a [Feed].
+	Config = feed.Config
+	// Site is the site that a write key stands for.
+	Site = feed.Site
+	// Feed streams a visitor's memberships to browsers.
+	Feed = feed.Feed
+	// Change is one entry or exit as a browser receives it.
+	Change = feed.Change
 )
 
-const (
-	// streamsMax bounds the streams that are open at a time.
-	streamsMax = 20_000
-	// visitorMax bounds those of one visitor: the tabs that somebody has open.
-	visitorMax = 50
-	// readingMax bounds the visitors whose memberships are read at a time. After
-	// a restart all browsers come at once.
-	readingMax = 64
-)
+// ErrToken is returned for a forged, expired or mismatched token.
+var ErrToken = feed.ErrToken
 
-// Config says what a [Feed] is connected to.
-type Config struct {
-	Conn *nats.Conn
-	// Because adds to each change what was counted. It tells a visitor how the
-	// audience is defined.
-	Because bool
-}
-
-// Site is the site whose page asks: what its write key stands for.
-type Site struct {
-	// Secret signs the tokens of its users.
-	Secret string
-	// Valid reports whether the key is still good; nil is always.
-	Valid func(context.Context) bool
-}
-
-// Feed tells browsers of their visitors. It is safe for concurrent use.
-type Feed struct {
-	cfg     Config
-	js      jetstream.JetStream
-	reading chan struct{}
-	closing context.Context // ends all streams
-	close   context.CancelFunc
-	hearing sync.WaitGroup
-
-	visibility visibilityReader
-	seed       maphash.Seed
-	files      filesCheck
-	evaluating chan struct{} // bounds the OFREP queries in flight
-
-	opening sync.Mutex
-	hub     *hub // nil until a browser listens
-}
-
-// New returns a feed. From the first browser on it hears all transitions.
-func New(cfg Config) (*Feed, error) {
-	js, err := jetstream.New(cfg.Conn)
-	if err != nil {
-		return nil, fmt.Errorf("feed: %w", err)
-	}
-	f := &Feed{cfg: cfg, js: js, reading: make(chan struct{}, readingMax), seed: maphash.MakeSeed()}
-	f.visibility.nc, f.evaluating = cfg.Conn, make(chan struct{}, pollersMax)
-	f.closing, f.close = context.WithCancel(context.Background())
-	return f, nil
-}
-
-// Close ends every stream; browsers connect again by themselves.
-func (f *Feed) Close() error {
-	f.opening.Lock()
-	defer f.opening.Unlock()
-	f.close()
-	if f.hub == nil {
-		return nil
-	}
-	err := f.hub.close()
-	f.hearing.Wait()
-	return err
-}
-
-// Streams returns how many browsers listen.
-func (f *Feed) Streams() int {
-	f.opening.Lock()
-	defer f.opening.Unlock()
-	if f.hub == nil {
-		return 0
-	}
-	return f.hub.size()
-}
-
-// errFull is returned when nobody else can listen.
-var errFull = errors.New("too many open streams: retry later")
-
-// join has a stream hear of its person from now on.
-func (f *Feed) join(s *stream) (*hub, error) {
-	f.opening.Lock()
-	defer f.opening.Unlock()
-	if err := f.closing.Err(); err != nil {
-		return nil, err
-	}
-	if f.hub == nil {
-		h, err := newHub(f.cfg.Conn)
-		if err != nil {
-			return nil, fmt.Errorf("feed: %w", err)
-		}
-		f.hub = h
-		f.hearing.Go(f.watch)
-		f.hearing.Go(f.followVisibility)
-		for range pollersMax {
-			f.hearing.Go(func() { h.runPolls(f.closing) })
-		}
-		for range tellersMax {
-			f.hearing.Go(func() { h.tell(f.closing) })
-		}
-	}
-	return f.hub, f.hub.join(s)
-}
-
-// watch has everybody read again what the connection may have missed, and looks for
-// browsers that have gone.
-func (f *Feed) watch() {
-	connected := f.cfg.Conn.StatusChanged(nats.CONNECTED)
-	defer f.cfg.Conn.RemoveStatusListener(connected)
-	slow := f.hub.sub.StatusChanged(nats.SubscriptionSlowConsumer)
-	look := time.NewTicker(lookEvery)
-	defer look.Stop()
-	for {
-		select {
-		case <-f.closing.Done():
-			return
-		case now := <-look.C:
-			f.hub.look(now)
-		case <-connected:
-			f.hub.missed()
-		case _, open := <-slow:
-			if !open {
-				slow = nil
-				continue
-			}
-			f.hub.missed()
-		}
-	}
-}
-
-// errNotAnonymous is the [ErrToken] of who claims a user's id: keys are userIds as
-// well as anonymousIds.
-var errNotAnonymous = fmt.Errorf("%w: the ID belongs to a signed-in user: sign the token in your backend", ErrToken)
+// New returns a feed. The caller must close it.
+func New(cfg Config) (*Feed, error) { return feed.New(cfg) }

@@ -6,4 +6,4 @@ import { minifySync } from 'vite'
 const source = readFileSync(new URL('usher.js', import.meta.url), 'utf8')
 const { code, errors } = minifySync('usher.js', source, { compress: { target: 'es2020' } })
 if (errors.length) throw new Error(errors.map((error) => error.message).join('\n'))
-writeFileSync(new URL('../../../feed/usher.js', import.meta.url), `// Built by make web.\n${code}\n`)
+writeFileSync(new URL('../../../../../internal/feed/usher.js', import.meta.url), `// Built by make web.\n${code}\n`)

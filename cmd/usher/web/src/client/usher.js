@@ -1,4 +1,4 @@
-// Usher's browser client. build.js minifies it to feed/usher.js, and feed/usher.d.ts documents its API.
+// Usher's browser client. build.js minifies it to internal/feed/usher.js; feed/usher.d.ts documents its API.
 ;(function () {
   'use strict'
   const [, base, key] = document.currentScript.src.match(/^(.*\/v1)\/usher\.js(\?.*)$/)

@@ -12,7 +12,7 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/cmd/usher/feed"
+	"github.com/usher-audiences/usher/internal/feed"
 	"github.com/usher-audiences/usher/internal/visibility"
 	"github.com/usher-audiences/usher/rules"
 )

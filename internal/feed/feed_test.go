@@ -14,7 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher"
-	"github.com/usher-audiences/usher/cmd/usher/feed"
+	"github.com/usher-audiences/usher/internal/feed"
 	"github.com/usher-audiences/usher/ushertest"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/gateway"
-	"github.com/usher-audiences/usher/cmd/usher/feed"
+	"github.com/usher-audiences/usher/internal/feed"
 	"github.com/usher-audiences/usher/ushertest"
 )
 

@@ -88,9 +88,9 @@ func eachMessage(con *console, flags *explainFlags, set *rules.RuleSet, each fun
 	if err != nil {
 		return 0, &usageError{err: err}
 	}
-	defer source.close()
+	defer source.Close()
 	var d dryrun.Decoded
-	for lines := dryrun.NewLines(source.lines); ; {
+	for lines := source.Lines(); ; {
 		line, err := lines.Next()
 		var unusable *membership.Rejection
 		switch {
@@ -99,7 +99,7 @@ func eachMessage(con *console, flags *explainFlags, set *rules.RuleSet, each fun
 		case errors.As(err, &unusable):
 			d.Refuse(dryrun.FromTimestamp, err)
 		case err != nil:
-			return end, fmt.Errorf("%s: %w", source.name, err)
+			return end, fmt.Errorf("%s: %w", source.Name, err)
 		default:
 			d.DecodeLine(set, string(line), lines.Number())
 		}
@@ -109,7 +109,7 @@ func eachMessage(con *console, flags *explainFlags, set *rules.RuleSet, each fun
 		}
 		end = at
 		if err := each(&d, lines.Number()); err != nil && !errors.As(err, &unusable) {
-			return end, fmt.Errorf("%s: %w", source.name, err)
+			return end, fmt.Errorf("%s: %w", source.Name, err)
 		}
 	}
 }

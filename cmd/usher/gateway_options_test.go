@@ -105,10 +105,10 @@ func TestRecordingAsTheSDKSentIt(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	line, err := s.next()
+	line, err := s.Next()
 	var published struct{ Name, Timestamp, Channel string }
-	if err != nil || json.Unmarshal(line.payload, &published) != nil || line.key != "slow" || line.timestamp.UTC().Hour() != 10 ||
+	if err != nil || json.Unmarshal(line.Payload, &published) != nil || line.Key != "slow" || line.Timestamp.UTC().Hour() != 10 ||
 		published.Name != "Cart" || published.Timestamp != "2026-12-17T10:00:00Z" || published.Channel != "mobile" {
-		t.Errorf("replay: got %s under %q, %v", line.payload, line.key, err)
+		t.Errorf("replay: got %s under %q, %v", line.Payload, line.Key, err)
 	}
 }

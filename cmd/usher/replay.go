@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/eventlog"
 	"github.com/usher-audiences/usher/internal/importer"
 	"github.com/usher-audiences/usher/rules"
 )
@@ -92,8 +93,8 @@ func replayFile(ctx context.Context, con *console, flags replayFlags, file strin
 	if err != nil {
 		return err
 	}
-	defer source.close()
-	if source.placeholders, err = flags.placeholders.resolve(ctx, con, &flags.access); err != nil {
+	defer source.Close()
+	if source.Placeholders, err = flags.placeholders.resolve(ctx, con, &flags.access); err != nil {
 		return err
 	}
 	client, err := flags.client()
@@ -108,15 +109,15 @@ func replayFile(ctx context.Context, con *console, flags replayFlags, file strin
 	r.progress = newProgress(con, source, "replay")
 	err = r.run(ctx)
 	r.progress.done()
-	source.warn(con)
+	source.FlushWarnings()
 	r.report()
 	switch {
 	case err != nil:
 		return err
 	case r.result.Refused > 0:
-		return fmt.Errorf("%s: %s not stored", source.name, count(r.result.Refused, "event"))
+		return fmt.Errorf("%s: %s not stored", source.Name, count(r.result.Refused, "event"))
 	case r.sent == 0 && r.result.Bad > 0:
-		return &problem{fmt.Errorf("%s: no line is a valid event", source.name), recordingWanted + "; use `usher apply` for audience definitions"}
+		return &problem{fmt.Errorf("%s: no line is a valid event", source.Name), recordingWanted + "; use `usher apply` for audience definitions"}
 	default:
 		return nil
 	}
@@ -127,7 +128,7 @@ type replay struct {
 	con      *console
 	flags    replayFlags
 	client   *usher.Client
-	source   *source
+	source   *eventlog.Reader
 	progress progress
 	start    time.Time
 	first    time.Time // timestamp of the first event that has one
@@ -152,11 +153,11 @@ const badLinesShown = 20
 
 func (r *replay) run(ctx context.Context) error {
 	for {
-		line, err := r.source.next()
+		line, err := r.source.Next()
 		if errors.Is(err, io.EOF) {
 			return r.settle(ctx)
 		}
-		var bad *badLine
+		var bad *eventlog.BadLine
 		switch {
 		case errors.As(err, &bad):
 			if err := r.refuse(ctx, bad); err != nil {
@@ -173,7 +174,7 @@ func (r *replay) run(ctx context.Context) error {
 	}
 }
 
-func (r *replay) refuse(ctx context.Context, bad *badLine) error {
+func (r *replay) refuse(ctx context.Context, bad *eventlog.BadLine) error {
 	r.result.Bad++
 	if r.flags.strict {
 		return errors.Join(bad, r.settle(ctx))
@@ -187,26 +188,26 @@ func (r *replay) refuse(ctx context.Context, bad *badLine) error {
 	return nil
 }
 
-func (r *replay) send(ctx context.Context, e recordedLine) error {
-	if err := r.wait(ctx, e.timestamp); err != nil {
+func (r *replay) send(ctx context.Context, e eventlog.Line) error {
+	if err := r.wait(ctx, e.Timestamp); err != nil {
 		return err
 	}
-	if at := e.timestamp.UnixMilli(); !r.flags.shiftToNow && r.importedFrom <= at && at <= r.importedUntil {
+	if at := e.Timestamp.UnixMilli(); !r.flags.shiftToNow && r.importedFrom <= at && at <= r.importedUntil {
 		r.importedUntil = 0 // warn once
 		r.progress.say("warning: usher import has loaded events of this period; copies of them count twice if they are anonymous or have other times")
 	}
-	payload := e.payload
+	payload := e.Payload
 	if r.flags.shiftToNow {
 		var err error
-		if payload, err = withTimestamp(payload, time.Now()); err != nil {
-			return fmt.Errorf("%s: %w", r.source.place(), err)
+		if payload, err = eventlog.WithTimestamp(payload, time.Now()); err != nil {
+			return fmt.Errorf("%s: %w", r.source.Place(), err)
 		}
 	}
 	publish := r.client.PublishRawAsync
-	if e.kind == rules.TraitsInput {
+	if e.Kind == rules.TraitsInput {
 		publish = r.client.UpdateTraitsRawAsync
 	}
-	if err := publish(ctx, e.key, payload); err != nil {
+	if err := publish(ctx, e.Key, payload); err != nil {
 		return err
 	}
 	r.sent++

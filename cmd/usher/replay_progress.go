@@ -7,6 +7,8 @@ import (
 
 	"github.com/vbauerster/mpb/v8"
 	"github.com/vbauerster/mpb/v8/decor"
+
+	"github.com/usher-audiences/usher/internal/eventlog"
 )
 
 // progress shows how far the reading of a source is, on standard error.
@@ -18,8 +20,8 @@ type progress interface {
 }
 
 // newProgress shows how far what reads the source is, under that name.
-func newProgress(con *console, s *source, what string) progress {
-	if con.errTerminal && s.size > 0 {
+func newProgress(con *console, s *eventlog.Reader, what string) progress {
+	if con.errTerminal && s.Size > 0 {
 		return newBar(con.err, s, what)
 	}
 	return &plainProgress{con: con, what: what, source: s, start: time.Now(), last: time.Now()}
@@ -31,7 +33,7 @@ const plainInterval = 5 * time.Second
 type plainProgress struct {
 	con         *console
 	what        string
-	source      *source
+	source      *eventlog.Reader
 	start, last time.Time
 }
 
@@ -42,8 +44,8 @@ func (p *plainProgress) sent(n int) {
 	}
 	p.last = now
 	text := fmt.Sprintf("%s: %d lines, %.0f lines/s", p.what, n, float64(n)/now.Sub(p.start).Seconds())
-	if p.source.size > 0 {
-		text += fmt.Sprintf(", %d %% of the file read", 100*p.source.read.Load()/p.source.size)
+	if p.source.Size > 0 {
+		text += fmt.Sprintf(", %d %% of the file read", 100*p.source.Consumed()/p.source.Size)
 	}
 	p.con.say("%s", text)
 }
@@ -55,14 +57,14 @@ func (p *plainProgress) done()           {}
 type barProgress struct {
 	container *mpb.Progress
 	bar       *mpb.Bar
-	source    *source
+	source    *eventlog.Reader
 	start     time.Time
 }
 
-func newBar(out io.Writer, s *source, what string) *barProgress {
+func newBar(out io.Writer, s *eventlog.Reader, what string) *barProgress {
 	p := &barProgress{source: s, start: time.Now()}
 	p.container = mpb.New(mpb.WithOutput(out), mpb.WithWidth(40), mpb.WithRefreshRate(200*time.Millisecond))
-	p.bar = p.container.AddBar(s.size,
+	p.bar = p.container.AddBar(s.Size,
 		mpb.PrependDecorators(decor.Name(what+" "), decor.Percentage(decor.WC{W: 5})),
 		mpb.AppendDecorators(decor.Any(p.rate)))
 	return p
@@ -74,7 +76,7 @@ func (p *barProgress) rate(s decor.Statistics) string {
 }
 
 func (p *barProgress) sent(int) {
-	p.bar.SetCurrent(min(p.source.read.Load(), p.source.size-1)) // the end is for done
+	p.bar.SetCurrent(min(p.source.Consumed(), p.source.Size-1)) // the end is for done
 }
 
 func (p *barProgress) say(text string) {
@@ -82,7 +84,7 @@ func (p *barProgress) say(text string) {
 }
 
 func (p *barProgress) done() {
-	p.bar.SetCurrent(p.source.read.Load())
+	p.bar.SetCurrent(p.source.Consumed())
 	if !p.bar.Completed() {
 		p.bar.Abort(false)
 	}

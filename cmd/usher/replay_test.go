@@ -5,8 +5,6 @@ import (
 	"compress/gzip"
 	"context"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -24,73 +22,6 @@ not an event
 {"type":"track","event":"Product Viewed","userId":"u1","messageId":"4","timestamp":"yesterday"}
 {"type":"track","event":"Product Viewed","userId":"u1","messageId":"5"}`
 
-func TestSource(t *testing.T) {
-	t.Parallel()
-	var zipped bytes.Buffer
-	w := gzip.NewWriter(&zipped)
-	if _, err := io.WriteString(w, recordingText); err != nil {
-		t.Fatal(err)
-	}
-	if err := w.Close(); err != nil {
-		t.Fatal(err)
-	}
-	for name, data := range map[string][]byte{"plain": []byte(recordingText), "gzip": zipped.Bytes()} {
-		s, err := openSource(&console{in: bytes.NewReader(data)}, "-")
-		if err != nil {
-			t.Fatal(err)
-		}
-		got := readSource(t, s)
-		want := "u1 a 1 bad:4 bad:5 bad:6 u1"
-		if strings.Join(got, " ") != want {
-			t.Errorf("%s: read %q, want %q", name, got, want)
-		}
-	}
-}
-
-// readSource returns the key of each event, and bad:<line> for each bad line.
-func readSource(t *testing.T, s *source) []string {
-	t.Helper()
-	var got []string
-	for {
-		e, err := s.next()
-		var bad *badLine
-		switch {
-		case errors.Is(err, io.EOF):
-			return got
-		case errors.As(err, &bad):
-			got = append(got, fmt.Sprintf("bad:%d", s.number))
-		case err != nil:
-			t.Fatal(err)
-		default:
-			got = append(got, string(e.key))
-		}
-	}
-}
-
-func TestSourceBounds(t *testing.T) {
-	t.Parallel()
-	large := `{"userId":"u","properties":{"x":"` + strings.Repeat("x", 33<<10) + `"}}`
-	endless := `{"userId":"u","x":"` + strings.Repeat("x", 3<<20) + `"}`
-	text := large + "\n" + endless + "\n" + `{"userId":"after"}`
-	s, err := openSource(&console{in: strings.NewReader(text)}, "-")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got := strings.Join(readSource(t, s), " "); got != "bad:1 bad:2 after" {
-		t.Errorf("read %q", got)
-	}
-	cut := gzipped(t, strings.Repeat(recordingText+"\n", 100))
-	if s, err = openSource(&console{in: bytes.NewReader(cut[:len(cut)/2])}, "-"); err != nil {
-		t.Fatal(err)
-	}
-	for err == nil || errors.As(err, new(*badLine)) {
-		_, err = s.next()
-	}
-	if !errors.Is(err, io.ErrUnexpectedEOF) {
-		t.Errorf("a file that was cut off ends in %v", err)
-	}
-}
-
 func gzipped(t *testing.T, text string) []byte {
 	t.Helper()
 	var b bytes.Buffer
@@ -102,15 +33,6 @@ func gzipped(t *testing.T, text string) []byte {
 		t.Fatal(err)
 	}
 	return b.Bytes()
-}
-
-func TestWithTimestamp(t *testing.T) {
-	t.Parallel()
-	got, err := withTimestamp([]byte(`{"userId":"u","timestamp":"2019-10-01T02:17:02Z","properties":{"id":12345678901234567890,"x":[1.50]}}`), time.UnixMilli(0))
-	want := `{"properties":{"id":12345678901234567890,"x":[1.50]},"timestamp":"1970-01-01T00:00:00.000Z","userId":"u"}`
-	if err != nil || string(got) != want {
-		t.Errorf("got %s, %v; want %s", got, err, want)
-	}
 }
 
 func TestReplay(t *testing.T) {
@@ -173,11 +95,11 @@ func TestReplayTakesWhatSimulateTakes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer s.close()
+	defer s.Close()
 	for _, want := range []time.Time{time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), time.Date(2026, 1, 1, 0, 0, 1, 0, time.UTC)} {
-		e, err := s.next()
-		if err != nil || !e.timestamp.Equal(want) || !bytes.Contains(e.payload, []byte(want.Format(`"timestamp":"2006-01-02T15:04:05.000Z"`))) {
-			t.Errorf("got %+v, %v, of %s; want it at %v", e, err, e.payload, want)
+		e, err := s.Next()
+		if err != nil || !e.Timestamp.Equal(want) || !bytes.Contains(e.Payload, []byte(want.Format(`"timestamp":"2006-01-02T15:04:05.000Z"`))) {
+			t.Errorf("got %+v, %v, of %s; want it at %v", e, err, e.Payload, want)
 		}
 	}
 }

@@ -15,7 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/usher-audiences/usher/actors/dryrun"
+	"github.com/usher-audiences/usher/internal/eventlog"
 	readers "github.com/usher-audiences/usher/internal/source"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -144,7 +144,7 @@ func simulate(ctx context.Context, con *console, flags simulateFlags) error {
 	if err != nil {
 		return &usageError{err: err}
 	}
-	defer source.close()
+	defer source.Close()
 	out, finish, err := openResult(con, flags.out)
 	if err != nil {
 		return err
@@ -159,7 +159,7 @@ func simulate(ctx context.Context, con *console, flags simulateFlags) error {
 	s.progress = newProgress(con, source, "simulate")
 	err = s.lines(ctx)
 	s.progress.done()
-	source.warn(con)
+	source.FlushWarnings()
 	if err := errors.Join(err, finish()); err != nil {
 		return err
 	}
@@ -200,7 +200,7 @@ const simulateGCPercent = 400
 type simulation struct {
 	con         *console
 	flags       simulateFlags
-	source      *source
+	source      *eventlog.Reader
 	people      *people
 	out         *bufio.Writer
 	progress    progress
@@ -211,7 +211,7 @@ type simulation struct {
 
 // lines takes the log a batch at a time, and reads the next meanwhile.
 func (s *simulation) lines(ctx context.Context) error {
-	lines := dryrun.NewLines(s.source.lines)
+	lines := s.source.Lines()
 	b, next := new(batch), new(batch)
 	for b.read(lines); ; b, next = next, b {
 		var reading sync.WaitGroup
@@ -226,7 +226,7 @@ func (s *simulation) lines(ctx context.Context) error {
 		case errors.Is(b.err, io.EOF):
 			return s.end()
 		case b.err != nil:
-			return fmt.Errorf("%s: %w", s.source.name, b.err)
+			return fmt.Errorf("%s: %w", s.source.Name, b.err)
 		case ctx.Err() != nil:
 			return ctx.Err()
 		}
@@ -243,7 +243,7 @@ func (s *simulation) take(b *batch) error {
 	bad := s.people.take(b)
 	for i := range b.decoded {
 		if e := b.decoded[i].Event(); e != nil && e.Timestamp != membership.Never && !strings.Contains(b.line(i), `"body"`) {
-			s.source.order.see(e.Timestamp)
+			s.source.ObserveTime(e.Timestamp)
 		}
 	}
 	last := everywhere()
@@ -255,7 +255,7 @@ func (s *simulation) take(b *batch) error {
 	for _, x := range bad {
 		var unusable *membership.Rejection
 		if !errors.As(x.err, &unusable) {
-			return fmt.Errorf("%s:%d: %w", s.source.name, b.lines[x.line].number, x.err)
+			return fmt.Errorf("%s:%d: %w", s.source.Name, b.lines[x.line].number, x.err)
 		}
 		if why, ok := strings.CutPrefix(b.line(x.line), readers.BadRowPrefix); ok {
 			unusable = &membership.Rejection{Reason: unusable.Reason, Detail: why}
@@ -269,7 +269,7 @@ func (s *simulation) take(b *batch) error {
 
 func (s *simulation) refuse(line int, why *membership.Rejection) error {
 	s.bad++
-	bad := &badLine{place: fmt.Sprintf("%s:%d", s.source.name, line), why: why.Error()}
+	bad := &eventlog.BadLine{Place: fmt.Sprintf("%s:%d", s.source.Name, line), Why: why.Error()}
 	if s.flags.strict {
 		return bad
 	}
@@ -301,7 +301,7 @@ func (s *simulation) report() error {
 	s.con.say("%s of %s, %s rejected; %s; %.1f s, %.0f lines/s", count(s.used, "line"),
 		count(s.people.keys(), "user"), count(s.bad, "line"), count(s.transitions, "transition"), took, float64(s.used+s.bad)/took)
 	if s.used == 0 && s.bad > 0 {
-		return &problem{fmt.Errorf("no line of %s is valid", s.source.name),
+		return &problem{fmt.Errorf("no line of %s is valid", s.source.Name),
 			`expected JSON Lines, each a Segment-spec event or {"t": TIME, "kind": ..., "body": {...}}, or a table with user_id, event and timestamp`}
 	}
 	return nil

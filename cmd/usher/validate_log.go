@@ -10,6 +10,7 @@ import (
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/cluster/recorded"
+	"github.com/usher-audiences/usher/internal/eventlog"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -36,8 +37,8 @@ func newTrial(d *documents, set *rules.RuleSet, visits session.Config) *trial {
 func (t *trial) count(p *membership.Published) { t.transitions[p.Audience]++ }
 
 // read takes every line of the log; lines that cannot be used are counted.
-func (t *trial) read(source *source) error {
-	lines := dryrun.NewLines(source.lines)
+func (t *trial) read(source *eventlog.Reader) error {
+	lines := source.Lines()
 	for {
 		line, err := lines.Next()
 		if errors.Is(err, io.EOF) {
@@ -56,7 +57,7 @@ func (t *trial) read(source *source) error {
 		case errors.As(err, &unusable):
 			t.bad++
 		case err != nil:
-			return fmt.Errorf("%s: %w", source.name, err)
+			return fmt.Errorf("%s: %w", source.Name, err)
 		}
 	}
 }
@@ -179,7 +180,7 @@ func (d *documents) tryFile(con *console, flags *validateFlags) (*trial, error) 
 	if err != nil {
 		return nil, &usageError{err: err}
 	}
-	defer source.close()
+	defer source.Close()
 	t := newTrial(d, set, flags.visits())
 	return t, t.read(source)
 }

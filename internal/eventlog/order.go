@@ -1,4 +1,4 @@
-package main
+package eventlog
 
 import (
 	"encoding/json"
@@ -6,22 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/pflag"
-
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/rules/membership"
 )
-
-// logFlags say how an event log is read.
-type logFlags struct {
-	fileFlags
-	sort bool
-}
-
-func (l *logFlags) addLogFlags(f *pflag.FlagSet) {
-	l.addFileFlags(f)
-	f.BoolVar(&l.sort, "sort", false, "sort the events by time first, using temporary files")
-}
 
 // lineTime returns the time by which a line of a log is sorted.
 func lineTime(line []byte) (int64, bool) {

@@ -130,6 +130,7 @@ func commandLayers() map[string][]string {
 	return map[string][]string{
 		"internal/feed":     withNode("bus/gateway", "deploy", "internal/visibility"),
 		"internal/eventlog": withRules(".", "actors/dryrun", "internal/source"),
+		"internal/replay":   {".", "rules", "internal/eventlog"},
 	}
 }
 
@@ -145,7 +146,7 @@ func programLayers() map[string][]string {
 			"cmd/usher/tracing", "cmd/usher/web", "cmd/usher/webhook",
 			"internal/api/routes", "internal/auth/sso", "internal/console", "internal/control/erasure", "internal/export", "internal/importer", "internal/measure", "internal/migrate",
 			"internal/destination", "internal/destination/catalog", "internal/destination/outbound", "internal/destination/preset",
-			"internal/feed", "internal/eventlog",
+			"internal/feed", "internal/eventlog", "internal/replay",
 		),
 		"cmd/usher/customer":       withRules(".", "bus/subject", "internal/source"),
 		"cmd/usher/customer/table": {"internal/source"},

@@ -2,22 +2,14 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"strconv"
-	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/usher-audiences/usher"
-	"github.com/usher-audiences/usher/internal/eventlog"
 	"github.com/usher-audiences/usher/internal/importer"
-	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/internal/replay"
 )
-
-// speedMax stands for --speed max: as fast as the log takes it.
-const speedMax = 0
 
 type replayFlags struct {
 	access
@@ -70,22 +62,13 @@ fails if no line is valid. Events without a messageId are not deduplicated.`,
 
 func parseSpeed(text string) (float64, error) {
 	if text == "max" {
-		return speedMax, nil
+		return replay.SpeedMax, nil
 	}
 	speed, err := strconv.ParseFloat(text, 64)
 	if err != nil || !(speed > 0) || speed > 1e9 {
 		return 0, usagef("--speed %q: expected a positive factor, such as 1 or 60, or max", text)
 	}
 	return speed, nil
-}
-
-// replayResult is what a replay reports at its end.
-type replayResult struct {
-	Published int     `json:"published"`
-	Refused   int     `json:"refused"` // not stored by the log
-	Bad       int     `json:"bad"`     // lines that are no usable event
-	Seconds   float64 `json:"seconds"`
-	Rate      float64 `json:"eventsPerSecond"`
 }
 
 func replayFile(ctx context.Context, con *console, flags replayFlags, file string) error {
@@ -102,179 +85,36 @@ func replayFile(ctx context.Context, con *console, flags replayFlags, file strin
 		return err
 	}
 	defer client.Close()
-	r := &replay{con: con, flags: flags, client: client, source: source, start: time.Now()}
-	if err := r.findImports(ctx); err != nil {
+	nc, err := flags.conn()
+	if err != nil {
 		return err
 	}
-	r.progress = newProgress(con, source, "replay")
-	err = r.run(ctx)
-	r.progress.done()
+	importedFrom, importedUntil := importer.Period(ctx, nc)
+	nc.Close()
+	progress := newProgress(con, source, "replay")
+	result, err := replay.Run(ctx, client, source, replay.Config{
+		Speed: flags.speed, ShiftToNow: flags.shiftToNow, Invalid: reportBadLines(progress, flags.strict), Progress: progress.sent,
+		ImportedFrom: importedFrom, ImportedUntil: importedUntil, Warn: progress.say,
+	})
+	progress.done()
 	source.FlushWarnings()
-	r.report()
+	printReplay(con, result, flags.asJSON)
 	switch {
 	case err != nil:
 		return err
-	case r.result.Refused > 0:
-		return fmt.Errorf("%s: %s not stored", source.Name, count(r.result.Refused, "event"))
-	case r.sent == 0 && r.result.Bad > 0:
+	case result.Refused > 0:
+		return fmt.Errorf("%s: %s not stored", source.Name, count(result.Refused, "event"))
+	case result.Published == 0 && result.Bad > 0:
 		return &problem{fmt.Errorf("%s: no line is a valid event", source.Name), recordingWanted + "; use `usher apply` for audience definitions"}
 	default:
 		return nil
 	}
 }
 
-// replay publishes one source.
-type replay struct {
-	con      *console
-	flags    replayFlags
-	client   *usher.Client
-	source   *eventlog.Reader
-	progress progress
-	start    time.Time
-	first    time.Time // timestamp of the first event that has one
-	sent     int
-	result   replayResult
-
-	importedFrom, importedUntil int64 // see importer.Period
-}
-
-func (r *replay) findImports(ctx context.Context) error {
-	nc, err := r.flags.conn()
-	if err != nil {
-		return err
-	}
-	defer nc.Close()
-	r.importedFrom, r.importedUntil = importer.Period(ctx, nc)
-	return nil
-}
-
-// badLinesShown bounds the bad lines that are named one by one.
-const badLinesShown = 20
-
-func (r *replay) run(ctx context.Context) error {
-	for {
-		line, err := r.source.Next()
-		if errors.Is(err, io.EOF) {
-			return r.settle(ctx)
-		}
-		var bad *eventlog.BadLine
-		switch {
-		case errors.As(err, &bad):
-			if err := r.refuse(ctx, bad); err != nil {
-				return err
-			}
-			continue
-		case err != nil:
-			return errors.Join(err, r.settle(ctx))
-		}
-		if err := r.send(ctx, line); err != nil {
-			return errors.Join(err, r.settle(ctx))
-		}
-		r.progress.sent(r.sent)
-	}
-}
-
-func (r *replay) refuse(ctx context.Context, bad *eventlog.BadLine) error {
-	r.result.Bad++
-	if r.flags.strict {
-		return errors.Join(bad, r.settle(ctx))
-	}
-	if r.result.Bad <= badLinesShown {
-		r.progress.say(bad.Error())
-	}
-	if r.result.Bad == badLinesShown {
-		r.progress.say("further invalid lines are counted but not listed")
-	}
-	return nil
-}
-
-func (r *replay) send(ctx context.Context, e eventlog.Line) error {
-	if err := r.wait(ctx, e.Timestamp); err != nil {
-		return err
-	}
-	if at := e.Timestamp.UnixMilli(); !r.flags.shiftToNow && r.importedFrom <= at && at <= r.importedUntil {
-		r.importedUntil = 0 // warn once
-		r.progress.say("warning: usher import has loaded events of this period; copies of them count twice if they are anonymous or have other times")
-	}
-	payload := e.Payload
-	if r.flags.shiftToNow {
-		var err error
-		if payload, err = eventlog.WithTimestamp(payload, time.Now()); err != nil {
-			return fmt.Errorf("%s: %w", r.source.Place(), err)
-		}
-	}
-	publish := r.client.PublishRawAsync
-	if e.Kind == rules.TraitsInput {
-		publish = r.client.UpdateTraitsRawAsync
-	}
-	if err := publish(ctx, e.Key, payload); err != nil {
-		return err
-	}
-	r.sent++
-	return nil
-}
-
-// wait returns when the event is due. One without a timestamp is due at once.
-func (r *replay) wait(ctx context.Context, timestamp time.Time) error {
-	if r.flags.speed == speedMax || timestamp.IsZero() {
-		return ctx.Err()
-	}
-	if r.first.IsZero() {
-		r.first = timestamp
-	}
-	due := r.start.Add(time.Duration(float64(timestamp.Sub(r.first)) / r.flags.speed))
-	pause := time.Until(due)
-	if pause <= 0 {
-		return ctx.Err()
-	}
-	timer := time.NewTimer(pause)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-// settleTimeout bounds the wait for the last acknowledgements, and interruptedTimeout what
-// is left of it after an interruption: a server that is there needs less.
-const (
-	settleTimeout      = time.Minute
-	interruptedTimeout = 2 * time.Second
-)
-
-// settling returns the context of that wait.
-func settling(ctx context.Context) (context.Context, context.CancelFunc) {
-	wait, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
-	context.AfterFunc(ctx, func() { time.AfterFunc(interruptedTimeout, cancel) })
-	return wait, cancel
-}
-
-// settle waits for the log, also after an interruption, so that the numbers
-// reported are true.
-func (r *replay) settle(ctx context.Context) error {
-	ctx, cancel := settling(ctx)
-	defer cancel()
-	err := r.client.Flush(ctx)
-	var failed *usher.FlushError
-	switch {
-	case errors.As(err, &failed):
-		r.result.Refused = failed.Failed
-	case err != nil:
-		r.result.Refused = r.client.Pending()
-	}
-	r.result.Published = r.sent - r.result.Refused
-	r.result.Seconds = time.Since(r.start).Seconds()
-	r.result.Rate = float64(r.result.Published) / r.result.Seconds
-	return err
-}
-
-func (r *replay) report() {
-	if r.flags.asJSON {
-		_ = r.con.object(r.result) // nobody is left to tell
+func printReplay(con *console, r replay.Result, asJSON bool) {
+	if asJSON {
+		_ = con.object(r) // there is nowhere to report a failure
 		return
 	}
-	r.con.print("published %d, refused %d, bad lines %d, in %.1f s (%.0f events/s)",
-		r.result.Published, r.result.Refused, r.result.Bad, r.result.Seconds, r.result.Rate)
+	con.print("published %d, refused %d, bad lines %d, in %.1f s (%.0f events/s)", r.Published, r.Refused, r.Bad, r.Seconds, r.Rate)
 }

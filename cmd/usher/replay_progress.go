@@ -90,3 +90,23 @@ func (p *barProgress) done() {
 	}
 	p.container.Wait()
 }
+
+// badLinesShown bounds the invalid lines that are listed.
+const badLinesShown = 20
+
+// reportBadLines returns a callback that lists the first invalid lines, or fails if strict.
+func reportBadLines(p progress, strict bool) func(*eventlog.BadLine) error {
+	n := 0
+	return func(bad *eventlog.BadLine) error {
+		if strict {
+			return bad
+		}
+		if n++; n <= badLinesShown {
+			p.say(bad.Error())
+		}
+		if n == badLinesShown {
+			p.say("further invalid lines are counted but not listed")
+		}
+		return nil
+	}
+}

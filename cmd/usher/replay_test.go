@@ -3,15 +3,15 @@ package main
 import (
 	"bytes"
 	"compress/gzip"
-	"context"
 	"encoding/json"
 	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/usher-audiences/usher/internal/replay"
 )
 
 const recordingText = `{"type":"track","event":"Product Viewed","userId":"u1","messageId":"1","timestamp":"2019-10-01T02:17:02Z"}
@@ -58,7 +58,7 @@ func TestReplay(t *testing.T) {
 	watching.out.await(t, `entered viewers +(u1|a 1) `)
 	// Years ago, so in no session that is open now: nobody enters.
 	out, _ = mustRun(t, "replay", file, "--speed", "max", "--json", "--nats", i.url)
-	var result replayResult
+	var result replay.Result
 	if err := json.Unmarshal([]byte(out), &result); err != nil || result.Published != 3 || result.Bad != 3 {
 		t.Errorf("replay --json: %v\n%s", err, out)
 	}
@@ -102,34 +102,4 @@ func TestReplayTakesWhatSimulateTakes(t *testing.T) {
 			t.Errorf("got %+v, %v, of %s; want it at %v", e, err, e.Payload, want)
 		}
 	}
-}
-
-// TestReplayKeepsThePace: half a second of a recording takes as long.
-func TestReplayKeepsThePace(t *testing.T) {
-	t.Parallel()
-	r := &replay{start: time.Now(), flags: replayFlags{speed: 2}}
-	first := time.Date(2019, 10, 1, 2, 17, 2, 0, time.UTC)
-	for _, at := range []time.Time{first, {}, first.Add(100 * time.Millisecond), first.Add(-time.Hour)} {
-		if err := r.wait(t.Context(), at); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if took := time.Since(r.start); took < 50*time.Millisecond {
-		t.Errorf("100 ms at twice the pace took %v", took)
-	}
-}
-
-// TestInterruptedReplayEnds also where the server has gone, which will acknowledge nothing.
-func TestInterruptedReplayEnds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ctx, interrupt := context.WithCancel(t.Context())
-		wait, cancel := settling(ctx)
-		defer cancel()
-		start := time.Now()
-		interrupt()
-		<-wait.Done()
-		if got := time.Since(start); got != interruptedTimeout {
-			t.Errorf("it waits %v for acknowledgements, want %v", got, interruptedTimeout)
-		}
-	})
 }

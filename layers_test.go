@@ -131,6 +131,8 @@ func commandLayers() map[string][]string {
 		"internal/feed":     withNode("bus/gateway", "deploy", "internal/visibility"),
 		"internal/eventlog": withRules(".", "actors/dryrun", "internal/source"),
 		"internal/replay":   {".", "rules", "internal/eventlog"},
+		"internal/backtest": withEngine("cluster/recorded", "internal/eventlog", "internal/source"),
+		"internal/tuning":   {"cluster", "cluster/node"},
 	}
 }
 
@@ -146,7 +148,7 @@ func programLayers() map[string][]string {
 			"cmd/usher/tracing", "cmd/usher/web", "cmd/usher/webhook",
 			"internal/api/routes", "internal/auth/sso", "internal/console", "internal/control/erasure", "internal/export", "internal/importer", "internal/measure", "internal/migrate",
 			"internal/destination", "internal/destination/catalog", "internal/destination/outbound", "internal/destination/preset",
-			"internal/feed", "internal/eventlog", "internal/replay",
+			"internal/feed", "internal/eventlog", "internal/replay", "internal/backtest", "internal/tuning",
 		),
 		"cmd/usher/customer":       withRules(".", "bus/subject", "internal/source"),
 		"cmd/usher/customer/table": {"internal/source"},

@@ -15,6 +15,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/cluster/recorded"
+	"github.com/usher-audiences/usher/internal/backtest"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -124,12 +125,12 @@ func apply(ctx context.Context, con *console, flags applyFlags, paths []string) 
 
 // warnOfLog prints the warnings that need the recorded log, if it can be read.
 func (d *documents) warnOfLog(ctx context.Context, con *console, conn *bus.Conn) {
-	if short, err := d.unreached(ctx, conn, time.Now()); err == nil {
+	if short, err := backtest.CheckBackfill(ctx, conn, d.definitions, time.Now()); err == nil {
 		sayWarnings(con, d.sourced(short))
 	}
-	if unseen, events, err := d.unseen(ctx, conn, time.Now()); err == nil && len(unseen) > 0 {
+	if unseen, events, err := backtest.CheckRecent(ctx, conn, d.definitions, time.Now()); err == nil && len(unseen) > 0 {
 		sayWarnings(con, d.sourced(unseen))
-		con.say("checked against %s from the last %.0f hours", count(events, "event"), latelyReach.Hours())
+		con.say("checked against %s from the last %.0f hours", count(events, "event"), backtest.RecentWindow.Hours())
 	}
 }
 

@@ -1,24 +1,17 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
-	"runtime"
-	"runtime/debug"
-	"strings"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/usher-audiences/usher/internal/eventlog"
-	readers "github.com/usher-audiences/usher/internal/source"
+	"github.com/usher-audiences/usher/internal/backtest"
+	"github.com/usher-audiences/usher/internal/tuning"
 	"github.com/usher-audiences/usher/rules"
-	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -149,21 +142,31 @@ func simulate(ctx context.Context, con *console, flags simulateFlags) error {
 	if err != nil {
 		return err
 	}
-	// Almost all that a run allocates is either kept to its end or garbage at
-	// once: collecting it seldom costs memory, and saves a quarter of the time.
-	if os.Getenv("GOGC") == "" {
-		defer debug.SetGCPercent(debug.SetGCPercent(simulateGCPercent))
+	defer tuning.ForBatch(os.Getenv)()
+	start, progress := time.Now(), newProgress(con, source, "simulate")
+	s := backtest.NewSimulation(source, out, backtest.Config{
+		Rules: set.WithPlaceholders(flags.placeholders.Placeholders), Sessions: flags.visits(),
+		Strict: flags.strict, Invalid: reportBadLines(progress, flags.strict), Progress: progress.sent,
+	})
+	if err = s.Run(ctx); err == nil && flags.end != "" {
+		if flags.until < s.Now() {
+			progress.say(fmt.Sprintf("--end %s is before the log's last line, %s, and has no effect", flags.end, membership.FormatTime(s.Now())))
+		}
+		err = s.Advance(flags.until)
 	}
-	s := &simulation{con: con, flags: flags, source: source, out: out, start: time.Now()}
-	s.people = newPeople(set.WithPlaceholders(flags.placeholders.Placeholders), flags.visits(), runtime.GOMAXPROCS(0))
-	s.progress = newProgress(con, source, "simulate")
-	err = s.lines(ctx)
-	s.progress.done()
+	progress.done()
 	source.FlushWarnings()
 	if err := errors.Join(err, finish()); err != nil {
 		return err
 	}
-	return s.report()
+	took := time.Since(start).Seconds()
+	con.say("%s of %s, %s rejected; %s; %.1f s, %.0f lines/s", count(s.Used, "line"),
+		count(s.Users(), "user"), count(s.Bad, "line"), count(s.Transitions, "transition"), took, float64(s.Used+s.Bad)/took)
+	if s.Used == 0 && s.Bad > 0 {
+		return &problem{fmt.Errorf("no line of %s is valid", source.Name),
+			`expected JSON Lines, each a Segment-spec event or {"t": TIME, "kind": ..., "body": {...}}, or a table with user_id, event and timestamp`}
+	}
+	return nil
 }
 
 // loadRuleSet compiles the definitions of a file or directory.
@@ -181,128 +184,9 @@ func loadRuleSet(ctx context.Context, con *console, path string) (*rules.RuleSet
 // compile makes the rule set that the definitions would be as the first
 // revision of an installation.
 func (d *documents) compile() (*rules.RuleSet, error) {
-	versioned := make([]audience.Versioned, len(d.definitions))
-	for i, definition := range d.definitions {
-		versioned[i] = audience.Versioned{Definition: definition, Version: 1}
-	}
-	set, err := rules.Compile(1, versioned)
+	set, err := backtest.Compile(d.definitions)
 	if err != nil {
 		return nil, d.pointed(err)
 	}
 	return set, nil
-}
-
-// simulateGCPercent is how much of what is alive may come on top as garbage
-// before it is collected. GOGC overrides it.
-const simulateGCPercent = 400
-
-// simulation is one run over a file.
-type simulation struct {
-	con         *console
-	flags       simulateFlags
-	source      *eventlog.Reader
-	people      *people
-	out         *bufio.Writer
-	progress    progress
-	start       time.Time
-	used, bad   int
-	transitions int
-}
-
-// lines takes the log a batch at a time, and reads the next meanwhile.
-func (s *simulation) lines(ctx context.Context) error {
-	lines := s.source.Lines()
-	b, next := new(batch), new(batch)
-	for b.read(lines); ; b, next = next, b {
-		var reading sync.WaitGroup
-		if b.err == nil {
-			reading.Go(func() { next.read(lines) })
-		}
-		err := s.take(b)
-		reading.Wait()
-		switch {
-		case err != nil:
-			return err
-		case errors.Is(b.err, io.EOF):
-			return s.end()
-		case b.err != nil:
-			return fmt.Errorf("%s: %w", s.source.Name, b.err)
-		case ctx.Err() != nil:
-			return ctx.Err()
-		}
-		s.progress.sent(s.used + s.bad)
-	}
-}
-
-// everywhere is behind every place in a log.
-func everywhere() membership.Position { return membership.Position{At: membership.Never} }
-
-// take applies a batch, writes what came of it and names the lines that cannot be
-// used.
-func (s *simulation) take(b *batch) error {
-	bad := s.people.take(b)
-	for i := range b.decoded {
-		if e := b.decoded[i].Event(); e != nil && e.Timestamp != membership.Never && !strings.Contains(b.line(i), `"body"`) {
-			s.source.ObserveTime(e.Timestamp)
-		}
-	}
-	last := everywhere()
-	if s.flags.strict && len(bad) > 0 {
-		last = b.place(bad[0].line)
-	}
-	s.transitions += s.people.write(s.out, last)
-	s.used += len(b.lines) - len(bad)
-	for _, x := range bad {
-		var unusable *membership.Rejection
-		if !errors.As(x.err, &unusable) {
-			return fmt.Errorf("%s:%d: %w", s.source.Name, b.lines[x.line].number, x.err)
-		}
-		if why, ok := strings.CutPrefix(b.line(x.line), readers.BadRowPrefix); ok {
-			unusable = &membership.Rejection{Reason: unusable.Reason, Detail: why}
-		}
-		if err := s.refuse(b.lines[x.line].number, unusable); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (s *simulation) refuse(line int, why *membership.Rejection) error {
-	s.bad++
-	bad := &eventlog.BadLine{Place: fmt.Sprintf("%s:%d", s.source.Name, line), Why: why.Error()}
-	if s.flags.strict {
-		return bad
-	}
-	if s.bad <= badLinesShown {
-		s.progress.say(bad.Error())
-	}
-	if s.bad == badLinesShown {
-		s.progress.say("further invalid lines are counted but not listed")
-	}
-	return nil
-}
-
-// end lets time run on.
-func (s *simulation) end() error {
-	if s.flags.end == "" {
-		return nil
-	}
-	if now := s.people.now; s.flags.until < now {
-		s.progress.say(fmt.Sprintf("--end %s is before the log's last line, %s, and has no effect", s.flags.end, membership.FormatTime(now)))
-	}
-	err := s.people.advance(s.flags.until)
-	s.transitions += s.people.write(s.out, everywhere())
-	return err
-}
-
-// report tells what there was, and fails if none of it can be used.
-func (s *simulation) report() error {
-	took := time.Since(s.start).Seconds()
-	s.con.say("%s of %s, %s rejected; %s; %.1f s, %.0f lines/s", count(s.used, "line"),
-		count(s.people.keys(), "user"), count(s.bad, "line"), count(s.transitions, "transition"), took, float64(s.used+s.bad)/took)
-	if s.used == 0 && s.bad > 0 {
-		return &problem{fmt.Errorf("no line of %s is valid", s.source.Name),
-			`expected JSON Lines, each a Segment-spec event or {"t": TIME, "kind": ..., "body": {...}}, or a table with user_id, event and timestamp`}
-	}
-	return nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/internal/backtest"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -99,18 +100,9 @@ func runTest(set *rules.RuleSet, d *audience.Definition, test *audience.Test, vi
 	t.outcome, t.err = dryrun.Check(set, d.Audience, test, visits)
 	t.took = time.Since(start)
 	if t.err == nil && !t.passed() {
-		t.unread = unread(set, d, t.outcome.Messages)
+		t.unread = backtest.Unread(set, d, t.outcome.Messages)
 	}
 	return t
-}
-
-// unread returns which values of the messages could not be compared.
-func unread(set *rules.RuleSet, d *audience.Definition, messages []dryrun.Message) audience.Diagnostics {
-	s := rules.NewSightings([]*audience.Definition{d})
-	for _, m := range messages {
-		_ = sight(s, set, m, m.At, nil) // each was applied before
-	}
-	return s.Unread()
 }
 
 func reportTests(con *console, flags testFlags, documents *documents, all []*tested) error {

@@ -1,6 +1,8 @@
-package main
+package backtest
 
 import (
+	"context"
+
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -23,20 +25,22 @@ func registerOf(t *membership.Published) register { return register{t.Audience, 
 
 func changeOf(t *membership.Published) change { return change{registerOf(t), t.Kind, t.Position.At} }
 
-// differing is what only one side has.
-type differing struct {
-	onlyLive, onlySimulated []membership.Published
-	uncounted               bool // n of some could not be compared
+// Diff is the difference between live and simulated transitions.
+type Diff struct {
+	OnlyLive, OnlySimulated []membership.Published
+	Both                    int  // transitions on both sides
+	Omitted                 int  // simulated transitions whose live counterparts are no longer retained
+	Uncounted               bool // a log is incomplete, so n was not compared everywhere
 }
 
 // differences compares what the live audiences did with what the simulated
 // ones would have done. N is compared where it can be the same: if the
 // partition's log is whole, so that the simulated register begins where the
 // live one did, and the register has no other difference.
-func differences(live, simulated []membership.Published, whole []bool) differing {
-	d := differing{onlyLive: lacking(live, simulated), onlySimulated: lacking(simulated, live)}
+func differences(live, simulated []membership.Published, whole []bool) Diff {
+	d := Diff{OnlyLive: lacking(live, simulated), OnlySimulated: lacking(simulated, live)}
 	other := make(map[register]bool)
-	for _, side := range [][]membership.Published{d.onlyLive, d.onlySimulated} {
+	for _, side := range [][]membership.Published{d.OnlyLive, d.OnlySimulated} {
 		for i := range side {
 			other[registerOf(&side[i])] = true
 		}
@@ -50,24 +54,16 @@ func differences(live, simulated []membership.Published, whole []bool) differing
 		t := &simulated[i]
 		token, err := subject.Encode(string(t.Key))
 		if err != nil || !whole[subject.Partition(token, len(whole))] {
-			d.uncounted = true
+			d.Uncounted = true
 			continue
 		}
 		if n, same := ns[changeOf(t)]; same && n != t.N && !other[registerOf(t)] {
 			wrong[changeOf(t)] = true
 		}
 	}
-	d.onlyLive = append(d.onlyLive, among(live, wrong)...)
-	d.onlySimulated = append(d.onlySimulated, among(simulated, wrong)...)
+	d.OnlyLive = append(d.OnlyLive, among(live, wrong)...)
+	d.OnlySimulated = append(d.OnlySimulated, among(simulated, wrong)...)
 	return d
-}
-
-// nWords says of which transitions n was compared.
-func (d *differing) nWords(l *liveSimulation) string {
-	if d.uncounted || l.purged {
-		return "; not by n where the log is incomplete"
-	}
-	return ", and by n"
 }
 
 // lacking returns those of one side that the other lacks.
@@ -96,4 +92,15 @@ func among(side []membership.Published, changes map[change]bool) []membership.Pu
 		}
 	}
 	return out
+}
+
+// Compare compares the result of [Live.Run], which it may overwrite, with the stored transitions.
+func (l *Live) Compare(ctx context.Context, simulated []membership.Published) (Diff, error) {
+	stored, kept, err := l.stored(ctx, simulated)
+	if err != nil {
+		return Diff{}, err
+	}
+	d := differences(stored, kept, l.whole)
+	d.Both, d.Omitted, d.Uncounted = len(kept)-len(d.OnlySimulated), len(simulated)-len(kept), d.Uncounted || l.purged
+	return d, nil
 }

@@ -1,4 +1,4 @@
-package main
+package backtest
 
 import (
 	"bytes"
@@ -11,6 +11,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -48,11 +49,11 @@ func TestPeopleOnAnyCores(t *testing.T) {
 
 func simulatedOn(t *testing.T, cores int, log string) string {
 	t.Helper()
-	documents, err := readDocuments(t.Context(), &console{in: strings.NewReader(peopleRules)}, []string{"-"})
+	definitions, err := rules.Parse("people.yaml", []byte(peopleRules))
 	if err != nil {
 		t.Fatal(err)
 	}
-	set, err := documents.compile()
+	set, err := Compile(definitions)
 	if err != nil {
 		t.Fatal(err)
 	}

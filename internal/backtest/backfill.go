@@ -1,4 +1,4 @@
-package main
+package backtest
 
 import (
 	"context"
@@ -12,12 +12,11 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// unreached warns of definitions whose backfill asks for more than the logs
-// hold, as they are now. A log from which nothing was purged holds all there
-// ever was.
-func (d *documents) unreached(ctx context.Context, conn *bus.Conn, now time.Time) (audience.Diagnostics, error) {
+// CheckBackfill reports definitions whose backfill reaches further back than the retained
+// logs. A log that was never purged is complete.
+func CheckBackfill(ctx context.Context, conn *bus.Conn, definitions []*audience.Definition, now time.Time) (audience.Diagnostics, error) {
 	longest := audience.Millis(0)
-	for _, def := range d.definitions {
+	for _, def := range definitions {
 		longest = max(longest, def.Backfill)
 	}
 	if longest == 0 {
@@ -28,7 +27,7 @@ func (d *documents) unreached(ctx context.Context, conn *bus.Conn, now time.Time
 		return nil, err
 	}
 	var found audience.Diagnostics
-	for _, def := range d.definitions {
+	for _, def := range definitions {
 		if def.Backfill > reach {
 			found = append(found, audience.Diagnostic{
 				Place:   def.BackfillAt,

@@ -1,4 +1,4 @@
-package main
+package backtest
 
 import (
 	"context"
@@ -11,18 +11,17 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// Apply tries definitions on what was recorded lately, as far as it can read in
-// a moment: it shall keep nobody waiting.
 const (
-	latelyReach = 6 * time.Hour
-	latelyTime  = 2 * time.Second
+	// RecentWindow is how far back [CheckRecent] reads.
+	RecentWindow = 6 * time.Hour
+	// recentTimeout bounds its reading, because a user is waiting.
+	recentTimeout = 2 * time.Second
 )
 
-// unseen returns what the recorded log shows of the definitions, as validate
-// --from does: what no event could satisfy, and what cannot be compared. It
-// reads one partition after another, each of which has a share of all users,
-// and returns how many events it has read.
-func (d *documents) unseen(ctx context.Context, conn *bus.Conn, now time.Time) (found audience.Diagnostics, events int, err error) {
+// CheckRecent reports conditions that no recent event satisfies, and values that cannot be
+// compared. It reads one partition after another until its time is up, and returns how many
+// events it read.
+func CheckRecent(ctx context.Context, conn *bus.Conn, definitions []*audience.Definition, now time.Time) (found audience.Diagnostics, events int, err error) {
 	r, err := recorded.Of(ctx, conn)
 	if err != nil {
 		return nil, 0, err
@@ -31,11 +30,11 @@ func (d *documents) unseen(ctx context.Context, conn *bus.Conn, now time.Time) (
 	if err != nil {
 		return nil, 0, err
 	}
-	s := rules.NewSightings(d.definitions)
+	s := rules.NewSightings(definitions)
 	for p := range r.Settings.Partitions {
 		routed := r.Part(p, nil).Routed
-		err := r.LogFrom(ctx, p, now.Add(-latelyReach).UnixMilli(), func(m *recorded.Message) error {
-			if time.Since(now) > latelyTime {
+		err := r.LogFrom(ctx, p, now.Add(-RecentWindow).UnixMilli(), func(m *recorded.Message) error {
+			if time.Since(now) > recentTimeout {
 				return recorded.ErrEnough
 			}
 			if sight(s, set, m.Message, m.At, routed) == nil && m.Kind == rules.EventInput { // what cannot be used tells nothing

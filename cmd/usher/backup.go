@@ -12,6 +12,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/backup"
+	"github.com/usher-audiences/usher/internal/backupfile"
 )
 
 func newBackup(con *console) *cobra.Command {
@@ -52,24 +53,13 @@ func writeBackup(ctx context.Context, con *console, flags access, path string) e
 		return err
 	}
 	defer conn.Close()
-	part := path + ".part"
-	file, err := os.OpenFile(part, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
+	begun := time.Now()
+	m, err := backupfile.Write(ctx, conn, path, newCopying(con))
+	if bus.Passes(err) {
+		return &problem{err, "the servers did not respond in time, perhaps during a failover: try again (the partial file was removed)"}
+	}
 	if err != nil {
 		return err
-	}
-	begun := time.Now()
-	m, err := backup.Write(ctx, conn, file, newCopying(con))
-	if err == nil {
-		err = file.Sync()
-	}
-	if err = errors.Join(err, file.Close()); err == nil {
-		err = os.Rename(part, path)
-	}
-	if bus.Passes(err) {
-		err = &problem{err, "the servers did not respond in time, perhaps during a failover: try again (the partial file was removed)"}
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(part))
 	}
 	size := int64(0)
 	for i := range m.Streams {

@@ -12,10 +12,10 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/backup"
-	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/control/erasure"
+	"github.com/usher-audiences/usher/internal/datadir"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -50,7 +50,7 @@ func (t *erasuresTarget) addFlags(cmd *cobra.Command) {
 	instead(cmd.Flags(), []string{"nats"}, []string{"data"})
 }
 
-func (t *erasuresTarget) use(cmd *cobra.Command, con *console, do func(*bus.Conn) error) (err error) {
+func (t *erasuresTarget) use(cmd *cobra.Command, con *console, do func(*bus.Conn) error) error {
 	ctx := cmd.Context()
 	if t.data == "" {
 		conn, err := t.bus(ctx)
@@ -66,18 +66,7 @@ func (t *erasuresTarget) use(cmd *cobra.Command, con *console, do func(*bus.Conn
 	if _, err := os.Stat(filepath.Join(t.data, "jetstream")); err != nil {
 		return usagef("%s is not a data directory of `usher serve`", t.data)
 	}
-	log := newLogger(con, "text")
-	server, err := embedded.Start(embedded.Config{Data: t.data, Partitions: 1, Logger: log}) // nothing is published to a user's subject
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, server.Shutdown()) }()
-	conn, err := bus.Connect(ctx, bus.Config{InProcess: server.InProcess(), Logger: log})
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	return do(conn)
+	return datadir.Use(ctx, t.data, newLogger(con, "text"), do)
 }
 
 func newErasuresExport(con *console) *cobra.Command {

@@ -3,11 +3,7 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io/fs"
 	"os"
-	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -15,8 +11,9 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/backup"
-	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/backupfile"
+	"github.com/usher-audiences/usher/internal/datadir"
 )
 
 type restoreFlags struct {
@@ -122,6 +119,8 @@ func explainRestore(err error) error {
 		return &problem{err, "the previous installation is back in place, and nodes can start on it"}
 	case errors.Is(err, context.Canceled):
 		return err
+	case errors.Is(err, datadir.ErrNotEmpty):
+		return &problem{err, "restore into a new or empty directory"}
 	case errors.Is(err, backup.ErrNotEmpty):
 		return &problem{err, "restore onto empty servers, or add --replace to overwrite this installation"}
 	case errors.Is(err, backup.ErrTrial):
@@ -141,7 +140,10 @@ func restoreOn(ctx context.Context, con *console, file *backup.File, flags resto
 	}
 	defer conn.Close()
 	if flags.replace {
-		err = replace(ctx, con, conn, file, safetyPath(flags.save, path), erasures)
+		if flags.save == "" {
+			flags.save = backupfile.SafetyPath(path)
+		}
+		err = replace(ctx, con, conn, file, flags.save, erasures)
 	} else {
 		err = file.RestoreWith(ctx, conn, newCopying(con), erasures)
 	}
@@ -177,19 +179,6 @@ func replace(ctx context.Context, con *console, conn *bus.Conn, file *backup.Fil
 	return err
 }
 
-// safetyPath returns the given path, or a new name next to the backup, or one in the
-// temporary directory if the backup is on read-only storage.
-func safetyPath(given, backupPath string) string {
-	if given != "" {
-		return given
-	}
-	dir := filepath.Dir(backupPath)
-	if probe, err := os.CreateTemp(dir, ".usher-"); err != nil || errors.Join(probe.Close(), os.Remove(probe.Name())) != nil {
-		dir = os.TempDir()
-	}
-	return filepath.Join(dir, "usher-before-restore-"+time.Now().UTC().Format("20060102-150405.000")+".zip")
-}
-
 // reportCredentials warns that write keys and accounts are those of the backup, and names them.
 func reportCredentials(ctx context.Context, con *console, conn *bus.Conn) {
 	con.say("credentials are as they were in the backup: write keys and look-up tokens revoked since then work again, and so do removed accounts and old passwords")
@@ -206,63 +195,13 @@ func reportCredentials(ctx context.Context, con *console, conn *bus.Conn) {
 	con.say("review them with `usher keys`, `usher tokens` and `usher accounts`")
 }
 
-// failedRestoreFile is all that a failed restore leaves in a data directory. A node
-// refuses a directory that has files but no installation; the next restore accepts it.
-const failedRestoreFile = "RESTORE-FAILED"
-
 // restoreInto restores into a new data directory, through an embedded server.
-func restoreInto(ctx context.Context, con *console, file *backup.File, data string, erasures backup.ErasureOptions) (err error) {
-	found, err := dataEntries(data)
-	if err != nil {
-		return err
-	}
-	if len(found) > 0 {
-		return &problem{fmt.Errorf("%s is not empty: it contains %s", data, found[0].Name()), "restore into a new or empty directory"}
-	}
-	if err := os.RemoveAll(filepath.Join(data, failedRestoreFile)); err != nil {
-		return err
-	}
-	log := newLogger(con, "text")
-	server, err := embedded.Start(embedded.Config{Data: data, Partitions: file.Manifest.Partitions, Logger: log})
-	if err != nil {
-		return err
-	}
-	defer func() {
-		failed := err != nil
-		if err = errors.Join(err, server.Shutdown()); failed {
-			err = errors.Join(err, discardRestore(data))
+func restoreInto(ctx context.Context, con *console, file *backup.File, data string, erasures backup.ErasureOptions) error {
+	return datadir.Restore(ctx, data, file.Manifest.Partitions, newLogger(con, "text"), func(conn *bus.Conn) error {
+		if err := file.RestoreWith(ctx, conn, newCopying(con), erasures); err != nil {
+			return err
 		}
-	}()
-	conn, err := bus.Connect(ctx, bus.Config{InProcess: server.InProcess(), Logger: log})
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	if err := file.RestoreWith(ctx, conn, newCopying(con), erasures); err != nil {
-		return err
-	}
-	reportCredentials(context.WithoutCancel(ctx), con, conn)
-	return nil
-}
-
-// dataEntries lists a data directory, without the entries that a restore ignores.
-func dataEntries(dir string) ([]os.DirEntry, error) {
-	found, err := os.ReadDir(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	return slices.DeleteFunc(found, func(e os.DirEntry) bool { return e.Name() == failedRestoreFile || e.Name() == "lost+found" }), err
-}
-
-// discardRestore replaces a partly restored directory's contents with failedRestoreFile,
-// which is empty so that it fits on a full disk.
-func discardRestore(dir string) error {
-	if err := os.WriteFile(filepath.Join(dir, failedRestoreFile), nil, 0o600); err != nil {
-		return err // the partial streams stay, and their marker keeps nodes from starting
-	}
-	found, err := dataEntries(dir)
-	for _, entry := range found {
-		err = errors.Join(err, os.RemoveAll(filepath.Join(dir, entry.Name())))
-	}
-	return err
+		reportCredentials(context.WithoutCancel(ctx), con, conn)
+		return nil
+	})
 }

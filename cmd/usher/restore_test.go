@@ -11,6 +11,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/backup"
 	"github.com/usher-audiences/usher/bus/embedded"
+	"github.com/usher-audiences/usher/internal/datadir"
 )
 
 // TestRestoreLeavesNoHalf: after a failed restore no node starts, and the next restore
@@ -36,7 +37,7 @@ func TestRestoreLeavesNoHalf(t *testing.T) {
 	wantNamed(t, []nonsense{
 		{"restore " + damaged + " --data " + data, exitFailed, "the backup is damaged"},
 		{"restore " + wrong + " --data " + data, exitFailed, "restore TRANSITIONS"},
-		{"serve --http= --listen 127.0.0.1:0 --data " + data, exitFailed, failedRestoreFile},
+		{"serve --http= --listen 127.0.0.1:0 --data " + data, exitFailed, datadir.FailedRestoreFile},
 		{"restore " + good + " --data " + dir, exitFailed, "is not empty"},
 	})
 	_, said := mustRun(t, "restore", good, "--data", data)

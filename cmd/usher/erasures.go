@@ -1,10 +1,7 @@
 package main
 
 import (
-	"bytes"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 
@@ -83,7 +80,7 @@ like a backup.`,
 			return target.use(cmd, con, func(conn *bus.Conn) error {
 				list, err := conn.ExportErasures(cmd.Context())
 				if err == nil {
-					err = writeErasures(args[0], list)
+					err = erasure.WriteList(args[0], list)
 				}
 				if err == nil {
 					con.print("%s: %s", args[0], count(len(list.Erased), "erasure"))
@@ -182,32 +179,12 @@ dropped. Use ` + "`usher sync --full`" + ` to resend unchanged rows.`,
 	return cmd
 }
 
-// writeErasures replaces the file atomically. Only its owner may read it.
-func writeErasures(path string, list *bus.Erasures) error {
-	file, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.part")
-	if err != nil {
-		return err
-	}
-	if err = errors.Join(json.NewEncoder(file).Encode(list), file.Sync(), file.Close()); err == nil {
-		err = os.Rename(file.Name(), path)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(file.Name()))
-	}
-	return nil
-}
-
 func readErasures(path string) (*bus.Erasures, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return nil, usagef("%w", err)
 	}
-	list := new(bus.Erasures)
-	if err = json.Unmarshal(bytes.TrimPrefix(data, []byte("\ufeff")), list); err != nil {
-		err = fmt.Errorf("%w: %w", bus.ErrErasures, err)
-	} else {
-		err = list.Check()
-	}
+	list, err := erasure.ParseList(data)
 	if err != nil {
 		return nil, usagef("%s: %w; `usher erasures export` writes one", path, err)
 	}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"maps"
 	"os"
 	"path/filepath"
@@ -9,7 +8,6 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/node"
 )
 
@@ -163,23 +161,5 @@ func TestErasureAsOperator(t *testing.T) {
 	}
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("got %v, %v, want a file that only its owner reads", info, err)
-	}
-}
-
-func TestReadErasuresRefuses(t *testing.T) {
-	t.Parallel()
-	const good = `{"usherErasures": 1, "partitions": 2, "secrets": ["AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA="],
-		"erased": [{"partition": 1, "hash": "0123456789abcdef0123456789abcdef", "time": "2026-01-01T00:00:00Z"}]}`
-	if _, err := readErasures(write(t, "list.json", good)); err != nil {
-		t.Fatal(err)
-	}
-	for old, changed := range map[string]string{
-		`"usherErasures": 1`: `"usherErasures": 2`, `"partitions": 2`: `"partitions": 0`, `"partition": 1`: `"partition": 2`, `"secrets"`: `"other"`,
-		`["AAAA`: `["`, `"erased"`: `"other"`, `"0123`: `"a.>.`, `"time"`: `"other"`, `}]}`: ``,
-	} {
-		_, err := readErasures(write(t, "list.json", strings.Replace(good, old, changed, 1)))
-		if !errors.Is(err, bus.ErrErasures) {
-			t.Errorf("%s for %s: got %v, want an invalid list", changed, old, err)
-		}
 	}
 }

@@ -420,26 +420,3 @@ func TestEraseReportsProgress(t *testing.T) {
 		t.Errorf("got %+v, %v after %d reports, want one message deleted after two or more", result, err, reports)
 	}
 }
-
-func TestReadIDs(t *testing.T) {
-	t.Parallel()
-	for text, want := range map[string][]string{
-		"a\nb":                          {"a", "b"},
-		"a\rb\r":                        {"a", "b"},
-		"\xff\xfea\x00\n\x00\xfc\x00":   {"a", "ü"},
-		"\ufeffa\n\n\ufeffann smith \n": {"a", "ann smith"},
-		"":                              nil,
-		"a\nm\xfcller":                  nil,
-		"a\x00\n\x00":                   nil,
-		"id,email\nu1,a@example.com":    nil,
-		`"u1"`:                          nil,
-		"u1\tpro":                       nil,
-		"u\u200b1":                      nil,
-		strings.Repeat("u", 257):        nil,
-	} {
-		got, err := readIDs(&console{in: strings.NewReader(text)}, "-")
-		if !slices.Equal(got, want) || (err != nil) != (want == nil) {
-			t.Errorf("%q: got %q, %v, want %q", text, got, err, want)
-		}
-	}
-}

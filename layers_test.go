@@ -135,6 +135,7 @@ func commandLayers() map[string][]string {
 		"internal/tuning":     {"cluster", "cluster/node"},
 		"internal/backupfile": {"bus", "bus/backup"},
 		"internal/datadir":    {"bus", "bus/embedded"},
+		"internal/doctor":     {"bus", "internal/destination", "internal/history"},
 	}
 }
 
@@ -151,7 +152,7 @@ func programLayers() map[string][]string {
 			"internal/api/routes", "internal/auth/sso", "internal/console", "internal/control/erasure", "internal/export", "internal/importer", "internal/measure", "internal/migrate",
 			"internal/destination", "internal/destination/catalog", "internal/destination/outbound", "internal/destination/preset",
 			"internal/feed", "internal/eventlog", "internal/replay", "internal/backtest", "internal/tuning",
-			"internal/backupfile", "internal/datadir",
+			"internal/backupfile", "internal/datadir", "internal/doctor",
 		),
 		"cmd/usher/customer":       withRules(".", "bus/subject", "internal/source"),
 		"cmd/usher/customer/table": {"internal/source"},

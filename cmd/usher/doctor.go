@@ -3,13 +3,13 @@ package main
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/doctor"
 )
 
 func newDoctor(con *console) *cobra.Command {
@@ -114,7 +114,7 @@ func findingsOf(ctx context.Context, flags *access, byNode bool) ([]bus.Finding,
 	if err != nil {
 		return nil, err
 	}
-	return examineDestinations(ctx, cfg, bus.Examine(ctx, cfg)), ctx.Err()
+	return doctor.Examine(ctx, cfg), ctx.Err()
 }
 
 // alikeMax is how many findings that differ only in what they are about are
@@ -125,7 +125,7 @@ func printExamination(con *console, findings []bus.Finding, output doctorOutput)
 	con.print("%-8s %-13s %s", "SEVERITY", "CHECK", "FOUND")
 	for i := 0; i < len(findings); i++ {
 		f := &findings[i]
-		alike := alikeFrom(findings, i)
+		alike := doctor.CountSimilar(findings, i)
 		if alike > alikeMax && !output.all {
 			printOne(con, f, fmt.Sprintf("and %d similar findings: --all lists them", alike-1))
 			i += alike - 1
@@ -133,24 +133,6 @@ func printExamination(con *console, findings []bus.Finding, output doctorOutput)
 		}
 		printOne(con, f, "")
 	}
-}
-
-// alikeFrom is how many findings in a row, from the one at i, differ at most
-// in the stream or server that they name.
-func alikeFrom(findings []bus.Finding, i int) int {
-	form := func(f *bus.Finding) string {
-		text := f.Check + string(f.Severity) + f.Found
-		if f.About != "" {
-			text = strings.ReplaceAll(text, f.About, "")
-		}
-		return text
-	}
-	first := form(&findings[i])
-	n := slices.IndexFunc(findings[i:], func(f bus.Finding) bool { return form(&f) != first })
-	if n < 0 {
-		return len(findings) - i
-	}
-	return n
 }
 
 func printOne(con *console, f *bus.Finding, more string) {

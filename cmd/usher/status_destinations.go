@@ -8,9 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/destination"
-	"github.com/usher-audiences/usher/internal/history"
 )
 
 // withWebhookNames replaces the unnamed sum of the webhooks in a node's status
@@ -45,18 +43,4 @@ func printDestinationStatus(con *console, all []destination.Status) {
 		con.print("%-*s %-7s %-9s %9d %9v %10d %9d %9d %12d", width, cmp.Or(s.Name, "(all webhooks)"),
 			s.Kind, s.State, s.Pending, s.Lag(), s.Delivered, s.SkippedTotal(), s.Failures, s.DeadLetters)
 	}
-}
-
-// examineDestinations adds doctor's findings about destinations, if the
-// examination got as far as the nodes.
-func examineDestinations(ctx context.Context, cfg bus.Config, findings []bus.Finding) []bus.Finding {
-	if !slices.ContainsFunc(findings, func(f bus.Finding) bool { return f.Check == "members" }) {
-		return findings
-	}
-	conn, err := bus.Connect(ctx, cfg)
-	if err != nil {
-		return append(findings, bus.Finding{Severity: bus.Note, Check: "destinations", Found: "not checked: " + err.Error()})
-	}
-	defer conn.Close()
-	return slices.Concat(findings, destination.NewService(conn, destination.ServiceConfig{}).Examine(ctx), history.Examine(ctx, conn))
 }

@@ -128,14 +128,15 @@ func productLayers() map[string][]string {
 // commandLayers has the rows of the packages that implement the commands.
 func commandLayers() map[string][]string {
 	return map[string][]string{
-		"internal/feed":       withNode("bus/gateway", "deploy", "internal/visibility"),
-		"internal/eventlog":   withRules(".", "actors/dryrun", "internal/source"),
-		"internal/replay":     {".", "rules", "internal/eventlog"},
-		"internal/backtest":   withEngine("cluster/recorded", "internal/eventlog", "internal/source"),
-		"internal/tuning":     {"cluster", "cluster/node"},
-		"internal/backupfile": {"bus", "bus/backup"},
-		"internal/datadir":    {"bus", "bus/embedded"},
-		"internal/doctor":     {"bus", "internal/destination", "internal/history"},
+		"internal/feed":           withNode("bus/gateway", "deploy", "internal/visibility"),
+		"internal/eventlog":       withRules(".", "actors/dryrun", "internal/source"),
+		"internal/replay":         {".", "rules", "internal/eventlog"},
+		"internal/backtest":       withEngine("cluster/recorded", "internal/eventlog", "internal/source"),
+		"internal/tuning":         {"cluster", "cluster/node"},
+		"internal/backupfile":     {"bus", "bus/backup"},
+		"internal/datadir":        {"bus", "bus/embedded"},
+		"internal/doctor":         {"bus", "internal/destination", "internal/history"},
+		"internal/definitionfile": {},
 	}
 }
 
@@ -152,7 +153,7 @@ func programLayers() map[string][]string {
 			"internal/api/routes", "internal/auth/sso", "internal/console", "internal/control/erasure", "internal/export", "internal/importer", "internal/measure", "internal/migrate",
 			"internal/destination", "internal/destination/catalog", "internal/destination/outbound", "internal/destination/preset",
 			"internal/feed", "internal/eventlog", "internal/replay", "internal/backtest", "internal/tuning",
-			"internal/backupfile", "internal/datadir", "internal/doctor",
+			"internal/backupfile", "internal/datadir", "internal/doctor", "internal/definitionfile",
 		),
 		"cmd/usher/customer":       withRules(".", "bus/subject", "internal/source"),
 		"cmd/usher/customer/table": {"internal/source"},

@@ -2,15 +2,13 @@ package main
 
 import (
 	"context"
-	"io"
-	"io/fs"
+	"errors"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/definitionfile"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -43,11 +41,16 @@ func readDocuments(ctx context.Context, con *console, paths []string) (*document
 }
 
 func parseDocuments(con *console, paths []string) (*documents, error) {
-	d := &documents{sources: map[string][]byte{}}
-	if err := d.read(con, paths); err != nil {
+	sources, err := definitionfile.Read(paths, con.in)
+	switch {
+	case errors.As(err, new(*definitionfile.ArgumentError)):
+		return nil, &usageError{err: &problem{err, "pass definition files (.yaml, .yml, .json), directories, or - for standard input"}}
+	case errors.Is(err, definitionfile.ErrEmptyDirectory):
+		return nil, &usageError{err: err}
+	case err != nil:
 		return nil, err
 	}
-	var err error
+	d := &documents{sources: sources}
 	if d.parsed, err = resourceKinds().Parse(d.sources); err != nil {
 		return nil, err
 	}
@@ -92,70 +95,6 @@ func (d *documents) prunable() error {
 // sourced fills in the excerpts and gives the findings the order of the files.
 func (d *documents) sourced(found audience.Diagnostics) audience.Diagnostics {
 	return d.parsed.Sorted(found)
-}
-
-func (d *documents) read(con *console, paths []string) error {
-	for _, path := range paths {
-		if err := d.readPath(con, path); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (d *documents) readPath(con *console, path string) error {
-	if path == "-" {
-		data, err := io.ReadAll(con.in)
-		d.sources["standard input"] = data
-		return err
-	}
-	info, err := os.Stat(path)
-	if err != nil {
-		return &usageError{err: &problem{err, "pass definition files (.yaml, .yml, .json), directories, or - for standard input"}}
-	}
-	if !info.IsDir() {
-		return d.readFile(path)
-	}
-	found := 0
-	path += string(filepath.Separator) // of a link, the directory behind it
-	err = filepath.WalkDir(path, func(name string, entry fs.DirEntry, err error) error {
-		switch {
-		case err != nil:
-			return err
-		case name != path && strings.HasPrefix(entry.Name(), "."): // such as .git, .github, and what an editor or macOS leaves
-			return skipHidden(entry)
-		case entry.IsDir() || !isDefinitionFile(name):
-			return nil
-		}
-		found++
-		return d.readFile(name)
-	})
-	if err == nil && found == 0 {
-		return usagef("%s: no .yaml, .yml or .json file in this directory", path)
-	}
-	return err
-}
-
-func skipHidden(entry fs.DirEntry) error {
-	if entry.IsDir() {
-		return fs.SkipDir
-	}
-	return nil
-}
-
-// isDefinitionFile passes over the schema that lies beside the definitions for
-// an editor, as usher schema teaches.
-func isDefinitionFile(name string) bool {
-	return !strings.HasSuffix(name, ".schema.json") && slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(name)))
-}
-
-func (d *documents) readFile(name string) error {
-	data, err := os.ReadFile(name)
-	if err != nil {
-		return err
-	}
-	d.sources[name] = data
-	return nil
 }
 
 // empty finds the files that define nothing.

@@ -65,6 +65,7 @@ func engineLayers() map[string][]string {
 		"actors/partition":  withRules("bus/subject"),
 		"actors/dryrun":     withRules("actors/session", "internal/sdkevent"),
 		// 3, adapters
+		"internal/leader":   {},
 		"internal/natsconf": {"deploy", "bus/embedded", "bus/subject"},
 		"actors":            withRules("actors/session", "actors/partition", "bus/subject", "cluster/placement", "bus/memory"),
 		"bus":               withRules("actors/partition", "bus/subject", "bus/bustest", "bus/embedded", "internal/inflight", "internal/natsconf", "internal/visibility"),
@@ -73,9 +74,9 @@ func engineLayers() map[string][]string {
 		"bus/embedded":      {"bus/subject", "deploy"},
 		"bus/journal":       withRules("actors/partition", "bus/subject"),
 		"bus/memory":        withRules("actors/partition", "bus/subject", "bus/bustest"),
-		"cluster":           withRules("bus/subject", "cluster/placement", "cluster/testnet"),
+		"cluster":           withRules("bus/subject", "cluster/placement", "cluster/testnet", "internal/leader"),
 		// 4, the SDK
-		".": {"rules/membership", "bus/subject", "internal/inflight", "internal/gap"},
+		".": {"rules/membership", "bus/subject", "internal/inflight", "internal/gap", "internal/leader"},
 		// 5, a node, what it reads from the logs, and the gateway
 		"cluster/past":     withEngine(),
 		"cluster/recorded": withEngine("cluster/node"), // its tests start one
@@ -108,7 +109,7 @@ func productLayers() map[string][]string {
 		"internal/importer":        withNode("internal/sdkevent", "internal/source"),
 		"internal/control/erasure": withNode(),
 
-		"internal/destination":             destination("bus", "bus/subject", "internal/control", "internal/gap", "internal/destination/catalog", "internal/destination/outbound"),
+		"internal/destination":             destination("bus", "bus/subject", "internal/control", "internal/gap", "internal/destination/catalog", "internal/destination/outbound", "internal/leader"),
 		"internal/destination/preset":      {".", "rules/audience", "rules/membership"},
 		"internal/destination/outbound":    destination("internal/destination/mapping"),
 		"internal/destination/mapping":     destination(),
@@ -128,7 +129,7 @@ func productLayers() map[string][]string {
 // commandLayers has the rows of the packages that implement the commands.
 func commandLayers() map[string][]string {
 	return map[string][]string{
-		"internal/feed":           withNode("bus/gateway", "deploy", "internal/visibility"),
+		"internal/feed":           withNode("bus/gateway", "deploy", "internal/visibility", "internal/leader"),
 		"internal/eventlog":       withRules(".", "actors/dryrun", "internal/source"),
 		"internal/replay":         {".", "rules", "internal/eventlog"},
 		"internal/backtest":       withEngine("cluster/recorded", "internal/eventlog", "internal/source"),

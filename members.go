@@ -3,7 +3,6 @@ package usher
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -12,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/leader"
 )
 
 // lookupTimeout bounds a look-up whose context has no deadline.
@@ -137,30 +137,11 @@ func (r *registers) more(ctx context.Context) (bool, error) {
 	if r.left > 0 || r.read >= r.last {
 		return r.left > 0, nil
 	}
-	query, err := json.Marshal(map[string]any{"seq": r.read + 1, "next_by_subj": r.pattern})
-	if err != nil {
-		return false, err
-	}
-	m, err := r.client.nc.RequestWithContext(ctx, "$JS.API.STREAM.MSG.GET."+subject.StreamTransitions, query)
+	m, err := leader.Get(ctx, r.client.nc, subject.StreamTransitions, leader.Query{Seq: r.read + 1, Next: r.pattern})
 	if err != nil {
 		return false, classify(err)
 	}
-	var answer struct {
-		Error   *jetstream.APIError `json:"error"`
-		Message struct {
-			Sequence uint64 `json:"seq"`
-		} `json:"message"`
-	}
-	switch err := json.Unmarshal(m.Data, &answer); {
-	case err != nil:
-		return false, err
-	case answer.Error != nil && answer.Error.ErrorCode == jetstream.JSErrCodeMessageNotFound:
-		return false, nil
-	case answer.Error != nil:
-		return false, classify(answer.Error)
-	default:
-		return answer.Message.Sequence <= r.last, nil
-	}
+	return m != nil && m.Seq <= r.last, nil
 }
 
 // next returns the next message, decoded.

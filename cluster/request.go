@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/leader"
 )
 
 // expiryKept is how long a deletion can still be read, so that watchers see
@@ -28,11 +29,7 @@ func bucketStream(bucket string) string       { return "KV_" + bucket }
 func bucketSubject(bucket, key string) string { return "$KV." + bucket + "." + key }
 
 // stored is a record as the stream's leader has it.
-type stored struct {
-	Seq     uint64 `json:"seq"`
-	Headers []byte `json:"hdrs"`
-	Data    []byte `json:"data"`
-}
+type stored leader.Message
 
 // deleted says whether it only says that the record was deleted.
 func (m *stored) deleted() bool {
@@ -73,28 +70,11 @@ func decodePeer(data []byte) *Peer {
 // readLast reads a record from the stream's leader, because another replica
 // may be behind. It is nil if there is none.
 func (s *records) readLast(ctx context.Context, bucket, key string) (*stored, error) {
-	body, err := json.Marshal(map[string]string{"last_by_subj": bucketSubject(bucket, key)})
-	if err != nil {
-		return nil, err
-	}
-	m, err := s.nc.RequestWithContext(ctx, "$JS.API.STREAM.MSG.GET."+bucketStream(bucket), body)
+	m, err := leader.Get(ctx, s.nc, bucketStream(bucket), leader.Query{Last: bucketSubject(bucket, key)})
 	if err != nil {
 		return nil, fmt.Errorf("read %s of %s: %w", key, bucket, err)
 	}
-	var r struct {
-		Message *stored             `json:"message"`
-		Error   *jetstream.APIError `json:"error"`
-	}
-	if err := json.Unmarshal(m.Data, &r); err != nil {
-		return nil, fmt.Errorf("read %s of %s: %w", key, bucket, err)
-	}
-	if r.Error != nil && r.Error.ErrorCode == jetstream.JSErrCodeMessageNotFound {
-		return nil, nil
-	}
-	if r.Error != nil {
-		return nil, fmt.Errorf("read %s of %s: %w", key, bucket, r.Error)
-	}
-	return r.Message, nil
+	return (*stored)(m), nil
 }
 
 // write stores a message if the record is still at the expected revision.

@@ -18,6 +18,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/leader"
 	"github.com/usher-audiences/usher/internal/visibility"
 )
 
@@ -310,7 +311,13 @@ func (s *stream) catchUp(ctx context.Context) error {
 
 // next reads the visitor's first transition at or after a sequence, nil if there is none.
 func (s *stream) next(ctx context.Context, from uint64) (*change, error) {
-	return getMessage(ctx, s.feed.cfg.Conn, subject.StreamTransitions, map[string]any{"seq": from, "next_by_subj": subject.UserTransitions(s.person)})
+	ctx, cancel := context.WithTimeout(ctx, readMax)
+	defer cancel()
+	m, err := leader.Get(ctx, s.feed.cfg.Conn, subject.StreamTransitions, leader.Query{Seq: from, Next: subject.UserTransitions(s.person)})
+	if err != nil || m == nil {
+		return nil, err
+	}
+	return &change{m.Seq, m.Time, m.Data}, nil
 }
 
 // tell sends each change once, unless its audience is hidden.

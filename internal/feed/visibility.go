@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/leader"
 	"github.com/usher-audiences/usher/internal/visibility"
 )
 
@@ -45,14 +45,15 @@ func (v *visibilityReader) read(ctx context.Context) (*visibility.Record, error)
 }
 
 func (v *visibilityReader) request(ctx context.Context) error {
-	query := map[string]any{"last_by_subj": "$KV." + subject.BucketKeys + "." + visibility.Key}
-	stored, err := getMessage(ctx, v.nc, "KV_"+subject.BucketKeys, query)
+	ctx, cancel := context.WithTimeout(ctx, readMax)
+	defer cancel()
+	stored, err := leader.Get(ctx, v.nc, "KV_"+subject.BucketKeys, leader.Query{Last: "$KV." + subject.BucketKeys + "." + visibility.Key})
 	if err != nil {
 		return err
 	}
 	data := "{}"
 	if stored != nil {
-		data = string(stored.data)
+		data = string(stored.Data)
 	}
 	if v.record != nil && data == v.data {
 		return nil
@@ -63,37 +64,6 @@ func (v *visibilityReader) request(ctx context.Context) error {
 	}
 	v.record, v.data = record, data
 	return nil
-}
-
-// getMessage reads one message from a stream's leader. It returns nil if there is none.
-func getMessage(ctx context.Context, nc *nats.Conn, stream string, query map[string]any) (*change, error) {
-	ctx, cancel := context.WithTimeout(ctx, readMax)
-	defer cancel()
-	request, err := json.Marshal(query)
-	if err != nil {
-		return nil, err
-	}
-	m, err := nc.RequestWithContext(ctx, "$JS.API.STREAM.MSG.GET."+stream, request)
-	if err != nil {
-		return nil, err
-	}
-	var response struct {
-		Error   *jetstream.APIError `json:"error"`
-		Message struct {
-			Sequence uint64    `json:"seq"`
-			Time     time.Time `json:"time"`
-			Data     []byte    `json:"data"`
-		} `json:"message"`
-	}
-	switch err := json.Unmarshal(m.Data, &response); {
-	case err != nil:
-		return nil, err
-	case response.Error != nil && response.Error.ErrorCode == jetstream.JSErrCodeMessageNotFound:
-		return nil, nil
-	case response.Error != nil:
-		return nil, response.Error
-	}
-	return &change{response.Message.Sequence, response.Message.Time, response.Message.Data}, nil
 }
 
 // followVisibility has every stream apply a changed record. The server announces a change;

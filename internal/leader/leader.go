@@ -1,0 +1,64 @@
+// Package leader reads single messages from a stream's leader. A direct get may be served
+// by a replica that lags behind, and report a new message as missing.
+package leader
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// Query selects one message: by sequence, the last on a subject, or the first on a
+// subject from a sequence on.
+type Query struct {
+	Seq  uint64 `json:"seq,omitempty"`
+	Last string `json:"last_by_subj,omitempty"`
+	Next string `json:"next_by_subj,omitempty"`
+}
+
+// Message is a stored message.
+type Message struct {
+	Subject string    `json:"subject"`
+	Seq     uint64    `json:"seq"`
+	Time    time.Time `json:"time"`
+	Headers []byte    `json:"hdrs"` // in wire format
+	Data    []byte    `json:"data"`
+}
+
+// Prefix, followed by a stream's name, is the subject that [Get] publishes on.
+const Prefix = "$JS.API.STREAM.MSG.GET."
+
+// Get returns the selected message, or nil if there is none. The context needs a deadline,
+// because a request that is not permitted gets no response.
+func Get(ctx context.Context, nc *nats.Conn, stream string, q Query) (*Message, error) {
+	body, err := json.Marshal(q)
+	if err != nil {
+		return nil, err
+	}
+	m, err := nc.RequestWithContext(ctx, Prefix+stream, body)
+	if err != nil {
+		return nil, err
+	}
+	var response struct {
+		Error   *jetstream.APIError `json:"error"`
+		Message *Message            `json:"message"`
+	}
+	switch err := json.Unmarshal(m.Data, &response); {
+	case err != nil:
+		return nil, err
+	case response.Error != nil && response.Error.ErrorCode != jetstream.JSErrCodeMessageNotFound:
+		return nil, response.Error
+	}
+	return response.Message, nil
+}
+
+// Denied reports whether the connection's last error is the server's refusal of a [Get].
+func Denied(nc *nats.Conn, stream string) bool {
+	err := nc.LastError()
+	return errors.Is(err, nats.ErrPermissionViolation) && strings.Contains(err.Error(), Prefix+stream)
+}

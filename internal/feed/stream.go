@@ -295,15 +295,28 @@ func (s *stream) advance(stored change, c *Change) bool {
 	return visible
 }
 
-// catchUp tells what the stream of transitions holds after the last change that
-// the browser has. It asks the stream's leader, which lacks nothing.
+// catchUpMax bounds the transitions that share one read of the visibility record.
+const catchUpMax = 64
+
+// catchUp sends the transitions after the last one that the browser has. It asks the
+// stream's leader, which has them all.
 func (s *stream) catchUp(ctx context.Context) error {
 	for {
-		c, err := s.next(ctx, s.last.sequence+1)
-		if err != nil || c == nil {
-			return err
+		var batch []change
+		for after := s.last.sequence; len(batch) < catchUpMax; {
+			c, err := s.next(ctx, after+1)
+			if err != nil {
+				return err
+			}
+			if c == nil {
+				break
+			}
+			batch, after = append(batch, *c), c.sequence
 		}
-		if err := s.tell(ctx, *c); err != nil {
+		if len(batch) == 0 {
+			return nil
+		}
+		if err := s.tell(ctx, batch...); err != nil || len(batch) < catchUpMax {
 			return err
 		}
 	}

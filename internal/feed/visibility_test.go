@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -13,6 +14,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/feed"
+	"github.com/usher-audiences/usher/internal/leader"
 	"github.com/usher-audiences/usher/internal/visibility"
 	"github.com/usher-audiences/usher/rules"
 )
@@ -140,5 +142,47 @@ func (p *page) wantEnd() {
 		if line := p.body.Text(); line != "" && line != ":" {
 			p.t.Fatalf("got %q, want the end of the stream", line)
 		}
+	}
+}
+
+// A browser that missed more than one batch gets every transition, in order.
+func TestCatchUpSharesVisibilityReads(t *testing.T) {
+	t.Parallel()
+	const audiences = 70
+	var definitions []string
+	for i := range audiences {
+		definitions = append(definitions, fmt.Sprintf("audience: a%d\nwhen: {event: Declined}\n", i))
+	}
+	s := startAsGateway(t, false, strings.Join(definitions, "---\n"))
+	token := s.token(somebody, http.StatusOK)
+	first := s.listen(token, "", http.StatusOK)
+	id := first.wantMemberships().id
+	s.track("Declined", "", somebody)
+	var want []message
+	for range audiences {
+		want = append(want, first.next())
+	}
+	first.close()
+
+	nc := s.Node.Conn().NATS()
+	requests, err := nc.SubscribeSync(leader.Prefix + "KV_" + subject.BucketKeys)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := nc.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	resumed := s.listen(token, id, http.StatusOK)
+	for _, w := range want {
+		if got := resumed.next(); got.id != w.id || got.event != w.event {
+			t.Fatalf("got %+v, want %+v", got, w)
+		}
+	}
+	if err := nc.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	// The feed also reads the record every few seconds.
+	if reads, _, err := requests.Pending(); err != nil || reads == 0 || reads > audiences/2 {
+		t.Errorf("got %d reads for %d transitions, %v", reads, audiences, err)
 	}
 }

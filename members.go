@@ -61,7 +61,7 @@ func (c *Client) current(ctx context.Context, pattern string) ([]Transition, err
 	if err != nil {
 		return nil, err
 	}
-	defer r.messages.Stop()
+	defer r.messages.stop()
 	open := map[register]Transition{}
 	for {
 		if more, err := r.more(ctx); err != nil {
@@ -92,7 +92,7 @@ func (c *Client) current(ctx context.Context, pattern string) ([]Transition, err
 type registers struct {
 	client   *Client
 	pattern  string
-	messages jetstream.MessagesContext
+	messages *messageReader
 	// last is the stream's last sequence before reading began: up to it, a
 	// message says how things stood then.
 	last uint64
@@ -123,7 +123,7 @@ func (c *Client) openRegisters(ctx context.Context, pattern string) (*registers,
 	return &registers{
 		client:   c,
 		pattern:  pattern,
-		messages: messages,
+		messages: newMessageReader(messages),
 		last:     stream.CachedInfo().State.LastSeq,
 		left:     consumer.CachedInfo().NumPending,
 		read:     consumer.CachedInfo().Delivered.Stream,
@@ -146,7 +146,7 @@ func (r *registers) more(ctx context.Context) (bool, error) {
 
 // next returns the next message, decoded.
 func (r *registers) next(ctx context.Context) (Transition, error) {
-	m, err := r.messages.Next(jetstream.NextContext(ctx))
+	m, err := r.messages.next(ctx)
 	switch {
 	case errors.Is(err, jetstream.ErrMsgIteratorClosed):
 		return Transition{}, fmt.Errorf("%w: %w", ErrClosed, err)
@@ -197,7 +197,7 @@ func (c *Client) watchStream(ctx context.Context, audience AudienceKey) (*Watche
 			}
 		}
 	}
-	return &Watcher{next: next, stop: r.messages.Stop}, nil
+	return &Watcher{next: next, stop: r.messages.stop}, nil
 }
 
 // bounded gives a context without a deadline one, for what is over quickly.

@@ -184,20 +184,20 @@ func ask[A any](ctx context.Context, nc *nats.Conn, on string, request any, p pa
 func firstAnswer(ctx context.Context, nc *nats.Conn, on string, data []byte, attempt time.Duration) (*nats.Msg, error) {
 	question := &nats.Msg{Subject: on, Reply: nc.NewInbox(), Data: data}
 	before := nc.LastError()
-	sub, err := nc.SubscribeSync(question.Reply)
+	responses, err := newInbox(nc, question.Reply)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = sub.Unsubscribe() }() // fails only when the connection is closed
+	defer responses.close()
 	var last *nats.Msg
 	for {
 		if err := publish(ctx, nc, question, attempt, before); err != nil {
 			return nil, err
 		}
-		m, err := next(ctx, sub, attempt)
+		m, err := responses.next(ctx, attempt)
 		for err == nil && m.Header.Get(micro.ErrorCodeHeader) == codeUnavailable {
 			last = m
-			m, err = next(ctx, sub, againAfter)
+			m, err = responses.next(ctx, againAfter)
 		}
 		switch {
 		case err == nil:
@@ -232,12 +232,6 @@ func publish(ctx context.Context, nc *nats.Conn, question *nats.Msg, wait time.D
 		return last
 	}
 	return nil
-}
-
-func next(ctx context.Context, sub *nats.Subscription, wait time.Duration) (*nats.Msg, error) {
-	ctx, cancel := context.WithTimeout(ctx, wait)
-	defer cancel()
-	return sub.NextMsgWithContext(ctx)
 }
 
 // refusal is an error that a node answered with.

@@ -141,3 +141,15 @@ func answerInTurn(t *testing.T, nc *nats.Conn, answers []string) {
 	}
 	t.Cleanup(func() { _ = sub.Unsubscribe() })
 }
+
+// TestAskEndsWithConnection: a query does not wait out its timeout on a closed connection.
+func TestAskEndsWithConnection(t *testing.T) {
+	t.Parallel()
+	nc := connect(t, startForTest(t, nil))
+	if _, err := nc.Subscribe("test.question", func(*nats.Msg) { nc.Close() }); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Ask[struct{}](t.Context(), nc, "test.question", nil, time.Hour); !errors.Is(err, nats.ErrConnectionClosed) {
+		t.Errorf("got %v, want %v", err, nats.ErrConnectionClosed)
+	}
+}

@@ -7,16 +7,12 @@ package export
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/micro"
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
@@ -30,10 +26,8 @@ var ErrRequest = errors.New("invalid export")
 // TraitsMax bounds the traits of an export.
 const TraitsMax = 100
 
-const (
-	attemptTimeout = 2 * time.Second  // of a query's first attempt
-	queryTimeout   = 30 * time.Second // of its retries, and so of the wait for a failover
-)
+// queryTimeout bounds a query with its retries, and so the wait for a failover.
+const queryTimeout = 30 * time.Second
 
 // Request says what to export.
 type Request struct {
@@ -123,21 +117,5 @@ func (e *Export) writeRows(ctx context.Context, w *writer) error {
 
 func (e *Export) page(ctx context.Context, after membership.UserKey) (*node.MembersPage, error) {
 	request := map[string]any{"audience": e.request.Audience, "after": after}
-	return query[node.MembersPage](ctx, e.conn.NATS(), subject.RequestMembers, request)
-}
-
-// query tries a plain request first. [node.Ask] survives a failover, but allocates half a
-// megabyte for its subscription.
-func query[Resp any](ctx context.Context, nc *nats.Conn, subj string, request any) (*Resp, error) {
-	body, err := json.Marshal(request)
-	if err != nil {
-		return nil, err
-	}
-	attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
-	defer cancel()
-	m, err := nc.RequestWithContext(attempt, subj, body)
-	if response := new(Resp); err == nil && m.Header.Get(micro.ErrorCodeHeader) == "" && json.Unmarshal(m.Data, response) == nil {
-		return response, nil
-	}
-	return node.Ask[Resp](ctx, nc, subj, request, queryTimeout)
+	return node.Ask[node.MembersPage](ctx, e.conn.NATS(), subject.RequestMembers, request, queryTimeout)
 }

@@ -52,7 +52,7 @@ func (e *Export) askOwner(ctx context.Context, m node.Member) (*row, error) {
 		Traits      json.RawMessage      `json:"traits"`
 		Memberships []session.Membership `json:"memberships"`
 	}
-	s, err := query[state](ctx, e.conn.NATS(), subject.RequestSession, map[string]any{"key": m.Key})
+	s, err := node.Ask[state](ctx, e.conn.NATS(), subject.RequestSession, map[string]any{"key": m.Key}, queryTimeout)
 	if err != nil {
 		return nil, err
 	}

@@ -3,11 +3,11 @@ package catalog
 import (
 	"math"
 	"strconv"
-	"time"
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/internal/destination/outbound"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/rules/audience"
 )
 
 // document is the canonical form of a stored destination.
@@ -39,8 +39,11 @@ func Marshal(cfg preset.Config) []byte {
 		Name: cfg.Name, Description: cfg.Description, Audience: cfg.Audience, To: cfg.To, URL: cfg.URL,
 		Credentials: cfg.Credentials, Body: cfg.Body, Mode: cfg.Mode,
 		Params: written(cfg.Params), Headers: written(cfg.Headers), Map: written(cfg.Map),
-		MaxAge: formatDuration(cfg.MaxAge), Rate: formatRate(cfg.Rate),
+		Rate:  formatRate(cfg.Rate),
 		Batch: cfg.Batch, Concurrency: cfg.Concurrency, Attempts: cfg.Attempts,
+	}
+	if cfg.MaxAge > 0 {
+		d.MaxAge = audience.Millis(cfg.MaxAge.Milliseconds()).String()
 	}
 	if len(cfg.Secrets) == 1 {
 		d.Secret = cfg.Secrets[0]
@@ -80,18 +83,6 @@ func written(value any) any {
 	default:
 		return value
 	}
-}
-
-func formatDuration(d time.Duration) string {
-	text := ""
-	names := []string{"d", "h", "m", "s", "ms"}
-	for i, unit := range []time.Duration{24 * time.Hour, time.Hour, time.Minute, time.Second, time.Millisecond} {
-		if d >= unit {
-			text += strconv.FormatInt(int64(d/unit), 10) + names[i]
-			d %= unit
-		}
-	}
-	return text
 }
 
 // formatRate uses the shortest unit that gives a whole number.

@@ -64,7 +64,7 @@ func importCases() []breach {
 		{"metrics in a node", "cluster/node/a.go", `import _ "` + prometheus + `/client_golang/prometheus"`, ""},
 		{"tracing in a node", "cluster/node/a.go", `import _ "` + otel + `/sdk/trace"`, "below the program"},
 		{"adapter uses a node", "bus/a.go", `import _ "` + module + `/cluster/node"`, "points up or sideways"},
-		{"tracing below the program", "cmd/usher/tracing/a.go", `import _ "` + otel + `/sdk/trace"`, ""},
+		{"tracing in the tracer", "internal/tracing/a.go", `import _ "` + otel + `/sdk/trace"`, ""},
 		{"SDK carries traces", "a.go", `import _ "` + propagation + `"`, ""},
 		{"SDK makes spans", "a.go", `import _ "` + otel + `/trace"`, "below the program"},
 		{"definitions with evaluation", "rules/audience/a.go", `import _ "` + module + `/rules"`, "points up or sideways"},

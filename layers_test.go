@@ -138,6 +138,7 @@ func commandLayers() map[string][]string {
 		"internal/datadir":        {"bus", "bus/embedded"},
 		"internal/doctor":         {"bus", "internal/destination", "internal/history"},
 		"internal/definitionfile": {},
+		"internal/tracing":        {"actors", "actors/partition", "bus/subject", "rules/membership"},
 	}
 }
 
@@ -154,7 +155,7 @@ func programLayers() map[string][]string {
 			"internal/api/routes", "internal/auth/sso", "internal/console", "internal/control/erasure", "internal/export", "internal/importer", "internal/measure", "internal/migrate",
 			"internal/destination", "internal/destination/catalog", "internal/destination/outbound", "internal/destination/preset",
 			"internal/feed", "internal/eventlog", "internal/replay", "internal/backtest", "internal/tuning",
-			"internal/backupfile", "internal/datadir", "internal/doctor", "internal/definitionfile",
+			"internal/backupfile", "internal/datadir", "internal/doctor", "internal/definitionfile", "internal/tracing",
 		),
 		"cmd/usher/customer":       withRules(".", "bus/subject", "internal/source"),
 		"cmd/usher/customer/table": {"internal/source"},
@@ -162,7 +163,7 @@ func programLayers() map[string][]string {
 		"cmd/usher/demo":           withRules(".", "actors/session"),
 		"cmd/usher/desk":           withNode("cmd/usher/web", "internal/console", "internal/control"),
 		"cmd/usher/feed":           {"internal/feed"},
-		"cmd/usher/tracing":        {"actors", "actors/partition", "bus/subject", "rules/membership"},
+		"cmd/usher/tracing":        {"internal/tracing"},
 		"cmd/usher/web":            {},
 		"cmd/usher/webhook":        {".", "ushertest", "internal/destination", "internal/destination/catalog", "internal/destination/outbound", "internal/destination/preset"},
 
@@ -343,14 +344,14 @@ func importBreach(s source, imp string, allowed []string) string {
 	}
 }
 
-// observingBreach keeps the libraries of metrics and traces in the program, and
-// that of metrics in the node that it runs: what is below them counts, and
-// tells small interfaces of its own. The SDK carries traces, and its tests make
-// some.
+// observingBreach confines the metrics and tracing libraries to the program and the packages
+// that export measurements. Lower packages report through small interfaces of their own.
+// The SDK propagates traces, and its tests create some.
 func observingBreach(s source, imp string) string {
 	inSDK := s.dir() == "." && (imp == propagation || s.isTest() && imp == otel+"/trace")
 	inNode := s.dir() == "cluster/node" && within(imp, prometheus)
-	if inSDK || inNode || within(s.dir(), "cmd/usher") || within(s.dir(), "e2e") {
+	inTracer := s.dir() == "internal/tracing" && within(imp, otel)
+	if inSDK || inNode || inTracer || within(s.dir(), "cmd/usher") || within(s.dir(), "e2e") {
 		return ""
 	}
 	return "is below the program and imports"

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/usher-audiences/usher/cluster/node"
-	"github.com/usher-audiences/usher/cmd/usher/tracing"
+	"github.com/usher-audiences/usher/internal/tracing"
 )
 
 // tracingFlags say whether and how the traces of producers are continued.

@@ -139,6 +139,8 @@ func commandLayers() map[string][]string {
 		"internal/doctor":         {"bus", "internal/destination", "internal/history"},
 		"internal/definitionfile": {},
 		"internal/tracing":        {"actors", "actors/partition", "bus/subject", "rules/membership"},
+		"internal/listener":       {"bus/embedded"},
+		"internal/ingress":        {"bus", "bus/gateway", "internal/feed", "internal/ofrep"},
 	}
 }
 
@@ -156,6 +158,7 @@ func programLayers() map[string][]string {
 			"internal/destination", "internal/destination/catalog", "internal/destination/outbound", "internal/destination/preset",
 			"internal/feed", "internal/eventlog", "internal/replay", "internal/backtest", "internal/tuning",
 			"internal/backupfile", "internal/datadir", "internal/doctor", "internal/definitionfile", "internal/tracing",
+			"internal/listener", "internal/ingress",
 		),
 		"cmd/usher/customer":       withRules(".", "bus/subject", "internal/source"),
 		"cmd/usher/customer/table": {"internal/source"},
@@ -349,9 +352,9 @@ func importBreach(s source, imp string, allowed []string) string {
 // The SDK propagates traces, and its tests create some.
 func observingBreach(s source, imp string) string {
 	inSDK := s.dir() == "." && (imp == propagation || s.isTest() && imp == otel+"/trace")
-	inNode := s.dir() == "cluster/node" && within(imp, prometheus)
+	hasMetrics := (s.dir() == "cluster/node" || s.dir() == "internal/ingress") && within(imp, prometheus)
 	inTracer := s.dir() == "internal/tracing" && within(imp, otel)
-	if inSDK || inNode || inTracer || within(s.dir(), "cmd/usher") || within(s.dir(), "e2e") {
+	if inSDK || hasMetrics || inTracer || within(s.dir(), "cmd/usher") || within(s.dir(), "e2e") {
 		return ""
 	}
 	return "is below the program and imports"

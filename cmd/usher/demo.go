@@ -17,6 +17,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/cmd/usher/demo"
 	webconsole "github.com/usher-audiences/usher/internal/console"
+	"github.com/usher-audiences/usher/internal/listener"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 )
@@ -87,7 +88,7 @@ type demonstration struct {
 	node   *node.Node
 	client *usher.Client
 	shop   *shop
-	desk   *listener // the console's
+	desk   *listener.Listener // the console's
 	looks  *webconsole.Console
 }
 
@@ -98,7 +99,7 @@ func (d *demonstration) start(ctx context.Context, dir string) error {
 	}
 	d.node, err = node.Start(ctx, node.Config{
 		Name:         "demo",
-		Server:       embedded.Config{Data: dir, Listen: "127.0.0.1:0", Elsewhere: operatorsPart + gatewayPart},
+		Server:       embedded.Config{Data: dir, Listen: "127.0.0.1:0", Elsewhere: listener.ConsoleShare + listener.GatewayShare},
 		Installation: bus.Installation{Partitions: demoPartitions, Idle: audience.Millis(demo.Idle.Milliseconds())},
 		Audiences:    audiences,
 		Kinds:        resourceKinds(),
@@ -116,14 +117,14 @@ func (d *demonstration) start(ctx context.Context, dir string) error {
 	if d.desk, err = listen("http", "127.0.0.1:0"); err != nil {
 		return err
 	}
-	d.desk.limit(demoPartitions, operatorsPart)
-	if d.shop, err = openShop(d.flags.http, d.node, d.desk.url()); err != nil {
+	d.desk.Limit(demoPartitions, listener.ConsoleShare)
+	if d.shop, err = openShop(d.flags.http, d.node, d.desk.URL()); err != nil {
 		return err
 	}
 	console := deskOf(d.node, slog.New(slog.DiscardHandler), d.desk, true)
 	console.Loopback = true
 	d.looks = webconsole.New(console)
-	d.desk.serve(d.looks)
+	d.desk.Serve(d.looks)
 	return nil
 }
 
@@ -159,11 +160,11 @@ func (d *demonstration) show(ctx context.Context) error {
 	defer watcher.Stop()
 	var view demoView = &plainView{con: d.con}
 	if d.con.outTerminal && !d.flags.plain {
-		view = newTerminalView(d.con, d.tally, d.flags.length, demoPages{d.shop.url, d.desk.url()}, cancel)
+		view = newTerminalView(d.con, d.tally, d.flags.length, demoPages{d.shop.url, d.desk.URL()}, cancel)
 	} else {
 		d.con.say("usher demo: 5 audiences, NATS at %s, seed %d, for %v", d.node.URL(), d.flags.seed, d.flags.length)
 		d.con.say("shop: %s", d.shop.url)
-		d.con.say("console: %s", d.desk.url())
+		d.con.say("console: %s", d.desk.URL())
 	}
 	var running sync.WaitGroup
 	running.Go(func() { d.end(ctx, cancel) })
@@ -248,7 +249,7 @@ func (d *demonstration) stop() error {
 		d.looks.Close()
 	}
 	if d.desk != nil {
-		err = d.desk.stop()
+		err = d.desk.Stop()
 	}
 	if d.shop != nil {
 		err = errors.Join(err, d.shop.close())

@@ -12,6 +12,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/cmd/usher/web"
 	"github.com/usher-audiences/usher/internal/feed"
+	"github.com/usher-audiences/usher/internal/listener"
 )
 
 // shop is the page of the demo: its clicks come in by a gateway, as those of any
@@ -42,9 +43,9 @@ func openShop(address string, n *node.Node, console string) (*shop, error) {
 	mux.Handle("/v1/", answers)
 	mux.Handle("/ofrep/", answers)
 	mux.Handle("/console", http.RedirectHandler(console, http.StatusFound)) // a browser adds whom it is about
-	door := &listener{listener: l}
-	door.limit(demoPartitions, gatewayPart)
-	s.server = gateway.Serve(door.listener, mux, n.Conn().Connected, nil)
+	door := &listener.Listener{Listener: l}
+	door.Limit(demoPartitions, listener.GatewayShare)
+	s.server = gateway.Serve(door, mux, n.Conn().Connected, nil)
 	return s, nil
 }
 

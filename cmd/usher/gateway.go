@@ -18,6 +18,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/gateway"
 	"github.com/usher-audiences/usher/internal/feed"
+	"github.com/usher-audiences/usher/internal/listener"
 	"github.com/usher-audiences/usher/internal/ofrep"
 )
 
@@ -206,31 +207,31 @@ func runGateway(ctx context.Context, con *console, flags *standaloneFlags) (err 
 		return err
 	}
 	cfg.Logger, cfg.ConnectPatience, cfg.Name = log, flags.wait, "usher gateway"
-	var metrics *listener
+	var metrics *listener.Listener
 	if flags.metrics != "" {
 		if metrics, err = listen("metrics", flags.metrics); err != nil {
 			return err
 		}
-		defer func() { err = errors.Join(err, metrics.stop()) }()
+		defer func() { err = errors.Join(err, metrics.Stop()) }()
 	}
 	l, err := listen("listen", flags.listen)
 	if err != nil {
 		return err
 	}
-	l.limit(0, 1)
+	l.Limit(0, 1)
 	conn, err := bus.Connect(ctx, cfg)
 	if err != nil {
-		return errors.Join(flags.explain(err), l.stop())
+		return errors.Join(flags.explain(err), l.Stop())
 	}
 	defer conn.Close()
-	open, err := flags.events.open(l.listener, conn, log)
+	open, err := flags.events.open(l, conn, log)
 	if err != nil {
 		return err
 	}
 	banner := "usher gateway is ready\n  events     " + open.address
 	if metrics != nil {
-		metrics.serve(open.metrics.standalone())
-		banner += "\n  metrics    " + metrics.url() + "/metrics"
+		metrics.Serve(open.metrics.standalone())
+		banner += "\n  metrics    " + metrics.URL() + "/metrics"
 	}
 	con.say("%s", banner)
 	<-ctx.Done()

@@ -8,6 +8,7 @@ import (
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/auth"
 	webconsole "github.com/usher-audiences/usher/internal/console"
+	"github.com/usher-audiences/usher/internal/listener"
 )
 
 // serveHTTP starts serving the --http address.
@@ -24,7 +25,7 @@ func (s *server) serveHTTP(ctx context.Context) error {
 	s.desk = webconsole.New(cfg)
 	profiles := http.NotFoundHandler()
 	if s.flags.pprof {
-		profiles = withProfiles(profiles)
+		profiles = listener.WithProfiles(profiles)
 	}
 	mux := http.NewServeMux()
 	mux.Handle("/", s.desk)
@@ -35,7 +36,7 @@ func (s *server) serveHTTP(ctx context.Context) error {
 		}
 		profiles.ServeHTTP(w, r)
 	})
-	s.operators.serve(mux)
+	s.operators.Serve(mux)
 	return nil
 }
 
@@ -47,8 +48,8 @@ func (s *server) gatewayURL() string {
 	case flags.publicURL.url != nil:
 		return flags.publicURL.String()
 	case flags.cert != "":
-		return "https" + strings.TrimPrefix(s.door.local(), "http")
+		return "https" + strings.TrimPrefix(s.door.LocalURL(), "http")
 	default:
-		return s.door.local()
+		return s.door.LocalURL()
 	}
 }

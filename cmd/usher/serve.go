@@ -18,6 +18,7 @@ import (
 	"github.com/usher-audiences/usher/cmd/usher/tracing"
 	"github.com/usher-audiences/usher/internal/auth/sso"
 	webconsole "github.com/usher-audiences/usher/internal/console"
+	"github.com/usher-audiences/usher/internal/listener"
 )
 
 func newServe(con *console) *cobra.Command {
@@ -95,10 +96,10 @@ type server struct {
 	machine   *machine
 	documents *documents // nil without --audiences
 	node      *node.Node
-	operators *listener
+	operators *listener.Listener
 	oidc      *sso.Client         // nil without single sign-on
 	desk      *webconsole.Console // nil without operators
-	door      *listener           // of the gateway; nil without one
+	door      *listener.Listener  // of the gateway; nil without one
 	gateway   *openGateway        // nil until it answers
 	tracer    *tracing.Tracer     // nil unless it traces
 }
@@ -160,13 +161,13 @@ func (s *server) start(ctx context.Context) error {
 		if s.operators, err = listen("http", s.flags.http); err != nil {
 			return err
 		}
-		cfg.Server.Elsewhere += operatorsPart
+		cfg.Server.Elsewhere += listener.ConsoleShare
 	}
 	if s.flags.gateway != "" {
 		if s.door, err = listen("gateway", s.flags.gateway); err != nil {
 			return err
 		}
-		cfg.Server.Elsewhere += gatewayPart
+		cfg.Server.Elsewhere += listener.GatewayShare
 	}
 	if s.tracer, err = s.flags.tracing.start(ctx, s.con, s.log, cfg.Name); err != nil {
 		return err
@@ -186,14 +187,14 @@ func (s *server) start(ctx context.Context) error {
 		partitions = s.node.Installation().Partitions
 	}
 	if s.operators != nil {
-		s.operators.limit(partitions, operatorsPart)
+		s.operators.Limit(partitions, listener.ConsoleShare)
 		if err := s.serveHTTP(ctx); err != nil {
 			return err
 		}
 	}
 	if s.door != nil {
-		s.door.limit(partitions, gatewayPart)
-		s.gateway, err = s.flags.gateways.open(s.door.listener, s.node.Conn(), s.log)
+		s.door.Limit(partitions, listener.GatewayShare)
+		s.gateway, err = s.flags.gateways.open(s.door, s.node.Conn(), s.log)
 		if err == nil {
 			err = s.node.RegisterMetrics(s.gateway.metrics)
 		}
@@ -241,7 +242,7 @@ func (s *server) banner(ctx context.Context) {
 	}
 	address := "none"
 	if s.operators != nil {
-		address = s.operators.url()
+		address = s.operators.URL()
 	}
 	events := "none"
 	if s.gateway != nil {
@@ -256,9 +257,9 @@ func (s *server) banner(ctx context.Context) {
 	s.con.say("  NATS       %s", s.node.URL())
 	s.con.say("  operators  %s  (/healthz /readyz /metrics)", address)
 	if s.operators != nil {
-		s.con.say("  console    %s/  (in a browser on this machine)", s.operators.local())
+		s.con.say("  console    %s/  (in a browser on this machine)", s.operators.LocalURL())
 		if code := s.desk.SetupCode(ctx); code != "" {
-			s.con.say("  setup      %s/#/start?code=%s", s.operators.local(), code)
+			s.con.say("  setup      %s/#/start?code=%s", s.operators.LocalURL(), code)
 		}
 	}
 	if s.gateway != nil {
@@ -294,7 +295,7 @@ func (s *server) stop() error {
 		err = errors.Join(err, s.stopNode())
 	}
 	if s.operators != nil {
-		err = errors.Join(err, s.operators.stop())
+		err = errors.Join(err, s.operators.Stop())
 	}
 	if err == nil && s.node != nil {
 		s.log.Info("stopped", "took", time.Since(start).Round(time.Millisecond).String())
@@ -327,7 +328,7 @@ func (s *server) closeDoor() error {
 	case s.gateway != nil:
 		return s.gateway.stop()
 	case s.door != nil:
-		return s.door.stop()
+		return s.door.Stop()
 	default:
 		return nil
 	}

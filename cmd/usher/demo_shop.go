@@ -12,6 +12,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/cmd/usher/web"
 	"github.com/usher-audiences/usher/internal/feed"
+	"github.com/usher-audiences/usher/internal/ingress"
 	"github.com/usher-audiences/usher/internal/listener"
 )
 
@@ -37,7 +38,7 @@ func openShop(address string, n *node.Node, console string) (*shop, error) {
 	if err != nil {
 		return nil, errors.Join(err, s.feed.Close(), l.Close())
 	}
-	serveFeed(answers, s.feed)
+	ingress.MountFeed(answers, s.feed)
 	mux := http.NewServeMux()
 	mux.Handle("/", web.Pages("shop.html"))
 	mux.Handle("/v1/", answers)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"log/slog"
 	"net"
-	"net/http"
 	"net/url"
 	"strings"
 	"syscall"
@@ -17,9 +16,8 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/gateway"
-	"github.com/usher-audiences/usher/internal/feed"
+	"github.com/usher-audiences/usher/internal/ingress"
 	"github.com/usher-audiences/usher/internal/listener"
-	"github.com/usher-audiences/usher/internal/ofrep"
 )
 
 // gatewayFlags say how events are taken over HTTP.
@@ -70,18 +68,6 @@ func (p *publicURL) Set(text string) error {
 	return nil
 }
 
-// openGateway is a gateway that answers.
-type openGateway struct {
-	server  *gateway.Server
-	feed    *feed.Feed
-	keys    *gateway.StoredKeys // nil if any will do
-	metrics *gatewayMetrics
-	address string
-	notice  time.Duration
-
-	placeholders *bus.PlaceholderFollower
-}
-
 // certificate returns nil without one.
 func (g *gatewayFlags) certificate(log *slog.Logger) (*tls.Config, error) {
 	if (g.cert == "") != (g.key == "") {
@@ -97,67 +83,15 @@ func (g *gatewayFlags) certificate(log *slog.Logger) (*tls.Config, error) {
 	return secure, nil
 }
 
-// open begins to answer on a listener.
-func (g *gatewayFlags) open(l net.Listener, conn *bus.Conn, log *slog.Logger) (*openGateway, error) {
-	o := &openGateway{address: "http://" + l.Addr().String(), notice: g.notice, metrics: newGatewayMetrics()}
+// open starts the gateway on a listener.
+func (g *gatewayFlags) open(l net.Listener, conn *bus.Conn, log *slog.Logger) (*ingress.Server, error) {
 	secure, err := g.certificate(log)
 	if err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
-	if secure != nil {
-		o.address = "https://" + l.Addr().String()
-	}
-	cfg := gateway.Config{Log: conn, Addresses: g.addresses, Logger: log, PublicURL: g.publicURL.url, Observer: o.metrics}
-	if !g.anyKey {
-		if o.keys, err = gateway.NewStoredKeys(conn); err != nil {
-			return nil, errors.Join(err, l.Close())
-		}
-		cfg.Keys = o.keys
-	}
-	if o.placeholders, err = conn.FollowPlaceholders(); err != nil {
-		return nil, errors.Join(err, l.Close())
-	}
-	cfg.Placeholders = o.placeholders
-	answers, err := gateway.New(cfg)
-	if err == nil {
-		o.feed, err = feed.New(feed.Config{Conn: conn.NATS()})
-	}
-	if err != nil {
-		o.placeholders.Close()
-		return nil, errors.Join(err, l.Close())
-	}
-	serveFeed(answers, o.feed)
-	o.server = gateway.Serve(l, answers, conn.Connected, secure)
-	return o, nil
-}
-
-// serveFeed adds to what a gateway answers what pages ask for.
-func serveFeed(g *gateway.Gateway, f *feed.Feed) {
-	site := func(r *http.Request, key *gateway.Key) feed.Site {
-		return feed.Site{Secret: key.Secret, Valid: g.Admits(r)}
-	}
-	g.Handle("GET /v1/me/stream", func(w http.ResponseWriter, r *http.Request, key gateway.Key) { f.ServeStream(w, r, site(r, &key)) })
-	g.Handle("POST /v1/me/token", func(w http.ResponseWriter, r *http.Request, key gateway.Key) { f.ServeToken(w, r, site(r, &key)) })
-	g.Handle("GET /v1/usher.js", func(w http.ResponseWriter, r *http.Request, _ gateway.Key) { f.ServeScript(w, r) })
-	for _, route := range []string{ofrep.BulkRoute, ofrep.SingleRoute} {
-		g.Handle(route, func(w http.ResponseWriter, r *http.Request, key gateway.Key) {
-			if !key.Public { // its holder expects every flag, and would silently get the public ones
-				gateway.Refuse(w, http.StatusForbidden, "invalid_write_key", "a gateway serves flags only to a public write key: send a lookup token to a node's HTTP address")
-				return
-			}
-			f.ServeFlags(w, r, site(r, &key))
-		})
-	}
-}
-
-func (o *openGateway) stop() error {
-	ctx, cancel := context.WithTimeout(context.Background(), o.notice+drainMax)
-	defer cancel()
-	defer o.placeholders.Close()
-	if o.keys != nil {
-		defer o.keys.Close()
-	}
-	return o.server.Stop(ctx, o.notice, o.feed.Close)
+	return ingress.Start(l, conn, ingress.Config{
+		TLS: secure, AnyKey: g.anyKey, Addresses: g.addresses, PublicURL: g.publicURL.url, Notice: g.notice, Logger: log,
+	})
 }
 
 // standaloneFlags are those of a gateway without a node.
@@ -228,14 +162,14 @@ func runGateway(ctx context.Context, con *console, flags *standaloneFlags) (err 
 	if err != nil {
 		return err
 	}
-	banner := "usher gateway is ready\n  events     " + open.address
+	banner := "usher gateway is ready\n  events     " + open.URL
 	if metrics != nil {
-		metrics.Serve(open.metrics.standalone())
+		metrics.Serve(open.Metrics.Handler())
 		banner += "\n  metrics    " + metrics.URL() + "/metrics"
 	}
 	con.say("%s", banner)
 	<-ctx.Done()
-	return errors.Join(open.stop(), endedBySignal(ctx))
+	return errors.Join(open.Stop(drainMax), endedBySignal(ctx))
 }
 
 // endedBySignal is nil if the signal asked for an orderly stop, which is no

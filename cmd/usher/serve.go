@@ -18,6 +18,7 @@ import (
 	"github.com/usher-audiences/usher/cmd/usher/tracing"
 	"github.com/usher-audiences/usher/internal/auth/sso"
 	webconsole "github.com/usher-audiences/usher/internal/console"
+	"github.com/usher-audiences/usher/internal/ingress"
 	"github.com/usher-audiences/usher/internal/listener"
 )
 
@@ -100,7 +101,7 @@ type server struct {
 	oidc      *sso.Client         // nil without single sign-on
 	desk      *webconsole.Console // nil without operators
 	door      *listener.Listener  // of the gateway; nil without one
-	gateway   *openGateway        // nil until it answers
+	gateway   *ingress.Server     // nil until it answers
 	tracer    *tracing.Tracer     // nil unless it traces
 }
 
@@ -196,7 +197,7 @@ func (s *server) start(ctx context.Context) error {
 		s.door.Limit(partitions, listener.GatewayShare)
 		s.gateway, err = s.flags.gateways.open(s.door, s.node.Conn(), s.log)
 		if err == nil {
-			err = s.node.RegisterMetrics(s.gateway.metrics)
+			err = s.node.RegisterMetrics(s.gateway.Metrics)
 		}
 	}
 	return err
@@ -246,7 +247,7 @@ func (s *server) banner(ctx context.Context) {
 	}
 	events := "none"
 	if s.gateway != nil {
-		events = s.gateway.address
+		events = s.gateway.URL
 	}
 	in := s.node.Installation()
 	if s.flags.logFormat == "json" {
@@ -326,7 +327,7 @@ func (s *server) stopNode() error {
 func (s *server) closeDoor() error {
 	switch {
 	case s.gateway != nil:
-		return s.gateway.stop()
+		return s.gateway.Stop(drainMax)
 	case s.door != nil:
 		return s.door.Stop()
 	default:

@@ -1,4 +1,4 @@
-package main
+package ingress
 
 import (
 	"net/http"
@@ -11,17 +11,17 @@ import (
 	"github.com/usher-audiences/usher/bus/gateway"
 )
 
-// gatewayMetrics counts a gateway's requests and events. No label value comes from
+// Metrics counts a gateway's requests and events. No label value comes from
 // a request, so clients cannot add series.
-type gatewayMetrics struct {
+type Metrics struct {
 	*prometheus.Registry
 	requests *prometheus.CounterVec
 	events   *prometheus.CounterVec
 	duration prometheus.Histogram
 }
 
-func newGatewayMetrics() *gatewayMetrics {
-	m := &gatewayMetrics{
+func newMetrics() *Metrics {
+	m := &Metrics{
 		Registry: prometheus.NewRegistry(),
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "usher_gateway_requests_total",
@@ -42,7 +42,7 @@ func newGatewayMetrics() *gatewayMetrics {
 }
 
 // Observe implements [gateway.Observer].
-func (m *gatewayMetrics) Observe(r *gateway.Report) {
+func (m *Metrics) Observe(r *gateway.Report) {
 	m.requests.WithLabelValues(r.Key, strconv.Itoa(r.Status), r.Reason).Inc()
 	for outcome, n := range r.Events {
 		m.events.WithLabelValues(r.Key, string(outcome.Result), outcome.Reason).Add(float64(n))
@@ -52,8 +52,9 @@ func (m *gatewayMetrics) Observe(r *gateway.Report) {
 	}
 }
 
-// standalone serves /metrics for a gateway without a node, with those of the process.
-func (m *gatewayMetrics) standalone() http.Handler {
+// Handler serves /metrics for a gateway without a node, and adds the process's metrics.
+// Call it at most once.
+func (m *Metrics) Handler() http.Handler {
 	m.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.HandlerFor(m, promhttp.HandlerOpts{}))

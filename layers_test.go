@@ -153,7 +153,7 @@ func programLayers() map[string][]string {
 		"cmd/usher": withNode(
 			"bus/backup", "bus/gateway", "cluster/testnet",
 			"cmd/usher/customer", "internal/source", "cmd/usher/demo", "cmd/usher/desk",
-			"cmd/usher/tracing", "cmd/usher/web", "cmd/usher/webhook",
+			"cmd/usher/web", "cmd/usher/webhook",
 			"internal/api/routes", "internal/auth/sso", "internal/console", "internal/control/erasure", "internal/export", "internal/importer", "internal/measure", "internal/migrate",
 			"internal/destination", "internal/destination/catalog", "internal/destination/outbound", "internal/destination/preset",
 			"internal/feed", "internal/eventlog", "internal/replay", "internal/backtest", "internal/tuning",

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"os"
 	"syscall"
 	"time"
 
@@ -15,11 +16,12 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster"
 	"github.com/usher-audiences/usher/cluster/node"
-	"github.com/usher-audiences/usher/cmd/usher/tracing"
 	"github.com/usher-audiences/usher/internal/auth/sso"
 	webconsole "github.com/usher-audiences/usher/internal/console"
 	"github.com/usher-audiences/usher/internal/ingress"
 	"github.com/usher-audiences/usher/internal/listener"
+	"github.com/usher-audiences/usher/internal/tracing"
+	"github.com/usher-audiences/usher/internal/tuning"
 )
 
 func newServe(con *console) *cobra.Command {
@@ -65,8 +67,8 @@ func newLogger(con *console, format string) *slog.Logger {
 
 func serve(ctx context.Context, con *console, flags serveFlags) error {
 	s := &server{con: con, flags: flags, log: newLogger(con, flags.logFormat)}
-	s.machine = newMachine(s.log)
-	defer s.machine.restore()
+	s.tuner = tuning.Start(s.log, os.Getenv)
+	defer s.tuner.Restore()
 	// Before anything is started, so that a mistake in a file costs nothing.
 	var err error
 	if s.oidc, err = flags.oidc.client(con); err != nil {
@@ -94,7 +96,7 @@ type server struct {
 	con       *console
 	flags     serveFlags
 	log       *slog.Logger
-	machine   *machine
+	tuner     *tuning.Tuner
 	documents *documents // nil without --audiences
 	node      *node.Node
 	operators *listener.Listener
@@ -114,13 +116,13 @@ func (s *server) run(ctx context.Context) error {
 		return s.ending(ctx, err)
 	}
 	s.banner(ctx)
-	look := time.NewTicker(shareEvery)
+	look := time.NewTicker(tuning.Interval)
 	defer look.Stop()
 	for {
 		select {
 		case <-look.C:
-			s.machine.share(s.node.Peers())
-			s.machine.tune()
+			s.tuner.Share(s.node.Peers())
+			s.tuner.Tune()
 		case <-ctx.Done():
 			return s.ending(ctx, ctx.Err())
 		case <-s.node.Failed():

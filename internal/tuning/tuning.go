@@ -1,9 +1,10 @@
-package main
+// Package tuning adapts the Go runtime to a node: the memory limit, the garbage
+// collector's target, and the share of CPU cores when several nodes run on one machine.
+package tuning
 
 import (
 	"log/slog"
 	"math"
-	"os"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
@@ -17,8 +18,8 @@ import (
 )
 
 const (
-	// shareEvery is how often a node looks who shares its machine.
-	shareEvery = 100 * time.Millisecond
+	// Interval is how often the caller must call [Tuner.Share] and [Tuner.Tune].
+	Interval = 100 * time.Millisecond
 	// shareAfter is how many times in a row there must be more to share with. Who
 	// hands partitions over, or takes them, does so with all that there is.
 	shareAfter = 10
@@ -57,11 +58,10 @@ func roomPercent(live uint64, limit int64, allocs float64) int {
 	return min(max(int(100*room/float64(live)), roomLeast), roomMost)
 }
 
-// machine has the process use no more than its share of the machine, or of its
-// container, while other members run on it. Go takes all cores for its own, and the
-// threads of several nodes are then in each other's way, looking for work that another
-// process could be doing. The partitions are shared evenly, so the work is.
-type machine struct {
+// Tuner limits the process to its share of the machine or container. Go would use all
+// cores in each node, and their idle threads would compete for the CPU. Partitions are
+// spread evenly, so equal shares fit. A Tuner is not safe for concurrent use.
+type Tuner struct {
 	log     *slog.Logger
 	name    string // empty: the system does not tell
 	cores   int    // how many Go uses by itself, which a container may limit; 0: GOMAXPROCS says
@@ -80,18 +80,19 @@ type machine struct {
 	}
 }
 
-// newMachine limits memory, and leaves alone what GOMAXPROCS, GOMEMLIMIT and GOGC say.
-func newMachine(log *slog.Logger) *machine {
-	m := &machine{log: log, name: node.MachineName(), members: 1}
+// Start sets the memory limit and the collector's target. It leaves alone whatever
+// GOMAXPROCS, GOMEMLIMIT and GOGC set. The caller must call [Tuner.Restore].
+func Start(log *slog.Logger, getenv func(string) string) *Tuner {
+	m := &Tuner{log: log, name: node.MachineName(), members: 1}
 	m.before.cores, m.before.memory, m.before.percent = runtime.GOMAXPROCS(0), debug.SetMemoryLimit(-1), -1
-	if os.Getenv("GOMAXPROCS") == "" {
+	if getenv("GOMAXPROCS") == "" {
 		m.cores = m.before.cores
 	}
-	if os.Getenv("GOGC") == "" {
+	if getenv("GOGC") == "" {
 		m.percent = roomFirst
 		m.before.percent = debug.SetGCPercent(m.percent)
 	}
-	if os.Getenv("GOMEMLIMIT") == "" {
+	if getenv("GOMEMLIMIT") == "" {
 		m.memory = availableMemory()
 		m.limitMemory()
 	}
@@ -113,8 +114,8 @@ func availableMemory() uint64 {
 	return least
 }
 
-// share goes by who the members of the cluster are now.
-func (m *machine) share(peers []cluster.Peer) {
+// Share divides cores and memory among the peers that run on this machine.
+func (m *Tuner) Share(peers []cluster.Peer) {
 	members := 0
 	for i := range peers {
 		if peers[i].Machine == m.name && !peers[i].Leaving {
@@ -140,13 +141,13 @@ func (m *machine) share(peers []cluster.Peer) {
 	}
 }
 
-// tune has the heap grow by what is live and allocated now. It is called every shareEvery.
-func (m *machine) tune() {
+// Tune sets the collector's target from the live heap and the allocation rate.
+func (m *Tuner) Tune() {
 	if m.percent == 0 {
 		return
 	}
 	live, allocated := measured("/gc/heap/live:bytes"), measured("/gc/heap/allocs:bytes")
-	m.allocs = max(float64(allocated-m.allocated)/shareEvery.Seconds(), m.allocs*allocsKept)
+	m.allocs = max(float64(allocated-m.allocated)/Interval.Seconds(), m.allocs*allocsKept)
 	m.allocated = allocated
 	// Each change stops the program for a moment.
 	if percent := roomPercent(live, debug.SetMemoryLimit(-1), m.allocs); percent < m.percent*9/10 || percent > m.percent*11/10 {
@@ -158,14 +159,14 @@ func (m *machine) tune() {
 
 // release gives back what the heap keeps of a burst. Go does so by itself, so slowly that it
 // takes minutes on a busy machine.
-func (m *machine) release() {
+func (m *Tuner) release() {
 	free, goal := measured("/memory/classes/heap/free:bytes"), measured("/gc/heap/goal:bytes")
 	kept := measured("/memory/classes/heap/objects:bytes") + measured("/memory/classes/heap/unused:bytes") + free
 	// What lies between objects cannot be given back, however much it is.
 	if min(float64(free), float64(kept)-float64(goal)) < keptMost*float64(goal) || !m.releasing.TryLock() {
 		return
 	}
-	go func() { // it collects first; restore waits for it
+	go func() { // it collects first; Restore waits for it
 		defer m.releasing.Unlock()
 		debug.FreeOSMemory()
 	}()
@@ -180,14 +181,14 @@ func measured(name string) uint64 {
 	return sample[0].Value.Uint64()
 }
 
-func (m *machine) limitMemory() {
+func (m *Tuner) limitMemory() {
 	if m.memory > 0 {
 		debug.SetMemoryLimit(memoryShare(m.memory, m.members))
 	}
 }
 
-// restore leaves the process as it was.
-func (m *machine) restore() {
+// Restore puts back the settings from before [Start].
+func (m *Tuner) Restore() {
 	m.releasing.Lock()
 	defer m.releasing.Unlock()
 	runtime.GOMAXPROCS(m.before.cores)
@@ -198,9 +199,9 @@ func (m *machine) restore() {
 }
 
 // coreShare is how many cores a node uses if it would use so many alone, and the
-// machine's are shared by so many nodes.
-func coreShare(alone, machine, nodes int) int {
-	return min(alone, (machine+nodes-1)/nodes)
+// Tuner's are shared by so many nodes.
+func coreShare(alone, total, nodes int) int {
+	return min(alone, (total+nodes-1)/nodes)
 }
 
 // memoryShare is the limit of a node's memory, in bytes, where so much is shared by so

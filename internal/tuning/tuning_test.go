@@ -1,8 +1,7 @@
-package main
+package tuning
 
 import (
 	"log/slog"
-	"math"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -29,8 +28,8 @@ func TestMachineIsShared(t *testing.T) {
 	t.Setenv("GOMAXPROCS", "")
 	t.Setenv("GOMEMLIMIT", "")
 	alone := runtime.GOMAXPROCS(0)
-	m := newMachine(slog.New(slog.DiscardHandler))
-	defer m.restore()
+	m := Start(slog.New(slog.DiscardHandler), os.Getenv)
+	defer m.Restore()
 	m.name, m.memory = "here", 1<<30 // not every system tells
 	m.limitMemory()
 	here, elsewhere := cluster.Peer{Machine: "here"}, cluster.Peer{Machine: "elsewhere"}
@@ -47,7 +46,7 @@ func TestMachineIsShared(t *testing.T) {
 		{[]cluster.Peer{here, here}, 2},
 	} {
 		for range shareAfter {
-			m.share(c.peers)
+			m.Share(c.peers)
 		}
 		if got, want := runtime.GOMAXPROCS(0), coreShare(alone, runtime.NumCPU(), c.nodes); got != want {
 			t.Errorf("with %d members: GOMAXPROCS is %d, want %d", len(c.peers), got, want)
@@ -56,11 +55,11 @@ func TestMachineIsShared(t *testing.T) {
 			t.Errorf("with %d members: the limit of memory is %d, want %d", len(c.peers), got, want)
 		}
 	}
-	m.share([]cluster.Peer{here})
-	if m.share([]cluster.Peer{here, here}); runtime.GOMAXPROCS(0) != alone {
+	m.Share([]cluster.Peer{here})
+	if m.Share([]cluster.Peer{here, here}); runtime.GOMAXPROCS(0) != alone {
 		t.Error("shares with a member that has just come")
 	}
-	if m.restore(); runtime.GOMAXPROCS(0) != alone {
+	if m.Restore(); runtime.GOMAXPROCS(0) != alone {
 		t.Errorf("at the end GOMAXPROCS is %d, want %d", runtime.GOMAXPROCS(0), alone)
 	}
 }
@@ -71,11 +70,11 @@ func TestMachineAsTold(t *testing.T) {
 		t.Setenv(name, value)
 	}
 	cores, limit, percent := runtime.GOMAXPROCS(0), debug.SetMemoryLimit(-1), gcPercent()
-	m := newMachine(slog.New(slog.DiscardHandler))
-	defer m.restore()
+	m := Start(slog.New(slog.DiscardHandler), os.Getenv)
+	defer m.Restore()
 	m.name = "here"
 	for range shareAfter {
-		m.share([]cluster.Peer{{Machine: "here"}, {Machine: "here"}})
+		m.Share([]cluster.Peer{{Machine: "here"}, {Machine: "here"}})
 	}
 	if got := runtime.GOMAXPROCS(0); got != cores {
 		t.Errorf("GOMAXPROCS is given, and %d instead of %d", got, cores)
@@ -105,12 +104,12 @@ func TestHeapGrowsByWhatIsLive(t *testing.T) {
 	}
 	t.Setenv("GOGC", "")
 	t.Setenv("GOMEMLIMIT", "")
-	m := newMachine(slog.New(slog.DiscardHandler))
-	defer m.restore()
+	m := Start(slog.New(slog.DiscardHandler), os.Getenv)
+	defer m.Restore()
 	debug.SetMemoryLimit(1 << 30)
 	held := make([]byte, 1<<28)
 	runtime.GC()
-	m.tune()
+	m.Tune()
 	if got := gcPercent(); got > 71 || got < 50 { // less than the test's own heap may be live beside it
 		t.Errorf("with %d bytes held the heap grows by %d %%", len(held), got)
 	}
@@ -121,16 +120,16 @@ func TestHeapGrowsByWhatIsLive(t *testing.T) {
 func TestBurstIsGivenBack(t *testing.T) {
 	t.Setenv("GOGC", "")
 	t.Setenv("GOMEMLIMIT", "")
-	m := newMachine(slog.New(slog.DiscardHandler))
-	defer m.restore()
+	m := Start(slog.New(slog.DiscardHandler), os.Getenv)
+	defer m.Restore()
 	debug.SetMemoryLimit(1 << 30)
 	burst := make([]byte, 1<<28)
 	runtime.KeepAlive(burst)
 	runtime.GC()
 	const free = "/memory/classes/heap/free:bytes"
 	before := measured(free)
-	m.tune()
-	m.restore() // waits for it
+	m.Tune()
+	m.Restore() // waits for it
 	if after := measured(free); before < 1<<27 || after > 1<<26 {
 		t.Errorf("the heap keeps %d bytes that nobody uses, and kept %d", after, before)
 	}
@@ -140,16 +139,4 @@ func gcPercent() int {
 	percent := debug.SetGCPercent(100)
 	debug.SetGCPercent(percent)
 	return percent
-}
-
-// TestServeLimitsMemory: a node stays within the machine's memory, or its
-// container's, instead of letting the heap grow until the system ends it.
-func TestServeLimitsMemory(t *testing.T) {
-	if os.Getenv("GOMEMLIMIT") != "" {
-		t.Setenv("GOMEMLIMIT", "")
-	}
-	serveForTest(t)
-	if got := debug.SetMemoryLimit(-1); got == math.MaxInt64 || got <= 0 {
-		t.Errorf("the limit of memory is %d", got)
-	}
 }

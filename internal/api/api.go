@@ -56,20 +56,20 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		a.mux.ServeHTTP(w, r)
 		return
 	}
-	allowed := a.Methods(r)
-	if len(allowed) == 0 {
-		WriteError(w, Errorf(http.StatusNotFound, CodeNotFound, "there is no such route: see %s.json", documentPath))
-		return
-	}
-	w.Header().Set("Allow", strings.Join(allowed, ", "))
-	WriteError(w, Errorf(http.StatusMethodNotAllowed, CodeMethodNotAllowed, "use %s", strings.Join(allowed, " or ")))
+	WriteError(w, NoRoute(w, r, a.mux))
 }
 
-// Methods returns the methods that have a route for the path of a request.
-func (a *API) Methods(r *http.Request) []string {
+// NoRoute returns the error for a request that mux has no route for: 405 if the path has
+// other methods, which it sets in the Allow header, and otherwise 404.
+func NoRoute(w http.ResponseWriter, r *http.Request, mux *http.ServeMux) error {
 	methods := []string{http.MethodGet, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete}
-	return slices.DeleteFunc(methods, func(method string) bool {
-		_, pattern := a.mux.Handler(&http.Request{Method: method, Host: r.Host, URL: r.URL})
+	allowed := slices.DeleteFunc(methods, func(method string) bool {
+		_, pattern := mux.Handler(&http.Request{Method: method, Host: r.Host, URL: r.URL})
 		return pattern == ""
 	})
+	if len(allowed) == 0 {
+		return Errorf(http.StatusNotFound, CodeNotFound, "there is no such route: see %s.json", documentPath)
+	}
+	w.Header().Set("Allow", strings.Join(allowed, ", "))
+	return Errorf(http.StatusMethodNotAllowed, CodeMethodNotAllowed, "use %s", strings.Join(allowed, " or "))
 }

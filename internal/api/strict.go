@@ -6,6 +6,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"net/url"
 	"slices"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -63,9 +64,14 @@ func hasBody(r *http.Request) bool {
 	return err != nil || len(data) == peekMax || text != "" && text != "{}"
 }
 
+// blankParameters reports malformed, repeated and empty query parameters. They would count
+// as absent, so that "?dryRun" or an unset shell variable would delete unconditionally.
 func blankParameters(r *http.Request, op *huma.Operation) []error {
+	query, err := url.ParseQuery(r.URL.RawQuery)
+	if err != nil {
+		return []error{&huma.ErrorDetail{Location: "query", Message: err.Error()}}
+	}
 	var failures []error
-	query := r.URL.Query()
 	for _, p := range op.Parameters {
 		if p.In != "query" {
 			continue

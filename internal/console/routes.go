@@ -86,16 +86,7 @@ func (d *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (d *Console) noRoute(w http.ResponseWriter, r *http.Request) {
-	allowed := slices.DeleteFunc([]string{http.MethodGet, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete}, func(method string) bool {
-		_, pattern := d.mux.Handler(&http.Request{Method: method, Host: r.Host, URL: r.URL})
-		return pattern == ""
-	})
-	if len(allowed) == 0 {
-		deny(w, r, api.Errorf(http.StatusNotFound, api.CodeNotFound, "there is no such route: see /v1/openapi.json"))
-		return
-	}
-	w.Header().Set("Allow", strings.Join(allowed, ", "))
-	deny(w, r, api.Errorf(http.StatusMethodNotAllowed, api.CodeMethodNotAllowed, "use %s", strings.Join(allowed, " or ")))
+	deny(w, r, api.NoRoute(w, r, d.mux))
 }
 
 // servePage serves the static files, which hold no data, or explains why the console is

@@ -4,9 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"maps"
 	"net/http"
-	"net/url"
 	"slices"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -211,25 +209,6 @@ type deleteDefinitionInput struct {
 	Revision uint64 `query:"revision" minimum:"1" doc:"Fail with conflict unless this is the newest revision."`
 	DryRun   bool   `query:"dryRun"`
 	Wait     bool   `query:"wait" doc:"Wait up to 10 s for the revision to become active."`
-}
-
-// Resolve implements [huma.Resolver].
-func (*deleteDefinitionInput) Resolve(ctx huma.Context) []error { return refuseEmpty(ctx) }
-
-// refuseEmpty refuses query parameters without a value. They would count as absent, so
-// that "?dryRun" or an unset shell variable would delete unconditionally.
-func refuseEmpty(ctx huma.Context) (errs []error) {
-	u := ctx.URL()
-	query, err := url.ParseQuery(u.RawQuery)
-	if err != nil {
-		return []error{&huma.ErrorDetail{Location: "query", Message: err.Error()}}
-	}
-	for _, name := range slices.Sorted(maps.Keys(query)) {
-		if values := query[name]; len(values) != 1 || values[0] == "" {
-			errs = append(errs, &huma.ErrorDetail{Location: "query." + name, Message: "expected exactly one value"})
-		}
-	}
-	return errs
 }
 
 func (c *call) deleteDefinition(ctx context.Context, in *deleteDefinitionInput) (*changeResult, error) {

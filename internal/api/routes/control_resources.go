@@ -5,8 +5,6 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/auth"
 	"github.com/usher-audiences/usher/internal/control"
@@ -123,9 +121,6 @@ type deleteResourceInput struct {
 	Version uint64 `query:"version" minimum:"1" doc:"Fail with conflict unless the resource has this version."`
 	DryRun  bool   `query:"dryRun"`
 }
-
-// Resolve implements [huma.Resolver].
-func (*deleteResourceInput) Resolve(ctx huma.Context) []error { return refuseEmpty(ctx) }
 
 func (c *call) deleteResource(ctx context.Context, in *deleteResourceInput) (*changeResult, error) {
 	if _, err := c.Kinds().Find(in.Kind); err != nil {

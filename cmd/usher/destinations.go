@@ -165,31 +165,6 @@ has superseded is skipped. The exit code is 1 if any remain.`,
 	return cmd
 }
 
-// redriveAll repeats a redrive while it makes progress. With an error it returns
-// what was done before, if anything.
-func redriveAll(ctx context.Context, conn *bus.Conn, name string) (total *destination.Redriven, err error) {
-	for {
-		round, err := askNodeOnce[destination.Redriven](ctx, conn, destination.SubjectRedrive, destination.Command{Name: name, By: cliActor().Name})
-		if err != nil {
-			return total, err
-		}
-		if total == nil {
-			total = &destination.Redriven{Skipped: map[destination.Skip]int{}}
-		}
-		settled := round.Sent
-		for reason, n := range round.Skipped {
-			total.Skipped[reason] += n
-			settled += n
-		}
-		// Each round counts all that remain, so only the last one's counts hold.
-		total.Sent, total.Failed, total.Untried = total.Sent+round.Sent, round.Failed, round.Untried
-		total.LastError = cmp.Or(round.LastError, total.LastError)
-		if round.Untried == 0 || settled == 0 {
-			return total, nil
-		}
-	}
-}
-
 // sayHowDestinationsStart tells of each added destination whether existing members are sent.
 func sayHowDestinationsStart(con *console, documents *control.Documents, plan *control.Plan) {
 	for _, doc := range documents.Resources {
@@ -203,4 +178,11 @@ func sayHowDestinationsStart(con *console, documents *control.Documents, plan *c
 			con.say("%s: %s", doc.Name, destination.Notice(&cfg))
 		}
 	}
+}
+
+// redriveAll has a node resend a destination's dead letters.
+func redriveAll(ctx context.Context, conn *bus.Conn, name string) (*destination.Redriven, error) {
+	return destination.RedriveAll(func() (*destination.Redriven, error) {
+		return askNodeOnce[destination.Redriven](ctx, conn, destination.SubjectRedrive, destination.Command{Name: name, By: cliActor().Name})
+	})
 }

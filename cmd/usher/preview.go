@@ -13,6 +13,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/cluster/recorded"
+	"github.com/usher-audiences/usher/internal/backtest"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -45,22 +46,9 @@ func foresee(ctx context.Context, con *console, conn *bus.Conn, d *documents, pr
 			con.say("no node responds, so the preview runs locally; --count=false skips it")
 		}
 	}
-	installation, err := recorded.Of(ctx, conn)
-	if err != nil {
-		return nil, err
-	}
-	preview, err := installation.Preview(ctx, d.definitions, prune)
+	all, err := backtest.Preview(ctx, conn, d.definitions, prune, tell)
 	if err != nil {
 		return nil, d.pointed(err)
-	}
-	all := &recorded.Forecast{}
-	for p := range installation.Settings.Partitions {
-		f, err := preview.Count(ctx, p)
-		if err != nil {
-			return nil, err
-		}
-		all.Add(f)
-		tell(all)
 	}
 	return all, nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/destination"
 )
 
 func newStatus(con *console) *cobra.Command {
@@ -46,7 +47,7 @@ func printStatus(ctx context.Context, con *console, flags access, asJSON bool) e
 	if err != nil {
 		return err
 	}
-	s.Destinations = withWebhookNames(ctx, nc, s.Destinations)
+	s.Destinations = destination.WithWebhookNames(ctx, nc, s.Destinations)
 	if asJSON {
 		return con.object(s)
 	}

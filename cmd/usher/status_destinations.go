@@ -2,30 +2,9 @@ package main
 
 import (
 	"cmp"
-	"context"
-	"slices"
-	"time"
-
-	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/internal/destination"
 )
-
-// withWebhookNames replaces the unnamed sum of the webhooks in a node's status
-// with the single ones, if the credentials may list consumers.
-func withWebhookNames(ctx context.Context, nc *nats.Conn, all []destination.Status) []destination.Status {
-	i := slices.IndexFunc(all, func(s destination.Status) bool { return s.Kind == destination.KindWebhook })
-	if i < 0 {
-		return all
-	}
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // a denied request gets no response
-	defer cancel()
-	webhooks, err := destination.Webhooks(ctx, nc)
-	if err != nil {
-		return all
-	}
-	return append(all[:i], webhooks...)
-}
 
 func printDestinationStatus(con *console, all []destination.Status) {
 	if len(all) == 0 {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"sync"
 
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
@@ -111,19 +110,8 @@ func callWebhooks(ctx context.Context, con *console, nc *nats.Conn, hooks []dest
 		engines[i] = engine
 	}
 	con.say("running %s; press Ctrl-C to stop", count(len(hooks), "webhook"))
-	working, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	var all sync.WaitGroup
-	for i, engine := range engines {
-		all.Go(func() {
-			if err := engine.Run(working); err != nil {
-				cancel(fmt.Errorf("webhook %s: %w", hooks[i].Destination.Name, err))
-			}
-		})
-	}
-	all.Wait()
-	if ctx.Err() == nil {
-		return context.Cause(working)
+	if err := destination.RunWebhooks(ctx, engines); ctx.Err() == nil {
+		return err
 	}
 	return endedBySignal(ctx)
 }

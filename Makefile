@@ -174,7 +174,7 @@ web: bin/installed/web ## generate the API types, check and build the web pages;
 
 .PHONY: web-check
 web-check: web ## fail if the committed web pages differ from what the sources build
-	@changed=$$(git status --porcelain -- $(WEB)/dist $(WEB)/src/console/openapi.d.ts cmd/usher/feed/usher.js); \
+	@changed=$$(git status --porcelain -- $(WEB)/dist $(WEB)/src/console/openapi.d.ts internal/feed/usher.js); \
 	if [ -n "$$changed" ]; then echo "commit the output of 'make web':"; echo "$$changed"; exit 1; fi
 
 .PHONY: browser

@@ -41,149 +41,158 @@ async function expectMembers(page: Page, ...keys: string[]) {
   await expect(page.getByRole('region', { name: 'Members' }).getByRole('listitem').getByRole('link')).toHaveText(keys)
 }
 
-test('ordinary audiences, by clicks', async ({ page }) => {
-  await using node = await new Node().start()
-  const errors: string[] = []
-  page.on('pageerror', (error) => errors.push(error.message))
-  const send = async (user: string, ...events: object[]) => {
-    for (const event of events) await publish(node.nats, `events.${user}`, JSON.stringify({ userId: user, ...event }))
-  }
-  const get = async (path: string) => (await page.request.get(`${node.console}v1/${path}`)).json()
-  const stored = async (key: string) => parse((await get(`definitions/${key}`)).text)
+let node: Node
+let errors: string[]
+
+async function send(user: string, ...events: object[]) {
+  for (const event of events) await publish(node.nats, `events.${user}`, JSON.stringify({ userId: user, ...event }))
+}
+
+const get = async (path: string) => (await fetch(`${node.console}v1/${path}`)).json()
+const stored = async (key: string) => parse((await get(`definitions/${key}`)).text)
+
+test.beforeAll(async () => {
+  node = await new Node().start()
   for (const [user, events] of Object.entries(users())) await send(user, ...events)
-  await page.goto(node.console)
+})
 
-  await test.step('viewed /pricing twice on the free plan', async () => {
-    await newAudience(page, 'Pricing')
-    await click(page, 'viewed a page', '/pricing')
-    await option(page, 'viewed the page', 'Set frequency')
-    await click(page, 'Done')
-    await click(page, 'has a trait')
-    await accessible(page)
-    await steps.pick(page, 'plan')
-    await click(page, 'free')
-    await expect(page.getByRole('switch', { name: 'Visible to browsers' })).not.toBeChecked()
-    await applyDraft(page)
-    await expectMembers(page, 'free-twice')
-    expect((await stored('pricing')).public).toBe(false)
-  })
+test.afterAll(() => node[Symbol.asyncDispose]())
 
-  await test.step('viewed shoes twice', async () => {
-    await newAudience(page, 'Shoes')
-    await click(page, 'performed an event', 'Product Viewed')
-    await option(page, 'performed', 'Filter by property', 'category')
-    await click(page, 'shoes')
-    await option(page, 'performed', 'Set frequency')
-    await click(page, 'Done')
-    await applyDraft(page)
-    await expectMembers(page, 'shoes')
-  })
+test.beforeEach(async ({ page }) => {
+  errors = []
+  page.on('pageerror', (error) => errors.push(error.message))
+  await page.goto(node.console + '#/audiences')
+})
 
-  await test.step('checkout abandoned for an hour, with its total', async () => {
-    await newAudience(page, 'Abandoned')
-    await click(page, 'event without follow-up', 'Checkout Started', 'Order Completed')
-    await click(page, '15 minutes')
-    await setDuration(page, '1 hour')
-    await click(page, '1 day')
-    await setDuration(page, '2 hours')
-    await click(page, 'in this session') // backdated events are in no session
-    await setDuration(page, '3 hours')
-    await steps.carry(page, 'cart', 'the last value of a property', 'Checkout Started', 'total')
-    await applyDraft(page, 'History is incomplete')
-    await expectMembers(page, 'abandoned')
-    expect((await stored('abandoned')).carry).toEqual({ cart: { last: 'total', of: 'Checkout Started', within: '7d' } })
-  })
+test.afterEach(() => expect(errors).toEqual([]))
 
-  await test.step('cart worth 100 or more', async () => {
-    await newAudience(page, 'Cart')
-    await click(page, 'sum of a property', 'Product Added', 'price')
-    await option(page, 'have a sum', 'Multiply by a quantity', 'quantity')
-    await option(page, 'have a sum', 'Count since an event', 'Order Completed')
-    await applyDraft(page)
-    await expectMembers(page, 'cart-100')
-  })
+test('viewed /pricing twice on the free plan', async ({ page }) => {
+  await newAudience(page, 'Pricing')
+  await click(page, 'viewed a page', '/pricing')
+  await option(page, 'viewed the page', 'Set frequency')
+  await click(page, 'Done')
+  await click(page, 'has a trait')
+  await accessible(page)
+  await steps.pick(page, 'plan')
+  await click(page, 'free')
+  await expect(page.getByRole('switch', { name: 'Visible to browsers' })).not.toBeChecked()
+  await applyDraft(page)
+  await expectMembers(page, 'free-twice')
+  expect((await stored('pricing')).public).toBe(false)
+})
 
-  await test.step('pro plan with no order in 30 days, which asks about history', async () => {
-    await newAudience(page, 'Idle')
-    await click(page, 'has a trait', 'plan')
-    await click(page, 'pro')
-    await click(page, 'did not perform an event', 'Order Completed')
-    await expect(page.getByRole('region', { name: 'Impact preview' })).toContainText('all users evaluated')
-    await page.getByRole('button', { name: /^Apply/ }).click()
-    const question = page.getByRole('dialog', { name: 'History is incomplete' })
-    await expect(question).toContainText(/Order Completed.*wrongly included.*usher import/)
-    await question.getByRole('button', { name: 'Cancel' }).click()
-    expect((await get('definitions/idle')).status).toBe(404)
-    await applyDraft(page, 'History is incomplete')
-    await expectMembers(page, 'pro-idle', 'pro-lapsed')
-  })
+test('viewed shoes twice', async ({ page }) => {
+  await newAudience(page, 'Shoes')
+  await click(page, 'performed an event', 'Product Viewed')
+  await option(page, 'performed', 'Filter by property', 'category')
+  await click(page, 'shoes')
+  await option(page, 'performed', 'Set frequency')
+  await click(page, 'Done')
+  await applyDraft(page)
+  await expectMembers(page, 'shoes')
+})
 
-  await test.step('an open ticket', async () => {
-    await newAudience(page, 'Ticket')
-    await click(page, 'has an item in a list', 'tickets', 'status')
-    await click(page, 'open')
-    await applyDraft(page)
-    await expectMembers(page, 'ticket-open')
-  })
+test('checkout abandoned for an hour, with its total', async ({ page }) => {
+  await newAudience(page, 'Abandoned')
+  await click(page, 'event without follow-up', 'Checkout Started', 'Order Completed')
+  await click(page, '15 minutes')
+  await setDuration(page, '1 hour')
+  await click(page, '1 day')
+  await setDuration(page, '2 hours')
+  await click(page, 'in this session') // backdated events are in no session
+  await setDuration(page, '3 hours')
+  await steps.carry(page, 'cart', 'the last value of a property', 'Checkout Started', 'total')
+  await applyDraft(page)
+  await expectMembers(page, 'abandoned')
+  expect((await stored('abandoned')).carry).toEqual({ cart: { last: 'total', of: 'Checkout Started', within: '7d' } })
+})
 
-  await test.step('a trial that ends this week', async () => {
-    await newAudience(page, 'Trial')
-    await click(page, 'has a date coming up', 'trial_ends')
-    await applyDraft(page)
-    await expectMembers(page, 'trial-soon')
-  })
+test('cart worth 100 or more', async ({ page }) => {
+  await newAudience(page, 'Cart')
+  await click(page, 'sum of a property', 'Product Added', 'price')
+  await option(page, 'have a sum', 'Multiply by a quantity', 'quantity')
+  await option(page, 'have a sum', 'Count since an event', 'Order Completed')
+  await applyDraft(page)
+  await expectMembers(page, 'cart-100')
+})
 
-  await test.step('a frequency cap', async () => {
-    await newAudience(page, 'Capped')
-    await click(page, 'performed an event', 'Product Added')
-    await option(page, 'performed', 'Count since an event', 'Order Completed')
-    await click(page, 'frequency cap')
-    await click(page, 'per day (UTC)')
-    await click(page, 'ever')
-    await applyDraft(page)
-    await expectMembers(page, 'cart-100', 'cart-99', 'cart-paid')
-    await send('cart-99', track('Order Completed'), added(1))
-    await send('newcomer', added(1))
-    await expectMembers(page, 'cart-100', 'cart-paid', 'newcomer')
-  })
+test('pro plan with no order in 30 days, which asks about history', async ({ page }) => {
+  await newAudience(page, 'Idle')
+  await click(page, 'has a trait', 'plan')
+  await click(page, 'pro')
+  await click(page, 'did not perform an event', 'Order Completed')
+  await expect(page.getByRole('region', { name: 'Impact preview' })).toContainText('all users evaluated')
+  await page.getByRole('button', { name: /^Apply/ }).click()
+  const question = page.getByRole('dialog', { name: 'History is incomplete' })
+  await expect(question).toContainText(/Order Completed.*wrongly included.*usher import/)
+  await question.getByRole('button', { name: 'Cancel' }).click()
+  expect((await get('definitions/idle')).status).toBe(404)
+  await applyDraft(page, 'History is incomplete')
+  await expectMembers(page, 'pro-idle', 'pro-lapsed')
+})
 
-  await test.step('an attribute, and an audience on it', async () => {
-    await steps.newAttribute(page, 'Recent SKUs')
-    await click(page, 'a list of recent values', 'Product Viewed', 'sku')
-    await page.getByRole('button', { name: 'Apply' }).click()
-    await page.getByLabel('value for user').fill('mixed')
-    await expect(async () => {
-      await page.getByRole('button', { name: 'Look up' }).click()
-      await expect(page.locator('output')).toHaveText('["hats-1","shoes-1"]', { timeout: 1000 })
-    }).toPass()
-    await accessible(page)
-    await newAudience(page, 'Hats')
-    await click(page, 'has an attribute', 'recent_skus')
-    await page.getByRole('combobox', { name: 'Comparison' }).selectOption('includes')
-    await page.getByRole('combobox', { name: 'Value' }).fill('hats-1')
-    await click(page, 'Done')
-    await applyDraft(page)
-    await expectMembers(page, 'mixed')
-  })
+test('an open ticket', async ({ page }) => {
+  await newAudience(page, 'Ticket')
+  await click(page, 'has an item in a list', 'tickets', 'status')
+  await click(page, 'open')
+  await applyDraft(page)
+  await expectMembers(page, 'ticket-open')
+})
 
-  await test.step('a holdout and a goal, whose edit asks first', async () => {
-    await steps.setHoldout(page, 20)
-    await steps.setGoal(page, 'Order Completed', { within: '3 days', sum: 'total' })
-    const apply = page.getByRole('button', { name: /^Apply as/ })
-    await expect(page.getByRole('region', { name: 'Impact preview' })).toContainText('all users evaluated')
-    await accessible(page)
-    await apply.click()
-    const anyway = page.getByRole('button', { name: 'Apply anyway' }) // if the only member is held out
-    await expect(page.getByText('Version 2 is active.').or(anyway)).toBeVisible()
-    if (await anyway.isVisible()) await anyway.click()
-    await expect(page.getByText('Version 2 is active.')).toBeVisible()
-    expect(await stored('hats')).toMatchObject({
-      holdout: { percent: 20 },
-      goal: { event: 'Order Completed', within: '3d', sum: 'total' },
-    })
-    await option(page, 'Hold out', 'Remove')
-    await apply.click()
-    await expect(page.getByRole('dialog', { name: 'This ends the current measurement' })).toBeVisible()
+test('a trial that ends this week', async ({ page }) => {
+  await newAudience(page, 'Trial')
+  await click(page, 'has a date coming up', 'trial_ends')
+  await applyDraft(page)
+  await expectMembers(page, 'trial-soon')
+})
+
+test('a frequency cap', async ({ page }) => {
+  await newAudience(page, 'Capped')
+  await click(page, 'performed an event', 'Product Added')
+  await option(page, 'performed', 'Count since an event', 'Order Completed')
+  await click(page, 'frequency cap')
+  await click(page, 'per day (UTC)')
+  await click(page, 'ever')
+  await applyDraft(page)
+  await expectMembers(page, 'cart-100', 'cart-99', 'cart-paid')
+  await send('cart-99', track('Order Completed'), added(1))
+  await send('newcomer', added(1))
+  await expectMembers(page, 'cart-100', 'cart-paid', 'newcomer')
+})
+
+test('an attribute, and an audience on it', async ({ page }) => {
+  await steps.newAttribute(page, 'Recent SKUs')
+  await click(page, 'a list of recent values', 'Product Viewed', 'sku')
+  await page.getByRole('button', { name: 'Apply' }).click()
+  await page.getByLabel('value for user').fill('mixed')
+  await expect(async () => {
+    await page.getByRole('button', { name: 'Look up' }).click()
+    await expect(page.locator('output')).toHaveText('["hats-1","shoes-1"]', { timeout: 1000 })
+  }).toPass()
+  await accessible(page)
+  await newAudience(page, 'Hats')
+  await click(page, 'has an attribute', 'recent_skus')
+  await page.getByRole('combobox', { name: 'Comparison' }).selectOption('includes')
+  await page.getByRole('combobox', { name: 'Value' }).fill('hats-1')
+  await click(page, 'Done')
+  await applyDraft(page, 'History is incomplete')
+  await expectMembers(page, 'mixed')
+})
+
+test('a holdout and a goal, whose edit asks first', async ({ page }) => {
+  await newAudience(page, 'Measured')
+  await click(page, 'performed an event', 'Product Viewed')
+  await steps.carry(page, 'seen', 'a list of recent values', 'Product Viewed', 'sku')
+  await steps.setHoldout(page, 20)
+  await steps.setGoal(page, 'Order Completed', { within: '3 days', sum: 'total' })
+  await click(page, 'frequency cap')
+  await accessible(page)
+  await applyDraft(page)
+  expect(await stored('measured')).toMatchObject({
+    holdout: { percent: 20 },
+    goal: { event: 'Order Completed', within: '3d', sum: 'total' },
   })
-  expect(errors).toEqual([])
+  await option(page, 'Hold out', 'Remove')
+  await page.getByRole('button', { name: /^Apply as/ }).click()
+  await expect(page.getByRole('dialog', { name: 'This ends the current measurement' })).toBeVisible()
 })

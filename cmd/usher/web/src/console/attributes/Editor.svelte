@@ -53,7 +53,7 @@
 
   async function remove() {
     asks = undefined
-    if (!(await draft.delete())) return
+    if (!(await draft.delete(key))) return
     drafts.delete(key)
     location.hash = '#/attributes'
   }

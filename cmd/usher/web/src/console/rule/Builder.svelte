@@ -169,7 +169,7 @@
 
   async function takeAway() {
     ;[asks, waits] = [undefined, true]
-    if (await draft.delete()) location.hash = '#/'
+    if (await draft.delete(key)) location.hash = '#/'
     else waits = false
   }
 
@@ -255,6 +255,7 @@
 {#if asks === 'delete'}
   <Ask title="Delete {draft.name || key}?" yes="Delete" act={takeAway} cancel={() => (asks = undefined)}>
     <p>{row?.size ? `${people(row.size)} will exit immediately, and subscribers will receive the exits.` : 'This audience has no members.'}</p>
+    {#if endsMeasurement(read(draft.stored.yaml), read(''))}<p>Its lift results are discarded.</p>{/if}
   </Ask>
 {:else if asks === 'apply' && (restarts || admitting.length)}
   <Ask title={restarts ? 'This ends the current measurement' : 'History is incomplete'} yes="Apply anyway" act={apply} cancel={() => (asks = undefined)}>

@@ -58,7 +58,6 @@
     <li
       role="option"
       id="picked-{i}"
-      aria-label={name}
       aria-selected={name === value}
       class:marked={marked === i}
       onclick={() => choose(name)}

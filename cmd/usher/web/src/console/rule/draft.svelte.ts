@@ -154,8 +154,9 @@ export class Draft {
     return this.#change('apply', { text, version })
   }
 
-  async delete(): Promise<Applied | undefined> {
-    return this.#change('delete', { audience: this.key, version: this.stored.version })
+  /** Deletes the stored definition with this key, which the draft's text may no longer have. */
+  async delete(key: string): Promise<Applied | undefined> {
+    return this.#change('delete', { audience: key, version: this.stored.version })
   }
 
   async #change(what: string, body: unknown): Promise<Applied | undefined> {

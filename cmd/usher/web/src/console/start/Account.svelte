@@ -1,13 +1,10 @@
-<script lang="ts" module>
-  let code = $state('') // outlives the form, because the address no longer has it
-</script>
-
 <script lang="ts">
   import { route } from '../route.svelte'
   import { who } from '../who.svelte'
 
   /** Creates the first administrator account with the setup code that the node printed. */
 
+  let code = $state('')
   let name = $state('')
   let password = $state('')
   let trouble = $state('')

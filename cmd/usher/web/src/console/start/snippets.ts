@@ -15,7 +15,7 @@ export function snippets(gateway: string, key: string): Snippet[] {
   return [
     {
       title: 'Website',
-      hint: 'Paste this into every page. It records page views; call analytics.track("Order Completed") for your own events.',
+      hint: 'Paste this into every page of a site without Segment. It records page views; call analytics.track("Order Completed") for your own events.',
       code: `<script src="${analyticsScript}"></script>
 <script src="${url}/v1/usher.js?writeKey=${key}"></script>
 <script>

@@ -1,9 +1,8 @@
 // Command usher decides, while people are still on the site, which audiences
 // they are in. `usher demo` shows it; `usher --help` lists the rest.
 //
-// The package holds what only a command needs: flags and environment, the
-// console, and listeners for HTTP. Package cluster/node is what `usher serve`
-// runs.
+// The package holds flags, help, output and exit codes. The commands' logic is
+// under internal/, and package cluster/node is what `usher serve` runs.
 package main
 
 import (

@@ -1,25 +1,21 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
-	"sync"
+	"maps"
+	"net"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher"
-	"github.com/usher-audiences/usher/bus"
-	"github.com/usher-audiences/usher/bus/embedded"
-	"github.com/usher-audiences/usher/cluster/node"
-	"github.com/usher-audiences/usher/cmd/usher/demo"
-	webconsole "github.com/usher-audiences/usher/internal/console"
-	"github.com/usher-audiences/usher/internal/listener"
-	"github.com/usher-audiences/usher/rules"
-	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/internal/demo"
 )
 
 type demoFlags struct {
@@ -34,13 +30,15 @@ func newDemo(con *console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "demo",
 		Short: "Run a demo shop with simulated visitors",
-		Long: `Run a temporary node with five audiences and simulated visitors, and show their
-transitions. All data is removed on exit.
+		Long: `Run a temporary node with example audiences and simulated visitors, and show
+their transitions. All data is removed on exit.
 
 The demo prints two addresses: a shop where your clicks are real events, and the
-console. It keeps running while the shop is open. Sessions time out after 8
+console. In the shop, abandon a checkout to get a reminder in the page's inbox,
+and open the lift report of the simulated visitors. Sessions time out after 8
 seconds, so that you can watch them end.
 
+The demo keeps running beyond --for while the shop or the console is open.
 In a terminal, press q to quit. Otherwise it prints one line per transition.`,
 		Example: `  usher demo
   usher demo --for 5m --seed 7
@@ -61,224 +59,60 @@ In a terminal, press q to quit. Otherwise it prints one line per transition.`,
 	return cmd
 }
 
-// demoPartitions is enough for what two cores do beside a terminal.
-const demoPartitions = 4
-
-func runDemo(ctx context.Context, con *console, flags demoFlags) (err error) {
-	dir, err := os.MkdirTemp("", "usher-demo-")
+func runDemo(ctx context.Context, con *console, flags demoFlags) error {
+	shop, err := net.Listen("tcp", flags.http)
+	if err != nil {
+		return &problem{err, "choose another address with --http"}
+	}
+	log := slog.New(slog.NewTextHandler(con.err, &slog.HandlerOptions{Level: slog.LevelError}))
+	d, err := demo.Start(ctx, demo.Config{Shop: shop, Seed: flags.seed, Kinds: resourceKinds(), Logger: log})
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	d := &demonstration{con: con, flags: flags, tally: newTally()}
-	if err := d.start(ctx, dir); err != nil {
-		return errors.Join(err, d.stop())
+	if con.outTerminal && !flags.plain {
+		err = showDemo(ctx, con, d, flags.length)
+	} else {
+		con.say("usher demo: %s, NATS at %s, seed %d, for %v", count(len(d.Tally.Rows()), "audience"), d.NATSURL, flags.seed, flags.length)
+		con.say("shop: %s", d.ShopURL)
+		con.say("console: %s", d.ConsoleURL)
+		err = d.Play(ctx, flags.length, func(t usher.Transition) { con.print("%s", line(t)) })
 	}
-	err = d.show(ctx)
-	stopErr := d.stop()
-	d.tally.summary(con, flags.seed)
+	stopErr := d.Stop()
+	printDemoSummary(con, d.Tally, flags.seed)
 	return errors.Join(stopErr, err)
 }
 
-// demonstration is one run of the demo.
-type demonstration struct {
-	con    *console
-	flags  demoFlags
-	tally  *tally
-	node   *node.Node
-	client *usher.Client
-	shop   *shop
-	desk   *listener.Listener // the console's
-	looks  *webconsole.Console
+func printDemoSummary(con *console, t *demo.Tally, seed uint64) {
+	f := t.Figures()
+	con.print("")
+	con.print("%-*s %8s %8s %8s  %s", audienceWidth, "AUDIENCE", "ENTERED", "EXITED", "MEMBERS", "EXITS BY CAUSE")
+	exits := map[usher.Cause]int{}
+	for _, r := range t.Rows() {
+		con.print("%-*s %8d %8d %8d  %s", audienceWidth, r.Key, r.Entered, r.Exited, r.Members, causeCounts(r.Exits))
+		for cause, n := range r.Exits {
+			exits[cause] += n
+		}
+	}
+	con.print("")
+	con.print("%s in %v (%.0f/s), %s; seed %d", count(f.Events, "event"), f.Elapsed.Round(time.Second),
+		float64(f.Events)/f.Elapsed.Seconds(), count(f.Transitions, "transition"), seed)
+	if f.Transitions > 0 {
+		con.print("event-to-transition latency: p50 %s, p99 %s", shortDuration(f.P50), shortDuration(f.P99))
+	}
+	maps.DeleteFunc(exits, func(c usher.Cause, _ int) bool { return !c.ByTime() })
+	if len(exits) > 0 {
+		con.print("time-based exits (%s): received within %s of the deadline (p99)", causeCounts(exits), shortDuration(f.Late99))
+	}
 }
 
-func (d *demonstration) start(ctx context.Context, dir string) error {
-	audiences, err := d.audiences()
-	if err != nil {
-		return err
-	}
-	d.node, err = node.Start(ctx, node.Config{
-		Name:         "demo",
-		Server:       embedded.Config{Data: dir, Listen: "127.0.0.1:0", Elsewhere: listener.ConsoleShare + listener.GatewayShare},
-		Installation: bus.Installation{Partitions: demoPartitions, Idle: audience.Millis(demo.Idle.Milliseconds())},
-		Audiences:    audiences,
-		Kinds:        resourceKinds(),
-		Logger:       slog.New(slog.NewTextHandler(d.con.err, &slog.HandlerOptions{Level: slog.LevelError})),
+// causeCounts lists causes, the most frequent first.
+func causeCounts(counts map[usher.Cause]int) string {
+	causes := slices.SortedFunc(maps.Keys(counts), func(a, b usher.Cause) int {
+		return cmp.Or(cmp.Compare(counts[b], counts[a]), cmp.Compare(a, b))
 	})
-	if err != nil {
-		return err
+	parts := make([]string, len(causes))
+	for i, c := range causes {
+		parts[i] = fmt.Sprintf("%s %d", c, counts[c])
 	}
-	if err := d.node.AwaitReady(ctx); err != nil {
-		return err
-	}
-	if d.client, err = usher.Connect(d.node.URL()); err != nil {
-		return err
-	}
-	if d.desk, err = listen("http", "127.0.0.1:0"); err != nil {
-		return err
-	}
-	d.desk.Limit(demoPartitions, listener.ConsoleShare)
-	if d.shop, err = openShop(d.flags.http, d.node, d.desk.URL()); err != nil {
-		return err
-	}
-	console := deskOf(d.node, slog.New(slog.DiscardHandler), d.desk, true)
-	console.Loopback = true
-	d.looks = webconsole.New(console)
-	d.desk.Serve(d.looks)
-	return nil
-}
-
-func (d *demonstration) audiences() ([]*audience.Definition, error) {
-	files, err := demo.Audiences()
-	if err != nil {
-		return nil, err
-	}
-	var definitions []*audience.Definition
-	for name, text := range files {
-		parsed, err := rules.Parse(name, text)
-		if err != nil {
-			return nil, err
-		}
-		definitions = append(definitions, parsed...)
-	}
-	for _, definition := range definitions {
-		d.tally.introduce(definition)
-	}
-	attributes, err := rules.Parse("attributes.yaml", demo.Attributes())
-	return append(definitions, attributes...), err
-}
-
-// show plays the shop and shows what comes of it, until the time is over or
-// somebody ends it.
-func (d *demonstration) show(ctx context.Context) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	watcher, err := d.client.Watch(ctx, usher.AllAudiences)
-	if err != nil {
-		return err
-	}
-	defer watcher.Stop()
-	var view demoView = &plainView{con: d.con}
-	if d.con.outTerminal && !d.flags.plain {
-		view = newTerminalView(d.con, d.tally, d.flags.length, demoPages{d.shop.url, d.desk.URL()}, cancel)
-	} else {
-		d.con.say("usher demo: 5 audiences, NATS at %s, seed %d, for %v", d.node.URL(), d.flags.seed, d.flags.length)
-		d.con.say("shop: %s", d.shop.url)
-		d.con.say("console: %s", d.desk.URL())
-	}
-	var running sync.WaitGroup
-	running.Go(func() { d.end(ctx, cancel) })
-	running.Go(func() { d.play(ctx, cancel) })
-	running.Go(func() { d.listen(watcher, view) })
-	err = view.run(ctx)
-	cancel(errDemoOver) // the view was closed
-	running.Wait()
-	if err != nil {
-		return err
-	}
-	if cause := context.Cause(ctx); !errors.Is(cause, errDemoOver) {
-		return cause
-	}
-	return nil
-}
-
-// end ends the demo when its time is over and nobody is in the shop.
-func (d *demonstration) end(ctx context.Context, cancel context.CancelCauseFunc) {
-	over := time.NewTimer(d.flags.length)
-	defer over.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-over.C:
-		}
-		if !d.shop.visited() {
-			cancel(errDemoOver)
-			return
-		}
-		over.Reset(time.Second)
-	}
-}
-
-// errDemoOver is the cause of a demo's ordinary end.
-var errDemoOver = errors.New("the demo has ended")
-
-// play publishes the shop's actions when they are due.
-func (d *demonstration) play(ctx context.Context, cancel context.CancelCauseFunc) {
-	shop := demo.NewShop(d.flags.seed)
-	d.tally.begin()
-	start := time.Now()
-	timer := time.NewTimer(0)
-	defer timer.Stop()
-	for ctx.Err() == nil {
-		action := shop.Next()
-		timer.Reset(time.Until(start.Add(action.At)))
-		select {
-		case <-ctx.Done():
-			return
-		case <-timer.C:
-		}
-		if err := d.publish(ctx, action); err != nil && ctx.Err() == nil {
-			cancel(fmt.Errorf("publish for %s: %w", action.Key, err))
-		}
-	}
-}
-
-func (d *demonstration) publish(ctx context.Context, a demo.Action) error {
-	d.tally.published(a.Event.MessageID, time.Now())
-	if a.Traits != nil {
-		return d.client.UpdateTraits(ctx, a.Key, a.Traits)
-	}
-	return d.client.PublishAsync(ctx, a.Event)
-}
-
-// listen counts each transition and shows it.
-func (d *demonstration) listen(w *usher.Watcher, view demoView) {
-	for t, err := range w.All() {
-		if err != nil {
-			continue // All goes on only where a transition was dropped
-		}
-		d.tally.transition(t, time.Now())
-		view.transition(t)
-	}
-}
-
-func (d *demonstration) stop() error {
-	var err error
-	if d.looks != nil {
-		d.looks.Close()
-	}
-	if d.desk != nil {
-		err = d.desk.Stop()
-	}
-	if d.shop != nil {
-		err = errors.Join(err, d.shop.close())
-	}
-	if d.client != nil {
-		d.client.Close()
-	}
-	if d.node == nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), drainMax)
-	defer cancel()
-	return errors.Join(err, d.node.Stop(ctx))
-}
-
-// demoView shows transitions as they come.
-type demoView interface {
-	// transition is called from one goroutine.
-	transition(usher.Transition)
-	// run shows until ctx ends or somebody closes the view.
-	run(ctx context.Context) error
-}
-
-// plainView prints one line a transition.
-type plainView struct{ con *console }
-
-func (p *plainView) transition(t usher.Transition) { p.con.print("%s", line(t)) }
-
-func (p *plainView) run(ctx context.Context) error {
-	<-ctx.Done()
-	return nil
+	return strings.Join(parts, ", ")
 }

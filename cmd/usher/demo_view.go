@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"charm.land/lipgloss/v2"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/demo"
 )
 
 // The terminal view stays readable at any rate: each audience has its own
@@ -25,29 +27,30 @@ const (
 // demoPages are the addresses of what a browser shows.
 type demoPages struct{ shop, console string }
 
-type terminalView struct {
-	model   *demoModel
-	program *tea.Program
-}
-
-func newTerminalView(con *console, t *tally, length time.Duration, pages demoPages, cancel context.CancelCauseFunc) *terminalView {
-	m := &demoModel{tally: t, length: length, pages: pages, cancel: cancel, width: 100, height: 40, style: newStyle(true)}
+// showDemo plays the demo in the terminal view until it ends or the user quits.
+func showDemo(ctx context.Context, con *console, d *demo.Demo, length time.Duration) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	m := &demoModel{tally: d.Tally, length: length, pages: demoPages{d.ShopURL, d.ConsoleURL}, cancel: cancel, width: 100, height: 40, style: newStyle(true)}
 	// Signals are the command's, not the view's.
 	program := tea.NewProgram(m, tea.WithInput(con.in), tea.WithOutput(con.out), tea.WithoutSignalHandler())
-	return &terminalView{model: m, program: program}
+	played := make(chan error, 1)
+	go func() {
+		played <- d.Play(ctx, length, func(t usher.Transition) { program.Send(t) })
+		program.Quit()
+	}()
+	_, viewErr := program.Run()
+	cancel(errViewClosed)
+	if err := <-played; !errors.Is(err, errViewClosed) {
+		return errors.Join(viewErr, err)
+	}
+	return viewErr
 }
 
-func (v *terminalView) transition(t usher.Transition) { v.program.Send(t) }
-
-func (v *terminalView) run(ctx context.Context) error {
-	stop := context.AfterFunc(ctx, v.program.Quit)
-	defer stop()
-	_, err := v.program.Run()
-	return err
-}
+var errViewClosed = errors.New("the view was closed")
 
 type demoModel struct {
-	tally         *tally
+	tally         *demo.Tally
 	length        time.Duration
 	pages         demoPages
 	cancel        context.CancelCauseFunc
@@ -108,10 +111,10 @@ func (m *demoModel) View() tea.View {
 
 func (m *demoModel) screen() string {
 	lines := m.header()
-	rows := m.tally.rows()
+	rows := m.tally.Rows()
 	most := 1
 	for _, r := range rows {
-		most = max(most, r.members)
+		most = max(most, r.Members)
 	}
 	for _, r := range rows {
 		lines = append(lines, m.audience(r, most)...)
@@ -133,34 +136,34 @@ func (m *demoModel) screen() string {
 }
 
 func (m *demoModel) header() []string {
-	f := m.tally.figures()
+	f := m.tally.Figures()
 	rate := 0.0
-	if s := f.elapsed.Seconds(); s > 0 {
-		rate = float64(f.events) / s
+	if s := f.Elapsed.Seconds(); s > 0 {
+		rate = float64(f.Events) / s
 	}
 	return []string{
 		m.style.title.Render("usher demo") + fmt.Sprintf("  %v of %v   %.0f events/s   %s",
-			f.elapsed.Truncate(time.Second), m.length, rate, count(f.transitions, "transition")),
+			f.Elapsed.Truncate(time.Second), m.length, rate, count(f.Transitions, "transition")),
 		fmt.Sprintf("event to transition: p50 %s, p99 %s   time-based exits within %s",
-			shortDuration(f.p50), shortDuration(f.p99), shortDuration(f.late99)),
+			shortDuration(f.P50), shortDuration(f.P99), shortDuration(f.Late99)),
 		"",
 	}
 }
 
 // audience draws one audience: its size, what it is, and who came and went.
-func (m *demoModel) audience(r audienceRow, most int) []string {
-	filled := r.members * barWidth / most
+func (m *demoModel) audience(r demo.Row, most int) []string {
+	filled := r.Members * barWidth / most
 	bar := strings.Repeat("█", filled) + strings.Repeat("░", barWidth-filled)
-	head := fmt.Sprintf("%s %s %3d   %d in, %d out", m.style.name.Render(fmt.Sprintf("%-*s", audienceWidth, r.key)),
-		m.style.bar.Render(bar), r.members, r.entered, r.exited)
-	lines := []string{head, "  " + m.style.faint.Render(r.description)}
-	if r.entered > 0 {
-		lines = append(lines, "  "+m.sentence(r.lastEntered))
+	head := fmt.Sprintf("%s %s %3d   %d in, %d out", m.style.name.Render(fmt.Sprintf("%-*s", audienceWidth, r.Key)),
+		m.style.bar.Render(bar), r.Members, r.Entered, r.Exited)
+	lines := []string{head, "  " + m.style.faint.Render(r.Description)}
+	if r.Entered > 0 {
+		lines = append(lines, "  "+m.sentence(r.LastEntered))
 	} else {
 		lines = append(lines, "")
 	}
-	if r.exited > 0 {
-		lines = append(lines, "  "+m.sentence(r.lastExited))
+	if r.Exited > 0 {
+		lines = append(lines, "  "+m.sentence(r.LastExited))
 	} else {
 		lines = append(lines, "")
 	}

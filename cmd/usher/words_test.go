@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/demo"
 )
 
 func TestLine(t *testing.T) {
@@ -60,51 +61,34 @@ func TestShortDuration(t *testing.T) {
 // TestTally: what the demo's summary says.
 func TestTally(t *testing.T) {
 	t.Parallel()
-	n := newTally()
-	n.introduce(definition(t, buyersText))
+	n := demo.NewTally(definition(t, buyersText))
 	now := time.Now()
-	n.begin()
-	n.published("m1", now)
-	n.transition(usher.Transition{Type: usher.Entered, Audience: "buyers", MessageID: "m1", Cause: usher.CauseEvent}, now.Add(3*time.Millisecond))
-	n.transition(usher.Transition{Type: usher.Exited, Audience: "buyers", At: now, Cause: usher.CauseWindow}, now.Add(7*time.Millisecond))
-	n.transition(usher.Transition{Type: usher.Entered, Audience: "unknown"}, now)
-	f := n.figures()
-	if f.events != 1 || f.transitions != 2 || f.p50 != 3*time.Millisecond || f.late99 != 7*time.Millisecond {
+	n.Published("m1", now)
+	n.Received(usher.Transition{Type: usher.Entered, Audience: "buyers", MessageID: "m1", Cause: usher.CauseEvent}, now.Add(3*time.Millisecond))
+	n.Received(usher.Transition{Type: usher.Exited, Audience: "buyers", At: now, Cause: usher.CauseWindow}, now.Add(7*time.Millisecond))
+	n.Received(usher.Transition{Type: usher.Entered, Audience: "unknown"}, now)
+	f := n.Figures()
+	if f.Events != 1 || f.Transitions != 2 || f.P50 != 3*time.Millisecond || f.Late99 != 7*time.Millisecond {
 		t.Errorf("figures %+v", f)
 	}
 	out := newTranscript()
-	n.summary(&console{out: out}, 7)
+	printDemoSummary(&console{out: out}, n, 7)
 	out.await(t, `buyers +1 +1 +0  window 1\n`)
 	out.await(t, `1 event in .*, 2 transitions; seed 7`)
 	out.await(t, `p50 3\.0 ms, p99 3\.0 ms`)
 	out.await(t, `time-based exits \(window 1\): received within 7\.0 ms`)
 }
 
-func TestPercentiles(t *testing.T) {
-	t.Parallel()
-	var d []time.Duration
-	for i := 1000; i > 0; i-- {
-		d = append(d, time.Duration(i))
-	}
-	if p50, p99 := percentiles(d); p50 != 500 || p99 != 990 {
-		t.Errorf("percentiles of 1 to 1000: %d and %d, want 500 and 990", p50, p99)
-	}
-	if p50, p99 := percentiles(nil); p50 != 0 || p99 != 0 {
-		t.Errorf("percentiles of nothing: %d and %d", p50, p99)
-	}
-}
-
 // TestTerminalView draws the demo's screen without a terminal.
 func TestTerminalView(t *testing.T) {
 	t.Parallel()
-	n := newTally()
-	n.introduce(definition(t, buyersText))
+	n := demo.NewTally(definition(t, buyersText))
 	m := &demoModel{tally: n, length: time.Minute, pages: demoPages{"http://x", "http://y"}, width: 80, height: 24}
 	entered := usher.Transition{
 		Type: usher.Entered, Audience: "buyers", Key: "ada-lopez", Cause: usher.CauseEvent, Event: "Order Completed",
 		Because: []usher.Reason{{Condition: "event Order Completed", Observed: 1, Needs: ">= 1", True: true}},
 	}
-	n.transition(entered, time.Now())
+	n.Received(entered, time.Now())
 	m.take(entered)
 	screen := m.screen()
 	lines := regexp.MustCompile("\n").Split(screen, -1)

@@ -1,41 +1,22 @@
-// Package demo holds what `usher demo` shows: five audiences, and a shop full
-// of simulated visitors.
+// Package demo forwards to the demo's example audiences and simulated shop.
 //
-// The shop is a pure function of its seed: the same seed gives the same
-// actions at the same instants. It knows nothing of audiences and reads no
-// clock; whoever plays it publishes each action when it is due.
+// Deprecated: the demo is part of the usher command. Run "usher demo".
 package demo
 
-import (
-	"embed"
-	"io/fs"
-	"time"
+import "github.com/usher-audiences/usher/internal/demo"
+
+// Idle is the demo's session timeout.
+const Idle = demo.Idle
+
+type (
+	// Action is an event or a trait update in the shop.
+	Action = demo.Action
+	// Shop generates the actions of simulated visitors.
+	Shop = demo.Shop
 )
 
-// Idle is how long without activity ends a session in the demo. It is short,
-// so that sessions end while somebody watches.
-const Idle = 8 * time.Second
+// NewShop returns a shop. The same seed gives the same actions.
+func NewShop(seed uint64) *Shop { return demo.NewShop(seed) }
 
-//go:embed audiences/*.yaml
-var audiences embed.FS
-
-//go:embed attributes.yaml
-var attributes string
-
-// Attributes returns the definitions of the public attributes behind the shop's recommendations.
-func Attributes() []byte { return []byte(attributes) }
-
-// Audiences returns the definitions' files, by name.
-func Audiences() (map[string][]byte, error) {
-	files := map[string][]byte{}
-	names, err := fs.Glob(audiences, "audiences/*.yaml")
-	if err != nil {
-		return nil, err
-	}
-	for _, name := range names {
-		if files[name], err = audiences.ReadFile(name); err != nil {
-			return nil, err
-		}
-	}
-	return files, nil
-}
+// Audiences returns the files of the example audiences, by name.
+func Audiences() (map[string][]byte, error) { return demo.Audiences() }

@@ -44,6 +44,10 @@ test('the page reacts to clicks alone, and to silence', async ({ page }) => {
   await expect(page.getByText('Need help?')).toBeHidden()
   await expect(page.getByText('Need help?')).toBeVisible() // no click brings it about
   await expect(page.getByText('triggered by a timer')).toBeVisible()
+  const reminder = page.getByRole('region', { name: 'Your inbox' }).getByRole('listitem')
+  await expect(reminder).toHaveText([/Still thinking about Fjord 14\?\s*Fjord 14\s*€1,319.99/])
+  await expect(page.locator('[data-try=reminder]')).toHaveClass(/done/)
+  await page.screenshot({ path: test.info().outputPath('reminder.png') })
 
   await shop(page, /^Pay €/)
   await expect(page.locator('[data-try=paid]')).toHaveClass(/done/)
@@ -87,4 +91,17 @@ test('it can be used by everybody, in each light and on a phone', async ({ page 
       }
     }
   }
+})
+
+// Last, so that the simulated visitors have had time to decide.
+test('the lift report of the simulated visitors says that it is simulated', async ({ page }) => {
+  await enter(page)
+  const [tab] = await Promise.all([page.context().waitForEvent('page'), page.getByRole('link', { name: /lift report/ }).click()])
+  await page.close()
+  await expect(tab.getByRole('heading', { level: 1 })).toContainText('simulated visitors')
+  await expect(async () => {
+    await tab.getByRole('button', { name: 'Refresh' }).click()
+    await expect(tab.getByRole('region', { name: /^Difference in conversion rate/ })).toHaveClass(/higher/, { timeout: 2000 })
+  }).toPass()
+  await tab.screenshot({ path: test.info().outputPath('lift.png') })
 })

@@ -40,7 +40,7 @@ export class Visitor {
   connected = $state(false)
   id = $state('') // by which Usher knows you
   pricing = $state(0) // looks at the prices since the last order
-  done = $state({ pricing: false, checkout: false, paid: false })
+  done = $state({ pricing: false, checkout: false, reminder: false, paid: false })
   #paid = false
 
   #sdk = AnalyticsBrowser.load({ writeKey: 'demo', cdnURL: location.origin })
@@ -87,7 +87,8 @@ export class Visitor {
   checkout() {
     this.page = 'checkout'
     scrollTo(0, 0)
-    this.#did('You started', 'checkout', () => this.#sdk.track('Checkout Started', { currency: 'EUR', value: this.total }))
+    const products = this.cart.map(({ name, price }) => ({ name, price }))
+    this.#did('You started', 'checkout', () => this.#sdk.track('Checkout Started', { currency: 'EUR', value: this.total, products }))
   }
 
   pay() {

@@ -22,7 +22,8 @@ type Action struct {
 // something about every 1.3 seconds, so 100 of them make some 75 events/s.
 const visitorsMax = 100
 
-// Shop is a shop with visitors who come and go for ever.
+// Shop is a shop with visitors who come and go for ever. It reads no clock: the same seed gives
+// the same actions at the same offsets.
 type Shop struct {
 	random  *rand.Rand
 	visits  visitHeap

@@ -7,8 +7,10 @@ const shelf = 12
 
 // pick takes a product from a shelf. A product has the same price whenever it
 // is picked.
-func (v *script) pick(category string) product {
-	n := v.shop.random.IntN(shelf)
+func (v *script) pick(category string) product { return shelved(category, v.shop.random.IntN(shelf)) }
+
+// shelved returns the nth product of a category.
+func shelved(category string, n int) product {
 	low, step := prices(category)
 	return product{
 		id:       fmt.Sprintf("%s-%02d", category, n+1),

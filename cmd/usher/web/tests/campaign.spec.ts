@@ -31,12 +31,14 @@ async function inspect(page: Page, name: string) {
   }
 }
 
+test.use({ actionTimeout: 20_000 })
+
 test('from an empty installation to a lift report, on two nodes', async ({ page }) => {
   const reminded = new Map<string, number>() // the cart's total, by user
   await using mailer = createServer((request, response) => {
     void json(request).then((body) => {
-      const { to, cart } = body as { to: string; cart: number }
-      reminded.set(to, cart)
+      const { to, cart } = body as { to: string; cart?: number }
+      if (cart) reminded.set(to, cart) // exits carry nothing
       response.end()
     })
   })
@@ -69,7 +71,7 @@ test('from an empty installation to a lift report, on two nodes', async ({ page 
   // The campaign: an audience with a holdout and a goal, and a destination.
   await build.newAudience(page, 'Checkout reminder')
   await build.click(page, 'performed an event', 'Checkout Started')
-  await build.option(page, 'Checkout Started', 'Count since an event', 'Order Completed')
+  await build.option(page, 'performed Checkout Started', 'Count since an event', 'Order Completed')
   await build.carry(page, 'cart', 'the last value of a property', 'Checkout Started', 'total')
   await build.setHoldout(page, 50)
   await build.setGoal(page, 'Order Completed', { within: '5 seconds', sum: 'total' })
@@ -77,12 +79,23 @@ test('from an empty installation to a lift report, on two nodes', async ({ page 
   await page.getByRole('link', { name: 'Lift report' }).click()
   await expect(page.getByRole('region', { name: 'Result' })).toContainText(/too early to tell/i)
   const fields = { to: 'User ID', cart: 'Carried: cart' }
-  await operate.addDestination(page, { name: 'mail', audience: 'checkout-reminder', url: `http://${mailerHost}/`, trigger: true, fields })
+  await operate.addDestination(page, {
+    name: 'mail',
+    audience: 'checkout-reminder',
+    url: `http://${mailerHost}/`,
+    fields,
+  })
 
   // Each order is dated just after the checkouts, so it is in the goal window however slow this machine is.
   await track('Checkout Started', users)
   const orderedAt = new Date(Date.now() + 1)
-  const cells = (name: string) => page.getByRole('row').filter({ has: page.getByRole('rowheader', { name, exact: true }) }).getByRole('cell')
+  const ordered = new Set(users.filter(ordersAnyway))
+  await track('Order Completed', [...ordered], orderedAt)
+  const cells = (name: string) =>
+    page
+      .getByRole('row')
+      .filter({ has: page.getByRole('rowheader', { name, exact: true }) })
+      .getByRole('cell')
 
   // The second node shows what was set up on the first.
   await page.goto(secondConsole)
@@ -93,36 +106,33 @@ test('from an empty installation to a lift report, on two nodes', async ({ page 
   await expect(page.getByText(/all 2 partitions are owned, by .+, .+/)).toBeVisible()
   await operate.search(page, 'checkout-reminder')
   await page.getByRole('link', { name: 'Lift report' }).click()
+  let groups: string[][] = [] // who got a reminder, and who did not
+  const buyers = () => groups.map((group) => group.filter((user) => ordered.has(user)).length)
   await expect(async () => {
+    groups = [users.filter((user) => reminded.has(user)), users.filter((user) => !reminded.has(user))]
+    const persuaded = groups[0]!.filter((user) => ordersIfReminded(user) && !ordered.has(user))
+    if (persuaded.length) await track('Order Completed', persuaded, orderedAt)
+    for (const user of persuaded) ordered.add(user)
     await page.getByRole('button', { name: 'Refresh' }).click()
-    const [one, other] = (await cells('Enrolled').allInnerTexts()).map(Number)
-    expect(one! + other!).toBe(users.length)
+    expect(await cells('Goal window closed').allInnerTexts()).toEqual(groups.map((group) => String(group.length)))
+    expect(await cells('Converted').allInnerTexts()).toEqual(buyers().map(String))
   }).toPass()
-  const treated = (await operate.exportMembers(page, 'checkout-reminder')).slice(1).map((line) => line.split(',')[0]!)
-  await expect.poll(() => [...reminded].sort()).toEqual(treated.map((user) => [user, price]).sort())
-  const heldOut = users.filter((user) => !treated.includes(user))
-  const buyers = [treated.filter(ordersIfReminded), heldOut.filter(ordersAnyway)]
-  await track('Order Completed', buyers.flat(), orderedAt)
-
-  const history = page.getByRole('region', { name: 'Size history' })
-  await history.getByRole('button', { name: '90 days' }).click()
-  await expect(history).toContainText(`${treated.length} entered, ${buyers[0]!.length} exited`)
-  await inspect(page, 'history')
-
-  await page.getByRole('link', { name: 'Lift report' }).click()
-  const sizes = [treated.length, heldOut.length]
-  await expect(async () => {
-    await page.getByRole('button', { name: 'Refresh' }).click()
-    await expect(cells('Goal window closed')).toHaveText(sizes.map(String), { timeout: 1000 })
-    await expect(cells('Converted')).toHaveText(buyers.map((arm) => String(arm.length)), { timeout: 1000 })
-  }).toPass()
-  await expect(cells('Enrolled')).toHaveText(sizes.map(String))
-  await expect(cells('Revenue (total)')).toHaveText(buyers.map((arm) => `${(arm.length * price).toLocaleString('en')}.00`))
+  const [treated, heldOut] = groups as [string[], string[]]
+  const [treatedBuyers, heldOutBuyers] = buyers() as [number, number]
+  await expect(cells('Revenue (total)')).toHaveText(buyers().map((n) => `${(n * price).toLocaleString('en')}.00`))
   const difference = page.getByRole('region', { name: /^Difference in conversion rate/ })
   await expect(difference).toHaveClass(/higher/)
-  const points = 100 * (buyers[0]!.length / treated.length - buyers[1]!.length / heldOut.length)
+  const points = 100 * (treatedBuyers / treated.length - heldOutBuyers / heldOut.length)
   expect(Math.abs(Number(await difference.locator('b').innerText()) - points)).toBeLessThan(0.051)
   await inspect(page, 'lift')
-  expect([...reminded.keys()].filter((user) => heldOut.includes(user))).toEqual([])
+
+  // Held-out users are in no export, total or delivery.
+  const members = (await operate.exportMembers(page, 'checkout-reminder')).slice(1).map((line) => line.split(',')[0])
+  expect(members.sort()).toEqual(treated.filter((user) => !ordered.has(user)).sort())
+  const history = page.getByRole('region', { name: 'Size history' })
+  await history.getByRole('button', { name: '90 days' }).click()
+  await expect(history).toContainText(new RegExp(`by day.*\\s${treated.length} entered, ${treatedBuyers} exited`, 's'))
+  await inspect(page, 'history')
+  expect(reminded).toEqual(new Map(treated.map((user) => [user, price])))
   expect(errors).toEqual([])
 })

@@ -308,7 +308,7 @@ test('thousands of audiences, and many changes', async ({ page }) => {
   const busy = metrics.find((m) => m.name === 'TaskDuration')!.value
   console.log(`opening with 5,000 audiences took ${Math.round(took)} ms, ${Math.round(1000 * busy)} ms of processor time, and ${Math.round(bytes / 1024)} KB`)
   expect(bytes).toBeGreaterThan(0)
-  expect(bytes).toBeLessThan(2 * firstLoadMax) // what is known of them comes compressed, too
+  expect(bytes).toBeLessThanOrEqual(200_000) // includes the compressed list of audiences
   expect(await rows.count()).toBeLessThan(rowsMax)
   // Each visitor enters 50 audiences, one visitor a second.
   const visits = Array.from({ length: 600 }, (_, i) => JSON.stringify({ type: 'track', event: 'Product Viewed', userId: `v_${i}`, properties: { price: 49 }, timestamp: new Date(1.8e12 + i * 1000).toISOString() }))

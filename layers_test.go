@@ -152,7 +152,7 @@ func programLayers() map[string][]string {
 	return map[string][]string{
 		"cmd/usher": withNode(
 			"bus/backup", "bus/gateway", "cluster/testnet",
-			"cmd/usher/customer", "internal/source", "cmd/usher/demo", "cmd/usher/desk",
+			"cmd/usher/customer", "internal/source", "internal/demo", "cmd/usher/desk",
 			"cmd/usher/web", "cmd/usher/webhook",
 			"internal/api/routes", "internal/auth/sso", "internal/console", "internal/control/erasure", "internal/export", "internal/importer", "internal/measure", "internal/migrate",
 			"internal/destination", "internal/destination/catalog", "internal/destination/outbound", "internal/destination/preset",
@@ -163,7 +163,8 @@ func programLayers() map[string][]string {
 		"cmd/usher/customer":       withRules(".", "bus/subject", "internal/source"),
 		"cmd/usher/customer/table": {"internal/source"},
 		"internal/source":          {},
-		"cmd/usher/demo":           withRules(".", "actors/session"),
+		"cmd/usher/demo":           {"internal/demo"},
+		"internal/demo":            withNode("bus/gateway", "cmd/usher/web", "internal/console", "internal/feed", "internal/ingress", "internal/listener"),
 		"cmd/usher/desk":           withNode("cmd/usher/web", "internal/console", "internal/control"),
 		"cmd/usher/feed":           {"internal/feed"},
 		"cmd/usher/tracing":        {"internal/tracing"},

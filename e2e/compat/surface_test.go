@@ -53,6 +53,7 @@ func movedPackages() map[string]string {
 	return map[string]string{
 		module + "/cmd/usher/customer":       module + "/internal/traitsync",
 		module + "/cmd/usher/customer/table": module + "/internal/source",
+		module + "/cmd/usher/demo":           module + "/internal/demo",
 		module + "/cmd/usher/feed":           module + "/internal/feed",
 		module + "/cmd/usher/tracing":        module + "/internal/tracing",
 	}

@@ -178,6 +178,7 @@ func programLayers() map[string][]string {
 		"e2e/compat":      endToEnd("internal/migrate"),
 		"e2e/generate":    {"bus/subject", "rules/audience", "rules/membership"},
 		"e2e/delivery":    endToEnd("bus/backup"),
+		"e2e/deployment":  endToEnd(),
 		"e2e/handover":    endToEnd(),
 		"e2e/httpapi":     endToEnd(),
 		"e2e/program":     {},

@@ -1,6 +1,7 @@
 import { expect, type Page, test } from '@playwright/test'
 import axe from 'axe-core'
 import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { json } from 'node:stream/consumers'
@@ -203,4 +204,44 @@ test('lists are uploaded, exported and erased, and credentials are managed and a
     await expect(page.getByRole('heading', { name: view, exact: true })).toBeVisible()
     await expect(page.getByText('Only an administrator can')).toBeVisible()
   }
+})
+
+test('a source is mapped with a preview, runs on request and reports a changed file', async ({ page }) => {
+  await using node = new Node()
+  const file = test.info().outputPath('customers.csv')
+  writeFileSync(file, 'id,tier,notes\nann,pro,private\nbob,free,\n')
+  await node.start('--sync-directory', `exports=${test.info().outputDir}`)
+  const inspect = inspector(page)
+  node.apply('audience: pros\nwhen: {trait: plan, eq: pro}\n')
+  await signInAsAdmin(page, node)
+
+  await steps.openView(page, 'Sources')
+  await link(page, 'New source').click()
+  await field(page, 'Name').fill('crm')
+  await field(page, 'Path').fill('missing.csv')
+  await button(page, 'Read columns').click()
+  await expect(page.getByRole('alert')).toContainText('missing.csv')
+  await field(page, 'Path').fill('customers.csv')
+  await button(page, 'Read columns').click()
+  await field(page, 'Trait for tier').fill('plan')
+  await page.getByRole('checkbox', { name: 'notes' }).uncheck()
+  await button(page, 'Preview').click()
+  const rows = page.getByRole('region', { name: 'Preview' }).getByRole('row')
+  await expect(rows).toHaveText([/User ID/, /ann\s*plan: pro\s*$/, /bob\s*plan: free\s*$/])
+  await inspect('source-form')
+  await button(page, 'Create source').click()
+  await button(page, 'Run now').click()
+  await expect(page.getByTestId('updated')).toHaveText('2')
+
+  writeFileSync(file, 'id,tier,notes\n')
+  await button(page, 'Run now').click()
+  await expect(page.getByTestId('state')).toHaveText('Failed')
+  await inspect('source')
+  await steps.confirm(page, 'Accept the change', 'Run and accept')
+  await expect(page.getByTestId('state')).toHaveText('Idle')
+  await steps.openView(page, 'Sources')
+  await expect(page.getByRole('rowheader')).toHaveText(['crm'])
+  await inspect('sources')
+  await steps.search(page, 'pros')
+  await expect(page.getByRole('region', { name: 'Members' }).getByRole('listitem')).toHaveText([/^ann/])
 })

@@ -16,6 +16,7 @@
     ['now', 'Overview', '#/'],
     ['people', 'Users', '#/people'],
     ['events', 'Events', '#/events'],
+    ['sources', 'Sources', '#/sources'],
     ['destinations', 'Destinations', '#/destinations'],
     ['installation', 'Cluster', '#/installation'],
     ['settings', 'Settings', '#/settings'],

@@ -105,7 +105,10 @@
           </button>
         {/if}
       </div>
-      <p class="quiet">A dead letter is a transition that failed for good. A redrive makes one more attempt at each, and is not part of the counts above.</p>
+      <p class="quiet">
+        A dead letter is a transition that failed for good. A redrive makes one more attempt at each, and is not part of
+        the counts above.
+      </p>
       {#if redriven}
         <p class={redriven.failed || redriven.untried ? 'warning' : 'notice'} role="status">
           {number(redriven.sent)} sent, {number(sum(redriven.skipped))} skipped, {number(redriven.failed)} failed again{redriven.untried

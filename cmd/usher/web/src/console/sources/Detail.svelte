@@ -1,0 +1,111 @@
+<script lang="ts">
+  import { live } from '../live.svelte'
+  import Definition from '../manage/Definition.svelte'
+  import DeleteResource from '../manage/DeleteResource.svelte'
+  import Dialog from '../manage/Dialog.svelte'
+  import NeedsAdmin from '../manage/NeedsAdmin.svelte'
+  import { Action } from '../manage/request.svelte'
+  import { rest } from '../rest'
+  import { who } from '../who.svelte'
+  import { number, roughly, span, when } from '../words'
+  import { schedule, source, states, type Status } from './words'
+
+  /** One sync's last run, and what an administrator can do about it. */
+  let { status, refresh }: { status: Status; refresh: () => Promise<void> } = $props()
+
+  const action = new Action()
+  let accepting = $state(false)
+
+  const name = $derived(status.name)
+  const run = $derived(status.lastRun)
+  const underWay = $derived(status.state === 'queued' || status.state === 'running')
+
+  async function start(options: object) {
+    await rest('POST', `syncs/${name}/run`, options)
+    await refresh()
+    accepting = false
+  }
+</script>
+
+<div class="heading">
+  <div>
+    <h1>
+      {name} <span class="tag {states[status.state].tone}" data-testid="state">{states[status.state].label}</span>
+    </h1>
+    <p class="quiet">
+      {status.source}. {schedule(status.every)}{status.nextRun
+        ? `, next at ${when(Date.parse(status.nextRun), live.now)}`
+        : ''}.
+      {status.lastSuccess
+        ? `Last success ${roughly(live.now - Date.parse(status.lastSuccess))} ago.`
+        : 'No successful run yet.'}
+    </p>
+  </div>
+  {#if who.admin}
+    <div class="actions">
+      <button class="button main" disabled={action.busy || underWay} onclick={() => action.run(() => start({}))}>
+        Run now
+      </button>
+      <a class="button" href="{source(name)}?edit">Edit</a>
+      <DeleteResource kind="sync" {name} back="#/sources">
+        It no longer runs. Users keep the traits that it has set.
+      </DeleteResource>
+    </div>
+  {/if}
+</div>
+<NeedsAdmin to="run or change a source" />
+{#if action.error}<p class="failure" role="alert">{action.error}</p>{/if}
+<div class="columns">
+  <section class="card panel" aria-label="Last run">
+    <h2>Last run</h2>
+    {#if run}
+      <p class="quiet">
+        Started {when(Date.parse(run.started), live.now)} on {run.node}; {run.mode}; took {span(run.seconds * 1000)}.
+      </p>
+      {#if run.error}<p class="failure">{run.error}</p>{/if}
+      {#if run.code === 'source_changed' && who.admin}
+        <div class="actions">
+          <button class="button" disabled={underWay} onclick={() => (accepting = true)}>Accept the change</button>
+        </div>
+      {/if}
+      <dl class="figures">
+        <div>
+          <dt>rows read</dt>
+          <dd class="figure">{number(run.rows)}</dd>
+        </div>
+        <div>
+          <dt>updated</dt>
+          <dd class="figure" data-testid="updated">{number(run.updated)}</dd>
+        </div>
+        <div>
+          <dt>unchanged</dt>
+          <dd class="figure">{number(run.unchanged)}</dd>
+        </div>
+        <div>
+          <dt>removed</dt>
+          <dd class="figure">{number(run.removed)}</dd>
+        </div>
+        <div>
+          <dt>bad rows</dt>
+          <dd class="figure">{number(run.bad)}</dd>
+        </div>
+      </dl>
+    {:else}
+      <p class="quiet">It has not run yet.</p>
+    {/if}
+  </section>
+  <Definition kind="sync" {name} />
+</div>
+{#if accepting}
+  <Dialog
+    title="Accept the change?"
+    verb="Run and accept"
+    submit={() => start({ accept: true })}
+    close={() => (accepting = false)}
+  >
+    <p>
+      The run uses the source as it is now. If rows or columns are missing by mistake, users may lose traits and exit
+      audiences.
+    </p>
+  </Dialog>
+{/if}

@@ -96,10 +96,11 @@ func productLayers() map[string][]string {
 		"internal/auth":       {"bus"},
 		"internal/auth/sso":   {"internal/auth"},
 		"internal/api":        {"internal/auth", "bus/subject", "rules/membership"},
-		"internal/api/routes": withNode("internal/control/erasure", "internal/export", "internal/measure"),
+		"internal/api/routes": withNode("internal/lists", "internal/destination/catalog", "internal/control/erasure", "internal/export", "internal/measure"),
 		"internal/console":    withNode("internal/api/routes", "internal/auth/sso", "cmd/usher/web"),
 		"internal/ofrep":      {"bus/subject", "rules/membership"},
 		"internal/export":     withNode(),
+		"internal/lists":      withNode("internal/source"),
 		"internal/measure":    withNode(),
 		"internal/migrate":    withRules("actors/session", "actors/partition", "bus", "bus/subject", "bus/embedded"),
 

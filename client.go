@@ -116,6 +116,7 @@ func (c *Client) Conn() *nats.Conn { return c.nc }
 // first) and closes the connection, unless it was given by FromConn.
 func (c *Client) Close() {
 	c.async.close()
+	c.js.CleanupPublisher() // its subscription would stay on a connection of the caller's
 	if c.owned {
 		c.nc.Close()
 	}

@@ -63,8 +63,8 @@ func (b *Bus) readRecord(stream, subj string, done func(data []byte, seq uint64,
 
 // getDirect reads the last message on subj from any replica, which may not have
 // it yet. There is none: done is given nil.
-func (b *Bus) getDirect(g *gate, stream, subj string, done func(*nats.Msg, error)) {
-	b.ask(g, &nats.Msg{Subject: apiDirectGet + stream + "." + subj}, func(m *nats.Msg, err error) {
+func (c *Conn) getDirect(g *gate, stream, subj string, done func(*nats.Msg, error)) {
+	c.ask(g, &nats.Msg{Subject: apiDirectGet + stream + "." + subj}, func(m *nats.Msg, err error) {
 		if err != nil {
 			done(nil, err)
 			return

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
+	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -79,15 +80,42 @@ func (c *Conn) snapshotKeysBelow(ctx context.Context, prefix string) ([]string, 
 func (s *SyncState) pageKey(n uint16) string { return syncPrefix + s.id + "." + strconv.Itoa(int(n)) }
 
 func (s *SyncState) get(ctx context.Context, key string) (r Record, err error) {
-	err = s.conn.persevere(ctx, s.conn.cfg.Patience, "read the state of a sync", func() error {
-		q := getQuery{Last: bucketSubject(subject.BucketSnapshots, key)}
-		m, err := s.conn.getWait(ctx, &s.conn.gates.parts, bucketStream(subject.BucketSnapshots), q)
-		if m != nil {
-			r = Record{Data: m.Data, Revision: m.Seq, Time: m.Time}
-		}
+	err = s.conn.persevere(ctx, s.conn.cfg.Patience, "read the state of a sync", func() (err error) {
+		r, err = s.getOnce(ctx, bucketSubject(subject.BucketSnapshots, key))
 		return err
 	})
 	return r, err
+}
+
+// getOnce reads directly where no replica can be behind, which costs far less.
+func (s *SyncState) getOnce(ctx context.Context, subj string) (Record, error) {
+	c, stream := s.conn, bucketStream(subject.BucketSnapshots)
+	if c.clustered.Load() {
+		m, err := c.getWait(ctx, &c.gates.parts, stream, getQuery{Last: subj})
+		if m == nil {
+			return Record{}, err
+		}
+		return Record{Data: m.Data, Revision: m.Seq}, err
+	}
+	type answer struct {
+		Record
+		err error
+	}
+	found := make(chan answer, 1)
+	c.getDirect(&c.gates.parts, stream, subj, func(m *nats.Msg, err error) {
+		a := answer{err: err}
+		if m != nil {
+			a.Data = m.Data
+			a.Revision, a.err = strconv.ParseUint(m.Header.Get("Nats-Sequence"), 10, 64)
+		}
+		found <- a
+	})
+	select {
+	case a := <-found:
+		return a.Record, a.err
+	case <-ctx.Done():
+		return Record{}, context.Cause(ctx)
+	}
 }
 
 func (s *SyncState) swap(ctx context.Context, key string, data []byte, revision uint64) (uint64, error) {
@@ -108,7 +136,7 @@ func (s *SyncState) swap(ctx context.Context, key string, data []byte, revision 
 	return reply.Seq, err
 }
 
-// Head returns the record that applies to the whole sync.
+// Head returns the record that applies to the whole sync, without its time.
 func (s *SyncState) Head(ctx context.Context) (Record, error) { return s.get(ctx, syncHeads+s.id) }
 
 // SwapHead stores the head like [SyncState.SwapPage], and returns its new revision.
@@ -141,7 +169,11 @@ func (s *SyncState) Page(ctx context.Context, n uint16) (SyncPage, error) {
 // SwapPage stores a page if it still has its revision, and updates that. The error wraps
 // [ErrRecordChanged] if it has another, which an erasure or a lost acknowledgement causes too.
 func (s *SyncState) SwapPage(ctx context.Context, p *SyncPage) error {
-	data := []byte{syncPageFormat}
+	size := 1
+	for key, value := range p.Entries {
+		size += len(key) + len(value) + 2*binary.MaxVarintLen16
+	}
+	data := append(make([]byte, 0, size), syncPageFormat)
 	for key, value := range p.Entries {
 		data = append(binary.AppendUvarint(data, uint64(len(key))), key...)
 		data = append(binary.AppendUvarint(data, uint64(len(value))), value...)

@@ -59,7 +59,7 @@ func askNodeOnce[Resp any](ctx context.Context, conn *bus.Conn, subject string, 
 	defer cancel()
 	// Ask would repeat the request after a quarter of its own timeout.
 	response, err := node.Ask[Resp](ctx, conn.NATS(), subject, request, 8*timeout)
-	switch control.Code(node.ErrorCode(err)) { //nolint:exhaustive // the others keep their context
+	switch control.Code(node.ErrorCode(err)) {
 	case control.CodeInvalid, control.CodeNotFound, control.CodeDefinition, syncs.CodeSourceFailed:
 		err = cmp.Or(errors.Unwrap(err), err) // without the subject
 	}

@@ -65,6 +65,7 @@ func (s *Service) Run(ctx context.Context) {
 			}
 		case <-sweep.C:
 			err = s.sweep(ctx)
+		case <-s.requested:
 		case <-poll.C:
 		}
 		if err = errors.Join(err, c.startDue(ctx)); err != nil && ctx.Err() == nil {

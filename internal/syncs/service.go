@@ -28,6 +28,8 @@ type Service struct {
 	conn    *bus.Conn
 	control *control.Service
 	config  Config
+	// requested wakes this node's scheduler; the others poll.
+	requested chan struct{}
 }
 
 // NewService returns a service. It starts nothing.
@@ -36,7 +38,7 @@ func NewService(conn *bus.Conn, cfg Config) *Service {
 		cfg.Engine = noEngine{}
 	}
 	cfg.Lease, cfg.Logger = cmp.Or(cfg.Lease, 10*time.Second), cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
-	return &Service{conn, control.New(conn, control.Config{Logger: cfg.Logger}), cfg}
+	return &Service{conn, control.New(conn, control.Config{Logger: cfg.Logger}), cfg, make(chan struct{}, 1)}
 }
 
 // Sources returns the connections and directories of this node.
@@ -115,6 +117,10 @@ func (s *Service) Request(ctx context.Context, actor control.Actor, name string,
 	})
 	if err != nil {
 		return nil, err
+	}
+	select {
+	case s.requested <- struct{}{}:
+	default:
 	}
 	return &Ticket{new(sync.status(r, s.conn.Now())), r.State, r.Requested}, nil
 }

@@ -121,7 +121,7 @@ func (c *Catalog) Sources() (all []syncs.Source) {
 // Knows implements [syncs.Engine].
 func (c *Catalog) Knows(document []byte) bool {
 	s, err := decodeSpec(document)
-	known := err == nil && c.lacks(&s.storedTable) == nil
+	known := err == nil && s.check(true) == nil && c.lacks(&s.storedTable) == nil
 	for name := range s.Lists {
 		known = known && c.lacks(s.list(name)) == nil
 	}

@@ -107,12 +107,11 @@ func (c *pagedComparison) comparePage(ctx context.Context, page *bus.SyncPage) e
 		unseen = maps.Clone(page.Entries)
 	}
 	for c.next != nil && bus.SyncPageOf(c.next.key) == page.Number {
-		if c.next.rows == 0 {
-			c.result.Orphans++
-		} else if err := c.compareNext(ctx, page); err != nil {
-			return err
-		} else {
+		if c.next.rows > 0 {
 			delete(unseen, string(c.next.key))
+		}
+		if err := c.compareNext(ctx, page); err != nil {
+			return err
 		}
 		if err := c.advance(); err != nil {
 			return err
@@ -131,6 +130,10 @@ func (c *pagedComparison) comparePage(ctx context.Context, page *bus.SyncPage) e
 }
 
 func (c *pagedComparison) compareNext(ctx context.Context, page *bus.SyncPage) error {
+	if c.next.rows == 0 {
+		c.result.Orphans++
+		return nil
+	}
 	c.result.People++
 	entry, known := page.Entries[string(c.next.key)]
 	if !known {

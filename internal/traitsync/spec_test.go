@@ -1,9 +1,13 @@
 package traitsync
 
 import (
+	"encoding/json"
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
+	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -26,6 +30,28 @@ func TestCanonicalDocument(t *testing.T) {
 		if got, err := parseDocument(text); err != nil || string(got) != want {
 			t.Errorf("got %s, %v", got, err)
 		}
+	}
+}
+
+func TestSchemaHasEveryField(t *testing.T) {
+	t.Parallel()
+	var schema struct {
+		Definitions struct {
+			Sync struct{ Properties map[string]any }
+		}
+	}
+	if err := json.Unmarshal(audience.Schema(), &schema); err != nil {
+		t.Fatal(err)
+	}
+	var want []string
+	for _, field := range reflect.VisibleFields(reflect.TypeFor[spec]()) {
+		if name, _, _ := strings.Cut(field.Tag.Get("json"), ","); name != "" {
+			want = append(want, name)
+		}
+	}
+	slices.Sort(want)
+	if got := slices.Sorted(maps.Keys(schema.Definitions.Sync.Properties)); !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
 

@@ -254,3 +254,32 @@ func TestErasureAndBackupCoverTheState(t *testing.T) {
 		t.Errorf("after a restore: %+v", run)
 	}
 }
+
+func TestRunLeavesNoSubscription(t *testing.T) {
+	t.Parallel()
+	s := newStoredShop(t, "")
+	s.run("id,plan\nu,pro", discard{})
+	conn, err := bus.Connect(t.Context(), bus.Config{URL: s.URL})
+	s.must(err)
+	defer conn.Close()
+	s.job.Options.Resend = true
+	var counts [2]int
+	for i := range counts {
+		s.must(s.catalog.Run(t.Context(), conn, &s.job, new(syncs.Run)))
+		counts[i] = conn.NATS().NumSubscriptions()
+	}
+	if counts[1] > counts[0] {
+		t.Errorf("subscriptions after each run: %v", counts)
+	}
+}
+
+func TestStoredSyncWithList(t *testing.T) {
+	t.Parallel()
+	s, l := newStoredShop(t, "lists: {tickets: {path: tickets.csv, key: user}}"), newLog()
+	s.must(os.WriteFile(filepath.Join(s.dir, "tickets.csv"), []byte("user,status\na,open\nb,open\na,closed\n"), 0o600))
+	s.run("id,plan\na,pro\nb,pro", l)
+	run := s.run("id,plan\na,pro", l)
+	if got := fmt.Sprint(l.traits); run.Orphans != 1 || run.Removed != 1 || got != "map[a:map[plan:pro tickets:[map[status:open] map[status:closed]]] b:map[]]" {
+		t.Errorf("got %+v and %s", run, got)
+	}
+}

@@ -26,9 +26,7 @@ func (w *watermark) see(p source.Position) {
 	if p.Kind == 0 {
 		return
 	}
-	if !w.kinds[p.Kind] {
-		w.kinds[p.Kind] = true
-	}
+	w.kinds[p.Kind] = true
 	if p.Kind == source.TimePosition && p.Value > w.began.UnixMicro() {
 		return
 	}

@@ -30,7 +30,7 @@ func schemaRoot() schema {
 	return schema{
 		"$schema":     "http://json-schema.org/draft-07/schema#",
 		"title":       "Usher audience",
-		"description": "One audience, attribute or destination, or a list of them. SPEC.md and docs/destinations.md define each keyword.",
+		"description": "One audience, attribute, destination or sync, or a list of them. SPEC.md, docs/destinations.md and docs/stored-syncs.md define each keyword.",
 		"if":          schema{"type": "array"},
 		"then":        schema{"items": schemaRef("document")},
 		"else":        schemaRef("document"),
@@ -64,8 +64,9 @@ func schemaDefinitions() schema {
 		"step_comparison": schemaComparison(operandScope{value: operandAny, steps: &stepNames{}}),
 		"step_event":      schemaMatch(operandScope{steps: &stepNames{}}),
 	}
-	defs["document"] = schema{"if": schema{"required": []string{"destination"}}, "then": schemaRef("destination"), "else": schemaRef("definition")}
-	defs["destination"] = schemaDestination()
+	syncOrDefinition := schema{"if": schema{"required": []string{"sync"}}, "then": schemaRef("sync"), "else": schemaRef("definition")}
+	defs["document"] = schema{"if": schema{"required": []string{"destination"}}, "then": schemaRef("destination"), "else": syncOrDefinition}
+	defs["destination"], defs["sync"] = schemaDestination(), schemaSync()
 	schemaOperatorDefinitions(defs)
 	for _, k := range kinds() {
 		for _, w := range k.words {

@@ -42,7 +42,7 @@ func withEngine(more ...string) []string {
 // withNode adds a node and everything below it to a row.
 func withNode(more ...string) []string {
 	return withEngine(append(more, "cluster", "cluster/node", "cluster/past", "cluster/recorded", "ushertest",
-		"internal/api", "internal/auth", "internal/control", "internal/history", "internal/natsconf", "internal/ofrep",
+		"internal/api", "internal/auth", "internal/control", "internal/history", "internal/natsconf", "internal/ofrep", "internal/syncs",
 		"internal/destination", "internal/destination/catalog", "internal/destination/outbound", "internal/destination/preset")...)
 }
 
@@ -96,7 +96,7 @@ func productLayers() map[string][]string {
 		"internal/auth":       {"bus"},
 		"internal/auth/sso":   {"internal/auth"},
 		"internal/api":        {"internal/auth", "bus/subject", "rules/membership"},
-		"internal/api/routes": withNode("internal/lists", "internal/destination/catalog", "internal/control/erasure", "internal/export", "internal/measure"),
+		"internal/api/routes": withNode("internal/traitsync", "internal/lists", "internal/destination/catalog", "internal/control/erasure", "internal/export", "internal/measure"),
 		"internal/console":    withNode("internal/api/routes", "internal/auth/sso", "cmd/usher/web"),
 		"internal/ofrep":      {"bus/subject", "rules/membership"},
 		"internal/export":     withNode(),
@@ -105,6 +105,9 @@ func productLayers() map[string][]string {
 		"internal/migrate":    withRules("actors/session", "actors/partition", "bus", "bus/subject", "bus/embedded"),
 
 		"internal/control":         withRules("bus", "bus/backup", "bus/embedded", "bus/subject", "deploy", "internal/auth", "internal/history", "internal/natsconf"),
+		"internal/syncs":           {"bus", "bus/embedded", "bus/subject", "internal/control", "rules/audience"},
+		"internal/traitsync":       withNode("bus/backup", "internal/source", "internal/testdb"),
+		"internal/testdb":          {},
 		"internal/history":         withRules("bus", "bus/backup", "bus/embedded"),
 		"internal/sizes":           {"bus", "bus/backup", "bus/embedded", "bus/subject", "rules/membership"},
 		"internal/importer":        withNode("internal/sdkevent", "internal/source"),
@@ -153,7 +156,7 @@ func programLayers() map[string][]string {
 	return map[string][]string{
 		"cmd/usher": withNode(
 			"bus/backup", "bus/gateway", "cluster/testnet",
-			"cmd/usher/customer", "internal/source", "internal/demo", "cmd/usher/desk",
+			"internal/traitsync", "internal/source", "internal/demo", "cmd/usher/desk",
 			"cmd/usher/web", "cmd/usher/webhook",
 			"internal/api/routes", "internal/auth/sso", "internal/console", "internal/control/erasure", "internal/export", "internal/importer", "internal/measure", "internal/migrate",
 			"internal/destination", "internal/destination/catalog", "internal/destination/outbound", "internal/destination/preset",
@@ -161,9 +164,9 @@ func programLayers() map[string][]string {
 			"internal/backupfile", "internal/datadir", "internal/doctor", "internal/definitionfile", "internal/tracing",
 			"internal/listener", "internal/ingress",
 		),
-		"cmd/usher/customer":       withRules(".", "bus/subject", "internal/source"),
+		"cmd/usher/customer":       {"internal/traitsync"},
 		"cmd/usher/customer/table": {"internal/source"},
-		"internal/source":          {},
+		"internal/source":          {"internal/testdb"},
 		"cmd/usher/demo":           {"internal/demo"},
 		"internal/demo":            withNode("bus/gateway", "cmd/usher/web", "internal/console", "internal/feed", "internal/ingress", "internal/listener"),
 		"cmd/usher/desk":           withNode("cmd/usher/web", "internal/console", "internal/control"),
@@ -187,6 +190,7 @@ func programLayers() map[string][]string {
 		"e2e/servers":     endToEnd("bus/backup", "bus/bustest"),
 		"e2e/sim":         withRules("actors/partition", "actors/session", "bus/memory", "bus/subject", "e2e/audit", "e2e/generate"),
 		"e2e/stored":      {"bus/subject", "e2e/audit", "rules/audience", "rules/membership"},
+		"e2e/syncs":       endToEnd("internal/traitsync"),
 		"e2e/upgrade":     endToEnd(),
 		// the second evaluator; the last two are for its benchmark
 		"e2e/audit": {"rules/audience", "rules/membership", "bus/subject", "actors/partition", "e2e/generate"},
@@ -195,7 +199,7 @@ func programLayers() map[string][]string {
 
 // forTests lists the packages that only tests, and each other, may import.
 func forTests() []string {
-	return []string{"bus/bustest", "bus/memory", "cluster/testnet", "internal/destination/conformance", "ushertest", "e2e"}
+	return []string{"bus/bustest", "bus/memory", "cluster/testnet", "internal/destination/conformance", "internal/testdb", "ushertest", "e2e"}
 }
 
 // pure maps each pure package to the third-party modules it may import.

@@ -66,7 +66,7 @@
     {#if live.rows && live.all === 0}
       <Empty title="No audiences yet." command="usher apply big-cart.yaml">
         Get started to connect your site and pick a recipe, or apply a YAML file from a terminal.
-        {#snippet other()}<a class="button" href="#/audiences">New audience</a><a class="button main" href="#/start">Get started</a>{/snippet}
+        {#snippet other()}<a class="button" href="#/audiences">New audience</a><a class="button" href="#/upload">Upload a list</a><a class="button main" href="#/start">Get started</a>{/snippet}
       </Empty>
     {:else if live.rows}
       {#if f?.seen === 0 && rows.every((r) => !r.members)}

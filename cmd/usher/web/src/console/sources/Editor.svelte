@@ -138,6 +138,8 @@
         <input type="checkbox" bind:checked={form.unset} />Remove a user's traits when the row is deleted
       </label>
     </section>
+  {/if}
+  {#if found || form.traits.length}
     <Table label="Columns" columns={['Column', 'Trait', 'Example']}>
       {#each others as column (column)}
         {@const trait = traitOf(column)}

@@ -44,6 +44,8 @@ export function documentOf(f: Form, files: boolean): Fields {
   const columns = f.traits
     .filter(([column]) => column !== f.key)
     .map(([column, trait]) => (trait === column ? column : new Map([[trait, column]])))
+  // An empty list would mean every column.
+  if (f.traits.length && !columns.length) throw new Error('Choose a column besides the user ID.')
   return {
     sync: f.name,
     ...originOf(f, files),

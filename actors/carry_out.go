@@ -136,10 +136,11 @@ func (a *partitionActor) onSelf(ctx actor.Context, e partition.Effect) bool {
 	case partition.Arm:
 		a.alarm.arm(e.At)
 	case partition.Pause:
-		a.stood = time.Now()
+		a.stood, a.paused = time.Now(), true
 		a.reader.Pause()
 	case partition.Resume:
-		a.reader.Resume()
+		a.paused = false
+		a.resumeReader()
 	case partition.Read:
 		a.read(e)
 	case partition.Caught:

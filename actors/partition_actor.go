@@ -45,6 +45,8 @@ type partitionActor struct {
 	asks     uint64
 	reader   partition.Reader
 	inbox    *inbox
+	paused   bool      // by the machine
+	deferred []arrival // taken from the inbox while paused
 	turns    *turns
 	alarm    alarmClock
 	answer   answers
@@ -137,24 +139,6 @@ func (a *partitionActor) begin(ctx actor.Context) {
 	a.alarm.checkpointIn(turn)
 	a.gauge.set(starting)
 	a.feed(ctx, partition.Start{Now: a.alarm.told})
-}
-
-// takeLog gives the machine what the log's reader has brought.
-func (a *partitionActor) takeLog(ctx actor.Context) {
-	if a.over {
-		return
-	}
-	arrived := a.inbox.take()
-	defer clear(arrived)
-	for i := 0; i < len(arrived) && !a.over; i++ {
-		if in := arrived[i].other; in != nil {
-			a.feed(ctx, in)
-			continue
-		}
-		a.expect(&arrived[i].message)
-		a.advance(ctx, &arrived[i].message)
-	}
-	a.tellStatus()
 }
 
 // feed gives the machine an input, and tells how it stands then.

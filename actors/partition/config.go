@@ -16,7 +16,7 @@ type Config struct {
 	SessionsMax int             // active sessions, and snapshots in memory; beyond it the least recently used are passivated. Default 100,000
 	RestAfter   audience.Millis // after how long a saved session that nothing comes to is passivated though there is room. Snapshots of passivated sessions stay in memory then, as far as there is. Default 0: neither
 	RestMin     int             // sessions that stay active all the same. Default 2,048
-	UndoneMax   int             // messages read and not done, and inputs held; at it reading pauses. Default 8,192
+	UndoneMax   int             // pending messages, inputs, transitions and evictions at which reading pauses. Default: a quarter of SessionsMax, within 512 to 8,192
 	SavesMax    int             // sessions being saved to be passivated at once. Default 512
 	RoundMax    int             // sessions being saved at once by a checkpoint round, so that events do not queue behind it. Default 64
 	RoundWorth  int             // sessions that a replay would load, each 16 messages of it counting as one more, from which on a round is made when it is due. Default 0: always
@@ -69,7 +69,6 @@ func (c Config) validate() Config {
 	}{
 		{&c.SessionsMax, 100_000},
 		{&c.RestMin, 2_048},
-		{&c.UndoneMax, 8_192},
 		{&c.SavesMax, 512},
 		{&c.RoundMax, 64},
 		{&c.LeaveMax, 32},

@@ -316,32 +316,11 @@ func (m *Machine) settle() {
 	m.pumpRound()
 	m.pumpTransfers()
 	m.pumpRecalls()
-	m.tick()
 	m.throttle()
+	m.tick()
 	m.leave()
 	m.finish()
 	m.appendRules()
-}
-
-// undoneBytesMax bounds the messages that are read and not done, as UndoneMax
-// does their number: one may be as large as the server takes.
-const undoneBytesMax = 64 << 20
-
-// throttle pauses reading while too much is not done, and resumes it.
-func (m *Machine) throttle() {
-	if m.phase != running {
-		return
-	}
-	load := m.undone.len + m.held + len(m.backlog.messages) + m.unacked
-	size := m.undone.bytes + m.backlog.bytes
-	switch {
-	case !m.paused && (load >= m.cfg.UndoneMax || size >= undoneBytesMax):
-		m.paused = true
-		m.emit(Pause{})
-	case m.paused && load <= m.cfg.UndoneMax/2 && size <= undoneBytesMax/2:
-		m.paused = false
-		m.emit(Resume{})
-	}
 }
 
 // finish tells that the log has been caught up with, and ends a drain.

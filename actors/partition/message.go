@@ -68,11 +68,11 @@ func (m *Machine) advance(msg Message) *flight {
 	return f
 }
 
-// fireDue delivers a tick to every key that has a deadline at or before the
-// flight's log time. It carries the sequence below the message's own, so that
-// what the message itself brings to the key comes after.
+// fireDue delivers a tick to the keys that have a deadline at or before the
+// flight's log time, earliest first, within the budget. It carries the sequence below
+// the message's own, so that what the message itself brings to the key comes after.
 func (m *Machine) fireDue(f *flight) {
-	for {
+	for range m.deadlineBudget() {
 		key, ok := m.timers.due(f.at.logTime)
 		if !ok {
 			return

@@ -44,8 +44,8 @@ func (m *Machine) tick() {
 	if m.lead != nil {
 		next = min(next, m.read.logTime+leadStep)
 	}
-	if next == membership.Never {
-		return
+	if next == membership.Never || next <= m.read.logTime && m.paused {
+		return // overdue deadlines wait for capacity, and another tick would fire hardly any
 	}
 	at := max(m.lead.when(next), m.tickAfter)
 	if m.tickSent > 0 {

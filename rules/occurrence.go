@@ -207,11 +207,11 @@ func (e *Evaluator) put(i, at int, o occurrence, values ...any) {
 			values = make([]any, cond.width)
 		}
 		all := st.valuesFor(rec.cond)
-		*all = slices.Insert(*all, at*cond.width, values...)
+		*all = insertTight(*all, at*cond.width, values...)
 	}
 	if cond.marked {
 		all := st.bitsFor(rec.cond)
-		*all = slices.Insert(*all, at, o.bits)
+		*all = insertTight(*all, at, o.bits)
 	}
 	st.references = slices.Insert(st.references, int(rec.from)+at, r)
 	rec.n++
@@ -432,4 +432,13 @@ func (e *Evaluator) begin(c condIndex, floor int64) (i int, ok bool) {
 	o.since = true
 	e.put(i, 0, o)
 	return i, true
+}
+
+// insertTight is [slices.Insert] that grows the slice by a quarter instead of doubling it. A
+// user has one such slice per condition, and most stay short.
+func insertTight[T any](s []T, at int, values ...T) []T {
+	if cap(s)-len(s) < len(values) {
+		s = append(slices.Grow([]T(nil), len(s)+max(len(values), len(s)/4)), s...)
+	}
+	return slices.Insert(s, at, values...)
 }

@@ -89,7 +89,7 @@ func pop[T any](stack *[]T, n int) []T {
 func (s *State) bitsFor(c condIndex) *[]uint64 {
 	i, ok := searchBits(s.bits, c)
 	if !ok {
-		s.bits = slices.Insert(s.bits, i, bitsRecord{cond: c})
+		s.bits = insertTight(s.bits, i, bitsRecord{cond: c})
 	}
 	return &s.bits[i].bits
 }
@@ -98,7 +98,7 @@ func (s *State) bitsFor(c condIndex) *[]uint64 {
 func (s *State) valuesFor(c condIndex) *[]any {
 	i, ok := searchValues(s.values, c)
 	if !ok {
-		s.values = slices.Insert(s.values, i, valuesRecord{cond: c})
+		s.values = insertTight(s.values, i, valuesRecord{cond: c})
 	}
 	return &s.values[i].values
 }

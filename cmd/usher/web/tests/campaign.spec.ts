@@ -97,11 +97,8 @@ test('from an empty installation to a lift report, on two nodes', async ({ page 
       .filter({ has: page.getByRole('rowheader', { name, exact: true }) })
       .getByRole('cell')
 
-  // The second node shows what was set up on the first.
+  // The second node accepts the sign-in, and shows what was set up on the first.
   await page.goto(secondConsole)
-  await page.getByLabel('Name').fill('ada')
-  await page.getByLabel('Password').fill(build.password)
-  await page.getByRole('button', { name: 'Sign in' }).click()
   await operate.openView(page, 'Cluster')
   await expect(page.getByText(/all 2 partitions are owned, by .+, .+/)).toBeVisible()
   await operate.search(page, 'checkout-reminder')

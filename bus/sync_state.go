@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
+	"github.com/klauspost/compress/s2"
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
@@ -169,15 +170,17 @@ func (s *SyncState) Page(ctx context.Context, n uint16) (SyncPage, error) {
 // SwapPage stores a page if it still has its revision, and updates that. The error wraps
 // [ErrRecordChanged] if it has another, which an erasure or a lost acknowledgement causes too.
 func (s *SyncState) SwapPage(ctx context.Context, p *SyncPage) error {
-	size := 1
+	size := 0
 	for key, value := range p.Entries {
 		size += len(key) + len(value) + 2*binary.MaxVarintLen16
 	}
-	data := append(make([]byte, 0, size), syncPageFormat)
+	data := make([]byte, 0, size)
 	for key, value := range p.Entries {
 		data = append(binary.AppendUvarint(data, uint64(len(key))), key...)
 		data = append(binary.AppendUvarint(data, uint64(len(value))), value...)
 	}
+	// The server loads a whole file to read one page, so a smaller state is read faster.
+	data = append([]byte{syncPageFormat}, s2.Encode(nil, data)...)
 	revision, err := s.swap(ctx, s.pageKey(p.Number), data, p.Revision)
 	if err == nil {
 		p.Revision = revision
@@ -186,14 +189,18 @@ func (s *SyncState) SwapPage(ctx context.Context, p *SyncPage) error {
 }
 
 func decodeSyncPage(data []byte) (map[string][]byte, error) {
-	entries := make(map[string][]byte, len(data)/64)
 	if len(data) == 0 {
-		return entries, nil
+		return make(map[string][]byte), nil
 	}
 	if data[0] != syncPageFormat {
 		return nil, errSyncPage
 	}
-	for data = data[1:]; len(data) > 0; {
+	data, err := s2.Decode(nil, data[1:])
+	if err != nil {
+		return nil, errSyncPage
+	}
+	entries := make(map[string][]byte, len(data)/48)
+	for len(data) > 0 {
 		var fields [2][]byte
 		for i := range fields {
 			size, n := binary.Uvarint(data)

@@ -31,8 +31,6 @@ async function inspect(page: Page, name: string) {
   }
 }
 
-test.use({ actionTimeout: 20_000 })
-
 test('from an empty installation to a lift report, on two nodes', async ({ page }) => {
   const reminded = new Map<string, number>() // the cart's total, by user
   await using mailer = createServer((request, response) => {

@@ -54,7 +54,9 @@ func roomPercent(live uint64, limit int64, allocs float64) int {
 	if live == 0 {
 		return roomMost
 	}
-	room := math.Sqrt(float64(limit) / roomPart * float64(live) * min(allocs/allocsFull, 1))
+	// Under a small limit the full room is small too, so a lower allocation rate earns it.
+	full := min(allocsFull, float64(limit)/(2*roomPart))
+	room := math.Sqrt(float64(limit) / roomPart * float64(live) * min(allocs/full, 1))
 	return min(max(int(100*room/float64(live)), roomLeast), roomMost)
 }
 

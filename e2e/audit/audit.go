@@ -196,7 +196,9 @@ func (tl *timeline) add(m *Message) error {
 		v.Rejected = append(v.Rejected, Rejected{Seq: m.Seq, Reason: string(reason)})
 		return nil
 	}
-	b.exprs = tl.exprs
+	if b.exprs = tl.exprs; b.imports != nil {
+		b.imports.of = enforce(nil, b.imports.Revision, 0, 0, tl.revisions[b.imports.Revision])
+	}
 	if _, known := tl.steps[b.key]; !known {
 		tl.keys = append(tl.keys, b.key)
 	}

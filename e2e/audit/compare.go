@@ -135,6 +135,7 @@ func unequal(want, got *membership.Published) string {
 		{"type", want.Kind, got.Kind},
 		{"n", want.N, got.N},
 		{"cause", want.Cause, got.Cause},
+		{"imported", want.Imported, got.Imported},
 		{"mergedWith", want.MergedWith, got.MergedWith},
 		{"version", want.Version, got.Version},
 		{"userId", want.UserID, got.UserID},

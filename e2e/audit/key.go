@@ -73,6 +73,7 @@ type cause struct {
 	event   *entry
 	ended   *visit             // that ended at this evaluation
 	with    membership.UserKey // of a merge, the other
+	old     bool               // its event or sign-in is dated more than importedAfter ago
 	noVisit bool               // a wait ends while no visit is open
 }
 
@@ -141,7 +142,10 @@ func (k *keyAudit) place(at int64, seq uint64) {
 // apply applies a message of the key. What happened before the key signed in is
 // not its own.
 func (k *keyAudit) apply(s step) []gift {
-	k.passTo(s.at)
+	if k.passTo(s.at); s.body.imports != nil {
+		k.importEvents(s)
+		return nil
+	}
 	e := &entry{
 		body: s.body, o: occurrence(s.body.timestamp, s.at, s.message.Time/1_000_000), at: s.at,
 		partition: k.partition, seq: s.message.Seq, revision: k.force.revision,
@@ -198,6 +202,7 @@ func (k *keyAudit) take(g gift, at int64, seq uint64) []gift {
 	case g.partial:
 		k.await(g.from, g.at)
 	}
+	g.past.linkedAt = g.at
 	k.named(string(k.key))
 	k.userID, k.rank = string(k.key), max(k.rank, g.past.rank)
 	out := k.withhold(append(k.forward(g.at, g.at), k.join(g.from, g.past)...))
@@ -214,7 +219,7 @@ func (k *keyAudit) experience(e *entry) {
 	k.learn(e)
 	k.addGoals(k.goalsOf(e))
 	if !e.update {
-		why = cause{word: membership.CauseEvent, event: e}
+		why = cause{word: membership.CauseEvent, event: e, old: e.at-e.o > importedAfter}
 		if open := k.open(k.now); !wasOpen && open != nil && len(open.activity) == 1 {
 			why.word = membership.CauseSessionStart
 		}
@@ -371,6 +376,7 @@ func (k *keyAudit) emit(key membership.AudienceKey, a *lifecycle, kind membershi
 		t.SessionID = cmp.Or(v.id(), strconv.FormatInt(v.begin, 10))
 		t.anyVisit = k.lacks[lacksVisits] && v.begin <= k.lackedAt
 	}
+	t.Imported = kind == membership.Entered && why.marksImported()
 	if why.event != nil {
 		t.MessageID, t.EventName = why.event.messageID, why.event.name
 	}

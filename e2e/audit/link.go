@@ -38,6 +38,8 @@ type gift struct {
 
 // past is what somebody did before signing in.
 type past struct {
+	linkedAt int64 // the instant of the link by which it came last
+
 	rank       int64                // of the link by which it comes
 	givers     []membership.UserKey // who gave it along links of that rank, in turn
 	entries    list
@@ -328,7 +330,7 @@ func (k *keyAudit) join(from membership.UserKey, p *past) []gift {
 	}
 	k.crossed(p, stays.entries, len(out) > 0)
 	k.takeIn(&stays)
-	k.merge(from, stays.lifecycles)
+	k.merge(from, p.linkedAt, stays.lifecycles)
 	return out
 }
 

@@ -8,7 +8,7 @@ import (
 )
 
 // merge takes over another id's lifecycles and evaluates every audience once on the joined list.
-func (k *keyAudit) merge(from membership.UserKey, others map[membership.AudienceKey]*lifecycle) {
+func (k *keyAudit) merge(from membership.UserKey, at int64, others map[membership.AudienceKey]*lifecycle) {
 	for _, key := range k.force.order {
 		a, d, other := k.audiences[key], k.force.defs[key], others[key]
 		if other == nil {
@@ -27,7 +27,7 @@ func (k *keyAudit) merge(from membership.UserKey, others map[membership.Audience
 		}
 		a.unite(other, k.now)
 	}
-	k.evaluate(cause{word: membership.CauseMerge, with: from})
+	k.evaluate(cause{word: membership.CauseMerge, with: from, old: k.now-at > importedAfter})
 }
 
 // addLimits counts another id's exits and entries with the key's own.

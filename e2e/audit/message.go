@@ -76,7 +76,8 @@ type body struct {
 	properties  map[string]any
 	context     map[string]any
 	traits      map[string]any
-	public      bool // from a web page: anybody may say so
+	public      bool        // from a web page: anybody may say so
+	imports     *importBody // of an import message, which is no event
 
 	exprs expressions     // of all definitions
 	said  map[string]bool // what those that were asked say of it, by text
@@ -147,6 +148,9 @@ func (b *body) event(doc map[string]any) error {
 	word = strings.ToLower(word)
 	if name, _ := doc["event"].(string); name != "" && doc["type"] == nil {
 		word = "track"
+	}
+	if word == "import" {
+		return b.readImport(doc["import"])
 	}
 	calls := map[string]audience.CallType{
 		"track": audience.Track, "page": audience.Page, "screen": audience.Screen,

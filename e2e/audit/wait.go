@@ -74,22 +74,23 @@ func (k *keyAudit) answered(from membership.UserKey, at int64) []gift {
 	if w == nil || len(w.awaited) > 0 {
 		return nil
 	}
-	k.resume(cause{})
+	k.resume(cause{old: k.now-at > importedAfter})
 	return w.owed
 }
 
 // resume ends the wait with one evaluation.
 func (k *keyAudit) resume(why cause) {
 	deferred := k.wait.why
-	deferred.ended, deferred.noVisit = why.ended, k.open(k.now) == nil
+	deferred.old, deferred.ended, deferred.noVisit = why.old, why.ended, k.open(k.now) == nil
 	if k.wait = nil; len(k.list) > 0 {
 		k.evaluate(deferred)
 	}
 }
 
-// note keeps the cause of the deferred evaluation: the latest merge, else the latest message.
+// note keeps the cause of the deferred evaluation: the latest import, else merge, else message.
 func (w *wait) note(why cause) {
-	if why.word == membership.CauseMerge || why.word != "" && w.why.word != membership.CauseMerge {
+	ranked := []membership.Cause{membership.CauseMerge, membership.CauseImport}
+	if why.word != "" && slices.Index(ranked, why.word) >= slices.Index(ranked, w.why.word) {
 		w.why = why
 	}
 }

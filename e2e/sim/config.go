@@ -18,6 +18,8 @@ type Config struct {
 	// SignIns has keys sign in as others. Owners are then held to one thread that
 	// reads the same logs, and to a ledger.
 	SignIns bool
+	// Imports adds import messages. The auditor cannot judge them together with SignIns.
+	Imports bool
 	// Loss lets a stream lose its tail, which is judged more weakly.
 	Loss    Loss
 	Upgrade Upgrade

@@ -52,6 +52,9 @@ func (w *world) judge(r *Report) error {
 		if t.Position.Order >= 1<<20 {
 			w.faults["transition by an upgrade"]++
 		}
+		if t.Imported && t.Cause == membership.CauseImport {
+			w.faults["imported entry"]++
+		}
 		if t.Position.Seq == 0 {
 			r.ByTime++
 		}

@@ -76,6 +76,9 @@ func message(key string, doc map[string]any) generate.Message {
 
 // next draws what is published next.
 func (w *world) next() generate.Message {
+	if w.cfg.Imports && w.chance(10) {
+		return w.drawImport()
+	}
 	if w.cfg.SignIns {
 		switch n := w.source.IntN(100); {
 		case n < 12:

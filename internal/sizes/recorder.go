@@ -246,16 +246,16 @@ func (r *Recorder) archive(ctx context.Context, h *head) error {
 func (h *head) count(m *jetstream.RawStreamMsg, room *int) {
 	h.Seq, h.Time = m.Sequence, m.Time.UnixMilli()
 	key, _, ok := subject.ParseTransition(m.Subject)
-	standing, err := membership.ParseStanding(m.Data)
+	kind, cause, err := kindAndCause(m.Data)
 	if !ok || err != nil {
 		return
 	}
 	t, move := h.tally(membership.AudienceKey(key), room), Moves{Entered: 1}
-	if standing.Kind == membership.Entered {
+	if kind == membership.Entered {
 		t.size++
 	} else {
 		t.size -= min(t.size, 1)
-		if move = (Moves{Exited: 1}); standing.Cause.ByTime() {
+		if move = (Moves{Exited: 1}); cause.ByTime() {
 			move.Timed = 1
 		}
 	}

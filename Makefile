@@ -199,6 +199,10 @@ twin: ## differential test against the auditor, on random audiences and logs: CA
 laws: ## property tests of the evaluator and the auditor: CASES=100000
 	GOGC=1000 $(GO) test -count=1 -v -timeout 12h ./e2e/sim -run '^TestLaw' -laws=$(CASES)
 
+.PHONY: campaigns
+campaigns: ## coverage of lift intervals in 1,000 seeded campaigns of each kind
+	GOGC=1000 $(GO) test -count=1 -v -timeout 1h ./internal/measure -run '^TestCampaigns' -campaigns=1000
+
 .PHONY: clocks
 clocks: ## clock skew tests with the real binary; rebuilds the standard library
 	$(GO) test -count=1 -v -timeout 20m -tags clocks ./e2e -run '^TestClocks$$'

@@ -39,15 +39,15 @@ func TestTwinMeasurements(t *testing.T) {
 		seen["held-out transitions"] += len(verdict.HeldOut)
 		for _, e := range verdict.Enrollments {
 			for what, is := range map[string]bool{"treated": !e.HeldOut, "held out": e.HeldOut, "mixed": e.Mixed, "converted": e.Converted, "with revenue": e.Revenue != 0} {
-				if seen[what] += 0; is {
+				if is {
 					seen[what]++
 				}
 			}
 		}
 	}
 	t.Logf("%d cases: %v", last-first, seen)
-	for what, n := range seen {
-		if n == 0 && last-first > 100 {
+	for _, what := range []string{"held-out transitions", "treated", "held out", "mixed", "converted", "with revenue"} {
+		if seen[what] == 0 && last-first > 100 {
 			t.Errorf("no case had %s", what)
 		}
 	}

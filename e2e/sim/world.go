@@ -14,12 +14,13 @@ import (
 
 // world is everything there is in one run.
 type world struct {
-	cfg       Config
-	source    *generate.Source // of the order of things and of faults
-	traffic   *generate.Traffic
-	audiences *generate.Audiences
-	values    *generate.Values // nil in most runs
-	bus       *memory.Bus
+	cfg          Config
+	source       *generate.Source // of the order of things and of faults
+	traffic      *generate.Traffic
+	audiences    *generate.Audiences
+	values       *generate.Values       // nil in most runs
+	measurements *generate.Measurements // likewise
+	bus          *memory.Bus
 
 	now    int64 // true time, Unix nanoseconds
 	server int64 // what the server's clock is off, nanoseconds
@@ -99,6 +100,9 @@ func newWorld(cfg Config) *world {
 	if cfg.Language == generate.Whole && cfg.Seed%5 == 3 {
 		w.values = generate.New(cfg.Seed, 29).Values(start)
 	}
+	if cfg.Seed%3 == 1 {
+		w.measurements = generate.New(cfg.Seed, 31).Measurements(start)
+	}
 	_, defs := w.audiences.Grow(w.begins())
 	w.define(defs)
 	for id := range nodes {
@@ -116,6 +120,9 @@ func (w *world) define(defs []audience.Versioned) {
 	}
 	if w.values != nil {
 		defs = w.values.Extend(uint64(len(w.bus.Definitions())+1), defs)
+	}
+	if w.measurements != nil {
+		defs = w.measurements.Extend(defs)
 	}
 	if w.cfg.SignIns {
 		defs = slices.Concat(defs, ledger(uint64(len(w.bus.Definitions())+1)))

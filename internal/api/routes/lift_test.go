@@ -65,9 +65,11 @@ func startCampaign(t *testing.T) *campaign {
 			t.Fatal(err)
 		}
 		m := <-entries
-		if held := m.Subject == "usher.holdout.offer."+key; held == strings.Contains(string(m.Data), `"data"`) {
+		held := m.Subject == "usher.holdout.offer."+key
+		if held == strings.Contains(string(m.Data), `"data"`) {
 			t.Fatalf("%s: %s", m.Subject, m.Data)
-		} else if held {
+		}
+		if held {
 			c.heldOut = append(c.heldOut, key)
 		} else {
 			c.treated = append(c.treated, key)

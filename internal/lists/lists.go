@@ -189,7 +189,8 @@ func (u *upload) replace(ctx context.Context, ids, removed []usher.UserKey) erro
 		err = u.setTrait(ctx, ids, u.tag, at)
 	}
 	if err == nil {
-		err = u.setTrait(ctx, removed, nil, at)
+		// A member who is listed under a renamed ID looks removed, so the removal is dated earlier.
+		err = u.setTrait(ctx, removed, nil, at.Add(-time.Millisecond))
 	}
 	if err == nil && len(u.tags) > 0 {
 		_, err = u.define(ctx, []string{u.tag}, false)

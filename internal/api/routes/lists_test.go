@@ -3,6 +3,9 @@ package routes
 import (
 	"encoding/json"
 	"net/http"
+	"slices"
+	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/usher-audiences/usher"
@@ -60,4 +63,33 @@ func TestUploadList(t *testing.T) {
 	}
 	m.scope = auth.Admin
 	m.expect("GET /v1/audit?action=lists", nil, http.StatusOK, "2 ids, 1 added, 2 removed", "!carl")
+}
+
+func TestUploadListKeepsRenamedUser(t *testing.T) {
+	t.Parallel()
+	in := ushertest.Start(t)
+	in.Apply("audience: done\nwhen: {trait: done, eq: true}")
+	m := &manager{t, in.Node, api.New(), auth.Edit}
+	addControl(m.api, in.Node)
+	m.expect("PUT /v1/lists/vip", fields{"text": "old"}, http.StatusOK)
+	in.Await(usher.Entered, "vip", "old")
+	if err := in.Client.Publish(t.Context(), usher.Event{Type: usher.Alias, UserID: "new", PreviousID: "old"}); err != nil {
+		t.Fatal(err)
+	}
+	in.Await(usher.Entered, "vip", "new")
+
+	// The other IDs give the update of "old" time to reach "new" before the removals do.
+	ids := []string{"old"}
+	for i := range 2000 {
+		ids = append(ids, "u"+strconv.Itoa(i))
+	}
+	m.expect("PUT /v1/lists/vip", fields{"text": strings.Join(ids, "\n")}, http.StatusOK)
+	if err := in.Client.UpdateTraits(t.Context(), "old", map[string]any{"done": true}); err != nil {
+		t.Fatal(err)
+	}
+	in.Await(usher.Entered, "done", "new")
+	members, err := in.Client.Members(t.Context(), "vip")
+	if err != nil || !slices.ContainsFunc(members, func(m usher.Transition) bool { return m.Key == "new" }) {
+		t.Errorf("got %d members, %v; want the renamed user among them", len(members), err)
+	}
 }

@@ -27,6 +27,11 @@ const (
 // eventName identifies a row of the catalog.
 type eventName struct{ typ, name string }
 
+// nameOf interns an event's name. One that is too long to be listed is cut, to bound the cache.
+func nameOf(ev *Event) unique.Handle[eventName] {
+	return unique.Make(eventName{ev.Type, ev.Name[:min(len(ev.Name), catalogNameBytesMax+1)]})
+}
+
 // sighting is one event in a log, without its user or body.
 type sighting struct {
 	name unique.Handle[eventName]
@@ -173,7 +178,7 @@ func (j *Journal) fill(ctx context.Context, spans []*span) error {
 		return j.read(ctx, subject.LogStream(s.partition), s.next, s.to, func(m *jetstream.RawStreamMsg) {
 			s.next = m.Sequence + 1
 			if ev := j.event(s.partition, m); ev != nil {
-				s.events = append(s.events, sighting{unique.Make(eventName{ev.Type, ev.Name}), m.Sequence, ev.At})
+				s.events = append(s.events, sighting{nameOf(ev), m.Sequence, ev.At})
 			}
 		})
 	})

@@ -1,6 +1,19 @@
 package journal
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
+
+func TestCensusCutsLongNames(t *testing.T) {
+	t.Parallel()
+	name := nameOf(&Event{Type: "track", Name: strings.Repeat("x", 30_000)})
+	var c Catalog
+	listed := c.group([]*span{{block: &block{events: []sighting{{name: name}}}}})
+	if size := len(name.Value().name); size != catalogNameBytesMax+1 || len(listed) != 0 || c.Omitted != 1 {
+		t.Errorf("cached %d bytes, listed %d names and omitted %d; want a short name that is omitted", size, len(listed), c.Omitted)
+	}
+}
 
 // Beyond the limit, the sample is spread evenly and barely changes as the period moves on.
 func TestCensusSampleIsEvenAndStable(t *testing.T) {

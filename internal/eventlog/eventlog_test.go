@@ -51,15 +51,7 @@ func write(t *testing.T, name, text string) string {
 
 func TestNext(t *testing.T) {
 	t.Parallel()
-	var zipped bytes.Buffer
-	w := gzip.NewWriter(&zipped)
-	if _, err := io.WriteString(w, recordingText); err != nil {
-		t.Fatal(err)
-	}
-	if err := w.Close(); err != nil {
-		t.Fatal(err)
-	}
-	for name, data := range map[string][]byte{"plain": []byte(recordingText), "gzip": zipped.Bytes()} {
+	for name, data := range map[string][]byte{"plain": []byte(recordingText), "gzip": gzipped(t, recordingText)} {
 		s, err := openStdin(t, bytes.NewReader(data))
 		if err != nil {
 			t.Fatal(err)

@@ -165,8 +165,9 @@ func (b *Batch) addSummaries(all []summary) []summary {
 		s := b.usages[name].summary
 		s.Resolution = b.resolution
 		all = append(slices.DeleteFunc(all, func(old summary) bool { old.Revision = s.Revision; return old == s }), s)
+		all = all[max(0, len(all)-summariesMax):] // a source may have a name for every page
 	}
-	return all[max(0, len(all)-summariesMax):]
+	return all
 }
 
 // recordSummaries adds the batch to the record of imports. That precedes sending, so that

@@ -32,7 +32,7 @@ func (b *Batch) cutoffs() ([]byte, error) {
 	}
 	data, err := json.Marshal(cutoffs)
 	if len(data) > cutoffsMax {
-		return nil, fmt.Errorf("%d conditions count these events, which is too many for one import: select some audiences with --for", b.Conditions())
+		return nil, &Refusal{"too_many_conditions", fmt.Sprintf("%d conditions count these events, which is too many for one import", b.Conditions()), "select some audiences with --for"}
 	}
 	return data, err
 }

@@ -127,3 +127,15 @@ func TestSequenceAcrossTheCutoff(t *testing.T) {
 		}
 	}
 }
+
+func TestTooManyConditionsAreRefusedBeforeSending(t *testing.T) {
+	t.Parallel()
+	var text strings.Builder
+	for i := range 800 {
+		fmt.Fprintf(&text, "---\naudience: a%d\nwhen: {event: Order, where: {total: %d}, within: 30d}\n", i, i)
+	}
+	o := newOffline(t, compile(t, 1, text.String()))
+	if got := o.check(cutoff+hour, []string{buy("1", cutoff-hour, 1)}); got != "refused: too_many_conditions" {
+		t.Errorf("got %q", got)
+	}
+}

@@ -104,9 +104,12 @@ func (b *Batch) surveyKey(s *survey, m *matching) {
 	s.sums, s.copies = max(s.sums, sums), max(s.copies, copies)
 }
 
-// check refuses a planned batch that would probably count events twice, and warns of what
-// it cannot rule out.
+// check refuses a planned batch that cannot be sent or would probably count events twice,
+// and warns of what it cannot rule out.
 func (b *Batch) check() ([]Warning, error) {
+	if _, err := b.cutoffs(); err != nil {
+		return nil, err
+	}
 	s := b.survey
 	if s.similar > 0 && b.options.Similar == "" {
 		own, live := &s.example[0], &s.example[1]

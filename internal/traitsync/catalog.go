@@ -34,7 +34,8 @@ type connection struct {
 func (c *Catalog) AddConnection(binding string, env Env) error {
 	name, from, _ := strings.Cut(binding, "=")
 	path, inFile := strings.CutPrefix(from, "file:")
-	if !sourceName.MatchString(name) || !inFile && !regexp.MustCompile(`^\w+$`).MatchString(from) {
+	if !sourceName.MatchString(name) || strings.Contains(path, "://") || strings.Contains(path, "password=") ||
+		!inFile && !regexp.MustCompile(`^\w+$`).MatchString(from) {
 		// The text may be a URL with its password.
 		return errors.New("expected NAME=VARIABLE or NAME=file:PATH, where the environment variable or the file holds the URL")
 	}

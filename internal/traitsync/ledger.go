@@ -119,9 +119,16 @@ func (l *ledger) compact() error {
 	}
 	s := newSorter(l.dir, sorterMemory)
 	defer func() { _ = s.close() }() // its files are of no use any more
-	for r := readRecords(l.journal); r.next() == nil; {
-		if _, err := readEntry(r.key, r.value); err != nil {
-			break // a write that a crash cut short, and nothing after it
+	for r := readRecords(l.journal); ; {
+		err := r.next()
+		if unreadable := new(os.PathError); errors.As(err, &unreadable) {
+			return err
+		}
+		if err == nil {
+			_, err = readEntry(r.key, r.value)
+		}
+		if err != nil {
+			break // the end, or a write that a crash cut short
 		}
 		if err := s.add(r.key, r.value); err != nil {
 			return err

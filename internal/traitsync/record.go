@@ -54,8 +54,10 @@ func (r *records) next() error {
 		r.buffer = make([]byte, size+size/2)
 	}
 	r.buffer = r.buffer[:size]
-	if _, err := io.ReadFull(r.from, r.buffer); err != nil {
+	if _, err := io.ReadFull(r.from, r.buffer); errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF
+	} else if err != nil {
+		return err
 	}
 	r.key, r.value = r.buffer[:key], r.buffer[key:]
 	return nil

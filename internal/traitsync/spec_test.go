@@ -119,7 +119,7 @@ func TestCatalogReadsOnlyNamedSources(t *testing.T) {
 	env := func(name string) (string, bool) {
 		return map[string]string{"PATH": outside, "S3": "s3://bucket?region=r", "ORACLE": "oracle://u:hunter2@db/x", "AWS_ACCESS_KEY_ID": "k", "AWS_SECRET_ACCESS_KEY": "s"}[name], true
 	}
-	for _, binding := range []string{"db=postgres://u:hunter2@db/shop", "db=UNSET", "db=PATH", "db=S3", "db=ORACLE", "lake=file:" + secret} {
+	for _, binding := range []string{"db=postgres://u:hunter2@db/shop", "db=file:postgres://u:hunter2@db/shop", "db=UNSET", "db=PATH", "db=S3", "db=ORACLE", "lake=file:" + secret} {
 		if err := c.AddConnection(binding, env); err == nil || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%s: got %v", binding, err)
 		}

@@ -166,7 +166,6 @@ func programLayers() map[string][]string {
 		),
 		"cmd/usher/customer":       {"internal/traitsync"},
 		"cmd/usher/customer/table": {"internal/source"},
-		"internal/source":          {"internal/testdb"},
 		"cmd/usher/demo":           {"internal/demo"},
 		"internal/demo":            withNode("bus/gateway", "cmd/usher/web", "internal/console", "internal/feed", "internal/ingress", "internal/listener"),
 		"cmd/usher/desk":           withNode("cmd/usher/web", "internal/console", "internal/control"),
@@ -174,6 +173,9 @@ func programLayers() map[string][]string {
 		"cmd/usher/tracing":        {"internal/tracing"},
 		"cmd/usher/web":            {},
 		"cmd/usher/webhook":        {".", "ushertest", "internal/destination", "internal/destination/catalog", "internal/destination/outbound", "internal/destination/preset"},
+
+		"internal/source":              {"internal/testdb", "internal/source/snowflakeenv"},
+		"internal/source/snowflakeenv": {},
 
 		"e2e":             endToEnd(),
 		"e2e/bench":       endToEnd("bus/gateway"),

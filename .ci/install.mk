@@ -33,7 +33,8 @@ bin/installed/databases:
 
 bin/installed/fakesnow:
 	python3 -m venv bin/fakesnow
-	bin/fakesnow/bin/pip install -q --no-compile fakesnow==0.12.1 snowflake-connector-python==4.8.1 duckdb==2.0.1 sqlglot==30.22.0 pyarrow==27.0.0
+	bin/fakesnow/bin/pip install -q --no-compile 'fakesnow[server]==0.12.1' starlette==1.11.2 uvicorn==0.58.0 \
+		snowflake-connector-python==4.8.1 duckdb==2.0.1 sqlglot==30.22.0 pyarrow==27.0.0
 	@touch $@
 
 bin/installed/nginx:

@@ -3,48 +3,28 @@ package source
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"crypto/x509"
-	"encoding/base64"
+	"crypto/rsa"
+	"database/sql/driver"
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"net/http"
+	"io"
 	"net/url"
 	"regexp"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/golang-jwt/jwt/v5"
-	"github.com/google/uuid"
+	"github.com/snowflakedb/gosnowflake/v2"
 	"github.com/youmark/pkcs8"
 )
 
-// snowflake is a parsed snowflake://USER[:TOKEN]@ACCOUNT/DATABASE/SCHEMA?OPTIONS. It reads
-// through the SQL API: the Go driver links three cloud SDKs and probes metadata services.
+// snowflake is a parsed snowflake://USER[:SECRET]@ACCOUNT/DATABASE/SCHEMA?OPTIONS. The
+// driver never sees the URL, so none of its own options can be set there.
 type snowflake struct {
-	account, user, endpoint    string
-	token, keyFile, passphrase string
-	request                    snowflakeRequest
-}
-
-type snowflakeRequest struct {
-	Statement string `json:"statement"`
-	Database  string `json:"database,omitempty"`
-	Schema    string `json:"schema,omitempty"`
-	Warehouse string `json:"warehouse,omitempty"`
-	Role      string `json:"role,omitempty"`
-}
-
-type snowflakeResult struct {
-	Handle   string `json:"statementHandle"`
-	Metadata struct {
-		Rows       int64             `json:"numRows"`
-		Columns    []snowflakeColumn `json:"rowType"`
-		Partitions []struct{}        `json:"partitionInfo"`
-	} `json:"resultSetMetaData"`
+	config              gosnowflake.Config
+	keyFile, passphrase string
 }
 
 var (
@@ -53,38 +33,109 @@ var (
 )
 
 func snowflakeReader(t Table, u *url.URL) (reader, error) {
-	path := append(strings.Split(strings.Trim(u.Path, "/"), "/"), "")
-	if !snowflakeAccount.MatchString(u.Host) || u.User.Username() == "" || len(path) > 3 {
-		return nil, errors.New("expected snowflake://USER@ACCOUNT/DATABASE/SCHEMA?warehouse=NAME, with any :TOKEN after the user percent-encoded")
-	}
-	options, err := warehouseOptions(u, "warehouse", "role", "private_key_file", "private_key_passphrase", "endpoint")
-	if err != nil {
-		return nil, err
-	}
-	s := &snowflake{user: u.User.Username(), keyFile: options.Get("private_key_file"), request: snowflakeRequest{
-		Database: snowflakeName(path[0]), Schema: snowflakeName(path[1]),
-		Warehouse: snowflakeName(options.Get("warehouse")), Role: snowflakeName(options.Get("role")),
-	}}
-	s.account, _, _ = strings.Cut(u.Host, ".") // a region may follow
-	s.passphrase = cmp.Or(options.Get("private_key_passphrase"), t.env("SNOWFLAKE_PRIVATE_KEY_PASSPHRASE"))
-	if s.token, _ = u.User.Password(); s.token+s.keyFile == "" {
-		s.token, s.keyFile = strings.TrimSpace(t.env("SNOWFLAKE_TOKEN")), t.env("SNOWFLAKE_PRIVATE_KEY_FILE")
-	}
-	if s.token+s.keyFile == "" {
-		return nil, errors.New("no Snowflake credentials: add ?private_key_file=FILE, or an access token as USER:TOKEN@")
-	}
-	host := strings.ReplaceAll(strings.ToLower(u.Host), "_", "-")
-	if !strings.Contains(host, ".snowflakecomputing.") {
-		host += ".snowflakecomputing.com"
-	}
-	if s.endpoint, err = parseEndpoint(cmp.Or(options.Get("endpoint"), "https://"+host)); err != nil {
-		return nil, err
-	}
 	// The query becomes a subquery, so it needs one of these to add a statement of its own.
 	if query := strings.TrimRight(t.Query, "; \t\r\n"); t.ReadOnly && (strings.Contains(query, ";") || strings.Contains(query, "->>")) {
 		return nil, errors.New("a read-only Snowflake query cannot contain ; or ->>, even in a string or a comment")
 	}
+	s, err := parseSnowflake(t, u)
+	if err != nil {
+		return nil, err
+	}
 	return s.read, nil
+}
+
+func parseSnowflake(t Table, u *url.URL) (*snowflake, error) {
+	path := append(strings.Split(strings.Trim(u.Path, "/"), "/"), "")
+	if !snowflakeAccount.MatchString(u.Host) || u.User.Username() == "" || len(path) > 3 {
+		return nil, errors.New("expected snowflake://USER@ACCOUNT/DATABASE/SCHEMA?warehouse=NAME, with any :PASSWORD after the user percent-encoded")
+	}
+	options, err := warehouseOptions(u, "warehouse", "role", "authenticator", "private_key_file", "private_key_passphrase", "endpoint")
+	if err != nil {
+		return nil, err
+	}
+	s := &snowflake{config: gosnowflake.Config{
+		User: u.User.Username(), Database: loginName(path[0]), Schema: loginName(path[1]),
+		Warehouse: loginName(options.Get("warehouse")), Role: loginName(options.Get("role")),
+	}}
+	s.config.Account, _, _ = strings.Cut(u.Host, ".") // a region may follow
+	host := strings.ReplaceAll(strings.ToLower(u.Host), "_", "-")
+	if !strings.Contains(host, ".snowflakecomputing.") {
+		host += ".snowflakecomputing.com"
+	}
+	if err := s.setEndpoint(cmp.Or(options.Get("endpoint"), "https://"+host)); err != nil {
+		return nil, err
+	}
+	if t.Confined {
+		t.Env = nil
+	}
+	secret, _ := u.User.Password()
+	return s, s.setCredentials(t, secret, options)
+}
+
+func (s *snowflake) setEndpoint(endpoint string) error {
+	endpoint, err := parseEndpoint(endpoint)
+	if err != nil {
+		return err
+	}
+	u, err := url.Parse(endpoint)
+	if err != nil || u.Path != "" {
+		return errors.New("invalid endpoint: expected https://HOST, without a path")
+	}
+	port := "443"
+	if u.Scheme == "http" {
+		port = "80"
+	}
+	s.config.Protocol, s.config.Host = u.Scheme, strings.TrimSuffix(u.Host, ":"+u.Port())
+	s.config.Port, err = strconv.Atoi(cmp.Or(u.Port(), port))
+	return err
+}
+
+// setCredentials prefers the URL to the environment, and a key to a token to a password.
+func (s *snowflake) setCredentials(t Table, secret string, options url.Values) error {
+	s.keyFile = options.Get("private_key_file")
+	s.passphrase = cmp.Or(options.Get("private_key_passphrase"), t.env("SNOWFLAKE_PRIVATE_KEY_PASSPHRASE"))
+	authenticator := strings.ToLower(options.Get("authenticator"))
+	if authenticator != "" && authenticator != "oauth" && authenticator != "programmatic_access_token" {
+		return errors.New("authenticator: expected oauth or programmatic_access_token; omit it for a key pair or a password")
+	}
+	if secret+s.keyFile == "" {
+		s.keyFile = t.env("SNOWFLAKE_PRIVATE_KEY_FILE")
+		if secret = strings.TrimSpace(t.env("SNOWFLAKE_TOKEN")); secret != "" {
+			authenticator = cmp.Or(authenticator, "programmatic_access_token")
+		} else if authenticator == "" {
+			secret = t.env("SNOWFLAKE_PASSWORD")
+		}
+	}
+	switch {
+	case s.keyFile != "":
+		s.config.Authenticator = gosnowflake.AuthTypeJwt
+	case secret == "":
+		return errors.New("no Snowflake credentials: add ?private_key_file=FILE, or a password or an access token as USER:SECRET@")
+	case authenticator == "":
+		s.config.Authenticator, s.config.Password = gosnowflake.AuthTypeSnowflake, secret
+	case authenticator == "oauth":
+		s.config.Authenticator, s.config.Token = gosnowflake.AuthTypeOAuth, secret
+	default:
+		s.config.Authenticator, s.config.Token = gosnowflake.AuthTypePat, secret
+	}
+	return nil
+}
+
+func (s *snowflake) privateKey() (*rsa.PrivateKey, error) {
+	text, err := readKeyFile(s.keyFile)
+	if err != nil {
+		return nil, err
+	}
+	key, err := jwt.ParseRSAPrivateKeyFromPEM(text)
+	if block, _ := pem.Decode(text); block != nil && block.Type == "ENCRYPTED PRIVATE KEY" {
+		if key, err = pkcs8.ParsePKCS8PrivateKeyRSA(block.Bytes, []byte(s.passphrase)); err != nil {
+			return nil, errors.New("cannot decrypt the private key: check its passphrase; the encryption must be PKCS #5 v2")
+		}
+	}
+	if err != nil {
+		return nil, errors.New("the key file holds no RSA private key in PEM format")
+	}
+	return key, nil
 }
 
 // snowflakeName resolves an identifier as Snowflake does: it is uppercase unless quoted.
@@ -102,94 +153,53 @@ func quoteSnowflake(name string) string {
 	return `"` + strings.ReplaceAll(snowflakeName(name), `"`, `""`) + `"`
 }
 
+// loginName quotes a name in a login request only if it needs quotes.
+func loginName(name string) string {
+	if name == "" || plainIdentifier.MatchString(name) {
+		return name
+	}
+	return quoteSnowflake(name)
+}
+
 func (s *snowflake) read(ctx context.Context, t Table, each func(Row) error) ([]string, error) {
-	c, err := s.client()
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil) // ends the downloads that run ahead
+	transport := newSnowflakeTransport(stop)
+	defer transport.base.CloseIdleConnections()
+	conn, err := s.connect(ctx, transport)
+	if err != nil {
+		return nil, s.explain(ctx, err)
+	}
+	defer func() { _ = conn.Close() }() // the session only read
+	result, err := querySnowflake(ctx, conn, t.warehouseSQL(quoteSnowflake, "%s >= %s"))
+	if err != nil {
+		return nil, s.explain(ctx, err)
+	}
+	defer func() { _ = result.Close() }() // it only frees memory
+	names := result.Columns()
+	kinds := make([]string, len(names))
+	for i := range kinds {
+		kinds[i] = result.ColumnTypeDatabaseTypeName(i)
+	}
+	rows, err := t.resultRows(snowflakeColumns(names, kinds), each)
 	if err != nil {
 		return nil, err
 	}
-	defer c.http.CloseIdleConnections()
-	request := s.request
-	request.Statement = t.warehouseSQL(quoteSnowflake, "%s >= %s")
-	var result snowflakeResult
-	// With these options a repeated request does not run the statement again.
-	if _, err := c.call(ctx, "/api/v2/statements?async=true&retry=true&requestId="+uuid.NewString(), request, &result); err != nil {
-		return nil, err
-	}
-	if result.Handle == "" {
-		return nil, fmt.Errorf("%w: no statement handle", errResponse)
-	}
-	statement := "/api/v2/statements/" + url.PathEscape(result.Handle)
-	var page *response
-	if err := c.await(ctx, statement+"/cancel", func() (done bool, err error) {
-		page, err = c.call(ctx, statement, nil, &result)
-		return err == nil && page.status == http.StatusOK, err
-	}); err != nil {
-		return nil, err
-	}
-	rows, err := t.resultRows(snowflakeColumns(result.Metadata.Columns), each)
-	if err != nil {
-		return nil, err
-	}
-	for next := 1; ; next++ {
-		if err := eachElement[[]jsontext.Value](page, "data", rows.add); err != nil {
+	values, cells := make([]driver.Value, len(names)), make([]jsontext.Value, len(names))
+	for {
+		// Only a bare io.EOF ends the rows: a wrapped one is a failed download.
+		if err := cmp.Or(ctx.Err(), result.Next(values)); err == io.EOF { //nolint:errorlint // see above
+			return rows.names, nil
+		} else if err != nil {
+			return nil, s.explain(ctx, err)
+		}
+		for i, value := range values {
+			if cells[i], err = appendSnowflake(cells[i][:0], kinds[i], value); err != nil {
+				return nil, fmt.Errorf("%w: row %d, column %s: %w", errResponse, rows.count+1, names[i], err)
+			}
+		}
+		if err := rows.add(cells); err != nil {
 			return nil, err
 		}
-		if next >= len(result.Metadata.Partitions) {
-			return rows.finish(result.Metadata.Rows)
-		}
-		if page, err = c.call(ctx, statement+"?partition="+strconv.Itoa(next), nil, nil); err != nil {
-			return nil, err
-		}
 	}
-}
-
-func (s *snowflake) client() (c *apiClient, err error) {
-	c = newAPIClient(s.endpoint, func(r *response, e *apiError) {
-		var body struct {
-			Code    string `json:"code"`
-			Message string `json:"message"`
-		}
-		_ = r.decode(&body) // a proxy's error page leaves only the status
-		e.code, e.message = body.Code, body.Message
-		if e.status == http.StatusUnauthorized && s.keyFile == "" {
-			e.message += " Snowflake needs a key pair or an access token here, not a password."
-		}
-	})
-	if s.keyFile == "" {
-		c.token = func(context.Context) (string, error) { return s.token, nil }
-		return c, nil
-	}
-	c.header.Set("X-Snowflake-Authorization-Token-Type", "KEYPAIR_JWT")
-	c.token, err = s.signer()
-	return c, err
-}
-
-// signer returns a function that signs a token for each request, so that none expires
-// during a long read.
-func (s *snowflake) signer() (func(context.Context) (string, error), error) {
-	text, err := readKeyFile(s.keyFile)
-	if err != nil {
-		return nil, err
-	}
-	key, err := jwt.ParseRSAPrivateKeyFromPEM(text)
-	if block, _ := pem.Decode(text); block != nil && block.Type == "ENCRYPTED PRIVATE KEY" {
-		if key, err = pkcs8.ParsePKCS8PrivateKeyRSA(block.Bytes, []byte(s.passphrase)); err != nil {
-			return nil, errors.New("cannot decrypt the private key: check its passphrase; the encryption must be PKCS #5 v2")
-		}
-	}
-	if err != nil {
-		return nil, errors.New("the key file holds no RSA private key in PEM format")
-	}
-	public, err := x509.MarshalPKIXPublicKey(&key.PublicKey)
-	if err != nil {
-		return nil, err
-	}
-	fingerprint := sha256.Sum256(public)
-	subject := strings.ToUpper(s.account + "." + s.user)
-	issuer := subject + ".SHA256:" + base64.StdEncoding.EncodeToString(fingerprint[:])
-	return func(context.Context) (string, error) {
-		now := time.Now()
-		claims := jwt.MapClaims{"iss": issuer, "sub": subject, "iat": now.Unix(), "exp": now.Add(10 * time.Minute).Unix()}
-		return jwt.NewWithClaims(jwt.SigningMethodRS256, claims).SignedString(key)
-	}, nil
 }

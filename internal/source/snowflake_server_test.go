@@ -7,18 +7,20 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"net/url"
 	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/snowflakedb/gosnowflake/v2"
 )
 
-// serveFakesnow starts fakesnow on loopback and returns its endpoint.
+// serveFakesnow starts fakesnow's own server on loopback and returns its endpoint.
 func serveFakesnow(t *testing.T) string {
 	t.Helper()
-	server := exec.Command("../../bin/fakesnow/bin/python", "testdata/fakesnow_api.py")
+	requireNoProbes(t)
+	server := exec.Command("../../bin/fakesnow/bin/python", "-m", "uvicorn", "fakesnow.server:app", "--host", "127.0.0.1", "--port", "0")
 	// fakesnow imports Snowflake's connector, which must not probe cloud metadata addresses.
 	server.Env = []string{"HOME=" + t.TempDir(), "SNOWFLAKE_DISABLE_PLATFORM_DETECTION=true", "AWS_EC2_METADATA_DISABLED=true"}
 	stderr, err := server.StderrPipe()
@@ -48,12 +50,20 @@ func serveFakesnow(t *testing.T) string {
 	return ""
 }
 
-func execSnowflake(t *testing.T, endpoint string, statements ...string) {
+func execSnowflake(t *testing.T, from string, statements ...string) {
 	t.Helper()
-	c, _ := (&snowflake{endpoint: endpoint, token: "token"}).client()
+	u, _ := url.Parse(from)
+	s, err := parseSnowflake(Table{}, u)
+	if err != nil {
+		t.Fatal(err)
+	}
+	conn, err := s.connect(t.Context(), newSnowflakeTransport(func(error) {}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = conn.Close() }()
 	for _, statement := range statements {
-		r, err := c.call(t.Context(), "/api/v2/statements", snowflakeRequest{Statement: statement, Database: "SHOP", Schema: "CRM"}, nil)
-		if err != nil || r.status != http.StatusOK {
+		if _, err := querySnowflake(t.Context(), conn, statement); err != nil {
 			t.Fatalf("%s: %v", statement, err)
 		}
 	}
@@ -62,39 +72,50 @@ func execSnowflake(t *testing.T, endpoint string, statements ...string) {
 func TestFakesnow(t *testing.T) {
 	t.Parallel()
 	endpoint := serveFakesnow(t)
-	from := "snowflake://usher:token@account/shop/crm?warehouse=small&endpoint=" + url.QueryEscape(endpoint)
-	execSnowflake(t, endpoint,
+	from := "snowflake://usher:password@account/shop/crm?warehouse=small&endpoint=" + url.QueryEscape(endpoint)
+	execSnowflake(t, from,
 		`CREATE TABLE customers (id NUMBER(38,0), plan VARCHAR, mrr NUMBER(30,4), share FLOAT, vip BOOLEAN, since TIMESTAMP_TZ, seen TIMESTAMP_NTZ,
 			born DATE, wakes TIME, about VARIANT, tags ARRAY, address OBJECT, uid BINARY, "Odd name" VARCHAR)`,
 		`INSERT INTO customers SELECT 9223372036854775807, 'é "x"', 12345678901234567890.1230, 0.1, true, '2026-01-02 03:04:05.678+05:30',
 			'1969-12-31 23:59:59.5', '1960-01-02', '23:01:59', PARSE_JSON('{"a": [9007199254740993, null]}'), PARSE_JSON('["x", 1]'),
 			OBJECT_CONSTRUCT('city', 'Bonn'), TO_BINARY('FF01', 'HEX'), ''`,
-		`INSERT INTO customers (id) VALUES (2), (NULL)`,
+		// fakesnow does not mark a NULL timestamp as null on the wire, so twoChunks has that case.
+		`INSERT INTO customers (id, since, seen) VALUES (2, '2027-01-01 00:00:00+00:00', '9999-12-31'), (NULL, '2027-01-01 00:00:00+00:00', '9999-12-31')`,
 		`CREATE TABLE many AS SELECT SEQ4() AS id FROM TABLE(GENERATOR(ROWCOUNT => 25000))`,
 	)
 	rows, _ := all(t, Table{From: from, Name: "customers", Key: "id"})
 	wantRows(t, rows, []string{
 		`9223372036854775807 {"plan":"é \"x\"","mrr":12345678901234567890.123,"share":0.1,"vip":true,"since":"2026-01-01T21:34:05.678Z",` +
 			`"seen":"1969-12-31T23:59:59.5Z","born":"1960-01-02","wakes":"23:01:59","about":{"a":[9007199254740993,null]},"tags":["x",1],"address":{"city":"Bonn"},"uid":"ff01","Odd name":""}`,
-		`2 {"plan":null,"mrr":null,"share":null,"vip":null,"since":null,"seen":null,"born":null,"wakes":null,"about":null,"tags":null,"address":null,"uid":null,"Odd name":null}`,
+		`2 {"plan":null,"mrr":null,"share":null,"vip":null,"since":"2027-01-01T00:00:00Z","seen":"9999-12-31T00:00:00Z","born":null,"wakes":null,"about":null,"tags":null,"address":null,"uid":null,"Odd name":null}`,
 		"bad: the key is empty",
 	})
-	for cursor, want := range map[string]int{"2026-01-01T21:34:05.678Z": 3, "2026-01-01T21:34:05.679Z": 2} {
-		rows, _ = all(t, Table{From: from, Name: "shop.crm.customers", Key: "ID", Columns: []Column{{"Odd name", "odd"}}, Cursor: &Cursor{"since", cursor}, ReadOnly: true})
+	for cursor, want := range map[Cursor]int{
+		{"since", "2026-01-01T21:34:05.678Z"}: 3, {"since", "2026-01-01T21:34:05.679Z"}: 2,
+		{"mrr", "1"}: 3, {"share", "1"}: 2, // NULL is always included
+	} {
+		rows, _ = all(t, Table{From: from, Name: "shop.crm.customers", Key: "ID", Columns: []Column{{"Odd name", "odd"}}, Cursor: &cursor, ReadOnly: true})
 		if len(rows) != want || rows[want-2] != `2 {"odd":null}` {
-			t.Errorf("from %s: got %q, want %d rows", cursor, rows, want)
+			t.Errorf("from %v: got %q, want %d rows", cursor, rows, want)
 		}
 	}
 	rows, names := all(t, Table{From: from, Query: "SELECT id, plan FROM customers WHERE false;", Key: "id", ReadOnly: true})
 	wantRows(t, append(rows, names...), []string{"plan"})
 
-	rows, _ = all(t, Table{From: from, Query: "SELECT id FROM many ORDER BY id"}) // three partitions
+	nines := strings.Repeat("9", 37)
+	rows, _ = all(t, Table{From: from, Key: "id", Query: "SELECT '" + nines + "'::NUMBER(38,1) AS id, '-" + nines + ".7'::NUMBER(38,1) AS n"})
+	wantRows(t, rows, []string{nines + ` {"n":-` + nines + ".7}"})
+
+	rows, _ = all(t, Table{From: from, Query: "SELECT id FROM many ORDER BY id"})
+	if len(rows) != 25000 {
+		t.Fatalf("got %d rows, want 25000", len(rows))
+	}
 	for i, row := range rows {
-		if row != fmt.Sprintf(` {"id":%d}`, i) || len(rows) != 25000 {
-			t.Fatalf("row %d of %d is %s", i, len(rows), row)
+		if row != fmt.Sprintf(` {"id":%d}`, i) {
+			t.Fatalf("row %d is %s", i, row)
 		}
 	}
-	if refusal, ok := errors.AsType[*apiError](readFailure(t, Table{From: from, Name: "absent"})); !ok || refusal.code != "002003" {
+	if refusal, ok := errors.AsType[*gosnowflake.SnowflakeError](readFailure(t, Table{From: from, Name: "absent"})); !ok || refusal.Number != 2003 {
 		t.Errorf("a missing table: %v", refusal)
 	}
 }

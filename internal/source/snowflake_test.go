@@ -2,97 +2,176 @@ package source
 
 import (
 	"context"
-	"crypto/sha256"
-	"crypto/x509"
-	"encoding/base64"
+	"crypto/tls"
 	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
+	"log"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 
+	"github.com/go-json-experiment/json"
 	"github.com/youmark/pkcs8"
 )
 
-// TestSnowflakeValues has the forms of the SQL API that fakesnow does not produce.
+// TestSnowflakeValues has the forms that fakesnow does not produce.
 func TestSnowflakeValues(t *testing.T) {
 	t.Parallel()
 	for _, c := range [][3]string{
-		{"timestamp_tz", "1616173619.250000000 960", `"2021-03-19T17:06:59.25Z"`},
-		{"timestamp_tz", "1616173619000000001 960", `"2021-03-19T17:06:59.000000001Z"`},
-		{"timestamp_ntz", "-0.500000000", `"1969-12-31T23:59:59.5Z"`},
-		{"timestamp_ltz", "253402300799.999999999", `"9999-12-31T23:59:59.999999999Z"`},
-		{"timestamp_ntz", "2021-03-19", ""},
-		{"time", "82919", `"23:01:59"`},
-		{"boolean", "1", "true"},
-		{"real", "-inf", "null"},
-		{"fixed", "100", "100"},
-		{"decfloat", "1.50e+40", "1.50e+40"},
-		{"array", "[\n  undefined,\n  -Infinity,\n  \"\\\" undefined\"\n]", `[null,null,"\" undefined"]`},
-		{"variant", "<a>NaN</a>", `"<a>NaN</a>"`},
+		{"BOOLEAN", "1", "true"},
+		{"REAL", "-inf", "null"},
+		{"FIXED", "100", "100"},
+		{"FIXED", "1,5", ""},
+		{"DECFLOAT", "4.2e1", "42"},
+		{"DECFLOAT", "-1.25e-3", "-0.00125"},
+		{"DECFLOAT", "1.5e400", "1.5e400"},
+		{"ARRAY", "[\n  undefined,\n  -Infinity,\n  \"\\\" undefined\"\n]", `[null,null,"\" undefined"]`},
+		{"VARIANT", "<a>NaN</a>", `"<a>NaN</a>"`},
 	} {
-		got, err := snowflakeFormat(c[0]).append(nil, appendText(nil, []byte(c[1])))
+		got, err := appendSnowflake(nil, c[0], c[1])
 		if (err != nil) != (c[2] == "") || err == nil && string(got) != c[2] {
 			t.Errorf("%s %s: got %s, %v; want %s", c[0], c[1], got, err, c[2])
 		}
 	}
 }
 
-func snowflakeAt(t *testing.T, user, options string, handler http.HandlerFunc) Table {
+// requireNoProbes stops a test before a login that would contact cloud metadata addresses.
+func requireNoProbes(t *testing.T) {
 	t.Helper()
-	server := httptest.NewServer(handler)
-	t.Cleanup(server.Close)
-	return Table{From: "snowflake://" + user + "@xy123.eu-central-1/shop?endpoint=" + server.URL + options, Name: "c", Key: "id"}
+	if os.Getenv("SNOWFLAKE_DISABLE_PLATFORM_DETECTION") != "true" {
+		t.Fatal("the driver's platform detection is on")
+	}
 }
 
-func TestSnowflakeKeyPairAndRetries(t *testing.T) {
+// snowflakeLogin is what the driver sends to log in. fakesnow accepts any.
+type snowflakeLogin struct {
+	Authenticator string `json:"AUTHENTICATOR"`
+	Password      string `json:"PASSWORD"`
+	Token         string `json:"TOKEN"`
+	Environment   struct {
+		Platform []string `json:"PLATFORM"`
+		Minicore string   `json:"CORE_LOAD_ERROR"`
+	} `json:"CLIENT_ENVIRONMENT"`
+}
+
+// snowflakeAt returns a table on a server that accepts every login, asks for telemetry and
+// passes the requests for queries to handler.
+func snowflakeAt(t *testing.T, user, options string, handler http.HandlerFunc) (Table, <-chan snowflakeLogin) {
+	t.Helper()
+	requireNoProbes(t)
+	logins := make(chan snowflakeLogin, 16)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case r.URL.Path == "/session/v1/login-request":
+			var body struct {
+				Data snowflakeLogin `json:"data"`
+			}
+			if err := json.UnmarshalRead(r.Body, &body); err != nil {
+				t.Error(err)
+			}
+			logins <- body.Data
+			fmt.Fprint(w, `{"success":true,"data":{"token":"session","parameters":[{"name":"CLIENT_TELEMETRY_ENABLED","value":true}]}}`)
+		case r.URL.Path == "/session":
+			fmt.Fprint(w, `{"success":true}`)
+		case strings.HasPrefix(r.URL.Path, "/queries/"):
+			handler(w, r)
+		default:
+			t.Errorf("unexpected request for %s", r.URL.Path)
+		}
+	}))
+	t.Cleanup(server.Close)
+	return Table{From: "snowflake://" + user + "@xy123.eu-central-1/shop?endpoint=" + server.URL + options, Name: "c", Key: "id"}, logins
+}
+
+// twoChunks serves a result whose second row is a separate download.
+func twoChunks(w http.ResponseWriter, r *http.Request) {
+	if r.Method == http.MethodGet {
+		fmt.Fprint(w, `["2",null,null]`)
+		return
+	}
+	fmt.Fprintf(w, `{"success":true,"data":{"queryResultFormat":"json","total":2,"rowset":[["1","a","1.5"]],"chunks":[{"url":"http://%s/queries/chunk","rowCount":1}],
+		"rowtype":[{"name":"ID","type":"fixed"},{"name":"PLAN","type":"text"},{"name":"Seen","type":"timestamp_ntz"}]}}`, r.Host)
+}
+
+func TestSnowflakeCredentials(t *testing.T) {
 	t.Parallel()
-	public, _ := x509.MarshalPKIXPublicKey(&testKey().PublicKey)
-	fingerprint := sha256.Sum256(public)
 	encrypted, err := pkcs8.MarshalPrivateKey(testKey(), []byte("hunter2"), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	encryptedFile := file(t, "key.p8", pem.EncodeToMemory(&pem.Block{Type: "ENCRYPTED PRIVATE KEY", Bytes: encrypted}))
-	var calls atomic.Int32
-	handler := func(w http.ResponseWriter, r *http.Request) {
-		claims, err := verifiedClaims(strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "))
-		if err != nil || claims["sub"] != "XY123.USHER" || claims["iss"] != "XY123.USHER.SHA256:"+base64.StdEncoding.EncodeToString(fingerprint[:]) ||
-			r.Header.Get("X-Snowflake-Authorization-Token-Type") != "KEYPAIR_JWT" {
-			w.WriteHeader(http.StatusUnauthorized)
-			return
-		}
-		switch calls.Add(1) % 6 {
-		case 1:
-			w.Header().Set("Retry-After", "0")
-			w.WriteHeader(http.StatusTooManyRequests)
-		case 2, 3:
-			w.WriteHeader(http.StatusAccepted)
-			fmt.Fprint(w, `{"statementHandle":"h"}`)
-		case 4:
-			fmt.Fprint(w, `{"data":[["1","a","b"]],"resultSetMetaData":{"numRows":3,"partitionInfo":[{"rowCount":1},{"rowCount":2}],
-				"rowType":[{"name":"ID","type":"fixed"},{"name":"PLAN","type":"text"},{"name":"Mixed","type":"text"}]}}`)
-		case 5: // the connection breaks after a whole row
-			w.Header().Set("Content-Length", "100")
-			fmt.Fprint(w, `{"data":[["2",null,null],`)
-		default:
-			w.Header().Set("Content-Encoding", "gzip")
-			_, _ = io.WriteString(w, gzipText(`{"data":[["2",null,null],["3","null",""]]}`))
-		}
-	}
-	fromEnv := snowflakeAt(t, "usher", "", handler)
-	fromEnv.Env = envOf(map[string]string{"SNOWFLAKE_PRIVATE_KEY_FILE": encryptedFile, "SNOWFLAKE_PRIVATE_KEY_PASSPHRASE": "hunter2"})
-	for _, table := range []Table{snowflakeAt(t, "usher", "&private_key_file="+file(t, "key.pem", testKeyPEM()), handler), fromEnv} {
+	for _, c := range []struct {
+		user, options string
+		env           map[string]string
+		want          string
+	}{
+		{"usher:p%40ss", "", map[string]string{"SNOWFLAKE_TOKEN": "t"}, "/p@ss/"},
+		{"usher", "", map[string]string{"SNOWFLAKE_PASSWORD": "p"}, "/p/"},
+		{"usher", "", map[string]string{"SNOWFLAKE_TOKEN": "t", "SNOWFLAKE_PASSWORD": "p"}, "PROGRAMMATIC_ACCESS_TOKEN//t"},
+		{"usher:t", "&authenticator=oauth", nil, "OAUTH//t"},
+		{"usher", "&private_key_file=" + file(t, "key.pem", testKeyPEM()), nil, "SNOWFLAKE_JWT//XY123.USHER"},
+		{"usher", "", map[string]string{"SNOWFLAKE_PRIVATE_KEY_FILE": encryptedFile, "SNOWFLAKE_PRIVATE_KEY_PASSPHRASE": "hunter2"}, "SNOWFLAKE_JWT//XY123.USHER"},
+	} {
+		table, logins := snowflakeAt(t, c.user, c.options, twoChunks)
+		table.Env = envOf(c.env)
 		rows, _ := all(t, table)
-		wantRows(t, rows, []string{`1 {"plan":"a","Mixed":"b"}`, `2 {"plan":null,"Mixed":null}`, `3 {"plan":"null","Mixed":""}`})
+		wantRows(t, rows, []string{`1 {"plan":"a","Seen":"1970-01-01T00:00:01.5Z"}`, `2 {"plan":null,"Seen":null}`})
+		login := <-logins
+		if claims, err := verifiedClaims(login.Token); err == nil {
+			login.Token = fmt.Sprint(claims["sub"])
+		}
+		if got := login.Authenticator + "/" + login.Password + "/" + login.Token; got != c.want {
+			t.Errorf("%s%s: got %s, want %s", c.user, c.options, got, c.want)
+		}
+		table.Confined = true
+		if _, err := Open(table); (err != nil) != (c.user+c.options == "usher") {
+			t.Errorf("%s%s, confined: %v", c.user, c.options, err)
+		}
 	}
-	err = readFailure(t, snowflakeAt(t, "usher", "&private_key_passphrase=hunter3&private_key_file="+encryptedFile, handler))
-	if err == nil || strings.Contains(err.Error(), "hunter") {
+	table, _ := snowflakeAt(t, "usher", "&private_key_passphrase=hunter3&private_key_file="+encryptedFile, twoChunks)
+	if err := readFailure(t, table); err == nil || strings.Contains(err.Error(), "hunter") {
 		t.Errorf("a wrong passphrase: %v", err)
+	}
+}
+
+func TestSnowflakeErrorsHaveNoSecrets(t *testing.T) {
+	t.Parallel()
+	table, logins := snowflakeAt(t, "usher:hunter2", "", func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, `{"success":false,"code":"001003","message":"hunter2 at http://127.0.0.1/chunk?signature=hunter3"}`)
+	})
+	if err := readFailure(t, table); err == nil || strings.Contains(err.Error(), "hunter") || !strings.Contains(err.Error(), "001003") {
+		t.Errorf("got %v, want the code without the secrets", err)
+	}
+	if got := (<-logins).Environment; !slices.Equal(got.Platform, []string{"disabled"}) || !strings.Contains(got.Minicore, "disabled") {
+		t.Errorf("got %+v, want platform detection and minicore disabled", got)
+	}
+}
+
+// TestSnowflakeDriverLeavesHomeAlone needs a new process, because the driver looks at the
+// home directory during initialization and at its first login.
+func TestSnowflakeDriverLeavesHomeAlone(t *testing.T) {
+	t.Parallel()
+	home := t.TempDir()
+	invalid := filepath.Join(home, "sf_client_config.json")
+	if err := os.WriteFile(invalid, []byte("invalid"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestSnowflakeErrorsHaveNoSecrets$")
+	child.Env = append(os.Environ(), "HOME="+home, "TMPDIR="+home, "SF_CLIENT_CONFIG_FILE="+invalid,
+		"SF_TEMPORARY_CREDENTIAL_CACHE_DIR=", "XDG_CACHE_DIR=", "SF_DISABLE_MINICORE=", "GITHUB_ACTIONS=")
+	if said, err := child.CombinedOutput(); err != nil || !strings.HasPrefix(string(said), "PASS\n") {
+		t.Errorf("%v: %s", err, said)
+	}
+	if entries, err := os.ReadDir(home); err != nil || len(entries) != 1 {
+		t.Errorf("the home directory holds %v, %v", entries, err)
 	}
 }
 
@@ -100,24 +179,38 @@ func TestSnowflakeCancelsItsStatement(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	var canceled atomic.Bool
-	table := snowflakeAt(t, "usher:token", "", func(w http.ResponseWriter, r *http.Request) {
-		if r.Method == http.MethodGet {
-			cancel()
-		} else if r.URL.Path == "/api/v2/statements/h/cancel" {
-			canceled.Store(true)
+	var aborts atomic.Int32
+	table, _ := snowflakeAt(t, "usher:password", "", func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/queries/v1/abort-request" {
+			aborts.Add(1)
+			w.WriteHeader(http.StatusServiceUnavailable)
+			return
 		}
-		w.WriteHeader(http.StatusAccepted)
-		fmt.Fprint(w, `{"statementHandle":"h"}`)
+		_, _ = io.Copy(io.Discard, r.Body)
+		cancel()
+		<-r.Context().Done()
 	})
-	if _, err := table.Read(ctx, func(Row) error { return nil }); !errors.Is(err, context.Canceled) || !canceled.Load() {
-		t.Errorf("got %v, statement canceled: %v", err, canceled.Load())
+	if _, err := table.Read(ctx, func(Row) error { return nil }); !errors.Is(err, context.Canceled) || aborts.Load() != 1 {
+		t.Errorf("got %v after %d aborts, want a cancellation after one", err, aborts.Load())
+	}
+}
+
+func TestSnowflakeRefusesAnUntrustedCertificate(t *testing.T) {
+	t.Parallel()
+	requireNoProbes(t)
+	server := httptest.NewUnstartedServer(http.NotFoundHandler())
+	server.Config.ErrorLog = log.New(io.Discard, "", 0)
+	server.StartTLS()
+	defer server.Close()
+	err := readFailure(t, Table{From: "snowflake://usher:password@account?endpoint=" + server.URL, Name: "c"})
+	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); !ok {
+		t.Errorf("got %v, want a certificate error", err)
 	}
 }
 
 // TestWarehouseRefusals only opens tables, which connects to nothing.
 func TestWarehouseRefusals(t *testing.T) {
-	for _, name := range []string{"SNOWFLAKE_TOKEN", "SNOWFLAKE_PRIVATE_KEY_FILE", "GOOGLE_OAUTH_ACCESS_TOKEN", "GOOGLE_APPLICATION_CREDENTIALS"} {
+	for _, name := range []string{"SNOWFLAKE_TOKEN", "SNOWFLAKE_PASSWORD", "SNOWFLAKE_PRIVATE_KEY_FILE", "GOOGLE_OAUTH_ACCESS_TOKEN", "GOOGLE_APPLICATION_CREDENTIALS"} {
 		t.Setenv(name, "ambient")
 	}
 	const local = "?endpoint=http://127.0.0.1:1"
@@ -129,6 +222,10 @@ func TestWarehouseRefusals(t *testing.T) {
 		{"snowflake://usher:hunter2@account/shop?endpoint=127.0.0.1", ""},
 		{"snowflake://usher:hunter2@account/shop" + local, "SELECT 1); DELETE FROM c; SELECT (1"},
 		{"snowflake://usher:hunter2@account/shop" + local, "SELECT 1) ->> DELETE FROM c ->> SELECT * FROM (SELECT 1"},
+		{"snowflake://usher:hunter2@account/shop" + local + "/path", ""},
+		{"snowflake://usher:hunter2@account/shop" + local + "&authenticator=externalbrowser", ""},
+		{"snowflake://usher:hunter2@account/shop" + local + "&authenticator=workload_identity", ""},
+		{"snowflake://usher:hunter2@account/shop" + local + "&clientConfigFile=file", ""},
 		{"bigquery://shop/crm" + local, ""},
 		{"bigquery://a:hunter2@shop/crm" + local + "&credentials_file=key", ""},
 		{"bigquery://shop/crm" + local + "&credentials_file=key&maximum_bytes_billed=1GB", ""},

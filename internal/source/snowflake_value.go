@@ -1,9 +1,12 @@
 package source
 
 import (
+	"database/sql/driver"
 	"encoding/hex"
 	"fmt"
+	"math/big"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -11,69 +14,76 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-type snowflakeColumn struct {
-	Name string `json:"name"`
-	Type string `json:"type"`
-}
-
 // snowflakeColumns lowercases the names that Snowflake uppercased because they had no quotes.
-func snowflakeColumns(described []snowflakeColumn) []resultColumn {
-	columns := make([]resultColumn, len(described))
-	taken := make(map[string]bool)
-	for _, c := range described {
-		taken[c.Name] = true
-	}
-	for i, c := range described {
-		if lower := strings.ToLower(c.Name); snowflakeName(lower) == c.Name && !taken[lower] {
-			c.Name = lower
+// The cells of these columns come from appendSnowflake and need no further conversion.
+func snowflakeColumns(names, kinds []string) []resultColumn {
+	unchanged := func(to []byte, cell jsontext.Value) ([]byte, error) { return append(to, cell...), nil }
+	columns := make([]resultColumn, len(names))
+	for i, name := range names {
+		if lower := strings.ToLower(name); snowflakeName(lower) == name && !slices.Contains(names, lower) {
+			name = lower
 		}
-		kind := strings.ToLower(c.Type)
-		columns[i] = resultColumn{name: c.Name, format: snowflakeFormat(kind), float: kind == "real"}
+		columns[i] = resultColumn{name: name, format: unchanged, float: kinds[i] == "REAL"}
 	}
 	return columns
 }
 
-func snowflakeFormat(kind string) cellFormat {
-	switch kind {
-	case "fixed", "decfloat":
-		return scalar(decimalCell)
-	case "real":
-		return scalar(floatCell)
-	case "boolean":
-		return scalar(booleanCell)
-	case "binary":
-		return scalar(func(to []byte, text string) ([]byte, error) {
-			_, err := hex.DecodeString(text)
-			return appendText(to, []byte(strings.ToLower(text))), err
-		})
-	case "date":
-		return timeCell(time.DateOnly, func(text string) (time.Time, error) {
-			days, err := strconv.ParseInt(text, 10, 32)
-			return time.Unix(days*86400, 0), err
-		})
-	case "time":
-		return timeCell(timeOfDay, snowflakeInstant)
-	case "timestamp_ntz", "timestamp_ltz", "timestamp_tz":
-		return timeCell(time.RFC3339Nano, snowflakeInstant)
-	case "variant", "object", "array", "map", "vector":
-		return scalar(variantCell)
+// appendSnowflake appends the JSON form of a value from a column of the given type.
+func appendSnowflake(to []byte, kind string, value driver.Value) ([]byte, error) {
+	switch value := value.(type) {
+	case nil:
+		return appendNull(to), nil
+	case bool:
+		return strconv.AppendBool(to, value), nil
+	case float64:
+		return appendFloat(to, value), nil
+	case []byte:
+		return append(hex.AppendEncode(append(to, '"'), value), '"'), nil
+	case time.Time:
+		switch kind {
+		case "DATE":
+			return appendFormatted(to, value, time.DateOnly), nil
+		case "TIME":
+			return appendFormatted(to, value, timeOfDay), nil
+		}
+		return appendTime(to, value), nil
+	case string:
+		return appendSnowflakeText(to, kind, value)
 	}
-	return scalar(textCell)
+	return to, fmt.Errorf("cannot read a %s as %T", kind, value)
 }
 
-// epochSeconds matches seconds since 1970 in UTC. The zone that may follow does not change
-// the instant. The API reference also shows nanoseconds without a decimal point.
-var epochSeconds = regexp.MustCompile(`^(-?)(?:(\d{1,12})(?:\.(\d{1,9}))?|(\d{4,12})(\d{9}))(?: \d+)?$`)
-
-func snowflakeInstant(text string) (time.Time, error) {
-	m := epochSeconds.FindStringSubmatch(text)
-	if m == nil {
-		return time.Time{}, fmt.Errorf("%q is not a number of seconds", text)
+// appendSnowflakeText converts what the driver gives as text: exact numbers, semi-structured
+// values and, if the account sends results as JSON, floating-point numbers and booleans.
+func appendSnowflakeText(to []byte, kind, text string) ([]byte, error) {
+	switch kind {
+	case "FIXED":
+		return decimalCell(to, text)
+	case "DECFLOAT":
+		return decimalCell(to, withoutExponent(text))
+	case "REAL":
+		return floatCell(to, text)
+	case "BOOLEAN":
+		return booleanCell(to, text)
+	case "VARIANT", "OBJECT", "ARRAY", "MAP", "VECTOR":
+		return variantCell(to, text)
 	}
-	// The pattern has checked both numbers.
-	seconds, _ := strconv.ParseInt(m[1]+m[2]+m[4], 10, 64)
-	nanos, _ := strconv.ParseInt(m[1]+(m[3] + m[5] + "000000000")[:9], 10, 64)
-	return time.Unix(seconds, nanos), nil
+	return textCell(to, text)
+}
+
+var smallExponent = regexp.MustCompile(`e-?[0-3]?\d$`)
+
+// withoutExponent expands a number of ordinary size: the driver writes the key 42 as 4.2e1.
+func withoutExponent(text string) string {
+	if !smallExponent.MatchString(text) {
+		return text
+	}
+	n, ok := new(big.Rat).SetString(text)
+	if !ok {
+		return text
+	}
+	digits, _ := n.FloatPrec() // exact for every decimal
+	return n.FloatString(digits)
 }
 
 // beyondJSON matches a string, or a word that Snowflake adds to JSON. An SQL NULL in an

@@ -71,8 +71,7 @@ func (t Table) warehouseSQL(quote func(string) string, since string) string {
 	return t.sql(quote) + " WHERE (" + fmt.Sprintf(since, column, literal) + " OR " + column + " IS NULL)"
 }
 
-// cellFormat appends the JSON form of a cell that is not null. Both warehouses send
-// scalars as JSON strings.
+// cellFormat appends the JSON form of a cell that is not null.
 type cellFormat func(to []byte, cell jsontext.Value) ([]byte, error)
 
 func (f cellFormat) append(to []byte, cell jsontext.Value) ([]byte, error) {
@@ -82,7 +81,7 @@ func (f cellFormat) append(to []byte, cell jsontext.Value) ([]byte, error) {
 	return f(to, cell)
 }
 
-// scalar makes a cellFormat of a function that converts a cell's text.
+// scalar makes a cellFormat of a function that converts the text of a JSON string.
 func scalar(convert func(to []byte, text string) ([]byte, error)) cellFormat {
 	return func(to []byte, cell jsontext.Value) ([]byte, error) {
 		if cell.Kind() != '"' {

@@ -52,7 +52,6 @@ func temporaryStatus(status int) bool {
 // response is a complete HTTP response. Its body stays compressed, so that a failed
 // transfer can be retried before any of its rows is delivered.
 type response struct {
-	status  int
 	body    []byte
 	gzipped bool
 }
@@ -152,19 +151,19 @@ func (c *apiClient) send(ctx context.Context, path string, body any) (*response,
 		return nil, err
 	}
 	defer func() { _ = received.Body.Close() }() // it was only read
-	r := &response{status: received.StatusCode, gzipped: received.Header.Get("Content-Encoding") == "gzip"}
+	r := &response{gzipped: received.Header.Get("Content-Encoding") == "gzip"}
 	if r.body, err = io.ReadAll(io.LimitReader(received.Body, responseMax+1)); err != nil {
 		return nil, err
 	}
 	if len(r.body) > responseMax {
 		return nil, fmt.Errorf("%w: a page is larger than %d MiB", errResponse, responseMax>>20)
 	}
-	if r.status == http.StatusOK || r.status == http.StatusAccepted {
+	if received.StatusCode == http.StatusOK {
 		return r, nil
 	}
-	refusal := &apiError{status: r.status, temporary: temporaryStatus(r.status), retryAfter: received.Header.Get("Retry-After")}
+	refusal := &apiError{status: received.StatusCode, temporary: temporaryStatus(received.StatusCode), retryAfter: received.Header.Get("Retry-After")}
 	if c.explain(r, refusal); refusal.message == "" {
-		refusal.message = http.StatusText(r.status)
+		refusal.message = http.StatusText(received.StatusCode)
 	}
 	refusal.message = strings.ReplaceAll(strings.Join(strings.Fields(refusal.message), " "), token, "[token]")
 	return nil, refusal

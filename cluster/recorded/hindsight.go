@@ -40,16 +40,13 @@ type Late struct {
 // pointsMax is at how many instants it is told how many people are in the audience.
 const pointsMax = 61
 
-// The two definitions, while they are compared. No audience can be called so.
-const (
-	withDraft    = membership.AudienceKey(probePrefix + "with")
-	withoutDraft = membership.AudienceKey(probePrefix + "without")
-)
+// backtested is the key of a definition during a backtest. No audience can be called so.
+const backtested = membership.AudienceKey(probePrefix + "backtest")
 
 // Hindsight runs the log of one partition, from its beginning, and tells of the time from
 // since until until, Unix milliseconds.
 func (r *Installation) Hindsight(ctx context.Context, draft *audience.Definition, p int, since, until int64) (*Forecast, error) {
-	set, err := r.bothOf(ctx, draft)
+	defs, err := r.defined(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -58,8 +55,14 @@ func (r *Installation) Hindsight(ctx context.Context, draft *audience.Definition
 		h.out.At = append(h.out.At, since+(until-since)*i/(pointsMax-1))
 	}
 	h.with, h.without = newSide(), newSide()
-	silent := func(membership.Position, []byte) {} // the log has what was given
-	run := dryrun.NewPart(set, SessionConfig(&r.Settings), r.Part(p, silent), h.hear)
+	if now := defs[draft.Audience]; now != nil {
+		if err := r.addRun(ctx, h, h.without, now, defs, p); err != nil {
+			return nil, err
+		}
+	}
+	if err := r.addRun(ctx, h, h.with, draft, defs, p); err != nil {
+		return nil, err
+	}
 	err = r.Log(ctx, p, func(m *Message) error {
 		if m.At > until {
 			return ErrEnough
@@ -67,34 +70,42 @@ func (r *Installation) Hindsight(ctx context.Context, draft *audience.Definition
 		if h.out.Begins == 0 {
 			h.out.Begins = m.At
 		}
-		if err := h.pass(run, m.At); err != nil {
+		if err := h.pass(m.At); err != nil {
 			return err
 		}
-		_ = run.Apply(m.Message) // what cannot be used changes nothing
+		for _, run := range h.runs {
+			_ = run.Apply(m.Message) // what cannot be used changes nothing
+		}
 		return ctx.Err()
 	})
 	if err != nil && err != ErrEnough { //nolint:errorlint // the very same
 		return nil, err
 	}
-	if err := h.pass(run, until+1); err != nil {
+	if err := h.pass(until + 1); err != nil {
 		return nil, err
 	}
 	h.conclude()
 	return &Forecast{At: until, Done: 1, Of: r.Settings.Partitions, Past: h.out}, nil
 }
 
-// bothOf compiles the draft and what it would replace, under names of their own, with
-// those that they refer to.
-func (r *Installation) bothOf(ctx context.Context, draft *audience.Definition) (*rules.RuleSet, error) {
-	defs, err := r.defined(ctx)
+// addRun adds the run of one side of a backtest: a definition and those that it refers to.
+// Each side has its own run, because both may need the audience's real key.
+func (r *Installation) addRun(ctx context.Context, h *looking, s *side, d *audience.Definition, defs map[membership.AudienceKey]*audience.Definition, p int) error {
+	key := backtested // recorded merges then bring none of the live audience's memberships
+	if d.Holdout != nil {
+		key = d.Audience // the split depends on it
+	}
+	set, err := r.compile(ctx, 1, closure([]*audience.Definition{called(d, key)}, defs))
 	if err != nil {
-		return nil, err
+		return err
 	}
-	wanted := []*audience.Definition{called(draft, withDraft)}
-	if now := defs[draft.Audience]; now != nil {
-		wanted = append(wanted, called(now, withoutDraft))
-	}
-	return r.compile(ctx, 1, closure(wanted, defs))
+	silent := func(membership.Position, []byte) {} // the log has what was given
+	h.runs = append(h.runs, dryrun.NewPart(set, SessionConfig(&r.Settings), r.Part(p, silent), func(t *membership.Published) {
+		if t.Audience == key {
+			h.hear(s, t)
+		}
+	}))
+	return nil
 }
 
 // Alone compiles a draft with the audiences that it refers to, and nothing else.
@@ -129,9 +140,6 @@ func (r *Installation) defined(ctx context.Context) (map[membership.AudienceKey]
 func called(d *audience.Definition, name membership.AudienceKey) *audience.Definition {
 	alike := *d
 	alike.Audience, alike.Status = name, audience.Active
-	if name != d.Audience { // another key would hold out other users
-		alike.Holdout = nil
-	}
 	return &alike
 }
 
@@ -165,14 +173,17 @@ func newSide() *side {
 type looking struct {
 	out           *Hindsight
 	with, without *side
+	runs          []*dryrun.Run
 	entries       []Late // by the draft, in the time that is looked at
 }
 
 // pass lets time pass to an instant, and notes how many are in the audience on the way.
-func (h *looking) pass(run *dryrun.Run, to int64) error {
+func (h *looking) pass(to int64) error {
 	for next := len(h.out.With); next < pointsMax && h.out.At[next] < to; next++ {
-		if err := run.Advance(h.out.At[next]); err != nil {
-			return err
+		for _, run := range h.runs {
+			if err := run.Advance(h.out.At[next]); err != nil {
+				return err
+			}
 		}
 		if next == 0 {
 			for _, s := range []*side{h.with, h.without} {
@@ -186,15 +197,7 @@ func (h *looking) pass(run *dryrun.Run, to int64) error {
 	return nil
 }
 
-func (h *looking) hear(t *membership.Published) {
-	s := h.with
-	switch t.Audience {
-	case withDraft:
-	case withoutDraft:
-		s = h.without
-	default:
-		return // one that they refer to
-	}
+func (h *looking) hear(s *side, t *membership.Published) {
 	within := len(h.out.With) > 0 && t.Position.At >= h.out.At[0]
 	if within {
 		s.changes++

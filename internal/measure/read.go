@@ -56,7 +56,11 @@ func Scan(ctx context.Context, conn *bus.Conn, d *audience.Definition, progress 
 	if err != nil {
 		return nil, err
 	}
-	c, m := newCollector(d), startMeter(total, progress)
+	c := newCollector(d)
+	if c.firstRevision, err = unsavedStart(ctx, conn, d); err != nil {
+		return nil, err
+	}
+	m := startMeter(total, progress)
 	err = conn.FollowSnapshots(ctx, last, func(key membership.UserKey, data []byte) error {
 		c.addRecord(key, data)
 		m.scanned.Add(1)
@@ -81,6 +85,8 @@ type collector struct {
 	measurement uint64
 	within      audience.Millis
 
+	firstRevision uint64 // snapshots of earlier revisions precede the measurement
+
 	seeds       [2]maphash.Seed
 	index       map[[2]uint64]int
 	enrollments []rules.Enrollment // At is Never for a key that has lost its enrollment
@@ -104,6 +110,11 @@ func (c *collector) addRecord(key membership.UserKey, data []byte) {
 	if err != nil {
 		c.unreadable++
 		return
+	}
+	if c.firstRevision > 0 {
+		if head, err := partition.DecodeSnapshotHead(data); err == nil && head.Revision < c.firstRevision {
+			return
+		}
 	}
 	c.add(key, state)
 }

@@ -60,15 +60,17 @@ func movedPackages() map[string]string {
 }
 
 // isAlias reports whether a change only replaces types by their namesakes in a new location.
+// In the signatures of a forwarding package, apidiff prints both without a package path.
 func isAlias(line string) bool {
-	_, change, _ := strings.Cut(strings.TrimSpace(line), ": changed from ")
+	name, change, changed := strings.Cut(strings.TrimSpace(line), ": changed from ")
 	from, to, _ := strings.Cut(change, " to ")
 	moved := false
 	for old, now := range movedPackages() {
-		moved = moved || strings.Contains(to, now+".")
+		forwarder := strings.HasPrefix(name, "- ."+strings.TrimPrefix(old, module)+".")
+		moved = moved || forwarder || strings.Contains(to, now+".")
 		from, to = strings.ReplaceAll(from, old+".", ""), strings.ReplaceAll(to, now+".", "")
 	}
-	return moved && from == to
+	return changed && moved && from == to
 }
 
 // TestFlags fails if a command or flag is gone, or a flag changed its shorthand,

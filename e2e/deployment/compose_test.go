@@ -35,7 +35,7 @@ func TestComposeCluster(t *testing.T) {
 		for _, volume := range service.Volumes {
 			parts, local := strings.Split(volume, ":"), t.TempDir()
 			if strings.HasPrefix(volume, "./") {
-				local = filepath.Join("../../deploy", parts[0])
+				local = filepath.Join("..", "..", "deploy", parts[0])
 			}
 			paths = append(paths, parts[1], local)
 		}

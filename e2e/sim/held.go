@@ -67,8 +67,8 @@ func (w *world) held(o *owner, key membership.UserKey) []membership.Transition {
 
 // latest returns a key's session, active or not, or nil if it has none.
 func (w *world) latest(o *owner, key membership.UserKey) (s *session.Session) {
-	if s = o.sessions[key]; s != nil {
-		return s
+	if active := o.sessions[key]; active != nil {
+		return active
 	}
 	w.bus.ReadSnapshot(o.p, partition.ReadSnapshot{Key: key}, func(in partition.SnapshotRead) {
 		snapshot, err := partition.DecodeSnapshot(in.Data)

@@ -30,7 +30,7 @@ type Message struct {
 	Data    []byte    `json:"data"`
 }
 
-// Prefix, followed by a stream's name, is the subject that [Get] publishes on.
+// Prefix starts the subject that [Get] publishes on. The stream's name follows it.
 const Prefix = "$JS.API.STREAM.MSG.GET."
 
 // Get returns the selected message, or nil if there is none. The context needs a deadline,

@@ -96,7 +96,7 @@ func (f *file) readCSV(ctx context.Context, text, column string) error {
 	_, err := table.Read(ctx, func(r source.Row) error {
 		if row++; r.Bad != nil {
 			f.reject(row, "", r.Bad.Error())
-			return nil
+			return nil //nolint:nilerr // the bad row is reported as rejected, and reading continues
 		}
 		return f.add(row, strings.TrimSpace(string(r.Key)))
 	})

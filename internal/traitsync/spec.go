@@ -235,6 +235,14 @@ func (t *storedTable) check(needsKey bool) *fieldError {
 	case needsKey && t.Key == "":
 		return wrongField("key", "name the column that holds the user id")
 	}
+	named := make(map[string]string, len(t.Columns))
+	for _, c := range t.Columns {
+		if other, taken := named[c.As]; taken {
+			return wrongField("columns", "%s and %s would both be named %s; rename or remove one",
+				audience.ClipWord(other), audience.ClipWord(c.Name), audience.ClipWord(c.As))
+		}
+		named[c.As] = c.Name
+	}
 	for field, probe := range map[string]source.Table{"types": {Types: t.Types}, "format": {Format: t.Format}, "encoding": {Encoding: t.Encoding}} {
 		probe.From = "-"
 		probe.Stdin = strings.NewReader("")

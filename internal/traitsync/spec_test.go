@@ -71,6 +71,7 @@ func TestInvalidDocuments(t *testing.T) {
 		{table + "removed: maybe", "removed", 5},
 		{table + "columns: [{a: b, c: d}]", "columns.0", 5},
 		{table + "columns: plan", "columns", 5},
+		{table + "columns: [plan, {plan: tier}]", "columns", 5},
 		{table + "types: {a: blob}", "types", 5},
 		{table + "overlap: 5m", "overlap", 5},
 		{table + "cursor: v\noverlap: -1", "overlap", 6},

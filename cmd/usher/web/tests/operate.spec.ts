@@ -112,6 +112,18 @@ test('a destination is mapped, tested, paused and redriven, and a user shows its
   ])
   await inspect('deliveries')
 
+  // A vendor's format is chosen in the form, and does not follow to another vendor.
+  await steps.draftDestination(page, { name: 'vendor', audience: 'cart', url: `http://${host}/` })
+  await field(page, 'Send to').selectOption('segment')
+  await field(page, 'Send as').selectOption('identify')
+  await expect(page.getByTestId('request-body')).toContainText('"type": "identify"')
+  await expect(page.getByRole('region', { name: 'Fields' })).toContainText('traits.email')
+  await field(page, 'Send to').selectOption('braze')
+  await field(page, 'Mode').selectOption('trigger')
+  await expect(field(page, 'Send as')).toHaveValue('event')
+  await expect(page.getByTestId('request-body')).toContainText('"events"')
+  await expect(page.getByRole('region', { name: 'Preview' })).toContainText('Skip anonymous users')
+
   // An edit keeps what the form does not show.
   const kept = ['# by the CRM team', 'attempts: 3', '9007199254740993', '"a.b"']
   node.apply(`${kept[0]}\ndestination: crm\nurl: http://${host}/\n${kept[1]}\nmap: {"a.b": ${kept[2]}}\n`)
@@ -223,6 +235,10 @@ test('a source is mapped with a preview, runs on request and reports a changed f
   await expect(page.getByRole('alert')).toContainText('missing.csv')
   await field(page, 'Path').fill('customers.csv')
   await button(page, 'Read columns').click()
+  await expect(page.getByText('also one that is added later')).toBeVisible()
+  await field(page, 'Trait for tier').fill('notes')
+  await button(page, 'Create source').click()
+  await expect(page.getByRole('alert')).toContainText('both be named')
   await field(page, 'Trait for tier').fill('plan')
   await page.getByRole('checkbox', { name: 'notes' }).uncheck()
   await button(page, 'Preview').click()
@@ -244,4 +260,27 @@ test('a source is mapped with a preview, runs on request and reports a changed f
   await inspect('sources')
   await steps.search(page, 'pros')
   await expect(page.getByRole('region', { name: 'Members' }).getByRole('listitem')).toHaveText([/^ann/])
+})
+
+test('a slow apply leaves the user on the page that they opened meanwhile', async ({ page }) => {
+  await using node = await new Node().start()
+  await page.goto(node.console)
+  await link(page, 'New audience').click()
+  await page
+    .getByRole('textbox', { name: 'YAML' })
+    .fill('audience: pros\npublic: false\nwhen: {trait: plan, eq: pro}\n')
+  await expect(page.getByRole('region', { name: 'Impact preview' })).toContainText('all users evaluated')
+  await page.route('**/console/change/apply', async (route) => {
+    await steps.openView(page, 'Sources')
+    await expect(page.getByRole('heading', { name: 'Sources', exact: true })).toBeVisible()
+    await route.continue()
+  })
+  const applied = page.waitForResponse('**/console/change/apply')
+  await page.getByRole('button', { name: /^Apply/ }).click()
+  await (await applied).finished()
+  await page.waitForResponse(/\/v1\/syncs\b/) // the next poll of the page that is still open
+  await expect(page).toHaveURL(/#\/sources$/)
+  await steps.openView(page, 'Overview')
+  await link(page, 'New audience').click()
+  await expect(page.getByRole('textbox', { name: 'Name' })).toHaveValue('New audience')
 })

@@ -36,6 +36,14 @@ function decode(text: string): string {
 
 export const route = new Route()
 
+/** Returns a function that navigates only while the current page is still shown, so that a slow save does not pull the user back. */
+export function navigateWhileShown(): (hash: string) => void {
+  const { view, of } = route
+  return (hash) => {
+    if (route.view === view && route.of === of) location.hash = hash
+  }
+}
+
 /** A person, with an audience, at an instant; draft is the key of the drafts by which it is to be told why. */
 export function person(key: string, audience?: string, at?: number, draft?: string): string {
   const query = new URLSearchParams()

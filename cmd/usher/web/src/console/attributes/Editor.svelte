@@ -4,6 +4,7 @@
   import { keepAsking } from '../ask'
   import { drafts } from '../drafts'
   import { rest } from '../rest'
+  import { navigateWhileShown } from '../route.svelte'
   import Ask from '../rule/Ask.svelte'
   import { catalog } from '../rule/catalog.svelte'
   import Definition from '../rule/Definition.svelte'
@@ -18,6 +19,7 @@
 
   const template = 'attribute: new_attribute\nvalue:\n'
   const draft = new Draft()
+  const navigate = navigateWhileShown()
   const key = $derived(prefix + name)
   const ready = $derived(who.editor && draft.changed && draft.isAttribute && draft.checked?.changes !== undefined)
   let asks = $state<'apply' | 'delete'>()
@@ -42,20 +44,21 @@
 
   async function apply() {
     ;[asks, waits, lookedUp] = [undefined, true, '']
-    const text = draft.text
+    const [text, draftKey] = [draft.text, key]
     const done = await draft.apply(text)
     waits = false
     if (!done) return
     draft.stored = { yaml: text, version: done.version }
-    drafts.delete(key)
-    location.hash = `#/attributes/${done.audience.slice(prefix.length)}`
+    drafts.delete(draftKey)
+    navigate(`#/attributes/${done.audience.slice(prefix.length)}`)
   }
 
   async function remove() {
     asks = undefined
+    const draftKey = key
     if (!(await draft.delete(key))) return
-    drafts.delete(key)
-    location.hash = '#/attributes'
+    drafts.delete(draftKey)
+    navigate('#/attributes')
   }
 
   /** Resolves a conflict: the draft becomes an edit of their version, or is replaced by it. */

@@ -8,12 +8,12 @@
   import SelectField from '../manage/SelectField.svelte'
   import TextField from '../manage/TextField.svelte'
   import { rest } from '../rest'
-  import { audience, route } from '../route.svelte'
-  import { carriedChoice, documentOf, type Form, formOf, transitionChoices } from './form'
+  import { audience, navigateWhileShown, route } from '../route.svelte'
+  import { bodyOf, carriedChoice, documentOf, type Form, formOf, transitionChoices } from './form'
   import MemberField from './MemberField.svelte'
   import Request from './Request.svelte'
   import Rows from './Rows.svelte'
-  import { destination, presets } from './words'
+  import { bodies, destination, exampleFields, presets } from './words'
 
   /** Adds a destination, or edits a stored one. */
   let { stored }: { stored?: Resource } = $props()
@@ -23,19 +23,23 @@
   let form = $state(structuredClone(before))
   let member = $state('')
   const saving = new Action()
+  const navigate = navigateWhileShown()
   const preview = new Latest<Schemas['DestinationPreview']>()
   const carried = new Latest<string[]>()
 
   const http = $derived(form.to === 'http')
+  const body = $derived(bodyOf(form))
   const needsURL = $derived(http || form.to === 'braze')
   const exampleSecret = $derived(`\${${http ? 'SIGNING_SECRET' : form.to.toUpperCase() + '_KEY'}}`)
   const from = $derived(form.audience.trim())
   const choices = $derived([...transitionChoices, ...(carried.value ?? []).map(carriedChoice)])
 
-  function textOf(f: Form): string {
-    // A body format belongs to one preset.
-    const body = f.to === before.to ? {} : { body: '' }
-    return withChanges(original, documentOf(before), { ...documentOf(f), ...body })
+  const textOf = (f: Form) => withChanges(original, documentOf(before), documentOf(f))
+
+  /** A body format belongs to one preset. */
+  function setPreset(to: string) {
+    form.to = to
+    form.body = to === before.to ? before.body : ''
   }
 
   $effect(() => {
@@ -61,7 +65,7 @@
   async function save(event: SubmitEvent) {
     event.preventDefault()
     if (await saving.run(async () => putResource('destination', form.name, textOf($state.snapshot(form)), stored))) {
-      location.hash = destination(form.name)
+      navigate(destination(form.name))
     }
   }
 </script>
@@ -80,7 +84,7 @@
           maxlength={64}
           disabled={!!stored}
         />
-        <SelectField label="Send to" bind:value={form.to} options={presets} />
+        <SelectField label="Send to" bind:value={() => form.to, setPreset} options={presets} />
         {#if http}
           <TextField label="Signing secret" hint="Optional." bind:value={form.secret} placeholder={exampleSecret} />
         {:else}
@@ -120,6 +124,13 @@
             ['trigger', 'Trigger: new entries only'],
           ]}
         />
+        {#if body}
+          <SelectField
+            label="Send as"
+            bind:value={() => body, (b) => (form.body = b)}
+            options={bodies[form.to] ?? []}
+          />
+        {/if}
         <TextField label="Rate limit" hint="Optional. Requests, such as 100/s or 600/m." bind:value={form.rate} />
         {#if form.mode === 'trigger'}
           <TextField label="Maximum age" hint="Optional. Skip older entries, such as 10m." bind:value={form.maxAge} />
@@ -141,8 +152,11 @@
     <section class="card panel" aria-label="Fields">
       <h2>Fields</h2>
       <p class="quiet">
-        {http ? 'They replace the default body, the whole transition.' : "They are merged into the vendor's payload."}
-        A dot nests, as in <code>profile.email</code>. To send a trait or a cart, carry it in the
+        {body === 'usher'
+          ? 'They replace the default body, the whole transition.'
+          : 'They are merged into the payload.'}
+        A dot nests. For example: <code>{exampleFields[body || form.to]?.join(', ')}</code>. To send a trait or a cart,
+        carry it in the
         {#if from}<a href={audience(from)}>audience</a>{:else}audience{/if}.
       </p>
       <Rows bind:rows={form.map} noun="Field" {choices} first="userId" />
@@ -159,7 +173,8 @@
       <p class="warning" role="status">{preview.error}</p>
     {:else if preview.value}
       {#each preview.value.findings as finding, i (i)}
-        <p class="warning">{finding.message.replace(/^destination \S+ /, 'Warning: ')}; {finding.remedy}.</p>
+        {@const remedy = finding.remedy?.replace('add users: known', 'select “Skip anonymous users”')}
+        <p class="warning">{finding.message.replace(/^destination \S+ /, 'Warning: ')}; {remedy}.</p>
       {/each}
       <Request request={preview.value.request} />
     {/if}

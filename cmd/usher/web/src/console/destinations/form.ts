@@ -1,6 +1,7 @@
 // The form's view of a destination's document.
 
 import { type Fields, isFields, readValue, textOf, writeValue } from '../manage/document'
+import { bodies } from './words'
 
 /** One field of the payload, or one header. */
 export interface Row {
@@ -75,6 +76,7 @@ export function formOf(d: Fields) {
     name: textOf(d.destination),
     audience: textOf(d.audience),
     to: textOf(d.to) || 'http',
+    body: textOf(d.body),
     url: textOf(d.url),
     secret: [d.secret ?? []].flat().join(', '),
     credentials: textOf(d.credentials),
@@ -90,6 +92,12 @@ export function formOf(d: Fields) {
 
 export type Form = ReturnType<typeof formOf>
 
+/** Returns the body format in effect, or '' for a preset that has only one. */
+export function bodyOf(f: Form): string {
+  if (f.body) return f.body
+  return f.to === 'braze' && f.mode === 'trigger' ? 'event' : (bodies[f.to]?.[0]?.[0] ?? '')
+}
+
 export function documentOf(f: Form): Fields {
   const [http, trigger] = [f.to === 'http', f.mode === 'trigger']
   const secrets = f.secret.split(',').map((secret) => secret.trim())
@@ -97,6 +105,7 @@ export function documentOf(f: Form): Fields {
     destination: f.name,
     audience: f.audience.trim(),
     to: f.to,
+    body: f.body,
     url: f.url.trim(),
     secret: !http ? '' : secrets.length > 1 ? secrets : secrets[0],
     credentials: http ? '' : f.credentials.trim(),

@@ -10,6 +10,34 @@ export const presets = [
   ['fcm', 'Firebase Cloud Messaging'],
 ] as const
 
+/** The body formats of the presets that have several. */
+export const bodies: Record<string, [body: string, label: string][]> = {
+  http: [
+    ['usher', 'The transition'],
+    ['segment', 'A Segment track call'],
+  ],
+  segment: [
+    ['track', 'An event (track)'],
+    ['identify', 'A trait (identify)'],
+  ],
+  braze: [
+    ['attribute', 'A custom attribute'],
+    ['event', 'A custom event'],
+  ],
+}
+
+/** Field names that mean something to the receiver, by body format or else by preset. */
+export const exampleFields: Record<string, string[]> = {
+  usher: ['user.email'],
+  segment: ['event', 'properties.cart'],
+  track: ['event', 'properties.cart'],
+  identify: ['traits.email'],
+  attribute: ['email', 'first_name'],
+  event: ['name', 'email', 'properties.cart'],
+  klaviyo: ['metric', 'profile.email', 'properties.cart'],
+  fcm: ['token', 'notification.title', 'notification.body'],
+}
+
 export const presetName = (to = 'http') => presets.find(([name]) => name === to)?.[1] ?? to
 
 export const states: Record<Status['state'], { label: string; tone: string; meaning?: string }> = {

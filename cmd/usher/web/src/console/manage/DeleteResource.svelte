@@ -1,15 +1,17 @@
 <script lang="ts">
   import type { Snippet } from 'svelte'
+  import { navigateWhileShown } from '../route.svelte'
   import Dialog from './Dialog.svelte'
   import { deleteResource } from './resource'
 
   /** A button that deletes a stored resource after a confirmation, and then goes to `back`. */
   let { kind, name, back, children }: { kind: string; name: string; back: string; children: Snippet } = $props()
   let asking = $state(false)
+  const navigate = navigateWhileShown()
 
   async function submit() {
     await deleteResource(kind, name)
-    location.hash = back
+    navigate(back)
   }
 </script>
 

@@ -5,7 +5,7 @@
   import { drafts } from '../drafts'
   import History from '../History.svelte'
   import { live } from '../live.svelte'
-  import { audience, route } from '../route.svelte'
+  import { audience, navigateWhileShown, route } from '../route.svelte'
   import { who } from '../who.svelte'
   import { count, number, rate, when } from '../words'
   import Ask from './Ask.svelte'
@@ -24,6 +24,7 @@
   let { key, trouble, children }: { key: string; trouble: string; children: Snippet } = $props() // its members, and trouble with them
 
   const draft = new Draft()
+  const navigate = navigateWhileShown()
   const statuses = ['active', 'shadow', 'paused'] as const
   const keeping = 300 // ms until comments and layout of what somebody applied are stored, too
   const template = 'audience: new-audience\nname: New audience\npublic: false\nwhen:\n'
@@ -142,13 +143,14 @@
 
   async function apply() {
     ;[asks, waits, said] = [undefined, true, '']
-    const text = draft.text
+    const [text, draftKey] = [draft.text, key]
     const done = await draft.apply(text)
     waits = false
     if (!done) return
+    if (drafts.get(draftKey)?.text === text) drafts.delete(draftKey) // the page may be closed by now
     draft.stored = { yaml: text, version: done.version, by: who.name, at: new Date().toISOString() }
     said = done.inForce ? `Version ${done.version} is active.` : `Version ${done.version} is saved and becomes active when all nodes have loaded it.`
-    if (done.audience !== key) location.hash = audience(done.audience)
+    if (done.audience !== key) navigate(audience(done.audience))
   }
 
   async function shadow() {
@@ -158,7 +160,7 @@
     const other = live.row(next)
     const done = await draft.apply(set(set(draft.text, ['audience'], next), ['status'], 'shadow'), other?.version ?? 0)
     waits = false
-    if (done) location.hash = audience(next)
+    if (done) navigate(audience(next))
   }
 
   /** Makes a draft of what is tried in the shadow. */
@@ -169,7 +171,7 @@
 
   async function takeAway() {
     ;[asks, waits] = [undefined, true]
-    if (await draft.delete(key)) location.hash = '#/'
+    if (await draft.delete(key)) navigate('#/')
     else waits = false
   }
 

@@ -63,6 +63,9 @@
         Started {when(Date.parse(run.started), live.now)} on {run.node}; {run.mode}; took {span(run.seconds * 1000)}.
       </p>
       {#if run.error}<p class="failure">{run.error}</p>{/if}
+      {#if run.bad && who.admin}
+        <p class="quiet">Select Edit and then Preview to see which of the first rows are bad, and why.</p>
+      {/if}
       {#if run.code === 'source_changed' && who.admin}
         <div class="actions">
           <button class="button" disabled={underWay} onclick={() => (accepting = true)}>Accept the change</button>

@@ -9,6 +9,7 @@
   import Table from '../manage/Table.svelte'
   import TextField from '../manage/TextField.svelte'
   import { rest } from '../rest'
+  import { navigateWhileShown } from '../route.svelte'
   import { value } from '../words'
   import { documentOf, formOf, originOf } from './form'
   import { source } from './words'
@@ -25,6 +26,7 @@
   let found = $state.raw<Preview>() // the source's own columns
   let mapped = $state.raw<{ of: string; preview: Preview }>()
   const action = new Action()
+  const navigate = navigateWhileShown()
 
   const files = $derived(['files', 's3'].includes(sources.find((s) => `${s.kind}/${s.name}` === form.from)?.type ?? ''))
   const columns = $derived(
@@ -70,8 +72,7 @@
 
   async function save(event: SubmitEvent) {
     event.preventDefault()
-    if (await action.run(async () => putResource('sync', form.name, textOf(), stored)))
-      location.hash = source(form.name)
+    if (await action.run(async () => putResource('sync', form.name, textOf(), stored))) navigate(source(form.name))
   }
 </script>
 
@@ -166,6 +167,11 @@
         </tr>
       {/each}
     </Table>
+    {#if !form.traits.length}
+      <p class="quiet">
+        Every column is synced, also one that is added later. Clear or rename one to sync only the selected ones.
+      </p>
+    {/if}
   {/if}
   {#each (shown ?? found)?.warnings ?? [] as warning, i (i)}<p class="warning">{warning}</p>{/each}
   {#if shown}

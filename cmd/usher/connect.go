@@ -19,6 +19,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/cluster/recorded"
+	"github.com/usher-audiences/usher/internal/source"
 )
 
 const defaultURL = "nats://127.0.0.1:4222"
@@ -168,6 +169,7 @@ func (a *access) tlsConfig() (*tls.Config, error) {
 // explain adds the remedy to an error that came of talking to the server.
 func (a *access) explain(err error) error {
 	var explained *problem
+	var unread *source.ReadError
 	switch {
 	case err == nil, errors.As(err, &explained):
 		return err
@@ -177,6 +179,8 @@ func (a *access) explain(err error) error {
 		return &problem{err, "publishing needs producer permissions, and administration needs operator permissions; see deploy/nats/users.conf"}
 	case errors.Is(err, nats.ErrSecureConnWanted):
 		return &problem{err, "the server does not use TLS: use a nats:// URL without --tls-ca, --tls-cert and --tls-key"}
+	case errors.As(err, &unread) && strings.Contains(err.Error(), "tls"):
+		return err // the --tls flags are for NATS, not for a source
 	case strings.Contains(err.Error(), "tls: "), strings.Contains(err.Error(), "tls error: "):
 		return &problem{err, "pass the server's CA with --tls-ca and, if the server requires a client certificate, --tls-cert and --tls-key"}
 	case errors.Is(err, node.ErrNobody):

@@ -3,12 +3,14 @@ package main
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/syncs"
 )
@@ -116,6 +118,9 @@ code is 1 if the run fails. Interrupting the command does not stop the run.`,
 				}
 				if con.say("%s is queued for the nodes", args[0]); detach {
 					return nil
+				}
+				if _, err := node.Status(cmd.Context(), svc.Conn().NATS()); errors.Is(err, node.ErrNobody) {
+					return fmt.Errorf("the run stays queued until a node starts: %w", err)
 				}
 				run, err := service.Await(cmd.Context(), ticket)
 				if err != nil {

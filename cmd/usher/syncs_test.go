@@ -1,10 +1,15 @@
 package main
 
 import (
+	"errors"
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
+	"testing/iotest"
+
+	"github.com/usher-audiences/usher/internal/source"
 )
 
 func TestStoredSync(t *testing.T) {
@@ -35,4 +40,29 @@ func TestStoredSync(t *testing.T) {
 		}
 	}
 	watching.out.await(t, `entered pro +u1 `)
+}
+
+func TestSourceErrorGetsNoRemedyForNATS(t *testing.T) {
+	t.Parallel()
+	refused := errors.New("tls error: server refused TLS connection")
+	table := source.Table{From: "-", Key: "id", Stdin: iotest.ErrReader(refused)}
+	_, err := table.Read(t.Context(), func(source.Row) error { return nil })
+	var explained *problem
+	if err = new(access).explain(err); !errors.Is(err, refused) || errors.As(err, &explained) {
+		t.Errorf("got %#v, want the error without a remedy", err)
+	}
+	if err = new(access).explain(refused); !errors.As(err, &explained) {
+		t.Errorf("got %#v, want a remedy for an error of NATS", err)
+	}
+}
+
+func TestSyncRunWithoutNode(t *testing.T) {
+	t.Parallel()
+	url := natsForTest(t, 2)
+	node := begin(t, "", nil, "serve", "--nats", url, "--http", "127.0.0.1:0", "--partitions", "2")
+	node.err.await(t, "Ctrl-C")
+	node.cancel(&interruption{syscall.SIGTERM})
+	node.end(t)
+	mustRun(t, "apply", write(t, "crm.yaml", "sync: crm\ndirectory: exports\npath: people.csv\nkey: id\n"), "--nats", url)
+	wantNamed(t, []nonsense{{"syncs run crm --nats " + url, exitFailed, "stays queued"}})
 }

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
@@ -130,6 +132,9 @@ func (c *EventColumns) event(columns members) ([]byte, error) {
 		return nil, err
 	}
 	event := takeFields(columns, named)
+	if at := event["timestamp"]; at != nil {
+		event["timestamp"] = eventTime(at)
+	}
 	nested := map[string]members{"properties": {}, "context": {}, "traits": {}}
 	for name := range nested {
 		if value := event[name]; value != nil {
@@ -164,6 +169,23 @@ func (c *EventColumns) event(columns members) ([]byte, error) {
 		}
 	}
 	return encodeMembers(event), nil
+}
+
+// eventTime converts the times that tables hold but live events may not: a date, which becomes
+// midnight UTC, and Unix microseconds. Other values are returned as they are.
+func eventTime(value jsontext.Value) jsontext.Value {
+	const microsecondDigits = 16 // the years 2001 to 2286; as milliseconds, after the year 9999
+	switch text := bytes.Trim(value, `"`); len(text) {
+	case len(time.DateOnly):
+		if at, err := time.Parse(time.DateOnly, string(text)); err == nil {
+			return appendText(nil, at.AppendFormat(nil, time.RFC3339))
+		}
+	case microsecondDigits:
+		if n, err := strconv.ParseInt(string(text), 10, 64); err == nil && n >= 1e15 {
+			return appendText(nil, time.UnixMicro(n).UTC().AppendFormat(nil, time.RFC3339Nano))
+		}
+	}
+	return value
 }
 
 // encodeMembers writes valid JSON values as an object, sorted by name.

@@ -16,6 +16,10 @@ func TestEventColumns(t *testing.T) {
 		{row: `{"user_id":1042.0,"event":"A"}`, want: `{"event":"A","type":"track","userId":1042.0}`},
 		{named, `{"Customer":"c","user_id":"clerk","placed_at":null,"timestamp":2,"number":7,"type":"group"}`,
 			`{"event":"Order","messageId":7,"properties":{"number":7,"timestamp":2,"type":"group","user_id":"clerk"},"type":"track","userId":"c"}`},
+		{row: `{"user_id":"u","timestamp":"2027-01-31"}`, want: `{"timestamp":"2027-01-31T00:00:00Z","type":"track","userId":"u"}`},
+		{row: `{"user_id":"u","timestamp":"2027-02-31"}`, want: `{"timestamp":"2027-02-31","type":"track","userId":"u"}`},
+		{row: `{"user_id":"u","timestamp":"1800000000"}`, want: `{"timestamp":"1800000000","type":"track","userId":"u"}`},
+		{row: `{"user_id":"u","event_timestamp":1800000000123456}`, want: `{"timestamp":"2027-01-15T08:00:00.123456Z","type":"track","userId":"u"}`},
 		{named, call, ""},
 	} {
 		if got, err := c.columns.Line([]byte(c.row)); string(got) != c.want || (err != nil) != (c.want == "") {

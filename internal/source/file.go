@@ -24,6 +24,8 @@ const sampleSize = 1 << 16
 
 var errLong = errors.New("a row is longer than 1 MB; in CSV, a quote may not be closed")
 
+var errIrregular = errors.New("not a regular file")
+
 const (
 	formatCSV     = "csv"
 	formatTSV     = "tsv"
@@ -158,10 +160,14 @@ func (t Table) stat(path string) (fs.FileInfo, error) {
 }
 
 func (t Table) openFile(path string) (*os.File, error) {
-	if t.Root != nil {
-		return t.Root.Open(path)
+	if t.Root == nil {
+		return os.Open(path) //nolint:gosec // the user names the file
 	}
-	return os.Open(path) //nolint:gosec // the user names the file
+	// Opening a named pipe blocks until it has a writer, and cannot be canceled.
+	if info, err := t.Root.Stat(path); err == nil && !info.Mode().IsRegular() && !info.IsDir() {
+		return nil, errIrregular
+	}
+	return t.Root.Open(path)
 }
 
 func (t Table) isFolder() bool {

@@ -119,10 +119,19 @@ type tableReader struct {
 func (r tableReader) Read(ctx context.Context, each func(Row) error) ([]string, error) {
 	names, err := r.read(ctx, r.table, each)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", r.table, err)
+		return nil, &ReadError{r.table.String(), err}
 	}
 	return names, nil
 }
+
+// ReadError is the error of a [Reader]. It tells a source's connection errors from those of NATS.
+type ReadError struct {
+	source string
+	err    error
+}
+
+func (e *ReadError) Error() string { return fmt.Sprintf("%s: %v", e.source, e.err) }
+func (e *ReadError) Unwrap() error { return e.err }
 
 // Read opens the table and reads it; see [Reader].
 func (t Table) Read(ctx context.Context, each func(Row) error) ([]string, error) {

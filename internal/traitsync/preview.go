@@ -44,7 +44,7 @@ func (c *Catalog) Preview(ctx context.Context, text []byte, limit int) (*syncs.P
 	}
 	p.Columns = append(p.Columns, missingFrom(p.Columns, names)...)
 	if s.Cursor != "" && len(p.Rows) > 0 && !p.positioned {
-		p.Warnings = append(p.Warnings, "none of these rows has a number or an ISO time in the cursor column "+s.Cursor)
+		p.Warnings = append(p.Warnings, "none of these rows has "+cursorValues+" in the cursor column "+s.Cursor)
 	}
 	return &p.Preview, nil
 }

@@ -159,7 +159,7 @@ func TestIncrementalRuns(t *testing.T) {
 			t.Errorf("%s: got %+v, want %+v", step.name, got, step.want)
 		}
 	}
-	for rows, want := range map[string]string{"old,1,soon,": "no row has", "old,1,7,": "does not fit", "old,1,7,\nlate,1,2020-01-01,": "both"} {
+	for rows, want := range map[string]string{"old,1,soon,": "no row has", "old,1,9223372036854775808,": "2^63", "old,1,7,": "does not fit", "old,1,7,\nlate,1,2020-01-01,": "both"} {
 		if _, err := s.try(header+"\n"+rows, l, syncs.RunOptions{Full: true}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %q", rows, err, want)
 		}

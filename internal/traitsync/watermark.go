@@ -14,6 +14,9 @@ const (
 	numberOverlapDefault = 1000
 )
 
+// cursorValues describes the values that [source.ParsePosition] reads.
+const cursorValues = "an ISO time or a number below 2^63"
+
 // watermark finds the highest cursor value of a run.
 type watermark struct {
 	highest source.Position
@@ -41,7 +44,7 @@ func (w *watermark) check(s *spec, wantValue bool) error {
 	case len(w.kinds) > 1:
 		return fmt.Errorf("the cursor column %s holds both numbers and times", s.Cursor)
 	case len(w.kinds) == 0 && wantValue:
-		return fmt.Errorf("no row has a number or an ISO time in the cursor column %s", s.Cursor)
+		return fmt.Errorf("no row has %s in the cursor column %s", cursorValues, s.Cursor)
 	}
 	_, err := s.lowerBound(w.highest)
 	return err

@@ -29,7 +29,7 @@ const (
 	// deletions can change them without one.
 	idleEvery = 15 * time.Second
 	// batchMax bounds the transitions of one request, and countMax those between two writes.
-	batchMax = 500
+	batchMax = 200
 	countMax = 100_000
 )
 
@@ -123,19 +123,23 @@ func (r *Recorder) step(ctx context.Context) (size int, more bool, err error) {
 // advance counts the transitions after the head's position and, having caught up, updates the sizes.
 func (r *Recorder) advance(ctx context.Context, h *head) (more bool, err error) {
 	now, room, from := r.now(), h.room(), h.Seq
-	for counted := 0; counted < countMax; counted += batchMax {
+	for {
 		batch, err := r.read(ctx, h)
 		if err != nil {
 			return false, err
 		}
 		for _, m := range batch {
-			if at := floor(m.Time.UnixMilli(), hour); at > h.Hour {
-				h.Next = at
+			if !h.count(bus.Stored{Subject: m.Subject, Data: m.Data, Seq: m.Sequence, Time: m.Time.UnixNano()}, &room) {
 				return true, nil
 			}
-			h.count(m, &room)
 		}
 		if len(batch) == batchMax {
+			if more, err := r.countBacklog(ctx, h, &room); more || err != nil {
+				return more, err
+			}
+			if h.Seq-from >= countMax {
+				return true, nil
+			}
 			continue
 		}
 		if at := floor(now.UnixMilli(), hour); at > h.Hour {
@@ -152,7 +156,17 @@ func (r *Recorder) advance(ctx context.Context, h *head) (more bool, err error) 
 		r.compared = now
 		return false, errors.Join(r.rewind(ctx, h), r.compare(ctx, h, &room))
 	}
-	return true, nil
+}
+
+// countBacklog counts a long run of transitions through a consumer, which costs the server far
+// less per message than direct reads. It reports whether the hour has ended.
+func (r *Recorder) countBacklog(ctx context.Context, h *head, room *int) (ended bool, err error) {
+	extent, err := r.conn.Transitions(ctx)
+	if err != nil || extent.Last < h.Seq+batchMax {
+		return false, err
+	}
+	err = r.conn.EachTransition(ctx, h.Seq, min(extent.Last, h.Seq+countMax), func(m bus.Stored) bool { return h.count(m, room) })
+	return h.Next != 0, err
 }
 
 // read returns the next transitions. A lagging replica returns fewer, and skips none.
@@ -242,13 +256,18 @@ func (r *Recorder) archive(ctx context.Context, h *head) error {
 	return nil
 }
 
-// count adds one message of the transitions stream.
-func (h *head) count(m *jetstream.RawStreamMsg, room *int) {
-	h.Seq, h.Time = m.Sequence, m.Time.UnixMilli()
+// count adds a transition, unless it belongs to a later hour: then it sets Next and returns false.
+func (h *head) count(m bus.Stored, room *int) bool {
+	stored := m.Time / int64(time.Millisecond)
+	if at := floor(stored, hour); at > h.Hour {
+		h.Next = at
+		return false
+	}
+	h.Seq, h.Time = m.Seq, stored
 	key, _, ok := subject.ParseTransition(m.Subject)
 	kind, cause, err := kindAndCause(m.Data)
 	if !ok || err != nil {
-		return
+		return true
 	}
 	t, move := h.tally(membership.AudienceKey(key), room), Moves{Entered: 1}
 	if kind == membership.Entered {
@@ -261,6 +280,7 @@ func (h *head) count(m *jetstream.RawStreamMsg, room *int) {
 	}
 	t.hour.add(move)
 	t.total.add(move)
+	return true
 }
 
 // room returns the bytes that are left for further audiences.

@@ -127,7 +127,7 @@ func TestEachTransitionCountsOnce(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	f.want(90, 0, Moves{})
-	f.publish(batchMax+100, membership.Entered, membership.CauseEvent)
+	f.publish(3*batchMax, membership.Entered, membership.CauseEvent)
 	f.members["a"] = 600
 	f.record()
 	f.want(1, 600, Moves{Entered: 600})

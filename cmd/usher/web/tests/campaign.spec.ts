@@ -47,8 +47,8 @@ test('from an empty installation to a lift report, on two nodes', async ({ page 
   await using first = await new Node().start('--gateway', '127.0.0.1:0', ...allow)
   const gateway = await first.program.line(/^ +events +(\S+)/)
   const second = new Program('serve', '--nats', first.nats, '--http', '127.0.0.1:0', ...allow)
-  await using _ = { [Symbol.asyncDispose]: () => second.stop() }
-  const secondConsole = await second.line(/^ +console +(\S+)/)
+  await using running = { program: second, [Symbol.asyncDispose]: () => second.stop() }
+  const secondConsole = await running.program.line(/^ +console +(\S+)/)
   const errors: string[] = []
   page.on('pageerror', (error) => errors.push(error.message))
 

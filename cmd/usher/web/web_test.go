@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/klauspost/compress/gzhttp"
+
 	"github.com/usher-audiences/usher/cmd/usher/web"
 )
 
@@ -56,9 +58,12 @@ func follow(t *testing.T, pages http.Handler) {
 	}
 }
 
-// unpacked returns the size of what came compressed, in bytes.
+// unpacked returns the size of what came compressed, in bytes. A small file may come as it is.
 func unpacked(t *testing.T, got *httptest.ResponseRecorder) int64 {
 	t.Helper()
+	if size := got.Body.Len(); size < gzhttp.DefaultMinSize && got.Header().Get("Content-Encoding") == "" {
+		return int64(size)
+	}
 	if encoding := got.Header().Get("Content-Encoding"); encoding != "gzip" {
 		t.Fatalf("got the encoding %q, want gzip: %v", encoding, got.Header())
 	}

@@ -123,6 +123,9 @@ func (c *Client) store(ctx context.Context, m nats.Msg) error {
 func (c *Client) attempt(ctx context.Context, m nats.Msg) error {
 	before := c.nc.LastError()
 	future, err := c.js.PublishMsgAsync(&m, jetstream.WithRetryAttempts(0))
+	if err != nil && c.nc.IsClosed() { // the library does not always wrap this cause
+		return fmt.Errorf("%w: %w", ErrClosed, err)
+	}
 	if err != nil {
 		return classify(err)
 	}

@@ -11,6 +11,7 @@ import (
 )
 
 func main() {
+	useTimeZone()
 	ctx, stop := untilSignal(context.Background())
 	code := run(ctx, os.Args[1:], systemConsole())
 	stop()

@@ -71,7 +71,8 @@ func traceSyncs(t *testing.T, binary string, args ...string) *traced {
 	var pid atomic.Int64
 	go func() {
 		defer close(tr.ended)
-		runtime.LockOSThread() // for good: the thread ends with this goroutine
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread() // the end of a thread would kill the programs that other tests started on it
 		cmd := exec.Command(binary, args...)
 		cmd.Stderr = said
 		cmd.SysProcAttr = &syscall.SysProcAttr{Ptrace: true, Setpgid: true, Pdeathsig: syscall.SIGKILL}

@@ -28,7 +28,7 @@ func TestClusterWithTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(client.Close)
-	w, err := client.Watch(ctx, "big-cart")
+	w, err := client.Watch(ctx, "big-cart", usher.WithMembers()) // a plain subscription may not have reached the other servers yet
 	if err != nil {
 		t.Fatal(err)
 	}

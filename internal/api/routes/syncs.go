@@ -45,7 +45,7 @@ func (r *controlRoutes) addSyncs() {
 		Summary: "Run a stored sync now", Description: "The run is queued, and begins after any current one. Poll the status for its result.",
 	}, (*call).runSync)
 	manage(r, &api.Route{
-		ID: "preview-sync", Method: http.MethodPost, Path: "/v1/syncs/preview", Scope: auth.Admin, Errors: missing,
+		ID: "preview-sync", Method: http.MethodPost, Path: "/v1/sync-preview", Scope: auth.Admin, Errors: missing,
 		Summary:     "Read the first rows of a sync's main table",
 		Description: "The node that responds reads them, and sends nothing. An unreadable source gives 422 with the code `source_failed`.",
 	}, (*call).previewSync)

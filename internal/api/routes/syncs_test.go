@@ -27,7 +27,7 @@ func TestManageSyncs(t *testing.T) {
 	i.Apply("audience: pro\nwhen: {trait: plan, eq: pro}")
 	m := &manager{t, i.Node, api.New(), auth.Edit}
 	addControl(m.api, i.Node)
-	const keyless, preview = "sync: crm\ndirectory: exports\npath: people.jsonl\n", "POST /v1/syncs/preview"
+	const keyless, preview = "sync: crm\ndirectory: exports\npath: people.jsonl\n", "POST /v1/sync-preview"
 	document := fields{"text": keyless + "key: id"}
 	m.expect("PUT /v1/resources/sync/crm", document, http.StatusForbidden)
 	m.expect(preview, document, http.StatusForbidden)

@@ -38,7 +38,7 @@
   const others = $derived(columns.filter((c) => c !== form.key))
   const shown = $derived(mapped?.of === JSON.stringify(form) ? mapped.preview : undefined)
 
-  const previewOf = (text: string) => rest<Preview>('POST', 'syncs/preview', { text, limit: 5 })
+  const previewOf = (text: string) => rest<Preview>('POST', 'sync-preview', { text, limit: 5 })
   const traitOf = (column: string) => (form.traits.length ? form.traits.find(([c]) => c === column)?.[1] : column)
 
   function textOf(more: Fields = {}): string {

@@ -228,6 +228,19 @@ for (const [form, token] of Object.entries({
   })
 }
 
+test('a login is followed although its user id was seen before the event', async ({ page, site }) => {
+  await site.open(page, segment(withEndpoint))
+  await trackInPage(page, 'Upgraded')
+  await expectHeard(page, 'entered vip')
+  const ann = userWithCart()
+  await page.evaluate(async (id) => void (await analytics.user()).id(id), ann)
+  const refused = page.waitForResponse((response) => response.status() === 401)
+  await page.evaluate(() => usher.connect({ token: () => fetch('/usher-token') }))
+  await refused
+  await identify(page, (site.user = ann))
+  await page.waitForFunction(() => usher.has('cart'))
+})
+
 test('a failing token endpoint is retried', async ({ page, site }) => {
   site.user = userWithCart()
   site.failures = 3

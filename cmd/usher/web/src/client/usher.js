@@ -179,7 +179,8 @@
     const [before, now] = [lastUser, (lastUser = userId())]
     if ((before === undefined && !identified) || now === undefined) return
     if (before && before !== now && tokenSubject() !== now) reset()
-    if (now && (before !== now || (identified && signedOut)) && options.token?.call) {
+    // The poll may have seen the new user before the SDK announced it.
+    if (now && (before !== now || (identified && (signedOut || !asUser))) && options.token?.call) {
       signedOut = false
       restart()
     } else if (sourceId && !options.anonymousId && sourceId !== anonymousId()) restart()

@@ -13,7 +13,8 @@ import (
 // A message's way, from arrival to done:
 //
 //  1. It is read ([Message]): a flight in undone, and log time moves on to it.
-//     Keys whose deadline lies at or before that are given a tick first.
+//     Keys whose deadline lies at or before that are given a tick first, as far as
+//     there is capacity.
 //  2. Its key's entry is found, or made and loaded from the key's snapshot.
 //     While the entry's session cannot take it, the message waits there as
 //     held; else it is delivered ([Deliver]).

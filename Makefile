@@ -30,7 +30,6 @@ FAULTS ?= 0
 PARTITIONS ?= 64
 export RETRY ?=
 CALM ?= 25s
-ROUNDS ?= 5
 
 # The binary is static. Tests share its build cache, except that the race detector needs cgo.
 export CGO_ENABLED := $(if $(RACE),1,0)
@@ -223,10 +222,6 @@ handover: ## latency during a rebalance and a failover: USERS=100000 RATE=2000 S
 .PHONY: bench
 bench: ## benchmarks: BENCH=regexp PKG=./rules
 	$(GO) test -run '^$$' -bench '$(BENCH)' -benchmem -timeout 2h $(PKG)
-
-.PHONY: bench-floor
-bench-floor: ## compare Usher with a baseline consumer that evaluates nothing: ROUNDS=5
-	$(GO) test -count=1 -v -timeout 2h ./e2e/bench -run '^$$' -bench '^BenchmarkFloor$$' -benchtime 1x -floor.rounds=$(ROUNDS) -floor.seconds=10
 
 .PHONY: fuzz
 fuzz: ## every fuzz test for FUZZTIME=30s each

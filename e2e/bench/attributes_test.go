@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/usher-audiences/usher/actors/session"
-	"github.com/usher-audiences/usher/e2e/bench"
+	"github.com/usher-audiences/usher/internal/workload"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -39,13 +39,13 @@ func attributeMemory(b *testing.B, defs []*audience.Definition) {
 	}
 	set, err := rules.Compile(1, versioned)
 	check(b, err)
-	load, evaluator := bench.NewLoad(1, 1), rules.NewEvaluator()
+	load, evaluator := workload.NewLoad(1, 1), rules.NewEvaluator()
 	var sessions []*session.Session
 	before := liveHeap()
 	for b.Loop() {
 		s := session.New("visitor-000000", set, session.Config{})
 		for seq := range uint64(10) {
-			_, payload := load.Next()
+			payload := load.Next().Payload
 			event, err := set.DecodeEvent(payload, membership.JSON)
 			check(b, err)
 			_, err = s.Step(evaluator, rules.Input{Kind: rules.EventInput, At: 1_767_225_600_000 + int64(seq)*1000, Seq: seq + 1, Event: event})

@@ -1,9 +1,7 @@
 package bench_test
 
 import (
-	"bytes"
 	"encoding/json"
-	"flag"
 	"fmt"
 	"slices"
 	"sync"
@@ -14,7 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/e2e/bench"
+	"github.com/usher-audiences/usher/internal/workload"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -22,19 +20,15 @@ import (
 
 const users = 20_000
 
-// BenchmarkThroughput publishes b.N events as fast as the log takes them and
-// waits until every one is done. Each event is acknowledged by the log before
-// it counts as published; at most inFlight wait for that.
-func BenchmarkThroughput(b *testing.B) { throughput(b, benchmarkSet(b)) }
-
+// throughput publishes b.N events at full speed and waits until all are evaluated.
 func throughput(b *testing.B, defs []*audience.Definition) {
 	n := start(b, defs, 0, 0)
 	seen := n.transitions(b)
-	events := draw(bench.NewLoad(1, users), b.N)
+	events := workload.NewLoad(1, users).Draw(b.N)
 	b.ReportAllocs()
 	b.ResetTimer()
 	used := processorTime(b)
-	publish(b, n.client, events)
+	publishAll(b, n.client, events)
 	b.ReportMetric(b.Elapsed().Seconds(), "s-publishing")
 	n.await(b, func() bool { return n.done(b.N) })
 	b.StopTimer()
@@ -49,22 +43,6 @@ func throughput(b *testing.B, defs []*audience.Definition) {
 	}
 }
 
-const inFlight = 4096
-
-type event struct {
-	subject string
-	payload []byte
-}
-
-// draw takes events from a load before the clock runs.
-func draw(load *bench.Load, count int) []event {
-	events := make([]event, count)
-	for i := range events {
-		events[i].subject, events[i].payload = load.Next()
-	}
-	return events
-}
-
 // processorTime is what this process has used of all processors.
 func processorTime(b *testing.B) time.Duration {
 	b.Helper()
@@ -73,36 +51,12 @@ func processorTime(b *testing.B) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// publish publishes count events over one connection and waits for their
-// acknowledgements.
-func publish(b *testing.B, nc *nats.Conn, events []event) {
+// publishAll publishes events at full speed and waits for their acknowledgements.
+func publishAll(b *testing.B, nc *nats.Conn, events []workload.Event) {
 	b.Helper()
-	inbox := nc.NewInbox()
-	slots := make(chan struct{}, inFlight)
-	refused := make(chan string, 1)
-	sub, err := nc.Subscribe(inbox, func(m *nats.Msg) {
-		if bytes.Contains(m.Data, []byte(`"error"`)) || m.Header.Get("Status") != "" {
-			select {
-			case refused <- string(m.Data) + m.Header.Get("Status"):
-			default:
-			}
-		}
-		<-slots
-	})
+	p, err := workload.Plain(nc)
 	check(b, err)
-	defer func() { check(b, sub.Unsubscribe()) }()
-	for _, e := range events {
-		slots <- struct{}{}
-		check(b, nc.PublishRequest(e.subject, inbox, e.payload))
-	}
-	for range inFlight {
-		slots <- struct{}{}
-	}
-	select {
-	case why := <-refused:
-		b.Fatalf("an event was refused: %s", why)
-	default:
-	}
+	check(b, workload.Publish(b.Context(), p, events))
 }
 
 // done reports whether count events have been read and all that they caused
@@ -150,47 +104,6 @@ func (r *received) audiences() int {
 	return len(r.counts)
 }
 
-var latencyRate = flag.Int("latency.rate", 1000, "events a second of BenchmarkLatency")
-
-// BenchmarkLatency publishes b.N events at a steady rate, after a warm-up,
-// and takes the time from each publish to a core subscriber receiving the
-// transition that the event caused.
-func BenchmarkLatency(b *testing.B) {
-	n := start(b, benchmarkSet(b), 0, 0)
-	seen := n.transitions(b)
-	load := bench.NewLoad(2, users)
-	publish(b, n.client, draw(load, 20*min(b.N, 1000)))
-	sent := make([]time.Time, b.N)
-	var took []time.Duration
-	seen.mu.Lock()
-	seen.each = func(t membership.Published, at time.Time) {
-		var i int
-		if _, err := fmt.Sscanf(t.MessageID, "paced-%d", &i); err == nil {
-			took = append(took, at.Sub(sent[i]))
-		}
-	}
-	seen.mu.Unlock()
-	pace := time.NewTicker(time.Second / time.Duration(*latencyRate))
-	defer pace.Stop()
-	b.ResetTimer()
-	for i := range b.N {
-		to, payload := load.Named(fmt.Sprintf("paced-%d", i))
-		<-pace.C
-		seen.mu.Lock()
-		sent[i] = time.Now()
-		seen.mu.Unlock()
-		check(b, n.client.Publish(to, payload))
-		check(b, n.client.Flush())
-	}
-	n.await(b, func() bool { return n.done(b.N) })
-	check(b, n.client.Flush())
-	b.StopTimer()
-	seen.mu.Lock()
-	defer seen.mu.Unlock()
-	b.ReportMetric(float64(len(took))/float64(b.N), "transitions/event")
-	report(b, took, "latency")
-}
-
 // report tells the quantiles of durations in milliseconds.
 func report(b *testing.B, took []time.Duration, what string) {
 	b.Helper()
@@ -198,11 +111,9 @@ func report(b *testing.B, took []time.Duration, what string) {
 		return
 	}
 	slices.Sort(took)
-	at := func(q float64) float64 {
-		return float64(took[min(int(q*float64(len(took))), len(took)-1)].Microseconds()) / 1000
+	for _, percent := range []int{50, 99} {
+		b.ReportMetric(workload.Percentile(took, percent).Seconds()*1000, fmt.Sprintf("p%d-%s-ms", percent, what))
 	}
-	b.ReportMetric(at(0.5), "p50-"+what+"-ms")
-	b.ReportMetric(at(0.99), "p99-"+what+"-ms")
 }
 
 // BenchmarkWindowExit lets b.N users enter for two seconds, with nothing else
@@ -237,4 +148,18 @@ func BenchmarkWindowExit(b *testing.B) {
 	seen.mu.Lock()
 	defer seen.mu.Unlock()
 	report(b, late, "late")
+}
+
+type event struct {
+	subject string
+	payload []byte
+}
+
+func publish(b *testing.B, nc *nats.Conn, events []event) {
+	b.Helper()
+	all := make([]workload.Event, len(events))
+	for i, e := range events {
+		all[i] = workload.Event{Subject: e.subject, Payload: e.payload}
+	}
+	publishAll(b, nc, all)
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
-	"github.com/usher-audiences/usher/e2e/bench"
+	"github.com/usher-audiences/usher/internal/workload"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -29,17 +29,17 @@ const lamp = "---\naudience: lamp\nwhen: {last: state, of: Lamp, within: lifetim
 // edit took, and how long the lamps' transitions, before and during it.
 func BenchmarkEdit(b *testing.B) {
 	parse := func(text string) []byte { return []byte(text + lamp) }
-	defs, err := rules.Parse("audiences.yaml", parse(string(audiences)))
+	defs, err := rules.Parse("audiences.yaml", parse(workload.Audiences))
 	check(b, err)
-	edited, err := rules.Parse("audiences.yaml", parse(strings.ReplaceAll(string(audiences), "price: {gte: ", "price: {gte: 1")))
+	edited, err := rules.Parse("audiences.yaml", parse(strings.ReplaceAll(workload.Audiences, "price: {gte: ", "price: {gte: 1")))
 	check(b, err)
 	n := start(b, defs, 0, 0)
-	load := bench.NewLoad(3, *editUsers)
+	load := workload.NewLoad(3, *editUsers)
 	for sent := 0; sent < b.N; {
 		more := min(b.N-sent, 100_000)
 		part := float64(more) / float64(b.N) // people come for a visit or two, and not all at any time
 		load.Visit(float64(sent)/float64(b.N)-part/2, float64(sent)/float64(b.N)+3*part/2)
-		publish(b, n.client, draw(load, more))
+		publishAll(b, n.client, load.Draw(more))
 		sent += more
 		n.await(b, func() bool { return n.done(sent) }) // the log does not get ahead of the sessions
 	}

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/bus/gateway"
-	"github.com/usher-audiences/usher/e2e/bench"
+	"github.com/usher-audiences/usher/internal/workload"
 )
 
 const (
@@ -32,11 +32,11 @@ func BenchmarkGateway(b *testing.B) {
 	server := gateway.Serve(l, g, n.Conn().Connected, nil)
 	defer func() { check(b, server.Stop(b.Context(), 0, func() error { return nil })) }()
 	bodies := make(chan []byte, b.N/batch+1)
-	load := bench.NewLoad(1, users)
+	load := workload.NewLoad(1, users)
 	for left := b.N; left > 0; left -= batch {
 		events := make([][]byte, min(left, batch))
 		for i := range events {
-			_, events[i] = load.Next()
+			events[i] = load.Next().Payload
 		}
 		bodies <- fmt.Appendf(nil, `{"batch": [%s], "sentAt": %q}`, bytes.Join(events, []byte(",")), time.Now().Format(time.RFC3339Nano))
 	}
@@ -86,7 +86,7 @@ const lookupRate = 1000
 func BenchmarkLookup(b *testing.B) {
 	n := start(b, benchmarkSet(b), 0, 0)
 	known := min(5*users, 10*b.N) // so that a single iteration is quick
-	publish(b, n.client, draw(bench.NewLoad(1, users), known))
+	publishAll(b, n.client, workload.NewLoad(1, users).Draw(known))
 	n.await(b, func() bool { return n.done(known) })
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	check(b, err)

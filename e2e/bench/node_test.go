@@ -2,7 +2,6 @@ package bench_test
 
 import (
 	"context"
-	_ "embed"
 	"testing"
 	"time"
 
@@ -11,12 +10,10 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/workload"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 )
-
-//go:embed audiences.yaml
-var audiences []byte
 
 const partitions = 16
 
@@ -78,7 +75,7 @@ func check(b *testing.B, err error) {
 
 func benchmarkSet(b *testing.B) []*audience.Definition {
 	b.Helper()
-	defs, err := rules.Parse("audiences.yaml", audiences)
+	defs, err := rules.Parse("audiences.yaml", []byte(workload.Audiences))
 	check(b, err)
 	if len(defs) != 100 {
 		b.Fatalf("%d audiences in the benchmark set, want 100", len(defs))

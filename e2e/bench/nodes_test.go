@@ -14,9 +14,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/usher-audiences/usher/e2e/bench"
 	"github.com/usher-audiences/usher/e2e/program"
 	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/workload"
 )
 
 // nodesMax is the greatest number of nodes that BenchmarkNodes shares the
@@ -48,14 +48,14 @@ func benchmarkNodes(b *testing.B, binary string, nodes int, env ...string) {
 	operator := cluster.Connect(b, "operator")
 	running := serveAll(b, binary, cluster.URL(), nodes, env)
 	awaitCluster(b, operator, func(s *clusterStatus) error { return s.shared(nodes) })
-	if out, err := exec.Command(binary, "apply", "audiences.yaml", "--nats", cluster.URL(),
+	if out, err := exec.Command(binary, "apply", "../../internal/workload/audiences.yaml", "--nats", cluster.URL(),
 		"--user", "operator", "--password", "operator").CombinedOutput(); err != nil {
 		b.Fatalf("apply: %v\n%s", err, out)
 	}
 	producer := cluster.Connect(b, "usher") // what the way from another account costs the server is no node's
-	events := draw(bench.NewLoad(1, users), b.N)
+	events := workload.NewLoad(1, users).Draw(b.N)
 	b.ResetTimer()
-	publish(b, producer, events)
+	publishAll(b, producer, events)
 	awaitCluster(b, operator, func(s *clusterStatus) error { return s.done(b.N) })
 	b.StopTimer()
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "events/s")

@@ -10,7 +10,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/actors/session"
-	"github.com/usher-audiences/usher/e2e/bench"
+	"github.com/usher-audiences/usher/internal/workload"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -74,9 +74,9 @@ func simulated(b *testing.B) []byte {
 		check(b, err)
 		return log
 	}
-	load, log := bench.NewLoad(1, users), []byte(nil)
+	load, log := workload.NewLoad(1, users), []byte(nil)
 	for i := range 200_000 {
-		_, payload := load.Next()
+		payload := load.Next().Payload
 		at := membership.FormatTime(1_767_225_600_000 + int64(i)*5)
 		log = append(log, `{"t":"`+at+`","kind":"event","body":`...)
 		log = append(append(log, payload...), "}\n"...)

@@ -1,15 +1,30 @@
-// Package bench measures what docs/benchmarks.md tells: the whole of Usher in
-// one process, with an embedded server on disk and a publisher of its own.
-package bench
+// Package workload is the load generator of `usher bench` and of the Go benchmarks: 100
+// audiences, a shop's events, and producers that send them at full speed or at a fixed rate.
+package workload
 
 import (
+	_ "embed" // for the audiences
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"strconv"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/rules/membership"
 )
+
+// Audiences defines 100 audiences over the events of a [Load], in YAML.
+//
+//go:embed audiences.yaml
+var Audiences string
+
+// Event is one event, ready to be sent.
+type Event struct {
+	Key     membership.UserKey
+	Subject string
+	Payload []byte
+	ID      string // the payload's messageId
+}
 
 // Load is a shop's events from a seed: what 20,000 visitors look at, put into
 // their carts and buy. Brands are as unequally popular as real ones.
@@ -58,14 +73,19 @@ func (l *Load) Visit(from, to float64) {
 	l.there = l.users[int(all*max(0, from)):int(all*min(1, to))]
 }
 
-// Next returns the next event and the subject to publish it on.
-func (l *Load) Next() (subject string, payload []byte) {
-	l.n++
-	return l.Named("m-" + strconv.Itoa(l.n))
+// Draw returns the next events, so that they are encoded before a measurement starts.
+func (l *Load) Draw(count int) []Event {
+	events := make([]Event, count)
+	for i := range events {
+		events[i] = l.Next()
+	}
+	return events
 }
 
-// Named is Next with a messageId of the caller's.
-func (l *Load) Named(messageID string) (subject string, payload []byte) {
+// Next returns the next event.
+func (l *Load) Next() Event {
+	l.n++
+	messageID := "m-" + strconv.Itoa(l.n)
 	u := &l.there[l.random.IntN(len(l.there))]
 	name, amount := "Product Viewed", "price"
 	switch p := l.random.IntN(1000); {
@@ -87,7 +107,7 @@ func (l *Load) Named(messageID string) (subject string, payload []byte) {
 	if err != nil {
 		panic(err)
 	}
-	return u.subject, payload
+	return Event{Key: membership.UserKey(u.id), Subject: u.subject, Payload: payload, ID: messageID}
 }
 
 // skewed draws one of words, the first most often.

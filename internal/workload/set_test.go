@@ -1,10 +1,10 @@
-package bench_test
+package workload_test
 
 import (
 	"testing"
 
 	"github.com/usher-audiences/usher/actors/session"
-	"github.com/usher-audiences/usher/e2e/bench"
+	"github.com/usher-audiences/usher/internal/workload"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -14,7 +14,7 @@ import (
 // 50,000 events a second every audience changes, and at least one event in
 // twenty causes a transition.
 func TestBenchmarkSet(t *testing.T) {
-	defs, err := rules.Parse("audiences.yaml", audiences)
+	defs, err := rules.Parse("audiences.yaml", []byte(workload.Audiences))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,13 +27,13 @@ func TestBenchmarkSet(t *testing.T) {
 		t.Fatal(err)
 	}
 	const events, perMilli = 200_000, 50
-	load := bench.NewLoad(1, events/50)
+	load := workload.NewLoad(1, events/50)
 	sessions := make(map[membership.UserKey]*session.Session)
 	evaluator := rules.NewEvaluator()
 	changed := make(map[membership.AudienceKey]int)
 	transitions, causing := 0, 0
 	for i := range events {
-		_, payload := load.Next()
+		payload := load.Next().Payload
 		ev, err := set.DecodeEvent(payload, membership.JSON)
 		if err != nil {
 			t.Fatal(err)

@@ -3,6 +3,7 @@
 package bench_test
 
 import (
+	"encoding/json"
 	"flag"
 	"fmt"
 	"os"
@@ -12,8 +13,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 	"github.com/prometheus/procfs"
 
+	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/program"
 	"github.com/usher-audiences/usher/e2e/servers"
 )
@@ -22,11 +26,12 @@ var (
 	visitorsBinary = flag.String("visitors.binary", "", "the usher binary that BenchmarkVisitors measures, instead of this source")
 	visitorsWindow = flag.Duration("visitors.window", time.Second, "the short audience's window in BenchmarkVisitors")
 	visitorsMemory = flag.String("visitors.memory", "512MiB", "GOMEMLIMIT of the node in BenchmarkVisitors")
+	visitorsPprof  = flag.String("visitors.pprof", "", "the address at which the node in BenchmarkVisitors serves profiles")
 )
 
 // BenchmarkVisitors publishes one event for each of b.N anonymous visitors at full speed to a
 // separate server. Each enters two audiences and leaves one by a deadline. It reports the
-// node's peak resident memory and CPU time. Use -benchtime 400000x -visitors.window 20s.
+// node's peak resident memory, CPU time and reads. Use -benchtime 400000x -visitors.window 20s.
 func BenchmarkVisitors(b *testing.B) {
 	binary := *visitorsBinary
 	if binary == "" {
@@ -36,12 +41,19 @@ func BenchmarkVisitors(b *testing.B) {
 	}
 	cluster := servers.Start(b, servers.Config{})
 	operator := cluster.Connect(b, "operator")
+	window, pprof := *visitorsWindow, *visitorsPprof
+	if b.N == 1 { // the testing package's trial run
+		window, pprof = min(window, time.Second), ""
+	}
 	file := filepath.Join(b.TempDir(), "visitors.yaml")
 	check(b, os.WriteFile(file, fmt.Appendf(nil, `
 - {audience: week, when: {event: Product Viewed, within: 7d}}
-- {audience: moment, when: {event: Product Viewed, within: %dms}}`, visitorsWindow.Milliseconds()), 0o600))
-	cmd := exec.Command(binary, "serve", "--nats", cluster.URL(), "--user", "usher", "--password", "usher", "--http", "",
+- {audience: moment, when: {event: Product Viewed, within: %dms}}`, window.Milliseconds()), 0o600))
+	cmd := exec.Command(binary, "serve", "--nats", cluster.URL(), "--user", "usher", "--password", "usher", "--http", pprof,
 		"--idle", "1m", "--sessions-max", "50000", "--audiences", file)
+	if pprof != "" {
+		cmd.Args = append(cmd.Args, "--pprof")
+	}
 	cmd.Env = append(os.Environ(), "GOMEMLIMIT="+*visitorsMemory)
 	node := program.Start(b, cmd)
 	node.Await(b, node.Err, "usher is ready")
@@ -52,14 +64,18 @@ func BenchmarkVisitors(b *testing.B) {
 		events[i] = event{"events." + id, fmt.Appendf(nil,
 			`{"type":"track","event":"Product Viewed","anonymousId":%q,"messageId":"m-%[1]s","properties":{"product_id":"p-%d"}}`, id, i%1000)}
 	}
+	nc := cluster.Connect(b, "usher")
+	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(time.Minute))
+	check(b, err)
+	transitions, err := js.Stream(b.Context(), subject.StreamTransitions)
+	check(b, err)
 	b.ResetTimer()
-	publish(b, cluster.Connect(b, "usher"), events)
+	publish(b, nc, events)
+	// The nodes' counter leaves out a transition that was stored after its publish timed out.
 	for want := uint64(3 * b.N); ; { //nolint:gosec // counts are not negative
-		var got uint64
-		awaitCluster(b, operator, func(s *clusterStatus) error {
-			got = s.Total.Transitions
-			return nil
-		})
+		info, err := transitions.Info(b.Context())
+		check(b, err)
+		got := info.State.LastSeq
 		if got >= want {
 			break
 		}
@@ -78,5 +94,21 @@ func BenchmarkVisitors(b *testing.B) {
 	check(b, err)
 	b.ReportMetric(float64(status.VmHWM)/1e6, "node-peak-MB")
 	b.ReportMetric(stat.CPUTime(), "node-cpu-s")
+	reportReads(b, operator)
 	node.Signal(b, syscall.SIGKILL)
+}
+
+// reportReads reports the snapshots and membership records that the nodes read per visitor.
+func reportReads(b *testing.B, nc *nats.Conn) {
+	b.Helper()
+	m, err := nc.Request("usher.status", nil, time.Minute)
+	check(b, err)
+	var s struct {
+		Total struct{ Loads, RegisterReads, Activations, Doubts float64 }
+	}
+	check(b, json.Unmarshal(m.Data, &s))
+	b.ReportMetric(s.Total.Loads/float64(b.N), "snapshot-reads/op")
+	b.ReportMetric(s.Total.RegisterReads/float64(b.N), "record-reads/op")
+	b.ReportMetric(s.Total.Activations/float64(b.N), "activations/op")
+	b.ReportMetric(s.Total.Doubts/float64(b.N), "timeouts/op")
 }

@@ -8,9 +8,14 @@ package main
 import (
 	"context"
 	"os"
+
+	"github.com/usher-audiences/usher/internal/bench"
 )
 
 func main() {
+	if len(os.Args) == 2 && os.Args[1] == bench.ChildArgument {
+		os.Exit(bench.Child(os.Stdin, os.Stdout, os.Stderr, os.Getenv))
+	}
 	useTimeZone()
 	ctx, stop := untilSignal(context.Background())
 	code := run(ctx, os.Args[1:], systemConsole())

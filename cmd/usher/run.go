@@ -99,7 +99,7 @@ func commands(con *console) []*cobra.Command {
 	grouped := map[string][]*cobra.Command{
 		groupRun: {
 			newDemo(con), newServe(con), newGateway(con), newKeys(con), newPlaceholders(con), newAccounts(con), newTokens(con), newAuth(con), newAudit(con), newDestinations(con), newSyncs(con), newWebhooks(con), newStatus(con), newDoctor(con),
-			newReconcile(con), newBackup(con), newRestore(con), newMigrate(con), newVersion(con),
+			newReconcile(con), newBackup(con), newRestore(con), newMigrate(con), newBench(con), newVersion(con),
 		},
 		groupDefine: {
 			newApply(con), newGet(con), newVersions(con), newDelete(con), newValidate(con), newTest(con), newSimulate(con), newCost(con), newSchema(con),

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strconv"
+	"strings"
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -24,6 +25,15 @@ type Event struct {
 	Subject string
 	Payload []byte
 	ID      string // the payload's messageId
+}
+
+const idPrefix = "m-"
+
+// Index returns the position among a load's events, from 0, of the event with an ID.
+func Index(id string) (index int, ok bool) {
+	number, ok := strings.CutPrefix(id, idPrefix)
+	n, err := strconv.Atoi(number)
+	return n - 1, ok && err == nil && n > 0
 }
 
 // Load is a shop's events from a seed: what 20,000 visitors look at, put into
@@ -85,7 +95,7 @@ func (l *Load) Draw(count int) []Event {
 // Next returns the next event.
 func (l *Load) Next() Event {
 	l.n++
-	messageID := "m-" + strconv.Itoa(l.n)
+	messageID := idPrefix + strconv.Itoa(l.n)
 	u := &l.there[l.random.IntN(len(l.there))]
 	name, amount := "Product Viewed", "price"
 	switch p := l.random.IntN(1000); {

@@ -20,7 +20,7 @@ func newTimer() (*timer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create a timer: %w", err)
 	}
-	return &timer{fd: fd, file: os.NewFile(uintptr(fd), "timer")}, nil //nolint:gosec // a descriptor is not negative
+	return &timer{fd: fd, file: os.NewFile(uintptr(fd), "timer")}, nil
 }
 
 // sleep requires a positive duration.

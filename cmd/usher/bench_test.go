@@ -1,0 +1,41 @@
+package main
+
+import (
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/usher-audiences/usher/internal/bench"
+)
+
+func TestBenchRefusesBadValues(t *testing.T) {
+	t.Parallel()
+	for _, args := range [][]string{
+		{"--replicas", "2"}, {"--partitions", "0"}, {"--partitions", "1025"}, {"--producer", "kafka"}, {"--users", "0"},
+		{"--rate", "0"}, {"--rate", "10"}, {"--rate", "9223372036854775807"}, {"--duration", "-1s"}, {"--duration", "100h"},
+		{"--events", "0"}, {"--events", "10000000"}, {"--dir", filepath.Join(t.TempDir(), "missing")}, {"--dir", "bench.go"},
+	} {
+		code, out, said := usherRun(t, append([]string{"bench"}, args...)...)
+		if code != exitUsage || out != "" || !strings.Contains(said, args[0]) {
+			t.Errorf("%v: got exit code %d and %q, want a usage error that names the flag", args, code, said)
+		}
+	}
+}
+
+func TestBenchReportsAnUnsustainedRate(t *testing.T) {
+	t.Parallel()
+	r := &bench.Report{Settings: bench.Settings{Replicas: 3, Rate: 9000}}
+	r.Usher = bench.Result{Latency: bench.Latency{AchievedRate: 4500}, CPU: bench.CPU{Servers: 90}}
+	r.Baseline = bench.Result{Latency: bench.Latency{AchievedRate: 9000, Sustained: true}, CPU: bench.CPU{Servers: 60}}
+	var out, said strings.Builder
+	con := &console{out: &out, err: &said}
+	warnOfBench(con, r)
+	printBench(con, r)
+	if !regexp.MustCompile(`(?s)NOT SUSTAINED\D+4500 +9000 +0\.50.*servers +90\.0 +60\.0 +1\.50`).MatchString(out.String()) {
+		t.Errorf("got:\n%s", &out)
+	}
+	if strings.Count(said.String(), "warning") != 1 || !strings.Contains(said.String(), "4500") {
+		t.Errorf("got %q, want one warning with the achieved rate", &said)
+	}
+}

@@ -2,8 +2,11 @@ package actors
 
 import (
 	"slices"
+	"sync/atomic"
 
 	"github.com/asynkron/protoactor-go/actor"
+
+	"github.com/usher-audiences/usher/actors/partition"
 )
 
 // takeLog gives the machine what the log's reader has brought. Messages that were already
@@ -48,4 +51,17 @@ func (a *partitionActor) resumeReader() {
 	default:
 		a.reader.Resume()
 	}
+}
+
+// scanBatchesMax is how many batches of snapshot scans may wait in a partition actor's mailbox.
+const scanBatchesMax = 8
+
+// scanThrottled starts a scan that proceeds no faster than the actor takes its batches.
+func (a *partitionActor) scanThrottled(e partition.ScanSnapshots) {
+	var started atomic.Bool // a bus that answers within the call may be on the actor's goroutine
+	a.node.config.Bus.ScanSnapshots(a.number, e, func(in partition.SnapshotsScanned) {
+		a.inbox.scanSent(started.Load())
+		a.post(in)
+	})
+	started.Store(true)
 }

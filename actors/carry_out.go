@@ -17,7 +17,6 @@ type answers struct {
 	checkpoint      func(partition.CheckpointRead)
 	transition      func(partition.TransitionChecked)
 	rules           func(partition.RuleSetRead)
-	scanned         func(partition.SnapshotsScanned)
 	snapshot        func(partition.SnapshotRead)
 	snapshotSaved   func(partition.SnapshotSaved)
 	published       func(partition.Published)
@@ -36,7 +35,6 @@ func (a *partitionActor) answers() answers {
 		checkpoint:      func(in partition.CheckpointRead) { a.post(in) },
 		transition:      func(in partition.TransitionChecked) { a.post(in) },
 		rules:           func(in partition.RuleSetRead) { a.post(in) },
-		scanned:         func(in partition.SnapshotsScanned) { a.post(in) },
 		snapshot:        func(in partition.SnapshotRead) { a.post(in) },
 		snapshotSaved:   func(in partition.SnapshotSaved) { a.post(in) },
 		published:       func(in partition.Published) { a.post(in) },

@@ -18,6 +18,7 @@ type inbox struct {
 	spare   []arrival // memory of those that were taken before
 	told    bool      // the actor, that something waits
 	closed  bool
+	scans   int // batches of snapshot scans in the actor's mailbox
 }
 
 // arrival is a message of the log, or what else its reader tells in between.
@@ -59,6 +60,25 @@ func (b *inbox) take() []arrival {
 	b.waiting, b.spare, b.told = b.spare[:0], b.waiting, false
 	b.room.Broadcast()
 	return b.spare
+}
+
+// scanSent counts a batch that is about to be sent to the actor. With wait, it first blocks
+// while scanBatchesMax are in the mailbox.
+func (b *inbox) scanSent(wait bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for wait && b.scans >= scanBatchesMax && !b.closed {
+		b.room.Wait()
+	}
+	b.scans++
+}
+
+// scanTaken counts a batch that has left the mailbox.
+func (b *inbox) scanTaken() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.scans--
+	b.room.Broadcast()
 }
 
 // ended reports whether nothing is wanted any more.

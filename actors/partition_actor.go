@@ -102,6 +102,9 @@ func (a *partitionActor) Receive(ctx actor.Context) {
 		a.piece(ctx, a.some(m))
 	case partition.Rested:
 		a.piece(ctx, m)
+	case partition.SnapshotsScanned:
+		a.inbox.scanTaken()
+		a.feed(ctx, m)
 	case partition.Input:
 		a.feed(ctx, m)
 	case *actor.Terminated:

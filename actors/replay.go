@@ -72,13 +72,13 @@ func (a *partitionActor) readRange(e partition.ReadRange) {
 const scanCost = 20 * time.Microsecond
 
 // scan reads the heads of all snapshots. Nobody waits for that if it is to bring a change of
-// rules to users who are not active, unless the log is to be read again for the next of them:
-// then one partition begins after the other. All at once they would take the processors from
-// everybody, for seconds where there are very many users.
+// rules to users who are not active, unless the log is to be read again for the next of them, or
+// to rebuild the index of saved keys: then one partition begins after the other. All at once they
+// would take the processors from everybody, for seconds where there are very many users.
 func (a *partitionActor) scan(e partition.ScanSnapshots) {
 	s := a.machine.Status()
-	begin := func() { a.node.config.Bus.ScanSnapshots(a.number, e, a.answer.scanned) }
-	if !s.Caught || s.Sweeps == 0 || s.Replay.Revision > 0 && !s.Replay.Ahead {
+	begin := func() { a.scanThrottled(e) }
+	if !s.Caught || s.Sweeps > 0 && s.Replay.Revision > 0 && !s.Replay.Ahead {
 		begin()
 		return
 	}

@@ -6,10 +6,9 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tidwall/btree"
-
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/keyindex"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -54,7 +53,7 @@ type attendance struct {
 }
 
 // members are keys, each with the instant at which it entered, in Unix milliseconds.
-type members = btree.Map[membership.UserKey, int64]
+type members = keyindex.Map
 
 func (a *attendance) reset() {
 	a.members = make(map[membership.AudienceKey]*members)
@@ -105,9 +104,9 @@ func (r *roster) move(m partition.Move) {
 		a.members[m.Audience] = in
 		fallthrough
 	case m.Member:
-		in.Set(m.Key, m.Since)
+		in.Set(string(m.Key), m.Since)
 	case in != nil:
-		if in.Delete(m.Key); in.Len() == 0 {
+		if in.Delete(string(m.Key)); in.Len() == 0 {
 			delete(a.members, m.Audience)
 		}
 	}
@@ -142,19 +141,20 @@ func (r *roster) in(audience membership.AudienceKey, shadows bool) *members {
 func (r *roster) copied(audience membership.AudienceKey, shadows bool) *members {
 	r.copying.Lock()
 	defer r.copying.Unlock()
-	return r.in(audience, shadows).Copy()
+	return r.in(audience, shadows).Snapshot()
 }
 
-// except returns those who are not among others.
-func except(in, others *members) *members {
-	rest := new(members)
-	in.Scan(func(key membership.UserKey, since int64) bool {
-		if _, both := others.Get(key); !both {
-			rest.Load(key, since)
+// common returns how many keys are in both sets.
+func common(a, b *members) (n int) {
+	if a.Len() > b.Len() {
+		a, b = b, a
+	}
+	for key := range a.From("") {
+		if _, both := b.Get(key); both {
+			n++
 		}
-		return true
-	})
-	return rest
+	}
+	return n
 }
 
 // roster locks the roster of a partition for reading, if this node serves the
@@ -193,7 +193,7 @@ func (n *Node) Member(audience membership.AudienceKey, key membership.UserKey) (
 		return 0, err
 	}
 	defer r.mu.RUnlock()
-	since, _ = r.in(audience, false).Get(key)
+	since, _ = r.in(audience, false).Get(string(key))
 	return since, nil
 }
 
@@ -218,11 +218,8 @@ func (n *Node) Page(partitions []int, whom Whom, after membership.UserKey, most 
 		}
 		in, others := r.copied(whom.Audience, whom.Shadows), r.copied(whom.Except, whom.Shadows)
 		r.mu.RUnlock()
-		if whom.Except != "" {
-			in = except(in, others)
-		}
-		count += in.Len()
-		page = merge(page, in, after, most)
+		count += in.Len() - common(in, others)
+		page = merge(page, in, others, after, most)
 	}
 	return count, page, nil
 }
@@ -249,21 +246,20 @@ func (n *Node) Attendance() map[membership.AudienceKey]AudienceCounts {
 	return counts
 }
 
-// merge adds members after a key to a page, which stays in order. Those that the
-// page has no room for are not looked at.
-func merge(page []Member, in *members, after membership.UserKey, most int) []Member {
+// merge adds members after a key to a page, which stays in order, unless they are among others.
+// Those that the page has no room for are not looked at.
+func merge(page []Member, in, others *members, after membership.UserKey, most int) []Member {
 	full, added := len(page) == most, 0
-	in.Ascend(after, func(key membership.UserKey, since int64) bool {
-		if key == after {
-			return true
-		}
+	for name, since := range in.From(string(after)) {
+		key := membership.UserKey(name)
 		if added == most || full && key > page[most-1].Key {
-			return false
+			break
 		}
-		page = append(page, Member{key, since})
-		added++
-		return true
-	})
+		if _, both := others.Get(name); !both && key != after {
+			page = append(page, Member{key, since})
+			added++
+		}
+	}
 	slices.SortFunc(page, func(a, b Member) int { return cmp.Compare(a.Key, b.Key) })
 	return page[:min(len(page), most)]
 }

@@ -93,7 +93,7 @@ func (m *Machine) mark(at mark) Checkpoint {
 func (m *Machine) markDirty(e *entry) {
 	e.dirty, e.record = true, nil
 	if !e.queued {
-		e.queued = true
+		e.queued, e.queuedAt = true, int32(len(m.dirty)) //nolint:gosec // the keys of one round are far fewer
 		m.dirty = append(m.dirty, e)
 	}
 }

@@ -7,31 +7,72 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
+	"github.com/usher-audiences/usher/internal/keyindex"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // Comparison finds the keys whose snapshots tell of other memberships than
 // their registers do, for one who reads first all registers of a partition and
-// then all snapshots. It holds only what the registers say to be open.
+// then all snapshots. It holds only what the registers say to be open: each key once, and
+// 8 bytes for each membership.
 type Comparison struct {
-	open  map[membership.UserKey][]RegisterKey
-	found []Disagreement
+	open      keyindex.Map  // the first of each key's links
+	links     []openLink    // the first is unused, so that 0 ends a list
+	audiences []RegisterKey // without Key; the first is unused
+	numbers   map[RegisterKey]uint32
+	found     []Disagreement
+}
+
+// openLink is one of a key's open registers.
+type openLink struct {
+	audience uint32 // index in Comparison.audiences; 0 once the register is no longer open
+	next     uint32 // index in Comparison.links
 }
 
 // NewComparison returns one that has seen nothing.
 func NewComparison() *Comparison {
-	return &Comparison{open: make(map[membership.UserKey][]RegisterKey)}
+	return &Comparison{links: make([]openLink, 1), audiences: make([]RegisterKey, 1), numbers: make(map[RegisterKey]uint32)}
 }
 
 // Register takes the kind of a register's last message. It may come again.
+//
+//nolint:gosec // a partition has fewer than 2^32 memberships
 func (c *Comparison) Register(r RegisterKey, last membership.TransitionKind) {
-	i := slices.Index(c.open[r.Key], r)
-	switch {
-	case last == membership.Entered && i < 0:
-		c.open[r.Key] = append(c.open[r.Key], r)
-	case last != membership.Entered && i >= 0:
-		c.open[r.Key] = slices.Delete(c.open[r.Key], i, i+1)
+	key, audience := string(r.Key), c.number(r)
+	first, _ := c.open.Get(key)
+	i := uint32(first)
+	for i != 0 && c.links[i].audience != audience {
+		i = c.links[i].next
 	}
+	switch {
+	case last == membership.Entered && i == 0:
+		c.open.Set(key, int64(len(c.links)))
+		c.links = append(c.links, openLink{audience: audience, next: uint32(first)})
+	case last != membership.Entered && i != 0:
+		c.links[i].audience = 0
+	}
+}
+
+// number returns the index of the register's audience, which it adds if necessary.
+func (c *Comparison) number(r RegisterKey) uint32 {
+	r.Key = ""
+	n, ok := c.numbers[r]
+	if !ok {
+		n = uint32(len(c.audiences)) //nolint:gosec // there are far fewer audiences
+		c.numbers[r], c.audiences = n, append(c.audiences, r)
+	}
+	return n
+}
+
+// registers returns a key's open registers in the order in which they came.
+func (c *Comparison) registers(key membership.UserKey, first int64) (open []RegisterKey) {
+	for i := first; i != 0; i = int64(c.links[i].next) {
+		if n := c.links[i].audience; n != 0 {
+			open = append(open, RegisterKey{Audience: c.audiences[n].Audience, Key: key, Shadow: c.audiences[n].Shadow})
+		}
+	}
+	slices.Reverse(open)
+	return open
 }
 
 // Snapshot takes a key's stored snapshot, or its beginning without the session's
@@ -39,8 +80,8 @@ func (c *Comparison) Register(r RegisterKey, last membership.TransitionKind) {
 func (c *Comparison) Snapshot(key membership.UserKey, data []byte) {
 	d := decoder{Decoder: msgpack.NewDecoder(bytes.NewReader(data))}
 	s := d.untilState(len(data))
-	open := c.open[key]
-	delete(c.open, key)
+	first, _ := c.open.Delete(string(key))
+	open := c.registers(key, first)
 	if d.err == nil {
 		held := 0
 		for _, r := range s.Registers {
@@ -62,12 +103,12 @@ func (c *Comparison) Snapshot(key membership.UserKey, data []byte) {
 // Found returns the keys that disagree, those without a snapshot among them, in
 // the order of keys.
 func (c *Comparison) Found() []Disagreement {
-	for key, open := range c.open { // sorted below
-		if len(open) > 0 {
-			c.found = append(c.found, Disagreement{Key: key, Registers: open})
+	for key, first := range c.open.From("") {
+		if open := c.registers(membership.UserKey(key), first); len(open) > 0 {
+			c.found = append(c.found, Disagreement{Key: membership.UserKey(key), Registers: open})
 		}
 	}
-	c.open = nil
+	c.open, c.links = keyindex.Map{}, c.links[:1]
 	slices.SortFunc(c.found, func(a, b Disagreement) int { return cmp.Compare(a.Key, b.Key) })
 	return c.found
 }

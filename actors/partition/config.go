@@ -27,6 +27,10 @@ type Config struct {
 	ReplaysMax  int             // sessions stepped at once by a replay of the log. Default 100,000
 	TickEvery   audience.Millis // least time between two ticks. Default 5 ms
 
+	// RescanAfter is the least time between two scans that drop keys whose snapshots have been
+	// purged from the index of saved keys. Default 0: the index only grows.
+	RescanAfter audience.Millis
+
 	// Keep is how long the log promises to keep its messages; 0 is for ever. A
 	// rules message appended carries it, so that a backfill never depends on
 	// what was purged since.

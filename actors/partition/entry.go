@@ -40,7 +40,10 @@ type entry struct {
 	bars     bool     // nothing is read before it is erased
 	upgrades bool     // the upgrade waits for it to be loaded
 	listed   bool     // in Machine.recent
+	queuedAt int32    // its index in Machine.dirty, while it is queued
 	erasure  *erasure // that has a place: what comes after it is held
+
+	timer timer
 
 	open []RegisterKey // that say the key is a member, for a reconciliation
 
@@ -134,6 +137,7 @@ func (m *Machine) entry(key membership.UserKey) *entry {
 	}
 	e := &entry{key: m.own(key), createdUnder: m.revisionFor(key)}
 	m.keys[e.key] = e
+	m.timers.attach(e)
 	m.load(e)
 	return e
 }
@@ -141,8 +145,8 @@ func (m *Machine) entry(key membership.UserKey) *entry {
 // own returns a key that keeps nothing else alive, as one does that was read from a
 // message.
 func (m *Machine) own(key membership.UserKey) membership.UserKey {
-	if t := m.timers.byKey[key]; t != nil {
-		return t.key
+	if e := m.keys[key]; e != nil {
+		return e.key
 	}
 	return membership.UserKey(strings.Clone(string(key)))
 }
@@ -352,7 +356,7 @@ func (m *Machine) activated(e *entry, next int64) {
 		}
 	}
 	if e.quiet() {
-		m.timers.set(e.key, next)
+		m.timers.set(e, next)
 	}
 	switch {
 	case e.erasure != nil:
@@ -392,7 +396,7 @@ func (m *Machine) onStepped(in *Stepped) {
 		case !in.Skipped:
 			m.markDirty(e)
 		}
-		m.timers.set(e.key, in.Next)
+		m.timers.set(e, in.Next)
 	}
 	m.release(d.f)
 	m.proceed(e)
@@ -410,7 +414,7 @@ func (m *Machine) panicked(e *entry, d delivery, r *membership.Rejection, next i
 		m.emit(Alarm{Kind: StepPanicked, Key: e.key, Seq: d.f.at.seq, Detail: r.Detail})
 	}
 	if d.kind != rules.TickInput {
-		m.timers.set(e.key, next)
+		m.timers.set(e, next)
 	}
 	if gives(d.kind) {
 		m.rejectStepped(e, d.f, r)

@@ -230,7 +230,7 @@ func (m *Machine) onErased(in Erased) {
 			m.dropErasures(unplaced)
 		}
 	}
-	m.timers.set(e.key, membership.Never)
+	m.timers.set(e, membership.Never)
 	if m.forgotten != nil {
 		m.forgotten[e.key] = struct{}{}
 	}

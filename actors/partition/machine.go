@@ -3,6 +3,7 @@ package partition
 import (
 	"fmt"
 
+	"github.com/usher-audiences/usher/internal/keyindex"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -77,7 +78,7 @@ type Machine struct {
 	findings  []finding                       // of them, what is not appended yet
 	deadlines int                             // the scan for deadlines, 0 once it is done
 	forgotten map[membership.UserKey]struct{} // keys erased since it began
-	known     map[membership.UserKey]struct{} // keys loaded since it began
+	known     keyindex.Map                    // keys loaded since it began
 	nobody    []Nobody                        // Checkpoint.Nobody, never changed in place
 	barring   int                             // keys that bar the log: see waits
 
@@ -122,6 +123,7 @@ type Machine struct {
 
 	// Checkpoints.
 	dirty      []*entry
+	evicted    *entry // stands in dirty for each entry that has been dropped
 	round      *round
 	roundAt    int64      // wall clock: when the last one began
 	firstBegun bool       // the round of a log's first checkpoint
@@ -189,7 +191,7 @@ func New(cfg Config) *Machine {
 		former:   make(map[formerSet]*ruleSetOf),
 		recalls:  make(map[uint64]*recalls),
 		erasures: make(map[membership.UserKey]*erasure),
-		timers:   newTimerIndex(),
+		evicted:  &entry{phase: gone},
 		armed:    membership.Never,
 	}
 }
@@ -243,6 +245,7 @@ func (m *Machine) apply(in Input) {
 	case CheckpointDue:
 		m.noteStuck()
 		m.roundDue()
+		m.rescanIfDue()
 	case CheckpointSaved:
 		m.onCheckpointSaved(in)
 	default:

@@ -39,7 +39,7 @@ func (m *Machine) moved(key membership.UserKey, r *Register, stored bool) {
 // for deadlines finds of the key later is older.
 func (m *Machine) found(key membership.UserKey, registers []Register) {
 	if m.deadlines != 0 {
-		m.known[key] = struct{}{}
+		m.known.Set(string(key), 0)
 	}
 	for i := range registers {
 		m.moved(key, &registers[i], false)
@@ -48,7 +48,7 @@ func (m *Machine) found(key membership.UserKey, registers []Register) {
 
 // scanned tells the memberships of a key that nothing later is known of.
 func (m *Machine) scanned(h *SnapshotHead) {
-	if _, known := m.known[h.Key]; known || m.cfg.Moved == nil {
+	if _, known := m.known.Get(string(h.Key)); known || m.cfg.Moved == nil {
 		return
 	}
 	for _, s := range h.Members {

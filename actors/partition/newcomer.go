@@ -1,6 +1,9 @@
 package partition
 
-import "github.com/usher-audiences/usher/rules/membership"
+import (
+	"github.com/usher-audiences/usher/internal/keyindex"
+	"github.com/usher-audiences/usher/rules/membership"
+)
 
 // savedKeys knows which keys may have a snapshot, so that none is read for those that are
 // new: by a hash of each that the scan for deadlines has found, or that this machine has
@@ -12,25 +15,67 @@ import "github.com/usher-audiences/usher/rules/membership"
 // the time of the scan. Once this machine has loaded it, what it holds comes no more. Nor
 // does what new conditions begin with, if another owner has brought a change of rules to the
 // key: so the scan for that adds what it finds.
+//
+// Expired snapshots are purged without the machine's knowledge, so a rescan replaces the hashes
+// now and then. The argument above holds for it too, because it begins with the keys that have
+// an entry: their snapshots may still be on their way.
 type savedKeys struct {
-	hashes map[uint32]struct{}
-	all    bool // the scan has told every key
+	hashes keyindex.HashSet
+	all    bool // a scan has told every key
+
+	scannedAt  int64 // wall clock at the end of the last scan
+	scannedLen int   // hashes then
+
+	rescan int              // the scan under way, 0 if there is none
+	fresh  keyindex.HashSet // what it has found, and what was added meanwhile
 }
 
 func (s *savedKeys) add(key membership.UserKey) {
-	if s.hashes == nil {
-		s.hashes = make(map[uint32]struct{})
+	hash := shortHash(key)
+	s.hashes.Add(hash)
+	if s.rescan != 0 {
+		s.fresh.Add(hash)
 	}
-	s.hashes[uint32(hashOf(key))] = struct{}{} //nolint:gosec // it is one of 32 bits
 }
 
 // lacks reports whether key surely has no snapshot that matters.
 func (s *savedKeys) lacks(key membership.UserKey) bool {
-	if !s.all {
-		return false
+	return s.all && !s.hashes.Contains(shortHash(key))
+}
+
+func (s *savedKeys) scanEnded(now int64) { s.scannedAt, s.scannedLen = now, s.hashes.Len() }
+
+// rescanIfDue begins a rescan once the index has grown by a quarter since the last scan.
+func (m *Machine) rescanIfDue() {
+	s := &m.stored
+	if m.cfg.RescanAfter == 0 || m.now-s.scannedAt < int64(m.cfg.RescanAfter) || 4*s.hashes.Len() <= 5*s.scannedLen {
+		return
 	}
-	_, may := s.hashes[uint32(hashOf(key))] //nolint:gosec // it is one of 32 bits
-	return !may
+	if m.phase != running || !m.caught || m.leaving > 0 || m.deadlines != 0 || len(m.sweeps) > 0 || s.rescan != 0 {
+		return
+	}
+	m.scans++
+	s.rescan = m.scans
+	for _, e := range m.entries() {
+		s.fresh.Add(shortHash(e.key))
+	}
+	m.emit(ScanSnapshots{Scan: s.rescan})
+}
+
+// rescanned takes a batch of the rescan. One that may have missed a key replaces nothing.
+func (s *savedKeys) rescanned(in SnapshotsScanned, now int64) {
+	for i := range in.Heads {
+		s.fresh.Add(shortHash(in.Heads[i].Key))
+	}
+	if !in.Done {
+		return
+	}
+	s.scannedAt = now
+	if in.All {
+		s.hashes, s.all = s.fresh, true
+		s.scanEnded(now)
+	}
+	s.rescan, s.fresh = 0, keyindex.HashSet{}
 }
 
 // beginNew begins the sessions of keys that have no snapshot, or whose snapshot was in

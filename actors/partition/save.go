@@ -93,7 +93,7 @@ func (m *Machine) compare(e *entry, in SnapshotRead) {
 		m.setAside(e.key, in.Data, err)
 		m.writeIfFirst(e, in.Revision)
 	case m.cfg.Without&RuleLater == 0 && !e.writing.Later(stored):
-		m.timers.atLatest(e.key, stored.Next) // of another owner, who may not be there to notice it
+		m.timers.atLatest(e, stored.Next) // of another owner, who may not be there to notice it
 		e.record = nil
 		m.saved(e)
 	default:
@@ -224,4 +224,8 @@ func (m *Machine) drop(e *entry) {
 	m.leaveRound(e)
 	e.phase = gone
 	delete(m.keys, e.key)
+	m.timers.detach(e)
+	if e.queued { // it still counts toward the next round, but its memory is freed
+		m.dirty[e.queuedAt] = m.evicted
+	}
 }

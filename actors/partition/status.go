@@ -61,11 +61,11 @@ func (m *Machine) Status() Status {
 		Seq: m.read.seq, Goal: m.goal, LogTime: m.read.logTime,
 		Checkpoint: m.checkpoint,
 		Undone:     m.undone.len, Held: m.held, Sessions: len(m.keys), Packed: m.packed.len,
-		Saved: len(m.stored.hashes), Dirty: len(m.dirty), Unacknowledged: m.unacked,
-		Giving: m.giving, Deadlines: len(m.timers.byKey), Sweeps: len(m.sweeps),
+		Saved: m.stored.hashes.Len(), Dirty: len(m.dirty), Unacknowledged: m.unacked,
+		Giving: m.giving, Deadlines: m.timers.len(), Sweeps: len(m.sweeps),
 	}
 	if u := m.upgrade; u != nil {
-		s.Upgrade = UpgradeStatus{UnderWay: true, Keys: u.found, Left: len(u.keys)}
+		s.Upgrade = UpgradeStatus{UnderWay: true, Keys: u.found, Left: u.keys.Len()}
 	}
 	if r := m.replay; r != nil {
 		s.Replay = ReplayStatus{Revision: r.set.Revision(), Seq: r.seq, Below: r.below, Ahead: r.f == nil, Keys: float64(r.slice.lo) / hashes}

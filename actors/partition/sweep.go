@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/usher-audiences/usher/internal/keyindex"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -42,10 +43,10 @@ type sweep struct {
 	slice   slice
 	scan    int // 0 until it is its turn
 	scanned bool
-	keys    []membership.UserKey // found and not yet asked for
-	loading int                  // asked for and not yet active
-	behind  []*entry             // active, and not given the change yet
-	resting bool                 // a [Rest] is under way
+	keys    keyindex.List // found and not yet asked for
+	loading int           // asked for and not yet active
+	behind  []*entry      // active, and not given the change yet
+	resting bool          // a [Rest] is under way
 	// unseen are the keys of the backfill that have no snapshot, as far as the
 	// scan has come.
 	unseen map[membership.UserKey]struct{}
@@ -171,16 +172,16 @@ func (m *Machine) sweepHeads(in SnapshotsScanned) {
 		switch {
 		case h.Unusable && m.cfg.Without&RuleRebuild != 0:
 		case h.Revision < s.change.revision && s.slice.has(h.Key):
-			s.keys = append(s.keys, h.Key)
+			s.keys.Push(string(h.Key))
 		case !h.Unusable && m.keys[h.Key] == nil:
-			m.timers.atLatest(h.Key, h.Next)
+			m.timers.idleAtLatest(h.Key, h.Next)
 		}
 		delete(s.unseen, h.Key)
 	}
 	if s.scanned = in.Done; s.scanned {
 		for _, key := range slices.Sorted(maps.Keys(s.unseen)) {
 			if s.change.begins(key) != nil {
-				s.keys = append(s.keys, key)
+				s.keys.Push(string(key))
 			}
 		}
 		s.unseen = nil
@@ -202,15 +203,15 @@ func (m *Machine) pumpSweep() {
 		s.resting = true
 		m.emit(Rest{})
 	}
-	for len(s.keys) > 0 && m.spares() {
-		e := m.keys[s.keys[0]]
+	for s.keys.Len() > 0 && m.spares() {
+		key := membership.UserKey(s.keys.Pop())
+		e := m.keys[key]
 		if e == nil { // else it is given the change when its turn comes
-			e = m.entry(s.keys[0])
+			e = m.entry(key)
 		}
 		s.await(e)
-		s.keys = s.keys[1:]
 	}
-	if s.scanned && len(s.keys) == 0 && s.loading == 0 && len(s.behind) == 0 {
+	if s.scanned && s.keys.Len() == 0 && s.loading == 0 && len(s.behind) == 0 {
 		m.sweeps = m.sweeps[1:]
 		s.change.backfill = nil // every key of the slice has been given its own
 		m.swept = s.change.revision

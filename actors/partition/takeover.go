@@ -1,6 +1,9 @@
 package partition
 
-import "github.com/usher-audiences/usher/rules/membership"
+import (
+	"github.com/usher-audiences/usher/internal/keyindex"
+	"github.com/usher-audiences/usher/rules/membership"
+)
 
 // The takeover goes in the order of rule 7: the checkpoint, whether the
 // transitions stream still has its tail, the rule set in force there, and then
@@ -110,7 +113,7 @@ func (m *Machine) scanForDeadlines() {
 	if m.cfg.Without&RuleTakeover == 0 {
 		m.scans++
 		m.deadlines = m.scans
-		m.forgotten, m.known = make(map[membership.UserKey]struct{}), make(map[membership.UserKey]struct{})
+		m.forgotten = make(map[membership.UserKey]struct{})
 		m.emit(ScanSnapshots{Scan: m.scans})
 	}
 	if m.read.evaluation != m.cfg.Evaluation {
@@ -125,6 +128,8 @@ func (m *Machine) onSnapshotsScanned(in SnapshotsScanned) {
 		m.noteDeadlines(in)
 	case len(m.sweeps) > 0 && in.Scan == m.sweeps[0].scan:
 		m.sweepHeads(in)
+	case in.Scan == m.stored.rescan:
+		m.stored.rescanned(in, m.now)
 	}
 }
 
@@ -144,14 +149,13 @@ func (m *Machine) noteDeadlines(in SnapshotsScanned) {
 			m.decideLater(h.Key)
 		case !h.Unusable:
 			m.scanned(h)
-			if !m.timers.knows(h.Key) {
-				m.timers.set(h.Key, h.Next)
-			}
+			m.timers.idleIfUnknown(h.Key, h.Next)
 		}
 	}
 	if in.Done {
 		m.stored.all = in.All
-		m.deadlines, m.forgotten, m.known = 0, nil, nil
+		m.stored.scanEnded(m.now)
+		m.deadlines, m.forgotten, m.known = 0, nil, keyindex.Map{}
 	}
 }
 

@@ -3,117 +3,156 @@ package partition
 import (
 	"container/heap"
 
+	"github.com/usher-audiences/usher/internal/keyindex"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// timerIndex knows the next deadline of every key of the partition, active or
-// passivated. A deadline that moves later stays queued where it was and is
-// moved when it comes up, so that an active key costs nothing per event.
+// timerIndex knows the next deadline of every key of the partition. A key with an entry has it
+// there, so that an event needs no lookup. All other keys, which may be millions, are in a
+// compact queue. No key is in both.
 type timerIndex struct {
-	byKey map[membership.UserKey]*timer
-	queue timerHeap
+	active timerHeap
+	idle   keyindex.Queue
 }
 
+// timer is an entry's deadline. One that moves later stays queued where it was, and is moved
+// when it comes up.
 type timer struct {
-	key    membership.UserKey
 	at     int64 // the deadline; membership.Never if there is none
 	queued int64 // <= at; where it stands in the heap
-	index  int
+	slot   int   // index in the heap plus one; 0 if it is not there
 }
 
-func newTimerIndex() timerIndex {
-	return timerIndex{byKey: make(map[membership.UserKey]*timer)}
+func (x *timerIndex) len() int { return len(x.active) + x.idle.Len() }
+
+// attach moves the deadline of a key to its new entry.
+func (x *timerIndex) attach(e *entry) {
+	if at, ok := x.idle.Delete(string(e.key)); ok {
+		x.set(e, at)
+	}
 }
 
-// set gives key's next deadline.
-func (x *timerIndex) set(key membership.UserKey, at int64) {
-	t := x.byKey[key]
+// detach keeps the deadline of an entry that is dropped.
+func (x *timerIndex) detach(e *entry) {
+	if e.timer.slot > 0 {
+		heap.Remove(&x.active, e.timer.slot-1)
+		x.idleAtLatest(e.key, e.timer.at)
+	}
+}
+
+// set gives the entry's next deadline.
+func (x *timerIndex) set(e *entry, at int64) {
+	t := &e.timer
+	t.at = at
 	switch {
-	case t == nil && at == membership.Never:
-	case t == nil:
-		t = &timer{key: key, at: at, queued: at}
-		x.byKey[key] = t
-		heap.Push(&x.queue, t)
+	case at == membership.Never:
+	case t.slot == 0:
+		t.queued = at
+		heap.Push(&x.active, e)
 	case at < t.queued:
-		t.at, t.queued = at, at
-		heap.Fix(&x.queue, t.index)
-	default:
-		t.at = at
+		t.queued = at
+		heap.Fix(&x.active, t.slot-1)
 	}
 }
 
-// atLatest gives key a deadline unless an earlier one is known.
-func (x *timerIndex) atLatest(key membership.UserKey, at int64) {
-	if t := x.byKey[key]; t == nil || at < t.at {
-		x.set(key, at)
+// atLatest gives the entry a deadline unless an earlier one is known.
+func (x *timerIndex) atLatest(e *entry, at int64) {
+	if e.timer.slot == 0 || at < e.timer.at {
+		x.set(e, at)
 	}
 }
 
-// knows reports whether key's next deadline was given. One that was given as
-// none may be forgotten.
-func (x *timerIndex) knows(key membership.UserKey) bool { return x.byKey[key] != nil }
+// idleAtLatest is atLatest for a key without an entry.
+func (x *timerIndex) idleAtLatest(key membership.UserKey, at int64) {
+	if at == membership.Never {
+		return
+	}
+	if known, ok := x.idle.Get(string(key)); !ok || at < known {
+		x.idle.Set(string(key), at)
+	}
+}
+
+// idleIfUnknown gives a key without an entry a deadline unless it has one.
+func (x *timerIndex) idleIfUnknown(key membership.UserKey, at int64) {
+	if at == membership.Never {
+		return
+	}
+	if _, ok := x.idle.Get(string(key)); !ok {
+		x.idle.Set(string(key), at)
+	}
+}
 
 // earliest returns the next deadline of any key, membership.Never if there is none.
-func (x *timerIndex) earliest() int64 {
-	for len(x.queue) > 0 {
-		t := x.queue[0]
-		if t.at == t.queued {
+func (x *timerIndex) earliest() int64 { return min(x.earliestActive(), x.earliestIdle()) }
+
+func (x *timerIndex) earliestIdle() int64 {
+	if x.idle.Len() == 0 {
+		return membership.Never
+	}
+	return x.idle.MinValue()
+}
+
+func (x *timerIndex) earliestActive() int64 {
+	for len(x.active) > 0 {
+		switch t := &x.active[0].timer; t.at {
+		case t.queued:
 			return t.at
+		case membership.Never:
+			heap.Pop(&x.active)
+		default:
+			t.queued = t.at
+			heap.Fix(&x.active, 0)
 		}
-		x.requeue(t)
 	}
 	return membership.Never
 }
 
-// requeue moves the first timer to its deadline, or drops it if it has none.
-func (x *timerIndex) requeue(t *timer) {
-	if t.at == membership.Never {
-		heap.Pop(&x.queue)
-		delete(x.byKey, t.key)
-		return
-	}
-	t.queued = t.at
-	heap.Fix(&x.queue, t.index)
-}
-
-// due takes the first key whose deadline is at or before now. The key has no
-// deadline until it is set again.
+// due takes the first key, by deadline and then by name, whose deadline is at or before now.
+// The key has no deadline until it is set again.
 func (x *timerIndex) due(now int64) (membership.UserKey, bool) {
-	if x.earliest() > now {
+	active, idle := x.earliestActive(), x.earliestIdle()
+	if min(active, idle) > now {
 		return "", false
 	}
-	t := x.queue[0]
-	t.at = membership.Never
-	return t.key, true
+	if idle <= active {
+		if key := x.idle.MinKey(); idle < active || key < string(x.active[0].key) {
+			x.idle.Delete(key)
+			return membership.UserKey(key), true
+		}
+	}
+	e := x.active[0]
+	e.timer.at = membership.Never
+	return e.key, true
 }
 
-// timerHeap orders timers by (queued, key).
-type timerHeap []*timer
+// timerHeap orders entries by (queued, key).
+type timerHeap []*entry
 
 func (h timerHeap) Len() int { return len(h) }
 
 func (h timerHeap) Less(i, j int) bool {
-	if h[i].queued != h[j].queued {
-		return h[i].queued < h[j].queued
+	if a, b := h[i].timer.queued, h[j].timer.queued; a != b {
+		return a < b
 	}
 	return h[i].key < h[j].key
 }
 
 func (h timerHeap) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
-	h[i].index, h[j].index = i, j
+	h[i].timer.slot, h[j].timer.slot = i+1, j+1
 }
 
 func (h *timerHeap) Push(x any) {
-	t := x.(*timer) //nolint:forcetypeassert // container/heap only ever gives back what was pushed
-	t.index = len(*h)
-	*h = append(*h, t)
+	e := x.(*entry) //nolint:forcetypeassert // container/heap only ever gives back what was pushed
+	*h = append(*h, e)
+	e.timer.slot = len(*h)
 }
 
 func (h *timerHeap) Pop() any {
 	old := *h
-	t := old[len(old)-1]
+	e := old[len(old)-1]
 	old[len(old)-1] = nil
 	*h = old[:len(old)-1]
-	return t
+	e.timer.slot = 0
+	return e
 }

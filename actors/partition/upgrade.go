@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"github.com/usher-audiences/usher/internal/keyindex"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -22,7 +23,7 @@ import (
 // compared when the log has been caught up with (rule 25).
 type upgrade struct {
 	f       *flight
-	keys    []membership.UserKey // found, and not yet asked for
+	keys    keyindex.List // found, and not yet asked for
 	found   int
 	scanned bool
 }
@@ -58,7 +59,7 @@ func (m *Machine) decideLater(key membership.UserKey) {
 		m.entry(key)
 		return
 	}
-	m.upgrade.keys = append(m.upgrade.keys, key)
+	m.upgrade.keys.Push(string(key))
 	m.upgrade.found++
 }
 
@@ -68,11 +69,10 @@ func (m *Machine) pumpUpgrade() {
 	if u == nil {
 		return
 	}
-	for len(u.keys) > 0 && m.spares() {
-		m.entry(u.keys[0])
-		u.keys = u.keys[1:]
+	for u.keys.Len() > 0 && m.spares() {
+		m.entry(membership.UserKey(u.keys.Pop()))
 	}
-	if m.deadlines == 0 && len(u.keys) == 0 && !u.scanned {
+	if m.deadlines == 0 && u.keys.Len() == 0 && !u.scanned {
 		u.scanned = true
 		m.release(u.f)
 	}

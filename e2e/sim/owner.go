@@ -53,7 +53,7 @@ func (w *world) begin(n *node, p int) *owner {
 		ReplaysMax: 1 + w.source.IntN(replays), Keep: keep, Reconcile: w.chance(40), Evaluation: w.evaluation,
 		RoundTime:  audience.Millis(w.source.IntN(2) * w.source.IntN(5000)),
 		RoundWorth: w.turn / 2 % 2 * 5, RoundWait: 30_000,
-		RestAfter: audience.Millis(w.turn % 2 * 1000), RestMin: 1,
+		RestAfter: audience.Millis(w.turn % 2 * 1000), RestMin: 1, RescanAfter: audience.Millis(w.turn % 3 * 1000),
 		ErasureList: true, NoActivity: w.sessions().NoActivity,
 	}
 	o := &owner{

@@ -52,6 +52,16 @@ func (s *Server) Running() bool {
 	return s.cmd != nil
 }
 
+// Pid is the id of the process, or 0 while there is none.
+func (s *Server) Pid() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.cmd == nil {
+		return 0
+	}
+	return s.cmd.Process.Pid
+}
+
 // Start starts the process, on the same address and files as before. It does
 // not wait until it is of use: see [Cluster.AwaitReady].
 func (s *Server) Start() {

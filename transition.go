@@ -42,6 +42,7 @@ const (
 	CauseMerge        = membership.CauseMerge
 	CauseReconciled   = membership.CauseReconciled
 	CauseImport       = membership.CauseImport
+	CauseExpired      = membership.CauseExpired
 )
 
 // TransitionType says which way a person went.

@@ -44,6 +44,8 @@ type Change struct {
 	Removed   []ManifestEntry // with their last version
 	// Placeholders says that the list of placeholder ids is another.
 	Placeholders bool
+	// ForgetAnonymous says that the retention of anonymous visitors changed.
+	ForgetAnonymous bool
 
 	planned *plan // of a dry run
 }
@@ -56,7 +58,7 @@ type plan struct {
 
 // Empty reports whether nothing changed.
 func (c *Change) Empty() bool {
-	return len(c.Added)+len(c.Changed)+len(c.Removed) == 0 && !c.Placeholders
+	return len(c.Added)+len(c.Changed)+len(c.Removed) == 0 && !c.Placeholders && !c.ForgetAnonymous
 }
 
 // applyAttemptsMax is how often a lost race is run again.
@@ -258,7 +260,8 @@ type definitionSet struct {
 	defs    map[membership.AudienceKey]*audience.Definition
 	edited  map[membership.AudienceKey]bool
 
-	placeholders []string // as [Manifest.PlaceholderIDs]
+	placeholders    []string // as [Manifest.PlaceholderIDs]
+	forgetAnonymous audience.Millis
 }
 
 func newDefinitionSet(m Manifest, defs []*audience.Definition) *definitionSet {
@@ -267,7 +270,8 @@ func newDefinitionSet(m Manifest, defs []*audience.Definition) *definitionSet {
 		defs:    make(map[membership.AudienceKey]*audience.Definition, len(defs)),
 		edited:  make(map[membership.AudienceKey]bool),
 
-		placeholders: m.PlaceholderIDs,
+		placeholders:    m.PlaceholderIDs,
+		forgetAnonymous: m.ForgetAnonymous,
 	}
 	for i, e := range m.Audiences {
 		s.entries[e.Key], s.defs[e.Key] = e, defs[i]
@@ -333,14 +337,14 @@ func (s *definitionSet) manifest(revision uint64) Manifest {
 		m.Audiences = append(m.Audiences, e)
 	}
 	slices.SortFunc(m.Audiences, func(a, b ManifestEntry) int { return strings.Compare(string(a.Key), string(b.Key)) })
-	m.PlaceholderIDs = s.placeholders
-	m.Digest = digestOf(m.Evaluation, m.Audiences, m.PlaceholderIDs)
+	m.PlaceholderIDs, m.ForgetAnonymous = s.placeholders, s.forgetAnonymous
+	m.Digest = digestOf(&m)
 	return m
 }
 
 // difference compares two manifests, both sorted by key.
 func difference(before, after Manifest) Change {
-	c := Change{Placeholders: !sameIDs(before.PlaceholderIDs, after.PlaceholderIDs)}
+	c := Change{Placeholders: !sameIDs(before.PlaceholderIDs, after.PlaceholderIDs), ForgetAnonymous: before.ForgetAnonymous != after.ForgetAnonymous}
 	old := make(map[membership.AudienceKey]ManifestEntry, len(before.Audiences))
 	for _, e := range before.Audiences {
 		old[e.Key] = e

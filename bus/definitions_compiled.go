@@ -52,7 +52,7 @@ func compileManifest(m *Manifest, defs []*audience.Definition) (*rules.RuleSet, 
 	if err != nil {
 		return nil, fmt.Errorf("compile revision %d: %w", m.Revision, err)
 	}
-	return set.WithPlaceholders(m.Placeholders()), nil
+	return m.Configure(set), nil
 }
 
 // Installed returns the earliest time at which the installation is known to have existed:

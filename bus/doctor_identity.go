@@ -46,6 +46,12 @@ func (e *examination) identities(ctx context.Context) {
 		return
 	}
 	e.identityFindings(s)
+	if s.forgetAnonymous == 0 {
+		e.add(Note, checkIdentity, "forget-anonymous", "anonymous visitors are kept like known users, so storage and memory grow with them",
+			"start a node with `usher serve --forget-anonymous 30d` (docs/identity.md)")
+	} else {
+		e.add(Fine, checkIdentity, "forget-anonymous", fmt.Sprintf("anonymous visitors expire after %v", s.forgetAnonymous), "")
+	}
 }
 
 func (e *examination) identityFindings(s *identitySample) {
@@ -86,6 +92,8 @@ type identitySample struct {
 	list      membership.Placeholders
 	linkCalls bool
 
+	forgetAnonymous audience.Millis
+
 	messages     int
 	placeholders map[string]int
 	anonymous    map[string]int64 // when each id last sent an event without a user id
@@ -115,11 +123,15 @@ func sampleIdentities(ctx context.Context, cfg Config, inst *Installation) (*ide
 		return nil, err
 	}
 	defer conn.Close()
-	list, err := conn.Definitions().Placeholders(ctx)
+	manifest, err := conn.Definitions().Manifest(ctx)
 	if err != nil {
 		return nil, err
 	}
-	s, err := newIdentitySample(list, inst.LinkCalls)
+	s, err := newIdentitySample(manifest.Placeholders(), inst.LinkCalls)
+	if err != nil {
+		return nil, err
+	}
+	s.forgetAnonymous = manifest.ForgetAnonymous
 	for p := 0; p < inst.Partitions && err == nil; p++ {
 		err = s.read(ctx, conn, subject.LogStream(p), uint64(identitySampleMax/inst.Partitions)) //nolint:gosec // positive
 	}

@@ -28,6 +28,9 @@ type Installation struct {
 	// ForgetKeys is how long a key must have been silent to be forgotten. It can
 	// never change, for the same reason. Default 365 days.
 	ForgetKeys audience.Millis `json:"forgetKeys"`
+	// ForgetAnonymous is the retention of anonymous visitors with which the installation was
+	// created; 0 or less for none. [Definitions.SetForgetAnonymous] changes it for later revisions.
+	ForgetAnonymous audience.Millis `json:"forgetAnonymous,omitempty"`
 	// NoActivity names track events that begin and prolong no visit: a background
 	// tab's sign of life. "Tab *" names all that begin so. They can never change,
 	// for the same reason.
@@ -183,6 +186,7 @@ func merge(have, want Installation) (Installation, error) {
 		have = Installation{Partitions: partitionsDefault, Idle: idleDefault, Replicas: 1}
 		have.Partitions, have.Idle = or(want.Partitions, have.Partitions), or(want.Idle, have.Idle)
 		have.NoActivity, have.LinkCalls = want.NoActivity, want.LinkCalls
+		have.ForgetAnonymous = max(want.ForgetAnonymous, 0)
 	}
 	if have.ForgetKeys == 0 { // or stored by a build that forgot none
 		have.ForgetKeys = or(want.ForgetKeys, forgetKeysDefault)

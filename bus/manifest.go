@@ -29,6 +29,8 @@ type Manifest struct {
 	Audiences []ManifestEntry `json:"audiences,omitempty"` // by key
 	// PlaceholderIDs replace the default list, unless they are nil: see [Manifest.Placeholders].
 	PlaceholderIDs []string `json:"placeholders,omitzero"`
+	// ForgetAnonymous is the retention of anonymous visitors. With 0 they expire like other users.
+	ForgetAnonymous audience.Millis `json:"forgetAnonymous,omitempty"`
 
 	defined int64 // when it was stored, Unix milliseconds
 }
@@ -61,14 +63,17 @@ const (
 
 func definitionSubject(key string) string { return bucketSubject(subject.BucketDefinitions, key) }
 
-func digestOf(evaluation int, entries []ManifestEntry, placeholders []string) string {
+func digestOf(m *Manifest) string {
 	h := sha256.New()
-	fmt.Fprintf(h, "evaluation %d\n", evaluation)
-	for _, e := range entries {
+	fmt.Fprintf(h, "evaluation %d\n", m.Evaluation)
+	for _, e := range m.Audiences {
 		fmt.Fprintf(h, "%s %d %s\n", e.Key, e.Version, e.Digest)
 	}
-	if placeholders != nil {
-		fmt.Fprintf(h, "placeholders %q\n", placeholders)
+	if m.PlaceholderIDs != nil {
+		fmt.Fprintf(h, "placeholders %q\n", m.PlaceholderIDs)
+	}
+	if m.ForgetAnonymous != 0 {
+		fmt.Fprintf(h, "forget anonymous %d\n", m.ForgetAnonymous)
 	}
 	return hex.EncodeToString(h.Sum(nil))
 }
@@ -262,7 +267,7 @@ func (d *Definitions) create(ctx context.Context, key string, data []byte) (bool
 // manifest reads a revision; 0 is the one before the first.
 func (d *Definitions) manifest(ctx context.Context, revision uint64) (Manifest, error) {
 	if revision == 0 {
-		return Manifest{Evaluation: rules.EvaluationVersion, Digest: digestOf(rules.EvaluationVersion, nil, nil)}, nil
+		return d.initialManifest(ctx)
 	}
 	m, err := d.get(ctx, revisionKey+strconv.FormatUint(revision, 10))
 	if err == nil && m == nil {

@@ -2,6 +2,7 @@ package bus
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -33,6 +34,9 @@ type Retention struct {
 	// Owns tells which partitions this member owns: it purges their logs and
 	// forgets their keys, and exits if it owns the first. Default: all.
 	Owns func(partition int) bool
+	// OwnerPause is the longest pause that an owner is assumed to survive, and the interval at
+	// which exits and keys are purged. Default 24 hours, which only tests may shorten.
+	OwnerPause time.Duration
 }
 
 // KeepDefault is how long messages stay in the logs unless told otherwise.
@@ -42,37 +46,48 @@ const (
 	// ownerPauseMax is the longest pause that an owner of a partition
 	// survives with its state.
 	ownerPauseMax = 24 * time.Hour
-	forgetEvery   = 24 * time.Hour
 	// forgetMax is how many keys of a partition are forgotten at a time.
 	forgetMax = 250_000
 )
 
 func (r *Retention) validate(inst *Installation) error {
 	r.Keep, r.ForgetExits = or(r.Keep, KeepDefault), or(r.ForgetExits, 90*24*time.Hour)
-	r.Every = or(r.Every, time.Hour)
+	r.Every, r.OwnerPause = or(r.Every, time.Hour), or(r.OwnerPause, ownerPauseMax)
 	if r.Owns == nil {
 		r.Owns = func(int) bool { return true }
 	}
 	if r.Keep < 0 || r.Every < 0 {
 		return fmt.Errorf("retention %v and purge interval %v: must be positive", r.Keep, r.Every)
 	}
-	if r.ForgetExits <= r.Keep+ownerPauseMax {
+	if r.ForgetExits <= r.Keep+r.OwnerPause {
 		// A replay, or an owner that was paused, would publish the exit's
 		// entry again into the empty register.
 		return fmt.Errorf("exit retention of %v: must exceed the log retention (%v) plus the longest owner pause (%v)",
-			r.ForgetExits, r.Keep, ownerPauseMax)
+			r.ForgetExits, r.Keep, r.OwnerPause)
 	}
-	if forget := inst.forgetKeys(); forget <= r.Keep+ownerPauseMax {
+	if forget := inst.forgetKeys(); forget <= r.Keep+r.OwnerPause {
 		// A backfill would count what a forgotten key sent, and an owner that was
 		// paused bring its snapshot back.
 		return fmt.Errorf("retention of %v: must be shorter than %v, a day less than the user expiry, which was %w",
-			r.Keep, forget-ownerPauseMax, ErrFixed)
+			r.Keep, forget-r.OwnerPause, ErrFixed)
 	}
 	return nil
 }
 
 // Check refuses what does not go together, or not with the installation.
 func (r Retention) Check(inst Installation) error { return r.validate(&inst) }
+
+// ErrAnonymousRetention says that anonymous visitors would expire while a replay can still need them.
+var ErrAnonymousRetention = errors.New("the retention of anonymous visitors is too short")
+
+// CheckAnonymous refuses a retention of anonymous visitors that rule 11 forbids. 0 is none.
+func (r Retention) CheckAnonymous(retention audience.Millis) error {
+	keep, pause := or(r.Keep, KeepDefault), or(r.OwnerPause, ownerPauseMax)
+	if d := time.Duration(retention) * time.Millisecond; d != 0 && d <= keep+pause {
+		return fmt.Errorf("%w: %v must exceed the log retention (%v) plus the longest owner pause (%v)", ErrAnonymousRetention, d, keep, pause)
+	}
+	return nil
+}
 
 // Retain purges and forgets until ctx or the bus ends. Each member does it for
 // what it owns; it does no harm if two do it for the same. After an erasure it sees to
@@ -97,7 +112,7 @@ func (b *Bus) Retain(ctx context.Context, r Retention) error {
 			return nil
 		}
 		for p := range swept { // not at once: a node that starts has more urgent things to read
-			if r.Owns(p) && time.Since(swept[p]) >= forgetEvery {
+			if r.Owns(p) && time.Since(swept[p]) >= r.OwnerPause {
 				swept[p] = time.Now()
 				b.forget(ctx, r, p)
 			}

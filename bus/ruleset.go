@@ -94,7 +94,7 @@ func (s *ruleSets) read(ctx context.Context, revision uint64, evaluation int) (s
 	if err != nil {
 		return nil, 0, fmt.Errorf("compile revision %d: %w", revision, err)
 	}
-	slot.compiled, slot.manifest = slot.compiled.WithPlaceholders(m.Placeholders()), &m
+	slot.compiled, slot.manifest = m.Configure(slot.compiled), &m
 	return slot.compiled, m.defined, nil
 }
 

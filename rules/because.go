@@ -10,7 +10,7 @@ import (
 // AppendBecause appends each condition's part in a change, in the order in
 // which they were written. Call it before the state moves on.
 func (e *Evaluator) AppendBecause(to []membership.Reason, c *Change) []membership.Reason {
-	if c.gone {
+	if c.gone || c.expired {
 		return to
 	}
 	leaves := e.set.decisions[c.decision].leaves
@@ -36,7 +36,7 @@ func (e *Evaluator) reason(i condIndex) membership.Reason {
 // ExpiresAt returns a lower bound of the instants at which time alone changes
 // the membership again; Never if none does.
 func (e *Evaluator) ExpiresAt(c *Change) int64 {
-	if c.gone {
+	if c.gone || c.expired {
 		return membership.Never
 	}
 	return e.membershipChanges(c.decision)

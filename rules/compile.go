@@ -217,7 +217,7 @@ func (c *compiler) leaf(cond audience.Condition) *tree {
 	text := audience.CanonicalCondition(cond)
 	d := c.conds[text]
 	if d == nil {
-		d = &draft{condition: condition{id: textID(text), text: text, source: cond}}
+		d = &draft{condition: condition{id: textID(text), text: text, source: cond, counts: windowSpan(cond)}}
 		c.conds[text] = d
 		c.order = append(c.order, d)
 		c.draft(d, cond)

@@ -21,6 +21,7 @@ type condition struct {
 	value *valueUse   // set for a value source, which has no truth
 
 	source audience.Condition // as it was first written
+	counts audience.Millis    // for how long after an event: see windowSpan
 
 	blank   bool       // its truth for a key of which nothing is known
 	asked   bool       // its truth is found when it is asked for, and not recorded

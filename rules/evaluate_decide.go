@@ -55,6 +55,7 @@ type Change struct {
 	RawChanged bool
 	decision   decisionIndex
 	gone       bool // the audience is not in the rule set any more
+	expired    bool // see Dismiss
 }
 
 // Evaluate decides everything that may have changed, each decision once and

@@ -32,7 +32,8 @@ type RuleSet struct {
 	keys       []membership.AudienceKey
 	defs       map[membership.AudienceKey]audience.Versioned
 
-	placeholders membership.Placeholders
+	placeholders    membership.Placeholders
+	forgetAnonymous audience.Millis
 
 	conds          []condition // by id
 	kins           map[uint64][]condIndex

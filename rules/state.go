@@ -131,6 +131,11 @@ func (s *State) FreeSince(rs *RuleSet) int64 {
 			return membership.Never
 		}
 	}
+	return s.cooldownEnd(rs)
+}
+
+// cooldownEnd returns the end of the last cooldown that the state remembers, 0 if there is none.
+func (s *State) cooldownEnd(rs *RuleSet) int64 {
 	since := int64(0)
 	for i := range s.lives {
 		if life := &s.lives[i]; life.exited {

@@ -57,7 +57,7 @@ func Decode(key membership.UserKey, state []byte, rs *rules.RuleSet, cfg Config)
 	if s.wait != nil {
 		s.next = min(s.next, s.wait.until)
 	}
-	s.next = s.withExpiry(s.next)
+	s.next = s.withAnonymousExpiry(s.withExpiry(s.next))
 	return s, nil
 }
 

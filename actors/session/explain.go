@@ -13,6 +13,9 @@ import (
 // the session, which knows what could not be compared; it may be nil.
 func (s *Session) Explain(now int64, audience membership.AudienceKey, by *rules.Evaluator) (membership.Explanation, bool) {
 	now = max(s.at, min(now, s.next-1))
+	if s.expired(now) {
+		return rules.Explain(&rules.State{}, s.key, s.set, s.idle, now, audience, by)
+	}
 	x, ok := rules.Explain(&s.state, s.key, s.set, s.idle, now, audience, by)
 	x.SignedInAs = s.SignedInAs()
 	return x, ok

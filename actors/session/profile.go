@@ -46,5 +46,5 @@ func (s *Session) Identified() bool { return s.userID == string(s.key) }
 // expired reports whether an input at now would find the key forgotten.
 func (s *Session) expired(now int64) bool {
 	silent := s.Silent()
-	return s.forget > 0 && silent != membership.Never && now-silent >= int64(s.forget)
+	return silent != membership.Never && (s.forget > 0 && now-silent >= int64(s.forget) || s.anonymousExpiry(s.at, now) != membership.Never)
 }

@@ -36,7 +36,8 @@ const start int64 = 1767225600000
 // and idle DURATION and forget DURATION may stand first. The key is u unless
 // JSON names another userId. Every timeline is run as it stands, with the
 // session encoded and decoded before every line, with every line given twice,
-// and with a new session where the key has been silent for long enough.
+// and with a new session where the key has been silent for long enough. A rules
+// section that begins with "# forget-anonymous DURATION" has that retention.
 func TestScripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
@@ -147,6 +148,13 @@ func compileYAML(t testing.TB, revision uint64, text string) *rules.RuleSet {
 	rs, err := rules.Compile(revision, versioned)
 	if err != nil {
 		t.Fatal(err)
+	}
+	if rest, ok := strings.CutPrefix(text, "# forget-anonymous "); ok {
+		retention, err := audience.ParseDuration(strings.Fields(rest)[0])
+		if err != nil {
+			t.Fatal(err)
+		}
+		return rs.WithForgetAnonymous(retention)
 	}
 	return rs
 }
@@ -302,7 +310,7 @@ func eventJSON(t *testing.T, call, name, body string) []byte {
 		}
 	}
 	fields["type"] = call
-	if _, ok := fields["userId"]; !ok {
+	if _, ok := fields["userId"]; !ok && fields["anonymousId"] != "u" {
 		fields["userId"] = "u"
 	}
 	if name != "" && call == "track" {

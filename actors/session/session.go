@@ -54,7 +54,7 @@ type Output struct {
 	Next      int64 // next deadline, membership.Never if none
 	Skipped   bool  // the input was at or before the applied position; nothing changed
 	Duplicate bool  // the input is an event whose messageId was counted before: it changed nothing, but time passed
-	Anew      bool  // with Config.Forget: nothing was known of the key, or it was forgotten before the input
+	Anew      bool  // with a retention: nothing was known of the key, or it was forgotten before the input
 }
 
 // Session is the state machine of one key. It is not safe for concurrent use.
@@ -126,11 +126,17 @@ func (s *Session) Heard() int64 { return s.heard }
 // whatever that is: it is applied as if nothing had ever been known of the key.
 // So it makes no difference whether its snapshot is still there by then, and
 // who removes it needs no place in the log for that.
+//
+// An anonymous visitor counts as silent since Config.Forget before their own expiry.
 func (s *Session) Silent() int64 {
 	if s.state.Enrolled() {
 		return membership.Never
 	}
-	return s.silentSince()
+	silent := s.silentSince()
+	if expiry := s.anonymousExpiry(s.at, membership.Never); silent != membership.Never && expiry != membership.Never {
+		return min(silent, expiry-int64(s.forget))
+	}
+	return silent
 }
 
 // silentSince is [Session.Silent] regardless of enrollments, which outlive the rest.

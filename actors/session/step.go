@@ -66,7 +66,7 @@ func (s *Session) StepIn(m *Scratch, ev *rules.Evaluator, in rules.Input) (out O
 		return Output{}, rejection
 	}
 	s.at, s.seq = in.At, in.Seq
-	s.next = s.withExpiry(st.deadline())
+	s.next = s.withAnonymousExpiry(s.withExpiry(st.deadline()))
 	m.transitions, m.reasons = st.out, st.reasons
 	return Output{Transitions: st.out, HeldOut: st.heldOut, Transfers: st.transfers, Left: st.left, Order: st.order, Next: s.next, Duplicate: st.again, Anew: st.anew}, nil
 }
@@ -111,10 +111,14 @@ type step struct {
 // instant at which a deadline lies.
 func (st *step) fire() {
 	next := st.s.next
-	for fired := int64(-1); ; next = st.deadline() {
+	for fired := st.s.at; ; next = st.deadline() {
 		// A deadline lies after what was applied, unless the installation's
 		// idle time was shortened since: then it is due at once.
 		at := max(next, st.s.at+1)
+		if expiry := st.s.anonymousExpiry(fired, min(at, st.in.At)); expiry != membership.Never {
+			st.expire(expiry)
+			return
+		}
 		if at > st.in.At {
 			return
 		}
@@ -145,6 +149,12 @@ func (st *step) forget() {
 	if silent := s.silentSince(); silent == membership.Never || st.in.At-silent < int64(s.forget) {
 		return
 	}
+	st.reset()
+}
+
+// reset discards all that is known of the key, except its enrollments.
+func (st *step) reset() {
+	s := st.s
 	st.ev.Forget()
 	s.userID, s.anonymousID, s.counted, s.linked, s.imported = "", "", ring{}, nil, nil
 	if s.state.Enrolled() {
@@ -211,7 +221,11 @@ func (st *step) rules(rs *rules.RuleSet, b *rules.Backfill) {
 		b = b.Beside(st.s.links().known)
 	}
 	st.ev.Heirless = st.s.without&RuleHeirs != 0
+	known := st.s.state.Known()
 	st.ev.Replace(rs, b)
+	if !known && st.s.state.Known() && rs.ForgetAnonymous() > 0 {
+		st.s.heard = st.in.At // the backfill revived the key, and its retention starts here
+	}
 	st.s.set, st.s.imported = rs, st.ev.ReplaceImports(st.s.imported)
 	st.evaluate(st.onMessage(membership.CauseRuleChanged))
 }
@@ -300,6 +314,11 @@ func (st *step) evaluate(e evaluation) {
 		e.cause = membership.CauseImport
 	}
 	changes := st.decide(&e)
+	st.emit(&e, changes)
+}
+
+// emit appends the transitions of an evaluation.
+func (st *step) emit(e *evaluation, changes []rules.Change) {
 	if len(changes) == 0 {
 		return
 	}
@@ -315,7 +334,7 @@ func (st *step) evaluate(e evaluation) {
 		}
 		*to = append(*to, membership.Transition{})
 		t := &(*to)[len(*to)-1]
-		st.transition(t, &e, &changes[i])
+		st.transition(t, e, &changes[i])
 		if t.Position.Order = order; !changes[i].HeldOut {
 			order++
 		}

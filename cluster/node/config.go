@@ -48,6 +48,9 @@ type Config struct {
 	Lease           time.Duration // how long after its last sign of life the node is taken for gone. Default 1 s
 	SessionsMax     int           // kept in memory, most of them packed. Default 500,000
 	Retention       bus.Retention // what is old. Owns is the node's to say
+	// ForgetAnonymous is the retention of anonymous visitors, which the node stores in a revision if
+	// it differs. Negative means none. Default: unchanged, and 30 days in a new installation.
+	ForgetAnonymous time.Duration
 
 	// OpenDestination returns the sender of a stored destination. Default: one that
 	// may use no secret and no private address.

@@ -24,8 +24,11 @@ func (n *Node) Activated(ctx context.Context, revision uint64) bool {
 	return err == nil
 }
 
-// define applies the start-up definitions, if there are any.
+// define applies the start-up settings and definitions, if there are any.
 func (n *Node) define(ctx context.Context) error {
+	if err := n.settleForgetAnonymous(ctx); err != nil {
+		return err
+	}
 	documents := n.config.Documents
 	if documents == nil {
 		if n.config.Audiences == nil {

@@ -102,7 +102,7 @@ func (n *Node) start(ctx context.Context) error {
 	if errors.Is(err, bus.ErrTooOld) { // Install reports or retries the others
 		return err
 	}
-	if n.installation, err = n.conn.Install(ctx, n.config.Installation); err != nil {
+	if n.installation, err = n.conn.Install(ctx, n.config.wantedInstallation()); err != nil {
 		return err
 	}
 	if err := n.config.Retention.Check(n.installation); err != nil {

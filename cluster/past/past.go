@@ -259,7 +259,7 @@ func (r *Reader) set(ctx context.Context, revision uint64) (*rules.RuleSet, erro
 	if err != nil {
 		return nil, fmt.Errorf("revision %d: %w", revision, err)
 	}
-	set = set.WithPlaceholders(manifest.Placeholders())
+	set = manifest.Configure(set)
 	if len(r.sets) == setsMax {
 		r.sets = slices.Delete(r.sets, 0, 1)
 	}

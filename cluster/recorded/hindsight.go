@@ -117,14 +117,14 @@ func (r *Installation) Alone(ctx context.Context, draft *audience.Definition) (*
 	return r.compile(ctx, 1, closure([]*audience.Definition{called(draft, draft.Audience)}, defs))
 }
 
-// compile compiles definitions with the installation's placeholder ids.
+// compile compiles definitions with the settings of the newest revision.
 func (r *Installation) compile(ctx context.Context, revision uint64, defs []audience.Versioned) (*rules.RuleSet, error) {
 	set, err := rules.Compile(revision, defs)
 	if err != nil {
 		return nil, err
 	}
-	placeholders, err := r.conn.Definitions().Placeholders(ctx)
-	return set.WithPlaceholders(placeholders), err
+	manifest, err := r.conn.Definitions().Manifest(ctx)
+	return manifest.Configure(set), err
 }
 
 func (r *Installation) defined(ctx context.Context) (map[membership.AudienceKey]*audience.Definition, error) {

@@ -94,7 +94,7 @@ func (h *History) At(ctx context.Context, revision uint64) (*rules.RuleSet, erro
 	if err != nil {
 		return nil, fmt.Errorf("revision %d: %w", revision, err)
 	}
-	set = set.WithPlaceholders(manifest.Placeholders())
+	set = manifest.Configure(set)
 	h.sets[revision] = set
 	return set, nil
 }

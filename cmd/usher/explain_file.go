@@ -32,7 +32,7 @@ func explainFile(ctx context.Context, con *console, flags *explainFlags, name me
 		}
 		return log, nil
 	}
-	x, err := backtest.Explain(&backtest.Question{Rules: set, Sessions: flags.visits(), Audience: name, Key: key, At: flags.instant, Open: open})
+	x, err := backtest.Explain(&backtest.Question{Rules: flags.configure(set), Sessions: flags.visits(), Audience: name, Key: key, At: flags.instant, Open: open})
 	if errors.Is(err, actors.ErrAudience) {
 		return nil, usagef("AUDIENCE: %w", err)
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/usher-audiences/usher/internal/listener"
 	"github.com/usher-audiences/usher/internal/tracing"
 	"github.com/usher-audiences/usher/internal/tuning"
+	"github.com/usher-audiences/usher/rules/audience"
 )
 
 func newServe(con *console) *cobra.Command {
@@ -217,6 +218,8 @@ func explainStart(err error, external bool) error {
 		return &problem{err, "omit --name to generate a unique name"}
 	case errors.Is(err, cluster.ErrEvaluation):
 		return &problem{err, "stop all running nodes with SIGTERM before starting a newer build; events wait in the logs meanwhile (docs/upgrade.md)"}
+	case errors.Is(err, bus.ErrAnonymousRetention):
+		return &problem{err, "pass --forget-anonymous with at least two days more than --retention, or off"}
 	case errors.Is(err, bus.ErrTooOld):
 		return &problem{err, "convert a data directory of evaluation 1 with `usher migrate OLD_DIR NEW_DIR` (docs/upgrade.md)"}
 	case errors.Is(err, bus.ErrEvaluation):
@@ -240,8 +243,10 @@ func explainStart(err error, external bool) error {
 func (s *server) banner(ctx context.Context) {
 	var audiences int
 	var revision uint64
+	var forgetAnonymous audience.Millis
 	if manifest, definitions, err := s.node.Conn().Definitions().Current(ctx); err == nil {
 		audiences, revision = len(definitions)-countAttributes(definitions), manifest.Revision
+		forgetAnonymous = manifest.ForgetAnonymous
 	}
 	address := "none"
 	if s.operators != nil {
@@ -273,6 +278,9 @@ func (s *server) banner(ctx context.Context) {
 		s.con.say("  data       %s, %d partitions", s.flags.data, in.Partitions)
 	}
 	s.con.say("  sessions   end after %v without activity", time.Duration(in.Idle)*time.Millisecond)
+	if forgetAnonymous > 0 {
+		s.con.say("  anonymous  visitors expire after %v without a message", forgetAnonymous)
+	}
 	if audiences == 0 {
 		s.con.say("  audiences  none yet: `usher apply FILE` adds some")
 	} else {

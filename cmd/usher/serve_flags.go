@@ -18,39 +18,40 @@ import (
 
 type serveFlags struct {
 	access
-	listen      string
-	http        string
-	data        string
-	partitions  int
-	sessionsMax int
-	audiences   string
-	prune       bool
-	logFormat   string
-	sync        string
-	keep        time.Duration
-	forgetExits time.Duration
-	forgetKeys  time.Duration
-	idle        time.Duration
-	noActivity  []string
-	linkCalls   bool
-	name        string
-	lease       time.Duration
-	replicas    int
-	recreate    bool
-	wait        time.Duration
-	drain       time.Duration
-	tracing     tracingFlags
-	gateway     string
-	gateways    gatewayFlags
-	outbound    destinationFlags
-	syncSources syncSourceFlags
-	pprof       bool
-	requireAuth bool
-	oidc        oidcFlags
-	open        bool
-	producer    string // passwords
-	subscriber  string
-	gatewayUser string
+	listen          string
+	http            string
+	data            string
+	partitions      int
+	sessionsMax     int
+	audiences       string
+	prune           bool
+	logFormat       string
+	sync            string
+	keep            time.Duration
+	forgetExits     time.Duration
+	forgetKeys      time.Duration
+	forgetAnonymous retentionValue
+	idle            time.Duration
+	noActivity      []string
+	linkCalls       bool
+	name            string
+	lease           time.Duration
+	replicas        int
+	recreate        bool
+	wait            time.Duration
+	drain           time.Duration
+	tracing         tracingFlags
+	gateway         string
+	gateways        gatewayFlags
+	outbound        destinationFlags
+	syncSources     syncSourceFlags
+	pprof           bool
+	requireAuth     bool
+	oidc            oidcFlags
+	open            bool
+	producer        string // passwords
+	subscriber      string
+	gatewayUser     string
 
 	// Whether they were given, and so are to be what the installation has.
 	external, partitionsGiven, idleGiven, forgetKeysGiven bool
@@ -89,6 +90,7 @@ func (s *serveFlags) add(cmd *cobra.Command) {
 	f.DurationVar(&s.keep, "keep", 72*time.Hour, "how long events are retained in the logs")
 	f.DurationVar(&s.forgetExits, "forget-exits", 90*24*time.Hour, "how long exits are retained")
 	f.DurationVar(&s.forgetKeys, "forget-keys", 365*24*time.Hour, "idle time after which a user without memberships expires; fixed at installation")
+	f.Var(&s.forgetAnonymous, "forget-anonymous", forgetAnonymousUsage+"; a change is stored as a revision (default: unchanged; for a new installation, 30d)")
 	f.DurationVar(&s.idle, "idle", 30*time.Minute, idleUsage+"; fixed at installation")
 	f.StringArrayVar(&s.noActivity, "no-activity", nil, noActivityUsage+"; fixed at installation")
 	f.BoolVar(&s.linkCalls, "link-calls", false, linkCallsUsage+"; fixed at installation")
@@ -145,6 +147,8 @@ func (s *serveFlags) check(cmd *cobra.Command) error {
 		return usagef("--forget-exits %v: must be at least two days longer than --retention (--keep) %v, so that a replay never needs an expired exit", s.forgetExits, s.keep)
 	case s.forgetKeys < s.keep+48*time.Hour:
 		return usagef("--forget-keys %v: must be at least two days longer than --retention (--keep) %v, so that a replay never needs an expired user", s.forgetKeys, s.keep)
+	case s.forgetAnonymous.duration > 0 && s.forgetAnonymous.duration < s.keep+48*time.Hour:
+		return usagef("--forget-anonymous %v: must be at least two days longer than --retention (--keep) %v, so that a replay never needs an expired visitor", &s.forgetAnonymous, s.keep)
 	case s.prune && s.audiences == "":
 		return usagef("--prune requires --audiences DIR")
 	case s.user != "" && s.password == "":
@@ -217,6 +221,8 @@ func (s *serveFlags) nodeConfig(log *slog.Logger) (node.Config, error) {
 		Name: cmp.Or(s.name, node.InventName()), Lease: s.lease, SessionsMax: s.sessionsMax, Logger: log,
 		Retention:    bus.Retention{Keep: s.keep, ForgetExits: s.forgetExits},
 		Installation: bus.Installation{Replicas: s.replicas},
+
+		ForgetAnonymous: s.forgetAnonymous.duration,
 	}
 	if s.partitionsGiven {
 		cfg.Installation.Partitions = s.partitions

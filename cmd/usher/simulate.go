@@ -85,7 +85,7 @@ match by audience, key, type and time, and by n where the log is complete.`,
 	flags.placeholders.addTo(f)
 	flags.addLogFlags(f)
 	f.BoolVar(&flags.strict, "strict", false, "stop at the first invalid line")
-	instead(f, []string{"from", "diff"}, []string{"log", "end", "idle", "no-activity", "link-calls", "placeholders", "strict", "sort", "column-type", "format", "encoding"})
+	instead(f, []string{"from", "diff"}, []string{"log", "end", "idle", "no-activity", "link-calls", "forget-anonymous", "placeholders", "strict", "sort", "column-type", "format", "encoding"})
 	return cmd
 }
 
@@ -99,6 +99,8 @@ func (s *simulateFlags) check(cmd *cobra.Command) error {
 		return usagef("--log, --end, --session-timeout (--idle), --no-activity, --link-calls, --placeholders and --strict apply to a file and cannot be combined with --from")
 	case s.from > 0 && (s.sort || len(s.Types) > 0 || s.Format+s.Encoding != ""):
 		return usagef("--sort, --column-type, --format and --encoding apply to a file and cannot be combined with --from")
+	case s.from > 0 && changed("forget-anonymous"):
+		return usagef("--forget-anonymous applies to a file and cannot be combined with --from")
 	case s.from > 0:
 		return nil
 	case s.diff:
@@ -145,7 +147,7 @@ func simulate(ctx context.Context, con *console, flags simulateFlags) error {
 	defer tuning.ForBatch(os.Getenv)()
 	start, progress := time.Now(), newProgress(con, source, "simulate")
 	s := backtest.NewSimulation(source, out, backtest.Config{
-		Rules: set.WithPlaceholders(flags.placeholders.Placeholders), Sessions: flags.visits(),
+		Rules: flags.configure(set).WithPlaceholders(flags.placeholders.Placeholders), Sessions: flags.visits(),
 		Strict: flags.strict, Invalid: reportBadLines(progress, flags.strict), Progress: progress.sent,
 	})
 	if err = s.Run(ctx); err == nil && flags.end != "" {

@@ -83,7 +83,7 @@ func runTests(ctx context.Context, con *console, flags testFlags, paths []string
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			all = append(all, runTest(set, d, &d.Tests[i], flags.visits()))
+			all = append(all, runTest(flags.configure(set), d, &d.Tests[i], flags.visits()))
 		}
 	}
 	if flags.junit != "" {

@@ -38,7 +38,7 @@ func (d *documents) tryFile(con *console, flags *validateFlags) (*backtest.Trial
 		return nil, &usageError{err: err}
 	}
 	defer source.Close()
-	t := backtest.NewTrial(d.definitions, set, flags.visits())
+	t := backtest.NewTrial(d.definitions, flags.configure(set), flags.visits())
 	return t, t.Read(source)
 }
 

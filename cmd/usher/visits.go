@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -15,6 +16,8 @@ type visitFlags struct {
 	idle       time.Duration
 	noActivity []string
 	linkCalls  bool
+
+	forgetAnonymous retentionValue
 }
 
 const (
@@ -27,8 +30,15 @@ func (v *visitFlags) addVisitFlags(f *pflag.FlagSet, when string) {
 	f.DurationVar(&v.idle, "idle", 30*time.Minute, when+idleUsage)
 	f.StringArrayVar(&v.noActivity, "no-activity", nil, when+noActivityUsage)
 	f.BoolVar(&v.linkCalls, "link-calls", false, when+linkCallsUsage)
+	v.forgetAnonymous.duration = time.Duration(rules.ForgetAnonymousDefault) * time.Millisecond
+	f.Var(&v.forgetAnonymous, "forget-anonymous", when+forgetAnonymousUsage)
 }
 
 func (v *visitFlags) visits() session.Config {
 	return session.Config{Idle: audience.Millis(v.idle.Milliseconds()), NoActivity: v.noActivity, LinkCalls: v.linkCalls}
+}
+
+// configure returns the rule set with the settings that a revision has in a live installation.
+func (v *visitFlags) configure(set *rules.RuleSet) *rules.RuleSet {
+	return set.WithForgetAnonymous(audience.Millis(max(v.forgetAnonymous.duration.Milliseconds(), 0)))
 }

@@ -50,10 +50,14 @@ const (
 	// CauseReconciled is that of a transition which says again what was lost, or
 	// takes back what came of messages that were lost.
 	CauseReconciled Cause = "reconciled"
+	// CauseExpired is that of an anonymous visitor's exit at the end of their retention.
+	CauseExpired Cause = "expired"
 )
 
 // ByTime tells whether time alone made it happen, and no message.
-func (c Cause) ByTime() bool { return c == CauseWindow || c == CauseDeadline || c == CauseSessionEnd }
+func (c Cause) ByTime() bool {
+	return c == CauseWindow || c == CauseDeadline || c == CauseSessionEnd || c == CauseExpired
+}
 
 // Transition is one decided entry or exit. It does not carry n: that is the
 // register's, and is given at publish.

@@ -67,6 +67,7 @@ export function cause(cause: string): string {
     merge: 'Identity merge',
     import: 'Past events imported',
     reconciled: 'Reconciled after data loss',
+    expired: 'Anonymous visitor expired',
   }
   return words[cause] ?? 'Event'
 }
@@ -89,7 +90,7 @@ export function unusable(reason: string): string {
   return words[reason] ?? reason.replaceAll('_', ' ').replace(/^./, (c) => c.toUpperCase()).replace(/\bid\b/, 'ID')
 }
 
-export const byTime = (cause: string) => cause === 'window' || cause === 'deadline' || cause === 'session_end'
+export const byTime = (cause: string) => cause === 'window' || cause === 'deadline' || cause === 'session_end' || cause === 'expired'
 
 export function value(v: unknown): string {
   if (v === null || v === undefined) return 'not set'

@@ -1,0 +1,99 @@
+package rules
+
+import (
+	"slices"
+
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// ForgetAnonymousDefault is the retention of anonymous visitors in a new installation.
+const ForgetAnonymousDefault audience.Millis = 30 * dayMillis
+
+// WithForgetAnonymous returns the rule set with a retention for anonymous visitors.
+// With 0, which [Compile] sets, they expire like other users.
+func (rs *RuleSet) WithForgetAnonymous(retention audience.Millis) *RuleSet {
+	if retention == rs.forgetAnonymous {
+		return rs
+	}
+	with := *rs
+	with.forgetAnonymous = retention
+	return &with
+}
+
+// ForgetAnonymous returns the revision's retention of anonymous visitors, 0 if it has none.
+func (rs *RuleSet) ForgetAnonymous() audience.Millis { return rs.forgetAnonymous }
+
+// windowSpan returns how long after an event the condition's windows can count it. Sessions
+// and lifetimes add nothing.
+func windowSpan(c audience.Condition) audience.Millis {
+	switch c := c.(type) {
+	case *audience.Value:
+		return windowSpan(c.Of)
+	case *audience.Count:
+		return spanOfWindow(c.Within)
+	case *audience.Aggregate:
+		return spanOfWindow(c.Within)
+	case *audience.Sequence:
+		span := spanOfWindow(c.Within)
+		if span == 0 { // otherwise the window bounds the steps
+			for i := range c.Steps {
+				span += c.Steps[i].Within + c.Steps[i].For
+			}
+		}
+		return span + c.Lasts
+	}
+	return 0
+}
+
+// spanOfWindow gives a calendar period one day more than its length, to cover changes of zone.
+func spanOfWindow(w audience.Window) audience.Millis {
+	switch {
+	case w.Session:
+		return 0
+	case w.This == audience.PeriodDay:
+		return 2 * dayMillis
+	case w.This == audience.PeriodWeek:
+		return 8 * dayMillis
+	case w.This == audience.PeriodMonth:
+		return 32 * dayMillis
+	}
+	return w.Last
+}
+
+// NeededUntil returns the instant before which an anonymous visitor must not expire: a window still
+// counts one of their events, or a linger or cooldown still runs. No session is open after quiet.
+func (s *State) NeededUntil(rs *RuleSet, quiet int64) int64 {
+	until := quiet
+	for i := range s.records {
+		if refs, span := s.referencesOf(i), rs.conds[s.records[i].cond].counts; span > 0 && len(refs) > sinces(refs) {
+			until = max(until, later(s.moments[refs[len(refs)-1].moment()].at, span))
+		}
+	}
+	var linger audience.Millis
+	for i := range s.members {
+		if a := rs.decisions[s.members[i].decision].audience.Definition; a != nil && s.members[i].member {
+			linger = max(linger, a.Linger)
+		}
+	}
+	return max(later(until, linger), s.cooldownEnd(rs))
+}
+
+// HasServerTraits reports whether a trait has a value that did not come with a public key.
+func (s *State) HasServerTraits() bool {
+	return slices.ContainsFunc(s.Traits, func(t trait) bool { return !t.public && t.value != nil })
+}
+
+// Dismiss returns an exit for each membership, in the order of evaluation. The exits have
+// no reasons. The caller reads their data, and then calls [Evaluator.Forget].
+func (e *Evaluator) Dismiss() []Change {
+	e.changes = e.changes[:0]
+	for _, rec := range e.state.members {
+		if a := e.set.decisions[rec.decision].audience; rec.member && a.Definition != nil {
+			e.changes = append(e.changes, Change{
+				Audience: a, Kind: membership.Exited, Shadow: a.Status == audience.Shadow, HeldOut: rec.withheld, expired: true,
+			})
+		}
+	}
+	return e.changes
+}

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"go.opentelemetry.io/otel/propagation"
 
+	"github.com/usher-audiences/usher/internal/ingest"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -22,7 +23,7 @@ type Client struct {
 	nc         *nats.Conn
 	js         jetstream.JetStream
 	owned      bool // the connection is closed with the client
-	async      *pipeline
+	sender     *ingest.Sender
 	propagator propagation.TextMapPropagator // nil: traces are not passed on
 
 	placeholders membership.Placeholders
@@ -98,14 +99,12 @@ func FromConn(nc *nats.Conn, options ...Option) (*Client, error) {
 	if s.placeholdersErr != nil {
 		return nil, s.placeholdersErr
 	}
-	js, err := jetstream.New(nc,
-		jetstream.WithPublishAsyncMaxPending(2*pendingMax),
-		jetstream.WithPublishAsyncTimeout(attemptTimeout))
+	js, err := jetstream.New(nc)
 	if err != nil {
 		return nil, fmt.Errorf("jetstream on %s: %w", nc.ConnectedUrl(), err)
 	}
 	c := &Client{nc: nc, js: js, propagator: s.propagator, placeholders: s.placeholders}
-	c.async = newPipeline(c)
+	c.sender = ingest.NewSender(nc, ingest.Config{})
 	return c, nil
 }
 
@@ -115,8 +114,7 @@ func (c *Client) Conn() *nats.Conn { return c.nc }
 // Close gives up what PublishAsync has not stored yet (call [Client.Flush]
 // first) and closes the connection, unless it was given by FromConn.
 func (c *Client) Close() {
-	c.async.close()
-	c.js.CleanupPublisher() // its subscription would stay on a connection of the caller's
+	c.sender.Close()
 	if c.owned {
 		c.nc.Close()
 	}

@@ -5,27 +5,22 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/ingest"
 )
 
 const (
-	// attemptTimeout is how long one attempt waits for its acknowledgement.
+	// attemptTimeout is how long one attempt waits for its response.
 	attemptTimeout = 5 * time.Second
 	// retryWaitMin and retryWaitMax bound the pause between two attempts; it
 	// doubles each time.
 	retryWaitMin = 20 * time.Millisecond
 	retryWaitMax = time.Second
-	// The server reports a denied publish as an error of the connection, not as a
-	// reply. These bound the interval at which an attempt checks for one; it starts
-	// at the minimum if the connection has been denied before.
-	denialPollMin = 200 * time.Microsecond
-	denialPollMax = 100 * time.Millisecond
 )
 
 // Publish stores one event in the log and returns once that is done. It
@@ -50,7 +45,7 @@ func (c *Client) PublishRaw(ctx context.Context, key UserKey, payload []byte) er
 	if err != nil {
 		return err
 	}
-	return c.store(ctx, nats.Msg{Subject: subject.Events(token), Data: payload, Header: c.trace(ctx)})
+	return c.store(ctx, ingest.Message{Kind: subject.KindEvents, Key: token, Payload: payload, Header: c.trace(ctx)})
 }
 
 // UpdateTraits merges traits into those known of a user, as a warehouse or a
@@ -72,7 +67,7 @@ func (c *Client) UpdateTraits(ctx context.Context, user UserKey, traits map[stri
 	if err != nil {
 		return err
 	}
-	return c.store(ctx, nats.Msg{Subject: subject.Traits(token), Data: payload, Header: c.trace(ctx)})
+	return c.store(ctx, ingest.Message{Kind: subject.KindTraits, Key: token, Payload: payload, Header: c.trace(ctx)})
 }
 
 // check returns the key's token, or what would make the log refuse the
@@ -89,76 +84,27 @@ func check(key UserKey, payload []byte) (subject.Token, error) {
 }
 
 // store publishes until the log has stored the message.
-func (c *Client) store(ctx context.Context, m nats.Msg) error {
+func (c *Client) store(ctx context.Context, m ingest.Message) error {
 	if _, bounded := ctx.Deadline(); !bounded {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, storeTimeout)
 		defer cancel()
 	}
-	var last error
-	for wait := retryWaitMin; ; wait = min(2*wait, retryWaitMax) {
-		err := c.attempt(ctx, m)
-		if err == nil || isFinal(err) {
-			return err
-		}
-		if errors.Is(err, nats.ErrPermissionViolation) {
-			return fmt.Errorf("publish on %s: %w", m.Subject, deniedError{err})
-		}
-		if ctx.Err() == nil || last == nil {
-			last = err
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("publish on %s: %w: %w", m.Subject, ErrNotStored, last)
-		case <-time.After(wait):
-		}
+	if failed, err := c.sender.Store(ctx, m); failed > 0 {
+		return publishError(m.Subject(), err)
 	}
+	return nil
 }
 
-// attempt publishes once. The message is passed by value because the library
-// writes into it.
-//
-// It is the library's asynchronous publish because that one is told at once
-// when the connection breaks; a request would wait for its answer in vain.
-func (c *Client) attempt(ctx context.Context, m nats.Msg) error {
-	before := c.nc.LastError()
-	future, err := c.js.PublishMsgAsync(&m, jetstream.WithRetryAttempts(0))
-	if err != nil && c.nc.IsClosed() { // the library does not always wrap this cause
-		return fmt.Errorf("%w: %w", ErrClosed, err)
+// publishError describes a message that was given up.
+func publishError(subj string, err error) error {
+	if errors.Is(err, nats.ErrPermissionViolation) {
+		return fmt.Errorf("publish on %s: %w", subj, deniedError{err})
 	}
-	if err != nil {
-		return classify(err)
+	if err = classify(err); isFinal(err) {
+		return err
 	}
-	wait := denialPollMax
-	if errors.Is(before, nats.ErrPermissionViolation) {
-		wait = denialPollMin
-	}
-	for ; ; wait = min(2*wait, denialPollMax) {
-		select {
-		case <-future.Ok():
-			return nil
-		case err := <-future.Err():
-			return classify(err)
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(wait):
-		}
-		if last := c.nc.LastError(); last != before && denies(last, m.Subject) { //nolint:errorlint // identity: is it a new error?
-			return last
-		}
-	}
-}
-
-// denies reports whether err is the server's refusal to publish on subj. A
-// server that maps the subject to a partition's log names the log's subject.
-func denies(err error, subj string) bool {
-	if !errors.Is(err, nats.ErrPermissionViolation) {
-		return false
-	}
-	_, denied, _ := strings.Cut(err.Error(), `Publish to "`)
-	denied, _, _ = strings.Cut(denied, `"`)
-	_, kind, mapped := subject.ParseLog(denied)
-	return denied == subj || mapped && strings.HasPrefix(subj, string(kind)+".")
+	return fmt.Errorf("publish on %s: %w: %w", subj, ErrNotStored, err)
 }
 
 // deniedError is a permission violation that also matches [ErrNotStored].
@@ -172,6 +118,8 @@ func classify(err error) error {
 	switch {
 	case err == nil:
 		return nil
+	case errors.Is(err, ingest.ErrClosed):
+		return ErrClosed
 	case errors.Is(err, jetstream.ErrNoStreamResponse), errors.Is(err, nats.ErrNoResponders),
 		errors.Is(err, jetstream.ErrStreamNotFound), errors.Is(err, jetstream.ErrJetStreamNotEnabled),
 		errors.Is(err, jetstream.ErrJetStreamNotEnabledForAccount):

@@ -15,7 +15,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/inflight"
+	"github.com/usher-audiences/usher/internal/ingest"
 	"github.com/usher-audiences/usher/internal/natsconf"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -96,7 +96,7 @@ type Conn struct {
 	clustered atomic.Bool
 	ahead     atomic.Int64 // of this machine's clock the servers' is, nanoseconds
 
-	ingesting inflight.Window
+	ingest *ingest.Sender
 
 	known known
 	gates gates
@@ -120,6 +120,7 @@ func Connect(ctx context.Context, cfg Config) (*Conn, error) {
 	}
 	nc := c.nc
 	c.noteCluster()
+	c.ingest = ingest.NewSender(nc, ingest.Config{Timeout: &ingestTimeout{patience{most: cfg.RequestTimeout}}})
 	if c.js, err = jetstream.New(nc, jetstream.WithDefaultTimeout(cfg.RequestTimeout)); err != nil {
 		nc.Close()
 		return nil, fmt.Errorf("connect to %s: %w", cfg.URL, err)
@@ -171,6 +172,7 @@ func (c *Conn) Close() {
 	}
 	c.nc.Close()
 	c.req.close()
+	c.ingest.Close()
 }
 
 func (c *Conn) options() []nats.Option {
@@ -195,7 +197,7 @@ func (c *Conn) options() []nats.Option {
 		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) { c.disconnected(err) }),
 		nats.ReconnectHandler(func(*nats.Conn) { c.reconnected() }),
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
-			if !natsconf.IsProbe(err) {
+			if !natsconf.IsProbe(err) && !ingest.IsProbe(err) {
 				c.log.Error("NATS error", "err", err)
 			}
 		}),

@@ -17,9 +17,8 @@ const (
 	transitionsMax = 4096 // of 10,000 per stream
 	snapshotsMax   = 1024
 	appendsMax     = 1024
-	ingestMax      = 4096 // to all logs together
-	longMax        = 2    // each keeps a stream's leader busy
-	partsMax       = 8    // each as large as a message may be
+	longMax        = 2 // each keeps a stream's leader busy
+	partsMax       = 8 // each as large as a message may be
 )
 
 // longLimit bounds the wait for what takes the server longer the more it has
@@ -38,14 +37,14 @@ const compactMin = 1024
 
 // gates is a connection's bounds, by sort of request.
 type gates struct {
-	api, direct, records, transitions, snapshots, appends, ingest, long, parts gate
+	api, direct, records, transitions, snapshots, appends, long, parts gate
 }
 
 func newGates() gates {
 	large := terms{limit: longLimit, repeat: true}
 	return gates{
 		api: gate{free: apiMax}, transitions: gate{free: transitionsMax},
-		snapshots: gate{free: snapshotsMax}, appends: gate{free: appendsMax}, ingest: gate{free: ingestMax},
+		snapshots: gate{free: snapshotsMax}, appends: gate{free: appendsMax},
 		long:   gate{free: longMax, terms: terms{limit: longLimit}},
 		direct: gate{free: directMax, terms: large}, records: gate{free: recordsMax, terms: large}, parts: gate{free: partsMax, terms: large},
 	}

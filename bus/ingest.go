@@ -3,13 +3,10 @@ package bus
 import (
 	"context"
 	"fmt"
-	"slices"
-	"sync"
 	"time"
 
-	"github.com/nats-io/nats.go"
-
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/ingest"
 )
 
 // ingestRoom is kept free in a message for the server's own headers.
@@ -26,123 +23,25 @@ type Event struct {
 // doubt is sent again until ctx ends; the error then wraps [ErrNotStored]. So an
 // event may be stored twice, and is told apart by its messageId. For that to work,
 // all calls together send at most 256 events of a key while one is unacknowledged.
+// Under load, the events of all calls are sent in batches through a node.
 //
 // Of an event that is larger than the server takes as much is stored as it does:
 // a node rejects it as too large.
 func (c *Conn) Ingest(ctx context.Context, events []Event) error {
-	in := ingestion{conn: c, events: events, largest: max(int(c.nc.MaxPayload())-ingestRoom, 0)}
-	for next := 0; next < len(events); {
-		places, full := in.admit(next)
-		if len(places) == 0 {
-			select {
-			case <-full:
-				continue
-			case <-ctx.Done():
-				return in.notStored(len(events)-next, context.Cause(ctx))
-			}
-		}
-		next += len(places)
-		if failed, err := in.store(ctx, places); failed > 0 {
-			return in.notStored(failed+len(events)-next, err)
-		}
+	largest := max(int(c.nc.MaxPayload())-ingestRoom, 0)
+	messages := make([]ingest.Message, len(events))
+	for i, e := range events {
+		messages[i] = ingest.Message{Kind: subject.KindEvents, Key: e.Key, Payload: e.Payload[:min(len(e.Payload), largest)]}
+	}
+	if failed, err := c.ingest.Store(ctx, messages...); failed > 0 {
+		return fmt.Errorf("%d of %d events: %w: %w", failed, len(events), ErrNotStored, err)
 	}
 	return nil
 }
 
-// ingestion is one call of Ingest.
-type ingestion struct {
-	conn    *Conn
-	events  []Event
-	largest int
-}
+// ingestTimeout adapts the timeout of events to the measured round trips.
+type ingestTimeout struct{ patience }
 
-func (in *ingestion) notStored(n int, cause error) error {
-	return fmt.Errorf("%d of %d events: %w: %w", n, len(in.events), ErrNotStored, cause)
-}
-
-// admit returns the places of the events from first on, up to one whose key's window is
-// full, and that window's channel.
-func (in *ingestion) admit(first int) (places []int, full <-chan struct{}) {
-	for i := first; i < len(in.events); i++ {
-		if full = in.conn.ingesting.Admit(string(in.events[i].Key)); full != nil {
-			break
-		}
-		places = append(places, i)
-	}
-	return places, full
-}
-
-// release releases the events at places, except those at the sorted places in keep.
-func (in *ingestion) release(places, keep []int) {
-	for _, i := range places {
-		if _, kept := slices.BinarySearch(keep, i); !kept {
-			in.conn.ingesting.Release(string(in.events[i].Key))
-		}
-	}
-}
-
-// store sends admitted events until they are acknowledged or ctx ends, and releases
-// them. It returns how many were not acknowledged, and why.
-func (in *ingestion) store(ctx context.Context, places []int) (int, error) {
-	for attempts := 1; ; attempts++ {
-		failed, err := in.send(ctx, places)
-		in.release(places, failed)
-		if len(failed) == 0 {
-			return 0, nil
-		}
-		places = failed
-		select {
-		case <-time.After(backoff(attempts)):
-		case <-ctx.Done():
-			in.release(places, nil)
-			return len(places), err
-		}
-	}
-}
-
-// round is one attempt at some of the events.
-type round struct {
-	mu     sync.Mutex
-	left   int
-	failed []int
-	err    error // of the first that failed
-	done   chan struct{}
-}
-
-// send publishes the events at these places at once and returns those that were
-// not acknowledged, with why.
-func (in *ingestion) send(ctx context.Context, places []int) ([]int, error) {
-	r := &round{left: len(places), done: make(chan struct{})}
-	for _, i := range places {
-		e := in.events[i]
-		m := &nats.Msg{Subject: subject.Events(e.Key), Data: e.Payload[:min(len(e.Payload), in.largest)]}
-		in.conn.ask(&in.conn.gates.ingest, m, func(answer *nats.Msg, err error) { r.answered(i, answer, err) })
-	}
-	select {
-	case <-r.done:
-		slices.Sort(r.failed) // so that each key's are sent again in their order
-		return r.failed, r.err
-	case <-ctx.Done():
-		return places, context.Cause(ctx)
-	}
-}
-
-func (r *round) answered(i int, answer *nats.Msg, err error) {
-	if err == nil {
-		var reply pubReply
-		if reply, err = readPubReply(answer.Data); err == nil && reply.Error != nil {
-			err = reply.Error
-		}
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if err != nil {
-		r.failed = append(r.failed, i)
-		if r.err == nil {
-			r.err = err
-		}
-	}
-	if r.left--; r.left == 0 {
-		close(r.done)
-	}
-}
+func (t *ingestTimeout) Current() time.Duration      { return t.now() }
+func (t *ingestTimeout) Answered(took time.Duration) { t.answered(took) }
+func (t *ingestTimeout) Missed(sent time.Time)       { t.missed(sent) }

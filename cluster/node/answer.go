@@ -17,6 +17,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/past"
 	"github.com/usher-audiences/usher/cluster/recorded"
 	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/ingest"
 )
 
 // questionsMax bounds the requests that a node answers at a time, and again
@@ -38,6 +39,8 @@ type services struct {
 	logs   *journal.Journal
 	past   *past.Reader
 	asked  []*nats.Subscription
+
+	batches *ingest.Receiver
 
 	forecasts forecasts
 	examined  examination
@@ -72,6 +75,9 @@ func startServices(n *Node) (*services, error) {
 		return nil, err
 	}
 	s.past = past.New(n.conn.Definitions(), n.rules, s.logs, recorded.SessionConfig(&n.installation))
+	if s.batches, err = receiveBatches(n); err != nil {
+		return nil, err
+	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	commands := append(s.commands(), destinationCommands(n.destinations)...)
 	commands = append(commands, syncPreviewCommand(n.syncs))
@@ -93,6 +99,7 @@ func (s *services) stop() error {
 	s.cancel()
 	s.stopping.Unlock()
 	s.running.Wait()
+	s.batches.Close()
 	return err
 }
 

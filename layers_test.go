@@ -56,7 +56,7 @@ func engineLayers() map[string][]string {
 		"deploy":              {}, // text
 		"cluster/placement":   {},
 		"cluster/testnet":     {},
-		"internal/inflight":   {},
+		"internal/ingest":     {"bus/subject", "deploy"},
 		"internal/gap":        {},
 		"internal/keyindex":   {},
 		"internal/visibility": {"rules/membership"},
@@ -69,7 +69,7 @@ func engineLayers() map[string][]string {
 		"internal/leader":   {},
 		"internal/natsconf": {"deploy", "bus/embedded", "bus/subject"},
 		"actors":            withRules("actors/session", "actors/partition", "bus/subject", "cluster/placement", "bus/memory", "internal/keyindex"),
-		"bus":               withRules("actors/partition", "bus/subject", "bus/bustest", "bus/embedded", "internal/inflight", "internal/natsconf", "internal/visibility"),
+		"bus":               withRules("actors/partition", "bus/subject", "bus/bustest", "bus/embedded", "internal/ingest", "internal/natsconf", "internal/visibility"),
 		"bus/backup":        {"bus", "bus/subject"},
 		"bus/bustest":       withRules("actors/partition", "bus/subject"),
 		"bus/embedded":      {"bus/subject", "deploy"},
@@ -77,11 +77,11 @@ func engineLayers() map[string][]string {
 		"bus/memory":        withRules("actors/partition", "bus/subject", "bus/bustest"),
 		"cluster":           withRules("bus/subject", "cluster/placement", "cluster/testnet", "internal/leader"),
 		// 4, the SDK
-		".": {"rules/membership", "bus/subject", "internal/inflight", "internal/gap", "internal/leader"},
+		".": {"rules/membership", "bus/subject", "internal/ingest", "internal/gap", "internal/leader"},
 		// 5, a node, what it reads from the logs, and the gateway
 		"cluster/past":     withEngine(),
 		"cluster/recorded": withEngine("cluster/node"), // its tests start one
-		"cluster/node":     withNode("cluster/placement", "internal/sizes"),
+		"cluster/node":     withNode("cluster/placement", "internal/ingest", "internal/sizes"),
 		"bus/gateway":      withEngine("internal/sdkevent", "internal/natsconf", "ushertest"),
 		"ushertest":        withEngine("cluster/node"),
 	}

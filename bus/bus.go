@@ -34,6 +34,7 @@ type Bus struct {
 	comparisons comparisons
 	together    together
 	tail        tail
+	writes      writePool
 	scanning    chan struct{} // holds as many as are scanning snapshots
 	inParts     sync.Map      // the subjects of snapshots that were stored in parts when last seen
 	erasers     sync.Map      // *eraser, by partition

@@ -171,6 +171,9 @@ func (b *Bus) SaveCheckpoint(p int, s partition.SaveCheckpoint, done func(partit
 var errEmptyReply = errors.New("empty acknowledgement")
 
 func readPubReply(data []byte) (pubReply, error) {
+	if plain, ok := parsePlainAck(data); ok {
+		return plain, nil
+	}
 	var r pubReply
 	if len(data) == 0 {
 		return r, errEmptyReply

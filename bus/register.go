@@ -3,10 +3,7 @@ package bus
 import (
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
-
-	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
@@ -39,20 +36,25 @@ func (b *Bus) Publish(p partition.Publish, done func(partition.Published)) {
 		done(partition.Published{Register: p.Register, Attempt: p.Attempt, Outcome: partition.Refused})
 		return
 	}
-	body, err := encodeTransition(&membership.Published{Transition: *p.Transition, N: p.N}, int(b.nc.MaxPayload())-transitionHeadersMax)
-	if err != nil {
-		b.log.Error("a transition cannot be encoded", "audience", p.Register.Audience, "key", p.Register.Key, "err", err)
-		done(partition.Published{Register: p.Register, Attempt: p.Attempt, Outcome: partition.Doubt})
-		return
+	w, published := b.writes.get(subj, p.Expected), membership.Published{Transition: *p.Transition, N: p.N}
+	w.body = published.AppendJSON(w.body[:0])
+	if most := int(b.nc.MaxPayload()) - transitionHeadersMax; len(w.body) > most {
+		var err error
+		if w.body, err = encodeTransition(&published, most); err != nil {
+			b.log.Error("a transition cannot be encoded", "audience", p.Register.Audience, "key", p.Register.Key, "err", err)
+			done(partition.Published{Register: p.Register, Attempt: p.Attempt, Outcome: partition.Doubt})
+			return
+		}
 	}
-	m := &nats.Msg{Subject: subj, Data: body, Header: nats.Header{
-		subject.HeaderPosition:      {p.Transition.Position.String()},
-		nats.ExpectedLastSubjSeqHdr: {strconv.FormatUint(p.Expected, 10)},
-	}}
-	told := b.publishTrace(p, m, done)
-	b.store(&b.gates.transitions, m, func(outcome partition.Outcome, seq uint64) {
-		if outcome == partition.Stored && b.cfg.Acknowledged != nil {
-			b.cfg.Acknowledged(p.Transition, p.Stored)
+	w.msg.Data = w.body
+	w.setHeader(subject.HeaderPosition, p.Transition.Position.String())
+	told := b.publishTrace(p, &w.msg, done)
+	b.store(&b.gates.transitions, &w.msg, func(outcome partition.Outcome, seq uint64) {
+		if outcome == partition.Stored {
+			b.writes.put(w)
+			if b.cfg.Acknowledged != nil {
+				b.cfg.Acknowledged(p.Transition, p.Stored)
+			}
 		}
 		told(partition.Published{Register: p.Register, Attempt: p.Attempt, Outcome: outcome, Seq: seq})
 	})

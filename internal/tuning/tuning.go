@@ -31,6 +31,9 @@ const (
 	// each second: see [roomPercent].
 	roomPart   = 8
 	allocsFull = 256 << 20
+	// roomPartMin is the least size of that part, unless it is more than half of the limit.
+	// With less, a busy node spends a third of its time in the collector.
+	roomPartMin = 256 << 20
 	// allocsKept is what part of a rate of allocation counts still when it is looked the next
 	// time: half of it after some 5 s.
 	allocsKept = 0.986
@@ -56,7 +59,8 @@ func roomPercent(live uint64, limit int64, allocs float64) int {
 	}
 	// Under a small limit the full room is small too, so a lower allocation rate earns it.
 	full := min(allocsFull, float64(limit)/(2*roomPart))
-	room := math.Sqrt(float64(limit) / roomPart * float64(live) * min(allocs/full, 1))
+	part := max(float64(limit)/roomPart, min(roomPartMin, float64(limit)/2))
+	room := math.Sqrt(part * float64(live) * min(allocs/full, 1))
 	return min(max(int(100*room/float64(live)), roomLeast), roomMost)
 }
 

@@ -102,15 +102,18 @@ func TestHeapGrowsByWhatIsLive(t *testing.T) {
 			t.Errorf("%d bytes live, %g a second: got %d %%, want %d", c.live, c.allocs, got, c.want)
 		}
 	}
+	if got := roomPercent(256<<20, 512<<20, 1<<28); got != 100 {
+		t.Errorf("under a small limit: got %d %%, want 100", got)
+	}
 	t.Setenv("GOGC", "")
 	t.Setenv("GOMEMLIMIT", "")
 	m := Start(slog.New(slog.DiscardHandler), os.Getenv)
 	defer m.Restore()
-	debug.SetMemoryLimit(1 << 30)
+	debug.SetMemoryLimit(2 << 30)
 	held := make([]byte, 1<<28)
 	runtime.GC()
 	m.Tune()
-	if got := gcPercent(); got > 71 || got < 50 { // less than the test's own heap may be live beside it
+	if got := gcPercent(); got > 100 || got < 70 { // less than the test's own heap may be live beside it
 		t.Errorf("with %d bytes held the heap grows by %d %%", len(held), got)
 	}
 	runtime.KeepAlive(held)

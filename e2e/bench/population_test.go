@@ -1,0 +1,211 @@
+//go:build linux
+
+package bench_test
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/prometheus/procfs"
+
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/e2e/program"
+	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/workload"
+)
+
+var populationMemory = flag.Int("population.memory", 16_000, "MB of resident memory at which BenchmarkPopulation stops adding users")
+
+const (
+	// populationStep is how many users are added between two memory checks.
+	populationStep = 100_000
+	// The audience "probed" needs a stored trait, so an entry proves that the user's state was loaded.
+	populationAudiences = `
+- {audience: customers, when: {trait: plan, eq: pro}}
+- {audience: probed, when: {all: [{trait: plan, eq: pro}, {event: Probe, within: 1d}]}}`
+)
+
+// BenchmarkPopulation identifies b.N users, each with three traits and one membership, on one
+// server with two nodes. It stops early when the three processes reach -population.memory. It
+// reports memory and disk, then kills a node, and then the server and the other node. After each
+// kill it reports the time until every partition decides again, and until all members are listed.
+func BenchmarkPopulation(b *testing.B) {
+	binary := buildUsher(b)
+	b.Setenv("GOMEMLIMIT", fmt.Sprint(*populationMemory*700_000)) // the server's share, in bytes
+	p := &population{binary: binary, cluster: servers.Start(b, servers.Config{})}
+	p.client = p.cluster.Connect(b, "usher", nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond))
+	first, second := p.serve(b, "first"), p.serve(b, "second")
+	awaitCluster(b, p.client, func(s *clusterStatus) error { return s.shared(2) })
+
+	b.ResetTimer()
+	server := p.cluster.Server(0)
+	var serverMB, nodesMB float64
+	for p.users < b.N && serverMB+nodesMB < float64(*populationMemory) {
+		p.grow(b, min(populationStep, b.N-p.users))
+		serverMB, nodesMB = residentMB(b, server.Pid()), residentMB(b, first.Cmd.Process.Pid)+residentMB(b, second.Cmd.Process.Pid)
+		if p.users%(5*populationStep) == 0 {
+			fmt.Fprintf(os.Stderr, "%d users after %.0f s: server %.0f MB, nodes %.0f MB\n", p.users, b.Elapsed().Seconds(), serverMB, nodesMB)
+		}
+	}
+	b.StopTimer()
+	report := func(value float64, unit string) {
+		fmt.Fprintf(os.Stderr, "%.1f %s\n", value, unit) // at once, in case a later step fails
+		b.ReportMetric(value, unit)
+	}
+	report(float64(p.users), "users")
+	report(serverMB, "server-MB")
+	report(nodesMB, "nodes-MB")
+	for unit, pattern := range map[string]string{"log-disk-MB": "LOG_*", "transitions-disk-MB": "TRANSITIONS", "disk-MB": "*"} {
+		report(streamsMB(b, server.Store, pattern), unit)
+	}
+
+	killed := time.Now()
+	first.Kill(b)
+	report(p.awaitDecisions(b, killed), "failover-s")
+	report(p.awaitMembers(b, killed), "failover-members-s")
+
+	second.Kill(b)
+	server.Kill()
+	killed = time.Now()
+	server.Start()
+	third := p.serve(b, "third")
+	report(p.awaitDecisions(b, killed), "restart-s")
+	report(p.awaitMembers(b, killed), "restart-members-s")
+	report(residentMB(b, server.Pid()), "restarted-server-MB")
+	report(residentMB(b, third.Cmd.Process.Pid), "restarted-node-MB")
+	third.Kill(b)
+	server.Kill()
+}
+
+// population is an installation with a growing number of known users.
+type population struct {
+	binary  string
+	cluster *servers.Cluster
+	client  *nats.Conn
+	users   int
+	probed  int // users below this number have been used as probes
+}
+
+func populationUser(i int) string { return fmt.Sprintf("user-%011d", i) }
+
+func (p *population) serve(b *testing.B, name string) *program.Program {
+	b.Helper()
+	file := filepath.Join(b.TempDir(), "population.yaml")
+	check(b, os.WriteFile(file, []byte(populationAudiences), 0o600))
+	cmd := exec.Command(p.binary, "serve", "--nats", p.cluster.URL(), "--user", "usher", "--password", "usher", "--http", "",
+		"--name", name, "--sessions-max", "100000", "--wait", awaitMax.String(), "--audiences", file)
+	cmd.Env = append(os.Environ(), fmt.Sprint("GOMEMLIMIT=", *populationMemory*150_000))
+	node := program.Start(b, cmd)
+	node.Patience = awaitMax
+	node.Await(b, node.Err, "usher is ready")
+	return node
+}
+
+// grow identifies n more users and waits until they are members.
+func (p *population) grow(b *testing.B, n int) {
+	b.Helper()
+	events := make([]workload.Event, n)
+	for i := range events {
+		id := populationUser(p.users + i)
+		events[i] = workload.Event{Subject: "events." + id, Payload: fmt.Appendf(nil,
+			`{"type":"identify","userId":%q,"messageId":"m-%[1]s","traits":{"plan":"pro","email":"%[1]s@example.com","orders":%d}}`, id, i%50)}
+	}
+	publishAll(b, p.client, events)
+	p.users += n
+	p.awaitMembers(b, time.Now())
+}
+
+// awaitMembers returns the seconds from start until every user is counted as a member.
+func (p *population) awaitMembers(b *testing.B, start time.Time) float64 {
+	b.Helper()
+	return retry(b, start, func() error {
+		m, err := p.client.Request("usher.members", []byte(`{"audience":"customers","limit":-1}`), 5*time.Second)
+		if err != nil {
+			return err
+		}
+		var page struct{ Count int }
+		if json.Unmarshal(m.Data, &page) != nil || page.Count != p.users {
+			return fmt.Errorf("want %d members: %s", p.users, m.Data)
+		}
+		return nil
+	})
+}
+
+// awaitDecisions sends an event for one stored user of each partition, and returns the seconds
+// from start until all of them have entered an audience.
+func (p *population) awaitDecisions(b *testing.B, start time.Time) float64 {
+	b.Helper()
+	entries, err := p.client.SubscribeSync("audiences.probed.*")
+	check(b, err)
+	defer func() { check(b, entries.Unsubscribe()) }()
+	covered := map[int]bool{}
+	for ; p.probed < p.users && len(covered) < partitions; p.probed++ {
+		id := populationUser(p.probed)
+		if partition := subject.Partition(subject.Token(id), partitions); !covered[partition] {
+			covered[partition] = true
+			retry(b, start, func() error {
+				_, err := p.client.Request("events."+id, fmt.Appendf(nil, `{"type":"track","event":"Probe","userId":%q}`, id), 5*time.Second)
+				return err
+			})
+		}
+	}
+	for range covered {
+		_, err := entries.NextMsg(awaitMax)
+		check(b, err)
+	}
+	return time.Since(start).Seconds()
+}
+
+// retry calls try until it succeeds, and returns the seconds since start.
+func retry(b *testing.B, start time.Time, try func() error) float64 {
+	b.Helper()
+	tick := time.NewTicker(50 * time.Millisecond)
+	defer tick.Stop()
+	for err := try(); err != nil; err = try() {
+		if time.Since(start) > 3*awaitMax {
+			b.Fatal(err)
+		}
+		<-tick.C
+	}
+	return time.Since(start).Seconds()
+}
+
+func residentMB(b *testing.B, pid int) float64 {
+	b.Helper()
+	process, err := procfs.NewProc(pid)
+	check(b, err)
+	stat, err := process.Stat()
+	check(b, err)
+	return float64(stat.ResidentMemory()) / 1e6
+}
+
+// streamsMB is the size of the files of the streams whose names match pattern.
+func streamsMB(b *testing.B, store, pattern string) float64 {
+	b.Helper()
+	files, err := fs.Glob(os.DirFS(store), "jetstream/*/streams/"+pattern+"/msgs/*")
+	check(b, err)
+	var size int64
+	for _, file := range files {
+		if info, err := os.Stat(filepath.Join(store, file)); err == nil { // the server may have removed it
+			size += info.Size()
+		}
+	}
+	return float64(size) / 1e6
+}
+
+// buildUsher builds the program into a directory that is removed when the benchmark ends.
+func buildUsher(b *testing.B) string {
+	b.Helper()
+	binary, err := program.Build("../../cmd/usher")
+	check(b, err)
+	b.Cleanup(func() { check(b, os.RemoveAll(filepath.Dir(binary))) })
+	return binary
+}

@@ -43,6 +43,7 @@ type process struct {
 	in  io.Writer
 	out *json.Decoder
 	url string
+	log *tail // complete once the child has ended
 }
 
 // spawn starts a child in the system's directory and waits until it is ready. The child takes
@@ -53,8 +54,8 @@ func (s *system) spawn(c *spec, env []string) (*process, error) {
 		return nil, err
 	}
 	cmd := exec.CommandContext(s.ctx, executable, ChildArgument)
-	var log tail
-	cmd.Dir, cmd.Env, cmd.Stderr = s.dir, append(os.Environ(), env...), &log
+	log := &tail{}
+	cmd.Dir, cmd.Env, cmd.Stderr = s.dir, append(os.Environ(), env...), log
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		return nil, err
@@ -70,7 +71,7 @@ func (s *system) spawn(c *spec, env []string) (*process, error) {
 		_ = cmd.Wait() // any exit before the system stops is a failure
 		s.cancel(fmt.Errorf("the %s process ended (%v)%s", c.Role, cmd.ProcessState, log.lines()))
 	})
-	p := &process{in: in, out: json.NewDecoder(out)}
+	p := &process{in: in, out: json.NewDecoder(out), log: log}
 	ready, err := p.request(c)
 	p.url = ready.URL
 	return p, err

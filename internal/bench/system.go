@@ -127,15 +127,20 @@ func (s *system) connect(user string, server int) (*nats.Conn, error) {
 // stop kills the children and deletes their files. It returns the root cause of err: a failed
 // request may only be the symptom of a child's exit or of an interrupt.
 func (s *system) stop(err error) error {
+	unexplained := false
 	if err != nil {
 		select {
 		case <-s.ctx.Done():
 			err = context.Cause(s.ctx)
 		case <-time.After(time.Second):
+			unexplained = true
 		}
 	}
 	s.cancel(nil)
 	s.children.Wait()
+	if unexplained && s.consumer != nil {
+		err = fmt.Errorf("%w%s", err, s.consumer.log.lines())
+	}
 	for _, closeClient := range slices.Backward(s.closers) {
 		closeClient()
 	}
@@ -155,7 +160,7 @@ func (s *system) await(events int) error {
 	s.sent += events
 	poll := time.NewTicker(pollInterval)
 	defer poll.Stop()
-	evaluated := 0
+	var best status
 	for progressed := time.Now(); ; <-poll.C {
 		now, err := s.consumer.status()
 		if err != nil {
@@ -165,11 +170,11 @@ func (s *system) await(events int) error {
 		switch {
 		case now.Events >= s.sent && now.Pending == 0 && received >= now.Transitions:
 			return nil
-		case now.Events != evaluated:
-			evaluated, progressed = now.Events, time.Now()
+		case now.Events != best.Events || now.Pending < best.Pending:
+			best, progressed = now, time.Now()
 		case time.Since(progressed) > stallMax:
-			return fmt.Errorf("no progress for %v: %d of %d events were evaluated, and %d of %d transitions received",
-				stallMax, now.Events, s.sent, received, now.Transitions)
+			return fmt.Errorf("no progress for %v: %d of %d events were read, %d events and transitions are pending, %d transitions were stored and %d received",
+				stallMax, now.Events, s.sent, now.Pending, now.Transitions, received)
 		}
 	}
 }

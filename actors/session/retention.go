@@ -39,6 +39,9 @@ func (s *Session) withAnonymousExpiry(next int64) int64 {
 
 // expire ends an anonymous visitor's memberships and discards their state.
 func (st *step) expire(at int64) {
+	if st.s.state.Known() { // an expired visitor expires again at each input
+		st.expired = at
+	}
 	st.ev.At(at)
 	st.emit(&evaluation{at: at, trigger: trigger{cause: membership.CauseExpired}}, st.ev.Dismiss())
 	st.reset()

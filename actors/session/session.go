@@ -55,6 +55,7 @@ type Output struct {
 	Skipped   bool  // the input was at or before the applied position; nothing changed
 	Duplicate bool  // the input is an event whose messageId was counted before: it changed nothing, but time passed
 	Anew      bool  // with a retention: nothing was known of the key, or it was forgotten before the input
+	Expired   int64 // when an anonymous visitor expired before the input; 0 if none did
 }
 
 // Session is the state machine of one key. It is not safe for concurrent use.

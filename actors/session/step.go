@@ -68,7 +68,7 @@ func (s *Session) StepIn(m *Scratch, ev *rules.Evaluator, in rules.Input) (out O
 	s.at, s.seq = in.At, in.Seq
 	s.next = s.withAnonymousExpiry(s.withExpiry(st.deadline()))
 	m.transitions, m.reasons = st.out, st.reasons
-	return Output{Transitions: st.out, HeldOut: st.heldOut, Transfers: st.transfers, Left: st.left, Order: st.order, Next: s.next, Duplicate: st.again, Anew: st.anew}, nil
+	return Output{Transitions: st.out, HeldOut: st.heldOut, Transfers: st.transfers, Left: st.left, Order: st.order, Next: s.next, Duplicate: st.again, Anew: st.anew, Expired: st.expired}, nil
 }
 
 // panicPlace returns file:line of the code that panicked. It is called while
@@ -103,6 +103,7 @@ type step struct {
 	transfers []rules.EncodedTransfer
 	left      *membership.Rejection // see Output
 	anew      bool                  // nothing is known of the key before the input
+	expired   int64                 // see Output
 	again     bool                  // the event was counted before
 	importing bool                  // the input is an import, or a transfer that one caused
 }

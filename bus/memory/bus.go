@@ -16,6 +16,8 @@ type Bus struct {
 	// Decide, if it is set, gives what a revision means to an evaluation: definitions
 	// that decide as a build of it does.
 	Decide func(evaluation int, defs []audience.Versioned) []audience.Versioned
+	// Configure, if it is set, gives a rule set the settings of its revision.
+	Configure func(*rules.RuleSet) *rules.RuleSet
 
 	now     func() int64 // the server's clock, Unix nanoseconds
 	stored  store
@@ -109,6 +111,9 @@ func (b *Bus) ReadRuleSet(r partition.ReadRuleSet, done func(partition.RuleSetRe
 		var err error
 		if set, err = rules.CompileFor(r.Evaluation, r.Revision, defs); err != nil {
 			panic(fmt.Sprintf("memory: revision %d: %v", r.Revision, err))
+		}
+		if b.Configure != nil {
+			set = b.Configure(set)
 		}
 		b.sets[r] = set
 	}

@@ -33,6 +33,10 @@ type Config struct {
 	// here as if it were.
 	Forget audience.Millis
 	Knew   func(key membership.UserKey, seq uint64) bool
+	// ForgetAnonymous is the retention of anonymous visitors by revision. Expired has the instants
+	// at which sessions expired them; it matters only where the specification leaves room.
+	ForgetAnonymous map[uint64]audience.Millis
+	Expired         map[membership.UserKey][]int64
 	// LinkCalls has every call with a userId and an anonymousId sign the latter in.
 	LinkCalls bool
 	// Placeholders are the placeholder ids of the revisions that do not have the default list.

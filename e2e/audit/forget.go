@@ -9,11 +9,14 @@ import (
 // forgets reports whether the key is forgotten when a message, or a change of
 // rules, comes. What time alone would have done until then was to be done.
 func (k *keyAudit) forgets(cfg *Config, at int64, seq uint64) bool {
-	if k.forgotten || cfg.Forget == 0 {
-		return k.forgotten
+	if k.forgotten {
+		return true
 	}
-	k.passTo(at)
-	k.forgotten = at-k.heard >= int64(cfg.Forget) && k.free(at) && !cfg.Knew(k.key, seq)
+	if k.passTo(at); cfg.Forget == 0 {
+		return false
+	}
+	earliest, _ := k.expiryBounds(0) // a visitor whose snapshot was purged reports no expiry
+	k.forgotten = (at-k.heard >= int64(cfg.Forget) || earliest <= at) && k.free(at) && !cfg.Knew(k.key, seq)
 	return k.forgotten
 }
 

@@ -13,6 +13,7 @@ import (
 // keyAudit walks one key through its history.
 type keyAudit struct {
 	history
+	cfg       *Config
 	partition int
 	linkCalls bool
 	force     *inForce
@@ -80,6 +81,7 @@ type cause struct {
 func newKeyAudit(key membership.UserKey, cfg *Config, force *inForce) *keyAudit {
 	k := &keyAudit{
 		history:   history{key: key, idle: int64(cmp.Or(cfg.Idle, 30*60*1000)), noActivity: cfg.NoActivity},
+		cfg:       cfg,
 		partition: cfg.Partition,
 		linkCalls: cfg.LinkCalls,
 		since:     -1,
@@ -116,7 +118,14 @@ func (k *keyAudit) adopt(force *inForce) {
 
 // passTo fires every deadline at or before t, in order.
 func (k *keyAudit) passTo(t int64) {
-	for due := k.nextInstant(); due <= t; due = k.nextInstant() {
+	for due := k.nextInstant(); ; due = k.nextInstant() {
+		if at := k.expiry(); at <= min(due, t) {
+			k.expire(at)
+			break
+		}
+		if due > t {
+			break
+		}
 		why := cause{ended: k.open(k.now)}
 		if why.ended != nil && due < why.ended.last+k.idle {
 			why.ended = nil

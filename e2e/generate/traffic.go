@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -43,6 +44,8 @@ type Traffic struct {
 	// SignIns has devices do something of their own, and users sign in on them
 	// and take other names.
 	SignIns bool
+	// Visitors is how many of the users, the last ones, send no userId. Most of their traits are public.
+	Visitors int
 }
 
 // Spread says how timestamps lie about log time.
@@ -76,6 +79,10 @@ func (t *Traffic) Next(now int64) Message {
 	user := pick(t.Source, t.users...)
 	doc := map[string]any{"userId": user}
 	switch {
+	case slices.Index(t.users, user) >= len(t.users)-t.Visitors:
+		if doc = map[string]any{"anonymousId": user}; t.chance(90) {
+			doc["origin"] = "public"
+		}
 	case t.SignIns && t.chance(35):
 		user = pick(t.Source, devices()...)
 		doc = map[string]any{"anonymousId": user}

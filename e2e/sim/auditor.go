@@ -21,6 +21,7 @@ func (w *world) auditing(p int, log []partition.Message) audit.Config {
 	return audit.Config{
 		Partition: p, Partitions: partitions, Revisions: w.bus.Definitions(), Upgrades: w.upgrades(p),
 		Forget: w.sessions().Forget, NoActivity: w.sessions().NoActivity,
+		ForgetAnonymous: w.retentions(), Expired: w.expired,
 		Knew:     func(key membership.UserKey, seq uint64) bool { return w.knew[stepped{logPlace{p, seq}, key}] },
 		Panicked: func(seq uint64) bool { return panicked[seq] },
 	}

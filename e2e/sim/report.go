@@ -55,6 +55,9 @@ func (w *world) judge(r *Report) error {
 		if t.Imported && t.Cause == membership.CauseImport {
 			w.faults["imported entry"]++
 		}
+		if t.Cause == membership.CauseExpired {
+			w.faults["exit of an expired visitor"]++
+		}
 		if t.Position.Seq == 0 {
 			r.ByTime++
 		}

@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"slices"
+
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/e2e/generate"
@@ -30,6 +32,9 @@ func (w *world) sessions() session.Config {
 
 // remember notes whether a step found a key that something was known of.
 func (w *world) remember(p int, key membership.UserKey, in rules.Input, out session.Output) {
+	if out.Expired != 0 && !slices.Contains(w.expired[key], out.Expired) {
+		w.expired[key] = append(w.expired[key], out.Expired)
+	}
 	if in.Kind == rules.TickInput || out.Skipped {
 		return
 	}
@@ -69,10 +74,13 @@ func (w *world) behind(p int) bool {
 			c = *in.Checkpoint
 		}
 	})
-	requests := w.zombie
+	requests, shortest := w.zombie, forget
+	if w.hasVisitors() {
+		shortest = forgetAnonymousMin
+	}
 	for _, o := range w.ownersOf(p) {
 		s := o.machine.Status()
-		if !s.Running || s.Undone > 0 || s.LogTime < c.LogTime-int64(forget) {
+		if !s.Running || s.Undone > 0 || s.LogTime < c.LogTime-int64(shortest) {
 			return true
 		}
 		requests = append(requests[:len(requests):len(requests)], o.requests...)

@@ -39,7 +39,10 @@ func (w *world) thread(p int) (*thread, error) {
 	if err != nil {
 		return nil, err
 	}
-	d.partition, d.logged = p, true
+	for revision, set := range d.sets {
+		d.sets[revision] = w.configure(set)
+	}
+	d.current, d.partition, d.logged = d.sets[0], p, true
 	return &thread{
 		direct: d, w: w, p: p, marks: make(map[int]membership.Position),
 		taken: make(map[transferPlace]string), from: make(map[transferPlace]membership.UserKey),

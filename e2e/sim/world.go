@@ -43,6 +43,7 @@ type world struct {
 	asked    uint64                      // queries and erasures
 
 	knew       map[stepped]bool                           // the session had been there before
+	expired    map[membership.UserKey][]int64             // when sessions expired anonymous visitors
 	met        map[membership.UserKey]uint64              // the message by which, since it was erased
 	damaged    map[membership.UserKey]bool                // whose stored snapshot cannot be read
 	before     map[membership.UserKey]*partition.Snapshot // what stood there, until there is as much again
@@ -93,9 +94,12 @@ func newWorld(cfg Config) *world {
 		trace:   trace{on: cfg.Trace},
 	}
 	w.bus = memory.New(partitions, func() int64 { return w.now + w.server })
-	w.bus.Decide = decide
+	w.bus.Decide, w.bus.Configure = decide, w.configure
 	w.traffic = generate.New(cfg.Seed, 2).Traffic(users)
 	w.traffic.Malformed, w.traffic.Panics = 15, 8
+	if w.hasVisitors() {
+		w.traffic.Visitors, w.expired = visitors, make(map[membership.UserKey][]int64)
+	}
 	w.audiences = generate.New(cfg.Seed, 3).Audiences(cfg.Language, start)
 	if cfg.Language == generate.Whole && cfg.Seed%5 == 3 {
 		w.values = generate.New(cfg.Seed, 29).Values(start)

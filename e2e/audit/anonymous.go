@@ -1,0 +1,114 @@
+package audit
+
+import (
+	"slices"
+
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// When an anonymous visitor expires depends on which events their conditions still remember.
+// The auditor has all events, so it finds two bounds: the earliest instant, by the events that
+// a plain count must remember, and the latest, by all events that any condition looks for.
+// Where they differ, it accepts the instant between them that the sessions report.
+
+// expiryBounds returns the earliest and the latest instant at which the key expires as an
+// anonymous visitor, not before from. Both are membership.Never if it does not.
+func (k *keyAudit) expiryBounds(from int64) (earliest, latest int64) {
+	retention := int64(k.cfg.ForgetAnonymous[k.force.revision])
+	if retention == 0 || k.heard == 0 || k.backfill || k.forgotten || !k.isAnonymous() {
+		return membership.Never, membership.Never
+	}
+	floor, linger := max(k.heard+retention, from), int64(0)
+	earliest, latest = k.heard+k.idle, k.heard+k.idle
+	for key, d := range k.force.defs {
+		a := k.audiences[key]
+		if a.member {
+			linger = max(linger, int64(d.Linger))
+		}
+		if a.exited {
+			floor = max(floor, a.lastExit+int64(d.Cooldown))
+		}
+		walk(d.When, func(c audience.Condition) {
+			sure, possible := k.windowsEnd(c)
+			earliest, latest = max(earliest, sure), max(latest, possible)
+		})
+	}
+	return max(floor, earliest+linger), max(floor, latest+linger)
+}
+
+func (k *keyAudit) isAnonymous() bool {
+	for _, value := range k.serverTraits {
+		if value != nil {
+			return false
+		}
+	}
+	return k.userID == "" && len(k.links) == 0 && k.wait == nil
+}
+
+// windowsEnd returns until when a condition surely postpones the expiry, and until when it may.
+func (k *keyAudit) windowsEnd(c audience.Condition) (sure, possible int64) {
+	span := spanOf(c)
+	if span == 0 {
+		return 0, 0
+	}
+	for _, e := range slices.Concat(k.events, k.repeated, k.pasts[k.force.identity[c]]) {
+		if lookedFor(c, e) {
+			possible = max(possible, e.o+span)
+		}
+	}
+	if count, is := c.(*audience.Count); is && count.Since == nil && count.Per == nil && count.Within.This == "" {
+		for _, e := range k.matching(c, &count.Match) {
+			if e.o+span > max(k.heard, k.force.at) { // or it may have been dropped
+				sure = max(sure, e.o+span)
+			}
+		}
+	}
+	return sure, possible
+}
+
+// spanOf is a condition's span as the specification defines it.
+func spanOf(c audience.Condition) int64 {
+	window, extra := windowOf(c), audience.Millis(0)
+	if sequence, is := c.(*audience.Sequence); is {
+		window, extra = sequence.Within, sequence.Lasts
+		for _, step := range sequence.Steps {
+			if window.Session || window.Last == 0 {
+				extra += step.Within + step.For
+			}
+		}
+	}
+	if window.Session {
+		return int64(extra)
+	}
+	days := map[audience.Period]int64{"day": 2, "week": 8, "month": 32}[window.This]
+	return days*dayMillis + int64(window.Last+extra)
+}
+
+// expiry returns when the key expires as an anonymous visitor.
+func (k *keyAudit) expiry() int64 {
+	earliest, at := k.expiryBounds(k.now + 1)
+	for _, reported := range k.cfg.Expired[k.key] {
+		if earliest <= reported {
+			at = min(at, reported)
+		}
+	}
+	return at
+}
+
+// expire ends the key's memberships and its history.
+func (k *keyAudit) expire(at int64) {
+	k.place(at, 0)
+	for _, key := range k.force.order {
+		if a := k.audiences[key]; a.member {
+			from := len(k.out)
+			k.emit(key, a, membership.Exited, k.force.defs[key].Version, cause{word: membership.CauseExpired}, false)
+			for i := from; i < len(k.out); i++ { // none if it is held out
+				k.out[i].Because, k.out[i].TimeAlone = nil, false
+			}
+		}
+	}
+	next := k.anew(k.cfg, k.force, at, 0)
+	next.now, next.position, next.refused = at, k.position, k.refused
+	*k = *next
+}

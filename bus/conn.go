@@ -33,7 +33,7 @@ type Config struct {
 	TLS         *tls.Config // nil: as the URL's scheme says
 	Logger      *slog.Logger
 	// RequestTimeout is after how long an unanswered request is given up,
-	// and a write is in doubt. Default 5 s.
+	// and a write is in doubt. It restarts while earlier requests are answered. Default 5 s.
 	RequestTimeout time.Duration
 	// ConnectPatience is for how long Connect waits for a server, and for the
 	// cluster to have a leader. Default 0: it has to be there.

@@ -28,6 +28,7 @@ type requests struct {
 	next     uint64
 	calls    map[uint64]*call
 	patience patience
+	oldest   uint64 // lowest id answered since the last sweep; 0 if none
 }
 
 // terms are how an answer is waited for. The zero value waits as long as others
@@ -46,6 +47,7 @@ type call struct {
 	m        *nats.Msg
 	terms    terms
 	sent     time.Time
+	since    time.Time     // when it was sent, or an earlier request was last answered
 	pause    time.Duration // from then until it is sent again
 	deadline time.Time
 	failure  error // told at the deadline
@@ -90,7 +92,7 @@ func (r *requests) send(m *nats.Msg, t terms, done func(*nats.Msg, error)) {
 	r.next++
 	id := r.next
 	now, wait := time.Now(), r.patience.now()
-	r.calls[id] = &call{m: m, terms: t, sent: now, pause: wait, deadline: now.Add(cmp.Or(t.limit, wait)), failure: errTimeout, done: done}
+	r.calls[id] = &call{m: m, terms: t, sent: now, since: now, pause: wait, deadline: now.Add(cmp.Or(t.limit, wait)), failure: errTimeout, done: done}
 	m.Reply = r.prefix + strconv.FormatUint(id, 36)
 	r.mu.Unlock()
 	if err := r.nc.PublishMsg(m); err != nil {
@@ -145,6 +147,9 @@ func (r *requests) take(id uint64) *call {
 		}
 		delete(r.calls, id)
 	}
+	if r.oldest == 0 || id < r.oldest {
+		r.oldest = id
+	}
 	return c
 }
 
@@ -174,6 +179,9 @@ func (r *requests) expired(now time.Time) (late []*call, again []*nats.Msg) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for id, c := range r.calls {
+		if r.oldest != 0 && r.oldest < id {
+			c.postpone(now)
+		}
 		switch {
 		case now.After(c.deadline):
 			late = append(late, c)
@@ -181,10 +189,21 @@ func (r *requests) expired(now time.Time) (late []*call, again []*nats.Msg) {
 			if c.terms.limit == 0 && errors.Is(c.failure, errTimeout) {
 				r.patience.missed(c.sent)
 			}
-		case c.terms.repeat && now.After(c.sent.Add(c.pause)):
+		case c.terms.repeat && now.After(c.since.Add(c.pause)):
 			again = append(again, c.m)
 			c.pause += min(c.pause, repeatMax)
 		}
 	}
+	r.oldest = 0
 	return late, again
+}
+
+// postpone restarts the call's timer, because the server is still answering earlier requests:
+// the call is probably queued, not lost. Timing it out would add a retry or a read to the
+// queue of a server that is already overloaded. An explicit limit stays.
+func (c *call) postpone(now time.Time) {
+	c.since = now
+	if c.terms.limit == 0 && errors.Is(c.failure, errTimeout) {
+		c.deadline = now.Add(c.pause)
+	}
 }

@@ -108,12 +108,12 @@ func (b *Bus) compareAll(batch []*comparison) error {
 // compareSnapshots reads the snapshots of a partition. Of one that is stored in
 // parts the first says enough.
 func (b *Bus) compareSnapshots(c *comparison) error {
-	stream := bucketStream(subject.BucketSnapshots)
+	stream := b.inst.Snapshots().Stream(c.p)
 	state, err := b.streamState(b.ctx, stream)
 	if err != nil {
 		return err
 	}
-	cfg := consumerConfig{Deliver: deliverAll, Filters: []string{bucketSubject(subject.BucketSnapshots, snapshotKey(c.p, "*"))}}
+	cfg := consumerConfig{Deliver: deliverAll, Filters: []string{b.inst.Snapshots().Prefix(c.p) + "*"}}
 	return b.sweep(b.ctx, stream, cfg, state.Last, func(m *nats.Msg, _ metadata) error {
 		name := m.Subject[strings.LastIndexByte(m.Subject, '.')+1:]
 		if name == scanMarker || m.Header.Get(headerOperation) != "" {

@@ -213,17 +213,27 @@ func (c *Conn) durables(ctx context.Context, stream string) ([]*jetstream.Consum
 	return out, nil
 }
 
-// Streams returns the names of the streams that an installation of so many
-// partitions keeps its state in, in the order in which they are to be copied
+// Streams is [Installation.Streams] for a new installation of so many partitions.
+func Streams(partitions int) []string {
+	return (&Installation{Partitions: partitions}).sharded().Streams()
+}
+
+// PossibleStreams returns every name that [Installation.Streams] may return, in that order.
+func PossibleStreams() []string {
+	return slices.Insert(largestInstallation().Streams(), 1, subject.Unsharded.Stream(0))
+}
+
+// Streams returns the names of the streams that the installation
+// keeps its state in, in the order in which they are to be copied
 // while it runs. Who works on what now is not among them.
 //
 // Each is read after those that speak of it. A session is saved only when its
 // transitions are stored (rule 4), a checkpoint when its sessions are, and what
 // the logs have beyond both is read again by whoever takes over. The logs name
 // revisions of the definitions.
-func Streams(partitions int) []string {
-	names := []string{bucketStream(subject.BucketCheckpoints), bucketStream(subject.BucketSnapshots), subject.StreamTransitions}
-	for p := range partitions {
+func (i *Installation) Streams() []string {
+	names := slices.Concat([]string{bucketStream(subject.BucketCheckpoints)}, stateStreams(i), []string{subject.StreamTransitions})
+	for p := range i.Partitions {
 		names = append(names, subject.LogStream(p))
 	}
 	return append(names, bucketStream(subject.BucketDefinitions), bucketStream(subject.BucketKeys), subject.StreamRejected, subject.StreamStrays, subject.StreamParked, bucketStream(subject.BucketInstallation))

@@ -16,7 +16,7 @@ func TestCopyOfABucketThatIsWritten(t *testing.T) {
 	ctx := t.Context()
 	write := func() error {
 		for i := range keys {
-			if _, err := s.js.PublishAsync(fmt.Sprintf("$KV.usher_snapshots.0.k%d", i), []byte("x")); err != nil {
+			if _, err := s.js.PublishAsync(fmt.Sprintf("usher.snapshots.0.0.k%d", i), []byte("x")); err != nil {
 				return err
 			}
 		}
@@ -46,12 +46,12 @@ func TestCopyOfABucketThatIsWritten(t *testing.T) {
 			writing = false
 		default:
 		}
-		before, err := s.conn.StreamState(ctx, "KV_usher_snapshots")
+		before, err := s.conn.StreamState(ctx, "SNAPSHOTS_0")
 		if err != nil {
 			t.Fatal(err)
 		}
 		seen, beyond := make(map[string]bool), 0
-		err = s.conn.Copy(ctx, "KV_usher_snapshots", func(m bus.Stored) error {
+		err = s.conn.Copy(ctx, "SNAPSHOTS_0", func(m bus.Stored) error {
 			seen[m.Subject] = true
 			if m.Seq > before.Last {
 				beyond++

@@ -32,6 +32,7 @@ const (
 func (e *examination) streams(ctx context.Context) {
 	leaders := make(map[string]int)
 	good, perfect := 0, true
+	var infos []*jetstream.StreamInfo
 	for _, want := range streamConfigs(&e.inst) {
 		var stream jetstream.Stream
 		err := e.limited(ctx, func(ctx context.Context) (err error) {
@@ -44,6 +45,7 @@ func (e *examination) streams(ctx context.Context) {
 			continue
 		}
 		info := stream.CachedInfo()
+		infos = append(infos, info)
 		before := len(e.findings)
 		e.settings(&info.Config, &want)
 		e.replicas(info, want.Replicas)
@@ -62,6 +64,7 @@ func (e *examination) streams(ctx context.Context) {
 		e.add(Fine, checkStreams, "", fmt.Sprintf("%d of %d streams are healthy, none is missing", good, len(streamConfigs(&e.inst))), "")
 	}
 	e.spread(leaders)
+	e.shards(infos)
 }
 
 func (e *examination) noStream(name string, err error) {
@@ -71,7 +74,7 @@ func (e *examination) noStream(name string, err error) {
 			return
 		}
 		remedy := "restart a node to recreate it"
-		if slices.Contains(keptStreams(e.inst.Partitions), name) {
+		if slices.Contains(keptStreams(&e.inst), name) {
 			remedy = "its contents are lost and nodes will not start: restore a backup, or start a node with --recreate to recreate it empty"
 		}
 		e.add(Failure, checkStreams, name, "the stream is missing", remedy)

@@ -128,7 +128,7 @@ func (b *Bus) erase(ctx context.Context, p int, batch []*erasing) error {
 	if err := b.eraseSynced(ctx, batch); err != nil {
 		return err
 	}
-	return b.noteErased(ctx)
+	return b.noteErased(ctx, p)
 }
 
 // takeRejected reports whether a rejected message goes. One that came on another user's
@@ -195,7 +195,7 @@ func (c *Conn) find(ctx context.Context, stream string, cfg consumerConfig, end 
 // eraseSnapshot purges the record that was found, and none stored after it, unless it is
 // the same one, renewed.
 func (b *Bus) eraseSnapshot(ctx context.Context, p int, e *erasing) error {
-	stream, subj := bucketStream(subject.BucketSnapshots), snapshotSubject(p, e.Key)
+	stream, subj := b.inst.Snapshots().Stream(p), b.snapshotSubject(p, e.Key)
 	for {
 		data, seq, err := b.recordWait(ctx, stream, subj)
 		if err != nil || seq == 0 || !e.Takes(data) {

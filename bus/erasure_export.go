@@ -117,6 +117,9 @@ func (c *Conn) ImportErasures(ctx context.Context, from *Erasures) (erased int, 
 		return 0, err
 	}
 	defer b.Close()
+	if err := c.discardMigrationCopy(ctx, &b.inst); err != nil {
+		return 0, err
+	}
 	if err := b.addSecrets(ctx, from.Secrets); err != nil {
 		return 0, fmt.Errorf("store the secrets of the erasure list: %w", err)
 	}
@@ -189,20 +192,23 @@ func (s *keySet) note(key membership.UserKey) {
 func (b *Bus) keysOutsideLogs(ctx context.Context, list *partition.ErasureList) (*keySet, error) {
 	found := &keySet{list, make(map[membership.UserKey]partition.Tombstone)}
 	lastToken := func(m *nats.Msg) string { return m.Subject[strings.LastIndexByte(m.Subject, '.')+1:] }
-	for stream, keysOf := range map[string]func(*nats.Msg) []membership.UserKey{
+	sources := map[string]func(*nats.Msg) []membership.UserKey{
 		subject.StreamRejected: named,
 		subject.StreamTransitions: func(m *nats.Msg) []membership.UserKey {
 			key, _ := subject.Decode(subject.Token(lastToken(m))) // empty if it is no key
 			return []membership.UserKey{membership.UserKey(key)}
 		},
-		bucketStream(subject.BucketSnapshots): func(m *nats.Msg) []membership.UserKey {
-			if keys, ofSync := syncedKeys(m.Subject, m.Data); ofSync {
-				return keys
+	}
+	for _, stream := range stateStreams(&b.inst) {
+		sources[stream] = func(m *nats.Msg) []membership.UserKey {
+			if stream == subject.StreamSyncState {
+				return syncedKeys(m.Data)
 			}
 			key, _ := subject.FromBucketKey(lastToken(m)) // empty if it is no key
 			return []membership.UserKey{membership.UserKey(key)}
-		},
-	} {
+		}
+	}
+	for stream, keysOf := range sources {
 		_, err := b.findAll(ctx, stream, nil, func(m *nats.Msg, _ metadata) bool {
 			for _, key := range keysOf(m) {
 				found.note(key)

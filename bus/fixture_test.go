@@ -8,7 +8,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"strconv"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -177,8 +176,8 @@ func (s *site) rejected(p int) int {
 }
 
 func (s *site) damage(p int, key membership.UserKey) {
-	name := strconv.Itoa(p) + "." + base64.RawURLEncoding.EncodeToString([]byte(key))
-	s.publish(&nats.Msg{Subject: "$KV." + subject.BucketSnapshots + "." + name, Data: []byte("damaged")})
+	name := base64.RawURLEncoding.EncodeToString([]byte(key))
+	s.publish(&nats.Msg{Subject: subject.SnapshotLayout(s.cfg.Partitions).Prefix(p) + name, Data: []byte("damaged")})
 }
 
 func (s *site) define(docs ...*audience.Definition) uint64 {

@@ -45,6 +45,9 @@ type Installation struct {
 	// LogBytesMax bounds one partition's log; a producer is refused when it
 	// is full. 0 leaves it to the server's own limit.
 	LogBytesMax int64 `json:"logBytesMax,omitempty"`
+	// SnapshotShards is the number of streams that hold the snapshots. [Conn.Install] sets it,
+	// whatever is asked for. It is 0 in an older installation until [Bus.ShardSnapshots].
+	SnapshotShards int `json:"snapshotShards,omitempty"`
 
 	// Recreate has [Conn.Install] make anew what an installation has lost, except
 	// its definitions. If that is this record, Idle and ForgetKeys have to be given,
@@ -80,6 +83,9 @@ func (i *Installation) validate() error {
 	if i.Replicas != 1 && i.Replicas != 3 && i.Replicas != 5 {
 		return fmt.Errorf("%d replicas: expected 1, 3 or 5", i.Replicas)
 	}
+	if most := min(i.Partitions, shardsMax); i.SnapshotShards < 0 || i.SnapshotShards > most {
+		return fmt.Errorf("%d snapshot shards: expected at most %d", i.SnapshotShards, most)
+	}
 	if i.LogBytesMax < 0 {
 		return fmt.Errorf("log of %d bytes: must not be negative", i.LogBytesMax)
 	}
@@ -100,6 +106,7 @@ func (c *Conn) Install(ctx context.Context, want Installation) (Installation, er
 		return Installation{}, err
 	}
 	want.NoActivity = slices.Compact(slices.Sorted(slices.Values(want.NoActivity)))
+	want.SnapshotShards = shardsMax
 	have, err := c.Installation(ctx)
 	switch {
 	case errors.Is(err, ErrNotInstalled):
@@ -121,7 +128,7 @@ func (c *Conn) Install(ctx context.Context, want Installation) (Installation, er
 	}
 	var inst Installation
 	err = c.persevere(ctx, c.cfg.Patience, "store the installation", func() (err error) {
-		inst, err = c.fix(ctx, want)
+		inst, err = c.updateInstallation(ctx, func(have Installation) (Installation, error) { return merge(have, want) })
 		return err
 	})
 	if err != nil {
@@ -133,6 +140,7 @@ func (c *Conn) Install(ctx context.Context, want Installation) (Installation, er
 	if err := c.CheckMapping(ctx, inst.Partitions); err != nil {
 		return Installation{}, err
 	}
+	c.balanceNewShards(ctx, &inst)
 	if have.Partitions == 0 && !want.Recreate {
 		c.log.Info("creating a new installation", "partitions", inst.Partitions)
 	}
@@ -150,14 +158,14 @@ func (c *Conn) Installation(ctx context.Context) (Installation, error) {
 	return inst, err
 }
 
-// fix stores what is asked for, as far as nothing is stored yet.
-func (c *Conn) fix(ctx context.Context, want Installation) (Installation, error) {
+// updateInstallation stores a change by compare-and-set. Without a record, have is zero.
+func (c *Conn) updateInstallation(ctx context.Context, change func(have Installation) (Installation, error)) (Installation, error) {
 	for {
 		have, revision, err := c.readInstallation(ctx)
 		if err != nil && !errors.Is(err, ErrNotInstalled) {
 			return Installation{}, err
 		}
-		inst, err := merge(have, want)
+		inst, err := change(have)
 		if err != nil || reflect.DeepEqual(inst, have) {
 			return inst, err
 		}
@@ -186,6 +194,7 @@ func merge(have, want Installation) (Installation, error) {
 		have = Installation{Partitions: partitionsDefault, Idle: idleDefault, Replicas: 1}
 		have.Partitions, have.Idle = or(want.Partitions, have.Partitions), or(want.Idle, have.Idle)
 		have.NoActivity, have.LinkCalls = want.NoActivity, want.LinkCalls
+		have.SnapshotShards = min(want.SnapshotShards, have.Partitions)
 		have.ForgetAnonymous = max(want.ForgetAnonymous, 0)
 	}
 	if have.ForgetKeys == 0 { // or stored by a build that forgot none

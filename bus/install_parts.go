@@ -29,7 +29,7 @@ func (c *Conn) checkParts(ctx context.Context, have *Installation, recreate bool
 	if err != nil {
 		return err
 	}
-	kept := keptStreams(have.Partitions)
+	kept := keptStreams(have)
 	var missing []string
 	for _, want := range streamConfigs(have) {
 		switch {
@@ -116,6 +116,9 @@ func (c *Conn) checkNone(ctx context.Context, want Installation) (Installation, 
 		return want, fmt.Errorf("the number of partitions is %d and cannot become %d: it was %w", partitions, want.Partitions, ErrFixed)
 	}
 	want.Partitions, want.Replicas = or(partitions, want.Partitions), or(want.Replicas, left.Replicas)
+	if slices.Contains(there, subject.Unsharded.Stream(0)) {
+		want.SnapshotShards = 0
+	}
 	if !want.Recreate || want.Partitions == 0 || want.Idle == 0 || want.ForgetKeys == 0 {
 		return want, fmt.Errorf("the bucket %s, which holds the installation's settings: %w; %s exists", subject.BucketInstallation, ErrNoRecord, left.Name)
 	}
@@ -124,7 +127,7 @@ func (c *Conn) checkNone(ctx context.Context, want Installation) (Installation, 
 
 // anyOf returns the settings of a stream that holds a part of an installation, or nil.
 func (c *Conn) anyOf(ctx context.Context, there []string) (*jetstream.StreamConfig, error) {
-	for _, name := range keptStreams(subject.PartitionsMax) {
+	for _, name := range append(keptStreams(largestInstallation()), subject.Unsharded.Stream(0)) {
 		if !slices.Contains(there, name) {
 			continue
 		}
@@ -186,13 +189,13 @@ func (c *Conn) streamNames(ctx context.Context) ([]string, error) {
 
 // keptStreams are those that hold what nobody can make anew, definitions first.
 // Without the others only rejected messages are gone, and who runs what now.
-func keptStreams(partitions int) []string {
+func keptStreams(i *Installation) []string {
 	var names []string
-	for _, bucket := range []string{subject.BucketDefinitions, subject.BucketSnapshots, subject.BucketCheckpoints, subject.BucketKeys} {
+	for _, bucket := range []string{subject.BucketDefinitions, subject.BucketCheckpoints, subject.BucketKeys} {
 		names = append(names, bucketStream(bucket))
 	}
-	names = append(names, subject.StreamTransitions)
-	for p := range partitions {
+	names = append(append(names, stateStreams(i)...), subject.StreamTransitions)
+	for p := range i.Partitions {
 		names = append(names, subject.LogStream(p))
 	}
 	return names
@@ -204,7 +207,7 @@ func (c *Conn) Recover(ctx context.Context, names []string) (created int, err er
 	if len(names) == 0 {
 		return 0, nil
 	}
-	for _, want := range streamConfigs(&Installation{Partitions: subject.PartitionsMax, Replicas: 1}) {
+	for _, want := range possibleStreamConfigs() {
 		if !slices.Contains(names, want.Name) {
 			continue
 		}
@@ -227,7 +230,7 @@ func (c *Conn) Parts(ctx context.Context) ([]string, error) {
 	}
 	record := bucketStream(subject.BucketInstallation)
 	var parts []string
-	for _, want := range streamConfigs(&Installation{Partitions: subject.PartitionsMax}) {
+	for _, want := range possibleStreamConfigs() {
 		if want.Name == record || !slices.Contains(there, want.Name) {
 			continue
 		}

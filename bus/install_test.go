@@ -136,7 +136,7 @@ func TestInstallRefusesIncompatible(t *testing.T) {
 func TestInstallRefusesParts(t *testing.T) {
 	t.Parallel()
 	bucket := func(name string) string { return "KV_" + name }
-	buckets := []string{bucket(subject.BucketInstallation), bucket(subject.BucketDefinitions), bucket(subject.BucketSnapshots), bucket(subject.BucketCheckpoints),
+	buckets := []string{bucket(subject.BucketInstallation), bucket(subject.BucketDefinitions), "SNAPSHOTS_0", bucket(subject.BucketCheckpoints),
 		bucket(subject.BucketKeys), bucket(subject.BucketMembers), bucket(subject.BucketPartitions)}
 	for _, tt := range []struct {
 		name     string
@@ -148,6 +148,7 @@ func TestInstallRefusesParts(t *testing.T) {
 		{"definitions", buckets[1:2], bus.ErrNoDefinitions},
 		{"the installation's record", buckets[:1], bus.ErrNoRecord},
 		{"write keys", buckets[4:5], nil},
+		{"a shard of the snapshots", buckets[2:3], nil},
 		{"a log", []string{subject.LogStream(0)}, nil},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -10,7 +10,6 @@ import (
 	"github.com/nats-io/nuid"
 
 	"github.com/usher-audiences/usher/actors/partition"
-	"github.com/usher-audiences/usher/bus/subject"
 )
 
 // A snapshot may be larger than a message: one user may have done a lot that
@@ -29,7 +28,7 @@ const snapshotHeadersMax = 1024
 var errPartGone = errors.New("the snapshot was replaced while it was read")
 
 // saveInParts stores what does not fit into the record, and then the record.
-func (b *Bus) saveInParts(subj string, s *partition.SaveSnapshot, size int, done func(partition.Outcome, uint64)) {
+func (b *Bus) saveInParts(p int, subj string, s *partition.SaveSnapshot, size int, done func(partition.Outcome, uint64)) {
 	parts := slices.Collect(slices.Chunk(s.Data[size:], size))
 	id := nuid.Next()
 	m := expecting(subj, s.Data[:size], s.Revision)
@@ -41,7 +40,7 @@ func (b *Bus) saveInParts(subj string, s *partition.SaveSnapshot, size int, done
 		if i == len(parts) {
 			b.store(&b.gates.parts, m, func(outcome partition.Outcome, seq uint64) {
 				if outcome == partition.Stored {
-					b.purgeParts(subj, first)
+					b.purgeParts(p, subj, first)
 				}
 				done(outcome, seq)
 			})
@@ -65,11 +64,11 @@ func (b *Bus) saveInParts(subj string, s *partition.SaveSnapshot, size int, done
 func partSubject(subj, id string, i int) string { return subj + "." + id + "." + strconv.Itoa(i) }
 
 // saveWhole stores a record without parts. Those of the one before go.
-func (b *Bus) saveWhole(subj string, s *partition.SaveSnapshot, done func(partition.Outcome, uint64)) {
+func (b *Bus) saveWhole(p int, subj string, s *partition.SaveSnapshot, done func(partition.Outcome, uint64)) {
 	b.store(&b.gates.snapshots, expecting(subj, s.Data, s.Revision), func(outcome partition.Outcome, seq uint64) {
 		if outcome == partition.Stored {
 			if _, had := b.inParts.LoadAndDelete(subj); had {
-				b.purgeParts(subj, seq)
+				b.purgeParts(p, subj, seq)
 			}
 		}
 		done(outcome, seq)
@@ -78,9 +77,9 @@ func (b *Bus) saveWhole(subj string, s *partition.SaveSnapshot, done func(partit
 
 // purgeParts removes a key's parts below a sequence. What is left over when it
 // fails goes with the next, or when the key is erased.
-func (b *Bus) purgeParts(subj string, below uint64) {
+func (b *Bus) purgeParts(p int, subj string, below uint64) {
 	b.start(func() {
-		if _, err := b.purge(b.ctx, bucketStream(subject.BucketSnapshots), subj+".>", below); err != nil && b.ctx.Err() == nil {
+		if _, err := b.purge(b.ctx, b.inst.Snapshots().Stream(p), subj+".>", below); err != nil && b.ctx.Err() == nil {
 			b.log.Warn("could not delete the parts of a replaced snapshot", "subject", subj, "err", err)
 		}
 	})

@@ -130,7 +130,7 @@ func (c *Conn) placementError(err error, replicas int) error {
 		return fmt.Errorf("%w; raise max_file_store of the servers or the account's limit: stream %s alone reserves %s",
 			err, subject.StreamRejected, bytesWords(int64(rejectedBytesMax)))
 	case code == codeStreamsMax:
-		return fmt.Errorf("%w; raise the account's max_streams: Usher needs one stream per partition, plus about a dozen", err)
+		return fmt.Errorf("%w; raise the account's max_streams: Usher needs one stream per partition, plus about 20", err)
 	case code == codeNoPeers:
 		return fmt.Errorf("%w; %d replicas need as many JetStream servers: start them, or use fewer replicas", err, replicas)
 	default:

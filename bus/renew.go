@@ -2,8 +2,8 @@ package bus
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -15,12 +15,12 @@ import (
 // A server takes what was replaced out of a file only when less than half of that is
 // in use, and never out of the one that it writes to. Earlier copies of a session that
 // was erased would stay on disk for as long as their neighbours are not touched. So
-// after an erasure all records are stored anew, as they are: the files in which they
+// after an erasure all records of its shard are stored anew: the files in which they
 // lay are then empty, and the server removes them.
 
 const (
 	// erasedKey is stored beside the installation from an erasure until the files are
-	// without it.
+	// without it. In a sharded installation, a dot and the shard follow.
 	erasedKey = "erased"
 	// fillKey is a record of nothing, by which a file is filled and another one begun.
 	fillKey = "=fill"
@@ -36,9 +36,17 @@ const (
 	namedMax = 10 * time.Second
 )
 
-// noteErased has some node renew the records.
-func (b *Bus) noteErased(ctx context.Context) error {
-	return b.storeSurely(ctx, &nats.Msg{Subject: bucketSubject(subject.BucketInstallation, erasedKey), Data: []byte("true")})
+// noteErased has some node renew the records of a partition's shard.
+func (b *Bus) noteErased(ctx context.Context, p int) error {
+	return b.storeSurely(ctx, &nats.Msg{Subject: b.erasedSubject(p), Data: []byte("true")})
+}
+
+func (b *Bus) erasedSubject(p int) string {
+	key := erasedKey
+	if layout := b.inst.Snapshots(); layout != subject.Unsharded {
+		key += "." + strconv.Itoa(layout.Shard(p))
+	}
+	return bucketSubject(subject.BucketInstallation, key)
 }
 
 // storeSurely stores a message that may be stored twice. One that expects another
@@ -76,33 +84,61 @@ func (b *Bus) keepRenewing(ctx context.Context, mine func() bool) {
 	}
 }
 
+// erasureNotes returns the notes of erasures whose old copies may still be on disk. One from
+// before the migration names no shard, and needs none: only current records were copied.
+func (b *Bus) erasureNotes(ctx context.Context) (notes []*storedMessage, err error) {
+	for _, filter := range []string{erasedKey, erasedKey + ".*"} {
+		err := b.eachRecord(ctx, subject.BucketInstallation, filter, func(m *storedMessage) error {
+			notes = append(notes, m)
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return notes, nil
+}
+
 func (b *Bus) renewAfterErasure(ctx context.Context) error {
-	stream, subj := bucketStream(subject.BucketInstallation), bucketSubject(subject.BucketInstallation, erasedKey)
-	noted, err := b.getMessageWait(ctx, stream, getQuery{Last: subj})
-	if err != nil || noted == nil {
+	notes, err := b.erasureNotes(ctx)
+	if err != nil || len(notes) == 0 {
 		return err
 	}
-	begun := time.Now()
-	// Parts of large snapshots stay where they are: each has most of a file for itself.
-	if err := b.renew(ctx, subject.BucketSnapshots, "*.*", syncPrefix+">"); err != nil {
-		return err
+	begun, layout := time.Now(), b.inst.Snapshots()
+	indexed := []string{subject.StreamTransitions, subject.StreamStrays}
+	for shard, stream := range layout.Streams() {
+		if !slices.ContainsFunc(notes, func(m *storedMessage) bool { return m.Subject == b.erasedSubject(shard) }) {
+			continue
+		}
+		// Parts of large snapshots stay where they are: each has most of a file for itself.
+		if err := b.renew(ctx, stream, layout.ShardPrefix(shard), "*.*"); err != nil {
+			return err
+		}
+		indexed = append(indexed, stream)
+	}
+	if layout != subject.Unsharded {
+		if err := b.renew(ctx, subject.StreamSyncState, subject.SyncStatePrefix, "*.*"); err != nil {
+			return err
+		}
 	}
 	if err := b.awaitUnnamed(ctx); err != nil {
 		return err
 	}
-	if err := b.renew(ctx, subject.BucketCheckpoints, "*"); err != nil {
+	if err := b.renew(ctx, bucketStream(subject.BucketCheckpoints), bucketSubject(subject.BucketCheckpoints, ""), "*"); err != nil {
 		return err
 	}
 	beside := b.inst.Replicas > 1 // the servers' logs of what they agree on
-	for _, keyed := range []string{subject.StreamTransitions, bucketStream(subject.BucketSnapshots), subject.StreamStrays} {
+	for _, keyed := range indexed {
 		dropped, err := b.dropIndex(ctx, keyed)
 		if err != nil {
 			return err
 		}
 		beside = beside || !dropped
 	}
-	if _, err := b.purge(ctx, stream, subj, noted.Seq+1); err != nil { // a later one stays
-		return err
+	for _, note := range notes { // a later one stays
+		if _, err := b.purge(ctx, bucketStream(subject.BucketInstallation), note.Subject, note.Seq+1); err != nil {
+			return err
+		}
 	}
 	took := time.Since(begun).Round(time.Millisecond).String()
 	if beside {
@@ -133,41 +169,44 @@ func (b *Bus) dropIndex(ctx context.Context, stream string) (dropped bool, err e
 	}
 }
 
-// renew stores the records under keys that fit a filter anew, unless somebody has
-// replaced them meanwhile.
-func (b *Bus) renew(ctx context.Context, bucket string, filters ...string) error {
-	if err := b.beginFile(ctx, bucket); err != nil {
+// renew stores a stream's records anew, unless somebody has replaced them meanwhile. Their
+// subjects are the prefix and what fits the filter.
+func (b *Bus) renew(ctx context.Context, stream, prefix, filter string) error {
+	state, err := b.streamState(ctx, stream)
+	if err != nil || state.Last == 0 { // it never had a record
 		return err
 	}
-	state, err := b.streamState(ctx, bucketStream(bucket))
-	for i := 0; i < len(filters) && err == nil; i++ {
-		err = b.renewUpTo(ctx, bucket, filters[i], state.Last)
+	if err := b.beginFile(ctx, stream, prefix); err != nil {
+		return err
 	}
-	return err
-}
-
-func (b *Bus) renewUpTo(ctx context.Context, bucket, filter string, last uint64) error {
-	err := b.eachRecord(ctx, bucket, filter, func(m *storedMessage) error {
-		if m.Seq > last {
-			return errEnough
+	if state, err = b.streamState(ctx, stream); err != nil {
+		return err
+	}
+	for seq := uint64(1); ; {
+		m, err := b.getMessageWait(ctx, stream, getQuery{Seq: seq, Next: prefix + filter})
+		if err != nil || m == nil || m.Seq > state.Last {
+			return err
 		}
+		seq = m.Seq + 1
 		header, err := m.header()
 		if err != nil {
 			return fmt.Errorf("%s: %w", m.Subject, err)
 		}
+		if header.Get(headerOperation) != "" {
+			continue
+		}
+		header.Del(nats.ExpectedLastSeqHdr) // the migration's
 		header.Set(nats.ExpectedLastSubjSeqHdr, strconv.FormatUint(m.Seq, 10))
-		return b.storeSurely(ctx, &nats.Msg{Subject: m.Subject, Header: header, Data: m.Data})
-	})
-	if errors.Is(err, errEnough) {
-		return nil
+		if err := b.storeSurely(ctx, &nats.Msg{Subject: m.Subject, Header: header, Data: m.Data}); err != nil {
+			return err
+		}
 	}
-	return err
 }
 
 // beginFile has the server write to another file than before.
-func (b *Bus) beginFile(ctx context.Context, bucket string) error {
+func (b *Bus) beginFile(ctx context.Context, stream, prefix string) error {
 	nothing := &nats.Msg{
-		Subject: bucketSubject(bucket, fillKey),
+		Subject: prefix + fillKey,
 		Data:    make([]byte, max(1, min(fillMax, int(b.nc.MaxPayload())-snapshotHeadersMax))),
 	}
 	for range fileMax/len(nothing.Data) + 1 {
@@ -175,7 +214,7 @@ func (b *Bus) beginFile(ctx context.Context, bucket string) error {
 			return err
 		}
 	}
-	_, err := b.purge(ctx, bucketStream(bucket), nothing.Subject, 0)
+	_, err := b.purge(ctx, stream, nothing.Subject, 0)
 	return err
 }
 

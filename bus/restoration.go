@@ -74,7 +74,7 @@ func (r *Restoration) Clear(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, name := range Streams(subject.PartitionsMax) {
+	for _, name := range PossibleStreams() {
 		if !slices.Contains(there, name) {
 			continue
 		}

@@ -276,13 +276,13 @@ func (b *Bus) forgetKeys(ctx context.Context, p int, silent audience.Millis) (in
 	if err != nil || c == nil {
 		return 0, err
 	}
-	stream := bucketStream(subject.BucketSnapshots)
+	stream := b.inst.Snapshots().Stream(p)
 	state, err := b.streamState(ctx, stream)
 	if err != nil {
 		return 0, fmt.Errorf("look for expired users: %w", err)
 	}
 	var found, inParts []place
-	cfg := consumerConfig{Deliver: deliverAll, Filters: []string{bucketSubject(subject.BucketSnapshots, snapshotKey(p, "*"))}}
+	cfg := consumerConfig{Deliver: deliverAll, Filters: []string{b.inst.Snapshots().Prefix(p) + "*"}}
 	cfg.through = &b.gates.records // a snapshot may be megabytes, too large for the timeout of small requests
 	err = b.sweep(ctx, stream, cfg, state.Last, func(m *nats.Msg, meta metadata) error {
 		if partition.Forgettable(m.Data, c, silent) {
@@ -302,7 +302,7 @@ func (b *Bus) forgetKeys(ctx context.Context, p int, silent audience.Millis) (in
 	}
 	forgotten, err := b.purgeUpTo(ctx, stream, found)
 	for _, at := range inParts {
-		b.purgeParts(at.subject, at.seq)
+		b.purgeParts(p, at.subject, at.seq)
 	}
 	return forgotten, err
 }

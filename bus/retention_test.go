@@ -132,7 +132,7 @@ func TestForgetKeysLeavesTheSaved(t *testing.T) {
 	}()
 	_, err := s.bus.ForgetKeys(t.Context(), 0, 500)
 	want := <-stored
-	stream, streamErr := s.js.Stream(t.Context(), "KV_"+subject.BucketSnapshots)
+	stream, streamErr := s.js.Stream(t.Context(), "SNAPSHOTS_0")
 	if err != nil || streamErr != nil {
 		t.Fatal(err, streamErr)
 	}

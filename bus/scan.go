@@ -71,9 +71,9 @@ type snapshotScan struct {
 }
 
 func (s *snapshotScan) run(p int) error {
+	stream, prefix := s.bus.inst.Snapshots().Stream(p), s.bus.inst.Snapshots().Prefix(p)
 	if s.marker == 0 {
-		subj := bucketSubject(subject.BucketSnapshots, snapshotKey(p, scanMarker))
-		r, err := s.bus.storeThrough(s.bus.ctx, s.through, &nats.Msg{Subject: subj})
+		r, err := s.bus.storeThrough(s.bus.ctx, s.through, &nats.Msg{Subject: prefix + scanMarker})
 		if err == nil && r.Error != nil {
 			err = r.Error
 		}
@@ -84,12 +84,12 @@ func (s *snapshotScan) run(p int) error {
 	}
 	cfg := consumerConfig{
 		Deliver: deliverFrom, StartSeq: s.last + 1,
-		Filters: []string{bucketSubject(subject.BucketSnapshots, snapshotKey(p, "*"))}, through: s.through,
+		Filters: []string{prefix + "*"}, through: s.through,
 	}
-	if err := s.bus.sweep(s.bus.ctx, bucketStream(subject.BucketSnapshots), cfg, s.marker, s.record); err != nil {
+	if err := s.bus.sweep(s.bus.ctx, stream, cfg, s.marker, s.record); err != nil {
 		return err
 	}
-	all, err := s.readOn(cfg)
+	all, err := s.readOn(stream, cfg)
 	if err != nil {
 		return err
 	}
@@ -100,8 +100,7 @@ func (s *snapshotScan) run(p int) error {
 // readOn reports whether every key has been seen. A record that is replaced while the
 // scan is on its way moves to the end, perhaps beyond the marker. If at one instant
 // nothing stands after the last record seen, each key's stood before it, and was seen.
-func (s *snapshotScan) readOn(cfg consumerConfig) (all bool, err error) {
-	stream := bucketStream(subject.BucketSnapshots)
+func (s *snapshotScan) readOn(stream string, cfg consumerConfig) (all bool, err error) {
 	for range scanRoundsMax {
 		next, err := s.bus.getWait(s.bus.ctx, s.through, stream, getQuery{Seq: s.last + 1, Next: cfg.Filters[0]})
 		if err != nil || next == nil {

@@ -8,7 +8,6 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/actors/partition"
-	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -46,7 +45,7 @@ func TestScanOutlastsSlowServer(t *testing.T) {
 // all of them once somebody has asked for too many. It tells how many were asked for by a
 // connection that gives up what is not answered at once.
 func slowDown(t *testing.T, account *server.Account, c *Conn, times, askedMax int) *atomic.Int64 {
-	const create = apiConsumerCreate + "KV_" + subject.BucketSnapshots
+	const create = apiConsumerCreate + "SNAPSHOTS_0"
 	if err := account.AddMapping(create+".*", "slow.{{wildcard(1)}}"); err != nil {
 		t.Fatal(err)
 	}

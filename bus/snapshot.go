@@ -14,22 +14,20 @@ import (
 // headerOperation marks what other clients of a bucket store when they delete.
 const headerOperation = "KV-Operation"
 
-func snapshotKey(p int, name string) string { return strconv.Itoa(p) + "." + name }
-
-// snapshotSubject is where a key's snapshot is stored: <p>.<base64url key>.
-func snapshotSubject(p int, key membership.UserKey) string {
+// snapshotSubject is where a key's snapshot is stored.
+func (b *Bus) snapshotSubject(p int, key membership.UserKey) string {
 	name, err := subject.BucketKey(string(key))
 	if err != nil {
 		panic(fmt.Sprintf("bus: key %q has no partition: %v", key, err))
 	}
-	return bucketSubject(subject.BucketSnapshots, snapshotKey(p, name))
+	return b.inst.Snapshots().Prefix(p) + name
 }
 
 // ReadSnapshot reads a key's stored snapshot.
 func (b *Bus) ReadSnapshot(p int, r partition.ReadSnapshot, done func(partition.SnapshotRead)) {
-	subj := snapshotSubject(p, r.Key)
+	subj := b.snapshotSubject(p, r.Key)
 	b.persist("read a snapshot", func(end func(error)) {
-		b.readRecord(bucketStream(subject.BucketSnapshots), subj, func(data []byte, seq uint64, err error) {
+		b.readRecord(b.inst.Snapshots().Stream(p), subj, func(data []byte, seq uint64, err error) {
 			if end(err); err != nil || b.ctx.Err() != nil {
 				return
 			}
@@ -110,15 +108,15 @@ func record(data []byte, h nats.Header) []byte {
 // SaveSnapshot replaces a stored snapshot if its revision is still the
 // expected one.
 func (b *Bus) SaveSnapshot(p int, s partition.SaveSnapshot, done func(partition.SnapshotSaved)) {
-	subj := snapshotSubject(p, s.Key)
+	subj := b.snapshotSubject(p, s.Key)
 	saved := func(outcome partition.Outcome, seq uint64) {
 		done(partition.SnapshotSaved{Key: s.Key, Outcome: outcome, Revision: seq})
 	}
 	if size := int(b.nc.MaxPayload()) - snapshotHeadersMax; size > 0 && len(s.Data) > size {
-		b.saveInParts(subj, &s, size, saved)
+		b.saveInParts(p, subj, &s, size, saved)
 		return
 	}
-	b.saveWhole(subj, &s, saved)
+	b.saveWhole(p, subj, &s, saved)
 }
 
 // expecting is a message that is stored only if the last one on its subject

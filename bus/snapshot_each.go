@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/nats-io/nats.go"
 
@@ -12,53 +11,81 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// CountSnapshots returns about how many snapshots are stored, and the sequence of the latest.
-func (c *Conn) CountSnapshots(ctx context.Context) (count, last uint64, err error) {
-	state, err := c.streamState(ctx, bucketStream(subject.BucketSnapshots))
-	return state.Messages, state.Last, err
+// SnapshotEnds is where each shard of the snapshots ended at one time.
+type SnapshotEnds struct {
+	layout subject.SnapshotLayout
+	last   []uint64 // sequences, by shard
+}
+
+// CountSnapshots returns about how many snapshots are stored, and where they end.
+func (c *Conn) CountSnapshots(ctx context.Context) (count uint64, ends SnapshotEnds, err error) {
+	inst, err := c.Installation(ctx)
+	if err != nil {
+		return 0, ends, err
+	}
+	ends.layout = inst.Snapshots()
+	for _, stream := range ends.layout.Streams() {
+		state, err := c.StreamState(ctx, stream)
+		if err != nil {
+			return 0, ends, err
+		}
+		count, ends.last = count+state.Messages, append(ends.last, state.Last)
+	}
+	return count, ends, nil
 }
 
 // errMarker restarts a scan behind an empty record, which ends a response to another account.
 var errMarker = errors.New("empty record")
 
-// EachSnapshot visits the snapshots up to a sequence, in the order in which they are stored,
-// so that the server reads its files sequentially. A key is visited at most once, and not if
-// its snapshot is replaced first. Of a snapshot in parts, data is only the main record.
-func (c *Conn) EachSnapshot(ctx context.Context, last uint64, visit func(key membership.UserKey, data []byte) error) error {
-	return c.eachSnapshot(ctx, last, last, visit)
+// EachSnapshot visits the snapshots up to the ends, shard by shard in the order in which they
+// are stored, so that the server reads its files sequentially. A key is visited at most once, and
+// not if its snapshot is replaced first. Of a snapshot in parts, data is only the main record.
+func (c *Conn) EachSnapshot(ctx context.Context, ends SnapshotEnds, visit func(key membership.UserKey, data []byte) error) error {
+	for shard, last := range ends.last {
+		r := shardReader{conn: c, layout: ends.layout, shard: shard, visit: visit}
+		if err := r.read(ctx, last, last); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// eachSnapshot visits the snapshots up to last, and later ones up to limit until it has caught up.
-func (c *Conn) eachSnapshot(ctx context.Context, last, limit uint64, visit func(key membership.UserKey, data []byte) error) error {
+// shardReader visits the snapshots of one shard.
+type shardReader struct {
+	conn   *Conn
+	layout subject.SnapshotLayout
+	shard  int
+	visit  func(key membership.UserKey, data []byte) error
+	seen   uint64 // the sequence read last
+}
+
+// read continues up to last, and beyond it up to limit until it has caught up.
+func (r *shardReader) read(ctx context.Context, last, limit uint64) error {
 	const attemptsMax = 5 // in a row without progress
-	var (
-		seen   uint64
-		failed error // of visit
-	)
-	prefix := bucketSubject(subject.BucketSnapshots, "")
+
+	var failed error // of visit
 	each := func(m *nats.Msg, meta metadata) error {
 		if meta.seq > limit {
 			return errEnough
 		}
-		seen = meta.seq
+		r.seen = meta.seq
 		if len(m.Data) == 0 {
 			return errMarker
 		}
-		_, name, _ := strings.Cut(strings.TrimPrefix(m.Subject, prefix), ".")
-		if key, err := subject.FromBucketKey(name); err == nil && !strings.Contains(name, ".") { // else it is a part
-			failed = visit(membership.UserKey(key), m.Data)
+		if key, ok := r.layout.Key(m.Subject); ok {
+			failed = r.visit(membership.UserKey(key), m.Data)
 		}
 		return failed
 	}
 	for attempts := 1; ; attempts++ {
-		before := seen
-		cfg := consumerConfig{Deliver: deliverFrom, StartSeq: seen + 1} // with a filter, the server first counts all subjects
-		switch err := c.sweep(ctx, bucketStream(subject.BucketSnapshots), cfg, last, each); {
+		before := r.seen
+		cfg := consumerConfig{Deliver: deliverFrom, StartSeq: r.seen + 1} // with a filter, the server first counts all subjects
+		switch err := r.conn.sweep(ctx, r.layout.Stream(r.shard), cfg, last, each); {
 		case err == nil || failed != nil:
 			return failed
-		case ctx.Err() != nil || seen == before && attempts >= attemptsMax:
+		case ctx.Err() != nil || r.seen == before && attempts >= attemptsMax:
 			return fmt.Errorf("read the snapshots: %w", err)
-		case seen > before:
+		case r.seen > before:
 			attempts = 0
 		}
 	}

@@ -10,10 +10,32 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
+// followRounds is how often the shards are read again after the first pass. An identity merge
+// changes two shards, so they should be left at nearly the same time.
+const followRounds = 2
+
 // FollowSnapshots is [Conn.EachSnapshot], but goes on until it has caught up with the saves made
 // meanwhile. So it misses no key, and the last visit of a key has its latest snapshot.
-func (c *Conn) FollowSnapshots(ctx context.Context, last uint64, visit func(key membership.UserKey, data []byte) error) error {
-	return c.eachSnapshot(ctx, last, math.MaxUint64, visit)
+func (c *Conn) FollowSnapshots(ctx context.Context, ends SnapshotEnds, visit func(key membership.UserKey, data []byte) error) error {
+	readers := make([]shardReader, len(ends.last))
+	for shard, last := range ends.last {
+		readers[shard] = shardReader{conn: c, layout: ends.layout, shard: shard, visit: visit}
+		if err := readers[shard].read(ctx, last, math.MaxUint64); err != nil {
+			return err
+		}
+	}
+	for range followRounds {
+		for shard := range readers {
+			state, err := c.StreamState(ctx, ends.layout.Stream(shard))
+			if err == nil && state.Last > readers[shard].seen {
+				err = readers[shard].read(ctx, state.Last, math.MaxUint64)
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // SavedUntil returns an instant, at most now, before which every message in the logs is

@@ -11,7 +11,6 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/embedded"
-	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -20,11 +19,11 @@ const bot membership.UserKey = "bot"
 // parts counts the messages that hold what is left of the bot's snapshot.
 func (s *site) parts() int {
 	s.t.Helper()
-	stream, err := s.js.Stream(s.t.Context(), "KV_"+subject.BucketSnapshots)
+	stream, err := s.js.Stream(s.t.Context(), "SNAPSHOTS_0")
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	info, err := stream.Info(s.t.Context(), jetstream.WithSubjectFilter("$KV."+subject.BucketSnapshots+".0.Ym90.>"))
+	info, err := stream.Info(s.t.Context(), jetstream.WithSubjectFilter("usher.snapshots.0.0.Ym90.>"))
 	if err != nil {
 		s.t.Fatal(err)
 	}

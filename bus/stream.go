@@ -50,7 +50,8 @@ func streamConfigs(i *Installation) []jetstream.StreamConfig {
 		out = append(out, logConfig(p, i))
 	}
 	out = append(out, transitionsConfig(i), rejectedConfig(i), straysConfig(i), parkedConfig(i))
-	for _, b := range []string{subject.BucketInstallation, subject.BucketDefinitions, subject.BucketSnapshots, subject.BucketCheckpoints} {
+	out = append(out, stateConfigs(i)...)
+	for _, b := range []string{subject.BucketInstallation, subject.BucketDefinitions, subject.BucketCheckpoints} {
 		out = append(out, bucketConfig(b, i.Replicas))
 	}
 	return append(out, keysConfig(i.Replicas), membersConfig(i.Replicas), partitionsConfig(i.Replicas))

@@ -18,15 +18,15 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// The state of stored syncs is in the snapshots' bucket:
+// The state of stored syncs is in a stream of its own:
 //
-//	sync.heads.<id>   what applies to the whole sync; stored first and purged last
-//	sync.<id>.<page>  an entry for each user whose key hashes to that page
+//	usher.syncstate.heads.<id>   what applies to the whole sync; stored first and purged last
+//	usher.syncstate.<id>.<page>  an entry for each user whose key hashes to that page
 //
-// A backup copies that bucket before the logs, so a restored state never claims an update
+// A backup copies that stream before the logs, so a restored state never claims an update
 // that the restored logs lack, and an erasure removes its old copies from the disk.
 const (
-	syncPrefix     = "sync."
+	syncPrefix     = subject.SyncStatePrefix
 	syncHeads      = syncPrefix + "heads."
 	syncPageFormat = 1
 )
@@ -56,12 +56,11 @@ func (c *Conn) SyncState(id string) *SyncState { return &SyncState{c, id} }
 
 // SyncStates returns the ids of the stored states.
 func (c *Conn) SyncStates(ctx context.Context) ([]string, error) {
-	return c.snapshotKeysBelow(ctx, syncHeads)
+	return c.syncKeysBelow(ctx, syncHeads)
 }
 
-// snapshotKeysBelow returns the last token of each key with a prefix.
-func (c *Conn) snapshotKeysBelow(ctx context.Context, prefix string) ([]string, error) {
-	prefix = bucketSubject(subject.BucketSnapshots, prefix)
+// syncKeysBelow returns the last token of each key with a prefix.
+func (c *Conn) syncKeysBelow(ctx context.Context, prefix string) ([]string, error) {
 	var info struct {
 		State struct {
 			Subjects map[string]uint64 `json:"subjects"`
@@ -69,8 +68,11 @@ func (c *Conn) snapshotKeysBelow(ctx context.Context, prefix string) ([]string, 
 	}
 	err := c.persevere(ctx, c.cfg.Patience, "list the state of syncs", func() error {
 		request := map[string]string{"subjects_filter": prefix + "*"} // a response holds up to 100,000
-		return c.call(ctx, &c.gates.long, apiStreamInfo+bucketStream(subject.BucketSnapshots), request, &info)
+		return c.call(ctx, &c.gates.long, apiStreamInfo+subject.StreamSyncState, request, &info)
 	})
+	if isCode(err, codeNoStream) { // an unsharded installation has none
+		return nil, nil
+	}
 	var tokens []string
 	for subj := range info.State.Subjects {
 		tokens = append(tokens, strings.TrimPrefix(subj, prefix))
@@ -82,7 +84,7 @@ func (s *SyncState) pageKey(n uint16) string { return syncPrefix + s.id + "." + 
 
 func (s *SyncState) get(ctx context.Context, key string) (r Record, err error) {
 	err = s.conn.persevere(ctx, s.conn.cfg.Patience, "read the state of a sync", func() (err error) {
-		r, err = s.getOnce(ctx, bucketSubject(subject.BucketSnapshots, key))
+		r, err = s.getOnce(ctx, key)
 		return err
 	})
 	return r, err
@@ -90,7 +92,7 @@ func (s *SyncState) get(ctx context.Context, key string) (r Record, err error) {
 
 // getOnce reads directly where no replica can be behind, which costs far less.
 func (s *SyncState) getOnce(ctx context.Context, subj string) (Record, error) {
-	c, stream := s.conn, bucketStream(subject.BucketSnapshots)
+	c, stream := s.conn, subject.StreamSyncState
 	if c.clustered.Load() {
 		m, err := c.getWait(ctx, &c.gates.parts, stream, getQuery{Last: subj})
 		if m == nil {
@@ -125,7 +127,7 @@ func (s *SyncState) swap(ctx context.Context, key string, data []byte, revision 
 	}
 	var reply pubReply
 	err := s.conn.persevere(ctx, s.conn.cfg.Patience, "store the state of a sync", func() (err error) {
-		reply, err = s.conn.storeThrough(ctx, &s.conn.gates.parts, expecting(bucketSubject(subject.BucketSnapshots, key), data, revision))
+		reply, err = s.conn.storeThrough(ctx, &s.conn.gates.parts, expecting(key, data, revision))
 		if err == nil && reply.Error != nil && !reply.refused() {
 			return reply.Error
 		}
@@ -147,7 +149,7 @@ func (s *SyncState) SwapHead(ctx context.Context, data []byte, revision uint64) 
 
 // Pages returns the numbers of the stored pages.
 func (s *SyncState) Pages(ctx context.Context) ([]uint16, error) {
-	tokens, err := s.conn.snapshotKeysBelow(ctx, syncPrefix+s.id+".")
+	tokens, err := s.conn.syncKeysBelow(ctx, syncPrefix+s.id+".")
 	var numbers []uint16
 	for _, token := range tokens {
 		if n, invalid := strconv.ParseUint(token, 10, 16); invalid == nil {
@@ -217,7 +219,7 @@ func decodeSyncPage(data []byte) (map[string][]byte, error) {
 // Purge deletes the state.
 func (s *SyncState) Purge(ctx context.Context) error {
 	for _, key := range []string{syncPrefix + s.id + ".*", syncHeads + s.id} {
-		if _, err := s.conn.purge(ctx, bucketStream(subject.BucketSnapshots), bucketSubject(subject.BucketSnapshots, key), 0); err != nil {
+		if _, err := s.conn.purge(ctx, subject.StreamSyncState, key, 0); err != nil {
 			return fmt.Errorf("delete the state of a sync: %w", err)
 		}
 	}
@@ -246,7 +248,7 @@ func (s *SyncState) erase(ctx context.Context, e *erasing) error {
 		n := SyncPageOf([]byte(e.Key))
 		page, err := s.Page(ctx, n)
 		if errors.Is(err, errSyncPage) { // it may hold the key, and is of no use
-			_, err = s.conn.purge(ctx, bucketStream(subject.BucketSnapshots), bucketSubject(subject.BucketSnapshots, s.pageKey(n)), 0)
+			_, err = s.conn.purge(ctx, subject.StreamSyncState, s.pageKey(n), 0)
 		}
 		if _, found := page.Entries[string(e.Key)]; err != nil || !found {
 			return err
@@ -259,14 +261,11 @@ func (s *SyncState) erase(ctx context.Context, e *erasing) error {
 	}
 }
 
-// syncedKeys returns the keys in a record of the snapshots' bucket, if that belongs to a sync.
-func syncedKeys(subj string, data []byte) (keys []membership.UserKey, ofSync bool) {
-	if !strings.HasPrefix(subj, bucketSubject(subject.BucketSnapshots, syncPrefix)) {
-		return nil, false
-	}
+// syncedKeys returns the keys in a record of a sync's state.
+func syncedKeys(data []byte) (keys []membership.UserKey) {
 	entries, _ := decodeSyncPage(data) // a head has none
 	for _, key := range slices.Sorted(maps.Keys(entries)) {
 		keys = append(keys, membership.UserKey(key))
 	}
-	return keys, true
+	return keys
 }

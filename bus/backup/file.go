@@ -43,8 +43,8 @@ func (f *File) load() error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrNoBackup, err)
 	}
-	if f.Manifest.Format != format {
-		return fmt.Errorf("%w: it has format %d, and this build reads format %d", ErrNoBackup, f.Manifest.Format, format)
+	if f.Manifest.Format != format && f.Manifest.Format != formatSharded {
+		return fmt.Errorf("%w: it has format %d, and this build reads formats %d and %d", ErrNoBackup, f.Manifest.Format, format, formatSharded)
 	}
 	if len(f.Manifest.Streams) == 0 {
 		return fmt.Errorf("%w: it lists no streams", ErrNoBackup)

@@ -7,7 +7,10 @@ import (
 
 const (
 	manifestName = "backup.json"
-	format       = 1
+	// A backup with snapshot shards has a format of its own, so that a build without shards
+	// refuses it before it deletes anything.
+	format        = 1
+	formatSharded = 2
 )
 
 // Manifest says what a backup holds.

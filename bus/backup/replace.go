@@ -10,7 +10,6 @@ import (
 	"slices"
 
 	"github.com/usher-audiences/usher/bus"
-	"github.com/usher-audiences/usher/bus/subject"
 )
 
 // ReplaceOptions configures [File.ReplaceWith].
@@ -61,7 +60,7 @@ func (f *File) ReplaceWith(ctx context.Context, conn *bus.Conn, options ReplaceO
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrUnchanged, err)
 	}
-	if !slices.ContainsFunc(bus.Streams(subject.PartitionsMax), func(name string) bool { return slices.Contains(parts, name) }) {
+	if !slices.ContainsFunc(bus.PossibleStreams(), func(name string) bool { return slices.Contains(parts, name) }) {
 		return r.restoreEmpty(ctx)
 	}
 	saved, err := r.prepare(ctx, parts)
@@ -128,12 +127,16 @@ func (r *replacer) save(ctx context.Context, out *os.File, parts []string) (*Fil
 	if err := r.conn.Restoration().PauseLogs(context.WithoutCancel(ctx)); err != nil { // an abandoned update could outlast the undo
 		return nil, err
 	}
-	names := slices.DeleteFunc(bus.Streams(subject.PartitionsMax), func(name string) bool { return !slices.Contains(parts, name) })
+	names := slices.DeleteFunc(bus.PossibleStreams(), func(name string) bool { return !slices.Contains(parts, name) })
 	inst, err := r.conn.Installation(ctx)
 	if bus.Passes(err) {
 		return nil, err
 	}
-	m := &Manifest{Partitions: inst.Partitions, Partial: err != nil || !slices.Equal(names, bus.Streams(inst.Partitions))}
+	m := &Manifest{Partitions: inst.Partitions}
+	m.Partial = err != nil || slices.ContainsFunc(inst.Streams(), func(name string) bool { return !slices.Contains(parts, name) })
+	if !m.Partial {
+		names = inst.Streams() // without the second copy of an interrupted migration
+	}
 	err = write(ctx, r.conn, out, m, names, func(p Progress) {
 		p.Phase = Saving
 		r.tell(p)

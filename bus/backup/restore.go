@@ -142,9 +142,11 @@ func (r *restorer) commit(ctx context.Context) error {
 	if r.file.Manifest.Partial {
 		return nil
 	}
-	if _, err := r.conn.Install(ctx, bus.Installation{Replicas: r.replicas(r.file)}); err != nil {
+	inst, err := r.conn.Install(ctx, bus.Installation{Replicas: r.replicas(r.file)})
+	if err != nil {
 		return fmt.Errorf("all streams are restored, but checking the installation failed: %w", err)
 	}
+	r.conn.Restoration().BalanceShards(ctx, &inst)
 	return nil
 }
 
@@ -172,6 +174,9 @@ func (r *restorer) config(s *Stream) (config streamConfig, err error) {
 	}
 	if !r.clustered {
 		config["num_replicas"] = 1
+	}
+	if s.settings().MaxMsgSize == bus.FencedMessageSize { // saved during a migration, which starts over
+		config["max_msg_size"] = -1
 	}
 	return config, nil
 }

@@ -4,8 +4,10 @@ import (
 	"archive/zip"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -25,8 +27,15 @@ func Write(ctx context.Context, conn *bus.Conn, to io.Writer, tell func(Progress
 		return nil, err
 	}
 	m := &Manifest{Partitions: inst.Partitions}
-	if err := write(ctx, conn, to, m, bus.Streams(inst.Partitions), tell); err != nil {
+	if err := write(ctx, conn, to, m, inst.Streams(), tell); err != nil {
 		return nil, err
+	}
+	after, err := conn.Installation(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if after.SnapshotShards != inst.SnapshotShards { // the copied record would name shards that the file lacks
+		return nil, errors.New("the snapshots were migrated to shards during the backup: run it again")
 	}
 	return m, nil
 }
@@ -35,6 +44,9 @@ func Write(ctx context.Context, conn *bus.Conn, to io.Writer, tell func(Progress
 func write(ctx context.Context, conn *bus.Conn, to io.Writer, m *Manifest, names []string, tell func(Progress)) error {
 	w := &writer{conn: conn, zip: zip.NewWriter(to), tell: tell, ends: make(map[string]bus.StreamState)}
 	m.Format, m.Begun = format, time.Now().UTC()
+	if slices.Contains(names, subject.StreamSyncState) {
+		m.Format = formatSharded
+	}
 	for _, name := range names {
 		if isLog(name) && len(w.ends) == 0 {
 			if err := w.noteEnds(ctx, names); err != nil {

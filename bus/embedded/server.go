@@ -41,7 +41,7 @@ const (
 	// filesPerLog and filesBeside are files that are not left to clients: a server that
 	// cannot open one of its own stores nothing any more.
 	filesPerLog = 4
-	filesBeside = 100
+	filesBeside = 132
 	// connectionsLeast are let in however few files there may be.
 	connectionsLeast = 16
 	// readyMax is how long recovering the streams may take.

@@ -71,10 +71,22 @@ func (n *Node) enter(ctx context.Context, m *tenure) error {
 		Bus: m.bus, Cluster: m.member, Partitions: n.installation.Partitions,
 		SessionsMax: n.config.SessionsMax, Keep: cmp.Or(n.config.Retention.Keep, bus.KeepDefault),
 		Session:   recorded.SessionConfig(&n.installation),
-		Reconcile: n.server != nil, Now: n.conn.Now, Joined: n.takeOver, Lost: n.lose,
+		Reconcile: n.server != nil, Now: n.conn.Now, Joined: func(ctx context.Context) error { return n.upgrade(ctx, m.bus) }, Lost: n.lose,
 		Logger: n.log, Tracer: n.observing.tracer, Observer: n.observing, PublishAttributes: n.publishAttributes, PublishHeldOut: n.publishHeldOut,
 		CheckpointEvery: n.config.CheckpointEvery,
 	})
+	return err
+}
+
+// upgrade takes the installation over and shards its snapshots, before any partition runs.
+func (n *Node) upgrade(ctx context.Context, b *bus.Bus) error {
+	if err := n.takeOver(ctx); err != nil {
+		return err
+	}
+	shards, err := b.ShardSnapshots(ctx)
+	if err == nil && shards != n.installation.SnapshotShards { // only at the start, before anything reads it
+		n.installation.SnapshotShards = shards
+	}
 	return err
 }
 

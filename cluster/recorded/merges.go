@@ -3,12 +3,10 @@ package recorded
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/bus"
-	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -57,23 +55,24 @@ func (r *Installation) Merges(ctx context.Context, progress func(read int)) (*Me
 			return nil, fmt.Errorf("look for merged ids in partition %d: %w", p, err)
 		}
 	}
-	// Copy misses no snapshot that is stored again meanwhile, as all are after an erasure.
-	err = r.conn.Copy(ctx, snapshots, func(m bus.Stored) error {
-		read++
-		progress(read)
-		return all.addSnapshot(ctx, h, m)
-	})
-	if err != nil {
-		return nil, fmt.Errorf("look for merged ids in the snapshots: %w", err)
+	// Copy misses no snapshot that is stored again meanwhile, as all of a shard are after an erasure.
+	for _, stream := range r.Settings.Snapshots().Streams() {
+		err = r.conn.Copy(ctx, stream, func(m bus.Stored) error {
+			read++
+			progress(read)
+			return all.addSnapshot(ctx, h, m)
+		})
+		if err != nil {
+			return nil, fmt.Errorf("look for merged ids in the snapshots: %w", err)
+		}
 	}
 	return all, nil
 }
 
 func (m *Merges) addSnapshot(ctx context.Context, h *History, stored bus.Stored) error {
-	tokens := strings.Split(stored.Subject, ".") // $KV.<bucket>.<partition>.<key>
-	name, unnamed := subject.FromBucketKey(tokens[len(tokens)-1])
-	if len(tokens) != 4 || unnamed != nil || len(stored.Data) == 0 {
-		return nil //nolint:nilerr // no user's record
+	name, ok := h.recorded.Settings.Snapshots().Key(stored.Subject)
+	if !ok || len(stored.Data) == 0 {
+		return nil
 	}
 	key := membership.UserKey(name)
 	if snapshot, unusable := partition.DecodeSnapshot(stored.Data); unusable == nil {

@@ -247,22 +247,16 @@ func (v *Preview) now(ctx context.Context, p int) (run *dryrun.Run, last uint64,
 	return run, last, err
 }
 
-// snapshots is the stream of what is stored of all users.
-const snapshots = "KV_" + subject.BucketSnapshots
-
-// snapshotsOf begins the subjects of a partition's there.
-func snapshotsOf(p int) string { return fmt.Sprintf("$KV.%s.%d.", subject.BucketSnapshots, p) }
-
 // restore gives a run what is stored of a partition's users.
 func (v *Preview) restore(ctx context.Context, p int, run *dryrun.Run) error {
-	prefix := snapshotsOf(p)
+	snapshots, prefix := v.recorded.Settings.Snapshots().Stream(p), v.recorded.Settings.Snapshots().Prefix(p)
 	part := extent{filters: []string{prefix + "*"}, newest: true}
 	return v.recorded.read(ctx, snapshots, part, func(m jetstream.Msg, _ *jetstream.MsgMetadata) error {
 		name, unnamed := subject.FromBucketKey(strings.TrimPrefix(m.Subject(), prefix))
 		if unnamed != nil || len(m.Data()) == 0 || m.Headers().Get("KV-Operation") != "" {
 			return nil //nolint:nilerr // no user's
 		}
-		data, err := v.whole(ctx, m)
+		data, err := v.whole(ctx, snapshots, m)
 		if err != nil {
 			return err
 		}
@@ -275,7 +269,7 @@ func (v *Preview) restore(ctx context.Context, p int, run *dryrun.Run) error {
 }
 
 // whole returns a record with its parts, if it has any: very much is known of some.
-func (v *Preview) whole(ctx context.Context, m jetstream.Msg) ([]byte, error) {
+func (v *Preview) whole(ctx context.Context, snapshots string, m jetstream.Msg) ([]byte, error) {
 	id, parts, inParts := strings.Cut(m.Headers().Get("Usher-Parts"), " ")
 	if !inParts {
 		return m.Data(), nil

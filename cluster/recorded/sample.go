@@ -38,6 +38,7 @@ const (
 // hashes. Where their messages are in the log stands beside their sessions.
 type some struct {
 	run    *dryrun.Run
+	prefix string // of the subjects of the partition's snapshots
 	people int
 	most   uint64  // the largest of these hashes
 	share  float64 // of all people of the partition
@@ -52,11 +53,13 @@ func (v *Preview) much(ctx context.Context, p int) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("look up %s: %w", subject.LogStream(p), err)
 	}
+	layout := v.recorded.Settings.Snapshots()
+	snapshots := layout.Stream(p)
 	stored, err := v.recorded.streams.Stream(ctx, snapshots)
 	if err != nil {
 		return false, fmt.Errorf("look up %s: %w", snapshots, err)
 	}
-	people := stored.CachedInfo().State.Msgs / uint64(v.recorded.Settings.Partitions) //nolint:gosec // at least 1
+	people := stored.CachedInfo().State.Msgs * uint64(len(layout.Streams())) / uint64(v.recorded.Settings.Partitions) //nolint:gosec // at least 1
 	return max(people, log.CachedInfo().State.Msgs) > soonMax, nil
 }
 
@@ -93,18 +96,19 @@ func (v *Preview) sample(ctx context.Context, p, most int) error {
 
 // pick restores those by whom all are judged.
 func (v *Preview) pick(ctx context.Context, p, most int, s *some) error {
+	snapshots, prefix := v.recorded.Settings.Snapshots().Stream(p), v.recorded.Settings.Snapshots().Prefix(p)
+	s.prefix = prefix
 	stream, err := v.recorded.streams.Stream(ctx, snapshots)
 	if err != nil {
 		return fmt.Errorf("look up %s: %w", snapshots, err)
 	}
-	prefix := snapshotsOf(p)
 	info, err := stream.Info(ctx, jetstream.WithSubjectFilter(prefix+"*"))
 	if err != nil {
 		return fmt.Errorf("list the users of partition %d: %w", p, err)
 	}
 	names := slices.SortedFunc(maps.Keys(info.State.Subjects), func(a, b string) int { return cmp.Compare(xxhash.Sum64String(a), xxhash.Sum64String(b)) })
 	most = min(most, len(names))
-	stored, err := v.stored(ctx, names[:most])
+	stored, err := v.stored(ctx, snapshots, names[:most])
 	if err != nil {
 		return err
 	}
@@ -136,7 +140,7 @@ func (v *Preview) pick(ctx context.Context, p, most int, s *some) error {
 }
 
 // stored returns the newest message of each subject.
-func (v *Preview) stored(ctx context.Context, names []string) (map[string]*jetstream.RawStreamMsg, error) {
+func (v *Preview) stored(ctx context.Context, snapshots string, names []string) (map[string]*jetstream.RawStreamMsg, error) {
 	found := make(map[string]*jetstream.RawStreamMsg, len(names))
 	if len(names) == 0 {
 		return found, nil
@@ -158,9 +162,9 @@ func (v *Preview) stored(ctx context.Context, names []string) (map[string]*jetst
 }
 
 // has reports whether a key is among them, or would be if it were not new.
-func (s *some) has(p int, key membership.UserKey) bool {
+func (s *some) has(key membership.UserKey) bool {
 	name, err := subject.BucketKey(string(key))
-	return err == nil && (s.share == 1 || xxhash.Sum64String(snapshotsOf(p)+name) <= s.most)
+	return err == nil && (s.share == 1 || xxhash.Sum64String(s.prefix+name) <= s.most)
 }
 
 // catchUp has happen what came since the checkpoint, as far as that is read in a moment, and
@@ -183,7 +187,7 @@ func (v *Preview) catchUp(ctx context.Context, p int, c *partition.Checkpoint, s
 			}
 			return s.run.Replace(change, past)
 		}
-		if one.Decode(s.run.Rules(), m.Message); one.Key() != "" && s.has(p, one.Key()) {
+		if one.Decode(s.run.Rules(), m.Message); one.Key() != "" && s.has(one.Key()) {
 			s.latest = append(s.latest, m.Message)
 			_ = s.run.Take(&one) // what cannot be used changes nothing
 		}

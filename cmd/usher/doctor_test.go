@@ -21,7 +21,7 @@ func TestDoctor(t *testing.T) {
 	for _, want := range []string{
 		`(?m)^ok +reachability +usher: nats://`,
 		`(?m)^ok +mapping +.*mapped to 2 partitions`,
-		`(?m)^ok +streams +13 of 13 streams`,
+		`(?m)^ok +streams +15 of 15 streams`,
 		`(?m)^note +permissions +the server does not require authentication\n +-> configure accounts`,
 		`(?m)^0 errors, 0 warnings$`,
 	} {

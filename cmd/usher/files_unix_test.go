@@ -44,7 +44,7 @@ func TestGatewayLeavesFilesToTheInstallation(t *testing.T) {
 	if err := s.start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := s.door.Max, (1000-4*64-100)/2; got != want {
+	if got, want := s.door.Max, (1000-4*64-132)/2; got != want {
 		t.Errorf("the gateway may have %d connections, want %d", got, want)
 	}
 	if err := s.stop(); err != nil {

@@ -27,7 +27,8 @@ func TestServeEndsWithItsStorage(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer nc.Close()
-	if err := os.RemoveAll(filepath.Join(i.data, "jetstream", "$G", "streams", "KV_"+subject.BucketSnapshots, "msgs")); err != nil {
+	p := subject.Partition("u_1", 2)
+	if err := os.RemoveAll(filepath.Join(i.data, "jetstream", "$G", "streams", subject.SnapshotLayout(2).Stream(p), "msgs")); err != nil {
 		t.Fatal(err)
 	}
 	large := make([]byte, 4<<20)
@@ -51,7 +52,7 @@ func TestServeEndsWithItsStorage(t *testing.T) {
 			t.Fatalf("it still runs:\n%s", i.err)
 		}
 		// Refused, or without an answer once the server has gone.
-		_, _ = nc.Request("$KV."+subject.BucketSnapshots+".0.eA", large, time.Second)
+		_, _ = nc.Request(subject.SnapshotLayout(2).Prefix(p)+"eA", large, time.Second)
 	}
 }
 

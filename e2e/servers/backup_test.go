@@ -25,7 +25,7 @@ func TestBackupAsShipped(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i := range 30 { // as nodes store them; 3 s each, if the backup waited for what comes after one
-		if _, err := s.js.Publish(t.Context(), fmt.Sprintf("$KV.usher_snapshots.%d.=scan", i), nil); err != nil {
+		if _, err := s.js.Publish(t.Context(), fmt.Sprintf("usher.snapshots.0.%d.=scan", i), nil); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 // Config says which servers to run. The zero value is one server, from
 // deploy/nats/single.conf as it stands.
 type Config struct {
-	// Servers is 1, or 3 for a cluster. Default 1.
+	// Servers is 1, or 3 or 5 for a cluster. Default 1.
 	Servers int
 	// TLS uses cluster-tls.conf and certificates that certificates.sh makes.
 	// Links and route proxies then cannot lose single messages.
@@ -34,8 +34,8 @@ func (c *Config) validate() error {
 	if c.Servers == 0 {
 		c.Servers = 1
 	}
-	if c.Servers != 1 && c.Servers != 3 {
-		return fmt.Errorf("%d servers: want 1 or 3", c.Servers)
+	if c.Servers != 1 && c.Servers != 3 && c.Servers != 5 {
+		return fmt.Errorf("%d servers: want 1, 3 or 5", c.Servers)
 	}
 	if c.Servers == 1 && (c.TLS || c.ProxyRoutes) {
 		return fmt.Errorf("one server has neither TLS nor routes: single.conf is for loopback")

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -144,8 +143,11 @@ func (s *site) rejected(p int) (stored int) {
 }
 
 func (s *site) damage(p int, key membership.UserKey) {
-	name := strconv.Itoa(p) + "." + base64.RawURLEncoding.EncodeToString([]byte(key))
-	s.publish(&nats.Msg{Subject: "$KV." + subject.BucketSnapshots + "." + name, Data: []byte("damaged")})
+	inst, err := s.conn.Installation(s.t.Context())
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.publish(&nats.Msg{Subject: inst.Snapshots().Prefix(p) + base64.RawURLEncoding.EncodeToString([]byte(key)), Data: []byte("damaged")})
 }
 
 func (s *site) define(docs ...*audience.Definition) uint64 {

@@ -115,7 +115,7 @@ func TestDoctorOnCluster(t *testing.T) {
 	well.expect(t, bus.Fine, "mapping", "", "mapped to 2 partitions")
 	well.expect(t, bus.Fine, "permissions", "transitions.>", "cannot")
 	well.expect(t, bus.Fine, "permissions", "accounts", "isolated")
-	well.expect(t, bus.Fine, "streams", "", "13 of 13 streams")
+	well.expect(t, bus.Fine, "streams", "", "15 of 15 streams")
 	well.expect(t, bus.Fine, "replicas", "leaders", "stream leaders")
 	well.expect(t, bus.Warning, "members", "", "no node is running")
 

@@ -132,11 +132,11 @@ func (s *site) enter(audience membership.AudienceKey, key string) {
 func TestSnapshotPastLaggingReplica(t *testing.T) {
 	t.Parallel()
 	const (
-		stream = "KV_" + subject.BucketSnapshots
+		stream = "SNAPSHOTS_0"
 		reads  = 30
 	)
 	c := servers.Start(t, servers.Config{Servers: 3, Partitions: 1, ProxyRoutes: true})
-	before, after := openWith(t, c, 0, 1), openWith(t, c, 1, 3)
+	before, after := openWith(t, c, 0, 1, 1), openWith(t, c, 1, 1, 3)
 	c.AwaitReady(t)
 	for c.StreamLeader(t, stream) == 0 {
 		c.StepDown(t, stream)
@@ -176,14 +176,14 @@ func TestSnapshotPastLaggingReplica(t *testing.T) {
 }
 
 // openWith opens an installation on a server, which gets so many replicas.
-func openWith(t *testing.T, c *servers.Cluster, server, replicas int) *bus.Bus {
+func openWith(t *testing.T, c *servers.Cluster, server, partitions, replicas int) *bus.Bus {
 	t.Helper()
 	conn, err := bus.Connect(t.Context(), bus.Config{URL: c.Server(server).URL(), User: "usher", Password: "usher"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(conn.Close)
-	if _, err := conn.Install(t.Context(), bus.Installation{Partitions: 1, Replicas: replicas}); err != nil {
+	if _, err := conn.Install(t.Context(), bus.Installation{Partitions: partitions, Replicas: replicas}); err != nil {
 		t.Fatal(err)
 	}
 	b, err := conn.Open(t.Context())

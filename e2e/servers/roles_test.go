@@ -282,7 +282,7 @@ func (s *scene) answer(m *nats.Msg) {
 // does something that cannot be undone.
 func victims() []string {
 	return []string{
-		"$KV.usher_installation.installation", "$KV.usher_definitions.x", "$KV.usher_keys.x", "$KV.usher_snapshots.0.x", "$KV.usher_checkpoints.0",
+		"$KV.usher_installation.installation", "$KV.usher_definitions.x", "$KV.usher_keys.x", "usher.snapshots.0.0.x", "usher.syncstate.heads.x", "$KV.usher_checkpoints.0",
 		"$KV.usher_members.x", "$KV.usher_partitions.0",
 		"usher.log.0.events", "usher.log.1.traits", "usher.log.0.tick", "usher.log.0.rules", "usher.rejected.0",
 		"transitions.vip.k1", "shadow.vip.k1",

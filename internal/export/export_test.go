@@ -248,7 +248,7 @@ func TestSnapshotsReplacedDuringExport(t *testing.T) {
 			err = in.operator.EachSnapshot(t.Context(), last, func(key membership.UserKey, data []byte) error {
 				token, _ := subject.Encode(string(key))
 				name, _ := subject.BucketKey(string(key))
-				to := fmt.Sprintf("$KV.%s.%d.%s", subject.BucketSnapshots, subject.Partition(token, 2), name)
+				to := subject.SnapshotLayout(2).Prefix(subject.Partition(token, 2)) + name
 				_, err := in.node.Conn().NATS().Request(to, data, time.Minute)
 				return err
 			})

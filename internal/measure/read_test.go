@@ -77,7 +77,7 @@ func (s *store) snapshot(key string, events ...string) []byte {
 func (s *store) put(key string, data []byte) {
 	name, err := subject.BucketKey(key)
 	if err == nil {
-		_, err = s.js.PublishAsync("$KV."+subject.BucketSnapshots+".0."+name, data, jetstream.WithStallWait(time.Minute))
+		_, err = s.js.PublishAsync(subject.SnapshotLayout(1).Prefix(0)+name, data, jetstream.WithStallWait(time.Minute))
 	}
 	if err != nil {
 		s.tb.Error(err)

@@ -137,8 +137,8 @@ func TestRunRefusesDirectories(t *testing.T) {
 
 func TestSnapshotParts(t *testing.T) {
 	t.Parallel()
-	withServer(t, t.TempDir(), func(conn *bus.Conn, s store) {
-		_, err := conn.Install(t.Context(), bus.Installation{Partitions: 1})
+	withServer(t, t.TempDir(), func(_ *bus.Conn, s store) {
+		_, err := s.js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: subject.BucketSnapshots})
 		must(t, err)
 		for _, size := range []int{1000, 700, 1} {
 			want, got := bytes.Repeat([]byte("0123456789"), size), []byte(nil)

@@ -1,0 +1,118 @@
+//go:build compat
+
+package compat
+
+import (
+	"flag"
+	"fmt"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/usher-audiences/usher/e2e/servers"
+)
+
+var crowd = flag.Int("crowd", 30_000, "users whose snapshots TestShardMigrationSurvivesKill migrates")
+
+// TestShardMigrationSurvivesKill kills a node while it copies the release's snapshots. The release
+// refuses the installation from then on, and the next nodes finish the migration.
+func TestShardMigrationSurvivesKill(t *testing.T) {
+	t.Parallel()
+	current.path(t)
+	c := servers.Start(t, servers.Config{Partitions: 2})
+	js, err := jetstream.New(c.Connect(t, "usher"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := serveOn(t, release, c)
+	n.run(t, "apply", audiences)
+	for i := range *crowd {
+		event := fmt.Appendf(nil, `{"userId": "u%d", "event": "Bought", "properties": {"price": 60}}`, i)
+		if _, err := js.PublishAsync("events.u"+strconv.Itoa(i), event, jetstream.WithStallWait(waitMax)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	<-js.PublishAsyncComplete()
+	eventually(t, func() error { return wantMessages(t, js, *crowd+2, "KV_usher_snapshots") }) // with two scan markers
+
+	// Beside a running node of the release, nothing changes.
+	serveArgs := asNode(c, "serve", "--http", "", "--lease", "2s")
+	if beside := start(t, current, serveArgs...); beside.End(t) == 0 {
+		t.Fatalf("this build ran beside the release:\n%s", beside.Err)
+	}
+	n.run(t, "publish", "last", `{"event": "Bought", "properties": {"price": 60}}`)
+	n.run(t, "inspect", "last")
+	n.stop(t)
+
+	copying, err := js.Conn().SubscribeSync("usher.snapshots.>")
+	if err == nil {
+		err = copying.AutoUnsubscribe(100)
+	}
+	killed := start(t, current, serveArgs...)
+	for i := 0; i < 100 && err == nil; i++ {
+		_, err = copying.NextMsg(waitMax)
+	}
+	if killed.Kill(t); err != nil {
+		t.Fatalf("%v\n%s", err, killed.Err)
+	}
+	t.Log("after the kill:", wantMessages(t, js, *crowd+1, "SNAPSHOTS_0", "SNAPSHOTS_1"))
+	wantReleaseRefuses(t, c, "evaluation 16")
+
+	// A backup of the half-migrated installation is restored at the end.
+	backup := filepath.Join(t.TempDir(), "half.zip")
+	run(t, current, asNode(c, "backup", backup)...)
+	begun := time.Now()
+	other := start(t, current, serveArgs...)
+	n = serveOn(t, current, c)
+	t.Logf("ready after %v:\n%s%s", time.Since(begun), other.Err, n.Err)
+	other.Await(t, other.Err, "is ready")
+	wantCrowdKept(t, n)
+	other.Kill(t)
+	n.stop(t)
+	wantReleaseRefuses(t, c, "KV_usher_snapshots")
+	if old := start(t, release, asNode(c, "backup", filepath.Join(t.TempDir(), "empty.zip"))...); old.End(t) == 0 {
+		t.Error("the release wrote a backup without the snapshots")
+	}
+
+	restored := t.TempDir()
+	run(t, current, "restore", backup, "--data", restored)
+	wantCrowdKept(t, serveData(t, current, restored))
+}
+
+func wantMessages(t *testing.T, js jetstream.JetStream, want int, streams ...string) error {
+	t.Helper()
+	got := 0
+	for _, name := range streams {
+		s, err := js.Stream(t.Context(), name)
+		if err != nil {
+			return err
+		}
+		got += int(s.CachedInfo().State.Msgs) //nolint:gosec // it is small
+	}
+	if got != want {
+		return fmt.Errorf("%v: %d messages of %d", streams, got, want)
+	}
+	return nil
+}
+
+func wantReleaseRefuses(t *testing.T, c *servers.Cluster, reason string) {
+	t.Helper()
+	old := start(t, release, asNode(c, "serve", "--http", "")...)
+	if code := old.End(t); code == 0 || !strings.Contains(old.Err.String(), reason) {
+		t.Errorf("the release ended with code %d, want a refusal that names %q:\n%s", code, reason, old.Err)
+	}
+}
+
+// wantCrowdKept checks that users throughout the crowd still have their first purchase.
+func wantCrowdKept(t *testing.T, n *node) {
+	t.Helper()
+	keys := []string{"last", "u0", "u1", "u" + strconv.Itoa(*crowd/2), "u" + strconv.Itoa(*crowd-1)}
+	for _, key := range keys {
+		n.run(t, "publish", key, `{"event": "Bought", "properties": {"price": 40}}`)
+	}
+	awaitMembers(t, connect(t, n), "big-spender", strings.Join(keys, " "))
+}

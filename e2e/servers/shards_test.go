@@ -1,0 +1,178 @@
+package servers_test
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/e2e/servers"
+)
+
+// TestShardsOnFiveServers checks that no server holds more than 70% of the snapshots: in a new
+// installation, after the moves that doctor names, and after a migration by two nodes at once.
+func TestShardsOnFiveServers(t *testing.T) {
+	t.Parallel()
+	const partitions, users = 8, 800
+	layout := subject.SnapshotLayout(8)
+	c := servers.Start(t, servers.Config{Servers: 5, Partitions: partitions})
+	js := install(t, c, bus.Installation{Partitions: partitions})
+	store := func(layout subject.SnapshotLayout) {
+		for i := range users {
+			if _, err := js.PublishAsync(fmt.Sprint(layout.Prefix(i%partitions), "user", i), []byte("state")); err != nil {
+				t.Fatal(err)
+			}
+		}
+		<-js.PublishAsyncComplete()
+	}
+	wantSpread := func(when string) {
+		t.Helper()
+		held, total := snapshotsHeld(t, js, layout)
+		if t.Logf("%s: %v of %d", when, held, total); total != users || 100*slices.Max(slices.Collect(maps.Values(held))) > 70*total {
+			t.Fatalf("%s: want %d snapshots, and at most 70%% on each server", when, users)
+		}
+	}
+	store(layout)
+	wantSpread("new")
+
+	// Replace shards until one server has too many.
+	for shard := 0; !examine(t, c, "operator").has(bus.Warning, "shards", "", "share of the snapshots"); shard++ {
+		held, _ := snapshotsHeld(t, js, layout)
+		on := holders(t, js, layout.Stream(shard%8))
+		from := slices.MinFunc(on, func(a, b string) int { return int(held[a]) - int(held[b]) }) //nolint:gosec // they are small
+		evacuate(t, js, layout.Stream(shard%8), from)
+	}
+	remedy := regexp.MustCompile(`EVACUATE\.(\w+)' '\{"peer":"(\w+)"\}'`)
+	for {
+		found := examine(t, c, "operator")
+		if found.has(bus.Fine, "shards", "", "share of the snapshots") {
+			break
+		}
+		if move := remedy.FindStringSubmatch(fmt.Sprint([]bus.Finding(found))); move != nil {
+			evacuate(t, js, move[1], move[2])
+		}
+	}
+	wantSpread("after doctor's moves")
+
+	unshard(t, js, layout)
+	store(subject.Unsharded)
+	var nodes sync.WaitGroup
+	for i := range 2 {
+		b := openWith(t, c, i, partitions, 3)
+		nodes.Go(func() {
+			if shards, err := b.ShardSnapshots(t.Context()); err != nil || shards != 8 {
+				t.Errorf("%d shards, %v", shards, err)
+			}
+		})
+	}
+	nodes.Wait()
+	wantSpread("migrated")
+}
+
+func holders(t *testing.T, js jetstream.JetStream, stream string) []string {
+	t.Helper()
+	on, _ := placementOf(t, js, stream, "")
+	return on
+}
+
+// placementOf waits until a stream is on three servers other than one, and counts its messages.
+func placementOf(t *testing.T, js jetstream.JetStream, stream, notOn string) (on []string, messages uint64) {
+	t.Helper()
+	tick := time.NewTicker(50 * time.Millisecond)
+	defer tick.Stop()
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); <-tick.C {
+		s, err := js.Stream(t.Context(), stream)
+		if err != nil {
+			continue
+		}
+		info := s.CachedInfo()
+		on = []string{info.Cluster.Leader}
+		for _, replica := range info.Cluster.Replicas {
+			on = append(on, replica.Name)
+		}
+		if len(on) == 3 && !slices.Contains(on, notOn) && on[0] != "" {
+			return on, info.State.Msgs
+		}
+	}
+	t.Fatalf("%s is on %v", stream, on)
+	return nil, 0
+}
+
+func snapshotsHeld(t *testing.T, js jetstream.JetStream, layout subject.SnapshotLayout) (held map[string]uint64, total uint64) {
+	t.Helper()
+	held = make(map[string]uint64)
+	for _, stream := range layout.Streams() {
+		on, messages := placementOf(t, js, stream, "")
+		for _, server := range on {
+			held[server] += messages
+		}
+		total += messages
+	}
+	return held, total
+}
+
+func evacuate(t *testing.T, js jetstream.JetStream, stream, from string) {
+	t.Helper()
+	m, err := js.Conn().Request("$JS.API.STREAM.PEER.EVACUATE."+stream, fmt.Appendf(nil, `{"peer":%q}`, from), time.Minute)
+	if err != nil || !strings.Contains(string(m.Data), `"success":true`) {
+		t.Fatalf("move %s off %s: %v, %v", stream, from, m, err)
+	}
+	placementOf(t, js, stream, from)
+}
+
+// unshard turns an installation into an empty one of a build without shards.
+func unshard(t *testing.T, js jetstream.JetStream, layout subject.SnapshotLayout) {
+	t.Helper()
+	for _, stream := range append(layout.Streams(), subject.StreamSyncState) {
+		if err := js.DeleteStream(t.Context(), stream); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: subject.BucketSnapshots, Replicas: 3}); err != nil {
+		t.Fatal(err)
+	}
+	record := fmt.Appendf(nil, `{"partitions": %d, "idle": 1800000, "replicas": 3}`, layout)
+	if _, err := js.Publish(t.Context(), "$KV.usher_installation.installation", record); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestShardsArePrivate tries each role, which may do to a shard what it could do to the bucket.
+func TestShardsArePrivate(t *testing.T) {
+	t.Parallel()
+	c := servers.Start(t, servers.Config{Partitions: 1})
+	js := install(t, c, bus.Installation{Partitions: 1})
+	for stream, subj := range map[string]string{"SNAPSHOTS_0": "usher.snapshots.0.0.YW5u", subject.StreamSyncState: subject.SyncStatePrefix + "heads.crm"} {
+		for _, role := range []string{"producer", "subscriber", "gateway", "operator"} {
+			nc := c.Connect(t, role, nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
+			attempts := map[string]func() error{
+				"subscribe": func() error { _, err := nc.SubscribeSync(subj); return err },
+			}
+			denied := []string{subj, "$JS.API.STREAM.PURGE." + stream}
+			if role != "operator" { // who makes backups
+				denied = append(denied, "$JS.API.STREAM.MSG.GET."+stream, "$JS.API.DIRECT.GET."+stream+"."+subj, "$JS.API.CONSUMER.CREATE."+stream+".mine")
+			}
+			for _, to := range denied {
+				attempts[to] = func() error { return nc.Publish(to, []byte("{}")) }
+			}
+			for name, attempt := range attempts {
+				before := nc.LastError()
+				if err := attempt(); err != nil || nc.FlushTimeout(time.Minute) != nil || nc.LastError() == before { //nolint:errorlint // whether it is a new error
+					t.Errorf("%s: %s was not denied (%v)", role, name, err)
+				}
+			}
+		}
+		if ack, err := js.Publish(t.Context(), subj, nil); err != nil || ack.Stream != stream || ack.Sequence != 1 {
+			t.Errorf("a node's write to %s: %+v, %v; want the first message", stream, ack, err)
+		}
+	}
+}

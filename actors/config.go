@@ -27,6 +27,10 @@ type Config struct {
 	CheckpointEvery time.Duration  // how often a partition is saved at most. Default 5 s
 	CheckpointWorth int            // sessions that a replay of it would load from which on it is, or after six times as long; 16 messages count as one. Default 1,536
 
+	// RescanAfter is how often at most the index of saved keys is rebuilt, without the expired ones.
+	// Default 24 hours, the interval at which their snapshots are purged.
+	RescanAfter time.Duration
+
 	// Joined, if it is set, is called once this process is a member, before it is
 	// given any partition.
 	Joined func(ctx context.Context) error
@@ -71,6 +75,7 @@ func (c Config) validate() (Config, error) {
 	orDefault(&c.SessionsMax, 500_000)
 	orDefault(&c.MailboxMax, 1024)
 	orDefault(&c.CheckpointEvery, 5*time.Second)
+	orDefault(&c.RescanAfter, 24*time.Hour)
 	orDefault(&c.CheckpointWorth, 1536)
 	orDefault(&c.RestartsMax, 3)
 	orDefault(&c.RestartsPer, 10*time.Minute)

@@ -20,10 +20,6 @@ import (
 // restAfter is after how long a session that nothing comes to is packed, in milliseconds.
 const restAfter = 10_000
 
-// rescanAfter is how often at most the index of saved keys is rebuilt, in milliseconds. Expired
-// snapshots are purged once a day.
-const rescanAfter = 24 * 60 * 60 * 1000
-
 // stopMax bounds how long stopping waits for a partition in the middle of a
 // step.
 const stopMax = 10 * time.Second
@@ -110,7 +106,7 @@ func (n *Node) partitionMachine(number int) stepper {
 	return partition.New(partition.Config{
 		ErasureList: erasureList, NoActivity: c.Session.NoActivity,
 		Partition: number, Partitions: c.Partitions,
-		SessionsMax: int(n.share.Load()), RestAfter: restAfter, RescanAfter: rescanAfter, Keep: audience.Millis(c.Keep.Milliseconds()),
+		SessionsMax: int(n.share.Load()), RestAfter: restAfter, RescanAfter: audience.Millis(c.RescanAfter.Milliseconds()), Keep: audience.Millis(c.Keep.Milliseconds()),
 		Plan: n.plans.plan, Moved: n.gauges[number].roster.move, Reconcile: c.Reconcile,
 		RoundWorth: c.CheckpointWorth, RoundWait: audience.Millis(6 * c.CheckpointEvery.Milliseconds()),
 		RoundTime: audience.Millis(c.CheckpointEvery.Milliseconds() * 4 / 5),

@@ -63,6 +63,10 @@ type PartitionStatus struct {
 	TakeoverTook  int64  `json:"takeoverTook"`  // ms until it had caught up; -1 if it has not
 	PartitionCounts
 
+	// Timers and SavedKeys are the sizes of the timer index and the key index.
+	Timers    int `json:"-"`
+	SavedKeys int `json:"-"`
+
 	// Stuck are partitions whose logs take no messages, and so nothing of what
 	// people of this one did before they signed in.
 	Stuck []int `json:"stuck,omitempty"`
@@ -242,7 +246,7 @@ func (g *gauge) status(number int, owner string) PartitionStatus {
 	g.mu.Unlock()
 	s := PartitionStatus{
 		Partition: number, Owner: owner, State: State(g.state.Load()).String(),
-		Seq: m.Seq, End: max(m.Goal, m.Seq), LogTime: m.LogTime, Revision: m.Revision,
+		Seq: m.Seq, End: max(m.Goal, m.Seq), LogTime: m.LogTime, Revision: m.Revision, Timers: m.Deadlines, SavedKeys: m.Saved,
 		CheckpointSeq: m.Checkpoint.Seq, CheckpointAge: -1, TakeoverTook: -1, Stuck: m.Stuck, Stalled: g.stall.active(time.Now()),
 		PartitionCounts: PartitionCounts{
 			Sessions: sessions + m.Packed, Present: g.present.count(time.Now().UnixMilli()), Held: m.Held, Unacknowledged: m.Unacknowledged, Giving: m.Giving,

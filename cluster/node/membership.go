@@ -73,7 +73,7 @@ func (n *Node) enter(ctx context.Context, m *tenure) error {
 		Session:   recorded.SessionConfig(&n.installation),
 		Reconcile: n.server != nil, Now: n.conn.Now, Joined: func(ctx context.Context) error { return n.upgrade(ctx, m.bus) }, Lost: n.lose,
 		Logger: n.log, Tracer: n.observing.tracer, Observer: n.observing, PublishAttributes: n.publishAttributes, PublishHeldOut: n.publishHeldOut,
-		CheckpointEvery: n.config.CheckpointEvery,
+		CheckpointEvery: n.config.CheckpointEvery, RescanAfter: n.config.Retention.OwnerPause,
 	})
 	return err
 }

@@ -281,6 +281,12 @@ func (e *Evaluator) Halve(t *Transfer) (halved bool) {
 	if t.past == nil {
 		return false
 	}
+	if l := t.Imports; l != nil && len(l.entries) > 0 { // first, since that changes no count
+		t.Imports = l.clone()
+		t.Imports.keep(len(l.entries) / 2)
+		t.Imports.totals = nil
+		return true
+	}
 	e.apart(t.past, func() {
 		for i := range e.state.records {
 			if n := int(e.state.records[i].n); n > 0 {

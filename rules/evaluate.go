@@ -34,6 +34,7 @@ type Evaluator struct {
 	undo   undoLog
 	owned  int64         // see Owned
 	ledger *ImportLedger // see Imported
+	copied *liveCopy     // see Recognize
 	few    int           // fewOccurrences, another in a test
 
 	expiring   bool // time alone causes the evaluation at this instant
@@ -88,7 +89,7 @@ func NewEvaluator() *Evaluator { return &Evaluator{few: fewOccurrences} }
 func (e *Evaluator) Begin(st *State, key membership.UserKey, rs *RuleSet, idle audience.Millis) {
 	e.use(rs)
 	e.state, e.key, e.idle, e.owned = st, key, idle, firstInstant
-	e.ledger = nil
+	e.ledger, e.copied = nil, nil
 	e.save()
 	e.visitEnded, e.computing.publicTouched = false, false
 	e.recalled = e.recalled[:0]
@@ -217,6 +218,7 @@ func (e *Evaluator) Greet() {
 // be waiting for a decision.
 func (e *Evaluator) Forget() {
 	e.saveOccurrences()
+	e.ledger = nil
 	*e.state = State{passing: e.state.passing, trials: e.state.trials}
 	e.state.expireTrials(e.set)
 }
@@ -237,7 +239,7 @@ func (e *Evaluator) Count(ev *Event, seq uint64, partition int, active bool) (be
 	}
 	e.takeContext()
 	e.matched = e.set.events.match(e, ev, e.place.at, e.matched[:0])
-	e.feed(ev)
+	e.feed()
 	if e.set.measurements != nil {
 		e.countGoals()
 	}
@@ -249,9 +251,12 @@ func (e *Evaluator) Count(ev *Event, seq uint64, partition int, active bool) (be
 }
 
 // feed feeds the event at hand to the conditions that look for it.
-func (e *Evaluator) feed(ev *Event) {
+func (e *Evaluator) feed() {
 	e.gatherFed()
-	e.skipImported(ev)
+	if e.copied != nil {
+		e.feedCopy()
+		return
+	}
 	for _, f := range e.fed {
 		if e.set.conds[f.cond].feeds.feed(e, f.cond, f.as) {
 			e.touch(f.cond)

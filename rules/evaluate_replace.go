@@ -48,7 +48,7 @@ func (e *Evaluator) Replace(rs *RuleSet, b *Backfill) {
 	e.remap(diff)
 	e.state.dropEndedTrials(rs)
 	e.use(rs)
-	e.replaced = diff
+	e.replaced, e.ledger = diff, e.ledger.under(rs, diff.sumHeirs)
 	if b != nil {
 		e.graft(b, legacies)
 	}

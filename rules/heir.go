@@ -144,6 +144,7 @@ func (e *Evaluator) inherit(from []legacy, held []memberRecord) {
 	for i := range from {
 		l := &from[i]
 		if len(l.os) > 0 {
+			e.dropCopies(l.of.to, l.os)
 			e.joinRecord(l.of.to, l.os, l.values, l.lost)
 		}
 		if l.sum != nil && l.of.whole {

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"encoding/binary"
 	"encoding/json"
 	"hash/fnv"
 	"math"
@@ -36,6 +37,9 @@ type Import struct {
 	// Events are the objects in the member "events". They have no ids and are sorted by
 	// time, and those of one name are adjacent.
 	Events []string `json:"-"`
+	// IDs holds eight bytes for each event, big-endian: the FNV-1a hash of its messageId, or 0.
+	// It is empty if no event has one.
+	IDs []byte `json:"ids,omitempty"`
 	// Ordinal counts the events of the first one's time and name in earlier messages.
 	Ordinal uint64 `json:"ordinal,omitempty"`
 	// More defers the key's evaluation until the next message of the import.
@@ -116,15 +120,14 @@ type Importer struct {
 
 	targets map[condIndex]*importTarget
 	ledger  *ImportLedger
-	copies  []importCopy // that the ledger lacks
+	added   []importEntry // of the events so far
+	sums    []uint64      // that have taken the current event
 }
 
 // importTarget is a condition during one import message.
 type importTarget struct {
 	before int64
-	since  int64          // see ImportCutoff.Live
-	total  *importedTotal // nil unless it is a total that an event has matched
-	added  []importMark   // to the total
+	since  int64 // see ImportCutoff.Live
 
 	state *State       // whose occurrences live holds
 	live  []occurrence // those before the cutoff that came from the log
@@ -132,9 +135,10 @@ type importTarget struct {
 	tied  int          // how many matched at that instant
 }
 
-// Import begins an import message at its first event. The ledger may be nil.
-func (e *Evaluator) Import(message *Import, ledger *ImportLedger) *Importer {
-	im := &Importer{e: e, message: message, ordinal: message.Ordinal, ledger: ledger.clone(), targets: make(map[condIndex]*importTarget)}
+// Import begins an import message at its first event.
+func (e *Evaluator) Import(message *Import) *Importer {
+	im := &Importer{e: e, message: message, ordinal: message.Ordinal, ledger: e.ledger.clone(), targets: make(map[condIndex]*importTarget)}
+	im.added = make([]importEntry, 0, len(message.Events))
 	for _, cutoff := range message.Cutoffs {
 		for _, id := range cutoff.Conditions {
 			if c, ok := e.set.condition(id); ok && e.set.conds[c].span() > 0 {
@@ -184,7 +188,7 @@ func importedName(ev *Event) uint64 {
 // Count feeds the next event to the state at hand.
 func (im *Importer) Count() {
 	e, ev := im.e, &im.event
-	e.place = place{at: im.mark.at, logged: im.mark.at, seq: im.mark.seq, part: importPartition}
+	e.place, im.sums = im.mark.place(), im.sums[:0]
 	e.cel.reset(ev)
 	for i := range ev.values {
 		e.values[ev.values[i].slot] = &ev.values[i]
@@ -201,7 +205,25 @@ func (im *Importer) Count() {
 		e.values[ev.values[i].slot] = nil
 	}
 	e.cel.reset(nil)
+	if im.mark.at <= e.now {
+		im.list(copied)
+	}
 	im.advance(false)
+}
+
+// list adds the current event's entry for the ledger.
+func (im *Importer) list(copied int64) {
+	x := importEntry{mark: im.mark, ingested: max(copied, 0)}
+	if ids := im.message.IDs; len(ids) >= 8*im.read {
+		x.id = binary.BigEndian.Uint64(ids[8*(im.read-1):])
+	}
+	slices.Sort(im.sums)
+	if n := len(im.added); n > 0 && slices.Equal(im.added[n-1].sums, im.sums) {
+		x.sums = im.added[n-1].sums
+	} else {
+		x.sums = slices.Clone(im.sums)
+	}
+	im.added = append(im.added, x)
 }
 
 // unknownCopy says that an event may or may not have arrived live.
@@ -210,17 +232,13 @@ const unknownCopy = -1
 // liveCopy returns the ingestion time of the current event's live copy, 0 if it has none,
 // or unknownCopy. The ledger keeps it for imports that run after the log has dropped the copy.
 func (im *Importer) liveCopy() int64 {
-	if ingested, ok := im.ledger.liveCopy(im.mark); ok {
+	if ingested := im.ledger.entry(im.mark).ingested; ingested != 0 {
 		return ingested
 	}
-	ingested, ok := im.message.Ingested[im.read-1]
-	if !ok {
-		return unknownCopy
+	if ingested, ok := im.message.Ingested[im.read-1]; ok {
+		return ingested
 	}
-	if ingested > 0 {
-		im.copies = append(im.copies, importCopy{im.mark, ingested})
-	}
-	return ingested
+	return unknownCopy
 }
 
 // resolution returns how many milliseconds a timestamp stands for.
@@ -233,11 +251,11 @@ func (im *Importer) resolution() int64 {
 
 func (im *Importer) feed(f fed, t *importTarget, copied int64) {
 	e, cond := im.e, &im.e.set.conds[f.cond]
+	sums := cond.sumsLifetime()
 	if t.state != e.state {
 		t.state, t.live = e.state, e.liveBefore(f.cond, t.before+im.resolution()-1)
-		if cond.sumsLifetime() {
-			t.total = im.ledger.total(cond.id)
-			t.live = t.total.noteLive(t.live)
+		if sums {
+			t.live = im.ledger.total(cond.id).noteLive(t.live)
 		}
 	}
 	if t.at != im.mark.at {
@@ -249,14 +267,14 @@ func (im *Importer) feed(f fed, t *importTarget, copied int64) {
 		t.tied++
 		return // it also arrived live
 	}
-	if t.total != nil && t.total.has(im.mark) {
+	if sums && im.ledger.took(cond.id, im.mark) {
 		return
 	}
 	before := e.state.summands(f.cond)
 	cond.feeds.feed(e, f.cond, f.as)
 	e.touch(f.cond)
-	if t.total != nil && e.state.summands(f.cond) > before { // not if the value was missing
-		t.added = append(t.added, im.mark)
+	if sums && e.state.summands(f.cond) > before { // not if the value was missing
+		im.sums = append(im.sums, cond.id)
 	}
 }
 
@@ -267,7 +285,7 @@ func (e *Evaluator) liveBefore(c condIndex, before int64) []occurrence {
 	if !ok {
 		return nil
 	}
-	live := slices.DeleteFunc(e.state.appendRemembered(nil, i), func(o occurrence) bool { return o.part == importPartition || o.at >= before })
+	live := slices.DeleteFunc(e.state.appendRemembered(nil, i), func(o occurrence) bool { return o.imported() || o.at >= before })
 	return slices.CompactFunc(live, func(a, b occurrence) bool { return a.moment == b.moment })
 }
 
@@ -285,13 +303,10 @@ func liveTwins(c *condition, as marks, live []occurrence, at, until int64) (n in
 	return n
 }
 
-// End returns the key's new ledger, or why an event could not be read.
-func (im *Importer) End() (*ImportLedger, *membership.Rejection) {
-	for _, total := range im.ledger.totals {
-		if c, ok := im.e.set.condition(total.id); ok && im.targets[c] != nil {
-			total.add(im.targets[c].added)
-		}
-	}
-	im.ledger.addCopies(im.copies)
-	return im.ledger.compact(), im.refused
+// End adds the events to the key's ledger, or returns why one could not be read.
+func (im *Importer) End() *membership.Rejection {
+	slices.SortFunc(im.added, func(a, b importEntry) int { return compareMarks(a.mark, b.mark) })
+	im.ledger.add(im.added)
+	im.e.ledger = im.ledger.compact()
+	return im.refused
 }

@@ -5,40 +5,33 @@ import (
 	"slices"
 )
 
-// ImportLedger records which imported events the lifetime sums of one key have taken. Other
-// conditions need none: they remember an event's place for as long as it matters. It also
-// records which imported events arrived live. The ledger stays with the key that the import
-// named, also when its history moves to a user. A nil ledger is empty, and none is changed
-// once [Importer.End] has returned it.
+// Limits of what a key knows about single events.
+const (
+	// ImportedMax is how many imported events its ledger lists, the newest.
+	ImportedMax = 16_384
+	// SummandsMax is how many live events a condition with [Lookback.AddsUp] remembers before
+	// it adds them up.
+	SummandsMax = addedFrom
+)
+
+// ImportLedger lists the imported events of one key, so that their live copies are recognized.
+// It also records which of them each lifetime sum has taken; other conditions remember an
+// event's place for as long as it matters. A merge gives the user a copy of the ledger.
+// A nil ledger is empty, and none is changed once an [Evaluator] or a [Transfer] has it.
 type ImportLedger struct {
+	entries []importEntry // by mark
+	// floor is the newest entry that was dropped, if there is one. All others are later.
+	floor  *importMark
 	totals []*importedTotal // by id
-	copies []importCopy     // by mark
 }
 
-// importCopy says when an imported event was also ingested live.
-type importCopy struct {
+// importEntry is one imported event.
+type importEntry struct {
 	mark     importMark
-	ingested int64
-}
-
-// ImportCopiesMax is how many imported events with a live copy a key records, the newest.
-const ImportCopiesMax = 16_384
-
-func (l *ImportLedger) liveCopy(m importMark) (ingested int64, ok bool) {
-	i, ok := slices.BinarySearchFunc(l.copies, m, func(c importCopy, m importMark) int { return compareMarks(c.mark, m) })
-	if !ok {
-		return 0, false
-	}
-	return l.copies[i].ingested, true
-}
-
-func (l *ImportLedger) addCopies(added []importCopy) {
-	if len(added) == 0 {
-		return
-	}
-	all := slices.Concat(l.copies, added)
-	slices.SortFunc(all, func(a, b importCopy) int { return compareMarks(a.mark, b.mark) })
-	l.copies = all[max(0, len(all)-ImportCopiesMax):]
+	id       uint64   // the hash of its messageId, or 0
+	ingested int64    // of its live copy, or 0
+	liveAt   int64    // the event time of that copy if it came after the import, or 0
+	sums     []uint64 // the ids of the lifetime sums that have taken it, sorted; shared
 }
 
 // importMark identifies an imported event of a key.
@@ -49,6 +42,10 @@ type importMark struct {
 
 func (m importMark) name() uint64 { return m.seq >> ordinalBits }
 
+func (m importMark) place() place {
+	return place{at: m.at, logged: m.at, seq: m.seq, part: importPartition}
+}
+
 func compareMarks(a, b importMark) int {
 	return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.seq, b.seq))
 }
@@ -56,22 +53,14 @@ func compareMarks(a, b importMark) int {
 // importRange is the events of one name from one mark to another, inclusive.
 type importRange struct{ first, last importMark }
 
+// importedTotal is what the ledger knows of a lifetime sum beyond its entries.
 type importedTotal struct {
 	id     uint64
-	ranges []importRange
+	ranges []importRange // of the dropped entries that it has taken
 	// live are the logged events before a cutoff, which the import makes the sum add up and
 	// forget. They are sorted.
 	live []importMark
 }
-
-// Limits of a condition with [Lookback.AddsUp].
-const (
-	// ImportMarksMax is how many imported events it tells apart. Beyond it, the events of
-	// one message and name are recorded as a range.
-	ImportMarksMax = 512
-	// SummandsMax is how many live events it remembers before it adds them up.
-	SummandsMax = addedFrom
-)
 
 // sumsLifetime reports whether a condition adds up events and then forgets their places.
 func (c *condition) sumsLifetime() bool {
@@ -95,7 +84,7 @@ func (l *ImportLedger) clone() *ImportLedger {
 	if l == nil {
 		return &ImportLedger{}
 	}
-	out := &ImportLedger{make([]*importedTotal, len(l.totals)), l.copies}
+	out := &ImportLedger{l.entries, l.floor, make([]*importedTotal, len(l.totals))}
 	for i, t := range l.totals {
 		copied := *t
 		out.totals[i] = &copied
@@ -104,13 +93,134 @@ func (l *ImportLedger) clone() *ImportLedger {
 }
 
 func (l *ImportLedger) compact() *ImportLedger {
-	if l.totals = slices.DeleteFunc(l.totals, func(t *importedTotal) bool { return len(t.ranges)+len(t.live) == 0 }); len(l.totals)+len(l.copies) == 0 {
+	l.totals = slices.DeleteFunc(l.totals, func(t *importedTotal) bool { return len(t.ranges)+len(t.live) == 0 })
+	if len(l.totals)+len(l.entries) == 0 && l.floor == nil {
 		return nil
 	}
 	return l
 }
 
-// total returns the entry of a condition, after adding it if there is none.
+// search returns the index of the first entry at or after a mark.
+func (l *ImportLedger) search(m importMark) (int, bool) {
+	return slices.BinarySearchFunc(l.entries, m, func(x importEntry, m importMark) int { return compareMarks(x.mark, m) })
+}
+
+// entry returns the entry of a mark, or the zero entry.
+func (l *ImportLedger) entry(m importMark) importEntry {
+	if l != nil {
+		if i, ok := l.search(m); ok {
+			return l.entries[i]
+		}
+	}
+	return importEntry{}
+}
+
+// took reports whether a lifetime sum has taken an imported event.
+func (l *ImportLedger) took(sum uint64, m importMark) bool {
+	return slices.Contains(l.entry(m).sums, sum) || slices.ContainsFunc(l.totals, func(t *importedTotal) bool { return t.id == sum && t.covers(m) })
+}
+
+// takenBy returns the listed events that a lifetime sum has taken.
+func (l *ImportLedger) takenBy(sum uint64) (taken []occurrence) {
+	if l == nil {
+		return nil
+	}
+	for i := range l.entries {
+		if x := &l.entries[i]; slices.Contains(x.sums, sum) {
+			p := x.mark.place()
+			taken = append(taken, newOccurrence(&p, 0))
+		}
+	}
+	return taken
+}
+
+// Between returns the entries after one instant, 0 for none, and up to another.
+func (l *ImportLedger) Between(since, until int64) *ImportLedger {
+	if l == nil {
+		return nil
+	}
+	from := 0
+	if since != 0 {
+		from, _ = l.search(importMark{at: since + 1})
+	}
+	to, _ := l.search(importMark{at: until + 1})
+	return (&ImportLedger{entries: l.entries[min(from, to):to], floor: l.floor}).compact()
+}
+
+// with returns a ledger that has the entries of both.
+func (l *ImportLedger) with(other *ImportLedger) *ImportLedger {
+	if other == nil {
+		return l
+	}
+	out := l.clone()
+	out.raiseFloor(other.floor)
+	out.add(other.entries)
+	return out.compact()
+}
+
+func (l *ImportLedger) raiseFloor(m *importMark) {
+	if m != nil && (l.floor == nil || compareMarks(*m, *l.floor) > 0) {
+		floor := *m
+		l.floor = &floor
+	}
+}
+
+// add merges sorted entries into a clone's.
+func (l *ImportLedger) add(added []importEntry) {
+	all, own := make([]importEntry, 0, len(l.entries)+len(added)), l.entries
+	for _, x := range added {
+		n := 0
+		for n < len(own) && compareMarks(own[n].mark, x.mark) <= 0 {
+			n++
+		}
+		all, own = append(all, own[:n]...), own[n:]
+		if last := len(all) - 1; last >= 0 && all[last].mark == x.mark {
+			all[last].complete(&x)
+		} else {
+			all = append(all, x)
+		}
+	}
+	l.entries = append(all, own...)
+	l.keep(ImportedMax)
+}
+
+// complete adds what another entry of the same event knows.
+func (x *importEntry) complete(other *importEntry) {
+	x.id, x.ingested, x.liveAt = cmp.Or(x.id, other.id), cmp.Or(x.ingested, other.ingested), cmp.Or(x.liveAt, other.liveAt)
+	if len(other.sums) > 0 && !slices.Equal(x.sums, other.sums) {
+		x.sums = sortedSet(slices.Concat(x.sums, other.sums))
+	}
+}
+
+func sortedSet(ids []uint64) []uint64 {
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+// keep drops a clone's entries up to its floor, and all but the newest n. Each sum that has
+// taken some of them gets one range for each name.
+func (l *ImportLedger) keep(n int) {
+	if len(l.entries) > n {
+		l.raiseFloor(&l.entries[len(l.entries)-n-1].mark)
+	}
+	if l.floor == nil {
+		return
+	}
+	ranges := make(map[[2]uint64]int) // by sum and name, the index of the new range
+	for ; len(l.entries) > 0 && compareMarks(l.entries[0].mark, *l.floor) <= 0; l.entries = l.entries[1:] {
+		m := l.entries[0].mark
+		for _, sum := range l.entries[0].sums {
+			t, key := l.total(sum), [2]uint64{sum, m.name()}
+			if i, ok := ranges[key]; ok {
+				t.ranges[i].last = m
+			} else if !t.covers(m) {
+				ranges[key], t.ranges = len(t.ranges), append(slices.Clip(t.ranges), importRange{m, m})
+			}
+		}
+	}
+}
+
+// total returns a clone's record of a sum, after adding it if there is none.
 func (l *ImportLedger) total(id uint64) *importedTotal {
 	i, ok := slices.BinarySearchFunc(l.totals, id, func(t *importedTotal, id uint64) int { return cmp.Compare(t.id, id) })
 	if !ok {
@@ -119,26 +229,10 @@ func (l *ImportLedger) total(id uint64) *importedTotal {
 	return l.totals[i]
 }
 
-func (t *importedTotal) has(m importMark) bool {
+func (t *importedTotal) covers(m importMark) bool {
 	return slices.ContainsFunc(t.ranges, func(r importRange) bool {
 		return r.first.at <= m.at && m.at <= r.last.at && r.first.name() == m.name() && compareMarks(r.first, m) <= 0 && compareMarks(m, r.last) <= 0
 	})
-}
-
-// add records the events of one message, which are in order.
-func (t *importedTotal) add(added []importMark) {
-	singly := len(t.ranges)+len(added) <= ImportMarksMax
-	var ranges []importRange
-	for _, m := range added {
-		if !singly {
-			if i := slices.IndexFunc(ranges, func(r importRange) bool { return r.first.name() == m.name() }); i >= 0 {
-				ranges[i].last = m
-				continue
-			}
-		}
-		ranges = append(ranges, importRange{m, m})
-	}
-	t.ranges = slices.Concat(t.ranges, ranges)
 }
 
 // noteLive adds logged events to those noted before, and returns all of them.
@@ -156,94 +250,45 @@ func (t *importedTotal) noteLive(live []occurrence) []occurrence {
 	return all
 }
 
-// ReplaceImports returns the ledger after [Evaluator.Replace]: entries follow their totals.
-func (e *Evaluator) ReplaceImports(l *ImportLedger) *ImportLedger {
+// under returns the ledger for another rule set. Heirs gives the conditions there that inherit
+// a sum; the sum itself stays if the rule set has it.
+func (l *ImportLedger) under(rs *RuleSet, heirs func(sum uint64) []condIndex) *ImportLedger {
 	if l == nil {
 		return nil
 	}
-	next, diff := &ImportLedger{copies: l.copies}, e.diff
-	for _, t := range l.totals {
-		move := func(id uint64) { *next.total(id) = importedTotal{id, t.ranges, t.live} }
-		if _, kept := diff.to.condition(t.id); kept {
-			move(t.id)
-		}
-		for _, h := range diff.heirs {
-			if h.whole && diff.from.conds[h.from[0]].id == t.id {
-				move(diff.to.conds[h.to].id)
+	successors := func(sums ...uint64) (ids []uint64) {
+		for _, sum := range sums {
+			if _, kept := rs.condition(sum); kept {
+				ids = append(ids, sum)
 			}
+			for _, c := range heirs(sum) {
+				ids = append(ids, rs.conds[c].id)
+			}
+		}
+		return sortedSet(ids)
+	}
+	next := &ImportLedger{entries: slices.Clone(l.entries), floor: l.floor}
+	for i := range next.entries {
+		if i > 0 && slices.Equal(l.entries[i].sums, l.entries[i-1].sums) {
+			next.entries[i].sums = next.entries[i-1].sums
+		} else {
+			next.entries[i].sums = successors(l.entries[i].sums...)
+		}
+	}
+	for _, t := range l.totals {
+		for _, id := range successors(t.id) {
+			*next.total(id) = importedTotal{id, t.ranges, t.live}
 		}
 	}
 	return next.compact()
 }
 
-// Write writes a ledger that is not nil.
-func (l *ImportLedger) Write(w *SnapshotWriter) {
-	w.List(len(l.totals) + min(len(l.copies), 1))
-	if len(l.copies) > 0 {
-		w.List(1) // in place of a total, which has more fields
-		w.List(3 * len(l.copies))
-		var previous importCopy
-		for _, c := range l.copies {
-			c.mark.write(w, previous.mark)
-			w.Int(c.ingested - previous.ingested)
-			previous = c
+// sumHeirs returns the new conditions that inherit all of a lifetime sum.
+func (diff *ruleDiff) sumHeirs(sum uint64) (heirs []condIndex) {
+	for _, h := range diff.heirs {
+		if h.whole && diff.from.conds[h.from[0]].id == sum {
+			heirs = append(heirs, h.to)
 		}
 	}
-	for _, t := range l.totals {
-		w.List(3)
-		w.Uint(t.id)
-		w.List(4 * len(t.ranges))
-		var previous importMark
-		for _, r := range t.ranges {
-			r.first.write(w, previous)
-			r.last.write(w, r.first)
-			previous = r.last
-		}
-		w.List(2 * len(t.live))
-		for _, m := range t.live {
-			m.write(w, importMark{})
-		}
-	}
-}
-
-// write writes a mark as its difference from another, which is short.
-func (m importMark) write(w *SnapshotWriter, from importMark) {
-	w.Int(m.at - from.at)
-	w.Uint(m.seq ^ from.seq)
-}
-
-func readMark(r *SnapshotReader, from importMark) importMark {
-	return importMark{from.at + r.Int(), from.seq ^ r.Uint()}
-}
-
-// ReadImportLedger reads what [ImportLedger.Write] wrote.
-func ReadImportLedger(r *SnapshotReader) *ImportLedger {
-	l := &ImportLedger{}
-	for range r.List() {
-		if fields := r.List(); fields == 1 {
-			l.readCopies(r)
-			continue
-		} else if fields != 3 {
-			r.Fail("an imported total of %d fields", fields)
-		}
-		t := l.total(r.Uint())
-		var previous importMark
-		for range r.List() / 4 {
-			first := readMark(r, previous)
-			previous = readMark(r, first)
-			t.ranges = append(t.ranges, importRange{first, previous})
-		}
-		for range r.List() / 2 {
-			t.live = append(t.live, readMark(r, importMark{}))
-		}
-	}
-	return l.compact()
-}
-
-func (l *ImportLedger) readCopies(r *SnapshotReader) {
-	var c importCopy
-	for range r.List() / 3 {
-		c = importCopy{readMark(r, c.mark), c.ingested + r.Int()}
-		l.copies = append(l.copies, c)
-	}
+	return heirs
 }

@@ -55,6 +55,8 @@ type Transfer struct {
 	Rename bool
 	// Imported says that an import caused it.
 	Imported bool
+	// Imports lists the imported events of a past.
+	Imports *ImportLedger
 	// Passed says of a past which keys it came through by links of this rank, in their
 	// order and without From: those of one instant may lead in a circle.
 	Passed []membership.UserKey
@@ -100,10 +102,13 @@ const transferVersion = 6
 func (rs *RuleSet) AppendTransfer(dst []byte, t *Transfer) []byte {
 	w := NewSnapshotWriter(dst)
 	fields := transferFields(transferVersion)
-	if t.Imported {
-		fields++
+	optional := 0 // fields, which are Imported and Imports
+	if t.Imports != nil {
+		optional = 2
+	} else if t.Imported {
+		optional = 1
 	}
-	w.List(fields)
+	w.List(fields + optional)
 	w.Uint(transferVersion)
 	w.Uint(uint64(t.Kind))
 	w.Text(string(t.To))
@@ -119,8 +124,11 @@ func (rs *RuleSet) AppendTransfer(dst []byte, t *Transfer) []byte {
 	}
 	w.Bool(t.Partial)
 	w.Bool(t.Rename)
-	if t.Imported {
-		w.Bool(true)
+	if optional > 0 {
+		w.Bool(t.Imported)
+	}
+	if optional > 1 {
+		t.Imports.Write(w)
 	}
 	w.List(len(t.Counted))
 	for _, id := range t.Counted {
@@ -196,6 +204,7 @@ func (rs *RuleSet) decodeTransfer(payload []byte, heirs bool) (*Transfer, error)
 	if r.readKin(t.version); !heirs {
 		r.kin = nil
 	}
+	t.Imports = t.Imports.under(rs, func(sum uint64) []condIndex { return r.heirsOf(rs, sum) })
 	if t.Kind == PastTransfer {
 		t.past = &State{}
 		t.past.Read(r, rs)
@@ -227,8 +236,8 @@ func (t *Transfer) readHead(r *SnapshotReader) {
 	if t.version = r.Uint(); t.version < 2 || t.version > transferVersion {
 		r.Fail("version %d, not %d", t.version, transferVersion)
 	}
-	imported := t.version >= 6 && fields == transferFields(t.version)+1
-	if fields != transferFields(t.version) && !imported {
+	optional := fields - transferFields(t.version)
+	if optional < 0 || optional > 2 || optional > 0 && t.version < 6 {
 		r.Fail("%d fields in version %d", fields, t.version)
 	}
 	t.Kind = TransferKind(r.Count(int64(AnswerTransfer)))
@@ -243,7 +252,10 @@ func (t *Transfer) readHead(r *SnapshotReader) {
 	}
 	if t.version >= 6 { // since evaluation 16
 		t.Partial, t.Rename = r.Bool(), r.Bool()
-		t.Imported = imported && r.Bool()
+		t.Imported = optional > 0 && r.Bool()
+		if optional > 1 {
+			t.Imports = ReadImportLedger(r)
+		}
 	}
 }
 

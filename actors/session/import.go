@@ -2,6 +2,7 @@ package session
 
 import (
 	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -23,16 +24,18 @@ func (st *step) importEvents(e *rules.Event) *membership.Rejection {
 	} else {
 		st.arrived(rest)
 	}
-	im := st.ev.Import(e.Import, s.imported)
-	st.passOnImported(im)
+	im := st.ev.Import(e.Import)
+	pasts := st.countSignedIn(im)
 	newest, own := im.Next()
 	for at, ok := im.Next(); ok; at, ok = im.Next() {
 		newest = at
 		im.Count()
 	}
-	var rejection *membership.Rejection
-	if s.imported, rejection = im.End(); rejection != nil {
+	if rejection := im.End(); rejection != nil {
 		return rejection
+	}
+	for _, p := range pasts {
+		st.passOn(p.state, p.link, p.way, nil, st.ev.Ledger().Between(p.first-1, p.last), true)
 	}
 	if own {
 		if e.UserID != "" {
@@ -48,26 +51,50 @@ func (st *step) importEvents(e *rules.Event) *membership.Rejection {
 	return nil
 }
 
-// passOnImported gives each user that the key signed in as the events up to that sign-in.
+// importedPast is the events of an import message that belong to a link's user.
+type importedPast struct {
+	state       *rules.State
+	link        rules.Link
+	way         route
+	first, last int64 // event times
+}
+
+// countSignedIn counts the events up to each of the key's sign-ins apart from its own.
 // Events from before the oldest link that the key remembers are dropped.
-func (st *step) passOnImported(im *rules.Importer) {
+func (st *step) countSignedIn(im *rules.Importer) (pasts []importedPast) {
 	ls := st.s.links()
 	for first, ok := im.Next(); ok; first, ok = im.Next() {
 		l, way, signedIn := ls.along(st.s.key, first, route{})
 		if !signedIn && !ls.forgot(first) {
-			return
+			break
 		}
-		until := l.At
+		until, last := l.At, first
 		if !signedIn {
 			until = ls.since
 		}
 		past := st.ev.Alone(func() {
 			for at, ok := im.Next(); ok && at <= until; at, ok = im.Next() {
+				last = at
 				im.Count()
 			}
 		})
 		if signedIn {
-			st.passOn(past, l, way, nil, true)
+			pasts = append(pasts, importedPast{past, l, way, first, last})
 		}
 	}
+	return pasts
+}
+
+// recognize is [rules.Evaluator.Recognize]. A call that sets traits or merges ids is never
+// refused, but only listed.
+func (st *step) recognize(e *rules.Event) (at int64, original *rules.ImportLedger, refused *membership.Rejection) {
+	id := uint64(0)
+	if e.MessageID != "" && st.s.imported != nil {
+		id = hashID(e.MessageID)
+	}
+	at, original, refused = st.ev.Recognize(e, id)
+	if refused != nil && (e.Call == audience.Identify || e.Call == audience.Alias) {
+		st.left, refused = refused, nil
+	}
+	return at, original, refused
 }

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -235,8 +236,9 @@ func (st *step) transfer(t *rules.Transfer) {
 
 // late passes on what happened before the key signed in and is logged after it,
 // and reports whether it did. The key has counted its messageId, empty for none, and
-// so does the user: a producer's retry may name either.
-func (st *step) late(o int64, messageID string, happen func()) bool {
+// so does the user: a producer's retry may name either. Original lists the imported event
+// of which it is a copy.
+func (st *step) late(o int64, messageID string, original *rules.ImportLedger, happen func()) bool {
 	l, way, signedIn := st.s.links().along(st.s.key, o, route{})
 	if !signedIn || st.s.without&RuleLate != 0 {
 		return false
@@ -245,19 +247,19 @@ func (st *step) late(o int64, messageID string, happen func()) bool {
 	if messageID != "" {
 		counted = []uint64{hashID(messageID)}
 	}
-	st.passOn(st.ev.Alone(happen), l, way, counted, true)
+	st.passOn(st.ev.Alone(happen), l, way, counted, original, true)
 	return true
 }
 
 // passOn gives a past to the user to whom a link leads, with the messageIds that
-// were counted in it.
-func (st *step) passOn(past *rules.State, l rules.Link, way route, counted []uint64, late bool) {
+// were counted in it and its imported events.
+func (st *step) passOn(past *rules.State, l rules.Link, way route, counted []uint64, imports *rules.ImportLedger, late bool) {
 	if past == nil {
 		return
 	}
 	t := rules.NewPast(st.s.key, l, past)
 	t.Counted, t.Late, t.Passed = counted, late, way.passed[:len(way.passed)-1]
-	t.Partial = st.owe(l)
+	t.Partial, t.Imports = st.owe(l), imports
 	st.transfer(t)
 }
 
@@ -310,9 +312,10 @@ func (st *step) join(t *rules.Transfer) {
 	if s.without&RuleRank != 0 {
 		came = route{}
 	}
+	overlap := st.ev.JoinImports(t, s.counted.hashes)
 	for _, l := range ls.known {
 		if way, onwards := came.along(s.key, l); onwards && !t.Recalled {
-			st.passOn(st.ev.Divide(t, ls.since, l.At), l, way, t.Counted, t.Late)
+			st.passOn(st.ev.Divide(t, ls.since, l.At), l, way, t.Counted, t.Imports.Between(ls.since, l.At), t.Late)
 		}
 	}
 	s.counted.hashes = slices.Clone(s.counted.hashes) // a panic takes back but one
@@ -321,13 +324,13 @@ func (st *step) join(t *rules.Transfer) {
 			s.counted.add(id)
 		}
 	}
-	if t.Nothing() {
+	if st.left = overlap; t.Nothing() {
 		return
 	}
 	if !t.Recalled {
 		s.linked = s.links().givenBy(t.From)
 	}
-	st.left = st.ev.Join(t)
+	st.left = cmp.Or(st.ev.Join(t), overlap)
 	on := st.onMessage(membership.CauseMerge)
 	if t.Late {
 		on.cause = membership.CauseEvent
@@ -365,7 +368,7 @@ func (st *step) handOver(l rules.Link, renamed bool) (gave bool) {
 		st.forward(st.in.At, st.in.At)
 	}
 	past := st.ev.Cut(since, l.At)
-	st.passOn(past, l, way, s.counted.inOrder(), false)
+	st.passOn(past, l, way, s.counted.inOrder(), st.ev.Ledger().Between(since, l.At), false)
 	if s.without&RuleCounted != 0 {
 		s.counted = ring{}
 	}

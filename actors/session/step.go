@@ -47,6 +47,7 @@ func (s *Session) StepIn(m *Scratch, ev *rules.Evaluator, in rules.Input) (out O
 	if since := s.links().since; since > 0 {
 		ev.Owned(since + 1)
 	}
+	ev.Imported(s.imported)
 	ev.At(s.at)
 	defer func() {
 		if cause := recover(); cause != nil {
@@ -65,7 +66,7 @@ func (s *Session) StepIn(m *Scratch, ev *rules.Evaluator, in rules.Input) (out O
 	if rejection := st.apply(); rejection != nil {
 		return Output{}, rejection
 	}
-	s.at, s.seq = in.At, in.Seq
+	s.at, s.seq, s.imported = in.At, in.Seq, ev.Ledger()
 	s.next = s.withAnonymousExpiry(s.withExpiry(st.deadline()))
 	m.transitions, m.reasons = st.out, st.reasons
 	return Output{Transitions: st.out, HeldOut: st.heldOut, Transfers: st.transfers, Left: st.left, Order: st.order, Next: s.next, Duplicate: st.again, Anew: st.anew, Expired: st.expired}, nil
@@ -157,7 +158,7 @@ func (st *step) forget() {
 func (st *step) reset() {
 	s := st.s
 	st.ev.Forget()
-	s.userID, s.anonymousID, s.counted, s.linked, s.imported = "", "", ring{}, nil, nil
+	s.userID, s.anonymousID, s.counted, s.linked = "", "", ring{}, nil
 	if s.state.Enrolled() {
 		s.heard = 0 // nothing is left to expire
 	}
@@ -196,7 +197,7 @@ func (st *step) traits(u *rules.TraitUpdate) *membership.Rejection {
 		st.forward(o, st.in.At)
 	}
 	var refused *membership.Rejection
-	if st.late(o, "", func() { refused = st.merge(u.Traits, u.Public, o) }) {
+	if st.late(o, "", nil, func() { refused = st.merge(u.Traits, u.Public, o) }) {
 		return refused
 	}
 	st.ev.Greet()
@@ -227,7 +228,7 @@ func (st *step) rules(rs *rules.RuleSet, b *rules.Backfill) {
 	if !known && st.s.state.Known() && rs.ForgetAnonymous() > 0 {
 		st.s.heard = st.in.At // the backfill revived the key, and its retention starts here
 	}
-	st.s.set, st.s.imported = rs, st.ev.ReplaceImports(st.s.imported)
+	st.s.set = rs
 	st.evaluate(st.onMessage(membership.CauseRuleChanged))
 }
 
@@ -246,8 +247,11 @@ func (st *step) event(e *rules.Event) *membership.Rejection {
 		st.forward(o, st.in.At)
 	}
 	active := st.in.At-o < int64(s.idle) && (s.passive == nil || !s.passive.Has(e.Name))
-	var refused *membership.Rejection
-	if st.late(o, e.MessageID, func() { _, refused = st.happen(e, o, active) }) {
+	countsAt, original, refused := st.recognize(e)
+	if refused != nil {
+		return refused
+	}
+	if st.late(countsAt, e.MessageID, original, func() { _, refused = st.happen(e, o, active) }) {
 		st.signsIn(e, others, o) // what the other id did goes the same way
 		return refused
 	}
@@ -271,7 +275,6 @@ func (st *step) event(e *rules.Event) *membership.Rejection {
 // happen lets an event count, and merges its traits. It reports whether it
 // began a visit.
 func (st *step) happen(e *rules.Event, o int64, active bool) (began bool, rejection *membership.Rejection) {
-	st.ev.Imported(st.s.imported)
 	began = st.ev.Count(e, st.in.Seq, st.in.Partition, active)
 	if e.Call == audience.Identify {
 		rejection = st.merge(e.Traits, e.Public, o)

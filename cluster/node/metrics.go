@@ -191,7 +191,7 @@ func rejectReasons() []string {
 	return []string{
 		membership.ReasonNotJSON, membership.ReasonNoKey, membership.ReasonMisrouted, membership.ReasonTooLarge, membership.ReasonTooDeep,
 		membership.ReasonBadTimestamp, membership.ReasonBadNumber, membership.ReasonUnknownType, membership.ReasonPanic, membership.ReasonBadSubject, membership.ReasonSignIn,
-		membership.ReasonPlaceholder, string(partition.SnapshotUnusable),
+		membership.ReasonPlaceholder, membership.ReasonImportOverlap, string(partition.SnapshotUnusable),
 	}
 }
 

@@ -132,7 +132,7 @@ func importEvents(ctx context.Context, con *console, flags *importFlags, svc *co
 		case importer.Comparing:
 			con.say("compared with %s of the event log", count(done, "message"))
 		case importer.Sending:
-			con.say("imported %d of %s", done, count(total, "event"))
+			con.say("sent %d of %s", done, count(total, "event"))
 		}
 	}
 	report, err := importer.Run(ctx, svc, cfg)
@@ -165,7 +165,11 @@ func reportImport(con *console, flags *importFlags, r *importer.Report) error {
 	if flags.DryRun {
 		verb = "would import"
 	}
-	con.print("%s %s into %s in %.1f s; skipped %d live, %d duplicate, %d unused, %d invalid",
-		verb, count(r.Usable, "event"), count(r.Conditions, "condition"), r.Seconds, r.Live, r.Duplicates, r.Unused, r.Invalid)
+	if r.Overlapping > 0 {
+		verb += " at most"
+		con.say("%s may have been imported before; no condition counts one twice", count(r.Overlapping, "event"))
+	}
+	con.print("%s %s into %s in %.1f s; skipped %d already imported, %d live, %d duplicate, %d unused, %d invalid",
+		verb, count(r.Usable-r.Repeated, "event"), count(r.Conditions, "condition"), r.Seconds, r.Repeated, r.Live, r.Duplicates, r.Unused, r.Invalid)
 	return nil
 }

@@ -28,8 +28,11 @@ when:
 	if out, said := mustRun(t, args...); !strings.Contains(out, `"usable":3`) || !strings.Contains(said, "warning: lapsed:") {
 		t.Errorf("a source that ends a week ago must not complete the history:\n%s%s", out, said)
 	}
-	if _, said := mustRun(t, append(args, "--covers-from", "lifetime")...); strings.Contains(said, "lapsed") {
-		t.Errorf("still incomplete:\n%s", said)
+	if out, said := mustRun(t, append(args, "--covers-from", "lifetime")...); strings.Contains(said, "lapsed") || !strings.Contains(out, `"repeated":3`) {
+		t.Errorf("still incomplete, or not reported as a repetition:\n%s%s", out, said)
+	}
+	if out, _ := mustRun(t, append(args, "--json=false")...); !strings.HasPrefix(out, "imported 0 events") {
+		t.Errorf("the summary of a repeated import: %s", out)
 	}
 	if out, _ := mustRun(t, on("members", "lapsed")...); !strings.Contains(out, "ann") || strings.Contains(out, "bob") {
 		t.Errorf("members:\n%s", out)

@@ -80,7 +80,11 @@ type Counts struct {
 	Duplicates int `json:"duplicates"` // they repeat another row's user, name and id
 	Live       int `json:"live"`       // they arrived live, or are after every cutoff
 	SignIns    int `json:"signIns"`    // identify and alias calls that assign anonymous events
-	Usable     int `json:"usable"`
+	Usable     int `json:"usable"`     // they are sent to the nodes
+	// Repeated are the usable events that an earlier import gave to the same conditions.
+	Repeated int `json:"repeated"`
+	// Overlapping are the other usable events in an earlier import's period. They may be new or not.
+	Overlapping int `json:"overlapping"`
 }
 
 // target is a condition that an import may fill.
@@ -110,7 +114,7 @@ type usage struct {
 
 // Batch is the events of one import, grouped by user.
 type Batch struct {
-	// Counts has Duplicates, Live and Usable once the batch is planned.
+	// Counts is complete once the batch is planned.
 	Counts Counts
 
 	options    Options

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -32,6 +33,9 @@ type summary struct {
 	From       int64  `json:"from"`
 	Until      int64  `json:"until"` // inclusive
 	Resolution int64  `json:"resolution"`
+	// Targets is a hash of the conditions that it filled, and of their cutoffs.
+	Targets  uint64 `json:"targets"`
+	Finished bool   `json:"finished"`
 	digests
 }
 
@@ -90,6 +94,9 @@ func Period(ctx context.Context, nc *nats.Conn) (from, until int64) {
 // startSummary prepares a new usage for comparing its events with earlier imports.
 func (b *Batch) startSummary(u *usage, ev *rules.Event) {
 	u.summary = summary{Name: hash(int64(ev.Call), ev.Name), Revision: b.history.Rules().Revision(), From: membership.Never}
+	for _, t := range u.targets {
+		u.summary.Targets += hash(t.before, strconv.FormatUint(t.ID, 16))
+	}
 	for _, s := range b.earlier {
 		if s.Name != u.summary.Name {
 			continue
@@ -112,6 +119,22 @@ func (u *usage) note(at int64, d digests) {
 			c.found.add(d)
 		}
 	}
+}
+
+// imported reports whether a finished import has given the source's events of an instant to the
+// same conditions, and else whether some import may have given them to some.
+func (u *usage) imported(at int64) (surely, perhaps bool) {
+	for i := range u.earlier {
+		c := &u.earlier[i]
+		if at < c.earlier.From || at > c.earlier.Until {
+			continue
+		}
+		if c.earlier.Finished && c.found == c.earlier.digests && c.earlier.Targets == u.summary.Targets {
+			return true, false
+		}
+		perhaps = true
+	}
+	return false, perhaps
 }
 
 // earlyNames returns the names that have events before a cutoff, sorted.
@@ -151,7 +174,7 @@ func (b *Batch) checkEarlier() (warnings []Warning, err error) {
 func (c *comparison) consequence() string {
 	text := "events with an equal user, name and time count once, and all others are added"
 	if c.addsUp {
-		text += fmt.Sprintf(", except between a user's earlier ones if a lifetime sum has over %d of those", rules.ImportMarksMax)
+		text += fmt.Sprintf(", except that a lifetime sum takes none between a user's earlier ones before the newest %d", rules.ImportedMax)
 	}
 	if c.addsUp && c.earlier.Owners != 0 {
 		text += "; such a sum can count an anonymous event twice if the source now assigns it differently"
@@ -160,25 +183,30 @@ func (c *comparison) consequence() string {
 }
 
 // addSummaries appends the batch's summaries to earlier ones, in place of equal ones.
-func (b *Batch) addSummaries(all []summary) []summary {
+func (b *Batch) addSummaries(all []summary, finished bool) []summary {
 	for _, name := range b.earlyNames() {
 		s := b.usages[name].summary
-		s.Resolution = b.resolution
-		all = append(slices.DeleteFunc(all, func(old summary) bool { old.Revision = s.Revision; return old == s }), s)
+		s.Resolution, s.Finished = b.resolution, finished
+		same := func(old summary) bool { old.Revision, old.Finished = s.Revision, s.Finished; return old == s }
+		if i := slices.IndexFunc(all, same); i >= 0 {
+			s.Finished = finished || all[i].Finished
+			all = slices.Delete(all, i, i+1)
+		}
+		all = append(all, s)
 		all = all[max(0, len(all)-summariesMax):] // a source may have a name for every page
 	}
 	return all
 }
 
-// recordSummaries adds the batch to the record of imports. That precedes sending, so that
+// recordSummaries adds the batch to the record of imports. That also precedes sending, so that
 // an interrupted import is in it too.
-func (b *Batch) recordSummaries(ctx context.Context, conn *bus.Conn) error {
+func (b *Batch) recordSummaries(ctx context.Context, conn *bus.Conn, finished bool) error {
 	for {
 		all, revision, err := readSummaries(ctx, conn)
 		if err != nil {
 			return err
 		}
-		data, err := json.Marshal(b.addSummaries(all))
+		data, err := json.Marshal(b.addSummaries(all, finished))
 		if err != nil {
 			return err
 		}

@@ -2,8 +2,11 @@ package importer
 
 import (
 	"cmp"
+	"encoding/base64"
+	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"hash/fnv"
 	"slices"
 
 	"github.com/usher-audiences/usher/rules"
@@ -132,11 +135,13 @@ func (b *Batch) messages(part int, cutoffs []byte, send func(message) error) err
 // fill completes a message with as many events as fit. It returns the others, and the
 // ordinal of their first.
 func (m *message) fill(events []event, ordinal int) ([]event, int) {
-	const overhead = len(`,"99999":9999999999999,],"ingested":{},"more":false}}`)
-	var ingested []byte
+	const overhead = len(`,"99999":9999999999999,],"ingested":{},"ids":"","more":false}}`)
+	var ingested, ids []byte
+	hasIDs := false
 	n := 0
-	for ; n < len(events) && (n == 0 || len(m.payload)+len(events[n].body)+len(ingested)+overhead <= rules.EventMax); n++ {
+	for ; n < len(events) && (n == 0 || len(m.payload)+len(events[n].body)+len(ingested)+base64.StdEncoding.EncodedLen(8*(n+1))+overhead <= rules.EventMax); n++ {
 		e := &events[n]
+		ids, hasIDs = binary.BigEndian.AppendUint64(ids, idHash(e.messageID)), hasIDs || e.messageID != ""
 		m.payload = append(append(m.payload, e.body...), ',')
 		if e.copied != 0 || e.distinct {
 			ingested = fmt.Appendf(ingested, `"%d":%d,`, n, e.copied)
@@ -152,8 +157,21 @@ func (m *message) fill(events []event, ordinal int) ([]event, int) {
 	if len(ingested) > 0 {
 		m.payload = fmt.Appendf(m.payload, `,"ingested":{%s}`, ingested[:len(ingested)-1])
 	}
+	if hasIDs {
+		m.payload = append(base64.StdEncoding.AppendEncode(append(m.payload, `,"ids":"`...), ids), '"')
+	}
 	m.payload = fmt.Appendf(m.payload, `,"more":%t}}`, n < len(events))
 	return events[n:], ordinal
+}
+
+// idHash returns a messageId's entry in [rules.Import.IDs].
+func idHash(id string) uint64 {
+	if id == "" {
+		return 0
+	}
+	h := fnv.New64a()
+	_, _ = h.Write([]byte(id)) // does not fail
+	return h.Sum64()
 }
 
 func tied(a, b *record) bool { return a.at == b.at && a.call == b.call && a.name == b.name }

@@ -131,7 +131,7 @@ func (o *offline) messages(now int64, lines []string) (all []message) {
 	o.t.Helper()
 	b := o.plan(now, lines)
 	defer func() { must(o.t, b.Close()) }()
-	o.summaries = b.addSummaries(o.summaries)
+	o.summaries = b.addSummaries(o.summaries, true)
 	cutoffs, err := b.cutoffs()
 	must(o.t, err)
 	for part := range parts {
@@ -354,7 +354,7 @@ func randomTraffic(r *rand.Rand) (all []timedLine) {
 	return all
 }
 
-var seeds = flag.Uint64("import-seeds", 24, "seeds of TestImportThenLiveEqualsAllLive")
+var seeds = flag.Uint64("import-seeds", 24, "seeds of the property tests")
 
 // Whenever and however often the past is imported, the result is that of sending it live.
 func TestImportThenLiveEqualsAllLive(t *testing.T) {
@@ -387,15 +387,21 @@ func TestImportThenLiveEqualsAllLive(t *testing.T) {
 		imported.load(end, source)
 		imported.purged = len(imported.log)
 		imported.load(end, source)
-		for _, at := range []int64{end + 60_000, end + 8*day} {
-			must(t, errors.Join(live.run.Advance(at), imported.run.Advance(at)))
-			for _, key := range []membership.UserKey{"u0", "u1", "u2", "d0", "d1", "d2"} {
-				want, got := live.run.Profile(key, false), imported.run.Profile(key, false)
-				if !slices.Equal(got.Memberships, want.Memberships) || !reflect.DeepEqual(got.Values, want.Values) {
-					gotJSON, _ := json.Marshal(got)
-					wantJSON, _ := json.Marshal(want)
-					t.Fatalf("seed %d, %s:\n got %s\nwant %s\n%s", seed, key, gotJSON, wantJSON, definitions)
-				}
+		imported.expectEqual(live, end, fmt.Sprintf("seed %d\n%s", seed, definitions))
+	}
+}
+
+// expectEqual compares the profiles of random traffic with a reference, soon after its end and later.
+func (o *offline) expectEqual(reference *offline, end int64, about string) {
+	o.t.Helper()
+	for _, at := range []int64{end + 60_000, end + 8*day} {
+		must(o.t, errors.Join(reference.run.Advance(at), o.run.Advance(at)))
+		for _, key := range []membership.UserKey{"u0", "u1", "u2", "d0", "d1", "d2"} {
+			want, got := reference.run.Profile(key, false), o.run.Profile(key, false)
+			if !slices.Equal(got.Memberships, want.Memberships) || !reflect.DeepEqual(got.Values, want.Values) {
+				gotJSON, _ := json.Marshal(got)
+				wantJSON, _ := json.Marshal(want)
+				o.t.Fatalf("%s:\n got %s\nwant %s\n%s", key, gotJSON, wantJSON, about)
 			}
 		}
 	}

@@ -139,3 +139,26 @@ func TestTooManyConditionsAreRefusedBeforeSending(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestRepeatedEventsAreCounted(t *testing.T) {
+	t.Parallel()
+	const past = cutoff - 3*day + 7*second
+	o, first := newOffline(t, compile(t, 1, spent)), orderHistory(3, past)
+	expect := func(name string, source []string, repeated, overlapping int) {
+		t.Helper()
+		b := o.plan(cutoff+hour, source)
+		if must(t, b.Close()); b.Counts.Usable != len(source) || b.Counts.Repeated != repeated || b.Counts.Overlapping != overlapping {
+			t.Errorf("%s: got %+v", name, b.Counts)
+		}
+	}
+	expect("the first import", first, 0, 0)
+	o.load(cutoff, first)
+	expect("the same", first, 3, 0)
+	expect("a longer period", orderHistory(5, past), 3, 0)
+	expect("another event within", append(orderHistory(4, past), buy("other", past-second, 1)), 0, 4)
+	o.summaries[0].Finished = false
+	expect("after an interruption", first, 0, 3)
+	o.load(cutoff, first)
+	o.edit(cutoff+1, spent+recent)
+	expect("a new condition", first, 0, 3)
+}

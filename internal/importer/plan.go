@@ -25,6 +25,7 @@ type Warning struct {
 // survey is the outcome of comparing all of a source with the log.
 type survey struct {
 	duplicates, live, usable int
+	repeated, overlapping    int
 
 	digest   uint64 // of the early events
 	byID     int    // events that have the messageId of a live one
@@ -35,7 +36,7 @@ type survey struct {
 	assumed  int       // events after a cutoff that the log no longer covers
 	near     int       // events close to a cutoff that the log no longer covers
 	sums     int       // the most events of one user in a lifetime sum
-	copies   int       // the most early events of one user that arrived live
+	copies   int       // the most events of one user from the oldest early one that arrived live
 }
 
 // plan assigns the anonymous events and compares the source with the log. Nothing can be
@@ -56,6 +57,7 @@ func (b *Batch) plan() error {
 		return err
 	}
 	b.survey, b.Counts.Duplicates, b.Counts.Live, b.Counts.Usable = s, s.duplicates, s.live, s.usable
+	b.Counts.Repeated, b.Counts.Overlapping = s.repeated, s.overlapping
 	return nil
 }
 
@@ -79,7 +81,7 @@ func (b *Batch) surveyKey(s *survey, m *matching) {
 	for i := range m.events {
 		e := &m.events[i]
 		if e.usable() {
-			s.usable++
+			s.countUsable(e)
 		} else {
 			s.live++
 		}
@@ -91,7 +93,7 @@ func (b *Batch) surveyKey(s *survey, m *matching) {
 		}
 		switch {
 		case e.copied != 0 && e.early():
-			copies++
+			copies = max(copies, len(m.events)-i)
 		case e.copied != 0:
 		case slices.ContainsFunc(e.usage.targets, func(t *target) bool { return t.live < b.logBegins && max(e.at-t.live, t.live-e.at) < margin }):
 			s.near++
@@ -102,6 +104,15 @@ func (b *Batch) surveyKey(s *survey, m *matching) {
 		}
 	}
 	s.sums, s.copies = max(s.sums, sums), max(s.copies, copies)
+}
+
+func (s *survey) countUsable(e *event) {
+	s.usable++
+	if surely, perhaps := e.usage.imported(e.at); surely {
+		s.repeated++
+	} else if perhaps {
+		s.overlapping++
+	}
 }
 
 // check refuses a planned batch that cannot be sent or would probably count events twice,
@@ -128,8 +139,8 @@ func (b *Batch) check() ([]Warning, error) {
 	if s.unpaired > 0 {
 		warn("unpaired", "the source lacks %s of the event log, but has others of their user and name within a day; if those are copies, as with a wrong time zone, they count twice", countEvents(s.unpaired))
 	}
-	if s.copies > rules.ImportCopiesMax {
-		warn("many_copies", "%d events of one user also arrived live; Usher records %d, so importing them again after the retention can count the others twice", s.copies, rules.ImportCopiesMax)
+	if s.copies > rules.ImportedMax {
+		warn("many_copies", "events before a user's newest %d also arrived live; Usher does not record that, so importing them again after the retention can count them twice", rules.ImportedMax)
 	}
 	if unchecked := b.unchecked(); unchecked != "" {
 		warn("unchecked", "%s", unchecked)

@@ -102,11 +102,7 @@ func Run(ctx context.Context, svc *control.Service, cfg *Config) (*Report, error
 
 func (c *Config) read(ctx context.Context, b *Batch) error {
 	counts := &b.Counts
-	_, err := c.Source.Read(ctx, func(row source.Row) error {
-		line, err := []byte(nil), row.Bad
-		if err == nil {
-			line, err = c.Columns.Line(row.Object)
-		}
+	err := c.eachLine(ctx, func(line []byte, err error) error {
 		if err != nil {
 			err = b.Reject(err)
 		} else if err = b.Add(line); !errors.Is(err, ErrInvalid) {

@@ -89,7 +89,7 @@ func (s *Sender) Send(ctx context.Context, b *Batch) (*Result, error) {
 	if err := run.resume(ctx, fmt.Sprintf("%d-%x-%x", revision, hash(0, string(cutoffs), string(b.options.Similar)), b.survey.digest)); err != nil {
 		return nil, err
 	}
-	if err := b.recordSummaries(ctx, s.Conn); err != nil {
+	if err := b.recordSummaries(ctx, s.Conn, false); err != nil {
 		return nil, fmt.Errorf("record the import: %w", err)
 	}
 	result := &Result{Resumed: run.done.Events}
@@ -104,6 +104,9 @@ func (s *Sender) Send(ctx context.Context, b *Batch) (*Result, error) {
 	}
 	if err := run.awaitNodes(ctx); err != nil {
 		return nil, err
+	}
+	if err := b.recordSummaries(ctx, s.Conn, true); err != nil {
+		return nil, fmt.Errorf("record the import: %w", err)
 	}
 	added, endsEarly := b.coverage()
 	result.EndsEarly = endsEarly

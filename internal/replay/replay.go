@@ -88,7 +88,7 @@ func (r *replay) send(ctx context.Context, e eventlog.Line) error {
 	}
 	if at := e.Timestamp.UnixMilli(); !r.cfg.ShiftToNow && r.cfg.ImportedFrom <= at && at <= r.cfg.ImportedUntil {
 		r.cfg.ImportedUntil = 0 // warn once
-		r.cfg.Warn("warning: usher import has loaded events of this period; copies of them count twice if they are anonymous or have other times")
+		r.cfg.Warn("warning: usher import has loaded events of this period; a copy counts twice unless it has the same messageId or time")
 	}
 	payload := e.Payload
 	if r.cfg.ShiftToNow {

@@ -28,6 +28,9 @@ const (
 	ReasonSignIn = "sign_in_refused"
 	// ReasonPlaceholder is that of a message whose key is one of the [Placeholders].
 	ReasonPlaceholder = "placeholder_id"
+	// ReasonImportOverlap is that of an event or a merge of which the user's state cannot tell
+	// whether it repeats imported events. The event does not count; the merge is made.
+	ReasonImportOverlap = "import_overlap"
 )
 
 // Rejection is the error of a message that cannot be used. It is stored in

@@ -1,6 +1,7 @@
 package servers_test
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"regexp"
@@ -19,7 +20,7 @@ import (
 )
 
 // TestShardsOnFiveServers checks that no server holds more than 70% of the snapshots: in a new
-// installation, after the moves that doctor names, and after a migration by two nodes at once.
+// installation, after its own moves and those that doctor names, and after a migration by two nodes at once.
 func TestShardsOnFiveServers(t *testing.T) {
 	t.Parallel()
 	const partitions, users = 8, 800
@@ -44,13 +45,12 @@ func TestShardsOnFiveServers(t *testing.T) {
 	store(layout)
 	wantSpread("new")
 
-	// Replace shards until one server has too many.
-	for shard := 0; !examine(t, c, "operator").has(bus.Warning, "shards", "", "share of the snapshots"); shard++ {
-		held, _ := snapshotsHeld(t, js, layout)
-		on := holders(t, js, layout.Stream(shard%8))
-		from := slices.MinFunc(on, func(a, b string) int { return int(held[a]) - int(held[b]) }) //nolint:gosec // they are small
-		evacuate(t, js, layout.Stream(shard%8), from)
-	}
+	overload(t, c, js, layout)
+	restored := openWith(t, c, 0, partitions, 3)
+	restored.Restoration().BalanceShards(t.Context(), &bus.Installation{Partitions: partitions, SnapshotShards: 8, Replicas: 3})
+	wantSpread("balanced as by a restore")
+
+	overload(t, c, js, layout)
 	remedy := regexp.MustCompile(`EVACUATE\.(\w+)' '\{"peer":"(\w+)"\}'`)
 	for {
 		found := examine(t, c, "operator")
@@ -78,10 +78,14 @@ func TestShardsOnFiveServers(t *testing.T) {
 	wantSpread("migrated")
 }
 
-func holders(t *testing.T, js jetstream.JetStream, stream string) []string {
+// overload moves shards off the servers that hold the least, until doctor warns.
+func overload(t *testing.T, c *servers.Cluster, js jetstream.JetStream, layout subject.SnapshotLayout) {
 	t.Helper()
-	on, _ := placementOf(t, js, stream, "")
-	return on
+	for p := 0; !examine(t, c, "operator").has(bus.Warning, "shards", "", "share of the snapshots"); p++ {
+		held, _ := snapshotsHeld(t, js, layout)
+		on, _ := placementOf(t, js, layout.Stream(p), "")
+		evacuate(t, js, layout.Stream(p), slices.MinFunc(on, func(a, b string) int { return cmp.Compare(held[a], held[b]) }))
+	}
 }
 
 // placementOf waits until a stream is on three servers other than one, and counts its messages.

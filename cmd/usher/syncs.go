@@ -171,6 +171,10 @@ that is not applied yet. Each row is printed as a JSON object. Nothing is sent.`
 				if err != nil {
 					return usagef("%w", err)
 				}
+				// The node would report an error and its excerpt on one line, without the file's name.
+				if _, err := resourceKinds().Parse(map[string][]byte{args[0]: text}); err != nil {
+					return err
+				}
 				request.Name, request.Text = "", string(text)
 			}
 			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {

@@ -24,6 +24,7 @@ func TestStoredSync(t *testing.T) {
 		code          int
 	}{
 		{"syncs preview " + crm, `{"key":"u1","traits":{"plan":"pro"}}`, exitOK},
+		{"syncs preview " + write(t, "bad.yaml", "sync: crm\ndirectory: exports\npth: people.csv\nkey: id\n"), `bad.yaml:3:1: .*\n +3 \| pth: people.csv\n`, exitUsage},
 		{"apply " + crm + " " + others, ``, exitOK},
 		{"syncs run crm --json", `"updated":1,`, exitOK},
 		{"syncs run lost", `lost.csv`, exitFailed},

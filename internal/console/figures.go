@@ -22,12 +22,22 @@ type figures struct {
 	Alarms     uint64        `json:"alarms"`
 	Rejected   uint64        `json:"rejected"`
 	Seen       uint64        `json:"seen"` // events since the nodes started
+
+	// PeopleSince is when the count of People last restarted, in Unix milliseconds, if that
+	// was less than 5 minutes ago. A partition's new owner counts from 0.
+	PeopleSince int64 `json:"peopleSince,omitempty"`
 }
+
+// peopleWindow is the period that a node's count of active users covers.
+const peopleWindow = 5 * time.Minute
 
 func figuresOf(s *node.ClusterStatus, now time.Time, recent time.Duration) figures {
 	f := figures{
 		At: now.UnixMilli(), Recent: recent.Milliseconds(), People: s.Total.Present, Waiting: s.Total.Lag,
 		Latency: s.Latency, Ready: s.Ready, Nodes: len(s.Members), Rejected: s.Total.Rejected, Seen: s.Total.Messages,
+	}
+	if h := s.LastHandOver; h != nil && now.Sub(time.UnixMilli(h.At)) < peopleWindow {
+		f.PeopleSince = h.At
 	}
 	for i := range s.Members {
 		f.Events += s.Members[i].Rates.Messages

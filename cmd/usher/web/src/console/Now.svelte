@@ -43,7 +43,7 @@
 <h1 class="unseen">Overview</h1>
 {#if f}
   <dl class="figures">
-    <div><dt>Active users<span class="long">, last 5 min</span></dt><dd class="figure">{number(f.people)}</dd></div>
+    <div><dt>Active users<span class="long">, {f.peopleSince ? `since ${clock(f.peopleSince).slice(0, 5)}` : 'last 5 min'}</span></dt><dd class="figure">{number(f.people)}</dd></div>
     <div class="events" class:curved={rates.length > 1}>
       <dt>Events per second{#if rates.length > 1}<span>, since {clock(live.day.at[0]!).slice(0, 5)}</span>{/if}</dt>
       <dd class="figure">{rate(f.events)}</dd>

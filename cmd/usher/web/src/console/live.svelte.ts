@@ -82,6 +82,7 @@ export interface Figures {
   at: number
   recent: number
   people: number
+  peopleSince?: number
   events: number
   changes: number
   waiting: number

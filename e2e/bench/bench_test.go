@@ -149,17 +149,3 @@ func BenchmarkWindowExit(b *testing.B) {
 	defer seen.mu.Unlock()
 	report(b, late, "late")
 }
-
-type event struct {
-	subject string
-	payload []byte
-}
-
-func publish(b *testing.B, nc *nats.Conn, events []event) {
-	b.Helper()
-	all := make([]workload.Event, len(events))
-	for i, e := range events {
-		all[i] = workload.Event{Subject: e.subject, Payload: e.payload}
-	}
-	publishAll(b, nc, all)
-}

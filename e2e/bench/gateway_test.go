@@ -14,51 +14,8 @@ import (
 	"github.com/usher-audiences/usher/internal/workload"
 )
 
-const (
-	// batch is how many events a request brings.
-	batch = 100
-	// senders is how many requests are under way at a time.
-	senders = 16
-)
-
-// BenchmarkGateway sends b.N events to a gateway in batches of 100, as server SDKs
-// do, and waits until every one is done.
-func BenchmarkGateway(b *testing.B) {
-	n := start(b, benchmarkSet(b), 0, 0)
-	g, err := gateway.New(gateway.Config{Log: n.Conn()})
-	check(b, err)
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	check(b, err)
-	server := gateway.Serve(l, g, n.Conn().Connected, nil)
-	defer func() { check(b, server.Stop(b.Context(), 0, func() error { return nil })) }()
-	bodies := make(chan []byte, b.N/batch+1)
-	load := workload.NewLoad(1, users)
-	for left := b.N; left > 0; left -= batch {
-		events := make([][]byte, min(left, batch))
-		for i := range events {
-			events[i] = load.Next().Payload
-		}
-		bodies <- fmt.Appendf(nil, `{"batch": [%s], "sentAt": %q}`, bytes.Join(events, []byte(",")), time.Now().Format(time.RFC3339Nano))
-	}
-	close(bodies)
-	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: senders}}
-	b.ResetTimer()
-	used := processorTime(b)
-	var sending sync.WaitGroup
-	for range senders {
-		sending.Go(func() {
-			for body := range bodies {
-				fetch(b, client, http.MethodPost, "http://"+l.Addr().String()+"/v1/batch", body)
-			}
-		})
-	}
-	sending.Wait()
-	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "acknowledged/s")
-	n.await(b, func() bool { return n.done(b.N) })
-	b.StopTimer()
-	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "events/s")
-	b.ReportMetric(float64((processorTime(b)-used).Nanoseconds())/1000/float64(b.N), "cpu-us/event")
-}
+// senders is how many requests are under way at a time.
+const senders = 16
 
 // fetch asks and wants 200.
 func fetch(b *testing.B, client *http.Client, method, url string, body []byte) {

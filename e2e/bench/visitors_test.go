@@ -20,6 +20,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/program"
 	"github.com/usher-audiences/usher/e2e/servers"
+	"github.com/usher-audiences/usher/internal/workload"
 )
 
 var (
@@ -58,10 +59,10 @@ func BenchmarkVisitors(b *testing.B) {
 	node := program.Start(b, cmd)
 	node.Await(b, node.Err, "usher is ready")
 
-	events := make([]event, b.N)
+	events := make([]workload.Event, b.N)
 	for i := range events {
 		id := fmt.Sprintf("%08x-7b1d-4c52-9e3a-5f60c8d2a417", i)
-		events[i] = event{"events." + id, fmt.Appendf(nil,
+		events[i] = workload.Event{Subject: "events." + id, Payload: fmt.Appendf(nil,
 			`{"type":"track","event":"Product Viewed","anonymousId":%q,"messageId":"m-%[1]s","properties":{"product_id":"p-%d"}}`, id, i%1000)}
 	}
 	nc := cluster.Connect(b, "usher")
@@ -70,7 +71,7 @@ func BenchmarkVisitors(b *testing.B) {
 	transitions, err := js.Stream(b.Context(), subject.StreamTransitions)
 	check(b, err)
 	b.ResetTimer()
-	publish(b, nc, events)
+	publishAll(b, nc, events)
 	// The nodes' counter leaves out a transition that was stored after its publish timed out.
 	for want := uint64(3 * b.N); ; { //nolint:gosec // counts are not negative
 		info, err := transitions.Info(b.Context())

@@ -145,7 +145,7 @@ func commandLayers() map[string][]string {
 		"internal/definitionfile": {},
 		"internal/tracing":        {"actors", "actors/partition", "bus/subject", "rules/membership"},
 		"internal/workload":       withRules(".", "bus/subject", "actors/session"),
-		"internal/bench":          withEngine("cluster/node", "cluster/recorded", "deploy", "internal/tuning", "internal/workload"),
+		"internal/bench":          withEngine("cluster/node", "cluster/recorded", "deploy", "internal/ingest", "internal/tuning", "internal/workload"),
 		"internal/listener":       {"bus/embedded"},
 		"internal/ingress":        {"bus", "bus/gateway", "internal/feed", "internal/ofrep"},
 	}

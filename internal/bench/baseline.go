@@ -14,6 +14,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/ingest"
 	"github.com/usher-audiences/usher/internal/workload"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -45,6 +46,10 @@ func (c *child) startBaseline(ctx context.Context) (func() status, error) {
 		return nil, err
 	}
 	if _, err := conn.Install(ctx, bus.Installation{Partitions: c.Partitions}); err != nil {
+		return nil, err
+	}
+	// Without a receiver, the SDK would fall back to plain publishes.
+	if _, err := ingest.Receive(conn.NATS(), ingest.ReceiverConfig{Partitions: c.Partitions, Now: conn.Now}); err != nil {
 		return nil, err
 	}
 	b := &baseline{child: c, seen: make([]atomic.Bool, len(c.Transitions))}

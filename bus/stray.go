@@ -13,6 +13,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/ingest"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -41,7 +42,7 @@ func (c *Conn) RefuseStrays() error {
 }
 
 func (c *Conn) refuseStray(m *nats.Msg) {
-	if m.Reply == "" {
+	if m.Reply == "" || ingest.IsDiscovery(m) {
 		return
 	}
 	refusal := &apiError{Code: 400, ErrCode: codeNotMatching, Description: "no stream is expected to store it"}

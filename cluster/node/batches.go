@@ -1,14 +1,21 @@
 package node
 
 import (
+	"context"
+	"errors"
+	"sync"
+
+	"github.com/nats-io/nats.go"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/usher-audiences/usher/internal/ingest"
+	"github.com/usher-audiences/usher/internal/natsconf"
 )
 
 // receiveBatches starts storing producers' batches, and registers their metric.
 func receiveBatches(n *Node) (*ingest.Receiver, error) {
-	r, err := ingest.Receive(n.conn.NATS(), ingest.ReceiverConfig{Partitions: n.installation.Partitions, Now: n.conn.Now})
+	files := &natsFiles{nc: n.conn.NATS()}
+	r, err := ingest.Receive(files.nc, ingest.ReceiverConfig{Partitions: n.installation.Partitions, Now: n.conn.Now, Permitted: files.current})
 	if err != nil {
 		return nil, err
 	}
@@ -16,4 +23,26 @@ func receiveBatches(n *Node) (*ingest.Receiver, error) {
 		prometheus.CounterOpts{Name: "usher_batched_messages_total", Help: "Events and trait updates that this node stored from producers' batches."},
 		func() float64 { return float64(r.Stored()) }))
 	return r, nil
+}
+
+// natsFiles checks the server's configuration files. An older server logs each check, so
+// that result is kept until the next reconnect.
+type natsFiles struct {
+	nc *nats.Conn
+
+	mu         sync.Mutex
+	outdated   bool
+	reconnects uint64
+}
+
+func (f *natsFiles) current() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	reconnects := f.nc.Stats().Reconnects
+	if f.outdated && reconnects == f.reconnects {
+		return false
+	}
+	err := natsconf.Check(context.Background(), f.nc)
+	f.outdated, f.reconnects = errors.Is(err, natsconf.ErrOutdated), reconnects
+	return err == nil
 }

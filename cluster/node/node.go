@@ -367,6 +367,9 @@ func (n *Node) Stop(ctx context.Context) error {
 }
 
 func (n *Node) shutDown(ctx context.Context) error {
+	if n.services != nil {
+		n.services.batches.Drain()
+	}
 	n.end()
 	n.running.Wait()
 	err := n.drain(ctx)

@@ -98,7 +98,8 @@ func runScenario(t *testing.T, p plan, random *rand.Rand) {
 	in.produce()
 	in.makeFaults(p)
 	in.producers.await()
-	t.Logf("%d events stored, %d sent again, %d faults, %v", in.producers.stored.Load(), in.producers.retried.Load(), in.faults, time.Since(began).Round(time.Second))
+	t.Logf("%d events stored, %d messages in batches, %d sent again, %d faults, %v",
+		in.producers.stored.Load(), in.producers.batched.Load(), in.producers.retried.Load(), in.faults, time.Since(began).Round(time.Second))
 	in.heal()
 	in.awaitQuiet()
 	in.judge(consumer)

@@ -45,6 +45,7 @@ type producers struct {
 	sent    atomic.Int64
 	stored  atomic.Int64
 	retried atomic.Int64
+	batched atomic.Int64 // messages that nodes acknowledged in batches
 	running sync.WaitGroup
 
 	mu      sync.Mutex
@@ -79,6 +80,7 @@ func (in *installation) produce() {
 		random := rand.New(rand.NewPCG(in.random.Uint64(), uint64(i)))
 		p.running.Go(func() { p.lane(ctx, lane, random) })
 	}
+	p.startGateways(ctx)
 	p.running.Go(func() { p.pace(ctx, order) })
 	in.producers = p
 }
@@ -106,7 +108,7 @@ func (p *producers) pace(ctx context.Context, random *rand.Rand) {
 			window := max(1, min(*users/2, int(p.speed.Load())))
 			user := (number / *perUser + random.IntN(window)) % *users
 			select {
-			case p.lanes[user%lanes] <- event{number, "u" + strconv.Itoa(user)}:
+			case p.laneOf(user) <- event{number, "u" + strconv.Itoa(user)}:
 			case <-ctx.Done():
 				return
 			}
@@ -165,6 +167,9 @@ func (p *producers) await() {
 	p.running.Wait()
 	if got := p.stored.Load(); got != int64(p.total) {
 		p.in.t.Fatalf("%d of %d events were stored", got, p.total)
+	}
+	if p.batched.Load() == 0 {
+		p.in.t.Error("no event was stored from a batch")
 	}
 }
 

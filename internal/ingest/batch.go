@@ -6,11 +6,9 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
 )
@@ -35,10 +33,11 @@ var forever = time.Unix(1<<40, 0)
 
 // route is a sender's knowledge of whether nodes accept batches of one kind.
 type route struct {
-	heard   time.Time // of the latest response; zero if batches are not accepted
-	clock   time.Time // the servers' time in that response
-	probeAt time.Time // the earliest time of the next probe
-	misses  int       // unanswered probes in a row
+	discovered bool      // a node has responded to a discovery request
+	heard      time.Time // of the latest response; zero if batches are not accepted
+	clock      time.Time // the servers' time in that response
+	probeAt    time.Time // the earliest time of the next probe
+	misses     int       // unanswered probes in a row
 
 	candidates int     // messages of the current dispatch that could be batched
 	items      []*item // of the batch being filled
@@ -61,30 +60,12 @@ func (s *Sender) route(kind subject.Kind) *route {
 
 // batch is a batch that awaits its response. A probe is a batch without items.
 type batch struct {
-	route    *route
-	items    []*item
-	sent     time.Time
-	expires  time.Time
-	deadline time.Time
-}
-
-// IsProbe reports whether err is the server's refusal of a batch subject. Older
-// configuration files cause one per connection, which an error handler need not log.
-func IsProbe(err error) bool {
-	return errors.Is(err, nats.ErrPermissionViolation) && strings.HasPrefix(deniedSubject(err), "usher.batch.")
-}
-
-// probe asks with an empty batch whether a node accepts batches, unless that is known.
-func (s *Sender) probe(kind subject.Kind, now time.Time) {
-	r := s.route(kind)
-	if r.usable(now) || now.Before(r.probeAt) {
-		return
-	}
-	deadline := now.Add(attemptTimeout)
-	r.stop(deadline.Add(batchPause))
-	if id, err := s.request(&nats.Msg{Subject: Subject(kind)}); err == nil {
-		s.batches[id] = &batch{route: r, sent: now, expires: now, deadline: deadline}
-	}
+	kind      subject.Kind
+	discovery bool
+	items     []*item
+	sent      time.Time
+	expires   time.Time
+	deadline  time.Time
 }
 
 // batchable returns how many of a lane's next messages can go into one batch, and their size.
@@ -120,7 +101,7 @@ func (s *Sender) sendBatch(r *route, now time.Time) {
 	}
 	timeout := s.timeout.Current()
 	expiry := min(timeout, expiryMax)
-	b := &batch{route: r, items: r.items, sent: now, expires: now.Add(expiry + grace), deadline: now.Add(timeout + grace)}
+	b := &batch{kind: r.items[0].Kind, items: r.items, sent: now, expires: now.Add(expiry + grace), deadline: now.Add(timeout + grace)}
 	r.items, r.size = nil, 0
 	slices.SortFunc(b.items, bySeq)
 	s.body = s.body[:0]
@@ -129,7 +110,7 @@ func (s *Sender) sendBatch(r *route, now time.Time) {
 	}
 	// The clock was read before its response arrived, so this errs toward expiring early.
 	expires := r.clock.Add(now.Sub(r.heard) + expiry)
-	id, err := s.request(&nats.Msg{Subject: Subject(b.items[0].Kind), Data: s.body, Header: nats.Header{
+	id, err := s.request(&nats.Msg{Subject: Subject(b.kind), Data: s.body, Header: nats.Header{
 		headerExpires: {strconv.FormatInt(expires.UnixMilli(), 10)},
 		headerTimeout: {strconv.FormatInt(timeout.Milliseconds(), 10)},
 	}})
@@ -146,7 +127,12 @@ func (s *Sender) batchAnswered(b *batch, m *nats.Msg, now time.Time) {
 		s.failBatch(b, err, now)
 		return
 	}
-	r := b.route
+	r := s.route(b.kind)
+	if b.discovery {
+		r.discovered, r.probeAt = true, now
+		s.probe(b.kind, now)
+		return
+	}
 	if len(b.items) == 0 || r.usable(now) {
 		r.heard, r.clock, r.misses = now, result.clock, 0
 	}
@@ -163,19 +149,9 @@ func (s *Sender) batchAnswered(b *batch, m *nats.Msg, now time.Time) {
 	}
 }
 
-func (s *Sender) batchTimedOut(b *batch, now time.Time) {
-	s.failBatch(b, jetstream.ErrAsyncPublishTimeout, now)
-	if r := b.route; len(b.items) == 0 && s.denials.at.After(b.sent) {
-		r.stop(forever) // until the next reconnect
-	} else if len(b.items) == 0 {
-		r.misses++
-		r.stop(now.Add(batchPause << min(r.misses, 8)))
-	}
-}
-
 // failBatch has a batch's messages retried, which are plain publishes.
 func (s *Sender) failBatch(b *batch, err error, now time.Time) {
-	b.route.stop(now.Add(batchPause))
+	s.route(b.kind).stop(now.Add(batchPause))
 	for _, it := range b.items {
 		s.settle(it, err, now)
 	}

@@ -45,7 +45,7 @@ func (s *Sender) failDenied(now time.Time) {
 	if s.denials.last = err; !errors.Is(err, nats.ErrPermissionViolation) {
 		return
 	}
-	if s.denials.at = now; deniedKind(err) == "" {
+	if s.denials.at = now; IsProbe(err) || deniedKind(err) == "" {
 		return
 	}
 	s.denials.latest, s.denials.seen = err, now

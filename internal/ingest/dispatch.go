@@ -84,7 +84,10 @@ func (s *Sender) expire(now time.Time) {
 	for id, b := range s.batches {
 		if now.After(b.deadline) {
 			delete(s.batches, id)
-			s.batchTimedOut(b, now)
+			s.failBatch(b, jetstream.ErrAsyncPublishTimeout, now)
+			if len(b.items) == 0 {
+				s.probeTimedOut(b, now)
+			}
 		}
 	}
 }

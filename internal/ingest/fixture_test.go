@@ -126,7 +126,11 @@ func inboxOf(user string) string {
 func (f *fixture) node() *Receiver {
 	f.Helper()
 	nc := f.connect("usher")
-	r, err := Receive(nc, ReceiverConfig{Partitions: partitions, Now: func() time.Time { return time.Now().Add(time.Hour) }})
+	r, err := Receive(nc, ReceiverConfig{
+		Partitions: partitions,
+		Now:        func() time.Time { return time.Now().Add(time.Hour) },
+		Permitted:  func() bool { return strings.Contains(f.config, "usher.batch") },
+	})
 	f.must(err)
 	f.must(nc.Flush())
 	return r

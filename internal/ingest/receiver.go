@@ -25,21 +25,24 @@ const (
 	unacknowledgedMax = 32 * batchMessagesMax // further batches are refused
 )
 
-// ReceiverConfig configures a [Receiver]. Both fields are required.
+// ReceiverConfig configures a [Receiver].
 type ReceiverConfig struct {
 	Partitions int
 	Now        func() time.Time // the servers' clock
+	// Permitted reports whether the server lets other accounts send batches. Nil means yes.
+	Permitted func() bool
 }
 
 // Receiver stores the messages of batches in the logs. Any number may run at once.
 type Receiver struct {
-	nc     *nats.Conn
-	config ReceiverConfig
-	inbox  string
-	acks   *nats.Subscription
-	subs   []*nats.Subscription
-	stored atomic.Uint64
-	active sync.WaitGroup // accepted batches without a response
+	nc          *nats.Conn
+	config      ReceiverConfig
+	inbox       string
+	acks        *nats.Subscription
+	subs        []*nats.Subscription
+	discoveries [2]*nats.Subscription
+	stored      atomic.Uint64
+	active      sync.WaitGroup // accepted batches without a response
 
 	mu             sync.Mutex
 	draining       bool
@@ -74,7 +77,7 @@ func (r *Receiver) subscribe() (err error) {
 	if err := r.acks.SetPendingLimits(-1, -1); err != nil { // unacknowledgedMax bounds them
 		return err
 	}
-	for _, kind := range []subject.Kind{subject.KindEvents, subject.KindTraits} {
+	for i, kind := range []subject.Kind{subject.KindEvents, subject.KindTraits} {
 		h := &handler{Receiver: r, logs: make([]string, r.config.Partitions)}
 		for p := range h.logs {
 			h.logs[p] = subject.Log(p, kind)
@@ -85,6 +88,10 @@ func (r *Receiver) subscribe() (err error) {
 		}
 		r.subs = append(r.subs, sub)
 		if err := sub.SetPendingLimits(queuedBatchesMax, queuedBytesMax); err != nil {
+			return err
+		}
+		// Not subject.Queue, whose other members refuse messages on the subject of no key.
+		if r.discoveries[i], err = r.nc.QueueSubscribe(string(kind)+discoverySuffix, "batches", r.discover); err != nil {
 			return err
 		}
 	}
@@ -106,8 +113,8 @@ func (r *Receiver) Drain() {
 func (r *Receiver) Close() {
 	r.Drain()
 	r.active.Wait()
-	for _, sub := range r.subs {
-		_ = sub.Drain() // fails only if the connection is closed
+	for _, sub := range slices.Concat(r.subs, r.discoveries[:]) {
+		_ = sub.Drain() // fails if there is no subscription or connection
 	}
 	_ = r.acks.Unsubscribe()
 }

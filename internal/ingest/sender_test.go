@@ -164,21 +164,16 @@ func TestFallback(t *testing.T) {
 			if repeats := f.audit(&l); repeats > 0 || counted.answered != l.total {
 				t.Errorf("%d repeats and %d plain acknowledgements, want 0 and %d", repeats, counted.answered, l.total)
 			}
-			s.update(func(time.Time) {
-				if name != "old files" && len(s.batches) > 0 {
-					t.Error("a batch or probe got no response")
-				}
-			})
 			f.mu.Lock()
 			defer f.mu.Unlock()
-			if len(f.errors) > 1 || len(f.errors) == 1 && (name != "old files" || !IsProbe(f.errors[0])) {
+			if len(f.errors) > 0 {
 				t.Errorf("errors of the connections: %v", f.errors)
 			}
 		})
 	}
 }
 
-// countingTimeout counts responses.
+// countingTimeout counts responses. A message that waited for its timeout would fail the test.
 type countingTimeout struct{ answered int }
 
 func (*countingTimeout) Current() time.Duration   { return waitMax }
@@ -187,9 +182,11 @@ func (*countingTimeout) Missed(time.Time)         {}
 
 func TestDeniedProbeIsNotRepeated(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, firstRelease)
+	f := newFixture(t, func(config string) string { return strings.Replace(config, `  "usher.batch.events.>"`, "", 1) })
+	f.node()
 	s := f.sender("producer", Config{})
 	f.storeAll(s, new(load).events(batchMin, 1)...)
+	f.until("the probe is denied", func() bool { return IsProbe(s.nc.LastError()) })
 	s.update(func(now time.Time) {
 		s.failDenied(now)
 		s.expire(now.Add(time.Hour))

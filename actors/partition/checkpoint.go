@@ -17,13 +17,21 @@ type round struct {
 // loadWorth is how many messages a replay steps in the time in which it loads a session.
 const loadWorth = 16
 
+// repeatsMin is the number of messages per dirty key from which a round waits for a replay of
+// twice the length. Most messages then go to keys that are dirty already, so an early round
+// would rewrite the same snapshots, and the next owner would load those keys in any case.
+const repeatsMin = 2
+
 // roundDue begins a round if it is worth it. A checkpoint is there to spare whoever
 // takes over a replay, so it goes by how long that would take: a round costs a write
 // for each session that was touched, and most of those touched lately are touched again.
 func (m *Machine) roundDue() {
 	above := int64(m.floor().seq - m.checkpoint.Seq) //nolint:gosec // less than nothing after a lost tail
-	replay := int64(len(m.dirty)) + above/loadWorth
-	if replay >= int64(m.cfg.RoundWorth) || m.now-m.roundAt >= int64(m.cfg.RoundWait) || m.dropped.first > 0 {
+	keys, worth := int64(len(m.dirty)), int64(m.cfg.RoundWorth)
+	if above >= repeatsMin*keys {
+		worth *= 2
+	}
+	if keys+above/loadWorth >= worth || m.now-m.roundAt >= int64(m.cfg.RoundWait) || m.dropped.first > 0 {
 		m.startRound()
 	}
 }

@@ -64,11 +64,9 @@ func BenchmarkIngest(b *testing.B) {
 		in.await(b, read+uint64(*ingestWarm)) //nolint:gosec // a count
 		for i, phase := range phases {
 			results[i] = append(results[i], in.measure(b, phase, load, count))
+			b.Log(comparison(phase, builds[:len(results[i])], results[i]))
 		}
 		in.stop(b)
-	}
-	for i, phase := range phases {
-		b.Log(comparison(phase, builds, results[i]))
 	}
 }
 

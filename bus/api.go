@@ -233,9 +233,15 @@ func (c *Conn) purge(ctx context.Context, stream, subj string, seq uint64) (uint
 // eraseMessage removes one message and overwrites it on disk. It is fine if
 // there is none.
 func (c *Conn) eraseMessage(ctx context.Context, stream string, seq uint64) error {
+	return c.deleteMessage(ctx, stream, seq, true)
+}
+
+// deleteMessage removes one message, if it is there. Overwriting it rewrites its file.
+func (c *Conn) deleteMessage(ctx context.Context, stream string, seq uint64, overwrite bool) error {
 	body := struct {
-		Seq uint64 `json:"seq"`
-	}{seq}
+		Seq     uint64 `json:"seq"`
+		NoErase bool   `json:"no_erase,omitempty"`
+	}{seq, !overwrite}
 	err := c.call(ctx, &c.gates.api, apiMessageDelete+stream, body, nil)
 	if isCode(err, codeNoSequence) || isCode(err, codeDeleteFailed) && isGone(err) {
 		return nil

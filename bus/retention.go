@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,7 +15,6 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
-	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // Retention says how long what is kept.
@@ -123,7 +121,7 @@ func (b *Bus) Retain(ctx context.Context, r Retention) error {
 // forget forgets p's keys, and exits with the first partition.
 func (b *Bus) forget(ctx context.Context, r Retention, p int) {
 	if p == 0 {
-		if n, err := b.ForgetExits(ctx, time.Now().Add(-r.ForgetExits)); err != nil && ctx.Err() == nil {
+		if n, err := b.forgetExpiredExits(ctx, &r); err != nil && ctx.Err() == nil {
 			b.log.Error("could not purge expired exits; retrying tomorrow", "forgotten", n, "err", err)
 		}
 	}
@@ -220,28 +218,6 @@ func (c *Conn) firstSince(ctx context.Context, stream string, since time.Time) (
 	return p.start, nil
 }
 
-// ForgetExits purges the registers whose last transition is an exit stored
-// before an instant, up to and including that exit, and returns how many. A
-// register found empty is continued with its n.
-func (b *Bus) ForgetExits(ctx context.Context, before time.Time) (int, error) {
-	state, err := b.streamState(ctx, subject.StreamTransitions)
-	if err != nil {
-		return 0, fmt.Errorf("look for exits: %w", err)
-	}
-	var exits []place
-	cfg := consumerConfig{Deliver: deliverLast, Filters: []string{subject.TransitionsAll, subject.ShadowAll}, Long: true}
-	err = b.sweep(ctx, subject.StreamTransitions, cfg, state.Last, func(m *nats.Msg, meta metadata) error {
-		if meta.time < before.UnixNano() && isExit(m.Data) {
-			exits = append(exits, place{strings.Clone(m.Subject), meta.seq})
-		}
-		return nil
-	})
-	if err != nil {
-		return 0, fmt.Errorf("look for exits: %w", err)
-	}
-	return b.purgeUpTo(ctx, subject.StreamTransitions, exits)
-}
-
 // place is one message of a stream.
 type place struct {
 	subject string
@@ -251,23 +227,27 @@ type place struct {
 // purgeUpTo removes each of the messages, and what is older on its subject. A
 // later one stays. It returns how many were dealt with.
 func (b *Bus) purgeUpTo(ctx context.Context, stream string, places []place) (int, error) {
-	for i, at := range places {
+	var purged atomic.Int64
+	err := removeEach(ctx, places, func(ctx context.Context, at place) error {
 		if _, err := b.purge(ctx, stream, at.subject, at.seq+1); err != nil {
-			return i, fmt.Errorf("purge %s at %s: %w", at.subject, strconv.FormatUint(at.seq, 10), err)
+			return fmt.Errorf("purge %s at %d: %w", at.subject, at.seq, err)
 		}
-	}
-	return len(places), nil
+		purged.Add(1)
+		return nil
+	})
+	return int(purged.Load()), err
 }
 
 // ForgetKeys removes the snapshots of those of p's keys that had been silent for
-// so long at the checkpoint ([partition.Forgettable]), up to [forgetMax], and
-// returns how many.
+// so long at the checkpoint ([partition.Forgettable]), and returns how many.
 func (b *Bus) ForgetKeys(ctx context.Context, p int, silent audience.Millis) (forgotten int, err error) {
-	err = b.persevere(ctx, b.cfg.Patience, "purge expired users", func() error {
-		n, err := b.forgetKeys(ctx, p, silent)
-		forgotten += n
-		return err
-	})
+	for n := forgetMax; n == forgetMax && err == nil; {
+		err = b.persevere(ctx, b.cfg.Patience, "purge expired users", func() (err error) {
+			n, err = b.forgetKeys(ctx, p, silent)
+			forgotten += n
+			return err
+		})
+	}
 	return forgotten, err
 }
 
@@ -306,5 +286,3 @@ func (b *Bus) forgetKeys(ctx context.Context, p int, silent audience.Millis) (in
 	}
 	return forgotten, err
 }
-
-func isExit(data []byte) bool { return kindOf(data) == membership.Exited }

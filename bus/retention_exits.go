@@ -1,0 +1,144 @@
+package bus
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// Expired membership records are deleted message by message, in stream order. A purge by subject
+// would visit every file between a record's first and last message, and make the server recount
+// the backlog of every consumer.
+
+const (
+	// exitsMax is how many records are deleted in one pass. Each takes about 60 bytes of memory.
+	exitsMax = 1_000_000
+	// removalsMax is how many deletions or purges are in flight.
+	removalsMax = 8
+)
+
+// exitCutoffs are the instants before which a stored exit has expired.
+type exitCutoffs struct {
+	all       time.Time
+	anonymous time.Time // for exits without a user id; not before all
+}
+
+func (c exitCutoffs) expired(data []byte, stored time.Time) bool {
+	var t struct{ Type, Key, UserID, AnonymousID string }
+	if json.Unmarshal(data, &t) != nil || t.Type != membership.Exited.String() {
+		return false
+	}
+	return stored.Before(c.all) || stored.Before(c.anonymous) && t.UserID == "" && t.AnonymousID == t.Key
+}
+
+// recordID is a hash of a record's subject, long enough to rule out collisions.
+type recordID [16]byte
+
+func recordIDOf(subj string) recordID {
+	sum := sha256.Sum256([]byte(subj))
+	return recordID(sum[:len(recordID{})])
+}
+
+// ForgetExits deletes the membership records whose last transition is an exit stored
+// before an instant, up to and including that exit, and returns how many. A
+// record found empty is continued with its n.
+func (b *Bus) ForgetExits(ctx context.Context, before time.Time) (int, error) {
+	return b.forgetExits(ctx, exitCutoffs{before, before})
+}
+
+// forgetExpiredExits applies the retention of exits, and that of anonymous visitors.
+func (b *Bus) forgetExpiredExits(ctx context.Context, r *Retention) (int, error) {
+	manifest, err := b.sets.defs.Manifest(ctx)
+	if err != nil {
+		return 0, err
+	}
+	anonymous := r.ForgetExits
+	if manifest.ForgetAnonymous > 0 {
+		// The node that stored it may keep its logs for a shorter time.
+		anonymous = min(anonymous, max(time.Duration(manifest.ForgetAnonymous)*time.Millisecond, r.Keep+r.OwnerPause))
+	}
+	now := time.Now()
+	return b.forgetExits(ctx, exitCutoffs{now.Add(-r.ForgetExits), now.Add(-anonymous)})
+}
+
+func (b *Bus) forgetExits(ctx context.Context, cutoffs exitCutoffs) (forgotten int, err error) {
+	for {
+		exits, err := b.findExits(ctx, cutoffs)
+		if err != nil {
+			return forgotten, fmt.Errorf("look for exits: %w", err)
+		}
+		if err := b.deleteRecords(ctx, exits); err != nil {
+			return forgotten, fmt.Errorf("delete exits: %w", err)
+		}
+		if forgotten += len(exits); len(exits) < exitsMax {
+			return forgotten, nil
+		}
+	}
+}
+
+// findExits returns the sequences of the oldest expired exits that end their records.
+func (b *Bus) findExits(ctx context.Context, cutoffs exitCutoffs) (map[recordID]uint64, error) {
+	state, err := b.streamState(ctx, subject.StreamTransitions)
+	if err != nil {
+		return nil, err
+	}
+	exits := make(map[recordID]uint64)
+	cfg := consumerConfig{Deliver: deliverLast, Filters: []string{subject.TransitionsAll, subject.ShadowAll}, Long: true}
+	err = b.sweep(ctx, subject.StreamTransitions, cfg, state.Last, func(m *nats.Msg, meta metadata) error {
+		stored := time.Unix(0, meta.time)
+		if cutoffs.expired(m.Data, stored) {
+			exits[recordIDOf(m.Subject)] = meta.seq
+		}
+		if len(exits) == exitsMax || stored.After(cutoffs.anonymous) {
+			return errEnough
+		}
+		return nil
+	})
+	return exits, err
+}
+
+// deleteRecords deletes exits and the earlier messages of their records. The exits go last,
+// so that an interruption leaves no entry at the end of a record.
+func (b *Bus) deleteRecords(ctx context.Context, exits map[recordID]uint64) error {
+	if len(exits) == 0 {
+		return nil
+	}
+	last := slices.Sorted(maps.Values(exits))
+	earlier, err := b.find(ctx, subject.StreamTransitions, consumerConfig{Deliver: deliverAll, Headers: true}, last[len(last)-1],
+		func(m *nats.Msg, meta metadata) bool { return meta.seq < exits[recordIDOf(m.Subject)] })
+	if err != nil {
+		return err
+	}
+	for _, seqs := range [][]uint64{earlier, last} {
+		err := removeEach(ctx, seqs, func(ctx context.Context, seq uint64) error {
+			return b.persevere(ctx, b.cfg.Patience, "delete an expired transition", func() error {
+				return b.deleteMessage(ctx, subject.StreamTransitions, seq, false)
+			})
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// removeEach calls remove for the items in their order, a few at a time, until one fails.
+func removeEach[T any](ctx context.Context, items []T, remove func(context.Context, T) error) error {
+	group, running := errgroup.WithContext(ctx)
+	group.SetLimit(removalsMax)
+	for i := 0; i < len(items) && running.Err() == nil; i++ {
+		group.Go(func() error { return remove(running, items[i]) })
+	}
+	return cmp.Or(group.Wait(), context.Cause(ctx))
+}

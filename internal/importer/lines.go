@@ -31,7 +31,8 @@ func (ch *chunk) convert(columns *source.EventColumns) {
 }
 
 // eachLine calls visit, in order, with each row of the source as a line of an event log, or
-// with the reason why it is none. The conversion is half the cost of reading, so it runs ahead.
+// with the reason why it is none. The conversion is half the cost of reading, so it runs ahead,
+// unless the import is throttled: it may share its cores with a node.
 func (c *Config) eachLine(ctx context.Context, visit func(line []byte, bad error) error) error {
 	var pending []*chunk
 	defer func() {
@@ -39,7 +40,10 @@ func (c *Config) eachLine(ctx context.Context, visit func(line []byte, bad error
 			ch.converted.Wait()
 		}
 	}()
-	next := &chunk{}
+	next, ahead := &chunk{}, chunksMax
+	if c.Rate > 0 {
+		ahead = 0
+	}
 	advance := func(keep int) error {
 		ch := next
 		ch.converted.Go(func() { ch.convert(&c.Columns) })
@@ -59,7 +63,7 @@ func (c *Config) eachLine(ctx context.Context, visit func(line []byte, bad error
 		if len(next.rows) < chunkRowsMax && next.size < chunkBytesMax {
 			return nil
 		}
-		return advance(chunksMax)
+		return advance(ahead)
 	})
 	if err != nil {
 		return err

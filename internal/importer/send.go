@@ -29,6 +29,9 @@ const (
 	// allows backlogUnthrottled.
 	backlogMax         = 200
 	backlogUnthrottled = 20_000
+	// delayMax is how much slower than their fastest response the nodes may report the backlog before
+	// a throttled import pauses. Live events wait as long, as they do during a garbage collection.
+	delayMax = 10 * time.Millisecond
 )
 
 // Sender sends a batch to an installation whose nodes are running.
@@ -65,6 +68,7 @@ type sending struct {
 	done         checkpoint
 	due, polled  time.Time
 	checkpointed time.Time
+	fastest      time.Duration // response to a check of the backlog
 }
 
 // Send sends a batch, waits until the nodes have evaluated it, and updates the history record.
@@ -154,29 +158,41 @@ func (s *sending) send(ctx context.Context, m message) error {
 
 // throttle waits for the rate limit, and while the nodes are behind.
 func (s *sending) throttle(ctx context.Context, events int) error {
-	limit := uint64(backlogUnthrottled)
 	if s.Rate > 0 {
-		const burst = 50 * time.Millisecond // makes up for late timers and for loading a part
+		const burst = 10 * time.Millisecond // makes up for late timers
 		if earliest := time.Now().Add(-burst); s.due.Before(earliest) {
 			s.due = earliest
 		}
 		if err := pause(ctx, time.Until(s.due)); err != nil {
 			return err
 		}
-		s.due, limit = s.due.Add(time.Duration(events)*time.Second/time.Duration(s.Rate)), backlogMax
+		s.due = s.due.Add(time.Duration(events) * time.Second / time.Duration(s.Rate))
 	}
 	for pauses := 0; time.Since(s.polled) >= pollEvery; pauses++ {
+		asked := time.Now()
 		status, err := node.Status(ctx, s.Conn.NATS())
 		if err != nil {
 			return fmt.Errorf("check the nodes' backlog: %w", err)
 		}
-		if status.Total.Lag+uint64(status.Total.Held) <= limit || pauses == pausesMax { //nolint:gosec // a count
+		backlog := status.Total.Lag + uint64(status.Total.Held) //nolint:gosec // a count
+		if !s.busy(backlog, time.Since(asked)) || pauses == pausesMax {
 			s.polled = time.Now()
 		} else if err := pause(ctx, pollEvery); err != nil {
 			return err
 		}
 	}
 	return ctx.Err()
+}
+
+// busy reports whether the import pauses for a backlog that the nodes reported in some time.
+func (s *sending) busy(backlog uint64, took time.Duration) bool {
+	if s.Rate == 0 {
+		return backlog > backlogUnthrottled
+	}
+	if s.fastest == 0 || took < s.fastest {
+		s.fastest = took
+	}
+	return backlog > backlogMax || took > s.fastest+delayMax
 }
 
 // awaitNodes waits until the nodes have read what the logs hold now, and then briefly for

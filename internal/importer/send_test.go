@@ -108,3 +108,18 @@ func TestReplayThenImport(t *testing.T) {
 		t.Errorf("the imported period is %d to %d", from, until)
 	}
 }
+
+func TestThrottledImportPausesForSlowNodes(t *testing.T) {
+	t.Parallel()
+	throttled, unthrottled := &sending{Sender: &Sender{Rate: 1}}, &sending{Sender: &Sender{}}
+	const distant = 80 * time.Millisecond
+	for i, c := range []struct {
+		backlog uint64
+		took    time.Duration
+		want    bool
+	}{{0, distant, false}, {0, distant + delayMax, false}, {0, distant + 2*delayMax, true}, {backlogMax + 1, distant, true}} {
+		if throttled.busy(c.backlog, c.took) != c.want || unthrottled.busy(c.backlog, c.took) {
+			t.Errorf("check %d: want busy %t, and only if throttled", i, c.want)
+		}
+	}
+}

@@ -142,7 +142,7 @@ func (s *Sender) batchAnswered(b *batch, m *nats.Msg, now time.Time) {
 		r.stop(now.Add(batchPause))
 		s.timeout.Missed(b.sent)
 	case len(b.items) > 0:
-		s.timeout.Answered(now.Sub(b.sent))
+		s.answered(now.Sub(b.sent))
 	}
 	for i, it := range b.items {
 		s.settle(it, result.errs[i], now)

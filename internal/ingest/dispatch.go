@@ -14,9 +14,8 @@ const (
 	// batchMin is the number of messages from which a batch is faster than plain publishes.
 	batchMin = 8
 	// With busyMin messages in flight, further ones are held back to form a batch: until
-	// those are acknowledged or the batch is full, and for at most holdMax.
+	// those are acknowledged, the batch is full, or the time of congestion.hold has passed.
 	busyMin = 16
-	holdMax = 10 * time.Millisecond
 	// sweepEvery is the precision of timeouts.
 	sweepEvery = 100 * time.Millisecond
 )
@@ -126,7 +125,7 @@ func (s *Sender) responded(m *nats.Msg) {
 	s.update(func(now time.Time) {
 		if it := s.plain[id]; it != nil {
 			delete(s.plain, id)
-			s.timeout.Answered(now.Sub(it.sent))
+			s.answered(now.Sub(it.sent))
 			s.settle(it, ackError(m), now)
 		} else if b := s.batches[id]; b != nil {
 			delete(s.batches, id)
@@ -149,7 +148,7 @@ func (s *Sender) dispatch(now time.Time) {
 		if s.heldSince.IsZero() {
 			s.heldSince = now
 		}
-		if until := s.heldSince.Add(holdMax); now.Before(until) {
+		if until := s.heldSince.Add(s.congestion.hold()); now.Before(until) {
 			s.wake(until)
 			return
 		}
@@ -220,6 +219,7 @@ func (s *Sender) sendPlain(items []*item, now time.Time) {
 		id, err := s.request(&nats.Msg{Subject: it.Subject(), Header: it.Header, Data: it.Payload})
 		if err == nil {
 			it.sent, it.deadline, s.plain[id] = now, deadline, it
+			s.markAhead(it)
 			continue
 		}
 		if !permanent(err) {

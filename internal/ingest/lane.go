@@ -32,6 +32,11 @@ type item struct {
 	sent     time.Time
 	deadline time.Time // of a plain attempt
 	failing  time.Time // since the first failed attempt
+
+	linked    []subject.Token // see linkedKeys
+	ahead     bool            // of every message that is sent from now on
+	awaited   int             // messages of other lanes that must be ahead of this one
+	followers []*item
 }
 
 func (it *item) abandoned() bool { return it.call != nil && it.call.abandoned }
@@ -44,6 +49,7 @@ func bySeq(a, b *item) int { return cmp.Compare(a.seq, b.seq) }
 type lane struct {
 	key      subject.Token
 	queue    []*item // not sent yet
+	last     *item   // the latest added
 	retries  []*item
 	inFlight int
 	batched  bool  // those in flight are in a batch
@@ -62,9 +68,12 @@ func (l *lane) sendable() []*item {
 		return nil
 	case len(l.retries) > 0:
 		return l.retries
-	default:
-		return l.queue[:min(len(l.queue), WindowMax-l.window)]
 	}
+	next := l.queue[:min(len(l.queue), WindowMax-l.window)]
+	if i := slices.IndexFunc(next, func(it *item) bool { return it.awaited > 0 }); i >= 0 {
+		return next[:i]
+	}
+	return next
 }
 
 // take marks the first n sendable messages as in flight, and appends them to list.
@@ -85,8 +94,9 @@ func (l *lane) take(list []*item, n int, batched bool) []*item {
 // schedule holds the lanes of all keys that have unsettled messages.
 type schedule struct {
 	lanes      map[subject.Token]*lane
-	ready      []*lane // with sendable messages
-	delayed    []*lane // waiting for retryAt
+	links      map[subject.Token]*item // the latest call that names a key, until it is ahead
+	ready      []*lane                 // with sendable messages
+	delayed    []*lane                 // waiting for retryAt
 	lastSeq    uint64
 	inFlight   int
 	added      int       // since the last dispatch
@@ -97,16 +107,14 @@ type schedule struct {
 func (s *Sender) add(it *item) {
 	l := s.lanes[it.Key]
 	if l == nil {
-		if s.lanes == nil {
-			s.lanes = make(map[subject.Token]*lane)
-		}
 		l = &lane{key: it.Key}
 		s.lanes[it.Key] = l
 	}
 	s.lastSeq++
 	s.added++
 	it.seq, it.lane = s.lastSeq, l
-	l.queue = append(l.queue, it)
+	s.link(it)
+	l.queue, l.last = append(l.queue, it), it
 	s.list(l)
 }
 
@@ -117,7 +125,7 @@ func (s *Sender) list(l *lane) {
 	case len(l.sendable()) > 0:
 		l.listed = true
 		s.ready = append(s.ready, l)
-	case l.inFlight == 0:
+	case l.inFlight == 0 && len(l.queue) == 0:
 		delete(s.lanes, l.key)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/usher-audiences/usher/bus/subject"
 )
 
 const (
@@ -70,6 +72,7 @@ type Sender struct {
 	batches        map[uint64]*batch
 	body           []byte // reused for encoding
 	denials        denials
+	congestion     congestion
 
 	// The state of enqueued messages.
 	pending  int
@@ -106,6 +109,7 @@ func NewSender(nc *nats.Conn, config Config) *Sender {
 	s := &Sender{
 		nc: nc, timeout: config.Timeout, inbox: nc.NewInbox() + ".", closing: make(chan struct{}),
 		plain: make(map[uint64]*item), batches: make(map[uint64]*batch),
+		schedule: schedule{lanes: make(map[subject.Token]*lane), links: make(map[subject.Token]*item)},
 	}
 	if s.timeout == nil {
 		s.timeout = fixedTimeout(attemptTimeout)
@@ -122,13 +126,15 @@ func (s *Sender) Store(ctx context.Context, messages ...Message) (failed int, er
 	}
 	c := &call{left: len(messages), done: make(chan struct{})}
 	items := make([]item, len(messages))
+	for i := range messages {
+		items[i] = item{Message: messages[i], call: c, linked: linkedKeys(&messages[i])}
+	}
 	s.mu.Lock()
 	if err := s.start(); err != nil {
 		s.mu.Unlock()
 		return len(messages), err
 	}
-	for i := range messages {
-		items[i] = item{Message: messages[i], call: c}
+	for i := range items {
 		s.add(&items[i])
 	}
 	s.dispatch(time.Now())
@@ -165,6 +171,7 @@ func (s *Sender) abandon(c *call, items []item, cause error) (int, error) {
 // Enqueue sends a message without waiting for the log. It waits only while [PendingMax]
 // are pending. The payload must not change before the next Flush.
 func (s *Sender) Enqueue(ctx context.Context, m Message) error {
+	it := &item{Message: m, linked: linkedKeys(&m)}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := s.await(ctx, PendingMax-1); err != nil {
@@ -183,7 +190,7 @@ func (s *Sender) Enqueue(ctx context.Context, m Message) error {
 		return nats.ErrMaxPayload
 	}
 	s.pending++
-	s.add(&item{Message: m})
+	s.add(it)
 	s.dispatch(time.Now())
 	return nil
 }
@@ -272,6 +279,7 @@ func (s *Sender) start() error {
 
 // finish ends a message: it is stored if err is nil.
 func (s *Sender) finish(it *item, err error) {
+	s.markAhead(it)
 	it.lane = nil
 	if c := it.call; c != nil {
 		if err != nil {

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/recorded"
 	"github.com/usher-audiences/usher/internal/workload"
@@ -16,6 +18,9 @@ import (
 
 // sustainedShare is the least share of the offered rate that counts as sustained.
 const sustainedShare = 0.95
+
+// readersMax bounds the logs that are re-evaluated at once.
+const readersMax = 8
 
 // measure runs all phases against a new system with the node or the baseline as its consumer.
 func (r *run) measure(ctx context.Context, consumer role) (result Result, err error) {
@@ -100,31 +105,35 @@ func reevaluate(ctx context.Context, access bus.Config, events int) ([]byte, err
 	if err != nil {
 		return nil, err
 	}
+	expected := make([]byte, events) // at most one transition for each of 100 audiences
+	count := func(t *membership.Published) {
+		if i, ok := workload.Index(t.MessageID); ok && i < events {
+			expected[i]++ // an event is in one partition only
+		}
+	}
+	partitions, ctx := errgroup.WithContext(ctx)
+	partitions.SetLimit(readersMax)
+	for p := range logs.Settings.Partitions {
+		partitions.Go(func() error { return reevaluatePartition(ctx, logs, p, count) })
+	}
+	return expected, partitions.Wait()
+}
+
+func reevaluatePartition(ctx context.Context, logs *recorded.Installation, p int, emit func(*membership.Published)) error {
 	history, err := logs.History(ctx, nil)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	expected := make([]byte, events) // at most one transition for each of 100 audiences
-	for p := range logs.Settings.Partitions {
-		offline, err := history.Run(ctx, p, func(t *membership.Published) {
-			if i, ok := workload.Index(t.MessageID); ok && i < events {
-				expected[i]++
-			}
-		}, nil)
-		if err != nil {
-			return nil, err
-		}
-		err = logs.Log(ctx, p, func(m *recorded.Message) error {
-			if m.Revision > 0 {
-				return history.Replace(ctx, offline, p, m)
-			}
-			return offline.Apply(m.Message)
-		})
-		if err != nil {
-			return nil, err
-		}
+	offline, err := history.Run(ctx, p, emit, nil)
+	if err != nil {
+		return err
 	}
-	return expected, nil
+	return logs.Log(ctx, p, func(m *recorded.Message) error {
+		if m.Revision > 0 {
+			return history.Replace(ctx, offline, p, m)
+		}
+		return offline.Apply(m.Message)
+	})
 }
 
 // errTransitions marks a run whose transitions were not the expected ones.

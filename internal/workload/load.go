@@ -4,7 +4,6 @@ package workload
 
 import (
 	_ "embed" // for the audiences
-	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"strconv"
@@ -105,18 +104,10 @@ func (l *Load) Next() Event {
 		name = "Product Added"
 	}
 	price := 10 * (1 + l.random.ExpFloat64()*20)
-	payload, err := json.Marshal(map[string]any{
-		"type": "track", "event": name, "userId": u.id, "messageId": messageID,
-		"context": map[string]any{"sessionId": "s-" + u.id},
-		"properties": map[string]any{
-			"product_id": strconv.Itoa(1000 + l.random.IntN(5000)),
-			"brand":      skewed(l.random, brands), "category": skewed(l.random, categories),
-			amount: float64(int(price*100)) / 100,
-		},
-	})
-	if err != nil {
-		panic(err)
-	}
+	payload := fmt.Appendf(make([]byte, 0, 288), `{"context":{"sessionId":"s-%s"},"event":"%s","messageId":"%s",`+
+		`"properties":{"product_id":"%d","brand":"%s","category":"%s","%s":%g},"type":"track","userId":"%s"}`,
+		u.id, name, messageID, 1000+l.random.IntN(5000), skewed(l.random, brands), skewed(l.random, categories),
+		amount, float64(int(price*100))/100, u.id)
 	return Event{Key: membership.UserKey(u.id), Subject: u.subject, Payload: payload, ID: messageID}
 }
 

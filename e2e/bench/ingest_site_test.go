@@ -150,6 +150,19 @@ func (in *installation) cpu(b *testing.B) ingestResult {
 	return used
 }
 
+// machineTime is the time of all CPUs since boot in seconds: used by any program, taken by the host of a virtual
+// machine, and in total.
+func machineTime(b *testing.B) (busy, stolen, all float64) {
+	b.Helper()
+	fs, err := procfs.NewDefaultFS()
+	check(b, err)
+	stat, err := fs.Stat()
+	check(b, err)
+	t := stat.CPUTotal
+	busy = t.User + t.Nice + t.System + t.IRQ + t.SoftIRQ
+	return busy, t.Steal, busy + t.Steal + t.Idle + t.Iowait
+}
+
 // snapshotWrites is how many snapshots have been stored so far.
 func (in *installation) snapshotWrites(b *testing.B) (writes float64) {
 	b.Helper()

@@ -98,13 +98,20 @@ func (in *installation) measure(b *testing.B, phase string, load *workload.Load,
 	read, writes := in.await(b, 0), in.snapshotWrites(b)
 	defer in.profile(b, phase)()
 	before, began := in.cpu(b), time.Now()
+	busy, stolen, all := machineTime(b)
 	send()
 	in.await(b, read+uint64(count)) //nolint:gosec // a count
 	result["events/s"] = float64(count) / time.Since(began).Seconds()
+	busyNow, stolenNow, allNow := machineTime(b)
 	for role, used := range in.cpu(b) {
+		busy += used - before[role] + others[role]
 		each := (used - before[role] + others[role]) * 1e6 / float64(count)
 		result["CPU us/event, "+role] = each
 		result["CPU us/event"] += each
+	}
+	if allNow > all { // figures of a disturbed machine are not comparable
+		result["% CPU of other programs"] = 100 * max(0, busyNow-busy) / (allNow - all)
+		result["% CPU taken by the host"] = 100 * (stolenNow - stolen) / (allNow - all)
 	}
 	result["snapshots/event"] = (in.snapshotWrites(b) - writes) / float64(count)
 	report()

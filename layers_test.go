@@ -59,6 +59,7 @@ func engineLayers() map[string][]string {
 		"internal/ingest":     {"bus/subject", "deploy"},
 		"internal/gap":        {},
 		"internal/keyindex":   {},
+		"internal/disksearch": {},
 		"internal/visibility": {"rules/membership"},
 		// 2, pure state machines
 		"internal/sdkevent": withRules(),
@@ -69,7 +70,7 @@ func engineLayers() map[string][]string {
 		"internal/leader":   {},
 		"internal/natsconf": {"deploy", "bus/embedded", "bus/subject"},
 		"actors":            withRules("actors/session", "actors/partition", "bus/subject", "cluster/placement", "bus/memory", "internal/keyindex"),
-		"bus":               withRules("actors/partition", "bus/subject", "bus/bustest", "bus/embedded", "internal/ingest", "internal/natsconf", "internal/visibility"),
+		"bus":               withRules("actors/partition", "bus/subject", "bus/bustest", "bus/embedded", "internal/disksearch", "internal/ingest", "internal/natsconf", "internal/visibility"),
 		"bus/backup":        {"bus", "bus/subject"},
 		"bus/bustest":       withRules("actors/partition", "bus/subject"),
 		"bus/embedded":      {"bus/subject", "deploy"},
@@ -158,7 +159,7 @@ func programLayers() map[string][]string {
 	}
 	return map[string][]string{
 		"cmd/usher": withNode(
-			"bus/backup", "bus/gateway", "cluster/testnet",
+			"bus/backup", "bus/gateway", "cluster/testnet", "internal/disksearch",
 			"internal/traitsync", "internal/source", "internal/demo", "cmd/usher/desk",
 			"cmd/usher/web", "cmd/usher/webhook",
 			"internal/api/routes", "internal/auth/sso", "internal/console", "internal/control/erasure", "internal/export", "internal/importer", "internal/measure", "internal/migrate",

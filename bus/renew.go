@@ -9,7 +9,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // A server takes what was replaced out of a file only when less than half of that is
@@ -110,7 +112,6 @@ func (b *Bus) renewAfterErasure(ctx context.Context) error {
 		if !slices.ContainsFunc(notes, func(m *storedMessage) bool { return m.Subject == b.erasedSubject(shard) }) {
 			continue
 		}
-		// Parts of large snapshots stay where they are: each has most of a file for itself.
 		if err := b.renew(ctx, stream, layout.ShardPrefix(shard), "*.*"); err != nil {
 			return err
 		}
@@ -195,11 +196,47 @@ func (b *Bus) renew(ctx context.Context, stream, prefix, filter string) error {
 		if header.Get(headerOperation) != "" {
 			continue
 		}
+		if header.Get(headerParts) != "" {
+			if err := b.renewWithParts(ctx, stream, m, state.Last); err != nil {
+				return err
+			}
+			continue
+		}
 		header.Del(nats.ExpectedLastSeqHdr) // the migration's
 		header.Set(nats.ExpectedLastSubjSeqHdr, strconv.FormatUint(m.Seq, 10))
 		if err := b.storeSurely(ctx, &nats.Msg{Subject: m.Subject, Header: header, Data: m.Data}); err != nil {
 			return err
 		}
+	}
+}
+
+// renewWithParts saves a large snapshot again and removes its old parts, which lie at or before last.
+// One part can keep the server from ever compacting its file, all the more a compressed one.
+func (b *Bus) renewWithParts(ctx context.Context, stream string, m *storedMessage, last uint64) error {
+	data, seq, err := b.recordWait(ctx, stream, m.Subject)
+	if err != nil || seq != m.Seq { // whoever replaced it removes its parts
+		return err
+	}
+	key, ok := b.inst.Snapshots().Key(m.Subject)
+	if !ok {
+		return fmt.Errorf("%s has parts, but is not a snapshot", m.Subject)
+	}
+	save := partition.SaveSnapshot{Key: membership.UserKey(key), Data: data, Revision: seq}
+	saved := make(chan partition.Outcome, 1)
+	b.SaveSnapshot(subject.Partition(mustToken(save.Key), b.inst.Partitions), save, func(s partition.SnapshotSaved) { saved <- s.Outcome })
+	select {
+	case outcome := <-saved:
+		if outcome == partition.Doubt {
+			return fmt.Errorf("%s: the snapshot was not acknowledged", m.Subject)
+		}
+		if outcome == partition.Stored {
+			_, err = b.purge(ctx, stream, m.Subject+".>", last+1)
+		}
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-b.ctx.Done():
+		return context.Cause(b.ctx)
 	}
 }
 

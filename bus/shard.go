@@ -43,10 +43,12 @@ func stateConfigs(i *Installation) []jetstream.StreamConfig {
 		return []jetstream.StreamConfig{cfg}
 	}
 	var out []jetstream.StreamConfig
+	cfg.Compression = jetstream.S2Compression
 	for shard, name := range layout.Streams() {
 		cfg.Name, cfg.Subjects = name, []string{layout.ShardPrefix(shard) + ">"}
 		out = append(out, cfg)
 	}
+	cfg.Compression = jetstream.NoCompression // its pages are hashes
 	cfg.Name, cfg.Subjects = subject.StreamSyncState, []string{subject.SyncStatePrefix + ">"}
 	return append(out, cfg)
 }

@@ -74,7 +74,8 @@ func transitionsConfig(i *Installation) jetstream.StreamConfig {
 		Name: subject.StreamTransitions, Subjects: []string{subject.TransitionsAll, subject.ShadowAll},
 		Discard: jetstream.DiscardOld, MaxBytes: -1, Replicas: i.Replicas,
 		MaxMsgsPerSubject: registerMessagesMax, AllowDirect: true, Duplicates: sameIDWithin, FirstSeq: transitionsFirst,
-		RePublish: &jetstream.RePublish{Source: subject.TransitionsAll, Destination: subject.AudiencesAll},
+		Compression: jetstream.S2Compression,
+		RePublish:   &jetstream.RePublish{Source: subject.TransitionsAll, Destination: subject.AudiencesAll},
 	}
 }
 

@@ -1,11 +1,7 @@
 package main
 
 import (
-	"bytes"
 	"encoding/base64"
-	"errors"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -13,6 +9,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/usher-audiences/usher/internal/disksearch"
 )
 
 // TestForgetIsNoLoss erases whose message stands where a node would begin, and
@@ -144,20 +142,10 @@ func TestForgetLeavesNoKey(t *testing.T) {
 	}
 }
 
-// onDisk counts how often a text stands in the files of a directory.
-func onDisk(t *testing.T, dir, text string) (n int) {
+// onDisk counts how often a text stands in the files of a directory, compressed or not.
+func onDisk(t *testing.T, dir, text string) int {
 	t.Helper()
-	err := filepath.WalkDir(dir, func(name string, entry fs.DirEntry, err error) error {
-		if err == nil && !entry.IsDir() {
-			var data []byte
-			data, err = os.ReadFile(name)
-			n += bytes.Count(data, []byte(text))
-		}
-		if errors.Is(err, fs.ErrNotExist) { // the server has removed it meanwhile
-			return nil
-		}
-		return err
-	})
+	n, _, err := disksearch.Count(dir, text)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,35 @@
+package audit
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// The auditor takes a reported expiry only between the bounds that it derives itself.
+func TestReportedExpiryIsBounded(t *testing.T) {
+	t.Parallel()
+	const start, retention = 1_000_000, 10_000
+	viewed := audience.Match{Call: audience.Track, Names: []string{"View"}}
+	atLeast := func(n float64) []audience.Operator { return []audience.Operator{{Op: audience.OpGte, Operand: n}} }
+	defs := []audience.Versioned{
+		{Version: 1, Definition: &audience.Definition{Audience: "ever", When: &audience.Count{Match: viewed, Count: atLeast(1), Within: audience.Window{Lifetime: true}}}},
+		{Version: 1, Definition: &audience.Definition{Audience: "twice", When: &audience.Count{Match: viewed, Count: atLeast(2), Within: audience.Window{Last: 20_000}}}},
+		{Version: 1, Definition: &audience.Definition{Audience: "spent", When: &audience.Aggregate{
+			Kind: audience.Sum, Property: "price", Match: viewed, Within: audience.Window{Last: 30_000}, Operators: atLeast(1),
+		}}},
+	}
+	log := []Message{{Seq: 1, Time: start * 1_000_000, Kind: subject.KindEvents, Payload: []byte(`{"event":"View","anonymousId":"a"}`)}}
+	for reported, want := range map[int64]int64{retention: 30_000, 19_999: 30_000, 20_000: 20_000, 30_001: 30_000} {
+		v, err := Partition(Config{
+			Partitions: 1, Idle: 1000, Until: 2 * start, Revisions: map[uint64][]audience.Versioned{0: defs},
+			ForgetAnonymous: map[uint64]audience.Millis{0: retention}, Expired: map[membership.UserKey][]int64{"a": {start + reported}},
+		}, slices.Values(log))
+		if err != nil || len(v.Transitions) != 2 || v.Transitions[1].Cause != membership.CauseExpired || v.Transitions[1].Position.At != start+want {
+			t.Errorf("reported after %d ms: got %+v, %v; want an exit after %d ms", reported, v.Transitions, err, want)
+		}
+	}
+}

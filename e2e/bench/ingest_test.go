@@ -3,6 +3,7 @@ package bench_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"maps"
@@ -155,12 +156,21 @@ func (p *poster) Send(_ context.Context, e workload.Event) error {
 		fetch(p.b, p.client, http.MethodPost, p.url, e.Payload)
 		<-p.slots
 	})
-	return nil
+	return p.err()
 }
 
 func (p *poster) Flush(context.Context) error {
 	p.sending.Wait()
-	return nil
+	return p.err()
+}
+
+// err ends the phase after a failed request, because its events will never be evaluated.
+func (p *poster) err() error {
+	if !p.b.Failed() {
+		return nil
+	}
+	p.sending.Wait()
+	return errors.New("a gateway request failed")
 }
 
 func eventFile(b *testing.B, events []workload.Event) string {

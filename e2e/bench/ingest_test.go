@@ -78,12 +78,13 @@ type ingestResult map[string]float64
 func (in *installation) measure(b *testing.B, phase string, load *workload.Load, count int) ingestResult {
 	b.Helper()
 	result, others := ingestResult{}, ingestResult{} // others: CPU seconds of processes that end within the phase
-	send, report := func() {}, func() {}
+	var send func()
+	addLatency := func() {}
 	switch path, rate, paced := strings.Cut(phase, "@"); {
 	case paced && (path == "plain" || path == "gateway"):
 		p := in.pace(b, path, rate, load)
 		send, count = func() { p.send(b) }, len(p.index)
-		report = func() { p.report(b, result) }
+		addLatency = func() { p.report(b, result) }
 	case phase == "plain":
 		events := load.Draw(count)
 		send = func() { publishAll(b, in.producer, events) }
@@ -115,7 +116,7 @@ func (in *installation) measure(b *testing.B, phase string, load *workload.Load,
 		result["% CPU taken by the host"] = 100 * (stolenNow - stolen) / (allNow - all)
 	}
 	result["snapshots/event"] = (in.snapshotWrites(b) - writes) / float64(count)
-	report()
+	addLatency()
 	return result
 }
 

@@ -35,9 +35,10 @@ type killEvent struct {
 // block all clones of one event follow each other: the events of one user lie
 // so far apart that most of them wake a session that was passivated.
 type killLoad struct {
-	events iter.Seq[killEvent]
-	keys   int
-	sent   atomic.Int64
+	events  iter.Seq[killEvent]
+	keys    int
+	sent    atomic.Int64
+	batched atomic.Int64 // events that the node acknowledged in batches
 
 	mu      sync.Mutex
 	marks   []killMark

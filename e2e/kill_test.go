@@ -1,7 +1,9 @@
 package e2e_test
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"flag"
 	"fmt"
 	"math"
@@ -13,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/cluster/testnet"
@@ -74,7 +78,10 @@ func TestKill(t *testing.T) {
 	if err := <-publishing; err != nil {
 		t.Fatalf("publish: %v", err)
 	}
-	t.Logf("published after %v", time.Since(began).Round(time.Second))
+	t.Logf("published after %v, %d events in batches", time.Since(began).Round(time.Second), load.batched.Load())
+	if load.batched.Load() == 0 {
+		t.Error("no event was stored from a batch")
+	}
 	k.awaitQuiet()
 	k.node.Signal(t, syscall.SIGTERM)
 	if code := k.node.End(t); code != 0 {
@@ -246,6 +253,15 @@ func (l *killLoad) publish(ctx context.Context, url string) error {
 		return err
 	}
 	defer c.Close()
+	_, err = c.Conn().Subscribe("_INBOX.>", func(m *nats.Msg) {
+		var response struct{ Stored int64 }
+		if bytes.HasPrefix(m.Data, []byte(`{"stored"`)) && json.Unmarshal(m.Data, &response) == nil {
+			l.batched.Add(response.Stored)
+		}
+	})
+	if err != nil {
+		return err
+	}
 	for e := range l.events {
 		if err := l.await(ctx); err != nil {
 			return err

@@ -41,7 +41,7 @@ func IsProbe(err error) bool {
 // probe takes the next step toward sending batches of a kind, if one is due.
 func (s *Sender) probe(kind subject.Kind, now time.Time) {
 	r := s.route(kind)
-	if r.usable(now) || now.Before(r.probeAt) {
+	if s.unbatched || r.usable(now) || now.Before(r.probeAt) {
 		return
 	}
 	m := &nats.Msg{Subject: Subject(kind)}

@@ -46,17 +46,20 @@ func (fixedTimeout) Missed(time.Time)         {}
 // Config configures a [Sender].
 type Config struct {
 	Timeout Timeout // default: always 5 s
+	// Plain disables batches. They would only add a hop to a node's own connection.
+	Plain bool
 }
 
 // Sender publishes messages and retries them with backoff until a log acknowledges them, so
 // a message may be stored twice. A key's messages are stored in the order of the calls,
 // unless a log loses or refuses one and stores the next. It is safe for concurrent use.
 type Sender struct {
-	nc      *nats.Conn
-	timeout Timeout
-	inbox   string
-	closing chan struct{}
-	running sync.WaitGroup
+	nc        *nats.Conn
+	timeout   Timeout
+	unbatched bool
+	inbox     string
+	closing   chan struct{}
+	running   sync.WaitGroup
 
 	mu      sync.Mutex
 	closed  bool
@@ -107,7 +110,7 @@ type call struct {
 // NewSender returns a sender, which subscribes only when it is first used.
 func NewSender(nc *nats.Conn, config Config) *Sender {
 	s := &Sender{
-		nc: nc, timeout: config.Timeout, inbox: nc.NewInbox() + ".", closing: make(chan struct{}),
+		nc: nc, timeout: config.Timeout, unbatched: config.Plain, inbox: nc.NewInbox() + ".", closing: make(chan struct{}),
 		plain: make(map[uint64]*item), batches: make(map[uint64]*batch),
 		schedule: schedule{lanes: make(map[subject.Token]*lane), links: make(map[subject.Token]*item)},
 	}

@@ -23,7 +23,9 @@ func (e *examination) shards(streams []*jetstream.StreamInfo) {
 	}
 	var servers []string
 	for i := range e.statistics {
-		servers = append(servers, e.statistics[i].Server.Name)
+		if s := &e.statistics[i]; s.Statistics.JetStream != nil {
+			servers = append(servers, s.Server.Name)
+		}
 	}
 	p, err := newShardPlacement(&e.inst, streams, servers...)
 	if err != nil {

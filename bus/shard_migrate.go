@@ -30,6 +30,8 @@ const (
 	// flushWait is twice the sync interval of the embedded server and of deploy/nats. The copy
 	// must be on disk before the original is deleted, or a power loss would take both.
 	flushWait = 2 * time.Second
+	// migrationAttemptsMin are made even if each outlasts [Config.Patience].
+	migrationAttemptsMin = 3
 )
 
 // JetStream's codes for a write that does not fit.
@@ -83,8 +85,12 @@ func newShardMigration(c *Conn) *shardMigration {
 }
 
 func (m *shardMigration) run(ctx context.Context) (shards int, err error) {
-	var failure error
-	for giveUp := time.Now().Add(m.cfg.Patience); ; {
+	var (
+		failure  error
+		failures int // since this node last copied a record
+		giveUp   time.Time
+	)
+	for {
 		inst, err := m.Installation(ctx)
 		if err != nil {
 			return 0, m.explain(errors.Join(failure, err))
@@ -95,17 +101,20 @@ func (m *shardMigration) run(ctx context.Context) (shards int, err error) {
 			}
 			return inst.SnapshotShards, m.cleanUp(ctx)
 		}
-		if failure != nil && (!retriesMigration(failure) || time.Now().After(giveUp)) {
-			return 0, m.explain(failure)
-		}
 		if failure != nil {
+			if failures++; failures == 1 {
+				giveUp = time.Now().Add(m.cfg.Patience)
+			}
+			if !retriesMigration(failure) || failures >= migrationAttemptsMin && time.Now().After(giveUp) {
+				return 0, m.explain(failure)
+			}
 			m.log.Warn("retrying", "what", "migrate the snapshots", "err", failure)
 		}
 		m.joined = true
 		stored := m.stored
 		ran, err := m.lease.try(ctx, func() error { return m.attempt(ctx, inst.sharded()) })
-		if failure = err; m.stored > stored || !ran && err == nil {
-			giveUp = time.Now().Add(m.cfg.Patience)
+		if failure = err; m.stored > stored {
+			failures = 0
 		}
 		if !ran && pause(ctx, m.lease.expiry/leaseRenewals) != nil {
 			return 0, context.Cause(ctx)
@@ -126,7 +135,7 @@ func lacksStorage(err error) bool {
 // explain adds the remedy. A server whose disk is full may just stop responding, so every
 // failure names the space.
 func (m *shardMigration) explain(err error) error {
-	if !m.joined {
+	if !m.joined || errors.Is(err, context.Canceled) {
 		return err
 	}
 	if lacksStorage(err) {

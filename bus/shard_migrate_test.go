@@ -306,6 +306,18 @@ func TestMigrationVerifies(t *testing.T) {
 	s.wantMigrated()
 }
 
+func TestMigrationGivesUp(t *testing.T) {
+	t.Parallel()
+	s := newOldSite(t, 1, 1)
+	m := newShardMigration(s.conn)
+	m.cfg.Patience, m.lease.expiry = time.Millisecond, 120*time.Millisecond
+	attempts := 0
+	m.reached = func(string) error { attempts++; return nats.ErrNoResponders }
+	if _, err := m.run(t.Context()); !errors.Is(err, nats.ErrNoResponders) || attempts != migrationAttemptsMin {
+		t.Errorf("got %v after %d attempts", err, attempts)
+	}
+}
+
 func TestMigrationWithFullStorage(t *testing.T) {
 	t.Parallel()
 	s := newOldSite(t, 2, 400)

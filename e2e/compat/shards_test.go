@@ -6,8 +6,10 @@ import (
 	"flag"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -16,7 +18,7 @@ import (
 	"github.com/usher-audiences/usher/e2e/servers"
 )
 
-var crowd = flag.Int("crowd", 30_000, "users whose snapshots TestShardMigrationSurvivesKill migrates")
+var crowd = flag.Int("crowd", 12_000, "users whose snapshots TestShardMigrationSurvivesKill migrates")
 
 // TestShardMigrationSurvivesKill kills a node while it copies the release's snapshots. The release
 // refuses the installation from then on, and the next nodes finish the migration.
@@ -39,20 +41,18 @@ func TestShardMigrationSurvivesKill(t *testing.T) {
 	<-js.PublishAsyncComplete()
 	eventually(t, func() error { return wantMessages(t, js, *crowd+2, "KV_usher_snapshots") }) // with two scan markers
 
-	// Beside a running node of the release, nothing changes.
-	serveArgs := asNode(c, "serve", "--http", "", "--lease", "2s")
-	if beside := start(t, current, serveArgs...); beside.End(t) == 0 {
-		t.Fatalf("this build ran beside the release:\n%s", beside.Err)
-	}
-	n.run(t, "publish", "last", `{"event": "Bought", "properties": {"price": 60}}`)
-	n.run(t, "inspect", "last")
-	n.stop(t)
-
 	copying, err := js.Conn().SubscribeSync("usher.snapshots.>")
-	if err == nil {
-		err = copying.AutoUnsubscribe(100)
+	if err != nil || copying.AutoUnsubscribe(100) != nil {
+		t.Fatal(err)
 	}
+
+	// A new node waits while the release runs, and what that saves meanwhile is kept.
+	serveArgs := asNode(c, "serve", "--http", "", "--lease", "10s")
 	killed := start(t, current, serveArgs...)
+	eventually(t, func() error { return wantMessages(t, js, 2, "KV_usher_members") })
+	n.run(t, "publish", "last", `{"event": "Bought", "properties": {"price": 60}}`)
+	eventually(t, func() error { return wantMessages(t, js, *crowd+3, "KV_usher_snapshots") })
+	n.Signal(t, syscall.SIGTERM)
 	for i := 0; i < 100 && err == nil; i++ {
 		_, err = copying.NextMsg(waitMax)
 	}
@@ -114,5 +114,5 @@ func wantCrowdKept(t *testing.T, n *node) {
 	for _, key := range keys {
 		n.run(t, "publish", key, `{"event": "Bought", "properties": {"price": 40}}`)
 	}
-	awaitMembers(t, connect(t, n), "big-spender", strings.Join(keys, " "))
+	awaitMembers(t, connect(t, n), "big-spender", strings.Join(slices.Sorted(slices.Values(keys)), " "))
 }

@@ -75,9 +75,10 @@ func (s *store) snapshot(key string, events ...string) []byte {
 }
 
 func (s *store) put(key string, data []byte) {
+	prefix := subject.SnapshotLayout(1).Prefix(subject.PartitionsMax) // in shard 0, where no owner scans and repairs it
 	name, err := subject.BucketKey(key)
 	if err == nil {
-		_, err = s.js.PublishAsync(subject.SnapshotLayout(1).Prefix(0)+name, data, jetstream.WithStallWait(time.Minute))
+		_, err = s.js.PublishAsync(prefix+name, data, jetstream.WithStallWait(time.Minute))
 	}
 	if err != nil {
 		s.tb.Error(err)

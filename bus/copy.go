@@ -142,6 +142,11 @@ func (c *Conn) CopyTo(ctx context.Context, stream string, end uint64, each func(
 	return c.copy(ctx, stream, 0, end, each)
 }
 
+// CopyAfter is [Conn.CopyTo] for the messages after the sequence last.
+func (c *Conn) CopyAfter(ctx context.Context, stream string, last, end uint64, each func(Stored) error) error {
+	return c.copy(ctx, stream, last, end, each)
+}
+
 // copy gives each the messages after a sequence and up to another. To another
 // account an empty message ends what a server answers, so it begins again behind
 // each.

@@ -132,8 +132,9 @@ type Batch struct {
 	users, anonymous spool
 	unlinked         spool // anonymous events that no sign-in of the source assigns
 
-	logBegins int64 // the spools have the live events that were ingested since
-	idsMatch  bool  // the source's ids are the messageIds of live events
+	logBegins int64    // the spools have the live events that were ingested since
+	logEnds   []uint64 // by partition, the last sequence that was read
+	idsMatch  bool     // the source's ids are the messageIds of live events
 	survey    *survey
 }
 

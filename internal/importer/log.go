@@ -28,18 +28,13 @@ func (b *Batch) readLog(ctx context.Context, conn *bus.Conn, guaranteed int64, p
 		if err != nil {
 			return err
 		}
-		first, events := int64(0), subject.Log(p, subject.KindEvents)
+		b.logEnds = append(b.logEnds, state.Last)
+		first := int64(0)
 		each := func(m bus.Stored) error {
-			ingested := time.Unix(0, m.Time).UnixMilli()
-			first = cmp.Or(first, ingested)
+			first = cmp.Or(first, time.Unix(0, m.Time).UnixMilli())
 			read++
-			if progress(read); m.Subject != events {
-				return nil
-			}
-			if bytes.Contains(m.Header, []byte("application/msgpack")) {
-				return add(m.Data, membership.MessagePack, ingested)
-			}
-			return add(m.Data, membership.JSON, ingested)
+			progress(read)
+			return add.stored(m)
 		}
 		if state.Messages > 0 {
 			if err := conn.CopyTo(ctx, subject.LogStream(p), state.Last, each); err != nil {
@@ -54,13 +49,24 @@ func (b *Batch) readLog(ctx context.Context, conn *bus.Conn, guaranteed int64, p
 	return nil
 }
 
-// logReader returns a function that adds one logged event, if the source may have a copy of it.
-func (b *Batch) logReader() func(payload []byte, encoding membership.Encoding, ingested int64) error {
-	filled, imported := b.filled(), fmt.Appendf(nil, `{"type":%q,`, rules.ImportType)
-	last := int64(0)
-	for _, t := range filled {
-		last = max(last, t.before)
+// logHandler takes the payload of one logged event.
+type logHandler func(payload []byte, encoding membership.Encoding, ingested int64) error
+
+// stored passes on a message of the log, if it is an event.
+func (handle logHandler) stored(m bus.Stored) error {
+	if _, kind, _ := subject.ParseLog(m.Subject); kind != subject.KindEvents {
+		return nil
 	}
+	encoding := membership.JSON
+	if bytes.Contains(m.Header, []byte("application/msgpack")) {
+		encoding = membership.MessagePack
+	}
+	return handle(m.Data, encoding, time.Unix(0, m.Time).UnixMilli())
+}
+
+// liveEvents returns a handler that calls visit for each valid event that is not an import.
+func (b *Batch) liveEvents(visit func(ev *rules.Event, text string, ingested int64) error) logHandler {
+	imported := fmt.Appendf(nil, `{"type":%q,`, rules.ImportType)
 	var ev rules.Event
 	return func(payload []byte, encoding membership.Encoding, ingested int64) error {
 		if bytes.HasPrefix(payload, imported) {
@@ -71,16 +77,28 @@ func (b *Batch) logReader() func(payload []byte, encoding membership.Encoding, i
 			return nil
 		}
 		ev.Timestamp = min(ev.Timestamp, ingested)
-		if _, err := b.addSignIns(&ev, ingested); err != nil {
+		return visit(&ev, text, ingested)
+	}
+}
+
+// logReader returns a handler that adds one logged event, if the source may have a copy of it.
+func (b *Batch) logReader() logHandler {
+	filled := b.filled()
+	last := int64(0)
+	for _, t := range filled {
+		last = max(last, t.before)
+	}
+	return b.liveEvents(func(ev *rules.Event, text string, ingested int64) error {
+		if _, err := b.addSignIns(ev, ingested); err != nil {
 			return err
 		}
-		if !slices.ContainsFunc(filled, func(t *target) bool { return t.counts(&ev) }) {
+		if !slices.ContainsFunc(filled, func(t *target) bool { return t.counts(ev) }) {
 			return nil
 		}
 		r := record{key: string(ev.Key), at: ev.Timestamp, call: ev.Call, name: ev.Name, messageID: ev.MessageID, ingested: ingested}
 		if r.at < last+day {
 			r.body = text // its properties decide between candidates
 		}
-		return b.spoolOf(&ev).add(&r)
-	}
+		return b.spoolOf(ev).add(&r)
+	})
 }

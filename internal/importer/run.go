@@ -140,6 +140,12 @@ func (c *Config) send(ctx context.Context, svc *control.Service, b *Batch, repor
 		c.warn(report, Warning{"ends_early", "the source ends at " + membership.FormatTime(result.EndsEarly.UnixMilli()) +
 			", over a day before the live history begins, so that stays incomplete; if nothing is missing, pass --covers-from"})
 	}
+	switch n, err := b.concurrentCopies(ctx, svc.Conn()); {
+	case err != nil:
+		c.warn(report, Warning{"unchecked", "live events that arrived during the import were not checked for copies: " + err.Error()})
+	case n > 0:
+		c.warn(report, Warning{"concurrent_copies", countEvents(n) + " of the source also arrived live during the import, with another time, and may count twice"})
+	}
 	if err := svc.Record(ctx, c.Actor, &control.Entry{Action: "events.import", Revision: b.history.Rules().Revision()}); err != nil {
 		c.warn(report, Warning{"not_audited", "the import is missing from the audit log: " + err.Error()})
 	}

@@ -123,3 +123,27 @@ func TestThrottledImportPausesForSlowNodes(t *testing.T) {
 		}
 	}
 }
+
+func TestCopiesDuringAnImportAreReported(t *testing.T) {
+	t.Parallel()
+	in, at := ushertest.Start(t), time.Now().Add(-time.Hour).Truncate(time.Second)
+	in.Apply("audience: buyer\nwhen: {event: Order, within: 30d}")
+	rows := "id,user_id,event,timestamp\n"
+	for _, id := range []string{"moved", "same", "absent"} {
+		rows += fmt.Sprintf("%s,%[1]s,Order,%s\n", id, at.UTC().Format(time.DateTime))
+	}
+	cfg := &Config{Source: source.Table{From: "-", Stdin: strings.NewReader(rows)}}
+	cfg.Progress = func(stage Stage, done, _ int) {
+		if stage != Sending || done != 1 {
+			return
+		}
+		for id, at := range map[string]time.Time{"moved": at.Add(time.Minute), "same": at, "new": at} {
+			must(t, in.Client.Publish(t.Context(), usher.Event{UserID: id, MessageID: id, Event: "Order", Timestamp: at}))
+		}
+	}
+	report, err := Run(t.Context(), control.New(in.Node.Conn(), control.Config{}), cfg)
+	must(t, err)
+	if w := report.Warnings; len(w) != 1 || w[0].Code != "concurrent_copies" || !strings.HasPrefix(w[0].Message, "1 event ") {
+		t.Errorf("got %+v", w)
+	}
+}

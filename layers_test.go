@@ -57,6 +57,7 @@ func engineLayers() map[string][]string {
 		"cluster/placement":   {},
 		"cluster/testnet":     {},
 		"internal/ingest":     {"bus/subject", "deploy"},
+		"internal/pause":      {},
 		"internal/gap":        {},
 		"internal/keyindex":   {},
 		"internal/disksearch": {},
@@ -70,7 +71,7 @@ func engineLayers() map[string][]string {
 		"internal/leader":   {},
 		"internal/natsconf": {"deploy", "bus/embedded", "bus/subject"},
 		"actors":            withRules("actors/session", "actors/partition", "bus/subject", "cluster/placement", "bus/memory", "internal/keyindex"),
-		"bus":               withRules("actors/partition", "bus/subject", "bus/bustest", "bus/embedded", "internal/disksearch", "internal/ingest", "internal/natsconf", "internal/visibility"),
+		"bus":               withRules("actors/partition", "bus/subject", "bus/bustest", "bus/embedded", "internal/pause", "internal/disksearch", "internal/ingest", "internal/natsconf", "internal/visibility"),
 		"bus/backup":        {"bus", "bus/subject"},
 		"bus/bustest":       withRules("actors/partition", "bus/subject"),
 		"bus/embedded":      {"bus/subject", "deploy"},
@@ -112,7 +113,7 @@ func productLayers() map[string][]string {
 		"internal/testdb":          {},
 		"internal/history":         withRules("bus", "bus/backup", "bus/embedded"),
 		"internal/sizes":           {"bus", "bus/backup", "bus/embedded", "bus/subject", "rules/membership"},
-		"internal/importer":        withNode("internal/sdkevent", "internal/source"),
+		"internal/importer":        withNode("internal/pause", "internal/sdkevent", "internal/source"),
 		"internal/control/erasure": withNode(),
 
 		"internal/destination":             destination("bus", "bus/subject", "internal/control", "internal/gap", "internal/destination/catalog", "internal/destination/outbound", "internal/leader"),
@@ -178,7 +179,7 @@ func programLayers() map[string][]string {
 		"cmd/usher/web":            {},
 		"cmd/usher/webhook":        {".", "ushertest", "internal/destination", "internal/destination/catalog", "internal/destination/outbound", "internal/destination/preset"},
 
-		"internal/source":              {"internal/testdb", "internal/source/snowflakeenv"},
+		"internal/source":              {"internal/pause", "internal/testdb", "internal/source/snowflakeenv"},
 		"internal/source/snowflakeenv": {},
 
 		"e2e":            endToEnd(),

@@ -13,6 +13,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/pause"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -93,20 +94,11 @@ func (b *Bus) DeleteDropped(p int, d partition.DeleteDropped, done func(partitio
 		for i := 0; err == nil && i < len(found); i++ {
 			begun := time.Now()
 			if err = b.eraseMessage(ctx, subject.LogStream(p), found[i]); err == nil {
-				err = pause(ctx, time.Since(begun))
+				err = pause.For(ctx, time.Since(begun))
 			}
 		}
 		return err
 	}, func() { done(partition.DroppedDeleted{Below: d.Below}) })
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }
 
 // ErasureList reads a partition's erasure list.
@@ -232,7 +224,7 @@ func (b *Bus) LiftErasure(ctx context.Context, key membership.UserKey) (lifted b
 			}
 			lifted = true
 		}
-		if err := pause(ctx, backoffMin); err != nil {
+		if err := pause.For(ctx, backoffMin); err != nil {
 			return false, err
 		}
 	}

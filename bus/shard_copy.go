@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/pause"
 )
 
 const (
@@ -249,7 +250,7 @@ func (c *shardCopy) verify(ctx context.Context) error {
 	if err := c.clear(ctx, differing); err != nil {
 		return err
 	}
-	return pause(ctx, time.Until(c.copied.Add(c.flushWait)))
+	return pause.For(ctx, time.Until(c.copied.Add(c.flushWait)))
 }
 
 // clear empties the targets that differ, so that the next attempt copies them again. Each

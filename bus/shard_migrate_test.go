@@ -22,6 +22,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/pause"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -195,7 +196,7 @@ func (s *oldSite) awaitOffDisk(text string) {
 		if found == "" {
 			return
 		}
-		if pause(ctx, backoffMin) != nil {
+		if pause.For(ctx, backoffMin) != nil {
 			s.tb.Fatalf("%s still has %q", found, text)
 		}
 	}

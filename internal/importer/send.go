@@ -12,6 +12,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/pause"
 )
 
 // The record of an unfinished import, in the definitions bucket.
@@ -163,7 +164,7 @@ func (s *sending) throttle(ctx context.Context, events int) error {
 		if earliest := time.Now().Add(-burst); s.due.Before(earliest) {
 			s.due = earliest
 		}
-		if err := pause(ctx, time.Until(s.due)); err != nil {
+		if err := pause.For(ctx, time.Until(s.due)); err != nil {
 			return err
 		}
 		s.due = s.due.Add(time.Duration(events) * time.Second / time.Duration(s.Rate))
@@ -177,7 +178,7 @@ func (s *sending) throttle(ctx context.Context, events int) error {
 		backlog := status.Total.Lag + uint64(status.Total.Held) //nolint:gosec // a count
 		if !s.busy(backlog, time.Since(asked)) || pauses == pausesMax {
 			s.polled = time.Now()
-		} else if err := pause(ctx, pollEvery); err != nil {
+		} else if err := pause.For(ctx, pollEvery); err != nil {
 			return err
 		}
 	}
@@ -225,22 +226,8 @@ func (s *sending) awaitNodes(ctx context.Context) error {
 				return nil
 			}
 		}
-		if err := pause(ctx, pollEvery); err != nil {
+		if err := pause.For(ctx, pollEvery); err != nil {
 			return err
 		}
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	if d <= 0 {
-		return nil
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
 }

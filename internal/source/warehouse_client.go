@@ -15,6 +15,8 @@ import (
 
 	"github.com/go-json-experiment/json"
 	"github.com/klauspost/compress/gzip"
+
+	"github.com/usher-audiences/usher/internal/pause"
 )
 
 const (
@@ -122,7 +124,7 @@ func (c *apiClient) call(ctx context.Context, path string, body, into any) (*res
 				wait = min(time.Duration(seconds)*time.Second, backoffMax)
 			}
 		}
-		if stopped := pause(ctx, wait); stopped != nil {
+		if stopped := pause.For(ctx, wait); stopped != nil {
 			return nil, fmt.Errorf("%w; last attempt: %w", stopped, err)
 		}
 	}
@@ -178,7 +180,7 @@ func (c *apiClient) await(ctx context.Context, cancelPath string, poll func() (d
 			return nil
 		}
 		if err == nil {
-			err = pause(ctx, wait)
+			err = pause.For(ctx, wait)
 		}
 		if err != nil {
 			c.cancel(ctx, cancelPath)
@@ -191,13 +193,4 @@ func (c *apiClient) cancel(ctx context.Context, path string) {
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
 	defer stop()
 	_, _ = c.send(ctx, path, struct{}{}) // the caller reports why the read failed
-}
-
-func pause(ctx context.Context, wait time.Duration) error {
-	select {
-	case <-time.After(wait):
-		return ctx.Err()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

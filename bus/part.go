@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nuid"
 
 	"github.com/usher-audiences/usher/actors/partition"
 )
@@ -28,13 +27,13 @@ const snapshotHeadersMax = 1024
 var errPartGone = errors.New("the snapshot was replaced while it was read")
 
 // saveInParts stores what does not fit into the record, and then the record.
-func (b *Bus) saveInParts(p int, subj string, s *partition.SaveSnapshot, size int, done func(partition.Outcome, uint64)) {
+// The id names the parts, and must be new.
+func (b *Bus) saveInParts(p int, subj, id string, s *partition.SaveSnapshot, size int, done func(partition.Outcome, uint64)) {
 	parts := slices.Collect(slices.Chunk(s.Data[size:], size))
-	id := nuid.Next()
 	m := expecting(subj, s.Data[:size], s.Revision)
 	m.Header.Set(headerParts, id+" "+strconv.Itoa(len(parts)))
 	b.inParts.Store(subj, nil)
-	first := uint64(0)
+	first := s.Revision + 1 // of the new parts; without any, the old ones lie before the old record
 	var next func(i int)
 	next = func(i int) {
 		if i == len(parts) {

@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nuid"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
@@ -221,23 +223,39 @@ func (b *Bus) renewWithParts(ctx context.Context, stream string, m *storedMessag
 	if !ok {
 		return fmt.Errorf("%s has parts, but is not a snapshot", m.Subject)
 	}
-	save := partition.SaveSnapshot{Key: membership.UserKey(key), Data: data, Revision: seq}
-	saved := make(chan partition.Outcome, 1)
-	b.SaveSnapshot(subject.Partition(mustToken(save.Key), b.inst.Partitions), save, func(s partition.SnapshotSaved) { saved <- s.Outcome })
+	id, saved := nuid.Next(), make(chan partition.Outcome, 1)
+	size := min(len(data), int(b.nc.MaxPayload())-snapshotHeadersMax)
+	b.saveInParts(subject.Partition(mustToken(membership.UserKey(key)), b.inst.Partitions), m.Subject, id,
+		&partition.SaveSnapshot{Data: data, Revision: seq}, size, func(outcome partition.Outcome, _ uint64) { saved <- outcome })
 	select {
 	case outcome := <-saved:
 		if outcome == partition.Doubt {
 			return fmt.Errorf("%s: the snapshot was not acknowledged", m.Subject)
 		}
-		if outcome == partition.Stored {
-			_, err = b.purge(ctx, stream, m.Subject+".>", last+1)
-		}
-		return err
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	case <-b.ctx.Done():
 		return context.Cause(b.ctx)
 	}
+	return b.purgeUnusedParts(ctx, stream, m.Subject, id, last)
+}
+
+// purgeUnusedParts removes the parts at or before last if the record names those of id, and
+// otherwise those of id. A refusal does not tell which: it may answer a repeated request.
+func (b *Bus) purgeUnusedParts(ctx context.Context, stream, subj, id string, last uint64) error {
+	m, err := b.getMessageWait(ctx, stream, getQuery{Last: subj})
+	var header nats.Header
+	if err == nil && m != nil {
+		header, err = m.header()
+	}
+	switch {
+	case err != nil:
+	case strings.HasPrefix(header.Get(headerParts), id+" "):
+		_, err = b.purge(ctx, stream, subj+".>", last+1)
+	default:
+		_, err = b.purge(ctx, stream, subj+"."+id+".>", 0)
+	}
+	return err
 }
 
 // beginFile has the server write to another file than before.

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nuid"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
@@ -113,7 +114,7 @@ func (b *Bus) SaveSnapshot(p int, s partition.SaveSnapshot, done func(partition.
 		done(partition.SnapshotSaved{Key: s.Key, Outcome: outcome, Revision: seq})
 	}
 	if size := int(b.nc.MaxPayload()) - snapshotHeadersMax; size > 0 && len(s.Data) > size {
-		b.saveInParts(p, subj, &s, size, saved)
+		b.saveInParts(p, subj, nuid.Next(), &s, size, saved)
 		return
 	}
 	b.saveWhole(p, subj, &s, saved)

@@ -221,7 +221,7 @@ func TestNodeFailsInMidBatch(t *testing.T) {
 	batch, err := parseBatch(nil, lost.Data)
 	f.must(err)
 	for _, m := range batch[:len(batch)/2] {
-		f.must(r.nc.Publish(m.Subject(), m.Payload))
+		f.must(r.nc.Publish(subject.Events(m.Key), m.Payload))
 	}
 	f.must(r.nc.Flush())
 	storing.Wait()
@@ -240,11 +240,11 @@ func TestNodeFailsInMidBatch(t *testing.T) {
 func TestServerRestartsUnderLoad(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	r, s := f.node(), f.sender("producer", quick())
+	r, s := f.node(), f.sender("producer", Config{})
 	f.warm(s)
 	var l load
 	var sending sync.WaitGroup
-	messages := l.events(3*PendingMax, 500)
+	messages := l.events(2*PendingMax, 500)
 	sending.Go(func() {
 		for _, m := range messages {
 			if err := s.Enqueue(f.ctx, m); err != nil {

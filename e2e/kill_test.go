@@ -269,7 +269,12 @@ func (l *killLoad) publish(ctx context.Context, url string) error {
 		if err := c.PublishRawAsync(ctx, e.key, e.payload); err != nil {
 			return fmt.Errorf("event %d: %w", l.sent.Load(), err)
 		}
-		l.sent.Add(1)
+		// A burst is over before the client learns that a new node accepts batches.
+		if l.sent.Add(1)%5000 == 50 {
+			if err := c.Flush(ctx); err != nil {
+				return err
+			}
+		}
 		l.progress()
 	}
 	return c.Flush(ctx)

@@ -159,6 +159,7 @@ func (k *killing) killAlong(publishing chan error) {
 	for i := range k.plan.kills {
 		k.load.allow(int64(stretch * (i + 1)))
 		mark := stretch*i + stretch/100 + k.random.IntN(stretch*9/10)
+		mark = max(mark, stretch/2) // some batches are acknowledged before the first kill
 		select {
 		case <-k.load.reached(int64(mark)):
 		case err := <-publishing:
@@ -269,8 +270,8 @@ func (l *killLoad) publish(ctx context.Context, url string) error {
 		if err := c.PublishRawAsync(ctx, e.key, e.payload); err != nil {
 			return fmt.Errorf("event %d: %w", l.sent.Load(), err)
 		}
-		// A burst is over before the client learns that a new node accepts batches.
-		if l.sent.Add(1)%5000 == 50 {
+		// Without pauses a burst is over before the client has found a node for its batches.
+		if n := l.sent.Add(1); n%5000 == 250 || n%250 == 0 && l.batched.Load() == 0 {
 			if err := c.Flush(ctx); err != nil {
 				return err
 			}

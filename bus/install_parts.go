@@ -29,6 +29,16 @@ func (c *Conn) checkParts(ctx context.Context, have *Installation, recreate bool
 	if err != nil {
 		return err
 	}
+	if have.SnapshotShards == 0 && !slices.Contains(there, subject.Unsharded.Stream(0)) {
+		// Another node may have finished the migration, which records the layout and then deletes the bucket.
+		now, err := c.Installation(ctx)
+		if err != nil {
+			return err
+		}
+		if now.SnapshotShards > 0 {
+			return c.checkParts(ctx, &now, recreate)
+		}
+	}
 	kept := keptStreams(have)
 	var missing []string
 	for _, want := range streamConfigs(have) {

@@ -152,6 +152,7 @@ func TestForgetAnonymousIsARevision(t *testing.T) {
 		revision    uint64
 		refused     bool
 	}{
+		{data: fresh, given: 24 * time.Hour, refused: true}, // and stores nothing
 		{data: fresh, want: month},
 		{data: fresh, keep: 40 * 24 * time.Hour, refused: true},
 		{data: t.TempDir(), keep: 58 * 24 * time.Hour, want: 2 * month},

@@ -95,6 +95,10 @@ func Start(ctx context.Context, c Config) (*Node, error) {
 }
 
 func (n *Node) start(ctx context.Context) error {
+	want := n.config.wantedInstallation()
+	if err := n.config.Retention.CheckAnonymous(max(want.ForgetAnonymous, 0)); err != nil { // before anything is stored
+		return err
+	}
 	if err := n.connect(ctx); err != nil {
 		return err
 	}
@@ -102,7 +106,7 @@ func (n *Node) start(ctx context.Context) error {
 	if errors.Is(err, bus.ErrTooOld) { // Install reports or retries the others
 		return err
 	}
-	if n.installation, err = n.conn.Install(ctx, n.config.wantedInstallation()); err != nil {
+	if n.installation, err = n.conn.Install(ctx, want); err != nil {
 		return err
 	}
 	if err := n.config.Retention.Check(n.installation); err != nil {

@@ -27,8 +27,8 @@ func (c *Config) forgetAnonymous() audience.Millis {
 	return audience.Millis(c.ForgetAnonymous.Milliseconds())
 }
 
-// settleForgetAnonymous checks the retention of anonymous visitors against that of the logs,
-// and stores the configured one if it differs from the installation's.
+// settleForgetAnonymous stores the configured retention of anonymous visitors if it differs from
+// the installation's. Without one, it checks the installation's against the retention of the logs.
 func (n *Node) settleForgetAnonymous(ctx context.Context) error {
 	if n.config.ForgetAnonymous == 0 {
 		manifest, err := n.conn.Definitions().Manifest(ctx)
@@ -38,9 +38,6 @@ func (n *Node) settleForgetAnonymous(ctx context.Context) error {
 		return n.config.Retention.CheckAnonymous(manifest.ForgetAnonymous)
 	}
 	retention := max(n.config.forgetAnonymous(), 0)
-	if err := n.config.Retention.CheckAnonymous(retention); err != nil {
-		return err
-	}
 	change, err := n.Control().SetForgetAnonymous(ctx, control.Actor{Name: n.config.Name, Kind: "node", Via: control.ViaServe}, retention)
 	if err == nil && !change.Empty() {
 		n.revision = change.Revision

@@ -41,7 +41,7 @@ type store struct {
 	prepared    []uint64               // by partition: the revision that its owner has asked for
 	definitions [][]audience.Versioned // revision 1 first
 	defined     []int64                // when, Unix milliseconds
-	revisions   uint64                 // of the snapshots bucket
+	revisions   uint64                 // of the snapshots
 }
 
 // record is one snapshot record.

@@ -131,7 +131,7 @@ func byTime(published []membership.Published) int {
 	n := 0
 	for i := range published {
 		switch published[i].Cause {
-		case membership.CauseWindow, membership.CauseSessionEnd, membership.CauseDeadline:
+		case membership.CauseWindow, membership.CauseSessionEnd, membership.CauseDeadline, membership.CauseExpired:
 			n++
 		}
 	}

@@ -5,10 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -22,6 +20,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/disksearch"
 	"github.com/usher-audiences/usher/internal/pause"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -186,18 +185,12 @@ func (s *oldSite) awaitOffDisk(text string) {
 	ctx, cancel := context.WithTimeout(s.tb.Context(), time.Minute)
 	defer cancel()
 	for {
-		found := ""
-		_ = filepath.WalkDir(s.config.Data, func(path string, _ fs.DirEntry, _ error) error {
-			if data, _ := os.ReadFile(path); bytes.Contains(data, []byte(text)) { // it may be gone, or a directory
-				found = path
-			}
-			return nil
-		})
-		if found == "" {
+		found, _, err := disksearch.Count(s.config.Data, text)
+		if check(s.tb, err); found == 0 {
 			return
 		}
 		if pause.For(ctx, backoffMin) != nil {
-			s.tb.Fatalf("%s still has %q", found, text)
+			s.tb.Fatalf("%q is still on disk %d times", text, found)
 		}
 	}
 }
@@ -416,18 +409,31 @@ func TestErasureRewritesOneShard(t *testing.T) {
 func TestMigrationLogsProgress(t *testing.T) {
 	t.Parallel()
 	s := newOldSite(t, 1, 5)
-	lines := make(logLines, 100)
-	s.conn.log = slog.New(slog.NewTextHandler(lines, nil))
+	log := &awaitedLine{text: "copied 12 of 12 records", seen: make(chan struct{})}
+	s.conn.log = slog.New(slog.NewTextHandler(log, nil))
 	check(t, s.migrate(func(step string) error {
-		for step == "copy" && !strings.Contains(<-lines, "copied 12 of 12 records") {
+		if step != "copy" {
+			return nil
 		}
-		return nil
+		select {
+		case <-log.seen:
+			return nil
+		case <-time.After(time.Minute):
+			return fmt.Errorf("%q was not logged", log.text)
+		}
 	}))
 }
 
-type logLines chan string
+// awaitedLine is a log that closes seen at the first line with a text.
+type awaitedLine struct {
+	text string
+	seen chan struct{}
+	once sync.Once
+}
 
-func (l logLines) Write(line []byte) (int, error) {
-	l <- string(line)
+func (l *awaitedLine) Write(line []byte) (int, error) {
+	if bytes.Contains(line, []byte(l.text)) {
+		l.once.Do(func() { close(l.seen) })
+	}
 	return len(line), nil
 }

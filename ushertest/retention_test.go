@@ -224,8 +224,12 @@ func BenchmarkChurn(b *testing.B) {
 	}
 }
 
+// diskBytes leaves out the logs, which keep at least ten minutes and so cannot level off in a short run.
 func (c *churn) diskBytes() (total float64) {
 	c.check(filepath.WalkDir(c.data, func(_ string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.IsDir() && strings.HasPrefix(entry.Name(), "LOG_") {
+			return fs.SkipDir
+		}
 		if err == nil && !entry.IsDir() {
 			var info fs.FileInfo
 			if info, err = entry.Info(); err == nil {

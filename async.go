@@ -25,15 +25,14 @@ func (c *Client) PublishAsync(ctx context.Context, e Event) error {
 }
 
 // PublishRawAsync is [Client.PublishAsync] for an event that is already
-// encoded as JSON. The payload must not be changed before the next Flush.
+// encoded as JSON. It copies the payload.
 func (c *Client) PublishRawAsync(ctx context.Context, key UserKey, payload []byte) error {
 	return c.enqueue(ctx, subject.KindEvents, key, payload)
 }
 
 // UpdateTraitsRawAsync sends a trait update, already encoded as JSON
 // ({"userId": ..., "traits": {...}}), as [Client.PublishRawAsync] sends an event
-// and [Client.UpdateTraits] means it. The payload must name the same key, and
-// must not be changed before the next Flush.
+// and [Client.UpdateTraits] means it. The payload must name the same key.
 func (c *Client) UpdateTraitsRawAsync(ctx context.Context, key UserKey, payload []byte) error {
 	return c.enqueue(ctx, subject.KindTraits, key, payload)
 }

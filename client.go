@@ -112,7 +112,8 @@ func FromConn(nc *nats.Conn, options ...Option) (*Client, error) {
 func (c *Client) Conn() *nats.Conn { return c.nc }
 
 // Close gives up what PublishAsync has not stored yet (call [Client.Flush]
-// first) and closes the connection, unless it was given by FromConn.
+// first) and closes the connection, unless it was given by FromConn. It waits
+// up to 2 seconds for events that have not been sent at all.
 func (c *Client) Close() {
 	c.sender.Close()
 	if c.owned {

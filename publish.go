@@ -90,10 +90,14 @@ func (c *Client) store(ctx context.Context, m ingest.Message) error {
 		ctx, cancel = context.WithTimeout(ctx, storeTimeout)
 		defer cancel()
 	}
-	if failed, err := c.sender.Store(ctx, m); failed > 0 {
-		return publishError(m.Subject(), err)
+	failed, err := c.sender.Store(ctx, m)
+	if failed == 0 {
+		return nil
 	}
-	return nil
+	if errors.Is(err, context.Cause(ctx)) {
+		err = ctx.Err() // a custom cause would not match context.Canceled
+	}
+	return publishError(m.Subject(), err)
 }
 
 // publishError describes a message that was given up.

@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -24,6 +25,8 @@ const (
 	failuresKeptMax = 10
 	// denialsMax is the number of permission violations in a row after which Enqueue fails.
 	denialsMax = 16
+	// closeWaitMax bounds how long Close waits for messages that have not been sent yet.
+	closeWaitMax = 2 * time.Second
 )
 
 // ErrClosed is returned by calls that are made, or still wait, after [Sender.Close].
@@ -57,6 +60,7 @@ type Sender struct {
 	nc        *nats.Conn
 	timeout   Timeout
 	unbatched bool
+	closeWait time.Duration
 	inbox     string
 	closing   chan struct{}
 	running   sync.WaitGroup
@@ -110,8 +114,8 @@ type call struct {
 // NewSender returns a sender, which subscribes only when it is first used.
 func NewSender(nc *nats.Conn, config Config) *Sender {
 	s := &Sender{
-		nc: nc, timeout: config.Timeout, unbatched: config.Plain, inbox: nc.NewInbox() + ".", closing: make(chan struct{}),
-		plain: make(map[uint64]*item), batches: make(map[uint64]*batch),
+		nc: nc, timeout: config.Timeout, unbatched: config.Plain, closeWait: closeWaitMax, inbox: nc.NewInbox() + ".",
+		closing: make(chan struct{}), plain: make(map[uint64]*item), batches: make(map[uint64]*batch),
 		schedule: schedule{lanes: make(map[subject.Token]*lane), links: make(map[subject.Token]*item)},
 	}
 	if s.timeout == nil {
@@ -172,8 +176,9 @@ func (s *Sender) abandon(c *call, items []item, cause error) (int, error) {
 }
 
 // Enqueue sends a message without waiting for the log. It waits only while [PendingMax]
-// are pending. The payload must not change before the next Flush.
+// are pending. It copies the payload.
 func (s *Sender) Enqueue(ctx context.Context, m Message) error {
+	m.Payload = bytes.Clone(m.Payload)
 	it := &item{Message: m, linked: linkedKeys(&m)}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -241,19 +246,36 @@ func (s *Sender) await(ctx context.Context, limit int) (err error) {
 	return err
 }
 
-// Close gives up all messages that are not acknowledged. It leaves the connection open.
+// Close tries to send each enqueued message once, and gives up all that are not acknowledged.
+// It leaves the connection open.
 func (s *Sender) Close() {
 	s.mu.Lock()
 	if !s.closed {
-		s.events.stop(forever)
-		s.traits.stop(forever)
-		s.release(time.Now()) // what was only held back for a batch
+		s.sendQueued()
+	}
+	if !s.closed { // sendQueued may have released s.mu
 		s.closed = true
 		close(s.closing)
 		_ = s.replies.Unsubscribe() // fails if there is no subscription or connection
 	}
 	s.mu.Unlock()
 	s.running.Wait()
+}
+
+// sendQueued sends the messages that were held back for a batch. It waits briefly for those
+// that are queued behind their key's earlier ones, unless that key's attempts are failing.
+func (s *Sender) sendQueued() {
+	s.events.stop(forever)
+	s.traits.stop(forever)
+	s.release(time.Now())
+	for _, l := range s.lanes {
+		if len(l.queue) > 0 && l.err == nil && s.nc.IsConnected() {
+			ctx, cancel := context.WithTimeout(context.Background(), s.closeWait)
+			_ = s.await(ctx, 0) // the rest is given up
+			cancel()
+			return
+		}
+	}
 }
 
 // start returns why nothing can be sent, and on the first call starts the sender.

@@ -24,7 +24,7 @@ func withAttributes(b *testing.B, run func(*testing.B, []*audience.Definition)) 
 	b.Run("attributes=10", func(b *testing.B) { run(b, append(benchmarkSet(b), ten...)) })
 }
 
-// BenchmarkAttributeThroughput is BenchmarkThroughput with and without attributes, whose
+// BenchmarkAttributeThroughput publishes at full speed with and without attributes, whose
 // updates are published. Compare cpu-us/event.
 func BenchmarkAttributeThroughput(b *testing.B) { withAttributes(b, throughput) }
 

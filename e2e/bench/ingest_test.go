@@ -45,9 +45,7 @@ var (
 func BenchmarkIngest(b *testing.B) {
 	builds := []build{{"usher", *ingestUsher, *ingestFiles}}
 	if *ingestUsher == "" {
-		var err error
-		builds[0].binary, err = program.Build("../../cmd/usher")
-		check(b, err)
+		builds[0].binary = buildUsher(b)
 	}
 	if *ingestOther != "" {
 		builds = append(builds, build{"other", *ingestOther, *ingestOtherFiles})

@@ -30,8 +30,7 @@ const nodesMax = 3
 // falls with its share. Several nodes are run as they come, each with as many
 // threads as there are processors, and with each held to its share of them.
 func BenchmarkNodes(b *testing.B) {
-	binary, err := program.Build("../../cmd/usher")
-	check(b, err)
+	binary := buildUsher(b)
 	for nodes := 1; nodes <= nodesMax; nodes++ {
 		n := strconv.Itoa(nodes)
 		b.Run("nodes="+n, func(b *testing.B) { benchmarkNodes(b, binary, nodes) })

@@ -201,12 +201,3 @@ func streamsMB(b *testing.B, store, pattern string) float64 {
 	}
 	return float64(size) / 1e6
 }
-
-// buildUsher builds the program into a directory that is removed when the benchmark ends.
-func buildUsher(b *testing.B) string {
-	b.Helper()
-	binary, err := program.Build("../../cmd/usher")
-	check(b, err)
-	b.Cleanup(func() { check(b, os.RemoveAll(filepath.Dir(binary))) })
-	return binary
-}

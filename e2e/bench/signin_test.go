@@ -14,7 +14,6 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/e2e/program"
 	"github.com/usher-audiences/usher/e2e/servers"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -32,8 +31,7 @@ const (
 // receiving the user's entry, which needs what the anonymous id did. That goes
 // through the logs of both ids' partitions, and with two nodes often through both.
 func BenchmarkSignIn(b *testing.B) {
-	binary, err := program.Build("../../cmd/usher")
-	check(b, err)
+	binary := buildUsher(b)
 	for nodes := 1; nodes <= 2; nodes++ {
 		b.Run("nodes="+strconv.Itoa(nodes), func(b *testing.B) { benchmarkSignIn(b, binary, nodes) })
 	}

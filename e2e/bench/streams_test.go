@@ -6,7 +6,6 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
@@ -33,11 +32,7 @@ import (
 // process of its own, and not what deciding does. cpu-ms is the processor time of
 // the gateway and of the browsers meanwhile, which share the machine.
 func BenchmarkStreams(b *testing.B) {
-	binary, err := program.Build("../../cmd/usher")
-	if err != nil {
-		b.Fatal(err)
-	}
-	b.Cleanup(func() { _ = os.RemoveAll(filepath.Dir(binary)) })
+	binary := buildUsher(b)
 	node := program.Start(b, exec.Command(binary, "serve", "--data", b.TempDir(), "--listen", "127.0.0.1:0", "--http", ""))
 	server := node.Await(b, node.Err, `NATS +(\S+)`)[1]
 	conn, err := bus.Connect(b.Context(), bus.Config{URL: server})

@@ -36,9 +36,7 @@ var (
 func BenchmarkVisitors(b *testing.B) {
 	binary := *visitorsBinary
 	if binary == "" {
-		var err error
-		binary, err = program.Build("../../cmd/usher")
-		check(b, err)
+		binary = buildUsher(b)
 	}
 	cluster := servers.Start(b, servers.Config{})
 	operator := cluster.Connect(b, "operator")

@@ -112,6 +112,19 @@ func TestSimulateLinkCalls(t *testing.T) {
 	}
 }
 
+// Without the flag, files give the results of releases that expired no visitor.
+func TestSimulateForgetAnonymous(t *testing.T) {
+	t.Parallel()
+	audiences := write(t, "ever.yaml", "audience: ever\nwhen: {event: A, within: lifetime}\n")
+	log := `{"event":"A","anonymousId":"a","timestamp":"2026-01-01T00:00:00Z"}` + "\n" + `{"event":"B","userId":"u","timestamp":"2026-03-01T00:00:00Z"}` + "\n"
+	for _, args := range [][]string{nil, {"--forget-anonymous", "30d"}} {
+		got := runWith(t, log, append([]string{"simulate", "--audiences", audiences, "--log", "-"}, args...)...)
+		if got.code != exitOK || strings.Contains(got.out, `"at":"2026-01-31T00:00:00Z","cause":"expired"`) != (args != nil) {
+			t.Errorf("%q: got code %d, out\n%s\nerr\n%s", args, got.code, got.out, got.err)
+		}
+	}
+}
+
 // TestSimulateBadLines tells unusable lines by their number and goes on,
 // unless it is to be strict.
 func TestSimulateBadLines(t *testing.T) {

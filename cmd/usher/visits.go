@@ -30,8 +30,7 @@ func (v *visitFlags) addVisitFlags(f *pflag.FlagSet, when string) {
 	f.DurationVar(&v.idle, "idle", 30*time.Minute, when+idleUsage)
 	f.StringArrayVar(&v.noActivity, "no-activity", nil, when+noActivityUsage)
 	f.BoolVar(&v.linkCalls, "link-calls", false, when+linkCallsUsage)
-	v.forgetAnonymous.duration = time.Duration(rules.ForgetAnonymousDefault) * time.Millisecond
-	f.Var(&v.forgetAnonymous, "forget-anonymous", when+forgetAnonymousUsage)
+	f.Var(&v.forgetAnonymous, "forget-anonymous", when+forgetAnonymousUsage+" (default: off)")
 }
 
 func (v *visitFlags) visits() session.Config {

@@ -119,7 +119,7 @@ func TestSimulateForgetAnonymous(t *testing.T) {
 	log := `{"event":"A","anonymousId":"a","timestamp":"2026-01-01T00:00:00Z"}` + "\n" + `{"event":"B","userId":"u","timestamp":"2026-03-01T00:00:00Z"}` + "\n"
 	for _, args := range [][]string{nil, {"--forget-anonymous", "30d"}} {
 		got := runWith(t, log, append([]string{"simulate", "--audiences", audiences, "--log", "-"}, args...)...)
-		if got.code != exitOK || strings.Contains(got.out, `"at":"2026-01-31T00:00:00Z","cause":"expired"`) != (args != nil) {
+		if got.code != exitOK || strings.Contains(got.out, `"at":"2026-01-31T00:00:00.000Z","cause":"expired"`) != (args != nil) {
 			t.Errorf("%q: got code %d, out\n%s\nerr\n%s", args, got.code, got.out, got.err)
 		}
 	}

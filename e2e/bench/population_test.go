@@ -7,9 +7,11 @@ import (
 	"flag"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -35,8 +37,9 @@ const (
 
 // BenchmarkPopulation identifies b.N users, each with three traits and one membership, on one
 // server with two nodes. It stops early when the three processes reach -population.memory. It
-// reports memory and disk, then kills a node, and then the server and the other node. After each
-// kill it reports the time until every partition decides again, and until all members are listed.
+// reports memory, disk and the cost of loading a stored user. It then kills a node, and then the
+// server and the other node. After each kill it reports the time until every partition decides
+// again, and until all members are listed.
 func BenchmarkPopulation(b *testing.B) {
 	binary := buildUsher(b)
 	b.Setenv("GOMEMLIMIT", fmt.Sprint(*populationMemory*700_000)) // the server's share, in bytes
@@ -66,6 +69,7 @@ func BenchmarkPopulation(b *testing.B) {
 	for unit, pattern := range map[string]string{"log-disk-MB": "LOG_*", "transitions-disk-MB": "TRANSITIONS", "disk-MB": "*"} {
 		report(streamsMB(b, server.Store, pattern), unit)
 	}
+	report(p.returningCPU(b), "server-cpu-ms/returning-user")
 
 	killed := time.Now()
 	first.Kill(b)
@@ -140,29 +144,47 @@ func (p *population) awaitMembers(b *testing.B, start time.Time) float64 {
 	})
 }
 
-// awaitDecisions sends an event for one stored user of each partition, and returns the seconds
-// from start until all of them have entered an audience.
+// awaitDecisions returns the seconds from start until a stored user of each partition is evaluated.
 func (p *population) awaitDecisions(b *testing.B, start time.Time) float64 {
+	b.Helper()
+	byPartition := map[int]string{}
+	for ; p.probed < p.users/2 && len(byPartition) < partitions; p.probed++ {
+		id := populationUser(p.probed)
+		byPartition[subject.Partition(subject.Token(id), partitions)] = id
+	}
+	p.probe(b, slices.Collect(maps.Values(byPartition)))
+	return time.Since(start).Seconds()
+}
+
+// returningCPU returns the server's CPU milliseconds for each of some users who return. They are
+// far apart, so that few share a file.
+func (p *population) returningCPU(b *testing.B) float64 {
+	b.Helper()
+	var ids []string
+	for i := p.users / 2; i < p.users; i += 20_000 {
+		ids = append(ids, populationUser(i))
+	}
+	before := processStat(b, p.cluster.Server(0).Pid()).CPUTime()
+	p.probe(b, ids)
+	return (processStat(b, p.cluster.Server(0).Pid()).CPUTime() - before) * 1000 / float64(len(ids))
+}
+
+// probe sends an event for each user, and waits until all have entered the audience "probed".
+func (p *population) probe(b *testing.B, ids []string) {
 	b.Helper()
 	entries, err := p.client.SubscribeSync("audiences.probed.*")
 	check(b, err)
 	defer func() { check(b, entries.Unsubscribe()) }()
-	covered := map[int]bool{}
-	for ; p.probed < p.users && len(covered) < partitions; p.probed++ {
-		id := populationUser(p.probed)
-		if partition := subject.Partition(subject.Token(id), partitions); !covered[partition] {
-			covered[partition] = true
-			retry(b, start, func() error {
-				_, err := p.client.Request("events."+id, fmt.Appendf(nil, `{"type":"track","event":"Probe","userId":%q}`, id), 5*time.Second)
-				return err
-			})
-		}
+	for _, id := range ids {
+		retry(b, time.Now(), func() error {
+			_, err := p.client.Request("events."+id, fmt.Appendf(nil, `{"type":"track","event":"Probe","userId":%q}`, id), 5*time.Second)
+			return err
+		})
 	}
-	for range covered {
+	for range ids {
 		_, err := entries.NextMsg(awaitMax)
 		check(b, err)
 	}
-	return time.Since(start).Seconds()
 }
 
 // retry calls try until it succeeds, and returns the seconds since start.
@@ -179,13 +201,18 @@ func retry(b *testing.B, start time.Time, try func() error) float64 {
 	return time.Since(start).Seconds()
 }
 
-func residentMB(b *testing.B, pid int) float64 {
+func processStat(b *testing.B, pid int) procfs.ProcStat {
 	b.Helper()
 	process, err := procfs.NewProc(pid)
 	check(b, err)
 	stat, err := process.Stat()
 	check(b, err)
-	return float64(stat.ResidentMemory()) / 1e6
+	return stat
+}
+
+func residentMB(b *testing.B, pid int) float64 {
+	b.Helper()
+	return float64(processStat(b, pid).ResidentMemory()) / 1e6
 }
 
 // streamsMB is the size of the files of the streams whose names match pattern.

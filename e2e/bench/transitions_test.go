@@ -10,7 +10,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
-	"github.com/prometheus/procfs"
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/servers"
@@ -32,17 +31,13 @@ func BenchmarkTransitionsCeiling(b *testing.B) {
 			installer := serveAll(b, binary, cluster.URL(), 1, nil)[0]
 			installer.Signal(b, syscall.SIGTERM)
 			installer.End(b)
-			leader, err := procfs.NewProc(cluster.Server(max(0, cluster.StreamLeader(b, subject.StreamTransitions))).Pid())
-			check(b, err)
-			before, err := leader.Stat()
-			check(b, err)
+			leader := cluster.Server(max(0, cluster.StreamLeader(b, subject.StreamTransitions))).Pid()
+			before := processStat(b, leader).CPUTime()
 			b.ResetTimer()
 			storeEntries(b, cluster.Connect(b, "usher"))
 			b.StopTimer()
-			after, err := leader.Stat()
-			check(b, err)
 			b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "transitions/s")
-			b.ReportMetric((after.CPUTime()-before.CPUTime())*1e6/float64(b.N), "leader-cpu-us/transition")
+			b.ReportMetric((processStat(b, leader).CPUTime()-before)*1e6/float64(b.N), "leader-cpu-us/transition")
 		})
 	}
 }

@@ -12,11 +12,12 @@ import (
 // logFlags say how an event log is read.
 type logFlags struct {
 	fileFlags
-	sort bool
+	sort, accept bool
 }
 
 func (l *logFlags) addLogFlags(f *pflag.FlagSet) {
 	l.addFileFlags(f)
+	addAcceptFlag(f, &l.accept)
 	f.BoolVar(&l.sort, "sort", false, "sort the events by time first, using temporary files")
 }
 
@@ -30,7 +31,7 @@ func openSource(con *console, name string) (*eventlog.Reader, error) {
 
 // openLog opens a file, a folder, an S3 prefix, or standard input for "-".
 func openLog(ctx context.Context, con *console, name string, flags *logFlags) (*eventlog.Reader, error) {
-	t := readers.Table{From: name}
+	t := readers.Table{From: name, Accept: flags.accept}
 	flags.applyTo(&t, con)
 	log, err := eventlog.Open(ctx, t, flags.sort, func(warning string) { con.say("%s", warning) })
 	if err != nil {

@@ -61,6 +61,7 @@ func newImport(con *console) *cobra.Command {
 	f.StringVar(&flags.Source.Name, "table", "", "`NAME` of the table to read")
 	f.StringVar(&flags.Source.Query, "query", "", "`SELECT` statement to read instead of a table")
 	flags.addFileFlags(f)
+	addAcceptFlag(f, &flags.Source.Accept)
 	f.StringVar(&flags.Columns.UserID, "key", "", "`COLUMN` that holds the user id (default: user_id)")
 	f.StringVar(&flags.Columns.AnonymousID, "anonymous-id", "", "`COLUMN` that holds the anonymous id (default: anonymous_id)")
 	f.StringVar(&flags.Columns.Timestamp, "time", "", "`COLUMN` that holds the event time (default: timestamp)")
@@ -85,7 +86,7 @@ func newImport(con *console) *cobra.Command {
 
 // complete checks the flags and derives the source and the options.
 func (f *importFlags) complete(con *console, from string) (err error) {
-	f.Source.From = from
+	f.Source.From, f.Source.UserColumn = from, f.Columns.UserID
 	f.applyTo(&f.Source, con)
 	f.Source.Warn = func(message string) { con.say("warning: %s", message) }
 	if _, err := table.Open(f.Source); err != nil {

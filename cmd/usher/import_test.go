@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -40,6 +41,14 @@ when:
 	again := write(t, "e.jsonl", fmt.Sprintf(`{"userId":"cy","event":"Order Completed","timestamp":%q}`, ago(30)))
 	if _, said := mustRun(t, on("replay", again)...); !strings.Contains(said, "usher import") {
 		t.Errorf("a replay of the imported period gave no warning:\n%s", said)
+	}
+	part := write(t, "part-00002.csv", fmt.Sprintf("customer,timestamp,total\ndee,%s,5\nTotal,%[1]s,5\n", ago(200)))
+	gap := on("import", filepath.Dir(part), "--event", "Order Completed", "--key", "customer", "--dry-run", "--json")
+	if code, _, said := usherRun(t, gap...); code == exitOK || !strings.Contains(said, "--accept") {
+		t.Errorf("a folder with a gap: exit code %d\n%s", code, said)
+	}
+	if out, _ := mustRun(t, append(gap, "--accept")...); !strings.Contains(out, `"read":1,`) {
+		t.Errorf("an accepted folder with one order and a total row: %s", out)
 	}
 	for _, command := range [][]string{{"explain", "lapsed", "bob"}, {"timeline", "ann"}, {"audit"}} {
 		if out, _ := mustRun(t, on(command...)...); !strings.Contains(out, "import") {

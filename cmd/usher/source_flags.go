@@ -21,6 +21,11 @@ func (o *fileFlags) addFileFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.Encoding, "encoding", "", "text `ENCODING`, such as windows-1250 or shift_jis (default: detected)")
 }
 
+// addAcceptFlag adds --accept to a command that reads events.
+func addAcceptFlag(f *pflag.FlagSet, accept *bool) {
+	f.BoolVar(accept, "accept", false, "read a folder although the numbers of its part files have a gap")
+}
+
 // applyTo sets the options that were given, and connects the table to the console.
 func (o *fileFlags) applyTo(t *readers.Table, con *console) {
 	if len(o.Types) > 0 {

@@ -131,6 +131,7 @@ type Batch struct {
 
 	users, anonymous spool
 	unlinked         spool // anonymous events that no sign-in of the source assigns
+	merged           spool // those of them that a sign-in of the log assigns, by user
 
 	logBegins int64    // the spools have the live events that were ingested since
 	logEnds   []uint64 // by partition, the last sequence that was read
@@ -145,7 +146,7 @@ func NewBatch(h History, now time.Time, o Options) (*Batch, error) {
 		return nil, err
 	}
 	b := &Batch{options: o, history: h, now: now.UnixMilli(), usages: map[eventName]*usage{}, decoder: decoder, resolution: day, logBegins: membership.Never}
-	b.users.dir, b.anonymous.dir, b.unlinked.dir = o.TempDir, o.TempDir, o.TempDir
+	b.users.dir, b.anonymous.dir, b.unlinked.dir, b.merged.dir = o.TempDir, o.TempDir, o.TempDir, o.TempDir
 	wanted := map[uint64]bool{}
 	for _, key := range o.For {
 		if !slices.Contains(h.Keys(), key) {
@@ -165,7 +166,7 @@ func NewBatch(h History, now time.Time, o Options) (*Batch, error) {
 
 // Close deletes the temporary files.
 func (b *Batch) Close() error {
-	return errors.Join(b.users.close(), b.anonymous.close(), b.unlinked.close())
+	return errors.Join(b.users.close(), b.anonymous.close(), b.unlinked.close(), b.merged.close())
 }
 
 // Reject counts a row that is no event, and returns an error that wraps [ErrInvalid].

@@ -47,7 +47,37 @@ func (b *Batch) resolve() error {
 			return err
 		}
 	}
+	for bucket := range buckets {
+		if err := b.returnCopies(bucket); err != nil {
+			return err
+		}
+	}
 	return nil
+}
+
+// returnCopies finds the live events of users that the source has under an anonymous id that
+// was merged into them, and adds them to that id, where they are paired.
+func (b *Batch) returnCopies(bucket int) error {
+	merged, err := b.merged.load(bucket)
+	if err != nil || len(merged) == 0 {
+		return err
+	}
+	devices := make(map[[3]string]string, len(merged)) // by user, name and id
+	for i := range merged {
+		r := &merged[i]
+		devices[[3]string{r.key, r.name, r.messageID}] = r.user
+	}
+	return b.users.each(bucket, func(records []record) error {
+		for _, r := range records {
+			if device, ok := devices[[3]string{r.key, r.name, r.messageID}]; ok && r.ingested != 0 {
+				r.key = device
+				if err := b.unlinked.add(&r); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	})
 }
 
 func (b *Batch) resolveKey(records []record) error {
@@ -77,6 +107,11 @@ func (b *Batch) resolveKey(records []record) error {
 			}
 			if r.ingested != 0 && !copied { // the source may have this event under its user
 				user = userAt(inLog, at)
+			}
+			if owner := userAt(inLog, at); r.ingested == 0 && r.messageID != "" && owner != "" { // the log may have this event under its user
+				if err := b.merged.add(&record{key: owner, name: r.name, messageID: r.messageID, user: r.key}); err != nil {
+					return err
+				}
 			}
 		}
 		if r.key = user; user != "" {

@@ -24,21 +24,22 @@ func TestLiveCopiesCountOnce(t *testing.T) {
 		check        string
 		want         float64
 	}{
-		"truncated":           {live: []string{buy("m", past+700, 1)}, source: []string{buy("1", past, 1)}, want: 1},
-		"rounded":             {live: []string{buy("m", past-300, 1)}, source: []string{buy("1", past, 1)}, want: 1},
-		"truncated, no log":   {live: []string{buy("m", past+700, 1)}, source: []string{buy("1", past, 1)}, purged: true, check: "unchecked", want: 1},
-		"one of a second":     {live: []string{buy("m", past+700, 2)}, source: []string{buy("1", past, 1), buy("2", past, 2), buy("3", past, 4)}, want: 7},
-		"skewed":              {live: []string{buy("m", cutoff+hour, 1)}, source: []string{buy("m", cutoff-4*hour+1, 1)}, want: 1},
-		"other ids, one time": {live: []string{buy("m", past+1, 1), buy("n", past+2, 2)}, source: []string{buy("m", past+1, 1), buy("o", past+2, 4)}, want: 7},
-		"merged since":        {live: []string{anonymous, identify("d", "u", cutoff)}, source: []string{buy("a", past+9, 1)}, want: 1},
-		"merged, anonymous":   {live: []string{anonymous, identify("d", "u", cutoff)}, source: []string{anonymous}, want: 1},
-		"similar":             {live: []string{buy("m", past, 1)}, source: []string{buy("1", past+minute+1, 1)}, check: "refused: similar_events"},
-		"only a date":         {live: []string{buy("m", past+9*hour, 1)}, source: []string{buy("1", cutoff-3*day, 1)}, check: "refused: similar_events"},
-		"similar, same":       {live: []string{buy("m", past, 1)}, source: []string{buy("1", past+minute+1, 1)}, similar: Same, want: 1},
-		"similar, different":  {live: []string{buy("m", past, 1)}, source: []string{buy("1", past+minute+1, 1)}, similar: Different, want: 2},
-		"the source ended":    {live: []string{buy("m", cutoff+minute, 1)}, source: []string{buy("1", cutoff-minute+1, 1)}, want: 2},
-		"another time zone":   {live: []string{buy("m", past, 1)}, source: []string{buy("1", past-5*hour, 1)}, check: "unpaired", want: 2},
-		"never live":          {source: []string{buy("1", past, 1), buy("2", cutoff+hour, 2)}, check: "not_live", want: 1},
+		"truncated":            {live: []string{buy("m", past+700, 1)}, source: []string{buy("1", past, 1)}, want: 1},
+		"rounded":              {live: []string{buy("m", past-300, 1)}, source: []string{buy("1", past, 1)}, want: 1},
+		"truncated, no log":    {live: []string{buy("m", past+700, 1)}, source: []string{buy("1", past, 1)}, purged: true, check: "unchecked", want: 1},
+		"one of a second":      {live: []string{buy("m", past+700, 2)}, source: []string{buy("1", past, 1), buy("2", past, 2), buy("3", past, 4)}, want: 7},
+		"skewed":               {live: []string{buy("m", cutoff+hour, 1)}, source: []string{buy("m", cutoff-4*hour+1, 1)}, want: 1},
+		"other ids, one time":  {live: []string{buy("m", past+1, 1), buy("n", past+2, 2)}, source: []string{buy("m", past+1, 1), buy("o", past+2, 4)}, want: 7},
+		"merged since":         {live: []string{anonymous, identify("d", "u", cutoff)}, source: []string{buy("a", past+9, 1)}, want: 1},
+		"merged, anonymous":    {live: []string{anonymous, identify("d", "u", cutoff)}, source: []string{anonymous}, want: 1},
+		"merged, live as user": {live: []string{buy("a", past+9, 1), identify("d", "u", cutoff)}, source: []string{anonymous}, want: 1},
+		"similar":              {live: []string{buy("m", past, 1)}, source: []string{buy("1", past+minute+1, 1)}, check: "refused: similar_events"},
+		"only a date":          {live: []string{buy("m", past+9*hour, 1)}, source: []string{buy("1", cutoff-3*day, 1)}, check: "refused: similar_events"},
+		"similar, same":        {live: []string{buy("m", past, 1)}, source: []string{buy("1", past+minute+1, 1)}, similar: Same, want: 1},
+		"similar, different":   {live: []string{buy("m", past, 1)}, source: []string{buy("1", past+minute+1, 1)}, similar: Different, want: 2},
+		"the source ended":     {live: []string{buy("m", cutoff+minute, 1)}, source: []string{buy("1", cutoff-minute+1, 1)}, want: 2},
+		"another time zone":    {live: []string{buy("m", past, 1)}, source: []string{buy("1", past-5*hour, 1)}, check: "unpaired", want: 2},
+		"never live":           {source: []string{buy("1", past, 1), buy("2", cutoff+hour, 2)}, check: "not_live", want: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

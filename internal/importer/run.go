@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/history"
 	"github.com/usher-audiences/usher/internal/source"
@@ -92,7 +94,9 @@ func Run(ctx context.Context, svc *control.Service, cfg *Config) (*Report, error
 	report := &Report{Counts: b.Counts, Conditions: b.Conditions(), Warnings: []Warning{}}
 	cfg.warn(report, warnings...)
 	if !cfg.DryRun {
-		if err := cfg.send(ctx, svc, b, report); err != nil {
+		if err := cfg.send(ctx, svc, b, report); errors.Is(err, nats.ErrReconnectBufExceeded) {
+			return nil, fmt.Errorf("%w: the connection to NATS was lost", ErrIncomplete)
+		} else if err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrIncomplete, err)
 		}
 	}

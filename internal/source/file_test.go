@@ -99,6 +99,26 @@ func TestSameTableInEveryForm(t *testing.T) {
 	}
 }
 
+func TestTotalRowOfAnEventTable(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ title, column, named string }{{"", "User_ID", ""}, {"Orders,January\n", "Customer", "customer"}} {
+		text := c.title + "day,n," + c.column + "\n2027-01-30,1,\n2027-01-31,1,Total\n"
+		rows, warnings := readWarned(t, Table{From: file(t, "a.csv", []byte(text)), UserColumn: c.named})
+		wantRows(t, rows, []string{` {"day":"2027-01-30","n":"1","` + c.column + `":null}`})
+		if !strings.Contains(warnings, `"Total"`) {
+			t.Errorf("%s: warnings %q", c.column, warnings)
+		}
+	}
+}
+
+func TestRoundedUserIDOfAnEventTable(t *testing.T) {
+	t.Parallel()
+	text := workbookOf("<row>" + inline("user_id") + inline("event") + "</row><row><c><v>1.23456789012346E17</v></c>" + inline("A") + "</row>")
+	if rows, _ := all(t, Table{From: file(t, "a.xlsx", []byte(text))}); len(rows) != 1 || !strings.HasPrefix(rows[0], "bad:") {
+		t.Errorf("got %q, want one bad row", rows)
+	}
+}
+
 func TestWorksheetCells(t *testing.T) {
 	t.Parallel()
 	for stored, want := range map[string]string{

@@ -2,6 +2,7 @@ package source
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"strings"
 )
@@ -25,11 +26,11 @@ func blank(record []string) bool {
 // findHeader returns the index of the header among the first records: the first that
 // names the key and is wider than all before it. Without such a record it returns 0.
 func (in *input) findHeader(records [][]string) int {
-	widest := 0
+	widest, key := 0, cmp.Or(in.Key, in.UserColumn)
 	for i, record := range records {
 		n := filled(record)
-		named := slices.ContainsFunc(record, func(field string) bool { return strings.EqualFold(strings.TrimSpace(field), in.Key) })
-		if n > widest && (in.Key != "" && named || in.Key == "" && n > 1) {
+		named := slices.ContainsFunc(record, func(field string) bool { return strings.EqualFold(strings.TrimSpace(field), key) })
+		if n > widest && (key != "" && named || key == "" && n > 1) {
 			return i
 		}
 		widest = max(widest, n)
@@ -46,7 +47,9 @@ type grid struct {
 	width   int      // of the file's own records
 	extra   []string // the values of constant columns
 	checks  []check
-	total   *Row // held back until it is known whether it is the last row
+	user    int    // the column of the key or the user id, or -1
+	total   *Row   // held back until it is known whether it is the last row
+	totalAs string // its label
 	scratch []byte
 }
 
@@ -59,6 +62,9 @@ func (in *input) newGrid(header []string, each func(Row) error) (*grid, error) {
 	var err error
 	if g.layout, err = in.layout(g.header); err != nil {
 		return nil, err
+	}
+	if g.user = indexOf(g.header, cmp.Or(in.Key, in.UserColumn)); in.Key == "" && in.UserColumn == "" {
+		g.user = slices.IndexFunc(g.header, func(name string) bool { return strings.EqualFold(strings.ReplaceAll(name, "_", ""), "userid") })
 	}
 	g.checks = make([]check, len(g.header))
 	for i, name := range g.header {
@@ -98,13 +104,13 @@ func (g *grid) add(record []string, literal []bool) error {
 	})
 	if held := g.total; held != nil {
 		g.total = nil
-		g.in.warn("subtotal", "the row with the key %q may be a total, but it is not the last row and is read", held.Key)
+		g.in.warn("subtotal", "the row with the key %q may be a total, but it is not the last row and is read", g.totalAs)
 		if err := g.each(*held); err != nil {
 			return err
 		}
 	}
-	if row.Bad == nil && g.key >= 0 && isTotal(key) {
-		g.total = &Row{Key: row.Key, Object: bytes.Clone(row.Object)}
+	if row.Bad == nil && g.user >= 0 && isTotal(record[g.user]) {
+		g.total, g.totalAs = &Row{Key: row.Key, Object: bytes.Clone(row.Object)}, strings.Clone(record[g.user])
 		return nil
 	}
 	return g.each(row)
@@ -119,7 +125,7 @@ func isTotal(key string) bool {
 // finish reports what only the whole file shows, and returns the column names.
 func (g *grid) finish() []string {
 	if g.total != nil {
-		g.in.warn("total", "the last row, %q, is a total and is skipped", g.total.Key)
+		g.in.warn("total", "the last row, %q, is a total and is skipped", g.totalAs)
 	}
 	for i := range g.checks {
 		g.checks[i].finish(g.in)

@@ -19,6 +19,9 @@ type Table struct {
 	Name, Query string
 	// Key is the column that says whose row it is. If it is empty, rows have no key.
 	Key string
+	// UserColumn stands in for Key in finding the header, a total row and rounded ids in an
+	// event table. If both are empty, the latter two are found by the column user_id.
+	UserColumn string
 	// Columns are those wanted. None means all but the key.
 	Columns []Column
 	// Types declares the types of columns, by their names in the source.

@@ -284,7 +284,7 @@ func (s *sheetReader) add(r sheetRow) error {
 	}
 	width := s.grid.width // cells to the right of the header have no column
 	record := slices.Concat(r.text, make([]string, max(0, width-len(r.text))))[:width]
-	if key := s.grid.key; key >= 0 && key < len(r.literal) && r.literal[key] && len(record[key]) > 15 {
+	if key := s.grid.user; key >= 0 && key < len(r.literal) && r.literal[key] && len(record[key]) > 15 {
 		return s.each(Row{Bad: fmt.Errorf("the key %s is a number of more than 15 digits, which a spreadsheet rounds", record[key])})
 	}
 	return s.grid.add(record, r.literal[:min(width, len(r.literal))])

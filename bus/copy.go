@@ -147,28 +147,35 @@ func (c *Conn) CopyAfter(ctx context.Context, stream string, last, end uint64, e
 	return c.copy(ctx, stream, last, end, each)
 }
 
-// copy gives each the messages after a sequence and up to another. To another
-// account an empty message ends what a server answers, so it begins again behind
-// each.
+// sweepPart gives each the messages after *last and up to end, and advances *last. It stops
+// after an empty message, which ends a server's responses to another account, so call it
+// until *last stays or reaches end.
+func (c *Conn) sweepPart(ctx context.Context, stream string, last *uint64, end uint64, each func(*nats.Msg, metadata) error) error {
+	from := consumerConfig{Deliver: deliverFrom, StartSeq: *last + 1}
+	return c.sweep(ctx, stream, from, end, func(m *nats.Msg, meta metadata) error {
+		if meta.seq > end {
+			return errEnough
+		}
+		if meta.seq <= *last {
+			return nil
+		}
+		*last = meta.seq
+		err := each(m, meta)
+		if err == nil && (meta.seq == end || len(m.Data) == 0 && len(m.Header) == 0) {
+			return errEnough
+		}
+		return err
+	})
+}
+
+// copy gives each the messages after a sequence and up to another.
 func (c *Conn) copy(ctx context.Context, stream string, last, end uint64, each func(Stored) error) error {
 	if last >= end {
 		return nil
 	}
 	part := func() error {
-		from := consumerConfig{Deliver: deliverFrom, StartSeq: last + 1}
-		return c.sweep(ctx, stream, from, end, func(m *nats.Msg, meta metadata) error {
-			if meta.seq > end {
-				return errEnough
-			}
-			if meta.seq <= last {
-				return nil
-			}
-			last = meta.seq
-			err := each(Stored{Subject: m.Subject, Header: wireHeader(m.Header), Data: m.Data, Seq: meta.seq, Time: meta.time})
-			if err == nil && (meta.seq == end || len(m.Data) == 0 && len(m.Header) == 0) {
-				return errEnough
-			}
-			return err
+		return c.sweepPart(ctx, stream, &last, end, func(m *nats.Msg, meta metadata) error {
+			return each(Stored{Subject: m.Subject, Header: wireHeader(m.Header), Data: m.Data, Seq: meta.seq, Time: meta.time})
 		})
 	}
 	for {

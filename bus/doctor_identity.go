@@ -145,16 +145,21 @@ func (s *identitySample) read(ctx context.Context, conn *Conn, stream string, n 
 		return err
 	}
 	from, covered := max(state.First, state.Last-min(state.Last, n)+1), int64(0)
-	return conn.sweep(ctx, stream, consumerConfig{Deliver: deliverFrom, StartSeq: from}, state.Last, func(m *nats.Msg, meta metadata) error {
+	each := func(m *nats.Msg, meta metadata) error {
 		if covered == 0 && from > 1 {
 			covered = meta.time
 		}
 		msg := logMessage(m, meta)
-		if s.add(&msg, covered); meta.seq >= state.Last {
-			return errEnough
-		}
+		s.add(&msg, covered)
 		return nil
-	})
+	}
+	for last := from - 1; last < state.Last; {
+		before := last
+		if err := conn.sweepPart(ctx, stream, &last, state.Last, each); err != nil || last == before {
+			return err
+		}
+	}
+	return nil
 }
 
 func (s *identitySample) add(m *partition.Message, covered int64) {

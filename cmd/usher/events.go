@@ -61,7 +61,7 @@ messages, estimated from a sample at high volume.`,
 	f := cmd.Flags()
 	f.StringVar(&flags.key, "key", "", "only events of the user `KEY`")
 	f.IntVar(&flags.last, "last", 10, "number of earlier events to print first")
-	f.DurationVar(&flags.names, "names", 0, "summarize the last `DURATION` by event name")
+	daysVar(f, &flags.names, "names", 0, "summarize the last `DURATION` by event name")
 	f.BoolVar(&flags.asJSON, "json", false, "print one JSON object per line")
 	return cmd
 }

@@ -75,7 +75,7 @@ match by audience, key, type and time, and by n where the log is complete.`,
 	}
 	flags.addClientFlags(cmd)
 	f := cmd.Flags()
-	f.DurationVar(&flags.from, "from", 0, "replay the live installation's log and print the last `DURATION`")
+	daysVar(f, &flags.from, "from", 0, "replay the live installation's log and print the last `DURATION`")
 	f.BoolVar(&flags.diff, "diff", false, "with --from: print only differences from the live transitions")
 	f.StringVar(&flags.audiences, "audiences", "", "`PATH` of a definition file or directory")
 	f.StringVar(&flags.log, "log", "", "event log `FILE`")

@@ -38,7 +38,7 @@ Warnings leave the exit code 0, or make it 3 with --strict.`,
 	f := cmd.Flags()
 	f.BoolVar(&flags.asJSON, "json", false, "print one JSON object per finding")
 	f.StringVar(&flags.log, "log", "", "check the definitions against the event log `FILE`")
-	f.DurationVar(&flags.from, "from", 0, "check the definitions against the last `DURATION` of the live log")
+	daysVar(f, &flags.from, "from", 0, "check the definitions against the last `DURATION` of the live log")
 	f.Float64Var(&flags.budget, "budget", 0.1, "with --log or --from: maximum transitions per event for one audience")
 	f.BoolVar(&flags.strict, "strict", false, "exit with 3 if there are warnings")
 	flags.addVisitFlags(f, "")

@@ -25,7 +25,9 @@ import (
 const chart = "../../deploy/helm/usher"
 
 type probe struct {
-	Get struct{ Path, Port string } `yaml:"httpGet"`
+	Get      struct{ Path, Port string } `yaml:"httpGet"`
+	Period   int                         `yaml:"periodSeconds"`
+	Failures int                         `yaml:"failureThreshold"`
 }
 
 // manifest has the fields of Kubernetes objects that the tests use.
@@ -221,7 +223,10 @@ func TestHelmOptions(t *testing.T) {
 	t.Parallel()
 	r := render(t, "gateway.replicas=0,passwords.create=false,serviceMonitor.enabled=true,serviceMonitor.labels.release=a,"+
 		"nats.tlsSecret=tls,nats.clientCertificate=true,node.args={--pprof},node.env[0].name=TZ,node.env[0].value=UTC,"+
-		"node.volumes[0].name=v,node.volumeMounts[0].name=v")
+		"node.volumes[0].name=v,node.volumeMounts[0].name=v,node.startupSeconds=3600")
+	if p := r["StatefulSet/usher"].Spec.Template.Spec.Containers[0].Startup; p.Period*p.Failures != 3600 {
+		t.Errorf("the startup probe is %+v, want 3600 s in all", p)
+	}
 	for name, want := range map[string]bool{
 		"ServiceMonitor/usher": true, "PodDisruptionBudget/usher-node": true, "Deployment/usher-gateway": false, "Secret/usher-passwords": false,
 	} {
@@ -233,6 +238,20 @@ func TestHelmOptions(t *testing.T) {
 	for _, want := range []string{"--pprof", "TZ UTC", "USHER_TLS_CA", "USHER_TLS_KEY"} {
 		if !strings.Contains(node, want) {
 			t.Errorf("the node lacks %s: %s", want, node)
+		}
+	}
+}
+
+func TestHelmRefusesMistakes(t *testing.T) {
+	t.Parallel()
+	for setting, named := range map[string]string{
+		`image.tag=1.10`: "tag", `node.replica=3`: "replica", `partition=16`: "partition", `passwords.create="false"`: "create",
+	} {
+		helm := exec.Command("../../bin/helm", "template", "usher", chart, "--set-json", setting)
+		helm.Env = []string{"HOME=" + t.TempDir()}
+		out, err := helm.CombinedOutput()
+		if _, reason, _ := strings.Cut(string(out), "schema"); err == nil || !strings.Contains(reason, named) {
+			t.Errorf("%s: %v, want a schema error that names %s\n%.500s", setting, err, named, out)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 # No image is published: build deploy/Dockerfile and push it to your registry.
 image:
   repository: usher
+  # A string: quote a tag such as "1.10", or use --set-string.
   tag: latest
   pullPolicy: IfNotPresent
 imagePullSecrets: []
@@ -32,6 +33,8 @@ passwords:
 
 node:
   replicas: 2
+  # Time for a node to start, including the snapshot migration of an upgrade, before it is restarted.
+  startupSeconds: 300
   # Time for a stopping node to save and hand over its partitions.
   drainSeconds: 30
   # Require an account or a token for all data on the HTTP port.

@@ -38,7 +38,7 @@ spec:
           startupProbe:
             httpGet: {path: /healthz, port: http}
             periodSeconds: 2
-            failureThreshold: 150
+            failureThreshold: {{ div .Values.node.startupSeconds 2 }}
           livenessProbe:
             httpGet: {path: /healthz, port: http}
             timeoutSeconds: 5

@@ -22,6 +22,8 @@ const Always = math.MinInt64 / 2
 type coverage struct {
 	// Revision is the one that added the condition.
 	Revision uint64 `json:"r"`
+	// Added is when that revision was stored.
+	Added int64 `json:"a,omitempty"`
 	// Inherits says that it took over the state of an earlier condition.
 	Inherits bool `json:"h,omitempty"`
 	// Live is the start of the live traffic that it has counted.
@@ -97,7 +99,7 @@ func (h *History) After(set *rules.RuleSet, at int64) *History {
 		}
 	}
 	for _, o := range rules.Origins(h.set, set) {
-		c := coverage{Revision: set.Revision(), Inherits: len(o.Inherits) > 0, Live: max(h.log.begins(at), at-int64(o.Backfill))}
+		c := coverage{Revision: set.Revision(), Added: at, Inherits: len(o.Inherits) > 0, Live: max(h.log.begins(at), at-int64(o.Backfill))}
 		for _, from := range o.Inherits {
 			floor := int64(Always)
 			if from.Span != rules.Everything {
@@ -134,6 +136,9 @@ func (c *coverage) since(selector string) int64 {
 
 // Live returns the start of the live traffic that a condition has counted.
 func (h *History) Live(id uint64) int64 { return h.record.Conditions[id].Live }
+
+// Added returns when a condition was added. It has the live traffic before that from a backfill.
+func (h *History) Added(id uint64) int64 { return h.record.Conditions[id].Added }
 
 // Existed reports whether a condition may hold events that were imported under a revision.
 func (h *History) Existed(id, revision uint64) bool {

@@ -49,6 +49,7 @@ type History interface {
 	Rules() *rules.RuleSet
 	Keys() []membership.AudienceKey
 	Live(id uint64) int64
+	Added(id uint64) int64
 	Existed(id, revision uint64) bool
 	RecordImport(ctx context.Context, conn *bus.Conn, added []history.Imported) error
 }
@@ -136,6 +137,7 @@ type Batch struct {
 	logBegins int64    // the spools have the live events that were ingested since
 	logEnds   []uint64 // by partition, the last sequence that was read
 	idsMatch  bool     // the source's ids are the messageIds of live events
+	unowned   unowned
 	survey    *survey
 }
 

@@ -98,6 +98,9 @@ func (b *Batch) resolveKey(records []record) error {
 			at = r.at
 		}
 		user := userAt(inSource, at)
+		if r.ingested != 0 {
+			b.noteUnowned(&r, inLog, user != "")
+		}
 		if r.ingested == 0 {
 			b.usages[eventName{r.call, r.name}].note(r.at, digests{Owners: hash(r.at, r.key, user)})
 		}

@@ -38,6 +38,7 @@ type offline struct {
 	log         []dryrun.Message
 	transitions []membership.Published
 
+	added     int64 // when the conditions were added
 	options   Options
 	purged    int // how many messages of the log an import no longer finds
 	summaries []summary
@@ -45,6 +46,7 @@ type offline struct {
 
 func (o *offline) Rules() *rules.RuleSet  { return o.run.Rules() }
 func (*offline) Live(uint64) int64        { return cutoff }
+func (o *offline) Added(uint64) int64     { return o.added }
 func (*offline) Existed(_, _ uint64) bool { return true }
 
 func compile(t *testing.T, revision uint64, text string) *rules.RuleSet {

@@ -163,3 +163,29 @@ func TestRepeatedEventsAreCounted(t *testing.T) {
 	o.edit(cutoff+1, spent+recent)
 	expect("a new condition", first, 0, 3)
 }
+
+func TestAnonymousEventsThatTheUserLacksAreReported(t *testing.T) {
+	t.Parallel()
+	const at = cutoff + hour + 7
+	visit, login := order("anonymousId", "d", at, 1), identify("d", "u", at+minute)
+	for name, c := range map[string]struct {
+		definitions string
+		live        []string
+		added       int64
+		want        string
+	}{
+		"sum added after the login":    {spent, []string{visit, login}, at + hour, "before_login"},
+		"sum added before the login":   {spent, []string{visit, login}, at, ""},
+		"window added after the login": {recent, []string{visit, login}, at + hour, ""},
+		"login only in the source":     {spent, []string{visit}, at, "not_merged"},
+	} {
+		o := newOffline(t, compile(t, 1, c.definitions))
+		for _, line := range c.live {
+			o.send(at+minute, line)
+		}
+		o.added = c.added
+		if got := o.check(cutoff+day, []string{visit, login}); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}

@@ -139,6 +139,13 @@ func (b *Batch) check() ([]Warning, error) {
 	if s.unpaired > 0 {
 		warn("unpaired", "the source lacks %s of the event log, but has others of their user and name within a day; if those are copies, as with a wrong time zone, they count twice", countEvents(s.unpaired))
 	}
+	if n := b.unowned.backfilled; n > 0 {
+		warn("before_login", "%s arrived live before a login, and will not count for that user in a condition that was added after it; "+
+			"to count them, add the definition with `backfill: {replay: 1s}` and import again", countEvents(n))
+	}
+	if n := b.unowned.unmerged; n > 0 {
+		warn("not_merged", "%s arrived live under an anonymous id whose login is only in the source, and will count for the user only after a live identify call", countEvents(n))
+	}
 	if s.copies > rules.ImportedMax {
 		warn("many_copies", "events before a user's newest %d also arrived live; Usher does not record that, so importing them again after the retention can count them twice", rules.ImportedMax)
 	}

@@ -84,7 +84,8 @@ func TestResumeAndErasure(t *testing.T) {
 // A replay and an import of the same orders count once, also with other ids and times.
 func TestReplayThenImport(t *testing.T) {
 	t.Parallel()
-	in, now := ushertest.Start(t), time.Now()
+	// A source whose times are all whole minutes would be taken to have that resolution.
+	in, now := ushertest.Start(t), time.Now().Truncate(time.Minute).Add(-29750*time.Millisecond)
 	in.Apply("audience: all\nwhen: {sum: total, of: Order, within: lifetime, eq: 300}")
 	rows := "id,user_id,event,timestamp,total\n"
 	for i := range 300 {

@@ -44,8 +44,14 @@ func oldDirectory(t *testing.T, snapshot []byte) string {
 	t.Helper()
 	dir, ctx := t.TempDir(), t.Context()
 	withServer(t, dir, func(conn *bus.Conn, s store) {
-		_, err := conn.Install(ctx, bus.Installation{Partitions: 1})
+		inst, err := conn.Install(ctx, bus.Installation{Partitions: 1})
 		must(t, err)
+		// Evaluation 1 keeps its snapshots in a bucket.
+		must(t, errors.Join(s.js.DeleteStream(ctx, inst.Snapshots().Stream(0)), s.js.DeleteStream(ctx, subject.StreamSyncState)))
+		_, err = s.js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: subject.BucketSnapshots})
+		must(t, err)
+		inst.SnapshotShards = 0
+		must(t, s.putJSON(ctx, subject.BucketInstallation, "installation", inst))
 		m := bus.Manifest{Revision: 1, Evaluation: sourceEvaluation}
 		for _, doc := range readFixture(t).Definitions {
 			var named struct{ Audience membership.AudienceKey }

@@ -180,7 +180,8 @@ func (l *ImportLedger) add(added []importEntry) {
 			all = append(all, x)
 		}
 	}
-	l.entries = append(all, own...)
+	all = append(all, own...)
+	l.entries = all
 	l.keep(ImportedMax)
 }
 

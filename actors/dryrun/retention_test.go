@@ -177,7 +177,7 @@ func TestExpiredVisitorIsShownEmpty(t *testing.T) {
 	for at, empty := range map[int64]bool{expiry - 1: false, expiry: true} {
 		got, _ := s.Explain(at, "two", nil)
 		want, _ := blank.Explain(at, "two", nil)
-		views := s.Profile(rules.NewEvaluator(), at, false).Attributes.Values["views"]
+		views := s.Profile(rules.NewEvaluator(), at, false).Values["views"]
 		if reflect.DeepEqual(got, want) != empty || (fmt.Sprint(views) == "0") != empty {
 			t.Errorf("at %d: %v views, explained as %+v", at, views, got)
 		}

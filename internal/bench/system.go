@@ -54,7 +54,7 @@ func (r *run) start(ctx context.Context, consumer role) (*system, error) {
 			return nil, err
 		}
 		s := &system{dir: dir}
-		s.ctx, s.cancel = context.WithCancelCause(ctx)
+		s.ctx, s.cancel = context.WithCancelCause(ctx) //nolint:fatcontext // each attempt derives its own from ctx
 		timeout := time.AfterFunc(startMax, func() { s.cancel(fmt.Errorf("not ready after %v", startMax)) })
 		err = s.start(r, consumer)
 		timeout.Stop()

@@ -48,9 +48,13 @@ func (w *world) setClocks() {
 	}
 }
 
+// changesMax bounds the attempts to append a rule change while the world comes to rest. Each reads
+// the whole log, so an owner that retries forever would take hours to reach turnsMax.
+const changesMax = 400
+
 // rest goes on until nothing is left to do at this time, except to wait.
 func (w *world) rest() error {
-	for {
+	for changes := w.changes; ; {
 		for p := range partitions {
 			if len(w.ownersOf(p)) == 0 {
 				w.begin(w.nodes[p%nodes], p)
@@ -68,8 +72,8 @@ func (w *world) rest() error {
 		if !busy && w.patience() {
 			return nil
 		}
-		if w.turn > 2*turnsMax || w.given > givenMax {
-			return fmt.Errorf("not at rest after %d turns and %d transfers: %s", w.turn, w.given, w.busy())
+		if w.turn > 2*turnsMax || w.given > givenMax || w.changes-changes > changesMax {
+			return fmt.Errorf("not at rest after %d turns, %d transfers and %d rule changes: %s", w.turn, w.given, w.changes, w.busy())
 		}
 	}
 }

@@ -152,6 +152,7 @@ func (w *world) execute(p int, e partition.Effect, done func(partition.Input)) {
 		w.given++
 		b.AppendTransfer(e, func(in partition.TransferStored) { done(in) })
 	case partition.AppendRules:
+		w.changes++
 		b.AppendRules(p, e, func(in partition.RulesAppended) { done(in) })
 	case partition.ReadRange:
 		b.ReadRange(p, e, func(in partition.RangeRead) { done(in) })

@@ -56,6 +56,7 @@ type world struct {
 	signedIn   int
 	signedInAt any // the timestamp of the last call that did, nil for none
 	given      int // transfers appended
+	changes    int // attempts to append a rule change
 	marks      []mark
 	book       book
 	gone       map[logPlace]partition.Message           // that were erased

@@ -137,7 +137,7 @@ func productLayers() map[string][]string {
 func commandLayers() map[string][]string {
 	return map[string][]string{
 		"internal/feed":           withNode("bus/gateway", "deploy", "internal/visibility", "internal/leader"),
-		"internal/eventlog":       withRules(".", "actors/dryrun", "internal/source"),
+		"internal/eventlog":       withRules(".", "actors/dryrun", "internal/sdkevent", "internal/source"),
 		"internal/replay":         {".", "rules", "internal/eventlog"},
 		"internal/backtest":       withEngine("cluster/recorded", "internal/eventlog", "internal/source"),
 		"internal/tuning":         {"cluster", "cluster/node"},

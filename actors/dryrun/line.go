@@ -48,14 +48,17 @@ func ReadLine(line []byte, placeholders membership.Placeholders) (Message, error
 	if m.Kind == rules.EventInput {
 		m.Body = sdkevent.NormalizeLine(m.Body)
 	}
-	m.Body = []byte(rules.IgnorePlaceholders(string(m.Body), placeholders))
+	if text := rules.IgnorePlaceholders(string(m.Body), placeholders); text != string(m.Body) {
+		m.Body = []byte(text)
+	}
 	return m, nil
 }
 
 // isBare reports whether a line is surely no envelope, as most are: finding
 // neither word is much cheaper than to read a line twice.
 func isBare(line string) bool {
-	return !strings.Contains(line, `"kind"`) && !strings.Contains(line, `"body"`)
+	// Without the opening quote: a search stops at each occurrence of its first byte.
+	return !strings.Contains(line, `kind"`) && !strings.Contains(line, `body"`)
 }
 
 // envelope reads a message from the members around it.

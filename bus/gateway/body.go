@@ -24,6 +24,8 @@ const (
 	memoryMax = 256 << 20
 	// chunk is in what steps a body is given room.
 	chunk = 16 << 10
+	// declaredMax is how much memory a Content-Length reserves before the body has arrived.
+	declaredMax = 2 * chunk
 )
 
 var (
@@ -56,6 +58,9 @@ func (m *room) read(r *http.Request) (body []byte, free func(), err error) {
 	for err == nil {
 		if len(body) == cap(body) {
 			more := int64(max(chunk, cap(body)))
+			if taken == 0 && r.ContentLength > 0 {
+				more = min(r.ContentLength+1, declaredMax) // one byte more, to find the end
+			}
 			if !m.take(more) {
 				return nil, free, errBusy
 			}
@@ -82,7 +87,7 @@ func (m *room) read(r *http.Request) (body []byte, free func(), err error) {
 // unzipped decompresses what begins as gzip does. Done is called when all is
 // read.
 func unzipped(body io.Reader) (source io.Reader, done func(), err error) {
-	buffered := bufio.NewReaderSize(body, chunk)
+	buffered := bufio.NewReaderSize(body, 2) // only to peek; longer reads bypass it
 	first, err := buffered.Peek(2)
 	if errors.Is(err, io.EOF) {
 		err = nil // no more than one byte
@@ -95,7 +100,7 @@ func unzipped(body io.Reader) (source io.Reader, done func(), err error) {
 		z = new(gzip.Reader)
 	}
 	done = func() { unzippers.Put(z) }
-	if err := z.Reset(buffered); err != nil {
+	if err := z.Reset(bufio.NewReaderSize(buffered, chunk)); err != nil {
 		return nil, done, err
 	}
 	z.Multistream(false) // nothing that follows counts

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/url"
+	"os"
 	"strings"
 	"syscall"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"github.com/usher-audiences/usher/bus/gateway"
 	"github.com/usher-audiences/usher/internal/ingress"
 	"github.com/usher-audiences/usher/internal/listener"
+	"github.com/usher-audiences/usher/internal/tuning"
 )
 
 // gatewayFlags say how events are taken over HTTP.
@@ -132,6 +134,7 @@ after decompression and 10,000 events; an event may hold 32 KiB.`,
 }
 
 func runGateway(ctx context.Context, con *console, flags *standaloneFlags) (err error) {
+	defer tuning.ForProducer(os.Getenv)()
 	log := newLogger(con, flags.logFormat)
 	if _, err := flags.events.certificate(log); err != nil { // before it waits for a server
 		return err

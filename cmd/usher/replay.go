@@ -3,12 +3,14 @@ package main
 import (
 	"context"
 	"fmt"
+	"os"
 	"strconv"
 
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/internal/importer"
 	"github.com/usher-audiences/usher/internal/replay"
+	"github.com/usher-audiences/usher/internal/tuning"
 )
 
 type replayFlags struct {
@@ -72,6 +74,7 @@ func parseSpeed(text string) (float64, error) {
 }
 
 func replayFile(ctx context.Context, con *console, flags replayFlags, file string) error {
+	defer tuning.ForProducer(os.Getenv)()
 	source, err := openLog(ctx, con, file, &flags.logFlags)
 	if err != nil {
 		return err

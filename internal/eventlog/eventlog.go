@@ -10,12 +10,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/actors/dryrun"
+	"github.com/usher-audiences/usher/internal/sdkevent"
 	"github.com/usher-audiences/usher/internal/source"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -169,20 +169,16 @@ func (s *Reader) line() ([]byte, error) {
 // parse reads what a line carries. One that says when it entered the log and not
 // when it happened, happened then.
 func (s *Reader) parse(m dryrun.Message) (Line, error) {
-	var head struct {
-		Timestamp json.RawMessage `json:"timestamp"`
-	}
-	if err := json.Unmarshal(m.Body, &head); err != nil {
-		return Line{}, s.bad("not a JSON event: %v", err)
-	}
 	key, err := keyOf(m)
 	if err != nil {
+		if syntax := json.Unmarshal(m.Body, new(json.RawMessage)); syntax != nil {
+			return Line{}, s.bad("not a JSON event: %v", syntax)
+		}
 		return Line{}, s.bad("%v", err)
 	}
 	e := Line{Kind: m.Kind, Key: key, Payload: m.Body}
-	text := strings.Trim(string(head.Timestamp), `"`)
-	switch {
-	case text != "" && text != "null":
+	switch text := sdkevent.Timestamp(m.Body); {
+	case text != "":
 		at, err := membership.ParseTime(text)
 		if err != nil {
 			return Line{}, s.bad("timestamp is %v", err)

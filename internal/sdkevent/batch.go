@@ -1,6 +1,7 @@
 package sdkevent
 
 import (
+	"bytes"
 	"errors"
 	"io"
 )
@@ -39,6 +40,9 @@ func scanBatch(text, body []byte) (*Batch, error) {
 	var top Event
 	batched := false
 	events := func() error {
+		if !batched { // an estimate, because events are large to copy
+			b.Events = make([]Event, 0, min(bytes.Count(body, []byte("messageId")), BatchMax))
+		}
 		batched = true
 		return s.array(func() error { return b.scanEvent(&s) })
 	}

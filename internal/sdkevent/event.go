@@ -116,10 +116,13 @@ func (e *Event) is(kind string) bool {
 }
 
 func (e *Event) normalizeMessageID(src *Source) {
+	if len(e.messageID) > 0 && e.messageID[0] == '"' {
+		return
+	}
 	switch id, ok := textOf(e.messageID); {
-	case ok && e.messageID[0] != '"':
+	case ok:
 		e.messageID = quote(id)
-	case !ok && src.NewMessageID != nil:
+	case src.NewMessageID != nil:
 		e.messageID = quote(src.NewMessageID())
 	}
 }

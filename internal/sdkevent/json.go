@@ -3,6 +3,7 @@ package sdkevent
 import (
 	"bytes"
 	"encoding/json"
+	"unicode/utf8"
 
 	"github.com/go-json-experiment/json/jsontext"
 )
@@ -114,6 +115,8 @@ func textOf(value []byte) (string, bool) {
 		return "", false
 	}
 	switch c := value[0]; {
+	case c == '"' && bytes.IndexByte(value, '\\') < 0 && utf8.Valid(value):
+		return string(value[1 : len(value)-1]), true
 	case c == '"':
 		var text string
 		err := json.Unmarshal(value, &text)

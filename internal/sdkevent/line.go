@@ -1,6 +1,7 @@
 package sdkevent
 
 import (
+	"bytes"
 	"errors"
 	"io"
 
@@ -45,3 +46,27 @@ func NormalizeLine(line []byte) []byte {
 // that decoded to ev. It lets a reader skip the second pass for most lines: the
 // decoder finds names and traits in the same places.
 func MayChange(ev *rules.Event) bool { return ev.Timestamp == membership.Never }
+
+// Timestamp returns a message's timestamp as text, or "" if it has none. Like the decoder, it
+// also finds a member whose name is written with escapes.
+func Timestamp(message []byte) string {
+	const wanted = "timestamp"
+	if !bytes.Contains(message, []byte(wanted)) && !bytes.Contains(message, []byte(`\u`)) {
+		return ""
+	}
+	var found []byte
+	eachMember(message, func(name, value []byte) {
+		matches := string(name) == wanted
+		if bytes.IndexByte(name, '\\') >= 0 {
+			text, _ := textOf([]byte(`"` + string(name) + `"`))
+			matches = text == wanted
+		}
+		if matches {
+			found = value
+		}
+	})
+	if text, ok := textOf(found); ok || isAbsent(found) {
+		return text
+	}
+	return string(found)
+}

@@ -1,6 +1,7 @@
 package tuning
 
 import (
+	"runtime"
 	"runtime/debug"
 )
 
@@ -15,4 +16,18 @@ func ForBatch(getenv func(string) string) (restore func()) {
 	}
 	before := debug.SetGCPercent(batchGCPercent)
 	return func() { debug.SetGCPercent(before) }
+}
+
+// heapFloor is added to the live heap. It is never written, so it is not resident itself.
+const heapFloor = 32 << 20
+
+// ForProducer makes collections rarer until restore is called, unless GOGC or GOMEMLIMIT is set.
+// A producer keeps almost nothing, so it would otherwise collect every few thousand events.
+// Unlike a higher GOGC, a floor does not multiply the memory of large requests.
+func ForProducer(getenv func(string) string) (restore func()) {
+	if getenv("GOGC") != "" || getenv("GOMEMLIMIT") != "" {
+		return func() {}
+	}
+	floor := make([]byte, heapFloor)
+	return func() { runtime.KeepAlive(floor) }
 }

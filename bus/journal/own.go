@@ -238,7 +238,14 @@ func (o *Own) owns(j *Journal, m *Message) bool {
 // still have them. What is known of a person spares most of the reading; it may be
 // nil.
 func (j *Journal) Name(ctx context.Context, o *Own, x *membership.Explanation) error {
-	return x.EachEvent(func(ev *membership.ExplainedEvent) error {
+	var events []*membership.ExplainedEvent
+	_ = x.EachEvent(func(ev *membership.ExplainedEvent) error { // it returns only the callback's errors
+		events = append(events, ev)
+		return nil
+	})
+	// Concurrently: an explanation of the present has one second, however many events it lists.
+	err := together(len(events), singlesAtOnce, func(n int) error {
+		ev := events[n]
 		if ev.Partition < 0 { // imported
 			return nil
 		}
@@ -257,4 +264,5 @@ func (j *Journal) Name(ctx context.Context, o *Own, x *membership.Explanation) e
 			}
 		})
 	})
+	return cmp.Or(ctx.Err(), err) // rather than the same error of every read
 }

@@ -34,7 +34,6 @@ type Bus struct {
 	comparisons comparisons
 	together    together
 	tail        tail
-	writes      writePool
 	scanning    chan struct{} // holds as many as are scanning snapshots
 	inParts     sync.Map      // the subjects of snapshots that were stored in parts when last seen
 	erasers     sync.Map      // *eraser, by partition
@@ -144,7 +143,18 @@ func (b *Bus) attempt(n int, what string, try func(end func(error))) {
 
 // store publishes once and tells how it ended.
 func (b *Bus) store(g *gate, m *nats.Msg, done func(outcome partition.Outcome, seq uint64)) {
-	b.ask(g, m, func(answer *nats.Msg, err error) {
+	b.ask(g, m, b.outcomeOf(m, done))
+}
+
+// storePooled is store for a write that must not be used afterwards.
+func (b *Bus) storePooled(g *gate, w *pooledWrite, done func(outcome partition.Outcome, seq uint64)) {
+	b.submit(g, waiting{m: &w.msg, pooled: w, done: b.outcomeOf(&w.msg, done)})
+}
+
+// outcomeOf returns the handler of the response to a write. It does not retain m.
+func (b *Bus) outcomeOf(m *nats.Msg, done func(outcome partition.Outcome, seq uint64)) func(*nats.Msg, error) {
+	subj, size := m.Subject, len(m.Data)
+	return func(answer *nats.Msg, err error) {
 		if b.ctx.Err() != nil {
 			return
 		}
@@ -157,14 +167,14 @@ func (b *Bus) store(g *gate, m *nats.Msg, done func(outcome partition.Outcome, s
 		}
 		switch {
 		case err != nil:
-			b.complainOfDoubt(m, err)
+			b.complainOfDoubt(subj, size, err)
 			b.doubt(func() { done(partition.Doubt, 0) })
 		case r.refused():
 			done(partition.Refused, 0)
 		default:
 			done(partition.Stored, r.Seq)
 		}
-	})
+	}
 }
 
 // doubt tells that a write is in doubt, a little later: a server that has no
@@ -179,18 +189,18 @@ func (b *Bus) doubt(tell func()) {
 
 // complainOfDoubt logs why a write is in doubt: loudly, unless it passes by
 // itself, and each reason once every complainEvery.
-func (b *Bus) complainOfDoubt(m *nats.Msg, err error) {
+func (b *Bus) complainOfDoubt(subj string, size int, err error) {
 	switch {
 	case errors.Is(err, nats.ErrMaxPayload):
 		if b.complaints.due("too large", time.Now()) {
 			b.log.Error("write exceeds the server's max_payload: raise it in the NATS configuration",
-				"subject", m.Subject, "bytes", len(m.Data), "max_payload", b.nc.MaxPayload())
+				"subject", subj, "bytes", size, "max_payload", b.nc.MaxPayload())
 		}
 	case isRefusal(err) && !isCode(err, codeConflict):
 		if b.complaints.due("refused: "+err.Error(), time.Now()) {
-			b.log.Warn("write not acknowledged; its outcome is unknown", "subject", m.Subject, "err", err)
+			b.log.Warn("write not acknowledged; its outcome is unknown", "subject", subj, "err", err)
 		}
 	default:
-		b.log.Debug("write not acknowledged; its outcome is unknown", "subject", m.Subject, "err", err)
+		b.log.Debug("write not acknowledged; its outcome is unknown", "subject", subj, "err", err)
 	}
 }

@@ -61,19 +61,20 @@ type gate struct {
 }
 
 type waiting struct {
-	m    *nats.Msg
-	done func(*nats.Msg, error)
+	m      *nats.Msg
+	pooled *pooledWrite // holds m, or is nil
+	done   func(*nats.Msg, error)
 }
 
 // enter reports whether the request may go now; otherwise it is queued.
-func (g *gate) enter(m *nats.Msg, done func(*nats.Msg, error)) bool {
+func (g *gate) enter(w waiting) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.free > 0 {
 		g.free--
 		return true
 	}
-	g.waiting = append(g.waiting, waiting{m, done})
+	g.waiting = append(g.waiting, w)
 	return false
 }
 
@@ -98,8 +99,12 @@ func (g *gate) leave() (waiting, bool) {
 
 // ask sends m through the gate and calls done once with the answer.
 func (c *Conn) ask(g *gate, m *nats.Msg, done func(*nats.Msg, error)) {
-	if g.enter(m, done) {
-		c.pass(g, m, done)
+	c.submit(g, waiting{m: m, done: done})
+}
+
+func (c *Conn) submit(g *gate, w waiting) {
+	if g.enter(w) {
+		c.pass(g, w)
 	}
 }
 
@@ -119,11 +124,15 @@ func (c *Conn) askWait(ctx context.Context, g *gate, m *nats.Msg) (*nats.Msg, er
 	}
 }
 
-func (c *Conn) pass(g *gate, m *nats.Msg, done func(*nats.Msg, error)) {
-	c.req.send(m, g.terms, func(answer *nats.Msg, err error) {
+func (c *Conn) pass(g *gate, w waiting) {
+	done := w.done
+	c.req.send(w.m, g.terms, func(answer *nats.Msg, err error) {
 		if next, ok := g.leave(); ok {
-			c.pass(g, next.m, next.done)
+			c.pass(g, next)
 		}
 		done(answer, err)
 	})
+	if w.pooled != nil && !g.terms.repeat {
+		w.pooled.release()
+	}
 }

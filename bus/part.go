@@ -64,11 +64,10 @@ func partSubject(subj, id string, i int) string { return subj + "." + id + "." +
 
 // saveWhole stores a record without parts. Those of the one before go.
 func (b *Bus) saveWhole(p int, subj string, s *partition.SaveSnapshot, done func(partition.Outcome, uint64)) {
-	w := b.writes.get(subj, s.Revision)
+	w := newWrite(subj, s.Revision)
 	w.msg.Data = s.Data
-	b.store(&b.gates.snapshots, &w.msg, func(outcome partition.Outcome, seq uint64) {
+	b.storePooled(&b.gates.snapshots, w, func(outcome partition.Outcome, seq uint64) {
 		if outcome == partition.Stored {
-			b.writes.put(w)
 			if _, had := b.inParts.LoadAndDelete(subj); had {
 				b.purgeParts(p, subj, seq)
 			}

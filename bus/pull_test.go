@@ -62,7 +62,7 @@ func TestGate(t *testing.T) {
 	const n = 5 * compactMin
 	through := 0
 	for i := range n {
-		if g.enter(&nats.Msg{Subject: fmt.Sprint(i)}, nil) {
+		if g.enter(waiting{m: &nats.Msg{Subject: fmt.Sprint(i)}}) {
 			through++
 		}
 	}

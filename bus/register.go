@@ -36,7 +36,7 @@ func (b *Bus) Publish(p partition.Publish, done func(partition.Published)) {
 		done(partition.Published{Register: p.Register, Attempt: p.Attempt, Outcome: partition.Refused})
 		return
 	}
-	w, published := b.writes.get(subj, p.Expected), membership.Published{Transition: *p.Transition, N: p.N}
+	w, published := newWrite(subj, p.Expected), membership.Published{Transition: *p.Transition, N: p.N}
 	w.body = published.AppendJSON(w.body[:0])
 	if most := int(b.nc.MaxPayload()) - transitionHeadersMax; len(w.body) > most {
 		var err error
@@ -49,12 +49,9 @@ func (b *Bus) Publish(p partition.Publish, done func(partition.Published)) {
 	w.msg.Data = w.body
 	w.setHeader(subject.HeaderPosition, p.Transition.Position.String())
 	told := b.publishTrace(p, &w.msg, done)
-	b.store(&b.gates.transitions, &w.msg, func(outcome partition.Outcome, seq uint64) {
-		if outcome == partition.Stored {
-			b.writes.put(w)
-			if b.cfg.Acknowledged != nil {
-				b.cfg.Acknowledged(p.Transition, p.Stored)
-			}
+	b.storePooled(&b.gates.transitions, w, func(outcome partition.Outcome, seq uint64) {
+		if outcome == partition.Stored && b.cfg.Acknowledged != nil {
+			b.cfg.Acknowledged(p.Transition, p.Stored)
 		}
 		told(partition.Published{Register: p.Register, Attempt: p.Attempt, Outcome: outcome, Seq: seq})
 	})

@@ -44,7 +44,7 @@ type terms struct {
 
 // call is one request on its way.
 type call struct {
-	m        *nats.Msg
+	m        *nats.Msg // valid only if the terms repeat it
 	terms    terms
 	sent     time.Time
 	since    time.Time     // when it was sent, or an earlier request was last answered

@@ -12,7 +12,7 @@ const pooledBodyMax = 4096
 
 // writePool reuses the messages of compare-and-set writes. A header map and a body would be the
 // largest allocations of a transition.
-type writePool struct{ pool sync.Pool }
+var writePool sync.Pool
 
 // pooledWrite is a message with the memory for two header values and a body.
 type pooledWrite struct {
@@ -21,9 +21,9 @@ type pooledWrite struct {
 	body   []byte
 }
 
-// get returns a message that is stored only if the last one on its subject has that sequence.
-func (p *writePool) get(subj string, last uint64) *pooledWrite {
-	w, ok := p.pool.Get().(*pooledWrite)
+// newWrite returns a message that is stored only if the last one on its subject has that sequence.
+func newWrite(subj string, last uint64) *pooledWrite {
+	w, ok := writePool.Get().(*pooledWrite)
 	if !ok {
 		w = &pooledWrite{msg: nats.Msg{Header: nats.Header{}}}
 	}
@@ -38,13 +38,13 @@ func (w *pooledWrite) setHeader(name, value string) {
 	w.msg.Header[name] = w.values[1:]
 }
 
-// put takes back a write that the server has acknowledged. After any other outcome, the sender
-// may still be reading it.
-func (p *writePool) put(w *pooledWrite) {
+// release returns a write to the pool once it is sent. A write is never sent twice, and the next
+// one finds its memory in the CPU's cache.
+func (w *pooledWrite) release() {
 	if cap(w.body) > pooledBodyMax {
 		w.body = nil
 	}
 	clear(w.msg.Header)
 	w.msg.Data = nil
-	p.pool.Put(w)
+	writePool.Put(w)
 }

@@ -19,10 +19,14 @@ func receiveBatches(n *Node) (*ingest.Receiver, error) {
 	if err != nil {
 		return nil, err
 	}
-	n.metrics.MustRegister(prometheus.NewCounterFunc(
-		prometheus.CounterOpts{Name: "usher_batched_messages_total", Help: "Events and trait updates that this node stored from producers' batches."},
-		func() float64 { return float64(r.Stored()) }))
+	n.metrics.MustRegister(batchedCounter(r))
 	return r, nil
+}
+
+func batchedCounter(r *ingest.Receiver) prometheus.Collector {
+	return prometheus.NewCounterFunc(
+		prometheus.CounterOpts{Name: "usher_batched_messages_total", Help: "Events and trait updates that this node stored from producers' batches."},
+		func() float64 { return float64(r.Stored()) })
 }
 
 // natsFiles checks the server's configuration files. An older server logs each check, so

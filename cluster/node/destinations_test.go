@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/usher-audiences/usher/internal/destination"
+	"github.com/usher-audiences/usher/internal/ingest"
 	"github.com/usher-audiences/usher/internal/syncs"
 )
 
@@ -19,7 +20,7 @@ func registryWithDestination() *prometheus.Registry {
 		return []destination.Status{{Name: "crm", Kind: destination.KindStored, State: destination.StateRunning}}
 	}), newSyncCollector(func(context.Context) []syncs.Status {
 		return []syncs.Status{{Name: "crm", LastSuccess: time.Unix(1, 0), LastRun: &syncs.Run{Code: syncs.CodeFailed}}}
-	}))
+	}), batchedCounter(new(ingest.Receiver)))
 	return r
 }
 

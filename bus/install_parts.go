@@ -141,16 +141,27 @@ func (c *Conn) anyOf(ctx context.Context, there []string) (*jetstream.StreamConf
 		if !slices.Contains(there, name) {
 			continue
 		}
-		// In a cluster one that was just deleted may still be listed.
-		s, err := c.js.Stream(ctx, name)
-		if err == nil {
-			return &s.CachedInfo().Config, nil
-		}
-		if !isMissing(err) {
-			return nil, fmt.Errorf("look up stream %s: %w", name, err)
+		if config, err := c.listedConfig(ctx, name); config != nil || err != nil {
+			return config, err
 		}
 	}
 	return nil, nil
+}
+
+// listedConfig returns the settings of a listed stream, or nil if it is gone. A cluster may still
+// list a stream that is being deleted, and drop a request for it, so the request is retried.
+func (c *Conn) listedConfig(ctx context.Context, name string) (config *jetstream.StreamConfig, err error) {
+	err = c.persevere(ctx, c.cfg.Patience, "look up stream "+name, func() error {
+		s, err := c.js.Stream(ctx, name)
+		if err == nil {
+			config = &s.CachedInfo().Config
+		}
+		return err
+	})
+	if err != nil && !isMissing(err) {
+		return nil, fmt.Errorf("look up stream %s: %w", name, err)
+	}
+	return config, nil
 }
 
 // Partitions is how many an installation has, also if its record is lost; 0 if there
@@ -244,14 +255,14 @@ func (c *Conn) Parts(ctx context.Context) ([]string, error) {
 		if want.Name == record || !slices.Contains(there, want.Name) {
 			continue
 		}
-		s, err := c.js.Stream(ctx, want.Name)
-		if isMissing(err) { // in a cluster one that was just deleted may still be listed
+		config, err := c.listedConfig(ctx, want.Name)
+		if err != nil {
+			return nil, err
+		}
+		if config == nil {
 			continue
 		}
-		if err != nil {
-			return nil, fmt.Errorf("look up stream %s: %w", want.Name, err)
-		}
-		have := s.CachedInfo().Config.Subjects
+		have := config.Subjects
 		if slices.Equal(have, want.Subjects) || slices.Equal(have, c.Restoration().PausedSubjects(want.Name)) { // else it is somebody else's
 			parts = append(parts, want.Name)
 		}

@@ -45,6 +45,10 @@ type mark struct {
 	first   int64 // when it was stored first, Unix nanoseconds
 	again   bool  // it came again so late that an edit may count it twice, see rules.Margin
 	counts  bool  // its audience was known where it was stored first
+	logged  int64 // log time of the message by which it counted
+	// retries are the event times of duplicates logged over [rules.Margin] later. Without a
+	// timestamp, that is a duplicate's own log time.
+	retries []int64
 }
 
 // noteMark notes that a message was stored, if it is a mark.
@@ -129,18 +133,23 @@ func (t *thread) noteCall(m *partition.Message) {
 	}
 	b, name := &t.w.book, string(e.Key)+" "+e.MessageID
 	since := b.heard[name]
-	if since > 0 && !slices.ContainsFunc(b.anew[e.Key], func(seq uint64) bool { return since < seq && seq <= m.Seq }) {
+	duplicate := since > 0 && !slices.ContainsFunc(b.anew[e.Key], func(seq uint64) bool { return since < seq && seq <= m.Seq })
+	logTime := partition.LogTime(t.at, m)
+	at := min(partition.Occurred(e.Timestamp, logTime, m), logTime)
+	for i := range t.w.marks {
+		switch k := &t.w.marks[i]; {
+		case markName(i+1) != e.MessageID:
+		case !duplicate:
+			k.at, k.logged = at, logTime
+		case logTime-k.logged > int64(rules.Margin(keep)):
+			k.retries = append(k.retries, at)
+		}
+	}
+	if duplicate {
 		return
 	}
 	if _, erased := t.w.gone[logPlace{t.p, m.Seq}]; !erased { // an erased key forgets its messageIds
 		b.heard[name] = m.Seq
-	}
-	logTime := partition.LogTime(t.at, m)
-	at := min(partition.Occurred(e.Timestamp, logTime, m), logTime)
-	for i := range t.w.marks {
-		if markName(i+1) == e.MessageID {
-			t.w.marks[i].at = at
-		}
 	}
 	ids := []string{e.AnonymousID, e.PreviousID}
 	if e.UserID == "" || e.Call != audience.Identify && e.Call != audience.Alias || e.Public { // marks are users'
@@ -238,7 +247,9 @@ func (w *world) checkLedger() []audit.Difference {
 		have, twice := holders[membership.AudienceKey(name)], holders[membership.AudienceKey("twice-"+name)]
 		right := way[len(way)-1]
 		_, forwarded := w.book.forwarded(m.key, m.at) // a change may overtake the link that forwards it
-		lacks := len(have) == 0 && !m.counts && (!sure || len(way) > 2 || w.book.renamed(right, m.at) || forwarded || !w.promised(i))
+		missable := !m.counts && (!sure || len(way) > 2 || w.book.renamed(right, m.at) || forwarded || !w.promised(i))
+		// A backfill that misses the original still counts a late retry (change.backfill).
+		lacks := missable && !slices.Contains(have, right) && w.book.retriesExplain(&m, have)
 		once := len(have) == 1 || len(have) > 1 && m.again // whoever has the repetition
 		if !once && !lacks || len(twice) > 0 && !m.again || sure && !lacks && !slices.Contains(have, right) {
 			out = append(out, audit.Difference{Kind: audit.Wrong, Register: name, Detail: fmt.Sprintf("of %q: had by %q, twice by %q, belongs to %q (%t)", m.key, have, twice, right, sure)})
@@ -251,6 +262,21 @@ func (w *world) checkLedger() []audit.Difference {
 		}
 	}
 	return out
+}
+
+// retriesExplain reports whether each holder of a mark may own a late retry of it, and the
+// retries suffice for all holders.
+func (b *book) retriesExplain(m *mark, holders []membership.UserKey) bool {
+	for _, holder := range holders {
+		owns := func(at int64) bool {
+			way, sure := b.follow(m.key, at)
+			return way[len(way)-1] == holder || !sure && slices.Contains(b.related(m.key), holder)
+		}
+		if !slices.ContainsFunc(m.retries, owns) {
+			return false
+		}
+	}
+	return len(holders) <= len(m.retries)
 }
 
 // promised reports whether the logs promised to keep a mark for the change of rules by which

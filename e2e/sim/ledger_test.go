@@ -5,6 +5,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // TestOvertakenByRank has a key learn of a link after it was given something by a higher
@@ -38,6 +39,38 @@ func TestCalledAgain(t *testing.T) {
 		}
 		if got := len(w.book.calls); got != want {
 			t.Errorf("forgotten before message %d: %d calls count, want %d", forgotten, got, want)
+		}
+	}
+}
+
+// TestRetryAfterSignIn retries a mark after its key has signed in. A backfill may count the
+// retry only beyond the margin, and then for the owner at the retry's event time.
+func TestRetryAfterSignIn(t *testing.T) {
+	const first = 1_789_934_400_000 // 2026-09-20T20:00:00Z
+	margin := int64(rules.Margin(keep))
+	for name, c := range map[string]struct {
+		timestamp string
+		delay     int64
+		want      membership.UserKey
+	}{
+		"within the margin":   {delay: margin},
+		"without a timestamp": {delay: margin + 1, want: "old"},
+		"with a timestamp":    {timestamp: `,"timestamp":"2026-09-20T20:00:00Z"`, delay: margin + 1, want: "ada"},
+	} {
+		w := newWorld(Config{SignIns: true})
+		w.marks = []mark{{key: "old"}}
+		w.book.calls = []call{{key: "old", user: "ada", at: first + 1}}
+		log, err := w.thread(0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		payload := []byte(`{"type":"track","userId":"old","event":"mark-1","messageId":"mark-1"` + c.timestamp + `}`)
+		log.noteCall(&partition.Message{Seq: 1, Time: first * millisecond, Kind: partition.EventMessage, Payload: payload})
+		log.noteCall(&partition.Message{Seq: 2, Time: (first + c.delay) * millisecond, Kind: partition.EventMessage, Payload: payload})
+		for _, holder := range []membership.UserKey{"old", "ada", "stranger"} {
+			if got := w.book.retriesExplain(&w.marks[0], []membership.UserKey{holder}); got != (holder == c.want) {
+				t.Errorf("%s: the retry explains the holder %q: %t, want %t", name, holder, got, !got)
+			}
 		}
 	}
 }

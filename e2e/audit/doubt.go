@@ -28,10 +28,28 @@ const (
 	lacksLinger  = "linger" // the events by which a merge keeps or ends one
 )
 
+// markCounted marks the activity of the sessions that a state may reduce to a count now. The
+// marks stay when later sessions are joined or transferred, because a state cannot undo that.
+func (k *keyAudit) markCounted() {
+	for _, v := range k.visits[:max(0, len(k.visits)-visitsMax)] {
+		for _, e := range v.activity {
+			e.counted = e.counted || v.last <= k.now-joinedIdles*k.idle
+		}
+	}
+}
+
+// onlyCounted reports whether a state may know the session with an index only as a count.
+func (h *history) onlyCounted(i int) bool {
+	return i < len(h.visits)-visitsMax || slices.ContainsFunc(h.visits[i].activity, func(e *entry) bool { return e.counted })
+}
+
 // mayOnlyCount reports whether a state may not know the bounds of its latest session before an instant.
 func (k *keyAudit) mayOnlyCount(at int64) bool {
-	n := len(k.visits)
-	return k.lacks[lacksVisits] || n > visitsMax && k.visits[n-visitsMax].begin >= at
+	i := len(k.visits) - 1
+	for i > 0 && k.visits[i].begin >= at {
+		i--
+	}
+	return k.lacks[lacksVisits] || i >= 0 && k.onlyCounted(i)
 }
 
 // joinedWith is somebody who has the key's history and a past.
@@ -47,8 +65,8 @@ func (k *keyAudit) joinedWith(p *past) *keyAudit {
 func (k *keyAudit) doubtNumber(p *past) {
 	theirs := k.whoKnows(p.entries, nil)
 	for _, pair := range [][2]*keyAudit{{k, theirs}, {theirs, k}} {
-		for _, v := range pair[0].visits[:max(0, len(pair[0].visits)-visitsMax)] {
-			if slices.ContainsFunc(pair[1].visits, func(w visit) bool { return w.begin < v.last+k.idle && v.begin < w.last+k.idle }) {
+		for i, v := range pair[0].visits {
+			if pair[0].onlyCounted(i) && slices.ContainsFunc(pair[1].visits, func(w visit) bool { return w.begin < v.last+k.idle && v.begin < w.last+k.idle }) {
 				k.lack(map[string]bool{lacksNumber: true})
 			}
 		}
@@ -316,18 +334,15 @@ func (k *keyAudit) whoKnows(l list, lacks map[string]bool) *keyAudit {
 // or what a condition looks for. Of what is older than all that it is only a log that
 // tells; and of a visit that several have parts of, its beginning and its end are known.
 func (k *keyAudit) matters(l list) bool {
-	since := int64(0) // of the visits that are remembered
-	if n := len(k.visits); n > visitsMax {
-		since = k.visits[n-visitsMax].begin
-	}
 	return slices.ContainsFunc(l, func(e *entry) bool {
-		return !k.lacks[lacksTraits] && k.lastSet(e) || !k.lacks[lacksVisits] && e.o >= since && k.bounds(e) || !e.update && k.sought(e)
+		return !k.lacks[lacksTraits] && k.lastSet(e) || !k.lacks[lacksVisits] && k.bounds(e) || !e.update && k.sought(e)
 	})
 }
 
-// bounds reports whether a visit begins or ends with an entry.
+// bounds reports whether a session that is surely remembered begins or ends with an entry.
 func (k *keyAudit) bounds(e *entry) bool {
-	return k.active(e) && slices.ContainsFunc(k.visits, func(v visit) bool { return v.begin == e.o || v.last == e.o })
+	i := slices.IndexFunc(k.visits, func(v visit) bool { return v.begin == e.o || v.last == e.o })
+	return k.active(e) && i >= 0 && !k.onlyCounted(i)
 }
 
 // lastSet reports whether some trait is from an entry.

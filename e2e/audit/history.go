@@ -22,6 +22,7 @@ type entry struct {
 	seq       uint64
 	revision  uint64 // of the definitions in force there
 	borrowed  bool   // a merge by a public key brought it
+	counted   bool   // a state may have reduced its session to a count
 }
 
 // compare orders entries by occurrence time, then by their place in the log.

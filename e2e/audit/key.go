@@ -241,6 +241,7 @@ func (k *keyAudit) experience(e *entry) {
 	}
 	wasOpen := k.open(k.now) != nil
 	k.learn(e)
+	k.markCounted()
 	k.addGoals(k.goalsOf(e))
 	if !e.update {
 		why = cause{word: membership.CauseEvent, event: e, old: e.at-e.o > importedAfter}

@@ -414,6 +414,7 @@ func (k *keyAudit) takeIn(p *past) {
 	}
 	own := k.events
 	k.know(all)
+	k.markCounted()
 	if k.reachesBack(own, k.faded) || k.reachesBack(p.entries, p.faded) {
 		k.lack(map[string]bool{lacksVisits: true})
 	}

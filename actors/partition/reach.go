@@ -90,13 +90,14 @@ func (m *Machine) readOn() {
 	m.emit(Rest{})
 }
 
-// erasedAhead forgets what was read of a key before the place of its erasure.
+// erasedAhead forgets what was read of a key before the place of its erasure. A resumed
+// erasure may find a key that has only later messages, which stay.
 func (r *replay) erasedAhead(m *Machine, x *erasure) {
 	if r == nil {
 		return
 	}
 	r.erased[x.key] = x.at
-	if _, read := r.keys[x.key]; read {
+	if first, read := r.keys[x.key]; read && first < x.at.seq {
 		delete(r.keys, x.key)
 		m.emit(ReplayDrop{Key: x.key})
 	}

@@ -32,16 +32,16 @@ type replay struct {
 	phase replayPhase
 
 	slice    slice
-	keys     map[membership.UserKey]struct{} // of the slice
-	reading  int                             // of the ReadRange under way
-	below    uint64                          // its end
-	recent   []Message                       // ahead: what has come since that began
-	resting  bool                            // ahead: a [Rest] is under way
-	first    uint64                          // of the log
-	seq      uint64                          // of the last message read
-	logTime  int64                           // there; 0 before the first that is of interest
-	taken    taken                           // transfers, since then
-	events   []*rules.Event                  // to be used again, the first used of them by this step
+	keys     map[membership.UserKey]uint64 // of the slice, with the sequence of the first message stepped
+	reading  int                           // of the ReadRange under way
+	below    uint64                        // its end
+	recent   []Message                     // ahead: what has come since that began
+	resting  bool                          // ahead: a [Rest] is under way
+	first    uint64                        // of the log
+	seq      uint64                        // of the last message read
+	logTime  int64                         // there; 0 before the first that is of interest
+	taken    taken                         // transfers, since then
+	events   []*rules.Event                // to be used again, the first used of them by this step
 	used     int
 	backfill rules.Backfills
 	change   *change
@@ -95,7 +95,7 @@ func (m *Machine) startReplay(plan *rules.Replay, set *rules.RuleSet) {
 func (m *Machine) newReplay(plan *rules.Replay, set *rules.RuleSet, reach rules.Reach) *replay {
 	r := &replay{
 		plan: plan, set: set, reach: reach, slice: slice{0, hashes},
-		keys: make(map[membership.UserKey]struct{}), erased: make(map[membership.UserKey]mark),
+		keys: make(map[membership.UserKey]uint64), erased: make(map[membership.UserKey]mark),
 	}
 	for key, x := range m.erasures { // into a map; the order does not matter
 		r.erased[key] = x.at
@@ -131,7 +131,7 @@ func (m *Machine) pumpReplay() {
 	default:
 		return
 	}
-	r.phase, r.keys = readingRange, make(map[membership.UserKey]struct{})
+	r.phase, r.keys = readingRange, make(map[membership.UserKey]uint64)
 	r.seq, r.logTime, r.taken = 0, 0, nil
 	m.emit(ReplayBegin{Plan: r.plan, Reach: r.reach})
 	m.readRange()
@@ -229,7 +229,7 @@ func (m *Machine) replayMessage(msg *Message, first uint64) {
 	}
 	if _, known := r.keys[key]; !known {
 		key = m.own(key)
-		r.keys[key] = struct{}{}
+		r.keys[key] = msg.Seq
 		m.narrow()
 		if !r.slice.has(key) {
 			return

@@ -1,0 +1,57 @@
+package partition
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
+)
+
+// TestResumedErasureKeepsLaterBackfill resumes an erasure while a change of rules reads the
+// log. The backfill loses the key's events before the erasure, and keeps those after it.
+func TestResumedErasureKeepsLaterBackfill(t *testing.T) {
+	const key = "u"
+	set, err := rules.Compile(1, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	place := mark{seq: 5, logTime: 5000}
+	for name, resume := range map[string]func(*Machine){
+		"another owner's erasure": func(m *Machine) { m.entry(key) },
+		"an old snapshot is back": func(m *Machine) {
+			clear(m.inherited)
+			m.checkpoint = Checkpoint{Seq: place.seq, LogTime: place.logTime}
+			m.unlessErased(m.entry(key), &Snapshot{AppliedAt: 3000, AppliedSeq: 3})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := New(Config{Partitions: 1})
+			m.rules, m.list = set, NewErasureList([][]byte{[]byte("secret")}, nil)
+			m.replay = m.newReplay(&rules.Replay{Set: set, Spans: []audience.Millis{rules.Everything}}, set, rules.Reach{Until: 9000})
+			event := func(seq uint64, at int64) {
+				m.read = mark{seq: seq, logTime: at}
+				m.replayMessage(&Message{Seq: seq, Time: at * 1e6, Kind: EventMessage, Payload: []byte(`{"type":"track","event":"E","userId":"u"}`)}, 1)
+			}
+			event(3, 3000)
+			m.recordRead(&ErasureRecord{Erase: []RecordedErasure{{m.list.hash(key), Place{m.life + 1, 1}}}}, &flight{at: place})
+			event(7, 7000)
+			resume(m)
+			if m.erasures[key] == nil {
+				t.Fatal("the erasure was not resumed")
+			}
+			var got []uint64
+			for _, e := range m.out {
+				switch e := e.(type) {
+				case ReplayStep:
+					got = append(got, e.Input.Seq)
+				case ReplayDrop:
+					got = nil
+				}
+			}
+			if want := []uint64{7}; !slices.Equal(got, want) {
+				t.Errorf("got messages %v in the backfill, want %v", got, want)
+			}
+		})
+	}
+}

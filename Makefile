@@ -35,7 +35,7 @@ CALM ?= 25s
 export CGO_ENABLED := $(if $(RACE),1,0)
 race race-build: export CGO_ENABLED := 1
 
-WEB := cmd/usher/web
+WEB := internal/server/web
 TEST := .ci/go-test
 LANES := .ci/lanes
 
@@ -154,7 +154,7 @@ test-sdks: databases languages event-sdks ## databases, languages and event-sdks
 .PHONY: databases
 databases: bin/installed/databases bin/installed/fakesnow bin/weed ## sources: PostgreSQL, MariaDB, fakesnow and SeaweedFS
 	$(TEST) ./internal/source -- -tags databases
-	$(TEST) ./internal/traitsync -- -tags databases -run Postgres -bench Postgres -benchtime 1x
+	$(TEST) ./internal/source/traitsync -- -tags databases -run Postgres -bench Postgres -benchtime 1x
 
 .PHONY: languages
 languages: bin/installed/python bin/installed/node ## the programs of docs/any-language.md; needs Python and Node
@@ -173,7 +173,7 @@ web: bin/installed/web ## generate the API types, check and build the web pages;
 
 .PHONY: web-check
 web-check: web ## fail if the committed web pages differ from what the sources build
-	@changed=$$(git status --porcelain -- $(WEB)/dist $(WEB)/src/console/openapi.d.ts internal/feed/usher.js); \
+	@changed=$$(git status --porcelain -- $(WEB)/dist $(WEB)/src/console/openapi.d.ts internal/server/feed/usher.js); \
 	if [ -n "$$changed" ]; then echo "commit the output of 'make web':"; echo "$$changed"; exit 1; fi
 
 .PHONY: browser
@@ -200,7 +200,7 @@ laws: ## property tests of the evaluator and the auditor: CASES=100000
 
 .PHONY: campaigns
 campaigns: ## coverage of lift intervals in 1,000 seeded campaigns of each kind
-	GOGC=1000 $(GO) test -count=1 -v -timeout 1h ./internal/measure -run '^TestCampaigns' -campaigns=1000
+	GOGC=1000 $(GO) test -count=1 -v -timeout 1h ./internal/report/measure -run '^TestCampaigns' -campaigns=1000
 
 .PHONY: clocks
 clocks: ## clock skew tests with the real binary; rebuilds the standard library

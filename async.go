@@ -7,7 +7,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/ingest"
+	"github.com/usher-audiences/usher/internal/wire/ingest"
 )
 
 // PublishAsync sends an event without waiting for the log. It waits only while

@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"go.opentelemetry.io/otel/propagation"
 
-	"github.com/usher-audiences/usher/internal/ingest"
+	"github.com/usher-audiences/usher/internal/wire/ingest"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 

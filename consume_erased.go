@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/leader"
+	"github.com/usher-audiences/usher/internal/wire/leader"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/usher-audiences/usher/internal/gap"
+	"github.com/usher-audiences/usher/internal/wire/gap"
 )
 
 // graceMax is how long what is being handled may go on after the end.

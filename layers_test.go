@@ -42,51 +42,51 @@ func withEngine(more ...string) []string {
 // withNode adds a node and everything below it to a row.
 func withNode(more ...string) []string {
 	return withEngine(append(more, "cluster", "cluster/node", "cluster/past", "cluster/recorded", "ushertest",
-		"internal/api", "internal/auth", "internal/control", "internal/history", "internal/natsconf", "internal/ofrep", "internal/syncs",
+		"internal/api", "internal/control/auth", "internal/control", "internal/control/history", "internal/wire/natsconf", "internal/api/ofrep", "internal/source/syncs",
 		"internal/destination", "internal/destination/catalog", "internal/destination/outbound", "internal/destination/preset")...)
 }
 
 func engineLayers() map[string][]string {
 	return map[string][]string{
 		// 1, pure leaves
-		"rules/membership":      {},
-		"rules/audience":        {"rules/membership"},
-		"internal/wallclock":    {},
-		"rules":                 {"rules/audience", "rules/membership", "internal/wallclock"},
-		"bus/subject":           {},
-		"deploy":                {}, // text
-		"cluster/placement":     {},
-		"cluster/testnet":       {},
-		"internal/ingest":       {"bus/subject", "deploy"},
-		"internal/pause":        {},
-		"internal/gap":          {},
-		"internal/keyindex":     {},
-		"internal/disksearch":   {},
-		"internal/visitortoken": {},
-		"internal/visibility":   {"rules/membership"},
+		"rules/membership":             {},
+		"rules/audience":               {"rules/membership"},
+		"internal/wire/wallclock":      {},
+		"rules":                        {"rules/audience", "rules/membership", "internal/wire/wallclock"},
+		"bus/subject":                  {},
+		"deploy":                       {}, // text
+		"cluster/placement":            {},
+		"cluster/testnet":              {},
+		"internal/wire/ingest":         {"bus/subject", "deploy"},
+		"internal/pause":               {},
+		"internal/wire/gap":            {},
+		"actors/internal/keyindex":     {},
+		"internal/testutil/disksearch": {},
+		"internal/wire/visitortoken":   {},
+		"internal/wire/visibility":     {"rules/membership"},
 		// 2, pure state machines
-		"internal/sdkevent": withRules(),
-		"actors/session":    withRules(),
-		"actors/partition":  withRules("bus/subject", "internal/keyindex"),
-		"actors/dryrun":     withRules("actors/session", "internal/sdkevent"),
+		"internal/wire/sdkevent": withRules(),
+		"actors/session":         withRules(),
+		"actors/partition":       withRules("bus/subject", "actors/internal/keyindex"),
+		"actors/dryrun":          withRules("actors/session", "internal/wire/sdkevent"),
 		// 3, adapters
-		"internal/leader":   {},
-		"internal/natsconf": {"deploy", "bus/embedded", "bus/subject"},
-		"actors":            withRules("actors/session", "actors/partition", "bus/subject", "cluster/placement", "bus/memory", "internal/keyindex"),
-		"bus":               withRules("actors/partition", "bus/subject", "bus/bustest", "bus/embedded", "internal/pause", "internal/disksearch", "internal/ingest", "internal/natsconf", "internal/visibility"),
-		"bus/backup":        {"bus", "bus/subject"},
-		"bus/bustest":       withRules("actors/partition", "bus/subject"),
-		"bus/embedded":      {"bus/subject", "deploy"},
-		"bus/journal":       withRules("actors/partition", "bus/subject"),
-		"bus/memory":        withRules("actors/partition", "bus/subject", "bus/bustest"),
-		"cluster":           withRules("bus/subject", "cluster/placement", "cluster/testnet", "internal/leader"),
+		"internal/wire/leader":   {},
+		"internal/wire/natsconf": {"deploy", "bus/embedded", "bus/subject"},
+		"actors":                 withRules("actors/session", "actors/partition", "bus/subject", "cluster/placement", "bus/memory", "actors/internal/keyindex"),
+		"bus":                    withRules("actors/partition", "bus/subject", "bus/bustest", "bus/embedded", "internal/pause", "internal/testutil/disksearch", "internal/wire/ingest", "internal/wire/natsconf", "internal/wire/visibility"),
+		"bus/backup":             {"bus", "bus/subject"},
+		"bus/bustest":            withRules("actors/partition", "bus/subject"),
+		"bus/embedded":           {"bus/subject", "deploy"},
+		"bus/journal":            withRules("actors/partition", "bus/subject"),
+		"bus/memory":             withRules("actors/partition", "bus/subject", "bus/bustest"),
+		"cluster":                withRules("bus/subject", "cluster/placement", "cluster/testnet", "internal/wire/leader"),
 		// 4, the SDK
-		".": {"rules/membership", "bus/subject", "internal/ingest", "internal/gap", "internal/leader"},
+		".": {"rules/membership", "bus/subject", "internal/wire/ingest", "internal/wire/gap", "internal/wire/leader"},
 		// 5, a node, what it reads from the logs, and the gateway
 		"cluster/past":     withEngine(),
 		"cluster/recorded": withEngine("cluster/node"), // its tests start one
-		"cluster/node":     withNode("cluster/placement", "internal/measure", "internal/ingest", "internal/leader", "internal/pause", "internal/sizes"),
-		"bus/gateway":      withEngine("internal/sdkevent", "internal/natsconf", "internal/visitortoken", "ushertest"),
+		"cluster/node":     withNode("cluster/placement", "internal/report/measure", "internal/wire/ingest", "internal/wire/leader", "internal/pause", "internal/report/sizes"),
+		"bus/gateway":      withEngine("internal/wire/sdkevent", "internal/wire/natsconf", "internal/wire/visitortoken", "ushertest"),
 		"ushertest":        withEngine("cluster/node"),
 	}
 }
@@ -96,41 +96,41 @@ func productLayers() map[string][]string {
 	destination := func(more ...string) []string {
 		return append(more, ".", "rules/audience", "rules/membership", "internal/destination/preset")
 	}
-	preset := destination("internal/destination/outbound", "internal/destination/mapping", "internal/destination/conformance")
+	preset := destination("internal/destination/outbound", "internal/destination/mapping", "internal/destination/preset/conformance")
 	return map[string][]string{
-		"internal/auth":       {"bus"},
-		"internal/auth/sso":   {"internal/auth"},
-		"internal/api":        {"internal/auth", "bus/subject", "rules/membership"},
-		"internal/api/routes": withNode("internal/traitsync", "internal/lists", "internal/destination/catalog", "internal/control/erasure", "internal/export", "internal/measure"),
-		"internal/console":    withNode("internal/api/routes", "internal/auth/sso", "cmd/usher/web"),
-		"internal/ofrep":      {"bus/subject", "rules/membership"},
-		"internal/export":     withNode(),
-		"internal/lists":      withNode("internal/source"),
-		"internal/measure":    withNode(),
-		"internal/migrate":    withRules("actors/session", "actors/partition", "bus", "bus/subject", "bus/embedded"),
+		"internal/control/auth":     {"bus"},
+		"internal/control/auth/sso": {"internal/control/auth"},
+		"internal/api":              {"internal/control/auth", "bus/subject", "rules/membership"},
+		"internal/server/routes":    withNode("internal/source/traitsync", "internal/bulk/lists", "internal/destination/catalog", "internal/bulk/erasure", "internal/bulk/export", "internal/report/measure"),
+		"internal/server/console":   withNode("internal/server/routes", "internal/control/auth/sso", "internal/server/web"),
+		"internal/api/ofrep":        {"bus/subject", "rules/membership"},
+		"internal/bulk/export":      withNode(),
+		"internal/bulk/lists":       withNode("internal/source"),
+		"internal/report/measure":   withNode(),
+		"internal/ops/migrate":      withRules("actors/session", "actors/partition", "bus", "bus/subject", "bus/embedded"),
 
-		"internal/control":         withRules("bus", "bus/backup", "bus/embedded", "bus/subject", "deploy", "internal/auth", "internal/history", "internal/natsconf"),
-		"internal/syncs":           {"internal/wallclock", "bus", "bus/embedded", "bus/subject", "internal/control", "rules/audience"},
-		"internal/traitsync":       withNode("bus/backup", "internal/source", "internal/testdb"),
-		"internal/testdb":          {},
-		"internal/history":         withRules("bus", "bus/backup", "bus/embedded"),
-		"internal/sizes":           {"bus", "bus/backup", "bus/embedded", "bus/subject", "rules/membership"},
-		"internal/importer":        withNode("internal/pause", "internal/sdkevent", "internal/source"),
-		"internal/control/erasure": withNode(),
+		"internal/control":          withRules("bus", "bus/backup", "bus/embedded", "bus/subject", "deploy", "internal/control/auth", "internal/control/history", "internal/wire/natsconf"),
+		"internal/source/syncs":     {"internal/wire/wallclock", "bus", "bus/embedded", "bus/subject", "internal/control", "rules/audience"},
+		"internal/source/traitsync": withNode("bus/backup", "internal/source", "internal/testutil/testdb"),
+		"internal/testutil/testdb":  {},
+		"internal/control/history":  withRules("bus", "bus/backup", "bus/embedded"),
+		"internal/report/sizes":     {"bus", "bus/backup", "bus/embedded", "bus/subject", "rules/membership"},
+		"internal/bulk/importer":    withNode("internal/pause", "internal/wire/sdkevent", "internal/source"),
+		"internal/bulk/erasure":     withNode(),
 
-		"internal/destination":             destination("bus", "bus/subject", "internal/control", "internal/gap", "internal/destination/catalog", "internal/destination/outbound", "internal/leader"),
-		"internal/destination/preset":      {".", "rules/audience", "rules/membership"},
-		"internal/destination/outbound":    destination("internal/destination/mapping"),
-		"internal/destination/mapping":     destination(),
-		"internal/destination/conformance": destination("internal/destination/outbound", "internal/destination/mapping"),
-		"internal/destination/signed":      slices.Concat(preset, []string{"internal/destination/segment"}),
-		"internal/destination/segment":     preset,
-		"internal/destination/braze":       preset,
-		"internal/destination/klaviyo":     preset,
-		"internal/destination/fcm":         preset,
+		"internal/destination":                    destination("bus", "bus/subject", "internal/control", "internal/wire/gap", "internal/destination/catalog", "internal/destination/outbound", "internal/wire/leader"),
+		"internal/destination/preset":             {".", "rules/audience", "rules/membership"},
+		"internal/destination/outbound":           destination("internal/destination/mapping"),
+		"internal/destination/mapping":            destination(),
+		"internal/destination/preset/conformance": destination("internal/destination/outbound", "internal/destination/mapping"),
+		"internal/destination/preset/signed":      slices.Concat(preset, []string{"internal/destination/preset/segment"}),
+		"internal/destination/preset/segment":     preset,
+		"internal/destination/preset/braze":       preset,
+		"internal/destination/preset/klaviyo":     preset,
+		"internal/destination/preset/fcm":         preset,
 		"internal/destination/catalog": slices.Concat(preset, []string{
-			"internal/destination/signed", "internal/destination/segment", "internal/destination/braze",
-			"internal/destination/klaviyo", "internal/destination/fcm", "internal/control", "rules",
+			"internal/destination/preset/signed", "internal/destination/preset/segment", "internal/destination/preset/braze",
+			"internal/destination/preset/klaviyo", "internal/destination/preset/fcm", "internal/control", "rules",
 		}),
 	}
 }
@@ -138,20 +138,20 @@ func productLayers() map[string][]string {
 // commandLayers has the rows of the packages that implement the commands.
 func commandLayers() map[string][]string {
 	return map[string][]string{
-		"internal/feed":           withNode("bus/gateway", "deploy", "internal/visibility", "internal/visitortoken", "internal/leader"),
-		"internal/eventlog":       withRules(".", "actors/dryrun", "internal/sdkevent", "internal/source"),
-		"internal/replay":         {".", "rules", "internal/eventlog"},
-		"internal/backtest":       withEngine("cluster/recorded", "internal/eventlog", "internal/source"),
-		"internal/tuning":         {"cluster", "cluster/node"},
-		"internal/backupfile":     {"bus", "bus/backup"},
-		"internal/datadir":        {"bus", "bus/embedded"},
-		"internal/doctor":         {"bus", "internal/destination", "internal/history"},
-		"internal/definitionfile": {},
-		"internal/tracing":        {"actors", "actors/partition", "bus/subject", "rules/membership"},
-		"internal/workload":       withRules(".", "bus/subject", "actors/session"),
-		"internal/bench":          withEngine("cluster/node", "cluster/recorded", "deploy", "internal/ingest", "internal/tuning", "internal/workload"),
-		"internal/listener":       {"bus/embedded"},
-		"internal/ingress":        {"bus", "bus/gateway", "internal/feed", "internal/ofrep"},
+		"internal/server/feed":            withNode("bus/gateway", "deploy", "internal/wire/visibility", "internal/wire/visitortoken", "internal/wire/leader"),
+		"internal/source/eventlog":        withRules(".", "actors/dryrun", "internal/wire/sdkevent", "internal/source"),
+		"internal/source/replay":          {".", "rules", "internal/source/eventlog"},
+		"internal/report/backtest":        withEngine("cluster/recorded", "internal/source/eventlog", "internal/source"),
+		"internal/ops/tuning":             {"cluster", "cluster/node"},
+		"internal/ops/backupfile":         {"bus", "bus/backup"},
+		"internal/ops/datadir":            {"bus", "bus/embedded"},
+		"internal/ops/doctor":             {"bus", "internal/destination", "internal/control/history"},
+		"internal/control/definitionfile": {},
+		"internal/ops/tracing":            {"actors", "actors/partition", "bus/subject", "rules/membership"},
+		"internal/ops/workload":           withRules(".", "bus/subject", "actors/session"),
+		"internal/ops/bench":              withEngine("cluster/node", "cluster/recorded", "deploy", "internal/wire/ingest", "internal/ops/tuning", "internal/ops/workload"),
+		"internal/server/listener":        {"bus/embedded"},
+		"internal/server/ingress":         {"bus", "bus/gateway", "internal/server/feed", "internal/api/ofrep"},
 	}
 }
 
@@ -162,32 +162,33 @@ func programLayers() map[string][]string {
 	}
 	return map[string][]string{
 		"cmd/usher": withNode(
-			"bus/backup", "bus/gateway", "cluster/testnet", "internal/disksearch",
-			"internal/traitsync", "internal/source", "internal/demo", "cmd/usher/desk",
-			"cmd/usher/web", "cmd/usher/webhook",
-			"internal/api/routes", "internal/auth/sso", "internal/console", "internal/control/erasure", "internal/export", "internal/importer", "internal/measure", "internal/migrate",
+			"bus/backup", "bus/gateway", "cluster/testnet", "internal/testutil/disksearch",
+			"internal/source/traitsync", "internal/source", "internal/ops/demo", "cmd/usher/desk",
+			"internal/server/web", "cmd/usher/webhook",
+			"internal/server/routes", "internal/control/auth/sso", "internal/server/console", "internal/bulk/erasure", "internal/bulk/export", "internal/bulk/importer", "internal/report/measure", "internal/ops/migrate",
 			"internal/destination", "internal/destination/catalog", "internal/destination/outbound", "internal/destination/preset",
-			"internal/feed", "internal/eventlog", "internal/replay", "internal/backtest", "internal/tuning",
-			"internal/backupfile", "internal/datadir", "internal/doctor", "internal/definitionfile", "internal/tracing",
-			"internal/listener", "internal/ingress", "internal/bench",
+			"internal/server/feed", "internal/source/eventlog", "internal/source/replay", "internal/report/backtest", "internal/ops/tuning",
+			"internal/ops/backupfile", "internal/ops/datadir", "internal/ops/doctor", "internal/control/definitionfile", "internal/ops/tracing",
+			"internal/server/listener", "internal/server/ingress", "internal/ops/bench",
 		),
-		"cmd/usher/customer":       {"internal/traitsync"},
+		"cmd/usher/customer":       {"internal/source/traitsync"},
 		"cmd/usher/customer/table": {"internal/source"},
-		"cmd/usher/demo":           {"internal/demo"},
-		"internal/demo":            withNode("bus/gateway", "cmd/usher/web", "internal/console", "internal/feed", "internal/ingress", "internal/listener"),
-		"cmd/usher/desk":           withNode("cmd/usher/web", "internal/console", "internal/control"),
-		"cmd/usher/feed":           {"internal/feed"},
-		"cmd/usher/tracing":        {"internal/tracing"},
-		"cmd/usher/web":            {},
+		"cmd/usher/demo":           {"internal/ops/demo"},
+		"internal/ops/demo":        withNode("bus/gateway", "internal/server/web", "internal/server/console", "internal/server/feed", "internal/server/ingress", "internal/server/listener"),
+		"cmd/usher/desk":           withNode("internal/server/web", "internal/server/console", "internal/control"),
+		"cmd/usher/feed":           {"internal/server/feed"},
+		"cmd/usher/web":            {"internal/server/web"},
+		"cmd/usher/tracing":        {"internal/ops/tracing"},
+		"internal/server/web":      {},
 		"cmd/usher/webhook":        {".", "ushertest", "internal/destination", "internal/destination/catalog", "internal/destination/outbound", "internal/destination/preset"},
 
-		"internal/source":              {"internal/pause", "internal/testdb", "internal/source/snowflakeenv"},
+		"internal/source":              {"internal/pause", "internal/testutil/testdb", "internal/source/snowflakeenv"},
 		"internal/source/snowflakeenv": {},
 
 		"e2e":            endToEnd(),
-		"e2e/bench":      endToEnd("bus/gateway", "internal/workload"),
+		"e2e/bench":      endToEnd("bus/gateway", "internal/ops/workload"),
 		"e2e/chaos":      endToEnd(),
-		"e2e/compat":     endToEnd("internal/migrate"),
+		"e2e/compat":     endToEnd("internal/ops/migrate"),
 		"e2e/generate":   {"bus/subject", "rules/audience", "rules/membership"},
 		"e2e/delivery":   endToEnd("bus/backup"),
 		"e2e/deployment": endToEnd(),
@@ -198,7 +199,7 @@ func programLayers() map[string][]string {
 		"e2e/servers":    endToEnd("bus/backup", "bus/bustest"),
 		"e2e/sim":        withRules("actors/partition", "actors/session", "bus/memory", "bus/subject", "e2e/audit", "e2e/generate"),
 		"e2e/stored":     {"bus/subject", "e2e/audit", "rules/audience", "rules/membership"},
-		"e2e/syncs":      endToEnd("internal/traitsync"),
+		"e2e/syncs":      endToEnd("internal/source/traitsync"),
 		"e2e/upgrade":    endToEnd(),
 		// the second evaluator; the last two are for its benchmark
 		"e2e/audit": {"rules/audience", "rules/membership", "bus/subject", "actors/partition", "e2e/generate"},
@@ -207,24 +208,24 @@ func programLayers() map[string][]string {
 
 // forTests lists the packages that only tests, and each other, may import.
 func forTests() []string {
-	return []string{"bus/bustest", "bus/memory", "cluster/testnet", "internal/destination/conformance", "internal/testdb", "ushertest", "e2e"}
+	return []string{"bus/bustest", "bus/memory", "cluster/testnet", "internal/destination/preset/conformance", "internal/testutil/testdb", "ushertest", "e2e"}
 }
 
 // pure maps each pure package to the third-party modules it may import.
 func pure() map[string][]string {
 	const msgpack = "github.com/vmihailenco/msgpack/v5"
 	return map[string][]string{
-		"rules/membership":   {},
-		"rules/audience":     {"go.yaml.in/yaml/v4", "github.com/go-json-experiment/json"},
-		"rules":              {"cel.dev/cel-go", msgpack},
-		"bus/subject":        {},
-		"cluster/placement":  {},
-		"internal/keyindex":  {},
-		"internal/wallclock": {},
-		"actors/session":     {msgpack},
-		"actors/partition":   {msgpack, "github.com/klauspost/compress/s2"},
-		"actors/dryrun":      {},
-		"internal/sdkevent":  {"github.com/go-json-experiment/json"},
+		"rules/membership":         {},
+		"rules/audience":           {"go.yaml.in/yaml/v4", "github.com/go-json-experiment/json"},
+		"rules":                    {"cel.dev/cel-go", msgpack},
+		"bus/subject":              {},
+		"cluster/placement":        {},
+		"actors/internal/keyindex": {},
+		"internal/wire/wallclock":  {},
+		"actors/session":           {msgpack},
+		"actors/partition":         {msgpack, "github.com/klauspost/compress/s2"},
+		"actors/dryrun":            {},
+		"internal/wire/sdkevent":   {"github.com/go-json-experiment/json"},
 	}
 }
 
@@ -369,8 +370,8 @@ func importBreach(s source, imp string, allowed []string) string {
 // The SDK propagates traces, and its tests create some.
 func observingBreach(s source, imp string) string {
 	inSDK := s.dir() == "." && (imp == propagation || s.isTest() && imp == otel+"/trace")
-	hasMetrics := (s.dir() == "cluster/node" || s.dir() == "internal/ingress") && within(imp, prometheus)
-	inTracer := s.dir() == "internal/tracing" && within(imp, otel)
+	hasMetrics := (s.dir() == "cluster/node" || s.dir() == "internal/server/ingress") && within(imp, prometheus)
+	inTracer := s.dir() == "internal/ops/tracing" && within(imp, otel)
 	if inSDK || hasMetrics || inTracer || within(s.dir(), "cmd/usher") || within(s.dir(), "e2e") {
 		return ""
 	}

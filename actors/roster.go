@@ -7,9 +7,9 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/usher-audiences/usher/actors/internal/keyindex"
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/keyindex"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )

@@ -14,7 +14,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/embedded"
-	"github.com/usher-audiences/usher/internal/disksearch"
+	"github.com/usher-audiences/usher/internal/testutil/disksearch"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 

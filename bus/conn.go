@@ -15,8 +15,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/ingest"
-	"github.com/usher-audiences/usher/internal/natsconf"
+	"github.com/usher-audiences/usher/internal/wire/ingest"
+	"github.com/usher-audiences/usher/internal/wire/natsconf"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/ingest"
+	"github.com/usher-audiences/usher/internal/wire/ingest"
 )
 
 // ingestRoom is kept free in a message for the server's own headers.

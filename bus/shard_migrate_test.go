@@ -20,8 +20,8 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/disksearch"
 	"github.com/usher-audiences/usher/internal/pause"
+	"github.com/usher-audiences/usher/internal/testutil/disksearch"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 

@@ -7,7 +7,7 @@ import (
 	"maps"
 
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/visibility"
+	"github.com/usher-audiences/usher/internal/wire/visibility"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )

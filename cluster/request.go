@@ -15,7 +15,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/leader"
+	"github.com/usher-audiences/usher/internal/wire/leader"
 )
 
 // expiryKept is how long a deletion can still be read, so that watchers see

@@ -184,7 +184,7 @@ func TestJudgeIsQuietAboutSamples(t *testing.T) {
 	spec := readForTest(t, "SPEC.md")
 	_, spec, _ = strings.Cut(spec, "```yaml\n")
 	spec, _, _ = strings.Cut(spec, "```")
-	for _, source := range []string{spec, readForTest(t, "../internal/workload/audiences.yaml")} {
+	for _, source := range []string{spec, readForTest(t, "../internal/ops/workload/audiences.yaml")} {
 		defs, err := audience.Parse("a.yaml", []byte(source))
 		if err != nil {
 			t.Fatal(err)

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/usher-audiences/usher/internal/sdkevent"
+	"github.com/usher-audiences/usher/internal/wire/sdkevent"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )

@@ -7,7 +7,7 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
-	"github.com/usher-audiences/usher/internal/keyindex"
+	"github.com/usher-audiences/usher/actors/internal/keyindex"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/usher-audiences/usher/internal/keyindex"
+	"github.com/usher-audiences/usher/actors/internal/keyindex"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )

@@ -1,7 +1,7 @@
 package partition
 
 import (
-	"github.com/usher-audiences/usher/internal/keyindex"
+	"github.com/usher-audiences/usher/actors/internal/keyindex"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/usher-audiences/usher/internal/sdkevent"
+	"github.com/usher-audiences/usher/internal/wire/sdkevent"
 )
 
 func (g *Gateway) addEvents() {

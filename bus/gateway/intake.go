@@ -8,8 +8,8 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/sdkevent"
-	"github.com/usher-audiences/usher/internal/visitortoken"
+	"github.com/usher-audiences/usher/internal/wire/sdkevent"
+	"github.com/usher-audiences/usher/internal/wire/visitortoken"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"

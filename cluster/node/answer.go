@@ -17,7 +17,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/past"
 	"github.com/usher-audiences/usher/cluster/recorded"
 	"github.com/usher-audiences/usher/internal/api"
-	"github.com/usher-audiences/usher/internal/ingest"
+	"github.com/usher-audiences/usher/internal/wire/ingest"
 )
 
 // questionsMax bounds the requests that a node answers at a time, and again

@@ -8,8 +8,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/usher-audiences/usher/internal/ingest"
-	"github.com/usher-audiences/usher/internal/natsconf"
+	"github.com/usher-audiences/usher/internal/wire/ingest"
+	"github.com/usher-audiences/usher/internal/wire/natsconf"
 )
 
 // receiveBatches starts storing producers' batches, and registers their metric.

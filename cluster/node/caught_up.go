@@ -12,8 +12,8 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/destination"
-	"github.com/usher-audiences/usher/internal/leader"
 	"github.com/usher-audiences/usher/internal/pause"
+	"github.com/usher-audiences/usher/internal/wire/leader"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/preset"
-	"github.com/usher-audiences/usher/internal/syncs"
+	"github.com/usher-audiences/usher/internal/source/syncs"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 

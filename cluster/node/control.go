@@ -7,7 +7,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/control"
-	"github.com/usher-audiences/usher/internal/measure"
+	"github.com/usher-audiences/usher/internal/report/measure"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/usher-audiences/usher/internal/destination"
-	"github.com/usher-audiences/usher/internal/ingest"
-	"github.com/usher-audiences/usher/internal/syncs"
+	"github.com/usher-audiences/usher/internal/source/syncs"
+	"github.com/usher-audiences/usher/internal/wire/ingest"
 )
 
 // registryWithDestination has every metric of a node that runs a destination.

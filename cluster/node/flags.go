@@ -9,7 +9,7 @@ import (
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/api"
-	"github.com/usher-audiences/usher/internal/ofrep"
+	"github.com/usher-audiences/usher/internal/api/ofrep"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )

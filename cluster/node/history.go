@@ -7,8 +7,8 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/api"
-	"github.com/usher-audiences/usher/internal/auth"
-	"github.com/usher-audiences/usher/internal/history"
+	"github.com/usher-audiences/usher/internal/control/auth"
+	"github.com/usher-audiences/usher/internal/control/history"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 

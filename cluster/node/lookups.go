@@ -12,7 +12,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/internal/api"
-	"github.com/usher-audiences/usher/internal/auth"
+	"github.com/usher-audiences/usher/internal/control/auth"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 

@@ -18,9 +18,9 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/cluster"
+	"github.com/usher-audiences/usher/internal/control/history"
 	"github.com/usher-audiences/usher/internal/destination"
-	"github.com/usher-audiences/usher/internal/history"
-	"github.com/usher-audiences/usher/internal/syncs"
+	"github.com/usher-audiences/usher/internal/source/syncs"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )

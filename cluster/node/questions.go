@@ -8,7 +8,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/past"
 	"github.com/usher-audiences/usher/cluster/recorded"
 	"github.com/usher-audiences/usher/internal/api"
-	"github.com/usher-audiences/usher/internal/auth"
+	"github.com/usher-audiences/usher/internal/control/auth"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 

@@ -9,8 +9,8 @@ import (
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/api"
-	"github.com/usher-audiences/usher/internal/auth"
-	"github.com/usher-audiences/usher/internal/sizes"
+	"github.com/usher-audiences/usher/internal/control/auth"
+	"github.com/usher-audiences/usher/internal/report/sizes"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )

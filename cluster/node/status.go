@@ -11,7 +11,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster"
 	"github.com/usher-audiences/usher/internal/destination"
-	"github.com/usher-audiences/usher/internal/syncs"
+	"github.com/usher-audiences/usher/internal/source/syncs"
 )
 
 // nodeAnswer is what a node says of itself to another.

@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/usher-audiences/usher/internal/api"
-	"github.com/usher-audiences/usher/internal/syncs"
+	"github.com/usher-audiences/usher/internal/source/syncs"
 )
 
 // Syncs returns the service that runs the stored syncs on this node.

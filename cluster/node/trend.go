@@ -14,7 +14,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/sizes"
+	"github.com/usher-audiences/usher/internal/report/sizes"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 

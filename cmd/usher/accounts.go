@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/bus"
-	"github.com/usher-audiences/usher/internal/auth"
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/control/auth"
 )
 
 func newAccounts(con *console) *cobra.Command {

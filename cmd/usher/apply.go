@@ -15,8 +15,8 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/cluster/recorded"
-	"github.com/usher-audiences/usher/internal/backtest"
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/report/backtest"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )

@@ -12,7 +12,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/backup"
-	"github.com/usher-audiences/usher/internal/backupfile"
+	"github.com/usher-audiences/usher/internal/ops/backupfile"
 )
 
 func newBackup(con *console) *cobra.Command {

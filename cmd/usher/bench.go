@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/bench"
+	"github.com/usher-audiences/usher/internal/ops/bench"
 )
 
 func newBench(con *console) *cobra.Command {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/usher-audiences/usher/internal/bench"
+	"github.com/usher-audiences/usher/internal/ops/bench"
 )
 
 func TestBenchRefusesBadValues(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/usher-audiences/usher/internal/control"
 	presets "github.com/usher-audiences/usher/internal/destination/catalog"
-	"github.com/usher-audiences/usher/internal/traitsync"
+	"github.com/usher-audiences/usher/internal/source/traitsync"
 )
 
 // resourceKinds are the kinds of stored resource that definition files may hold.

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher"
-	"github.com/usher-audiences/usher/internal/demo"
+	"github.com/usher-audiences/usher/internal/ops/demo"
 )
 
 type demoFlags struct {

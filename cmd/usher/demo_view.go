@@ -12,7 +12,7 @@ import (
 	"charm.land/lipgloss/v2"
 
 	"github.com/usher-audiences/usher"
-	"github.com/usher-audiences/usher/internal/demo"
+	"github.com/usher-audiences/usher/internal/ops/demo"
 )
 
 // The terminal view stays readable at any rate: each audience has its own

@@ -16,8 +16,8 @@ import (
 	"github.com/usher-audiences/usher/internal/destination"
 	presets "github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/destination/preset"
-	"github.com/usher-audiences/usher/internal/natsconf"
-	"github.com/usher-audiences/usher/internal/syncs"
+	"github.com/usher-audiences/usher/internal/source/syncs"
+	"github.com/usher-audiences/usher/internal/wire/natsconf"
 )
 
 func newDestinations(con *console) *cobra.Command {

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/usher-audiences/usher/internal/control"
-	"github.com/usher-audiences/usher/internal/definitionfile"
+	"github.com/usher-audiences/usher/internal/control/definitionfile"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 

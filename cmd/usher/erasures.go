@@ -10,9 +10,9 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/backup"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/bulk/erasure"
 	"github.com/usher-audiences/usher/internal/control"
-	"github.com/usher-audiences/usher/internal/control/erasure"
-	"github.com/usher-audiences/usher/internal/datadir"
+	"github.com/usher-audiences/usher/internal/ops/datadir"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 

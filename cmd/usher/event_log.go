@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/usher-audiences/usher/internal/eventlog"
 	readers "github.com/usher-audiences/usher/internal/source"
+	"github.com/usher-audiences/usher/internal/source/eventlog"
 )
 
 // logFlags say how an event log is read.

@@ -8,8 +8,8 @@ import (
 	"io"
 
 	"github.com/usher-audiences/usher/actors"
-	"github.com/usher-audiences/usher/internal/backtest"
-	"github.com/usher-audiences/usher/internal/eventlog"
+	"github.com/usher-audiences/usher/internal/report/backtest"
+	"github.com/usher-audiences/usher/internal/source/eventlog"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 

@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/bulk/erasure"
 	"github.com/usher-audiences/usher/internal/control"
-	"github.com/usher-audiences/usher/internal/control/erasure"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 

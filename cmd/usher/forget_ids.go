@@ -5,7 +5,7 @@ import (
 	"os"
 
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/control/erasure"
+	"github.com/usher-audiences/usher/internal/bulk/erasure"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 

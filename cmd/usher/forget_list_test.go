@@ -18,7 +18,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
-	"github.com/usher-audiences/usher/internal/control/erasure"
+	"github.com/usher-audiences/usher/internal/bulk/erasure"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/usher-audiences/usher/internal/disksearch"
+	"github.com/usher-audiences/usher/internal/testutil/disksearch"
 )
 
 // TestForgetIsNoLoss erases whose message stands where a node would begin, and

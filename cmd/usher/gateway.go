@@ -17,9 +17,9 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/gateway"
-	"github.com/usher-audiences/usher/internal/ingress"
-	"github.com/usher-audiences/usher/internal/listener"
-	"github.com/usher-audiences/usher/internal/tuning"
+	"github.com/usher-audiences/usher/internal/ops/tuning"
+	"github.com/usher-audiences/usher/internal/server/ingress"
+	"github.com/usher-audiences/usher/internal/server/listener"
 )
 
 // gatewayFlags say how events are taken over HTTP.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/control"
-	"github.com/usher-audiences/usher/internal/history"
+	"github.com/usher-audiences/usher/internal/control/history"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 

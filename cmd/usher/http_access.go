@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"github.com/usher-audiences/usher/internal/api"
-	"github.com/usher-audiences/usher/internal/auth"
-	webconsole "github.com/usher-audiences/usher/internal/console"
-	"github.com/usher-audiences/usher/internal/listener"
+	"github.com/usher-audiences/usher/internal/control/auth"
+	webconsole "github.com/usher-audiences/usher/internal/server/console"
+	"github.com/usher-audiences/usher/internal/server/listener"
 )
 
 // serveHTTP starts serving the --http address.

@@ -110,7 +110,7 @@ func createAccount(t *testing.T, i *installation, args ...string) {
 // dataRoutes returns every route that needs a credential, from the console's golden file.
 func dataRoutes(t *testing.T) map[string]clearance {
 	t.Helper()
-	text, err := os.ReadFile("../../internal/console/testdata/routes.txt")
+	text, err := os.ReadFile("../../internal/server/console/testdata/routes.txt")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/usher-audiences/usher/internal/bulk/importer"
 	"github.com/usher-audiences/usher/internal/control"
-	"github.com/usher-audiences/usher/internal/history"
-	"github.com/usher-audiences/usher/internal/importer"
+	"github.com/usher-audiences/usher/internal/control/history"
 	table "github.com/usher-audiences/usher/internal/source"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/bus"
-	"github.com/usher-audiences/usher/internal/measure"
+	"github.com/usher-audiences/usher/internal/report/measure"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 

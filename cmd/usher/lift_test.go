@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/usher-audiences/usher/internal/measure"
+	"github.com/usher-audiences/usher/internal/report/measure"
 )
 
 // TestLiftAndEndingAMeasurement checks that no command discards a result without asking.

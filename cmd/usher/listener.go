@@ -6,8 +6,8 @@ import (
 	"net"
 
 	"github.com/usher-audiences/usher/cluster/node"
-	webconsole "github.com/usher-audiences/usher/internal/console"
-	"github.com/usher-audiences/usher/internal/listener"
+	webconsole "github.com/usher-audiences/usher/internal/server/console"
+	"github.com/usher-audiences/usher/internal/server/listener"
 )
 
 // listen takes the address that a flag names, and answers nobody yet: a used

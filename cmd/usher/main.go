@@ -9,7 +9,7 @@ import (
 	"context"
 	"os"
 
-	"github.com/usher-audiences/usher/internal/bench"
+	"github.com/usher-audiences/usher/internal/ops/bench"
 )
 
 func main() {

@@ -9,9 +9,9 @@ import (
 
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/bulk/export"
 	"github.com/usher-audiences/usher/internal/control"
-	"github.com/usher-audiences/usher/internal/export"
-	"github.com/usher-audiences/usher/internal/natsconf"
+	"github.com/usher-audiences/usher/internal/wire/natsconf"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 

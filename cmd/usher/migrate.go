@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/usher-audiences/usher/bus/embedded"
-	"github.com/usher-audiences/usher/internal/migrate"
+	"github.com/usher-audiences/usher/internal/ops/migrate"
 )
 
 func newMigrate(con *console) *cobra.Command {

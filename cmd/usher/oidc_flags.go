@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/usher-audiences/usher/internal/auth"
-	"github.com/usher-audiences/usher/internal/auth/sso"
+	"github.com/usher-audiences/usher/internal/control/auth"
+	"github.com/usher-audiences/usher/internal/control/auth/sso"
 )
 
 // oidcSecretVariable has no flag, because other users can read a command line.

@@ -13,7 +13,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/cluster/recorded"
-	"github.com/usher-audiences/usher/internal/backtest"
+	"github.com/usher-audiences/usher/internal/report/backtest"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 

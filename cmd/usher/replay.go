@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/usher-audiences/usher/internal/importer"
-	"github.com/usher-audiences/usher/internal/replay"
-	"github.com/usher-audiences/usher/internal/tuning"
+	"github.com/usher-audiences/usher/internal/bulk/importer"
+	"github.com/usher-audiences/usher/internal/ops/tuning"
+	"github.com/usher-audiences/usher/internal/source/replay"
 )
 
 type replayFlags struct {

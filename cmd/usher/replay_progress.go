@@ -8,7 +8,7 @@ import (
 	"github.com/vbauerster/mpb/v8"
 	"github.com/vbauerster/mpb/v8/decor"
 
-	"github.com/usher-audiences/usher/internal/eventlog"
+	"github.com/usher-audiences/usher/internal/source/eventlog"
 )
 
 // progress shows how far the reading of a source is, on standard error.

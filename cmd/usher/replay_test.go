@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/usher-audiences/usher/internal/replay"
+	"github.com/usher-audiences/usher/internal/source/replay"
 )
 
 const recordingText = `{"type":"track","event":"Product Viewed","userId":"u1","messageId":"1","timestamp":"2019-10-01T02:17:02Z"}

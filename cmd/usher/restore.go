@@ -13,8 +13,8 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/backup"
 	"github.com/usher-audiences/usher/cluster/node"
-	"github.com/usher-audiences/usher/internal/backupfile"
-	"github.com/usher-audiences/usher/internal/datadir"
+	"github.com/usher-audiences/usher/internal/ops/backupfile"
+	"github.com/usher-audiences/usher/internal/ops/datadir"
 )
 
 type restoreFlags struct {

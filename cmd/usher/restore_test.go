@@ -11,7 +11,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/backup"
 	"github.com/usher-audiences/usher/bus/embedded"
-	"github.com/usher-audiences/usher/internal/datadir"
+	"github.com/usher-audiences/usher/internal/ops/datadir"
 )
 
 // TestRestoreLeavesNoHalf: after a failed restore no node starts, and the next restore

@@ -16,12 +16,12 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster"
 	"github.com/usher-audiences/usher/cluster/node"
-	"github.com/usher-audiences/usher/internal/auth/sso"
-	webconsole "github.com/usher-audiences/usher/internal/console"
-	"github.com/usher-audiences/usher/internal/ingress"
-	"github.com/usher-audiences/usher/internal/listener"
-	"github.com/usher-audiences/usher/internal/tracing"
-	"github.com/usher-audiences/usher/internal/tuning"
+	"github.com/usher-audiences/usher/internal/control/auth/sso"
+	"github.com/usher-audiences/usher/internal/ops/tracing"
+	"github.com/usher-audiences/usher/internal/ops/tuning"
+	webconsole "github.com/usher-audiences/usher/internal/server/console"
+	"github.com/usher-audiences/usher/internal/server/ingress"
+	"github.com/usher-audiences/usher/internal/server/listener"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 

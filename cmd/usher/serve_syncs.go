@@ -3,7 +3,7 @@ package main
 import (
 	"github.com/spf13/pflag"
 
-	"github.com/usher-audiences/usher/internal/traitsync"
+	"github.com/usher-audiences/usher/internal/source/traitsync"
 )
 
 // syncSourceFlags name what the stored syncs may read on this node.

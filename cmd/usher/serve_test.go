@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/actors"
-	"github.com/usher-audiences/usher/internal/measure"
+	"github.com/usher-audiences/usher/internal/report/measure"
 )
 
 // TestFirstLight goes the way of the README: serve, apply, publish, watch.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/usher-audiences/usher/internal/backtest"
-	"github.com/usher-audiences/usher/internal/tuning"
+	"github.com/usher-audiences/usher/internal/ops/tuning"
+	"github.com/usher-audiences/usher/internal/report/backtest"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )

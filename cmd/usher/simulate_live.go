@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/actors/dryrun"
-	"github.com/usher-audiences/usher/internal/backtest"
+	"github.com/usher-audiences/usher/internal/report/backtest"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	table "github.com/usher-audiences/usher/internal/source"
-	"github.com/usher-audiences/usher/internal/syncs"
-	"github.com/usher-audiences/usher/internal/traitsync"
+	"github.com/usher-audiences/usher/internal/source/syncs"
+	"github.com/usher-audiences/usher/internal/source/traitsync"
 )
 
 type syncFlags struct {

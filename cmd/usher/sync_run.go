@@ -11,7 +11,7 @@ import (
 	"github.com/vbauerster/mpb/v8/decor"
 
 	table "github.com/usher-audiences/usher/internal/source"
-	"github.com/usher-audiences/usher/internal/traitsync"
+	"github.com/usher-audiences/usher/internal/source/traitsync"
 )
 
 // syncing is one feed, run once or many times.

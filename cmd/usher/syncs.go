@@ -12,7 +12,7 @@ import (
 
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/control"
-	"github.com/usher-audiences/usher/internal/syncs"
+	"github.com/usher-audiences/usher/internal/source/syncs"
 )
 
 func newSyncs(con *console) *cobra.Command {

@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/usher-audiences/usher/internal/auth"
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/control/auth"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/usher-audiences/usher/cluster/node"
-	"github.com/usher-audiences/usher/internal/tracing"
+	"github.com/usher-audiences/usher/internal/ops/tracing"
 )
 
 // tracingFlags say whether and how the traces of producers are continued.

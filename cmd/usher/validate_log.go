@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/cluster/recorded"
-	"github.com/usher-audiences/usher/internal/backtest"
+	"github.com/usher-audiences/usher/internal/report/backtest"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher"
-	"github.com/usher-audiences/usher/internal/demo"
+	"github.com/usher-audiences/usher/internal/ops/demo"
 )
 
 func TestLine(t *testing.T) {

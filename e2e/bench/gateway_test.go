@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/bus/gateway"
-	"github.com/usher-audiences/usher/internal/workload"
+	"github.com/usher-audiences/usher/internal/ops/workload"
 )
 
 // senders is how many requests are under way at a time.

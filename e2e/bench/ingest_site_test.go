@@ -44,7 +44,7 @@ func install(b *testing.B, of build) *installation {
 	b.Helper()
 	address := testnet.FreeAddress(b)
 	in := &installation{build: of, profilers: map[string]string{"node": address}}
-	args := []string{"serve", "--audiences", "../../internal/workload/audiences.yaml", "--http", address, "--pprof", "--partitions", strconv.Itoa(*ingestPartitions)}
+	args := []string{"serve", "--audiences", "../../internal/ops/workload/audiences.yaml", "--http", address, "--pprof", "--partitions", strconv.Itoa(*ingestPartitions)}
 	if *ingestEmbedded {
 		in.node = program.Start(b, exec.Command(in.binary, append(args, "--listen", "127.0.0.1:0", "--data", b.TempDir())...))
 		in.url = in.node.Await(b, in.node.Err, `is ready[^/]*(nats://\S+)`)[1]

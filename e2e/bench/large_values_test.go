@@ -12,7 +12,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
-	"github.com/usher-audiences/usher/internal/workload"
+	"github.com/usher-audiences/usher/internal/ops/workload"
 	"github.com/usher-audiences/usher/rules"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	"github.com/usher-audiences/usher/e2e/program"
 	"github.com/usher-audiences/usher/e2e/servers"
-	"github.com/usher-audiences/usher/internal/workload"
+	"github.com/usher-audiences/usher/internal/ops/workload"
 )
 
 // nodesMax is the greatest number of nodes that BenchmarkNodes shares the
@@ -47,7 +47,7 @@ func benchmarkNodes(b *testing.B, binary string, nodes int, env ...string) {
 	operator := cluster.Connect(b, "operator")
 	running := serveAll(b, binary, cluster.URL(), nodes, env)
 	awaitCluster(b, operator, func(s *clusterStatus) error { return s.shared(nodes) })
-	if out, err := exec.Command(binary, "apply", "../../internal/workload/audiences.yaml", "--nats", cluster.URL(),
+	if out, err := exec.Command(binary, "apply", "../../internal/ops/workload/audiences.yaml", "--nats", cluster.URL(),
 		"--user", "operator", "--password", "operator").CombinedOutput(); err != nil {
 		b.Fatalf("apply: %v\n%s", err, out)
 	}

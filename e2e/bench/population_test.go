@@ -21,7 +21,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/program"
 	"github.com/usher-audiences/usher/e2e/servers"
-	"github.com/usher-audiences/usher/internal/workload"
+	"github.com/usher-audiences/usher/internal/ops/workload"
 )
 
 var populationMemory = flag.Int("population.memory", 16_000, "MB of resident memory at which BenchmarkPopulation stops adding users")

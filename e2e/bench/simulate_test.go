@@ -10,7 +10,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/actors/session"
-	"github.com/usher-audiences/usher/internal/workload"
+	"github.com/usher-audiences/usher/internal/ops/workload"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"

@@ -20,7 +20,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/program"
-	"github.com/usher-audiences/usher/internal/migrate"
+	"github.com/usher-audiences/usher/internal/ops/migrate"
 )
 
 const (

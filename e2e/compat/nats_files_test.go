@@ -15,7 +15,7 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/cluster/testnet"
 	"github.com/usher-audiences/usher/e2e/servers"
-	"github.com/usher-audiences/usher/internal/natsconf"
+	"github.com/usher-audiences/usher/internal/wire/natsconf"
 )
 
 // TestNewGrantsAreListed fails when deploy/nats has a grant that a release's files lack,

@@ -57,11 +57,11 @@ func movedPackages(since *release) map[string]string {
 		return nil
 	}
 	return map[string]string{
-		module + "/cmd/usher/customer":       module + "/internal/traitsync",
+		module + "/cmd/usher/customer":       module + "/internal/source/traitsync",
 		module + "/cmd/usher/customer/table": module + "/internal/source",
-		module + "/cmd/usher/demo":           module + "/internal/demo",
-		module + "/cmd/usher/feed":           module + "/internal/feed",
-		module + "/cmd/usher/tracing":        module + "/internal/tracing",
+		module + "/cmd/usher/demo":           module + "/internal/ops/demo",
+		module + "/cmd/usher/feed":           module + "/internal/server/feed",
+		module + "/cmd/usher/tracing":        module + "/internal/ops/tracing",
 	}
 }
 
@@ -146,9 +146,8 @@ func TestRoutes(t *testing.T) {
 // The first release has no such table.
 func TestRouteScopes(t *testing.T) {
 	t.Parallel()
-	const table = "internal/console/testdata/routes.txt"
-	now := slices.Collect(strings.Lines(readFile(t, root, table)))
-	for route := range strings.Lines(readFile(t, release16.source.path(t), table)) {
+	now := slices.Collect(strings.Lines(readFile(t, root, "internal/server/console/testdata/routes.txt")))
+	for route := range strings.Lines(readFile(t, release16.source.path(t), "internal/console/testdata/routes.txt")) {
 		if !slices.Contains(now, route) {
 			t.Errorf("no longer served: %s", route)
 		}

@@ -12,8 +12,8 @@ import (
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/e2e/servers"
 	"github.com/usher-audiences/usher/internal/control"
-	"github.com/usher-audiences/usher/internal/syncs"
-	"github.com/usher-audiences/usher/internal/traitsync"
+	"github.com/usher-audiences/usher/internal/source/syncs"
+	"github.com/usher-audiences/usher/internal/source/traitsync"
 )
 
 func TestAnotherNodeContinuesTheSync(t *testing.T) {

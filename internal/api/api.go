@@ -13,7 +13,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
-	"github.com/usher-audiences/usher/internal/auth"
+	"github.com/usher-audiences/usher/internal/control/auth"
 )
 
 // documentPath is the OpenAPI document's path, without its extension.

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/auth"
+	"github.com/usher-audiences/usher/internal/control/auth"
 )
 
 type echo struct {

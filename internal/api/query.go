@@ -14,7 +14,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"github.com/usher-audiences/usher/internal/auth"
+	"github.com/usher-audiences/usher/internal/control/auth"
 )
 
 // Spec declares a query: a request on NATS, and an HTTP route with the same fields and

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/bus"
-	"github.com/usher-audiences/usher/internal/auth"
+	"github.com/usher-audiences/usher/internal/control/auth"
 )
 
 func TestAuditedOutcomes(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/auth"
+	"github.com/usher-audiences/usher/internal/control/auth"
 )
 
 func TestConcurrentCreates(t *testing.T) {

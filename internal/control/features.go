@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/usher-audiences/usher/bus"
-	"github.com/usher-audiences/usher/internal/natsconf"
+	"github.com/usher-audiences/usher/internal/wire/natsconf"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 

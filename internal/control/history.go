@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/usher-audiences/usher/internal/history"
+	"github.com/usher-audiences/usher/internal/control/history"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/leader"
+	"github.com/usher-audiences/usher/internal/wire/leader"
 )
 
 // callTimeout bounds one request to NATS.

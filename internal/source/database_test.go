@@ -12,7 +12,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/usher-audiences/usher/internal/testdb"
+	"github.com/usher-audiences/usher/internal/testutil/testdb"
 )
 
 func TestPostgres(t *testing.T) {

@@ -3,7 +3,7 @@ package audience
 import "maps"
 
 // schemaSync describes the stored syncs that share files with definitions. Package
-// internal/traitsync reads them, and tests that the two agree.
+// internal/source/traitsync reads them, and tests that the two agree.
 func schemaSync() schema {
 	text := func(description string) schema { return schema{"type": "string", "description": description} }
 	renamed := schema{"type": "object", "minProperties": 1, "maxProperties": 1}

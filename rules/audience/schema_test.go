@@ -55,7 +55,7 @@ func fits(va validator, root map[string]any, file, source string) string {
 func TestSchemaTakesWhatParseTakes(t *testing.T) {
 	va, root := schemaForTest(t)
 	var samples []string
-	for _, pattern := range []string{"../../internal/demo/audiences/*.yaml", "../../internal/workload/*.yaml", "../../e2e/bench/*.yaml"} {
+	for _, pattern := range []string{"../../internal/ops/demo/audiences/*.yaml", "../../internal/ops/workload/*.yaml", "../../e2e/bench/*.yaml"} {
 		found, err := filepath.Glob(pattern)
 		if err != nil || len(found) == 0 {
 			t.Fatalf("%s: %d files, %v", pattern, len(found), err)

@@ -3,7 +3,7 @@
 // Deprecated: the engine is internal. This package keeps existing imports working.
 package customer
 
-import "github.com/usher-audiences/usher/internal/traitsync"
+import "github.com/usher-audiences/usher/internal/source/traitsync"
 
 type (
 	// Feed describes the tables of a sync and where its state is.

@@ -3,7 +3,7 @@
 // Deprecated: the demo is part of the usher command. Run "usher demo".
 package demo
 
-import "github.com/usher-audiences/usher/internal/demo"
+import "github.com/usher-audiences/usher/internal/ops/demo"
 
 // Idle is the demo's session timeout.
 const Idle = demo.Idle

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/usher-audiences/usher/cluster/node"
-	"github.com/usher-audiences/usher/internal/console"
+	"github.com/usher-audiences/usher/internal/server/console"
 )
 
 // Config configures a console.

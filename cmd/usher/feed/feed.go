@@ -3,7 +3,7 @@
 // Deprecated: the feed is part of the gateway. Run "usher serve --gateway" or "usher gateway".
 package feed
 
-import "github.com/usher-audiences/usher/internal/feed"
+import "github.com/usher-audiences/usher/internal/server/feed"
 
 type (
 	// Config configures a [Feed].

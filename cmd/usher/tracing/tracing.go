@@ -6,7 +6,7 @@ package tracing
 import (
 	"context"
 
-	"github.com/usher-audiences/usher/internal/tracing"
+	"github.com/usher-audiences/usher/internal/ops/tracing"
 )
 
 type (

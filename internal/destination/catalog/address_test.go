@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/usher-audiences/usher"
-	"github.com/usher-audiences/usher/internal/destination/conformance"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/destination/preset/conformance"
 )
 
 func TestAddresses(t *testing.T) {

@@ -7,13 +7,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/usher-audiences/usher/internal/destination/braze"
-	"github.com/usher-audiences/usher/internal/destination/fcm"
-	"github.com/usher-audiences/usher/internal/destination/klaviyo"
 	"github.com/usher-audiences/usher/internal/destination/outbound"
 	"github.com/usher-audiences/usher/internal/destination/preset"
-	"github.com/usher-audiences/usher/internal/destination/segment"
-	"github.com/usher-audiences/usher/internal/destination/signed"
+	"github.com/usher-audiences/usher/internal/destination/preset/braze"
+	"github.com/usher-audiences/usher/internal/destination/preset/fcm"
+	"github.com/usher-audiences/usher/internal/destination/preset/klaviyo"
+	"github.com/usher-audiences/usher/internal/destination/preset/segment"
+	"github.com/usher-audiences/usher/internal/destination/preset/signed"
 )
 
 // Kind is the key that introduces a stored destination.

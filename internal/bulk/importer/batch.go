@@ -1,0 +1,391 @@
+package importer
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/usher-audiences/usher/actors/dryrun"
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/control/history"
+	"github.com/usher-audiences/usher/internal/wire/sdkevent"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// eventMax and cutoffsMax bound the two parts of a message that holds a single event, so that
+// it fits into [rules.EventMax] with any key.
+const (
+	eventMax   = 14 << 10
+	cutoffsMax = 15 << 10
+)
+
+// Units of time, in milliseconds.
+const (
+	second int64 = 1000
+	minute       = 60 * second
+	hour         = 60 * minute
+	day          = 24 * hour
+)
+
+// ErrInvalid marks an event that cannot be imported. Reading may go on.
+var ErrInvalid = errors.New("invalid event")
+
+// ErrNoDefinition is returned for a key in [Options.For] that the installation lacks.
+var ErrNoDefinition = errors.New("no such audience or attribute")
+
+// History is the part of a [history.History] that an import needs.
+type History interface {
+	Rules() *rules.RuleSet
+	Keys() []membership.AudienceKey
+	Live(id uint64) int64
+	Added(id uint64) int64
+	Existed(id, revision uint64) bool
+	RecordImport(ctx context.Context, conn *bus.Conn, added []history.Imported) error
+}
+
+// Options configure an import. The zero value fills every condition.
+type Options struct {
+	// For limits the import to the conditions of these definitions.
+	For []membership.AudienceKey
+	// LiveSince, in Unix milliseconds, asserts that none of the earlier events arrived live.
+	LiveSince int64
+	// CoversFrom asserts that the source has every event from then until the cutoffs. It is
+	// in Unix milliseconds or [history.Always]. Zero takes the source's oldest event.
+	CoversFrom int64
+	// Partial leaves the history record unchanged.
+	Partial bool
+	// Similar decides about events that only resemble a live one. Without it they are refused.
+	Similar Similar
+	// Force allows a source that conflicts with an earlier import.
+	Force bool
+	// TempDir holds the temporary files. The default is the system's.
+	TempDir string
+}
+
+// Counts says what became of the source's events.
+type Counts struct {
+	Read       int `json:"read"`
+	Invalid    int `json:"invalid"`
+	Unused     int `json:"unused"`     // no condition counts them, or they have left its window
+	Duplicates int `json:"duplicates"` // they repeat another row's user, name and id
+	Live       int `json:"live"`       // they arrived live, or are after every cutoff
+	SignIns    int `json:"signIns"`    // identify and alias calls that assign anonymous events
+	Usable     int `json:"usable"`     // they are sent to the nodes
+	// Repeated are the usable events that an earlier import gave to the same conditions.
+	Repeated int `json:"repeated"`
+	// Overlapping are the other usable events in an earlier import's period. They may be new or not.
+	Overlapping int `json:"overlapping"`
+}
+
+// target is a condition that an import may fill.
+type target struct {
+	rules.Lookback
+	live   int64 // it has counted what was ingested from then on
+	before int64 // its cutoff
+}
+
+type eventName struct {
+	call audience.CallType
+	name string
+}
+
+// usage is what the conditions want of the events of one name.
+type usage struct {
+	targets          []*target
+	from             int64 // the start of the longest window
+	earliest, before int64 // the first and the last cutoff
+	live             int64 // the last start of live traffic
+	addsUp           bool  // some target is a lifetime sum
+	oldest           int64 // in the source
+
+	summary summary      // of the source's events before the last cutoff
+	earlier []comparison // with earlier imports of this name
+}
+
+// Batch is the events of one import, grouped by user.
+type Batch struct {
+	// Counts is complete once the batch is planned.
+	Counts Counts
+
+	options    Options
+	history    History
+	now        int64
+	targets    []*target
+	usages     map[eventName]*usage // of the names that a condition counts
+	earlier    []summary            // of earlier imports
+	newest     int64
+	resolution int64 // of the timestamps, in milliseconds
+	decoder    *rules.RuleSet
+	event      rules.Event      // the latest that was decoded
+	members    jsontext.Decoder // for strip
+
+	users, anonymous spool
+	unlinked         spool // anonymous events that no sign-in of the source assigns
+	merged           spool // those of them that a sign-in of the log assigns, by user
+
+	logBegins int64    // the spools have the live events that were ingested since
+	logEnds   []uint64 // by partition, the last sequence that was read
+	idsMatch  bool     // the source's ids are the messageIds of live events
+	unowned   unowned
+	survey    *survey
+}
+
+// NewBatch returns an empty batch for the conditions of a revision.
+func NewBatch(h History, now time.Time, o Options) (*Batch, error) {
+	decoder, err := rules.Compile(0, nil)
+	if err != nil {
+		return nil, err
+	}
+	b := &Batch{options: o, history: h, now: now.UnixMilli(), usages: map[eventName]*usage{}, decoder: decoder, resolution: day, logBegins: membership.Never}
+	b.users.dir, b.anonymous.dir, b.unlinked.dir, b.merged.dir = o.TempDir, o.TempDir, o.TempDir, o.TempDir
+	wanted := map[uint64]bool{}
+	for _, key := range o.For {
+		if !slices.Contains(h.Keys(), key) {
+			return nil, fmt.Errorf("%w: %q", ErrNoDefinition, key)
+		}
+		for _, l := range h.Rules().LookbacksOf(key) {
+			wanted[l.ID] = true
+		}
+	}
+	for _, l := range h.Rules().Lookbacks() {
+		if len(o.For) == 0 || wanted[l.ID] {
+			b.targets = append(b.targets, &target{l, h.Live(l.ID), max(h.Live(l.ID), min(o.LiveSince, b.now))})
+		}
+	}
+	return b, nil
+}
+
+// Close deletes the temporary files.
+func (b *Batch) Close() error {
+	return errors.Join(b.users.close(), b.anonymous.close(), b.unlinked.close(), b.merged.close())
+}
+
+// Reject counts a row that is no event, and returns an error that wraps [ErrInvalid].
+func (b *Batch) Reject(why error) error {
+	b.Counts.Read++
+	b.Counts.Invalid++
+	return fmt.Errorf("%w: %w", ErrInvalid, why)
+}
+
+// Add takes one line of an event log. An error that does not wrap [ErrInvalid] is fatal.
+func (b *Batch) Add(line []byte) error {
+	ev, body, err := b.decode(line)
+	if err != nil {
+		return b.Reject(err)
+	}
+	if ev == nil {
+		b.Counts.Read++
+		b.Counts.Unused++
+		return nil
+	}
+	u := b.usage(ev)
+	r := record{key: string(ev.Key), at: ev.Timestamp, call: ev.Call, name: ev.Name, messageID: ev.MessageID}
+	wanted := u != nil && r.at >= u.from
+	if wanted { // those after the cutoff are compared with the log
+		if r.body, err = b.strip(body, r.at); err != nil && r.at < u.before {
+			return b.Reject(err)
+		}
+	}
+	b.Counts.Read++
+	b.newest = max(b.newest, r.at)
+	if u != nil {
+		u.oldest, b.resolution = min(u.oldest, r.at), resolutionOf(r.at, b.resolution)
+		u.note(r.at, digests{Events: hash(r.at, r.key)})
+	}
+	signsIn, err := b.addSignIns(ev, 0)
+	switch {
+	case err != nil:
+		return err
+	case wanted:
+		return b.spoolOf(ev).add(&r)
+	case signsIn:
+		b.Counts.SignIns++
+	default:
+		b.Counts.Unused++
+	}
+	return nil
+}
+
+func (b *Batch) spoolOf(ev *rules.Event) *spool {
+	if ev.UserID == "" {
+		return &b.anonymous
+	}
+	return &b.users
+}
+
+// resolutionOf returns the coarsest unit of time, up to a limit, that divides an instant.
+func resolutionOf(at, limit int64) int64 {
+	for _, unit := range [...]int64{day, hour, minute, second} {
+		if unit <= limit && at%unit == 0 {
+			return unit
+		}
+	}
+	return 1
+}
+
+// decode returns a line's event, or nil for a trait update or a tick.
+func (b *Batch) decode(line []byte) (*rules.Event, []byte, error) {
+	placeholders := b.history.Rules().Placeholders()
+	m, err := dryrun.ParseLine(line)
+	if err != nil || m.Kind != rules.EventInput {
+		return nil, nil, err
+	}
+	ev := &b.event
+	if b.decoder.DecodeEventText(ev, string(m.Body)) != nil || sdkevent.MayChange(ev) || ev.HasPlaceholder(placeholders) {
+		if m, err = dryrun.ReadLine(line, placeholders); err != nil { // slower, and rarely needed
+			return nil, nil, err
+		}
+		if err := b.decoder.DecodeEventText(ev, string(m.Body)); err != nil {
+			return nil, nil, err
+		}
+	}
+	if m.At != dryrun.FromTimestamp {
+		ev.Timestamp = min(ev.Timestamp, m.At)
+	}
+	switch {
+	case ev.Import != nil:
+		return nil, nil, nil
+	case ev.Timestamp == membership.Never:
+		return nil, nil, errors.New("it has no timestamp")
+	case ev.Call == audience.Track && ev.Name == "":
+		return nil, nil, errors.New("it has no name")
+	case placeholders.Has(string(ev.Key)):
+		return nil, nil, fmt.Errorf("%q is a placeholder id", ev.Key)
+	}
+	_, err = subject.Encode(string(ev.Key))
+	return ev, m.Body, err
+}
+
+func (b *Batch) addSignIns(ev *rules.Event, ingested int64) (signsIn bool, err error) {
+	if ev.Call != audience.Identify && ev.Call != audience.Alias {
+		return false, nil
+	}
+	others, _ := ev.Others() // an unusable id assigns nothing
+	for _, key := range others {
+		if err := b.anonymous.add(&record{key: string(key), at: ev.Timestamp, user: ev.UserID, ingested: ingested}); err != nil {
+			return false, err
+		}
+	}
+	return len(others) > 0, nil
+}
+
+func (t *target) counts(ev *rules.Event) bool {
+	return slices.ContainsFunc(t.Events, func(s rules.Selector) bool { return s.Matches(ev.Call, ev.Name) })
+}
+
+// usage returns nil if no condition counts events of that name.
+func (b *Batch) usage(ev *rules.Event) *usage {
+	const unusedMax = 10_000 // pages may be named by their paths
+	if u, ok := b.usages[eventName{ev.Call, ev.Name}]; ok {
+		return u
+	}
+	u := &usage{from: membership.Never, earliest: membership.Never, oldest: membership.Never}
+	for _, t := range b.targets {
+		if t.counts(ev) {
+			const slack = 2 * hour // for clock skew and days of 25 hours
+			u.targets, u.from, u.before = append(u.targets, t), min(u.from, b.now-int64(t.Span)-slack), max(u.before, t.before)
+			u.earliest, u.live, u.addsUp = min(u.earliest, t.before), max(u.live, t.live), u.addsUp || t.AddsUp
+		}
+	}
+	if len(u.targets) == 0 {
+		u = nil
+	} else {
+		b.startSummary(u, ev)
+	}
+	if u != nil || len(b.usages) < unusedMax {
+		b.usages[eventName{ev.Call, strings.Clone(ev.Name)}] = u
+	}
+	return u
+}
+
+// strip returns the members of an event that conditions read.
+func (b *Batch) strip(body []byte, at int64) (string, error) {
+	d := &b.members
+	d.Reset(bytes.NewBuffer(body), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	if _, err := d.ReadToken(); err != nil {
+		return "", err
+	}
+	out := fmt.Appendf(make([]byte, 0, len(body)+64), `{"timestamp":"%s"`, membership.FormatTime(at))
+	for d.PeekKind() != '}' {
+		token, err := d.ReadToken()
+		if err != nil {
+			return "", err
+		}
+		name := token.String()
+		value, err := d.ReadValue()
+		if err != nil {
+			return "", err
+		}
+		switch name {
+		case "type", "event", "name", "properties", "context", "traits", "origin", "verified":
+			out = append(append(append(append(out, `,"`...), name...), `":`...), value...)
+		}
+	}
+	text := string(append(out, '}'))
+	if len(text) > eventMax {
+		return "", fmt.Errorf("it has %d bytes, and the limit for an imported event is %d: select fewer columns", len(text), eventMax)
+	}
+	const shallow = 16 // a message nests its events three levels deeper
+	if strings.Count(text, "{")+strings.Count(text, "[") > shallow {
+		if _, err := rules.KeyOf([]byte(`{"userId":"-","a":[[`+text+`]]}`), membership.JSON); err != nil {
+			return "", err
+		}
+	}
+	return text, nil
+}
+
+// filled returns the conditions that count some event of the source, by id.
+func (b *Batch) filled() []*target {
+	byID := map[uint64]*target{}
+	for _, u := range b.usages {
+		if u != nil {
+			for _, t := range u.targets {
+				byID[t.ID] = t
+			}
+		}
+	}
+	return slices.SortedFunc(maps.Values(byID), func(a, b *target) int { return cmp.Compare(a.ID, b.ID) })
+}
+
+// Conditions returns how many conditions and values count some event of the source.
+func (b *Batch) Conditions() int { return len(b.filled()) }
+
+// staleAfter is how long before a cutoff a source may end and still count as reaching it.
+const staleAfter = day
+
+// coverage returns what the import adds to the history record, and the end of the source if
+// that is too early for some condition.
+func (b *Batch) coverage() (added []history.Imported, endsEarly time.Time) {
+	if b.options.Partial {
+		return nil, endsEarly
+	}
+	for _, t := range b.filled() {
+		if b.options.CoversFrom == 0 && b.newest < t.before-staleAfter {
+			endsEarly = time.UnixMilli(b.newest).UTC()
+			continue
+		}
+		for _, s := range t.Events {
+			oldest := membership.Never
+			for name, u := range b.usages {
+				if u != nil && s.Matches(name.call, name.name) {
+					oldest = min(oldest, u.oldest)
+				}
+			}
+			if oldest != membership.Never {
+				added = append(added, history.Imported{ID: t.ID, Events: s, Since: cmp.Or(b.options.CoversFrom, oldest)})
+			}
+		}
+	}
+	return added, endsEarly
+}

@@ -1,0 +1,104 @@
+package importer
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/control/history"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// readLog adds the retained log to a batch that has its whole source. The retention
+// guarantees the log from an instant on; usually it reaches further back.
+func (b *Batch) readLog(ctx context.Context, conn *bus.Conn, guaranteed int64, progress func(messages int)) error {
+	installation, err := conn.Installation(ctx)
+	if err != nil {
+		return err
+	}
+	add, begins, read := b.logReader(), int64(history.Always), 0
+	for p := range installation.Partitions {
+		state, err := conn.StreamState(ctx, subject.LogStream(p))
+		if err != nil {
+			return err
+		}
+		b.logEnds = append(b.logEnds, state.Last)
+		first := int64(0)
+		each := func(m bus.Stored) error {
+			first = cmp.Or(first, time.Unix(0, m.Time).UnixMilli())
+			read++
+			progress(read)
+			return add.stored(m)
+		}
+		if state.Messages > 0 {
+			if err := conn.CopyTo(ctx, subject.LogStream(p), state.Last, each); err != nil {
+				return fmt.Errorf("read the event log: %w", err)
+			}
+		}
+		if state.First > 1 {
+			begins = max(begins, cmp.Or(first, guaranteed))
+		}
+	}
+	b.logBegins = min(begins, guaranteed)
+	return nil
+}
+
+// logHandler takes the payload of one logged event.
+type logHandler func(payload []byte, encoding membership.Encoding, ingested int64) error
+
+// stored passes on a message of the log, if it is an event.
+func (handle logHandler) stored(m bus.Stored) error {
+	if _, kind, _ := subject.ParseLog(m.Subject); kind != subject.KindEvents {
+		return nil
+	}
+	encoding := membership.JSON
+	if bytes.Contains(m.Header, []byte("application/msgpack")) {
+		encoding = membership.MessagePack
+	}
+	return handle(m.Data, encoding, time.Unix(0, m.Time).UnixMilli())
+}
+
+// liveEvents returns a handler that calls visit for each valid event that is not an import.
+func (b *Batch) liveEvents(visit func(ev *rules.Event, text string, ingested int64) error) logHandler {
+	imported := fmt.Appendf(nil, `{"type":%q,`, rules.ImportType)
+	var ev rules.Event
+	return func(payload []byte, encoding membership.Encoding, ingested int64) error {
+		if bytes.HasPrefix(payload, imported) {
+			return nil
+		}
+		text, err := rules.JSONText(payload, encoding)
+		if valid := err == nil && b.decoder.DecodeEventText(&ev, text) == nil; !valid { // the node rejected it too
+			return nil
+		}
+		ev.Timestamp = min(ev.Timestamp, ingested)
+		return visit(&ev, text, ingested)
+	}
+}
+
+// logReader returns a handler that adds one logged event, if the source may have a copy of it.
+func (b *Batch) logReader() logHandler {
+	filled := b.filled()
+	last := int64(0)
+	for _, t := range filled {
+		last = max(last, t.before)
+	}
+	return b.liveEvents(func(ev *rules.Event, text string, ingested int64) error {
+		if _, err := b.addSignIns(ev, ingested); err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(filled, func(t *target) bool { return t.counts(ev) }) {
+			return nil
+		}
+		r := record{key: string(ev.Key), at: ev.Timestamp, call: ev.Call, name: ev.Name, messageID: ev.MessageID, ingested: ingested}
+		if r.at < last+day {
+			r.body = text // its properties decide between candidates
+		}
+		return b.spoolOf(ev).add(&r)
+	})
+}

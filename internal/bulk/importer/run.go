@@ -1,0 +1,171 @@
+package importer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/control/history"
+	"github.com/usher-audiences/usher/internal/source"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// Stage is a step of an import.
+type Stage int
+
+// The stages, in order.
+const (
+	Reading   Stage = iota // counts rows of the source
+	Comparing              // counts messages of the log
+	Sending                // counts usable events
+)
+
+// Config describes one import. Its functions may be nil.
+type Config struct {
+	Options
+	Source  source.Table
+	Columns source.EventColumns
+	// Actor is recorded in the audit log.
+	Actor control.Actor
+	// Rate limits the events per second. Zero is no limit.
+	Rate int
+	// SkipInvalid imports the valid rows although others are invalid.
+	SkipInvalid bool
+	// SkipLog does not read the retained log for live copies of the events.
+	SkipLog bool
+	// DryRun reads and checks everything, but sends nothing.
+	DryRun bool
+
+	// Progress is called for each item of a stage. The total is 0 unless it is known.
+	Progress func(stage Stage, done, total int)
+	// Invalid is called for each invalid row, with its number and how many there have been.
+	Invalid func(row, invalid int, why error)
+	// Warn is called for each of [Report.Warnings], before sending if it is known by then.
+	Warn func(Warning)
+}
+
+// Report is the outcome of an import.
+type Report struct {
+	Counts
+	Result
+	Conditions int       `json:"conditions"`
+	Warnings   []Warning `json:"warnings"`
+	Seconds    float64   `json:"seconds"`
+}
+
+// ErrIncomplete marks a failure while sending. The same import resumes where it stopped.
+var ErrIncomplete = errors.New("the import is incomplete")
+
+// Run reads a source, checks it and imports it. Unless the error wraps [ErrIncomplete],
+// nothing was imported. It is a [*Refusal] if the source or the options are at fault.
+func Run(ctx context.Context, svc *control.Service, cfg *Config) (*Report, error) {
+	conn, start := svc.Conn(), time.Now()
+	h, err := history.Load(ctx, conn)
+	if err != nil {
+		return nil, err
+	}
+	b, err := NewBatch(h, conn.Now(), cfg.Options)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = b.Close() }() // only temporary files
+	if b.earlier, _, err = readSummaries(ctx, conn); err != nil {
+		return nil, err
+	}
+	if err := cfg.read(ctx, b); err != nil {
+		return nil, err
+	}
+	if !cfg.SkipLog {
+		if err := b.readLog(ctx, conn, h.LogBegins(conn.Now().UnixMilli()), func(n int) { cfg.progress(Comparing, n, 0) }); err != nil {
+			return nil, err
+		}
+	}
+	if err := b.plan(); err != nil {
+		return nil, err
+	}
+	warnings, err := b.check()
+	if err != nil {
+		return nil, err
+	}
+	report := &Report{Counts: b.Counts, Conditions: b.Conditions(), Warnings: []Warning{}}
+	cfg.warn(report, warnings...)
+	if !cfg.DryRun {
+		if err := cfg.send(ctx, svc, b, report); errors.Is(err, nats.ErrReconnectBufExceeded) {
+			return nil, fmt.Errorf("%w: the connection to NATS was lost", ErrIncomplete)
+		} else if err != nil {
+			return nil, fmt.Errorf("%w: %w", ErrIncomplete, err)
+		}
+	}
+	report.Seconds = time.Since(start).Seconds()
+	return report, nil
+}
+
+func (c *Config) read(ctx context.Context, b *Batch) error {
+	counts := &b.Counts
+	err := c.eachLine(ctx, func(line []byte, err error) error {
+		if err != nil {
+			err = b.Reject(err)
+		} else if err = b.Add(line); !errors.Is(err, ErrInvalid) {
+			c.progress(Reading, counts.Read, 0)
+			return err
+		}
+		if c.Invalid != nil {
+			c.Invalid(counts.Read, counts.Invalid, err)
+		}
+		return ctx.Err()
+	})
+	switch {
+	case err != nil:
+		return err
+	case counts.Read == 0:
+		return errors.New("the source has no rows")
+	case counts.Invalid == counts.Read:
+		return &Refusal{"no_events", "no row is a valid event", "name the columns with --key, --time and --event or --event-column"}
+	case counts.Invalid > 0 && !c.SkipInvalid:
+		return &Refusal{"invalid_rows", fmt.Sprintf("%d of %d rows are invalid; nothing was imported", counts.Invalid, counts.Read), "correct them, or pass --skip-invalid"}
+	case b.Conditions() == 0:
+		return &Refusal{"no_conditions", "no condition counts these events beyond a session", "apply the audiences first, and check the event names"}
+	}
+	return nil
+}
+
+func (c *Config) send(ctx context.Context, svc *control.Service, b *Batch, report *Report) error {
+	sender := &Sender{Conn: svc.Conn(), Rate: c.Rate, CheckpointEvery: time.Second}
+	sender.Progress = func(n int) { c.progress(Sending, n, b.Counts.Usable) }
+	result, err := sender.Send(ctx, b)
+	if err != nil {
+		return err
+	}
+	if report.Result = *result; !result.EndsEarly.IsZero() {
+		c.warn(report, Warning{"ends_early", "the source ends at " + membership.FormatTime(result.EndsEarly.UnixMilli()) +
+			", over a day before the live history begins, so that stays incomplete; if nothing is missing, pass --covers-from"})
+	}
+	switch n, err := b.concurrentCopies(ctx, svc.Conn()); {
+	case err != nil:
+		c.warn(report, Warning{"unchecked", "live events that arrived during the import were not checked for copies: " + err.Error()})
+	case n > 0:
+		c.warn(report, Warning{"concurrent_copies", countEvents(n) + " of the source also arrived live during the import, with another time, and may count twice"})
+	}
+	if err := svc.Record(ctx, c.Actor, &control.Entry{Action: "events.import", Revision: b.history.Rules().Revision()}); err != nil {
+		c.warn(report, Warning{"not_audited", "the import is missing from the audit log: " + err.Error()})
+	}
+	return nil
+}
+
+func (c *Config) progress(stage Stage, done, total int) {
+	if c.Progress != nil {
+		c.Progress(stage, done, total)
+	}
+}
+
+func (c *Config) warn(report *Report, warnings ...Warning) {
+	for _, w := range warnings {
+		if report.Warnings = append(report.Warnings, w); c.Warn != nil {
+			c.Warn(w)
+		}
+	}
+}

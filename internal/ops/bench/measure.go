@@ -1,0 +1,183 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/cluster/recorded"
+	"github.com/usher-audiences/usher/internal/ops/workload"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// sustainedShare is the least share of the offered rate that counts as sustained.
+const sustainedShare = 0.95
+
+// readersMax bounds the logs that are re-evaluated at once.
+const readersMax = 8
+
+// measure runs all phases against a new system with the node or the baseline as its consumer.
+func (r *run) measure(ctx context.Context, consumer role) (result Result, err error) {
+	say := func(format string, args ...any) { r.progress(string(consumer) + ": " + fmt.Sprintf(format, args...)) }
+	say("starting")
+	s, err := r.start(ctx, consumer)
+	if err == nil {
+		result, err = r.phases(s, say)
+		err = s.stop(err)
+	}
+	if err != nil {
+		return result, fmt.Errorf("measure %s: %w", consumer, err)
+	}
+	return result, nil
+}
+
+func (r *run) phases(s *system, say func(string, ...any)) (result Result, err error) {
+	say("warming up with %d events", r.pacedFrom)
+	if err := s.publish(r.events[:r.pacedFrom]); err != nil {
+		return result, err
+	}
+	say("measuring latency at %d events/s for %g s", r.Rate, r.Seconds)
+	runtime.GC() // so that the producer is unlikely to collect during the phase
+	schedule, err := workload.Pace(s.ctx, s.producer, r.events[r.pacedFrom:r.fullFrom], r.Rate)
+	if err == nil {
+		err = s.await(len(schedule.Late))
+	}
+	if err != nil {
+		return result, err
+	}
+	elapsed := time.Since(schedule.Start)
+	say("measuring throughput with %d events", r.Events)
+	if result.EventsPerSecond, result.CPU, err = throughput(s, r.events[r.fullFrom:]); err != nil {
+		return result, err
+	}
+	say("verifying the transitions")
+	if r.expected == nil {
+		if r.expected, err = reevaluate(s.ctx, s.access, len(r.events)); err != nil {
+			return result, fmt.Errorf("re-evaluate the logs: %w", err)
+		}
+	}
+	arrivals, err := s.subscriber.Arrivals()
+	if err != nil {
+		return result, err
+	}
+	if result.Transitions, err = verify(arrivals, r.expected); err != nil {
+		return result, err
+	}
+	result.Latency, err = latency(arrivals, schedule, r.pacedFrom, elapsed)
+	return result, err
+}
+
+// throughput publishes at full speed until everything is evaluated and received.
+func throughput(s *system, events []workload.Event) (perSecond float64, cpu CPU, err error) {
+	before, err := s.cpu()
+	if err != nil {
+		return 0, cpu, err
+	}
+	began := time.Now()
+	if err := s.publish(events); err != nil {
+		return 0, cpu, err
+	}
+	n := float64(len(events))
+	perSecond = n / time.Since(began).Seconds()
+	after, err := s.cpu()
+	cpu = CPU{
+		Servers: (after.Servers - before.Servers) / n, Node: (after.Node - before.Node) / n, Producer: (after.Producer - before.Producer) / n,
+	}
+	cpu.Total = cpu.Servers + cpu.Node + cpu.Producer
+	return perSecond, cpu, err
+}
+
+// reevaluate runs the stored logs offline and returns how many transitions each event causes.
+// That cannot be known beforehand, because windows depend on when the events were stored.
+func reevaluate(ctx context.Context, access bus.Config, events int) ([]byte, error) {
+	conn, err := bus.Connect(ctx, access)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	logs, err := recorded.Of(ctx, conn)
+	if err != nil {
+		return nil, err
+	}
+	expected := make([]byte, events) // at most one transition for each of 100 audiences
+	count := func(t *membership.Published) {
+		if i, ok := workload.Index(t.MessageID); ok && i < events {
+			expected[i]++ // an event is in one partition only
+		}
+	}
+	partitions, ctx := errgroup.WithContext(ctx)
+	partitions.SetLimit(readersMax)
+	for p := range logs.Settings.Partitions {
+		partitions.Go(func() error { return reevaluatePartition(ctx, logs, p, count) })
+	}
+	return expected, partitions.Wait()
+}
+
+func reevaluatePartition(ctx context.Context, logs *recorded.Installation, p int, emit func(*membership.Published)) error {
+	history, err := logs.History(ctx, nil)
+	if err != nil {
+		return err
+	}
+	offline, err := history.Run(ctx, p, emit, nil)
+	if err != nil {
+		return err
+	}
+	return logs.Log(ctx, p, func(m *recorded.Message) error {
+		if m.Revision > 0 {
+			return history.Replace(ctx, offline, p, m)
+		}
+		return offline.Apply(m.Message)
+	})
+}
+
+// errTransitions marks a run whose transitions were not the expected ones.
+var errTransitions = errors.New("the run is invalid")
+
+// verify checks that each event caused its expected number of transitions, and returns their sum.
+func verify(arrivals []workload.Arrival, expected []byte) (total int, err error) {
+	received := make([]int, len(expected))
+	for _, a := range arrivals {
+		if i, ok := workload.Index(a.EventID); ok && i < len(received) {
+			received[i]++
+		}
+	}
+	missing, extra := 0, 0
+	for i, want := range expected {
+		total += int(want)
+		missing, extra = missing+max(int(want)-received[i], 0), extra+max(received[i]-int(want), 0)
+	}
+	if missing > 0 || extra > 0 {
+		return 0, fmt.Errorf("%w: %d of %d expected transitions are missing, and %d unexpected ones arrived", errTransitions, missing, total, extra)
+	}
+	return total, nil
+}
+
+// latency summarizes a paced phase that began with the event at index first, and was fully
+// evaluated after elapsed.
+func latency(arrivals []workload.Arrival, schedule *workload.Schedule, first int, elapsed time.Duration) (Latency, error) {
+	events := len(schedule.Late)
+	var took []time.Duration
+	for _, a := range arrivals {
+		if i, ok := workload.Index(a.EventID); ok && i >= first && i < first+events {
+			took = append(took, a.At.Sub(schedule.Due(i-first)))
+		}
+	}
+	if len(took) == 0 {
+		return Latency{}, fmt.Errorf("none of the latency phase's %d events caused a transition: raise the rate, the duration or the number of users", events)
+	}
+	slices.Sort(took)
+	offered := float64(schedule.Rate)
+	achieved := min(offered, float64(events)/elapsed.Seconds())
+	return Latency{
+		P50: milliseconds(workload.Percentile(took, 50)), P99: milliseconds(workload.Percentile(took, 99)),
+		Max: milliseconds(took[len(took)-1]), Samples: len(took),
+		SendDelayP99: milliseconds(workload.Percentile(slices.Sorted(slices.Values(schedule.Late)), 99)),
+		AchievedRate: achieved, Sustained: achieved >= sustainedShare*offered,
+	}, nil
+}

@@ -1,0 +1,201 @@
+package bench
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/ops/workload"
+)
+
+const (
+	// startMax bounds the start of a system, and stallMax a wait in which nothing progresses.
+	startMax = 5 * time.Minute
+	stallMax = time.Minute
+	// startsMax bounds the starts when other programs take ports that were chosen as free.
+	startsMax    = 3
+	pollInterval = 10 * time.Millisecond
+)
+
+// system is one running set-up: servers, a consumer, and this process's clients.
+type system struct {
+	ctx    context.Context // ends when a child does; ending it kills all children
+	cancel context.CancelCauseFunc
+	dir    string
+
+	children sync.WaitGroup
+	servers  []*process // none if the consumer embeds the server
+	consumer *process
+	urls     []string
+	password string     // of every user; empty with an embedded server
+	access   bus.Config // the nodes'
+
+	closers    []func()
+	producer   workload.Producer
+	subscriber *workload.Subscriber
+	sent       int
+}
+
+// start starts a system, which the caller must stop.
+func (r *run) start(ctx context.Context, consumer role) (*system, error) {
+	for attempt := 1; ; attempt++ {
+		dir, err := os.MkdirTemp(r.scratch, "")
+		if err != nil {
+			return nil, err
+		}
+		s := &system{dir: dir}
+		s.ctx, s.cancel = context.WithCancelCause(ctx) //nolint:fatcontext // each attempt derives its own from ctx
+		timeout := time.AfterFunc(startMax, func() { s.cancel(fmt.Errorf("not ready after %v", startMax)) })
+		err = s.start(r, consumer)
+		timeout.Stop()
+		if err == nil {
+			return s, nil
+		}
+		if err = s.stop(err); attempt == startsMax || !strings.Contains(err.Error(), "bind: ") {
+			return nil, err
+		}
+	}
+}
+
+func (s *system) start(r *run, consumer role) (err error) {
+	if r.Replicas > 1 {
+		s.password = "p" + rand.Text() // the server would read a leading digit as a number
+		if err := s.startServers(r.Replicas, r.Partitions); err != nil {
+			return err
+		}
+		s.access = bus.Config{URL: s.urls[0], User: "usher", Password: s.password}
+	}
+	s.consumer, err = s.spawn(&spec{
+		Role: consumer, URL: s.access.URL, Password: s.password, Partitions: r.Partitions, Transitions: r.expected,
+	}, nil)
+	if err != nil {
+		return err
+	}
+	if r.Replicas == 1 {
+		s.urls, s.access.URL = []string{s.consumer.url}, s.consumer.url
+	}
+	// In a cluster, the consumer, the producer and the subscriber each use another server.
+	nc, err := s.connect("subscriber", 2)
+	if err != nil {
+		return err
+	}
+	if s.subscriber, err = workload.Subscribe(nc); err != nil {
+		return err
+	}
+	if nc, err = s.connect("producer", 1); err != nil {
+		return err
+	}
+	if r.Producer == Plain {
+		s.producer, err = workload.Plain(nc)
+		return err
+	}
+	client, err := usher.FromConn(nc)
+	if err != nil {
+		return err
+	}
+	s.producer, s.closers = workload.Async(client), append(s.closers, client.Close)
+	return nil
+}
+
+// connect connects as a user of deploy/nats. A lost connection fails the run.
+func (s *system) connect(user string, server int) (*nats.Conn, error) {
+	options := []nats.Option{
+		nats.NoReconnect(), nats.Timeout(stallMax),
+		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { s.cancel(fmt.Errorf("%s: %w", user, err)) }),
+	}
+	if s.password != "" {
+		options = append(options, nats.UserInfo(user, s.password))
+	}
+	nc, err := nats.Connect(s.urls[server%len(s.urls)], options...)
+	if err != nil {
+		return nil, fmt.Errorf("connect as %s: %w", user, err)
+	}
+	s.closers = append(s.closers, nc.Close)
+	return nc, nil
+}
+
+// stop kills the children and deletes their files. It returns the root cause of err: a failed
+// request may only be the symptom of a child's exit or of an interrupt.
+func (s *system) stop(err error) error {
+	unexplained := false
+	if err != nil {
+		select {
+		case <-s.ctx.Done():
+			err = context.Cause(s.ctx)
+		case <-time.After(time.Second):
+			unexplained = true
+		}
+	}
+	s.cancel(nil)
+	s.children.Wait()
+	if unexplained && s.consumer != nil {
+		err = fmt.Errorf("%w%s", err, s.consumer.log.lines())
+	}
+	for _, closeClient := range slices.Backward(s.closers) {
+		closeClient()
+	}
+	return errors.Join(err, os.RemoveAll(s.dir))
+}
+
+// publish sends events at full speed and awaits them.
+func (s *system) publish(events []workload.Event) error {
+	if err := workload.Publish(s.ctx, s.producer, events); err != nil {
+		return err
+	}
+	return s.await(len(events))
+}
+
+// await waits until that many further events are evaluated, and their transitions received.
+func (s *system) await(events int) error {
+	s.sent += events
+	poll := time.NewTicker(pollInterval)
+	defer poll.Stop()
+	var best status
+	for progressed := time.Now(); ; <-poll.C {
+		now, err := s.consumer.status()
+		if err != nil {
+			return err
+		}
+		received := s.subscriber.Len()
+		switch {
+		case now.Events >= s.sent && now.Pending == 0 && received >= now.Transitions:
+			return nil
+		case now.Events != best.Events || now.Pending < best.Pending:
+			best, progressed = now, time.Now()
+		case time.Since(progressed) > stallMax:
+			return fmt.Errorf("no progress for %v: %d of %d events were read, %d events and transitions are pending, %d transitions were stored and %d received",
+				stallMax, now.Events, s.sent, now.Pending, now.Transitions, received)
+		}
+	}
+}
+
+// cpu returns the CPU time used so far, in microseconds and without a total.
+func (s *system) cpu() (CPU, error) {
+	own, err := cpuTime()
+	if err != nil {
+		return CPU{}, err
+	}
+	consumer, err := s.consumer.status()
+	if err != nil {
+		return CPU{}, err
+	}
+	used := CPU{Producer: float64(own.Microseconds()), Node: float64(consumer.CPU.Microseconds())}
+	for _, p := range s.servers {
+		server, err := p.status()
+		if err != nil {
+			return CPU{}, err
+		}
+		used.Servers += float64(server.CPU.Microseconds())
+	}
+	return used, nil
+}

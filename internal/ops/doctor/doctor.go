@@ -1,0 +1,46 @@
+// Package doctor runs the checks of "usher doctor": those of the servers and the engine,
+// then those of the product around it.
+package doctor
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/control/history"
+	"github.com/usher-audiences/usher/internal/destination"
+)
+
+// Examine returns all findings. It skips the product's checks if the engine's did not get
+// as far as the nodes.
+func Examine(ctx context.Context, cfg bus.Config) []bus.Finding {
+	findings := bus.Examine(ctx, cfg)
+	if !slices.ContainsFunc(findings, func(f bus.Finding) bool { return f.Check == "members" }) {
+		return findings
+	}
+	conn, err := bus.Connect(ctx, cfg)
+	if err != nil {
+		return append(findings, bus.Finding{Severity: bus.Note, Check: "destinations", Found: "not checked: " + err.Error()})
+	}
+	defer conn.Close()
+	return slices.Concat(findings, destination.NewService(conn, destination.ServiceConfig{}).Examine(ctx), history.Examine(ctx, conn))
+}
+
+// CountSimilar returns how many consecutive findings, starting at i, differ only in the
+// stream or server that they name.
+func CountSimilar(findings []bus.Finding, i int) int {
+	form := func(f *bus.Finding) string {
+		text := f.Check + string(f.Severity) + f.Found
+		if f.About != "" {
+			text = strings.ReplaceAll(text, f.About, "")
+		}
+		return text
+	}
+	first := form(&findings[i])
+	n := slices.IndexFunc(findings[i:], func(f bus.Finding) bool { return form(&f) != first })
+	if n < 0 {
+		return len(findings) - i
+	}
+	return n
+}

@@ -1,0 +1,115 @@
+package backtest
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/usher-audiences/usher/actors"
+	"github.com/usher-audiences/usher/actors/dryrun"
+	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/internal/source/eventlog"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// Question selects the membership that [Explain] explains.
+type Question struct {
+	Rules    *rules.RuleSet
+	Sessions session.Config
+	Audience membership.AudienceKey
+	Key      membership.UserKey
+	At       int64 // Unix milliseconds; 0 is the end of the log
+	// Open opens the event log. It is called twice.
+	Open func() (*eventlog.Reader, error)
+}
+
+// Explain explains a membership from an event log. A first pass finds the ids that are
+// merged with the user, and a second one evaluates their events. The error for an unknown
+// audience wraps [actors.ErrAudience].
+func Explain(q *Question) (*membership.Explanation, error) {
+	var links [][2]membership.UserKey
+	_, err := eachMessage(q, func(d *dryrun.Decoded, _ int) error {
+		for _, other := range d.SignsIn(q.Sessions) {
+			links = append(links, [2]membership.UserKey{d.Key(), other})
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	run, own := dryrun.New(q.Rules, q.Sessions, func(*membership.Published) {}), related(q.Key, links)
+	events := make(map[uint64]membership.ExplainedEvent)
+	end, err := eachMessage(q, func(d *dryrun.Decoded, number int) error {
+		if !own[d.Key()] {
+			return nil
+		}
+		if ev := d.Event(); ev != nil {
+			events[uint64(number)] = membership.ExplainedEvent{Name: strings.Clone(ev.Name), MessageID: strings.Clone(ev.MessageID)} //nolint:gosec // counted from 1
+		}
+		return run.Take(d)
+	})
+	if err == nil {
+		err = run.Advance(max(end, q.At))
+	}
+	if err != nil {
+		return nil, err
+	}
+	x, ok := run.Explain(q.Key, run.Now(), q.Audience)
+	if !ok {
+		return nil, fmt.Errorf("%w: %q", actors.ErrAudience, q.Audience)
+	}
+	err = x.EachEvent(func(ev *membership.ExplainedEvent) error {
+		ev.Name, ev.MessageID = events[ev.Sequence].Name, events[ev.Sequence].MessageID
+		return nil
+	})
+	return &x, err
+}
+
+// related returns a key and all that signed in as each other with it.
+func related(key membership.UserKey, links [][2]membership.UserKey) map[membership.UserKey]bool {
+	own := map[membership.UserKey]bool{key: true}
+	for grown := true; grown; {
+		grown = false
+		for _, l := range links {
+			if own[l[0]] != own[l[1]] {
+				own[l[0]], own[l[1]], grown = true, true, true
+			}
+		}
+	}
+	return own
+}
+
+// eachMessage gives the messages of a recorded log up to the instant that is to be
+// explained, with the numbers of their lines, and returns the last one's log time.
+func eachMessage(q *Question, each func(d *dryrun.Decoded, number int) error) (end int64, err error) {
+	source, err := q.Open()
+	if err != nil {
+		return 0, err
+	}
+	defer source.Close()
+	var d dryrun.Decoded
+	for lines := source.Lines(); ; {
+		line, err := lines.Next()
+		var unusable *membership.Rejection
+		switch {
+		case errors.Is(err, io.EOF):
+			return end, nil
+		case errors.As(err, &unusable):
+			d.Refuse(dryrun.FromTimestamp, err)
+		case err != nil:
+			return end, fmt.Errorf("%s: %w", source.Name, err)
+		default:
+			d.DecodeLine(q.Rules, string(line), lines.Number())
+		}
+		at := d.Pass(end)
+		if q.At > 0 && at > q.At {
+			return end, nil
+		}
+		end = at
+		if err := each(&d, lines.Number()); err != nil && !errors.As(err, &unusable) {
+			return end, fmt.Errorf("%s: %w", source.Name, err)
+		}
+	}
+}

@@ -1,0 +1,167 @@
+package backtest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/usher-audiences/usher/actors/dryrun"
+	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/cluster/recorded"
+	"github.com/usher-audiences/usher/internal/source/eventlog"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// Trial runs definitions over recorded events, to find conditions that no event satisfies
+// and audiences that change too often.
+type Trial struct {
+	Events int // read so far
+	Bad    int // rejected lines or messages
+
+	definitions []*audience.Definition
+	set         *rules.RuleSet
+	visits      session.Config
+	run         *dryrun.Run // over the log, or the partition of one, at hand
+	sightings   *rules.Sightings
+	transitions map[membership.AudienceKey]int
+}
+
+// NewTrial returns a trial of definitions that are part of set.
+func NewTrial(definitions []*audience.Definition, set *rules.RuleSet, visits session.Config) *Trial {
+	t := &Trial{definitions: definitions, set: set, visits: visits, sightings: rules.NewSightings(definitions), transitions: make(map[membership.AudienceKey]int)}
+	t.run = dryrun.New(t.set, t.visits, t.count)
+	return t
+}
+
+func (t *Trial) count(p *membership.Published) { t.transitions[p.Audience]++ }
+
+// Read processes a whole event log, and counts its invalid lines.
+func (t *Trial) Read(source *eventlog.Reader) error {
+	lines := source.Lines()
+	for {
+		line, err := lines.Next()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		var m dryrun.Message
+		if err == nil {
+			m, err = dryrun.ReadLine(line, t.set.Placeholders())
+			m.Seq = uint64(lines.Number()) //nolint:gosec // counted from 1
+		}
+		if err == nil {
+			err = t.take(m)
+		}
+		var unusable *membership.Rejection
+		switch {
+		case errors.As(err, &unusable):
+			t.Bad++
+		case err != nil:
+			return fmt.Errorf("%s: %w", source.Name, err)
+		}
+	}
+}
+
+// ReadRecorded processes an installation's logs from a time in Unix milliseconds.
+func (t *Trial) ReadRecorded(ctx context.Context, r *recorded.Installation, from int64) error {
+	for p := range r.Settings.Partitions {
+		t.run = dryrun.NewPart(t.set, t.visits, r.Part(p, func(membership.Position, []byte) {}), t.count) // the log has what was given
+		err := r.LogFrom(ctx, p, from, func(m *recorded.Message) error {
+			err := t.take(m.Message)
+			var unusable *membership.Rejection
+			if errors.As(err, &unusable) {
+				t.Bad++
+				return nil
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (t *Trial) take(m dryrun.Message) error {
+	if err := t.run.Apply(m); err != nil {
+		return err
+	}
+	return t.sight(m)
+}
+
+func (t *Trial) sight(m dryrun.Message) error {
+	if m.Kind == rules.EventInput {
+		t.Events++
+	}
+	return sight(t.sightings, t.set, m, t.run.Now(), nil)
+}
+
+// sight tells sightings of a message that was applied at now. Routed says why a key
+// does not belong where the message is; nil: all do.
+func sight(s *rules.Sightings, set *rules.RuleSet, m dryrun.Message, now int64, routed func(membership.UserKey) error) error {
+	if routed == nil {
+		routed = func(membership.UserKey) error { return nil }
+	}
+	switch m.Kind {
+	case rules.EventInput:
+		ev, err := set.DecodeEvent(m.Body, m.Encoding)
+		if err == nil {
+			err = routed(ev.Key)
+		}
+		if err != nil {
+			return err
+		}
+		s.Event(ev, now)
+	case rules.TraitsInput:
+		u, err := rules.DecodeTraits(m.Body, m.Encoding)
+		if err == nil {
+			err = routed(u.Key)
+		}
+		if err != nil {
+			return err
+		}
+		s.Traits(u, now)
+	}
+	return nil
+}
+
+// Findings returns the warnings. Budget is the maximum transitions per event of one audience.
+func (t *Trial) Findings(budget float64) audience.Diagnostics {
+	found := t.sightings.Findings()
+	events := fmt.Sprintf("%d events", t.Events)
+	if t.Events == 1 {
+		events = "1 event"
+	}
+	for _, definition := range t.definitions {
+		n := t.transitions[definition.Audience]
+		if rate := float64(n) / float64(max(t.Events, 1)); rate > budget {
+			found = append(found, audience.Diagnostic{
+				Place: definition.Place,
+				Message: fmt.Sprintf("audience %q would have %.3g transitions per event (%d over %s): the budget is %g",
+					definition.Audience, rate, n, events, budget),
+				Remedy: "reduce flapping with linger:, cooldown: or a wider window, or raise --budget",
+			})
+		}
+	}
+	return found
+}
+
+// Transitions returns how many transitions the given audiences had.
+func (t *Trial) Transitions(audiences []membership.AudienceKey) int {
+	n := 0
+	for _, key := range audiences {
+		n += t.transitions[key]
+	}
+	return n
+}
+
+// Unread reports the values of the messages that the definition could not compare.
+func Unread(set *rules.RuleSet, d *audience.Definition, messages []dryrun.Message) audience.Diagnostics {
+	s := rules.NewSightings([]*audience.Definition{d})
+	for _, m := range messages {
+		_ = sight(s, set, m, m.At, nil) // each was applied before
+	}
+	return s.Unread()
+}

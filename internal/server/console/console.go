@@ -1,0 +1,125 @@
+package console
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"net/http"
+	"sync"
+
+	"github.com/usher-audiences/usher/actors"
+	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/control/auth"
+	"github.com/usher-audiences/usher/internal/control/auth/sso"
+	"github.com/usher-audiences/usher/internal/server/routes"
+)
+
+// Config says what a console is of, and what it may do.
+type Config struct {
+	Node *node.Node
+	Log  *slog.Logger
+	// Port is where the console is reached. Browsers give a cookie to every port
+	// of a machine, so it names the cookie.
+	Port string
+	// Open lets everybody who may look without an account change audiences, too.
+	Open bool
+	// RequireAuth treats no request as local: without an account the console is closed.
+	RequireAuth bool
+	// Loopback says that the address is a loopback one, so that a request without a
+	// credential must use a loopback name.
+	Loopback bool
+	// Setup lets a local user create the first account with [Console.SetupCode]. It has no
+	// effect without Open, or with RequireAuth.
+	Setup bool
+	// Gateway is the URL of the node's event gateway, for the snippet; empty if it has none.
+	Gateway string
+	// OIDC enables single sign-on. Nil disables it.
+	OIDC *sso.Client
+	// API serves the routes below /v1. Default: those of Node.
+	API *api.API
+}
+
+// Console is the console of one node. It is safe for concurrent use.
+type Console struct {
+	Config
+	node      *node.Node
+	tokens    *auth.Verifier
+	sessions  *auth.Sessions
+	policy    *auth.PolicyReader
+	localCSRF string // the CSRF token of local users without an account
+	setupCode string
+	settingUp sync.Mutex
+	routes    []auth.Route
+	mux       *http.ServeMux
+	pages     http.Handler
+	end       context.CancelFunc
+	running   sync.WaitGroup
+}
+
+// New begins to look at the installation, until Close.
+func New(cfg Config) *Console {
+	n, log := cfg.Node, cfg.Log
+	if cfg.API == nil {
+		cfg.API = routes.New(routes.Config{Node: n})
+	}
+	d := &Console{
+		Config: cfg, node: n, localCSRF: rand.Text(), setupCode: rand.Text(),
+		tokens: auth.NewVerifier(auth.NewTokens(n.Conn())), sessions: auth.NewSessions(n.Conn()), policy: auth.NewPolicyReader(n.Conn()),
+	}
+	var ctx context.Context
+	ctx, d.end = context.WithCancel(context.Background())
+	p := newPulse(n, log)
+	d.running.Go(func() { p.run(ctx) })
+	d.running.Go(func() { p.listen(ctx) })
+	d.mount(d.routeTable(ctx, p))
+	return d
+}
+
+// Close ends the looking, and tells the browsers that watch.
+func (d *Console) Close() {
+	d.end()
+	d.running.Wait()
+}
+
+// strict has the browser refuse what would make text from events into a page.
+func strict(pages http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Add("Content-Security-Policy", "require-trusted-types-for 'script'; trusted-types svelte-trusted-html")
+		w.Header().Set("Cross-Origin-Opener-Policy", "same-origin")
+		pages.ServeHTTP(w, r)
+	})
+}
+
+// errAsked is returned for a question that makes no sense.
+var errAsked = errors.New("invalid request")
+
+// answering writes what a question returns as JSON.
+func answering(answer func(r *http.Request) (any, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		found, err := answer(r)
+		switch {
+		case errors.Is(err, actors.ErrAudience):
+			refuse(w, http.StatusNotFound, err.Error())
+		case errors.Is(err, errAsked):
+			refuse(w, http.StatusBadRequest, err.Error())
+		case err != nil:
+			refuse(w, http.StatusServiceUnavailable, err.Error())
+		default:
+			write(w, http.StatusOK, found)
+		}
+	}
+}
+
+func refuse(w http.ResponseWriter, status int, why string) {
+	write(w, status, map[string]string{"message": why})
+}
+
+func write(w http.ResponseWriter, status int, body any) {
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Cache-Control", "no-store")
+	w.WriteHeader(status)
+	_ = json.NewEncoder(w).Encode(body) // the browser has gone
+}

@@ -1,0 +1,151 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/usher-audiences/usher/actors"
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/control/history"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// definition is an audience as it was written, or else as a file would say it.
+type definition struct {
+	YAML    string     `json:"yaml"`
+	Version uint64     `json:"version"`
+	By      string     `json:"by,omitempty"` // who applied it, where that is known
+	At      *time.Time `json:"at,omitempty"`
+}
+
+func (d *Console) definition(r *http.Request) (any, error) {
+	key := membership.AudienceKey(r.URL.Query().Get("key"))
+	_, found, err := d.stored(r.Context(), key)
+	if err == nil && found == nil {
+		err = fmt.Errorf("%w: %q", actors.ErrAudience, key)
+	}
+	return found, err
+}
+
+// stored returns the newest revision, and an audience in it; nil is that it has none.
+func (d *Console) stored(ctx context.Context, key membership.AudienceKey) (revision uint64, found *definition, err error) {
+	definitions := d.node.Conn().Definitions()
+	manifest, all, err := definitions.Current(ctx)
+	if err != nil {
+		return 0, nil, err
+	}
+	at := slices.IndexFunc(all, func(one *audience.Definition) bool { return one.Audience == key })
+	if at < 0 {
+		return manifest.Revision, nil, nil
+	}
+	found = &definition{Version: manifest.Audiences[at].Version}
+	written, kept, err := definitions.Written(ctx, all[at])
+	if err == nil && kept {
+		found.YAML, found.By, found.At = written.Text, written.By, &written.At
+	} else if err == nil {
+		found.YAML, err = all[at].YAML()
+	}
+	return manifest.Revision, found, err
+}
+
+// finding is one thing that is wrong, or doubtful, in a draft.
+type finding struct {
+	Severity string `json:"severity"` // error, warning, note
+	Line     int    `json:"line,omitempty"`
+	Column   int    `json:"column,omitempty"`
+	Message  string `json:"message"`
+	Remedy   string `json:"remedy,omitempty"`
+	Nearest  string `json:"nearest,omitempty"` // the known word that an unknown one resembles
+	Admits   bool   `json:"admits,omitempty"`  // missing history would include users: ask before applying
+}
+
+// checked is what is said of a draft. Changes says what applying it would do:
+// added, changed or unchanged; it is empty where the draft cannot be applied.
+type checked struct {
+	Findings []finding `json:"findings"`
+	Changes  string    `json:"changes,omitempty"`
+}
+
+const draftMax = 256 << 10
+
+// check says what is wrong with a draft, without storing anything.
+func (d *Console) check(r *http.Request) (any, error) {
+	text, err := io.ReadAll(io.LimitReader(r.Body, draftMax+1))
+	if err != nil || len(text) > draftMax {
+		return nil, fmt.Errorf("%w: a draft must not exceed %d bytes", errAsked, draftMax)
+	}
+	out := checked{Findings: []finding{}}
+	drafts, err := rules.Parse("", text)
+	if err == nil && len(drafts) == 0 {
+		out.Findings = append(out.Findings, finding{Severity: "error", Message: "nothing is defined here", Remedy: "start with \"audience: KEY\""})
+		return out, nil
+	}
+	var gaps []history.Condition
+	if err == nil {
+		out.Changes, gaps, err = d.try(r.Context(), drafts, &out)
+	}
+	var wrong audience.Diagnostics
+	if errors.As(err, &wrong) {
+		out.add("error", wrong)
+		return out, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	out.add("warning", rules.Judge(drafts, d.node.Installation().Idle))
+	for i := range gaps {
+		f := finding{Severity: "note", Message: gaps[i].Problem, Remedy: gaps[i].Remedy, Admits: gaps[i].Admits}
+		if f.Admits {
+			f.Severity = "warning"
+		}
+		out.Findings = append(out.Findings, f)
+	}
+	return out, nil
+}
+
+// try says what applying the drafts would do, and which of their conditions would lack history.
+// It adds the warnings about their destinations to out.
+func (d *Console) try(ctx context.Context, drafts []*audience.Definition, out *checked) (string, []history.Condition, error) {
+	svc := d.node.Control()
+	documents := &control.Documents{Definitions: drafts}
+	plan, err := svc.Apply(ctx, control.Actor{}, &control.Request{Documents: documents, DryRun: true})
+	if control.CodeOf(err) == control.CodeOutdated {
+		return "", nil, audience.Diagnostics{{Place: drafts[0].Place, Message: err.Error()}}
+	}
+	if err != nil {
+		return "", nil, err
+	}
+	gaps, _ := svc.Gaps(ctx, plan) // advice must not prevent a change
+	if review, err := svc.Review(ctx, documents, plan); err == nil {
+		out.add("warning", review.Warnings)
+	}
+	switch {
+	case len(plan.Definitions.Added) > 0:
+		return "added", gaps, nil
+	case len(plan.Definitions.Changed) > 0:
+		return "changed", gaps, nil
+	default:
+		if h, err := history.Load(ctx, svc.Conn()); err == nil && len(drafts) > 0 {
+			gaps = h.Gaps(svc.Conn().Now(), drafts[0].Audience)
+		}
+		return "unchanged", gaps, nil
+	}
+}
+
+func (c *checked) add(severity string, found audience.Diagnostics) {
+	for i := range found {
+		f := &found[i]
+		word := severity
+		if f.Note {
+			word = "note"
+		}
+		c.Findings = append(c.Findings, finding{word, f.Line, f.Column, f.Message, f.Remedy, f.Nearest, false})
+	}
+}

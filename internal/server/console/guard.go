@@ -1,0 +1,193 @@
+package console
+
+import (
+	"context"
+	"crypto/subtle"
+	"errors"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/control/auth"
+)
+
+const (
+	// csrfHeader carries a token that only the console's own pages know. Another site can
+	// make a browser send a cookie, but not a header.
+	csrfHeader = "Usher-Token"
+	// recheckEvery is how often the credential of a running response is checked.
+	recheckEvery = time.Second
+)
+
+// caller is an authenticated client.
+type caller struct {
+	auth.Principal
+	csrf string // what changes must carry in csrfHeader; empty if they need nothing
+}
+
+// guard serves a request if its caller has a scope. See docs/security.md for the rules.
+func (d *Console) guard(w http.ResponseWriter, r *http.Request, scope auth.Scope, next http.Handler) {
+	w.Header().Set("Cache-Control", "no-store")
+	w.Header().Set("Cross-Origin-Resource-Policy", "same-origin")
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	if scope == auth.Public {
+		next.ServeHTTP(w, r)
+		return
+	}
+	c, err := d.authorize(r, scope)
+	if err != nil {
+		deny(w, r, err)
+		return
+	}
+	ctx, cancel := context.WithCancel(auth.WithPrincipal(r.Context(), c.Principal))
+	defer cancel()
+	if isSafe(r) || auth.Read.Includes(scope) { // a change is not abandoned halfway
+		running := r.WithContext(ctx)
+		watcher := time.AfterFunc(recheckEvery, func() { d.watchCredential(running, scope, cancel) })
+		defer watcher.Stop()
+	}
+	next.ServeHTTP(w, r.WithContext(ctx))
+}
+
+// watchCredential ends a stream or an export when its credential no longer permits it, or
+// cannot be verified. It returns when the request ends.
+func (d *Console) watchCredential(r *http.Request, scope auth.Scope, end context.CancelFunc) {
+	defer end()
+	for {
+		if _, err := d.authorize(r, scope); err != nil {
+			return
+		}
+		select {
+		case <-r.Context().Done():
+			return
+		case <-time.After(recheckEvery):
+		}
+	}
+}
+
+func (d *Console) authorize(r *http.Request, scope auth.Scope) (caller, error) {
+	c, err := d.authenticate(r)
+	needsCSRF := c.csrf != "" && !isSafe(r) && (!isAPI(r) || !auth.Read.Includes(scope))
+	switch {
+	case err != nil:
+		return caller{}, err
+	case !c.Scope.Includes(scope):
+		return caller{}, insufficient(c.Principal, scope)
+	case needsCSRF && subtle.ConstantTimeCompare([]byte(r.Header.Get(csrfHeader)), []byte(c.csrf)) == 0:
+		return caller{}, forbidden("invalid or expired CSRF token: reload the page; a program should send an API token")
+	}
+	return c, nil
+}
+
+// authenticate identifies a caller by its token, its session or, failing both, its address.
+func (d *Console) authenticate(r *http.Request) (caller, error) {
+	if secret, ok := auth.Secret(r); ok {
+		token, err := d.tokens.Verify(r.Context(), secret)
+		if errors.Is(err, auth.ErrInvalid) {
+			return caller{}, unauthenticated("invalid, expired or revoked token")
+		}
+		return caller{Principal: auth.Principal{Name: token.Name, Kind: auth.KindToken, Scope: token.Scope}}, err
+	}
+	if confidential(r) && !fromElsewhere(r) {
+		for _, secret := range d.sessionSecrets(r) {
+			if session, err := d.sessions.Verify(r.Context(), secret); !errors.Is(err, auth.ErrInvalid) {
+				return caller{session.Principal(), auth.CSRFToken(secret)}, err
+			}
+		}
+	}
+	return d.anonymous(r)
+}
+
+// anonymous returns what a caller without a credential may do.
+func (d *Console) anonymous(r *http.Request) (caller, error) {
+	policy, err := d.policy.Read(r.Context())
+	if err != nil {
+		return caller{}, err
+	}
+	open := !d.RequireAuth && !policy.Closed
+	c := caller{Principal: auth.Principal{Kind: auth.KindLocal, Scope: auth.Read}, csrf: d.localCSRF}
+	switch {
+	case open && !d.offersSignIn(policy) && Here(r) && !fromElsewhere(r):
+		if d.Open {
+			c.Scope = auth.Edit
+		}
+		return c, nil
+	case open && isDirectLookup(r) && d.Loopback && !Named(r): // prevents DNS rebinding
+		return caller{}, forbidden("use the host name 127.0.0.1 or localhost, or send a token")
+	case open && isDirectLookup(r):
+		c.Scope = auth.Lookup
+		return c, nil
+	case fromElsewhere(r):
+		return caller{}, errCrossOrigin()
+	case strings.HasPrefix(r.URL.Path, "/v1/") || isOFREP(r):
+		return caller{}, unauthenticated(`a token is required: create one with "usher tokens create NAME" and send it as "Authorization: Bearer TOKEN"`)
+	}
+	if why := d.closedTo(r, policy); why != "" {
+		return caller{}, forbidden(why)
+	}
+	return caller{}, unauthenticated("sign-in required")
+}
+
+// offersSignIn reports whether console users must sign in, and can.
+func (d *Console) offersSignIn(policy auth.Policy) bool {
+	return len(policy.Accounts) > 0 || d.OIDC != nil
+}
+
+// isDirectLookup reports whether a request is one of the look-ups that an installation
+// serves to any address until it is closed.
+func isDirectLookup(r *http.Request) bool {
+	path := r.URL.Path
+	return isSafe(r) && !auth.Forwarded(r) && (path == "/v1/audiences" || strings.HasPrefix(path, "/v1/audiences/") || strings.HasPrefix(path, "/v1/openapi"))
+}
+
+func isSafe(r *http.Request) bool { return r.Method == http.MethodGet || r.Method == http.MethodHead }
+
+func isAPI(r *http.Request) bool {
+	return strings.HasPrefix(strings.TrimPrefix(r.URL.Path, "/console"), "/v1/") || isOFREP(r)
+}
+
+func isOFREP(r *http.Request) bool { return strings.HasPrefix(r.URL.Path, "/ofrep/") }
+
+// insufficient explains how a caller can obtain a scope.
+func insufficient(p auth.Principal, scope auth.Scope) error {
+	needs := "this route requires the scope " + string(scope)
+	switch {
+	case p.Kind == auth.KindToken:
+		return forbidden(needs + ", and the token has " + string(p.Scope))
+	case p.Kind == auth.KindOIDC:
+		return forbidden(needs + ", and your groups confer " + string(p.Scope))
+	case p.Kind == auth.KindLocal && (scope != auth.Edit || p.Scope == auth.Lookup):
+		return unauthenticated(needs + ": usher tokens create NAME --scope " + string(scope))
+	case scope == auth.Edit:
+		return forbidden("changing audiences requires an editor account: usher accounts create NAME --editor")
+	default:
+		return forbidden(needs + ": usher accounts create NAME --admin")
+	}
+}
+
+func unauthenticated(detail string) error {
+	return api.Errorf(http.StatusUnauthorized, api.CodeUnauthenticated, "%s", detail)
+}
+
+func forbidden(detail string) error {
+	return api.Errorf(http.StatusForbidden, api.CodeForbidden, "%s", detail)
+}
+
+func errCrossOrigin() error { return forbidden("cross-origin requests are not allowed") }
+
+// deny writes a refusal. An error without a status means that storage is unavailable.
+func deny(w http.ResponseWriter, r *http.Request, err error) {
+	var refusal *api.Error
+	if !errors.As(err, &refusal) {
+		refusal = api.Errorf(http.StatusServiceUnavailable, api.CodeUnavailable, "%v", err)
+	}
+	if refusal.Status == http.StatusUnauthorized {
+		w.Header().Set("WWW-Authenticate", `Bearer realm="usher"`)
+	}
+	if isAPI(r) {
+		api.WriteError(w, refusal)
+		return
+	}
+	refuse(w, refusal.Status, refusal.Detail)
+}

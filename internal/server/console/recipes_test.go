@@ -1,0 +1,54 @@
+package console
+
+import (
+	"bytes"
+	"encoding/json"
+	"flag"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/usher-audiences/usher/rules"
+)
+
+var rewrite = flag.Bool("rewrite", false, "write the recipes anew")
+
+// TestRecipes: what the console offers to begin with are the recipes of the documentation.
+func TestRecipes(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile("../../../docs/audiences.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, section, _ := strings.Cut(string(page), "\n## Recipes\n")
+	var want []recipe
+	for _, part := range strings.Split(section, "\n### ")[1:] {
+		name, rest, _ := strings.Cut(part, "\n")
+		_, rest, _ = strings.Cut(rest, "```yaml\n")
+		text, _, _ := strings.Cut(rest, "```")
+		text, _, _ = strings.Cut(text, "tests:\n")
+		if strings.Contains(text, "\n---\n") {
+			continue // the page changes one audience at a time
+		}
+		text = strings.Replace(text, "\n", "\nname: "+name+"\n", 1)
+		if defs, err := rules.Parse(name, []byte(text)); err != nil || len(defs) != 1 || defs[0].Name != name {
+			t.Errorf("%s: %v\n%s", name, err, text)
+		}
+		want = append(want, recipe{name, text})
+	}
+	var written bytes.Buffer
+	e := json.NewEncoder(&written)
+	e.SetEscapeHTML(false)
+	e.SetIndent("", "  ")
+	if err := e.Encode(want); err != nil {
+		t.Fatal(err)
+	}
+	if *rewrite {
+		if err := os.WriteFile("recipes.json", written.Bytes(), 0o644); err != nil { //nolint:gosec // everybody may read it
+			t.Fatal(err)
+		}
+	}
+	if len(want) < 10 || !*rewrite && !bytes.Equal(written.Bytes(), recipes) {
+		t.Errorf("%d recipes, and recipes.json is not what docs/audiences.md says: go test ./internal/server/console -run Recipes -rewrite", len(want))
+	}
+}

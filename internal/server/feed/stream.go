@@ -1,0 +1,423 @@
+package feed
+
+import (
+	"bytes"
+	"context"
+	_ "embed" // of the script
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/synadia-io/orbit.go/jetstreamext"
+
+	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/wire/leader"
+	"github.com/usher-audiences/usher/internal/wire/visibility"
+)
+
+//go:embed usher.js
+var script []byte
+
+// ServeScript answers GET /v1/usher.js.
+func (f *Feed) ServeScript(w http.ResponseWriter, _ *http.Request) {
+	w.Header().Set("Content-Type", "text/javascript; charset=utf-8")
+	w.Header().Set("Cache-Control", "public, max-age=3600")
+	_, _ = w.Write(script) // the browser has gone
+}
+
+// tokenBodyMax bounds the body of a request for a token.
+const tokenBodyMax = 4096
+
+// ServeToken answers POST /v1/me/token {"anonymousId": "..."} with {"token": "..."}.
+func (f *Feed) ServeToken(w http.ResponseWriter, r *http.Request, site Site) {
+	var asked struct {
+		AnonymousID string `json:"anonymousId"`
+	}
+	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, tokenBodyMax)).Decode(&asked); err != nil {
+		refuse(w, fmt.Errorf("%w: the request body must be {\"anonymousId\": \"...\"}: %w", ErrToken, err))
+		return
+	}
+	token, err := signAnonymous(site.Secret, asked.AnonymousID)
+	if err != nil {
+		refuse(w, err)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Cache-Control", "no-store")
+	_ = json.NewEncoder(w).Encode(map[string]string{"token": token}) // the browser has gone
+}
+
+const (
+	// writeMax is how long a browser may take to make room for what it is told. It
+	// has room for far more than one change: who has none has stopped reading.
+	writeMax = time.Second
+	// readMax bounds each reading of the stream of transitions.
+	readMax = 10 * time.Second
+)
+
+// Change is what a browser is told of one entry or exit. Instants are RFC 3339.
+type Change struct {
+	Audience  usher.AudienceKey    `json:"audience"`
+	Type      usher.TransitionType `json:"type"`
+	At        time.Time            `json:"at"`     // when it happened
+	Stored    time.Time            `json:"stored"` // when Usher had stored the transition
+	Cause     usher.Cause          `json:"cause"`
+	Event     string               `json:"event,omitempty"`     // that caused it, by name
+	MessageID string               `json:"messageId,omitempty"` // of that event
+	ExpiresAt *time.Time           `json:"expiresAt,omitempty"` // before which time alone does not end it
+	Because   []usher.Reason       `json:"because,omitempty"`
+}
+
+// ServeStream answers GET /v1/me/stream: an event "memberships" with the list of
+// audiences that the visitor is in, then an event "entered" or "exited" each time
+// that changes. It resumes after a Last-Event-ID, or starts with "memberships" again
+// if that transition is no longer stored, as after a restore. The token comes in the
+// query: a browser's EventSource sets no headers. Hidden audiences are left out. If the
+// installation has public attributes, an event "attributes" has them all at each change.
+func (f *Feed) ServeStream(w http.ResponseWriter, r *http.Request, site Site) {
+	v, err := verify(site.Secret, r.URL.Query().Get("token"))
+	if err != nil {
+		refuse(w, err)
+		return
+	}
+	token, err := subject.Encode(string(v.key))
+	if err != nil {
+		refuse(w, fmt.Errorf("%w: %w", ErrToken, err))
+		return
+	}
+	s := &stream{feed: f, valid: site.Valid, visitor: v, person: token, beaten: time.Now(), resumed: r.Header.Get("Last-Event-ID") != ""}
+	h, err := f.join(s)
+	if err != nil {
+		refuse(w, err)
+		return
+	}
+	var shared *response
+	if err = s.begin(r.Context(), r.Header.Get("Last-Event-ID")); err == nil {
+		shared, err = s.takeOver(h, w)
+	}
+	if err != nil {
+		h.leave(s)
+		refuse(w, err)
+		return
+	}
+	if err := s.followAttributes(h, false); err != nil {
+		h.leave(s)
+	}
+	s.established = true
+	h.see(f.closing, s)
+	if shared != nil {
+		shared.wait(r.Context().Done())
+		h.leave(s)
+	}
+}
+
+// refuse answers who may not listen, so that a browser does not try again for
+// ever: it connects anew after an error of the server only.
+func refuse(w http.ResponseWriter, err error) {
+	status := http.StatusServiceUnavailable
+	switch {
+	case errors.Is(err, ErrToken):
+		status = http.StatusForbidden
+	case errors.Is(err, errFull):
+		w.Header().Set("Retry-After", "30")
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_ = json.NewEncoder(w).Encode(map[string]string{"code": "token", "message": err.Error()}) // the browser has gone
+}
+
+// stream is one browser that listens. Whoever has it in hand uses it alone.
+type stream struct {
+	feed    *Feed
+	valid   func(context.Context) bool // the key; nil is always
+	visitor visitor
+	person  subject.Token
+	resumed bool     // the browser sent an event ID
+	last    position // of the last transition that was sent or skipped as hidden
+	sent    position // of the last transition that was sent
+	errands errands  // the hub's
+	polling polling  // the hub's
+	// concealed is set once an anonymous visitor's ID turns out to be a user's. The stream then
+	// behaves as for an unknown ID: a refusal would reveal who is a customer.
+	concealed bool
+
+	visible     *visibility.Record // as last read
+	followed    map[string]uint64  // the public attributes when polling last started
+	established bool               // the first events have been sent
+	sentHash    uint64             // of the last attributes that were sent
+
+	early      []byte // what is told before there is a connection
+	connection net.Conn
+	open       atomic.Bool // the connection is there
+	beaten     time.Time   // the hub's, when it last had it beat
+}
+
+// takeOver takes the connection from the server of the library, which has 30 KB and
+// two goroutines for each. It returns a response that has to be waited for if other
+// requests share the connection.
+func (s *stream) takeOver(to *hub, w http.ResponseWriter) (*response, error) {
+	h := w.Header()
+	h.Set("Content-Type", "text/event-stream")
+	h.Set("Cache-Control", "no-store")
+	h.Set("X-Accel-Buffering", "no") // nginx holds it back otherwise
+	connection, _, err := http.NewResponseController(w).Hijack()
+	early := s.early
+	s.early = nil
+	if errors.Is(err, http.ErrNotSupported) {
+		shared := newResponse(w)
+		if !to.connect(s, shared) {
+			return nil, context.Canceled
+		}
+		return shared, s.write(early)
+	}
+	if err != nil {
+		return nil, err
+	}
+	var head bytes.Buffer
+	head.WriteString("HTTP/1.1 200 OK\r\n")
+	h.Set("Connection", "close") // which is the end of the answer
+	_ = h.Write(&head)           // a buffer takes all
+	head.WriteString("\r\n")
+	head.Write(early)
+	if !to.connect(s, connection) {
+		return nil, errors.Join(context.Canceled, connection.Close())
+	}
+	if err := connection.SetDeadline(time.Time{}); err != nil {
+		return nil, err
+	}
+	return nil, s.write(head.Bytes())
+}
+
+// do tells the browser what there is to tell.
+func (s *stream) do(ctx context.Context, h *hub, now *errands) error {
+	if s.concealed {
+		now.changes = nil
+	}
+	var err error
+	switch {
+	case now.behind || slices.ContainsFunc(now.changes, s.last.isOverwrittenBy):
+		err = s.resume(ctx, s.eventID()) // it reads now.changes again
+	case now.review || len(now.changes) > 0:
+		err = s.tell(ctx, now.changes...)
+	}
+	if err == nil {
+		err = s.followAttributes(h, now.behind)
+	}
+	if err == nil && now.attributes != nil {
+		err = s.sendAttributes(now.attributes)
+	}
+	if err != nil {
+		return err
+	}
+	if !now.beat {
+		return nil
+	}
+	if s.valid != nil && !s.valid(ctx) {
+		return ErrToken
+	}
+	return s.write([]byte(":\n\n"))
+}
+
+// begin tells the memberships, or what has happened since the browser was here.
+func (s *stream) begin(ctx context.Context, lastEventID string) error {
+	select {
+	case s.feed.reading <- struct{}{}:
+		defer func() { <-s.feed.reading }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if err := s.resume(ctx, lastEventID); err != nil || !s.concealed {
+		return err
+	}
+	s.early = nil // it may hold transitions from before the ID became a user's
+	return s.resume(ctx, lastEventID)
+}
+
+// resume sends the changes after an event ID. If the ID names no stored transition of the
+// visitor, or other audiences were hidden then, the memberships come first.
+func (s *stream) resume(ctx context.Context, eventID string) error {
+	if err := s.readVisibility(); err != nil {
+		return err
+	}
+	eventID, epoch, _ := strings.Cut(eventID, "-")
+	last, found, err := s.locate(ctx, eventID)
+	if err != nil {
+		return err
+	}
+	if s.last, s.sent = last, last; !found || epoch != s.epoch() {
+		s.last, s.sent = position{}, position{}
+		if err := s.tellMemberships(ctx); err != nil {
+			return err
+		}
+	}
+	return s.catchUp(ctx)
+}
+
+func (s *stream) tellMemberships(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, readMax)
+	defer cancel()
+	messages, err := jetstreamext.GetLastMsgsFor(ctx, s.feed.js, subject.StreamTransitions, []string{subject.UserTransitions(s.person)})
+	if err != nil {
+		return err
+	}
+	var latest []change
+	for m, err := range messages {
+		if errors.Is(err, jetstreamext.ErrNoMessages) {
+			break // the visitor has never been in any
+		}
+		if err != nil {
+			return err
+		}
+		latest = append(latest, change{m.Sequence, m.Time, m.Data})
+	}
+	if err := s.readVisibility(); err != nil { // after the transitions, so that it covers them
+		return err
+	}
+	if s.concealed || slices.ContainsFunc(latest, s.isUsers) {
+		s.concealed, latest = true, nil
+	}
+	memberships := []*Change{}
+	for _, stored := range latest {
+		c, err := s.read(stored)
+		if err != nil {
+			return err
+		}
+		if s.advance(stored, c) && c.Type == usher.Entered {
+			memberships = append(memberships, c)
+		}
+	}
+	return s.send("memberships", memberships)
+}
+
+// advance moves the stream past a transition and reports whether the browser may see it.
+func (s *stream) advance(stored change, c *Change) bool {
+	at, visible := position{stored.sequence, stored.stored}, !s.visible.Hides(c.Audience)
+	if at.sequence > s.last.sequence {
+		s.last = at
+	}
+	if visible && at.sequence > s.sent.sequence {
+		s.sent = at
+	}
+	return visible
+}
+
+// catchUpMax bounds the transitions that share one read of the visibility record.
+const catchUpMax = 64
+
+// catchUp sends the transitions after the last one that the browser has. It asks the
+// stream's leader, which has them all.
+func (s *stream) catchUp(ctx context.Context) error {
+	for {
+		var batch []change
+		for after := s.last.sequence; len(batch) < catchUpMax; {
+			c, err := s.next(ctx, after+1)
+			if err != nil {
+				return err
+			}
+			if c == nil {
+				break
+			}
+			batch, after = append(batch, *c), c.sequence
+		}
+		if len(batch) == 0 {
+			return nil
+		}
+		if err := s.tell(ctx, batch...); err != nil || len(batch) < catchUpMax {
+			return err
+		}
+	}
+}
+
+// next reads the visitor's first transition at or after a sequence, nil if there is none.
+func (s *stream) next(ctx context.Context, from uint64) (*change, error) {
+	if s.concealed {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, readMax)
+	defer cancel()
+	m, err := leader.Get(ctx, s.feed.cfg.Conn, subject.StreamTransitions, leader.Query{Seq: from, Next: subject.UserTransitions(s.person)})
+	if err != nil || m == nil {
+		return nil, err
+	}
+	return &change{m.Seq, m.Time, m.Data}, nil
+}
+
+// tell sends each change once, unless its audience is hidden.
+func (s *stream) tell(ctx context.Context, changes ...change) error {
+	if err := s.refresh(ctx); err != nil {
+		return err
+	}
+	for _, c := range changes {
+		if s.concealed || c.sequence <= s.last.sequence {
+			continue
+		}
+		if s.isUsers(c) {
+			return s.conceal(ctx)
+		}
+		told, err := s.read(c)
+		if err == nil && s.advance(c, told) {
+			err = s.send(string(told.Type), told)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// isUsers reports whether a transition shows that an anonymous visitor's ID is a user ID.
+func (s *stream) isUsers(c change) bool {
+	var t usher.Transition
+	return s.visitor.anonymous && t.UnmarshalJSON(c.data) == nil && t.UserID == string(s.visitor.key)
+}
+
+// conceal stops following the visitor's ID, and withdraws what the browser has received.
+func (s *stream) conceal(ctx context.Context) error {
+	if s.concealed = true; s.sent.sequence == 0 {
+		return nil
+	}
+	return s.resume(ctx, "")
+}
+
+// read returns what a browser is told of a stored transition.
+func (s *stream) read(c change) (*Change, error) {
+	var t usher.Transition
+	if err := t.UnmarshalJSON(c.data); err != nil {
+		return nil, fmt.Errorf("transition %d: %w", c.sequence, err)
+	}
+	out := &Change{Audience: t.Audience, Type: t.Type, At: t.At, Stored: c.stored, Cause: t.Cause, Event: t.Event, MessageID: t.MessageID}
+	if !t.ExpiresAt.IsZero() {
+		out.ExpiresAt = &t.ExpiresAt
+	}
+	if s.feed.cfg.Because {
+		out.Because = t.Because
+	}
+	return out, nil
+}
+
+func (s *stream) send(event string, data any) error {
+	text, err := json.Marshal(data)
+	if err != nil {
+		return err
+	}
+	return s.write(fmt.Appendf(nil, "event: %s\nid: %s\ndata: %s\n\n", event, s.eventID(), text))
+}
+
+func (s *stream) write(text []byte) error {
+	if s.connection == nil {
+		s.early = append(s.early, text...)
+		return nil
+	}
+	if err := s.connection.SetWriteDeadline(time.Now().Add(writeMax)); err != nil {
+		return err
+	}
+	_, err := s.connection.Write(text)
+	return err
+}

@@ -1,0 +1,279 @@
+package routes
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"slices"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/control/auth"
+	"github.com/usher-audiences/usher/internal/control/history"
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+const (
+	// textMax bounds the body of a request that carries definitions.
+	textMax = 8 << 20
+	// largeText is the size above which texts are validated one at a time.
+	largeText = 64 << 10
+)
+
+func (r *controlRoutes) addDefinitions() {
+	manage(r, &api.Route{
+		ID: "list-definitions", Method: http.MethodGet, Path: "/v1/definitions", Scope: auth.Read,
+		Summary: "List audiences and attributes",
+	}, (*call).listDefinitions)
+	manage(r, &api.Route{
+		ID: "get-definition", Method: http.MethodGet, Path: "/v1/definitions/{key}", Scope: auth.Read,
+		Summary: "Get a definition", Errors: []int{http.StatusNotFound},
+	}, (*call).getDefinition)
+	manage(r, &api.Route{
+		ID: "apply-definitions", Method: http.MethodPost, Path: "/v1/definitions", Scope: auth.Edit,
+		Summary: "Create or update definitions and resources", Errors: []int{http.StatusConflict}, BodyMax: textMax,
+		Description: "Like `usher apply --yes`. If any document is invalid, nothing changes.",
+	}, (*call).apply)
+	manage(r, &api.Route{
+		ID: "delete-definition", Method: http.MethodDelete, Path: "/v1/definitions/{key}", Scope: auth.Edit,
+		Summary: "Delete a definition", Errors: []int{http.StatusNotFound, http.StatusConflict},
+		Description: "The members of an audience exit.",
+	}, (*call).deleteDefinition)
+	manage(r, &api.Route{
+		ID: "validate-definitions", Method: http.MethodPost, Path: "/v1/validate", Scope: auth.Read,
+		Summary: "Check definitions and resources against the installation", Errors: []int{http.StatusConflict}, BodyMax: textMax,
+		Description: "Invalid documents give status 200, with findings.",
+	}, (*call).validate)
+}
+
+type definitionSummary struct {
+	Key     string `json:"key" doc:"An audience's key, or attribute:NAME."`
+	Kind    string `json:"kind" enum:"audience,attribute"`
+	Name    string `json:"name,omitempty" doc:"The display name."`
+	Version uint64 `json:"version"`
+}
+
+func summarize(def *audience.Definition, version uint64) definitionSummary {
+	return definitionSummary{Key: string(def.Audience), Kind: control.RefOf(def.Audience).Kind, Name: def.Name, Version: version}
+}
+
+type definitionList struct {
+	Revision    uint64              `json:"revision"`
+	Definitions []definitionSummary `json:"definitions" nullable:"false"`
+	Next        string              `json:"next,omitempty"`
+}
+
+func (c *call) listDefinitions(ctx context.Context, in *Page) (*definitionList, error) {
+	manifest, definitions, err := c.Conn().Definitions().Current(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all := make([]definitionSummary, len(definitions))
+	for i, def := range definitions {
+		all[i] = summarize(def, manifest.Audiences[i].Version)
+	}
+	page, next := paginate(*in, all, func(d *definitionSummary) string { return d.Key })
+	return &definitionList{manifest.Revision, page, next}, nil
+}
+
+type definitionPath struct {
+	Key string `path:"key" doc:"An audience's key, or attribute:NAME."`
+}
+
+type storedDefinition struct {
+	Key        string     `json:"key"`
+	Version    uint64     `json:"version"`
+	Revision   uint64     `json:"revision" doc:"The newest revision of all definitions."`
+	Text       string     `json:"text" doc:"As it was written, with comments; generated YAML if that was not kept."`
+	Definition jsonObject `json:"definition" doc:"The canonical form, which audience.schema.json describes."`
+}
+
+func (c *call) getDefinition(ctx context.Context, in *definitionPath) (*storedDefinition, error) {
+	definitions := c.Conn().Definitions()
+	manifest, all, err := definitions.Current(ctx)
+	if err != nil {
+		return nil, err
+	}
+	i := slices.IndexFunc(manifest.Audiences, func(e bus.ManifestEntry) bool { return string(e.Key) == in.Key })
+	if i < 0 {
+		return nil, control.Refusef(control.CodeNotFound, "no such definition: %q", audience.ClipWord(in.Key))
+	}
+	written, kept, err := definitions.Written(ctx, all[i])
+	if err == nil && !kept {
+		written.Text, err = all[i].YAML()
+	}
+	return &storedDefinition{in.Key, manifest.Audiences[i].Version, manifest.Revision, written.Text, jsonObject{all[i].Canonical()}}, err
+}
+
+// jsonObject is a JSON object that is passed on unchanged, so that long integers keep their digits.
+type jsonObject struct{ json.RawMessage }
+
+// Schema implements [huma.SchemaProvider].
+func (jsonObject) Schema(huma.Registry) *huma.Schema {
+	return &huma.Schema{Type: huma.TypeObject, AdditionalProperties: true}
+}
+
+type applyRequest struct {
+	Text     string  `json:"text" minLength:"1" doc:"YAML or JSON documents, as in a definition file." example:"{audience: buyers, when: {event: Order Completed}}"`
+	Prune    bool    `json:"prune,omitempty" doc:"Delete the definitions that the text lacks, and likewise the resources of the kinds that it has."`
+	DryRun   bool    `json:"dryRun,omitempty"`
+	Revision *uint64 `json:"revision,omitempty" doc:"Fail with conflict unless this is the newest revision."`
+	Wait     bool    `json:"wait,omitempty" doc:"Wait up to 10 s until the revision is active and its transitions are stored."`
+}
+
+type changeResult struct {
+	Revision uint64         `json:"revision" doc:"The newest revision of the definitions after the request."`
+	Changed  bool           `json:"changed" doc:"Something was changed. False after a dry run."`
+	Active   bool           `json:"active" doc:"Every partition has activated the revision. False unless wait was requested."`
+	Items    []control.Item `json:"items" nullable:"false"`
+	Findings []finding      `json:"findings" nullable:"false" doc:"Likely mistakes."`
+
+	Incomplete []history.Condition `json:"incomplete,omitempty" doc:"The conditions of added and changed definitions whose history does not cover their window."`
+
+	EndsMeasurements []membership.AudienceKey `json:"endsMeasurements,omitempty" doc:"The audiences whose holdout or goal is edited or deleted, which discards their lift results."`
+}
+
+type finding struct {
+	Severity string `json:"severity" enum:"error,warning,note"`
+	Line     int    `json:"line,omitempty"`
+	Column   int    `json:"column,omitempty"`
+	Message  string `json:"message"`
+	Remedy   string `json:"remedy,omitempty"`
+	Nearest  string `json:"nearest,omitempty" doc:"The known word that an unknown one resembles."`
+}
+
+func findings(severity string, found audience.Diagnostics) []finding {
+	out := make([]finding, len(found))
+	for i := range found {
+		d := &found[i]
+		if out[i] = (finding{severity, d.Line, d.Column, d.Message, d.Remedy, d.Nearest}); d.Note {
+			out[i].Severity = "note"
+		}
+	}
+	return out
+}
+
+// parse reads the documents of a request, of which there must be at least one.
+func (c *call) parse(text []byte) (*control.Documents, error) {
+	documents, err := c.Kinds().Parse(map[string][]byte{"text": text})
+	if err == nil && len(documents.Definitions)+len(documents.Resources) == 0 {
+		return nil, documents.EmptyFiles()
+	}
+	return documents, err
+}
+
+func (c *call) apply(ctx context.Context, in *struct{ Body applyRequest }) (*changeResult, error) {
+	documents, err := c.parse([]byte(in.Body.Text))
+	if err != nil {
+		return nil, err
+	}
+	if in.Body.Prune && !documents.HasAudience() {
+		return nil, control.Refusef(control.CodeInvalid, "the text defines no audience, so prune would delete all of them")
+	}
+	return c.change(ctx, &control.Request{Documents: documents, Prune: in.Body.Prune, DryRun: in.Body.DryRun, Revision: in.Body.Revision}, in.Body.Wait)
+}
+
+// change makes a request, unless it names a resource that the caller may not change.
+func (c *call) change(ctx context.Context, request *control.Request, wait bool) (*changeResult, error) {
+	var gaps []history.Condition
+	review := &control.Review{}
+	request.Confirm = func(ctx context.Context, plan *control.Plan) error {
+		for _, item := range plan.Resources {
+			if kind, err := c.Kinds().Find(item.Kind); err != nil || kind.Admin && !c.scope.Includes(auth.Admin) {
+				return api.Errorf(http.StatusForbidden, api.CodeForbidden, "changing a %s requires the scope %s", item.Kind, auth.Admin)
+			}
+		}
+		gaps, _ = c.Gaps(ctx, plan) // advice must not prevent a change
+		if request.Documents != nil {
+			review, _ = c.Review(ctx, request.Documents, plan)
+		}
+		return nil
+	}
+	plan, err := c.Apply(ctx, c.actor, request)
+	if err != nil {
+		return nil, err
+	}
+	result := &changeResult{Revision: plan.Definitions.Revision, Items: plan.Items(), Findings: []finding{}, Incomplete: gaps}
+	result.Changed = !request.DryRun && len(plan.Changes()) > 0
+	if request.Documents != nil {
+		result.Findings = findings("warning", append(request.Documents.Warnings(c.node.Installation().Idle), review.Warnings...))
+	}
+	result.EndsMeasurements = plan.EndsMeasurements
+	for _, key := range plan.EndsMeasurements {
+		result.Findings = append(result.Findings, finding{Severity: "warning", Message: "this change ends the measurement of " + string(key) + " and discards its lift result"})
+	}
+	result.Active = wait && !request.DryRun && c.node.Activated(ctx, result.Revision)
+	return result, nil
+}
+
+type deleteDefinitionInput struct {
+	Key      string `path:"key" doc:"An audience's key, or attribute:NAME."`
+	Version  uint64 `query:"version" minimum:"1" doc:"Fail with conflict unless the definition has this version."`
+	Revision uint64 `query:"revision" minimum:"1" doc:"Fail with conflict unless this is the newest revision."`
+	DryRun   bool   `query:"dryRun"`
+	Wait     bool   `query:"wait" doc:"Wait up to 10 s until the revision is active and its transitions are stored."`
+}
+
+func (c *call) deleteDefinition(ctx context.Context, in *deleteDefinitionInput) (*changeResult, error) {
+	request := deletion(control.RefOf(membership.AudienceKey(in.Key)), in.Version, in.DryRun)
+	if in.Revision > 0 {
+		request.Revision = &in.Revision
+	}
+	return c.change(ctx, request, in.Wait)
+}
+
+// deletion returns the request to delete one object. Version 0 stands for any.
+func deletion(ref control.Ref, version uint64, dryRun bool) *control.Request {
+	request := &control.Request{Delete: []control.Ref{ref}, DryRun: dryRun}
+	if version > 0 {
+		request.Versions = map[control.Ref]uint64{ref: version}
+	}
+	return request
+}
+
+type validateRequest struct {
+	Text string `json:"text" doc:"YAML or JSON documents, as in a definition file." example:"{audience: buyers, when: {event: Order Completed}}"`
+}
+
+type validateResult struct {
+	Valid    bool      `json:"valid" doc:"There is no error. There may be warnings."`
+	Findings []finding `json:"findings" nullable:"false"`
+
+	Addresses []control.Address `json:"addresses,omitempty" doc:"The carried fields from which the destinations concerned take addresses."`
+}
+
+// validate takes large texts one at a time. Each needs many times its size in memory, and any
+// token may send them.
+func (c *call) validate(ctx context.Context, in *struct{ Body validateRequest }) (*validateResult, error) {
+	if len(in.Body.Text) > largeText {
+		select {
+		case c.largeTexts <- struct{}{}:
+			defer func() { <-c.largeTexts }()
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+	documents, err := c.parse([]byte(in.Body.Text))
+	var plan *control.Plan
+	if err == nil {
+		plan, err = c.Apply(ctx, c.actor, &control.Request{Documents: documents, DryRun: true})
+	}
+	var wrong audience.Diagnostics
+	if errors.As(err, &wrong) {
+		return &validateResult{Findings: findings("error", wrong)}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	review, err := c.Review(ctx, documents, plan)
+	if err != nil {
+		return nil, err
+	}
+	warnings := append(documents.Warnings(c.node.Installation().Idle), review.Warnings...)
+	return &validateResult{Valid: true, Findings: findings("warning", warnings), Addresses: review.Addresses}, nil
+}

@@ -1,0 +1,118 @@
+package routes
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/control/auth"
+)
+
+func (r *controlRoutes) addKeys() {
+	manage(r, &api.Route{
+		ID: "list-keys", Method: http.MethodGet, Path: "/v1/keys", Scope: auth.Admin, Summary: "List write keys",
+	}, (*call).listKeys)
+	manage(r, &api.Route{
+		ID: "create-key", Method: http.MethodPost, Path: "/v1/keys", Scope: auth.Admin,
+		Summary: "Create a write key", Status: http.StatusCreated, Errors: []int{http.StatusConflict},
+		Description: "Only this response has the key and its secret.",
+	}, (*call).createKey)
+	manage(r, &api.Route{
+		ID: "update-key", Method: http.MethodPatch, Path: "/v1/keys/{name}", Scope: auth.Admin,
+		Summary: "Change the options of a write key", Errors: []int{http.StatusNotFound},
+		Description: "Options that are not given keep their values.",
+	}, (*call).updateKey)
+	manageRemoval(r, "revoke-key", "/v1/keys/{name}", "Revoke a write key", (*control.Service).RevokeKey)
+}
+
+// KeyOptions are the settings of a write key that can be changed. Nil means not given.
+type KeyOptions struct {
+	Origins        []string `json:"origins,omitempty" nullable:"false" maxItems:"1000" doc:"The pages that may use the key; none means all." example:"https://shop.example"`
+	Rate           *int     `json:"rate,omitempty" minimum:"0" doc:"Events per second and gateway; 0 is unlimited."`
+	ParseUserAgent *bool    `json:"parseUserAgent,omitempty"`
+	DropCrawlers   *bool    `json:"dropCrawlers,omitempty"`
+	ServerOnly     []string `json:"serverOnly,omitempty" nullable:"false" maxItems:"1000" doc:"Track events that this public key may not send."`
+	Consent        []string `json:"consent,omitempty" nullable:"false" maxItems:"1000" doc:"Consent categories that each event must grant."`
+	DeduplicateBy  *string  `json:"deduplicateBy,omitempty" doc:"A property. A user's events that share their name and its value count once. Empty is none." example:"order_id"`
+}
+
+func (o *KeyOptions) copyTo(key *bus.WriteKey) {
+	for to, from := range map[*[]string][]string{&key.Origins: o.Origins, &key.ServerOnly: o.ServerOnly, &key.Consent: o.Consent} {
+		if from != nil {
+			*to = from
+		}
+	}
+	for to, from := range map[*bool]*bool{&key.ParseUserAgent: o.ParseUserAgent, &key.DropCrawlers: o.DropCrawlers} {
+		if from != nil {
+			*to = *from
+		}
+	}
+	if o.Rate != nil {
+		key.Rate = *o.Rate
+	}
+	if o.DeduplicateBy != nil {
+		key.DeduplicateBy = *o.DeduplicateBy
+	}
+}
+
+// WriteKey describes a write key without its value and secret.
+type WriteKey struct {
+	Name    string    `json:"name"`
+	Public  bool      `json:"public"`
+	Created time.Time `json:"created"`
+	KeyOptions
+}
+
+func describeKey(k *bus.WriteKey) *WriteKey {
+	return &WriteKey{k.Name, k.Public, k.Created, KeyOptions{k.Origins, &k.Rate, &k.ParseUserAgent, &k.DropCrawlers, k.ServerOnly, k.Consent, &k.DeduplicateBy}}
+}
+
+type keyList struct {
+	Keys []WriteKey `json:"keys" nullable:"false"`
+	Next string     `json:"next,omitempty"`
+}
+
+func (c *call) listKeys(ctx context.Context, in *Page) (*keyList, error) {
+	stored, err := c.Conn().WriteKeys().List(ctx)
+	all := make([]WriteKey, len(stored))
+	for i := range stored {
+		all[i] = *describeKey(&stored[i])
+	}
+	page, next := paginate(*in, all, func(k *WriteKey) string { return k.Name })
+	return &keyList{page, next}, err
+}
+
+type createKeyRequest struct {
+	Name   string `json:"name" minLength:"1" maxLength:"64"`
+	Public bool   `json:"public,omitempty" doc:"The key may be embedded in web pages and apps."`
+	KeyOptions
+}
+
+type createdKey struct {
+	WriteKey
+	Key    string `json:"key"`
+	Secret string `json:"secret" doc:"Signs visitor tokens."`
+}
+
+func (c *call) createKey(ctx context.Context, in *struct{ Body createKeyRequest }) (*createdKey, error) {
+	key := &bus.WriteKey{Name: in.Body.Name, Public: in.Body.Public}
+	in.Body.copyTo(key)
+	value, err := c.CreateKey(ctx, c.actor, key)
+	return &createdKey{*describeKey(key), value, key.Secret}, err
+}
+
+type updateKeyInput struct {
+	Name string `path:"name"`
+	Body KeyOptions
+}
+
+func (c *call) updateKey(ctx context.Context, in *updateKeyInput) (*WriteKey, error) {
+	key, err := c.UpdateKey(ctx, c.actor, in.Name, in.Body.copyTo)
+	if err != nil {
+		return nil, err
+	}
+	return describeKey(key), nil
+}

@@ -1,0 +1,110 @@
+package routes
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"reflect"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/adapters/humago"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/control/auth"
+	"github.com/usher-audiences/usher/internal/report/measure"
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// liftsMax bounds a node's concurrent lift reports, and so their memory.
+const liftsMax = 4
+
+const (
+	codeNotMeasured = "not_measured"
+	jsonLinesType   = "application/x-ndjson"
+)
+
+type liftInput struct {
+	Audience membership.AudienceKey `path:"audience"`
+	Progress bool                   `query:"progress" doc:"Respond with JSON Lines: progress, then one line with the report or an error."`
+}
+
+// liftLine is one line of a response with progress. It has one of its fields.
+type liftLine struct {
+	Progress *measure.Progress `json:"progress,omitempty"`
+	Report   *measure.Report   `json:"report,omitempty"`
+	Error    string            `json:"error,omitempty"`
+}
+
+func addLift(a *api.API, n *node.Node) {
+	schemas := a.OpenAPI().Components.Schemas
+	route := api.Route{
+		ID: "get-lift", Method: http.MethodGet, Path: "/v1/audiences/{audience}/lift", Scope: auth.Read, Errors: []int{http.StatusNotFound, http.StatusConflict},
+		Summary:     "Compare an audience's treated and held-out users",
+		Description: "Reads every user's saved state. An audience without a holdout and a goal gives the code `" + codeNotMeasured + "`.",
+		Responses: map[string]*huma.Response{"200": {Description: "OK", Content: map[string]*huma.MediaType{
+			"application/json": {Schema: schemas.Schema(reflect.TypeFor[measure.Report](), true, "")},
+			jsonLinesType:      {Schema: schemas.Schema(reflect.TypeFor[liftLine](), true, "")},
+		}}},
+	}
+	running := make(chan struct{}, liftsMax)
+	api.Register(a, route, func(ctx context.Context, in *liftInput) (*huma.StreamResponse, error) {
+		d, err := measure.Find(ctx, n.Conn(), in.Audience)
+		if err != nil {
+			return nil, liftError(err)
+		}
+		return &huma.StreamResponse{Body: func(ctx huma.Context) {
+			request, w := humago.Unwrap(ctx)
+			select {
+			case running <- struct{}{}:
+				defer func() { <-running }()
+				writeLift(request.Context(), w, n.Conn(), d, in.Progress)
+			default:
+				api.WriteError(w, api.Errorf(http.StatusServiceUnavailable, api.CodeUnavailable, "this node is already running %d lift reports: retry later", liftsMax))
+			}
+		}}, nil
+	})
+}
+
+func liftError(err error) *api.Error {
+	switch {
+	case errors.Is(err, bus.ErrUnknownAudience):
+		return api.Errorf(http.StatusNotFound, api.CodeAudienceNotFound, "%v", err)
+	case errors.Is(err, measure.ErrNotMeasured):
+		return api.Errorf(http.StatusConflict, codeNotMeasured, "%v: add holdout and goal to its definition", err)
+	default:
+		return api.Errorf(http.StatusServiceUnavailable, api.CodeUnavailable, "%v", err)
+	}
+}
+
+// writeLift scans and responds. A failed write means that the client is gone, which cancels ctx.
+func writeLift(ctx context.Context, w http.ResponseWriter, conn *bus.Conn, d *audience.Definition, withProgress bool) {
+	out := &stallWriter{w, http.NewResponseController(w)}
+	defer func() { _ = out.control.SetWriteDeadline(time.Time{}) }() // the connection may serve other requests
+	encoder := json.NewEncoder(out)
+	if !withProgress {
+		report, err := measure.Scan(ctx, conn, d, nil)
+		if err != nil {
+			api.WriteError(w, liftError(err))
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_ = encoder.Encode(report)
+		return
+	}
+	w.Header().Set("Content-Type", jsonLinesType)
+	w.Header().Set("X-Accel-Buffering", "no") // or nginx holds the progress back
+	report, err := measure.Scan(ctx, conn, d, func(p measure.Progress) {
+		_ = encoder.Encode(liftLine{Progress: &p})
+		_ = out.control.Flush()
+	})
+	last := liftLine{Report: report}
+	if err != nil {
+		last.Error = err.Error()
+	}
+	_ = encoder.Encode(last)
+}

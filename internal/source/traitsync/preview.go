@@ -1,0 +1,79 @@
+package traitsync
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/source"
+	"github.com/usher-audiences/usher/internal/source/syncs"
+)
+
+// previewBytesMax keeps a preview within one NATS message, even if every byte is escaped.
+const previewBytesMax = 128 << 10
+
+var errEnough = errors.New("enough rows")
+
+// Preview implements [syncs.Engine].
+func (c *Catalog) Preview(ctx context.Context, text []byte, limit int) (*syncs.Preview, error) {
+	documents, err := control.Kinds{resourceKind(false)}.Parse(map[string][]byte{"text": text})
+	if err != nil {
+		return nil, err
+	}
+	if len(documents.Resources) != 1 || len(documents.Definitions) > 0 {
+		return nil, control.Refusef(control.CodeInvalid, "the text must be one document with sync: NAME")
+	}
+	s, err := decodeSpec(documents.Resources[0].Spec.JSON)
+	if err != nil {
+		return nil, err
+	}
+	f, err := c.feed(s)
+	defer closeRoots(&f)
+	if err != nil {
+		return nil, err
+	}
+	p := &previewer{Preview: syncs.Preview{Columns: []string{}, Rows: []syncs.PreviewRow{}, Warnings: []string{}}, limit: limit}
+	f.People.Warn = func(message string) { p.Warnings = append(p.Warnings, message) }
+	if s.Cursor != "" {
+		f.People.Cursor = &source.Cursor{Column: s.Cursor}
+	}
+	names, err := f.People.Read(ctx, p.add)
+	if err != nil && !errors.Is(err, errEnough) {
+		return nil, err
+	}
+	p.Columns = append(p.Columns, missingFrom(p.Columns, names)...)
+	if s.Cursor != "" && len(p.Rows) > 0 && !p.positioned {
+		p.Warnings = append(p.Warnings, "none of these rows has "+cursorValues+" in the cursor column "+s.Cursor)
+	}
+	return &p.Preview, nil
+}
+
+type previewer struct {
+	syncs.Preview
+	limit, bytes int
+	positioned   bool // a row had a cursor value
+}
+
+func (p *previewer) add(row source.Row) error {
+	if p.bytes += len(row.Key) + len(row.Object); len(p.Rows) == p.limit || p.bytes > previewBytesMax {
+		if p.More = true; len(p.Rows) == 0 {
+			p.Warnings = append(p.Warnings, "the first row is too large to show: select fewer columns")
+		}
+		return errEnough
+	}
+	out := syncs.PreviewRow{Key: string(row.Key), Traits: make(map[string]json.RawMessage)}
+	var cells []cell
+	if row.Bad == nil {
+		cells, row.Bad = rowCells(row.Object)
+	}
+	if row.Bad != nil {
+		out.Error = row.Bad.Error()
+	}
+	for _, c := range cells {
+		out.Traits[c.name] = c.value
+		p.Columns = append(p.Columns, missingFrom(p.Columns, []string{c.name})...)
+	}
+	p.Rows, p.positioned = append(p.Rows, out), p.positioned || row.Cursor.Kind != 0
+	return nil
+}

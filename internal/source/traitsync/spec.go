@@ -1,0 +1,258 @@
+package traitsync
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/source"
+	"github.com/usher-audiences/usher/internal/source/syncs"
+	"github.com/usher-audiences/usher/rules/audience"
+)
+
+const (
+	everyMin         = time.Second
+	fullEveryDefault = "1d"
+)
+
+var sourceName = regexp.MustCompile(control.NamePattern)
+
+// spec is the document of a stored sync.
+type spec struct {
+	Name        string `json:"sync"`
+	Description string `json:"description,omitempty"`
+	storedTable
+	Lists     map[string]*storedTable `json:"lists,omitempty"`
+	Cursor    string                  `json:"cursor,omitempty"`
+	Overlap   jsontext.Value          `json:"overlap,omitzero"`
+	FullEvery string                  `json:"full_every,omitempty"`
+	Removed   string                  `json:"removed,omitempty"`
+	Every     string                  `json:"every,omitempty"`
+}
+
+type storedTable struct {
+	Connection string `json:"connection,omitempty"`
+	Directory  string `json:"directory,omitempty"`
+	Path       string `json:"path,omitempty"`
+	tableSpec
+}
+
+// UnmarshalJSON takes both forms of a column.
+func (c *column) UnmarshalJSON(text []byte) error {
+	var renamed map[string]string
+	if json.Unmarshal(text, &c.Name) == nil {
+		c.As = c.Name
+	} else if json.Unmarshal(text, &renamed) == nil && len(renamed) == 1 {
+		for as, name := range renamed {
+			c.Name, c.As = name, as
+		}
+	}
+	if c.Name == "" || c.As == "" {
+		return errColumnForm
+	}
+	return nil
+}
+
+// MarshalJSON writes the shorter form.
+func (c *column) MarshalJSON() ([]byte, error) {
+	if c.Name == c.As {
+		return json.Marshal(c.Name)
+	}
+	return json.Marshal(map[string]string{c.As: c.Name})
+}
+
+// Resource returns the kind of stored resource that describes a sync.
+func Resource() control.Kind { return resourceKind(true) }
+
+func resourceKind(needsKey bool) control.Kind {
+	return control.Kind{Name: syncs.Kind, Admin: true, Parse: func(file string, src []byte) (control.Spec, error) {
+		s, err := decodeSpec(src)
+		if err == nil {
+			err = s.check(needsKey)
+		}
+		if wrong, ok := errors.AsType[*fieldError](err); ok {
+			err = wrong.diagnostics(file, s.Name, src)
+		}
+		if err != nil {
+			return control.Spec{}, err
+		}
+		if s.Removed == "keep" {
+			s.Removed = ""
+		}
+		canonical, err := json.Marshal(s, json.Deterministic(true))
+		return control.Spec{JSON: canonical}, err
+	}}
+}
+
+// fieldError is a mistake in a document.
+type fieldError struct {
+	path    []string
+	message string
+}
+
+func (e *fieldError) Error() string { return strings.Join(e.path, ".") + ": " + e.message }
+
+func wrongField(name, format string, args ...any) *fieldError {
+	return &fieldError{[]string{name}, fmt.Sprintf(format, args...)}
+}
+
+// diagnostics places the error at its field, or at the nearest enclosing one that is written.
+func (e *fieldError) diagnostics(file, name string, src []byte) audience.Diagnostics {
+	d := audience.Diagnostic{Place: audience.Place{File: file}, Message: fmt.Sprintf("sync %s: %v", audience.ClipWord(name), e)}
+	for decoder := jsontext.NewDecoder(bytes.NewReader(src)); ; {
+		if _, err := decoder.ReadToken(); err != nil {
+			break
+		}
+		at := slices.Collect(decoder.StackPointer().Tokens())
+		if len(at) == 0 || len(at) > len(e.path) || !slices.Equal(at, e.path[:len(at)]) {
+			continue
+		}
+		if kind, n := decoder.StackIndex(decoder.StackDepth()); kind == '{' && n%2 == 1 { // a field's name
+			d.Line = 1 + bytes.Count(src[:decoder.InputOffset()], []byte("\n"))
+		}
+	}
+	if bytes.Contains(src, []byte("://")) || bytes.Contains(bytes.ToLower(src), []byte("password")) {
+		d.Excerpt = "  (the line is not shown: the document may hold a secret)"
+	}
+	return audience.Diagnostics{d}
+}
+
+// decodeSpec returns a document with an error too, as far as it was read.
+func decodeSpec(src []byte) (*spec, error) {
+	s := new(spec)
+	err := json.Unmarshal(src, s, json.RejectUnknownMembers(true))
+	wrong, ok := errors.AsType[*json.SemanticError](err)
+	if !ok {
+		return s, err
+	}
+	e := &fieldError{slices.Collect(wrong.JSONPointer.Tokens()), "the value has the wrong type; see docs/stored-syncs.md"}
+	switch unknown := errors.Is(err, json.ErrUnknownName); {
+	case errors.Is(err, errColumnForm):
+		e.message = errColumnForm.Error()
+	case unknown && wrong.JSONPointer.LastToken() == "from":
+		e.message = "a stored sync takes connection: NAME or directory: NAME, as named by --sync-connection or --sync-directory of usher serve"
+	case unknown:
+		e.message = "unknown field; see docs/stored-syncs.md"
+	}
+	return s, e
+}
+
+func (s *spec) check(needsKey bool) error {
+	if err := s.storedTable.check(needsKey); err != nil {
+		return err
+	}
+	if len(s.Lists) > listsMax {
+		return wrongField("lists", "%d lists, at most %d", len(s.Lists), listsMax)
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.Lists)) {
+		if name == "" || s.Lists[name] == nil {
+			return wrongField("lists", "each list needs a name and a table")
+		}
+		if err := s.list(name).check(true); err != nil {
+			err.path = append([]string{"lists", name}, err.path...)
+			return err
+		}
+	}
+	if s.Removed != "" && s.Removed != "keep" && s.Removed != "unset" {
+		return wrongField("removed", "expected keep or unset")
+	}
+	for _, field := range [][2]string{{"every", s.Every}, {"full_every", s.FullEvery}} {
+		if _, err := syncs.ParseSchedule(field[1]); err != nil {
+			return wrongField(field[0], "%s", strings.TrimPrefix(err.Error(), "every "))
+		}
+		if pause, err := time.ParseDuration(field[1]); err == nil && pause < everyMin {
+			return wrongField(field[0], "the shortest interval is %v", everyMin)
+		}
+	}
+	return s.checkCursor()
+}
+
+func (s *spec) checkCursor() error {
+	switch {
+	case s.Cursor == "" && s.Overlap != nil:
+		return wrongField("overlap", "it needs a cursor")
+	case s.Cursor == "" && s.FullEvery != "":
+		return wrongField("full_every", "it needs a cursor; without one, every run is full")
+	case s.Cursor != "" && len(s.Lists) > 0:
+		return wrongField("cursor", "a cursor does not show changes in lists: put the lists in a second sync")
+	}
+	_, err := s.overlap()
+	return err
+}
+
+// overlap returns the declared overlap, or the zero value.
+func (s *spec) overlap() (source.Position, error) {
+	if s.Overlap == nil {
+		return source.Position{}, nil
+	}
+	text := strings.Trim(string(s.Overlap), `"`)
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil && n >= 0 {
+		return source.Position{Kind: source.NumberPosition, Value: n}, nil
+	}
+	if millis, err := audience.ParseDuration(text); err == nil {
+		return source.Position{Kind: source.TimePosition, Value: int64(millis) * 1000}, nil
+	}
+	return source.Position{}, wrongField("overlap", "expected a duration, such as 5m, or a whole number for a numeric cursor")
+}
+
+// list returns a list's table, with the main table's source if it names none.
+func (s *spec) list(name string) *storedTable {
+	t := *s.Lists[name]
+	if t.Connection+t.Directory == "" {
+		t.Connection, t.Directory = s.Connection, s.Directory
+	}
+	return &t
+}
+
+func (t *storedTable) check(needsKey bool) *fieldError {
+	const remedy = "expected a name that usher serve has from --sync-%s; a document holds no address"
+	switch {
+	case (t.Connection == "") == (t.Directory == ""):
+		return wrongField("connection", "expected either connection or directory")
+	case t.Connection != "" && !sourceName.MatchString(t.Connection):
+		return wrongField("connection", remedy, "connection")
+	case t.Directory != "" && !sourceName.MatchString(t.Directory):
+		return wrongField("directory", remedy, "directory")
+	case t.Path != "" && !validPath(t.Path):
+		return wrongField("path", "expected a relative path, such as exports/customers.csv, without .. or a URL")
+	case t.Directory != "" && t.Path == "":
+		return wrongField("directory", "it needs a path: a file, a folder of part files, or . for all of the directory")
+	case t.Path != "" && t.Table+t.Query != "":
+		return wrongField("path", "a file source takes no table or query")
+	case t.Path == "" && (t.Table == "") == (t.Query == ""):
+		return wrongField("connection", "it needs either a table or a query, or a path if it is an S3 prefix")
+	case needsKey && t.Key == "":
+		return wrongField("key", "name the column that holds the user id")
+	}
+	named := make(map[string]string, len(t.Columns))
+	for _, c := range t.Columns {
+		if other, taken := named[c.As]; taken {
+			return wrongField("columns", "%s and %s would both be named %s; rename or remove one",
+				audience.ClipWord(other), audience.ClipWord(c.Name), audience.ClipWord(c.As))
+		}
+		named[c.As] = c.Name
+	}
+	for field, probe := range map[string]source.Table{"types": {Types: t.Types}, "format": {Format: t.Format}, "encoding": {Encoding: t.Encoding}} {
+		probe.From = "-"
+		probe.Stdin = strings.NewReader("")
+		if _, err := source.Open(probe); err != nil {
+			return wrongField(field, "%v", err)
+		}
+	}
+	return nil
+}
+
+func validPath(path string) bool {
+	return fs.ValidPath(strings.TrimSuffix(path, "/")) && path != "-" && !strings.Contains(path, `\`) && !(source.Table{From: path}).Database()
+}

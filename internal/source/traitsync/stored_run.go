@@ -1,0 +1,189 @@
+package traitsync
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/source"
+	"github.com/usher-audiences/usher/internal/source/syncs"
+)
+
+// badRowsLogged is how many unusable rows of a run are logged.
+const badRowsLogged = 5
+
+// errColumnsChanged ends an incremental run before it sends anything: all rows are affected.
+var errColumnsChanged = errors.New("the columns have changed")
+
+// Run implements [syncs.Engine].
+func (c *Catalog) Run(ctx context.Context, conn *bus.Conn, job *syncs.Job, out *syncs.Run) error {
+	client, err := usher.FromConn(conn.NATS())
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	return classified(c.runTo(ctx, conn, client, job, out))
+}
+
+// classified adds the code and the remedy to the error of a stored sync's run.
+func classified(err error) error {
+	with := func(code syncs.Code, remedy string) error {
+		return &syncs.RunError{Code: code, Err: fmt.Errorf("%w; %s", err, remedy)}
+	}
+	switch {
+	case errors.Is(err, ErrShape):
+		return with(syncs.CodeSourceChanged, "nothing was sent; if the change is intended, run the sync once with accept")
+	case errors.Is(err, ErrBadRows):
+		return with(syncs.CodeBadRows, "nothing was sent; the node's log lists the first ones")
+	case errors.Is(err, ErrNotSent):
+		return with(syncs.CodeNotSent, "the next run sends the rest")
+	}
+	return err
+}
+
+// storedRun is one run of a stored sync.
+type storedRun struct {
+	spec  *spec
+	feed  Feed
+	job   *syncs.Job
+	store *pageStore
+	to    Publisher
+}
+
+func (c *Catalog) runTo(ctx context.Context, conn *bus.Conn, to Publisher, job *syncs.Job, out *syncs.Run) (err error) {
+	r := &storedRun{job: job, to: to}
+	if r.spec, err = decodeSpec(job.Spec); err == nil {
+		err = r.spec.check(true) // an operator's NATS client can store any document
+	}
+	if err != nil {
+		return err
+	}
+	r.feed, err = c.feed(r.spec)
+	defer closeRoots(&r.feed)
+	if err != nil {
+		return err
+	}
+	EditTables(&r.feed, func(t *source.Table) {
+		t.Warn = func(message string) { job.Log.Warn("a sync may misread values", "detail", message) }
+	})
+	if r.store, err = takePageStore(ctx, conn, job.State); err != nil {
+		return err
+	}
+	from, err := r.from()
+	if err != nil {
+		return err
+	}
+	if from.Kind != 0 {
+		if err := r.pass(ctx, from, out); !errors.Is(err, errColumnsChanged) {
+			return err
+		}
+	}
+	return r.pass(ctx, source.Position{}, out)
+}
+
+// from returns the cursor value at which to start, or the zero value if a full run is due.
+func (r *storedRun) from() (source.Position, error) {
+	head := &r.store.head
+	nextFull, err := syncs.ParseSchedule(cmp.Or(r.spec.FullEvery, fullEveryDefault))
+	if err != nil || r.spec.Cursor == "" || r.job.Options != (syncs.RunOptions{}) || head.Version != r.job.Version ||
+		!nextFull(head.LastFull.UTC()).After(r.store.conn.Now()) {
+		return source.Position{}, err
+	}
+	return r.spec.lowerBound(source.ParsePosition(head.Watermark))
+}
+
+// pass reads the rows from a cursor value on, or all of them, and sends what changed.
+func (r *storedRun) pass(ctx context.Context, from source.Position, out *syncs.Run) error {
+	var result Result
+	mode, head := syncs.ModeFull, &r.store.head
+	mark := &watermark{began: r.store.conn.Now(), kinds: make(map[source.PositionKind]bool)}
+	if from.Kind != 0 {
+		mode, mark.highest, mark.kinds[from.Kind] = syncs.ModeIncremental, source.ParsePosition(head.Watermark), true
+	}
+	defer func() {
+		out.Mode, out.Rows, out.People, out.Bad, out.Orphans = mode, result.Rows, result.People, result.Bad, result.Orphans
+		out.Updated, out.Unchanged, out.Removed, out.Imported = result.Updated, result.Unchanged, result.Removed, result.Imported
+	}()
+	in, err := r.reading(ctx, from, mark, &result)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = in.rows.close() }() // its files are of no use any more
+	found, err := in.read(ctx)
+	if err == nil && r.spec.Cursor != "" {
+		err = mark.check(r.spec, found.Usable[""] > 0)
+	}
+	if err == nil {
+		err = r.reshape(in, found)
+	}
+	if err != nil {
+		return err
+	}
+	if err := newPagedComparison(in, r.store, r.to).run(ctx); err != nil {
+		return err
+	}
+	if !in.partial {
+		head.Shape.finish()
+		head.Version, head.LastFull = r.job.Version, mark.began
+	}
+	head.Watermark = mark.highest.String()
+	return r.store.saveHead(ctx)
+}
+
+func (r *storedRun) reading(ctx context.Context, from source.Position, mark *watermark, result *Result) (*reading, error) {
+	placeholders, err := r.store.conn.Definitions().Placeholders(ctx)
+	if err != nil {
+		return nil, err
+	}
+	in := &reading{Feed: r.feed, result: result, rows: newSorter("", sorterMemory), partial: from.Kind != 0, pages: new(pageSet), seeCursor: mark.see}
+	if r.spec.Cursor != "" {
+		in.People.Cursor = &source.Cursor{Column: r.spec.Cursor, From: from.String()}
+	}
+	in.options = Options{Accept: r.job.Options.Accept, Again: r.job.Options.Resend, Progress: new(Progress), Placeholders: placeholders}
+	in.options.Bad = func(err error) {
+		if result.Bad <= badRowsLogged {
+			r.job.Log.Warn("a sync skipped a row", "err", err)
+		}
+	}
+	return in, nil
+}
+
+// reshape checks the tables against the previous run's. For a full run it changes the head,
+// which is saved before anything is sent, so that runs are full until one has finished.
+func (r *storedRun) reshape(in *reading, found shape) error {
+	head := &r.store.head
+	if in.partial {
+		if in.result.Rows > 0 && !slices.Equal(found.Names, head.Shape.Names) {
+			return errColumnsChanged
+		}
+		return nil
+	}
+	err := in.survey(found)
+	if errors.Is(err, ErrBadRows) { // the stored error must not name the user
+		in.bad(err)
+		return fmt.Errorf("%w: no user has a usable row", ErrBadRows)
+	}
+	if err == nil {
+		found, err = head.Shape.become(found, in.options.Accept)
+	}
+	if err != nil {
+		return err
+	}
+	selection := r.spec.selection()
+	found.NewRows = found.NewRows || head.Selection != "" && head.Selection != selection
+	head.Shape, head.Watermark, head.Selection = found, "", selection
+	return nil
+}
+
+// selection identifies the settings that choose the users. An edit of them can add existing customers.
+func (s *spec) selection() string {
+	return strconv.FormatUint(xxhash.Sum64String(strings.Join([]string{s.Connection, s.Directory, s.Path, s.Table, s.Query, s.Key}, "\x00")), 16)
+}

@@ -58,7 +58,7 @@ func engineLayers() map[string][]string {
 		"cluster/placement":            {},
 		"cluster/testnet":              {},
 		"internal/wire/ingest":         {"bus/subject", "deploy"},
-		"internal/pause":               {},
+		"internal/retry":               {},
 		"internal/wire/gap":            {},
 		"actors/internal/keyindex":     {},
 		"internal/testutil/disksearch": {},
@@ -73,7 +73,7 @@ func engineLayers() map[string][]string {
 		"internal/wire/leader":   {},
 		"internal/wire/natsconf": {"deploy", "bus/embedded", "bus/subject"},
 		"actors":                 withRules("actors/session", "actors/partition", "bus/subject", "cluster/placement", "bus/memory", "actors/internal/keyindex"),
-		"bus":                    withRules("actors/partition", "bus/subject", "bus/bustest", "bus/embedded", "internal/pause", "internal/testutil/disksearch", "internal/wire/ingest", "internal/wire/natsconf", "internal/wire/visibility"),
+		"bus":                    withRules("actors/partition", "bus/subject", "bus/bustest", "bus/embedded", "internal/retry", "internal/testutil/disksearch", "internal/wire/ingest", "internal/wire/natsconf", "internal/wire/visibility"),
 		"bus/backup":             {"bus", "bus/subject"},
 		"bus/bustest":            withRules("actors/partition", "bus/subject"),
 		"bus/embedded":           {"bus/subject", "deploy"},
@@ -85,7 +85,7 @@ func engineLayers() map[string][]string {
 		// 5, a node, what it reads from the logs, and the gateway
 		"cluster/past":     withEngine(),
 		"cluster/recorded": withEngine("cluster/node"), // its tests start one
-		"cluster/node":     withNode("cluster/placement", "internal/report/measure", "internal/wire/ingest", "internal/wire/leader", "internal/pause", "internal/report/sizes"),
+		"cluster/node":     withNode("cluster/placement", "internal/report/measure", "internal/wire/ingest", "internal/wire/leader", "internal/retry", "internal/report/sizes"),
 		"bus/gateway":      withEngine("internal/wire/sdkevent", "internal/wire/natsconf", "internal/wire/visitortoken", "ushertest"),
 		"ushertest":        withEngine("cluster/node"),
 	}
@@ -115,7 +115,7 @@ func productLayers() map[string][]string {
 		"internal/testutil/testdb":  {},
 		"internal/control/history":  withRules("bus", "bus/backup", "bus/embedded"),
 		"internal/report/sizes":     {"bus", "bus/backup", "bus/embedded", "bus/subject", "rules/membership"},
-		"internal/bulk/importer":    withNode("internal/pause", "internal/wire/sdkevent", "internal/source"),
+		"internal/bulk/importer":    withNode("internal/retry", "internal/wire/sdkevent", "internal/source"),
 		"internal/bulk/erasure":     withNode(),
 
 		"internal/destination":                    destination("bus", "bus/subject", "internal/control", "internal/wire/gap", "internal/destination/catalog", "internal/destination/outbound", "internal/wire/leader"),
@@ -182,7 +182,7 @@ func programLayers() map[string][]string {
 		"internal/server/web":      {},
 		"cmd/usher/webhook":        {".", "ushertest", "internal/destination", "internal/destination/catalog", "internal/destination/outbound", "internal/destination/preset"},
 
-		"internal/source":              {"internal/pause", "internal/testutil/testdb", "internal/source/snowflakeenv"},
+		"internal/source":              {"internal/retry", "internal/testutil/testdb", "internal/source/snowflakeenv"},
 		"internal/source/snowflakeenv": {},
 
 		"e2e":            endToEnd(),

@@ -38,7 +38,7 @@ func TestFormats(t *testing.T) {
 		for _, s := range now {
 			fmt.Fprintf(&text, "%s: %s\n", s.name, base64.StdEncoding.EncodeToString(s.data))
 		}
-		if err := os.WriteFile(formatsFile(rules.EvaluationVersion), []byte(text.String()), 0o644); err != nil { //nolint:gosec // everybody may read it
+		if err := os.WriteFile(formatsFile(rules.EvaluationVersion), []byte(text.String()), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -120,7 +120,7 @@ func examples(t *testing.T) []stored {
 			t.Fatal(err)
 		}
 		s := map[membership.UserKey]*session.Session{"a_9": device, "u_1": user}[e.Key]
-		given = append(given, step(s, rules.Input{Kind: rules.EventInput, At: 1_767_225_600_000 + int64(i)*1000, Seq: uint64(i) + 1, Partition: 2, Event: e})...) //nolint:gosec // few
+		given = append(given, step(s, rules.Input{Kind: rules.EventInput, At: 1_767_225_600_000 + int64(i)*1000, Seq: uint64(i) + 1, Partition: 2, Event: e})...)
 	}
 	transfer("past", user, 101, transfer("link", device, 100, given))
 	for _, s := range []*session.Session{device, user} {

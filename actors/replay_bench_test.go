@@ -46,14 +46,14 @@ func BenchmarkReplay(b *testing.B) {
 		for i := range in.Messages {
 			n := seq - batch + uint64(i) + 1
 			in.Messages[i] = partition.Message{
-				Seq: n, Time: 1e15 - 1e9 + int64(n), Kind: partition.EventMessage, //nolint:gosec // small
+				Seq: n, Time: 1e15 - 1e9 + int64(n), Kind: partition.EventMessage,
 				Payload: fmt.Appendf(nil, `{"type":"track","event":"Seen","userId":"u_%d","messageId":"m_%d","properties":{"price":12.5}}`, n%5000, n),
 			}
 		}
 		in.Range = ranges
 		carryOut(m.Step(in))
 	}
-	if want := int(seq / batch * batch); stepped != want { //nolint:gosec // small
+	if want := int(seq / batch * batch); stepped != want {
 		b.Fatalf("%d messages stepped a session, want %d", stepped, want)
 	}
 }

@@ -100,7 +100,7 @@ func (t *trail) encode() []byte {
 		if i == 0 {
 			out = append(out, 0)
 		}
-		for _, n := range [...]uint64{k.Seq, uint64(k.At), k.Revision, uint64(k.Evaluation), uint64(len(k.State))} { //nolint:gosec // none is negative
+		for _, n := range [...]uint64{k.Seq, uint64(k.At), k.Revision, uint64(k.Evaluation), uint64(len(k.State))} {
 			out = binary.AppendUvarint(out, n)
 		}
 		out = append(out, k.State...)
@@ -161,7 +161,7 @@ func decodeKnown(rest []byte) []Known {
 		if size > uint64(len(rest)) || len(all) == knownMax {
 			return nil
 		}
-		all = append(all, Known{head[0], int64(head[1]), head[2], int(head[3]), slices.Clone(rest[:size])}) //nolint:gosec // as written
+		all = append(all, Known{head[0], int64(head[1]), head[2], int(head[3]), slices.Clone(rest[:size])})
 		rest = rest[size:]
 	}
 	return all

@@ -12,7 +12,7 @@ import (
 // TestTrail adds messages of a growing log, some of them again, and wants the latest of
 // them back, stored or not.
 func TestTrail(t *testing.T) {
-	random := rand.New(rand.NewPCG(1, 2)) //nolint:gosec // a test's
+	random := rand.New(rand.NewPCG(1, 2))
 	var got trail
 	var want []uint64
 	nothing, err := rules.Compile(0, nil)

@@ -133,7 +133,7 @@ func sampleIdentities(ctx context.Context, cfg Config, inst *Installation) (*ide
 	}
 	s.forgetAnonymous = manifest.ForgetAnonymous
 	for p := 0; p < inst.Partitions && err == nil; p++ {
-		err = s.read(ctx, conn, subject.LogStream(p), uint64(identitySampleMax/inst.Partitions)) //nolint:gosec // positive
+		err = s.read(ctx, conn, subject.LogStream(p), uint64(identitySampleMax/inst.Partitions))
 	}
 	return s, err
 }

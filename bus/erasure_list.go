@@ -13,7 +13,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/pause"
+	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -94,7 +94,7 @@ func (b *Bus) DeleteDropped(p int, d partition.DeleteDropped, done func(partitio
 		for i := 0; err == nil && i < len(found); i++ {
 			begun := time.Now()
 			if err = b.eraseMessage(ctx, subject.LogStream(p), found[i]); err == nil {
-				err = pause.For(ctx, time.Since(begun))
+				err = retry.Sleep(ctx, time.Since(begun))
 			}
 		}
 		return err
@@ -224,7 +224,7 @@ func (b *Bus) LiftErasure(ctx context.Context, key membership.UserKey) (lifted b
 			}
 			lifted = true
 		}
-		if err := pause.For(ctx, backoffMin); err != nil {
+		if err := retry.Sleep(ctx, backoffMin); err != nil {
 			return false, err
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/usher-audiences/usher/internal/pause"
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 // NATS puts a new stream on the servers with the fewest replicated streams and consumers. That
@@ -162,7 +162,7 @@ func (c *Conn) awaitPlacement(ctx context.Context, inst *Installation, move *sha
 		if err == nil && move != nil && slices.Contains(p.holders[slices.Index(inst.Snapshots().Streams(), move.stream)], move.from) {
 			err = errShardsMoving
 		}
-		if err = errors.Join(list.Err(), err); err == nil || pause.For(ctx, backoff(attempts/4)) != nil {
+		if err = errors.Join(list.Err(), err); err == nil || retry.Sleep(ctx, backoff(attempts/4)) != nil {
 			return p, err
 		}
 	}

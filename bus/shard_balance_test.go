@@ -24,7 +24,7 @@ func TestMovesBalanceFiveServers(t *testing.T) {
 			}
 		}
 		for _, stream := range inst.Snapshots().Streams() {
-			for _, i := range r.Perm(3 + int(seed%3))[:3] { //nolint:gosec // it is small
+			for _, i := range r.Perm(3 + int(seed%3))[:3] {
 				holders[stream] = append(holders[stream], servers[i])
 			}
 		}

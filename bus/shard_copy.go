@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/pause"
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 const (
@@ -55,7 +55,7 @@ type recordDigest struct {
 func (d *recordDigest) add(subj, parts string, data []byte) {
 	var sizes [24]byte
 	for i, size := range [...]int{len(subj), len(parts), len(data)} {
-		binary.LittleEndian.PutUint64(sizes[8*i:], uint64(size)) //nolint:gosec // a length
+		binary.LittleEndian.PutUint64(sizes[8*i:], uint64(size))
 	}
 	d.count++
 	_, _ = d.hash.Write(sizes[:]) // a hash takes everything
@@ -250,7 +250,7 @@ func (c *shardCopy) verify(ctx context.Context) error {
 	if err := c.clear(ctx, differing); err != nil {
 		return err
 	}
-	return pause.For(ctx, time.Until(c.copied.Add(c.flushWait)))
+	return retry.Sleep(ctx, time.Until(c.copied.Add(c.flushWait)))
 }
 
 // clear empties the targets that differ, so that the next attempt copies them again. Each

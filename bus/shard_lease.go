@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/pause"
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 const (
@@ -65,7 +65,7 @@ func (l *migrationLease) try(ctx context.Context, do func() error) (ran bool, er
 	defer renewing.Wait()
 	defer release()
 	renewing.Go(func() {
-		for l.logged = (time.Time{}); pause.For(holding, l.expiry/leaseRenewals) == nil; {
+		for l.logged = (time.Time{}); retry.Sleep(holding, l.expiry/leaseRenewals) == nil; {
 			progress := l.describe()
 			l.log("migrating the snapshots to shards", progress)
 			_, _ = l.conn.storeWait(holding, &nats.Msg{Subject: subj, Data: []byte(progress)}) // at worst another node takes over

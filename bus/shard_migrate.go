@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/pause"
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 // The migration from the unsharded bucket has five steps. Each can be repeated, and by
@@ -117,7 +117,7 @@ func (m *shardMigration) run(ctx context.Context) (shards int, err error) {
 		if failure = err; m.stored > stored {
 			failures = 0
 		}
-		if !ran && pause.For(ctx, m.lease.expiry/leaseRenewals) != nil {
+		if !ran && retry.Sleep(ctx, m.lease.expiry/leaseRenewals) != nil {
 			return 0, context.Cause(ctx)
 		}
 	}

@@ -20,7 +20,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/internal/pause"
+	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/internal/testutil/disksearch"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -189,7 +189,7 @@ func (s *oldSite) awaitOffDisk(text string) {
 		if check(s.tb, err); found == 0 {
 			return
 		}
-		if pause.For(ctx, backoffMin) != nil {
+		if retry.Sleep(ctx, backoffMin) != nil {
 			s.tb.Fatalf("%q is still on disk %d times", text, found)
 		}
 	}
@@ -324,7 +324,7 @@ func TestMigrationWithFullStorage(t *testing.T) {
 			MaxStore: size, MaxMemory: -1, MaxStreams: -1, MaxConsumers: -1, MaxAckPending: -1,
 		}}))
 	}
-	limit(int64(account.JetStreamUsage().Store) + 100<<10) //nolint:gosec // it is small
+	limit(int64(account.JetStreamUsage().Store) + 100<<10)
 	m := newShardMigration(s.conn)
 	m.lease.expiry = 120 * time.Millisecond
 	_, err := m.run(t.Context())

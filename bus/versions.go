@@ -81,7 +81,7 @@ func (d *Definitions) manifestsBelow(ctx context.Context, revision uint64) ([]Ma
 	all, failed := make([]Manifest, min(manifestsAtOnce, revision)), make([]error, min(manifestsAtOnce, revision))
 	var reading sync.WaitGroup
 	for i := range all {
-		reading.Go(func() { all[i], failed[i] = d.manifest(ctx, revision-1-uint64(i)) }) //nolint:gosec // below revision
+		reading.Go(func() { all[i], failed[i] = d.manifest(ctx, revision-1-uint64(i)) })
 	}
 	reading.Wait()
 	for _, err := range failed {

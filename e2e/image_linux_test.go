@@ -63,7 +63,7 @@ func (i *image) link(t *testing.T, binary string) {
 	}
 	for _, found := range regexp.MustCompile(`(/\S+) \(0x`).FindAllStringSubmatch(string(listed), -1) {
 		place := filepath.Join(i.root, found[1])
-		if err := os.MkdirAll(filepath.Dir(place), 0o755); err != nil { //nolint:gosec // as on any system
+		if err := os.MkdirAll(filepath.Dir(place), 0o755); err != nil {
 			t.Fatal(err)
 		}
 		if out, err := exec.Command("cp", "-L", found[1], place).CombinedOutput(); err != nil {
@@ -79,7 +79,7 @@ func (i *image) copy(t *testing.T, from, to, binary string) {
 	var err error
 	switch from {
 	case "/out/usher":
-		err = os.MkdirAll(filepath.Dir(place), 0o755) //nolint:gosec // as in the image
+		err = os.MkdirAll(filepath.Dir(place), 0o755)
 		if err == nil {
 			err = os.Link(binary, place)
 		}
@@ -87,7 +87,7 @@ func (i *image) copy(t *testing.T, from, to, binary string) {
 			err = exec.Command("cp", binary, place).Run()
 		}
 	case "/out/data", "/out/tmp":
-		err = os.MkdirAll(place, 0o755) //nolint:gosec // as in the image
+		err = os.MkdirAll(place, 0o755)
 		if err == nil && os.Geteuid() == 0 {
 			err = os.Chown(place, 65532, 65532)
 		}
@@ -104,7 +104,7 @@ func (i *image) copy(t *testing.T, from, to, binary string) {
 func (i *image) run(t *testing.T, args ...string) *program.Program {
 	t.Helper()
 	for folder := i.root; folder != filepath.Clean(os.TempDir()); folder = filepath.Dir(folder) {
-		if err := os.Chmod(folder, 0o755); err != nil { //nolint:gosec // the image's user passes through the test's own folders
+		if err := os.Chmod(folder, 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -114,7 +114,7 @@ func (i *image) run(t *testing.T, args ...string) *program.Program {
 	}
 	// A container has nothing of this environment.
 	command = slices.Concat([]string{"env", "-i", "PATH=" + os.Getenv("PATH"), "TZ=Asia/Kolkata"}, command, i.entrypoint, args)
-	return program.Start(t, exec.Command(command[0], command[1:]...)) //nolint:gosec // the test's own words
+	return program.Start(t, exec.Command(command[0], command[1:]...))
 }
 
 // TestImage runs the container's image as its first user does: as it is, in a

@@ -49,7 +49,7 @@ func openTerminal(t *testing.T) (ours, theirs *os.File) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = ours.Close() })
-	fd := int(ours.Fd()) //nolint:gosec // a descriptor is small
+	fd := int(ours.Fd())
 	if err := unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0); err != nil {
 		t.Fatal(err)
 	}

@@ -87,18 +87,18 @@ func (r *Replay) take(to *State, span int, st *State) {
 	for i := range st.records {
 		rec := st.records[i]
 		if p := r.conds[rec.cond]; p.span == span && rec.n > 0 {
-			to.append(&r.to.conds[p.at], conditionRecord{cond: condIndex(p.at), lost: rec.lost}, //nolint:gosec // an index
+			to.append(&r.to.conds[p.at], conditionRecord{cond: condIndex(p.at), lost: rec.lost},
 				st.appendRemembered(nil, i), slices.Clone(st.valuesOf(rec.cond)))
 		}
 	}
 	for _, rec := range st.sums {
 		if p := r.conds[rec.cond]; p.span == span {
-			to.sums = append(to.sums, sumRecord{condIndex(p.at), rec.n, slices.Clone(rec.partials)}) //nolint:gosec // an index
+			to.sums = append(to.sums, sumRecord{condIndex(p.at), rec.n, slices.Clone(rec.partials)})
 		}
 	}
 	for _, rec := range st.members {
 		if p := r.deciding[rec.decision]; p.span == span {
-			rec.decision = decisionIndex(p.at) //nolint:gosec // an index
+			rec.decision = decisionIndex(p.at)
 			to.members = append(to.members, rec)
 		}
 	}

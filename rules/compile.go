@@ -153,7 +153,7 @@ func (c *compiler) number() {
 		c.rs.conds[i].several = len(d.fedBy) > 1
 		if kin := c.rs.conds[i].kinship(); kin != 0 {
 			c.rs.conds[i].kin = kin
-			c.rs.kins[kin] = append(c.rs.kins[kin], condIndex(i)) //nolint:gosec // an index
+			c.rs.kins[kin] = append(c.rs.kins[kin], condIndex(i))
 		}
 		for _, f := range d.fedBy {
 			f.by.feeds = append(f.by.feeds, fed{condIndex(i), f.as})

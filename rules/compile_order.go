@@ -91,7 +91,7 @@ func (c *compiler) tie() {
 		}
 	}
 	for i := range c.rs.decisions {
-		at, d := decisionIndex(i), &c.rs.decisions[i] //nolint:gosec // bounded by AudiencesMax
+		at, d := decisionIndex(i), &c.rs.decisions[i]
 		d.guards = d.root.guards(c.rs.conds, uses)
 		if a := d.audience.Definition; a != nil && a.MaxEntries != nil && a.MaxEntries.Per == audience.PerDay {
 			if d.day = newZoneRule(a.MaxEntries.Zone); d.day.trait != nil {

@@ -194,7 +194,7 @@ func (e *Evaluator) decideCondition(c condIndex) (turned bool) {
 
 // insertRecord inserts the record of a condition that remembers nothing.
 func (s *State) insertRecord(i int, c condIndex, holds bool) {
-	from := uint32(len(s.references)) //nolint:gosec // bounded by what conditions remember
+	from := uint32(len(s.references))
 	if i < len(s.records) {
 		from = s.records[i].from
 	}

@@ -77,7 +77,7 @@ func (diff *ruleDiff) findRedefined() {
 	}
 	for i := range diff.to.decisions {
 		if slices.ContainsFunc(diff.to.decisions[i].leaves, func(c condIndex) bool { return redefined[c] }) {
-			diff.anew = append(diff.anew, decisionIndex(i)) //nolint:gosec // an index
+			diff.anew = append(diff.anew, decisionIndex(i))
 		}
 	}
 }

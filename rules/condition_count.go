@@ -46,7 +46,7 @@ func (t *threshold) turnsNear(bound float64) {
 	near := int(math.Floor(min(max(bound, 0), audience.CountMax+1)))
 	for n := max(near-1, 0); n <= near; n++ {
 		if t.compare(n) != t.compare(n+1) {
-			t.turns = append(t.turns, uint32(n)) //nolint:gosec // at most CountMax + 1
+			t.turns = append(t.turns, uint32(n))
 		}
 	}
 }

@@ -139,7 +139,7 @@ func TestGroupIndexChangesNothing(t *testing.T) {
 	t.Parallel()
 	indexed, changes := 0, 0
 	for seed := range *summaryCases {
-		r := dice{rand.New(rand.NewPCG(seed, 1))} //nolint:gosec // a seed is meant to repeat
+		r := dice{rand.New(rand.NewPCG(seed, 1))}
 		when := r.groupedCondition()
 		set := newGroupedUser(t, when).set
 		set.conds[0].leaf.(*groupLeaf).keep = int(r.one(20, audience.OccurrencesMax))

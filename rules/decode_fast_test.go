@@ -10,7 +10,7 @@ import (
 
 // TestFloatEqualsLibrary reads numbers of all forms and compares bit by bit.
 func TestFloatEqualsLibrary(t *testing.T) {
-	r := rand.New(rand.NewPCG(1, 2)) //nolint:gosec // a seed is meant to repeat
+	r := rand.New(rand.NewPCG(1, 2))
 	digits := func(n int) string {
 		var b strings.Builder
 		for range n {

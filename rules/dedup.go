@@ -49,7 +49,7 @@ func (e *Evaluator) Deduplicate(ev *Event, seq uint64, partition int) (repeated 
 	}
 	id := textID(ev.DedupID)
 	if _, repeated = e.state.dedup.find(id); !repeated {
-		p := place{at: min(ev.Timestamp, e.now), logged: e.now, seq: seq, part: uint16(partition)} //nolint:gosec // few partitions
+		p := place{at: min(ev.Timestamp, e.now), logged: e.now, seq: seq, part: uint16(partition)}
 		e.state.dedup = newDedupList(append(slices.Clip(e.state.dedup.all()), dedupEntry{id, newOccurrence(&p, 0).moment}))
 	}
 	return repeated

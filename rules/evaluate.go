@@ -236,7 +236,7 @@ func (e *Evaluator) Forget() {
 // began the one that is open.
 func (e *Evaluator) Count(ev *Event, seq uint64, partition int, active bool) (began bool) {
 	ev = ev.under(e.set)
-	e.place = place{at: min(ev.Timestamp, e.now), logged: e.now, seq: seq, part: uint16(partition)} //nolint:gosec // few partitions
+	e.place = place{at: min(ev.Timestamp, e.now), logged: e.now, seq: seq, part: uint16(partition)}
 	e.cel.reset(ev)
 	for i := range ev.values {
 		e.values[ev.values[i].slot] = &ev.values[i]
@@ -321,7 +321,7 @@ func (e *Evaluator) merge(update map[string]any, by setBy, at int64, seq uint64,
 		return nil
 	}
 	before := e.state.Traits
-	evicted, rejection := e.mergeTraits(update, place{at: at, logged: e.now, seq: seq, part: uint16(partition)}, by) //nolint:gosec // few partitions
+	evicted, rejection := e.mergeTraits(update, place{at: at, logged: e.now, seq: seq, part: uint16(partition)}, by)
 	if rejection != nil {
 		return rejection
 	}

@@ -66,7 +66,7 @@ func (e *Evaluator) Replace(rs *RuleSet, b *Backfill) {
 	if diff.from.evaluation != rs.evaluation { // whatever was true may not be
 		for c := range rs.conds {
 			if !rs.conds[c].asked {
-				e.touch(condIndex(c)) //nolint:gosec // an index
+				e.touch(condIndex(c))
 			}
 		}
 	}
@@ -153,7 +153,7 @@ func (e *Evaluator) remapConditions(diff *ruleDiff) {
 	for i := range st.records {
 		rec, own := st.records[i], st.referencesOf(i)
 		if renumber(&rec.cond, diff.conds) {
-			rec.from = uint32(len(references)) //nolint:gosec // bounded by what conditions remember
+			rec.from = uint32(len(references))
 			records, references = append(records, rec), append(references, own...)
 		}
 	}
@@ -188,7 +188,7 @@ func newRuleDiff(from, to *RuleSet) *ruleDiff {
 	}
 	for i := range to.conds {
 		if _, kept := from.condition(to.conds[i].id); !kept && to.conds[i].feeds == nil && !to.conds[i].asked {
-			diff.fresh = append(diff.fresh, condIndex(i)) //nolint:gosec // an index
+			diff.fresh = append(diff.fresh, condIndex(i))
 		}
 	}
 	diff.context = make([]int32, len(from.context))

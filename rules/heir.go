@@ -66,7 +66,7 @@ func (diff *ruleDiff) findHeirs() {
 	before := make(map[string][]condIndex)
 	for i := range diff.from.conds {
 		if looks := diff.from.conds[i].looks; looks != "" {
-			before[looks] = append(before[looks], condIndex(i)) //nolint:gosec // an index
+			before[looks] = append(before[looks], condIndex(i))
 		}
 	}
 	for i := range diff.to.conds {
@@ -74,7 +74,7 @@ func (diff *ruleDiff) findHeirs() {
 		if _, kept := diff.from.condition(c.id); kept || c.looks == "" {
 			continue
 		}
-		h := heir{to: condIndex(i)} //nolint:gosec // an index
+		h := heir{to: condIndex(i)}
 		for _, from := range before[c.looks] {
 			if useful, whole := c.leaf.(legatee).takesOver(diff.from.conds[from].leaf); useful {
 				h.from, h.whole = append(h.from, from), whole
@@ -87,7 +87,7 @@ func (diff *ruleDiff) findHeirs() {
 	held := make(map[string][]decisionIndex)
 	for i := range diff.from.decisions {
 		if inner := diff.from.decisions[i].inner; inner != "" {
-			held[inner] = append(held[inner], decisionIndex(i)) //nolint:gosec // an index
+			held[inner] = append(held[inner], decisionIndex(i))
 		}
 	}
 	for i := range diff.to.decisions {
@@ -96,7 +96,7 @@ func (diff *ruleDiff) findHeirs() {
 			continue
 		}
 		if from, ok := held[d.inner]; ok {
-			diff.held = append(diff.held, heldHeir{to: decisionIndex(i), from: from}) //nolint:gosec // an index
+			diff.held = append(diff.held, heldHeir{to: decisionIndex(i), from: from})
 		}
 	}
 }

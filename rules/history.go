@@ -225,7 +225,7 @@ func Origins(from, to *RuleSet) []Origin {
 	}
 	var all []Origin
 	for i := range to.conds {
-		c, at := &to.conds[i], condIndex(i) //nolint:gosec // an index
+		c, at := &to.conds[i], condIndex(i)
 		if _, kept := from.condition(c.id); kept || c.span() == 0 {
 			continue
 		}

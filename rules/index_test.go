@@ -14,7 +14,7 @@ import (
 // TestIndexFindsAllThatMatch compares what the index finds with what matches
 // of all matchers, one by one.
 func TestIndexFindsAllThatMatch(t *testing.T) {
-	r := rand.New(rand.NewPCG(5, 6)) //nolint:gosec // a seed is meant to repeat
+	r := rand.New(rand.NewPCG(5, 6))
 	pick := func(from ...string) string { return from[r.IntN(len(from))] }
 	price := func() string {
 		return pick("{gte: %d}", "{gt: %d}", "{lt: %d}", "{lte: %d}", "{between: [%d, 30]}", "{gte: %d, lt: 25}", `{gte: "%d"}`, "%d", "{in: [%d, 5, 7]}", "{neq: %d}")

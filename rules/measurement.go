@@ -34,7 +34,7 @@ type measurement struct {
 
 // draftMeasurement compiles the measurement of an audience that has one.
 func (c *compiler) draftMeasurement(d *audience.Definition) {
-	m := &measurement{id: MeasurementID(d), audience: d.Audience, identity: d.Measurement(), share: uint64(d.Holdout.Share())} //nolint:gosec // not negative
+	m := &measurement{id: MeasurementID(d), audience: d.Audience, identity: d.Measurement(), share: uint64(d.Holdout.Share())}
 	m.newEntriesOnly = d.Holdout != nil && d.Holdout.NewEntriesOnly
 	if g := d.Goal; g != nil {
 		m.within = int64(g.Within)

@@ -204,9 +204,9 @@ func (s *State) readTrials(r *SnapshotReader) {
 	var all []trial
 	for range r.List() {
 		fields := r.List() - trialFields
-		t := trial{id: r.Uint(), enrollment: enrollment{r.Int(), uint32(r.Count(math.MaxUint32)), r.Bool(), r.Bool(), reachUnknown}} //nolint:gosec // counted up to that
+		t := trial{id: r.Uint(), enrollment: enrollment{r.Int(), uint32(r.Count(math.MaxUint32)), r.Bool(), r.Bool(), reachUnknown}}
 		if fields%2 == 1 {
-			t.reach = reachState(r.Count(int64(reached))) //nolint:gosec // likewise
+			t.reach = reachState(r.Count(int64(reached)))
 		}
 		if fields < 0 || len(all) > 0 && all[len(all)-1].id >= t.id {
 			r.Fail("a measurement is malformed or out of order")

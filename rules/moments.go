@@ -44,7 +44,7 @@ func (s *State) forgetMoments() bool {
 	for i := range s.moments {
 		if to[i] != 0 {
 			s.moments[kept] = s.moments[i]
-			to[i] = int32(kept) //nolint:gosec // bounded by what conditions remember
+			to[i] = int32(kept)
 			kept++
 		}
 	}

@@ -53,7 +53,7 @@ type occurrence struct {
 const lateMax = math.MaxUint32
 
 func newOccurrence(p *place, bits uint64) occurrence {
-	late := uint32(min(p.logged-p.at, lateMax)) //nolint:gosec // bounded
+	late := uint32(min(p.logged-p.at, lateMax))
 	return occurrence{moment: moment{at: p.at, seq: p.seq, late: late, part: p.part}, bits: bits}
 }
 
@@ -78,7 +78,7 @@ func compareMoments(a, b *moment) int {
 type reference uint32
 
 func newReference(moment int, since bool) reference {
-	r := reference(moment) << 1 //nolint:gosec // bounded by what conditions remember
+	r := reference(moment) << 1
 	if since {
 		r++
 	}
@@ -248,7 +248,7 @@ func (e *Evaluator) drop(i, from, to int) {
 		}
 	}
 	st.references = deleteRange(st.references, int(rec.from)+from, int(rec.from)+to)
-	gone := uint32(to - from) //nolint:gosec // as many as there were
+	gone := uint32(to - from)
 	rec.n -= gone
 	for j := i + 1; j < len(st.records); j++ {
 		st.records[j].from -= gone
@@ -269,7 +269,7 @@ func deleteRange[T any](s []T, from, to int) []T {
 // append adds a condition that comes after all that the state has, with what it
 // remembers.
 func (s *State) append(cond *condition, rec conditionRecord, os []occurrence, values []any) {
-	rec.n, rec.from = uint32(len(os)), uint32(len(s.references)) //nolint:gosec // bounded by what conditions remember
+	rec.n, rec.from = uint32(len(os)), uint32(len(s.references))
 	s.records = append(s.records, rec)
 	var bits []uint64
 	for i := range os {

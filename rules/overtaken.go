@@ -31,7 +31,7 @@ func (c *condition) kinship() uint64 {
 	case c.adds():
 		_, _ = h.Write([]byte("total"))
 	case aggregate && l.kind == audience.Distinct:
-		_, _ = h.Write([]byte{byte(l.keep >> 8), byte(l.keep)}) //nolint:gosec // at most 4,096
+		_, _ = h.Write([]byte{byte(l.keep >> 8), byte(l.keep)})
 	}
 	return h.Sum64()
 }

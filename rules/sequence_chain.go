@@ -62,7 +62,7 @@ func (cs *chains) run(e *Evaluator, l *sequenceLeaf, os []occurrence, values []a
 				for s := range ch.took {
 					ch.took[s] = untold
 				}
-				ch.took[j] = uint16(i) //nolint:gosec // at most OccurrencesMax
+				ch.took[j] = uint16(i)
 				cs.add(l, &ch, true)
 			} else if bits>>j&1 != 0 {
 				cs.extend(e, l, os[i].at, i, j, values)
@@ -74,7 +74,7 @@ func (cs *chains) run(e *Evaluator, l *sequenceLeaf, os []occurrence, values []a
 // extend takes an event as the j-th step of every beginning that it fits.
 func (cs *chains) extend(e *Evaluator, l *sequenceLeaf, at int64, i, j int, values []any) {
 	next := func(ch chain) {
-		ch.steps, ch.prev, ch.took[j] = j+1, at, uint16(i) //nolint:gosec // at most OccurrencesMax
+		ch.steps, ch.prev, ch.took[j] = j+1, at, uint16(i)
 		cs.add(l, &ch, j == len(l.steps)-1 && l.inScope(e, &ch))
 	}
 	if j == 0 {

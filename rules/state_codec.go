@@ -366,7 +366,7 @@ func (s *State) readConditions(r *SnapshotReader, rs *RuleSet) {
 		r.Fields(7)
 		id := r.Uint()
 		c, known := r.condition(rs, id, last)
-		rec := conditionRecord{cond: c, from: uint32(len(s.references))} //nolint:gosec // bounded by the snapshot
+		rec := conditionRecord{cond: c, from: uint32(len(s.references))}
 		rec.holds, rec.lost, rec.next = r.Bool(), r.Bool(), r.Int()
 		s.readReferences(r, &rec)
 		bits := make([]uint64, 0, r.List())

@@ -22,7 +22,7 @@ func TestSummariesChangeNothing(t *testing.T) {
 	t.Parallel()
 	summarized, changes := 0, 0
 	for seed := range *summaryCases {
-		r := dice{rand.New(rand.NewPCG(seed, 0))} //nolint:gosec // a seed is meant to repeat
+		r := dice{rand.New(rand.NewPCG(seed, 0))}
 		definition := "audience: a\neveryone: true\nwhen: " + r.condition() + "\n"
 		if r.IntN(3) == 0 {
 			definition += "---\naudience: b\neveryone: true\nwhen: " + r.condition() + "\n"

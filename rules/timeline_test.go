@@ -27,7 +27,7 @@ func listEvaluator(tb testing.TB, condition string, list []any) *Evaluator {
 // next change exactly, also after the list is replaced.
 func TestTimelineAgreesWithDirectEvaluation(t *testing.T) {
 	t.Parallel()
-	random := rand.New(rand.NewPCG(1, 2)) //nolint:gosec // seeded
+	random := rand.New(rand.NewPCG(1, 2))
 	draw := func() (list []any) {
 		for range 50 {
 			date := func() any { return float64(timelineStart + random.IntN(400)) }

@@ -211,7 +211,7 @@ func (ts Traits) evictions(public bool, bytes int) (first []int) {
 // size for later updates, so the trait must not be shared yet.
 func (t *trait) measure() int {
 	if t.bytes == 0 {
-		t.bytes = int32(plainSize(t.value)) //nolint:gosec // bounded by the size of an event
+		t.bytes = int32(plainSize(t.value))
 	}
 	if t.hidden == nil {
 		return len(t.name) + int(t.bytes)

@@ -61,7 +61,7 @@ func TestMemosChangeNothing(t *testing.T) {
 	t.Parallel()
 	memoized, omitted := 0, 0
 	for seed := range *summaryCases / 10 {
-		r := dice{rand.New(rand.NewPCG(seed, 0))} //nolint:gosec // a seed is meant to repeat
+		r := dice{rand.New(rand.NewPCG(seed, 0))}
 		set := compileSmall(t, strings.NewReplacer("W", r.word("session", "lifetime", "20s"), "value: {", "public: true, value: {").Replace(memoDefinitions), r)
 		fast, plain := newSubject(set, r.IntN(6)), newSubject(set, math.MaxInt32)
 		at := int64(1_800_000_000_000)
@@ -108,7 +108,7 @@ func TestFormulaPartsKeepTheCostLimit(t *testing.T) {
 - {attribute: a, value: {trait: a}}
 - {attribute: b, value: {trait: b}}
 - {attribute: x, value: {formula: "size(b) > 0 ? [a.all(n, n > 0.0), size(a) > 1][0] && b.all(n, n > 0.0) : a[0] > 0.0"}}
-`, dice{rand.New(rand.NewPCG(1, 0))}) //nolint:gosec // a seed is meant to repeat
+`, dice{rand.New(rand.NewPCG(1, 0))})
 	ones := func(n int) (list []any) {
 		for range n {
 			list = append(list, 1.0)
@@ -134,7 +134,7 @@ func TestFormulaPartsKeepTheCostLimit(t *testing.T) {
 
 // Reading a large value again allocates, so allocations show whether an event pays for one.
 func TestOrdinaryEventsDoNotReadLargeValues(t *testing.T) {
-	set := compileSmall(t, strings.NewReplacer("W", "7d", "value: {", "public: true, value: {").Replace(memoDefinitions), dice{rand.New(rand.NewPCG(1, 0))}) //nolint:gosec // a seed is meant to repeat
+	set := compileSmall(t, strings.NewReplacer("W", "7d", "value: {", "public: true, value: {").Replace(memoDefinitions), dice{rand.New(rand.NewPCG(1, 0))})
 	allocations := func(n int) float64 {
 		s, seq := newSubject(set, fewOccurrences), uint64(0)
 		send := func(members string) {
@@ -171,7 +171,7 @@ func TestOrdinaryEventsDoNotReadLargeValues(t *testing.T) {
 // Two users share an evaluator that reuses their long lists of traits. The model copies and sorts.
 func TestLongTraitListsMatchAModel(t *testing.T) {
 	t.Parallel()
-	r := dice{rand.New(rand.NewPCG(1, 0))} //nolint:gosec // a seed is meant to repeat
+	r := dice{rand.New(rand.NewPCG(1, 0))}
 	set, e := compileSmall(t, "{audience: a, when: {trait: n1, exists: true}}", r), NewEvaluator()
 	e.few = 0
 	var states [2]State
@@ -243,7 +243,7 @@ func modelMerge(ts Traits, update map[string]any, p place, public bool) Traits {
 
 func TestReusedTraitsRenewTheirTimelines(t *testing.T) {
 	t.Parallel()
-	set := compileSmall(t, "{audience: a, when: {trait: rows, some: {due: {within_next: 1d}}}}", dice{rand.New(rand.NewPCG(1, 0))}) //nolint:gosec // a seed is meant to repeat
+	set := compileSmall(t, "{audience: a, when: {trait: rows, some: {due: {within_next: 1d}}}}", dice{rand.New(rand.NewPCG(1, 0))})
 	s, at := newSubject(set, 0), int64(1_800_000_000_000)
 	update := func(traits map[string]any) {
 		at++

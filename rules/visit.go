@@ -237,7 +237,7 @@ func (e *Evaluator) trimVisits() (gone int) {
 		e.archiveSessions(archiveOf(s.visits[:gone]))
 	}
 	s.visits = slices.Delete(s.visits, 0, gone)
-	s.visitsBefore += uint32(gone) //nolint:gosec // few
+	s.visitsBefore += uint32(gone)
 	for i := range s.visits {
 		if s.visits[i].last < from {
 			s.visits[i].id, s.visits[i].idOf, s.visits[i].entry = "", moment{}, entry{}

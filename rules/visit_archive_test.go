@@ -60,7 +60,7 @@ func (l *life) trackWith(gap int64, name, properties string) membership.Reason {
 		l.t.Fatal(err)
 	}
 	ev.Timestamp = l.now + gap
-	return l.after(gap, func() { l.ev.Count(ev, uint64(l.now), 0, true) }) //nolint:gosec // positive
+	return l.after(gap, func() { l.ev.Count(ev, uint64(l.now), 0, true) })
 }
 
 // replace makes another condition active, under this build's evaluation.

@@ -48,7 +48,7 @@ func (d *Decoded) decodeText(set *rules.RuleSet, body string) {
 // DecodeLine decodes a line of a log as [ReadLine] reads it. The line's number is
 // its place there. One that cannot be used may still say what time it is.
 func (d *Decoded) DecodeLine(set *rules.RuleSet, line string, number int) {
-	seq := uint64(number) //nolint:gosec // counted from 1
+	seq := uint64(number)
 	if isBare(line) {
 		d.at, d.err, d.input = FromTimestamp, nil, rules.Input{Kind: rules.EventInput, Seq: seq}
 		d.decodeText(set, line)

@@ -47,7 +47,7 @@ func TestReplaceEqualsSimple(t *testing.T) {
 	}
 	config, changed := session.Config{Idle: 9000}, 0
 	for seed := range uint64(100) {
-		log := randomLog(rand.New(rand.NewPCG(seed, 1))) //nolint:gosec // a seed is meant to repeat
+		log := randomLog(rand.New(rand.NewPCG(seed, 1)))
 		var got []string
 		run := dryrun.New(first, config, func(p *membership.Published) {
 			got = append(got, told(&p.Transition))

@@ -19,7 +19,7 @@ func TestTimersEqualSimple(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := rand.New(rand.NewPCG(7, 8)) //nolint:gosec // a seed is meant to repeat
+	r := rand.New(rand.NewPCG(7, 8))
 	deadlines := make(map[*user]int64)
 	var everybody []*user
 	for i := range 40 {

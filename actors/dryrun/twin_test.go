@@ -33,7 +33,7 @@ func TestRunEqualsSimple(t *testing.T) {
 	set := compile(t, twinRules)
 	config := session.Config{Idle: 9000}
 	for seed := range uint64(200) {
-		log := randomLog(rand.New(rand.NewPCG(seed, 0))) //nolint:gosec // a seed is meant to repeat
+		log := randomLog(rand.New(rand.NewPCG(seed, 0)))
 		var got []string
 		run := dryrun.New(set, config, func(p *membership.Published) { got = append(got, told(&p.Transition)) })
 		simple := simpleRun{set: set, config: config, sessions: map[membership.UserKey]*session.Session{}, ev: rules.NewEvaluator()}

@@ -26,7 +26,7 @@ const repeatsMin = 2
 // takes over a replay, so it goes by how long that would take: a round costs a write
 // for each session that was touched, and most of those touched lately are touched again.
 func (m *Machine) roundDue() {
-	above := int64(m.floor().seq - m.checkpoint.Seq) //nolint:gosec // less than nothing after a lost tail
+	above := int64(m.floor().seq - m.checkpoint.Seq)
 	keys, worth := int64(len(m.dirty)), int64(m.cfg.RoundWorth)
 	if above >= repeatsMin*keys {
 		worth *= 2
@@ -101,7 +101,7 @@ func (m *Machine) mark(at mark) Checkpoint {
 func (m *Machine) markDirty(e *entry) {
 	e.dirty, e.record = true, nil
 	if !e.queued {
-		e.queued, e.queuedAt = true, int32(len(m.dirty)) //nolint:gosec // the keys of one round are far fewer
+		e.queued, e.queuedAt = true, int32(len(m.dirty))
 		m.dirty = append(m.dirty, e)
 	}
 }

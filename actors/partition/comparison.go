@@ -35,8 +35,6 @@ func NewComparison() *Comparison {
 }
 
 // Register takes the kind of a register's last message. It may come again.
-//
-//nolint:gosec // a partition has fewer than 2^32 memberships
 func (c *Comparison) Register(r RegisterKey, last membership.TransitionKind) {
 	key, audience := string(r.Key), c.number(r)
 	first, _ := c.open.Get(key)
@@ -58,7 +56,7 @@ func (c *Comparison) number(r RegisterKey) uint32 {
 	r.Key = ""
 	n, ok := c.numbers[r]
 	if !ok {
-		n = uint32(len(c.audiences)) //nolint:gosec // there are far fewer audiences
+		n = uint32(len(c.audiences))
 		c.numbers[r], c.audiences = n, append(c.audiences, r)
 	}
 	return n

@@ -90,7 +90,7 @@ func (a args) int(name string, or int64) int64 {
 	return n
 }
 
-func (a args) uint(name string) uint64 { return uint64(a.int(name, 0)) } //nolint:gosec // scripts hold small numbers
+func (a args) uint(name string) uint64 { return uint64(a.int(name, 0)) }
 
 func (s *script) step(t *testing.T, words []string) []partition.Effect {
 	t.Helper()
@@ -429,7 +429,7 @@ func registerLast(a args) partition.Register {
 func outcome(a args) partition.Outcome {
 	for o, name := range []string{"stored", "refused", "doubt"} {
 		if _, ok := a[name]; ok {
-			return partition.Outcome(o) //nolint:gosec // three of them
+			return partition.Outcome(o)
 		}
 	}
 	panic("an outcome is stored, refused or doubt")

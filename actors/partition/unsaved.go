@@ -22,7 +22,7 @@ func (u *Unsaved) Contains(key membership.UserKey) bool {
 	return found || u.All
 }
 
-func shortHash(key membership.UserKey) uint32 { return uint32(hashOf(key)) } //nolint:gosec // it has 32 bits
+func shortHash(key membership.UserKey) uint32 { return uint32(hashOf(key)) }
 
 // Unsaved returns the keys whose state is ahead of their snapshot, or nil until the
 // partition has caught up with its log. It changes nothing.

@@ -89,7 +89,7 @@ func newBurst(tb testing.TB, kind, when string, n int, shuffled bool) *burst {
 			call, []string{"View", "Add"}[i%2], i, membership.FormatTime(start+10*int64(i)), i/2, i/2%5, i*7%100))
 	}
 	if shuffled {
-		rand.New(rand.NewPCG(1, 2)).Shuffle(n, func(i, j int) { b.bodies[i], b.bodies[j] = b.bodies[j], b.bodies[i] }) //nolint:gosec // a seed is meant to repeat
+		rand.New(rand.NewPCG(1, 2)).Shuffle(n, func(i, j int) { b.bodies[i], b.bodies[j] = b.bodies[j], b.bodies[i] })
 	}
 	return b
 }

@@ -78,7 +78,7 @@ func (s *Session) readHead(r *rules.SnapshotReader) (revision uint64) {
 		r.Fail("version %d, not %d", version, snapshotVersion)
 	}
 	hasLedger := version >= 5 && fields == 12
-	if fields != 10+int(version/5) && !hasLedger { //nolint:gosec // 0 or 1: version 5 has a wait
+	if fields != 10+int(version/5) && !hasLedger {
 		r.Fail("%d fields in version %d", fields, version)
 	}
 	revision = r.Uint()

@@ -27,7 +27,7 @@ func TestSignInsOfOneInstant(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			for seed := range uint64(200) {
-				w := &instant{people: newPeople(t, compileYAML(t, 1, marks)), source: rand.New(rand.NewPCG(seed, 0)), given: make(map[membership.UserKey][]*rules.Transfer)} //nolint:gosec // a test's
+				w := &instant{people: newPeople(t, compileYAML(t, 1, marks)), source: rand.New(rand.NewPCG(seed, 0)), given: make(map[membership.UserKey][]*rules.Transfer)}
 				keys := []membership.UserKey{c.has}
 				for key, user := range c.links {
 					keys = append(keys, key, user)

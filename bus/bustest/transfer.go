@@ -59,7 +59,7 @@ func transferComesAfterRules(t *tester) {
 	newest := t.Define(definition("vip"), definition("bot"))
 	first, second := t.give(1, 0, newest), t.give(1, 1, newest)
 
-	got := t.read(1, partition.Read{Reading: 1}).wait(int(newest) + 2) //nolint:gosec // few
+	got := t.read(1, partition.Read{Reading: 1}).wait(int(newest) + 2)
 	for i := range newest {
 		if revision, err := partition.DecodeRules(got[i].Payload); got[i].Kind != partition.RulesMessage || err != nil || revision != i+1 {
 			t.Errorf("message %d is a %s message of revision %d, %v; want %d", i, got[i].Kind, revision, err, i+1)

@@ -46,7 +46,7 @@ func filesMax() int {
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil {
 		return 0
 	}
-	return int(min(uint64(limit.Cur), math.MaxInt32)) //nolint:gosec,unconvert // bounded; some systems have it signed
+	return int(min(uint64(limit.Cur), math.MaxInt32)) //nolint:unconvert // some systems have it signed
 }
 
 func (l *lock) release() error { return l.file.Close() }

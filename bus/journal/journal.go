@@ -66,7 +66,7 @@ type Event struct {
 // [stretchMax] of them; those that were removed are not there.
 func (j *Journal) read(ctx context.Context, stream string, from, to uint64, each func(*jetstream.RawStreamMsg)) error {
 	most := min(stretchMax, to-from+1)
-	messages, err := jetstreamext.GetBatch(ctx, j.streams, stream, int(most), jetstreamext.GetBatchSeq(from)) //nolint:gosec // at most stretchMax
+	messages, err := jetstreamext.GetBatch(ctx, j.streams, stream, int(most), jetstreamext.GetBatchSeq(from))
 	if err != nil {
 		return err
 	}

@@ -121,7 +121,7 @@ func (j *Journal) unread(ctx context.Context, p int, w Wanted) (*unread, error) 
 	case p < len(w.After):
 		l.after, l.to = w.After[p], max(last, w.After[p]) // a replica that lags behind may have answered
 	default:
-		l.after = last - min(last, uint64(max(1, lookedAtMax/j.partitions))) //nolint:gosec // at least 1
+		l.after = last - min(last, uint64(max(1, lookedAtMax/j.partitions)))
 	}
 	return l, nil
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/destination"
-	"github.com/usher-audiences/usher/internal/pause"
+	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/internal/wire/leader"
 )
 
@@ -126,7 +126,7 @@ func (s *services) awaitLogEnd(ctx context.Context, p int, check func(seq uint64
 		case progress == actors.CaughtUp, progress == actors.UserBehind && waited > catchUpPrompt, waited > catchUpMax:
 			return &progress, nil
 		default:
-			err = pause.For(ctx, wait)
+			err = retry.Sleep(ctx, wait)
 		}
 	}
 	return nil, err

@@ -25,9 +25,9 @@ const waitBuckets = 4 * 30
 type waitCounts [waitBuckets]atomic.Uint64
 
 func waitBucket(d time.Duration) int {
-	us := uint64(max(4, d.Microseconds())) //nolint:gosec // at least 4
+	us := uint64(max(4, d.Microseconds()))
 	power := bits.Len64(us) - 1
-	return min(4*power+int(us>>(power-2)&3), waitBuckets-1) //nolint:gosec // 0 to 3
+	return min(4*power+int(us>>(power-2)&3), waitBuckets-1)
 }
 
 // waitMost is the longest wait that a bucket counts.

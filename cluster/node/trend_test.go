@@ -102,7 +102,7 @@ func TestTrendOfMany(t *testing.T) {
 	at := func(minute int) *AllCounts {
 		all := make(map[membership.AudienceKey]actors.AudienceCounts)
 		for i := range tracksMax + 1 {
-			all[membership.AudienceKey(strconv.Itoa(i))] = actors.AudienceCounts{Entered: uint64(i * minute), Exited: uint64(minute)} //nolint:gosec // not negative
+			all[membership.AudienceKey(strconv.Itoa(i))] = actors.AudienceCounts{Entered: uint64(i * minute), Exited: uint64(minute)}
 		}
 		return &AllCounts{Audiences: all}
 	}
@@ -110,8 +110,8 @@ func TestTrendOfMany(t *testing.T) {
 		now := start.Add(time.Duration(minute) * time.Minute)
 		p.take(now, at(minute), 0)
 		moved, span := p.Recent(now, at(minute))
-		over := uint64(span / time.Minute)                                                                                 //nolint:gosec // not negative
-		if entered, exited := moved("7"); entered != 7*over || exited != over || int(over) < min(minute, 5) || over > 10 { //nolint:gosec // at most 10
+		over := uint64(span / time.Minute)
+		if entered, exited := moved("7"); entered != 7*over || exited != over || int(over) < min(minute, 5) || over > 10 {
 			t.Fatalf("after %d minutes: %d entered and %d left in %v", minute, entered, exited, span)
 		}
 	}

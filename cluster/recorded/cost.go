@@ -83,7 +83,7 @@ func alone(key membership.AudienceKey, defs map[membership.AudienceKey]*audience
 // latest are the latest events and trait updates, a share of each partition's.
 func (r *Installation) latest(ctx context.Context) ([]dryrun.Message, error) {
 	var all []dryrun.Message
-	share := uint64(max(1, triedMax/r.Settings.Partitions)) //nolint:gosec // at least 1
+	share := uint64(max(1, triedMax/r.Settings.Partitions))
 	for p := range r.Settings.Partitions {
 		stream, err := r.streams.Stream(ctx, subject.LogStream(p))
 		if err != nil {
@@ -104,7 +104,7 @@ func (r *Installation) latest(ctx context.Context) ([]dryrun.Message, error) {
 	}
 	slices.SortStableFunc(all, func(a, b dryrun.Message) int { return cmp.Compare(a.At, b.At) })
 	for i := range all {
-		all[i].Seq = uint64(i) + 1 //nolint:gosec // the place in this log
+		all[i].Seq = uint64(i) + 1
 	}
 	return all, nil
 }

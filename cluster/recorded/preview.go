@@ -206,7 +206,7 @@ func (v *Preview) replace(r *replacing, set *rules.RuleSet) error {
 	return r.run.Replace(changeTo(set, now, r.at, r.keep), func(since int64, each func(dryrun.Message)) error {
 		err := r.past(since, each)
 		for i, m := range recalled {
-			m.At, m.Seq = now, first+uint64(i) //nolint:gosec // an index
+			m.At, m.Seq = now, first+uint64(i)
 			each(m)
 		}
 		return err

@@ -59,7 +59,7 @@ func (v *Preview) much(ctx context.Context, p int) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("look up %s: %w", snapshots, err)
 	}
-	people := stored.CachedInfo().State.Msgs * uint64(len(layout.Streams())) / uint64(v.recorded.Settings.Partitions) //nolint:gosec // at least 1
+	people := stored.CachedInfo().State.Msgs * uint64(len(layout.Streams())) / uint64(v.recorded.Settings.Partitions)
 	return max(people, log.CachedInfo().State.Msgs) > soonMax, nil
 }
 

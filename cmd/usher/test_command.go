@@ -87,7 +87,7 @@ func runTests(ctx context.Context, con *console, flags testFlags, paths []string
 		}
 	}
 	if flags.junit != "" {
-		if err := os.WriteFile(flags.junit, junit(all, begun), 0o644); err != nil { //nolint:gosec // a report for others to read
+		if err := os.WriteFile(flags.junit, junit(all, begun), 0o644); err != nil {
 			return err
 		}
 	}

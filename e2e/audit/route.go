@@ -18,7 +18,7 @@ func partitionOf(key membership.UserKey, partitions int) int {
 	for _, b := range []byte(tokenOf(string(key))) {
 		hash = (hash ^ uint32(b)) * 16777619
 	}
-	return int(hash % uint32(partitions)) //nolint:gosec // at most 1,024
+	return int(hash % uint32(partitions))
 }
 
 // tokenOf writes a key as a subject token: a character that a token cannot

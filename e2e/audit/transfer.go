@@ -43,7 +43,7 @@ func sourceOf(m *Message) (from source, h head, err error) {
 		case int64:
 			numbers[i] = n
 		case uint64:
-			numbers[i] = int64(n) //nolint:gosec // a sequence or an instant
+			numbers[i] = int64(n)
 		default:
 			return source{}, head{}, fmt.Errorf("transfer %d: field %d is %v", m.Seq, i, n)
 		}
@@ -52,7 +52,7 @@ func sourceOf(m *Message) (from source, h head, err error) {
 	h, err = givenTo(payload)
 	return source{
 		partition: int(numbers[0]),
-		position:  membership.Position{At: numbers[1], Seq: uint64(numbers[2]), Order: int(numbers[3])}, //nolint:gosec // as it was written
+		position:  membership.Position{At: numbers[1], Seq: uint64(numbers[2]), Order: int(numbers[3])},
 	}, h, err
 }
 

@@ -63,7 +63,7 @@ func publishAll(b *testing.B, nc *nats.Conn, events []workload.Event) {
 // is acknowledged.
 func (n *site) done(count int) bool {
 	t := n.Status().Total
-	return t.Messages >= uint64(count) && t.Held == 0 && t.Unacknowledged == 0 //nolint:gosec // counts are not negative
+	return t.Messages >= uint64(count) && t.Held == 0 && t.Unacknowledged == 0
 }
 
 // received is what a core subscriber of audiences.> has seen.

@@ -60,7 +60,7 @@ func BenchmarkIngest(b *testing.B) {
 		in, load := install(b, of), workload.NewLoad(1, users)
 		read := in.await(b, 0)
 		publishAll(b, in.producer, load.Draw(*ingestWarm))
-		in.await(b, read+uint64(*ingestWarm)) //nolint:gosec // a count
+		in.await(b, read+uint64(*ingestWarm))
 		for i, phase := range phases {
 			results[i] = append(results[i], in.measure(b, phase, load, count))
 			b.Log(comparison(phase, builds[:len(results[i])], results[i]))
@@ -100,7 +100,7 @@ func (in *installation) measure(b *testing.B, phase string, load *workload.Load,
 	before, began := in.cpu(b), time.Now()
 	busy, stolen, all := machineTime(b)
 	send()
-	in.await(b, read+uint64(count)) //nolint:gosec // a count
+	in.await(b, read+uint64(count))
 	result["events/s"] = float64(count) / time.Since(began).Seconds()
 	busyNow, stolenNow, allNow := machineTime(b)
 	for role, used := range in.cpu(b) {

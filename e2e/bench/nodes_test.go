@@ -120,7 +120,7 @@ func (s *clusterStatus) shared(nodes int) error {
 }
 
 func (s *clusterStatus) done(events int) error {
-	if s.Total.Messages < uint64(events) || s.Total.Held > 0 || s.Total.Unacknowledged > 0 { //nolint:gosec // counts are not negative
+	if s.Total.Messages < uint64(events) || s.Total.Held > 0 || s.Total.Unacknowledged > 0 {
 		return fmt.Errorf("%d of %d events are read", s.Total.Messages, events)
 	}
 	return nil

@@ -57,7 +57,7 @@ func storeEntries(b *testing.B, nc *nats.Conn) {
 	<-js.PublishAsyncComplete()
 	stream, err := js.Stream(b.Context(), subject.StreamTransitions)
 	check(b, err)
-	if stored := stream.CachedInfo().State.Msgs; stored != uint64(b.N) { //nolint:gosec // counts are not negative
+	if stored := stream.CachedInfo().State.Msgs; stored != uint64(b.N) {
 		b.Fatalf("%d of %d transitions are stored", stored, b.N)
 	}
 }

@@ -71,7 +71,7 @@ func BenchmarkVisitors(b *testing.B) {
 	b.ResetTimer()
 	publishAll(b, nc, events)
 	// The nodes' counter leaves out a transition that was stored after its publish timed out.
-	for want := uint64(3 * b.N); ; { //nolint:gosec // counts are not negative
+	for want := uint64(3 * b.N); ; {
 		info, err := transitions.Info(b.Context())
 		check(b, err)
 		got := info.State.LastSeq

@@ -92,7 +92,7 @@ func wantMessages(t *testing.T, js jetstream.JetStream, want int, streams ...str
 		if err != nil {
 			return err
 		}
-		got += int(s.CachedInfo().State.Msgs) //nolint:gosec // it is small
+		got += int(s.CachedInfo().State.Msgs)
 	}
 	if got != want {
 		return fmt.Errorf("%v: %d messages of %d", streams, got, want)

@@ -14,7 +14,7 @@ type Source struct {
 
 // New returns the source of a seed. Streams of one seed are independent.
 func New(seed, stream uint64) *Source {
-	return &Source{Rand: rand.New(rand.NewPCG(seed, stream))} //nolint:gosec // reproducible on purpose
+	return &Source{Rand: rand.New(rand.NewPCG(seed, stream))}
 }
 
 // chance is true in percent of 100 draws.

@@ -73,7 +73,7 @@ func (c *Clock) Set(t testing.TB, ahead time.Duration) {
 	t.Helper()
 	f, err := os.OpenFile(c.path, os.O_CREATE|os.O_WRONLY, 0o600)
 	if err == nil {
-		_, err = f.WriteAt(binary.BigEndian.AppendUint64(nil, uint64(ahead/time.Second)), 0) //nolint:gosec // it is read as signed
+		_, err = f.WriteAt(binary.BigEndian.AppendUint64(nil, uint64(ahead/time.Second)), 0)
 	}
 	if err == nil {
 		err = f.Close()

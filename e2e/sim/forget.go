@@ -68,7 +68,7 @@ func (w *world) forget() {
 func (w *world) keyAtCheckpoint(p int) (key membership.UserKey) {
 	w.bus.ReadCheckpoint(p, func(in partition.CheckpointRead) {
 		if c := in.Checkpoint; c != nil {
-			key = w.keyAt[logPlace{p, c.Seq + uint64(w.source.IntN(2))}] //nolint:gosec // 0 or 1
+			key = w.keyAt[logPlace{p, c.Seq + uint64(w.source.IntN(2))}]
 		}
 	})
 	if key != "" && partitionOf(string(key)) != p {

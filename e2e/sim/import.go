@@ -49,7 +49,7 @@ func (w *world) drawImport() generate.Message {
 
 // warehouse returns a key's events from before the run, oldest first, and always the same.
 func (w *world) warehouse(key string) (events []map[string]json.RawMessage) {
-	traffic := generate.New(w.cfg.Seed, 40+uint64(partitionOf(key))).Traffic(1) //nolint:gosec // not negative
+	traffic := generate.New(w.cfg.Seed, 40+uint64(partitionOf(key))).Traffic(1)
 	for len(events) < warehouseEvents {
 		var event map[string]json.RawMessage
 		m := traffic.Next(start)

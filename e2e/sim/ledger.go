@@ -76,7 +76,7 @@ func (w *world) noteMark(p int, m *generate.Message) {
 func markName(n int) string { return fmt.Sprintf("mark-%d", n) }
 
 // knownFrom is the revision with which the audiences of the n-th mark come.
-func knownFrom(n int) uint64 { return uint64(1 + n%2) } //nolint:gosec // 1 or 2
+func knownFrom(n int) uint64 { return uint64(1 + n%2) }
 
 // ledger are the audiences of the marks at a revision: who has one, and who has it
 // twice. Every other window is edited with each revision, and still holds everything.
@@ -89,7 +89,7 @@ func ledger(revision uint64) []audience.Versioned {
 		name := markName(n + 1)
 		within := audience.Window{Lifetime: true}
 		if n%4 < 2 {
-			within = audience.Window{Last: audience.DurationMax - audience.Millis(revision)} //nolint:gosec // small
+			within = audience.Window{Last: audience.DurationMax - audience.Millis(revision)}
 		}
 		for times, key := range []string{name, "twice-" + name} {
 			out = append(out, audience.Versioned{Version: 1, Definition: &audience.Definition{

@@ -161,7 +161,7 @@ func (t Table) stat(path string) (fs.FileInfo, error) {
 
 func (t Table) openFile(path string) (*os.File, error) {
 	if t.Root == nil {
-		return os.Open(path) //nolint:gosec // the user names the file
+		return os.Open(path)
 	}
 	// Opening a named pipe blocks until it has a writer, and cannot be canceled.
 	if info, err := t.Root.Stat(path); err == nil && !info.Mode().IsRegular() && !info.IsDir() {

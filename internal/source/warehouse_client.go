@@ -16,7 +16,7 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/klauspost/compress/gzip"
 
-	"github.com/usher-audiences/usher/internal/pause"
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 const (
@@ -124,7 +124,7 @@ func (c *apiClient) call(ctx context.Context, path string, body, into any) (*res
 				wait = min(time.Duration(seconds)*time.Second, backoffMax)
 			}
 		}
-		if stopped := pause.For(ctx, wait); stopped != nil {
+		if stopped := retry.Sleep(ctx, wait); stopped != nil {
 			return nil, fmt.Errorf("%w; last attempt: %w", stopped, err)
 		}
 	}
@@ -180,7 +180,7 @@ func (c *apiClient) await(ctx context.Context, cancelPath string, poll func() (d
 			return nil
 		}
 		if err == nil {
-			err = pause.For(ctx, wait)
+			err = retry.Sleep(ctx, wait)
 		}
 		if err != nil {
 			c.cancel(ctx, cancelPath)

@@ -50,7 +50,7 @@ func groupKind() kind {
 		read: func(p *parser, word parserField, m parserMapping) Condition {
 			p.only(m, word.name, []string{word.name})
 			of := p.conditionList(word.value, word.name)
-			return &Group{m.Place, GroupKind(slices.Index([]string{"all", "any", "none"}, word.name)), of} //nolint:gosec // one of three
+			return &Group{m.Place, GroupKind(slices.Index([]string{"all", "any", "none"}, word.name)), of}
 		},
 		schema: func(word string) schema { return schemaMapping("", schema{word: schemaRef("conditions")}, word) },
 	}

@@ -102,7 +102,7 @@ func (p *parser) matchValue(n *parserNode, what string, where *parserNode, steps
 // callType reads what type: names.
 func (p *parser) callType(n *parserNode) CallType {
 	word, _ := p.word(n, "type", CallTypes()...)
-	return CallType(max(0, slices.Index(CallTypes(), word))) //nolint:gosec // one of six
+	return CallType(max(0, slices.Index(CallTypes(), word)))
 }
 
 // names reads one name, a list of them, or "*" for any.

@@ -155,7 +155,7 @@ func parseUnixTime(s string) (ms int64, ok bool) {
 		return 0, false
 	}
 	n, err := strconv.ParseUint(whole, 10, 63)
-	return int64(n), err == nil //nolint:gosec // of 63 bits
+	return int64(n), err == nil
 }
 
 // completeInstant returns the RFC 3339 form of an instant that lacks only what

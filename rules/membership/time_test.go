@@ -13,7 +13,7 @@ import (
 // TestPlainInstantEqualsLibrary compares what it accepts, and demands that it
 // accepts what producers send.
 func TestPlainInstantEqualsLibrary(t *testing.T) {
-	r := rand.New(rand.NewPCG(3, 4)) //nolint:gosec // a seed is meant to repeat
+	r := rand.New(rand.NewPCG(3, 4))
 	accepted := 0
 	for range 300_000 {
 		s := fmt.Sprintf("%04d-%02d-%02dT%02d:%02d:%02d", 1960+r.IntN(500), r.IntN(14), r.IntN(33), r.IntN(26), r.IntN(62), r.IntN(62))

@@ -12,13 +12,13 @@ import (
 // TestAppendJSONEqualsLibrary compares what is written by hand with what the
 // library writes of the same members, byte by byte.
 func TestAppendJSONEqualsLibrary(t *testing.T) {
-	r := rand.New(rand.NewPCG(9, 10)) //nolint:gosec // a seed is meant to repeat
+	r := rand.New(rand.NewPCG(9, 10))
 	texts := []string{"", "plain", "ü \"1\"", "d\u2028", "m\t\x00\x7f", "<A&B>", "a\xffb", `back\slash`, "a longer text that is plain, of several words"}
 	text := func() string { return texts[r.IntN(len(texts))] }
 	observed := []any{nil, true, 3, 1.5, 1e300, "x<y", []any{1.0, "a"}, map[string]any{"b": nil, "a": false}}
 	for range 5000 {
 		p := Published{N: r.Uint64(), Transition: Transition{
-			Kind: Entered + TransitionKind(r.IntN(2)), Audience: AudienceKey(text()), Version: r.Uint64(), Shadow: r.IntN(2) == 0, //nolint:gosec // small
+			Kind: Entered + TransitionKind(r.IntN(2)), Audience: AudienceKey(text()), Version: r.Uint64(), Shadow: r.IntN(2) == 0,
 			Key: UserKey(text()), UserID: text(), AnonymousID: text(), SessionID: text(), Cause: CauseEvent,
 			Position: Position{At: r.Int64N(TimeMax), Seq: r.Uint64(), Order: r.IntN(9)}, MessageID: text(), EventName: text(), ExpiresAt: Never,
 		}}
@@ -44,7 +44,7 @@ func TestAppendJSONEqualsLibrary(t *testing.T) {
 
 // TestFormatTimeEqualsLibrary formats random instants and every day.
 func TestFormatTimeEqualsLibrary(t *testing.T) {
-	r := rand.New(rand.NewPCG(11, 12)) //nolint:gosec // a seed is meant to repeat
+	r := rand.New(rand.NewPCG(11, 12))
 	check := func(ms int64) {
 		t.Helper()
 		if got, want := FormatTime(ms), time.UnixMilli(ms).UTC().Format(wireTime); got != want {

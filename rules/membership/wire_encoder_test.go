@@ -29,7 +29,7 @@ func TestEncoderChangesNothing(t *testing.T) {
 	for i := range rememberedMax {
 		values = append(values, largeObject(i), strings.Repeat(fmt.Sprint(i, "\n"), 300))
 	}
-	r := rand.New(rand.NewPCG(1, 0)) //nolint:gosec // a seed is meant to repeat
+	r := rand.New(rand.NewPCG(1, 0))
 	pick := func() any { return values[r.IntN(1+r.IntN(len(values)))] }
 	var e Encoder
 	for range 1000 {

@@ -71,7 +71,7 @@ func packedLen(b []byte) int {
 		return uuidPacked
 	}
 	n, size := binary.Uvarint(b)
-	return size + int(n) - 1 //nolint:gosec // it was the length of a string
+	return size + int(n) - 1
 }
 
 // keyBytes returns the key at the start of b. The result points into b or text.

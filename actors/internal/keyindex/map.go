@@ -34,7 +34,7 @@ type block struct {
 func entryLen(b []byte) int { return packedLen(b) + valueSize }
 
 func valueOf(b []byte) int64 {
-	return int64(binary.LittleEndian.Uint64(b[packedLen(b):])) //nolint:gosec // reverses the conversion in Set
+	return int64(binary.LittleEndian.Uint64(b[packedLen(b):]))
 }
 
 // Len returns the number of keys.
@@ -67,7 +67,7 @@ func (m *Map) Get(key string) (int64, bool) {
 // Set adds key or replaces its value.
 func (m *Map) Set(key string, value int64) {
 	entry := pack(make([]byte, 0, scratchSize), key)
-	entry = binary.LittleEndian.AppendUint64(entry, uint64(value)) //nolint:gosec // valueOf converts it back
+	entry = binary.LittleEndian.AppendUint64(entry, uint64(value))
 	if m.len == 0 {
 		m.len++
 		m.insertBlock(0, entry)

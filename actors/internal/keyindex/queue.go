@@ -86,8 +86,8 @@ func (h *blockHeap) Swap(i, j int) {
 }
 
 func (h *blockHeap) Push(x any) {
-	b := x.(*block)          //nolint:forcetypeassert // only add pushes
-	b.index = int32(len(*h)) //nolint:gosec // 2^31 blocks would take terabytes
+	b := x.(*block) //nolint:forcetypeassert // only add pushes
+	b.index = int32(len(*h))
 	*h = append(*h, b)
 }
 

@@ -31,7 +31,7 @@ func (e *Export) writeSnapshots(ctx context.Context, w *writer) (*keySet, error)
 		return nil, err
 	}
 	count, last, err := e.conn.CountSnapshots(ctx)
-	if err != nil || uint64(e.first.Count) <= count/snapshotsPerQuery { //nolint:gosec // a count is not negative
+	if err != nil || uint64(e.first.Count) <= count/snapshotsPerQuery {
 		return written, err
 	}
 	written.hashes = make([]keyHash, 0, e.first.Count)

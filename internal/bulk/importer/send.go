@@ -12,7 +12,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
-	"github.com/usher-audiences/usher/internal/pause"
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 // The record of an unfinished import, in the definitions bucket.
@@ -164,7 +164,7 @@ func (s *sending) throttle(ctx context.Context, events int) error {
 		if earliest := time.Now().Add(-burst); s.due.Before(earliest) {
 			s.due = earliest
 		}
-		if err := pause.For(ctx, time.Until(s.due)); err != nil {
+		if err := retry.Sleep(ctx, time.Until(s.due)); err != nil {
 			return err
 		}
 		s.due = s.due.Add(time.Duration(events) * time.Second / time.Duration(s.Rate))
@@ -175,10 +175,10 @@ func (s *sending) throttle(ctx context.Context, events int) error {
 		if err != nil {
 			return fmt.Errorf("check the nodes' backlog: %w", err)
 		}
-		backlog := status.Total.Lag + uint64(status.Total.Held) //nolint:gosec // a count
+		backlog := status.Total.Lag + uint64(status.Total.Held)
 		if !s.busy(backlog, time.Since(asked)) || pauses == pausesMax {
 			s.polled = time.Now()
-		} else if err := pause.For(ctx, pollEvery); err != nil {
+		} else if err := retry.Sleep(ctx, pollEvery); err != nil {
 			return err
 		}
 	}
@@ -226,7 +226,7 @@ func (s *sending) awaitNodes(ctx context.Context) error {
 				return nil
 			}
 		}
-		if err := pause.For(ctx, pollEvery); err != nil {
+		if err := retry.Sleep(ctx, pollEvery); err != nil {
 			return err
 		}
 	}

@@ -45,7 +45,7 @@ func hash(at int64, texts ...string) uint64 {
 		_, _ = h.Write([]byte(text)) // does not fail
 		_, _ = h.Write([]byte{0})
 	}
-	x := (h.Sum64() ^ uint64(at)) * 0x9e3779b97f4a7c15 //nolint:gosec // only bits
+	x := (h.Sum64() ^ uint64(at)) * 0x9e3779b97f4a7c15
 	return (x ^ x>>32) * 0x9e3779b97f4a7c15
 }
 

@@ -165,7 +165,7 @@ func syncTree(dir string) error {
 		if e.IsDir() {
 			return syncDirectory(path)
 		}
-		f, err := os.OpenFile(path, os.O_WRONLY, 0) //nolint:gosec // a tree that this process wrote
+		f, err := os.OpenFile(path, os.O_WRONLY, 0)
 		if err != nil {
 			return err
 		}

@@ -63,7 +63,7 @@ var (
 
 // NewLoad returns the load of a seed.
 func NewLoad(seed uint64, users int) *Load {
-	l := &Load{random: rand.New(rand.NewPCG(seed, 0)), users: make([]visitor, users)} //nolint:gosec // a seed is meant to repeat
+	l := &Load{random: rand.New(rand.NewPCG(seed, 0)), users: make([]visitor, users)}
 	for i := range l.users {
 		id := fmt.Sprintf("visitor-%06d", i)
 		token, err := subject.Encode(id)

@@ -46,7 +46,7 @@ func Explain(q *Question) (*membership.Explanation, error) {
 			return nil
 		}
 		if ev := d.Event(); ev != nil {
-			events[uint64(number)] = membership.ExplainedEvent{Name: strings.Clone(ev.Name), MessageID: strings.Clone(ev.MessageID)} //nolint:gosec // counted from 1
+			events[uint64(number)] = membership.ExplainedEvent{Name: strings.Clone(ev.Name), MessageID: strings.Clone(ev.MessageID)}
 		}
 		return run.Take(d)
 	})

@@ -151,7 +151,7 @@ func (b *batch) line(i int) string {
 
 // place is that of a line in the log.
 func (b *batch) place(i int) membership.Position {
-	return membership.Position{At: b.decoded[i].Pass(0), Seq: uint64(b.lines[i].number)} //nolint:gosec // counted from 1
+	return membership.Position{At: b.decoded[i].Pass(0), Seq: uint64(b.lines[i].number)}
 }
 
 // onEachCore runs f for all of 0 to n-1 and waits for them.

@@ -33,7 +33,7 @@ func TestPeopleOnAnyCores(t *testing.T) {
 	t.Parallel()
 	merged := 0
 	for seed := range uint64(30) {
-		log := signInLog(rand.New(rand.NewPCG(seed, 5))) //nolint:gosec // a seed is meant to repeat
+		log := signInLog(rand.New(rand.NewPCG(seed, 5)))
 		want := simulatedOn(t, 1, log)
 		merged += strings.Count(want, `"cause":"merge"`)
 		for _, cores := range []int{2, 5} {

@@ -49,7 +49,7 @@ func (t *Trial) Read(source *eventlog.Reader) error {
 		var m dryrun.Message
 		if err == nil {
 			m, err = dryrun.ReadLine(line, t.set.Placeholders())
-			m.Seq = uint64(lines.Number()) //nolint:gosec // counted from 1
+			m.Seq = uint64(lines.Number())
 		}
 		if err == nil {
 			err = t.take(m)

@@ -93,7 +93,7 @@ goal: {event: Order Completed, within: 7d, sum: total}`, seed))[0]
 	if err != nil {
 		t.Fatal(err)
 	}
-	random, collected := rand.New(rand.NewPCG(uint64(seed), 1)), newCollector(d) //nolint:gosec // seeded on purpose
+	random, collected := rand.New(rand.NewPCG(uint64(seed), 1)), newCollector(d)
 	for person := range campaignPeople {
 		treated, seq := 0.0, uint64(0)
 		run := dryrun.New(set, session.Config{Forget: audience.Millis(expiry)}, func(*membership.Published) { treated = 1 })

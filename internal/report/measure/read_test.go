@@ -71,7 +71,7 @@ func (s *store) snapshot(key string, events ...string) []byte {
 		body := fmt.Appendf(nil, `{"userId":%q,"event":%q,"messageId":"m%d","properties":{"total":50}}`, key, name, i)
 		e, err := s.set.DecodeEvent(body, membership.JSON)
 		if err == nil {
-			_, err = user.Step(s.ev, rules.Input{Kind: rules.EventInput, At: at + int64(i)*60_000, Seq: uint64(i + 1), Event: e}) //nolint:gosec // an index
+			_, err = user.Step(s.ev, rules.Input{Kind: rules.EventInput, At: at + int64(i)*60_000, Seq: uint64(i + 1), Event: e})
 		}
 		if err != nil {
 			s.tb.Error(err)

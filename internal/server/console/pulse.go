@@ -261,7 +261,7 @@ func (p *pulse) tellSizes(c counts, moved func(membership.AudienceKey) (entered,
 
 func sizeOf(key membership.AudienceKey, c counts, moved func(membership.AudienceKey) (entered, exited uint64)) size {
 	entered, exited := moved(key)
-	return size{uint64(max(0, c[key].Members)), entered, exited} //nolint:gosec // not negative
+	return size{uint64(max(0, c[key].Members)), entered, exited}
 }
 
 // tellCurves tells how the audiences were over time, if there is something new of it.

@@ -44,7 +44,7 @@ func TestRecipes(t *testing.T) {
 		t.Fatal(err)
 	}
 	if *rewrite {
-		if err := os.WriteFile("recipes.json", written.Bytes(), 0o644); err != nil { //nolint:gosec // everybody may read it
+		if err := os.WriteFile("recipes.json", written.Bytes(), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}

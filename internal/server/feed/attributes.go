@@ -134,7 +134,7 @@ func (h *hub) accept(s *stream, a *snapshot) {
 
 // pause returns the backoff with jitter, which spreads the polls of streams that began together.
 func (p *polling) pause() time.Duration {
-	return p.backoff - rand.N(p.backoff/4) //nolint:gosec // jitter
+	return p.backoff - rand.N(p.backoff/4)
 }
 
 // pollNow polls for a stream at once, and then with growing pauses: partitions activate a

@@ -211,7 +211,7 @@ func (h *handler) publish(id uint64, expires time.Time) {
 		}
 		if err == nil {
 			m := &h.messages[at.index]
-			reply := replySubject(h.inbox, id*batchMessagesMax+uint64(at.index)) //nolint:gosec // not negative
+			reply := replySubject(h.inbox, id*batchMessagesMax+uint64(at.index))
 			code, err = codeUnavailable, h.nc.PublishMsg(&nats.Msg{Subject: h.logs[at.partition], Reply: reply, Header: m.Header, Data: m.Payload})
 		}
 		if err != nil {
@@ -285,7 +285,7 @@ func (r *Receiver) complete(id uint64, c *receipt) {
 	c.timer.Stop()
 	delete(r.receipts, id)
 	r.unacknowledged -= len(c.settled)
-	r.stored.Add(uint64(c.result.Stored)) //nolint:gosec // not negative
+	r.stored.Add(uint64(c.result.Stored))
 	for _, f := range c.result.Failed {
 		slices.Sort(f.Indexes)
 	}

@@ -1,4 +1,4 @@
-package pause_test
+package retry_test
 
 import (
 	"context"
@@ -7,10 +7,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/usher-audiences/usher/internal/pause"
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
-func TestFor(t *testing.T) {
+func TestSleep(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		cause := errors.New("stopped")
@@ -21,9 +21,18 @@ func TestFor(t *testing.T) {
 			d, elapsed time.Duration
 			want       error
 		}{{-1, 0, nil}, {time.Second, time.Second, nil}, {time.Hour, time.Minute, cause}, {0, time.Minute, cause}} {
-			if err := pause.For(ctx, step.d); !errors.Is(err, step.want) || time.Since(start) != step.elapsed {
+			if err := retry.Sleep(ctx, step.d); !errors.Is(err, step.want) || time.Since(start) != step.elapsed {
 				t.Errorf("%+v: got %v after %v", step, err, time.Since(start))
 			}
 		}
 	})
+}
+
+func TestBackoff(t *testing.T) {
+	t.Parallel()
+	for n, want := range map[int]time.Duration{-1: 10, 0: 10, 1: 20, 3: 80, 4: 100, 63: 100, 1000: 100} {
+		if got := retry.Backoff(n, 10, 100); got != want {
+			t.Errorf("retry %d: got %d, want %d", n, got, want)
+		}
+	}
 }

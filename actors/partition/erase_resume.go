@@ -46,6 +46,7 @@ func (m *Machine) resumeInherited(e *entry) {
 	hash := m.list.hash(e.key)
 	if at, ok := m.inherited[hash]; ok {
 		delete(m.inherited, hash)
+		at.revision = max(at.revision, e.createdUnder) // a new entry holds no earlier change of rules
 		m.resume(e, &erasure{key: e.key, at: at})
 	}
 }

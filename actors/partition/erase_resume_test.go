@@ -55,3 +55,26 @@ func TestResumedErasureKeepsLaterBackfill(t *testing.T) {
 		})
 	}
 }
+
+// TestInheritedErasureKeepsLaterRules meets a key after a change of rules that followed another
+// owner's erasure of it. The key restarts under the changed rules.
+func TestInheritedErasureKeepsLaterRules(t *testing.T) {
+	const key = "u"
+	set, err := rules.Compile(2, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := New(Config{Partitions: 1})
+	m.list = NewErasureList([][]byte{[]byte("secret")}, nil)
+	record := &ErasureRecord{Erase: []RecordedErasure{{m.list.hash(key), Place{m.life + 1, 1}}}}
+	m.recordRead(record, &flight{at: mark{seq: 5, logTime: 5000, revision: 1}})
+	m.rules, m.ruleSets[2] = set, set
+	m.deliver(key, rules.Input{Kind: rules.EventInput, At: 7000, Seq: 7}, &flight{})
+	m.keys[key].phase = erasing
+	m.onErased(Erased{Key: key})
+	m.out = nil
+	m.onSnapshotRead(SnapshotRead{Key: key})
+	if !slices.ContainsFunc(m.out, func(e Effect) bool { a, ok := e.(Activate); return ok && a.Rules == set }) {
+		t.Errorf("got %+v, want an activation under revision 2", m.out)
+	}
+}

@@ -1,6 +1,6 @@
 # Settings of golangci-lint v2; the version is pinned in the Makefile.
-# The walls between packages and purity are checked by
-# layers_test.go and style_test.go, not here.
+# Imports and purity are checked by
+# internal/testutil/repo, not here.
 version: "2"
 
 run:

@@ -1,4 +1,4 @@
-package usher_test
+package repo
 
 import (
 	"go/parser"
@@ -8,14 +8,14 @@ import (
 	"testing"
 )
 
-// breach is a file that breaks one rule, or one that comes close.
+// breach is a file that breaks one rule, or nearly does.
 type breach struct {
 	name, file, body string
 	want             string // part of the one breach; "" for none
 }
 
 // TestBreachesAreFound gives the checks of this package files that break one
-// rule each, so that a check that has gone blind is noticed.
+// rule each, so that a check that no longer works is noticed.
 func TestBreachesAreFound(t *testing.T) {
 	for _, tt := range slices.Concat(importCases(), styleCases()) {
 		t.Run(tt.name, func(t *testing.T) {
@@ -39,21 +39,22 @@ func TestBreachesAreFound(t *testing.T) {
 func importCases() []breach {
 	return []breach{
 		{"down", "actors/session/a.go", `import _ "` + module + `/rules"`, ""},
-		{"up", "rules/a.go", `import _ "` + module + `/actors"`, "points up or sideways"},
+		{"up", "rules/a.go", `import _ "` + module + `/actors/session"`, "points up or sideways"},
+		{"pure with an adapter", "actors/dryrun/a.go", `import _ "` + module + `/internal/wire/ingest"`, "imports the impure"},
 		{"sideways", "actors/a.go", `import _ "` + module + `/bus"`, "points up or sideways"},
-		{"sideways in a test", "actors/a_test.go", `import _ "` + module + `/bus"`, "points up or sideways"},
+		{"sideways in a test", "actors/a_test.go", `import _ "` + module + `/bus"`, ""},
 		{"a bus for tests", "actors/a_test.go", `import _ "` + module + `/bus/memory"`, ""},
 		{"a bus for tests elsewhere", "actors/a.go", `import _ "` + module + `/bus/memory"`, "is no test"},
 		{"the root package", "bus/a.go", `import _ "` + module + `"`, "points up or sideways"},
 		{"own package in a test", "bus/a_test.go", `import _ "` + module + `/bus"`, ""},
 		{"below bus", "bus/memory/a.go", `import _ "` + module + `/bus/subject"`, ""},
 		{"program uses SDK", "cmd/usher/a.go", `import _ "` + module + `"`, ""},
-		{"program uses tests", "cmd/usher/a.go", `import _ "` + module + `/e2e/audit"`, "points up or sideways"},
+		{"program uses tests", "cmd/usher/a.go", `import _ "` + module + `/e2e/audit"`, "is no test"},
 		{"SDK uses adapter", "a.go", `import _ "` + module + `/bus"`, "points up or sideways"},
-		{"no row", "helpers/a.go", ``, "has no row"},
+		{"no group", "helpers/a.go", ``, "belongs to no group"},
 		{"program uses internal", "cmd/usher/a.go", `import _ "` + module + `/internal/control/auth"`, ""},
-		{"program uses what its row lacks", "cmd/usher/a.go", `import _ "` + module + `/internal/a"`, "points up or sideways"},
-		{"internal without a row", "internal/a/a.go", ``, "has no row"},
+		{"internal uses the program", "internal/ops/a/a.go", `import _ "` + module + `/cmd/usher/web"`, "points up or sideways"},
+		{"internal without a group", "internal/a/a.go", ``, "belongs to no group"},
 		{"actor library in bus", "bus/a.go", `import _ "` + protoactor + `/actor"`, "outside actors and cluster"},
 		{"actor library in e2e", "e2e/a_test.go", `import _ "` + protoactor + `/actor"`, "outside actors and cluster"},
 		{"actor library in cluster", "cluster/a.go", `import _ "` + protoactor + `/cluster"`, ""},
@@ -68,8 +69,6 @@ func importCases() []breach {
 		{"SDK carries traces", "a.go", `import _ "` + propagation + `"`, ""},
 		{"SDK makes spans", "a.go", `import _ "` + otel + `/trace"`, "below the program"},
 		{"definitions with evaluation", "rules/audience/a.go", `import _ "` + module + `/rules"`, "points up or sideways"},
-		{"auditor with evaluation", "e2e/audit/a.go", `import _ "` + module + `/rules"`, "points up or sideways"},
-		{"SDK with definitions", "a.go", `import _ "` + module + `/rules/audience"`, "points up or sideways"},
 		{"pure with YAML", "rules/audience/a.go", `import _ "go.yaml.in/yaml/v4"`, ""},
 		{"pure with CEL", "rules/a.go", `import _ "cel.dev/cel-go/cel"`, ""},
 		{"pure with YAML elsewhere", "actors/session/a.go", `import _ "go.yaml.in/yaml/v4"`, "not allowed to import"},

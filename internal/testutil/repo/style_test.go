@@ -1,4 +1,4 @@
-package usher_test
+package repo
 
 import (
 	"fmt"
@@ -20,7 +20,7 @@ func clockFunctions() []string {
 	return []string{"Local", "LoadLocation", "Now", "Since", "Until", "After", "AfterFunc", "Sleep", "Tick", "NewTimer", "NewTicker"}
 }
 
-// TestStyle checks what CONTRIBUTING.md states and a machine can see.
+// TestStyle checks the rules of CONTRIBUTING.md that a program can check.
 func TestStyle(t *testing.T) {
 	for _, s := range tree(t) {
 		for _, breach := range slices.Concat(lengthBreaches(s), purityBreaches(s), testBreaches(s)) {
@@ -54,8 +54,7 @@ func lengthBreaches(s source) []string {
 	return breaches
 }
 
-// purityBreaches looks in pure packages for what no import shows: reading the
-// clock, and concurrency.
+// purityBreaches finds clock reads and concurrency in pure packages. Imports show neither.
 func purityBreaches(s source) []string {
 	if _, ok := pure()[s.dir()]; !ok || s.isTest() {
 		return nil
@@ -63,7 +62,7 @@ func purityBreaches(s source) []string {
 	var breaches []string
 	clock, dot := localName(s.file, "time")
 	if dot {
-		breaches = append(breaches, s.name+" imports time with a dot, so that nobody sees a clock being read")
+		breaches = append(breaches, s.name+" imports time with a dot, which hides clock reads")
 	}
 	ast.Inspect(s.file, func(n ast.Node) bool {
 		found := ""
@@ -113,7 +112,7 @@ func testBreaches(s source) []string {
 	return breaches
 }
 
-// localName returns what a file calls an imported package, "" if it does not
+// localName returns a file's name for an imported package, "" if it does not
 // import it, and whether it imports it with a dot.
 func localName(file *ast.File, pkg string) (name string, dot bool) {
 	for _, spec := range file.Imports {

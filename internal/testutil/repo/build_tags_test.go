@@ -1,4 +1,4 @@
-package usher_test
+package repo
 
 import (
 	"go/build/constraint"

@@ -1,4 +1,4 @@
-package usher_test
+package repo
 
 import (
 	"io/fs"
@@ -55,7 +55,7 @@ func TestLinks(t *testing.T) {
 		t.Fatal(err)
 	}
 	if pages == 0 {
-		t.Error("found no page: the test must run at the repository's root")
+		t.Error("found no page")
 	}
 }
 

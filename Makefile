@@ -13,6 +13,7 @@ export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
 export GO
 
 # What the longer targets take from the command line.
+BASE ?= HEAD
 SEEDS ?= 100
 CASES ?= 10000
 RACE ?=
@@ -38,6 +39,9 @@ race race-build: export CGO_ENABLED := 1
 WEB := internal/server/web
 TEST := .ci/go-test
 LANES := .ci/lanes
+# The linter's cache holds absolute paths, which -trimpath leaves out of its keys. If
+# clones shared it, nolint comments would be looked up in another clone's files.
+LINT := GOLANGCI_LINT_CACHE=$(CURDIR)/bin/lint-cache $(GOLANGCI) run
 
 # Package lists. Those of e2e start real programs, except for sim and audit.
 UNIT = $(shell $(GO) list ./... | grep -v '/e2e\(/\|$$\)')
@@ -63,6 +67,13 @@ build: ## build bin/usher: static, without symbols for a debugger
 .PHONY: test
 test: ## unit tests, simulation, differential test, README test and a kill test; needs only Go
 	@$(LANES) 'fmt-check build' 'unit smoke | idle: sim'
+
+.PHONY: check
+check: fmt-check $(GOLANGCI) ## lint and test the packages that differ from BASE=HEAD, and their dependents
+	@packages=$$(.ci/changed $(BASE)); \
+	$(LINT) $$packages; \
+	$(TEST) $$(grep -vE '^\./e2e(/|$$)' <<<"$$packages") -- -p 3 -parallel 8; \
+	if grep -qx ./e2e/sim <<<"$$packages"; then $(MAKE) --no-print-directory sim SEEDS=20; fi
 
 # Each line is a stage that pairs suites that mostly wait with work that needs CPU.
 # web-check rewrites files that Go embeds, so nothing compiles beside it.
@@ -96,11 +107,9 @@ smoke: ## the README's commands and one kill test, with the real binary
 
 # Steps of `make test-all`.
 
-# The linter's cache holds absolute paths, which -trimpath leaves out of its keys. If
-# clones shared it, nolint comments would be looked up in another clone's files.
 .PHONY: lint
 lint: $(GOLANGCI) ## golangci-lint at the pinned version; includes go vet and files behind build tags
-	GOLANGCI_LINT_CACHE=$(CURDIR)/bin/lint-cache $(GOLANGCI) run ./...
+	$(LINT) ./...
 
 .PHONY: properties
 properties: ## property tests of the evaluator, and that the simulation detects each broken protocol rule

@@ -1,9 +1,11 @@
 package rules
 
 import (
+	"math"
 	"slices"
 	"strconv"
 
+	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -45,3 +47,53 @@ func (e *Evaluator) ExpiresAt(c *Change) int64 {
 // atLeast is a count of which only a lower bound was kept, because more would
 // not matter.
 func atLeast(n int) string { return strconv.Itoa(n) + "+" }
+
+// shortOf says what an observed value lacks to satisfy the operators, if that can be
+// told in a few words. Step is how far apart two counts are, and 0 for numbers
+// that are no counts.
+func shortOf(observed any, ops []audience.Operator, step float64) string {
+	if observed == nil {
+		return "it is not set"
+	}
+	n, ok := observed.(float64)
+	if i, whole := observed.(int); whole {
+		n, ok = float64(i), true
+	}
+	if !ok {
+		return ""
+	}
+	for _, o := range ops {
+		if text := shortfall(n, o, step); text != "" {
+			return text
+		}
+	}
+	return ""
+}
+
+func shortfall(n float64, o audience.Operator, step float64) string {
+	bound, ok := o.Operand.(float64)
+	if list, between := o.Operand.([]any); between && o.Op == audience.OpBetween {
+		if bound, ok = list[0].(float64); ok && n >= bound {
+			bound, ok = list[1].(float64)
+		}
+	}
+	if !ok {
+		return ""
+	}
+	number := func(x float64) string { return strconv.FormatFloat(math.Abs(x), 'f', -1, 64) }
+	switch {
+	case o.Op == audience.OpGt && n <= bound && step > 0:
+		return number(math.Floor(bound)+step-n) + " more"
+	case o.Op == audience.OpGt && n <= bound:
+		return "over " + number(bound-n) + " more"
+	case o.Op == audience.OpGte && n < bound && step > 0:
+		return number(math.Ceil(bound)-n) + " more"
+	case (o.Op == audience.OpGte || o.Op == audience.OpEq || o.Op == audience.OpBetween) && n < bound:
+		return number(bound-n) + " more"
+	case (o.Op == audience.OpLte || o.Op == audience.OpEq || o.Op == audience.OpBetween) && n > bound:
+		return number(n-bound) + " too many"
+	case o.Op == audience.OpLt && n >= bound && step > 0:
+		return number(n-math.Ceil(bound)+step) + " too many"
+	}
+	return ""
+}

@@ -1,6 +1,16 @@
 package rules
 
-import "github.com/usher-audiences/usher/rules/audience"
+import (
+	"slices"
+	"strings"
+
+	"cel.dev/cel-go/cel"
+	"cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/common/operators"
+	"cel.dev/cel-go/common/types"
+
+	"github.com/usher-audiences/usher/rules/audience"
+)
 
 // Judge is [audience.Judge], with values compared and CEL read as this package
 // does when it evaluates.
@@ -21,4 +31,116 @@ func (m *judgeMeaning) Test(c *audience.Comparison) func(any) bool {
 
 func (m *judgeMeaning) Expression(text string) audience.Expression {
 	return m.cel.expression(text).Expression
+}
+
+// celExpression is what there is to say of a CEL expression apart from any
+// event.
+type celExpression struct {
+	audience.Expression
+	test  *celTest // nil: it does not compile
+	paths []string // that it reads: properties.a.b
+}
+
+// celJudge judges expressions, each text once.
+type celJudge struct {
+	compiler celCompiler
+	known    map[string]*celExpression
+}
+
+func (j *celJudge) expression(text string) *celExpression {
+	if known := j.known[text]; known != nil {
+		return known
+	}
+	if j.known == nil {
+		j.known = make(map[string]*celExpression)
+	}
+	x := &celExpression{Expression: celOpen()}
+	j.known[text] = x
+	checked, refused := j.compiler.check(text)
+	if refused != nil {
+		return x // for Compile to refuse
+	}
+	x.paths = celPaths(checked.NativeRep().Expr())
+	if x.test, _ = j.compiler.test(text); x.test != nil { // a formula need not be boolean
+		x.Expression = j.chance(checked)
+	}
+	x.Mixed = celMixed(checked.NativeRep())
+	return x
+}
+
+// celOpen is what may be true and may be false.
+func celOpen() audience.Expression { return audience.Expression{MayHold: true, MayFail: true} }
+
+// chance evaluates the expression of an event of which nothing is known: what
+// then comes out is the same for all events.
+func (j *celJudge) chance(checked *cel.Ast) audience.Expression {
+	program, err := j.compiler.env.Program(checked, cel.EvalOptions(cel.OptPartialEval), cel.CostLimit(audience.CELCostMax))
+	if err != nil {
+		return celOpen()
+	}
+	var unknown []*cel.AttributePatternType
+	for _, name := range []string{"properties", "context", "traits", "event"} {
+		unknown = append(unknown, cel.AttributePattern(name))
+	}
+	vars, err := cel.PartialVars(map[string]any{}, unknown...)
+	if err != nil {
+		return celOpen()
+	}
+	out, _, err := program.Eval(vars)
+	switch {
+	case err == nil && out == types.True:
+		return audience.Expression{MayHold: true}
+	case err == nil && types.IsUnknown(out):
+		return celOpen()
+	}
+	return audience.Expression{MayFail: true} // false, or an error whatever comes
+}
+
+// celMixed returns a path that is added to a whole number, or the like: the
+// event's numbers are doubles, for which CEL has no such operation.
+func celMixed(checked *ast.AST) (path string) {
+	arithmetic := []string{operators.Add, operators.Subtract, operators.Multiply, operators.Divide, operators.Modulo}
+	ast.PostOrderVisit(checked.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
+		if e.Kind() != ast.CallKind || !slices.Contains(arithmetic, e.AsCall().FunctionName()) {
+			return
+		}
+		args := e.AsCall().Args()
+		for i, whole := range args {
+			found, ok := celPath(args[len(args)-1-i])
+			if ok && checked.GetType(whole.ID()).IsExactType(types.IntType) {
+				path = found
+			}
+		}
+	}))
+	return path
+}
+
+// celPaths returns the members of the event's objects that an expression
+// reads, sorted.
+func celPaths(root ast.Expr) []string {
+	var out []string
+	ast.PostOrderVisit(root, ast.NewExprVisitor(func(e ast.Expr) {
+		if path, ok := celPath(e); ok && strings.Contains(path, ".") && !slices.Contains(out, path) {
+			out = append(out, path)
+		}
+	}))
+	slices.Sort(out)
+	// Of a.b.c the visit found a.b, too.
+	return slices.DeleteFunc(out, func(path string) bool {
+		return slices.ContainsFunc(out, func(longer string) bool { return strings.HasPrefix(longer, path+".") })
+	})
+}
+
+// celPath returns the path that an expression is, if it is one of plain names.
+func celPath(e ast.Expr) (string, bool) {
+	switch e.Kind() {
+	case ast.IdentKind:
+		name := e.AsIdent()
+		return name, name == "properties" || name == "context" || name == "traits"
+	case ast.SelectKind:
+		s := e.AsSelect()
+		path, ok := celPath(s.Operand())
+		return path + "." + s.FieldName(), ok && !s.IsTestOnly()
+	}
+	return "", false
 }

@@ -12,41 +12,41 @@ import (
 // NATS message.
 const ProfileMax = 512 << 10
 
-// computing is the evaluator's scratch memory for values.
-type computing struct {
-	serverTraits  bool                    // see Traits.carried
-	publicTouched bool                    // see PublicTouched
-	formulas      map[*expression]yielded // results within one compute; inputs may be shared
+// valueScratch is the evaluator's scratch memory for values.
+type valueScratch struct {
+	serverTraits  bool                        // see Traits.carried
+	publicTouched bool                        // see PublicTouched
+	formulas      map[*expression]valueResult // results within one compute; inputs may be shared
 	encoded       []byte
 	fields        []sizedField
 }
 
 // compute returns a value at e.now.
-func (e *Evaluator) compute(x *expression, serverTraits bool) yielded {
-	clear(e.computing.formulas)
-	e.computing.serverTraits = serverTraits
+func (e *Evaluator) compute(x *expression, serverTraits bool) valueResult {
+	clear(e.valueScratch.formulas)
+	e.valueScratch.serverTraits = serverTraits
 	return e.evaluate(x)
 }
 
-func (e *Evaluator) evaluate(x *expression) yielded {
+func (e *Evaluator) evaluate(x *expression) valueResult {
 	switch {
 	case x.draft != nil:
 		cond := &e.set.conds[x.source]
-		y := cond.leaf.(yieldingLeaf).yield(e, x.source)
+		y := cond.leaf.(valueSourceLeaf).yield(e, x.source)
 		if cond.scoped {
-			y.next = min(y.next, e.visitEnd())
+			y.next = min(y.next, e.sessionEnd())
 		}
 		return y
 	case x.program == nil:
 		return e.evaluate(x.inputs[0].value)
 	}
-	y, known := e.computing.formulas[x]
+	y, known := e.valueScratch.formulas[x]
 	if !known {
 		y = e.formula(x)
-		if e.computing.formulas == nil {
-			e.computing.formulas = make(map[*expression]yielded)
+		if e.valueScratch.formulas == nil {
+			e.valueScratch.formulas = make(map[*expression]valueResult)
 		}
-		e.computing.formulas[x] = y
+		e.valueScratch.formulas[x] = y
 	}
 	return y
 }
@@ -56,7 +56,7 @@ func (e *Evaluator) evaluate(x *expression) yielded {
 func (e *Evaluator) settleValues() {
 	for _, c := range e.touched { // appended readers are no sources
 		if use := e.set.conds[c].value; use != nil {
-			e.computing.publicTouched = e.computing.publicTouched || use.public
+			e.valueScratch.publicTouched = e.valueScratch.publicTouched || use.public
 			e.touchAll(use.readers)
 		}
 	}
@@ -67,7 +67,7 @@ func (e *Evaluator) settleValues() {
 			continue
 		}
 		e.isTouched[c] = false
-		if i, ok := st.search(c); ok && st.records[i].n == 0 && !st.records[i].lost {
+		if i, ok := st.search(c); ok && st.records[i].n == 0 && !st.records[i].truncated {
 			st.records = slices.Delete(st.records, i, i+1)
 		}
 	}
@@ -82,7 +82,7 @@ func (e *Evaluator) touchAll(conds []condIndex) {
 
 // PublicTouched reports whether the step since [Evaluator.Begin] may have changed a public
 // attribute.
-func (e *Evaluator) PublicTouched() bool { return e.computing.publicTouched }
+func (e *Evaluator) PublicTouched() bool { return e.valueScratch.publicTouched }
 
 // Carry puts the audience's carried fields into the transition of a change. Call it before
 // the state moves on.
@@ -123,7 +123,7 @@ func (e *Evaluator) Attributes(publicOnly bool) membership.Attributes {
 // AppendPublic is [Evaluator.Attributes] of the public ones, but appends their values as a JSON
 // object. It runs for most events, so it builds no map, and encodes a large value only once.
 func (e *Evaluator) AppendPublic(dst []byte) ([]byte, membership.Attributes) {
-	out, fields, from := collected{next: membership.Never}, e.computing.fields[:0], len(dst)
+	out, fields, from := collected{next: membership.Never}, e.valueScratch.fields[:0], len(dst)
 	for _, a := range e.set.attributes() {
 		if !a.public {
 			continue
@@ -138,7 +138,7 @@ func (e *Evaluator) AppendPublic(dst []byte) ([]byte, membership.Attributes) {
 		f.to = len(dst)
 		fields = append(fields, f)
 	}
-	e.computing.fields = fields
+	e.valueScratch.fields = fields
 	attributes := e.attributesOf(&out)
 	if attributes.Omitted = surplus(fields, membership.DataMax); attributes.Omitted != nil {
 		all := dst
@@ -173,14 +173,14 @@ type collected struct {
 }
 
 // note takes all of a field but its value.
-func (c *collected) note(name string, y yielded) {
+func (c *collected) note(name string, y valueResult) {
 	c.next = min(c.next, y.next)
 	if y.inexact {
 		c.inexact = append(c.inexact, name)
 	}
 }
 
-func (c *collected) add(name string, y yielded) {
+func (c *collected) add(name string, y valueResult) {
 	if c.note(name, y); y.value == nil {
 		return
 	}
@@ -201,8 +201,8 @@ type sizedField struct {
 func (e *Evaluator) fit(values membership.Values, limit int) (omitted []string) {
 	fields := make([]sizedField, 0, 16)
 	for name, v := range values { // surplus sorts them
-		e.computing.encoded = membership.AppendValue(e.computing.encoded[:0], v)
-		fields = append(fields, sizedField{name: name, size: len(e.computing.encoded)})
+		e.valueScratch.encoded = membership.AppendValue(e.valueScratch.encoded[:0], v)
+		fields = append(fields, sizedField{name: name, size: len(e.valueScratch.encoded)})
 	}
 	omitted = surplus(fields, limit)
 	for _, name := range omitted {

@@ -30,7 +30,7 @@ func (e *Evaluator) Watch() (all []Watched) {
 	}
 	for _, rec := range e.state.members {
 		a := e.set.decisions[rec.decision].audience
-		if a.Definition == nil || len(a.Carry) == 0 || !rec.shown() {
+		if a.Definition == nil || len(a.Carry) == 0 || !rec.visible() {
 			continue
 		}
 		if values, watched := e.watchedValues(a.Audience); watched {
@@ -66,7 +66,7 @@ func (e *Evaluator) CarryWatched(t *membership.Transition, w *Watched) {
 	var out collected
 	for _, f := range e.set.values.carry[t.Audience] {
 		if f.OnChange {
-			out.add(f.Name, yielded{value: w.Values[f.Name]})
+			out.add(f.Name, valueResult{value: w.Values[f.Name]})
 		} else if f.OnExit {
 			out.add(f.Name, e.compute(f.value, !f.FromPages))
 		}

@@ -38,13 +38,13 @@ type carriedField struct {
 
 // expression is a compiled value: a source, another attribute, or a formula over attributes.
 type expression struct {
-	draft   *draft    // of a source; only its id is used after compiling
-	source  condIndex // valid if draft is not nil
-	inputs  []*attribute
-	program cel.Program  // of a formula
-	parts   *formulaPart // the same for large inputs; nil if that cannot be planned
-	result  *cel.Type    // how formulas see the value
-	meaning uint64       // equal for expressions that compute the same
+	draft       *draft    // of a source; only its id is used after compiling
+	source      condIndex // valid if draft is not nil
+	inputs      []*attribute
+	program     cel.Program  // of a formula
+	parts       *formulaPart // the same for large inputs; nil if that cannot be planned
+	result      *cel.Type    // how formulas see the value
+	fingerprint uint64       // equal for expressions that compute the same
 }
 
 // valueUse says who depends on a value source.
@@ -115,18 +115,18 @@ func (c *compiler) expression(v *audience.Value) *expression {
 	case *audience.AttributeRef:
 		a := c.attribute(of.Path) // CheckSet has found it
 		named := c.resolve(a, v.Place)
-		return &expression{inputs: []*attribute{a}, result: named.result, meaning: named.meaning}
+		return &expression{inputs: []*attribute{a}, result: named.result, fingerprint: named.fingerprint}
 	}
 	d := c.leaf(v).draft
-	x := &expression{draft: d, result: cel.DynType, meaning: d.id}
+	x := &expression{draft: d, result: cel.DynType, fingerprint: d.id}
 	if l, ok := d.leaf.(*aggregateValue); ok && !l.whole() && !l.recent {
 		x.result = cel.NullableType(cel.DoubleType)
 	}
 	return x
 }
 
-// tieValues connects value sources to their users, once conditions are numbered.
-func (c *compiler) tieValues() {
+// linkValues connects value sources to their users, once conditions are numbered.
+func (c *compiler) linkValues() {
 	rs, vs := c.rs, c.rs.values
 	if vs == nil {
 		return

@@ -22,16 +22,16 @@ func (c *compiler) formulaExpression(v *audience.Value) *expression {
 		c.formulaEnv = newBaseCELEnv()
 	}
 	x := &expression{result: cel.DynType}
-	meaning := v.Formula
+	fingerprint := v.Formula
 	var variables []cel.EnvOption
 	for _, name := range identifiers(c.formulaEnv, v.Formula) {
 		if a := c.attribute(name); a != nil {
 			input := c.resolve(a, v.Place)
 			x.inputs, variables = append(x.inputs, a), append(variables, cel.Variable(name, input.result))
-			meaning += fmt.Sprintf(" %x", input.meaning)
+			fingerprint += fmt.Sprintf(" %x", input.fingerprint)
 		}
 	}
-	x.meaning = textID(meaning)
+	x.fingerprint = textID(fingerprint)
 	env, err := c.formulaEnv.Extend(variables...)
 	if err != nil {
 		c.refuse(v.Place, "formula: %v", err)
@@ -129,21 +129,21 @@ func (c *compiler) formulaDiagnostic(d audience.Diagnostic, v *audience.Value) a
 
 // formula evaluates a formula. A missing attribute is null; an error gives a missing value,
 // which is inexact if a limit caused it.
-func (e *Evaluator) formula(x *expression) yielded {
-	y := yielded{next: membership.Never}
+func (e *Evaluator) formula(x *expression) valueResult {
+	y := valueResult{next: membership.Never}
 	inputs := make([]any, 0, 8)
 	for _, a := range x.inputs {
 		input := e.evaluate(a.value)
 		inputs = append(inputs, input.value)
 		y.inexact, y.next = y.inexact || input.inexact, min(y.next, input.next)
 	}
-	result := e.memoized(x, inputs, func() yielded { return x.run(e, inputs) })
+	result := e.memoized(x, inputs, func() valueResult { return x.run(e, inputs) })
 	y.value, y.inexact = result.value, y.inexact || result.inexact
 	return y
 }
 
 // run evaluates a formula on the values of its inputs.
-func (x *expression) run(e *Evaluator, inputs []any) yielded {
+func (x *expression) run(e *Evaluator, inputs []any) valueResult {
 	variables := make(map[string]any, len(inputs))
 	for i, a := range x.inputs {
 		variables[a.name] = inputs[i]
@@ -155,12 +155,12 @@ func (x *expression) run(e *Evaluator, inputs []any) yielded {
 	}
 	out, _, err := x.program.Eval(variables)
 	if err != nil {
-		return yielded{inexact: costExceeded(err), next: membership.Never}
+		return valueResult{inexact: costExceeded(err), next: membership.Never}
 	}
 	return formulaResult(out)
 }
 
-func formulaResult(out ref.Val) yielded {
+func formulaResult(out ref.Val) valueResult {
 	plain, ok := celPlain(out)
-	return yielded{value: plain, inexact: !ok && out.Type() != types.DoubleType, next: membership.Never}
+	return valueResult{value: plain, inexact: !ok && out.Type() != types.DoubleType, next: membership.Never}
 }

@@ -119,7 +119,7 @@ func (p *formulaPart) evaluate(e *Evaluator, attributes map[string]any) partResu
 	for _, name := range p.inputs {
 		inputs = append(inputs, attributes[name])
 	}
-	return e.memoized(p, inputs, func() yielded {
+	return e.memoized(p, inputs, func() valueResult {
 		variables := &partVariables{e: e, of: p, attributes: attributes}
 		out, details, err := p.program.Eval(variables)
 		r := partResult{out, variables.cost, variables.parts}
@@ -132,7 +132,7 @@ func (p *formulaPart) evaluate(e *Evaluator, attributes map[string]any) partResu
 		if err != nil {
 			r.out = types.WrapErr(err)
 		}
-		return yielded{value: r, next: membership.Never}
+		return valueResult{value: r, next: membership.Never}
 	}).value.(partResult)
 }
 
@@ -140,15 +140,15 @@ func costExceeded(err error) bool { return strings.Contains(err.Error(), "cost l
 
 // byParts evaluates a formula as its whole program would. It is not ok if the cost is so near
 // the limit that only that program can tell.
-func (x *expression) byParts(e *Evaluator, attributes map[string]any) (y yielded, ok bool) {
+func (x *expression) byParts(e *Evaluator, attributes map[string]any) (y valueResult, ok bool) {
 	r := x.parts.evaluate(e, attributes)
 	switch doubt := r.parts * partCostError; {
 	case r.cost > audience.CELCostMax+doubt:
-		return yielded{inexact: true, next: membership.Never}, true
+		return valueResult{inexact: true, next: membership.Never}, true
 	case r.cost+doubt > audience.CELCostMax:
-		return yielded{}, false
+		return valueResult{}, false
 	case types.IsError(r.out):
-		return yielded{next: membership.Never}, true
+		return valueResult{next: membership.Never}, true
 	}
 	var result any = r.out
 	if r.out.Type() != types.ListType && r.out.Type() != types.MapType {
@@ -158,5 +158,5 @@ func (x *expression) byParts(e *Evaluator, attributes map[string]any) (y yielded
 	case []any, map[string]any:
 		result = native
 	}
-	return e.memoized(&x.parts, []any{result}, func() yielded { return formulaResult(r.out) }), true
+	return e.memoized(&x.parts, []any{result}, func() valueResult { return formulaResult(r.out) }), true
 }

@@ -65,7 +65,7 @@ type trustedContext struct {
 func (c *compiler) draftTrustedContext(d *draft, of *audience.ContextProperty) {
 	last := &audience.Aggregate{Kind: audience.Last, Property: "context." + of.Path, Within: audience.Window{Lifetime: true}}
 	l := &trustedContext{newAggregateLeaf(last, nil), c.comparison(&of.Comparison)}
-	d.leaf, d.width, d.looks = l, 1, c.draftSource(l.aggregateLeaf, last)
+	d.leaf, d.width, d.eventKey = l, 1, c.draftSource(l.aggregateLeaf, last)
 	for call := audience.Track; call <= audience.Alias; call++ {
 		d.feed(c.matcher(&audience.Match{Call: call}), counted)
 	}
@@ -74,29 +74,29 @@ func (c *compiler) draftTrustedContext(d *draft, of *audience.ContextProperty) {
 // longest is 0 because imported events affect no context.
 func (l *trustedContext) longest() audience.Millis { return 0 }
 
-func (l *trustedContext) yield(e *Evaluator, c condIndex) yielded {
+func (l *trustedContext) yield(e *Evaluator, c condIndex) valueResult {
 	live := l.live(e, c)
-	var from place
+	var from position
 	if n := len(live.refs); n > 0 {
 		m := e.state.moments[live.refs[n-1].moment()]
-		from = place{at: m.at, seq: m.seq, part: m.part}
+		from = position{at: m.at, seq: m.seq, part: m.part}
 	}
 	return e.timedRows(c, l.rows, from, func() value { return l.without(&live, 0) })
 }
 
 // Distrust prepares an anonymous history for a merge that a public key asked for. Anybody can
 // name any user in such a call, so fields with trusted_only must read nothing of that history.
-func (rs *RuleSet) Distrust(past *State) {
-	past.Traits = past.Traits.distrusted()
-	past.sums = slices.DeleteFunc(past.sums, func(r sumRecord) bool { return rs.conds[r.cond].trustedOnly })
-	if !slices.ContainsFunc(past.records, func(r conditionRecord) bool { return rs.conds[r.cond].trustedOnly }) {
+func (rs *RuleSet) Distrust(history *State) {
+	history.Traits = history.Traits.distrusted()
+	history.sums = slices.DeleteFunc(history.sums, func(r sumRecord) bool { return rs.conds[r.cond].trustedOnly })
+	if !slices.ContainsFunc(history.records, func(r conditionRecord) bool { return rs.conds[r.cond].trustedOnly }) {
 		return
 	}
-	all := *past
-	past.records, past.references, past.moments, past.bits, past.values, past.summaries = nil, nil, nil, nil, nil, nil
+	all := *history
+	history.records, history.references, history.moments, history.bits, history.values, history.summaries = nil, nil, nil, nil, nil, nil
 	for i, rec := range all.records {
 		if cond := &rs.conds[rec.cond]; !cond.trustedOnly {
-			past.append(cond, rec, all.appendRemembered(nil, i), all.valuesOf(rec.cond))
+			history.append(cond, rec, all.appendOccurrences(nil, i), all.valuesOf(rec.cond))
 		}
 	}
 }

@@ -60,7 +60,7 @@ func (c *celConverter) plain(v ref.Val, depth int) any {
 		return float64(v)
 	case types.Double:
 		if x := float64(v); !math.IsNaN(x) && !math.IsInf(x, 0) {
-			return asWritten(x) + 0 // the sum turns -0 into 0
+			return roundDecimal(x) + 0 // the sum turns -0 into 0
 		}
 	case types.String:
 		c.left -= len(v)
@@ -138,12 +138,12 @@ func formulaTypeRefusal(kind audience.AggregateKind, out *cel.Type) audience.Dia
 // condition.looks.
 func (c *compiler) draftSource(l *aggregateLeaf, cond *audience.Aggregate) string {
 	if cond.Formula == "" {
-		l.property, l.read = c.rs.paths.add(cond.Property), &reading{path: cond.Property}
+		l.property, l.read = c.rs.paths.add(cond.Property), &typedRead{path: cond.Property}
 		return string(cond.Kind) + " " + cond.Property
 	}
 	var refused audience.Diagnostics
 	l.formula, refused = c.cel.formula(cond)
-	l.read = &reading{formula: true}
+	l.read = &typedRead{formula: true}
 	c.refused = append(c.refused, refused...)
 	return fmt.Sprintf("formula %s %q", cond.Kind, cond.Formula)
 }
@@ -155,7 +155,7 @@ func (l *aggregateLeaf) source(e *Evaluator) *value {
 	}
 	v, failed := l.formula.result(&e.cel)
 	if failed {
-		e.unread.note(e.set, l.read)
+		e.uncomparable.note(e.set, l.read)
 	}
 	return &v
 }

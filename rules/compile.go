@@ -127,10 +127,10 @@ func CompileFor(evaluation int, revision uint64, defs []audience.Versioned) (*Ru
 	if len(c.refused) > 0 {
 		return nil, c.refused.Sorted()
 	}
-	c.tieValues()
+	c.linkValues()
 	c.finish()
-	c.decide(defs, trees)
-	c.tie()
+	c.orderDecisions(defs, trees)
+	c.linkDecisions()
 	return c.rs, nil
 }
 
@@ -143,17 +143,17 @@ func (c *compiler) refuse(at audience.Place, format string, args ...any) {
 func (c *compiler) number() {
 	slices.SortFunc(c.order, func(a, b *draft) int { return cmp.Compare(a.id, b.id) })
 	c.rs.conds = make([]condition, len(c.order))
-	c.rs.kins = make(map[uint64][]condIndex)
+	c.rs.bySignature = make(map[uint64][]condIndex)
 	for i, d := range c.order {
 		if i > 0 && c.order[i-1].id == d.id {
 			// One chance in 2^64 for each pair of conditions.
 			c.refuse(audience.Place{}, "two conditions have the same id %x: %s and %s", d.id, c.order[i-1].text, d.text)
 		}
 		c.rs.conds[i] = d.condition
-		c.rs.conds[i].several = len(d.fedBy) > 1
-		if kin := c.rs.conds[i].kinship(); kin != 0 {
-			c.rs.conds[i].kin = kin
-			c.rs.kins[kin] = append(c.rs.kins[kin], condIndex(i))
+		c.rs.conds[i].multiFeed = len(d.fedBy) > 1
+		if signature := c.rs.conds[i].stateSignature(); signature != 0 {
+			c.rs.conds[i].signature = signature
+			c.rs.bySignature[signature] = append(c.rs.bySignature[signature], condIndex(i))
 		}
 		for _, f := range d.fedBy {
 			f.by.feeds = append(f.by.feeds, fed{condIndex(i), f.as})
@@ -166,7 +166,7 @@ func (c *compiler) finish() {
 	c.rs.events = newEventIndex(c.all)
 	c.rs.numberReadings(c.all)
 	c.rs.traits = newTraitIndex(c.rs.conds)
-	c.rs.session = newSessionIndex(c.rs.conds)
+	c.rs.sessionIndex = newSessionIndex(c.rs.conds)
 	for i := range c.rs.conds {
 		if l, ok := c.rs.conds[i].leaf.(*contextLeaf); ok {
 			l.at, _ = slices.BinarySearchFunc(c.rs.context, l.path, func(p contextPath, path string) int { return cmp.Compare(p.path, path) })
@@ -220,11 +220,11 @@ func (c *compiler) leaf(cond audience.Condition) *tree {
 	text := c.variant(audience.CanonicalCondition(cond))
 	d := c.conds[text]
 	if d == nil {
-		d = &draft{condition: condition{id: textID(text), text: text, source: cond, counts: windowSpan(cond), trustedOnly: c.trustedOnly}}
+		d = &draft{condition: condition{id: textID(text), text: text, source: cond, windowSpan: windowSpan(cond), trustedOnly: c.trustedOnly}}
 		c.conds[text] = d
 		c.order = append(c.order, d)
-		if c.draft(d, cond); d.looks != "" {
-			d.looks = c.variant(d.looks)
+		if c.draft(d, cond); d.eventKey != "" {
+			d.eventKey = c.variant(d.eventKey)
 		}
 	}
 	return &tree{kind: leafNode, draft: d}
@@ -284,9 +284,9 @@ func (c *compiler) draftFeeds(d *draft, match, after *audience.Match) {
 	}
 }
 
-// looksFor names what a condition remembers: equal names remember the same of
+// eventKeyOf names what a condition remembers: equal names remember the same of
 // the same events, as far as their windows reach.
-func looksFor(what string, match, after *audience.Match) string {
+func eventKeyOf(what string, match, after *audience.Match) string {
 	text := what + " of " + audience.CanonicalMatch(match)
 	if after != nil {
 		text += " since " + audience.CanonicalMatch(after)
@@ -317,14 +317,14 @@ func (c *compiler) matcher(m *audience.Match) *matcher {
 	for i := range m.Where {
 		w := &m.Where[i]
 		s := slotComparison{name: w.Path, path: c.rs.paths.add(w.Path), compare: c.comparison(w)}
-		if s.compare.unread(&value{kind: textValue}) {
-			s.read = &reading{path: w.Path, date: s.compare.dated(), version: s.compare.versioned()}
+		if s.compare.uncomparable(&value{kind: textValue}) {
+			s.read = &typedRead{path: w.Path, date: s.compare.dated(), version: s.compare.versioned()}
 			out.reads = append(out.reads, s.read)
 		}
 		out.where = append(out.where, s)
 	}
 	if m.CEL != "" {
-		out.cel, out.read = c.celTest(m), &reading{}
+		out.cel, out.read = c.celTest(m), &typedRead{}
 		out.reads = append(out.reads, out.read)
 	}
 	c.matchers[text] = out

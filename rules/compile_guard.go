@@ -12,7 +12,7 @@ package rules
 func (n *node) guards(conds []condition, uses []int32) []condIndex {
 	switch n.kind {
 	case leafNode:
-		if c := &conds[n.cond]; !c.asked && !c.blank {
+		if c := &conds[n.cond]; !c.onDemand && !c.emptyResult {
 			return []condIndex{n.cond}
 		}
 		return nil

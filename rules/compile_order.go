@@ -9,11 +9,11 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// decide puts audiences and held conditions into the order of evaluation:
+// orderDecisions puts audiences and held conditions into the order of evaluation:
 // repeatedly the audience with the smallest key whose references have all
 // been evaluated, and before each the held conditions it is the first to
 // need.
-func (c *compiler) decide(defs []audience.Versioned, trees map[membership.AudienceKey]*tree) {
+func (c *compiler) orderDecisions(defs []audience.Versioned, trees map[membership.AudienceKey]*tree) {
 	waits := make(map[membership.AudienceKey]int)
 	waiting := make(map[membership.AudienceKey][]membership.AudienceKey)
 	for _, d := range defs {
@@ -30,11 +30,11 @@ func (c *compiler) decide(defs []audience.Versioned, trees map[membership.Audien
 			ready.push(d.Audience)
 		}
 	}
-	var sofar membership.AudienceKey
+	var maxKey membership.AudienceKey
 	for len(ready) > 0 {
 		key := ready.pop()
-		sofar = max(sofar, key)
-		c.decideAudience(key, sofar, trees[key])
+		maxKey = max(maxKey, key)
+		c.decideAudience(key, maxKey, trees[key])
 		for _, next := range waiting[key] {
 			if waits[next]--; waits[next] == 0 {
 				ready.push(next)
@@ -57,10 +57,10 @@ func references(t *tree, refs map[membership.AudienceKey]bool) {
 	}
 }
 
-func (c *compiler) decideAudience(key membership.AudienceKey, sofar membership.AudienceKey, t *tree) {
+func (c *compiler) decideAudience(key membership.AudienceKey, maxKey membership.AudienceKey, t *tree) {
 	d := c.rs.defs[key]
 	measured := c.rs.measurements[MeasurementID(d.Definition)]
-	c.decision(decision{name: string(key), meaning: meaning(d.Definition), audience: d, sofar: sofar, measurement: measured}, t)
+	c.decision(decision{name: string(key), fingerprint: fingerprint(d.Definition), audience: d, maxKey: maxKey, measurement: measured}, t)
 }
 
 // decision numbers a decision and ties it to the conditions that can change
@@ -82,8 +82,8 @@ func (c *compiler) decision(d decision, t *tree) decisionIndex {
 	return at
 }
 
-// tie ties every decision to the conditions that can change it.
-func (c *compiler) tie() {
+// linkDecisions ties every decision to the conditions that can change it.
+func (c *compiler) linkDecisions() {
 	uses := make([]int32, len(c.rs.conds))
 	for i := range c.rs.decisions {
 		for _, cond := range c.rs.decisions[i].leaves {
@@ -158,16 +158,16 @@ func (c *compiler) heldDecision(h *heldDraft) decisionIndex {
 	if at, ok := c.rs.decisionByName[h.name]; ok {
 		return at
 	}
-	d := decision{name: h.name, meaning: h.name, held: h.span, inner: h.inner}
+	d := decision{name: h.name, fingerprint: h.name, held: h.span, inner: h.inner}
 	if n := len(c.rs.decisions); n > 0 {
-		d.sofar = c.rs.decisions[n-1].sofar
+		d.maxKey = c.rs.decisions[n-1].maxKey
 	}
 	return c.decision(d, h.tree)
 }
 
-// meaning is what an audience decides, as text: two definitions with equal
+// fingerprint is what an audience decides, as text: two definitions with equal
 // meanings decide the same from the same state.
-func meaning(d *audience.Definition) string {
+func fingerprint(d *audience.Definition) string {
 	var b strings.Builder
 	b.WriteString(audience.CanonicalCondition(d.When))
 	fmt.Fprintf(&b, " %d %d %d %d %d", d.Status, d.HoldFor, d.Linger, d.Cooldown, d.OnSessionEnd)

@@ -36,21 +36,21 @@ type RuleSet struct {
 	forgetAnonymous audience.Millis
 
 	conds          []condition // by id
-	kins           map[uint64][]condIndex
+	bySignature    map[uint64][]condIndex
 	decisions      []decision // in the order of evaluation
 	decisionByName map[string]decisionIndex
 	first          []decisionIndex // decided at a key's first message
 
 	sessionSpan int64 // the longest of the conditions'
 
-	paths   *pathSet
-	events  *eventIndex
-	reads   int // how many readings there are
-	traits  *traitIndex
-	session *sessionIndex
-	context []contextPath // by path
-	entry   []entryNodes  // by index in entryPaths
-	values  *valueSet     // nil without attributes and carry
+	paths        *pathSet
+	events       *eventIndex
+	reads        int // how many readings there are
+	traits       *traitIndex
+	sessionIndex *sessionIndex
+	context      []contextPath // by path
+	entry        []entryNodes  // by index in entryPaths
+	values       *valueSet     // nil without attributes and carry
 
 	measurements map[uint64]*measurement // by id; nil without holdouts and goals
 	heldOutOf    *membership.AudienceKey // see HoldingOut

@@ -89,7 +89,7 @@ func nth(at []int64, n int) int64 {
 // of a condition saying when.
 func (n *node) timed(conds []condition) bool {
 	if n.kind == leafNode {
-		l, ok := conds[n.cond].leaf.(askedLeaf)
+		l, ok := conds[n.cond].leaf.(onDemandLeaf)
 		return ok && l.timed()
 	}
 	return slices.ContainsFunc(n.kids, func(k node) bool { return k.timed(conds) })
@@ -111,7 +111,7 @@ func (n *node) may(conds []condition) (hold, fail bool) {
 	switch n.kind {
 	case leafNode:
 		c := &conds[n.cond]
-		return c.asked || c.blank, c.asked || !c.blank
+		return c.onDemand || c.emptyResult, c.onDemand || !c.emptyResult
 	case notNode:
 		fail, hold = n.kids[0].may(conds)
 		return hold, fail

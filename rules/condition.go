@@ -10,27 +10,27 @@ import (
 // condition is one distinct leaf condition of a rule set, shared by all
 // audiences that name it.
 type condition struct {
-	id    uint64 // hash of text; stable across rule sets
-	text  string // canonical: equal texts mean the same
-	label string // for a person
-	needs string // for a person
-	leaf  leaf
-	feeds feedingLeaf // leaf, if it is one
-	looks string      // for which events: see heir; empty if that is of no use to others
-	kin   uint64      // see kinship
-	value *valueUse   // set for a value source, which has no truth
+	id        uint64 // hash of text; stable across rule sets
+	text      string // canonical: equal texts mean the same
+	label     string // for a person
+	needs     string // for a person
+	leaf      leaf
+	feeds     feedingLeaf // leaf, if it is one
+	eventKey  string      // for which events: see heir; empty if that is of no use to others
+	signature uint64      // see kinship
+	value     *valueUse   // set for a value source, which has no truth
 
-	source audience.Condition // as it was first written
-	counts audience.Millis    // for how long after an event: see windowSpan
+	source     audience.Condition // as it was first written
+	windowSpan audience.Millis    // for how long after an event: see windowSpan
 
-	blank       bool       // its truth for a key of which nothing is known
-	asked       bool       // its truth is found when it is asked for, and not recorded
-	scoped      bool       // its truth depends on which visit is open
-	several     bool       // one event can feed it as more than one thing
-	trustedOnly bool       // it is a source of a field with trusted_only
-	width       int        // how many values it keeps of each occurrence
-	marked      bool       // it keeps occurrence.bits
-	reads       []*reading // of its events
+	emptyResult bool         // its truth for a key of which nothing is known
+	onDemand    bool         // its truth is found when it is asked for, and not recorded
+	scoped      bool         // its truth depends on which visit is open
+	multiFeed   bool         // one event can feed it as more than one thing
+	trustedOnly bool         // it is a source of a field with trusted_only
+	width       int          // how many values it keeps of each occurrence
+	hasBits     bool         // it keeps occurrence.bits
+	reads       []*typedRead // of its events
 
 	// When its truth turns, targets are decided anew, and what it guards; of
 	// guarded, which others guard, those one of whose guards is true (see
@@ -45,9 +45,9 @@ type leaf interface {
 	truth(e *Evaluator, c condIndex) (holds bool, next int64)
 	// observed returns what is compared, for a person.
 	observed(e *Evaluator, c condIndex) observation
-	// lacks says what it takes for a false condition to become true, given what is
+	// shortfall says what it takes for a false condition to become true, given what is
 	// observed, if that can be told in a few words.
-	lacks(e *Evaluator, c audience.Condition, observed any) string
+	shortfall(e *Evaluator, c audience.Condition, observed any) string
 }
 
 // feedingLeaf is a leaf that remembers events.
@@ -63,9 +63,9 @@ type feedingLeaf interface {
 	trim(e *Evaluator, c condIndex, i int)
 }
 
-// askedLeaf is a leaf whose truth is not recorded: it depends on other
+// onDemandLeaf is a leaf whose truth is not recorded: it depends on other
 // decisions, on the clock, or on the key alone.
-type askedLeaf interface {
+type onDemandLeaf interface {
 	leaf
 	holds(e *Evaluator, c condIndex) bool
 	// timed reports whether it changes by time without a record to say when; a
@@ -90,17 +90,17 @@ type observation struct {
 func (c *condition) describe(e *Evaluator, i condIndex) {
 	c.feeds, _ = c.leaf.(feedingLeaf)
 	if _, plain := c.leaf.(*countLeaf); !plain && c.feeds != nil {
-		c.marked = true
+		c.hasBits = true
 	}
-	if l, ok := c.leaf.(askedLeaf); ok && c.value == nil {
+	if l, ok := c.leaf.(onDemandLeaf); ok && c.value == nil {
 		_, value := c.leaf.(valueLeaf)
-		c.asked = !value || l.timed()
+		c.onDemand = !value || l.timed()
 	}
 	if l, ok := c.leaf.(scopedLeaf); ok {
 		c.scoped = l.scoped()
 	}
-	if !c.asked && c.value == nil {
-		c.blank, _ = c.leaf.truth(e, i)
+	if !c.onDemand && c.value == nil {
+		c.emptyResult, _ = c.leaf.truth(e, i)
 	}
 }
 
@@ -108,13 +108,13 @@ func (c *condition) describe(e *Evaluator, i condIndex) {
 // been settled.
 func (e *Evaluator) holds(c condIndex) bool {
 	cond := &e.set.conds[c]
-	if cond.asked {
-		return cond.leaf.(askedLeaf).holds(e, c)
+	if cond.onDemand {
+		return cond.leaf.(onDemandLeaf).holds(e, c)
 	}
 	if i, ok := e.state.search(c); ok {
 		return e.state.records[i].holds
 	}
-	return cond.blank
+	return cond.emptyResult
 }
 
 // turns returns the truth of a condition and a lower bound of the instants
@@ -122,15 +122,15 @@ func (e *Evaluator) holds(c condIndex) bool {
 func (e *Evaluator) turns(c condIndex) (holds bool, next int64) {
 	cond := &e.set.conds[c]
 	holds, next = cond.leaf.truth(e, c)
-	if cond.scoped && holds != cond.blank && (!e.telling || !cond.outlasts()) {
-		next = min(next, e.visitEnd())
+	if cond.scoped && holds != cond.emptyResult && (!e.explaining || !cond.outlastsSession()) {
+		next = min(next, e.sessionEnd())
 	}
 	return holds, next
 }
 
-// outlasts reports whether the end of a visit changes nothing of a condition that is true.
+// outlastsSession reports whether the end of a visit changes nothing of a condition that is true.
 // Decisions look at it again then all the same; a person is told when it really ends.
-func (c *condition) outlasts() bool {
+func (c *condition) outlastsSession() bool {
 	l, is := c.leaf.(*sequenceLeaf)
 	return is && l.lasts > 0
 }
@@ -157,7 +157,7 @@ func (e *Evaluator) settle() {
 		}
 	}
 	for _, c := range turned {
-		e.turned(c)
+		e.markDependents(c)
 	}
 	e.touched = e.touched[:0]
 }
@@ -166,7 +166,7 @@ func (e *Evaluator) settle() {
 // whether it turned.
 func (e *Evaluator) decideCondition(c condIndex) (turned bool) {
 	cond := &e.set.conds[c]
-	if cond.asked {
+	if cond.onDemand {
 		return true // nobody knows what it was
 	}
 	e.scheduling = !e.expiring
@@ -178,15 +178,15 @@ func (e *Evaluator) decideCondition(c condIndex) (turned bool) {
 	st := e.state
 	i, ok := st.search(c)
 	if !ok {
-		if holds == cond.blank && next == membership.Never {
+		if holds == cond.emptyResult && next == membership.Never {
 			return false
 		}
-		st.insertRecord(i, c, cond.blank)
+		st.insertRecord(i, c, cond.emptyResult)
 	}
 	rec := &st.records[i]
 	turned = rec.holds != holds
 	rec.holds, rec.next = holds, next
-	if rec.n == 0 && holds == cond.blank && next == membership.Never && !rec.lost {
+	if rec.n == 0 && holds == cond.emptyResult && next == membership.Never && !rec.truncated {
 		st.records = slices.Delete(st.records, i, i+1)
 	}
 	return turned
@@ -201,9 +201,9 @@ func (s *State) insertRecord(i int, c condIndex, holds bool) {
 	s.records = slices.Insert(s.records, i, conditionRecord{cond: c, from: from, holds: holds, next: membership.Never})
 }
 
-// turned marks the decisions that depend on a condition whose truth is
+// markDependents marks the decisions that depend on a condition whose truth is
 // another.
-func (e *Evaluator) turned(c condIndex) {
+func (e *Evaluator) markDependents(c condIndex) {
 	cond := &e.set.conds[c]
 	e.markAll(cond.targets)
 	e.markAll(cond.guards)

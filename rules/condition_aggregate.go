@@ -26,7 +26,7 @@ type aggregateLeaf struct {
 	kind     audience.AggregateKind
 	property *pathNode
 	formula  *celFormula // in place of property
-	read     *reading
+	read     *typedRead
 	compare  comparison
 	window
 	total bool // over a lifetime, without a since
@@ -51,9 +51,9 @@ func (c *compiler) draftAggregate(d *draft, cond *audience.Aggregate) {
 		d.width = 1
 	}
 	source := c.draftSource(l, cond)
-	d.reads = []*reading{l.read}
+	d.reads = []*typedRead{l.read}
 	d.leaf = l
-	d.looks = looksFor(source, &cond.Match, cond.Since)
+	d.eventKey = eventKeyOf(source, &cond.Match, cond.Since)
 	c.draftFeeds(d, &cond.Match, cond.Since)
 }
 
@@ -122,7 +122,7 @@ func (l *aggregateLeaf) truth(e *Evaluator, c condIndex) (holds bool, next int64
 	case l.last == 0:
 		v := l.of(e, c, &live)
 		holds = e.memoizedTruth(l, l.compare, &v)
-		return holds, l.resets(e, live.refs, holds != e.set.conds[c].blank)
+		return holds, l.resets(e, live.refs, holds != e.set.conds[c].emptyResult)
 	case !l.summed():
 		without := func(gone int) bool {
 			v := l.without(&live, gone)
@@ -196,11 +196,11 @@ func (l *aggregateLeaf) without(live *liveOccurrences, gone int) value {
 func (l *aggregateLeaf) mean(partials []float64, n int) value {
 	switch {
 	case l.kind == audience.Sum:
-		return valueOf(asWritten(roundExact(partials)))
+		return valueOf(roundDecimal(roundExact(partials)))
 	case n == 0:
 		return value{}
 	default:
-		return valueOf(asWritten(meanExact(partials, n)))
+		return valueOf(roundDecimal(meanExact(partials, n)))
 	}
 }
 
@@ -250,7 +250,7 @@ func (l *aggregateLeaf) observed(e *Evaluator, c condIndex) observation {
 		// What was dropped is older than all that is remembered: once some of
 		// this does not count any more, nothing is missing.
 		refs := e.state.referencesOf(i)
-		o.inexact = e.state.records[i].lost && n == len(refs)-sinces(refs)
+		o.inexact = e.state.records[i].truncated && n == len(refs)-sinces(refs)
 	}
 	if l.kind == audience.Distinct && l.exact && n == l.keep {
 		o.value = atLeast(n)
@@ -258,7 +258,7 @@ func (l *aggregateLeaf) observed(e *Evaluator, c condIndex) observation {
 	return o
 }
 
-func (l *aggregateLeaf) lacks(_ *Evaluator, c audience.Condition, observed any) string {
+func (l *aggregateLeaf) shortfall(_ *Evaluator, c audience.Condition, observed any) string {
 	step := 0.0
 	if l.kind == audience.Distinct {
 		step = 1
@@ -269,19 +269,19 @@ func (l *aggregateLeaf) lacks(_ *Evaluator, c audience.Condition, observed any) 
 func (l *aggregateLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
 	floor := l.floor(e)
 	if as&since != 0 {
-		e.begin(c, floor)
+		e.resetSince(c, floor)
 		return true
 	}
 	v := l.source(e)
 	if v.kind == missingValue {
 		return false
 	}
-	i, at, ok := e.room(c, floor)
+	i, at, ok := e.findSlot(c, floor)
 	if !ok {
 		return true // what was there may have gone
 	}
 	if l.whole() {
-		e.put(i, at, newOccurrence(&e.place, 0), clonePlain(v.plain()))
+		e.put(i, at, newOccurrence(&e.position, 0), clonePlain(v.plain()))
 	} else {
 		v.each(func(member *value) { l.insert(e, i, member) })
 	}
@@ -291,13 +291,13 @@ func (l *aggregateLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool)
 
 // insert remembers a member of the event's value.
 func (l *aggregateLeaf) insert(e *Evaluator, i int, member *value) {
-	o := newOccurrence(&e.place, 0)
+	o := newOccurrence(&e.position, 0)
 	if l.kind == audience.Distinct {
 		o.bits = member.distinctID()
 	} else if x, ok := member.asNumber(); ok {
 		o.bits = math.Float64bits(x)
 	} else {
-		e.unread.note(e.set, l.read)
+		e.uncomparable.note(e.set, l.read)
 		return
 	}
 	l.join(e, 0, i, o, nil)
@@ -306,7 +306,7 @@ func (l *aggregateLeaf) insert(e *Evaluator, i int, member *value) {
 // join remembers an occurrence, and not those that cannot matter beside it.
 func (l *aggregateLeaf) join(e *Evaluator, _ condIndex, i int, o occurrence, values []any) {
 	if l.whole() || o.since {
-		e.placeIn(i, o, values)
+		e.insertSorted(i, o, values)
 		return
 	}
 	refs := e.state.referencesOf(i)
@@ -345,11 +345,11 @@ func (l *aggregateLeaf) trim(e *Evaluator, c condIndex, i int) {
 	refs := st.referencesOf(i)
 	first := sinces(refs)
 	if l.total && l.folds() && len(refs)-first > l.adds {
-		from := st.before(refs, e.owned)
+		from := st.before(refs, e.linksKnownFrom)
 		if l.kind == audience.First {
 			from++
 		}
-		settled := max(from, st.before(refs, st.settled(e.idle, e.now)))
+		settled := max(from, st.before(refs, st.lateHorizon(e.idle, e.now)))
 		if l.summed() {
 			e.addUp(c, st.bitsOf(c)[from:settled])
 		}
@@ -361,7 +361,7 @@ func (l *aggregateLeaf) trim(e *Evaluator, c condIndex, i int) {
 			e.drop(i, 0, n-l.keep)
 			return
 		}
-		st.records[i].lost = st.records[i].lost || !l.exact
+		st.records[i].truncated = st.records[i].truncated || !l.exact
 		e.drop(i, first, n-l.keep)
 	}
 }

@@ -24,7 +24,7 @@ func (l *attributeLeaf) comparison() comparison { return l.compare }
 // ahead to the change that flips the result.
 func (l *attributeLeaf) truth(e *Evaluator, c condIndex) (holds bool, next int64) {
 	holds, next = l.current(e, c)
-	if !e.telling {
+	if !e.explaining {
 		return holds, next
 	}
 	defer func(now int64) { e.now = now }(e.now)
@@ -46,7 +46,7 @@ func (l *attributeLeaf) current(e *Evaluator, c condIndex) (holds bool, next int
 		return e.memoizedTruth(l, l.compare, &v), y.next
 	}
 	e.keepTimelineOf(c, &v)
-	holds, next = e.timedTruth(c, l.compare, place{}, func() value { return v })
+	holds, next = e.timedTruth(c, l.compare, position{}, func() value { return v })
 	return holds, min(y.next, next)
 }
 
@@ -54,10 +54,10 @@ func (l *attributeLeaf) observed(e *Evaluator, c condIndex) observation {
 	y := e.compute(l.attribute.value, false)
 	v := valueOf(y.value)
 	e.keepTimelineOf(c, &v)
-	return observation{e.observeTimed(c, l.compare, place{}, v).value, y.inexact}
+	return observation{e.observeTimed(c, l.compare, position{}, v).value, y.inexact}
 }
 
-func (l *attributeLeaf) lacks(_ *Evaluator, c audience.Condition, observed any) string {
+func (l *attributeLeaf) shortfall(_ *Evaluator, c audience.Condition, observed any) string {
 	return shortOfValue(observed, c.(*audience.AttributeRef).Operators)
 }
 
@@ -70,14 +70,14 @@ func (diff *ruleDiff) findRedefined() {
 	redefined := make(map[condIndex]bool)
 	for i, to := range diff.conds {
 		old, ok := diff.from.conds[i].leaf.(*attributeLeaf)
-		if ok && to >= 0 && old.attribute.value.meaning != diff.to.conds[to].leaf.(*attributeLeaf).attribute.value.meaning {
+		if ok && to >= 0 && old.attribute.value.fingerprint != diff.to.conds[to].leaf.(*attributeLeaf).attribute.value.fingerprint {
 			redefined[condIndex(to)] = true
-			diff.fresh = append(diff.fresh, condIndex(to))
+			diff.added = append(diff.added, condIndex(to))
 		}
 	}
 	for i := range diff.to.decisions {
 		if slices.ContainsFunc(diff.to.decisions[i].leaves, func(c condIndex) bool { return redefined[c] }) {
-			diff.anew = append(diff.anew, decisionIndex(i))
+			diff.reevaluate = append(diff.reevaluate, decisionIndex(i))
 		}
 	}
 }

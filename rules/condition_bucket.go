@@ -39,6 +39,6 @@ func (l *bucketLeaf) observed(e *Evaluator, _ condIndex) observation {
 	return observation{value: l.bucket(e.key)}
 }
 
-func (l *bucketLeaf) lacks(*Evaluator, audience.Condition, any) string {
+func (l *bucketLeaf) shortfall(*Evaluator, audience.Condition, any) string {
 	return "nothing: it is fixed by the key"
 }

@@ -44,7 +44,7 @@ func (l *contextLeaf) holds(e *Evaluator, c condIndex) bool {
 
 func (l *contextLeaf) truth(e *Evaluator, c condIndex) (holds bool, next int64) {
 	switch {
-	case e.state.latest == (place{}):
+	case e.state.latest == (position{}):
 		return false, membership.Never
 	case l.dated:
 		return e.timedTruth(c, l.compare, e.state.latest, func() value { return e.state.contextValue(l.at) })
@@ -58,7 +58,7 @@ func (l *contextLeaf) observed(e *Evaluator, c condIndex) observation {
 	return e.observeTimed(c, l.compare, e.state.latest, v)
 }
 
-func (l *contextLeaf) lacks(_ *Evaluator, c audience.Condition, observed any) string {
+func (l *contextLeaf) shortfall(_ *Evaluator, c audience.Condition, observed any) string {
 	return shortOfValue(observed, c.(*audience.ContextProperty).Operators)
 }
 
@@ -87,11 +87,11 @@ func (s *State) contextValue(path int) value {
 // takeContext keeps what the event at hand says of every path that is read, if
 // it is the latest of the key.
 func (e *Evaluator) takeContext() {
-	first := e.state.latest == (place{})
-	if !first && e.place.before(&e.state.latest) {
+	first := e.state.latest == (position{})
+	if !first && e.position.before(&e.state.latest) {
 		return
 	}
-	e.state.latest = e.place
+	e.state.latest = e.position
 	for i := range e.set.context {
 		p := &e.set.context[i]
 		before, after := e.state.contextValue(i), *e.eventValue(p.node.slot)

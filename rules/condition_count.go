@@ -106,7 +106,7 @@ func (c *compiler) draftCount(d *draft, cond *audience.Count) {
 		c.refuse(cond.Place, "count: %v", err)
 	}
 	d.leaf = newCountLeaf(newThreshold(ops), cond.Within)
-	d.looks = looksFor("count", &cond.Match, cond.Since)
+	d.eventKey = eventKeyOf("count", &cond.Match, cond.Since)
 	c.draftFeeds(d, &cond.Match, cond.Since)
 }
 
@@ -145,28 +145,28 @@ func (l *countLeaf) observed(e *Evaluator, c condIndex) observation {
 	return observation{value: atLeast(n)}
 }
 
-func (l *countLeaf) lacks(_ *Evaluator, c audience.Condition, observed any) string {
+func (l *countLeaf) shortfall(_ *Evaluator, c audience.Condition, observed any) string {
 	return shortOf(observed, c.(*audience.Count).Count, 1)
 }
 
 func (l *countLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
 	if as&since != 0 {
-		e.begin(c, l.floor(e))
+		e.resetSince(c, l.floor(e))
 		return true
 	}
-	i, at, ok := e.room(c, l.floor(e))
+	i, at, ok := e.findSlot(c, l.floor(e))
 	if !ok {
 		return true // what was there may have gone
 	}
 	refs := e.state.referencesOf(i)
 	first := sinces(refs)
 	if n := len(refs) - first; n < l.keep {
-		e.put(i, at, newOccurrence(&e.place, 0))
+		e.put(i, at, newOccurrence(&e.position, 0))
 		return l.mayTurn(e, i, first, n)
 	}
 	// One too many: the oldest goes, which may be the event itself.
 	if at > first {
-		o := newOccurrence(&e.place, 0)
+		o := newOccurrence(&e.position, 0)
 		r := e.reference(&o)
 		if e.logging() {
 			e.logEdit(i, first, 0, 1)
@@ -192,7 +192,7 @@ func (l *countLeaf) mayTurn(e *Evaluator, i, first, n int) bool {
 }
 
 func (l *countLeaf) join(e *Evaluator, _ condIndex, i int, o occurrence, values []any) {
-	e.placeIn(i, o, values)
+	e.insertSorted(i, o, values)
 }
 
 func (l *countLeaf) trim(e *Evaluator, _ condIndex, i int) {

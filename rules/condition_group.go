@@ -44,7 +44,7 @@ func (c *compiler) draftGroupedCount(d *draft, cond *audience.Count) {
 	t := newThreshold(l.compare)
 	l.enough, l.rising = t.settled+1, t.rising()
 	c.draftGroups(d, l, cond.Per, cond.Within)
-	d.looks = looksFor("per "+cond.Per.Key()+" count", &cond.Match, cond.Since)
+	d.eventKey = eventKeyOf("per "+cond.Per.Key()+" count", &cond.Match, cond.Since)
 	c.draftFeeds(d, &cond.Match, cond.Since)
 }
 
@@ -60,8 +60,8 @@ func (c *compiler) draftGroupedAggregate(d *draft, cond *audience.Aggregate) {
 	}
 	source := c.draftSource(l.of, cond)
 	c.draftGroups(d, l, cond.Per, cond.Within)
-	d.reads = []*reading{l.of.read}
-	d.looks = looksFor("per "+cond.Per.Key()+" "+source, &cond.Match, cond.Since)
+	d.reads = []*typedRead{l.of.read}
+	d.eventKey = eventKeyOf("per "+cond.Per.Key()+" "+source, &cond.Match, cond.Since)
 	c.draftFeeds(d, &cond.Match, cond.Since)
 }
 
@@ -89,7 +89,7 @@ func (l *groupLeaf) zoneRules() []*zoneRule {
 	return append(l.window.zoneRules(), l.periodZone)
 }
 
-func (l *groupLeaf) takesOver(from leaf) (useful, whole bool) {
+func (l *groupLeaf) canInherit(from leaf) (useful, whole bool) {
 	_, useful = from.(groupingLeaf)
 	return useful, false
 }
@@ -129,12 +129,12 @@ func (l *groupLeaf) truth(e *Evaluator, c condIndex) (holds bool, next int64) {
 	switch slack := max(ix.holding-l.need, l.need-ix.holding-1); {
 	case slack >= len(refs):
 		return holds, membership.Never
-	case slack >= groupLookahead && !e.telling:
+	case slack >= groupLookahead && !e.explaining:
 		return holds, st.moments[refs[slack].moment()].at + l.last
 	}
 	for gone := 0; gone < len(refs); {
 		at := st.moments[refs[gone].moment()].at
-		if gone = st.before(refs, at+1); gone > groupLookahead && !e.telling {
+		if gone = st.before(refs, at+1); gone > groupLookahead && !e.explaining {
 			return holds, at + l.last
 		}
 		if ix.moveTo(st, i, at+1); ix.satisfying() >= l.need != holds {
@@ -157,10 +157,10 @@ func (l *groupLeaf) observed(e *Evaluator, c condIndex) observation {
 // count. They are older than all that it remembers, of which live count.
 func (s *State) incomplete(i, live int) bool {
 	refs := s.referencesOf(i)
-	return s.records[i].lost && live == len(refs)-sinces(refs)
+	return s.records[i].truncated && live == len(refs)-sinces(refs)
 }
 
-func (l *groupLeaf) lacks(_ *Evaluator, _ audience.Condition, observed any) string {
+func (l *groupLeaf) shortfall(_ *Evaluator, _ audience.Condition, observed any) string {
 	n, _ := observed.(int)
 	if l.need-n == 1 {
 		return "1 more group"
@@ -171,8 +171,8 @@ func (l *groupLeaf) lacks(_ *Evaluator, _ audience.Condition, observed any) stri
 func (l *groupLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
 	floor := l.floor(e)
 	if as&since != 0 {
-		e.state.clearLoss(c, max(floor, e.place.at))
-		e.begin(c, floor)
+		e.state.clearLoss(c, max(floor, e.position.at))
+		e.resetSince(c, floor)
 		return true
 	}
 	samples, complete := l.samples(e)
@@ -180,7 +180,7 @@ func (l *groupLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
 		return false
 	}
 	e.state.clearLoss(c, floor)
-	i, _, ok := e.room(c, floor)
+	i, _, ok := e.findSlot(c, floor)
 	if !ok {
 		return true // older occurrences may have been dropped
 	}
@@ -189,9 +189,9 @@ func (l *groupLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
 		if l.key != nil && (n == 0 || s.key != samples[n-1].key) {
 			key[0] = e.state.ownKey(c, s.key)
 		}
-		l.join(e, c, i, newOccurrence(&e.place, s.bits), key[:e.set.conds[c].width])
+		l.join(e, c, i, newOccurrence(&e.position, s.bits), key[:e.set.conds[c].width])
 	}
-	e.state.records[i].lost = e.state.records[i].lost || !complete
+	e.state.records[i].truncated = e.state.records[i].truncated || !complete
 	l.trim(e, c, i)
 	return true
 }
@@ -199,9 +199,9 @@ func (l *groupLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
 // clearLoss makes a condition exact again if its oldest occurrence is about to be dropped for
 // lying before an instant: so did those that were dropped at a limit.
 func (s *State) clearLoss(c condIndex, instant int64) {
-	if i, ok := s.search(c); ok && s.records[i].lost {
+	if i, ok := s.search(c); ok && s.records[i].truncated {
 		refs := s.referencesOf(i)
-		s.records[i].lost = s.before(refs[sinces(refs):], instant) == 0
+		s.records[i].truncated = s.before(refs[sinces(refs):], instant) == 0
 	}
 }
 
@@ -256,7 +256,7 @@ func (l *groupLeaf) join(e *Evaluator, _ condIndex, i int, o occurrence, values 
 	switch {
 	case at < sinces(e.state.referencesOf(i)):
 	case o.since:
-		e.placeIn(i, o, values)
+		e.insertSorted(i, o, values)
 	case l.of != nil || !found:
 		e.put(i, at, o, values...)
 		for more := l.enough > 0; more; {
@@ -310,6 +310,6 @@ func (l *groupLeaf) trim(e *Evaluator, c condIndex, i int) {
 	for ; len(refs)-end > l.keep || size > audience.GroupKeyBytesMax; end++ {
 		size -= len(keyAt(values, end))
 	}
-	st.records[i].lost = st.records[i].lost || end > first
+	st.records[i].truncated = st.records[i].truncated || end > first
 	e.drop(i, first, end)
 }

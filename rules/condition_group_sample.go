@@ -39,7 +39,7 @@ func (c *compiler) groupRows(key, property string) *groupRows {
 // samples returns what the event at hand adds, sorted by key. They are valid until the next
 // call, and not complete if the event has more than the condition can remember.
 func (l *groupLeaf) samples(e *Evaluator) (samples []groupSample, complete bool) {
-	g := &e.grouping
+	g := &e.groupScratch
 	clear(g.samples)
 	g.samples, g.complete = g.samples[:0], true
 	key, source := &value{kind: textValue}, &e.missing
@@ -65,7 +65,7 @@ func (l *groupLeaf) samples(e *Evaluator) (samples []groupSample, complete bool)
 
 // sample adds each member of source to the group of each distinct text of key.
 func (l *groupLeaf) sample(e *Evaluator, key, source *value) {
-	g := &e.grouping
+	g := &e.groupScratch
 	g.keys, g.numbers = g.keys[:0], g.numbers[:0]
 	for member := range key.scalars {
 		text, _ := member.asText()
@@ -80,7 +80,7 @@ func (l *groupLeaf) sample(e *Evaluator, key, source *value) {
 		} else if x, ok := member.asNumber(); ok {
 			g.numbers = append(g.numbers, math.Float64bits(x))
 		} else {
-			e.unread.note(e.set, l.of.read)
+			e.uncomparable.note(e.set, l.of.read)
 		}
 	})
 	defer clear(g.keys) // they point into the event
@@ -96,8 +96,8 @@ func (l *groupLeaf) sample(e *Evaluator, key, source *value) {
 	}
 }
 
-// grouping is an evaluator's scratch memory for conditions with per.
-type grouping struct {
+// groupScratch is an evaluator's scratch memory for conditions with per.
+type groupScratch struct {
 	samples  []groupSample
 	complete bool
 	keys     []string

@@ -126,7 +126,7 @@ func TestGroupsJoinPartlyKeptEvents(t *testing.T) {
 	u.apply(1, both)
 	u.apply(1, func(e *Evaluator) {
 		e.drop(0, 0, 1)
-		_ = e.Join(&Transfer{past: e.Alone(func() { both(e) })})
+		_ = e.Join(&Transfer{history: e.Alone(func() { both(e) })})
 	})
 	if got := u.ev.reason(0); !got.True || len(u.st.references) != 2 {
 		t.Errorf("got %+v with %d occurrences", got, len(u.st.references))

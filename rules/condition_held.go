@@ -33,8 +33,8 @@ func (l *heldLeaf) observed(e *Evaluator, _ condIndex) observation {
 	return observation{value: audience.Millis(0).String()}
 }
 
-// lacks says how much longer the inner condition must be true.
-func (l *heldLeaf) lacks(e *Evaluator, c audience.Condition, _ any) string {
+// shortfall says how much longer the inner condition must be true.
+func (l *heldLeaf) shortfall(e *Evaluator, c audience.Condition, _ any) string {
 	span := c.(*audience.Held).For
 	i, ok := searchMember(e.state.members, l.decision)
 	if !ok || !e.state.members[i].raw {

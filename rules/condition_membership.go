@@ -32,6 +32,6 @@ func (l *membershipLeaf) observed(e *Evaluator, _ condIndex) observation {
 	return observation{value: "not_member"}
 }
 
-func (l *membershipLeaf) lacks(*Evaluator, audience.Condition, any) string {
+func (l *membershipLeaf) shortfall(*Evaluator, audience.Condition, any) string {
 	return "membership of " + string(l.audience)
 }

@@ -79,14 +79,14 @@ func (l *sequenceLeaf) floor(e *Evaluator) int64 {
 	if l.lifetime {
 		return firstInstant
 	}
-	from := e.state.reach(e.idle, e.now)
+	from := e.state.retentionHorizon(e.idle, e.now)
 	switch {
 	case l.lasts > 0 && l.session:
 		from, _ = e.state.sessionBegin(min(from, e.horizon(l.wait()+l.lasts)), e.idle)
 	case l.lasts > 0:
 		from = min(from, e.now-l.lasts)
 	case !l.session:
-		from = e.state.surelyEnded(e.idle, e.now)
+		from = e.state.finalSessionEnd(e.idle, e.now)
 	}
 	if from == firstInstant {
 		return from
@@ -95,7 +95,7 @@ func (l *sequenceLeaf) floor(e *Evaluator) int64 {
 }
 
 func (l *sequenceLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
-	i, at, ok := e.room(c, l.floor(e))
+	i, at, ok := e.findSlot(c, l.floor(e))
 	if !ok {
 		return true // what was there may have gone
 	}
@@ -105,9 +105,9 @@ func (l *sequenceLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) 
 	}
 	newest := at == int(e.state.records[i].n)
 	noteFolded(e, i, at)
-	e.put(i, at, newOccurrence(&e.place, uint64(as)), values...)
-	if e.place.part == importPartition { // the events after it are still to come
-		l.trimBefore(e, c, i, e.place.at)
+	e.put(i, at, newOccurrence(&e.position, uint64(as)), values...)
+	if e.position.part == importPartition { // the events after it are still to come
+		l.trimBefore(e, c, i, e.position.at)
 	} else {
 		l.trim(e, c, i)
 	}
@@ -119,7 +119,7 @@ func (l *sequenceLeaf) join(e *Evaluator, _ condIndex, i int, o occurrence, valu
 	at, _ := e.state.upTo(e.state.referencesOf(i), &o.moment)
 	noteFolded(e, i, at)
 	if o.bits&foldEnd != 0 { // the record's own events may stand in the other's fold
-		e.state.records[i].lost = true
+		e.state.records[i].truncated = true
 	}
 	e.put(i, at, o, values...)
 }
@@ -130,7 +130,7 @@ func noteFolded(e *Evaluator, i, at int) {
 	bits := e.state.bitsOf(rec.cond)
 	const foldedMax = 2 * audience.StepsMax // more than a fold leaves
 	for ; at < min(len(bits), foldedMax); at++ {
-		rec.lost = rec.lost || bits[at]&foldEnd != 0
+		rec.truncated = rec.truncated || bits[at]&foldEnd != 0
 	}
 }
 
@@ -142,7 +142,7 @@ func (l *sequenceLeaf) trimBefore(e *Evaluator, c condIndex, i int, before int64
 		return
 	}
 	// Only the newest chain stays, so it must be complete.
-	l.fold(e, c, i, min(before, e.state.joinable(e.idle, e.now), e.now-l.wait()))
+	l.fold(e, c, i, min(before, e.state.mergeHorizon(e.idle, e.now), e.now-l.wait()))
 	if int(e.state.records[i].n) > l.keep {
 		l.shed(e, c, i)
 	}
@@ -181,7 +181,7 @@ func (l *sequenceLeaf) completion(e *Evaluator, c condIndex, i int) (done chain,
 func (l *sequenceLeaf) findChains(e *Evaluator, c condIndex) {
 	var os []occurrence
 	if i, ok := e.state.search(c); ok {
-		os = e.remembered(i)
+		os = e.occurrencesOf(i)
 	}
 	e.chains.run(e, l, os, e.state.valuesOf(c))
 }
@@ -195,7 +195,7 @@ func (l *sequenceLeaf) stands(e *Evaluator, done *chain) bool {
 	case l.lifetime:
 		return true
 	case l.session:
-		v := e.openVisit()
+		v := e.openSession()
 		return v != nil && done.prev >= v.begin
 	default:
 		return at >= e.state.lastEnd(e.idle, e.now)
@@ -222,24 +222,24 @@ func (l *sequenceLeaf) observed(e *Evaluator, c condIndex) observation {
 		return observation{value: 0}
 	}
 	if e.state.records[i].n == 0 {
-		return observation{value: 0, inexact: e.state.records[i].lost}
+		return observation{value: 0, inexact: e.state.records[i].truncated}
 	}
 	all := len(l.steps)
 	if l.absence != nil {
 		all++
 	}
 	if holds, _ := l.truth(e, c); holds {
-		return observation{value: all, inexact: e.state.records[i].lost}
+		return observation{value: all, inexact: e.state.records[i].truncated}
 	}
 	if ix := l.indexOf(e, i); ix != nil {
-		return observation{value: ix.furthest(e), inexact: e.state.records[i].lost}
+		return observation{value: ix.furthest(e), inexact: e.state.records[i].truncated}
 	}
 	furthest, _ := e.chains.furthest(e, l)
-	return observation{value: furthest.steps, inexact: e.state.records[i].lost}
+	return observation{value: furthest.steps, inexact: e.state.records[i].truncated}
 }
 
-// lacks says nothing: each step says whether it is done.
-func (l *sequenceLeaf) lacks(*Evaluator, audience.Condition, any) string { return "" }
+// shortfall says nothing: each step says whether it is done.
+func (l *sequenceLeaf) shortfall(*Evaluator, audience.Condition, any) string { return "" }
 
 // fold keeps, of what lies before an instant that no late event reaches, only
 // what still matters: the newest event that ends each beginning of the
@@ -310,12 +310,12 @@ func (c *compiler) draftSequence(d *draft, cond *audience.Sequence) {
 		c.refuse(cond.Place, "a sequence needs a step that is not an absence")
 	}
 	l.plan = newSequencePlan(l)
-	d.leaf, d.width, d.looks = l, len(l.paths), sequenceLooks(cond)
+	d.leaf, d.width, d.eventKey = l, len(l.paths), sequenceEventKey(cond)
 }
 
-// sequenceLooks is equal for sequences that match the same chains of events.
+// sequenceEventKey is equal for sequences that match the same chains of events.
 // They differ only in lasts and, unless their window bounds it, in the wait of an absence.
-func sequenceLooks(cond *audience.Sequence) string {
+func sequenceEventKey(cond *audience.Sequence) string {
 	same := *cond
 	same.Lasts, same.Steps = 0, slices.Clone(cond.Steps)
 	if last := len(same.Steps) - 1; last > 0 && same.Steps[last].Absent && same.Within.Last == 0 {
@@ -343,7 +343,7 @@ func rearrange(values []any, from, to leaf) {
 	}
 }
 
-func (l *sequenceLeaf) takesOver(leaf) (useful, whole bool) { return true, false }
+func (l *sequenceLeaf) canInherit(leaf) (useful, whole bool) { return true, false }
 
 // from returns the first instant of a chain that is true now or may become so.
 func (l *sequenceLeaf) from(e *Evaluator) int64 {
@@ -358,7 +358,7 @@ func (l *sequenceLeaf) from(e *Evaluator) int64 {
 	case l.lasts > 0:
 		return e.now - l.lasts - l.last
 	}
-	return max(e.state.lastEnd(e.idle, e.now), longAgo) - l.last
+	return max(e.state.lastEnd(e.idle, e.now), distantPast) - l.last
 }
 
 // references takes from a comparison the operators that refer to an earlier

@@ -107,7 +107,7 @@ func (l *sessionLeaf) comparison() comparison {
 
 // truth is false for every operator, exists included, while no visit is open.
 func (l *sessionLeaf) truth(e *Evaluator, _ condIndex) (holds bool, next int64) {
-	v := e.openVisit()
+	v := e.openSession()
 	if v == nil {
 		return false, membership.Never
 	}
@@ -119,14 +119,14 @@ func (l *sessionLeaf) truth(e *Evaluator, _ condIndex) (holds bool, next int64) 
 	return l.compare.holds(&x, e.now), next
 }
 
-func (l *sessionLeaf) value(e *Evaluator, v *visit) value {
+func (l *sessionLeaf) value(e *Evaluator, v *session) value {
 	switch l.property {
 	case sessionEvents:
 		return valueOf(int64(v.events))
 	case sessionPages:
 		return valueOf(int64(v.pages))
 	case sessionNumber:
-		return valueOf(e.state.number())
+		return valueOf(e.state.sessionCount())
 	case sessionDuration:
 		return valueOf(v.last - v.begin)
 	case sessionAge:
@@ -148,7 +148,7 @@ func (l *sessionLeaf) value(e *Evaluator, v *visit) value {
 }
 
 // runsFrom returns from when on a property runs with time.
-func (l *sessionLeaf) runsFrom(v *visit) (int64, bool) {
+func (l *sessionLeaf) runsFrom(v *session) (int64, bool) {
 	switch l.property {
 	case sessionAge:
 		return v.begin, true
@@ -169,7 +169,7 @@ func nextPoint(points []int64, from, now int64) int64 {
 }
 
 func (l *sessionLeaf) observed(e *Evaluator, _ condIndex) observation {
-	v := e.openVisit()
+	v := e.openSession()
 	if v == nil {
 		return observation{}
 	}
@@ -181,8 +181,8 @@ func (l *sessionLeaf) observed(e *Evaluator, _ condIndex) observation {
 	return observation{value: x.plain()}
 }
 
-func (l *sessionLeaf) lacks(e *Evaluator, c audience.Condition, observed any) string {
-	v, of := e.openVisit(), c.(*audience.SessionProperty)
+func (l *sessionLeaf) shortfall(e *Evaluator, c audience.Condition, observed any) string {
+	v, of := e.openSession(), c.(*audience.SessionProperty)
 	switch {
 	case v == nil:
 		return "no session is open"
@@ -193,7 +193,7 @@ func (l *sessionLeaf) lacks(e *Evaluator, c audience.Condition, observed any) st
 }
 
 // lacksSpan says how much longer a session must last, or be idle.
-func (l *sessionLeaf) lacksSpan(e *Evaluator, v *visit, ops []audience.Operator) string {
+func (l *sessionLeaf) lacksSpan(e *Evaluator, v *session, ops []audience.Operator) string {
 	x := l.value(e, v)
 	for _, o := range ops {
 		bound, ok := o.Operand.(audience.Millis)
@@ -255,47 +255,47 @@ func (ix *sessionIndex) between(e *Evaluator, p sessionProperty, from, to int64)
 }
 
 // deadline is the next instant at which age or idle time pass a point.
-func (ix *sessionIndex) deadline(v *visit, now int64) int64 {
+func (ix *sessionIndex) deadline(v *session, now int64) int64 {
 	return min(nextPoint(ix.points[sessionAge], v.begin, now), nextPoint(ix.points[sessionIdle], v.last, now))
 }
 
 // pass touches what age and idle time turn at this very instant.
 func (ix *sessionIndex) pass(e *Evaluator) {
-	if v := e.openVisit(); v != nil {
+	if v := e.openSession(); v != nil {
 		ix.between(e, sessionAge, e.now-v.begin-1, e.now-v.begin)
 		ix.between(e, sessionIdle, e.now-v.last-1, e.now-v.last)
 	}
 }
 
-// visited lets the event at hand take part in the person's visits. It reports
+// updateSessions lets the event at hand take part in the person's visits. It reports
 // whether it began the one that is open.
-func (e *Evaluator) visited(ev *Event, active bool) (began bool) {
-	st, ix := e.state, e.set.session
+func (e *Evaluator) updateSessions(ev *Event, active bool) (began bool) {
+	st, ix := e.state, e.set.sessionIndex
 	active = active && !ev.Inactive()
-	was, count := visit{last: firstInstant}, st.number()
-	if v := e.openVisit(); v != nil {
+	was, count := session{last: firstInstant}, st.sessionCount()
+	if v := e.openSession(); v != nil {
 		was = *v
 	}
 	if ev.UserID == "" {
-		st.deeds = append(st.deeds, deed{e.place.at, active, ev.Call == audience.Page})
-		st.deeds = st.deeds[max(0, len(st.deeds)-deedsMax):]
+		st.anonymousEvents = append(st.anonymousEvents, anonymousEvent{e.position.at, active, ev.Call == audience.Page})
+		st.anonymousEvents = st.anonymousEvents[max(0, len(st.anonymousEvents)-anonymousEventsMax):]
 	}
 	if active {
-		i, anew := e.active(e.place.at)
-		v := &st.visits[i]
-		began = anew && i == len(st.visits)-1
-		e.enter(v, ev)
+		i, isNew := e.recordActivity(e.position.at)
+		v := &st.sessions[i]
+		began = isNew && i == len(st.sessions)-1
+		e.updateEntry(v, ev)
 		v.count(ev.Call == audience.Page)
-		st.gather(v, e.idle)
+		st.absorbPassive(v, e.idle)
 	} else {
-		st.stray(e.place.at, ev.Call == audience.Page, e.idle, e.now)
+		st.addPassive(e.position.at, ev.Call == audience.Page, e.idle, e.now)
 	}
-	now := e.openVisit()
+	now := e.openSession()
 	if now == nil {
 		return false
 	}
 	began = began && was.last == firstInstant
-	if now.begin != was.begin || was.last == firstInstant || st.number() != count {
+	if now.begin != was.begin || was.last == firstInstant || st.sessionCount() != count {
 		e.touchScoped()
 		if began || was.last == firstInstant {
 			e.markBegun()
@@ -324,14 +324,14 @@ func (e *Evaluator) markBegun() {
 	}
 }
 
-// enter offers the event at hand as what a visit came by, and its session id
+// updateEntry offers the event at hand as what a visit came by, and its session id
 // as the visit's.
-func (e *Evaluator) enter(v *visit, ev *Event) {
-	of := newOccurrence(&e.place, 0).moment
+func (e *Evaluator) updateEntry(v *session, ev *Event) {
+	of := newOccurrence(&e.position, 0).moment
 	if ev.SessionID != "" && (v.id == "" || compareMoments(&of, &v.idOf) >= 0) {
 		v.idOf = of
 		if v.id != ev.SessionID {
-			v.id = e.own(ev.SessionID)
+			v.id = e.intern(ev.SessionID)
 		}
 	}
 	_, paged := e.set.entry[0].text(e, ev.Call)

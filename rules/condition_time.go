@@ -103,4 +103,4 @@ func (l *clockLeaf) observed(e *Evaluator, _ condIndex) observation {
 	return observation{value: text}
 }
 
-func (l *clockLeaf) lacks(*Evaluator, audience.Condition, any) string { return "another time" }
+func (l *clockLeaf) shortfall(*Evaluator, audience.Condition, any) string { return "another time" }

@@ -47,7 +47,7 @@ func (l *traitLeaf) holds(e *Evaluator, c condIndex) bool {
 
 func (l *traitLeaf) truth(e *Evaluator, c condIndex) (holds bool, next int64) {
 	if l.dated {
-		return e.timedTruth(c, l.compare, place{}, func() value { return l.value(e.state.Traits) })
+		return e.timedTruth(c, l.compare, position{}, func() value { return l.value(e.state.Traits) })
 	}
 	v := l.value(e.state.Traits)
 	return l.compare.holds(&v, e.now), membership.Never
@@ -55,10 +55,10 @@ func (l *traitLeaf) truth(e *Evaluator, c condIndex) (holds bool, next int64) {
 
 func (l *traitLeaf) observed(e *Evaluator, c condIndex) observation {
 	v := l.value(e.state.Traits)
-	return e.observeTimed(c, l.compare, place{}, v)
+	return e.observeTimed(c, l.compare, position{}, v)
 }
 
-func (l *traitLeaf) lacks(_ *Evaluator, c audience.Condition, observed any) string {
+func (l *traitLeaf) shortfall(_ *Evaluator, c audience.Condition, observed any) string {
 	return shortOfValue(observed, c.(*audience.Trait).Operators)
 }
 

@@ -12,16 +12,16 @@ import (
 // takes from it copies.
 type Backfill struct {
 	replay *Replay
-	spans  []filled // by span
-	gone   bool     // the key has signed in, and may have given away all that it did
+	spans  []backfillSpan // by span
+	merged bool           // the key has signed in, and may have given away all that it did
 
 	// Rank is the highest of the links by which others' pasts were found. The same may still
 	// be on their way to the key, and have to go on from there as what was found does.
 	Rank int64
 }
 
-// filled is what a session of one span holds.
-type filled struct {
+// backfillSpan is what a session of one span holds.
+type backfillSpan struct {
 	State        // of which only what is wanted is there
 	links []Link // that it has seen
 	after int64  // what happened until then was somebody else's
@@ -42,7 +42,7 @@ func (b *Backfill) Beside(links []Link) *Backfill {
 	if len(links) == 0 {
 		return b
 	}
-	beside := &Backfill{replay: b.replay, spans: slices.Clone(b.spans), gone: true, Rank: b.Rank}
+	beside := &Backfill{replay: b.replay, spans: slices.Clone(b.spans), merged: true, Rank: b.Rank}
 	for i := range beside.spans {
 		span := &beside.spans[i]
 		for _, l := range links {
@@ -57,7 +57,7 @@ func (b *Backfill) Beside(links []Link) *Backfill {
 
 // Begin prepares the state of a session that nothing was known of. It keeps what
 // lies before its own visits too: those of the key may reach further back.
-func (r *Replay) Begin(st *State) { st.passing = true }
+func (r *Replay) Begin(st *State) { st.inTransit = true }
 
 // NewBackfill takes what is wanted of a key's sessions: states[i] is that of
 // the session stepped by the messages of r.Spans[i], nil if there were none, and links[i]
@@ -70,7 +70,7 @@ func (r *Replay) NewBackfill(states []*State, links [][]Link, rank int64) *Backf
 			continue
 		}
 		if b == nil {
-			b = &Backfill{replay: r, spans: make([]filled, len(states)), Rank: rank}
+			b = &Backfill{replay: r, spans: make([]backfillSpan, len(states)), Rank: rank}
 		}
 		b.spans[span].links, b.spans[span].after = links[span], firstInstant
 		r.take(&b.spans[span].State, span, st)
@@ -83,13 +83,13 @@ func (r *Replay) NewBackfill(states []*State, links [][]Link, rank int64) *Backf
 func (r *Replay) take(to *State, span int, st *State) {
 	to.latest, to.dedup = st.latest, st.dedup
 	if r.sessions.span == span {
-		to.setArchive(st.archived().with(archiveOf(st.visits), 1)) // joined by the idle time where they arrive
+		to.setArchive(st.archived().with(archiveOf(st.sessions), 1)) // joined by the idle time where they arrive
 	}
 	for i := range st.records {
 		rec := st.records[i]
 		if p := r.conds[rec.cond]; p.span == span && rec.n > 0 {
-			to.append(&r.to.conds[p.at], conditionRecord{cond: condIndex(p.at), lost: rec.lost},
-				st.appendRemembered(nil, i), slices.Clone(st.valuesOf(rec.cond)))
+			to.append(&r.to.conds[p.at], conditionRecord{cond: condIndex(p.at), truncated: rec.truncated},
+				st.appendOccurrences(nil, i), slices.Clone(st.valuesOf(rec.cond)))
 		}
 	}
 	for _, rec := range st.sums {
@@ -98,7 +98,7 @@ func (r *Replay) take(to *State, span int, st *State) {
 		}
 	}
 	for _, rec := range st.members {
-		if p := r.deciding[rec.decision]; p.span == span {
+		if p := r.decisions[rec.decision]; p.span == span {
 			rec.decision = decisionIndex(p.at)
 			to.members = append(to.members, rec)
 		}
@@ -110,25 +110,25 @@ func (r *Replay) take(to *State, span int, st *State) {
 	}
 }
 
-// graft gives the new conditions what they begin with. A key that nothing was
+// applyBackfill gives the new conditions what they begin with. A key that nothing was
 // known of is known from here on: its messages are in the log. But one that signed
 // in has given away all that it did.
-func (e *Evaluator) graft(b *Backfill, legacies []legacy) {
+func (e *Evaluator) applyBackfill(b *Backfill, inherited []inheritedState) {
 	if b.replay.to != e.set {
 		panic("rules: a backfill for another rule set")
 	}
-	if !e.state.known && b.gone {
+	if !e.state.known && b.merged {
 		return
 	}
 	e.Greet()
 	for i := range b.spans {
 		from := &b.spans[i]
-		e.graftOccurrences(&from.State, from.after, legacies)
+		e.backfillOccurrences(&from.State, from.after, inherited)
 		_, sessions := from.archived().cut(from.after)
 		e.restoreSessions(sessions)
 		e.limitArchive()
 		for _, rec := range from.sums {
-			if e.replaced.inherits(rec.cond) {
+			if e.replaced.inheritsTotal(rec.cond) {
 				continue
 			}
 			at, _ := searchSum(e.state.sums, rec.cond)
@@ -137,7 +137,7 @@ func (e *Evaluator) graft(b *Backfill, legacies []legacy) {
 			e.touch(rec.cond)
 		}
 		for _, rec := range from.members {
-			e.keep(rec)
+			e.storeRecord(rec)
 			e.mark(rec.decision)
 		}
 		if from.latest != e.state.latest {
@@ -150,34 +150,34 @@ func (e *Evaluator) graft(b *Backfill, legacies []legacy) {
 	}
 }
 
-// graftOccurrences gives conditions that remember nothing yet what they begin
+// backfillOccurrences gives conditions that remember nothing yet what they begin
 // with, of what happened after an instant.
-func (e *Evaluator) graftOccurrences(from *State, since int64, legacies []legacy) {
+func (e *Evaluator) backfillOccurrences(from *State, since int64, inherited []inheritedState) {
 	repeats := from.dedup.repeatsOf(e.state.dedup)
 	for at := range from.records {
-		rec, own := &from.records[at], from.appendRemembered(nil, at)
+		rec, own := &from.records[at], from.appendOccurrences(nil, at)
 		gone := len(own) - len(after(own, later(since, 1)))
-		if own = own[gone:]; len(own) == 0 || e.replaced.inherits(rec.cond) {
+		if own = own[gone:]; len(own) == 0 || e.replaced.inheritsTotal(rec.cond) {
 			continue
 		}
 		i, ok := e.state.search(rec.cond)
 		if !ok {
-			e.state.insertRecord(i, rec.cond, e.set.conds[rec.cond].blank)
+			e.state.insertRecord(i, rec.cond, e.set.conds[rec.cond].emptyResult)
 		}
 		width := e.set.conds[rec.cond].width
 		values := from.valuesOf(rec.cond)
 		values = values[min(gone*width, len(values)):]
-		inherited, n := logTimes(legacies, rec.cond), 0
+		ingestedAt, n := ingestionTimes(inherited, rec.cond), 0
 		for at, o := range own {
 			if slices.Contains(repeats, o.moment) {
 				continue
 			}
-			if logged, ok := inherited[logEntry{o.seq, o.part}]; !ok || logged <= o.at+int64(o.late) {
+			if logged, ok := ingestedAt[logEntry{o.seq, o.part}]; !ok || logged <= o.at+int64(o.late) {
 				e.put(i, n, o, values[at*width:(at+1)*width]...)
 				n++
 			}
 		}
-		e.state.records[i].lost = rec.lost
+		e.state.records[i].truncated = rec.truncated
 		e.touch(rec.cond)
 	}
 }
@@ -188,12 +188,12 @@ type logEntry struct {
 	part uint16
 }
 
-// logTimes returns the log times of the occurrences that a condition inherits. A backfill
+// ingestionTimes returns the log times of the occurrences that a condition inherits. A backfill
 // may find an earlier time for the same message: log time is the highest server time so
 // far, and the message that set it may have been erased since.
-func logTimes(legacies []legacy, c condIndex) (times map[logEntry]int64) {
-	for _, l := range legacies {
-		if l.of.to != c {
+func ingestionTimes(inherited []inheritedState, c condIndex) (times map[logEntry]int64) {
+	for _, l := range inherited {
+		if l.migration.to != c {
 			continue
 		}
 		if times == nil {
@@ -212,13 +212,13 @@ func logTimes(legacies []legacy, c condIndex) (times map[logEntry]int64) {
 // that was.
 func (r *Replay) Recall(span int, since int64, payload []byte) []byte {
 	t, err := r.Set.DecodeTransfer(payload)
-	if err != nil || t.past == nil {
+	if err != nil || t.history == nil {
 		return nil
 	}
-	all, past := State{}, &State{known: true}
-	r.take(&all, span, t.past)
+	all, history := State{}, &State{known: true}
+	r.take(&all, span, t.history)
 	for i, rec := range all.records {
-		os := all.appendRemembered(nil, i)
+		os := all.appendOccurrences(nil, i)
 		gone := len(os) - len(after(os, later(since, 1)))
 		if gone == len(os) {
 			continue
@@ -226,15 +226,15 @@ func (r *Replay) Recall(span int, since int64, payload []byte) []byte {
 		cond := &r.to.conds[rec.cond]
 		values := all.valuesOf(rec.cond)
 		values = values[min(gone*cond.width, len(values)):]
-		past.append(cond, conditionRecord{cond: rec.cond, lost: rec.lost}, os[gone:], slices.Clone(values))
+		history.append(cond, conditionRecord{cond: rec.cond, truncated: rec.truncated}, os[gone:], slices.Clone(values))
 	}
 	_, sessions := all.archived().cut(since)
-	past.setArchive(sessions)
-	past.members, past.dedup = all.members, all.dedup
-	if len(past.records)+len(past.members)+len(sessions) == 0 {
+	history.setArchive(sessions)
+	history.members, history.dedup = all.members, all.dedup
+	if len(history.records)+len(history.members)+len(sessions) == 0 {
 		return nil
 	}
-	slices.SortFunc(past.members, func(a, b memberRecord) int { return cmp.Compare(a.decision, b.decision) })
-	t.past, t.Counted = past, nil
+	slices.SortFunc(history.members, func(a, b memberRecord) int { return cmp.Compare(a.decision, b.decision) })
+	t.history, t.Counted = history, nil
 	return r.to.AppendTransfer(nil, t)
 }

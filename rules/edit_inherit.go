@@ -11,46 +11,46 @@ import (
 // look for the same events. So one that is new begins with what those count that
 // the rule set before had. That follows from the state at hand: no log is read.
 
-// heir is a new condition with those of the rule set before that it takes over.
-type heir struct {
+// migration is a new condition with those of the rule set before that it takes over.
+type migration struct {
 	to   condIndex
 	from []condIndex
-	// whole says that it has all that the one before was given: a total, to which
+	// total says that it has all that the one before was given: a total, to which
 	// nothing can be joined that may be in it already.
-	whole bool
+	total bool
 }
 
-// legacy is what one condition leaves another.
-type legacy struct {
-	of     *heir
-	os     []occurrence
-	values []any
-	lost   bool
-	sum    *sumRecord
+// inheritedState is what one condition leaves another.
+type inheritedState struct {
+	migration *migration
+	os        []occurrence
+	values    []any
+	truncated bool
+	sum       *sumRecord
 }
 
-// heldHeir is a new held condition with one before that differs in its duration.
-type heldHeir struct {
+// heldMigration is a new held condition with one before that differs in its duration.
+type heldMigration struct {
 	to   decisionIndex
 	from []decisionIndex
 }
 
-// legatee is a leaf that may take over what another of its kind counts.
-type legatee interface {
+// inheritingLeaf is a leaf that may take over what another of its kind counts.
+type inheritingLeaf interface {
 	feedingLeaf
-	// takesOver reports whether what the other remembers is of use, and whether
+	// canInherit reports whether what the other remembers is of use, and whether
 	// it is a total.
-	takesOver(from leaf) (useful, whole bool)
+	canInherit(from leaf) (useful, whole bool)
 	// from is the first instant that counts now.
 	from(e *Evaluator) int64
 }
 
-func (l *countLeaf) takesOver(from leaf) (useful, whole bool) {
+func (l *countLeaf) canInherit(from leaf) (useful, whole bool) {
 	_, useful = from.(*countLeaf)
 	return useful, false
 }
 
-func (l *aggregateLeaf) takesOver(from leaf) (useful, whole bool) {
+func (l *aggregateLeaf) canInherit(from leaf) (useful, whole bool) {
 	old, same := aggregateOf(from)
 	if !same || l.kind != old.kind {
 		return false, false
@@ -61,27 +61,27 @@ func (l *aggregateLeaf) takesOver(from leaf) (useful, whole bool) {
 	return !l.folds() || l.total == old.total, l.folds() && l.total
 }
 
-// findHeirs finds what new conditions begin with.
-func (diff *ruleDiff) findHeirs() {
+// planMigrations finds what new conditions begin with.
+func (diff *ruleDiff) planMigrations() {
 	before := make(map[string][]condIndex)
 	for i := range diff.from.conds {
-		if looks := diff.from.conds[i].looks; looks != "" {
-			before[looks] = append(before[looks], condIndex(i))
+		if eventKey := diff.from.conds[i].eventKey; eventKey != "" {
+			before[eventKey] = append(before[eventKey], condIndex(i))
 		}
 	}
 	for i := range diff.to.conds {
 		c := &diff.to.conds[i]
-		if _, kept := diff.from.condition(c.id); kept || c.looks == "" {
+		if _, kept := diff.from.condition(c.id); kept || c.eventKey == "" {
 			continue
 		}
-		h := heir{to: condIndex(i)}
-		for _, from := range before[c.looks] {
-			if useful, whole := c.leaf.(legatee).takesOver(diff.from.conds[from].leaf); useful {
-				h.from, h.whole = append(h.from, from), whole
+		h := migration{to: condIndex(i)}
+		for _, from := range before[c.eventKey] {
+			if useful, whole := c.leaf.(inheritingLeaf).canInherit(diff.from.conds[from].leaf); useful {
+				h.from, h.total = append(h.from, from), whole
 			}
 		}
-		if len(h.from) > 0 && (!h.whole || len(h.from) == 1) { // several totals: who knows which has more
-			diff.heirs = append(diff.heirs, h)
+		if len(h.from) > 0 && (!h.total || len(h.from) == 1) { // several totals: who knows which has more
+			diff.migrations = append(diff.migrations, h)
 		}
 	}
 	held := make(map[string][]decisionIndex)
@@ -96,23 +96,23 @@ func (diff *ruleDiff) findHeirs() {
 			continue
 		}
 		if from, ok := held[d.inner]; ok {
-			diff.held = append(diff.held, heldHeir{to: decisionIndex(i), from: from})
+			diff.held = append(diff.held, heldMigration{to: decisionIndex(i), from: from})
 		}
 	}
 }
 
-// bequeath collects, under the rule set before, what it leaves to the next.
-func (e *Evaluator) bequeath(diff *ruleDiff) (out []legacy, held []memberRecord) {
-	for i := range diff.heirs {
-		h := &diff.heirs[i]
+// collectInherited collects, under the rule set before, what it leaves to the next.
+func (e *Evaluator) collectInherited(diff *ruleDiff) (out []inheritedState, held []memberRecord) {
+	for i := range diff.migrations {
+		h := &diff.migrations[i]
 		for _, from := range h.from {
 			at, ok := e.state.search(from)
 			if !ok {
 				continue
 			}
-			l := legacy{of: h, os: e.remembered(at), lost: e.state.records[at].lost}
-			if !h.whole {
-				l.os = after(l.os, diff.from.conds[from].leaf.(legatee).from(e))
+			l := inheritedState{migration: h, os: e.occurrencesOf(at), truncated: e.state.records[at].truncated}
+			if !h.total {
+				l.os = after(l.os, diff.from.conds[from].leaf.(inheritingLeaf).from(e))
 			}
 			if values := e.state.valuesOf(from); values != nil {
 				l.values = slices.Clone(values[len(values)-len(l.os)*diff.from.conds[from].width:])
@@ -141,27 +141,27 @@ func (e *Evaluator) bequeath(diff *ruleDiff) (out []legacy, held []memberRecord)
 
 // inherit gives new conditions what was left to them, beside what a backfill
 // holds: that the two have the same events does no harm.
-func (e *Evaluator) inherit(from []legacy, held []memberRecord) {
+func (e *Evaluator) inherit(from []inheritedState, held []memberRecord) {
 	for i := range from {
 		l := &from[i]
 		if len(l.os) > 0 {
-			e.dropCopies(l.of.to, l.os)
-			e.joinRecord(l.of.to, l.os, l.values, l.lost)
+			e.dropCopies(l.migration.to, l.os)
+			e.joinRecord(l.migration.to, l.os, l.values, l.truncated)
 		}
-		if l.sum != nil && l.of.whole {
-			at, _ := searchSum(e.state.sums, l.of.to)
-			e.state.sums = slices.Insert(e.state.sums, at, sumRecord{l.of.to, l.sum.n, slices.Clone(l.sum.partials)})
+		if l.sum != nil && l.migration.total {
+			at, _ := searchSum(e.state.sums, l.migration.to)
+			e.state.sums = slices.Insert(e.state.sums, at, sumRecord{l.migration.to, l.sum.n, slices.Clone(l.sum.partials)})
 		}
-		e.touch(l.of.to)
+		e.touch(l.migration.to)
 	}
 	for _, rec := range held {
-		e.keep(rec)
+		e.storeRecord(rec)
 		e.mark(rec.decision)
 	}
 }
 
-// inherits reports whether a condition has all that it begins with from the one
+// inheritsTotal reports whether a condition has all that it begins with from the one
 // before, so that a backfill has nothing for it.
-func (diff *ruleDiff) inherits(c condIndex) bool {
-	return slices.ContainsFunc(diff.heirs, func(h heir) bool { return h.whole && h.to == c })
+func (diff *ruleDiff) inheritsTotal(c condIndex) bool {
+	return slices.ContainsFunc(diff.migrations, func(h migration) bool { return h.total && h.to == c })
 }

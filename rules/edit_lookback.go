@@ -145,7 +145,7 @@ func (w *lookbackWalk) node(n *node, negated bool) {
 	}
 	w.seen[signedCondition{n.cond, negated}] = true
 	c := &w.set.conds[n.cond]
-	admits := c.blank != negated // it has the wanted result without any event
+	admits := c.emptyResult != negated // it has the wanted result without any event
 	switch l := c.leaf.(type) {
 	case *membershipLeaf:
 		w.node(&w.set.decisions[l.decision].root, negated)
@@ -211,17 +211,17 @@ type Inherited struct {
 
 // Origins returns the origin of each lookback that is new when to follows from.
 func Origins(from, to *RuleSet) []Origin {
-	wants := replayWants{from: from, to: to, conds: make(map[condIndex]audience.Millis)}
+	wants := replayPlanner{from: from, to: to, conds: make(map[condIndex]audience.Millis)}
 	for _, d := range append(to.Definitions(), to.Attributes()...) {
 		if !from.has(d.Audience, d) {
 			wants.audience(d)
 		}
 	}
 	diff := &ruleDiff{from: from, to: to}
-	diff.findHeirs()
-	heirs := make(map[condIndex]heir, len(diff.heirs))
-	for _, h := range diff.heirs {
-		heirs[h.to] = h
+	diff.planMigrations()
+	migrations := make(map[condIndex]migration, len(diff.migrations))
+	for _, h := range diff.migrations {
+		migrations[h.to] = h
 	}
 	var all []Origin
 	for i := range to.conds {
@@ -230,10 +230,10 @@ func Origins(from, to *RuleSet) []Origin {
 			continue
 		}
 		o := Origin{ID: c.id}
-		if !heirs[at].whole {
+		if !migrations[at].total {
 			o.Backfill = wants.conds[at]
 		}
-		for _, old := range heirs[at].from {
+		for _, old := range migrations[at].from {
 			if before := &from.conds[old]; before.span() > 0 && before.suffices(c) {
 				o.Inherits = append(o.Inherits, Inherited{before.id, before.span()})
 			}
@@ -244,13 +244,13 @@ func Origins(from, to *RuleSet) []Origin {
 }
 
 // suffices reports whether a condition remembers as many events as its heir can tell apart.
-func (c *condition) suffices(heir *condition) bool {
+func (c *condition) suffices(successor *condition) bool {
 	switch l := c.leaf.(type) {
 	case *countLeaf:
-		next, ok := heir.leaf.(*countLeaf)
+		next, ok := successor.leaf.(*countLeaf)
 		return ok && next.settled <= l.keep
 	case groupingLeaf:
-		next, ok := heir.leaf.(groupingLeaf)
+		next, ok := successor.leaf.(groupingLeaf)
 		enough := l.grouped().enough
 		return ok && (enough == 0 || next.grouped().enough > 0 && next.grouped().enough <= enough)
 	}

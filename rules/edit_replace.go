@@ -14,19 +14,19 @@ type ruleDiff struct {
 	conds     []int32 // by old index: the new index, -1 when it is gone
 	decisions []int32
 	context   []int32
-	// fresh are the conditions that the rule set before did not have and whose
+	// added are the conditions that the rule set before did not have and whose
 	// truth may be another than that of a key of which nothing is known.
-	fresh []condIndex
-	// anew are the decisions to look at for every key: those whose meaning or
+	added []condIndex
+	// reevaluate are the decisions to look at for every key: those whose meaning or
 	// lifecycle is not what it was.
-	anew []decisionIndex
+	reevaluate []decisionIndex
 	// shadowed says of audiences whose status changed between active and
 	// shadow what it was.
 	shadowed map[decisionIndex]bool
 	// deleted are the exits of the key at hand from deleted audiences, in order.
-	deleted []Change
-	heirs   []heir
-	held    []heldHeir
+	deleted    []Change
+	migrations []migration
+	held       []heldMigration
 }
 
 // Replace puts another rule set in force. Conditions that say the same as one
@@ -38,47 +38,47 @@ func (e *Evaluator) Replace(rs *RuleSet, b *Backfill) {
 		e.diff = newRuleDiff(e.set, rs)
 	}
 	diff := e.diff
-	e.settleLives(diff)
+	e.pruneLifecycles(diff)
 	diff.deleted = diff.deleted[:0]
-	e.leavers(diff)
-	legacies, held := e.bequeath(diff)
+	e.collectDeletedExits(diff)
+	inherited, held := e.collectInherited(diff)
 	if e.Heirless {
-		legacies, held = nil, nil
+		inherited, held = nil, nil
 	}
 	e.remap(diff)
 	e.waits.remap(diff)
-	e.state.dropEndedTrials(rs)
+	e.state.dropEndedMeasurements(rs)
 	e.use(rs)
-	e.replaced, e.ledger = diff, e.ledger.under(rs, diff.sumHeirs)
+	e.replaced, e.ledger = diff, e.ledger.under(rs, diff.sumSuccessors)
 	if diff.from.evaluation < archiveEvaluation && rs.evaluation >= archiveEvaluation {
 		e.inferSessions()
 	}
 	if b != nil {
-		e.graft(b, legacies)
+		e.applyBackfill(b, inherited)
 	}
-	e.inherit(legacies, held)
+	e.inherit(inherited, held)
 	if !e.state.known {
 		return
 	}
-	for _, c := range diff.fresh {
+	for _, c := range diff.added {
 		e.touch(c)
 	}
 	if diff.from.evaluation != rs.evaluation { // whatever was true may not be
 		for c := range rs.conds {
-			if !rs.conds[c].asked {
+			if !rs.conds[c].onDemand {
 				e.touch(condIndex(c))
 			}
 		}
 	}
-	e.markAll(diff.anew)
+	e.markAll(diff.reevaluate)
 }
 
-// settleLives forgets what the lifecycles need no longer, so that it does not
+// pruneLifecycles forgets what the lifecycles need no longer, so that it does not
 // depend on when they were last looked at: exits whose cooldown is over, and
 // entries counted per another period.
-func (e *Evaluator) settleLives(diff *ruleDiff) {
-	for i := range e.state.lives {
-		life := &e.state.lives[i]
+func (e *Evaluator) pruneLifecycles(diff *ruleDiff) {
+	for i := range e.state.lifecycles {
+		life := &e.state.lifecycles[i]
 		old := e.set.decisions[life.decision].audience
 		if life.exited && later(life.exitAt, old.Cooldown) <= e.now {
 			life.exited, life.exitAt = false, 0
@@ -94,21 +94,21 @@ func (e *Evaluator) settleLives(diff *ruleDiff) {
 	}
 }
 
-// leavers collects the deleted audiences of which the key is a member.
-func (e *Evaluator) leavers(diff *ruleDiff) {
+// collectDeletedExits collects the deleted audiences of which the key is a member.
+func (e *Evaluator) collectDeletedExits(diff *ruleDiff) {
 	for _, rec := range e.state.members {
 		dec := &e.set.decisions[rec.decision]
 		if rec.member && diff.decisions[rec.decision] < 0 && dec.audience.Definition != nil {
 			diff.deleted = append(diff.deleted, Change{
-				Audience: dec.audience, Kind: membership.Exited, Shadow: dec.audience.Status == audience.Shadow, HeldOut: rec.withheld, gone: true,
+				Audience: dec.audience, Kind: membership.Exited, Shadow: dec.audience.Status == audience.Shadow, HeldOut: rec.heldOut, gone: true,
 			})
 		}
 	}
 	slices.SortFunc(diff.deleted, func(a, b Change) int { return cmp.Compare(a.Audience.Audience, b.Audience.Audience) })
 }
 
-// leaveDeleted announces the exits from deleted audiences whose turn it is.
-func (e *Evaluator) leaveDeleted(due func(membership.AudienceKey) bool) {
+// emitDeletedExits announces the exits from deleted audiences whose turn it is.
+func (e *Evaluator) emitDeletedExits(due func(membership.AudienceKey) bool) {
 	for e.replaced != nil && len(e.replaced.deleted) > 0 && due(e.replaced.deleted[0].Audience.Audience) {
 		e.changes = append(e.changes, e.replaced.deleted[0])
 		e.replaced.deleted = e.replaced.deleted[1:]
@@ -132,8 +132,8 @@ func (e *Evaluator) remap(diff *ruleDiff) {
 	st.sums = remap(st.sums, func(r *sumRecord) bool { return renumber(&r.cond, diff.conds) })
 	st.members = remap(st.members, func(r *memberRecord) bool { return renumber(&r.decision, diff.decisions) })
 	slices.SortFunc(st.members, func(a, b memberRecord) int { return cmp.Compare(a.decision, b.decision) })
-	st.lives = remap(st.lives, func(r *lifeRecord) bool { return renumber(&r.decision, diff.decisions) })
-	slices.SortFunc(st.lives, func(a, b lifeRecord) int { return cmp.Compare(a.decision, b.decision) })
+	st.lifecycles = remap(st.lifecycles, func(r *lifecycleRecord) bool { return renumber(&r.decision, diff.decisions) })
+	slices.SortFunc(st.lifecycles, func(a, b lifecycleRecord) int { return cmp.Compare(a.decision, b.decision) })
 }
 
 // remapContext keeps the values of paths that are still read.
@@ -187,8 +187,8 @@ func newRuleDiff(from, to *RuleSet) *ruleDiff {
 		}
 	}
 	for i := range to.conds {
-		if _, kept := from.condition(to.conds[i].id); !kept && to.conds[i].feeds == nil && !to.conds[i].asked {
-			diff.fresh = append(diff.fresh, condIndex(i))
+		if _, kept := from.condition(to.conds[i].id); !kept && to.conds[i].feeds == nil && !to.conds[i].onDemand {
+			diff.added = append(diff.added, condIndex(i))
 		}
 	}
 	diff.context = make([]int32, len(from.context))
@@ -206,17 +206,17 @@ func newRuleDiff(from, to *RuleSet) *ruleDiff {
 		}
 		diff.decisions[i] = int32(at)
 		now := &to.decisions[at]
-		same[at] = old.meaning == now.meaning && from.evaluation == to.evaluation
+		same[at] = old.fingerprint == now.fingerprint && from.evaluation == to.evaluation
 		if old.audience.Definition != nil && (old.audience.Status == audience.Shadow) != (now.audience.Status == audience.Shadow) {
 			diff.shadowed[at] = old.audience.Status == audience.Shadow
 		}
 	}
 	for i, kept := range same {
 		if !kept {
-			diff.anew = append(diff.anew, decisionIndex(i))
+			diff.reevaluate = append(diff.reevaluate, decisionIndex(i))
 		}
 	}
-	diff.findHeirs()
+	diff.planMigrations()
 	diff.findRedefined()
 	return diff
 }

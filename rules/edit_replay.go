@@ -20,22 +20,22 @@ type Replay struct {
 	Set   *RuleSet
 	Spans []audience.Millis // distinct, the longest first
 
-	to       *RuleSet
-	conds    []replayed // by index in Set
-	context  []replayed
-	deciding []replayed // held conditions, by decision
-	sessions replayed   // the span whose sessions a new sequence needs
+	to        *RuleSet
+	conds     []replayTarget // by index in Set
+	context   []replayTarget
+	decisions []replayTarget // held conditions, by decision
+	sessions  replayTarget   // the span whose sessions a new sequence needs
 }
 
-// replayed is where what is held under [Replay.Set] belongs.
-type replayed struct {
+// replayTarget is where what is held under [Replay.Set] belongs.
+type replayTarget struct {
 	span int // index in Spans, -1 if it is not wanted
 	at   int // index in the rule set that comes into force
 }
 
 // NewReplay returns what to asks for when it follows from, nil for nothing.
 func NewReplay(from, to *RuleSet) *Replay {
-	w := replayWants{from: from, to: to, conds: make(map[condIndex]audience.Millis)}
+	w := replayPlanner{from: from, to: to, conds: make(map[condIndex]audience.Millis)}
 	for _, d := range append(to.Definitions(), to.Attributes()...) {
 		if !from.has(d.Audience, d) {
 			w.audience(d)
@@ -50,7 +50,7 @@ func NewReplay(from, to *RuleSet) *Replay {
 	}
 	slices.SortFunc(r.Spans, func(a, b audience.Millis) int { return cmp.Compare(b, a) })
 	r.Spans = slices.Compact(r.Spans)
-	r.place(&w)
+	r.assignTargets(&w)
 	return r
 }
 
@@ -66,8 +66,8 @@ func (rs *RuleSet) has(key membership.AudienceKey, d audience.Versioned) bool {
 	return ok && known.Definition == d.Definition && !slices.ContainsFunc(d.Carry, func(f audience.Carried) bool { return f.TrustedOnly })
 }
 
-// replayWants collects the conditions that are to be filled.
-type replayWants struct {
+// replayPlanner collects the conditions that are to be filled.
+type replayPlanner struct {
 	from, to  *RuleSet
 	conds     map[condIndex]audience.Millis // in to
 	audiences []membership.AudienceKey
@@ -75,10 +75,10 @@ type replayWants struct {
 
 // audience wants what is new among the conditions and values of a definition and keeps
 // anything.
-func (w *replayWants) audience(d audience.Versioned) {
+func (w *replayPlanner) audience(d audience.Versioned) {
 	wanted, span := false, cmp.Or(d.Backfill, Everything)
 	want := func(c condIndex) {
-		if w.fills(c) {
+		if w.needsBackfill(c) {
 			w.conds[c] = max(w.conds[c], span)
 			wanted = true
 		}
@@ -97,7 +97,7 @@ func (w *replayWants) audience(d audience.Versioned) {
 }
 
 // leaves visits the leaves of a tree, those inside held conditions included.
-func (w *replayWants) leaves(n *node, visit func(condIndex)) {
+func (w *replayPlanner) leaves(n *node, visit func(condIndex)) {
 	n.leaves(func(c condIndex) {
 		visit(c)
 		if l, ok := w.to.conds[c].leaf.(*heldLeaf); ok {
@@ -106,10 +106,10 @@ func (w *replayWants) leaves(n *node, visit func(condIndex)) {
 	})
 }
 
-// fills reports whether a condition is new and of a kind that the past can
+// needsBackfill reports whether a condition is new and of a kind that the past can
 // fill: one that counts or remembers, or reads of an event what no rule read
 // before.
-func (w *replayWants) fills(c condIndex) bool {
+func (w *replayPlanner) needsBackfill(c condIndex) bool {
 	switch l := w.to.conds[c].leaf.(type) {
 	case feedingLeaf, *heldLeaf:
 		_, kept := w.from.condition(w.to.conds[c].id)
@@ -122,7 +122,7 @@ func (w *replayWants) fills(c condIndex) bool {
 
 // set is the rule set under which the log is read again. If most audiences want
 // something it is the one that comes into force, which need not be compiled.
-func (w *replayWants) set() *RuleSet {
+func (w *replayPlanner) set() *RuleSet {
 	defs := w.definitions()
 	if 2*len(defs) >= len(w.to.keys) {
 		return w.to
@@ -135,7 +135,7 @@ func (w *replayWants) set() *RuleSet {
 }
 
 // definitions are the audiences that want something, and those they refer to.
-func (w *replayWants) definitions() []audience.Versioned {
+func (w *replayPlanner) definitions() []audience.Versioned {
 	var defs []audience.Versioned
 	known := make(map[membership.AudienceKey]bool)
 	for todo := w.audiences; len(todo) > 0; todo = todo[1:] {
@@ -150,13 +150,13 @@ func (w *replayWants) definitions() []audience.Versioned {
 	return defs
 }
 
-// place tells for everything that a session under Set holds where it belongs.
-func (r *Replay) place(w *replayWants) {
-	nothing := replayed{span: -1}
+// assignTargets tells for everything that a session under Set holds where it belongs.
+func (r *Replay) assignTargets(w *replayPlanner) {
+	nothing := replayTarget{span: -1}
 	r.sessions = nothing
-	r.conds = slices.Repeat([]replayed{nothing}, len(r.Set.conds))
-	r.context = slices.Repeat([]replayed{nothing}, len(r.Set.context))
-	r.deciding = slices.Repeat([]replayed{nothing}, len(r.Set.decisions))
+	r.conds = slices.Repeat([]replayTarget{nothing}, len(r.Set.conds))
+	r.context = slices.Repeat([]replayTarget{nothing}, len(r.Set.context))
+	r.decisions = slices.Repeat([]replayTarget{nothing}, len(r.Set.decisions))
 	for to, length := range w.conds { // each place is its own; their order does not matter
 		span := slices.Index(r.Spans, length)
 		at, _ := r.Set.condition(r.to.conds[to].id)
@@ -165,19 +165,19 @@ func (r *Replay) place(w *replayWants) {
 		}
 		switch l := r.Set.conds[at].leaf.(type) {
 		case *heldLeaf:
-			r.deciding[l.decision] = replayed{span, int(r.to.conds[to].leaf.(*heldLeaf).decision)}
+			r.decisions[l.decision] = replayTarget{span, int(r.to.conds[to].leaf.(*heldLeaf).decision)}
 		case *contextLeaf:
 			r.context[l.at].widen(span, r.to.conds[to].leaf.(*contextLeaf).at)
 		default:
-			r.conds[at] = replayed{span, int(to)}
+			r.conds[at] = replayTarget{span, int(to)}
 		}
 	}
 }
 
 // widen lets the longest span have what several conditions want.
-func (r *replayed) widen(span, at int) {
+func (r *replayTarget) widen(span, at int) {
 	if r.span < 0 || span < r.span {
-		*r = replayed{span, at}
+		*r = replayTarget{span, at}
 	}
 }
 

@@ -26,46 +26,46 @@ type Evaluator struct {
 	// to see that it matters.
 	Heirless bool
 
-	set    *RuleSet
-	state  *State
-	key    membership.UserKey
-	idle   audience.Millis
-	now    int64
-	saved  State // the state as Begin found it
-	undo   undoLog
-	owned  int64         // see Owned
-	ledger *ImportLedger // see Imported
-	copied *liveCopy     // see Recognize
-	few    int           // fewOccurrences, another in a test
+	set            *RuleSet
+	state          *State
+	key            membership.UserKey
+	idle           audience.Millis
+	now            int64
+	saved          State // the state as Begin found it
+	undo           undoLog
+	linksKnownFrom int64         // see Owned
+	ledger         *ImportLedger // see Imported
+	liveCopy       *liveCopy     // see Recognize
+	few            int           // fewOccurrences, another in a test
 
 	expiring   bool // time alone causes the evaluation at this instant
 	scheduling bool // a lower bound of the next change will do: see nextChange
 
-	place  place    // of the event at hand
-	values []*value // by slot, of the event at hand; nil is missing
-	cel    celVars  // the event at hand, for CEL
+	position position // of the event at hand
+	values   []*value // by slot, of the event at hand; nil is missing
+	cel      celVars  // the event at hand, for CEL
 
-	unread  unread
-	telling bool // a person is told: see outlasts
+	uncomparable uncomparableCounts
+	explaining   bool // a person is told: see outlasts
 
-	visitEnded bool // a visit ended since the last evaluation
-	// left are the decisions of a key whose past was cut, as they were.
-	left []memberRecord
+	sessionEnded bool // a visit ended since the last evaluation
+	// beforeCut are the decisions of a key whose past was cut, as they were.
+	beforeCut []memberRecord
 
-	period   cachedPeriod
-	zones    audience.Zones // that traits have named
-	missing  value
-	recalled []occurrence // see remembered
-	held     []string     // see Hold
-	matched  []*matcher
-	tried    map[any]struct{} // scratch of the event index
-	fed      []fed
-	truths   []bool    // scratch of aggregates
-	partials []float64 // scratch of aggregates
-	chains   chains    // scratch of sequences
-	grouping grouping  // scratch of per
+	period           cachedPeriod
+	zones            audience.Zones // that traits have named
+	missing          value
+	occurrenceBuffer []occurrence // see remembered
+	interned         []string     // see Hold
+	matched          []*matcher
+	tried            map[any]struct{} // scratch of the event index
+	fed              []fed
+	truths           []bool       // scratch of aggregates
+	partials         []float64    // scratch of aggregates
+	chains           chains       // scratch of sequences
+	groupScratch     groupScratch // scratch of per
 
-	computing    computing
+	valueScratch valueScratch
 	traitBuffers traitBuffers
 	waits        waitTracker
 
@@ -91,14 +91,14 @@ func NewEvaluator() *Evaluator { return &Evaluator{few: fewOccurrences} }
 // Begin starts a step over one key's state.
 func (e *Evaluator) Begin(st *State, key membership.UserKey, rs *RuleSet, idle audience.Millis) {
 	e.use(rs)
-	e.state, e.key, e.idle, e.owned = st, key, idle, firstInstant
-	e.ledger, e.copied = nil, nil
+	e.state, e.key, e.idle, e.linksKnownFrom = st, key, idle, firstInstant
+	e.ledger, e.liveCopy = nil, nil
 	e.save()
 	e.traitBuffers.begin()
-	e.visitEnded, e.computing.publicTouched = false, false
+	e.sessionEnded, e.valueScratch.publicTouched = false, false
 	e.waits.cause, e.waits.direct = OwnWait, false
-	e.recalled = e.recalled[:0]
-	e.left = e.left[:0]
+	e.occurrenceBuffer = e.occurrenceBuffer[:0]
+	e.beforeCut = e.beforeCut[:0]
 	e.changes = e.changes[:0]
 }
 
@@ -122,7 +122,7 @@ func (e *Evaluator) Restore() {
 
 func (e *Evaluator) use(rs *RuleSet) {
 	e.set = rs
-	e.unread.use(rs)
+	e.uncomparable.use(rs)
 	e.queued = atLeastLong(e.queued, len(rs.decisions))
 	e.isTouched = atLeastLong(e.isTouched, len(rs.conds))
 	e.values = atLeastLong(e.values, int(rs.paths.slots))
@@ -137,12 +137,12 @@ func atLeastLong[T any](s []T, n int) []T {
 
 // Hold tells texts that the session holds, so that the state does not keep
 // others that say the same.
-func (e *Evaluator) Hold(ids ...string) { e.held = append(e.held[:0], ids...) }
+func (e *Evaluator) Hold(ids ...string) { e.interned = append(e.interned[:0], ids...) }
 
-// own returns a copy of a text that does not keep a message's body alive: one
+// intern returns a copy of a text that does not keep a message's body alive: one
 // that is held already, if it says the same.
-func (e *Evaluator) own(text string) string {
-	for _, held := range e.held {
+func (e *Evaluator) intern(text string) string {
+	for _, held := range e.interned {
 		if held == text {
 			return held
 		}
@@ -152,7 +152,7 @@ func (e *Evaluator) own(text string) string {
 
 // Owned says from when on it is known whose the key was. What happened before is given to
 // nobody, so no total may have it in it.
-func (e *Evaluator) Owned(from int64) { e.owned = from }
+func (e *Evaluator) Owned(from int64) { e.linksKnownFrom = from }
 
 // At sets the instant at which what follows happens. Instants never go back.
 func (e *Evaluator) At(now int64) { e.now, e.expiring = now, false }
@@ -160,9 +160,9 @@ func (e *Evaluator) At(now int64) { e.now, e.expiring = now, false }
 // Deadline returns the next instant at which time alone may change something.
 func (e *Evaluator) Deadline() int64 { return e.state.Deadline(e.set, e.idle, e.now) }
 
-// visitEnd is when the open visit ends, Never if none is open.
-func (e *Evaluator) visitEnd() int64 {
-	if v := e.openVisit(); v != nil {
+// sessionEnd is when the open visit ends, Never if none is open.
+func (e *Evaluator) sessionEnd() int64 {
+	if v := e.openSession(); v != nil {
 		return later(v.last, e.idle)
 	}
 	return membership.Never
@@ -173,8 +173,8 @@ func (e *Evaluator) visitEnd() int64 {
 func (e *Evaluator) Expire() (ended bool) {
 	st := e.state
 	e.expiring = true
-	if n := len(st.visits); n > 0 && later(st.visits[n-1].last, e.idle) == e.now {
-		e.visitEnded = true
+	if n := len(st.sessions); n > 0 && later(st.sessions[n-1].last, e.idle) == e.now {
+		e.sessionEnded = true
 		e.touchScoped()
 		e.markEnded()
 	}
@@ -183,13 +183,13 @@ func (e *Evaluator) Expire() (ended bool) {
 			e.touch(st.records[i].cond)
 		}
 	}
-	e.set.session.pass(e)
+	e.set.sessionIndex.pass(e)
 	for i := range st.members {
 		if st.members[i].wake <= e.now {
 			e.mark(st.members[i].decision)
 		}
 	}
-	return e.visitEnded
+	return e.sessionEnded
 }
 
 // markEnded marks the audiences that their members leave with the visit.
@@ -208,7 +208,7 @@ func (e *Evaluator) touchScoped() {
 			e.touch(c)
 		}
 	}
-	for _, c := range e.set.session.all {
+	for _, c := range e.set.sessionIndex.all {
 		e.touch(c)
 	}
 }
@@ -228,8 +228,8 @@ func (e *Evaluator) Greet() {
 func (e *Evaluator) Forget() {
 	e.saveOccurrences()
 	e.ledger = nil
-	*e.state = State{passing: e.state.passing, trials: e.state.trials}
-	e.state.expireTrials(e.set)
+	*e.state = State{inTransit: e.state.inTransit, measurements: e.state.measurements}
+	e.state.expireMeasurements(e.set)
 }
 
 // Count takes an event in, which entered the log at the evaluator's instant.
@@ -237,18 +237,18 @@ func (e *Evaluator) Forget() {
 // began the one that is open.
 func (e *Evaluator) Count(ev *Event, seq uint64, partition int, active bool) (began bool) {
 	ev = ev.under(e.set)
-	e.place = place{at: min(ev.Timestamp, e.now), logged: e.now, seq: seq, part: uint16(partition)}
+	e.position = position{at: min(ev.Timestamp, e.now), ingested: e.now, seq: seq, part: uint16(partition)}
 	e.cel.reset(ev)
 	for i := range ev.values {
 		e.values[ev.values[i].slot] = &ev.values[i]
 	}
 	e.Deduplicate(ev, seq, partition) // for a late event, whose state is a new one
-	began = e.visited(ev, active)
+	began = e.updateSessions(ev, active)
 	if vs := e.set.values; vs != nil {
 		e.touchAll(vs.perEvent)
 	}
 	e.takeContext()
-	e.matched = e.set.events.match(e, ev, e.place.at, e.matched[:0])
+	e.matched = e.set.events.match(e, ev, e.position.at, e.matched[:0])
 	e.feed()
 	if e.set.measurements != nil {
 		e.countGoals()
@@ -263,7 +263,7 @@ func (e *Evaluator) Count(ev *Event, seq uint64, partition int, active bool) (be
 // feed feeds the event at hand to the conditions that look for it.
 func (e *Evaluator) feed() {
 	e.gatherFed()
-	if e.copied != nil {
+	if e.liveCopy != nil {
 		e.feedCopy()
 		return
 	}
@@ -279,7 +279,7 @@ func (e *Evaluator) gatherFed() {
 	e.fed = e.fed[:0]
 	for _, m := range e.matched {
 		for _, f := range m.feeds {
-			if !e.set.conds[f.cond].several || !e.alsoAs(f) {
+			if !e.set.conds[f.cond].multiFeed || !e.alsoAs(f) {
 				e.fed = append(e.fed, f)
 			}
 		}
@@ -322,7 +322,7 @@ func (e *Evaluator) merge(update map[string]any, by setBy, at int64, seq uint64,
 		return nil
 	}
 	before := e.state.Traits
-	evicted, rejection := e.mergeTraits(update, place{at: at, logged: e.now, seq: seq, part: uint16(partition)}, by)
+	evicted, rejection := e.mergeTraits(update, position{at: at, ingested: e.now, seq: seq, part: uint16(partition)}, by)
 	if rejection != nil {
 		return rejection
 	}

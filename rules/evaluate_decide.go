@@ -11,19 +11,19 @@ import (
 // held condition. Decisions are numbered so that each comes after those it
 // refers to.
 type decision struct {
-	name     string             // unique: the audience key, or what is held
-	meaning  string             // equal meanings decide the same from the same state
-	audience audience.Versioned // Definition is nil for a held condition
-	held     audience.Millis    // of a held condition
-	inner    string             // likewise: what is held, canonical
-	root     node
-	leaves   []condIndex     // the root's, each once, in the order in which they were written
-	guards   []condIndex     // one of which must be true, nil if there are none such (see node.guards)
-	timed    bool            // the root's truth may change without a record saying so
-	targets  []decisionIndex // what refers to it
-	// sofar is the greatest audience key up to this decision: deleted
+	name        string             // unique: the audience key, or what is held
+	fingerprint string             // equal meanings decide the same from the same state
+	audience    audience.Versioned // Definition is nil for a held condition
+	held        audience.Millis    // of a held condition
+	inner       string             // likewise: what is held, canonical
+	root        node
+	leaves      []condIndex     // the root's, each once, in the order in which they were written
+	guards      []condIndex     // one of which must be true, nil if there are none such (see node.guards)
+	timed       bool            // the root's truth may change without a record saying so
+	targets     []decisionIndex // what refers to it
+	// maxKey is the greatest audience key up to this decision: deleted
 	// audiences with a smaller key leave before it.
-	sofar membership.AudienceKey
+	maxKey membership.AudienceKey
 
 	day *zoneRule // of max_entries per day
 
@@ -81,10 +81,10 @@ func (e *Evaluator) Evaluate() []Change {
 
 // finish ends an evaluation and returns its changes.
 func (e *Evaluator) finish() []Change {
-	e.leaveDeleted(func(membership.AudienceKey) bool { return true })
+	e.emitDeletedExits(func(membership.AudienceKey) bool { return true })
 	e.trackWaits()
-	e.replaced, e.visitEnded = nil, false
-	e.left = e.left[:0]
+	e.replaced, e.sessionEnded = nil, false
+	e.beforeCut = e.beforeCut[:0]
 	return e.changes
 }
 
@@ -96,8 +96,8 @@ func (e *Evaluator) record(d decisionIndex) memberRecord {
 	return memberRecord{decision: d, since: e.now}
 }
 
-// keep stores a record, or removes it when it says what having none says.
-func (e *Evaluator) keep(rec memberRecord) {
+// storeRecord stores a record, or removes it when it says what having none says.
+func (e *Evaluator) storeRecord(rec memberRecord) {
 	st := e.state
 	i, ok := searchMember(st.members, rec.decision)
 	idle := !rec.raw && !rec.member && rec.wake == membership.Never && rec.waitCause == OwnWait
@@ -127,7 +127,7 @@ func (e *Evaluator) decideHeld(d decisionIndex) {
 	if rec.raw && !rec.member {
 		rec.wake = min(rec.wake, complete)
 	}
-	e.keep(rec)
+	e.storeRecord(rec)
 	if rec.member != was.member || rec.member != e.published(d, was).member {
 		e.markAll(dec.targets)
 	}
@@ -159,7 +159,7 @@ func (e *Evaluator) decideAudience(d decisionIndex) {
 	if e.waits.direct && rec.raw && !was.raw {
 		rec.waitCause = OwnWait
 	}
-	life := e.life(d, rec.raw != was.raw)
+	life := e.lifecycle(d, rec.raw != was.raw)
 	due := membership.Never
 	newEntry := dec.measurement != nil && e.isNewEntry(rec)
 	granted := rec.grant && (rec.raw || e.awaitsLinger(d))
@@ -169,18 +169,18 @@ func (e *Evaluator) decideAudience(d decisionIndex) {
 		rec.member, due = e.admit(dec, &life)
 	}
 	rec.wake = min(rec.wake, due)
-	rec.withheld = rec.member && e.withholds(dec, newEntry)
-	if rec.member != was.member && !granted || was.member && rec.withheld != was.withheld {
+	rec.heldOut = rec.member && e.holdsOut(dec, newEntry)
+	if rec.member != was.member && !granted || was.member && rec.heldOut != was.heldOut {
 		rec.since = e.now
 	}
 	published := e.published(d, was)
 	if published.member && was.member && !rec.member {
 		life.exited, life.exitAt = true, e.now
 	}
-	e.keep(rec)
-	e.keepLife(dec, rec, life)
-	e.announce(d, published, rec)
-	if rec.shown() != was.shown() || rec.shown() != published.shown() {
+	e.storeRecord(rec)
+	e.storeLifecycle(dec, rec, life)
+	e.emitChange(d, published, rec)
+	if rec.visible() != was.visible() || rec.visible() != published.visible() {
 		e.markAll(dec.targets)
 	}
 }
@@ -188,21 +188,21 @@ func (e *Evaluator) decideAudience(d decisionIndex) {
 // published returns what others know of a decision, subscribers and those that
 // refer to it, which is not what it was decided by if the key's past was cut.
 func (e *Evaluator) published(d decisionIndex, was memberRecord) memberRecord {
-	if i, ok := searchMember(e.left, d); ok {
-		return e.left[i]
+	if i, ok := searchMember(e.beforeCut, d); ok {
+		return e.beforeCut[i]
 	}
 	return was
 }
 
 // stay decides whether a member remains one, and when to look again.
-func (e *Evaluator) stay(dec *decision, rec memberRecord, life lifeRecord) (member bool, due int64) {
-	if dec.paused() || e.visitEnded && dec.exitsWithSession() {
+func (e *Evaluator) stay(dec *decision, rec memberRecord, life lifecycleRecord) (member bool, due int64) {
+	if dec.paused() || e.sessionEnded && dec.exitsWithSession() {
 		return false, membership.Never
 	}
 	if rec.raw {
 		return true, membership.Never
 	}
-	end := later(life.turned, dec.audience.Linger)
+	end := later(life.flippedAt, dec.audience.Linger)
 	return e.now < end, liveDue(e.now, end)
 }
 
@@ -215,13 +215,13 @@ func liveDue(now, due int64) int64 {
 
 // admit decides whether one of whom when is true enters, and if not, when to
 // look again: at the latest of what blocks the entry.
-func (e *Evaluator) admit(dec *decision, life *lifeRecord) (member bool, due int64) {
+func (e *Evaluator) admit(dec *decision, life *lifecycleRecord) (member bool, due int64) {
 	a := dec.audience.Definition
-	due = later(life.turned, a.HoldFor)
+	due = later(life.flippedAt, a.HoldFor)
 	if life.exited {
 		due = max(due, later(life.exitAt, a.Cooldown))
 	}
-	if a.OnSessionEnd == audience.ExitOnSessionEnd && e.openVisit() == nil {
+	if a.OnSessionEnd == audience.ExitOnSessionEnd && e.openSession() == nil {
 		return false, membership.Never // until the next session begins
 	}
 	if a.MaxEntries != nil {
@@ -242,7 +242,7 @@ const dayMillis = 24 * 60 * 60 * 1000
 
 // entered returns how many entries count in the period of max_entries, and
 // when by time alone the next one begins.
-func (e *Evaluator) entered(dec *decision, life *lifeRecord) (n int, next int64) {
+func (e *Evaluator) entered(dec *decision, life *lifecycleRecord) (n int, next int64) {
 	from, next := int64(firstInstant), membership.Never
 	switch dec.audience.MaxEntries.Per {
 	case audience.PerSession:
@@ -258,21 +258,21 @@ func (e *Evaluator) entered(dec *decision, life *lifeRecord) (n int, next int64)
 	return n, next
 }
 
-// life returns what the lifecycle remembers of a decision.
-func (e *Evaluator) life(d decisionIndex, turned bool) lifeRecord {
-	i, ok := searchLife(e.state.lives, d)
+// lifecycle returns what the lifecycle remembers of a decision.
+func (e *Evaluator) lifecycle(d decisionIndex, turned bool) lifecycleRecord {
+	i, ok := searchLifecycle(e.state.lifecycles, d)
 	if !ok {
-		return lifeRecord{decision: d, turned: e.now}
+		return lifecycleRecord{decision: d, flippedAt: e.now}
 	}
-	life := e.state.lives[i]
-	if turned || life.turned == membership.Never { // Never: it was not needed until now
-		life.turned = e.now
+	life := e.state.lifecycles[i]
+	if turned || life.flippedAt == membership.Never { // Never: it was not needed until now
+		life.flippedAt = e.now
 	}
 	return life
 }
 
-// keepLife stores what the lifecycle still needs, or removes it.
-func (e *Evaluator) keepLife(dec *decision, rec memberRecord, life lifeRecord) {
+// storeLifecycle stores what the lifecycle still needs, or removes it.
+func (e *Evaluator) storeLifecycle(dec *decision, rec memberRecord, life lifecycleRecord) {
 	a := dec.audience.Definition
 	waits := rec.raw && a.HoldFor > 0 || rec.member && !rec.raw
 	cools := life.exited && later(life.exitAt, a.Cooldown) > e.now
@@ -282,25 +282,25 @@ func (e *Evaluator) keepLife(dec *decision, rec memberRecord, life lifeRecord) {
 		life.exitAt = 0
 	}
 	if !waits {
-		life.turned = membership.Never
+		life.flippedAt = membership.Never
 	}
 	st := e.state
-	i, ok := searchLife(st.lives, rec.decision)
+	i, ok := searchLifecycle(st.lifecycles, rec.decision)
 	needed := waits || cools || counts
 	switch {
 	case ok && needed:
-		st.lives[i] = life
+		st.lifecycles[i] = life
 	case ok:
-		st.lives = slices.Delete(st.lives, i, i+1)
+		st.lifecycles = slices.Delete(st.lifecycles, i, i+1)
 	case needed:
-		st.lives = slices.Insert(st.lives, i, life)
+		st.lifecycles = slices.Insert(st.lifecycles, i, life)
 	}
 }
 
-// announce appends the change of a membership. An audience that became a
+// emitChange appends the change of a membership. An audience that became a
 // shadow, or ceased to be one, changes the register: its member leaves under
 // the one and enters under the other. So does a member who changes groups.
-func (e *Evaluator) announce(d decisionIndex, was, rec memberRecord) {
+func (e *Evaluator) emitChange(d decisionIndex, was, rec memberRecord) {
 	dec := &e.set.decisions[d]
 	shadow := dec.audience.Status == audience.Shadow
 	before := shadow
@@ -310,30 +310,30 @@ func (e *Evaluator) announce(d decisionIndex, was, rec memberRecord) {
 		}
 	}
 	c := Change{Audience: dec.audience, RawChanged: rec.raw != was.raw, decision: d}
-	moves := before != shadow || was.withheld != rec.withheld
+	moves := before != shadow || was.heldOut != rec.heldOut
 	if was.member && (!rec.member || moves) {
-		c.Kind, c.Shadow, c.HeldOut = membership.Exited, before, was.withheld
-		e.append(dec.sofar, c)
+		c.Kind, c.Shadow, c.HeldOut = membership.Exited, before, was.heldOut
+		e.append(dec.maxKey, c)
 	}
 	if rec.member && (!was.member || moves) {
-		c.Kind, c.Shadow, c.HeldOut = membership.Entered, shadow, rec.withheld
+		c.Kind, c.Shadow, c.HeldOut = membership.Entered, shadow, rec.heldOut
 		if !was.member && !was.grant {
 			c.WaitCause = e.waits.entryCause(rec)
 		}
-		e.append(dec.sofar, c)
+		e.append(dec.maxKey, c)
 	}
 }
 
 // append adds a change behind the deleted audiences that come before it.
-func (e *Evaluator) append(sofar membership.AudienceKey, c Change) {
-	e.leaveDeleted(func(key membership.AudienceKey) bool { return key < sofar })
+func (e *Evaluator) append(maxKey membership.AudienceKey, c Change) {
+	e.emitDeletedExits(func(key membership.AudienceKey) bool { return key < maxKey })
 	e.changes = append(e.changes, c)
 }
 
 // isMember reports what was last decided.
 func (e *Evaluator) isMember(d decisionIndex) bool {
 	i, ok := searchMember(e.state.members, d)
-	return ok && e.state.members[i].shown()
+	return ok && e.state.members[i].visible()
 }
 
 // membershipChanges returns a lower bound of the instants at which time alone
@@ -365,7 +365,7 @@ func (e *Evaluator) membershipChanges(d decisionIndex) int64 {
 		return later(next, dec.audience.HoldFor)
 	}
 	if dec.exitsWithSession() {
-		next = min(next, e.visitEnd())
+		next = min(next, e.sessionEnd())
 	}
 	return next
 }
@@ -397,13 +397,13 @@ func (e *Evaluator) postpone(d decisionIndex, until int64) {
 	published := e.published(d, rec)
 	rec.wake = until
 	if e.replaced != nil && e.replaced.shadowed[d] { // no longer a shadow: a held-out user must not enter
-		rec.withheld = rec.member && e.withholds(dec, false)
+		rec.heldOut = rec.member && e.holdsOut(dec, false)
 	}
-	e.keep(rec)
+	e.storeRecord(rec)
 	if dec.audience.Definition != nil {
-		e.announce(d, published, rec)
+		e.emitChange(d, published, rec)
 	}
-	if published.shown() != rec.shown() {
+	if published.visible() != rec.visible() {
 		e.markAll(dec.targets)
 	}
 }
@@ -413,5 +413,5 @@ func (e *Evaluator) Resume() {
 	for i := range e.state.members {
 		e.mark(e.state.members[i].decision)
 	}
-	e.visitEnded = e.openVisit() == nil
+	e.sessionEnded = e.openSession() == nil
 }

@@ -48,7 +48,7 @@ func Memberships(st *State, rs *RuleSet) []Membership {
 	var out []Membership
 	for i := range st.members {
 		rec := &st.members[i]
-		if a := &rs.decisions[rec.decision].audience; a.Definition != nil && rec.shown() {
+		if a := &rs.decisions[rec.decision].audience; a.Definition != nil && rec.visible() {
 			out = append(out, Membership{a.Audience, a.Version, rec.since, a.Status == audience.Shadow})
 		}
 	}
@@ -59,11 +59,11 @@ func Memberships(st *State, rs *RuleSet) []Membership {
 // now.
 func Inspect(st *State, key membership.UserKey, rs *RuleSet, idle audience.Millis, now int64) Inspection {
 	e := NewEvaluator()
-	e.telling = true
+	e.explaining = true
 	e.Begin(st, key, rs, idle)
 	e.At(now)
 	var out Inspection
-	if v := e.openVisit(); v != nil {
+	if v := e.openSession(); v != nil {
 		out.Open = true
 		out.Visit = InspectedVisit{ID: v.sessionID(), Begin: v.begin, Last: v.last, Events: int(v.events), Pages: int(v.pages)}
 	}

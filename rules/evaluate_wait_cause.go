@@ -141,7 +141,7 @@ func (e *Evaluator) setWaitCause(d decisionIndex, cause WaitCause) {
 		rec.wake = membership.Never
 	}
 	rec.waitCause = cause
-	e.keep(rec)
+	e.storeRecord(rec)
 }
 
 // appendWaiting appends the audiences with an entry outlook, in order. Each of them has an
@@ -211,10 +211,10 @@ func (e *Evaluator) barred(d decisionIndex) bool {
 	if a == nil || e.record(d).member {
 		return false
 	}
-	if m := a.MaxEntries; m != nil && m.Per == audience.PerLifetime && len(e.life(d, false).entries) >= m.Count {
+	if m := a.MaxEntries; m != nil && m.Per == audience.PerLifetime && len(e.lifecycle(d, false).entries) >= m.Count {
 		return true
 	}
-	return dec.exitsWithSession() && e.openVisit() == nil
+	return dec.exitsWithSession() && e.openSession() == nil
 }
 
 func (n *node) outlook(e *Evaluator, wanted bool) outlook {
@@ -251,7 +251,7 @@ func (e *Evaluator) leafOutlook(c condIndex, wanted bool) outlook {
 		if o == outlookUnknown || (o == outlookTrue) != rec.member {
 			return outlookUnknown
 		}
-		holds = rec.shown()
+		holds = rec.visible()
 	case *clockLeaf:
 		if holds = e.holds(c); holds != wanted {
 			return outlookUnknown
@@ -266,8 +266,8 @@ func (e *Evaluator) leafOutlook(c condIndex, wanted bool) outlook {
 }
 
 // joinWaitCauses keeps the causes of a merged id's waits, which the user continues.
-func (e *Evaluator) joinWaitCauses(past *State) {
-	for _, theirs := range past.members {
+func (e *Evaluator) joinWaitCauses(history *State) {
+	for _, theirs := range history.members {
 		if theirs.waitCause != OwnWait && e.record(theirs.decision).waitCause == OwnWait {
 			e.setWaitCause(theirs.decision, theirs.waitCause)
 		}

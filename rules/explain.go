@@ -16,27 +16,27 @@ func Explain(st *State, key membership.UserKey, rs *RuleSet, idle audience.Milli
 	if !ok {
 		return membership.Explanation{}, false
 	}
-	e := &explainer{Evaluator: NewEvaluator(), side: affirmed, shown: map[membership.AudienceKey]bool{name: true}}
-	e.telling = true
+	e := &explainer{Evaluator: NewEvaluator(), side: positive, shown: map[membership.AudienceKey]bool{name: true}}
+	e.explaining = true
 	e.Begin(st, key, rs, idle)
 	e.At(now)
 	if by != nil {
-		e.unread = by.unread
+		e.uncomparable = by.uncomparable
 	}
 	d := rs.decisionByName[string(name)]
 	rec := e.record(d)
 	out := membership.Explanation{
 		Key: key, Audience: name, Version: v.Version, Revision: rs.revision, Status: statusWord(v.Status), At: now,
-		Member: rec.shown(), Changes: explainedAt(e.membershipChanges(d)), When: e.explain(v.When),
+		Member: rec.visible(), Changes: explainedAt(e.membershipChanges(d)), When: e.explain(v.When),
 	}
-	if rec.shown() {
+	if rec.visible() {
 		out.Since = explainedAt(rec.since)
 	}
 	if e.holdoutGates(&rs.decisions[d]) != nil {
 		out.Changes = nil
 	}
-	if v := e.openVisit(); v != nil {
-		out.Session, out.Ends = explainedAt(v.begin), explainedAt(e.visitEnd())
+	if v := e.openSession(); v != nil {
+		out.Session, out.Ends = explainedAt(v.begin), explainedAt(e.sessionEnd())
 	}
 	out.Gates = e.gates(&rs.decisions[d], d, rec)
 	return out, true
@@ -63,8 +63,8 @@ type explainer struct {
 type polarity int
 
 const (
-	affirmed polarity = 1  // by being true
-	denied   polarity = -1 // by being false: an odd number of none and not stand around it
+	positive polarity = 1  // by being true
+	negated  polarity = -1 // by being false: an odd number of none and not stand around it
 )
 
 // explain explains one condition.
@@ -77,16 +77,16 @@ func (e *explainer) explain(c audience.Condition) membership.Explained {
 		case audience.Any:
 			return e.explainGroup("any", c.Of, 1)
 		}
-		return e.denied("none", "none", c.Of)
+		return e.explainNegation("none", "none", c.Of)
 	case *audience.AtLeast:
 		return e.explainGroup("at_least", c.Of, c.N)
 	case *audience.Not:
-		return e.denied("not", "false", []audience.Condition{c.Of})
+		return e.explainNegation("not", "false", []audience.Condition{c.Of})
 	case *audience.Membership:
 		if c.NotMember {
 			member := *c
 			member.NotMember = false
-			return e.denied("not", "false", []audience.Condition{&member})
+			return e.explainNegation("not", "false", []audience.Condition{&member})
 		}
 		return e.explainMembership(c)
 	case *audience.Held:
@@ -100,8 +100,8 @@ func (e *explainer) explain(c audience.Condition) membership.Explained {
 	return e.explainLeaf(c)
 }
 
-// denied explains what is true while none of its members is.
-func (e *explainer) denied(kind, needs string, of []audience.Condition) membership.Explained {
+// explainNegation explains what is true while none of its members is.
+func (e *explainer) explainNegation(kind, needs string, of []audience.Condition) membership.Explained {
 	e.side = -e.side
 	x := e.explainGroup(kind, of, 1)
 	e.side = -e.side
@@ -166,10 +166,10 @@ func (e *explainer) explainLeaf(c audience.Condition) membership.Explained {
 	_, next := e.turns(i)
 	x := membership.Explained{
 		Condition: r.Condition, Observed: r.Observed, Needs: r.Needs, True: r.True, Inexact: r.Inexact,
-		Changes: explainedAt(next), Unread: e.unread.words(e.set, &e.set.conds[i]),
+		Changes: explainedAt(next), Unread: e.uncomparable.describe(e.set, &e.set.conds[i]),
 	}
 	if l, ok := l.(interface{ comparison() comparison }); ok {
-		if v := valueOf(r.Observed); l.comparison().unread(&v) {
+		if v := valueOf(r.Observed); l.comparison().uncomparable(&v) {
 			if x.Unread = "it is not a number or date"; l.comparison().versioned() {
 				x.Unread = "it is not a version"
 			}
@@ -190,11 +190,11 @@ func (e *explainer) explainLeaf(c audience.Condition) membership.Explained {
 	}
 	switch {
 	case x.True:
-		x.Unwanted = e.side == denied
-	case e.side == denied:
+		x.Unwanted = e.side == negated
+	case e.side == negated:
 		x.Missing = ""
 	case x.Missing == "":
-		x.Missing = l.lacks(e.Evaluator, c, x.Observed)
+		x.Missing = l.shortfall(e.Evaluator, c, x.Observed)
 	}
 	return x
 }
@@ -222,7 +222,7 @@ func (w *window) inside(e *Evaluator, c condIndex) []occurrence {
 	if !ok {
 		return nil
 	}
-	return after(sinceLast(e.remembered(i)), w.from(e))
+	return after(sinceLast(e.occurrencesOf(i)), w.from(e))
 }
 
 // explainEvents lists the events that count, the latest ExplainedEventsMax of them.

@@ -18,18 +18,18 @@ func (e *Evaluator) gates(dec *decision, d decisionIndex, rec memberRecord) []me
 	if held := e.holdoutGates(dec); held != nil {
 		return held
 	}
-	life := e.life(d, false)
+	life := e.lifecycle(d, false)
 	if rec.member {
 		if !rec.raw {
-			end := later(life.turned, a.Linger)
+			end := later(life.flippedAt, a.Linger)
 			out = append(out, membership.Gate{Rule: "linger", Text: fmt.Sprintf("stays a member for %s after the condition turned false", a.Linger), Until: explainedAt(end)})
 		}
 		return e.withUnknownZone(out, dec)
 	}
-	if rec.raw && a.OnSessionEnd == audience.ExitOnSessionEnd && e.openVisit() == nil {
+	if rec.raw && a.OnSessionEnd == audience.ExitOnSessionEnd && e.openSession() == nil {
 		out = append(out, membership.Gate{Rule: "on_session_end", Text: "no entry while no session is open"})
 	}
-	if end := later(life.turned, a.HoldFor); rec.raw && end > e.now {
+	if end := later(life.flippedAt, a.HoldFor); rec.raw && end > e.now {
 		out = append(out, membership.Gate{Rule: "hold_for", Text: fmt.Sprintf("the condition must be true for %s", a.HoldFor), Until: explainedAt(end)})
 	}
 	if end := later(life.exitAt, a.Cooldown); life.exited && end > e.now {

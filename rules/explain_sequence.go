@@ -26,7 +26,7 @@ func (e *explainer) explainSequence(x *membership.Explained, cond *audience.Sequ
 		x.Observed = best.steps
 	}
 	if r, ok := e.state.search(i); ok {
-		os := e.remembered(r)
+		os := e.occurrencesOf(r)
 		for s := range best.steps {
 			x.Steps[s].Done = true
 			if at := int(best.took[s]); at < len(os) {

@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// reading is a place where events need a number or a date, or an aggregate takes a
+// typedRead is a place where events need a number or a date, or an aggregate takes a
 // number. What has none there counts for nothing.
-type reading struct {
+type typedRead struct {
 	path    string // as a definition names it; empty for all that a CEL expression reads
 	date    bool   // it has to be a date
 	version bool   // it has to be a version
@@ -17,8 +17,8 @@ type reading struct {
 	formula bool // it is the result of an aggregate's formula
 }
 
-// lack says of a value there what it was not.
-func (r *reading) lack() string {
+// problem says of a value there what it was not.
+func (r *typedRead) problem() string {
 	switch {
 	case r.formula:
 		return "the formula failed or gave no number"
@@ -35,7 +35,7 @@ func (r *reading) lack() string {
 // numberReadings numbers the readings and tells each condition those of its
 // events.
 func (rs *RuleSet) numberReadings(matchers []*matcher) {
-	number := func(r *reading) {
+	number := func(r *typedRead) {
 		if r.number == 0 {
 			rs.reads++
 			r.number = rs.reads
@@ -58,24 +58,24 @@ func (rs *RuleSet) numberReadings(matchers []*matcher) {
 	}
 }
 
-// unread counts, for the latest rule set that an evaluator has seen, how often
+// uncomparableCounts counts, for the latest rule set that an evaluator has seen, how often
 // an event had a value that was no number, or no date, where one was needed. It grows with
 // the rules and not with the users.
-type unread struct {
+type uncomparableCounts struct {
 	of       *RuleSet
-	counts   []uint64 // by number of the reading
-	replayed *unread  // what another evaluator counted in the log, for the next rule set
+	counts   []uint64            // by number of the reading
+	replayed *uncomparableCounts // what another evaluator counted in the log, for the next rule set
 }
 
 // use goes over to a later rule set, with what was counted for conditions that it has as
 // well. Users come to it one after the other: what those count who are still under the
 // one before is left out.
-func (u *unread) use(rs *RuleSet) {
+func (u *uncomparableCounts) use(rs *RuleSet) {
 	if u.of == rs || u.of != nil && rs.revision < u.of.revision {
 		return
 	}
 	before := *u
-	*u = unread{of: rs}
+	*u = uncomparableCounts{of: rs}
 	u.take(&before)
 	if before.replayed != nil {
 		u.take(before.replayed)
@@ -83,7 +83,7 @@ func (u *unread) use(rs *RuleSet) {
 }
 
 // take counts what another has counted, if that is more.
-func (u *unread) take(from *unread) {
+func (u *uncomparableCounts) take(from *uncomparableCounts) {
 	if from.counts == nil {
 		return
 	}
@@ -95,22 +95,22 @@ func (u *unread) take(from *unread) {
 		}
 		times := from.times(&from.of.conds[at])
 		for _, r := range c.reads {
-			if n := times[r.lack()]; n > 0 {
+			if n := times[r.problem()]; n > 0 {
 				u.add(r, n-min(n, u.counted(r)))
 			}
-			delete(times, r.lack())
+			delete(times, r.problem())
 		}
 	}
 }
 
-func (u *unread) counted(r *reading) uint64 {
+func (u *uncomparableCounts) counted(r *typedRead) uint64 {
 	if u.counts == nil {
 		return 0
 	}
 	return u.counts[r.number]
 }
 
-func (u *unread) add(r *reading, n uint64) {
+func (u *uncomparableCounts) add(r *typedRead, n uint64) {
 	if u.counts == nil { // most never need them
 		u.counts = make([]uint64, u.of.reads+1)
 	}
@@ -120,35 +120,35 @@ func (u *unread) add(r *reading, n uint64) {
 // TakeUnread has an evaluator know, from the next rule set on, what another found in the
 // log that could not be compared.
 func (e *Evaluator) TakeUnread(from *Evaluator) {
-	found := from.unread
-	e.unread.replayed = &found
+	found := from.uncomparable
+	e.uncomparable.replayed = &found
 }
 
-func (u *unread) note(rs *RuleSet, r *reading) {
+func (u *uncomparableCounts) note(rs *RuleSet, r *typedRead) {
 	if u.of == rs {
 		u.add(r, 1)
 	}
 }
 
 // times is how often values of a condition's events lacked something, by what.
-func (u *unread) times(c *condition) map[string]uint64 {
+func (u *uncomparableCounts) times(c *condition) map[string]uint64 {
 	times := make(map[string]uint64)
 	for _, r := range c.reads {
-		times[r.lack()] += u.counted(r)
+		times[r.problem()] += u.counted(r)
 	}
 	return times
 }
 
-// words says what could not be compared of the events of a condition: "price
+// describe says what could not be compared of the events of a condition: "price
 // was no number 3 times".
-func (u *unread) words(rs *RuleSet, c *condition) string {
+func (u *uncomparableCounts) describe(rs *RuleSet, c *condition) string {
 	if u.of != rs || u.counts == nil {
 		return ""
 	}
 	times := u.times(c)
 	var words []string
 	for _, r := range c.reads {
-		at := r.lack()
+		at := r.problem()
 		n := times[at]
 		delete(times, at)
 		switch n {

@@ -188,12 +188,12 @@ func importedName(ev *Event) uint64 {
 // Count feeds the next event to the state at hand.
 func (im *Importer) Count() {
 	e, ev := im.e, &im.event
-	e.place, im.sums = im.mark.place(), im.sums[:0]
+	e.position, im.sums = im.mark.position(), im.sums[:0]
 	e.cel.reset(ev)
 	for i := range ev.values {
 		e.values[ev.values[i].slot] = &ev.values[i]
 	}
-	e.matched = e.set.events.match(e, ev, e.place.at, e.matched[:0])
+	e.matched = e.set.events.match(e, ev, e.position.at, e.matched[:0])
 	e.gatherFed()
 	copied := im.liveCopy()
 	for _, f := range e.fed {
@@ -263,7 +263,7 @@ func (im *Importer) feed(f fed, t *importTarget, copied int64) {
 			t.tied = im.earlier
 		}
 	}
-	if copied > 0 && copied >= t.since || copied != 0 && t.tied < liveTwins(cond, f.as, t.live, t.at, t.at+im.resolution()) {
+	if copied > 0 && copied >= t.since || copied != 0 && t.tied < liveDuplicates(cond, f.as, t.live, t.at, t.at+im.resolution()) {
 		t.tied++
 		return // it also arrived live
 	}
@@ -285,12 +285,12 @@ func (e *Evaluator) liveBefore(c condIndex, before int64) []occurrence {
 	if !ok {
 		return nil
 	}
-	live := slices.DeleteFunc(e.state.appendRemembered(nil, i), func(o occurrence) bool { return o.imported() || o.at >= before })
+	live := slices.DeleteFunc(e.state.appendOccurrences(nil, i), func(o occurrence) bool { return o.imported() || o.at >= before })
 	return slices.CompactFunc(live, func(a, b occurrence) bool { return a.moment == b.moment })
 }
 
-// liveTwins counts the live events from at to before until that feed a condition as an imported one does.
-func liveTwins(c *condition, as marks, live []occurrence, at, until int64) (n int) {
+// liveDuplicates counts the live events from at to before until that feed a condition as an imported one does.
+func liveDuplicates(c *condition, as marks, live []occurrence, at, until int64) (n int) {
 	_, sequence := c.leaf.(*sequenceLeaf)
 	for _, o := range after(live, at) {
 		if o.at >= until {

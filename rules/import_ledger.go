@@ -42,8 +42,8 @@ type importMark struct {
 
 func (m importMark) name() uint64 { return m.seq >> ordinalBits }
 
-func (m importMark) place() place {
-	return place{at: m.at, logged: m.at, seq: m.seq, part: importPartition}
+func (m importMark) position() position {
+	return position{at: m.at, ingested: m.at, seq: m.seq, part: importPartition}
 }
 
 func compareMarks(a, b importMark) int {
@@ -127,7 +127,7 @@ func (l *ImportLedger) takenBy(sum uint64) (taken []occurrence) {
 	}
 	for i := range l.entries {
 		if x := &l.entries[i]; slices.Contains(x.sums, sum) {
-			p := x.mark.place()
+			p := x.mark.position()
 			taken = append(taken, newOccurrence(&p, 0))
 		}
 	}
@@ -253,7 +253,7 @@ func (t *importedTotal) noteLive(live []occurrence) []occurrence {
 
 // under returns the ledger for another rule set. Heirs gives the conditions there that inherit
 // a sum; the sum itself stays if the rule set has it.
-func (l *ImportLedger) under(rs *RuleSet, heirs func(sum uint64) []condIndex) *ImportLedger {
+func (l *ImportLedger) under(rs *RuleSet, inheritors func(sum uint64) []condIndex) *ImportLedger {
 	if l == nil {
 		return nil
 	}
@@ -262,7 +262,7 @@ func (l *ImportLedger) under(rs *RuleSet, heirs func(sum uint64) []condIndex) *I
 			if _, kept := rs.condition(sum); kept {
 				ids = append(ids, sum)
 			}
-			for _, c := range heirs(sum) {
+			for _, c := range inheritors(sum) {
 				ids = append(ids, rs.conds[c].id)
 			}
 		}
@@ -284,12 +284,12 @@ func (l *ImportLedger) under(rs *RuleSet, heirs func(sum uint64) []condIndex) *I
 	return next.compact()
 }
 
-// sumHeirs returns the new conditions that inherit all of a lifetime sum.
-func (diff *ruleDiff) sumHeirs(sum uint64) (heirs []condIndex) {
-	for _, h := range diff.heirs {
-		if h.whole && diff.from.conds[h.from[0]].id == sum {
-			heirs = append(heirs, h.to)
+// sumSuccessors returns the new conditions that inherit all of a lifetime sum.
+func (diff *ruleDiff) sumSuccessors(sum uint64) (successors []condIndex) {
+	for _, h := range diff.migrations {
+		if h.total && diff.from.conds[h.from[0]].id == sum {
+			successors = append(successors, h.to)
 		}
 	}
-	return heirs
+	return successors
 }

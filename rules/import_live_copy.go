@@ -35,7 +35,7 @@ func sameTimes(imported int64) (first, last int64) {
 // The id is the hash of its messageId, or 0. It returns the time at which the event counts and
 // the original's ledger entry, if there is one. The rejection says that the ledger cannot tell.
 func (e *Evaluator) Recognize(ev *Event, id uint64) (at int64, entry *ImportLedger, _ *membership.Rejection) {
-	at, e.copied = min(ev.Timestamp, e.now), nil
+	at, e.liveCopy = min(ev.Timestamp, e.now), nil
 	if e.ledger == nil {
 		return at, nil, nil
 	}
@@ -48,8 +48,8 @@ func (e *Evaluator) Recognize(ev *Event, id uint64) (at int64, entry *ImportLedg
 		}
 		return at, nil, nil
 	}
-	e.copied = &liveCopy{*original, original.ingested != 0}
-	if !e.copied.again {
+	e.liveCopy = &liveCopy{*original, original.ingested != 0}
+	if !e.liveCopy.again {
 		entry = original.copied(e.now, at)
 		e.ledger = e.ledger.with(entry)
 	}
@@ -91,18 +91,18 @@ func (l *ImportLedger) original(name, id uint64, at int64) *importEntry {
 // feedCopy feeds the live copy of an imported event. Conditions that take no imports see it
 // as any other live event.
 func (e *Evaluator) feedCopy() {
-	live, original := e.place, &e.copied.of
+	live, original := e.position, &e.liveCopy.of
 	for _, f := range e.fed {
 		cond := &e.set.conds[f.cond]
-		if e.place = live; cond.span() > 0 {
-			if e.copied.again || slices.Contains(original.sums, cond.id) {
+		if e.position = live; cond.span() > 0 {
+			if e.liveCopy.again || slices.Contains(original.sums, cond.id) {
 				continue
 			}
-			e.place = original.mark.place()
+			e.position = original.mark.position()
 		}
 		if cond.feeds.feed(e, f.cond, f.as) {
 			e.touch(f.cond)
 		}
 	}
-	e.place, e.copied = live, nil
+	e.position, e.liveCopy = live, nil
 }

@@ -15,17 +15,17 @@ import (
 // hashes. The rejection says that some event may count twice.
 func (e *Evaluator) JoinImports(t *Transfer, counted []uint64) *membership.Rejection {
 	own := e.ledger
-	if own == nil && t.Imports == nil || t.past == nil {
+	if own == nil && t.Imports == nil || t.history == nil {
 		return nil
 	}
 	e.ledger = own.with(t.Imports)
-	if latest := t.past.latest; t.Late && len(t.Counted) == 1 { // a single event, so the id is its own
+	if latest := t.history.latest; t.Late && len(t.Counted) == 1 { // a single event, so the id is its own
 		if i := slices.IndexFunc(e.ledger.entries, func(x importEntry) bool { return x.id == t.Counted[0] }); i >= 0 {
-			e.ledger = e.ledger.with(e.ledger.entries[i].copied(latest.logged, latest.at))
+			e.ledger = e.ledger.with(e.ledger.entries[i].copied(latest.ingested, latest.at))
 		}
 	}
-	unsure := !t.Imported && !t.Recalled && (e.misses(own, t.Imports, t.past, t.Counted) || e.misses(t.Imports, own, e.state, counted))
-	for _, c := range t.past.conditions() {
+	unsure := !t.Imported && !t.Recalled && (e.misses(own, t.Imports, t.history, t.Counted) || e.misses(t.Imports, own, e.state, counted))
+	for _, c := range t.history.conditions() {
 		e.dropBoth(c, own, t)
 	}
 	if !unsure {
@@ -53,7 +53,7 @@ func (s *State) conditions() (all []condIndex) {
 // occurrences returns what a condition remembers.
 func (s *State) occurrences(c condIndex) []occurrence {
 	if i, ok := s.search(c); ok {
-		return s.appendRemembered(nil, i)
+		return s.appendOccurrences(nil, i)
 	}
 	return nil
 }
@@ -61,7 +61,7 @@ func (s *State) occurrences(c condIndex) []occurrence {
 // dropBoth drops one condition's copies from the state and from a past. Own is the state's ledger.
 func (e *Evaluator) dropBoth(c condIndex, own *ImportLedger, t *Transfer) {
 	cond := &e.set.conds[c]
-	here, there := e.state.occurrences(c), t.past.occurrences(c)
+	here, there := e.state.occurrences(c), t.history.occurrences(c)
 	var repeated []occurrence
 	if cond.sumsLifetime() { // it forgets places, so the ledgers have them
 		taken := func(o occurrence) bool {
@@ -71,9 +71,9 @@ func (e *Evaluator) dropBoth(c condIndex, own *ImportLedger, t *Transfer) {
 		here, there = own.takenBy(cond.id), slices.DeleteFunc(t.Imports.takenBy(cond.id), taken)
 	}
 	e.dropCopies(c, there)
-	copies := slices.Concat(repeated, e.copiesAmong(c, t.past.occurrences(c), here))
+	copies := slices.Concat(repeated, e.copiesAmong(c, t.history.occurrences(c), here))
 	if len(copies) > 0 {
-		e.apart(t.past, func() { e.dropEvents(c, copies) })
+		e.withState(t.history, func() { e.dropEvents(c, copies) })
 	}
 }
 
@@ -153,7 +153,7 @@ func (e *Evaluator) misses(l, own *ImportLedger, s *State, counted []uint64) boo
 		if x.ingested != 0 || e.ledger.entry(x.mark).ingested != 0 {
 			continue // its copy is known
 		}
-		if _, same := slices.BinarySearch(counted, x.id); same && !s.remembersTime(sameTimes(x.mark.at)) {
+		if _, same := slices.BinarySearch(counted, x.id); same && !s.hasEventBetween(sameTimes(x.mark.at)) {
 			return true
 		}
 		if slices.ContainsFunc(addedUp, func(sum uint64) bool { return slices.Contains(x.sums, sum) }) {
@@ -163,6 +163,6 @@ func (e *Evaluator) misses(l, own *ImportLedger, s *State, counted []uint64) boo
 	return false
 }
 
-func (s *State) remembersTime(first, last int64) bool {
+func (s *State) hasEventBetween(first, last int64) bool {
 	return slices.ContainsFunc(s.moments, func(m moment) bool { return first <= m.at && m.at <= last })
 }

@@ -13,10 +13,10 @@ type matcher struct {
 	call  audience.CallType
 	names []string // empty: any name
 	where []slotComparison
-	cel   *celTest // nil: none
-	read  *reading // all that cel does
-	feeds []fed    // the conditions that look for what this selects
-	reads []*reading
+	cel   *celTest   // nil: none
+	read  *typedRead // all that cel does
+	feeds []fed      // the conditions that look for what this selects
+	reads []*typedRead
 	goals []*measurement // whose goal it is
 
 	trustedOnly bool // it selects only trusted events
@@ -27,7 +27,7 @@ type slotComparison struct {
 	name    string // the path, as it was written
 	path    *pathNode
 	compare comparison
-	read    *reading // nil: any value can be compared
+	read    *typedRead // nil: any value can be compared
 }
 
 func (m *matcher) matches(e *Evaluator, now int64) bool {
@@ -37,8 +37,8 @@ func (m *matcher) matches(e *Evaluator, now int64) bool {
 	for i := range m.where {
 		w := &m.where[i]
 		if v := e.eventValue(w.path.slot); !w.compare.holds(v, now) {
-			if w.read != nil && (w.read.date || v.kind != numberValue) && w.compare.unread(v) {
-				e.unread.note(e.set, w.read)
+			if w.read != nil && (w.read.date || v.kind != numberValue) && w.compare.uncomparable(v) {
+				e.uncomparable.note(e.set, w.read)
 			}
 			return false
 		}
@@ -48,7 +48,7 @@ func (m *matcher) matches(e *Evaluator, now int64) bool {
 	}
 	holds, failed := m.cel.holds(&e.cel)
 	if failed {
-		e.unread.note(e.set, m.read)
+		e.uncomparable.note(e.set, m.read)
 	}
 	return holds
 }

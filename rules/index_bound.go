@@ -13,7 +13,7 @@ type matchersByBound struct {
 	path  *pathNode
 	lower []boundedMatcher // by bound, ascending
 	upper []boundedMatcher // by bound, descending
-	read  *reading
+	read  *typedRead
 }
 
 type boundedMatcher struct {
@@ -91,7 +91,7 @@ func (c *candidates) boundedAt(path *pathNode) *matchersByBound {
 			return &c.bounded[i]
 		}
 	}
-	c.bounded = append(c.bounded, matchersByBound{path: path, read: &reading{}})
+	c.bounded = append(c.bounded, matchersByBound{path: path, read: &typedRead{}})
 	return &c.bounded[len(c.bounded)-1]
 }
 
@@ -122,7 +122,7 @@ func (b *matchersByBound) match(e *Evaluator, now int64, out []*matcher) []*matc
 	low, high, ok := v.extremes()
 	if !ok {
 		if v.kind != missingValue {
-			e.unread.note(e.set, b.read)
+			e.uncomparable.note(e.set, b.read)
 		}
 		return out
 	}

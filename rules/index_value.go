@@ -141,7 +141,7 @@ func (c *candidates) each(f func(*matcher)) {
 
 // valueLeaf is a leaf that compares a value which messages set.
 type valueLeaf interface {
-	askedLeaf
+	onDemandLeaf
 	comparison() comparison
 }
 

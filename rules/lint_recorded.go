@@ -12,58 +12,58 @@ import (
 // Sightings tells, of definitions and a recorded log, which conditions no
 // recorded message could have satisfied.
 type Sightings struct {
-	cel     celJudge
+	cel     celLinter
 	vars    celVars
-	matches []*sighting
-	byName  map[sightedName][]*sighting // those that have not seen enough
+	matches []*matchCheck
+	byName  map[eventName][]*matchCheck // those that have not seen enough
 	// byPrefix has those of patterns, by call.
-	byPrefix map[audience.CallType][]sightedPrefix
-	names    map[sightedName]int // events by call and name
+	byPrefix map[audience.CallType][]prefixCheck
+	names    map[eventName]int // events by call and name
 	events   int
 	traits   map[string]bool // top-level traits that were set
 	// What is compared with the latest event, or with the traits.
-	ofEvents, ofTraits []*sightedValue
-	ofZones            []*sightedZone
+	ofEvents, ofTraits []*valueCheck
+	ofZones            []*zoneCheck
 	zones              audience.Zones
 }
 
-type sightedName struct {
+type eventName struct {
 	call audience.CallType
 	name string
 }
 
-// sightedPrefix is a match of names that begin so.
-type sightedPrefix struct {
+// prefixCheck is a match of names that begin so.
+type prefixCheck struct {
 	prefix string
-	of     *sighting
+	of     *matchCheck
 }
 
-// sighting is one match of a definition.
-type sighting struct {
+// matchCheck is one match of a definition.
+type matchCheck struct {
 	match *audience.Match
-	where []*sightedValue
+	where []*valueCheck
 	// property is what an aggregate reads of the events, or nil.
-	property *sightedValue
-	formula  *sightedFormula // in place of property
-	cel      *celExpression
-	reads    map[string]int             // how many events had what the expression reads
-	failed   int                        // on how many it failed
-	strange  samples                    // what it read of them
-	known    map[string]map[string]bool // names that events had, by properties, context or traits
-	named    int                        // events of its call and name
-	seen     bool
+	property   *valueCheck
+	formula    *formulaCheck // in place of property
+	cel        *celExpression
+	reads      map[string]int             // how many events had what the expression reads
+	failed     int                        // on how many it failed
+	badSamples samples                    // what it read of them
+	known      map[string]map[string]bool // names that events had, by properties, context or traits
+	named      int                        // events of its call and name
+	seen       bool
 }
 
-// sightedEventsMax bounds the events of which a condition is asked whether their
+// checkedEventsMax bounds the events of which a condition is asked whether their
 // values can be compared, after one has satisfied it.
-const sightedEventsMax = 10_000
+const checkedEventsMax = 10_000
 
-// sightedNamesMax bounds the names of properties that are remembered.
-const sightedNamesMax = 200
+// checkedNamesMax bounds the names of properties that are remembered.
+const checkedNamesMax = 200
 
 // NewSightings returns those of no message at all.
 func NewSightings(defs []*audience.Definition) *Sightings {
-	s := &Sightings{byName: make(map[sightedName][]*sighting), byPrefix: make(map[audience.CallType][]sightedPrefix), names: make(map[sightedName]int), traits: make(map[string]bool)}
+	s := &Sightings{byName: make(map[eventName][]*matchCheck), byPrefix: make(map[audience.CallType][]prefixCheck), names: make(map[eventName]int), traits: make(map[string]bool)}
 	for _, d := range defs {
 		for _, root := range d.Roots() {
 			audience.Walk(root, s.condition)
@@ -86,11 +86,11 @@ func (s *Sightings) condition(c audience.Condition) {
 			s.want(&c.Steps[i].Match, nil)
 		}
 	case *audience.Trait:
-		if v := newSightedValue(&c.Comparison, "the trait ", sightedPath{"", c.Path}); v != nil {
+		if v := newValueCheck(&c.Comparison, "the trait ", checkedPath{"", c.Path}); v != nil {
 			s.ofTraits = append(s.ofTraits, v)
 		}
 	case *audience.ContextProperty:
-		if v := newSightedValue(&c.Comparison, "context ", sightedPath{"context", c.Path}); v != nil {
+		if v := newValueCheck(&c.Comparison, "context ", checkedPath{"context", c.Path}); v != nil {
 			s.ofEvents = append(s.ofEvents, v)
 		}
 	case *audience.SessionProperty:
@@ -98,22 +98,22 @@ func (s *Sightings) condition(c audience.Condition) {
 		if i < 0 {
 			return
 		}
-		v := newSightedValue(&c.Comparison, "the session's ")
+		v := newValueCheck(&c.Comparison, "the session's ")
 		for _, path := range append(entryPaths()[i].paths, entryPaths()[i].ofPage...) {
-			v.paths = append(v.paths, newSightedPath(path)) // ofPage is in properties
+			v.paths = append(v.paths, newCheckedPath(path)) // ofPage is in properties
 		}
 		s.ofEvents = append(s.ofEvents, v)
 	}
 }
 
 // want adds a match, and that of a since.
-func (s *Sightings) want(m, since *audience.Match) *sighting {
+func (s *Sightings) want(m, since *audience.Match) *matchCheck {
 	if since != nil {
 		s.want(since, nil)
 	}
-	sg := &sighting{match: m, reads: make(map[string]int), known: make(map[string]map[string]bool)}
+	sg := &matchCheck{match: m, reads: make(map[string]int), known: make(map[string]map[string]bool)}
 	for i := range m.Where {
-		if v := newSightedValue(&m.Where[i], "", newSightedPath(m.Where[i].Path)); v != nil {
+		if v := newValueCheck(&m.Where[i], "", newCheckedPath(m.Where[i].Path)); v != nil {
 			sg.where = append(sg.where, v)
 		}
 	}
@@ -127,27 +127,27 @@ func (s *Sightings) want(m, since *audience.Match) *sighting {
 	}
 	for _, name := range names {
 		if prefix, pattern := audience.NamePrefix(name); pattern {
-			s.byPrefix[m.Call] = append(s.byPrefix[m.Call], sightedPrefix{prefix, sg})
+			s.byPrefix[m.Call] = append(s.byPrefix[m.Call], prefixCheck{prefix, sg})
 			continue
 		}
-		at := sightedName{m.Call, name}
+		at := eventName{m.Call, name}
 		s.byName[at] = append(s.byName[at], sg)
 	}
 	return sg
 }
 
 // wantKey adds that the events need the property by which they are grouped; per may be nil.
-func (sg *sighting) wantKey(per *audience.Per) {
+func (sg *matchCheck) wantKey(per *audience.Per) {
 	if per != nil && per.Path != "" {
 		of := &audience.Comparison{Place: per.Place, Path: per.Path, Operators: []audience.Operator{{Op: audience.OpExists, Operand: true}}}
-		sg.where = append(sg.where, newSightedValue(of, "", newSightedPath(per.Path)))
+		sg.where = append(sg.where, newValueCheck(of, "", newCheckedPath(per.Path)))
 	}
 }
 
 // Event takes an event that was applied at now.
 func (s *Sightings) Event(ev *Event, now int64) {
 	s.events++
-	s.names[sightedName{ev.Call, ev.Name}]++
+	s.names[eventName{ev.Call, ev.Name}]++
 	if ev.Call == audience.Identify {
 		s.set(ev.Traits, now)
 	}
@@ -160,13 +160,13 @@ func (s *Sightings) Event(ev *Event, now int64) {
 		}
 		return body
 	}
-	s.among(sightedName{ev.Call, ev.Name}, decoded, now)
+	s.checkByName(eventName{ev.Call, ev.Name}, decoded, now)
 	if ev.Name != "" {
-		s.among(sightedName{ev.Call, ""}, decoded, now)
+		s.checkByName(eventName{ev.Call, ""}, decoded, now)
 	}
 	for _, p := range s.byPrefix[ev.Call] {
 		if strings.HasPrefix(ev.Name, p.prefix) {
-			s.see(p.of, decoded, now)
+			s.checkEvent(p.of, decoded, now)
 		}
 	}
 	for _, v := range s.ofEvents {
@@ -193,21 +193,21 @@ func (s *Sightings) set(traits map[string]any, now int64) {
 	}
 }
 
-func (s *Sightings) among(at sightedName, decoded func() map[string]any, now int64) {
+func (s *Sightings) checkByName(at eventName, decoded func() map[string]any, now int64) {
 	if len(s.byName[at]) == 0 {
 		return
 	}
 	left := s.byName[at][:0]
 	for _, sg := range s.byName[at] {
-		if s.see(sg, decoded, now); !sg.enough() {
+		if s.checkEvent(sg, decoded, now); !sg.enough() {
 			left = append(left, sg)
 		}
 	}
 	s.byName[at] = left
 }
 
-// see takes an event that has the name.
-func (s *Sightings) see(sg *sighting, decoded func() map[string]any, now int64) {
+// checkEvent takes an event that has the name.
+func (s *Sightings) checkEvent(sg *matchCheck, decoded func() map[string]any, now int64) {
 	if !sg.enough() {
 		sg.named++
 		sg.seen = s.satisfied(sg, decoded, now) || sg.seen
@@ -215,13 +215,13 @@ func (s *Sightings) see(sg *sighting, decoded func() map[string]any, now int64) 
 }
 
 // enough reports whether further events would tell nothing new.
-func (sg *sighting) enough() bool {
-	reads := sg.cel != nil || sg.property != nil || sg.formula != nil || slices.ContainsFunc(sg.where, func(v *sightedValue) bool { return v.reads })
-	return sg.seen && (!reads || sg.named >= sightedEventsMax)
+func (sg *matchCheck) enough() bool {
+	reads := sg.cel != nil || sg.property != nil || sg.formula != nil || slices.ContainsFunc(sg.where, func(v *valueCheck) bool { return v.reads })
+	return sg.seen && (!reads || sg.named >= checkedEventsMax)
 }
 
 // satisfied compares one event with a match, and remembers what it had.
-func (s *Sightings) satisfied(sg *sighting, decoded func() map[string]any, now int64) bool {
+func (s *Sightings) satisfied(sg *matchCheck, decoded func() map[string]any, now int64) bool {
 	if len(sg.where) == 0 && sg.cel == nil && sg.property == nil && sg.formula == nil {
 		return true
 	}
@@ -236,7 +236,7 @@ func (s *Sightings) satisfied(sg *sighting, decoded func() map[string]any, now i
 		all = sg.formula.take(body, &s.vars) && all
 	}
 	if sg.cel != nil {
-		all = sg.express(body, &s.vars) && all
+		all = sg.evaluateCEL(body, &s.vars) && all
 	}
 	for _, top := range []string{"properties", "context", "traits"} {
 		object, _ := body[top].(map[string]any)
@@ -244,7 +244,7 @@ func (s *Sightings) satisfied(sg *sighting, decoded func() map[string]any, now i
 			sg.known[top] = make(map[string]bool)
 		}
 		for name := range object { // a set; its order does not matter
-			if len(sg.known[top]) < sightedNamesMax {
+			if len(sg.known[top]) < checkedNamesMax {
 				sg.known[top][name] = true
 			}
 		}
@@ -252,8 +252,8 @@ func (s *Sightings) satisfied(sg *sighting, decoded func() map[string]any, now i
 	return all
 }
 
-// express asks the expression, and remembers what it read.
-func (sg *sighting) express(body map[string]any, vars *celVars) bool {
+// evaluateCEL asks the expression, and remembers what it read.
+func (sg *matchCheck) evaluateCEL(body map[string]any, vars *celVars) bool {
 	holds, failed := true, false
 	if sg.cel.test != nil {
 		holds, failed = sg.cel.test.holds(vars)
@@ -265,7 +265,7 @@ func (sg *sighting) express(body map[string]any, vars *celVars) bool {
 		if v := stepwise(body, strings.Split(path, ".")); v.kind != missingValue {
 			sg.reads[path]++
 			if failed {
-				sg.strange.add(path+" ", &v)
+				sg.badSamples.add(path+" ", &v)
 			}
 		}
 	}
@@ -273,19 +273,19 @@ func (sg *sighting) express(body map[string]any, vars *celVars) bool {
 }
 
 // failure says that the expression could not always be asked.
-func (sg *sighting) failure() audience.Diagnostic {
+func (sg *matchCheck) failure() audience.Diagnostic {
 	bare := audience.Match{Call: sg.match.Call, Names: sg.match.Names}
 	return audience.Diagnostic{
 		Place:   sg.match.CELAt,
 		Message: fmt.Sprintf("where fails on %d of %d recorded %s, and is false for them: it cannot compare or convert a value", sg.failed, sg.named, bare.Label()),
-		Remedy:  sg.strange.String() + "; double(x) reads a number that came as text",
+		Remedy:  sg.badSamples.String() + "; double(x) reads a number that came as text",
 	}
 }
 
 // Findings returns what no message could have satisfied, and what could not be
 // compared.
 func (s *Sightings) Findings() audience.Diagnostics {
-	ds := s.unread(false) // of others finding says it
+	ds := s.uncomparable(false) // of others finding says it
 	for _, sg := range s.matches {
 		switch {
 		case sg.seen:
@@ -311,16 +311,16 @@ func (s *Sightings) Findings() audience.Diagnostics {
 // Unread returns which values were there and could not be compared, and how
 // often: text where a number or a date is wanted.
 func (s *Sightings) Unread() audience.Diagnostics {
-	return s.unread(true)
+	return s.uncomparable(true)
 }
 
-// unread is [Sightings.Unread] of all conditions, or of those that some message satisfied.
-func (s *Sightings) unread(all bool) audience.Diagnostics {
+// uncomparable is [Sightings.Unread] of all conditions, or of those that some message satisfied.
+func (s *Sightings) uncomparable(all bool) audience.Diagnostics {
 	var ds audience.Diagnostics
-	say := func(of string, values ...*sightedValue) {
+	say := func(of string, values ...*valueCheck) {
 		for _, v := range values {
-			if v != nil && v.unread > 0 && (all || v.held) {
-				ds = append(ds, v.unreadFinding(of))
+			if v != nil && v.uncomparable > 0 && (all || v.held) {
+				ds = append(ds, v.uncomparableFinding(of))
 			}
 		}
 	}
@@ -366,7 +366,7 @@ func (s *Sightings) unnamed(m *audience.Match) audience.Diagnostic {
 
 // findings says which of its comparisons no event satisfies, or, if each is
 // satisfied by some, that none satisfies them all.
-func (sg *sighting) findings() audience.Diagnostics {
+func (sg *matchCheck) findings() audience.Diagnostics {
 	bare := audience.Match{Call: sg.match.Call, Names: sg.match.Names}
 	of := bare.Label()
 	ds := sg.formulaFindings()
@@ -400,4 +400,4 @@ func (sg *sighting) findings() audience.Diagnostics {
 	return ds
 }
 
-func (sg *sighting) names(top string) []string { return slices.Sorted(maps.Keys(sg.known[top])) }
+func (sg *matchCheck) names(top string) []string { return slices.Sorted(maps.Keys(sg.known[top])) }

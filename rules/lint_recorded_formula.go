@@ -8,8 +8,8 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// sightedFormula is the formula of an aggregate, tried on the events of a log.
-type sightedFormula struct {
+// formulaCheck is the formula of an aggregate, tried on the events of a log.
+type formulaCheck struct {
 	of      *audience.Aggregate
 	formula *celFormula
 	paths   []string // that it reads
@@ -19,18 +19,18 @@ type sightedFormula struct {
 }
 
 // aggregated adds the path or the formula of an aggregate to the sighting of its events.
-func (s *Sightings) aggregated(sg *sighting, c *audience.Aggregate) {
+func (s *Sightings) aggregated(sg *matchCheck, c *audience.Aggregate) {
 	if c.Formula == "" {
-		sg.property = newSightedProperty(c)
+		sg.property = newPropertyCheck(c)
 		return
 	}
 	if formula, _ := s.cel.compiler.formula(c); formula != nil {
-		sg.formula = &sightedFormula{of: c, formula: formula, paths: s.cel.expression(c.Formula).paths}
+		sg.formula = &formulaCheck{of: c, formula: formula, paths: s.cel.expression(c.Formula).paths}
 	}
 }
 
 // take reports whether the formula has a result for an event.
-func (f *sightedFormula) take(body map[string]any, vars *celVars) bool {
+func (f *formulaCheck) take(body map[string]any, vars *celVars) bool {
 	v, failed := f.formula.result(vars)
 	if failed {
 		f.failed++
@@ -48,7 +48,7 @@ func (f *sightedFormula) take(body map[string]any, vars *celVars) bool {
 }
 
 // formulaFindings reports a formula that failed on some recorded events, or had a result for none.
-func (sg *sighting) formulaFindings() audience.Diagnostics {
+func (sg *matchCheck) formulaFindings() audience.Diagnostics {
 	f := sg.formula
 	if f == nil || f.failed == 0 && f.results > 0 {
 		return nil

@@ -8,7 +8,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-const sightedYAML = `
+const recordedYAML = `
 audience: a
 when:
   any:
@@ -54,7 +54,7 @@ when:
 everyone: true
 `
 
-const sightedFindings = `a.yaml:5:52: price of event Product Viewed: 1 of 3 recorded values cannot be compared because they are not numbers or dates
+const recordedFindings = `a.yaml:5:52: price of event Product Viewed: 1 of 3 recorded values cannot be compared because they are not numbers or dates
   recorded values: "1,200"
 a.yaml:6:39: no recorded event Product Viewed has brand = asus
   recorded values: "acer"
@@ -118,7 +118,7 @@ a.yaml:43:41: no recorded event Checkout Started has items.sku = x2
 
 // TestSightings tells each kind of condition that a log could not satisfy.
 func TestSightings(t *testing.T) {
-	defs, err := audience.Parse("a.yaml", []byte(sightedYAML))
+	defs, err := audience.Parse("a.yaml", []byte(recordedYAML))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -144,8 +144,8 @@ func TestSightings(t *testing.T) {
 		s.Event(ev, 0)
 	}
 	s.Traits(&TraitUpdate{Traits: map[string]any{"address": nil}}, 0)
-	if got := s.Findings().Error(); got != sightedFindings {
-		t.Errorf("got\n%s\nwant\n%s", got, sightedFindings)
+	if got := s.Findings().Error(); got != recordedFindings {
+		t.Errorf("got\n%s\nwant\n%s", got, recordedFindings)
 	}
 }
 

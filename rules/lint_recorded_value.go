@@ -10,23 +10,23 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// sightedSamplesMax is how many of the values that were seen are told.
-const sightedSamplesMax = 5
+// samplesMax is how many of the values that were seen are told.
+const samplesMax = 5
 
-// sightedValue is a value that a condition compares, looked for in a log.
-type sightedValue struct {
-	of      *audience.Comparison
-	what    string // before its path, for a person
-	compare comparison
-	needs   string        // what it takes, for a person
-	reads   bool          // some operator needs a number or a date
-	paths   []sightedPath // the value is at one of them
-	taken   int           // from how many messages
-	found   int           // how often there was a value
-	unread  int           // how often it could not be compared
-	held    bool
-	failed  samples // values that did not satisfy it
-	strange samples // values that could not be compared
+// valueCheck is a value that a condition compares, looked for in a log.
+type valueCheck struct {
+	of           *audience.Comparison
+	what         string // before its path, for a person
+	compare      comparison
+	needs        string        // what it takes, for a person
+	reads        bool          // some operator needs a number or a date
+	paths        []checkedPath // the value is at one of them
+	taken        int           // from how many messages
+	found        int           // how often there was a value
+	uncomparable int           // how often it could not be compared
+	held         bool
+	failed       samples // values that did not satisfy it
+	badSamples   samples // values that could not be compared
 }
 
 // samples are distinct values, as text.
@@ -35,19 +35,19 @@ type samples struct {
 	more  bool
 }
 
-// sightedPath is a path of a top-level member of an event, or of traits.
-type sightedPath struct{ top, rest string }
+// checkedPath is a path of a top-level member of an event, or of traits.
+type checkedPath struct{ top, rest string }
 
-// newSightedPath reads a path of where.
-func newSightedPath(path string) sightedPath {
+// newCheckedPath reads a path of where.
+func newCheckedPath(path string) checkedPath {
 	if top, rest, ok := strings.Cut(path, "."); ok && (top == "context" || top == "traits") {
-		return sightedPath{top, rest}
+		return checkedPath{top, rest}
 	}
-	return sightedPath{"properties", path}
+	return checkedPath{"properties", path}
 }
 
-// newSightedValue returns nil for what cannot be judged by one message.
-func newSightedValue(of *audience.Comparison, what string, paths ...sightedPath) *sightedValue {
+// newValueCheck returns nil for what cannot be judged by one message.
+func newValueCheck(of *audience.Comparison, what string, paths ...checkedPath) *valueCheck {
 	plain := *of
 	plain.Operators = slices.DeleteFunc(slices.Clone(of.Operators), func(o audience.Operator) bool { return o.Ref != "" })
 	compare, err := prepareComparison(&plain)
@@ -56,15 +56,15 @@ func newSightedValue(of *audience.Comparison, what string, paths ...sightedPath)
 	}
 	// Dates come of age, and what is missing is in no message.
 	held := compare.timed() || compare.holds(&value{}, 0)
-	return &sightedValue{
+	return &valueCheck{
 		of: &plain, what: what, compare: compare, needs: plain.Needs(), paths: paths, held: held,
-		reads: compare.unread(&value{kind: textValue}),
+		reads: compare.uncomparable(&value{kind: textValue}),
 	}
 }
 
-// newSightedProperty is the property that an aggregate reads: a number, any value,
+// newPropertyCheck is the property that an aggregate reads: a number, any value,
 // or for the first and the last one that satisfies it.
-func newSightedProperty(c *audience.Aggregate) *sightedValue {
+func newPropertyCheck(c *audience.Aggregate) *valueCheck {
 	of := &audience.Comparison{Place: c.Place, Path: c.Property, Operators: []audience.Operator{{Op: audience.OpExists, Operand: true}}}
 	needs := ""
 	switch c.Kind {
@@ -75,16 +75,16 @@ func newSightedProperty(c *audience.Aggregate) *sightedValue {
 		of.Operators, of.IgnoreCase = c.Operators, c.IgnoreCase
 		needs = of.Needs()
 	}
-	v := newSightedValue(of, "", newSightedPath(c.Property))
+	v := newValueCheck(of, "", newCheckedPath(c.Property))
 	v.needs = needs
 	return v
 }
 
 // enough reports whether further messages would tell nothing new.
-func (v *sightedValue) enough() bool { return v.held && (!v.reads || v.taken >= sightedEventsMax) }
+func (v *valueCheck) enough() bool { return v.held && (!v.reads || v.taken >= checkedEventsMax) }
 
 // take compares the value that a message has.
-func (v *sightedValue) take(body map[string]any, now int64) bool {
+func (v *valueCheck) take(body map[string]any, now int64) bool {
 	v.taken++
 	holds := false
 	for _, path := range v.paths {
@@ -96,9 +96,9 @@ func (v *sightedValue) take(body map[string]any, now int64) bool {
 		if x.kind != missingValue {
 			v.found++
 		}
-		if v.compare.unread(&x) {
-			v.unread++
-			v.strange.add("", &x)
+		if v.compare.uncomparable(&x) {
+			v.uncomparable++
+			v.badSamples.add("", &x)
 		}
 		if v.compare.holds(&x, now) {
 			holds = true
@@ -118,7 +118,7 @@ func (s *samples) add(of string, x *value) {
 	if slices.Contains(s.texts, text) {
 		return
 	}
-	if s.more = len(s.texts) == sightedSamplesMax; !s.more {
+	if s.more = len(s.texts) == samplesMax; !s.more {
 		s.texts = append(s.texts, text)
 	}
 }
@@ -131,9 +131,9 @@ func (s *samples) String() string {
 	return text
 }
 
-// unreadFinding says that the value could not always be compared; of is the event
+// uncomparableFinding says that the value could not always be compared; of is the event
 // that has it, if it is not any.
-func (v *sightedValue) unreadFinding(of string) audience.Diagnostic {
+func (v *valueCheck) uncomparableFinding(of string) audience.Diagnostic {
 	if of != "" {
 		of = " of " + of
 	}
@@ -143,14 +143,14 @@ func (v *sightedValue) unreadFinding(of string) audience.Diagnostic {
 	}
 	return audience.Diagnostic{
 		Place:   v.of.Place,
-		Message: fmt.Sprintf("%s%s%s: %d of %d recorded values cannot be compared because they are not %s", v.what, v.of.Path, of, v.unread, v.found, wanted),
-		Remedy:  v.strange.String(),
+		Message: fmt.Sprintf("%s%s%s: %d of %d recorded values cannot be compared because they are not %s", v.what, v.of.Path, of, v.uncomparable, v.found, wanted),
+		Remedy:  v.badSamples.String(),
 	}
 }
 
 // finding says why nothing satisfied the comparison; names are those that are
 // known where its path begins.
-func (v *sightedValue) finding(of string, names []string) (audience.Diagnostic, bool) {
+func (v *valueCheck) finding(of string, names []string) (audience.Diagnostic, bool) {
 	if v.held {
 		return audience.Diagnostic{}, false
 	}
@@ -170,7 +170,7 @@ func (v *sightedValue) finding(of string, names []string) (audience.Diagnostic, 
 	case len(names) == 0:
 		d.Remedy = "send it, or remove the condition"
 	default:
-		d.Remedy = "recorded values: " + strings.Join(names[:min(len(names), 2*sightedSamplesMax)], ", ")
+		d.Remedy = "recorded values: " + strings.Join(names[:min(len(names), 2*samplesMax)], ", ")
 	}
 	return d, true
 }

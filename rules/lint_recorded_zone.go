@@ -8,13 +8,13 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// sightedZone is a tz that names a trait, looked for in a log.
-type sightedZone struct {
+// zoneCheck is a tz that names a trait, looked for in a log.
+type zoneCheck struct {
 	audience.TimeZone
-	at      audience.Place // of its first use in a definition
-	found   int            // how often the trait had a value
-	unknown int            // how often that named no zone
-	strange samples
+	at         audience.Place // of its first use in a definition
+	found      int            // how often the trait had a value
+	unknown    int            // how often that named no zone
+	badSamples samples
 }
 
 // zonesOf returns every tz of one condition, without those of the conditions inside it.
@@ -56,8 +56,8 @@ func (s *Sightings) wantZones(d *audience.Definition) {
 	first := len(s.ofZones)
 	want := func(at audience.Place, zones []audience.TimeZone) {
 		for _, z := range zones {
-			if z.Trait != "" && !slices.ContainsFunc(s.ofZones[first:], func(known *sightedZone) bool { return known.TimeZone == z }) {
-				s.ofZones = append(s.ofZones, &sightedZone{TimeZone: z, at: at})
+			if z.Trait != "" && !slices.ContainsFunc(s.ofZones[first:], func(known *zoneCheck) bool { return known.TimeZone == z }) {
+				s.ofZones = append(s.ofZones, &zoneCheck{TimeZone: z, at: at})
 			}
 		}
 	}
@@ -69,22 +69,22 @@ func (s *Sightings) wantZones(d *audience.Definition) {
 	}
 }
 
-func (z *sightedZone) take(traits map[string]any, zones *audience.Zones) {
+func (z *zoneCheck) take(traits map[string]any, zones *audience.Zones) {
 	v := lookup(traits, z.Trait)
 	if v.kind == missingValue {
 		return
 	}
 	if z.found++; v.zone(zones) == nil {
 		z.unknown++
-		z.strange.add("", &v)
+		z.badSamples.add("", &v)
 	}
 }
 
-func (z *sightedZone) finding() audience.Diagnostic {
+func (z *zoneCheck) finding() audience.Diagnostic {
 	return audience.Diagnostic{
 		Place: z.at,
 		Message: fmt.Sprintf("the trait %s: %d of %d recorded values are not time zones, so %s applies to those users",
 			z.Trait, z.unknown, z.found, cmp.Or(z.Name, "UTC")),
-		Remedy: z.strange.String() + "; send an IANA name, such as America/Los_Angeles",
+		Remedy: z.badSamples.String() + "; send an IANA name, such as America/Los_Angeles",
 	}
 }

@@ -15,13 +15,13 @@ import (
 // Judge is [audience.Judge], with values compared and CEL read as this package
 // does when it evaluates.
 func Judge(defs []*audience.Definition, idle audience.Millis) audience.Diagnostics {
-	return audience.Judge(defs, idle, &judgeMeaning{})
+	return audience.Judge(defs, idle, &lintSemantics{})
 }
 
-// judgeMeaning answers what a judge asks.
-type judgeMeaning struct{ cel celJudge }
+// lintSemantics answers what a judge asks.
+type lintSemantics struct{ cel celLinter }
 
-func (m *judgeMeaning) Test(c *audience.Comparison) func(any) bool {
+func (m *lintSemantics) Test(c *audience.Comparison) func(any) bool {
 	compare, err := prepareComparison(c)
 	return func(x any) bool {
 		v := valueOf(x)
@@ -29,7 +29,7 @@ func (m *judgeMeaning) Test(c *audience.Comparison) func(any) bool {
 	}
 }
 
-func (m *judgeMeaning) Expression(text string) audience.Expression {
+func (m *lintSemantics) Expression(text string) audience.Expression {
 	return m.cel.expression(text).Expression
 }
 
@@ -41,20 +41,20 @@ type celExpression struct {
 	paths []string // that it reads: properties.a.b
 }
 
-// celJudge judges expressions, each text once.
-type celJudge struct {
+// celLinter judges expressions, each text once.
+type celLinter struct {
 	compiler celCompiler
 	known    map[string]*celExpression
 }
 
-func (j *celJudge) expression(text string) *celExpression {
+func (j *celLinter) expression(text string) *celExpression {
 	if known := j.known[text]; known != nil {
 		return known
 	}
 	if j.known == nil {
 		j.known = make(map[string]*celExpression)
 	}
-	x := &celExpression{Expression: celOpen()}
+	x := &celExpression{Expression: celUnknown()}
 	j.known[text] = x
 	checked, refused := j.compiler.check(text)
 	if refused != nil {
@@ -62,21 +62,21 @@ func (j *celJudge) expression(text string) *celExpression {
 	}
 	x.paths = celPaths(checked.NativeRep().Expr())
 	if x.test, _ = j.compiler.test(text); x.test != nil { // a formula need not be boolean
-		x.Expression = j.chance(checked)
+		x.Expression = j.possibleResults(checked)
 	}
 	x.Mixed = celMixed(checked.NativeRep())
 	return x
 }
 
-// celOpen is what may be true and may be false.
-func celOpen() audience.Expression { return audience.Expression{MayHold: true, MayFail: true} }
+// celUnknown is what may be true and may be false.
+func celUnknown() audience.Expression { return audience.Expression{MayHold: true, MayFail: true} }
 
-// chance evaluates the expression of an event of which nothing is known: what
+// possibleResults evaluates the expression of an event of which nothing is known: what
 // then comes out is the same for all events.
-func (j *celJudge) chance(checked *cel.Ast) audience.Expression {
+func (j *celLinter) possibleResults(checked *cel.Ast) audience.Expression {
 	program, err := j.compiler.env.Program(checked, cel.EvalOptions(cel.OptPartialEval), cel.CostLimit(audience.CELCostMax))
 	if err != nil {
-		return celOpen()
+		return celUnknown()
 	}
 	var unknown []*cel.AttributePatternType
 	for _, name := range []string{"properties", "context", "traits", "event"} {
@@ -84,14 +84,14 @@ func (j *celJudge) chance(checked *cel.Ast) audience.Expression {
 	}
 	vars, err := cel.PartialVars(map[string]any{}, unknown...)
 	if err != nil {
-		return celOpen()
+		return celUnknown()
 	}
 	out, _, err := program.Eval(vars)
 	switch {
 	case err == nil && out == types.True:
 		return audience.Expression{MayHold: true}
 	case err == nil && types.IsUnknown(out):
-		return celOpen()
+		return celUnknown()
 	}
 	return audience.Expression{MayFail: true} // false, or an error whatever comes
 }

@@ -65,8 +65,8 @@ func stripFindings(text string) string {
 	return out.String()
 }
 
-// judged returns the findings on one condition, without notes.
-func judged(t *testing.T, when string) string {
+// linted returns the findings on one condition, without notes.
+func linted(t *testing.T, when string) string {
 	t.Helper()
 	defs, err := audience.Parse("f", []byte("audience: a\nwhen: "+when+"\n---\naudience: plain\nwhen: {event: P}\n---\naudience: all-users\neveryone: true\nwhen: {none: [{event: Q, within: lifetime}]}\n"))
 	if err != nil {
@@ -124,7 +124,7 @@ func TestJudgeOfTheUnknown(t *testing.T) {
 		"{at_least: {n: 2, of: [{event: X}, {bucket: {percent: 5}}, {time: {hour: 3}}]}}": true,
 		"{at_least: {n: 2, of: [{event: X}, {event: Y}, {time: {hour: 3}}]}}":             false,
 	} {
-		if got := judged(t, text); strings.Contains(got, "users without any history") != want || want != (got != "") {
+		if got := linted(t, text); strings.Contains(got, "users without any history") != want || want != (got != "") {
 			t.Errorf("%s: got %q, want that it says so: %v", text, got, want)
 		}
 	}
@@ -161,7 +161,7 @@ func TestJudgeFindsWhatIsSurelyNotMeant(t *testing.T) {
 		"{sequence: [{event: X}, {absent: Y, for: 45m}]}":                                                 "a session ends after 30m",
 		"{sequence: [{event: X}, {absent: Y, for: 45m}], lasts: 1d}":                                      "",
 	} {
-		if got := judged(t, text); want == "" && got != "" || !strings.Contains(got, want) {
+		if got := linted(t, text); want == "" && got != "" || !strings.Contains(got, want) {
 			t.Errorf("%s: got %q, want %q", text, got, want)
 		}
 	}

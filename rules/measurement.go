@@ -85,14 +85,14 @@ func (e *Evaluator) isNewEntry(was memberRecord) bool {
 	return !was.member && !was.grant && !e.waits.bulk && e.waits.entryCause(was) == OwnWait
 }
 
-// withholds reports whether a member of an audience is held out. A member of an active
+// holdsOut reports whether a member of an audience is held out. A member of an active
 // audience is enrolled first, as far as the holdout allows.
-func (e *Evaluator) withholds(dec *decision, newEntry bool) bool {
+func (e *Evaluator) holdsOut(dec *decision, newEntry bool) bool {
 	m := dec.measurement
 	if m == nil {
 		return false
 	}
-	t := e.state.trial(m.id)
+	t := e.state.measurement(m.id)
 	if dec.audience.Status != audience.Active {
 		return t.heldOut
 	}
@@ -104,7 +104,7 @@ func (e *Evaluator) withholds(dec *decision, newEntry bool) bool {
 		t.reach = reached
 	}
 	if t.enrollment != before {
-		e.state.putTrial(t)
+		e.state.putMeasurement(t)
 	}
 	return t.heldOut
 }
@@ -119,9 +119,9 @@ func (e *Evaluator) countGoals() {
 			continue
 		}
 		for _, m := range by.goals {
-			t := e.state.trial(m.id)
-			t.addGoals(m, goalEvent{e.place.at, e.revenue(m)})
-			e.state.putTrial(t)
+			t := e.state.measurement(m.id)
+			t.addGoals(m, goalEvent{e.position.at, e.revenue(m)})
+			e.state.putMeasurement(t)
 		}
 	}
 }
@@ -154,7 +154,7 @@ type Enrollment struct {
 
 // Enrollment returns the user's enrollment in a measurement, given the window of its goal.
 func (s *State) Enrollment(id uint64, within audience.Millis) (Enrollment, bool) {
-	t := s.trial(id)
+	t := s.measurement(id)
 	if !t.enrolled() {
 		return Enrollment{}, false
 	}
@@ -165,7 +165,7 @@ func (s *State) Enrollment(id uint64, within audience.Millis) (Enrollment, bool)
 			out.Revenue += g.revenue
 		}
 	}
-	out.Revenue = asWritten(out.Revenue)
+	out.Revenue = roundDecimal(out.Revenue)
 	return out, true
 }
 
@@ -175,7 +175,7 @@ func (s *State) Enrollments(rs *RuleSet) map[membership.AudienceKey]Enrollment {
 		return nil
 	}
 	out := make(map[membership.AudienceKey]Enrollment)
-	for _, t := range s.allTrials() {
+	for _, t := range s.allMeasurements() {
 		if m := rs.measurements[t.id]; m != nil && t.enrolled() {
 			out[m.audience], _ = s.Enrollment(m.id, audience.Millis(m.within))
 		}
@@ -184,14 +184,14 @@ func (s *State) Enrollments(rs *RuleSet) map[membership.AudienceKey]Enrollment {
 }
 
 // Enrolled reports whether the user is enrolled in any measurement.
-func (s *State) Enrolled() bool { return s.trials != nil && s.enrolledBy(membership.Never-1) }
+func (s *State) Enrolled() bool { return s.measurements != nil && s.enrolledBy(membership.Never-1) }
 
 // holdoutGates returns the gate that keeps a held-out user out of an audience, if there is one.
 func (e *Evaluator) holdoutGates(dec *decision) []membership.Gate {
 	if dec.measurement == nil {
 		return nil
 	}
-	t := e.state.trial(dec.measurement.id)
+	t := e.state.measurement(dec.measurement.id)
 	if !t.heldOut {
 		return nil
 	}

@@ -9,11 +9,11 @@ import (
 // goalsMax bounds the goal events that a user remembers per measurement.
 const goalsMax = 64
 
-// trial is a user's state in one measurement. Users who are not enrolled remember goal events
+// measurementState is a user's state in one measurement. Users who are not enrolled remember goal events
 // too, because a merge may give them an earlier enrollment.
 //
 // Trials and their goals are never changed in place, so a step is undone by keeping a pointer.
-type trial struct {
+type measurementState struct {
 	id uint64
 	enrollment
 	goals []goalEvent // sorted
@@ -24,30 +24,30 @@ type goalEvent struct {
 	revenue float64
 }
 
-func (s *State) allTrials() []trial {
-	if s.trials == nil {
+func (s *State) allMeasurements() []measurementState {
+	if s.measurements == nil {
 		return nil
 	}
-	return *s.trials
+	return *s.measurements
 }
 
-func (s *State) searchTrial(id uint64) (int, bool) {
-	return slices.BinarySearchFunc(s.allTrials(), id, func(t trial, id uint64) int { return cmp.Compare(t.id, id) })
+func (s *State) searchMeasurement(id uint64) (int, bool) {
+	return slices.BinarySearchFunc(s.allMeasurements(), id, func(t measurementState, id uint64) int { return cmp.Compare(t.id, id) })
 }
 
-// trial returns the state in a measurement, an empty one if there is none.
-func (s *State) trial(id uint64) trial {
-	if i, ok := s.searchTrial(id); ok {
-		return s.allTrials()[i]
+// measurement returns the state in a measurement, an empty one if there is none.
+func (s *State) measurement(id uint64) measurementState {
+	if i, ok := s.searchMeasurement(id); ok {
+		return s.allMeasurements()[i]
 	}
-	return trial{id: id, enrollment: unenrolled()}
+	return measurementState{id: id, enrollment: unenrolled()}
 }
 
-// putTrial stores a trial, or removes it if it is empty.
-func (s *State) putTrial(t trial) {
-	i, found := s.searchTrial(t.id)
-	old := s.allTrials()
-	all := append(make([]trial, 0, len(old)+1), old[:i]...)
+// putMeasurement stores a trial, or removes it if it is empty.
+func (s *State) putMeasurement(t measurementState) {
+	i, found := s.searchMeasurement(t.id)
+	old := s.allMeasurements()
+	all := append(make([]measurementState, 0, len(old)+1), old[:i]...)
 	if t.enrolled() || len(t.goals) > 0 {
 		all = append(all, t)
 	}
@@ -55,15 +55,15 @@ func (s *State) putTrial(t trial) {
 		i++
 	}
 	if all = append(all, old[i:]...); len(all) == 0 {
-		s.trials = nil
+		s.measurements = nil
 		return
 	}
-	s.trials = &all
+	s.measurements = &all
 }
 
 // addGoals adds goal events. Beyond goalsMax it drops the oldest outside the enrollment's
 // window. If all are inside, the newest two become one, which keeps the user's result.
-func (t *trial) addGoals(m *measurement, more ...goalEvent) {
+func (t *measurementState) addGoals(m *measurement, more ...goalEvent) {
 	goals := slices.Concat(t.goals, more)
 	slices.SortFunc(goals, func(a, b goalEvent) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.revenue, b.revenue)) })
 	for len(goals) > goalsMax {
@@ -79,78 +79,78 @@ func (t *trial) addGoals(m *measurement, more ...goalEvent) {
 
 // enrolledBy reports whether some enrollment is from an instant or earlier.
 func (s *State) enrolledBy(at int64) bool {
-	return slices.ContainsFunc(s.allTrials(), func(t trial) bool { return t.enrolled() && t.at <= at })
+	return slices.ContainsFunc(s.allMeasurements(), func(t measurementState) bool { return t.enrolled() && t.at <= at })
 }
 
-// trialsReach reports whether a merge up to an instant has something to take from the trials:
+// measurementsReach reports whether a merge up to an instant has something to take from the trials:
 // a goal event, or the enrollment of an expired user. Other enrollments follow the history.
-func (s *State) trialsReach(at int64) bool {
-	if s.trials == nil {
+func (s *State) measurementsReach(at int64) bool {
+	if s.measurements == nil {
 		return false
 	}
 	return s.enrolledBy(at) && !s.historyReaches(math.MaxInt64) ||
-		slices.ContainsFunc(s.allTrials(), func(t trial) bool { return len(t.goals) > 0 && t.goals[0].at <= at })
+		slices.ContainsFunc(s.allMeasurements(), func(t measurementState) bool { return len(t.goals) > 0 && t.goals[0].at <= at })
 }
 
-// cutTrials moves the enrollments, and the goal events up to an instant, to a past.
-func (s *State) cutTrials(past *State, at int64) {
-	for _, t := range s.allTrials() {
+// cutMeasurements moves the enrollments, and the goal events up to an instant, to a past.
+func (s *State) cutMeasurements(history *State, at int64) {
+	for _, t := range s.allMeasurements() {
 		n := len(t.goals)
 		for n > 0 && t.goals[n-1].at > at {
 			n--
 		}
-		past.putTrial(trial{t.id, t.enrollment, t.goals[:n]})
-		s.putTrial(trial{t.id, unenrolled(), t.goals[n:]})
+		history.putMeasurement(measurementState{t.id, t.enrollment, t.goals[:n]})
+		s.putMeasurement(measurementState{t.id, unenrolled(), t.goals[n:]})
 	}
 }
 
 // moveLifecycles moves memberships and enrollments to a state that has none.
 func (s *State) moveLifecycles(to *State) {
-	to.members, to.lives = s.members, s.lives
-	s.members, s.lives = nil, nil
-	for _, t := range s.allTrials() {
-		to.putTrial(trial{t.id, t.enrollment, to.trial(t.id).goals})
-		s.putTrial(trial{t.id, unenrolled(), t.goals})
+	to.members, to.lifecycles = s.members, s.lifecycles
+	s.members, s.lifecycles = nil, nil
+	for _, t := range s.allMeasurements() {
+		to.putMeasurement(measurementState{t.id, t.enrollment, to.measurement(t.id).goals})
+		s.putMeasurement(measurementState{t.id, unenrolled(), t.goals})
 	}
 }
 
-// joinTrials takes in another id's enrollments and goal events.
-func (e *Evaluator) joinTrials(past *State) {
-	for _, theirs := range past.allTrials() {
+// joinMeasurements takes in another id's enrollments and goal events.
+func (e *Evaluator) joinMeasurements(history *State) {
+	for _, theirs := range history.allMeasurements() {
 		if m := e.set.measurements[theirs.id]; m != nil {
-			own := e.state.trial(m.id)
+			own := e.state.measurement(m.id)
 			own.enrollment = own.join(theirs.enrollment)
 			own.addGoals(m, theirs.goals...)
-			e.state.putTrial(own)
+			e.state.putMeasurement(own)
 		}
 	}
 }
 
-// dropEndedTrials drops the trials of measurements that a rule set does not have.
-func (s *State) dropEndedTrials(rs *RuleSet) {
-	for _, t := range s.allTrials() {
+// dropEndedMeasurements drops the trials of measurements that a rule set does not have.
+func (s *State) dropEndedMeasurements(rs *RuleSet) {
+	for _, t := range s.allMeasurements() {
 		if rs.measurements[t.id] == nil {
-			s.putTrial(trial{id: t.id, enrollment: unenrolled()})
+			s.putMeasurement(measurementState{id: t.id, enrollment: unenrolled()})
 		}
 	}
 }
 
-// expireTrials keeps only what reports need: enrollments and their conversions.
-func (s *State) expireTrials(rs *RuleSet) {
-	for _, t := range s.allTrials() {
+// expireMeasurements keeps only what reports need: enrollments and their conversions.
+func (s *State) expireMeasurements(rs *RuleSet) {
+	for _, t := range s.allMeasurements() {
 		within := rs.measurements[t.id].within
 		t.goals = slices.DeleteFunc(slices.Clone(t.goals), func(g goalEvent) bool { return !t.converts(g, within) })
-		s.putTrial(t)
+		s.putMeasurement(t)
 	}
 }
 
-// trialFields is how many fields of a stored trial precede its goal events. A known reach is one more.
-const trialFields = 5
+// measurementFields is how many fields of a stored trial precede its goal events. A known reach is one more.
+const measurementFields = 5
 
-func (s *State) writeTrials(w *SnapshotWriter) {
-	w.List(len(s.allTrials()))
-	for _, t := range s.allTrials() {
-		w.List(trialFields + int(min(t.reach, 1)) + 2*len(t.goals))
+func (s *State) writeMeasurements(w *SnapshotWriter) {
+	w.List(len(s.allMeasurements()))
+	for _, t := range s.allMeasurements() {
+		w.List(measurementFields + int(min(t.reach, 1)) + 2*len(t.goals))
 		w.Uint(t.id)
 		w.Int(t.at)
 		w.Uint(uint64(t.rank))
@@ -174,11 +174,11 @@ func (s *State) writeOptional(w *SnapshotWriter) {
 	switch {
 	case s.dedup != nil:
 		w.List(stateFields + 2)
-		s.writeTrials(w)
+		s.writeMeasurements(w)
 		s.dedup.write(w)
-	case s.trials != nil:
+	case s.measurements != nil:
 		w.List(stateFields + 1)
-		s.writeTrials(w)
+		s.writeMeasurements(w)
 	default:
 		w.List(stateFields)
 	}
@@ -191,20 +191,20 @@ func (s *State) ReadThroughTrials(r *SnapshotReader) {
 	switch n := r.List(); n {
 	case stateFields:
 	case stateFields + 1:
-		s.readTrials(r)
+		s.readMeasurements(r)
 	case stateFields + 2:
-		s.readTrials(r)
+		s.readMeasurements(r)
 		s.dedup = readDedupList(r)
 	default:
 		r.Fail("a state of %d fields", n)
 	}
 }
 
-func (s *State) readTrials(r *SnapshotReader) {
-	var all []trial
+func (s *State) readMeasurements(r *SnapshotReader) {
+	var all []measurementState
 	for range r.List() {
-		fields := r.List() - trialFields
-		t := trial{id: r.Uint(), enrollment: enrollment{r.Int(), uint32(r.Count(math.MaxUint32)), r.Bool(), r.Bool(), reachUnknown}}
+		fields := r.List() - measurementFields
+		t := measurementState{id: r.Uint(), enrollment: enrollment{r.Int(), uint32(r.Count(math.MaxUint32)), r.Bool(), r.Bool(), reachUnknown}}
 		if fields%2 == 1 {
 			t.reach = reachState(r.Count(int64(reached)))
 		}
@@ -224,14 +224,14 @@ func (s *State) readTrials(r *SnapshotReader) {
 		all = append(all, t)
 	}
 	if len(all) > 0 {
-		s.trials = &all
+		s.measurements = &all
 	}
 }
 
-// checkTrials fails for a snapshot's measurement that its rule set does not have. A transfer
+// checkMeasurements fails for a snapshot's measurement that its rule set does not have. A transfer
 // may have one.
-func (s *State) checkTrials(r *SnapshotReader, rs *RuleSet) {
-	for _, t := range s.allTrials() {
+func (s *State) checkMeasurements(r *SnapshotReader, rs *RuleSet) {
+	for _, t := range s.allMeasurements() {
 		if rs.measurements[t.id] == nil && !r.lenient {
 			r.Fail("measurement %x is unknown", t.id)
 		}

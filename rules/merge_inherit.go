@@ -15,20 +15,20 @@ import (
 // those that look for the same take over what it remembers, as they do from the
 // conditions before them (see heir).
 
-// kinship names what a condition remembers, so that another of that name can take it over as
+// stateSignature names what a condition remembers, so that another of that name can take it over as
 // it is; 0 if none can.
-func (c *condition) kinship() uint64 {
-	if c.looks == "" {
+func (c *condition) stateSignature() uint64 {
+	if c.eventKey == "" {
 		return 0
 	}
 	h := fnv.New64a()
-	_, _ = h.Write([]byte(c.looks))                 // does not fail
+	_, _ = h.Write([]byte(c.eventKey))              // does not fail
 	if sequence, ok := c.leaf.(*sequenceLeaf); ok { // a transfer's values are not rearranged
 		_, _ = fmt.Fprintf(h, "%q", sequence.names)
 	}
 	l, aggregate := aggregateOf(c.leaf)
 	switch {
-	case c.adds():
+	case c.keepsTotal():
 		_, _ = h.Write([]byte("total"))
 	case aggregate && l.kind == audience.Distinct:
 		_, _ = h.Write([]byte{byte(l.keep >> 8), byte(l.keep)})
@@ -36,22 +36,22 @@ func (c *condition) kinship() uint64 {
 	return h.Sum64()
 }
 
-// adds reports whether a condition keeps a total, of which nobody can tell what is in it.
-func (c *condition) adds() bool {
+// keepsTotal reports whether a condition keeps a total, of which nobody can tell what is in it.
+func (c *condition) keepsTotal() bool {
 	l, aggregate := aggregateOf(c.leaf)
 	return aggregate && l.total && l.folds()
 }
 
-// writeKin writes the revision, then id and kin of the conditions that a past holds
+// writeSignatures writes the revision, then id and kin of the conditions that a past holds
 // something of, and of those that look for the same.
-func (s *State) writeKin(w *SnapshotWriter, rs *RuleSet) {
+func (s *State) writeSignatures(w *SnapshotWriter, rs *RuleSet) {
 	var conds []condIndex
 	if s != nil {
 		for i := range s.records {
-			conds = append(conds, rs.kins[rs.conds[s.records[i].cond].kin]...)
+			conds = append(conds, rs.bySignature[rs.conds[s.records[i].cond].signature]...)
 		}
 		for i := range s.sums {
-			conds = append(conds, rs.kins[rs.conds[s.sums[i].cond].kin]...)
+			conds = append(conds, rs.bySignature[rs.conds[s.sums[i].cond].signature]...)
 		}
 	}
 	slices.Sort(conds)
@@ -60,59 +60,59 @@ func (s *State) writeKin(w *SnapshotWriter, rs *RuleSet) {
 	w.Uint(rs.revision)
 	for _, c := range conds {
 		w.Uint(rs.conds[c].id)
-		w.Uint(rs.conds[c].kin)
+		w.Uint(rs.conds[c].signature)
 	}
 }
 
-func (r *SnapshotReader) readKin(version uint64) {
+func (r *SnapshotReader) readSignatures(version uint64) {
 	if version == 2 { // of evaluation 6
 		r.Uint()
 		return
 	}
 	n := r.List()
 	r.revision = r.Uint()
-	r.kin = make(map[uint64]uint64, n/2)
+	r.signatures = make(map[uint64]uint64, n/2)
 	for range n / 2 {
 		id := r.Uint()
-		r.kin[id] = r.Uint()
+		r.signatures[id] = r.Uint()
 	}
 }
 
-// heirsOf returns the conditions that take over what one in a transfer remembers, which may
+// successorsOf returns the conditions that take over what one in a transfer remembers, which may
 // be in force still: those that look for the same and were not there before. They go on
 // with a total only if there was but one, and the edit is the next (see findHeirs): else
 // they count what the log holds, which may be the same.
-func (r *SnapshotReader) heirsOf(rs *RuleSet, id uint64) (heirs []condIndex) {
-	kin := r.kin[id]
-	if kin == 0 || rs.revision <= r.revision {
+func (r *SnapshotReader) successorsOf(rs *RuleSet, id uint64) (successors []condIndex) {
+	signature := r.signatures[id]
+	if signature == 0 || rs.revision <= r.revision {
 		return nil
 	}
 	totals := 0
-	for _, other := range r.kin { // counted; their order does not matter
-		if other == kin {
+	for _, other := range r.signatures { // counted; their order does not matter
+		if other == signature {
 			totals++
 		}
 	}
-	for _, c := range rs.kins[kin] {
-		_, there := r.kin[rs.conds[c].id]
-		if !there && (!rs.conds[c].adds() || totals == 1 && rs.revision == r.revision+1) {
-			heirs = append(heirs, c)
+	for _, c := range rs.bySignature[signature] {
+		_, there := r.signatures[rs.conds[c].id]
+		if !there && (!rs.conds[c].keepsTotal() || totals == 1 && rs.revision == r.revision+1) {
+			successors = append(successors, c)
 		}
 	}
-	return heirs
+	return successors
 }
 
-// overtaken is what a condition remembers that has heirs in the rule set at hand.
-type overtaken struct {
-	heirs  []condIndex
-	lost   bool
-	os     []occurrence
-	values []any
+// inFlightState is what a condition remembers that has heirs in the rule set at hand.
+type inFlightState struct {
+	successors []condIndex
+	truncated  bool
+	os         []occurrence
+	values     []any
 }
 
-// bequest returns what a record holds for the heirs of its condition.
-func (s *State) bequest(heirs []condIndex, rec *conditionRecord, bits []uint64, values []any) overtaken {
-	o := overtaken{heirs: heirs, lost: rec.lost, values: values}
+// inFlightStateOf returns what a record holds for the heirs of its condition.
+func (s *State) inFlightStateOf(successors []condIndex, rec *conditionRecord, bits []uint64, values []any) inFlightState {
+	o := inFlightState{successors: successors, truncated: rec.truncated, values: values}
 	for i, ref := range s.references[rec.from:] {
 		occurred := occurrence{moment: s.moments[ref.moment()], since: ref.since()}
 		if i < len(bits) {
@@ -123,9 +123,9 @@ func (s *State) bequest(heirs []condIndex, rec *conditionRecord, bits []uint64, 
 	return o
 }
 
-// takeOver gives conditions that were not there before what others remember that look
+// inheritInFlight gives conditions that were not there before what others remember that look
 // for the same.
-func (s *State) takeOver(rs *RuleSet, from []overtaken) {
+func (s *State) inheritInFlight(rs *RuleSet, from []inFlightState) {
 	type record struct {
 		rec    conditionRecord
 		os     []occurrence
@@ -133,17 +133,17 @@ func (s *State) takeOver(rs *RuleSet, from []overtaken) {
 	}
 	var all []record
 	for i, rec := range s.records {
-		all = append(all, record{rec, s.appendRemembered(nil, i), s.valuesOf(rec.cond)})
+		all = append(all, record{rec, s.appendOccurrences(nil, i), s.valuesOf(rec.cond)})
 	}
-	slices.SortStableFunc(from, func(a, b overtaken) int { return cmp.Compare(len(b.os), len(a.os)) }) // who has most
+	slices.SortStableFunc(from, func(a, b inFlightState) int { return cmp.Compare(len(b.os), len(a.os)) }) // who has most
 	taken := make(map[condIndex]bool)
 	for i := range from {
-		for _, c := range from[i].heirs {
+		for _, c := range from[i].successors {
 			if taken[c] || len(from[i].values) != rs.conds[c].width*len(from[i].os) {
 				continue
 			}
 			taken[c] = true
-			all = append(all, record{conditionRecord{cond: c, lost: from[i].lost, next: membership.Never}, from[i].os, slices.Clone(from[i].values)})
+			all = append(all, record{conditionRecord{cond: c, truncated: from[i].truncated, next: membership.Never}, from[i].os, slices.Clone(from[i].values)})
 		}
 	}
 	if len(taken) == 0 {

@@ -7,11 +7,11 @@ import (
 )
 
 // joinLifecycles takes over the progress of a past's audiences and held conditions.
-func (e *Evaluator) joinLifecycles(past *State) {
-	for i := range past.lives {
-		e.joinLimits(&past.lives[i])
+func (e *Evaluator) joinLifecycles(history *State) {
+	for i := range history.lifecycles {
+		e.joinLimits(&history.lifecycles[i])
 	}
-	for _, theirs := range past.members {
+	for _, theirs := range history.members {
 		st := e.state
 		i, ok := searchMember(st.members, theirs.decision)
 		if !ok {
@@ -25,16 +25,16 @@ func (e *Evaluator) joinLifecycles(past *State) {
 			continue
 		}
 		turned := membership.Never
-		if j, ok := searchLife(past.lives, theirs.decision); ok {
-			turned = past.lives[j].turned
+		if j, ok := searchLifecycle(history.lifecycles, theirs.decision); ok {
+			turned = history.lifecycles[j].flippedAt
 		}
 		e.joinMembership(own, &theirs, turned)
 	}
 }
 
 // joinLimits adds another id's last exit and entries, for cooldown and max_entries.
-func (e *Evaluator) joinLimits(theirs *lifeRecord) {
-	own := e.state.lifeOf(theirs.decision)
+func (e *Evaluator) joinLimits(theirs *lifecycleRecord) {
+	own := e.state.lifecycleOf(theirs.decision)
 	if theirs.exited && (!own.exited || theirs.exitAt > own.exitAt) {
 		own.exited, own.exitAt = true, theirs.exitAt
 	}
@@ -48,7 +48,7 @@ func (e *Evaluator) joinLimits(theirs *lifeRecord) {
 // turned. It never starts or extends a linger: what was true of the id alone may never have
 // been true of the user. [Evaluator.joinLingers] takes over a running one.
 func (e *Evaluator) joinMembership(own, theirs *memberRecord, turned int64) {
-	ended := e.set.decisions[own.decision].exitsWithSession() && e.openVisit() == nil
+	ended := e.set.decisions[own.decision].exitsWithSession() && e.openSession() == nil
 	if (theirs.member || theirs.grant) && !own.member && !own.grant && !ended {
 		own.grant, own.since = true, theirs.since
 	}
@@ -58,15 +58,15 @@ func (e *Evaluator) joinMembership(own, theirs *memberRecord, turned int64) {
 	if turned != membership.Never {
 		turned = min(turned, e.now) // the other partition's clock may be ahead
 	}
-	life := e.state.lifeOf(own.decision)
-	own.raw, life.turned = true, min(life.turned, turned)
+	life := e.state.lifecycleOf(own.decision)
+	own.raw, life.flippedAt = true, min(life.flippedAt, turned)
 }
 
-// lifeOf returns the lifecycle record of a decision, which it adds if there is none.
-func (s *State) lifeOf(d decisionIndex) *lifeRecord {
-	i, ok := searchLife(s.lives, d)
+// lifecycleOf returns the lifecycle record of a decision, which it adds if there is none.
+func (s *State) lifecycleOf(d decisionIndex) *lifecycleRecord {
+	i, ok := searchLifecycle(s.lifecycles, d)
 	if !ok {
-		s.lives = slices.Insert(s.lives, i, lifeRecord{decision: d, turned: membership.Never})
+		s.lifecycles = slices.Insert(s.lifecycles, i, lifecycleRecord{decision: d, flippedAt: membership.Never})
 	}
-	return &s.lives[i]
+	return &s.lifecycles[i]
 }

@@ -14,42 +14,42 @@ import (
 // joinLingers takes over the lingers of a past, and drops those of an earlier past on which
 // this one bears. The traits are joined already, and before were the key's own; sessions and
 // conditions are not.
-func (e *Evaluator) joinLingers(past *State, before Traits) {
+func (e *Evaluator) joinLingers(history *State, before Traits) {
 	st := e.state
-	for i := range st.lives {
-		life := &st.lives[i]
+	for i := range st.lifecycles {
+		life := &st.lifecycles[i]
 		if !e.awaitsLinger(life.decision) {
 			continue
 		}
-		j, ok := searchMember(past.members, life.decision)
-		check := lingerCheck{e: e, holder: st, other: past, traits: before, until: life.turned}
-		if !e.record(life.decision).grant || ok && past.members[j].raw || check.bearsOn(life.decision) {
-			life.turned = membership.Never
+		j, ok := searchMember(history.members, life.decision)
+		check := lingerCheck{e: e, holder: st, other: history, traits: before, until: life.flippedAt}
+		if !e.record(life.decision).grant || ok && history.members[j].raw || check.affects(life.decision) {
+			life.flippedAt = membership.Never
 		}
 	}
-	for _, life := range past.lives {
-		j, ok := searchMember(past.members, life.decision)
-		if !ok || life.turned == membership.Never {
+	for _, life := range history.lifecycles {
+		j, ok := searchMember(history.members, life.decision)
+		if !ok || life.flippedAt == membership.Never {
 			continue
 		}
-		if theirs := past.members[j]; theirs.raw || !theirs.member && !theirs.grant {
+		if theirs := history.members[j]; theirs.raw || !theirs.member && !theirs.grant {
 			continue
 		}
-		check := lingerCheck{e: e, holder: past, other: st, traits: past.Traits, until: min(life.turned, e.now)}
-		if own := e.record(life.decision); own.member || own.raw || check.bearsOn(life.decision) {
+		check := lingerCheck{e: e, holder: history, other: st, traits: history.Traits, until: min(life.flippedAt, e.now)}
+		if own := e.record(life.decision); own.member || own.raw || check.affects(life.decision) {
 			continue
 		}
-		if own := st.lifeOf(life.decision); own.turned == membership.Never || own.turned < check.until {
-			own.turned = check.until
+		if own := st.lifecycleOf(life.decision); own.flippedAt == membership.Never || own.flippedAt < check.until {
+			own.flippedAt = check.until
 		}
 	}
 }
 
 // awaitsLinger reports whether a merged id's linger waits for an audience's next decision.
 func (e *Evaluator) awaitsLinger(d decisionIndex) bool {
-	i, ok := searchLife(e.state.lives, d)
+	i, ok := searchLifecycle(e.state.lifecycles, d)
 	rec := e.record(d)
-	return ok && e.state.lives[i].turned != membership.Never && !rec.raw && !rec.member
+	return ok && e.state.lifecycles[i].flippedAt != membership.Never && !rec.raw && !rec.member
 }
 
 // lingerCheck finds out whether one history bears on a rule that was true of another.
@@ -61,14 +61,14 @@ type lingerCheck struct {
 	followed      []decisionIndex // references to audiences
 }
 
-// undecided is the polarity of a condition behind a reference.
-const undecided polarity = 0
+// unknownPolarity is the polarity of a condition behind a reference.
+const unknownPolarity polarity = 0
 
-// longAgo is before every event, and far from overflowing.
-const longAgo = firstInstant / 2
+// distantPast is before every event, and far from overflowing.
+const distantPast = firstInstant / 2
 
-func (k *lingerCheck) bearsOn(d decisionIndex) bool {
-	return k.tree(&k.e.set.decisions[d].root, k.until, affirmed)
+func (k *lingerCheck) affects(d decisionIndex) bool {
+	return k.tree(&k.e.set.decisions[d].root, k.until, positive)
 }
 
 // tree reports whether the other history bears on a tree, as evaluated at an instant or later.
@@ -87,7 +87,7 @@ func (k *lingerCheck) leaf(c condIndex, at int64, p polarity) (bears bool) {
 	if slices.ContainsFunc(zoneTraits(cond.leaf), k.changes) {
 		return true
 	}
-	helps := func(l askedLeaf) bool { return p != undecided && l.holds(k.e, c) == (p == affirmed) }
+	helps := func(l onDemandLeaf) bool { return p != unknownPolarity && l.holds(k.e, c) == (p == positive) }
 	switch l := cond.leaf.(type) {
 	case *traitLeaf:
 		return k.changes(l) && !helps(l)
@@ -101,12 +101,12 @@ func (k *lingerCheck) leaf(c condIndex, at int64, p polarity) (bears bool) {
 			return false
 		}
 		k.followed = append(k.followed, l.decision)
-		return k.tree(&k.e.set.decisions[l.decision].root, longAgo, undecided)
+		return k.tree(&k.e.set.decisions[l.decision].root, distantPast, unknownPolarity)
 	case *attributeLeaf:
-		l.attribute.eachSource(func(source condIndex) { bears = bears || k.leaf(source, at, undecided) })
+		l.attribute.eachSource(func(source condIndex) { bears = bears || k.leaf(source, at, unknownPolarity) })
 		return bears
 	}
-	from, sessions := k.lookback(cond.source, at-int64(cond.counts))
+	from, sessions := k.lookback(cond.source, at-int64(cond.windowSpan))
 	return k.hasEvents(c, from) || sessions && k.hasSession(from)
 }
 
@@ -131,7 +131,7 @@ func (k *lingerCheck) lookback(c audience.Condition, start int64) (from int64, s
 		w.Session = true
 	case *audience.SessionProperty:
 		if w.Session = true; c.Path == "number" {
-			return longAgo, true
+			return distantPast, true
 		}
 	case *audience.Sequence:
 		switch w = c.Within; {
@@ -143,7 +143,7 @@ func (k *lingerCheck) lookback(c audience.Condition, start int64) (from int64, s
 	}
 	switch {
 	case w.Lifetime:
-		return longAgo, false
+		return distantPast, false
 	case w.Session:
 		return k.sessionBefore(start), true
 	}
@@ -153,11 +153,11 @@ func (k *lingerCheck) lookback(c audience.Condition, start int64) (from int64, s
 // sessionBefore returns the start of the holder's latest session that began before an instant,
 // or the instant if none did.
 func (k *lingerCheck) sessionBefore(at int64) int64 {
-	if v := k.holder.visitAt(at - 1); v != nil {
+	if v := k.holder.sessionAt(at - 1); v != nil {
 		return v.begin
 	}
-	if k.holder.visitsBefore > 0 {
-		return longAgo
+	if k.holder.sessionsBefore > 0 {
+		return distantPast
 	}
 	return at
 }
@@ -174,8 +174,8 @@ func (k *lingerCheck) hasEvents(c condIndex, from int64) bool {
 // hasSession reports whether the other history had a session open after an instant and before
 // the rule turned false. One that is only counted may have been.
 func (k *lingerCheck) hasSession(from int64) bool {
-	if v := k.other.visitAt(k.until - 1); v != nil {
+	if v := k.other.sessionAt(k.until - 1); v != nil {
 		return later(v.last, k.e.idle) > from
 	}
-	return k.other.visitsBefore > 0
+	return k.other.sessionsBefore > 0
 }

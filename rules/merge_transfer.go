@@ -76,13 +76,13 @@ type Transfer struct {
 	// Counted are the messageIds that the giver has counted, as hashes.
 	Counted []uint64
 
-	// past belongs to the rule set from, under which it was cut or decoded;
+	// history belongs to the rule set from, under which it was cut or decoded;
 	// payload is kept to decode it again for another.
-	past    *State
+	history *State
 	from    *RuleSet
 	version uint64
 	payload []byte
-	spent   bool // see Nothing
+	empty   bool // see Nothing
 }
 
 // EncodedTransfer is a transfer as it is sent.
@@ -134,11 +134,11 @@ func (rs *RuleSet) AppendTransfer(dst []byte, t *Transfer) []byte {
 	for _, id := range t.Counted {
 		w.Uint(id)
 	}
-	t.past.writeKin(w, rs)
-	if t.past == nil {
+	t.history.writeSignatures(w, rs)
+	if t.history == nil {
 		w.Plain(nil)
 	} else {
-		t.past.Write(w, rs)
+		t.history.Write(w, rs)
 	}
 	return w.Bytes()
 }
@@ -148,7 +148,7 @@ func (rs *RuleSet) AppendTransfer(dst []byte, t *Transfer) []byte {
 // The error is a *[membership.Rejection].
 func DecodeHead(payload []byte) (*Transfer, error) {
 	r := NewSnapshotReader(payload)
-	t := &Transfer{spent: true}
+	t := &Transfer{empty: true}
 	t.readHead(r)
 	if r.Err() != nil {
 		return nil, &membership.Rejection{Reason: membership.ReasonNotJSON, Detail: fmt.Sprintf("transfer: %v", r.Err())}
@@ -192,7 +192,7 @@ func (rs *RuleSet) DecodeRecorded(payload []byte, recalled uint64, span int) (*T
 	return t, err
 }
 
-func (rs *RuleSet) decodeTransfer(payload []byte, heirs bool) (*Transfer, error) {
+func (rs *RuleSet) decodeTransfer(payload []byte, successors bool) (*Transfer, error) {
 	r := NewSnapshotReader(payload)
 	r.lenient = true
 	t := &Transfer{from: rs, payload: payload}
@@ -201,13 +201,13 @@ func (rs *RuleSet) decodeTransfer(payload []byte, heirs bool) (*Transfer, error)
 	for range n {
 		t.Counted = append(t.Counted, r.Uint())
 	}
-	if r.readKin(t.version); !heirs {
-		r.kin = nil
+	if r.readSignatures(t.version); !successors {
+		r.signatures = nil
 	}
-	t.Imports = t.Imports.under(rs, func(sum uint64) []condIndex { return r.heirsOf(rs, sum) })
+	t.Imports = t.Imports.under(rs, func(sum uint64) []condIndex { return r.successorsOf(rs, sum) })
 	if t.Kind == PastTransfer {
-		t.past = &State{}
-		t.past.Read(r, rs)
+		t.history = &State{}
+		t.history.Read(r, rs)
 	} else {
 		r.Plain(1)
 	}
@@ -220,7 +220,7 @@ func (rs *RuleSet) decodeTransfer(payload []byte, heirs bool) (*Transfer, error)
 // For returns the transfer with a past that belongs to a rule set: a session may
 // be under another one than the reader of the log, behind it or ahead.
 func (t *Transfer) For(rs *RuleSet) *Transfer {
-	if t.past == nil || t.from == rs {
+	if t.history == nil || t.from == rs {
 		return t
 	}
 	again, err := rs.DecodeTransfer(t.payload)
@@ -273,6 +273,6 @@ func transferFields(version uint64) int {
 }
 
 // NewPast returns the transfer of a past along a link.
-func NewPast(from membership.UserKey, l Link, past *State) *Transfer {
-	return &Transfer{Kind: PastTransfer, To: l.User, From: from, Link: l, past: past}
+func NewPast(from membership.UserKey, l Link, history *State) *Transfer {
+	return &Transfer{Kind: PastTransfer, To: l.User, From: from, Link: l, history: history}
 }

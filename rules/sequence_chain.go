@@ -16,7 +16,7 @@ type chain struct {
 	took [audience.StepsMax]uint16
 }
 
-const untold = ^uint16(0)
+const foldedStep = ^uint16(0)
 
 // chainsMax bounds the beginnings of a sequence with references that are
 // followed per step: more than one for each event only where several earlier
@@ -60,7 +60,7 @@ func (cs *chains) run(e *Evaluator, l *sequenceLeaf, os []occurrence, values []a
 			if bits>>(stepBits+j)&1 != 0 {
 				ch := chain{steps: j + 1, first: os[i].at, prev: os[i].at}
 				for s := range ch.took {
-					ch.took[s] = untold
+					ch.took[s] = foldedStep
 				}
 				ch.took[j] = uint16(i)
 				cs.add(l, &ch, true)
@@ -213,11 +213,11 @@ func (l *sequenceLeaf) until(e *Evaluator, ch *chain) int64 {
 	}
 	until := membership.Never
 	if l.session {
-		v := e.openVisit()
+		v := e.openSession()
 		if v == nil || ch.first < v.begin {
 			return e.now
 		}
-		until = e.visitEnd()
+		until = e.sessionEnd()
 	}
 	if within := l.steps[ch.steps].within; within > 0 {
 		until = min(until, ch.prev+within)

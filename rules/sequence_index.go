@@ -17,7 +17,7 @@ import (
 type sequenceIndex struct {
 	*sequenceLeaf
 	live, waiting []eventSet // by step; the events of an absence are all live
-	visits        []interval // the sessions that the waiting events were judged by
+	sessions      []interval // the sessions that the waiting events were judged by
 	lists         int        // events with several keys, those of an absence aside
 	bounds        []orderBound
 	original      *sequenceIndex // another index of the same events, whose keys it shares
@@ -74,7 +74,7 @@ func (l *sequenceLeaf) indexOf(e *Evaluator, i int) *sequenceIndex {
 	}
 	ix := e.summaryOf(i, func() summary { return newSequenceIndex(l) }).(*sequenceIndex)
 	if l.session {
-		ix.followVisits(e)
+		ix.followSessions(e)
 	}
 	if l.plan.deep && ix.lists > 0 {
 		return nil
@@ -166,11 +166,11 @@ func (ix *sequenceIndex) revive(step int, in interval) {
 	}
 }
 
-// followVisits finds the chains that have come into scope because a session has grown.
-func (ix *sequenceIndex) followVisits(e *Evaluator) {
-	known := ix.visits
-	for i := range e.state.visits {
-		v := interval{e.state.visits[i].begin, later(e.state.visits[i].last, e.idle)}
+// followSessions finds the chains that have come into scope because a session has grown.
+func (ix *sequenceIndex) followSessions(e *Evaluator) {
+	known := ix.sessions
+	for i := range e.state.sessions {
+		v := interval{e.state.sessions[i].begin, later(e.state.sessions[i].last, e.idle)}
 		for len(known) > 0 && known[0].begin < v.begin {
 			known = known[1:]
 		}
@@ -188,9 +188,9 @@ func (ix *sequenceIndex) followVisits(e *Evaluator) {
 			ix.continueFrom(e, x)
 		}
 	}
-	ix.visits = ix.visits[:0]
-	for i := range e.state.visits {
-		ix.visits = append(ix.visits, interval{e.state.visits[i].begin, later(e.state.visits[i].last, e.idle)})
+	ix.sessions = ix.sessions[:0]
+	for i := range e.state.sessions {
+		ix.sessions = append(ix.sessions, interval{e.state.sessions[i].begin, later(e.state.sessions[i].last, e.idle)})
 	}
 }
 
@@ -226,7 +226,7 @@ func (ix *sequenceIndex) furthest(e *Evaluator) int {
 		floor = e.now + ix.wait() - ix.last + 1
 	}
 	if ix.session {
-		v := e.openVisit()
+		v := e.openSession()
 		if v == nil {
 			return 0
 		}

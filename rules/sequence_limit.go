@@ -26,7 +26,7 @@ type sequenceMatch struct {
 
 // shed brings the i-th record below its limit.
 func (l *sequenceLeaf) shed(e *Evaluator, c condIndex, i int) {
-	os := e.state.appendRemembered(nil, i)
+	os := e.state.appendOccurrences(nil, i)
 	matches := l.matches(e, i, os, e.state.valuesOf(c))
 	gone := make([]bool, len(os))
 	priorities, over := l.priorities(e, matches, len(os)), len(os)-l.keep+l.keep/8
@@ -52,7 +52,7 @@ func (l *sequenceLeaf) shed(e *Evaluator, c condIndex, i int) {
 		e.drop(i, from, to)
 		to = from - 1
 	}
-	e.state.records[i].lost = true
+	e.state.records[i].truncated = true
 }
 
 // keepBroken takes the last step from the events that end no match and outlive an event of the
@@ -120,7 +120,7 @@ func (l *sequenceLeaf) matches(e *Evaluator, i int, os []occurrence, values []an
 		}
 	} else {
 		e.chains.run(e, l, os, values)
-		previous := untold
+		previous := foldedStep
 		for _, ch := range slices.Backward(e.chains.done) {
 			if end := ch.took[ch.steps-1]; end != previous {
 				previous = end
@@ -165,7 +165,7 @@ func (ix *sequenceIndex) pickedAmong(os []occurrence) (places []int) {
 
 // places returns the events of a chain that are remembered, from its last step backwards.
 func (ch *chain) places() (places []int) {
-	for j := ch.steps - 1; j >= 0 && ch.took[j] != untold; j-- {
+	for j := ch.steps - 1; j >= 0 && ch.took[j] != foldedStep; j-- {
 		places = append(places, int(ch.took[j]))
 	}
 	return places

@@ -32,16 +32,16 @@ type State struct {
 	Traits Traits
 
 	known bool // some message has reached the key
-	// passing is set of what is on its way to a state whose visits may reach
+	// inTransit is set of what is on its way to a state whose visits may reach
 	// further back: another key's, or one with new conditions. It is not stored.
-	passing bool
+	inTransit bool
 
-	visitsBefore uint32 // older than those remembered
-	visits       []visit
-	archive      *archive // of sessions that have left visits; nil if it is empty
-	strays       []stray
-	deeds        []deed
-	latest       place // of the latest event, whose context counts; zero before the first
+	sessionsBefore  uint32 // older than those remembered
+	sessions        []session
+	archive         *archive // of sessions that have left visits; nil if it is empty
+	passive         []passiveEvent
+	anonymousEvents []anonymousEvent
+	latest          position // of the latest event, whose context counts; zero before the first
 
 	// What the conditions remember, each sorted by condition.
 	records    []conditionRecord
@@ -55,11 +55,11 @@ type State struct {
 	summaries map[condIndex]summary // of conditions that remember much; not stored
 
 	// What was decided, sorted by decision.
-	members []memberRecord
-	lives   []lifeRecord
+	members    []memberRecord
+	lifecycles []lifecycleRecord
 
-	trials *[]trial   // sorted by id; nil if there are none
-	dedup  *dedupList // nil if no event had a dedupId
+	measurements *[]measurementState // sorted by id; nil if there are none
+	dedup        *dedupList          // nil if no event had a dedupId
 }
 
 // Known reports whether anything is known of the key.
@@ -74,24 +74,24 @@ type memberRecord struct {
 	// rule is true then, or the id's linger goes on, the key enters regardless of hold_for,
 	// cooldown and max_entries.
 	grant bool
-	// withheld is set for a member who is held out: only the lifecycle sees the membership.
-	withheld bool
+	// heldOut is set for a member who is held out: only the lifecycle sees the membership.
+	heldOut bool
 	// waitCause is what began the wait for an audience's next entry.
 	waitCause WaitCause
 	since     int64 // when member last changed; of a held condition: raw
 	wake      int64 // when to decide again though no condition's record says so
 }
 
-// shown reports whether others see a member.
-func (r memberRecord) shown() bool { return r.member && !r.withheld }
+// visible reports whether others see a member.
+func (r memberRecord) visible() bool { return r.member && !r.heldOut }
 
-// lifeRecord is what the lifecycle of an audience has to remember.
-type lifeRecord struct {
-	decision decisionIndex
-	exited   bool
-	turned   int64   // when raw last turned; Never while nothing counts from there
-	exitAt   int64   // the last exit, if exited
-	entries  []int64 // the newest of max_entries, ascending; never changed in place
+// lifecycleRecord is what the lifecycle of an audience has to remember.
+type lifecycleRecord struct {
+	decision  decisionIndex
+	exited    bool
+	flippedAt int64   // when raw last turned; Never while nothing counts from there
+	exitAt    int64   // the last exit, if exited
+	entries   []int64 // the newest of max_entries, ascending; never changed in place
 }
 
 func searchMember(rs []memberRecord, d decisionIndex) (int, bool) {
@@ -107,8 +107,8 @@ func searchMember(rs []memberRecord, d decisionIndex) (int, bool) {
 	return at, at < len(rs) && rs[at].decision == d
 }
 
-func searchLife(rs []lifeRecord, d decisionIndex) (int, bool) {
-	return slices.BinarySearchFunc(rs, d, func(r lifeRecord, d decisionIndex) int { return cmp.Compare(r.decision, d) })
+func searchLifecycle(rs []lifecycleRecord, d decisionIndex) (int, bool) {
+	return slices.BinarySearchFunc(rs, d, func(r lifecycleRecord, d decisionIndex) int { return cmp.Compare(r.decision, d) })
 }
 
 // Deadline returns the next instant at which time alone may change something:
@@ -117,7 +117,7 @@ func searchLife(rs []lifeRecord, d decisionIndex) (int, bool) {
 func (s *State) Deadline(rs *RuleSet, idle audience.Millis, now int64) int64 {
 	next := membership.Never
 	if v := s.open(idle, now); v != nil {
-		next = min(later(v.last, idle), rs.session.deadline(v, now))
+		next = min(later(v.last, idle), rs.sessionIndex.deadline(v, now))
 	}
 	for i := range s.records {
 		next = min(next, s.records[i].next)
@@ -143,8 +143,8 @@ func (s *State) FreeSince(rs *RuleSet) int64 {
 // cooldownEnd returns the end of the last cooldown that the state remembers, 0 if there is none.
 func (s *State) cooldownEnd(rs *RuleSet) int64 {
 	since := int64(0)
-	for i := range s.lives {
-		if life := &s.lives[i]; life.exited {
+	for i := range s.lifecycles {
+		if life := &s.lifecycles[i]; life.exited {
 			since = max(since, later(life.exitAt, rs.decisions[life.decision].audience.Cooldown))
 		}
 	}
@@ -154,14 +154,14 @@ func (s *State) cooldownEnd(rs *RuleSet) int64 {
 // copyRecords makes s equal to t but for the occurrences, reusing s's memory. What is
 // replaced and never changed in place is shared.
 func (s *State) copyRecords(t *State) {
-	s.Traits, s.known, s.visitsBefore, s.latest = t.Traits, t.known, t.visitsBefore, t.latest
-	s.trials, s.dedup, s.archive = t.trials, t.dedup, t.archive
-	s.visits = overwrite(s.visits, t.visits)
-	s.strays = overwrite(s.strays, t.strays)
-	s.deeds = overwrite(s.deeds, t.deeds)
+	s.Traits, s.known, s.sessionsBefore, s.latest = t.Traits, t.known, t.sessionsBefore, t.latest
+	s.measurements, s.dedup, s.archive = t.measurements, t.dedup, t.archive
+	s.sessions = overwrite(s.sessions, t.sessions)
+	s.passive = overwrite(s.passive, t.passive)
+	s.anonymousEvents = overwrite(s.anonymousEvents, t.anonymousEvents)
 	s.records = overwrite(s.records, t.records)
 	s.members = overwrite(s.members, t.members)
-	s.lives = overwrite(s.lives, t.lives)
+	s.lifecycles = overwrite(s.lifecycles, t.lifecycles)
 	s.context = overwrite(s.context, t.context)
 	if len(s.sums)+len(t.sums) > 0 {
 		s.sums = slices.Grow(s.sums[:0], len(t.sums))[:len(t.sums)]

@@ -15,15 +15,15 @@ import (
 func (s *State) Write(w *SnapshotWriter, rs *RuleSet) {
 	s.writeOptional(w)
 	w.Bool(s.known)
-	s.writeVisits(w)
-	w.List(3 * len(s.deeds))
-	for _, d := range s.deeds {
+	s.writeSessions(w)
+	w.List(3 * len(s.anonymousEvents))
+	for _, d := range s.anonymousEvents {
 		w.Int(d.at)
 		w.Bool(d.active)
 		w.Bool(d.page)
 	}
-	w.List(2 * len(s.strays))
-	for _, x := range s.strays {
+	w.List(2 * len(s.passive))
+	for _, x := range s.passive {
 		w.Int(x.at)
 		w.Bool(x.page)
 	}
@@ -32,10 +32,10 @@ func (s *State) Write(w *SnapshotWriter, rs *RuleSet) {
 		s.Traits[i].writeTrait(w)
 	}
 	s.latest.write(w)
-	places := s.writeMoments(w)
+	indexes := s.writeMoments(w)
 	w.List(len(s.records))
 	for i := range s.records {
-		s.writeCondition(w, rs, i, places)
+		s.writeCondition(w, rs, i, indexes)
 	}
 	w.List(len(s.sums))
 	for _, rec := range s.sums {
@@ -58,7 +58,7 @@ func (s *State) Write(w *SnapshotWriter, rs *RuleSet) {
 // The flags of a stored memberRecord.
 const (
 	grantFlag = 1 << iota
-	withheldFlag
+	heldOutFlag
 	waitCauseUnit // the next two bits hold the WaitCause
 )
 
@@ -66,8 +66,8 @@ func (r memberRecord) flags() (flags uint64) {
 	if r.grant {
 		flags |= grantFlag
 	}
-	if r.withheld {
-		flags |= withheldFlag
+	if r.heldOut {
+		flags |= heldOutFlag
 	}
 	return flags | uint64(r.waitCause)*waitCauseUnit
 }
@@ -89,12 +89,12 @@ func (s *State) writeLifecycles(w *SnapshotWriter, rs *RuleSet) {
 			w.Uint(flags)
 		}
 	}
-	w.List(len(s.lives))
-	for _, rec := range s.lives {
+	w.List(len(s.lifecycles))
+	for _, rec := range s.lifecycles {
 		w.List(4 + len(rec.entries))
 		w.Text(rs.decisions[rec.decision].name)
 		w.Bool(rec.exited)
-		w.Int(rec.turned)
+		w.Int(rec.flippedAt)
 		w.Int(rec.exitAt)
 		for _, at := range rec.entries {
 			w.Int(at)
@@ -102,16 +102,16 @@ func (s *State) writeLifecycles(w *SnapshotWriter, rs *RuleSet) {
 	}
 }
 
-func (s *State) writeVisits(w *SnapshotWriter) {
+func (s *State) writeSessions(w *SnapshotWriter) {
 	if s.archive == nil {
-		w.List(1 + len(s.visits))
+		w.List(1 + len(s.sessions))
 	} else {
-		w.List(2 + len(s.visits))
+		w.List(2 + len(s.sessions))
 		s.archive.write(w)
 	}
-	w.Uint(uint64(s.visitsBefore))
-	for i := range s.visits {
-		v := &s.visits[i]
+	w.Uint(uint64(s.sessionsBefore))
+	for i := range s.sessions {
+		v := &s.sessions[i]
 		w.List(8 + 2*len(v.entered))
 		w.Int(v.begin)
 		w.Int(v.last - v.begin)
@@ -128,10 +128,10 @@ func (s *State) writeVisits(w *SnapshotWriter) {
 	}
 }
 
-func (p *place) write(w *SnapshotWriter) {
+func (p *position) write(w *SnapshotWriter) {
 	w.List(4)
 	w.Int(p.at)
-	w.Int(p.logged - p.at)
+	w.Int(p.ingested - p.at)
 	w.Uint(p.seq)
 	w.Uint(uint64(p.part))
 }
@@ -150,16 +150,16 @@ func (m *moment) write(w *SnapshotWriter, from int64) {
 }
 
 // writeCondition writes a condition's record with what it remembers.
-func (s *State) writeCondition(w *SnapshotWriter, rs *RuleSet, i int, places []int) {
+func (s *State) writeCondition(w *SnapshotWriter, rs *RuleSet, i int, indexes []int) {
 	rec := &s.records[i]
 	w.List(7)
 	w.Uint(rs.conds[rec.cond].id)
 	w.Bool(rec.holds)
-	w.Bool(rec.lost)
+	w.Bool(rec.truncated)
 	w.Int(rec.next)
 	w.List(int(rec.n))
 	for _, r := range s.referencesOf(i) {
-		w.Uint(uint64(newReference(places[r.moment()], r.since())))
+		w.Uint(uint64(newReference(indexes[r.moment()], r.since())))
 	}
 	bits := s.bitsOf(rec.cond)
 	w.List(len(bits))
@@ -176,14 +176,14 @@ func (s *State) writeCondition(w *SnapshotWriter, rs *RuleSet, i int, places []i
 // Read reads a state that was written under a rule set of the same revision.
 func (s *State) Read(r *SnapshotReader, rs *RuleSet) {
 	s.ReadThroughTraits(r)
-	s.checkTrials(r, rs)
+	s.checkMeasurements(r, rs)
 	s.latest.read(r)
 	s.readMoments(r)
 	s.readConditions(r, rs)
 	s.readSums(r, rs)
 	s.readContext(r, rs)
 	s.readMembers(r, rs)
-	s.readLives(r, rs)
+	s.readLifecycles(r, rs)
 }
 
 // ReadThroughTraits reads the start of a state, up to and including its traits. That part
@@ -191,29 +191,29 @@ func (s *State) Read(r *SnapshotReader, rs *RuleSet) {
 func (s *State) ReadThroughTraits(r *SnapshotReader) {
 	s.ReadThroughTrials(r)
 	s.known = r.Bool()
-	s.readVisits(r)
+	s.readSessions(r)
 	for range r.List() / 3 {
-		s.deeds = append(s.deeds, deed{r.instant(), r.Bool(), r.Bool()})
+		s.anonymousEvents = append(s.anonymousEvents, anonymousEvent{r.instant(), r.Bool(), r.Bool()})
 	}
 	for range r.List() / 2 {
-		s.strays = append(s.strays, stray{r.instant(), r.Bool()})
+		s.passive = append(s.passive, passiveEvent{r.instant(), r.Bool()})
 	}
 	s.readTraits(r)
 }
 
-func (s *State) readVisits(r *SnapshotReader) {
+func (s *State) readSessions(r *SnapshotReader) {
 	n := r.List() - 1
 	if r.listFollows() {
 		s.setArchive(readArchive(r))
 		n--
 	}
-	s.visitsBefore = uint32(r.Count(math.MaxUint32))
-	if n > visitsMax {
+	s.sessionsBefore = uint32(r.Count(math.MaxUint32))
+	if n > sessionsMax {
 		r.Fail("%d visits", n)
 	}
 	for range n {
 		fields := r.List()
-		v := visit{begin: r.instant()}
+		v := session{begin: r.instant()}
 		v.last = v.begin + r.Count(membership.TimeMax)
 		v.events, v.pages = uint32(r.Count(math.MaxUint32)), uint32(r.Count(math.MaxUint32))
 		v.id, v.idOf = r.Text(), r.momentOf(v.begin)
@@ -221,13 +221,13 @@ func (s *State) readVisits(r *SnapshotReader) {
 		for range (fields - 8) / 2 {
 			v.entered = append(v.entered, entryText{int(r.Count(int64(len(entryPaths()) - 1))), r.Text()})
 		}
-		if k := len(s.visits); k > 0 && s.visits[k-1].begin >= v.begin {
+		if k := len(s.sessions); k > 0 && s.sessions[k-1].begin >= v.begin {
 			r.Fail("sessions out of order")
 		}
 		if r.err != nil {
 			return
 		}
-		s.visits = append(s.visits, v)
+		s.sessions = append(s.sessions, v)
 	}
 }
 
@@ -264,10 +264,10 @@ func (r *SnapshotReader) instant() int64 {
 	return at
 }
 
-func (p *place) read(r *SnapshotReader) {
+func (p *position) read(r *SnapshotReader) {
 	r.Fields(4)
 	p.at = r.instant()
-	p.logged = p.at + r.Count(math.MaxInt64>>1)
+	p.ingested = p.at + r.Count(math.MaxInt64>>1)
 	p.seq, p.part = r.Uint(), uint16(r.Count(math.MaxUint16))
 }
 
@@ -361,13 +361,13 @@ func (s *State) readConditions(r *SnapshotReader, rs *RuleSet) {
 	n := r.List()
 	s.records = make([]conditionRecord, 0, n)
 	last := -1
-	var left []overtaken
+	var left []inFlightState
 	for range n {
 		r.Fields(7)
 		id := r.Uint()
 		c, known := r.condition(rs, id, last)
 		rec := conditionRecord{cond: c, from: uint32(len(s.references))}
-		rec.holds, rec.lost, rec.next = r.Bool(), r.Bool(), r.Int()
+		rec.holds, rec.truncated, rec.next = r.Bool(), r.Bool(), r.Int()
 		s.readReferences(r, &rec)
 		bits := make([]uint64, 0, r.List())
 		for range cap(bits) {
@@ -380,8 +380,8 @@ func (s *State) readConditions(r *SnapshotReader, rs *RuleSet) {
 		if r.err != nil {
 			return
 		}
-		if heirs := r.heirsOf(rs, id); len(heirs) > 0 {
-			left = append(left, s.bequest(heirs, &rec, bits, values))
+		if successors := r.successorsOf(rs, id); len(successors) > 0 {
+			left = append(left, s.inFlightStateOf(successors, &rec, bits, values))
 		}
 		if !known {
 			s.references = s.references[:rec.from]
@@ -401,7 +401,7 @@ func (s *State) readConditions(r *SnapshotReader, rs *RuleSet) {
 		s.records = append(s.records, rec)
 	}
 	if len(left) > 0 {
-		s.takeOver(rs, left)
+		s.inheritInFlight(rs, left)
 	}
 }
 
@@ -409,7 +409,7 @@ func (s *State) readConditions(r *SnapshotReader, rs *RuleSet) {
 // many bits and values.
 func (c *condition) keeps(n, bits, values int) bool {
 	marks := 0
-	if c.marked {
+	if c.hasBits {
 		marks = n
 	}
 	return bits == marks && values == c.width*n && (n == 0 || c.feeds != nil)
@@ -456,8 +456,8 @@ func (s *State) readSums(r *SnapshotReader, rs *RuleSet) {
 			last = int(c)
 			s.sums = append(s.sums, rec)
 		}
-		for _, heir := range r.heirsOf(rs, id) {
-			s.sums = append(s.sums, sumRecord{heir, rec.n, slices.Clone(rec.partials)})
+		for _, successor := range r.successorsOf(rs, id) {
+			s.sums = append(s.sums, sumRecord{successor, rec.n, slices.Clone(rec.partials)})
 		}
 	}
 	if r.lenient {
@@ -507,8 +507,8 @@ func (s *State) readMembers(r *SnapshotReader, rs *RuleSet) {
 		d, known := readDecision(r, rs, last)
 		rec := memberRecord{decision: d, raw: r.Bool(), member: r.Bool(), since: r.Int(), wake: r.Int()}
 		if fields == 6 {
-			flags := r.Count(grantFlag | withheldFlag | int64(OldEventWait)*waitCauseUnit)
-			rec.grant, rec.withheld = flags&grantFlag != 0, flags&withheldFlag != 0
+			flags := r.Count(grantFlag | heldOutFlag | int64(OldEventWait)*waitCauseUnit)
+			rec.grant, rec.heldOut = flags&grantFlag != 0, flags&heldOutFlag != 0
 			rec.waitCause = WaitCause(flags / waitCauseUnit)
 		} else if fields != 5 {
 			r.Fail("a decision of %d fields", fields)
@@ -526,17 +526,17 @@ func (s *State) readMembers(r *SnapshotReader, rs *RuleSet) {
 	}
 }
 
-func (s *State) readLives(r *SnapshotReader, rs *RuleSet) {
+func (s *State) readLifecycles(r *SnapshotReader, rs *RuleSet) {
 	n := r.List()
 	if n > 0 {
-		s.lives = make([]lifeRecord, 0, n)
+		s.lifecycles = make([]lifecycleRecord, 0, n)
 	}
 	last := -1
 	for range n {
 		entries := r.List() - 4
 		d, known := readDecision(r, rs, last)
-		rec := lifeRecord{decision: d}
-		rec.exited, rec.turned, rec.exitAt = r.Bool(), r.Int(), r.Int()
+		rec := lifecycleRecord{decision: d}
+		rec.exited, rec.flippedAt, rec.exitAt = r.Bool(), r.Int(), r.Int()
 		for range entries {
 			rec.entries = append(rec.entries, r.Int())
 		}
@@ -548,10 +548,10 @@ func (s *State) readLives(r *SnapshotReader, rs *RuleSet) {
 		}
 		if known {
 			last = int(d)
-			s.lives = append(s.lives, rec)
+			s.lifecycles = append(s.lifecycles, rec)
 		}
 	}
 	if r.lenient {
-		slices.SortFunc(s.lives, func(a, b lifeRecord) int { return cmp.Compare(a.decision, b.decision) })
+		slices.SortFunc(s.lifecycles, func(a, b lifecycleRecord) int { return cmp.Compare(a.decision, b.decision) })
 	}
 }

@@ -49,7 +49,7 @@ func (e *Evaluator) Deduplicate(ev *Event, seq uint64, partition int) (repeated 
 	}
 	id := textID(ev.DedupID)
 	if _, repeated = e.state.dedup.find(id); !repeated {
-		p := place{at: min(ev.Timestamp, e.now), logged: e.now, seq: seq, part: uint16(partition)}
+		p := position{at: min(ev.Timestamp, e.now), ingested: e.now, seq: seq, part: uint16(partition)}
 		e.state.dedup = newDedupList(append(slices.Clip(e.state.dedup.all()), dedupEntry{id, newOccurrence(&p, 0).moment}))
 	}
 	return repeated
@@ -67,11 +67,11 @@ func (l *dedupList) repeatsOf(counted *dedupList) (repeats []moment) {
 
 // joinDedup prepares a merge: of two events with one dedupId, it drops the one that was
 // ingested later, from whichever side has it.
-func (e *Evaluator) joinDedup(past *State) {
-	if past.dedup == nil || past.dedup == e.state.dedup {
+func (e *Evaluator) joinDedup(history *State) {
+	if history.dedup == nil || history.dedup == e.state.dedup {
 		return
 	}
-	all := slices.Concat(e.state.dedup.all(), past.dedup.all())
+	all := slices.Concat(e.state.dedup.all(), history.dedup.all())
 	slices.SortStableFunc(all, compareIngestion)
 	seen := make(map[uint64]bool, len(all))
 	joined := newDedupList(slices.DeleteFunc(all, func(x dedupEntry) bool {
@@ -79,8 +79,8 @@ func (e *Evaluator) joinDedup(past *State) {
 		seen[x.id] = true
 		return repeated
 	}))
-	if repeats := past.dedup.repeatsOf(joined); len(repeats) > 0 {
-		e.apart(past, func() { e.dropRepeats(repeats) })
+	if repeats := history.dedup.repeatsOf(joined); len(repeats) > 0 {
+		e.withState(history, func() { e.dropRepeats(repeats) })
 	}
 	e.dropRepeats(e.state.dedup.repeatsOf(joined))
 	e.state.dedup = joined
@@ -92,10 +92,10 @@ func (e *Evaluator) dropRepeats(repeats []moment) {
 		for i := range e.state.records {
 			e.dropEvents(e.state.records[i].cond, []occurrence{{moment: m}})
 		}
-		for _, t := range e.state.allTrials() {
+		for _, t := range e.state.allMeasurements() {
 			if i := slices.IndexFunc(t.goals, func(g goalEvent) bool { return g.at == m.at }); i >= 0 {
 				t.goals = slices.Delete(slices.Clone(t.goals), i, i+1)
-				e.state.putTrial(t)
+				e.state.putMeasurement(t)
 			}
 		}
 	}

@@ -15,7 +15,7 @@ func (s *State) moment(m moment) int {
 			return at
 		}
 	}
-	if n == cap(s.moments) && !s.forgetMoments() {
+	if n == cap(s.moments) && !s.compactMoments() {
 		s.moments = slices.Grow(s.moments, 1)
 	}
 	s.moments = append(s.moments, m)
@@ -30,9 +30,9 @@ func (e *Evaluator) reference(o *occurrence) reference {
 	return newReference(e.state.moment(o.moment), o.since)
 }
 
-// forgetMoments drops the moments that no condition refers to any more, and
+// compactMoments drops the moments that no condition refers to any more, and
 // reports whether that is enough to go on with the memory there is.
-func (s *State) forgetMoments() bool {
+func (s *State) compactMoments() bool {
 	if len(s.moments) < 8 {
 		return false
 	}
@@ -58,15 +58,15 @@ func (s *State) forgetMoments() bool {
 
 // writeMoments writes the moments that conditions refer to, sorted and each once. It
 // returns the place of each among them.
-func (s *State) writeMoments(w *SnapshotWriter) (places []int) {
+func (s *State) writeMoments(w *SnapshotWriter) (indexes []int) {
 	n := len(s.moments)
 	memory := make([]int, 2*n)
-	places, used := memory[:n], memory[n:n]
+	indexes, used := memory[:n], memory[n:n]
 	for _, r := range s.references {
-		places[r.moment()] = 1
+		indexes[r.moment()] = 1
 	}
-	for i := range places {
-		if places[i] != 0 {
+	for i := range indexes {
+		if indexes[i] != 0 {
 			used = append(used, i)
 		}
 	}
@@ -76,7 +76,7 @@ func (s *State) writeMoments(w *SnapshotWriter) (places []int) {
 		if len(distinct) == 0 || s.moments[distinct[len(distinct)-1]] != s.moments[i] {
 			distinct = append(distinct, i)
 		}
-		places[i] = len(distinct) - 1
+		indexes[i] = len(distinct) - 1
 	}
 	w.List(len(distinct))
 	last := int64(0)
@@ -84,7 +84,7 @@ func (s *State) writeMoments(w *SnapshotWriter) (places []int) {
 		s.moments[i].write(w, last)
 		last = s.moments[i].at
 	}
-	return places
+	return indexes
 }
 
 // upTo returns how many of the sorted references are to m or to earlier moments, and

@@ -9,24 +9,24 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// place is where something stands in the list of all that is known of a key:
+// position is where something stands in the list of all that is known of a key:
 // by the time at which it happened, then by when and where it first entered a
 // log. It names the message: of two with the same place one is the other.
-type place struct {
-	at     int64  // occurrence time, Unix milliseconds
-	logged int64  // log time; not before at
-	seq    uint64 // in its partition's log
-	part   uint16 // the partition
+type position struct {
+	at       int64  // occurrence time, Unix milliseconds
+	ingested int64  // log time; not before at
+	seq      uint64 // in its partition's log
+	part     uint16 // the partition
 }
 
 // before reports whether p stands before q.
-func (p *place) before(q *place) bool { return comparePlaces(p, q) < 0 }
+func (p *position) before(q *position) bool { return comparePositions(p, q) < 0 }
 
-func comparePlaces(p, q *place) int {
+func comparePositions(p, q *position) int {
 	if p.at != q.at {
 		return cmp.Compare(p.at, q.at)
 	}
-	return cmp.Or(cmp.Compare(p.logged, q.logged), cmp.Compare(p.part, q.part), cmp.Compare(p.seq, q.seq))
+	return cmp.Or(cmp.Compare(p.ingested, q.ingested), cmp.Compare(p.part, q.part), cmp.Compare(p.seq, q.seq))
 }
 
 // marks says as what an event feeds a condition: for most as one that counts,
@@ -52,8 +52,8 @@ type occurrence struct {
 // lateMax is as far as log times tell events of one instant apart.
 const lateMax = math.MaxUint32
 
-func newOccurrence(p *place, bits uint64) occurrence {
-	late := uint32(min(p.logged-p.at, lateMax))
+func newOccurrence(p *position, bits uint64) occurrence {
+	late := uint32(min(p.ingested-p.at, lateMax))
 	return occurrence{moment: moment{at: p.at, seq: p.seq, late: late, part: p.part}, bits: bits}
 }
 
@@ -93,12 +93,12 @@ func (r reference) since() bool { return r&1 != 0 }
 // are its own. A condition without a record remembers nothing and says what it
 // says of a key of which nothing is known.
 type conditionRecord struct {
-	cond  condIndex
-	n     uint32 // occurrences
-	from  uint32 // where they begin
-	holds bool
-	lost  bool // there were more to remember than OccurrencesMax
-	next  int64
+	cond      condIndex
+	n         uint32 // occurrences
+	from      uint32 // where they begin
+	holds     bool
+	truncated bool // there were more to remember than OccurrencesMax
+	next      int64
 }
 
 // bitsRecord is occurrence.bits of the occurrences of a condition that has any.
@@ -170,9 +170,9 @@ func (s *State) before(refs []reference, from int64) int {
 	return at
 }
 
-// appendRemembered appends the occurrences of the i-th record, in the order of
+// appendOccurrences appends the occurrences of the i-th record, in the order of
 // the list.
-func (s *State) appendRemembered(to []occurrence, i int) []occurrence {
+func (s *State) appendOccurrences(to []occurrence, i int) []occurrence {
 	bits := s.bitsOf(s.records[i].cond)
 	for at, r := range s.referencesOf(i) {
 		o := occurrence{moment: s.moments[r.moment()], since: r.since()}
@@ -184,12 +184,12 @@ func (s *State) appendRemembered(to []occurrence, i int) []occurrence {
 	return to
 }
 
-// remembered returns the occurrences of the i-th record of the state at hand.
+// occurrencesOf returns the occurrences of the i-th record of the state at hand.
 // They are valid until the next step.
-func (e *Evaluator) remembered(i int) []occurrence {
-	from := len(e.recalled)
-	e.recalled = e.state.appendRemembered(e.recalled, i)
-	return e.recalled[from:len(e.recalled):len(e.recalled)]
+func (e *Evaluator) occurrencesOf(i int) []occurrence {
+	from := len(e.occurrenceBuffer)
+	e.occurrenceBuffer = e.state.appendOccurrences(e.occurrenceBuffer, i)
+	return e.occurrenceBuffer[from:len(e.occurrenceBuffer):len(e.occurrenceBuffer)]
 }
 
 // put inserts an occurrence of the i-th record before its at-th, with the
@@ -209,7 +209,7 @@ func (e *Evaluator) put(i, at int, o occurrence, values ...any) {
 		all := st.valuesFor(rec.cond)
 		*all = insertTight(*all, at*cond.width, values...)
 	}
-	if cond.marked {
+	if cond.hasBits {
 		all := st.bitsFor(rec.cond)
 		*all = insertTight(*all, at, o.bits)
 	}
@@ -241,7 +241,7 @@ func (e *Evaluator) drop(i, from, to int) {
 			st.values = slices.Delete(st.values, v, v+1)
 		}
 	}
-	if b, ok := searchBits(st.bits, rec.cond); ok && cond.marked {
+	if b, ok := searchBits(st.bits, rec.cond); ok && cond.hasBits {
 		st.bits[b].bits = deleteRange(st.bits[b].bits, from, to)
 		if len(st.bits[b].bits) == 0 {
 			st.bits = slices.Delete(st.bits, b, b+1)
@@ -277,7 +277,7 @@ func (s *State) append(cond *condition, rec conditionRecord, os []occurrence, va
 		s.references = append(s.references, r)
 		bits = append(bits, os[i].bits)
 	}
-	if cond.marked && len(bits) > 0 {
+	if cond.hasBits && len(bits) > 0 {
 		s.bits = append(s.bits, bitsRecord{rec.cond, bits})
 	}
 	if len(values) > 0 {
@@ -340,7 +340,7 @@ func (w *window) from(e *Evaluator) int64 {
 	}
 	from := int64(firstInstant)
 	if w.session {
-		v := e.openVisit()
+		v := e.openSession()
 		if v == nil {
 			return membership.Never
 		}
@@ -360,7 +360,7 @@ func (w *window) floor(e *Evaluator) int64 {
 	}
 	floor := int64(firstInstant)
 	if w.session {
-		floor = e.state.reach(e.idle, e.now)
+		floor = e.state.retentionHorizon(e.idle, e.now)
 	}
 	if w.last > 0 {
 		floor = max(floor, e.now-w.last+1)
@@ -396,18 +396,18 @@ func sinceLast(os []occurrence) []occurrence {
 	return os
 }
 
-// room finds where the event at hand belongs among what a condition
+// findSlot finds where the event at hand belongs among what a condition
 // remembers, after dropping what lies before floor: the condition's record and
 // the place in it. It is not ok if the event does not matter there: it lies
 // before floor or before the since, or is remembered already.
-func (e *Evaluator) room(c condIndex, floor int64) (i, at int, ok bool) {
-	if e.place.at < floor {
+func (e *Evaluator) findSlot(c condIndex, floor int64) (i, at int, ok bool) {
+	if e.position.at < floor {
 		return 0, 0, false
 	}
 	st := e.state
 	i, known := st.search(c)
 	if !known {
-		st.insertRecord(i, c, e.set.conds[c].blank)
+		st.insertRecord(i, c, e.set.conds[c].emptyResult)
 		return i, 0, true
 	}
 	refs := st.referencesOf(i)
@@ -415,20 +415,20 @@ func (e *Evaluator) room(c condIndex, floor int64) (i, at int, ok bool) {
 		e.drop(i, 0, gone)
 		refs = st.referencesOf(i)
 	}
-	o := newOccurrence(&e.place, 0)
+	o := newOccurrence(&e.position, 0)
 	at, found := st.upTo(refs, &o.moment)
 	return i, at, !found && at >= sinces(refs)
 }
 
-// begin makes the event at hand the one after which others count. It says
+// resetSince makes the event at hand the one after which others count. It says
 // whether it is the latest such.
-func (e *Evaluator) begin(c condIndex, floor int64) (i int, ok bool) {
-	i, at, ok := e.room(c, floor)
+func (e *Evaluator) resetSince(c condIndex, floor int64) (i int, ok bool) {
+	i, at, ok := e.findSlot(c, floor)
 	if !ok {
 		return i, false
 	}
 	e.drop(i, 0, at)
-	o := newOccurrence(&e.place, 0)
+	o := newOccurrence(&e.position, 0)
 	o.since = true
 	e.put(i, 0, o)
 	return i, true

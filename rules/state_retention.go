@@ -66,7 +66,7 @@ func spanOfWindow(w audience.Window) audience.Millis {
 func (s *State) NeededUntil(rs *RuleSet, quiet int64) int64 {
 	until := quiet
 	for i := range s.records {
-		if refs, span := s.referencesOf(i), rs.conds[s.records[i].cond].counts; span > 0 && len(refs) > sinces(refs) {
+		if refs, span := s.referencesOf(i), rs.conds[s.records[i].cond].windowSpan; span > 0 && len(refs) > sinces(refs) {
 			until = max(until, later(s.moments[refs[len(refs)-1].moment()].at, span))
 		}
 	}
@@ -91,7 +91,7 @@ func (e *Evaluator) Dismiss() []Change {
 	for _, rec := range e.state.members {
 		if a := e.set.decisions[rec.decision].audience; rec.member && a.Definition != nil {
 			e.changes = append(e.changes, Change{
-				Audience: a, Kind: membership.Exited, Shadow: a.Status == audience.Shadow, HeldOut: rec.withheld, expired: true,
+				Audience: a, Kind: membership.Exited, Shadow: a.Status == audience.Shadow, HeldOut: rec.heldOut, expired: true,
 			})
 		}
 	}

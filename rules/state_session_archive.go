@@ -68,10 +68,10 @@ func (a archive) cut(at int64) (before, behind archive) {
 	return before, behind
 }
 
-func archiveOf(visits []visit) archive {
-	a := make(archive, len(visits))
-	for i := range visits {
-		a[i] = archivedSession{visits[i].begin, visits[i].last}
+func archiveOf(sessions []session) archive {
+	a := make(archive, len(sessions))
+	for i := range sessions {
+		a[i] = archivedSession{sessions[i].begin, sessions[i].last}
 	}
 	return a
 }
@@ -81,7 +81,7 @@ func archiveOf(visits []visit) archive {
 func (s *State) sessionBegin(at int64, idle audience.Millis) (begin int64, ok bool) {
 	a := s.archived()
 	for begin = at; ; at = begin { // a session may continue in the other list
-		if v := s.visitAt(at); v != nil && v.holds(at, idle) {
+		if v := s.sessionAt(at); v != nil && v.holds(at, idle) {
 			begin, ok = v.begin, true
 		}
 		if n := a.upTo(begin); n > 0 && begin < later(a[n-1].last, idle) {
@@ -104,7 +104,7 @@ func (c *condition) sessionSpan() int64 {
 
 // horizon returns the first instant of the sessions that matter for a span, including those
 // that a merge may join to them.
-func (e *Evaluator) horizon(span int64) int64 { return e.now - span - joinedIdles*int64(e.idle) }
+func (e *Evaluator) horizon(span int64) int64 { return e.now - span - mergeHorizonIdles*int64(e.idle) }
 
 // archiveSessions adds sessions to the archive, and drops those that no sequence needs. The caller
 // then calls limitArchive.
@@ -161,7 +161,7 @@ func (e *Evaluator) markSessionsLost(before int64) {
 	for i := range st.records {
 		if span := e.set.conds[st.records[i].cond].sessionSpan(); span > 0 {
 			refs := st.referencesOf(i)
-			st.records[i].lost = st.records[i].lost || st.before(refs, before) > st.before(refs, e.horizon(span))
+			st.records[i].truncated = st.records[i].truncated || st.before(refs, before) > st.before(refs, e.horizon(span))
 		}
 	}
 }
@@ -169,10 +169,10 @@ func (e *Evaluator) markSessionsLost(before int64) {
 // restoreSessions archives those of some sessions that the state has only counted.
 func (e *Evaluator) restoreSessions(found archive) {
 	st := e.state
-	if st.visitsBefore == 0 || len(st.visits) == 0 {
+	if st.sessionsBefore == 0 || len(st.sessions) == 0 {
 		return
 	}
-	if found = found[:found.upTo(st.visits[0].begin-1)]; len(found) > 0 {
+	if found = found[:found.upTo(st.sessions[0].begin-1)]; len(found) > 0 {
 		e.archiveSessions(found)
 		st.summaries = nil // a sequenceIndex follows only State.visits
 	}
@@ -209,7 +209,7 @@ func (a archive) write(w *SnapshotWriter) {
 
 func readArchive(r *SnapshotReader) (a archive) {
 	n := r.List()
-	if n%2 != 0 || n > 2*(archiveMax+visitsMax) {
+	if n%2 != 0 || n > 2*(archiveMax+sessionsMax) {
 		r.Fail("an archive of %d instants", n)
 	}
 	var last int64

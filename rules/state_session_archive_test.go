@@ -9,8 +9,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// life is one user under one audience, with sessions that end after ten seconds.
-type life struct {
+// sessionUser is one user under one audience, with sessions that end after ten seconds.
+type sessionUser struct {
 	t   *testing.T
 	set *RuleSet
 	ev  *Evaluator
@@ -18,7 +18,7 @@ type life struct {
 	now int64
 }
 
-func newLife(t *testing.T, evaluation int, when string) *life {
+func newSessionUser(t *testing.T, evaluation int, when string) *sessionUser {
 	t.Helper()
 	defs, err := audience.Parse("life.yaml", []byte("audience: a\nwhen: "+when+"\n"))
 	if err != nil {
@@ -28,11 +28,11 @@ func newLife(t *testing.T, evaluation int, when string) *life {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &life{t: t, set: set, ev: NewEvaluator(), st: &State{}, now: dayMillis}
+	return &sessionUser{t: t, set: set, ev: NewEvaluator(), st: &State{}, now: dayMillis}
 }
 
 // after lets some milliseconds pass, and evaluates what happens then.
-func (l *life) after(gap int64, happen func()) membership.Reason {
+func (l *sessionUser) after(gap int64, happen func()) membership.Reason {
 	l.ev.Begin(l.st, "u", l.set, idle)
 	l.ev.At(l.now)
 	l.now += gap
@@ -48,12 +48,12 @@ func (l *life) after(gap int64, happen func()) membership.Reason {
 	return l.ev.reason(0)
 }
 
-func (l *life) track(gap int64, name string) membership.Reason {
+func (l *sessionUser) track(gap int64, name string) membership.Reason {
 	l.t.Helper()
 	return l.trackWith(gap, name, `"x":1,"y":1,"z":2`)
 }
 
-func (l *life) trackWith(gap int64, name, properties string) membership.Reason {
+func (l *sessionUser) trackWith(gap int64, name, properties string) membership.Reason {
 	l.t.Helper()
 	ev, err := l.set.DecodeEvent(fmt.Appendf(nil, `{"event":%q,"userId":"u","properties":{%s}}`, name, properties), membership.JSON)
 	if err != nil {
@@ -64,16 +64,16 @@ func (l *life) trackWith(gap int64, name, properties string) membership.Reason {
 }
 
 // replace makes another condition active, under this build's evaluation.
-func (l *life) replace(when string) {
+func (l *sessionUser) replace(when string) {
 	l.t.Helper()
-	next := newLife(l.t, EvaluationVersion, when).set
+	next := newSessionUser(l.t, EvaluationVersion, when).set
 	l.after(0, func() { l.ev.Replace(next, nil) })
 	l.set = next
 	l.reload()
 }
 
 // reload replaces the state by its snapshot.
-func (l *life) reload() {
+func (l *sessionUser) reload() {
 	l.t.Helper()
 	w := NewSnapshotWriter(nil)
 	l.st.Write(w, l.set)
@@ -94,7 +94,7 @@ func TestUpgradeResumesSequences(t *testing.T) {
 		gap  int64
 		want bool
 	}{{lasting, idle - 1, true}, {waiting, idle - 1, true}, {lasting, idle, false}, {waiting, idle, false}} {
-		l := newLife(t, archiveEvaluation-1, c.when)
+		l := newSessionUser(t, archiveEvaluation-1, c.when)
 		l.set.sessionSpan = 0
 		l.track(0, "A")
 		l.track(c.gap, "B")
@@ -113,7 +113,7 @@ func TestUpgradeResumesSequences(t *testing.T) {
 func TestEditKeepsSequences(t *testing.T) {
 	t.Parallel()
 	const when = "{sequence: [{as: a, event: A}, {event: B, where: {x: {ref: a.y}}}, {absent: C, for: %s}], lasts: %s}"
-	l := newLife(t, EvaluationVersion, fmt.Sprintf(when, "14d", "1d"))
+	l := newSessionUser(t, EvaluationVersion, fmt.Sprintf(when, "14d", "1d"))
 	l.track(0, "A")
 	l.track(1, "B")
 	for range 12 {
@@ -132,7 +132,7 @@ func TestReorderedReferences(t *testing.T) {
 	t.Parallel()
 	const when, x, z = "{sequence: [{as: a, event: A}, {event: B, where: {%s, %s}}], within: lifetime, lasts: %s}", "x: {ref: a.y}", "z: {ref: a.z}"
 	for _, lasts := range []string{"1d", "2d"} { // the same condition, and its heir
-		l := newLife(t, EvaluationVersion, fmt.Sprintf(when, x, z, "1d"))
+		l := newSessionUser(t, EvaluationVersion, fmt.Sprintf(when, x, z, "1d"))
 		l.track(0, "A")
 		l.replace(fmt.Sprintf(when, z, x, lasts))
 		if got := l.track(1, "B"); !got.True {
@@ -144,11 +144,11 @@ func TestReorderedReferences(t *testing.T) {
 func TestArchiveHoldsOnlyWhatSequencesNeed(t *testing.T) {
 	t.Parallel()
 	for when, want := range map[string]int{
-		"{sequence: [{event: A}, {absent: B, for: 10d}], lasts: 10d}":  21 - visitsKept,
+		"{sequence: [{event: A}, {absent: B, for: 10d}], lasts: 10d}":  21 - sessionsKept,
 		"{sequence: [{event: A}, {event: B}], lasts: 1h}":              0,
 		"{sequence: [{event: A}, {event: B}], within: 1h, lasts: 30d}": 0,
 	} {
-		l := newLife(t, EvaluationVersion, when)
+		l := newSessionUser(t, EvaluationVersion, when)
 		for range 100 {
 			l.track(dayMillis, "A")
 		}
@@ -160,10 +160,10 @@ func TestArchiveHoldsOnlyWhatSequencesNeed(t *testing.T) {
 
 func TestFullArchiveKeepsSessionsWithSteps(t *testing.T) {
 	t.Parallel()
-	l := newLife(t, EvaluationVersion, "{sequence: [{event: A}, {event: B}], lasts: 3650d}")
+	l := newSessionUser(t, EvaluationVersion, "{sequence: [{event: A}, {event: B}], lasts: 3650d}")
 	l.track(0, "A")
 	l.track(1, "B")
-	for n := range archiveMax + visitsKept + 10 {
+	for n := range archiveMax + sessionsKept + 10 {
 		if got := l.track(100*idle, "Other"); !got.True || got.Inexact {
 			t.Fatalf("after %d sessions: got %+v, want true and exact", n+1, got)
 		}
@@ -176,8 +176,8 @@ func TestFullArchiveKeepsSessionsWithSteps(t *testing.T) {
 // TestArchiveFullOfStepsIsInexact fills the archive with the steps of two sequences.
 func TestArchiveFullOfStepsIsInexact(t *testing.T) {
 	t.Parallel()
-	l := newLife(t, EvaluationVersion, "{any: [{sequence: [{event: A}, {event: B}], lasts: 3650d}, {sequence: [{event: C}, {event: B}], lasts: 3650d}]}")
-	for n := range archiveMax + visitsKept {
+	l := newSessionUser(t, EvaluationVersion, "{any: [{sequence: [{event: A}, {event: B}], lasts: 3650d}, {sequence: [{event: C}, {event: B}], lasts: 3650d}]}")
+	for n := range archiveMax + sessionsKept {
 		if got := l.track(100*idle, []string{"A", "C"}[n%2]); got.Inexact {
 			t.Fatalf("after %d sessions: got %+v, want exact", n+1, got)
 		}
@@ -196,7 +196,7 @@ func TestFullSequenceKeepsMatches(t *testing.T) {
 	for _, steps := range []string{plain, refers} {
 		for _, within := range []string{"session", "30d", "lifetime"} {
 			for _, flood := range [][]string{{"V"}, {"V", "A"}} {
-				l := newLife(t, EvaluationVersion, "{sequence: ["+steps+"], lasts: 1d, within: "+within+"}")
+				l := newSessionUser(t, EvaluationVersion, "{sequence: ["+steps+"], lasts: 1d, within: "+within+"}")
 				l.track(0, "V")
 				l.track(1, "A")
 				completed := l.now + 10*dayMillis
@@ -221,7 +221,7 @@ func TestFullSequenceKeepsMatches(t *testing.T) {
 // TestFullSequenceRevivesNoMatch drops the event that broke a match whose steps other matches keep.
 func TestFullSequenceRevivesNoMatch(t *testing.T) {
 	t.Parallel()
-	l := newLife(t, EvaluationVersion, "{sequence: [{event: V}, {as: v, event: V}, {absent: O, where: {x: {ref: v.x}}, for: 1h}], lasts: 1ms}")
+	l := newSessionUser(t, EvaluationVersion, "{sequence: [{event: V}, {as: v, event: V}, {absent: O, where: {x: {ref: v.x}}, for: 1h}], lasts: 1ms}")
 	l.set.conds[0].leaf.(*sequenceLeaf).keep, l.set.conds[0].leaf.(*sequenceLeaf).folds = 16, 16
 	start := l.now
 	for x := range 4 {
@@ -241,7 +241,7 @@ func TestFullSequenceRevivesNoMatch(t *testing.T) {
 // TestAbsenceOfAListMember breaks an absence by one member of a large list, but only after the last step.
 func TestAbsenceOfAListMember(t *testing.T) {
 	t.Parallel()
-	l := newLife(t, EvaluationVersion, "{sequence: [{as: v, event: V}, {event: A}, {absent: O, where: {x: {ref: v.x}}, for: 1ms}], lasts: 1d}")
+	l := newSessionUser(t, EvaluationVersion, "{sequence: [{as: v, event: V}, {event: A}, {absent: O, where: {x: {ref: v.x}}, for: 1ms}], lasts: 1d}")
 	l.trackWith(0, "V", `"x":[`+strings.Repeat("0,", 2*fewOccurrences)+`1,2]`)
 	l.trackWith(1, "O", `"x":1`)
 	l.track(1, "A")
@@ -260,8 +260,8 @@ func TestAbsenceOfAListMember(t *testing.T) {
 func TestFoldKeepsMatchesAcrossItsEnd(t *testing.T) {
 	t.Parallel()
 	for _, within := range []string{"session", "8s", "{session: true, last: 8s}"} {
-		for gap := int64(joinedIdles-4) * idle; gap < (joinedIdles+1)*idle; gap += idle / 10 {
-			l := newLife(t, EvaluationVersion, "{sequence: [{event: A}, {event: B}], lasts: 30d, within: "+within+"}")
+		for gap := int64(mergeHorizonIdles-4) * idle; gap < (mergeHorizonIdles+1)*idle; gap += idle / 10 {
+			l := newSessionUser(t, EvaluationVersion, "{sequence: [{event: A}, {event: B}], lasts: 30d, within: "+within+"}")
 			for range 8 {
 				l.track(1, "A")
 			}

@@ -99,9 +99,9 @@ type SnapshotReader struct {
 	src *bytes.Reader
 	err error
 	// lenient passes over what the rule set at hand does not have.
-	lenient  bool
-	kin      map[uint64]uint64 // by id, of the conditions in a transfer
-	revision uint64            // of the rule set that has them
+	lenient    bool
+	signatures map[uint64]uint64 // by id, of the conditions in a transfer
+	revision   uint64            // of the rule set that has them
 }
 
 // NewSnapshotReader returns a reader of src.

@@ -16,9 +16,9 @@ const TraitsMax = 32 << 10
 // trait is one trait of a key, as it was last set; one that was set to null has
 // no value.
 type trait struct {
-	name  string
-	value any
-	place // of what set it
+	name     string
+	value    any
+	position // of what set it
 	setBy
 	bytes int32 // the size of value; 0 until an update has measured it
 	// hidden is the trusted value that this untrusted one overrides, if there is one.
@@ -34,17 +34,17 @@ type setBy struct {
 	untrusted bool
 }
 
-// yields reports whether a trait gives way to one that was set at a place. What
+// overriddenBy reports whether a trait gives way to one that was set at a place. What
 // a page says never takes the place of what a server said.
-func (t *trait) yields(p *place, public bool) bool {
+func (t *trait) overriddenBy(p *position, public bool) bool {
 	if t.public != public {
 		return t.public
 	}
-	return !p.before(&t.place)
+	return !p.before(&t.position)
 }
 
-// spare reports whether a trait may go when an update needs its room.
-func (t *trait) spare(public bool) bool {
+// evictable reports whether a trait may go when an update needs its room.
+func (t *trait) evictable(public bool) bool {
 	if public {
 		return t.public && t.value == nil && t.hidden == nil
 	}
@@ -73,17 +73,17 @@ func (ts Traits) search(name string) (int, bool) {
 // merge returns the traits with an update applied, which stands at a place in the
 // list: at the top level only, name by name what was set last, by a server if one
 // ever did. The result shares no memory with the update.
-func (ts Traits) merge(update map[string]any, p place, by setBy) (Traits, *membership.Rejection) {
+func (ts Traits) merge(update map[string]any, p position, by setBy) (Traits, *membership.Rejection) {
 	out, _, rejection := ts.mergeInto(make(Traits, 0, len(ts)+len(update)), update, p, by)
 	return out, rejection
 }
 
 // mergeInto is merge into an empty buffer. It also returns the names that had to make room.
-func (ts Traits) mergeInto(out Traits, update map[string]any, p place, by setBy) (Traits, []string, *membership.Rejection) {
+func (ts Traits) mergeInto(out Traits, update map[string]any, p position, by setBy) (Traits, []string, *membership.Rejection) {
 	for _, name := range slices.Sorted(maps.Keys(update)) {
 		i, known := ts.search(name)
 		out, ts = append(out, ts[:i]...), ts[i:]
-		t := trait{name: strings.Clone(name), value: clonePlain(update[name]), place: p, setBy: by}
+		t := trait{name: strings.Clone(name), value: clonePlain(update[name]), position: p, setBy: by}
 		if known {
 			t, ts = ts[0].updated(t), ts[1:]
 		}
@@ -102,7 +102,7 @@ func (ts Traits) mergeInto(out Traits, update map[string]any, p place, by setBy)
 // can cause a merge of thousands, so it copies the list twice, not once for each.
 func (ts Traits) join(others Traits) (joined Traits, left []string) {
 	others = slices.Clone(others)
-	slices.SortStableFunc(others, func(a, b trait) int { return comparePlaces(&b.place, &a.place) })
+	slices.SortStableFunc(others, func(a, b trait) int { return comparePositions(&b.position, &a.position) })
 	for _, public := range [...]bool{false, true} {
 		if !slices.ContainsFunc(others, func(t trait) bool { return t.public == public }) {
 			continue
@@ -110,7 +110,7 @@ func (ts Traits) join(others Traits) (joined Traits, left []string) {
 		ts = slices.Clone(ts)
 		size := 0
 		for i := range ts {
-			size += ts[i].firmSize(public)
+			size += ts[i].pinnedSize(public)
 		}
 		var added Traits
 		for i := range others {
@@ -120,12 +120,12 @@ func (ts Traits) join(others Traits) (joined Traits, left []string) {
 			at, found := ts.search(others[i].name)
 			next, without := others[i].detached(), size
 			if found {
-				next, without = ts[at].updated(next), size-ts[at].firmSize(public)
+				next, without = ts[at].updated(next), size-ts[at].pinnedSize(public)
 			}
 			if hidden := others[i].hidden; hidden != nil {
 				next = next.updated(hidden.detached())
 			}
-			switch with := without + next.firmSize(public); {
+			switch with := without + next.pinnedSize(public); {
 			case with > TraitsMax:
 				left = append(left, strconv.Quote(next.name))
 			case found:
@@ -143,12 +143,12 @@ func (ts Traits) join(others Traits) (joined Traits, left []string) {
 
 // detached returns a copy that shares no memory with the trait, and hides no value.
 func (t *trait) detached() trait {
-	return trait{name: strings.Clone(t.name), value: clonePlain(t.value), place: t.place, setBy: t.setBy}
+	return trait{name: strings.Clone(t.name), value: clonePlain(t.value), position: t.position, setBy: t.setBy}
 }
 
-// firmSize is the size of a trait that cannot be spared for an update, and else 0.
-func (t *trait) firmSize(public bool) int {
-	if t.spare(public) {
+// pinnedSize is the size of a trait that cannot be spared for an update, and else 0.
+func (t *trait) pinnedSize(public bool) int {
+	if t.evictable(public) {
 		return 0
 	}
 	return t.measure()
@@ -160,7 +160,7 @@ func (ts Traits) bound(public bool) (kept Traits, evicted []string, ok bool) {
 	excess, spare := -TraitsMax, 0
 	for i := range ts {
 		size := ts[i].measure()
-		if excess += size; ts[i].spare(public) {
+		if excess += size; ts[i].evictable(public) {
 			spare += size
 		}
 	}
@@ -194,7 +194,7 @@ func (ts Traits) evictions(public bool, bytes int) (first []int) {
 		return 1
 	}
 	for i := range ts { // most come after all that are needed, so this is cheaper than sorting
-		if !ts[i].spare(public) || bytes <= 0 && order(i, first[len(first)-1]) > 0 {
+		if !ts[i].evictable(public) || bytes <= 0 && order(i, first[len(first)-1]) > 0 {
 			continue
 		}
 		at, _ := slices.BinarySearchFunc(first, i, order)
@@ -239,7 +239,7 @@ func (b *traitBuffers) begin() {
 }
 
 // mergeTraits is [Traits.mergeInto] for the state at hand, which takes the result.
-func (e *Evaluator) mergeTraits(update map[string]any, p place, by setBy) (evicted []string, rejection *membership.Rejection) {
+func (e *Evaluator) mergeTraits(update map[string]any, p position, by setBy) (evicted []string, rejection *membership.Rejection) {
 	st, b := e.state, &e.traitBuffers
 	n, long := len(st.Traits)+len(update), len(st.Traits)/8 > e.few
 	var out Traits

@@ -79,13 +79,13 @@ func (t *trait) trusted() *trait {
 // order of updates.
 func (t *trait) updated(next trait) trait {
 	winner, trusted := *t, t.trusted()
-	if t.yields(&next.place, next.public) {
+	if t.overriddenBy(&next.position, next.public) {
 		winner = next
 	}
 	if !winner.untrusted {
 		return winner
 	}
-	if !next.untrusted && (trusted == nil || trusted.yields(&next.place, next.public)) {
+	if !next.untrusted && (trusted == nil || trusted.overriddenBy(&next.position, next.public)) {
 		trusted = &next
 	}
 	if winner.hidden = nil; trusted != nil {
@@ -119,8 +119,8 @@ func (ts Traits) distrusted() Traits {
 	return ts
 }
 
-// divide returns the values that were set up to an instant, and the later ones.
-func (ts Traits) divide(at int64) (until, after Traits) {
+// split returns the values that were set up to an instant, and the later ones.
+func (ts Traits) split(at int64) (until, after Traits) {
 	add := func(t trait) {
 		if t.at <= at {
 			until = append(until, t)

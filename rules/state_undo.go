@@ -20,7 +20,7 @@ type undoLog struct {
 type edit struct {
 	cond      condIndex
 	width     int  // of the condition
-	marked    bool // likewise
+	hasBits   bool // likewise
 	from, at  int  // where the condition's references begin, and the place among them
 	put, gone int
 }
@@ -45,12 +45,12 @@ func (e *Evaluator) logEdit(i, at, put, gone int) {
 	st, u := e.state, &e.undo
 	rec := &st.records[i]
 	cond := &e.set.conds[rec.cond]
-	u.edits = append(u.edits, edit{rec.cond, cond.width, cond.marked, int(rec.from), at, put, gone})
+	u.edits = append(u.edits, edit{rec.cond, cond.width, cond.hasBits, int(rec.from), at, put, gone})
 	if gone == 0 {
 		return
 	}
 	u.references = append(u.references, st.referencesOf(i)[at:at+gone]...)
-	if cond.marked {
+	if cond.hasBits {
 		u.bits = append(u.bits, st.bitsOf(rec.cond)[at:at+gone]...)
 	}
 	u.values = append(u.values, st.valuesOf(rec.cond)[at*cond.width:(at+gone)*cond.width]...)
@@ -66,7 +66,7 @@ func (e *Evaluator) saveOccurrences() {
 	s.moments, u.state = s.moments[:u.moments], nil
 	for _, x := range slices.Backward(u.edits) {
 		s.references = slices.Replace(s.references, x.from+x.at, x.from+x.at+x.put, pop(&u.references, x.gone)...)
-		if x.marked {
+		if x.hasBits {
 			bits := s.bitsFor(x.cond)
 			*bits = slices.Replace(*bits, x.at, x.at+x.put, pop(&u.bits, x.gone)...)
 		}

@@ -22,7 +22,7 @@ func (e *Evaluator) summaryOf(i int, empty func() summary) summary {
 		return s
 	}
 	s, width, values := empty(), e.set.conds[c].width, st.valuesOf(c)
-	os := e.remembered(i)
+	os := e.occurrencesOf(i)
 	for at := range os {
 		s.added(e, os[at], values[at*width:(at+1)*width])
 	}

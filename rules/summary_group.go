@@ -97,7 +97,7 @@ func (l *groupLeaf) index(e *Evaluator, i int) *groupIndex {
 			return &groupIndex{groupKeys: keys, from: l.from(e), groups: make(map[groupKey]*group), used: -1}
 		}).(*groupIndex)
 	}
-	ix := &e.grouping.index
+	ix := &e.groupScratch.index
 	if clear(ix.groups); ix.groups == nil {
 		ix.groups = make(map[groupKey]*group)
 	}

@@ -116,7 +116,7 @@ func (r dice) step(t *testing.T, set *RuleSet, at, occurred int64, seq uint64) f
 	case 0:
 		return func(e *Evaluator) { e.Cut(0, occurred-2000) }
 	case 1, 2, 3, 4, 5:
-		return func(e *Evaluator) { _ = e.Join(&Transfer{past: e.Alone(func() { count(e) })}) }
+		return func(e *Evaluator) { _ = e.Join(&Transfer{history: e.Alone(func() { count(e) })}) }
 	}
 	return count
 }

@@ -38,12 +38,12 @@ func (c comparison) holds(v *value, now int64) bool {
 		p := &c[i]
 		fits := false
 		switch {
-		case p.reach == ofWhole:
+		case p.scope == ofWhole:
 			fits = p.whole(v, now)
 		case scalar:
 			fits = p.fits(v, now)
 		}
-		if fits == (p.reach == ofNone) {
+		if fits == (p.scope == ofNone) {
 			return false
 		}
 	}
@@ -54,7 +54,7 @@ func (c comparison) holds(v *value, now int64) bool {
 func (c comparison) holdsOf(v *value, now int64) bool {
 	wanted := false // some member that fits
 	for i := range c {
-		switch p := &c[i]; p.reach {
+		switch p := &c[i]; p.scope {
 		case ofMember:
 			wanted = true
 		case ofWhole:
@@ -83,7 +83,7 @@ func (c comparison) holdsOf(v *value, now int64) bool {
 // fits reports whether a scalar fits all operators that ask for one member.
 func (c comparison) fits(v *value, now int64) bool {
 	for i := range c {
-		if c[i].reach == ofMember && !c[i].fits(v, now) {
+		if c[i].scope == ofMember && !c[i].fits(v, now) {
 			return false
 		}
 	}
@@ -129,9 +129,9 @@ func (c comparison) changes(v *value, now int64) int64 {
 	return next
 }
 
-// unread reports whether a value is there and cannot be compared: an operator
+// uncomparable reports whether a value is there and cannot be compared: an operator
 // needs a number or a date, and no member of the value can be read as one.
-func (c comparison) unread(v *value) bool {
+func (c comparison) uncomparable(v *value) bool {
 	if v.kind == missingValue || v.kind == listValue && len(v.list()) == 0 {
 		return false
 	}

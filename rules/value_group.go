@@ -24,14 +24,14 @@ func (c *compiler) draftGroupValue(d *draft, v *audience.Value) {
 	d.leaf = &groupValue{l, v.Keep}
 }
 
-func (l *groupValue) yield(e *Evaluator, c condIndex) yielded {
+func (l *groupValue) yield(e *Evaluator, c condIndex) valueResult {
 	i, ok := e.state.search(c)
 	if !ok {
-		return yielded{next: membership.Never}
+		return valueResult{next: membership.Never}
 	}
 	ix, live := l.live(e, i)
 	ix.satisfying()
-	y := yielded{inexact: e.state.incomplete(i, len(live)), next: l.slides(e, live)}
+	y := valueResult{inexact: e.state.incomplete(i, len(live)), next: l.slides(e, live)}
 	length := cmp.Or(l.length, audience.KeepMax)
 	list := make([]any, 0, min(len(ix.ranked), length))
 	for _, g := range slices.Backward(ix.ranked) {

@@ -24,7 +24,7 @@ type memos struct {
 
 // memo is a result with its inputs. It is valid from an instant until its next.
 type memo struct {
-	yielded
+	valueResult
 	inputs []any
 	from   int64
 }
@@ -51,10 +51,10 @@ func (s *State) withMemos() *memos {
 
 // memoized returns what compute returns, which must depend only on its owner, a pointer, and the
 // inputs, and on time as its next says.
-func (e *Evaluator) memoized(owner any, inputs []any, compute func() yielded) yielded {
+func (e *Evaluator) memoized(owner any, inputs []any, compute func() valueResult) valueResult {
 	if all := e.state.memos(); all != nil {
 		if m := all.results[owner]; m != nil && m.from <= e.now && e.now < m.next && slices.EqualFunc(m.inputs, inputs, sameValue) {
-			return m.yielded
+			return m.valueResult
 		}
 		delete(all.results, owner)
 	}
@@ -78,8 +78,8 @@ func (e *Evaluator) memoizedTruth(owner leaf, compare comparison, v *value) bool
 	if v.more == nil && len(v.text) < bytesPerPart {
 		return compare.holds(v, e.now)
 	}
-	return e.memoized(owner, []any{v.plain()}, func() yielded {
-		return yielded{value: compare.holds(v, e.now), next: membership.Never}
+	return e.memoized(owner, []any{v.plain()}, func() valueResult {
+		return valueResult{value: compare.holds(v, e.now), next: membership.Never}
 	}).value == true
 }
 
@@ -172,7 +172,7 @@ func (e *Evaluator) appendPublicValue(dst []byte, a *attribute, x any) (out []by
 		all[a] = &encodedValue{}
 	}
 	v := all[a]
-	if v.update(x, &e.computing.encoded); v.size > membership.DataMax {
+	if v.update(x, &e.valueScratch.encoded); v.size > membership.DataMax {
 		return dst, v.size
 	}
 	if !v.list {

@@ -67,7 +67,7 @@ func TestMemosChangeNothing(t *testing.T) {
 		at := int64(1_800_000_000_000)
 		for _, s := range []*subject{fast, plain} { // so many that their memory is reused
 			for i := range 60 {
-				s.st.Traits, _ = s.st.Traits.merge(map[string]any{fmt.Sprint("t", i): true}, place{}, setBy{})
+				s.st.Traits, _ = s.st.Traits.merge(map[string]any{fmt.Sprint("t", i): true}, position{}, setBy{})
 			}
 		}
 		for i := range uint64(80) {
@@ -116,7 +116,7 @@ func TestFormulaPartsKeepTheCostLimit(t *testing.T) {
 		return list
 	}
 	x := set.values.byName["x"].value
-	run := func(few, n int) yielded {
+	run := func(few, n int) valueResult {
 		s := newSubject(set, few)
 		s.ev.Begin(s.st, "u", set, idle)
 		return x.run(s.ev, []any{ones(n), ones(2000)})
@@ -182,10 +182,10 @@ func TestLongTraitListsMatchAModel(t *testing.T) {
 		for range 1 + r.IntN(3) {
 			update[fmt.Sprint("n", r.IntN(90), strings.Repeat("_", 200))] = []any{nil, nil, 1.0, strings.Repeat("x", r.IntN(3000))}[r.IntN(4)]
 		}
-		p := place{at: r.Int64N(50) + int64(seq), logged: 5000, seq: seq}
+		p := position{at: r.Int64N(50) + int64(seq), ingested: 5000, seq: seq}
 		want := modelMerge(models[user], update, p, public)
 		e.Begin(&states[user], "u", set, idle)
-		e.At(p.logged)
+		e.At(p.ingested)
 		if rejection := e.Merge(update, public, p.at, seq, 0); (rejection != nil) != (want == nil) {
 			t.Fatalf("update %d: got the rejection %v", seq, rejection)
 		}
@@ -202,7 +202,7 @@ func TestLongTraitListsMatchAModel(t *testing.T) {
 			models[user] = want
 		}
 		for i := range states {
-			if !slices.EqualFunc(states[i].Traits, models[i], func(a, b trait) bool { return a.name == b.name && a.value == b.value && a.place == b.place }) {
+			if !slices.EqualFunc(states[i].Traits, models[i], func(a, b trait) bool { return a.name == b.name && a.value == b.value && a.position == b.position }) {
 				t.Fatalf("update %d: user %d has other traits than the model", seq, i)
 			}
 		}
@@ -213,13 +213,13 @@ func TestLongTraitListsMatchAModel(t *testing.T) {
 }
 
 // modelMerge returns nil for an update that is rejected.
-func modelMerge(ts Traits, update map[string]any, p place, public bool) Traits {
+func modelMerge(ts Traits, update map[string]any, p position, public bool) Traits {
 	ts = slices.Clone(ts)
 	for name, x := range update {
-		t := trait{name: name, value: x, place: p, setBy: setBy{public, public}}
+		t := trait{name: name, value: x, position: p, setBy: setBy{public, public}}
 		if i, known := ts.search(name); !known {
 			ts = slices.Insert(ts, i, t)
-		} else if ts[i].yields(&p, public) {
+		} else if ts[i].overriddenBy(&p, public) {
 			ts[i] = t
 		}
 	}
@@ -227,7 +227,7 @@ func modelMerge(ts Traits, update map[string]any, p place, public bool) Traits {
 		size, first := 0, -1
 		for i, t := range ts {
 			size += len(t.name) + plainSize(t.value)
-			if t.spare(public) && (first < 0 || t.public && !ts[first].public || t.public == ts[first].public && t.at < ts[first].at) {
+			if t.evictable(public) && (first < 0 || t.public && !ts[first].public || t.public == ts[first].public && t.at < ts[first].at) {
 				first = i
 			}
 		}

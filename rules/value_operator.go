@@ -29,20 +29,20 @@ func modeOf(c *audience.Comparison) caseMode {
 	return caseExact
 }
 
-// reach says what of a value an operator is asked about.
-type reach uint8
+// operatorScope says what of a value an operator is asked about.
+type operatorScope uint8
 
 const (
-	ofMember reach = iota // one member, which must fit all operators of this reach
-	ofNone                // true if no member fits: the opposite of another operator
-	ofWhole               // the value as a whole
+	ofMember operatorScope = iota // one member, which must fit all operators of this reach
+	ofNone                        // true if no member fits: the opposite of another operator
+	ofWhole                       // the value as a whole
 )
 
 // predicate is one operator with its operand prepared: includes is eq there,
 // and includes_any is in.
 type predicate struct {
 	op      audience.Op
-	reach   reach
+	scope   operatorScope
 	mode    caseMode
 	operand value
 	list    []value        // in, not_in, between, includes_all
@@ -70,7 +70,7 @@ func preparePredicate(o *audience.Operator, mode caseMode) (predicate, error) {
 		p.op = audience.OpEq
 		return p, requireKind(o, &p.operand, numberValue, textValue, boolValue)
 	case audience.OpNeq:
-		p.reach = ofNone
+		p.scope = ofNone
 		return p, requireKind(o, &p.operand, numberValue, textValue, boolValue)
 	case audience.OpIn, audience.OpIncludesAny, audience.OpNotIn, audience.OpIncludesAll, audience.OpBetween:
 		return p.prepareList(o)
@@ -79,7 +79,7 @@ func preparePredicate(o *audience.Operator, mode caseMode) (predicate, error) {
 		return p, requireKind(o, &p.operand, numberValue, textValue)
 	case audience.OpContains, audience.OpNotContains, audience.OpStartsWith, audience.OpEndsWith:
 		if o.Op == audience.OpNotContains {
-			p.reach = ofNone
+			p.scope = ofNone
 		}
 		if mode == caseFolded {
 			p.operand.text = fold(p.operand.text)
@@ -90,7 +90,7 @@ func preparePredicate(o *audience.Operator, mode caseMode) (predicate, error) {
 	case audience.OpSome:
 		return p.prepareRows(o)
 	case audience.OpExists:
-		p.reach = ofWhole
+		p.scope = ofWhole
 		return p, requireKind(o, &p.operand, boolValue)
 	case audience.OpBefore, audience.OpAfter:
 		t, ok := p.operand.date()
@@ -124,9 +124,9 @@ func (p predicate) prepareList(o *audience.Operator) (predicate, error) {
 		}
 		p.list[0], p.list[1] = ordering(p.list[0]), ordering(p.list[1])
 	case audience.OpNotIn:
-		p.reach = ofNone
+		p.scope = ofNone
 	case audience.OpIncludesAll:
-		p.reach = ofWhole
+		p.scope = ofWhole
 	default:
 		p.op = audience.OpIn
 	}

@@ -125,7 +125,7 @@ func (p predicate) prepareRows(o *audience.Operator) (predicate, error) {
 		test.fields = append(test.fields, rowField{path: w.Path, names: strings.Split(w.Path, "."), compare: compare})
 		test.timed = test.timed || compare.timed()
 	}
-	p.reach, p.rows = ofWhole, test
+	p.scope, p.rows = ofWhole, test
 	return p, nil
 }
 
@@ -190,8 +190,8 @@ func (c comparison) observe(e *Evaluator, v value) observation {
 
 // yield returns a value as an attribute or a carried field has it: for some, the matching
 // rows, or nothing if there are none. The comparison must not be timed.
-func (c comparison) yield(v value) yielded {
-	y := yielded{next: membership.Never}
+func (c comparison) yield(v value) valueResult {
+	y := valueResult{next: membership.Never}
 	test := c.rowTest()
 	if test == nil {
 		y.value = v.plain()

@@ -11,19 +11,19 @@ import (
 // A value source is a leaf that is compiled without its comparison. It is stored, merged,
 // inherited and backfilled like any condition, but has no truth: it is computed on demand.
 
-// yielded is a value at one instant.
-type yielded struct {
+// valueResult is a value at one instant.
+type valueResult struct {
 	value   any   // plain; nil is missing
 	inexact bool  // events were dropped at a limit
 	next    int64 // lower bound of the next change by time alone, or Never
 }
 
-// yieldingLeaf is a leaf that can be a value source. Its feed, if it has one, must report
+// valueSourceLeaf is a leaf that can be a value source. Its feed, if it has one, must report
 // every event that may change the value.
-type yieldingLeaf interface {
+type valueSourceLeaf interface {
 	leaf
 	// yield returns the value at e.now. Its next may ignore the end of the open session.
-	yield(e *Evaluator, c condIndex) yielded
+	yield(e *Evaluator, c condIndex) valueResult
 }
 
 // draftValue compiles the source of a value.
@@ -47,7 +47,7 @@ func (c *compiler) draftValue(d *draft, v *audience.Value) {
 	default:
 		c.draft(d, of)
 	}
-	if _, ok := d.leaf.(yieldingLeaf); !ok {
+	if _, ok := d.leaf.(valueSourceLeaf); !ok {
 		c.refuse(v.Place, "%s cannot be a value", v.Label())
 	}
 }
@@ -76,7 +76,7 @@ func aggregateOf(l leaf) (*aggregateLeaf, bool) {
 func (c *compiler) draftCountValue(d *draft, of *audience.Count) {
 	sum := &audience.Aggregate{Kind: audience.Sum, Within: of.Within, Since: of.Since}
 	d.leaf = &aggregateValue{aggregateLeaf: newAggregateLeaf(sum, nil), counts: true}
-	d.looks = looksFor("total count", &of.Match, of.Since)
+	d.eventKey = eventKeyOf("total count", &of.Match, of.Since)
 	c.draftFeeds(d, &of.Match, of.Since)
 }
 
@@ -89,7 +89,7 @@ func (c *compiler) draftAggregateValue(d *draft, of *audience.Aggregate, keep in
 	l := &aggregateValue{aggregateLeaf: d.leaf.(*aggregateLeaf), recent: keep > 0}
 	switch {
 	case l.recent:
-		l.keep, d.width, d.looks = keep, 1, "recent "+d.looks
+		l.keep, d.width, d.eventKey = keep, 1, "recent "+d.eventKey
 	case l.kind == audience.Distinct:
 		l.keep, l.exact = audience.OccurrencesMax, false
 	}
@@ -99,7 +99,7 @@ func (c *compiler) draftAggregateValue(d *draft, of *audience.Aggregate, keep in
 func (l *aggregateValue) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
 	floor := l.floor(e)
 	if as&since != 0 {
-		e.state.clearLoss(c, max(floor, e.place.at))
+		e.state.clearLoss(c, max(floor, e.position.at))
 	} else {
 		e.state.clearLoss(c, floor)
 	}
@@ -116,12 +116,12 @@ func (l *aggregateValue) feed(e *Evaluator, c condIndex, as marks) (touched bool
 			return false
 		}
 	}
-	i, at, ok := e.room(c, floor)
+	i, at, ok := e.findSlot(c, floor)
 	if !ok {
 		return true // room may have dropped occurrences
 	}
 	if l.counts {
-		e.put(i, at, newOccurrence(&e.place, math.Float64bits(1)))
+		e.put(i, at, newOccurrence(&e.position, math.Float64bits(1)))
 	} else {
 		l.insertRecent(e, c, i, v)
 	}
@@ -132,7 +132,7 @@ func (l *aggregateValue) feed(e *Evaluator, c condIndex, as marks) (touched bool
 // insertRecent remembers the members of an event's value, the first as the newest.
 func (l *aggregateValue) insertRecent(e *Evaluator, c condIndex, i int, v *value) {
 	insert := func(member *value) {
-		l.join(e, c, i, newOccurrence(&e.place, member.distinctID()), []any{clonePlain(member.plain())})
+		l.join(e, c, i, newOccurrence(&e.position, member.distinctID()), []any{clonePlain(member.plain())})
 	}
 	if v.kind != listValue {
 		insert(v)
@@ -187,7 +187,7 @@ func (l *aggregateValue) limitBytes(e *Evaluator, c condIndex, i int) {
 	keepsFirst := l.total && l.kind == audience.First
 	if keepsFirst {
 		first := values[from]
-		size -= e.memoized(&l.total, []any{first}, func() yielded { return yielded{value: plainSize(first), next: membership.Never} }).value.(int)
+		size -= e.memoized(&l.total, []any{first}, func() valueResult { return valueResult{value: plainSize(first), next: membership.Never} }).value.(int)
 		from++
 	}
 	end := from
@@ -195,14 +195,14 @@ func (l *aggregateValue) limitBytes(e *Evaluator, c condIndex, i int) {
 		size -= plainSize(values[end])
 	}
 	e.drop(i, from, end)
-	e.state.records[i].lost = e.state.records[i].lost || end > from && !keepsFirst
+	e.state.records[i].truncated = e.state.records[i].truncated || end > from && !keepsFirst
 }
 
-func (l *aggregateValue) yield(e *Evaluator, c condIndex) yielded {
+func (l *aggregateValue) yield(e *Evaluator, c condIndex) valueResult {
 	live := l.live(e, c)
 	n := len(live.refs)
-	y := yielded{next: l.slides(e, live.refs)}
-	if i, ok := e.state.search(c); ok && e.state.records[i].lost {
+	y := valueResult{next: l.slides(e, live.refs)}
+	if i, ok := e.state.search(c); ok && e.state.records[i].truncated {
 		refs := e.state.referencesOf(i)
 		y.inexact = n == len(refs)-sinces(refs) && (!l.recent || n < l.keep)
 	}
@@ -224,7 +224,7 @@ func (l *aggregateValue) selected(e *Evaluator, v value) any {
 	if l.compare.rowTest() == nil {
 		return v.plain()
 	}
-	return e.memoized(l, []any{v.plain()}, func() yielded { return l.compare.yield(v) }).value
+	return e.memoized(l, []any{v.plain()}, func() valueResult { return l.compare.yield(v) }).value
 }
 
 // slides returns when the oldest of the occurrences that count leaves the window.
@@ -235,30 +235,32 @@ func (w *window) slides(e *Evaluator, refs []reference) int64 {
 	return e.state.moments[refs[0].moment()].at + w.last
 }
 
-func (l *traitLeaf) yield(e *Evaluator, c condIndex) yielded {
+func (l *traitLeaf) yield(e *Evaluator, c condIndex) valueResult {
 	traits := e.state.Traits
-	if e.computing.serverTraits {
+	if e.valueScratch.serverTraits {
 		traits = traits.carried(e.set.conds[c].trustedOnly)
 	}
-	compute := func() yielded { return e.timedRows(c, l.compare, place{}, func() value { return l.value(traits) }) }
-	if len(l.rest)+len(l.compare) == 0 || e.computing.serverTraits {
+	compute := func() valueResult {
+		return e.timedRows(c, l.compare, position{}, func() value { return l.value(traits) })
+	}
+	if len(l.rest)+len(l.compare) == 0 || e.valueScratch.serverTraits {
 		return compute()
 	}
 	flat, nested := l.roots(traits)
 	return e.memoized(l, e.withZones([]any{flat, nested}, l.compare), compute)
 }
 
-func (l *contextLeaf) yield(e *Evaluator, c condIndex) yielded {
+func (l *contextLeaf) yield(e *Evaluator, c condIndex) valueResult {
 	v := e.state.contextValue(l.at)
-	return e.memoized(l, e.withZones([]any{v.plain()}, l.compare), func() yielded {
+	return e.memoized(l, e.withZones([]any{v.plain()}, l.compare), func() valueResult {
 		return e.timedRows(c, l.compare, e.state.latest, func() value { return v })
 	})
 }
 
 // yield gives durations in seconds, which is how the language reads a bare number.
-func (l *sessionLeaf) yield(e *Evaluator, _ condIndex) yielded {
-	y := yielded{next: membership.Never}
-	open := e.openVisit()
+func (l *sessionLeaf) yield(e *Evaluator, _ condIndex) valueResult {
+	y := valueResult{next: membership.Never}
+	open := e.openSession()
 	if open == nil {
 		return y
 	}

@@ -134,9 +134,9 @@ func meanExact(partials []float64, n int) float64 {
 	return mean
 }
 
-// asWritten rounds what is not whole to 15 significant digits. Three times 33.30 and
+// roundDecimal rounds what is not whole to 15 significant digits. Three times 33.30 and
 // 0.10 are 100 to whoever has written them, and to doubles a little less.
-func asWritten(x float64) float64 {
+func roundDecimal(x float64) float64 {
 	if x == math.Trunc(x) {
 		return x
 	}

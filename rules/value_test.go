@@ -298,7 +298,7 @@ func TestUnread(t *testing.T) {
 		{`"09/09/2001"`, audience.OpBefore, "2001-09-09", true}, {`"2001-09-09"`, audience.OpBefore, "2001-09-09", false}, {`true`, audience.OpWithinLast, audience.Millis(1), true}, {`5`, audience.OpExists, false, false},
 	} {
 		v := jsonValue(tc.value)
-		if got := compareWith(t, false, audience.Operator{Op: tc.op, Operand: tc.operand}).unread(&v); got != tc.want {
+		if got := compareWith(t, false, audience.Operator{Op: tc.op, Operand: tc.operand}).uncomparable(&v); got != tc.want {
 			t.Errorf("%s %s %#v: got %v, want %v", tc.value, tc.op, tc.operand, got, tc.want)
 		}
 	}
@@ -419,7 +419,7 @@ func TestTraitsMerge(t *testing.T) {
 		{13, nil, map[string]any{"a": map[string]any{"x": 3.0}}},
 	}
 	for i, step := range steps {
-		next, rejection := ts.merge(step.update, place{at: step.at, logged: 20, seq: uint64(i)}, setBy{})
+		next, rejection := ts.merge(step.update, position{at: step.at, ingested: 20, seq: uint64(i)}, setBy{})
 		if rejection != nil {
 			t.Fatal(rejection)
 		}
@@ -427,7 +427,7 @@ func TestTraitsMerge(t *testing.T) {
 			t.Errorf("step %d: got %v, want %v", i, ts.Map(), step.want)
 		}
 	}
-	if _, rejection := ts.merge(map[string]any{"big": strings.Repeat("x", TraitsMax)}, place{at: 20, logged: 20}, setBy{}); rejection == nil || rejection.Reason != membership.ReasonTooLarge {
+	if _, rejection := ts.merge(map[string]any{"big": strings.Repeat("x", TraitsMax)}, position{at: 20, ingested: 20}, setBy{}); rejection == nil || rejection.Reason != membership.ReasonTooLarge {
 		t.Errorf("got %v, want %s", rejection, membership.ReasonTooLarge)
 	}
 }
@@ -436,7 +436,7 @@ func TestTraitsMerge(t *testing.T) {
 // first, what stands later in the list counts.
 func TestTraitsJoin(t *testing.T) {
 	told := func(value string, part uint16, seq uint64) Traits {
-		ts, rejection := Traits(nil).merge(map[string]any{"plan": value}, place{at: 10, logged: 10, seq: seq, part: part}, setBy{})
+		ts, rejection := Traits(nil).merge(map[string]any{"plan": value}, position{at: 10, ingested: 10, seq: seq, part: part}, setBy{})
 		if rejection != nil {
 			t.Fatal(rejection)
 		}

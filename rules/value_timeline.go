@@ -80,7 +80,7 @@ type timeline struct {
 	// The value, and what it and its time zones were read from.
 	input  value
 	traits Traits
-	event  place
+	event  position
 }
 
 // anniversaryHorizon divides time into the stretches for which anniversaries are computed.
@@ -116,7 +116,7 @@ func (t *timeline) compare(c comparison, v *value) flips {
 		return t.matched.flips(test.count.holds)
 	}
 	for i := range c {
-		if c[i].reach != ofMember && !c[i:i+1].holds(v, t.from) { // none of these is timed
+		if c[i].scope != ofMember && !c[i:i+1].holds(v, t.from) { // none of these is timed
 			return flips{}
 		}
 	}
@@ -168,14 +168,14 @@ func (t *timeline) truth(now int64) (holds bool, next int64) {
 	return holds, membership.Never
 }
 
-func (t *timeline) current(e *Evaluator, event place) bool {
+func (t *timeline) current(e *Evaluator, event position) bool {
 	now := e.state.Traits // never changed in place
 	return t.from <= e.now && e.now < t.until && t.event == event && len(t.traits) == len(now) && (len(now) == 0 || &t.traits[0] == &now[0])
 }
 
 // timedTruth decides a comparison that time alone can change. read returns the value, which
 // is part of the traits or, unless event is zero, of that event.
-func (e *Evaluator) timedTruth(c condIndex, compare comparison, event place, read func() value) (holds bool, next int64) {
+func (e *Evaluator) timedTruth(c condIndex, compare comparison, event position, read func() value) (holds bool, next int64) {
 	st := e.state
 	if t, ok := st.summaries[c].(*timeline); ok {
 		if t.current(e, event) {
@@ -241,15 +241,15 @@ type rowTimelines struct {
 
 // timedRows is [comparison.yield] for a comparison that may be timed. Its arguments are those
 // of [Evaluator.timedTruth].
-func (e *Evaluator) timedRows(c condIndex, compare comparison, event place, read func() value) yielded {
+func (e *Evaluator) timedRows(c condIndex, compare comparison, event position, read func() value) valueResult {
 	if !compare.timed() {
 		return compare.yield(read())
 	}
 	t, ok := e.state.summaries[c].(*rowTimelines)
-	if !ok || !t.current(e, event) || t.serverTraits != e.computing.serverTraits {
+	if !ok || !t.current(e, event) || t.serverTraits != e.valueScratch.serverTraits {
 		delete(e.state.summaries, c)
 		v, zoned := read(), compare.inUserZone(e)
-		t = &rowTimelines{timeline: newTimeline(zoned, e.now), serverTraits: e.computing.serverTraits}
+		t = &rowTimelines{timeline: newTimeline(zoned, e.now), serverTraits: e.valueScratch.serverTraits}
 		t.traits, t.event = e.state.Traits, event
 		for row := range v.rows {
 			t.rows, t.matches = append(t.rows, row), append(t.matches, t.row(zoned.rowTest(), row))
@@ -258,7 +258,7 @@ func (e *Evaluator) timedRows(c condIndex, compare comparison, event place, read
 			e.state.cache(c, t)
 		}
 	}
-	y := yielded{next: membership.Never}
+	y := valueResult{next: membership.Never}
 	var rows []any
 	for i := range t.rows {
 		t.flips = t.matches[i]
@@ -274,7 +274,7 @@ func (e *Evaluator) timedRows(c condIndex, compare comparison, event place, read
 }
 
 // observeTimed is [comparison.observe] that takes the number of rows from a cached timeline.
-func (e *Evaluator) observeTimed(c condIndex, compare comparison, event place, v value) observation {
+func (e *Evaluator) observeTimed(c condIndex, compare comparison, event position, v value) observation {
 	if t, ok := e.state.summaries[c].(*timeline); ok && compare.rowTest() != nil && t.current(e, event) {
 		return observation{value: t.matched.at(e.now)}
 	}

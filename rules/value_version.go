@@ -20,7 +20,7 @@ type versionTest struct {
 func prepareVersion(o *audience.Operator) (predicate, error) {
 	p := predicate{op: opVersion, version: &versionTest{op: o.Op}}
 	if o.Op == audience.OpNeq || o.Op == audience.OpNotIn || o.Operand == false {
-		p.reach = ofNone
+		p.scope = ofNone
 	}
 	if o.Op == audience.OpExists {
 		return p, nil

@@ -178,7 +178,7 @@ func (s *Service) store(ctx context.Context, actor Actor, plan *Plan) error {
 	plan.Definitions = made
 	begun := !made.Empty()
 	for _, w := range plan.writes {
-		_, err := s.swap(ctx, resourceRecords(w.item.Kind), w.item.Name, w.next, w.revision)
+		_, err := s.conn.Records(resourceRecords(w.item.Kind)).SwapJSON(ctx, w.item.Name, w.next, w.revision)
 		if errors.Is(err, bus.ErrRecordChanged) && s.alreadyStored(ctx, w.next) {
 			plan.Resources[slices.Index(plan.Resources, w.item)].Change = Unchanged
 			continue
@@ -226,7 +226,7 @@ func (s *Service) dateResources(ctx context.Context, actor Actor, plan *Plan) (e
 // start together with the same files.
 func (s *Service) alreadyStored(ctx context.Context, want *storedResource) bool {
 	var have storedResource
-	_, err := s.load(ctx, resourceRecords(want.Kind), want.Name, &have)
+	_, err := s.conn.Records(resourceRecords(want.Kind)).GetJSON(ctx, want.Name, &have)
 	return err == nil && have.Deleted == want.Deleted && (want.Deleted || bytes.Equal(have.Spec, want.Spec))
 }
 

@@ -3,7 +3,6 @@ package control
 import (
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
@@ -99,7 +98,7 @@ func (s *Service) Audited(ctx context.Context, actor Actor, entry *Entry, change
 	}
 	finish, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
 	defer cancel()
-	if _, err := s.swap(finish, auditKind, auditSlot(record.ID), record, revision); err != nil {
+	if _, err := s.conn.Records(auditKind).SwapJSON(finish, auditSlot(record.ID), record, revision); err != nil {
 		s.log.Warn("the audit record stays unconfirmed", "id", record.ID, "err", err)
 	}
 	if errors.Is(err, ErrUnchanged) {
@@ -168,41 +167,20 @@ func (s *Service) appendAudit(ctx context.Context, actor Actor, entry *Entry, un
 		ID: id, Time: head.Time.UTC().Truncate(time.Millisecond), Actor: actor, Entry: entry.bounded(), Unconfirmed: unconfirmed,
 	}}
 	// An interruption here would leave a record of a change that never began.
-	revision, err := s.swap(context.WithoutCancel(ctx), auditKind, auditSlot(id), record, oldest.Revision)
+	revision, err := records.SwapJSON(context.WithoutCancel(ctx), auditSlot(id), record, oldest.Revision)
 	return record, revision, err
 }
 
 func (s *Service) nextAuditID(ctx context.Context) (uint64, error) {
 	for { // each lost race is another writer's progress
 		var counter auditCounter
-		revision, err := s.load(ctx, auditKind, auditHead, &counter)
+		head, err := s.conn.Records(auditKind).GetJSON(ctx, auditHead, &counter)
 		if err != nil {
 			return 0, err
 		}
 		next := auditCounter{ID: counter.ID + 1, Writer: rand.Text()}
-		if _, err = s.swap(ctx, auditKind, auditHead, next, revision); !errors.Is(err, bus.ErrRecordChanged) {
+		if _, err = s.conn.Records(auditKind).SwapJSON(ctx, auditHead, next, head.Revision); !errors.Is(err, bus.ErrRecordChanged) {
 			return next.ID, err
 		}
 	}
-}
-
-// load decodes a record into v, which it leaves alone if there is none, and returns the
-// revision to give to swap.
-func (s *Service) load(ctx context.Context, kind, key string, v any) (uint64, error) {
-	record, err := s.conn.Records(kind).Get(ctx, key)
-	if err == nil && record.Data != nil {
-		err = json.Unmarshal(record.Data, v)
-	}
-	if err != nil {
-		return 0, fmt.Errorf("read %s.%s: %w", kind, key, err)
-	}
-	return record.Revision, nil
-}
-
-func (s *Service) swap(ctx context.Context, kind, key string, v any, revision uint64) (uint64, error) {
-	data, err := json.Marshal(v)
-	if err != nil {
-		return 0, fmt.Errorf("encode %s.%s: %w", kind, key, err)
-	}
-	return s.conn.Records(kind).Swap(ctx, key, data, revision)
 }

@@ -46,7 +46,7 @@ func (s *Service) Audit(ctx context.Context, q *AuditQuery) (*AuditPage, error) 
 		return nil, err
 	}
 	var head auditCounter
-	if _, err := s.load(ctx, auditKind, auditHead, &head); err != nil {
+	if _, err := s.conn.Records(auditKind).GetJSON(ctx, auditHead, &head); err != nil {
 		return nil, err
 	}
 	next, expired := head.ID, head.ID-min(head.ID, AuditMax)
@@ -83,7 +83,7 @@ func (s *Service) readAudit(ctx context.Context, newest, n uint64) ([]storedAudi
 	batch, errs := make([]storedAudit, n), make([]error, n)
 	var reading sync.WaitGroup
 	for i := range n {
-		reading.Go(func() { _, errs[i] = s.load(ctx, auditKind, auditSlot(newest-i), &batch[i]) })
+		reading.Go(func() { _, errs[i] = s.conn.Records(auditKind).GetJSON(ctx, auditSlot(newest-i), &batch[i]) })
 	}
 	reading.Wait()
 	return batch, cmp.Or(errs...)

@@ -136,10 +136,11 @@ func (s *Service) planWrite(ctx context.Context, r *Request, plan *Plan, ref Ref
 	var old storedResource
 	var revision, version uint64
 	if validName(ref.Name) {
-		var err error
-		if revision, err = s.load(ctx, resourceRecords(ref.Kind), ref.Name, &old); err != nil {
+		record, err := s.conn.Records(resourceRecords(ref.Kind)).GetJSON(ctx, ref.Name, &old)
+		if err != nil {
 			return err
 		}
+		revision = record.Revision
 	}
 	if old.exists() {
 		version = old.Version

@@ -48,7 +48,7 @@ func resourceRecords(kind string) string { return "resource-" + kind }
 func (s *Service) Resource(ctx context.Context, kind, name string) (*Resource, error) {
 	var stored storedResource
 	if validName(kind) && validName(name) {
-		if _, err := s.load(ctx, resourceRecords(kind), name, &stored); err != nil {
+		if _, err := s.conn.Records(resourceRecords(kind)).GetJSON(ctx, name, &stored); err != nil {
 			return nil, err
 		}
 	}

@@ -2,7 +2,6 @@ package destination
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -202,8 +201,7 @@ func (l *outcomeLog) reserve(ctx context.Context, entries []logEntry) (*outcomeI
 	if !index.extend(last, entries) {
 		return index, nil
 	}
-	data, _ := json.Marshal(index) // it has no value that can fail
-	_, err = l.indexes.Swap(ctx, l.name, data, revision)
+	_, err = l.indexes.SwapJSON(ctx, l.name, index, revision)
 	return index, err
 }
 
@@ -218,12 +216,9 @@ func (l *outcomeLog) addToPage(ctx context.Context, index *outcomeIndex, i int, 
 
 func (l *outcomeLog) readIndex(ctx context.Context) (*outcomeIndex, uint64, error) {
 	index := new(outcomeIndex)
-	r, err := l.indexes.Get(ctx, l.name)
-	if err == nil && r.Data != nil {
-		err = json.Unmarshal(r.Data, index)
-	}
+	r, err := l.indexes.GetJSON(ctx, l.name, index)
 	if err != nil {
-		return nil, 0, fmt.Errorf("read the index of delivery outcomes: %w", err)
+		return nil, 0, fmt.Errorf("the index of delivery outcomes: %w", err)
 	}
 	return index, r.Revision, nil
 }

@@ -34,10 +34,7 @@ type switchState struct {
 // loadSwitch sets what an operator or a restore has decided about a destination.
 func (s *Service) loadSwitch(ctx context.Context, d *stored, version uint64, last bus.LastRestore) error {
 	var state switchState
-	record, err := s.conn.Records(switchRecords).Get(ctx, d.Destination.Name)
-	if err == nil && record.Data != nil {
-		err = json.Unmarshal(record.Data, &state)
-	}
+	record, err := s.conn.Records(switchRecords).GetJSON(ctx, d.Destination.Name, &state)
 	if err != nil {
 		return fmt.Errorf("read whether %s is paused: %w", d.Destination.Name, err)
 	}

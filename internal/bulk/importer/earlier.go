@@ -55,12 +55,9 @@ type comparison struct {
 }
 
 func readSummaries(ctx context.Context, conn *bus.Conn) (all []summary, revision uint64, err error) {
-	record, err := conn.Records(recordKind).Get(ctx, summariesKey)
-	if err == nil && record.Data != nil {
-		err = json.Unmarshal(record.Data, &all)
-	}
+	record, err := conn.Records(recordKind).GetJSON(ctx, summariesKey, &all)
 	if err != nil {
-		return nil, 0, fmt.Errorf("read the record of earlier imports: %w", err)
+		return nil, 0, fmt.Errorf("the record of earlier imports: %w", err)
 	}
 	return all, record.Revision, nil
 }
@@ -206,11 +203,8 @@ func (b *Batch) recordSummaries(ctx context.Context, conn *bus.Conn, finished bo
 		if err != nil {
 			return err
 		}
-		data, err := json.Marshal(b.addSummaries(all, finished))
-		if err != nil {
-			return err
-		}
-		if _, err := conn.Records(recordKind).Swap(ctx, summariesKey, data, revision); !errors.Is(err, bus.ErrRecordChanged) {
+		_, err = conn.Records(recordKind).SwapJSON(ctx, summariesKey, b.addSummaries(all, finished), revision)
+		if !errors.Is(err, bus.ErrRecordChanged) {
 			return err
 		}
 	}

@@ -54,9 +54,11 @@ func Load(ctx context.Context, conn *bus.Conn) (*History, error) {
 		return nil, err
 	}
 	h := &History{log: log}
-	if h.stored, err = read(ctx, conn, conditionsKey, &h.record); err != nil {
+	record, err := conn.Records(recordKind).GetJSON(ctx, conditionsKey, &h.record)
+	if err != nil {
 		return nil, err
 	}
+	h.stored = record.Revision
 	newest, err := conn.Definitions().Newest(ctx)
 	if err != nil {
 		return nil, err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/usher-audiences/usher/bus"
@@ -55,13 +54,13 @@ func NoteRetention(ctx context.Context, conn *bus.Conn, keep time.Duration) erro
 
 func readLog(ctx context.Context, conn *bus.Conn) (*logRecord, uint64, error) {
 	log := &logRecord{}
-	revision, err := read(ctx, conn, logKey, log)
+	record, err := conn.Records(recordKind).GetJSON(ctx, logKey, log)
 	if err != nil || log.Started != 0 {
-		return log, revision, err
+		return log, record.Revision, err
 	}
 	started, err := conn.Installed(ctx)
 	log.Started = started.UnixMilli()
-	return log, revision, err
+	return log, record.Revision, err
 }
 
 // begins returns the start of the log that a backfill at an instant could rely on. Before
@@ -78,17 +77,6 @@ func (l *logRecord) begins(at int64) int64 {
 		keep = r.Keep
 	}
 	return max(begins, at-keep)
-}
-
-func read(ctx context.Context, conn *bus.Conn, key string, into any) (revision uint64, err error) {
-	record, err := conn.Records(recordKind).Get(ctx, key)
-	if err == nil && record.Data != nil {
-		err = json.Unmarshal(record.Data, into)
-	}
-	if err != nil {
-		return 0, fmt.Errorf("read the history record %q: %w", key, err)
-	}
-	return record.Revision, nil
 }
 
 // recordMax leaves room for headers within the smallest supported NATS message.

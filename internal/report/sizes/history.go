@@ -22,10 +22,10 @@ type History struct {
 func Read(ctx context.Context, conn *bus.Conn, key membership.AudienceKey, days int, now time.Time) (*History, error) {
 	// The head comes first: an hour that is archived in between is then in both, not in neither.
 	h, a := head{Since: now.UnixMilli()}, archive{}
-	if _, _, err := load(ctx, conn.Records(headKind), headKey, &h); err != nil {
+	if _, err := conn.Records(headKind).GetJSON(ctx, headKey, &h); err != nil {
 		return nil, err
 	}
-	if _, _, err := load(ctx, conn.Records(archiveKind), string(key), &a); err != nil {
+	if _, err := conn.Records(archiveKind).GetJSON(ctx, string(key), &a); err != nil {
 		return nil, err
 	}
 	t := h.Audiences[key]
@@ -68,7 +68,7 @@ func (a *archive) history(since, now, length int64) *History {
 // unless the audience is deleted.
 func Totals(ctx context.Context, conn *bus.Conn) (map[membership.AudienceKey]Moves, error) {
 	var h head
-	_, _, err := load(ctx, conn.Records(headKind), headKey, &h)
+	_, err := conn.Records(headKind).GetJSON(ctx, headKey, &h)
 	totals := make(map[membership.AudienceKey]Moves, len(h.Audiences))
 	for key, t := range h.Audiences {
 		totals[key] = t.total

@@ -9,12 +9,9 @@
 package sizes
 
 import (
-	"context"
 	"encoding/json"
-	"fmt"
 	"slices"
 
-	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -136,15 +133,3 @@ func (a *archive) compact(now int64) {
 }
 
 func floor(at, step int64) int64 { return at - at%step }
-
-// load decodes a record into v, which it leaves alone if there is none, and returns its revision.
-func load(ctx context.Context, records *bus.Records, key string, v any) (revision uint64, found bool, err error) {
-	r, err := records.Get(ctx, key)
-	if err != nil || r.Data == nil {
-		return r.Revision, false, err
-	}
-	if err := json.Unmarshal(r.Data, v); err != nil {
-		return 0, false, fmt.Errorf("read the size record %q: %w", key, err)
-	}
-	return r.Revision, true, nil
-}

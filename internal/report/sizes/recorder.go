@@ -97,7 +97,7 @@ func (r *Recorder) step(ctx context.Context) (size int, more bool, err error) {
 	records := r.conn.Records(headKind)
 	first := floor(r.Started.UnixMilli(), hour)
 	h := &head{Since: first, Time: first, Hour: first, Audiences: map[membership.AudienceKey]*tally{}}
-	revision, found, err := load(ctx, records, headKey, h)
+	stored, err := records.GetJSON(ctx, headKey, h)
 	if err != nil {
 		return 0, false, err
 	}
@@ -114,8 +114,8 @@ func (r *Recorder) step(ctx context.Context) (size int, more bool, err error) {
 		return len(before), false, err
 	}
 	after, err := json.Marshal(h)
-	if err == nil && (!found || !bytes.Equal(before, after)) {
-		_, err = records.Swap(ctx, headKey, after, revision)
+	if err == nil && (stored.Data == nil || !bytes.Equal(before, after)) {
+		_, err = records.Swap(ctx, headKey, after, stored.Revision)
 	}
 	return len(after), more && err == nil, err
 }
@@ -237,16 +237,12 @@ func (r *Recorder) archive(ctx context.Context, h *head) error {
 			continue
 		}
 		var a archive
-		revision, _, err := load(ctx, records, string(key), &a)
+		stored, err := records.GetJSON(ctx, string(key), &a)
 		if err != nil {
 			return err
 		}
 		if a.add(Point{h.Hour, t.size, t.hour}) {
-			data, err := json.Marshal(a)
-			if err != nil {
-				return err
-			}
-			if _, err := records.Swap(ctx, string(key), data, revision); err != nil {
+			if _, err := records.SwapJSON(ctx, string(key), a, stored.Revision); err != nil {
 				return err
 			}
 		}

@@ -101,11 +101,7 @@ func (s *Service) edit(ctx context.Context, sync *stored, change func(*record) e
 		if err := change(r); err != nil {
 			return nil, err
 		}
-		data, err := json.Marshal(r)
-		if err == nil {
-			_, err = records.Swap(ctx, sync.Name, data, current.Revision)
-		}
-		if !errors.Is(err, bus.ErrRecordChanged) {
+		if _, err = records.SwapJSON(ctx, sync.Name, r, current.Revision); !errors.Is(err, bus.ErrRecordChanged) {
 			return r, err
 		}
 	}

@@ -140,7 +140,7 @@ func (c *Config) checkExposure() error {
 // Server is a running server.
 type Server struct {
 	server *server.Server
-	lock   *lock
+	lock   *os.File
 	node   Credentials
 	broken <-chan string
 	unread []string
@@ -187,7 +187,7 @@ func Start(cfg Config) (*Server, error) {
 		s, err = start(&cfg, opts, broken)
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("embedded server in %s: %w", cfg.Data, err), lock.release())
+		return nil, errors.Join(fmt.Errorf("embedded server in %s: %w", cfg.Data, err), lock.Close())
 	}
 	node := Credentials{cfg.User, cfg.Password, cfg.Token}
 	if r, ok := opts.CustomClientAuthentication.(*roles); ok {
@@ -247,7 +247,7 @@ func (s *Server) InProcess() nats.InProcessConnProvider { return s.server }
 func (s *Server) Shutdown() error {
 	s.server.Shutdown()
 	s.server.WaitForShutdown()
-	return s.lock.release()
+	return s.lock.Close()
 }
 
 // consumersMax replaces the server's default of 1,000 consumers per stream, which destinations

@@ -8,6 +8,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/usher-audiences/usher/bus/embedded"
+	"github.com/usher-audiences/usher/internal/wire/filelock"
 )
 
 const (
@@ -32,7 +35,7 @@ func lockSource(dir string) (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := lock(f); err != nil {
+	if err := filelock.Lock(f, embedded.ErrInUse); err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w", dir, err), f.Close())
 	}
 	return f, nil
@@ -66,7 +69,7 @@ func openTarget(dir, source string) (*target, error) {
 	if t.marker, err = os.OpenFile(filepath.Join(dir, markerFile), os.O_RDWR|os.O_CREATE, 0o600); err != nil {
 		return nil, err
 	}
-	if err = lock(t.marker); err == nil {
+	if err = filelock.Lock(t.marker, embedded.ErrInUse); err == nil {
 		err = os.RemoveAll(t.staging())
 	}
 	if err != nil {

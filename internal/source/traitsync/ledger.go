@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 
 	"github.com/cespare/xxhash/v2"
+
+	"github.com/usher-audiences/usher/internal/wire/filelock"
 )
 
 // hash stands for all that a person was sent. Two are never one of anybody's.
@@ -49,7 +51,7 @@ func openLedger(dir string) (*ledger, error) {
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return nil, err
 	}
-	lock, err := takeLock(filepath.Join(dir, lockFile))
+	lock, err := filelock.Open(filepath.Join(dir, lockFile), ErrInUse)
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,5 @@
+//go:build !unix
+
+package migrate
+
+func syncDirectory(string) error { return nil }

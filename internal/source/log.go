@@ -4,10 +4,13 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"sync/atomic"
+
+	"github.com/usher-audiences/usher/internal/source/extsort"
 )
 
 // Log is recorded events as JSON Lines, read from a file source of any format.
@@ -81,8 +84,8 @@ func (c countingReader) Read(p []byte) (int, error) {
 
 func (l *Log) write(ctx context.Context, t Table, order LogOrder, to io.Writer) error {
 	out := bufio.NewWriterSize(to, sampleSize)
-	sorted := &lineSorter{time: order.Time, memory: sortMemory}
-	defer sorted.discard()
+	sorted := &lineSorter{Sorter: extsort.New("", extsort.Memory), time: order.Time}
+	defer sorted.Close()
 	growable := false // JSON Lines may grow while it is read
 	err := t.eachFile(ctx, func(in *input) error {
 		in.bytes = countingReader{in.bytes, &l.Consumed}
@@ -192,4 +195,35 @@ func copyLines(ctx context.Context, from io.Reader, each func([]byte) error, idl
 		}
 	}
 	return context.Cause(ctx)
+}
+
+// lineSorter sorts lines by time, stably. A line without a time takes that of the line before it.
+type lineSorter struct {
+	*extsort.Sorter
+	time func(line []byte) (int64, bool)
+	last int64
+}
+
+func (s *lineSorter) add(line []byte) error {
+	if at, ok := s.time(line); ok {
+		s.last = at
+	}
+	var key [8]byte
+	binary.BigEndian.PutUint64(key[:], uint64(s.last)^1<<63) // the flipped sign bit puts negative times first
+	return s.Add(key[:], line)
+}
+
+// each calls emit with every line, in order.
+func (s *lineSorter) each(emit func([]byte) error) error {
+	lines, err := s.Sorted()
+	for err == nil {
+		var line []byte
+		if _, line, err = lines.Next(); errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err == nil {
+			err = emit(line)
+		}
+	}
+	return err
 }

@@ -20,6 +20,8 @@ import (
 	"github.com/parquet-go/parquet-go/compress"
 	"github.com/parquet-go/parquet-go/deprecated"
 	"github.com/parquet-go/parquet-go/encoding/thrift"
+
+	"github.com/usher-audiences/usher/internal/source/extsort"
 )
 
 // TestCSVRoundTrip reads back whatever encoding/csv writes.
@@ -128,11 +130,11 @@ func leadingNumber(line []byte) (int64, bool) {
 func TestSortIsStable(t *testing.T) {
 	t.Parallel()
 	random := rand.New(rand.NewPCG(5, 6))
-	for _, memory := range []int{1, 500, sortMemory} {
-		s := &lineSorter{time: leadingNumber, memory: memory}
+	for _, memory := range []int{1, 500, extsort.Memory} {
+		s := &lineSorter{Sorter: extsort.New("", memory), time: leadingNumber}
 		var got, want []string
 		for i := range 200 {
-			want = append(want, fmt.Sprintf("%d %d", random.IntN(30), i))
+			want = append(want, fmt.Sprintf("%d %d", random.IntN(30)-10, i))
 			if err := s.add([]byte(want[i])); err != nil {
 				t.Fatal(err)
 			}
@@ -145,7 +147,7 @@ func TestSortIsStable(t *testing.T) {
 		if err := s.each(func(line []byte) error { got = append(got, string(line)); return nil }); err != nil {
 			t.Fatal(err)
 		}
-		s.discard()
+		s.Close()
 		wantRows(t, got, want)
 	}
 }

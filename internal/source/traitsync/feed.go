@@ -10,6 +10,7 @@ import (
 
 	"github.com/usher-audiences/usher"
 	table "github.com/usher-audiences/usher/internal/source"
+	"github.com/usher-audiences/usher/internal/source/extsort"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -113,8 +114,8 @@ func (f Feed) Run(ctx context.Context, to Publisher, options Options) (result Re
 		return result, err
 	}
 	defer func() { err = errors.Join(err, l.close()) }()
-	r := &reading{Feed: f, options: options, result: &result, rows: newSorter(f.Dir, sorterMemory)}
-	defer func() { _ = r.rows.close() }() // its files are of no use any more
+	r := &reading{Feed: f, options: options, result: &result, rows: extsort.New(f.Dir, extsort.Memory)}
+	defer r.rows.Close()
 	found, err := r.read(ctx)
 	if err != nil {
 		return result, err

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/usher-audiences/usher/internal/source/extsort"
 	"github.com/usher-audiences/usher/internal/wire/filelock"
 )
 
@@ -91,7 +92,7 @@ func (l *ledger) settle(changes []change) error {
 func (l *ledger) note(changes []change, as func(change) sent) error {
 	l.buffer = l.buffer[:0]
 	for _, c := range changes {
-		l.buffer = appendRecord(l.buffer, []byte(c.key), entry([]byte(c.key), as(c)))
+		l.buffer = extsort.AppendRecord(l.buffer, []byte(c.key), entry([]byte(c.key), as(c)))
 	}
 	_, err := l.journal.Write(l.buffer)
 	return err
@@ -107,7 +108,7 @@ func entry(key []byte, s sent) []byte {
 func readEntry(key, value []byte) (sent, error) {
 	end := len(value) - 8
 	if end < 8 || binary.BigEndian.Uint64(value[end:]) != xxhash.Sum64(key)^xxhash.Sum64(value[:end]) {
-		return sent{}, errRecord
+		return sent{}, extsort.ErrRecord
 	}
 	return sent{hash(binary.BigEndian.Uint64(value)), value[8:end]}, nil
 }
@@ -119,24 +120,24 @@ func (l *ledger) compact() error {
 	if err != nil || info.Size() == 0 {
 		return err
 	}
-	s := newSorter(l.dir, sorterMemory)
-	defer func() { _ = s.close() }() // its files are of no use any more
-	for r := readRecords(l.journal); ; {
-		err := r.next()
+	s := extsort.New(l.dir, extsort.Memory)
+	defer s.Close()
+	for r := extsort.NewReader(l.journal); ; {
+		err := r.Next()
 		if unreadable := new(os.PathError); errors.As(err, &unreadable) {
 			return err
 		}
 		if err == nil {
-			_, err = readEntry(r.key, r.value)
+			_, err = readEntry(r.Key, r.Value)
 		}
 		if err != nil {
 			break // the end, or a write that a crash cut short
 		}
-		if err := s.add(r.key, r.value); err != nil {
+		if err := s.Add(r.Key, r.Value); err != nil {
 			return err
 		}
 	}
-	news, err := s.sorted()
+	news, err := s.Sorted()
 	if err != nil {
 		return err
 	}
@@ -146,7 +147,7 @@ func (l *ledger) compact() error {
 	return l.journal.Truncate(0)
 }
 
-func (l *ledger) merge(news *merged) error {
+func (l *ledger) merge(news *extsort.Iterator) error {
 	old, err := l.sent()
 	if err != nil {
 		return err
@@ -157,12 +158,12 @@ func (l *ledger) merge(news *merged) error {
 		return err
 	}
 	defer next.discard()
-	key, value, err := news.next()
+	key, value, err := news.Next()
 	for err == nil {
 		last, s := bytes.Clone(key), sent{}
 		for err == nil && bytes.Equal(key, last) {
 			s, _ = readEntry(key, bytes.Clone(value)) // checked when it was sorted
-			key, value, err = news.next()
+			key, value, err = news.Next()
 		}
 		if err := old.upTo(last, next.add); err != nil {
 			return err
@@ -186,7 +187,7 @@ func (l *ledger) merge(news *merged) error {
 // entries reads the sorted file.
 type entries struct {
 	file *os.File
-	*records
+	*extsort.Reader
 	sent  sent // valid until advance
 	count uint64
 	done  bool
@@ -202,35 +203,35 @@ func (l *ledger) sent() (*entries, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &entries{file: file, records: readRecords(file)}
+	e := &entries{file: file, Reader: extsort.NewReader(file)}
 	e.advance()
 	return e, nil
 }
 
 // advance goes to the next entry. The last record has no key, and their number.
 func (e *entries) advance() {
-	if e.err = e.next(); e.err != nil {
+	if e.err = e.Next(); e.err != nil {
 		e.err = fmt.Errorf("%s: %w", e.file.Name(), e.err)
 		return
 	}
-	if e.sent, e.err = readEntry(e.key, e.value); e.err != nil {
+	if e.sent, e.err = readEntry(e.Key, e.Value); e.err != nil {
 		return
 	}
-	if len(e.key) > 0 {
+	if len(e.Key) > 0 {
 		e.count++
 		return
 	}
 	if e.done = true; uint64(e.sent.hash) != e.count {
-		e.err = fmt.Errorf("%s: %w: %d entries, not %d", e.file.Name(), errRecord, e.count, e.sent.hash)
+		e.err = fmt.Errorf("%s: %w: %d entries, not %d", e.file.Name(), extsort.ErrRecord, e.count, e.sent.hash)
 	}
 }
 
-func (e *entries) at(key []byte) bool { return !e.done && e.err == nil && bytes.Equal(e.key, key) }
+func (e *entries) at(key []byte) bool { return !e.done && e.err == nil && bytes.Equal(e.Key, key) }
 
 // upTo gives every entry before a key, and stops at the first that is not.
 func (e *entries) upTo(key []byte, each func([]byte, sent) error) error {
-	for !e.done && e.err == nil && bytes.Compare(e.key, key) < 0 {
-		if err := each(e.key, e.sent); err != nil {
+	for !e.done && e.err == nil && bytes.Compare(e.Key, key) < 0 {
+		if err := each(e.Key, e.sent); err != nil {
 			return err
 		}
 		e.advance()
@@ -240,7 +241,7 @@ func (e *entries) upTo(key []byte, each func([]byte, sent) error) error {
 
 func (e *entries) rest(each func([]byte, sent) error) error {
 	for !e.done && e.err == nil {
-		if err := each(e.key, e.sent); err != nil {
+		if err := each(e.Key, e.sent); err != nil {
 			return err
 		}
 		e.advance()
@@ -282,7 +283,7 @@ func (w *rewriting) add(key []byte, s sent) error {
 }
 
 func (w *rewriting) write(key []byte, s sent) error {
-	w.buffer = appendRecord(w.buffer[:0], key, entry(key, s))
+	w.buffer = extsort.AppendRecord(w.buffer[:0], key, entry(key, s))
 	_, err := w.out.Write(w.buffer)
 	return err
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/source/extsort"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -198,7 +199,7 @@ func encodeSent(s sent) []byte {
 
 func decodeSent(entry []byte) (sent, error) {
 	if len(entry) <= hashBytes {
-		return sent{}, fmt.Errorf("the sync's state has %w", errRecord)
+		return sent{}, fmt.Errorf("the sync's state has %w", extsort.ErrRecord)
 	}
 	return sent{hash(binary.BigEndian.Uint64(entry)), entry[hashBytes:]}, nil
 }

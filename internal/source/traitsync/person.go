@@ -11,6 +11,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/source/extsort"
 )
 
 // person is all rows of one key.
@@ -25,7 +26,7 @@ type person struct {
 
 // people groups sorted rows by key.
 type people struct {
-	rows  *merged
+	rows  *extsort.Iterator
 	skip  int // bytes before each key that only sort it
 	p     person
 	key   []byte // of the next person
@@ -35,7 +36,7 @@ type people struct {
 
 // sortedPeople returns the people from the first on.
 func (r *reading) sortedPeople() (*people, error) {
-	rows, err := r.rows.sorted()
+	rows, err := r.rows.Sorted()
 	if err != nil {
 		return nil, err
 	}
@@ -43,7 +44,7 @@ func (r *reading) sortedPeople() (*people, error) {
 	if r.pages != nil {
 		p.skip = pageBytes
 	}
-	p.key, p.value, p.err = rows.next()
+	p.key, p.value, p.err = rows.Next()
 	return p, nil
 }
 
@@ -61,7 +62,7 @@ func (ps *people) next() (*person, error) {
 	}
 	for ps.err == nil && bytes.Equal(ps.key[ps.skip:], p.key) {
 		p.add(ps.value)
-		ps.key, ps.value, ps.err = ps.rows.next()
+		ps.key, ps.value, ps.err = ps.rows.Next()
 	}
 	if ps.err != nil && !errors.Is(ps.err, io.EOF) {
 		return nil, ps.err

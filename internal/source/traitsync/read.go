@@ -12,6 +12,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	table "github.com/usher-audiences/usher/internal/source"
+	"github.com/usher-audiences/usher/internal/source/extsort"
 )
 
 // reading takes all rows of all tables into one sorter. The first byte of a value
@@ -20,7 +21,7 @@ type reading struct {
 	Feed
 	options Options
 	result  *Result
-	rows    *sorter
+	rows    *extsort.Sorter
 
 	// The rest is for stored syncs.
 	partial   bool     // only rows that changed recently are read
@@ -34,13 +35,13 @@ const pageBytes = 2
 // add sorts in a usable row.
 func (r *reading) add(mark []byte, row *table.Row) error {
 	if r.pages == nil {
-		return r.rows.add(row.Key, mark, row.Object)
+		return r.rows.Add(row.Key, mark, row.Object)
 	}
 	r.seeCursor(row.Cursor)
 	page := bus.SyncPageOf(row.Key)
 	r.pages[page] = true
 	r.sortKey = append(binary.BigEndian.AppendUint16(r.sortKey[:0], page), row.Key...)
-	return r.rows.add(r.sortKey, mark, row.Object)
+	return r.rows.Add(r.sortKey, mark, row.Object)
 }
 
 // tally counts the rows of one table.
@@ -119,8 +120,8 @@ func (r *reading) table(ctx context.Context, number byte, t table.Table) (names 
 		r.result.Rows++
 		r.options.Progress.Rows.Store(r.result.Rows)
 		err := row.Bad
-		if err == nil && len(row.Object) > recordMax {
-			err = fmt.Errorf("the row has %d bytes, at most %d", len(row.Object), recordMax)
+		if err == nil && len(row.Object) > extsort.RecordMax {
+			err = fmt.Errorf("the row has %d bytes, at most %d", len(row.Object), extsort.RecordMax)
 		}
 		if err != nil && !errors.Is(err, table.ErrNoKey) {
 			n.unreadable++

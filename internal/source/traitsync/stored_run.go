@@ -14,6 +14,7 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/source"
+	"github.com/usher-audiences/usher/internal/source/extsort"
 	"github.com/usher-audiences/usher/internal/source/syncs"
 )
 
@@ -116,7 +117,7 @@ func (r *storedRun) pass(ctx context.Context, from source.Position, out *syncs.R
 	if err != nil {
 		return err
 	}
-	defer func() { _ = in.rows.close() }() // its files are of no use any more
+	defer in.rows.Close()
 	found, err := in.read(ctx)
 	if err == nil && r.spec.Cursor != "" {
 		err = mark.check(r.spec, found.Usable[""] > 0)
@@ -143,7 +144,7 @@ func (r *storedRun) reading(ctx context.Context, from source.Position, mark *wat
 	if err != nil {
 		return nil, err
 	}
-	in := &reading{Feed: r.feed, result: result, rows: newSorter("", sorterMemory), partial: from.Kind != 0, pages: new(pageSet), seeCursor: mark.see}
+	in := &reading{Feed: r.feed, result: result, rows: extsort.New("", extsort.Memory), partial: from.Kind != 0, pages: new(pageSet), seeCursor: mark.see}
 	if r.spec.Cursor != "" {
 		in.People.Cursor = &source.Cursor{Column: r.spec.Cursor, From: from.String()}
 	}

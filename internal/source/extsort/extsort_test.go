@@ -1,4 +1,4 @@
-package traitsync
+package extsort
 
 import (
 	"errors"
@@ -11,18 +11,18 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestSorter compares with a stable sort in memory, over as many runs as it takes.
+// TestSorter compares with a stable sort in memory, with and without spilled runs.
 func TestSorter(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	rapid.Check(t, func(t *rapid.T) {
 		keys := rapid.SliceOf(rapid.StringMatching(`[a-c]{0,3}`)).Draw(t, "keys")
-		s := newSorter(dir, rapid.IntRange(1, 40).Draw(t, "memory"))
-		defer func() { _ = s.close() }()
+		s := New(dir, rapid.IntRange(1, 400).Draw(t, "memory"))
+		defer s.Close()
 		var want []string
 		for i, key := range keys {
 			value := fmt.Sprint(i)
-			if err := s.add([]byte(key), []byte("v"), []byte(value)); err != nil {
+			if err := s.Add([]byte(key), []byte("v"), []byte(value)); err != nil {
 				t.Fatal(err)
 			}
 			want = append(want, key+"=v"+value)
@@ -32,13 +32,13 @@ func TestSorter(t *testing.T) {
 			kb, _, _ := strings.Cut(b, "=")
 			return strings.Compare(ka, kb)
 		})
-		m, err := s.sorted()
+		m, err := s.Sorted()
 		if err != nil {
 			t.Fatal(err)
 		}
 		var got []string
 		for {
-			key, value, err := m.next()
+			key, value, err := m.Next()
 			if errors.Is(err, io.EOF) {
 				break
 			}

@@ -3,6 +3,8 @@ package destination
 import (
 	"math/rand/v2"
 	"time"
+
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 const (
@@ -25,11 +27,7 @@ const (
 // backoff returns the delay after failure n, from 1: it doubles from first to
 // longest, less up to a quarter of jitter.
 func backoff(first, longest time.Duration, n int) time.Duration {
-	d := first
-	for ; n > 1 && d < longest; n-- {
-		d *= 2
-	}
-	d = min(d, longest)
+	d := retry.Backoff(n-1, first, longest)
 	return d - rand.N(d/4+1)
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 const (
@@ -273,7 +274,7 @@ func (e *Engine) acknowledge(ctx context.Context, outcomes []outcome) error {
 		if err == nil {
 			e.deleteRemovals(ctx, outcomes)
 		}
-		if err == nil || e.nc.IsClosed() || !sleep(ctx, 250*time.Millisecond) {
+		if err == nil || e.nc.IsClosed() || retry.Sleep(ctx, 250*time.Millisecond) != nil {
 			return err
 		}
 	}
@@ -302,16 +303,4 @@ func (o *outcome) acknowledgement() []byte {
 		return []byte("+TERM " + o.failure)
 	}
 	return []byte("+ACK")
-}
-
-// sleep returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

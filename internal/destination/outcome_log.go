@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 // A stored destination's outcomes are kept by stream sequence, in a ring of pages in
@@ -131,7 +132,7 @@ func (l *outcomeLog) start(ctx context.Context) (stop func()) {
 			case <-l.added:
 			case <-running.Done():
 			}
-			if sleep(running, flushEvery) {
+			if retry.Sleep(running, flushEvery) == nil {
 				l.flush(running)
 			}
 		}

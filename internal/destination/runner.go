@@ -14,6 +14,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/catalog"
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 const (
@@ -138,7 +139,7 @@ func (s *Service) keep(ctx context.Context, d *stored) {
 			logged = err.Error()
 			s.log.Error("a destination cannot run on this node; retrying", "destination", d.Destination.Name, "err", err)
 		}
-		sleep(ctx, backoff(250*time.Millisecond, restartWaitMax, n))
+		_ = retry.Sleep(ctx, backoff(250*time.Millisecond, restartWaitMax, n)) // the loop checks ctx
 	}
 }
 

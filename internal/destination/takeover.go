@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 const (
@@ -85,7 +86,7 @@ func (s *subscription) poll(ctx context.Context) (idle bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	for s.inTransit(info) && sleep(call, 2*time.Millisecond) {
+	for s.inTransit(info) && retry.Sleep(call, 2*time.Millisecond) == nil {
 		continue
 	}
 	if ctx.Err() != nil {

@@ -105,7 +105,7 @@ func newAPIClient(base string, explain func(*response, *apiError)) *apiClient {
 // call sends a POST, or a GET if body is nil, and decodes the response unless into is nil.
 // Network errors and temporary refusals are retried with exponential backoff.
 func (c *apiClient) call(ctx context.Context, path string, body, into any) (*response, error) {
-	for attempt, backoff := 1, backoffMin; ; attempt, backoff = attempt+1, min(2*backoff, backoffMax) {
+	for attempt := 1; ; attempt++ {
 		r, err := c.send(ctx, path, body)
 		if err == nil && into != nil {
 			return r, r.decode(into)
@@ -118,7 +118,8 @@ func (c *apiClient) call(ctx context.Context, path string, body, into any) (*res
 		if attempt == attemptsMax {
 			return nil, fmt.Errorf("gave up after %d attempts: %w", attempt, err)
 		}
-		wait := backoff + rand.N(backoff/2)
+		wait := retry.Backoff(attempt-1, backoffMin, backoffMax)
+		wait += rand.N(wait / 2)
 		if refused {
 			if seconds, err := strconv.ParseUint(refusal.retryAfter, 10, 16); err == nil {
 				wait = min(time.Duration(seconds)*time.Second, backoffMax)
@@ -174,13 +175,13 @@ func (c *apiClient) send(ctx context.Context, path string, body any) (*response,
 // await calls poll, at growing intervals, until a query is done. If it gives up, it
 // posts to cancelPath, because a running query costs money.
 func (c *apiClient) await(ctx context.Context, cancelPath string, poll func() (done bool, err error)) error {
-	for wait := backoffMin; ; wait = min(2*wait, pollMax) {
+	for n := 0; ; n++ {
 		done, err := poll()
 		if err == nil && done {
 			return nil
 		}
 		if err == nil {
-			err = retry.Sleep(ctx, wait)
+			err = retry.Sleep(ctx, retry.Backoff(n, backoffMin, pollMax))
 		}
 		if err != nil {
 			c.cancel(ctx, cancelPath)

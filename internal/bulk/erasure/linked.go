@@ -7,6 +7,7 @@ import (
 
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/cluster/recorded"
+	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -91,10 +92,8 @@ func (e *eraser) accepted(ctx context.Context, user membership.UserKey, merge re
 			return displaced || slices.ContainsFunc(id.Links, func(l rules.Link) bool { return l.User == user }), nil
 		}
 		e.progressf("waiting for partition %d to catch up", id.Partition)
-		select {
-		case <-time.After(50 * time.Millisecond):
-		case <-ctx.Done():
-			return false, context.Cause(ctx)
+		if err := retry.Sleep(ctx, 50*time.Millisecond); err != nil {
+			return false, err
 		}
 	}
 }

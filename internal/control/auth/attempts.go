@@ -12,6 +12,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 const (
@@ -61,10 +62,7 @@ func (a *attempts) allow(name string, account *bus.Account, now time.Time) bool 
 // CPU. Only before the first check does it hash, to learn that time.
 func (a *attempts) matches(ctx context.Context, account *bus.Account, password string) bool {
 	if cost := a.cost.Load(); account == nil && cost > 0 {
-		select {
-		case <-time.After(time.Duration(cost)):
-		case <-ctx.Done():
-		}
+		_ = retry.Sleep(ctx, time.Duration(cost)) // the result is false either way
 		return false
 	}
 	began := time.Now()

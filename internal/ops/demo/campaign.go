@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 // The campaign's visitors come once and abandon a checkout. They know nothing of the holdout:
@@ -48,7 +49,7 @@ func (c *campaign) play(ctx context.Context, seed uint64, publish func(Action)) 
 	random := rand.New(rand.NewPCG(seed, 0xca47))
 	var visiting sync.WaitGroup
 	defer visiting.Wait()
-	for n := 1; n <= abandonersMax && wait(ctx, abandonerEvery); n++ {
+	for n := 1; n <= abandonersMax && retry.Sleep(ctx, abandonerEvery) == nil; n++ {
 		key := usher.UserKey(fmt.Sprintf("%s%04d", abandonerPrefix, n))
 		item, reluctance := shelved("headphones", random.IntN(shelf)), random.Float64()
 		visiting.Go(func() { c.visit(ctx, key, item, reluctance, publish) })
@@ -64,7 +65,7 @@ func (c *campaign) visit(ctx context.Context, key usher.UserKey, item product, r
 	c.reminded[key] = false
 	c.mu.Unlock()
 	track("Checkout Started", map[string]any{"products": []any{map[string]any{"name": item.id, "price": item.price}}})
-	if !wait(ctx, decidesAfter) {
+	if retry.Sleep(ctx, decidesAfter) != nil {
 		return
 	}
 	c.mu.Lock()
@@ -73,17 +74,5 @@ func (c *campaign) visit(ctx context.Context, key usher.UserKey, item product, r
 	c.mu.Unlock()
 	if reluctance < ordersAnyway || reminded && reluctance < ordersReminded {
 		track("Order Completed", map[string]any{"total": item.price, "currency": "EUR"})
-	}
-}
-
-// wait reports whether the duration passed before ctx ended.
-func wait(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-timer.C:
-		return ctx.Err() == nil
 	}
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/internal/destination/outbound"
 	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/internal/server/console"
 	"github.com/usher-audiences/usher/internal/server/listener"
 	"github.com/usher-audiences/usher/rules/audience"
@@ -177,7 +178,7 @@ func (d *Demo) Play(ctx context.Context, length time.Duration, show func(usher.T
 	running.Go(func() { d.campaign.play(ctx, d.seed, publish) })
 	running.Go(func() {
 		shop, start := NewShop(d.seed), time.Now()
-		for a := shop.Next(); wait(ctx, time.Until(start.Add(a.At))); a = shop.Next() {
+		for a := shop.Next(); retry.Sleep(ctx, time.Until(start.Add(a.At))) == nil; a = shop.Next() {
 			publish(a)
 		}
 	})

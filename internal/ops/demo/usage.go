@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"sync"
 	"time"
+
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 // unusedMin is how long both pages must have been closed before the demo ends. It covers a reload.
@@ -40,7 +42,7 @@ func (u *usage) active() bool {
 
 // awaitUnused returns when length has passed and the pages are not in use, or when ctx ends.
 func (u *usage) awaitUnused(ctx context.Context, length time.Duration) {
-	for pause := length; wait(ctx, pause) && u.active(); {
+	for pause := length; retry.Sleep(ctx, pause) == nil && u.active(); {
 		pause = time.Second
 	}
 }

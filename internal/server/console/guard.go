@@ -10,6 +10,7 @@ import (
 
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/control/auth"
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 const (
@@ -58,10 +59,8 @@ func (d *Console) watchCredential(r *http.Request, scope auth.Scope, end context
 		if _, err := d.authorize(r, scope); err != nil {
 			return
 		}
-		select {
-		case <-r.Context().Done():
+		if retry.Sleep(r.Context(), recheckEvery) != nil {
 			return
-		case <-time.After(recheckEvery):
 		}
 	}
 }

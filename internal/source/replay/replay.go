@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher"
+	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/internal/source/eventlog"
 	"github.com/usher-audiences/usher/rules"
 )
@@ -117,18 +118,8 @@ func (r *replay) wait(ctx context.Context, timestamp time.Time) error {
 		r.first = timestamp
 	}
 	due := r.start.Add(time.Duration(float64(timestamp.Sub(r.first)) / r.cfg.Speed))
-	pause := time.Until(due)
-	if pause <= 0 {
-		return ctx.Err()
-	}
-	timer := time.NewTimer(pause)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	_ = retry.Sleep(ctx, time.Until(due)) // callers expect the context's error, not its cause
+	return ctx.Err()
 }
 
 // settleTimeout bounds the wait for the last acknowledgements, and interruptedTimeout what

@@ -9,6 +9,7 @@ import (
 
 	"github.com/robfig/cron/v3"
 
+	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/internal/wire/wallclock"
 	"github.com/usher-audiences/usher/rules/audience"
 )
@@ -18,14 +19,10 @@ type Schedule func(ended time.Time) time.Time
 
 // Repeat calls run on the schedule until ctx ends.
 func (next Schedule) Repeat(ctx context.Context, run func()) error {
-	for {
-		select {
-		case <-time.After(time.Until(next(time.Now()))):
-			run()
-		case <-ctx.Done():
-			return ctx.Err()
-		}
+	for retry.Sleep(ctx, time.Until(next(time.Now()))) == nil {
+		run()
 	}
+	return ctx.Err()
 }
 
 // ParseSchedule reads a duration or a cron expression. It returns nil for an empty text.

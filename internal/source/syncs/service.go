@@ -10,6 +10,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/control"
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 // Config configures a [Service]. The zero value can report and request runs, but has no
@@ -137,9 +138,7 @@ func (s *Service) Await(ctx context.Context, t *Ticket) (*Run, error) {
 		case r.Served >= t.number:
 			return r.LastRun, nil
 		}
-		select {
-		case <-time.After(pollInterval / 5):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, pollInterval/5) != nil {
 			return nil, ctx.Err()
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 // WindowMax is the number of messages of one key that are sent before all of them must be
@@ -148,7 +149,7 @@ func (s *Sender) settle(it *item, err error, now time.Time) {
 		s.list(l)
 		return
 	}
-	l.retryAt = now.Add(min(backoffMin<<min(l.failures, 10), backoffMax))
+	l.retryAt = now.Add(retry.Backoff(l.failures, backoffMin, backoffMax))
 	l.failures++
 	if !l.listed { // a ready lane retries without delay
 		l.listed = true

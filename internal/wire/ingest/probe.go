@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 // A sender finds out in two steps whether it can send batches. The first release's NATS
@@ -63,7 +64,7 @@ func (s *Sender) probeTimedOut(b *batch, now time.Time) {
 		r.stop(forever) // until the next reconnect
 	case !b.discovery:
 		r.misses++
-		r.stop(now.Add(batchPause << min(r.misses, 8)))
+		r.stop(now.Add(retry.Backoff(r.misses, batchPause, 256*batchPause)))
 	}
 }
 

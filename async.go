@@ -10,12 +10,14 @@ import (
 	"github.com/usher-audiences/usher/internal/wire/ingest"
 )
 
-// PublishAsync sends an event without waiting for the log. It waits only while
-// 4,096 are under way. A lone event is sent at once; under load, events are sent
-// in batches. What the log does not acknowledge is retried as by
-// [Client.Publish]; [Client.Flush] tells how it ended.
+// PublishAsync queues an event and returns without waiting for its acknowledgement. It blocks only while
+// 4,096 messages are pending; ctx limits that wait. A single event is sent at once; under load, events are
+// batched.
 //
-// Events of one person keep their order, except where one had to be retried.
+// Validation errors are returned as by [Client.Publish]. Unacknowledged events are retried in the background.
+// The caller must call [Client.Flush] to learn the outcome, at the latest before [Client.Close].
+//
+// A user's events are stored in order, unless one had to be retried.
 func (c *Client) PublishAsync(ctx context.Context, e Event) error {
 	key, data, err := c.encode(e)
 	if err != nil {
@@ -24,21 +26,20 @@ func (c *Client) PublishAsync(ctx context.Context, e Event) error {
 	return c.PublishRawAsync(ctx, key, data)
 }
 
-// PublishRawAsync is [Client.PublishAsync] for an event that is already
-// encoded as JSON. It copies the payload.
+// PublishRawAsync is like [Client.PublishAsync] for an event that is already encoded as JSON. The
+// requirements of [Client.PublishRaw] apply. The payload is copied, so the caller may reuse it.
 func (c *Client) PublishRawAsync(ctx context.Context, key UserKey, payload []byte) error {
 	return c.enqueue(ctx, subject.KindEvents, key, payload)
 }
 
-// UpdateTraitsRawAsync sends a trait update, already encoded as JSON
-// ({"userId": ..., "traits": {...}}), as [Client.PublishRawAsync] sends an event
-// and [Client.UpdateTraits] means it. The payload must name the same key.
+// UpdateTraitsRawAsync is like [Client.PublishRawAsync] for a trait update (see [Client.UpdateTraits]). The
+// payload has the form {"userId": ..., "traits": {...}}, and its userId must equal key.
 func (c *Client) UpdateTraitsRawAsync(ctx context.Context, key UserKey, payload []byte) error {
 	return c.enqueue(ctx, subject.KindTraits, key, payload)
 }
 
-// Flush waits until everything that was sent without waiting is stored or given
-// up, and returns a [*FlushError] if any was given up since the Flush before.
+// Flush waits until every asynchronous message is stored or has failed. It returns a [*FlushError] if any has
+// failed since the previous Flush. If ctx ends first, Flush returns an error and the messages remain pending.
 func (c *Client) Flush(ctx context.Context) error {
 	failures, err := c.sender.Flush(ctx)
 	if err != nil || failures.Count == 0 {
@@ -51,7 +52,7 @@ func (c *Client) Flush(ctx context.Context) error {
 	return failed
 }
 
-// Pending returns how many messages are under way.
+// Pending returns the number of asynchronous messages that are neither stored nor failed.
 func (c *Client) Pending() int { return c.sender.Pending() }
 
 func (c *Client) enqueue(ctx context.Context, kind subject.Kind, key UserKey, payload []byte) error {

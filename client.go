@@ -17,19 +17,19 @@ import (
 // deadline.
 const storeTimeout = 30 * time.Second
 
-// Client is a connection to an Usher installation. It is safe for concurrent
-// use.
+// Client is a connection to an Usher installation. Create one with [Connect] or [FromConn], share it, and
+// release it with [Client.Close]. It is safe for concurrent use. The zero value is not usable.
 type Client struct {
 	nc         *nats.Conn
 	js         jetstream.JetStream
-	owned      bool // the connection is closed with the client
+	owned      bool // Close also closes nc
 	sender     *ingest.Sender
-	propagator propagation.TextMapPropagator // nil: traces are not passed on
+	propagator propagation.TextMapPropagator // nil disables tracing
 
 	placeholders membership.Placeholders
 }
 
-// Option changes how [Connect] connects, and what the client does.
+// Option configures a [Client]. Pass options to [Connect] or [FromConn].
 type Option func(*settings)
 
 type settings struct {
@@ -40,36 +40,40 @@ type settings struct {
 	placeholdersErr error
 }
 
-// WithToken authenticates by a token.
+// WithToken authenticates with a NATS token. By default the client sends only the credentials in the URL, if
+// any.
 func WithToken(token string) Option {
 	return WithNATS(nats.Token(token))
 }
 
-// WithUser authenticates by user and password.
+// WithUser authenticates with a NATS user name and password.
 func WithUser(user, password string) Option {
 	return WithNATS(nats.UserInfo(user, password))
 }
 
-// WithTLS encrypts the connection.
+// WithTLS requires TLS with the given configuration. Use it for a private certificate authority or a client
+// certificate.
 func WithTLS(c *tls.Config) Option {
 	return WithNATS(nats.Secure(c))
 }
 
-// WithNATS passes on options of the NATS client for which there is no
-// shorter word here.
+// WithNATS passes options to the underlying NATS client, such as [nats.UserCredentials]. They are applied
+// after the defaults of [Connect], and override them.
 func WithNATS(options ...nats.Option) Option {
 	return func(s *settings) { s.nats = append(s.nats, options...) }
 }
 
-// Connect connects to the NATS servers at url, which may be a list separated
-// by commas. It returns [ErrConnect] if none can be reached now; a connection
-// that is lost later is restored for as long as it takes.
+// Connect connects to the NATS servers at url, which may be a comma-separated list. It returns [ErrConnect]
+// if no server accepts the connection. It does not check that Usher is installed there. The caller must call
+// [Client.Close].
+//
+// If the connection is lost later, the client reconnects indefinitely, with 250 ms between attempts.
 func Connect(url string, options ...Option) (*Client, error) {
 	var s settings
 	s.nats = []nats.Option{
 		nats.Name("usher"), nats.MaxReconnects(-1), nats.ReconnectWait(250 * time.Millisecond),
-		// Without one the library prints on standard error. What matters here
-		// is returned by the call that it happens to.
+		// The default handler prints to standard error. Relevant errors are returned by the affected call
+		// instead.
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}),
 	}
 	for _, o := range options {
@@ -88,9 +92,9 @@ func Connect(url string, options ...Option) (*Client, error) {
 	return c, nil
 }
 
-// FromConn returns a client on a connection of the caller's, which stays the
-// caller's to close. Options that say how to connect come too late and change
-// nothing.
+// FromConn returns a client that uses an existing NATS connection. The caller still owns the connection, and
+// closes it after [Client.Close]. Connection options ([WithToken], [WithUser], [WithTLS] and [WithNATS]) are
+// ignored.
 func FromConn(nc *nats.Conn, options ...Option) (*Client, error) {
 	var s settings
 	for _, o := range options {
@@ -111,9 +115,10 @@ func FromConn(nc *nats.Conn, options ...Option) (*Client, error) {
 // Conn returns the client's NATS connection. Close the client, not the connection.
 func (c *Client) Conn() *nats.Conn { return c.nc }
 
-// Close gives up what PublishAsync has not stored yet (call [Client.Flush]
-// first) and closes the connection, unless it was given by FromConn. It waits
-// up to 2 seconds for events that have not been sent at all.
+// Close releases the client, and closes its connection unless that was passed to [FromConn].
+//
+// Call [Client.Flush] first: Close abandons asynchronous messages that are not acknowledged yet. It only
+// waits up to 2 s for queued messages to be sent once.
 func (c *Client) Close() {
 	c.sender.Close()
 	if c.owned {

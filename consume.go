@@ -13,27 +13,27 @@ import (
 )
 
 const (
-	// consumePendingMax bounds the transitions that a consumer has in hand:
-	// being handled, waiting for another of the same person, or for a retry.
+	// consumePendingMax bounds a consumer's unacknowledged transitions: those being handled, queued behind
+	// another of the same user, or awaiting a retry.
 	consumePendingMax = 1000
-	// consumeDeliveriesMax is how often a transition is given out before the
-	// server parks it: nobody who got it has lived to say how it went.
+	// consumeDeliveriesMax is how often the server delivers a transition without an acknowledgement before it
+	// dead-letters it, as when the handler keeps crashing.
 	consumeDeliveriesMax = 50
-	// consumeGroup is the one priority group of a consumer. The server gives
-	// everything to one replica of a group, for as long as that asks for more.
+	// consumeGroup is a consumer's only priority group. The server pins the group to one replica for as long
+	// as that replica keeps pulling.
 	consumeGroup = "replicas"
-	// beganKey names, in the metadata of a consumer that begins with members, the
-	// stream's last sequence when it was made.
+	// beganKey is the metadata key under which a [FromMembers] consumer stores the stream's last sequence at
+	// its creation.
 	beganKey = "usher_began"
-	// askEvery is how often a replica asks for more when there is nothing, and
-	// askMax after how long without that the next one is given what is new.
+	// askEvery is how often an idle replica renews its pull request. After askMax without one, the server
+	// pins another replica.
 	askEvery = 2 * time.Second
 	askMax   = 5 * time.Second
-	// takeoverMin leaves time for three signs of life.
+	// takeoverMin leaves time for three heartbeats.
 	takeoverMin = 3 * time.Second
 )
 
-// ConsumeOption changes how [Client.Consume] consumes.
+// ConsumeOption configures [Client.Consume].
 type ConsumeOption func(*consumeConfig)
 
 type consumeConfig struct {
@@ -51,25 +51,25 @@ func FromMembers() ConsumeOption {
 	return func(c *consumeConfig) { c.members = true }
 }
 
-// WithAttempts dead-letters a transition after n failed attempts. Default 8.
+// WithAttempts dead-letters a transition after n failed attempts. The default is 8, and the minimum 1.
 func WithAttempts(n int) ConsumeOption {
 	return func(c *consumeConfig) { c.attempts = max(1, n) }
 }
 
-// WithBackoff sets the delay between attempts, which starts at first and
-// doubles up to longest. Default 1 s and 5 min.
+// WithBackoff sets the delay between attempts, which starts at first and doubles up to longest. The defaults
+// are 1 s and 5 min.
 func WithBackoff(first, longest time.Duration) ConsumeOption {
 	return func(c *consumeConfig) { c.first, c.longest = first, longest }
 }
 
-// WithConcurrency sets how many users' transitions are handled concurrently.
-// Default 16.
+// WithConcurrency sets the maximum number of concurrent handler calls, each for a different user. The default
+// is 16, and the minimum 1.
 func WithConcurrency(people int) ConsumeOption {
 	return func(c *consumeConfig) { c.people = max(1, people) }
 }
 
-// WithTakeover sets how long a replica may be unresponsive before its pending
-// transitions are redelivered to another. Default 30 s, at least 3 s.
+// WithTakeover sets how long a replica may be unresponsive before its pending transitions are redelivered to
+// another. It does not limit the handler's run time. The default is 30 s, and the minimum 3 s.
 func WithTakeover(after time.Duration) ConsumeOption {
 	return func(c *consumeConfig) { c.takeover = max(takeoverMin, after) }
 }
@@ -79,20 +79,23 @@ func WithTakeover(after time.Duration) ConsumeOption {
 // a restart or on another machine. Among replicas with the same name and
 // audience, one is active at a time, with automatic failover.
 //
-// Delivery is at-least-once and ordered per user; deduplicate by
-// [Transition.ID]. A transition is acknowledged when do returns nil, and is
-// redelivered if the process or its connection fails before the server receives
-// the acknowledgement. The context of do ends 10 s after ctx.
+// A new consumer starts with the next transition, unless [FromMembers] is given. The handler is called
+// concurrently for different users ([WithConcurrency]).
+//
+// Delivery is at-least-once and ordered per user; deduplicate by [Transition.ID]. A transition is
+// acknowledged when do returns nil, and is redelivered if the process or its connection fails before the
+// server receives the acknowledgement. When ctx ends, Consume waits for running handlers, whose context ends
+// 10 s later.
 //
 // A consumer more than 64 transitions behind one membership misses the older
 // ones; the next transition then has [Transition.AfterGap] set.
 //
-// An error from do is retried with exponential backoff ([WithBackoff]). After
-// the last attempt ([WithAttempts]) the transition becomes a dead letter, which
-// [Client.ConsumeParked] redrives, and the user's next one is delivered.
+// An error from do is retried with exponential backoff ([WithBackoff]). After the last attempt
+// ([WithAttempts]), or at once if the error wraps [ErrPark], the transition becomes a dead letter and the
+// user's next one is delivered. [Client.ConsumeParked] redrives dead letters.
 //
-// The name has 1 to 64 letters, digits and dashes. Consume returns
-// [ErrNoAudience] if the audience does not exist.
+// The name must have 1 to 64 letters, digits and dashes, or Consume returns [ErrConsumerName]. For a new
+// consumer, it returns [ErrNoAudience] if a node reports that the audience does not exist.
 func (c *Client) Consume(ctx context.Context, name string, audience AudienceKey, do func(context.Context, Transition) error, options ...ConsumeOption) error {
 	cfg := consumeConfig{attempts: 8, first: time.Second, longest: 5 * time.Minute, people: 16, takeover: 30 * time.Second}
 	for _, o := range options {
@@ -112,8 +115,8 @@ func (c *Client) Consume(ctx context.Context, name string, audience AudienceKey,
 	return nil
 }
 
-// DeleteConsumer forgets where a consumer has come to. It is for one that will
-// not come back: until then the installation keeps its place.
+// DeleteConsumer deletes the durable consumer with this name and audience, and so its position. Call it when
+// you retire a consumer, because consumers never expire. It returns nil if the consumer does not exist.
 func (c *Client) DeleteConsumer(ctx context.Context, name string, audience AudienceKey) error {
 	durable, err := durableName(name, audience)
 	if err != nil {
@@ -131,8 +134,8 @@ func (c *Client) DeleteConsumer(ctx context.Context, name string, audience Audie
 // consumerNameMax bounds the name of a consumer, in bytes.
 const consumerNameMax = 64
 
-// durableName is what the server calls a consumer. No name has an underscore,
-// so that no two share one.
+// durableName returns a consumer's JetStream name. Neither part may contain an underscore, so the result is
+// unambiguous.
 func durableName(name string, audience AudienceKey) (string, error) {
 	if audience != AllAudiences && !validAudience(audience) {
 		return "", fmt.Errorf("consume %q: %w", audience, ErrAudience)
@@ -151,7 +154,8 @@ func durableName(name string, audience AudienceKey) (string, error) {
 	return name + "_" + string(audience), nil
 }
 
-// durable finds the consumer, or makes it. Where it begins is decided once.
+// durable returns the JetStream consumer, and creates it if necessary. Only creation sets the start position;
+// the ack wait follows the latest caller.
 func (c *Client) durable(ctx context.Context, name string, audience AudienceKey, cfg *consumeConfig) (jetstream.Consumer, error) {
 	ctx = bounded(ctx)
 	want := jetstream.ConsumerConfig{
@@ -188,11 +192,11 @@ func (c *Client) durable(ctx context.Context, name string, audience AudienceKey,
 	return have, classify(err)
 }
 
-// existsMax is how long a new consumer waits to hear of its audience.
+// existsMax bounds the check that a new consumer's audience exists.
 const existsMax = 2 * time.Second
 
-// exists looks for the audience of a new consumer: one that is misspelt would
-// wait for ever. It is no reason to refuse that no node is there to ask.
+// exists returns [ErrNoAudience] for an unknown audience, whose consumer would wait forever. It ignores other
+// errors, so that a consumer can start while no node runs.
 func (c *Client) exists(ctx context.Context, audience AudienceKey) error {
 	if audience == AllAudiences {
 		return nil
@@ -205,7 +209,7 @@ func (c *Client) exists(ctx context.Context, audience AudienceKey) error {
 	return nil
 }
 
-// pattern is the registers of one audience or of all.
+// pattern returns the subject filter for the transitions of an audience, or of [AllAudiences].
 func pattern(audience AudienceKey) string {
 	if audience == AllAudiences {
 		return subject.TransitionsAll

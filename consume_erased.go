@@ -31,8 +31,8 @@ func (c *consumption) try(ctx context.Context, d *delivery, n int) error {
 	return c.do(ctx, d.transition)
 }
 
-// checkErased retries until the server answers. A client that is not permitted to read
-// single messages skips the check.
+// checkErased returns errErased if the transition's user was erased. It retries until the server responds. A
+// client that may not read single messages skips the check.
 func (c *consumption) checkErased(ctx context.Context, d *delivery) error {
 	for wait := retryWaitMin; !c.unchecked.Load(); wait = min(2*wait, retryWaitMax) {
 		erased, err := c.lookUp(ctx, d)
@@ -50,8 +50,8 @@ func (c *consumption) checkErased(ctx context.Context, d *delivery) error {
 	return nil
 }
 
-// lookUp asks the stream. A missing transition was erased, unless enough later ones of
-// its register have displaced it.
+// lookUp reports whether an erasure removed the transition from the stream. A missing transition was erased,
+// unless enough later ones of its membership record have displaced it.
 func (c *consumption) lookUp(ctx context.Context, d *delivery) (erased bool, err error) {
 	if m, err := leader.Get(bounded(ctx), c.client.nc, subject.StreamTransitions, leader.Query{Seq: d.seq}); err != nil || m != nil {
 		return false, err

@@ -13,27 +13,29 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// Parked is a transition that a consumer has given up.
+// Parked is a dead letter: a transition that a consumer failed to handle.
 type Parked struct {
 	Transition
-	// Reason is the last error, and empty if nobody who got the transition has
-	// lived to tell.
+	// Reason is the handler's last error, escaped and cut to 500 characters. It is empty if the delivery
+	// limit was reached without an acknowledgement.
 	Reason string
-	// Since is when it was parked.
+	// Since is when the transition was dead-lettered.
 	Since time.Time
 }
 
-// parkedNote is what the server says of it.
+// parkedNote is the server's advisory that records a dead letter. It refers to the transition by its stream
+// sequence.
 type parkedNote struct {
 	Sequence uint64    `json:"stream_seq"`
 	Time     time.Time `json:"timestamp"`
 	Reason   string    `json:"reason"`
 }
 
-// ConsumeParked redrives the dead letters of this name and audience: it calls do
-// once for each, oldest first, and returns how many succeeded and the first
-// error. Failed ones remain dead letters. A dead letter may be older than
-// transitions already handled for its user: compare [Transition.Position].
+// ConsumeParked redrives the dead letters of the consumer with this name and audience. It calls do once for
+// each, oldest first, and returns the number that succeeded and the first error. Those that fail remain dead
+// letters. Those whose transition was erased or is no longer stored are discarded without a call.
+//
+// A dead letter may be older than transitions already handled for its user: compare [Transition.Position].
 //
 // Use one caller at a time. A caller's pending dead letters are withheld from
 // others, for up to 30 s after it stops unexpectedly.
@@ -53,13 +55,13 @@ func (c *Client) ConsumeParked(ctx context.Context, name string, audience Audien
 	var failed []jetstream.Msg
 	defer func() {
 		for _, m := range failed {
-			_ = m.Nak() // else it is to be had a little later
+			_ = m.Nak() // on failure, it is redelivered after the ack wait
 		}
 	}()
 	for left := info.NumPending + uint64(info.NumAckPending); left > 0; left-- {
 		m, next := consumer.Next(jetstream.FetchMaxWait(time.Second))
 		if errors.Is(next, nats.ErrTimeout) {
-			break // the rest is in the hands of another caller
+			break // another caller holds the rest
 		}
 		if next != nil {
 			return done, errors.Join(err, classify(next))
@@ -89,7 +91,7 @@ func (c *Client) ConsumeParked(ctx context.Context, name string, audience Audien
 	return done, err
 }
 
-// again gives out what a note tells of, if it has not been erased since.
+// again calls do with the transition to which an advisory refers, unless that is no longer stored.
 func (c *Client) again(ctx context.Context, m jetstream.Msg, do func(context.Context, Parked) error) error {
 	var note parkedNote
 	if err := json.Unmarshal(m.Data(), &note); err != nil {
@@ -102,7 +104,7 @@ func (c *Client) again(ctx context.Context, m jetstream.Msg, do func(context.Con
 	return do(ctx, Parked{Transition: *stored, Reason: note.Reason, Since: note.Time})
 }
 
-// storedTransition returns nil if there is none any more.
+// storedTransition reads the transition at a stream sequence. It returns nil if that was deleted.
 func (c *Client) storedTransition(ctx context.Context, seq uint64) (*Transition, error) {
 	stream, err := c.js.Stream(bounded(ctx), subject.StreamTransitions)
 	if err != nil {

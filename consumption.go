@@ -16,39 +16,39 @@ import (
 	"github.com/usher-audiences/usher/internal/wire/gap"
 )
 
-// graceMax is how long what is being handled may go on after the end.
+// graceMax is how long running handlers may continue after the context of Consume ends.
 const graceMax = 10 * time.Second
 
-// consumption is one call of Consume. Each person whose transitions are in hand
-// has a goroutine, which takes them one after the other.
+// consumption is the state of one call of Consume. Each user with pending transitions has a goroutine, which
+// handles them in order.
 type consumption struct {
 	client   *Client
 	consumer jetstream.Consumer
 	cfg      consumeConfig
 	do       func(context.Context, Transition) error
-	slots    chan struct{}  // of people that are handled at the same time
-	ending   chan struct{}  // closed when nothing new is to begin
-	working  sync.WaitGroup // one for each person
+	slots    chan struct{}  // semaphore for concurrent handler calls
+	ending   chan struct{}  // closed at shutdown: no new attempt starts
+	working  sync.WaitGroup // one goroutine per user
 
-	unchecked atomic.Bool // the client may not check for erased transitions
+	unchecked atomic.Bool // the client lacks the permission to check for erasures
 
 	mu     sync.Mutex
 	gaps   *gap.Detector
-	people map[UserKey][]*delivery // in order of the stream; the first is in hand
-	known  map[uint64]*delivery    // the same, by sequence in the stream
-	began  uint64                  // the stream's last sequence when the consumer was made
-	count  uint64                  // the consumer's, of the last delivery
-	from   uint64                  // what was delivered since, from this sequence on, came here
-	floor  uint64                  // all up to this sequence are done, whoever did it
+	people map[UserKey][]*delivery // in stream order; the first is being handled
+	known  map[uint64]*delivery    // the same deliveries, by stream sequence
+	began  uint64                  // the stream's last sequence at the consumer's creation; 0 without FromMembers
+	count  uint64                  // consumer sequence of the latest delivery
+	from   uint64                  // every delivery from this stream sequence on came to this replica
+	floor  uint64                  // ack floor: all replicas have finished up to this stream sequence
 }
 
-// delivery is a transition that was given to this replica.
+// delivery is a transition that was delivered to this replica and is not yet acknowledged.
 type delivery struct {
 	transition Transition
 	seq        uint64 // in the stream
-	before     uint64 // sequence of the register's transition before it, 0 if there is none
+	before     uint64 // sequence of the membership record's previous transition, or 0
 	came       time.Time
-	msg        jetstream.Msg // the latest that brought it: another may come after a lost connection
+	msg        jetstream.Msg // the latest copy; a reconnection can cause a redelivery
 }
 
 func newConsumption(c *Client, consumer jetstream.Consumer, cfg consumeConfig, do func(context.Context, Transition) error) *consumption {
@@ -62,7 +62,7 @@ func newConsumption(c *Client, consumer jetstream.Consumer, cfg consumeConfig, d
 	}
 }
 
-// run takes what comes until ctx ends, and waits for what is in hand.
+// run dispatches messages until ctx ends, and then waits for the running handlers.
 func (c *consumption) run(ctx context.Context) error {
 	messages, err := c.consumer.Messages(
 		jetstream.PullPriorityGroup(consumeGroup), jetstream.PullMaxMessages(consumePendingMax),
@@ -91,8 +91,7 @@ func (c *consumption) run(ctx context.Context) error {
 	return classify(err)
 }
 
-// giveBackAll ends the asking, and has the server give to others what was on its
-// way here.
+// giveBackAll stops pulling, and returns the buffered messages to the server for redelivery.
 func giveBackAll(messages jetstream.MessagesContext) {
 	messages.Drain()
 	for {
@@ -101,25 +100,25 @@ func giveBackAll(messages jetstream.MessagesContext) {
 			messages.Stop()
 			return
 		}
-		_ = m.Nak() // else it does so a little later
+		_ = m.Nak() // on failure, it is redelivered after the ack wait
 	}
 }
 
-// letGo has the server turn to another replica at once, and not when it misses
-// this one. It is not waited for: who is not permitted to ask is not answered.
+// letGo makes the server pin another replica now, rather than after a timeout. It does not wait for a
+// response, because a client without the permission gets none.
 func (c *consumption) letGo() {
 	info := c.consumer.CachedInfo()
 	_ = c.client.nc.Publish("$JS.API.CONSUMER.UNPIN."+info.Stream+"."+info.Name, []byte(`{"group":"`+consumeGroup+`"}`))
 }
 
-// take puts a message where it belongs among those of the person.
+// take inserts a message into its user's queue in stream order, and starts the user's goroutine if needed.
 func (c *consumption) take(ctx context.Context, m jetstream.Msg) error {
 	meta, err := m.Metadata()
 	if err != nil {
 		return err
 	}
 	t, err := c.client.decode(m.Subject(), m.Data(), m.Headers())
-	if err != nil { // of a later version, perhaps: kept for who can read it
+	if err != nil { // dead-letter it: a later version may be able to decode it
 		return m.TermWithReason(err.Error())
 	}
 	d := &delivery{transition: t, seq: meta.Sequence.Stream, came: time.Now(), msg: m}
@@ -127,12 +126,12 @@ func (c *consumption) take(ctx context.Context, m jetstream.Msg) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if meta.Sequence.Consumer != c.count+1 {
-		c.from = d.seq // others were given something meanwhile
+		c.from = d.seq // another replica received messages in between
 	}
 	c.count = meta.Sequence.Consumer
 	d.transition.AfterGap = c.gaps.Observe(c.count, d.seq, d.before, meta.NumDelivered == 1) && d.before > c.began
 	if t.Type == Exited && d.seq <= c.began {
-		return m.Ack() // left before the consumer was made, which is told of members only
+		return m.Ack() // exited before a FromMembers consumer was created
 	}
 	if same := c.known[d.seq]; same != nil {
 		same.msg = m
@@ -148,7 +147,7 @@ func (c *consumption) take(ctx context.Context, m jetstream.Msg) error {
 	return nil
 }
 
-// work takes one person's transitions until there is none.
+// work handles one user's transitions until their queue is empty.
 func (c *consumption) work(ctx context.Context, key UserKey) {
 	for {
 		d := c.first(key)
@@ -169,8 +168,7 @@ func (c *consumption) work(ctx context.Context, key UserKey) {
 	}
 }
 
-// first returns the next transition of a person, and forgets the person if there
-// is none.
+// first returns the head of a user's queue. If the queue is empty, it removes it and returns nil.
 func (c *consumption) first(key UserKey) *delivery {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -181,13 +179,13 @@ func (c *consumption) first(key UserKey) *delivery {
 	return nil
 }
 
-// beforePause is how often it is looked whether a transition may begin that
-// another replica may still have the one before of.
+// beforePause is the interval at which a transition checks whether another replica has finished its
+// predecessor.
 const beforePause = 100 * time.Millisecond
 
-// early reports whether the register's transition before d may still be in the
-// hands of a replica that had them until now. If so the server gives it out
-// again, when that replica gives it back or has been silent for too long.
+// early reports whether the previously pinned replica may still hold the transition before d in its
+// membership record. If so, d must wait: the server redelivers the predecessor when that replica returns it
+// or times out.
 func (c *consumption) early(ctx context.Context, d *delivery) bool {
 	c.mu.Lock()
 	sure := d.transition.AfterGap || d.before <= c.floor || d.before >= c.from || time.Since(d.came) > 2*c.cfg.takeover
@@ -205,11 +203,11 @@ func (c *consumption) early(ctx context.Context, d *delivery) bool {
 	return d.before > c.floor
 }
 
-// errEnding says that there is no more time to handle a transition.
+// errEnding reports that shutdown interrupted the handling of a transition.
 var errEnding = errors.New("the consumer is stopping")
 
-// attempt calls do until it succeeds, or has failed too often: then it returns
-// why the transition is to be parked.
+// attempt calls the handler with backoff until it succeeds. It returns errEnding at shutdown, or else the
+// error for which the transition must be dead-lettered.
 func (c *consumption) attempt(ctx context.Context, d *delivery) error {
 	wait := c.cfg.first
 	for n := 1; ; n++ {
@@ -234,7 +232,7 @@ func (c *consumption) attempt(ctx context.Context, d *delivery) error {
 	}
 }
 
-// rest waits, and returns false when there is no more time.
+// rest waits for d. It returns false if shutdown begins first.
 func (c *consumption) rest(d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -246,10 +244,9 @@ func (c *consumption) rest(d time.Duration) bool {
 	}
 }
 
-// settle tells the server that a transition is done, or is to be parked, until
-// it has heard. The next one of the person waits for that, so that nothing is
-// given out again behind it. A server that does not answer for as long as a
-// takeover takes has given the transition to another replica.
+// settle acknowledges a transition, or dead-letters it if failure is not nil, and retries until the server
+// confirms. The user's next transition waits for that, so that this one cannot be redelivered after it. After
+// the takeover timeout settle stops retrying, because the server has redelivered the transition by then.
 func (c *consumption) settle(ctx context.Context, d *delivery, parked error) {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.takeover)
 	defer cancel()
@@ -275,17 +272,17 @@ func (c *consumption) settle(ctx context.Context, d *delivery, parked error) {
 	c.drop(d)
 }
 
-// reasonMax bounds what is kept of an error, in bytes.
+// reasonMax bounds the length of a dead letter's reason, in characters before escaping.
 const reasonMax = 500
 
 func reason(err error) string {
 	text := fmt.Sprintf("%.*q", reasonMax, err.Error())
-	return text[1 : len(text)-1] // one line, whatever the error holds
+	return text[1 : len(text)-1] // escaped, so that it is one line
 }
 
-// giveBack has the server give the transition to another replica at once.
+// giveBack makes the server redeliver the transition to another replica at once.
 func (c *consumption) giveBack(d *delivery) {
-	_ = d.msg.Nak() // else it does so a little later
+	_ = d.msg.Nak() // on failure, it is redelivered after the ack wait
 	c.drop(d)
 }
 
@@ -297,7 +294,7 @@ func (c *consumption) drop(d *delivery) {
 	c.people[key] = slices.DeleteFunc(c.people[key], func(w *delivery) bool { return w == d })
 }
 
-// keep tells the server that what is in hand is still being worked on.
+// keep periodically extends the ack wait of all pending transitions.
 func (c *consumption) keep(ctx context.Context) {
 	tick := time.NewTicker(c.cfg.takeover / 3)
 	defer tick.Stop()
@@ -309,7 +306,7 @@ func (c *consumption) keep(ctx context.Context) {
 		}
 		c.mu.Lock()
 		for _, d := range c.known {
-			_ = d.msg.InProgress() // what is not heard of in time is given out again
+			_ = d.msg.InProgress() // on failure, the server may redeliver it
 		}
 		c.mu.Unlock()
 	}

@@ -14,9 +14,9 @@
 //		Properties: map[string]any{"price": 120},
 //	})
 //
-// Publish retries until the event is stored. Retries are deduplicated by
-// MessageID. For throughput, use [Client.PublishAsync], which does not wait,
-// and [Client.Flush], which waits for all pending events.
+// Publish retries until the event is stored, for 30 s by default. Retries are deduplicated by
+// [Event.MessageID]. For throughput, use [Client.PublishAsync], which does not wait, and [Client.Flush],
+// which waits for all pending events.
 //
 // # Watching
 //
@@ -30,8 +30,12 @@
 //		...
 //	}
 //
-// [Client.Members] lists an audience's members, and [Client.Memberships] a
-// user's audiences.
+// # Lookups
+//
+// [Client.IsMember], [Client.Count], [Client.MembersAfter], [Client.Profile] and [Client.Explain] query the
+// running nodes. [Client.Members] and [Client.Memberships] read the stored transitions instead, and need only
+// NATS. Events are evaluated asynchronously, so a lookup that directly follows Publish may not reflect the
+// event yet.
 //
 // # Guarantees
 //

@@ -5,49 +5,51 @@ import (
 	"fmt"
 )
 
+// Most of these errors are returned wrapped; match them with [errors.Is].
 var (
-	// ErrConnect is returned when no server could be reached.
+	// ErrConnect is returned by [Connect] when no server accepts the connection.
 	ErrConnect = errors.New("cannot connect to NATS")
-	// ErrClosed is returned by what is called, or still waits, after Close.
+	// ErrClosed is returned by calls that are made or still pending after [Client.Close], and by a [Watcher]
+	// that was stopped.
 	ErrClosed = errors.New("the client is closed")
-	// ErrNoKey is returned when an event or a trait update has neither a
-	// UserID nor an AnonymousID, or one that is too long to be a key. Placeholder
-	// ids count as missing.
+	// ErrNoKey is returned when a user key is empty or too long, or an event has neither a UserID nor an
+	// AnonymousID. When publishing, placeholder ids count as missing; see [WithPlaceholderIDs].
 	ErrNoKey = errors.New("no valid user id or anonymous id")
-	// ErrEvent is returned when an event cannot be encoded, or its type is
-	// not one of the Segment spec's.
+	// ErrEvent is returned for an event that cannot be encoded as JSON, has an unknown type, or is a track
+	// call without an event name.
 	ErrEvent = errors.New("not a valid event")
-	// ErrTooLarge is returned when a message is larger than MessageMax bytes.
+	// ErrTooLarge is returned for a message of more than [MessageMax] bytes.
 	ErrTooLarge = errors.New("the message is larger than 32 KB")
-	// ErrNotStored is returned when the log did not acknowledge a message in
-	// time. It may be stored nevertheless: publishing it again, with the same
-	// MessageID, is safe.
+	// ErrNotStored is returned when the log did not acknowledge a message in time. The outcome is unknown:
+	// the message may have been stored. It is safe to publish an event again if the caller set
+	// [Event.MessageID] and reuses it.
 	ErrNotStored = errors.New("the log did not acknowledge the message in time")
-	// ErrNotInstalled is returned when the server that answered has no Usher
-	// installation: no stream takes events, or none holds transitions.
+	// ErrNotInstalled is returned when the NATS server is reachable but Usher is not: its streams are
+	// missing, or no node responds to a query.
 	ErrNotInstalled = errors.New("this NATS server has no Usher installation (is `usher serve` running on it?)")
-	// ErrAudience is returned when a string cannot be an audience's key.
+	// ErrAudience is returned for a malformed audience key.
 	ErrAudience = errors.New("invalid audience key: use lower-case letters, digits and dashes")
-	// ErrNoAudience is returned when the installation has no such audience.
+	// ErrNoAudience is returned when no audience has the given key.
 	ErrNoAudience = errors.New("there is no such audience")
-	// ErrConsumerName is returned when a string cannot be a consumer's name.
+	// ErrConsumerName is returned for a malformed consumer name.
 	ErrConsumerName = errors.New("invalid consumer name: use 1 to 64 letters, digits and dashes")
-	// ErrPark is for the function that [Client.Consume] calls: an error that
-	// wraps it parks the transition at once, since no retry can mend it.
+	// ErrPark marks a permanent failure. If the handler of [Client.Consume] returns an error that wraps
+	// ErrPark, the transition is dead-lettered without retries.
 	ErrPark = errors.New("parked")
-	// ErrBehind is returned once by a watcher that read too slowly, so that
-	// transitions were dropped. The watcher goes on.
+	// ErrBehind is returned by a [Watcher] whose buffer overflowed, so that transitions were dropped. It is
+	// returned once per overflow, and the watcher remains usable.
 	ErrBehind = errors.New("the watcher read too slowly; transitions were dropped")
-	// ErrUnreadable is returned by a watcher for a message that is not a
-	// transition of a form that this version knows.
+	// ErrUnreadable is returned for a message that this version cannot decode as a transition. A [Watcher]
+	// remains usable after it.
 	ErrUnreadable = errors.New("not a transition that this version can read")
 )
 
-// FlushError is returned by [Client.Flush] when messages were given up.
+// FlushError is returned by [Client.Flush] when asynchronous messages failed. [errors.Is] matches it against
+// each error in Errs.
 type FlushError struct {
-	// Failed counts them.
+	// Failed is the number of messages that failed.
 	Failed int
-	// Errs holds the errors of the first few.
+	// Errs holds the errors of the first few messages. It is never empty.
 	Errs []error
 }
 

@@ -10,21 +10,19 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// UserKey identifies a person: the user id, or the anonymous id while there
-// is none.
+// UserKey identifies a user. It is the user id, or the anonymous id of a visitor who has none.
 type UserKey = membership.UserKey
 
-// AudienceKey names an audience: lower-case letters, digits and dashes.
+// AudienceKey identifies an audience. It consists of lower-case letters, digits and dashes.
 type AudienceKey = membership.AudienceKey
 
-// MessageMax is the greatest size of one event or trait update on the wire,
-// in bytes.
+// MessageMax is the maximum size of an encoded event or trait update, in bytes.
 const MessageMax = 32 << 10
 
-// EventType is a call of the Segment spec.
+// EventType is the type of a call in the Segment spec.
 type EventType string
 
-// The calls of the Segment spec.
+// The event types. An Identify or Alias call that carries two ids merges their identities.
 const (
 	Track    EventType = "track"
 	Page     EventType = "page"
@@ -34,25 +32,28 @@ const (
 	Alias    EventType = "alias"
 )
 
-// Event is one thing that a person did, by the Segment spec.
+// Event is a user's action, in the format of the Segment spec. It needs a UserID or an AnonymousID, and a
+// track call needs an Event name. The other fields are optional.
 type Event struct {
-	// Type is the call; empty is Track.
+	// Type is the type of call. The zero value means [Track].
 	Type EventType
-	// Event is the name of a track call: "Product Added".
+	// Event is the name of a track call, such as "Product Added".
 	Event string
-	// Name is the name of a page or screen call: "Pricing".
+	// Name is the name of a page or screen call, such as "Pricing".
 	Name string
-	// UserID and AnonymousID say who. At least one must be set; with both the
-	// event belongs to UserID.
+	// UserID and AnonymousID identify the user. At least one must be set. With both, the event belongs to
+	// UserID.
 	UserID      string
 	AnonymousID string
-	// MessageID tells this event apart from every other of this person: two
-	// with the same one count once. Publish chooses one if it is empty.
+	// MessageID deduplicates the event: it is dropped if its id is among the user's last 1,024. If MessageID
+	// is empty, each call of Publish generates a random one, so set it if you may publish the same event
+	// again.
 	MessageID string
-	// Timestamp is when it happened; the zero value means when it reached the
-	// log.
+	// Timestamp is the event time, with millisecond precision. If it is zero or in the future, the ingestion
+	// time is used.
 	Timestamp time.Time
-	// Properties, Traits (of an identify call) and Context hold what JSON can.
+	// Properties describe the event, Traits the user (in an identify call), and Context the device or page.
+	// Their values must be encodable by encoding/json.
 	Properties map[string]any
 	Traits     map[string]any
 	Context    map[string]any
@@ -61,7 +62,8 @@ type Event struct {
 	PreviousID string
 }
 
-// Key returns whose event it is, or ErrNoKey.
+// Key returns the event's user key: UserID if it is set, else AnonymousID. It returns [ErrNoKey] if that id
+// is empty or too long.
 func (e Event) Key() (UserKey, error) {
 	key := e.UserID
 	if key == "" {
@@ -73,7 +75,7 @@ func (e Event) Key() (UserKey, error) {
 	return UserKey(key), nil
 }
 
-// wireEvent is the order and the spelling of the fields on the wire.
+// wireEvent defines the names and order of an event's JSON fields.
 type wireEvent struct {
 	Type        EventType      `json:"type"`
 	Event       string         `json:"event,omitempty"`
@@ -88,8 +90,7 @@ type wireEvent struct {
 	Context     map[string]any `json:"context,omitempty"`
 }
 
-// MarshalJSON writes the event as it goes over the wire, with a MessageID
-// chosen if it has none.
+// MarshalJSON returns the event's wire format. If MessageID is empty, each call generates a new random one.
 func (e Event) MarshalJSON() ([]byte, error) {
 	w := wireEvent{
 		Type: e.Type, Event: e.Event, Name: e.Name, UserID: e.UserID, AnonymousID: e.AnonymousID, PreviousID: e.PreviousID,
@@ -107,7 +108,8 @@ func (e Event) MarshalJSON() ([]byte, error) {
 	return json.Marshal(w)
 }
 
-// encode checks what would be rejected later, where nobody sees it.
+// encode validates and encodes the event. A node would reject an invalid event asynchronously, and the
+// producer would not notice.
 func (e Event) encode() (UserKey, []byte, error) {
 	key, err := e.Key()
 	if err != nil {

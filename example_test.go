@@ -45,7 +45,7 @@ func ExampleClient_PublishAsync() {
 	}
 }
 
-// Follow an audience, beginning with those who are in it.
+// Follow an audience, starting with its current members.
 func ExampleClient_Watch() {
 	client, err := usher.Connect("nats://127.0.0.1:4222")
 	if err != nil {
@@ -65,7 +65,7 @@ func ExampleClient_Watch() {
 	}
 }
 
-// Ask which audiences somebody is in now.
+// List a user's current audiences.
 func ExampleClient_Memberships() {
 	client, err := usher.Connect("nats://127.0.0.1:4222")
 	if err != nil {

@@ -13,21 +13,21 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Explanation says why somebody is, or is not, a member of an audience.
+// Explanation shows why a user is, or is not, a member of an audience, condition by condition.
 type Explanation = membership.Explanation
 
-// Member is somebody who is in an audience.
+// Member is a member of an audience, with the time of their entry.
 type Member struct {
 	Key   UserKey   `json:"key"`
 	Since time.Time `json:"since"`
 }
 
-// MembersPage is a part of an audience's members, in order of key.
+// MembersPage is one page of an audience's members, sorted by key.
 type MembersPage struct {
-	// Count is that of all members, not only those of the page.
+	// Count is the size of the whole audience.
 	Count   int      `json:"count"`
 	Members []Member `json:"members"`
-	// Next is where the next page begins, and empty at the end.
+	// Next is the cursor to pass to [Client.MembersAfter] for the next page. It is empty on the last page.
 	Next UserKey `json:"next"`
 }
 
@@ -38,25 +38,28 @@ type lookupRequest struct {
 	Limit    int         `json:"limit,omitempty"`
 }
 
-// Membership tells whether somebody is in an audience.
+// Membership is a user's current status in one audience.
 type Membership struct {
 	Member bool `json:"member"`
-	// Since is when the person entered, zero if not a member.
+	// Since is the time of the entry. It is zero for a non-member.
 	Since time.Time `json:"since"`
-	// SignedInAs is the user that an anonymous id became, who has what it did
-	// before: ask about that one. It is empty of a member.
+	// SignedInAs is set if the key is not a member and was merged into another user. That user now has the
+	// key's history, so look them up instead.
 	SignedInAs UserKey `json:"signedInAs"`
 }
 
-// IsMember tells whether somebody is in an audience now. It returns
-// [ErrNoAudience] if there is no such audience.
+// IsMember reports whether a user is currently a member of an audience. An unknown user is not a member.
+//
+// IsMember retries while the user's partition moves between nodes, until ctx ends and for at most 30 s. It
+// returns [ErrAudience] or [ErrNoKey] for a malformed argument, [ErrNoAudience] if the audience does not
+// exist, and [ErrNotInstalled] if no node is running.
 func (c *Client) IsMember(ctx context.Context, audience AudienceKey, key UserKey) (bool, error) {
 	m, err := c.Membership(ctx, audience, key)
 	return m.Member, err
 }
 
-// Membership tells whether somebody is in an audience now, and of an anonymous id
-// who it has signed in as. The errors are those of [Client.IsMember].
+// Membership is like [Client.IsMember], but also returns the time of the entry and, for a merged anonymous
+// id, the user that it was merged into.
 func (c *Client) Membership(ctx context.Context, audience AudienceKey, key UserKey) (Membership, error) {
 	if _, err := subject.Encode(string(key)); err != nil {
 		return Membership{}, fmt.Errorf("is a member of %s: %w: %w", audience, ErrNoKey, err)
@@ -66,18 +69,18 @@ func (c *Client) Membership(ctx context.Context, audience AudienceKey, key UserK
 	return m, err
 }
 
-// Count tells how many people are in an audience now. The errors are those of
-// [Client.IsMember].
+// Count returns the current number of members of an audience. It retries and fails like [Client.IsMember].
 func (c *Client) Count(ctx context.Context, audience AudienceKey) (int, error) {
 	var page MembersPage
 	err := c.ask(ctx, subject.RequestMembers, lookupRequest{Audience: audience, Limit: -1}, &page)
 	return page.Count, err
 }
 
-// MembersAfter returns at most limit members of an audience, and at most 500,
-// whose keys come after a key. Begin with "" and go on with [MembersPage].Next.
-// Who enters or leaves meanwhile may be missing or not; nobody else is. The
-// errors are those of [Client.IsMember].
+// MembersAfter returns a page of the members whose keys sort after the given key. Pass "" for the first page,
+// and then [MembersPage].Next until that is empty. The limit is clamped to between 1 and 500.
+//
+// The pages are not a snapshot: users who enter or exit meanwhile may or may not be listed, but every other
+// member is. MembersAfter retries and fails like [Client.IsMember].
 func (c *Client) MembersAfter(ctx context.Context, audience AudienceKey, after UserKey, limit int) (*MembersPage, error) {
 	page := new(MembersPage)
 	if err := c.ask(ctx, subject.RequestMembers, lookupRequest{Audience: audience, After: after, Limit: max(1, limit)}, page); err != nil {
@@ -86,8 +89,8 @@ func (c *Client) MembersAfter(ctx context.Context, audience AudienceKey, after U
 	return page, nil
 }
 
-// Explain says why somebody is, or is not, a member of an audience. The errors
-// are those of [Client.IsMember].
+// Explain shows why a user currently is, or is not, a member of an audience. It retries and fails like
+// [Client.IsMember].
 func (c *Client) Explain(ctx context.Context, audience AudienceKey, key UserKey) (*Explanation, error) {
 	if _, err := subject.Encode(string(key)); err != nil {
 		return nil, fmt.Errorf("explain %s: %w: %w", audience, ErrNoKey, err)
@@ -99,7 +102,7 @@ func (c *Client) Explain(ctx context.Context, audience AudienceKey, key UserKey)
 	return x, nil
 }
 
-// The headers of an answer that is an error, and the codes that matter here.
+// The headers of an error response, and the codes that the client handles.
 const (
 	headerError     = "Nats-Service-Error"
 	headerErrorCode = "Nats-Service-Error-Code"
@@ -107,7 +110,7 @@ const (
 	codeAgain       = "503"
 )
 
-// ask is [Client.request] about an audience.
+// ask validates the request's audience and calls [Client.request].
 func (c *Client) ask(ctx context.Context, on string, request lookupRequest, answer any) error {
 	if !validAudience(request.Audience) {
 		return fmt.Errorf("look up %q: %w", request.Audience, ErrAudience)
@@ -115,8 +118,8 @@ func (c *Client) ask(ctx context.Context, on string, request lookupRequest, answ
 	return c.request(ctx, on, string(request.Audience), request, answer)
 }
 
-// request has any node respond. It retries while a partition moves between nodes, for as
-// long as ctx and lookupTimeout allow. What names the subject of the request in errors.
+// request sends a query to any node. It retries while a partition moves between nodes, for as long as ctx and
+// lookupTimeout allow. The label names the query's topic in errors.
 func (c *Client) request(ctx context.Context, on, what string, request lookupRequest, answer any) error {
 	body, err := json.Marshal(request)
 	if err != nil {
@@ -144,8 +147,7 @@ func (c *Client) request(ctx context.Context, on, what string, request lookupReq
 	}
 }
 
-// askOnce asks once more if a node does not answer: it may have gone with the
-// question.
+// askOnce sends a request until a node responds. An attempt times out if its node stopped after receiving it.
 func (c *Client) askOnce(ctx context.Context, on string, body []byte) (*nats.Msg, error) {
 	for {
 		attempt, cancel := context.WithTimeout(ctx, attemptTimeout)

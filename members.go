@@ -14,11 +14,14 @@ import (
 	"github.com/usher-audiences/usher/internal/wire/leader"
 )
 
-// lookupTimeout bounds a look-up whose context has no deadline.
+// lookupTimeout bounds every lookup, even if its context has a later deadline.
 const lookupTimeout = 30 * time.Second
 
-// Members returns the current members of an audience, each as the transition
-// by which it entered, in order of key.
+// Members returns the entry transition of each current member of an audience, sorted by key. An audience that
+// does not exist has no members.
+//
+// Members reads the audience's membership records from the stream into memory, and fails after 30 s. For a
+// large audience, use [Client.MembersAfter] or [WithMembers].
 func (c *Client) Members(ctx context.Context, audience AudienceKey) ([]Transition, error) {
 	if !validAudience(audience) {
 		return nil, fmt.Errorf("members of %q: %w", audience, ErrAudience)
@@ -31,8 +34,8 @@ func (c *Client) Members(ctx context.Context, audience AudienceKey) ([]Transitio
 	return members, nil
 }
 
-// Memberships returns the audiences that a person is in now, each as the
-// transition of the entry, in order of audience.
+// Memberships returns the entry transition of each audience of which a user is currently a member, sorted by
+// audience. It is empty for an unknown user. Like [Client.Members], it reads the stream and fails after 30 s.
 func (c *Client) Memberships(ctx context.Context, key UserKey) ([]Transition, error) {
 	token, err := subject.Encode(string(key))
 	if err != nil {
@@ -46,14 +49,13 @@ func (c *Client) Memberships(ctx context.Context, key UserKey) ([]Transition, er
 	return memberships, nil
 }
 
-// register is what a transition's order is kept within.
+// register identifies a membership record: the ordered transitions of one user and audience.
 type register struct {
 	audience AudienceKey
 	key      UserKey
 }
 
-// current reads the last transition of every register that the pattern
-// matches and returns those that are open.
+// current returns the last transition of each membership record that matches the pattern, if it is an entry.
 func (c *Client) current(ctx context.Context, pattern string) ([]Transition, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
@@ -87,19 +89,16 @@ func (c *Client) current(ctx context.Context, pattern string) ([]Transition, err
 	return members, nil
 }
 
-// registers reads the last transition of each register, and then whatever
-// follows.
+// registers reads the last transition of each membership record, and then all later transitions.
 type registers struct {
 	client   *Client
 	pattern  string
 	messages *messageReader
-	// last is the stream's last sequence before reading began: up to it, a
-	// message says how things stood then.
+	// last is the stream's last sequence when reading began. Messages up to it form the initial state.
 	last uint64
-	// left is how many messages were still to come at the latest one; at 0
-	// the reader has caught up.
+	// left is the consumer's pending count as of the latest message. At 0 the reader has caught up.
 	left uint64
-	// read is the sequence up to which everything was read.
+	// read is the stream sequence of the latest message read.
 	read uint64
 }
 
@@ -130,9 +129,8 @@ func (c *Client) openRegisters(ctx context.Context, pattern string) (*registers,
 	}, nil
 }
 
-// more reports whether a transition is still to come of those that were stored
-// when reading began. The consumer may live on a replica that lags behind and
-// say that it has no more; so the stream's leader is asked.
+// more reports whether any of the initial state is still unread. A consumer on a lagging replica may wrongly
+// report nothing pending, so more confirms that with the stream's leader.
 func (r *registers) more(ctx context.Context) (bool, error) {
 	if r.left > 0 || r.read >= r.last {
 		return r.left > 0, nil
@@ -166,7 +164,7 @@ func (r *registers) next(ctx context.Context) (Transition, error) {
 	return t, nil
 }
 
-// watchStream delivers the open registers first, and then every transition.
+// watchStream returns a watcher that delivers the current members, and then every transition.
 func (c *Client) watchStream(ctx context.Context, audience AudienceKey) (*Watcher, error) {
 	pattern := subject.TransitionsAll
 	if audience != AllAudiences {
@@ -176,9 +174,8 @@ func (c *Client) watchStream(ctx context.Context, audience AudienceKey) (*Watche
 	if err != nil {
 		return nil, err
 	}
-	// Told holds who was told to be a member, until the reader has caught up:
-	// a consumer that had to start again delivers older messages too, and an
-	// exit among them must not be passed over.
+	// Until the reader has caught up, remember the members delivered. A recreated consumer also delivers
+	// older messages, and an exit of one of these members must not be skipped.
 	told := map[register]struct{}{}
 	next := func(ctx context.Context) (Transition, error) {
 		for {
@@ -187,7 +184,7 @@ func (c *Client) watchStream(ctx context.Context, audience AudienceKey) (*Watche
 				return Transition{}, err
 			}
 			if !t.Current {
-				told = nil // caught up; none is Current from here on
+				told = nil // caught up: no later transition is Current
 				return t, nil
 			}
 			at := register{t.Audience, t.Key}
@@ -200,8 +197,8 @@ func (c *Client) watchStream(ctx context.Context, audience AudienceKey) (*Watche
 	return &Watcher{next: next, stop: r.messages.stop}, nil
 }
 
-// bounded gives a context without a deadline one, for what is over quickly.
-// Nothing has to be cancelled: the timer ends by itself.
+// bounded applies attemptTimeout to a context without a deadline. It is for short calls: the timer is
+// released when it fires, so there is no cancel function.
 func bounded(ctx context.Context) context.Context {
 	if _, ok := ctx.Deadline(); ok {
 		return ctx

@@ -7,10 +7,10 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// WithPlaceholderIDs replaces the ids that the client treats as missing: by default
-// "undefined", "null", "anonymous", blanks, the zero UUID and a few like them. Pass the
-// installation's list if it was changed; `usher placeholders` prints it. Without
-// arguments every id is sent as it is.
+// WithPlaceholderIDs replaces the ids that the client treats as missing. The default list has "undefined",
+// "null", "anonymous", blanks, the zero UUID and a few similar values. Pass the installation's list if it was
+// changed; `usher placeholders` prints it. Without arguments, every id is sent unchanged. An invalid list
+// makes [Connect] and [FromConn] fail.
 func WithPlaceholderIDs(ids ...string) Option {
 	return func(s *settings) { s.placeholders, s.placeholdersErr = membership.NewPlaceholders(ids...) }
 }

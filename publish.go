@@ -17,18 +17,20 @@ import (
 const (
 	// attemptTimeout is how long one attempt waits for its response.
 	attemptTimeout = 5 * time.Second
-	// retryWaitMin and retryWaitMax bound the pause between two attempts; it
-	// doubles each time.
+	// retryWaitMin and retryWaitMax bound the exponential backoff between attempts.
 	retryWaitMin = 20 * time.Millisecond
 	retryWaitMax = time.Second
 )
 
-// Publish stores one event in the log and returns once that is done. It
-// retries until then, or until ctx ends or, if ctx has no deadline, 30
-// seconds have passed: then it returns [ErrNotStored]. An event that was sent
-// more than once counts once. If the credentials may not publish the event, it
-// does not retry, and the error also wraps [nats.ErrPermissionViolation].
-// Placeholder ids count as missing: see [WithPlaceholderIDs].
+// Publish appends an event to the log, and returns nil once it is stored. The event is evaluated
+// asynchronously.
+//
+// Publish retries until ctx ends, or for 30 s if ctx has no deadline, and then returns [ErrNotStored]. Its
+// retries are deduplicated. If the credentials may not publish the event, it does not retry, and the error
+// also wraps [nats.ErrPermissionViolation].
+//
+// An invalid event is not sent, and the error is [ErrNoKey], [ErrEvent] or [ErrTooLarge]. Placeholder ids
+// count as missing: see [WithPlaceholderIDs].
 func (c *Client) Publish(ctx context.Context, e Event) error {
 	key, data, err := c.encode(e)
 	if err != nil {
@@ -37,9 +39,10 @@ func (c *Client) Publish(ctx context.Context, e Event) error {
 	return c.PublishRaw(ctx, key, data)
 }
 
-// PublishRaw publishes an event that is already encoded as JSON. The payload
-// must name the same key. It is retried as by [Client.Publish], so an event
-// without a messageId may count twice.
+// PublishRaw is like [Client.Publish] for an event that is already encoded as JSON.
+//
+// The payload is sent unchanged, and only its size is checked. The caller must ensure that key is its userId
+// or, without one, its anonymousId. Include a messageId, or a retry may count the event twice.
 func (c *Client) PublishRaw(ctx context.Context, key UserKey, payload []byte) error {
 	token, err := check(key, payload)
 	if err != nil {
@@ -48,16 +51,17 @@ func (c *Client) PublishRaw(ctx context.Context, key UserKey, payload []byte) er
 	return c.store(ctx, ingest.Message{Kind: subject.KindEvents, Key: token, Payload: payload, Header: c.trace(ctx)})
 }
 
-// UpdateTraits merges traits into those known of a user, as a warehouse or a
-// service does; a nil value deletes one. It is no activity of the user: it
-// neither begins nor prolongs a session. It returns once stored, as
-// [Client.Publish] does.
+// UpdateTraits merges traits into the user's stored traits. A nil value deletes a trait. Use it for data from
+// a warehouse or a backend: unlike an identify call, an update is not user activity, so it neither starts nor
+// extends a session.
+//
+// It waits and retries like [Client.Publish].
 func (c *Client) UpdateTraits(ctx context.Context, user UserKey, traits map[string]any) error {
 	if c.placeholders.Has(string(user)) {
 		return fmt.Errorf("%w: %q is a placeholder id", ErrNoKey, user)
 	}
 	if traits == nil {
-		traits = map[string]any{} // null would be refused
+		traits = map[string]any{} // a node would reject null
 	}
 	payload, err := json.Marshal(map[string]any{"userId": user, "traits": traits})
 	if err != nil {
@@ -70,8 +74,7 @@ func (c *Client) UpdateTraits(ctx context.Context, user UserKey, traits map[stri
 	return c.store(ctx, ingest.Message{Kind: subject.KindTraits, Key: token, Payload: payload, Header: c.trace(ctx)})
 }
 
-// check returns the key's token, or what would make the log refuse the
-// message.
+// check validates a message's key and size, and returns the key's subject token.
 func check(key UserKey, payload []byte) (subject.Token, error) {
 	token, err := subject.Encode(string(key))
 	if err != nil {
@@ -100,7 +103,7 @@ func (c *Client) store(ctx context.Context, m ingest.Message) error {
 	return publishError(m.Subject(), err)
 }
 
-// publishError describes a message that was given up.
+// publishError maps the final error of a publish to this package's errors.
 func publishError(subj string, err error) error {
 	if errors.Is(err, nats.ErrPermissionViolation) {
 		return fmt.Errorf("publish on %s: %w", subj, deniedError{err})
@@ -116,8 +119,7 @@ type deniedError struct{ error }
 
 func (e deniedError) Unwrap() []error { return []error{e.error, ErrNotStored} }
 
-// classify turns the library's errors into this package's where the caller
-// can do something about them.
+// classify wraps the NATS errors that a caller can act on in this package's sentinel errors.
 func classify(err error) error {
 	switch {
 	case err == nil:
@@ -137,7 +139,7 @@ func classify(err error) error {
 	}
 }
 
-// isFinal tells errors that no retry can mend.
+// isFinal reports whether err is permanent, so that a retry cannot succeed.
 func isFinal(err error) bool {
 	return errors.Is(err, ErrClosed) || errors.Is(err, ErrTooLarge) || errors.Is(err, nats.ErrBadSubject)
 }

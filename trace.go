@@ -7,12 +7,12 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 )
 
-// WithPropagator passes traces on, in the form that the propagator writes and
-// reads; an installation understands [propagation.TraceContext]. Publish,
-// PublishAsync and UpdateTraits send the trace of their context with the
-// event. An installation that traces (see `usher serve --help`) continues it,
-// if it is sampled, and [Transition.Context] gives it to whoever acts on a
-// transition that came of the event.
+// WithPropagator enables trace propagation. Nodes understand the format of [propagation.TraceContext]. By
+// default no trace headers are written or read.
+//
+// The methods that publish events and trait updates then send the trace of their context with the message. If
+// tracing is enabled on the nodes (see `usher serve --help`) and the trace is sampled, they continue it, and
+// [Transition.Context] restores it for the resulting transitions.
 func WithPropagator(p propagation.TextMapPropagator) Option {
 	return func(s *settings) { s.propagator = p }
 }
@@ -30,9 +30,9 @@ func (c *Client) trace(ctx context.Context) nats.Header {
 	return h
 }
 
-// Context returns ctx with the trace that the transition continues, for spans
-// of what is done about it. Without [WithPropagator], and for a transition
-// that is not traced, it is ctx.
+// Context returns a copy of ctx that carries the transition's trace, so that the handler's spans join the
+// trace of the causing event. It returns ctx unchanged if the client has no propagator ([WithPropagator]) or
+// the transition is not traced.
 func (t Transition) Context(ctx context.Context) context.Context {
 	if t.propagator == nil || len(t.header) == 0 {
 		return ctx
@@ -40,8 +40,8 @@ func (t Transition) Context(ctx context.Context) context.Context {
 	return t.propagator.Extract(ctx, carrier(t.header))
 }
 
-// carrier is headers as propagators see them. It keeps the spelling of their
-// names, which propagation.HeaderCarrier makes that of HTTP.
+// carrier adapts NATS headers to a propagator. Unlike propagation.HeaderCarrier, it does not canonicalize
+// their names, which NATS treats as case-sensitive.
 type carrier nats.Header
 
 func (c carrier) Get(key string) string { return nats.Header(c).Get(key) }

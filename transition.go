@@ -13,41 +13,40 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Position says where in the log a transition belongs. A consumer that must
-// apply each transition once keeps the last position per audience and person,
-// and drops what is not after it.
+// Position is a transition's place in the log, and orders the transitions of one user and audience. To apply
+// each transition once, store the last position per user and audience, and drop transitions that are not
+// after it.
 type Position = membership.Position
 
-// Reason is one condition's part in a transition: what was observed, what it
-// needs, and whether that made it true.
+// Reason is one condition's contribution to a transition: the observed value, the requirement and the result.
 type Reason = membership.Reason
 
-// Values holds computed values by name: those of encoding/json, except that an integer
-// too large for a float64 is a [json.Number].
+// Values holds computed values by name. They have the types that encoding/json decodes to, except that an
+// integer too large for a float64 is a [json.Number].
 type Values = membership.Values
 
-// Cause says what made a transition happen: an event, a trait update, or
-// time alone.
+// Cause is the kind of input that caused a transition, such as an event, a trait update or the passage of
+// time.
 type Cause = membership.Cause
 
-// The causes.
+// The causes of a transition.
 const (
-	CauseEvent        = membership.CauseEvent
-	CauseTraits       = membership.CauseTraits
-	CauseWindow       = membership.CauseWindow
-	CauseSessionStart = membership.CauseSessionStart
-	CauseSessionEnd   = membership.CauseSessionEnd
-	CauseDeadline     = membership.CauseDeadline
-	CauseRuleChanged  = membership.CauseRuleChanged
-	CauseMerge        = membership.CauseMerge
-	CauseReconciled   = membership.CauseReconciled
-	CauseImport       = membership.CauseImport
-	CauseExpired      = membership.CauseExpired
-	CauseChanged      = membership.CauseChanged
-	CauseErased       = membership.CauseErased
+	CauseEvent        = membership.CauseEvent        // an event
+	CauseTraits       = membership.CauseTraits       // a trait update
+	CauseWindow       = membership.CauseWindow       // time changed a condition's result, as when an event left its window
+	CauseSessionStart = membership.CauseSessionStart // an event that started a session
+	CauseSessionEnd   = membership.CauseSessionEnd   // the end of a session
+	CauseDeadline     = membership.CauseDeadline     // another timer, such as the end of a delay
+	CauseRuleChanged  = membership.CauseRuleChanged  // a definition change
+	CauseMerge        = membership.CauseMerge        // an identity merge; see [Transition.MergedWith]
+	CauseReconciled   = membership.CauseReconciled   // a repair after data loss
+	CauseImport       = membership.CauseImport       // an import
+	CauseExpired      = membership.CauseExpired      // the end of an anonymous visitor's retention
+	CauseChanged      = membership.CauseChanged      // a new value of a carried field with on_change
+	CauseErased       = membership.CauseErased       // an erasure; sent only to destinations with on_erasure
 )
 
-// TransitionType says which way a person went.
+// TransitionType tells an entry from an exit.
 type TransitionType string
 
 // The types of transition.
@@ -56,43 +55,47 @@ const (
 	Exited  TransitionType = "exited"
 )
 
-// Transition is one entry into, or exit from, an audience.
+// Transition is a user's entry into, or exit from, an audience. [Client.Watch] and [Client.Consume] deliver
+// transitions.
 type Transition struct {
 	Type     TransitionType
 	Audience AudienceKey
-	// Version is that of the audience's definition.
+	// Version is the version of the audience's definition.
 	Version uint64
 	Key     UserKey
-	// UserID and AnonymousID are those of the event, where there was one.
+	// UserID and AnonymousID are the ids last seen for Key, and SessionID identifies the user's session. Each
+	// is empty if there is none.
 	UserID      string
 	AnonymousID string
 	SessionID   string
-	// N counts the transitions of this audience and this person: odd for
-	// entered, even for exited.
+	// N numbers the transitions of this user and audience from 1. It is odd for entries and even for exits,
+	// and a gap shows missed transitions.
 	N        uint64
 	Position Position
-	// At is when it happened: when the event reached the log, or the exact
-	// instant at which time made the difference.
+	// At is the time of the transition, in UTC: the ingestion time of the causing message, or the exact
+	// deadline of a timed transition.
 	At    time.Time
 	Cause Cause
-	// Imported is set on an entry caused by an import, or by an event or sign-in more than a day old.
+	// Imported is set on an entry caused by an import, or by an event or identity merge that is more than a
+	// day old. Use it to avoid acting on history.
 	Imported bool
-	// MergedWith is who else it is about where somebody signed in: of the
-	// anonymous id's transitions the user, of the user's that id.
+	// MergedWith is the other id of the identity merge that caused the transition, if one did: the user id in
+	// the anonymous id's transitions, and the anonymous id in the user's.
 	MergedWith UserKey
-	// MessageID and Event are those of the event that caused it, if one did.
+	// MessageID and Event are the id and name of the causing event, if any.
 	MessageID string
 	Event     string
-	// ExpiresAt is an instant before which time alone cannot change this
-	// membership; zero if time alone never can.
+	// ExpiresAt is the earliest time at which the membership can change without a new message. It is zero if
+	// time alone cannot change it. The expiry of anonymous visitors is not considered.
 	ExpiresAt time.Time
-	Because   []Reason
-	// Data holds the fields that the audience carries, without missing ones. Inexact names
-	// fields that lost events at a memory limit, and Omitted those dropped at the size limit.
+	// Because lists the audience's conditions with their observed values.
+	Because []Reason
+	// Data holds the audience's carried fields, except those without a value. Inexact names the fields that
+	// lost events at a memory limit, and Omitted those that were dropped at the size limit.
 	Data             Values
 	Inexact, Omitted []string
-	// Current is set on the members that a watcher is told first: it was so
-	// before the watch began.
+	// Current marks a membership that existed before the read began. It is set on the initial members of a
+	// watcher with [WithMembers].
 	Current bool
 	// AfterGap is set by [Client.Consume] if earlier transitions of this audience
 	// and user were dropped before the consumer read them. The stream keeps the
@@ -104,15 +107,16 @@ type Transition struct {
 	propagator propagation.TextMapPropagator // nil unless the client has one
 }
 
-// ID names the transition: the same for everybody and for ever, and that of no
-// other. It tells nothing of the person. Who must act once keeps the ids of what
-// is done, or gives them to who does it as an idempotency key.
+// ID returns the transition's unique id, 32 hexadecimal digits. It is the same for every consumer and every
+// redelivery, so use it to deduplicate, or pass it on as an idempotency key. It is a hash, and does not
+// contain the user's key.
 func (t Transition) ID() string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%s %s %s", t.Audience, t.Position, t.Key))
 	return hex.EncodeToString(sum[:16])
 }
 
-// MarshalJSON returns the transition as it stands on the wire.
+// MarshalJSON returns the JSON from which the transition was decoded, so it does not reflect changes to the
+// fields. It fails for a Transition that was not decoded, such as the zero value.
 func (t Transition) MarshalJSON() ([]byte, error) {
 	if t.wire == nil {
 		return nil, &json.UnsupportedValueError{Str: "a transition that was not received"}
@@ -120,11 +124,11 @@ func (t Transition) MarshalJSON() ([]byte, error) {
 	return t.wire, nil
 }
 
-// UnmarshalJSON reads a transition from the wire, for consumers that read the
-// stream with a NATS client of their own.
+// UnmarshalJSON decodes a transition from its wire format. Use it to read the stream with your own NATS
+// client.
 func (t *Transition) UnmarshalJSON(data []byte) error {
 	var p membership.Published
-	if err := p.UnmarshalJSON(data); err != nil { // without a second check of the text
+	if err := p.UnmarshalJSON(data); err != nil { // json.Unmarshal would validate the text a second time
 		return err
 	}
 	*t = Transition{

@@ -7,12 +7,12 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 )
 
-// SignVisitor returns the token by which a web page hears of the audiences of a
-// user who has signed in: a JSON Web Token, HS256, with the user as its subject.
-// The secret is that of the page's write key (`usher keys create --public`).
+// SignVisitor returns a token that lets a web page follow the audiences of a signed-in user, until the given
+// time. It is a JSON Web Token (HS256) whose subject is the user. The secret is that of the page's write key
+// (`usher keys create --public`). An empty secret or user gives [ErrNoKey].
 //
-// Call it in the site's backend, for the user of the session at hand, and never
-// for one whom a request names.
+// Call it in the site's backend, and only for the authenticated user. Never sign an id taken from the
+// request, or any visitor could read another's audiences.
 func SignVisitor(secret string, user UserKey, until time.Time) (string, error) {
 	if secret == "" || user == "" {
 		return "", fmt.Errorf("sign a visitor's token: %w", ErrNoKey)

@@ -12,39 +12,45 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// AllAudiences makes [Client.Watch] watch every audience.
+// AllAudiences selects every audience in [Client.Watch], [Client.Consume] and the methods that manage
+// consumers.
 const AllAudiences AudienceKey = ""
 
-// watchPendingMax bounds the transitions that wait to be read from a watcher
-// on core NATS. Beyond it they are dropped, and [ErrBehind] says so.
+// watchPendingMax and watchPendingBytesMax bound the buffer of a watcher on core NATS. Further transitions
+// are dropped, and reported by [ErrBehind].
 const (
 	watchPendingMax      = 1 << 20
 	watchPendingBytesMax = 512 << 20
 )
 
-// WatchOption changes what a watcher delivers.
+// WatchOption configures [Client.Watch].
 type WatchOption func(*watchConfig)
 
 type watchConfig struct{ members bool }
 
-// WithMembers makes a watcher deliver the current members first, marked
-// Current, and then every transition from there on, with no gap, also over
-// lost connections. The transitions are read from the stream, a little later
-// than without it.
+// WithMembers makes a watcher deliver the current members first, as entries with [Transition.Current] set,
+// and then every later transition that is still stored, also across reconnections. The watcher then reads the
+// stream, which adds a little latency.
 func WithMembers() WatchOption {
 	return func(c *watchConfig) { c.members = true }
 }
 
-// Watcher delivers transitions, one after another. It is for one goroutine.
+// Watcher delivers transitions one at a time. Create one with [Client.Watch]. Only [Watcher.Stop] is safe for
+// concurrent use.
 type Watcher struct {
 	next func(context.Context) (Transition, error)
 	stop func()
-	ctx  context.Context // the watch ends with it
+	ctx  context.Context // ends All
 }
 
-// Watch watches one audience, or [AllAudiences]. Once it has returned, no
-// transition is missed that is published from then on. The watch ends with
-// ctx, or by [Watcher.Stop].
+// Watch subscribes to the transitions of one audience, or of [AllAudiences]. The subscription is active when
+// Watch returns. The audience need not exist yet.
+//
+// By default delivery is at-most-once: transitions are lost while the client is disconnected, or if the
+// caller reads too slowly ([ErrBehind]). Use [WithMembers] to avoid that, or [Client.Consume] to resume after
+// a restart as well.
+//
+// [Watcher.All] ends with ctx. The caller must call [Watcher.Stop] to release the subscription.
 func (c *Client) Watch(ctx context.Context, audience AudienceKey, options ...WatchOption) (*Watcher, error) {
 	var cfg watchConfig
 	for _, o := range options {
@@ -67,16 +73,16 @@ func (c *Client) Watch(ctx context.Context, audience AudienceKey, options ...Wat
 	return w, nil
 }
 
-// Next waits for the next transition. It returns the error of ctx when that
-// ends, [ErrBehind] once when transitions were dropped, and [ErrClosed] when
-// there will be none.
+// Next blocks until the next transition arrives, or returns the error of ctx when that ends. After
+// [ErrBehind] or [ErrUnreadable] the watcher remains usable. [ErrClosed] means that it was stopped or its
+// connection closed.
 func (w *Watcher) Next(ctx context.Context) (Transition, error) {
 	return w.next(ctx)
 }
 
-// All returns the transitions until the watch ends. An error is delivered
-// with a zero transition; only [ErrBehind], and a message that could not be
-// read, are followed by anything.
+// All returns an iterator over the transitions. It ends without an error when the context passed to
+// [Client.Watch] ends. An error is yielded with a zero Transition, and ends the iteration unless it is
+// [ErrBehind] or [ErrUnreadable].
 func (w *Watcher) All() iter.Seq2[Transition, error] {
 	return func(yield func(Transition, error) bool) {
 		for {
@@ -92,10 +98,10 @@ func (w *Watcher) All() iter.Seq2[Transition, error] {
 	}
 }
 
-// Stop ends the watch.
+// Stop ends the watch and releases its subscription. It may be called more than once, and from any goroutine.
 func (w *Watcher) Stop() { w.stop() }
 
-// watchCore subscribes to what the server republishes after storing it.
+// watchCore subscribes to the core NATS subjects on which the server republishes stored transitions.
 func (c *Client) watchCore(ctx context.Context, audience AudienceKey) (*Watcher, error) {
 	pattern := subject.AudiencesAll
 	if audience != AllAudiences {
@@ -108,7 +114,7 @@ func (c *Client) watchCore(ctx context.Context, audience AudienceKey) (*Watcher,
 	if err := sub.SetPendingLimits(watchPendingMax, watchPendingBytesMax); err != nil {
 		return nil, err
 	}
-	// Without the round trip the server may not know the subscription yet.
+	// The round trip ensures that the server has registered the subscription.
 	if err := c.nc.FlushWithContext(bounded(ctx)); err != nil {
 		return nil, errors.Join(classify(err), sub.Unsubscribe())
 	}
@@ -124,11 +130,11 @@ func (c *Client) watchCore(ctx context.Context, audience AudienceKey) (*Watcher,
 		}
 		return c.decode(m.Subject, m.Data, m.Header)
 	}
-	stop := func() { _ = sub.Unsubscribe() } // the only error is that it has ended already
+	stop := func() { _ = sub.Unsubscribe() } // fails only if already unsubscribed
 	return &Watcher{next: next, stop: stop}, nil
 }
 
-// decode reads a transition as it stands on the wire.
+// decode decodes a transition without its trace.
 func decode(subject string, data []byte) (Transition, error) {
 	var t Transition
 	if err := json.Unmarshal(data, &t); err != nil {
@@ -137,7 +143,7 @@ func decode(subject string, data []byte) (Transition, error) {
 	return t, nil
 }
 
-// decode reads a transition and the trace that it continues.
+// decode decodes a transition, and keeps its trace headers if the client has a propagator.
 func (c *Client) decode(subject string, data []byte, header nats.Header) (Transition, error) {
 	t, err := decode(subject, data)
 	if err == nil && c.propagator != nil {
@@ -146,7 +152,7 @@ func (c *Client) decode(subject string, data []byte, header nats.Header) (Transi
 	return t, err
 }
 
-// validAudience tells whether the key can be a subject token of an audience.
+// validAudience reports whether a is a well-formed audience key, and so safe to use in a subject.
 func validAudience(a AudienceKey) bool {
 	for _, r := range a {
 		if (r < 'a' || r > 'z') && (r < '0' || r > '9') && r != '-' {

@@ -1,11 +1,10 @@
-// Package deploy gives the server inside `usher serve` the accounts that
-// separate NATS servers are configured with, so that both hold everybody to the
-// same. It has nothing else.
+// Package deploy embeds the NATS configuration files. The server inside `usher serve` loads the same accounts
+// as standalone NATS servers, so both enforce the same permissions.
 package deploy
 
-import _ "embed" // for the files
+import _ "embed" // for go:embed
 
-// Parts of a NATS server's configuration, as they stand in the folder nats.
+// The account definitions of a NATS server, from the directory nats.
 var (
 	//go:embed nats/system.conf
 	System string

@@ -1,6 +1,6 @@
-// Package ushertest gives a test an installation of Usher of its own: a node in
-// the test's process with its own NATS server, on a free port of this machine
-// and in a temporary directory, all gone when the test ends. Nothing is faked.
+// Package ushertest starts a real Usher installation for a test: an in-process node with its own NATS server,
+// on a free loopback port and in a temporary directory. Nothing is mocked, and everything is removed when the
+// test ends.
 //
 //	func TestBigCart(t *testing.T) {
 //		i := ushertest.Start(t)
@@ -15,6 +15,6 @@
 //		i.Await(usher.Entered, "big-cart", "u_7")
 //	}
 //
-// What time alone brings about takes its time here, too. Definitions are tried
-// in virtual time by the tests that they carry with them, and `usher test`.
+// The installation runs in real time, so a timed transition takes its full duration. To test definitions in
+// virtual time, give them test blocks and run `usher test`.
 package ushertest

@@ -13,33 +13,32 @@ import (
 	"github.com/usher-audiences/usher/rules"
 )
 
-// waitMax bounds every wait. It is long because it only passes when something
-// is broken, or never happens.
+// waitMax bounds every wait. It is generous, because only a failing test reaches it.
 const waitMax = 30 * time.Second
 
-// Installation is a running installation of one node. Its methods end the test
-// if they fail, and are called from the test's own goroutine.
+// Installation is a running single-node installation. Its methods fail the test on an error or after 30 s, so
+// call them only from the test's goroutine.
 type Installation struct {
-	URL    string        // where any NATS client connects
-	Client *usher.Client // connected there
-	Node   *node.Node    // which the end of the test stops
+	URL    string        // of the NATS server
+	Client *usher.Client // connected to URL; closed when the test ends
+	Node   *node.Node    // stopped when the test ends
 
 	t        testing.TB
 	watching sync.WaitGroup
 	mu       sync.Mutex
 	last     map[register]usher.Transition
-	changed  chan struct{} // closed when last changes, and made anew
+	changed  chan struct{} // closed and replaced when last changes
 }
 
-// register is what holds one person's transitions of one audience.
+// register identifies a membership record: the transitions of one user and audience.
 type register struct {
 	audience usher.AudienceKey
 	key      usher.UserKey
 }
 
-// Start starts an installation and waits until it is ready. Each change is made
-// to what the node is configured by, such as after how long without activity a
-// session ends: c.Installation.Idle.
+// Start starts an installation with two partitions and no definitions, and waits until it is ready. It stops
+// when the test ends. Each function in changes may edit the node's configuration first, for example the
+// session timeout c.Installation.Idle.
 func Start(t testing.TB, changes ...func(c *node.Config)) *Installation {
 	t.Helper()
 	c := node.Config{
@@ -88,11 +87,11 @@ func (i *Installation) stop() {
 	}
 }
 
-// watch keeps the last transition of each register, until the test ends.
+// watch tracks the last transition of each membership record until the test ends.
 func (i *Installation) watch(w *usher.Watcher) {
 	for t, err := range w.All() {
 		if err != nil {
-			continue // the last one says that the watch has ended
+			continue // the iterator ends after a fatal error
 		}
 		i.mu.Lock()
 		i.last[register{t.Audience, t.Key}] = t
@@ -102,8 +101,7 @@ func (i *Installation) watch(w *usher.Watcher) {
 	}
 }
 
-// Apply applies definitions, as `usher apply` does with a file of this text,
-// and returns when they are in force.
+// Apply applies definitions in YAML, like `usher apply`, and returns when they are active.
 func (i *Installation) Apply(definitions string) {
 	i.t.Helper()
 	ctx, cancel := i.limited()
@@ -121,8 +119,8 @@ func (i *Installation) Apply(definitions string) {
 	}
 }
 
-// Await waits until a person's last transition of an audience is of a type, and
-// returns it.
+// Await waits until the user's latest transition in the audience has the given type, and returns it. It
+// returns at once if that is already so.
 func (i *Installation) Await(is usher.TransitionType, audience usher.AudienceKey, key usher.UserKey) usher.Transition {
 	i.t.Helper()
 	ctx, cancel := i.limited()

@@ -1,6 +1,7 @@
 package usher
 
 import (
+	"context"
 	"crypto/tls"
 	"fmt"
 	"time"
@@ -12,10 +13,6 @@ import (
 	"github.com/usher-audiences/usher/internal/wire/ingest"
 	"github.com/usher-audiences/usher/rules/membership"
 )
-
-// storeTimeout bounds how long a publish is retried when its context has no
-// deadline.
-const storeTimeout = 30 * time.Second
 
 // Client is a connection to an Usher installation. Create one with [Connect] or [FromConn], share it, and
 // release it with [Client.Close]. It is safe for concurrent use. The zero value is not usable.
@@ -61,6 +58,24 @@ func WithTLS(c *tls.Config) Option {
 // after the defaults of [Connect], and override them.
 func WithNATS(options ...nats.Option) Option {
 	return func(s *settings) { s.nats = append(s.nats, options...) }
+}
+
+// WithPlaceholderIDs replaces the ids that the client treats as missing. The default list has "undefined",
+// "null", "anonymous", blanks, the zero UUID and a few similar values. Pass the installation's list if it was
+// changed; `usher placeholders` prints it. Without arguments, every id is sent unchanged. An invalid list
+// makes [Connect] and [FromConn] fail.
+func WithPlaceholderIDs(ids ...string) Option {
+	return func(s *settings) { s.placeholders, s.placeholdersErr = membership.NewPlaceholders(ids...) }
+}
+
+// WithPropagator enables trace propagation. Nodes understand the format of [propagation.TraceContext]. By
+// default no trace headers are written or read.
+//
+// The methods that publish events and trait updates then send the trace of their context with the message. If
+// tracing is enabled on the nodes (see `usher serve --help`) and the trace is sampled, they continue it, and
+// [Transition.Context] restores it for the resulting transitions.
+func WithPropagator(p propagation.TextMapPropagator) Option {
+	return func(s *settings) { s.propagator = p }
 }
 
 // Connect connects to the NATS servers at url, which may be a comma-separated list. It returns [ErrConnect]
@@ -124,4 +139,43 @@ func (c *Client) Close() {
 	if c.owned {
 		c.nc.Close()
 	}
+}
+
+// trace returns the headers that carry the trace of ctx, or nil.
+func (c *Client) trace(ctx context.Context) nats.Header {
+	if c.propagator == nil {
+		return nil
+	}
+	h := nats.Header{}
+	c.propagator.Inject(ctx, carrier(h))
+	if len(h) == 0 {
+		return nil
+	}
+	return h
+}
+
+// Context returns a copy of ctx that carries the transition's trace, so that the handler's spans join the
+// trace of the causing event. It returns ctx unchanged if the client has no propagator ([WithPropagator]) or
+// the transition is not traced.
+func (t Transition) Context(ctx context.Context) context.Context {
+	if t.propagator == nil || len(t.header) == 0 {
+		return ctx
+	}
+	return t.propagator.Extract(ctx, carrier(t.header))
+}
+
+// carrier adapts NATS headers to a propagator. Unlike propagation.HeaderCarrier, it does not canonicalize
+// their names, which NATS treats as case-sensitive.
+type carrier nats.Header
+
+func (c carrier) Get(key string) string { return nats.Header(c).Get(key) }
+
+func (c carrier) Set(key, value string) { nats.Header(c).Set(key, value) }
+
+func (c carrier) Keys() []string {
+	keys := make([]string, 0, len(c))
+	for k := range c {
+		keys = append(keys, k)
+	}
+	return keys
 }

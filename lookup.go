@@ -1,12 +1,15 @@
 package usher
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/golang-jwt/jwt/v5"
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
@@ -89,6 +92,41 @@ func (c *Client) MembersAfter(ctx context.Context, audience AudienceKey, after U
 	return page, nil
 }
 
+// lookupTimeout bounds every lookup, even if its context has a later deadline.
+const lookupTimeout = 30 * time.Second
+
+// Members returns the entry transition of each current member of an audience, sorted by key. An audience that
+// does not exist has no members.
+//
+// Members reads the audience's membership records from the stream into memory, and fails after 30 s. For a
+// large audience, use [Client.MembersAfter] or [WithMembers].
+func (c *Client) Members(ctx context.Context, audience AudienceKey) ([]Transition, error) {
+	if !validAudience(audience) {
+		return nil, fmt.Errorf("members of %q: %w", audience, ErrAudience)
+	}
+	members, err := c.current(ctx, subject.Transitions(string(audience)))
+	if err != nil {
+		return nil, fmt.Errorf("members of %s: %w", audience, err)
+	}
+	slices.SortFunc(members, func(a, b Transition) int { return cmp.Compare(a.Key, b.Key) })
+	return members, nil
+}
+
+// Memberships returns the entry transition of each audience of which a user is currently a member, sorted by
+// audience. It is empty for an unknown user. Like [Client.Members], it reads the stream and fails after 30 s.
+func (c *Client) Memberships(ctx context.Context, key UserKey) ([]Transition, error) {
+	token, err := subject.Encode(string(key))
+	if err != nil {
+		return nil, fmt.Errorf("memberships: %w: %w", ErrNoKey, err)
+	}
+	memberships, err := c.current(ctx, subject.UserTransitions(token))
+	if err != nil {
+		return nil, fmt.Errorf("memberships of %s: %w", key, err)
+	}
+	slices.SortFunc(memberships, func(a, b Transition) int { return cmp.Compare(a.Audience, b.Audience) })
+	return memberships, nil
+}
+
 // Explain shows why a user currently is, or is not, a member of an audience. It retries and fails like
 // [Client.IsMember].
 func (c *Client) Explain(ctx context.Context, audience AudienceKey, key UserKey) (*Explanation, error) {
@@ -100,6 +138,22 @@ func (c *Client) Explain(ctx context.Context, audience AudienceKey, key UserKey)
 		return nil, err
 	}
 	return x, nil
+}
+
+// Profile is a user's attributes and memberships at one instant.
+type Profile = membership.Profile
+
+// Profile returns a user's current attributes and memberships. An unknown user has the values of an empty
+// history, such as a count of 0. Profile retries like [Client.IsMember].
+func (c *Client) Profile(ctx context.Context, key UserKey) (*Profile, error) {
+	if _, err := subject.Encode(string(key)); err != nil {
+		return nil, fmt.Errorf("look up a profile: %w: %w", ErrNoKey, err)
+	}
+	profile := new(Profile)
+	if err := c.request(ctx, subject.RequestProfile, "a profile", lookupRequest{Key: key}, profile); err != nil {
+		return nil, err
+	}
+	return profile, nil
 }
 
 // The headers of an error response, and the codes that the client handles.
@@ -157,4 +211,22 @@ func (c *Client) askOnce(ctx context.Context, on string, body []byte) (*nats.Msg
 			return m, err
 		}
 	}
+}
+
+// SignVisitor returns a token that lets a web page follow the audiences of a signed-in user, until the given
+// time. It is a JSON Web Token (HS256) whose subject is the user. The secret is that of the page's write key
+// (`usher keys create --public`). An empty secret or user gives [ErrNoKey].
+//
+// Call it in the site's backend, and only for the authenticated user. Never sign an id taken from the
+// request, or any visitor could read another's audiences.
+func SignVisitor(secret string, user UserKey, until time.Time) (string, error) {
+	if secret == "" || user == "" {
+		return "", fmt.Errorf("sign a visitor's token: %w", ErrNoKey)
+	}
+	claims := jwt.RegisteredClaims{Subject: string(user), ExpiresAt: jwt.NewNumericDate(until)}
+	token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, claims).SignedString([]byte(secret))
+	if err != nil {
+		return "", fmt.Errorf("sign a visitor's token: %w", err)
+	}
+	return token, nil
 }

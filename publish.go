@@ -22,6 +22,10 @@ const (
 	retryWaitMax = time.Second
 )
 
+// storeTimeout bounds how long a publish is retried when its context has no
+// deadline.
+const storeTimeout = 30 * time.Second
+
 // Publish appends an event to the log, and returns nil once it is stored. The event is evaluated
 // asynchronously.
 //
@@ -72,6 +76,64 @@ func (c *Client) UpdateTraits(ctx context.Context, user UserKey, traits map[stri
 		return err
 	}
 	return c.store(ctx, ingest.Message{Kind: subject.KindTraits, Key: token, Payload: payload, Header: c.trace(ctx)})
+}
+
+// PublishAsync queues an event and returns without waiting for its acknowledgement. It blocks only while
+// 4,096 messages are pending; ctx limits that wait. A single event is sent at once; under load, events are
+// batched.
+//
+// Validation errors are returned as by [Client.Publish]. Unacknowledged events are retried in the background.
+// The caller must call [Client.Flush] to learn the outcome, at the latest before [Client.Close].
+//
+// A user's events are stored in order, unless one had to be retried.
+func (c *Client) PublishAsync(ctx context.Context, e Event) error {
+	key, data, err := c.encode(e)
+	if err != nil {
+		return err
+	}
+	return c.PublishRawAsync(ctx, key, data)
+}
+
+// PublishRawAsync is like [Client.PublishAsync] for an event that is already encoded as JSON. The
+// requirements of [Client.PublishRaw] apply. The payload is copied, so the caller may reuse it.
+func (c *Client) PublishRawAsync(ctx context.Context, key UserKey, payload []byte) error {
+	return c.enqueue(ctx, subject.KindEvents, key, payload)
+}
+
+// UpdateTraitsRawAsync is like [Client.PublishRawAsync] for a trait update (see [Client.UpdateTraits]). The
+// payload has the form {"userId": ..., "traits": {...}}, and its userId must equal key.
+func (c *Client) UpdateTraitsRawAsync(ctx context.Context, key UserKey, payload []byte) error {
+	return c.enqueue(ctx, subject.KindTraits, key, payload)
+}
+
+// Flush waits until every asynchronous message is stored or has failed. It returns a [*FlushError] if any has
+// failed since the previous Flush. If ctx ends first, Flush returns an error and the messages remain pending.
+func (c *Client) Flush(ctx context.Context) error {
+	failures, err := c.sender.Flush(ctx)
+	if err != nil || failures.Count == 0 {
+		return classify(err)
+	}
+	failed := &FlushError{Failed: failures.Count}
+	for _, f := range failures.First {
+		failed.Errs = append(failed.Errs, publishError(f.Subject, f.Err))
+	}
+	return failed
+}
+
+// Pending returns the number of asynchronous messages that are neither stored nor failed.
+func (c *Client) Pending() int { return c.sender.Pending() }
+
+func (c *Client) enqueue(ctx context.Context, kind subject.Kind, key UserKey, payload []byte) error {
+	token, err := check(key, payload)
+	if err != nil {
+		return err
+	}
+	m := ingest.Message{Kind: kind, Key: token, Payload: payload, Header: c.trace(ctx)}
+	err = c.sender.Enqueue(ctx, m)
+	if errors.Is(err, nats.ErrPermissionViolation) {
+		return publishError(m.Subject(), err)
+	}
+	return classify(err)
 }
 
 // check validates a message's key and size, and returns the key's subject token.
@@ -142,4 +204,34 @@ func classify(err error) error {
 // isFinal reports whether err is permanent, so that a retry cannot succeed.
 func isFinal(err error) bool {
 	return errors.Is(err, ErrClosed) || errors.Is(err, ErrTooLarge) || errors.Is(err, nats.ErrBadSubject)
+}
+
+// ignoredIDs are the placeholder ids of an event. They stay in the message under other
+// names, where `usher doctor` finds them.
+type ignoredIDs struct {
+	UserID      string `json:"ignoredUserId,omitempty"`
+	AnonymousID string `json:"ignoredAnonymousId,omitempty"`
+	PreviousID  string `json:"ignoredPreviousId,omitempty"`
+}
+
+// encode encodes an event with its placeholder ids treated as missing.
+func (c *Client) encode(e Event) (UserKey, []byte, error) {
+	var ignored ignoredIDs
+	ignore := func(id, to *string) {
+		if c.placeholders.Has(*id) {
+			*id, *to = "", *id
+		}
+	}
+	ignore(&e.UserID, &ignored.UserID)
+	ignore(&e.AnonymousID, &ignored.AnonymousID)
+	ignore(&e.PreviousID, &ignored.PreviousID)
+	key, data, err := e.encode()
+	if ignored == (ignoredIDs{}) {
+		return key, data, err
+	}
+	members, _ := json.Marshal(ignored) // cannot fail: strings
+	if err != nil {
+		return "", nil, fmt.Errorf("%w; placeholder ids count as missing: %s", err, members)
+	}
+	return key, append(append(data[:len(data)-1], ','), members[1:]...), nil
 }

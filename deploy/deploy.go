@@ -2,7 +2,7 @@
 // as standalone NATS servers, so both enforce the same permissions.
 package deploy
 
-import _ "embed" // for go:embed
+import "embed"
 
 // The account definitions of a NATS server, from the directory nats.
 var (
@@ -13,3 +13,8 @@ var (
 	//go:embed nats/users.conf
 	Users string
 )
+
+// Files holds the NATS configuration files, in the directory nats.
+//
+//go:embed nats/*.conf
+var Files embed.FS

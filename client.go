@@ -19,7 +19,7 @@ import (
 type Client struct {
 	nc         *nats.Conn
 	js         jetstream.JetStream
-	owned      bool // Close also closes nc
+	ownsConn   bool // Close also closes nc
 	sender     *ingest.Sender
 	propagator propagation.TextMapPropagator // nil disables tracing
 
@@ -27,9 +27,9 @@ type Client struct {
 }
 
 // Option configures a [Client]. Pass options to [Connect] or [FromConn].
-type Option func(*settings)
+type Option func(*clientConfig)
 
-type settings struct {
+type clientConfig struct {
 	nats       []nats.Option
 	propagator propagation.TextMapPropagator
 
@@ -57,7 +57,7 @@ func WithTLS(c *tls.Config) Option {
 // WithNATS passes options to the underlying NATS client, such as [nats.UserCredentials]. They are applied
 // after the defaults of [Connect], and override them.
 func WithNATS(options ...nats.Option) Option {
-	return func(s *settings) { s.nats = append(s.nats, options...) }
+	return func(s *clientConfig) { s.nats = append(s.nats, options...) }
 }
 
 // WithPlaceholderIDs replaces the ids that the client treats as missing. The default list has "undefined",
@@ -65,7 +65,7 @@ func WithNATS(options ...nats.Option) Option {
 // changed; `usher placeholders` prints it. Without arguments, every id is sent unchanged. An invalid list
 // makes [Connect] and [FromConn] fail.
 func WithPlaceholderIDs(ids ...string) Option {
-	return func(s *settings) { s.placeholders, s.placeholdersErr = membership.NewPlaceholders(ids...) }
+	return func(s *clientConfig) { s.placeholders, s.placeholdersErr = membership.NewPlaceholders(ids...) }
 }
 
 // WithPropagator enables trace propagation. Nodes understand the format of [propagation.TraceContext]. By
@@ -75,7 +75,7 @@ func WithPlaceholderIDs(ids ...string) Option {
 // tracing is enabled on the nodes (see `usher serve --help`) and the trace is sampled, they continue it, and
 // [Transition.Context] restores it for the resulting transitions.
 func WithPropagator(p propagation.TextMapPropagator) Option {
-	return func(s *settings) { s.propagator = p }
+	return func(s *clientConfig) { s.propagator = p }
 }
 
 // Connect connects to the NATS servers at url, which may be a comma-separated list. It returns [ErrConnect]
@@ -84,7 +84,7 @@ func WithPropagator(p propagation.TextMapPropagator) Option {
 //
 // If the connection is lost later, the client reconnects indefinitely, with 250 ms between attempts.
 func Connect(url string, options ...Option) (*Client, error) {
-	var s settings
+	var s clientConfig
 	s.nats = []nats.Option{
 		nats.Name("usher"), nats.MaxReconnects(-1), nats.ReconnectWait(250 * time.Millisecond),
 		// The default handler prints to standard error. Relevant errors are returned by the affected call
@@ -103,7 +103,7 @@ func Connect(url string, options ...Option) (*Client, error) {
 		nc.Close()
 		return nil, err
 	}
-	c.owned = true
+	c.ownsConn = true
 	return c, nil
 }
 
@@ -111,7 +111,7 @@ func Connect(url string, options ...Option) (*Client, error) {
 // closes it after [Client.Close]. Connection options ([WithToken], [WithUser], [WithTLS] and [WithNATS]) are
 // ignored.
 func FromConn(nc *nats.Conn, options ...Option) (*Client, error) {
-	var s settings
+	var s clientConfig
 	for _, o := range options {
 		o(&s)
 	}
@@ -136,7 +136,7 @@ func (c *Client) Conn() *nats.Conn { return c.nc }
 // waits up to 2 s for queued messages to be sent once.
 func (c *Client) Close() {
 	c.sender.Close()
-	if c.owned {
+	if c.ownsConn {
 		c.nc.Close()
 	}
 }
@@ -147,7 +147,7 @@ func (c *Client) trace(ctx context.Context) nats.Header {
 		return nil
 	}
 	h := nats.Header{}
-	c.propagator.Inject(ctx, carrier(h))
+	c.propagator.Inject(ctx, headerCarrier(h))
 	if len(h) == 0 {
 		return nil
 	}
@@ -161,18 +161,18 @@ func (t Transition) Context(ctx context.Context) context.Context {
 	if t.propagator == nil || len(t.header) == 0 {
 		return ctx
 	}
-	return t.propagator.Extract(ctx, carrier(t.header))
+	return t.propagator.Extract(ctx, headerCarrier(t.header))
 }
 
-// carrier adapts NATS headers to a propagator. Unlike propagation.HeaderCarrier, it does not canonicalize
+// headerCarrier adapts NATS headers to a propagator. Unlike propagation.HeaderCarrier, it does not canonicalize
 // their names, which NATS treats as case-sensitive.
-type carrier nats.Header
+type headerCarrier nats.Header
 
-func (c carrier) Get(key string) string { return nats.Header(c).Get(key) }
+func (c headerCarrier) Get(key string) string { return nats.Header(c).Get(key) }
 
-func (c carrier) Set(key, value string) { nats.Header(c).Set(key, value) }
+func (c headerCarrier) Set(key, value string) { nats.Header(c).Set(key, value) }
 
-func (c carrier) Keys() []string {
+func (c headerCarrier) Keys() []string {
 	keys := make([]string, 0, len(c))
 	for k := range c {
 		keys = append(keys, k)

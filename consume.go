@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/internal/wire/gap"
 	"github.com/usher-audiences/usher/internal/wire/leader"
 )
@@ -28,13 +29,13 @@ const (
 	// consumeGroup is a consumer's only priority group. The server pins the group to one replica for as long
 	// as that replica keeps pulling.
 	consumeGroup = "replicas"
-	// beganKey is the metadata key under which a [FromMembers] consumer stores the stream's last sequence at
+	// startSeqKey is the metadata key under which a [FromMembers] consumer stores the stream's last sequence at
 	// its creation.
-	beganKey = "usher_began"
-	// askEvery is how often an idle replica renews its pull request. After askMax without one, the server
+	startSeqKey = "usher_began"
+	// pullExpiry is how often an idle replica renews its pull request. After pinTimeout without one, the server
 	// pins another replica.
-	askEvery = 2 * time.Second
-	askMax   = 5 * time.Second
+	pullExpiry = 2 * time.Second
+	pinTimeout = 5 * time.Second
 	// takeoverMin leaves time for three heartbeats.
 	takeoverMin = 3 * time.Second
 )
@@ -43,12 +44,12 @@ const (
 type ConsumeOption func(*consumeConfig)
 
 type consumeConfig struct {
-	members  bool
-	attempts int
-	first    time.Duration
-	longest  time.Duration
-	people   int
-	takeover time.Duration
+	members     bool
+	attempts    int
+	backoffMin  time.Duration
+	backoffMax  time.Duration
+	concurrency int
+	takeover    time.Duration
 }
 
 // FromMembers starts a new consumer with the current members instead of only
@@ -65,13 +66,13 @@ func WithAttempts(n int) ConsumeOption {
 // WithBackoff sets the delay between attempts, which starts at first and doubles up to longest. The defaults
 // are 1 s and 5 min.
 func WithBackoff(first, longest time.Duration) ConsumeOption {
-	return func(c *consumeConfig) { c.first, c.longest = first, longest }
+	return func(c *consumeConfig) { c.backoffMin, c.backoffMax = first, longest }
 }
 
 // WithConcurrency sets the maximum number of concurrent handler calls, each for a different user. The default
 // is 16, and the minimum 1.
-func WithConcurrency(people int) ConsumeOption {
-	return func(c *consumeConfig) { c.people = max(1, people) }
+func WithConcurrency(n int) ConsumeOption {
+	return func(c *consumeConfig) { c.concurrency = max(1, n) }
 }
 
 // WithTakeover sets how long a replica may be unresponsive before its pending transitions are redelivered to
@@ -103,7 +104,7 @@ func WithTakeover(after time.Duration) ConsumeOption {
 // The name must have 1 to 64 letters, digits and dashes, or Consume returns [ErrConsumerName]. For a new
 // consumer, it returns [ErrNoAudience] if a node reports that the audience does not exist.
 func (c *Client) Consume(ctx context.Context, name string, audience AudienceKey, do func(context.Context, Transition) error, options ...ConsumeOption) error {
-	cfg := consumeConfig{attempts: 8, first: time.Second, longest: 5 * time.Minute, people: 16, takeover: 30 * time.Second}
+	cfg := consumeConfig{attempts: 8, backoffMin: time.Second, backoffMax: 5 * time.Minute, concurrency: 16, takeover: 30 * time.Second}
 	for _, o := range options {
 		o(&cfg)
 	}
@@ -111,9 +112,9 @@ func (c *Client) Consume(ctx context.Context, name string, audience AudienceKey,
 	if err != nil {
 		return err
 	}
-	consumer, err := c.durable(ctx, durable, audience, &cfg)
+	consumer, err := c.ensureConsumer(ctx, durable, audience, &cfg)
 	if err == nil {
-		err = newConsumption(c, consumer, cfg, do).run(ctx)
+		err = newDispatcher(c, consumer, cfg, do).run(ctx)
 	}
 	if err != nil && ctx.Err() == nil {
 		return fmt.Errorf("consume %s as %s: %w", audienceOrAll(audience), name, err)
@@ -129,7 +130,7 @@ func (c *Client) DeleteConsumer(ctx context.Context, name string, audience Audie
 		return err
 	}
 	for _, stream := range []string{subject.StreamTransitions, subject.StreamParked} {
-		err := c.js.DeleteConsumer(bounded(ctx), stream, durable)
+		err := c.js.DeleteConsumer(withDefaultTimeout(ctx), stream, durable)
 		if err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {
 			return fmt.Errorf("delete consumer %s of %s: %w", name, audienceOrAll(audience), classify(err))
 		}
@@ -160,16 +161,16 @@ func durableName(name string, audience AudienceKey) (string, error) {
 	return name + "_" + string(audience), nil
 }
 
-// durable returns the JetStream consumer, and creates it if necessary. Only creation sets the start position;
+// ensureConsumer returns the JetStream consumer, and creates it if necessary. Only creation sets the start position;
 // the ack wait follows the latest caller.
-func (c *Client) durable(ctx context.Context, name string, audience AudienceKey, cfg *consumeConfig) (jetstream.Consumer, error) {
-	ctx = bounded(ctx)
+func (c *Client) ensureConsumer(ctx context.Context, name string, audience AudienceKey, cfg *consumeConfig) (jetstream.Consumer, error) {
+	ctx = withDefaultTimeout(ctx)
 	want := jetstream.ConsumerConfig{
-		Durable: name, FilterSubjects: []string{pattern(audience)},
+		Durable: name, FilterSubjects: []string{transitionsFilter(audience)},
 		DeliverPolicy: jetstream.DeliverNewPolicy,
 		AckPolicy:     jetstream.AckExplicitPolicy, AckWait: cfg.takeover,
 		MaxAckPending: consumePendingMax, MaxDeliver: consumeDeliveriesMax,
-		PriorityPolicy: jetstream.PriorityPolicyPinned, PriorityGroups: []string{consumeGroup}, PinnedTTL: askMax,
+		PriorityPolicy: jetstream.PriorityPolicyPinned, PriorityGroups: []string{consumeGroup}, PinnedTTL: pinTimeout,
 	}
 	stream, err := c.js.Stream(ctx, subject.StreamTransitions)
 	if err != nil {
@@ -177,11 +178,11 @@ func (c *Client) durable(ctx context.Context, name string, audience AudienceKey,
 	}
 	if cfg.members {
 		want.DeliverPolicy = jetstream.DeliverLastPerSubjectPolicy
-		want.Metadata = map[string]string{beganKey: strconv.FormatUint(stream.CachedInfo().State.LastSeq, 10)}
+		want.Metadata = map[string]string{startSeqKey: strconv.FormatUint(stream.CachedInfo().State.LastSeq, 10)}
 	}
 	have, err := stream.Consumer(ctx, name)
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
-		if err := c.exists(ctx, audience); err != nil {
+		if err := c.checkAudience(ctx, audience); err != nil {
 			return nil, err
 		}
 		have, err = stream.CreateConsumer(ctx, want)
@@ -198,16 +199,16 @@ func (c *Client) durable(ctx context.Context, name string, audience AudienceKey,
 	return have, classify(err)
 }
 
-// existsMax bounds the check that a new consumer's audience exists.
-const existsMax = 2 * time.Second
+// audienceCheckTimeout bounds the check that a new consumer's audience exists.
+const audienceCheckTimeout = 2 * time.Second
 
-// exists returns [ErrNoAudience] for an unknown audience, whose consumer would wait forever. It ignores other
+// checkAudience returns [ErrNoAudience] for an unknown audience, whose consumer would wait forever. It ignores other
 // errors, so that a consumer can start while no node runs.
-func (c *Client) exists(ctx context.Context, audience AudienceKey) error {
+func (c *Client) checkAudience(ctx context.Context, audience AudienceKey) error {
 	if audience == AllAudiences {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, existsMax)
+	ctx, cancel := context.WithTimeout(ctx, audienceCheckTimeout)
 	defer cancel()
 	if _, err := c.Count(ctx, audience); errors.Is(err, ErrNoAudience) {
 		return err
@@ -215,91 +216,91 @@ func (c *Client) exists(ctx context.Context, audience AudienceKey) error {
 	return nil
 }
 
-// pattern returns the subject filter for the transitions of an audience, or of [AllAudiences].
-func pattern(audience AudienceKey) string {
+// transitionsFilter returns the subject filter for the transitions of an audience, or of [AllAudiences].
+func transitionsFilter(audience AudienceKey) string {
 	if audience == AllAudiences {
 		return subject.TransitionsAll
 	}
 	return subject.Transitions(string(audience))
 }
 
-// graceMax is how long running handlers may continue after the context of Consume ends.
-const graceMax = 10 * time.Second
+// shutdownGrace is how long running handlers may continue after the context of Consume ends.
+const shutdownGrace = 10 * time.Second
 
-// consumption is the state of one call of Consume. Each user with pending transitions has a goroutine, which
+// dispatcher is the state of one call of Consume. Each user with pending transitions has a goroutine, which
 // handles them in order.
-type consumption struct {
+type dispatcher struct {
 	client   *Client
 	consumer jetstream.Consumer
 	cfg      consumeConfig
-	do       func(context.Context, Transition) error
+	handler  func(context.Context, Transition) error
 	slots    chan struct{}  // semaphore for concurrent handler calls
-	ending   chan struct{}  // closed at shutdown: no new attempt starts
-	working  sync.WaitGroup // one goroutine per user
+	stopping chan struct{}  // closed at shutdown: no new attempt starts
+	workers  sync.WaitGroup // one goroutine per user
 
-	unchecked atomic.Bool // the client lacks the permission to check for erasures
+	skipErasureCheck atomic.Bool // the client lacks the permission to check for erasures
 
-	mu     sync.Mutex
-	gaps   *gap.Detector
-	people map[UserKey][]*delivery // in stream order; the first is being handled
-	known  map[uint64]*delivery    // the same deliveries, by stream sequence
-	began  uint64                  // the stream's last sequence at the consumer's creation; 0 without FromMembers
-	count  uint64                  // consumer sequence of the latest delivery
-	from   uint64                  // every delivery from this stream sequence on came to this replica
-	floor  uint64                  // ack floor: all replicas have finished up to this stream sequence
+	mu          sync.Mutex
+	gaps        *gap.Detector
+	queues      map[UserKey][]*delivery // in stream order; the first is being handled
+	bySeq       map[uint64]*delivery    // the same deliveries, by stream sequence
+	startSeq    uint64                  // the stream's last sequence at the consumer's creation; 0 without FromMembers
+	consumerSeq uint64                  // consumer sequence of the latest delivery
+	pinnedSince uint64                  // every delivery from this stream sequence on came to this replica
+	ackFloor    uint64                  // ack floor: all replicas have finished up to this stream sequence
 }
 
 // delivery is a transition that was delivered to this replica and is not yet acknowledged.
 type delivery struct {
 	transition Transition
 	seq        uint64 // in the stream
-	before     uint64 // sequence of the membership record's previous transition, or 0
-	came       time.Time
+	prevSeq    uint64 // sequence of the membership record's previous transition, or 0
+	received   time.Time
 	msg        jetstream.Msg // the latest copy; a reconnection can cause a redelivery
 }
 
-func newConsumption(c *Client, consumer jetstream.Consumer, cfg consumeConfig, do func(context.Context, Transition) error) *consumption {
-	began, _ := strconv.ParseUint(consumer.CachedInfo().Config.Metadata[beganKey], 10, 64) // absent: 0
+func newDispatcher(c *Client, consumer jetstream.Consumer, cfg consumeConfig, do func(context.Context, Transition) error) *dispatcher {
+	startSeq, _ := strconv.ParseUint(consumer.CachedInfo().Config.Metadata[startSeqKey], 10, 64) // absent: 0
 	delivered := consumer.CachedInfo().Delivered
-	return &consumption{
-		client: c, consumer: consumer, cfg: cfg, do: do, began: began,
+	return &dispatcher{
+		client: c, consumer: consumer, cfg: cfg, handler: do, startSeq: startSeq,
 		gaps:  gap.New(delivered.Consumer, delivered.Stream),
-		slots: make(chan struct{}, cfg.people), ending: make(chan struct{}),
-		people: make(map[UserKey][]*delivery), known: make(map[uint64]*delivery),
+		slots: make(chan struct{}, cfg.concurrency), stopping: make(chan struct{}),
+		queues: make(map[UserKey][]*delivery), bySeq: make(map[uint64]*delivery),
 	}
 }
 
 // run dispatches messages until ctx ends, and then waits for the running handlers.
-func (c *consumption) run(ctx context.Context) error {
+func (c *dispatcher) run(ctx context.Context) error {
 	messages, err := c.consumer.Messages(
 		jetstream.PullPriorityGroup(consumeGroup), jetstream.PullMaxMessages(consumePendingMax),
-		jetstream.PullExpiry(askEvery), jetstream.WithMessagesErrOnMissingHeartbeat(false))
+		jetstream.PullExpiry(pullExpiry), jetstream.WithMessagesErrOnMissingHeartbeat(false))
 	if err != nil {
 		return classify(err)
 	}
 	work, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
 	var alive sync.WaitGroup
-	alive.Go(func() { c.keep(work) })
+	alive.Go(func() { c.heartbeat(work) })
 	for err == nil {
 		var m jetstream.Msg
 		if m, err = messages.Next(jetstream.NextContext(ctx)); err == nil {
-			err = c.take(work, m)
+			err = c.enqueue(work, m)
 		}
 	}
-	close(c.ending)
-	giveBackAll(messages)
-	grace := time.AfterFunc(graceMax, end)
-	c.working.Wait()
+	close(c.stopping)
+	nakBuffered(messages)
+	grace := time.AfterFunc(shutdownGrace, end)
+	c.workers.Wait()
 	grace.Stop()
 	end()
 	alive.Wait()
-	c.letGo()
+	c.unpin()
 	return classify(err)
 }
 
-// giveBackAll stops pulling, and returns the buffered messages to the server for redelivery.
-func giveBackAll(messages jetstream.MessagesContext) {
+// nakBuffered stops pulling, and returns the buffered messages to the server for redelivery.
+func nakBuffered(messages jetstream.MessagesContext) {
 	messages.Drain()
 	for {
 		m, err := messages.Next(jetstream.NextMaxWait(attemptTimeout))
@@ -311,15 +312,15 @@ func giveBackAll(messages jetstream.MessagesContext) {
 	}
 }
 
-// letGo makes the server pin another replica now, rather than after a timeout. It does not wait for a
+// unpin makes the server pin another replica now, rather than after a timeout. It does not wait for a
 // response, because a client without the permission gets none.
-func (c *consumption) letGo() {
+func (c *dispatcher) unpin() {
 	info := c.consumer.CachedInfo()
 	_ = c.client.nc.Publish("$JS.API.CONSUMER.UNPIN."+info.Stream+"."+info.Name, []byte(`{"group":"`+consumeGroup+`"}`))
 }
 
-// take inserts a message into its user's queue in stream order, and starts the user's goroutine if needed.
-func (c *consumption) take(ctx context.Context, m jetstream.Msg) error {
+// enqueue inserts a message into its user's queue in stream order, and starts the user's goroutine if needed.
+func (c *dispatcher) enqueue(ctx context.Context, m jetstream.Msg) error {
 	meta, err := m.Metadata()
 	if err != nil {
 		return err
@@ -328,125 +329,125 @@ func (c *consumption) take(ctx context.Context, m jetstream.Msg) error {
 	if err != nil { // dead-letter it: a later version may be able to decode it
 		return m.TermWithReason(err.Error())
 	}
-	d := &delivery{transition: t, seq: meta.Sequence.Stream, came: time.Now(), msg: m}
-	d.before, _ = strconv.ParseUint(m.Headers().Get(nats.ExpectedLastSubjSeqHdr), 10, 64) // absent: 0
+	d := &delivery{transition: t, seq: meta.Sequence.Stream, received: time.Now(), msg: m}
+	d.prevSeq, _ = strconv.ParseUint(m.Headers().Get(nats.ExpectedLastSubjSeqHdr), 10, 64) // absent: 0
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if meta.Sequence.Consumer != c.count+1 {
-		c.from = d.seq // another replica received messages in between
+	if meta.Sequence.Consumer != c.consumerSeq+1 {
+		c.pinnedSince = d.seq // another replica received messages in between
 	}
-	c.count = meta.Sequence.Consumer
-	d.transition.AfterGap = c.gaps.Observe(c.count, d.seq, d.before, meta.NumDelivered == 1) && d.before > c.began
-	if t.Type == Exited && d.seq <= c.began {
+	c.consumerSeq = meta.Sequence.Consumer
+	d.transition.AfterGap = c.gaps.Observe(c.consumerSeq, d.seq, d.prevSeq, meta.NumDelivered == 1) && d.prevSeq > c.startSeq
+	if t.Type == Exited && d.seq <= c.startSeq {
 		return m.Ack() // exited before a FromMembers consumer was created
 	}
-	if same := c.known[d.seq]; same != nil {
+	if same := c.bySeq[d.seq]; same != nil {
 		same.msg = m
 		return nil
 	}
-	c.known[d.seq] = d
-	waiting, busy := c.people[t.Key]
+	c.bySeq[d.seq] = d
+	waiting, busy := c.queues[t.Key]
 	at, _ := slices.BinarySearchFunc(waiting, d.seq, func(w *delivery, seq uint64) int { return int(int64(w.seq - seq)) })
-	c.people[t.Key] = slices.Insert(waiting, at, d)
+	c.queues[t.Key] = slices.Insert(waiting, at, d)
 	if !busy {
-		c.working.Go(func() { c.work(ctx, t.Key) })
+		c.workers.Go(func() { c.work(ctx, t.Key) })
 	}
 	return nil
 }
 
 // work handles one user's transitions until their queue is empty.
-func (c *consumption) work(ctx context.Context, key UserKey) {
+func (c *dispatcher) work(ctx context.Context, key UserKey) {
 	for {
-		d := c.first(key)
+		d := c.head(key)
 		if d == nil {
 			return
 		}
-		if c.early(ctx, d) {
-			if !c.rest(beforePause) {
-				c.giveBack(d)
+		if c.awaitsPredecessor(ctx, d) {
+			if !c.sleep(predecessorPoll) {
+				c.nak(d)
 			}
 			continue
 		}
-		if end := c.attempt(ctx, d); errors.Is(end, errEnding) {
-			c.giveBack(d)
+		if end := c.handleWithRetries(ctx, d); errors.Is(end, errStopping) {
+			c.nak(d)
 		} else {
 			c.settle(ctx, d, end)
 		}
 	}
 }
 
-// first returns the head of a user's queue. If the queue is empty, it removes it and returns nil.
-func (c *consumption) first(key UserKey) *delivery {
+// head returns the head of a user's queue. If the queue is empty, it removes it and returns nil.
+func (c *dispatcher) head(key UserKey) *delivery {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if waiting := c.people[key]; len(waiting) > 0 {
+	if waiting := c.queues[key]; len(waiting) > 0 {
 		return waiting[0]
 	}
-	delete(c.people, key)
+	delete(c.queues, key)
 	return nil
 }
 
-// beforePause is the interval at which a transition checks whether another replica has finished its
+// predecessorPoll is the interval at which a transition checks whether another replica has finished its
 // predecessor.
-const beforePause = 100 * time.Millisecond
+const predecessorPoll = 100 * time.Millisecond
 
-// early reports whether the previously pinned replica may still hold the transition before d in its
+// awaitsPredecessor reports whether the previously pinned replica may still hold the transition before d in its
 // membership record. If so, d must wait: the server redelivers the predecessor when that replica returns it
 // or times out.
-func (c *consumption) early(ctx context.Context, d *delivery) bool {
+func (c *dispatcher) awaitsPredecessor(ctx context.Context, d *delivery) bool {
 	c.mu.Lock()
-	sure := d.transition.AfterGap || d.before <= c.floor || d.before >= c.from || time.Since(d.came) > 2*c.cfg.takeover
+	ready := d.transition.AfterGap || d.prevSeq <= c.ackFloor || d.prevSeq >= c.pinnedSince || time.Since(d.received) > 2*c.cfg.takeover
 	c.mu.Unlock()
-	if sure {
+	if ready {
 		return false
 	}
-	info, err := c.consumer.Info(bounded(ctx))
+	info, err := c.consumer.Info(withDefaultTimeout(ctx))
 	if err != nil {
 		return true
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.floor = max(c.floor, info.AckFloor.Stream)
-	return d.before > c.floor
+	c.ackFloor = max(c.ackFloor, info.AckFloor.Stream)
+	return d.prevSeq > c.ackFloor
 }
 
-// errEnding reports that shutdown interrupted the handling of a transition.
-var errEnding = errors.New("the consumer is stopping")
+// errStopping reports that shutdown interrupted the handling of a transition.
+var errStopping = errors.New("the consumer is stopping")
 
-// attempt calls the handler with backoff until it succeeds. It returns errEnding at shutdown, or else the
+// handleWithRetries calls the handler with backoff until it succeeds. It returns errStopping at shutdown, or else the
 // error for which the transition must be dead-lettered.
-func (c *consumption) attempt(ctx context.Context, d *delivery) error {
-	wait := c.cfg.first
+func (c *dispatcher) handleWithRetries(ctx context.Context, d *delivery) error {
+	wait := c.cfg.backoffMin
 	for n := 1; ; n++ {
 		select {
-		case <-c.ending:
-			return errEnding
+		case <-c.stopping:
+			return errStopping
 		case c.slots <- struct{}{}:
 		}
-		err := c.try(ctx, d, n)
+		err := c.handleOnce(ctx, d, n)
 		<-c.slots
 		switch {
 		case err == nil, errors.Is(err, errErased):
 			return nil
-		case ctx.Err() != nil, errors.Is(err, errEnding):
-			return errEnding
+		case ctx.Err() != nil, errors.Is(err, errStopping):
+			return errStopping
 		case n >= c.cfg.attempts || errors.Is(err, ErrPark):
 			return err
-		case !c.rest(wait):
-			return errEnding
+		case !c.sleep(wait):
+			return errStopping
 		}
-		wait = min(2*wait, c.cfg.longest)
+		wait = min(2*wait, c.cfg.backoffMax)
 	}
 }
 
-// rest waits for d. It returns false if shutdown begins first.
-func (c *consumption) rest(d time.Duration) bool {
+// sleep waits for d. It returns false if shutdown begins first.
+func (c *dispatcher) sleep(d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
 	case <-t.C:
 		return true
-	case <-c.ending:
+	case <-c.stopping:
 		return false
 	}
 }
@@ -454,55 +455,52 @@ func (c *consumption) rest(d time.Duration) bool {
 // settle acknowledges a transition, or dead-letters it if failure is not nil, and retries until the server
 // confirms. The user's next transition waits for that, so that this one cannot be redelivered after it. After
 // the takeover timeout settle stops retrying, because the server has redelivered the transition by then.
-func (c *consumption) settle(ctx context.Context, d *delivery, parked error) {
+func (c *dispatcher) settle(ctx context.Context, d *delivery, failure error) {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.takeover)
 	defer cancel()
-	answer := []byte("+ACK")
-	if parked != nil {
-		answer = []byte("+TERM " + reason(parked))
+	ack := []byte("+ACK")
+	if failure != nil {
+		ack = []byte("+TERM " + deadLetterReason(failure))
 	}
-	for wait := retryWaitMin; ctx.Err() == nil; wait = min(2*wait, retryWaitMax) {
+	for n := 0; ctx.Err() == nil; n++ {
 		c.mu.Lock()
 		to := d.msg.Reply()
 		c.mu.Unlock()
 		attempt, end := context.WithTimeout(ctx, attemptTimeout)
-		_, err := c.client.nc.RequestWithContext(attempt, to, answer)
+		_, err := c.client.nc.RequestWithContext(attempt, to, ack)
 		end()
 		if err == nil {
 			break
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
-		}
+		_ = retry.Sleep(ctx, retry.Backoff(n, retryWaitMin, retryWaitMax)) // the loop checks ctx
 	}
-	c.drop(d)
+	c.dequeue(d)
 }
 
 // reasonMax bounds the length of a dead letter's reason, in characters before escaping.
 const reasonMax = 500
 
-func reason(err error) string {
+func deadLetterReason(err error) string {
 	text := fmt.Sprintf("%.*q", reasonMax, err.Error())
 	return text[1 : len(text)-1] // escaped, so that it is one line
 }
 
-// giveBack makes the server redeliver the transition to another replica at once.
-func (c *consumption) giveBack(d *delivery) {
+// nak makes the server redeliver the transition to another replica at once.
+func (c *dispatcher) nak(d *delivery) {
 	_ = d.msg.Nak() // on failure, it is redelivered after the ack wait
-	c.drop(d)
+	c.dequeue(d)
 }
 
-func (c *consumption) drop(d *delivery) {
+func (c *dispatcher) dequeue(d *delivery) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.known, d.seq)
+	delete(c.bySeq, d.seq)
 	key := d.transition.Key
-	c.people[key] = slices.DeleteFunc(c.people[key], func(w *delivery) bool { return w == d })
+	c.queues[key] = slices.DeleteFunc(c.queues[key], func(w *delivery) bool { return w == d })
 }
 
-// keep periodically extends the ack wait of all pending transitions.
-func (c *consumption) keep(ctx context.Context) {
+// heartbeat periodically extends the ack wait of all pending transitions.
+func (c *dispatcher) heartbeat(ctx context.Context) {
 	tick := time.NewTicker(c.cfg.takeover / 3)
 	defer tick.Stop()
 	for {
@@ -512,7 +510,7 @@ func (c *consumption) keep(ctx context.Context) {
 		case <-tick.C:
 		}
 		c.mu.Lock()
-		for _, d := range c.known {
+		for _, d := range c.bySeq {
 			_ = d.msg.InProgress() // on failure, the server may redeliver it
 		}
 		c.mu.Unlock()
@@ -523,56 +521,56 @@ const (
 	// freshFor is how long after its arrival a transition gets its first attempt
 	// without a check that the stream still has it.
 	freshFor = 100 * time.Millisecond
-	// registerKept is how many transitions of one audience and user the stream keeps.
-	registerKept = 64
+	// recordHistoryMax is how many transitions of one audience and user the stream keeps.
+	recordHistoryMax = 64
 )
 
 // errErased reports that the user was erased while the transition waited in memory.
 var errErased = errors.New("the user was erased")
 
-// try makes attempt n at a transition, unless its user has been erased. The error is
-// the callback's, [errErased] or [errEnding].
-func (c *consumption) try(ctx context.Context, d *delivery, n int) error {
-	if n > 1 || time.Since(d.came) >= freshFor {
+// handleOnce makes attempt n at a transition, unless its user has been erased. The error is
+// the callback's, [errErased] or [errStopping].
+func (c *dispatcher) handleOnce(ctx context.Context, d *delivery, n int) error {
+	if n > 1 || time.Since(d.received) >= freshFor {
 		if err := c.checkErased(ctx, d); err != nil {
 			return err
 		}
 	}
-	return c.do(ctx, d.transition)
+	return c.handler(ctx, d.transition)
 }
 
 // checkErased returns errErased if the transition's user was erased. It retries until the server responds. A
 // client that may not read single messages skips the check.
-func (c *consumption) checkErased(ctx context.Context, d *delivery) error {
-	for wait := retryWaitMin; !c.unchecked.Load(); wait = min(2*wait, retryWaitMax) {
-		erased, err := c.lookUp(ctx, d)
+func (c *dispatcher) checkErased(ctx context.Context, d *delivery) error {
+	for n := 0; !c.skipErasureCheck.Load(); n++ {
+		erased, err := c.isErased(ctx, d)
 		switch {
 		case err == nil && erased:
 			return errErased
 		case err == nil:
 			return nil
 		case leader.Denied(c.client.nc, subject.StreamTransitions):
-			c.unchecked.Store(true)
-		case !c.rest(wait):
-			return errEnding
+			c.skipErasureCheck.Store(true)
+		case !c.sleep(retry.Backoff(n, retryWaitMin, retryWaitMax)):
+			return errStopping
 		}
 	}
 	return nil
 }
 
-// lookUp reports whether an erasure removed the transition from the stream. A missing transition was erased,
+// isErased reports whether an erasure removed the transition from the stream. A missing transition was erased,
 // unless enough later ones of its membership record have displaced it.
-func (c *consumption) lookUp(ctx context.Context, d *delivery) (erased bool, err error) {
-	if m, err := leader.Get(bounded(ctx), c.client.nc, subject.StreamTransitions, leader.Query{Seq: d.seq}); err != nil || m != nil {
+func (c *dispatcher) isErased(ctx context.Context, d *delivery) (erased bool, err error) {
+	if m, err := leader.Get(withDefaultTimeout(ctx), c.client.nc, subject.StreamTransitions, leader.Query{Seq: d.seq}); err != nil || m != nil {
 		return false, err
 	}
 	c.mu.Lock()
-	register := d.msg.Subject()
+	record := d.msg.Subject()
 	c.mu.Unlock()
-	m, err := leader.Get(bounded(ctx), c.client.nc, subject.StreamTransitions, leader.Query{Last: register})
+	m, err := leader.Get(withDefaultTimeout(ctx), c.client.nc, subject.StreamTransitions, leader.Query{Last: record})
 	if err != nil || m == nil {
 		return err == nil, err
 	}
-	last, unreadable := c.client.decode(register, m.Data, nil)
-	return unreadable == nil && last.N < d.transition.N+registerKept, nil
+	last, unreadable := c.client.decode(record, m.Data, nil)
+	return unreadable == nil && last.N < d.transition.N+recordHistoryMax, nil
 }

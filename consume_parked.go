@@ -23,9 +23,9 @@ type Parked struct {
 	Since time.Time
 }
 
-// parkedNote is the server's advisory that records a dead letter. It refers to the transition by its stream
+// deadLetterAdvisory is the server's advisory that records a dead letter. It refers to the transition by its stream
 // sequence.
-type parkedNote struct {
+type deadLetterAdvisory struct {
 	Sequence uint64    `json:"stream_seq"`
 	Time     time.Time `json:"timestamp"`
 	Reason   string    `json:"reason"`
@@ -44,7 +44,7 @@ func (c *Client) ConsumeParked(ctx context.Context, name string, audience Audien
 	if err != nil {
 		return 0, err
 	}
-	consumer, err := c.js.CreateOrUpdateConsumer(bounded(ctx), subject.StreamParked, jetstream.ConsumerConfig{
+	consumer, err := c.js.CreateOrUpdateConsumer(withDefaultTimeout(ctx), subject.StreamParked, jetstream.ConsumerConfig{
 		Durable: durable, FilterSubjects: subject.ParkedBy(durable),
 		AckPolicy: jetstream.AckExplicitPolicy, AckWait: 30 * time.Second, MaxAckPending: -1,
 	})
@@ -59,22 +59,22 @@ func (c *Client) ConsumeParked(ctx context.Context, name string, audience Audien
 		}
 	}()
 	for left := info.NumPending + uint64(info.NumAckPending); left > 0; left-- {
-		m, next := consumer.Next(jetstream.FetchMaxWait(time.Second))
-		if errors.Is(next, nats.ErrTimeout) {
+		m, fetchErr := consumer.Next(jetstream.FetchMaxWait(time.Second))
+		if errors.Is(fetchErr, nats.ErrTimeout) {
 			break // another caller holds the rest
 		}
-		if next != nil {
-			return done, errors.Join(err, classify(next))
+		if fetchErr != nil {
+			return done, errors.Join(err, classify(fetchErr))
 		}
 		called := false // not for a transition that was erased or displaced
-		again := c.again(ctx, m, func(ctx context.Context, p Parked) error {
+		redriveErr := c.redrive(ctx, m, func(ctx context.Context, p Parked) error {
 			called = true
 			return do(ctx, p)
 		})
-		if again == nil {
-			again = m.DoubleAck(bounded(ctx))
+		if redriveErr == nil {
+			redriveErr = m.DoubleAck(withDefaultTimeout(ctx))
 		}
-		if again == nil {
+		if redriveErr == nil {
 			if called {
 				done++
 			}
@@ -82,7 +82,7 @@ func (c *Client) ConsumeParked(ctx context.Context, name string, audience Audien
 		}
 		failed = append(failed, m)
 		if err == nil {
-			err = again
+			err = redriveErr
 		}
 		if ctx.Err() != nil {
 			break
@@ -91,26 +91,26 @@ func (c *Client) ConsumeParked(ctx context.Context, name string, audience Audien
 	return done, err
 }
 
-// again calls do with the transition to which an advisory refers, unless that is no longer stored.
-func (c *Client) again(ctx context.Context, m jetstream.Msg, do func(context.Context, Parked) error) error {
-	var note parkedNote
-	if err := json.Unmarshal(m.Data(), &note); err != nil {
+// redrive calls do with the transition to which an advisory refers, unless that is no longer stored.
+func (c *Client) redrive(ctx context.Context, m jetstream.Msg, do func(context.Context, Parked) error) error {
+	var advisory deadLetterAdvisory
+	if err := json.Unmarshal(m.Data(), &advisory); err != nil {
 		return fmt.Errorf("%s: %w", m.Subject(), err)
 	}
-	stored, err := c.storedTransition(ctx, note.Sequence)
+	stored, err := c.storedTransition(ctx, advisory.Sequence)
 	if err != nil || stored == nil {
 		return err
 	}
-	return do(ctx, Parked{Transition: *stored, Reason: note.Reason, Since: note.Time})
+	return do(ctx, Parked{Transition: *stored, Reason: advisory.Reason, Since: advisory.Time})
 }
 
 // storedTransition reads the transition at a stream sequence. It returns nil if that was deleted.
 func (c *Client) storedTransition(ctx context.Context, seq uint64) (*Transition, error) {
-	stream, err := c.js.Stream(bounded(ctx), subject.StreamTransitions)
+	stream, err := c.js.Stream(withDefaultTimeout(ctx), subject.StreamTransitions)
 	if err != nil {
 		return nil, classify(err)
 	}
-	m, err := stream.GetMsg(bounded(ctx), seq)
+	m, err := stream.GetMsg(withDefaultTimeout(ctx), seq)
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
 		return nil, nil
 	}

@@ -72,10 +72,10 @@ func TestEventRefused(t *testing.T) {
 			t.Errorf("%s: encode = %s, %v; want %v", tt.name, data, err, tt.want)
 		}
 	}
-	if _, err := check("u", make([]byte, MessageMax+1)); !errors.Is(err, ErrTooLarge) {
+	if _, err := validateMessage("u", make([]byte, MessageMax+1)); !errors.Is(err, ErrTooLarge) {
 		t.Errorf("check(%d bytes) = %v, want %v", MessageMax+1, err, ErrTooLarge)
 	}
-	if _, err := check("u", make([]byte, MessageMax)); err != nil {
+	if _, err := validateMessage("u", make([]byte, MessageMax)); err != nil {
 		t.Errorf("check(%d bytes) = %v, want no error", MessageMax, err)
 	}
 }

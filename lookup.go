@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -68,25 +69,25 @@ func (c *Client) Membership(ctx context.Context, audience AudienceKey, key UserK
 		return Membership{}, fmt.Errorf("is a member of %s: %w: %w", audience, ErrNoKey, err)
 	}
 	var m Membership
-	err := c.ask(ctx, subject.RequestMembers, lookupRequest{Audience: audience, Key: key}, &m)
+	err := c.audienceRequest(ctx, subject.RequestMembers, lookupRequest{Audience: audience, Key: key}, &m)
 	return m, err
 }
 
 // Count returns the current number of members of an audience. It retries and fails like [Client.IsMember].
 func (c *Client) Count(ctx context.Context, audience AudienceKey) (int, error) {
 	var page MembersPage
-	err := c.ask(ctx, subject.RequestMembers, lookupRequest{Audience: audience, Limit: -1}, &page)
+	err := c.audienceRequest(ctx, subject.RequestMembers, lookupRequest{Audience: audience, Limit: -1}, &page)
 	return page.Count, err
 }
 
 // MembersAfter returns a page of the members whose keys sort after the given key. Pass "" for the first page,
 // and then [MembersPage].Next until that is empty. The limit is clamped to between 1 and 500.
 //
-// The pages are not a snapshot: users who enter or exit meanwhile may or may not be listed, but every other
+// The pages are not a snapshot: users that enter or exit meanwhile may or may not be listed, but every other
 // member is. MembersAfter retries and fails like [Client.IsMember].
 func (c *Client) MembersAfter(ctx context.Context, audience AudienceKey, after UserKey, limit int) (*MembersPage, error) {
 	page := new(MembersPage)
-	if err := c.ask(ctx, subject.RequestMembers, lookupRequest{Audience: audience, After: after, Limit: max(1, limit)}, page); err != nil {
+	if err := c.audienceRequest(ctx, subject.RequestMembers, lookupRequest{Audience: audience, After: after, Limit: max(1, limit)}, page); err != nil {
 		return nil, err
 	}
 	return page, nil
@@ -104,7 +105,7 @@ func (c *Client) Members(ctx context.Context, audience AudienceKey) ([]Transitio
 	if !validAudience(audience) {
 		return nil, fmt.Errorf("members of %q: %w", audience, ErrAudience)
 	}
-	members, err := c.current(ctx, subject.Transitions(string(audience)))
+	members, err := c.currentEntries(ctx, subject.Transitions(string(audience)))
 	if err != nil {
 		return nil, fmt.Errorf("members of %s: %w", audience, err)
 	}
@@ -119,7 +120,7 @@ func (c *Client) Memberships(ctx context.Context, key UserKey) ([]Transition, er
 	if err != nil {
 		return nil, fmt.Errorf("memberships: %w: %w", ErrNoKey, err)
 	}
-	memberships, err := c.current(ctx, subject.UserTransitions(token))
+	memberships, err := c.currentEntries(ctx, subject.UserTransitions(token))
 	if err != nil {
 		return nil, fmt.Errorf("memberships of %s: %w", key, err)
 	}
@@ -134,7 +135,7 @@ func (c *Client) Explain(ctx context.Context, audience AudienceKey, key UserKey)
 		return nil, fmt.Errorf("explain %s: %w: %w", audience, ErrNoKey, err)
 	}
 	x := new(Explanation)
-	if err := c.ask(ctx, subject.RequestExplain, lookupRequest{Audience: audience, Key: key}, x); err != nil {
+	if err := c.audienceRequest(ctx, subject.RequestExplain, lookupRequest{Audience: audience, Key: key}, x); err != nil {
 		return nil, err
 	}
 	return x, nil
@@ -161,20 +162,20 @@ const (
 	headerError     = "Nats-Service-Error"
 	headerErrorCode = "Nats-Service-Error-Code"
 	codeNoAudience  = "404"
-	codeAgain       = "503"
+	codeUnavailable = "503"
 )
 
-// ask validates the request's audience and calls [Client.request].
-func (c *Client) ask(ctx context.Context, on string, request lookupRequest, answer any) error {
+// audienceRequest validates the request's audience and calls [Client.request].
+func (c *Client) audienceRequest(ctx context.Context, subj string, request lookupRequest, response any) error {
 	if !validAudience(request.Audience) {
 		return fmt.Errorf("look up %q: %w", request.Audience, ErrAudience)
 	}
-	return c.request(ctx, on, string(request.Audience), request, answer)
+	return c.request(ctx, subj, string(request.Audience), request, response)
 }
 
 // request sends a query to any node. It retries while a partition moves between nodes, for as long as ctx and
 // lookupTimeout allow. The label names the query's topic in errors.
-func (c *Client) request(ctx context.Context, on, what string, request lookupRequest, answer any) error {
+func (c *Client) request(ctx context.Context, subj, label string, request lookupRequest, response any) error {
 	body, err := json.Marshal(request)
 	if err != nil {
 		return err
@@ -182,30 +183,28 @@ func (c *Client) request(ctx context.Context, on, what string, request lookupReq
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	for {
-		m, err := c.askOnce(ctx, on, body)
+		m, err := c.roundTrip(ctx, subj, body)
 		switch {
 		case err != nil:
-			return fmt.Errorf("look up %s: %w", what, classify(err))
+			return fmt.Errorf("look up %s: %w", label, classify(err))
 		case m.Header.Get(headerErrorCode) == "":
-			return json.Unmarshal(m.Data, answer)
+			return json.Unmarshal(m.Data, response)
 		case m.Header.Get(headerErrorCode) == codeNoAudience:
 			return fmt.Errorf("%w: %s", ErrNoAudience, request.Audience)
-		case m.Header.Get(headerErrorCode) != codeAgain:
-			return fmt.Errorf("look up %s: %s", what, m.Header.Get(headerError))
+		case m.Header.Get(headerErrorCode) != codeUnavailable:
+			return fmt.Errorf("look up %s: %s", label, m.Header.Get(headerError))
 		}
-		select {
-		case <-time.After(retryWaitMin):
-		case <-ctx.Done():
-			return fmt.Errorf("look up %s: %w: %s", what, ctx.Err(), m.Header.Get(headerError))
+		if retry.Sleep(ctx, retryWaitMin) != nil {
+			return fmt.Errorf("look up %s: %w: %s", label, ctx.Err(), m.Header.Get(headerError))
 		}
 	}
 }
 
-// askOnce sends a request until a node responds. An attempt times out if its node stopped after receiving it.
-func (c *Client) askOnce(ctx context.Context, on string, body []byte) (*nats.Msg, error) {
+// roundTrip sends a request until a node responds. An attempt times out if its node stopped after receiving it.
+func (c *Client) roundTrip(ctx context.Context, subj string, body []byte) (*nats.Msg, error) {
 	for {
 		attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
-		m, err := c.nc.RequestWithContext(attempt, on, body)
+		m, err := c.nc.RequestWithContext(attempt, subj, body)
 		cancel()
 		if err == nil || ctx.Err() != nil || !errors.Is(err, context.DeadlineExceeded) {
 			return m, err

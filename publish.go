@@ -48,7 +48,7 @@ func (c *Client) Publish(ctx context.Context, e Event) error {
 // The payload is sent unchanged, and only its size is checked. The caller must ensure that key is its userId
 // or, without one, its anonymousId. Include a messageId, or a retry may count the event twice.
 func (c *Client) PublishRaw(ctx context.Context, key UserKey, payload []byte) error {
-	token, err := check(key, payload)
+	token, err := validateMessage(key, payload)
 	if err != nil {
 		return err
 	}
@@ -71,7 +71,7 @@ func (c *Client) UpdateTraits(ctx context.Context, user UserKey, traits map[stri
 	if err != nil {
 		return fmt.Errorf("traits of %s: %w", user, err)
 	}
-	token, err := check(user, payload)
+	token, err := validateMessage(user, payload)
 	if err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ func (c *Client) Flush(ctx context.Context) error {
 func (c *Client) Pending() int { return c.sender.Pending() }
 
 func (c *Client) enqueue(ctx context.Context, kind subject.Kind, key UserKey, payload []byte) error {
-	token, err := check(key, payload)
+	token, err := validateMessage(key, payload)
 	if err != nil {
 		return err
 	}
@@ -136,8 +136,8 @@ func (c *Client) enqueue(ctx context.Context, kind subject.Kind, key UserKey, pa
 	return classify(err)
 }
 
-// check validates a message's key and size, and returns the key's subject token.
-func check(key UserKey, payload []byte) (subject.Token, error) {
+// validateMessage validates a message's key and size, and returns the key's subject token.
+func validateMessage(key UserKey, payload []byte) (subject.Token, error) {
 	token, err := subject.Encode(string(key))
 	if err != nil {
 		return "", fmt.Errorf("%w: %w", ErrNoKey, err)
@@ -170,7 +170,7 @@ func publishError(subj string, err error) error {
 	if errors.Is(err, nats.ErrPermissionViolation) {
 		return fmt.Errorf("publish on %s: %w", subj, deniedError{err})
 	}
-	if err = classify(err); isFinal(err) {
+	if err = classify(err); isPermanent(err) {
 		return err
 	}
 	return fmt.Errorf("publish on %s: %w: %w", subj, ErrNotStored, err)
@@ -201,8 +201,8 @@ func classify(err error) error {
 	}
 }
 
-// isFinal reports whether err is permanent, so that a retry cannot succeed.
-func isFinal(err error) bool {
+// isPermanent reports whether err is permanent, so that a retry cannot succeed.
+func isPermanent(err error) bool {
 	return errors.Is(err, ErrClosed) || errors.Is(err, ErrTooLarge) || errors.Is(err, nats.ErrBadSubject)
 }
 

@@ -119,7 +119,7 @@ func (c *Client) watchCore(ctx context.Context, audience AudienceKey) (*Watcher,
 		return nil, err
 	}
 	// The round trip ensures that the server has registered the subscription.
-	if err := c.nc.FlushWithContext(bounded(ctx)); err != nil {
+	if err := c.nc.FlushWithContext(withDefaultTimeout(ctx)); err != nil {
 		return nil, errors.Join(classify(err), sub.Unsubscribe())
 	}
 	next := func(ctx context.Context) (Transition, error) {
@@ -173,22 +173,22 @@ func audienceOrAll(a AudienceKey) string {
 	return string(a)
 }
 
-// register identifies a membership record: the ordered transitions of one user and audience.
-type register struct {
+// recordKey identifies a membership record: the ordered transitions of one user and audience.
+type recordKey struct {
 	audience AudienceKey
 	key      UserKey
 }
 
-// current returns the last transition of each membership record that matches the pattern, if it is an entry.
-func (c *Client) current(ctx context.Context, pattern string) ([]Transition, error) {
+// currentEntries returns the last transition of each membership record that matches the pattern, if it is an entry.
+func (c *Client) currentEntries(ctx context.Context, pattern string) ([]Transition, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	r, err := c.openRegisters(ctx, pattern)
+	r, err := c.openRecordReader(ctx, pattern)
 	if err != nil {
 		return nil, err
 	}
 	defer r.messages.stop()
-	open := map[register]Transition{}
+	open := map[recordKey]Transition{}
 	for {
 		if more, err := r.more(ctx); err != nil {
 			return nil, err
@@ -199,7 +199,7 @@ func (c *Client) current(ctx context.Context, pattern string) ([]Transition, err
 		if err != nil {
 			return nil, err
 		}
-		at := register{t.Audience, t.Key}
+		at := recordKey{t.Audience, t.Key}
 		if t.Type == Entered {
 			open[at] = t
 		} else {
@@ -213,25 +213,25 @@ func (c *Client) current(ctx context.Context, pattern string) ([]Transition, err
 	return members, nil
 }
 
-// registers reads the last transition of each membership record, and then all later transitions.
-type registers struct {
+// recordReader reads the last transition of each membership record, and then all later transitions.
+type recordReader struct {
 	client   *Client
 	pattern  string
 	messages *messageReader
-	// last is the stream's last sequence when reading began. Messages up to it form the initial state.
-	last uint64
-	// left is the consumer's pending count as of the latest message. At 0 the reader has caught up.
-	left uint64
-	// read is the stream sequence of the latest message read.
-	read uint64
+	// startSeq is the stream's last sequence when reading began. Messages up to it form the initial state.
+	startSeq uint64
+	// pending is the consumer's pending count as of the latest message. At 0 the reader has caught up.
+	pending uint64
+	// readSeq is the stream sequence of the latest message read.
+	readSeq uint64
 }
 
-func (c *Client) openRegisters(ctx context.Context, pattern string) (*registers, error) {
-	stream, err := c.js.Stream(bounded(ctx), subject.StreamTransitions)
+func (c *Client) openRecordReader(ctx context.Context, pattern string) (*recordReader, error) {
+	stream, err := c.js.Stream(withDefaultTimeout(ctx), subject.StreamTransitions)
 	if err != nil {
 		return nil, classify(err)
 	}
-	consumer, err := stream.OrderedConsumer(bounded(ctx), jetstream.OrderedConsumerConfig{
+	consumer, err := stream.OrderedConsumer(withDefaultTimeout(ctx), jetstream.OrderedConsumerConfig{
 		FilterSubjects:    []string{pattern},
 		DeliverPolicy:     jetstream.DeliverLastPerSubjectPolicy,
 		InactiveThreshold: time.Minute,
@@ -243,31 +243,31 @@ func (c *Client) openRegisters(ctx context.Context, pattern string) (*registers,
 	if err != nil {
 		return nil, classify(err)
 	}
-	return &registers{
+	return &recordReader{
 		client:   c,
 		pattern:  pattern,
 		messages: newMessageReader(messages),
-		last:     stream.CachedInfo().State.LastSeq,
-		left:     consumer.CachedInfo().NumPending,
-		read:     consumer.CachedInfo().Delivered.Stream,
+		startSeq: stream.CachedInfo().State.LastSeq,
+		pending:  consumer.CachedInfo().NumPending,
+		readSeq:  consumer.CachedInfo().Delivered.Stream,
 	}, nil
 }
 
 // more reports whether any of the initial state is still unread. A consumer on a lagging replica may wrongly
 // report nothing pending, so more confirms that with the stream's leader.
-func (r *registers) more(ctx context.Context) (bool, error) {
-	if r.left > 0 || r.read >= r.last {
-		return r.left > 0, nil
+func (r *recordReader) more(ctx context.Context) (bool, error) {
+	if r.pending > 0 || r.readSeq >= r.startSeq {
+		return r.pending > 0, nil
 	}
-	m, err := leader.Get(ctx, r.client.nc, subject.StreamTransitions, leader.Query{Seq: r.read + 1, Next: r.pattern})
+	m, err := leader.Get(ctx, r.client.nc, subject.StreamTransitions, leader.Query{Seq: r.readSeq + 1, Next: r.pattern})
 	if err != nil {
 		return false, classify(err)
 	}
-	return m != nil && m.Seq <= r.last, nil
+	return m != nil && m.Seq <= r.startSeq, nil
 }
 
 // next returns the next message, decoded.
-func (r *registers) next(ctx context.Context) (Transition, error) {
+func (r *recordReader) next(ctx context.Context) (Transition, error) {
 	m, err := r.messages.next(ctx)
 	switch {
 	case errors.Is(err, jetstream.ErrMsgIteratorClosed):
@@ -279,28 +279,24 @@ func (r *registers) next(ctx context.Context) (Transition, error) {
 	if err != nil {
 		return Transition{}, err
 	}
-	r.left, r.read = meta.NumPending, meta.Sequence.Stream
+	r.pending, r.readSeq = meta.NumPending, meta.Sequence.Stream
 	t, err := r.client.decode(m.Subject(), m.Data(), m.Headers())
 	if err != nil {
 		return Transition{}, err
 	}
-	t.Current = meta.Sequence.Stream <= r.last
+	t.Current = meta.Sequence.Stream <= r.startSeq
 	return t, nil
 }
 
 // watchStream returns a watcher that delivers the current members, and then every transition.
 func (c *Client) watchStream(ctx context.Context, audience AudienceKey) (*Watcher, error) {
-	pattern := subject.TransitionsAll
-	if audience != AllAudiences {
-		pattern = subject.Transitions(string(audience))
-	}
-	r, err := c.openRegisters(ctx, pattern)
+	r, err := c.openRecordReader(ctx, transitionsFilter(audience))
 	if err != nil {
 		return nil, err
 	}
 	// Until the reader has caught up, remember the members delivered. A recreated consumer also delivers
 	// older messages, and an exit of one of these members must not be skipped.
-	told := map[register]struct{}{}
+	delivered := map[recordKey]struct{}{}
 	next := func(ctx context.Context) (Transition, error) {
 		for {
 			t, err := r.next(ctx)
@@ -308,12 +304,12 @@ func (c *Client) watchStream(ctx context.Context, audience AudienceKey) (*Watche
 				return Transition{}, err
 			}
 			if !t.Current {
-				told = nil // caught up: no later transition is Current
+				delivered = nil // caught up: no later transition is Current
 				return t, nil
 			}
-			at := register{t.Audience, t.Key}
-			if _, known := told[at]; t.Type == Entered || known {
-				told[at] = struct{}{}
+			at := recordKey{t.Audience, t.Key}
+			if _, known := delivered[at]; t.Type == Entered || known {
+				delivered[at] = struct{}{}
 				return t, nil
 			}
 		}
@@ -321,9 +317,9 @@ func (c *Client) watchStream(ctx context.Context, audience AudienceKey) (*Watche
 	return &Watcher{next: next, stop: r.messages.stop}, nil
 }
 
-// bounded applies attemptTimeout to a context without a deadline. It is for short calls: the timer is
+// withDefaultTimeout applies attemptTimeout to a context without a deadline. It is for short calls: the timer is
 // released when it fires, so there is no cancel function.
-func bounded(ctx context.Context) context.Context {
+func withDefaultTimeout(ctx context.Context) context.Context {
 	if _, ok := ctx.Deadline(); ok {
 		return ctx
 	}

@@ -26,12 +26,12 @@ type Installation struct {
 	t        testing.TB
 	watching sync.WaitGroup
 	mu       sync.Mutex
-	last     map[register]usher.Transition
+	last     map[recordKey]usher.Transition
 	changed  chan struct{} // closed and replaced when last changes
 }
 
-// register identifies a membership record: the transitions of one user and audience.
-type register struct {
+// recordKey identifies a membership record: the transitions of one user and audience.
+type recordKey struct {
 	audience usher.AudienceKey
 	key      usher.UserKey
 }
@@ -52,12 +52,12 @@ func Start(t testing.TB, changes ...func(c *node.Config)) *Installation {
 	if err != nil {
 		t.Fatalf("start a node: %v", err)
 	}
-	i := &Installation{URL: n.URL(), Node: n, t: t, last: make(map[register]usher.Transition), changed: make(chan struct{})}
+	i := &Installation{URL: n.URL(), Node: n, t: t, last: make(map[recordKey]usher.Transition), changed: make(chan struct{})}
 	t.Cleanup(i.stop)
 	if i.Client, err = usher.Connect(i.URL); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := i.limited()
+	ctx, cancel := i.withTimeout()
 	defer cancel()
 	if err := n.AwaitReady(ctx); err != nil {
 		t.Fatalf("the node is not ready: %v", err)
@@ -71,7 +71,7 @@ func Start(t testing.TB, changes ...func(c *node.Config)) *Installation {
 	return i
 }
 
-func (i *Installation) limited() (context.Context, context.CancelFunc) {
+func (i *Installation) withTimeout() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(i.t.Context(), waitMax)
 }
 
@@ -94,7 +94,7 @@ func (i *Installation) watch(w *usher.Watcher) {
 			continue // the iterator ends after a fatal error
 		}
 		i.mu.Lock()
-		i.last[register{t.Audience, t.Key}] = t
+		i.last[recordKey{t.Audience, t.Key}] = t
 		close(i.changed)
 		i.changed = make(chan struct{})
 		i.mu.Unlock()
@@ -104,7 +104,7 @@ func (i *Installation) watch(w *usher.Watcher) {
 // Apply applies definitions in YAML, like `usher apply`, and returns when they are active.
 func (i *Installation) Apply(definitions string) {
 	i.t.Helper()
-	ctx, cancel := i.limited()
+	ctx, cancel := i.withTimeout()
 	defer cancel()
 	parsed, err := rules.Parse("definitions", []byte(definitions))
 	if err != nil {
@@ -121,21 +121,21 @@ func (i *Installation) Apply(definitions string) {
 
 // Await waits until the user's latest transition in the audience has the given type, and returns it. It
 // returns at once if that is already so.
-func (i *Installation) Await(is usher.TransitionType, audience usher.AudienceKey, key usher.UserKey) usher.Transition {
+func (i *Installation) Await(want usher.TransitionType, audience usher.AudienceKey, key usher.UserKey) usher.Transition {
 	i.t.Helper()
-	ctx, cancel := i.limited()
+	ctx, cancel := i.withTimeout()
 	defer cancel()
 	for {
 		i.mu.Lock()
-		last, changed := i.last[register{audience, key}], i.changed
+		last, changed := i.last[recordKey{audience, key}], i.changed
 		i.mu.Unlock()
-		if last.Type == is {
+		if last.Type == want {
 			return last
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			i.t.Fatalf("%s has not %s %s after %v; the last transition there: %q", key, is, audience, waitMax, last.Type)
+			i.t.Fatalf("%s has not %s %s after %v; the last transition there: %q", key, want, audience, waitMax, last.Type)
 		}
 	}
 }

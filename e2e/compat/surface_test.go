@@ -11,6 +11,8 @@ import (
 	"io"
 	"io/fs"
 	"net/http"
+	"os"
+	"path"
 	"path/filepath"
 	"reflect"
 	"regexp"
@@ -33,7 +35,7 @@ func TestGoAPI(t *testing.T) {
 	exempt := regexp.MustCompile(`^- (package ` + regexp.QuoteMeta(module) + `/e2e\b|\./e2e\b|\S*(Version|\.EvaluationOldest): value changed)`)
 	eachRelease(t, func(t *testing.T, r *release) {
 		before, moved := filepath.Join(t.TempDir(), "before"), movedPackages(r)
-		mustCommand(t, r.source.path(t), apidiff, "-m", "-w", before, module)
+		mustCommand(t, relocate(t, r.source.path(t)), apidiff, "-m", "-w", before, module)
 		for line := range strings.Lines(mustCommand(t, root, apidiff, "-m", "-incompatible", before, after)) {
 			if !exempt.MatchString(line) && !isAlias(line, moved) {
 				t.Error(strings.TrimSpace(line))
@@ -48,6 +50,26 @@ func TestGoAPI(t *testing.T) {
 			}
 		}
 	})
+}
+
+// relocate copies a release's source, and moves the internal packages whose types are part of the
+// API to their current paths. apidiff then compares those types instead of their paths.
+func relocate(t *testing.T, source string) string {
+	t.Helper()
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS(source)); err != nil {
+		t.Fatal(err)
+	}
+	for _, to := range []string{"api/ofrep", "ops/demo", "ops/tracing", "server/feed", "source/syncs", "source/traitsync"} {
+		from, to := "internal/"+path.Base(to), "internal/"+to
+		if _, err := os.Stat(filepath.Join(dir, from)); err != nil {
+			continue // not in this release
+		}
+		mustCommand(t, dir, "mkdir", "-p", path.Dir(to))
+		mustCommand(t, dir, "mv", from, to)
+		mustCommand(t, dir, "find", ".", "-name", "*.go", "-exec", "sed", "-i.old", fmt.Sprintf(`s|/%s"|/%s"|`, from, to), "{}", "+")
+	}
+	return dir
 }
 
 // movedPackages maps each package of a release whose types have since become aliases to its new

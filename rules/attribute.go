@@ -51,10 +51,9 @@ func (e *Evaluator) evaluate(x *expression) valueResult {
 	return y
 }
 
-// settleValues replaces the value sources among the touched conditions with the conditions
-// that read them.
+// settleValues replaces the value sources among the touched conditions with the conditions that read them.
 func (e *Evaluator) settleValues() {
-	for _, c := range e.touched { // appended readers are no sources
+	for _, c := range e.touched { // the readers appended here are not sources
 		if use := e.set.conds[c].value; use != nil {
 			e.valueScratch.publicTouched = e.valueScratch.publicTouched || use.public
 			e.touchAll(use.readers)
@@ -84,8 +83,8 @@ func (e *Evaluator) touchAll(conds []condIndex) {
 // attribute.
 func (e *Evaluator) PublicTouched() bool { return e.valueScratch.publicTouched }
 
-// Carry puts the audience's carried fields into the transition of a change. Call it before
-// the state moves on.
+// Carry puts the audience's carried fields into the transition of a change. Call it before the state changes
+// again.
 func (e *Evaluator) Carry(t *membership.Transition, c *Change) {
 	if c.gone || len(c.Audience.Carry) == 0 {
 		return
@@ -102,8 +101,8 @@ func (e *Evaluator) Carry(t *membership.Transition, c *Change) {
 	}
 }
 
-// Attributes returns the attributes of the key at hand, or only the public ones, at the
-// evaluator's instant. The caller fills in the position.
+// Attributes returns the current user's attributes, or only the public ones, at the evaluator's time. The
+// caller fills in the position.
 func (e *Evaluator) Attributes(publicOnly bool) membership.Attributes {
 	out := collected{values: membership.Values{}, next: membership.Never}
 	for _, a := range e.set.attributes() {
@@ -165,14 +164,14 @@ func (e *Evaluator) attributesOf(c *collected) membership.Attributes {
 	return a
 }
 
-// collected is the values of several fields, which are added in the order of their names.
+// collected holds the values of several fields, which are added in name order.
 type collected struct {
 	values  membership.Values
 	inexact []string
 	next    int64
 }
 
-// note takes all of a field but its value.
+// note records a field's expiry and exactness, but not its value.
 func (c *collected) note(name string, y valueResult) {
 	c.next = min(c.next, y.next)
 	if y.inexact {

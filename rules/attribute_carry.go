@@ -10,7 +10,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Watched is a membership whose audience has fields with on_change, and their values.
+// Watched is a membership whose audience has fields with on_change, and the values of those fields.
 type Watched struct {
 	// Exit ends the membership. It is valid until the rule set changes.
 	Exit   Change
@@ -52,7 +52,7 @@ func (e *Evaluator) watchedValues(key membership.AudienceKey) (values membership
 	return out.values, watched
 }
 
-// Changed reports whether the key is still a member, and a field with on_change has another value.
+// Changed reports whether the user is still a member, and a field with on_change has a new value.
 func (e *Evaluator) Changed(w *Watched) bool {
 	if !e.isMember(w.Exit.decision) {
 		return false

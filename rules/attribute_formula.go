@@ -105,7 +105,7 @@ func mixesIntegers(checked *ast.AST) (mixes bool) {
 	return mixes
 }
 
-// formulaDiagnostic rewords a diagnostic of the CEL compiler, which speaks of where.
+// formulaDiagnostic rewords a diagnostic of the CEL compiler, whose messages are written for where.
 func (c *compiler) formulaDiagnostic(d audience.Diagnostic, v *audience.Value) audience.Diagnostic {
 	d.Message = strings.Replace(d.Message, "where as a CEL expression", "formula", 1)
 	if _, word, undeclared := strings.Cut(d.Message, "undeclared reference to '"); undeclared {

@@ -15,9 +15,9 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// In `rows.exists(r, r.sale) && views > 2.0` every view changes an input, but not the costly
-// part. So a formula is also compiled as a tree of parts, of which each reads fewer attributes
-// than the one around it and is remembered by itself. It is used only if an input is large.
+// In `rows.exists(r, r.sale) && views > 2.0` every view changes an input, but not the costly part. So a
+// formula is also compiled as a tree of parts. Each part reads fewer attributes than its parent, and is
+// cached separately. The tree is used only if an input is large.
 
 // formulaPart is a formula, or a subexpression of one, with variables in place of its own parts.
 type formulaPart struct {
@@ -30,7 +30,7 @@ type formulaPart struct {
 type partResult struct {
 	out   ref.Val
 	cost  uint64
-	parts uint64 // how many were read to get it
+	parts uint64 // the number of parts that were read
 }
 
 // partCostError bounds by how much reading a part as a variable changes a formula's cost.
@@ -82,7 +82,7 @@ func operandsOf(x ast.Expr) []ast.Expr {
 	return nil
 }
 
-// namesIn returns those of some names that are identifiers of an expression.
+// namesIn returns the given names that occur as identifiers in an expression.
 func namesIn(x ast.Expr, names []string) []string {
 	found := identifiersOf(x)
 	return slices.DeleteFunc(found, func(name string) bool { return !slices.Contains(names, name) })
@@ -138,8 +138,8 @@ func (p *formulaPart) evaluate(e *Evaluator, attributes map[string]any) partResu
 
 func costExceeded(err error) bool { return strings.Contains(err.Error(), "cost limit exceeded") }
 
-// byParts evaluates a formula as its whole program would. It is not ok if the cost is so near
-// the limit that only that program can tell.
+// byParts evaluates a formula from its parts, with the result of the whole program. It returns false if the
+// cost is so near the limit that only the whole program can decide.
 func (x *expression) byParts(e *Evaluator, attributes map[string]any) (y valueResult, ok bool) {
 	r := x.parts.evaluate(e, attributes)
 	switch doubt := r.parts * partCostError; {

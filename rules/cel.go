@@ -20,9 +20,8 @@ const celInstructionsMax = 10 * audience.PatternMax
 // matchers that name it.
 type celTest struct{ program cel.Program }
 
-// holds reports what the expression says of an event; one that fails, or
-// becomes too costly, says no. Failed is not of one that lacks what it asks for: then it
-// met a value that it cannot compare, or convert.
+// holds evaluates the expression for an event. An error, including the cost limit, gives false. failed is set
+// for any error but a missing field, such as a value that cannot be compared or converted.
 func (t *celTest) holds(vars *celVars) (holds, failed bool) {
 	out, _, err := t.program.Eval(vars)
 	if err != nil {
@@ -31,8 +30,8 @@ func (t *celTest) holds(vars *celVars) (holds, failed bool) {
 	return out == types.True, false
 }
 
-// Parse is [audience.Parse], but where something is wrong it also reports what
-// is wrong with CEL expressions. Where nothing is, that is left to [Compile].
+// Parse is [audience.Parse], but if a file has errors it also reports those of its CEL expressions. Otherwise
+// CEL errors are left to [Compile].
 func Parse(file string, src []byte) ([]*audience.Definition, error) {
 	defs, _, err := ParseResources(file, src, nil)
 	return defs, err
@@ -54,11 +53,10 @@ func ParseResources(file string, src []byte, kinds []string) ([]*audience.Defini
 // celCompiler compiles the CEL expressions of one rule set, each text once.
 type celCompiler struct {
 	env   *cel.Env
-	tests map[string]*celTest // nil: refused
+	tests map[string]*celTest // nil for an invalid expression
 }
 
-// test returns the compiled expression, and everything that is wrong with it
-// when it is met for the first time.
+// test returns the compiled expression. It returns the diagnostics only at the first use of a text.
 func (c *celCompiler) test(text string) (*celTest, audience.Diagnostics) {
 	if known, ok := c.tests[text]; ok {
 		return known, nil
@@ -131,7 +129,7 @@ func (c *celCompiler) program(checked *cel.Ast) (cel.Program, audience.Diagnosti
 		return nil, audience.Diagnostics{{Message: fmt.Sprintf("the CEL expression costs at least %d: the limit is %d", least.Min, audience.CELCostMax)}}
 	}
 	program, err := c.env.Program(checked, cel.EvalOptions(cel.OptOptimize), cel.CostLimit(audience.CELCostMax))
-	if err != nil { // a constant that fails, as in int('x'): it may, when it is met
+	if err != nil { // constant folding failed, as for int('x'): let it fail at run time
 		program, err = c.env.Program(checked, cel.CostLimit(audience.CELCostMax))
 	}
 	if err != nil {
@@ -140,12 +138,12 @@ func (c *celCompiler) program(checked *cel.Ast) (cel.Program, audience.Diagnosti
 	return program, nil
 }
 
-// celDiagnostics says what the parser or the type checker of CEL found.
+// celDiagnostics converts the errors of CEL's parser and type checker.
 func celDiagnostics(issues *cel.Issues) audience.Diagnostics {
 	var out audience.Diagnostics
 	for _, e := range issues.Errors() {
 		message := strings.ReplaceAll(strings.TrimSuffix(e.Message, " (in container '')"), "\n", " ")
-		// The list of all that could stand there helps nobody.
+		// The list of expected tokens is too long to help.
 		if text, _, long := strings.Cut(message, " expecting {"); long {
 			message = strings.Replace(text, "input '<EOF>'", "end", 1)
 		}
@@ -166,8 +164,7 @@ func celDiagnostics(issues *cel.Issues) audience.Diagnostics {
 	return out
 }
 
-// celPlaced turns the place of a diagnostic within an expression into one of
-// the source.
+// celPlaced converts a diagnostic's position within an expression to its position in the source file.
 func celPlaced(d audience.Diagnostic, m *audience.Match) audience.Diagnostic {
 	in, text := d.Place, m.CELText
 	switch {
@@ -181,8 +178,8 @@ func celPlaced(d audience.Diagnostic, m *audience.Match) audience.Diagnostic {
 	return d
 }
 
-// celRefusals returns what CEL knows and an audience must not say: what could
-// come out differently elsewhere, and patterns that an event would choose.
+// celRefusals reports valid CEL that audiences must not use: nondeterministic constructs, and regular
+// expressions that an event could supply.
 func celRefusals(root ast.Expr) audience.Diagnostics {
 	var out audience.Diagnostics
 	ast.PostOrderVisit(root, ast.NewExprVisitor(func(e ast.Expr) {
@@ -198,7 +195,7 @@ func celRefusal(e ast.Expr) string {
 	case ast.StructKind:
 		return "message literals such as " + audience.ClipWord(e.AsStruct().TypeName()) + " are not supported"
 	case ast.MapKind:
-		// Their keys would be visited in an order of chance.
+		// Their keys would be iterated in random order.
 		return "map literals are not supported: use a list with in"
 	case ast.CallKind:
 	default:
@@ -215,7 +212,7 @@ func celRefusal(e ast.Expr) string {
 	return ""
 }
 
-// celSizes leaves the sizes of an event's values open.
+// celSizes tells CEL's cost estimator that the sizes of an event's values are unknown.
 type celSizes struct{}
 
 func (celSizes) EstimateSize(cost.AstNode) *cost.SizeEstimate { return nil }

@@ -13,14 +13,14 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// celVars is an event as CEL sees it. Its objects are built when an
-// expression first asks for them: most events meet none.
+// celVars exposes an event to CEL. Its objects are built on first use, because most events meet no
+// expression.
 type celVars struct {
 	ev    *Event
 	built map[string]map[string]any
 }
 
-// reset makes the variables those of another event; nil is none.
+// reset switches to another event, which may be nil.
 func (v *celVars) reset(ev *Event) {
 	v.ev = ev
 	clear(v.built)
@@ -40,7 +40,7 @@ func (v *celVars) ResolveName(name string) (any, bool) {
 	return nil, false
 }
 
-// object returns a member of the event, empty if it is no object.
+// object returns a top-level member of the event, or an empty map if that is not an object.
 func (v *celVars) object(name string) map[string]any {
 	if found, ok := v.built[name]; ok {
 		return found
@@ -56,8 +56,8 @@ func (v *celVars) object(name string) map[string]any {
 	return v.built[name]
 }
 
-// topObject returns the last top-level member of that name, as DecodeEvent
-// takes it, from a body that was checked.
+// topObject returns the last top-level member of that name, as DecodeEvent does. The body must have been
+// validated.
 func topObject(body, name string) map[string]any {
 	sc, at := scanner{s: body}, -1
 	if body == "" {
@@ -86,7 +86,7 @@ type celAdapter struct{}
 // NativeToValue implements [types.Adapter].
 func (a celAdapter) NativeToValue(x any) ref.Val {
 	switch x := x.(type) {
-	case json.Number: // a whole number of many digits; CEL's are doubles
+	case json.Number: // a large integer; CEL sees all numbers as doubles
 		f, _ := x.Float64()
 		return types.Double(f)
 	case map[string]any:
@@ -97,10 +97,9 @@ func (a celAdapter) NativeToValue(x any) ref.Val {
 	return types.DefaultTypeAdapter.NativeToValue(x)
 }
 
-// celObject is an object whose names are visited in order, so that everybody
-// sees the same: the order shows in lists made of it, and in the cost of what
-// stops early. It is used by pointer: CEL looks for values in a set, where a
-// struct that holds a map cannot be a key.
+// celObject is a map that iterates in key order. The order must be deterministic, because it shows in lists
+// built from the map and in the cost of expressions that stop early. It is used by pointer: CEL puts values
+// in sets, where a struct that holds a map cannot be a key.
 type celObject struct {
 	traits.Mapper
 	names map[string]any

@@ -1,14 +1,11 @@
 package rules
 
-// A guard is a condition without which a decision cannot be true: one member
-// of an all, or every member of an any. A condition that many audiences share
-// ("has not bought") turns for all of them at once; only those one of whose
-// guards is true can be concerned, and of these a key has few.
+// A decision's guards are conditions of which at least one must be true for the decision to be true: one
+// member of an all, or every member of an any. A widely shared condition ("has not bought") changes for many
+// audiences at once. Only those with a true guard can be affected, and a user has few of them.
 
-// guards returns conditions one of which must be true for the tree to be: of
-// the choices there are, the ones that the fewest decisions name. It is nil if
-// there are none, since a negation can be true of a key of which nothing is
-// known. Uses says how many decisions name a condition.
+// guards returns the tree's guards, choosing those that the fewest decisions use; uses has that number by
+// condition. It returns nil if there are none, as for a negation, which can be true without any history.
 func (n *node) guards(conds []condition, uses []int32) []condIndex {
 	switch n.kind {
 	case leafNode:
@@ -47,11 +44,11 @@ func (n *node) guards(conds []condition, uses []int32) []condIndex {
 	return out
 }
 
-// guardedFew is up to how many decisions are looked at one by one.
+// guardedFew is the number of decisions up to which checking each one's guards is cheaper.
 const guardedFew = 16
 
-// markGuarded marks those decisions one of whose guards is true. Where there
-// are many, it marks what the true conditions of the key guard instead.
+// markGuarded queues the decisions that have a true guard. If there are many, it instead queues everything
+// that the user's true conditions guard.
 func (e *Evaluator) markGuarded(ds []decisionIndex) {
 	if len(ds) <= guardedFew {
 		for _, d := range ds {

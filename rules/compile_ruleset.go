@@ -8,24 +8,19 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// EvaluationVersion is part of every revision, so that two builds which
-// decide differently never evaluate one position differently, nor take over
-// what they cannot read: it is raised for another meaning and for another form
-// of what is stored.
+// EvaluationVersion identifies the semantics and the stored formats of this build, and rises when either
+// changes. It is part of every revision, so that two builds never evaluate one log position differently, and
+// none takes over state that it cannot read.
 const EvaluationVersion = 17
 
-// EvaluationOldest is the first evaluation whose installations this build can take
-// over.
+// EvaluationOldest is the oldest evaluation version from which this build can upgrade.
 const EvaluationOldest = 7
 
-// RuleSet is one revision of all audiences in compiled form. It is immutable
-// and safe for concurrent use.
+// RuleSet is one revision of all audiences in compiled form. It is immutable and safe for concurrent use.
 //
-// It holds every distinct leaf condition once. An event finds the conditions
-// it feeds by call, name and the value of a property that must equal
-// something; a condition knows what is decided anew when its truth flips. So
-// the cost of an event grows with what it matches, not with the number of
-// audiences.
+// It holds each distinct leaf condition once. An index finds an event's conditions by call, name and property
+// value, and each condition lists the decisions that depend on it. So the cost of an event grows with its
+// matches, not with the number of audiences.
 type RuleSet struct {
 	revision   uint64
 	evaluation int
@@ -41,11 +36,11 @@ type RuleSet struct {
 	decisionByName map[string]decisionIndex
 	first          []decisionIndex // decided at a key's first message
 
-	sessionSpan int64 // the longest of the conditions'
+	sessionSpan int64 // the maximum over all conditions
 
 	paths        *pathSet
 	events       *eventIndex
-	reads        int // how many readings there are
+	reads        int // the number of typedReads
 	traits       *traitIndex
 	sessionIndex *sessionIndex
 	context      []contextPath // by path
@@ -59,7 +54,7 @@ type RuleSet struct {
 // Revision returns the revision the set was compiled as.
 func (rs *RuleSet) Revision() uint64 { return rs.revision }
 
-// Evaluation returns the version of the evaluation that the set was compiled for.
+// Evaluation returns the evaluation version that the set was compiled for.
 func (rs *RuleSet) Evaluation() int { return rs.evaluation }
 
 // Audiences returns the keys of all audiences, sorted. The caller must not

@@ -16,7 +16,7 @@ const (
 	atLeastNode
 )
 
-// node is the compiled form of when: all is at_least len, any is at_least 1,
+// node is the compiled form of when. Groups reduce to two kinds: all is at_least len, any is at_least 1, and
 // none is not any.
 type node struct {
 	kind nodeKind
@@ -25,7 +25,7 @@ type node struct {
 	kids []node
 }
 
-// holds reports the truth at e.now.
+// holds reports the result at e.now.
 func (n *node) holds(e *Evaluator) bool {
 	switch n.kind {
 	case leafNode:
@@ -47,10 +47,9 @@ func (n *node) holds(e *Evaluator) bool {
 	return missing <= 0
 }
 
-// turns returns the truth and a lower bound of the instants at which time
-// alone changes it. A group that is true with k true members turns false only
-// when k - need + 1 of them do; one that is false, only when need - k of the
-// others turn true.
+// turns returns the result, and a lower bound of the next instant at which time alone changes it. A true
+// group with k true members turns false only when k - need + 1 of them do. A false group turns true only when
+// need - k of the others do.
 func (n *node) turns(e *Evaluator) (holds bool, next int64) {
 	switch n.kind {
 	case leafNode:
@@ -85,8 +84,7 @@ func nth(at []int64, n int) int64 {
 	return at[n-1]
 }
 
-// timed reports whether the tree's truth may change by time without a record
-// of a condition saying when.
+// timed reports whether time can change the tree's result without a deadline in a condition's record.
 func (n *node) timed(conds []condition) bool {
 	if n.kind == leafNode {
 		l, ok := conds[n.cond].leaf.(onDemandLeaf)
@@ -95,7 +93,7 @@ func (n *node) timed(conds []condition) bool {
 	return slices.ContainsFunc(n.kids, func(k node) bool { return k.timed(conds) })
 }
 
-// leaves calls f with every leaf, in the order in which they were written.
+// leaves calls f with every leaf, in source order.
 func (n *node) leaves(f func(condIndex)) {
 	if n.kind == leafNode {
 		f(n.cond)
@@ -105,8 +103,8 @@ func (n *node) leaves(f func(condIndex)) {
 	}
 }
 
-// may reports whether the tree can be true, and whether it can be false, of a
-// key of which nothing is known: what is asked for may be either.
+// may reports whether the tree can be true, and whether it can be false, for a key without history. An
+// on-demand condition may be either.
 func (n *node) may(conds []condition) (hold, fail bool) {
 	switch n.kind {
 	case leafNode:
@@ -129,7 +127,7 @@ func (n *node) may(conds []condition) (hold, fail bool) {
 	return holding >= n.need, len(n.kids)-failing < n.need
 }
 
-// later adds a span to an instant; Never stays.
+// later adds a span to an instant, saturating at Never.
 func later(at int64, by audience.Millis) int64 {
 	if at > membership.Never-int64(by) {
 		return membership.Never

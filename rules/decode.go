@@ -9,21 +9,21 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// extractor reads one message in one pass.
+// extractor decodes one message in one pass.
 type extractor struct {
 	sc    scanner
 	ev    *Event
 	paths *pathSet // nil for a trait update
 	found []value  // each path at most once
 
-	seen         [3]bool     // properties, context, traits
+	seen         [3]bool     // whether properties, context and traits have occurred
 	propertiesAt int         // where the last properties member begins, 0 if none
 	contextAt    int         // where the last context member begins, 0 if none
 	traitsAt     int         // where the last traits member begins, 0 if none
-	flat         []*pathNode // of values in found that stand at a member named like a whole path
+	flat         []*pathNode // of values in found whose member is named like a whole dotted path
 	badUserID    bool        // userId is there, but neither text nor a number
 	callName     string      // the type member
-	typed        bool        // there is a type member, and not null
+	typed        bool        // the type member is present and not null
 	eventName    string      // the event member
 	pageName     string      // the name member
 	timestamp    string
@@ -40,7 +40,7 @@ func (rs *RuleSet) decodeBody(body string) (*Event, *membership.Rejection) {
 	return ev, nil
 }
 
-// decodeInto is decodeBody into memory of another event.
+// decodeInto is decodeBody into an existing event, whose memory it reuses.
 func (rs *RuleSet) decodeInto(ev *Event, body string) *membership.Rejection {
 	if cap(ev.values) == 0 {
 		ev.values = ev.few[:0]
@@ -160,19 +160,19 @@ func (x *extractor) keyField(name string) bool {
 	}
 }
 
-// mayBeID notes whether the value of a member, which comes next, can be an id.
+// mayBeID records whether the next value has a valid type for an id.
 func (x *extractor) mayBeID(name string) {
 	switch x.sc.peek() {
 	case '{', '[', 't', 'f':
 		x.ev.noID = name
 	default:
-		if x.ev.noID == name { // of two the last counts
+		if x.ev.noID == name { // the last duplicate member wins
 			x.ev.noID = ""
 		}
 	}
 }
 
-// readID reads a string, or a number, which counts as its text.
+// readID reads a string, or a number as its text.
 func (x *extractor) readID(to *string) bool {
 	if c := x.sc.peek(); c != '-' && c-'0' > 9 {
 		return x.readText(to)
@@ -182,7 +182,7 @@ func (x *extractor) readID(to *string) bool {
 	return ok
 }
 
-// readText reads a value that counts only if it is a string.
+// readText reads a value, and stores "" unless it is a string.
 func (x *extractor) readText(to *string) bool {
 	var ok bool
 	if x.sc.peek() == '"' {
@@ -224,7 +224,7 @@ func (x *extractor) visit(n *pathNode) bool {
 		if !composite {
 			return true
 		}
-		x.sc.i, x.sc.depth = from, depth // once more, for what lies beneath
+		x.sc.i, x.sc.depth = from, depth // scan it again for the paths below
 	}
 	if first == '[' {
 		return x.rows(n)
@@ -264,8 +264,8 @@ func (x *extractor) object(n *pathNode) bool {
 	return x.sc.err == nil
 }
 
-// flatMember extracts a member if it is named like a whole path, and leaves it
-// to be passed over.
+// flatMember extracts a member that is named like a whole dotted path. It rewinds, so that the caller can
+// skip the member.
 func (x *extractor) flatMember(n *pathNode, name string) bool {
 	i := n.flat.find(name)
 	if i < 0 {
@@ -279,7 +279,7 @@ func (x *extractor) flatMember(n *pathNode, name string) bool {
 	return ok
 }
 
-// dropTop forgets what was found in properties, context or traits.
+// dropTop discards the values found in properties, context or traits.
 func (x *extractor) dropTop(n *pathNode) {
 	x.drop(n)
 	if n.flat != nil {
@@ -287,8 +287,8 @@ func (x *extractor) dropTop(n *pathNode) {
 	}
 }
 
-// drop forgets what was found at and beneath a node: of two members of one
-// name the last counts, as a whole.
+// drop discards the values found at and below a node: the last of two duplicate members replaces the first
+// entirely.
 func (x *extractor) drop(n *pathNode) {
 	kept := x.found[:0]
 	for _, v := range x.found {
@@ -299,7 +299,7 @@ func (x *extractor) drop(n *pathNode) {
 	x.found = kept
 }
 
-// finishKey settles whose message it is.
+// finishKey sets the message's key: its userId, or else its anonymousId.
 func (x *extractor) finishKey() bool {
 	if x.badUserID {
 		return x.reject(membership.ReasonNoKey, "userId is neither text nor a number")
@@ -370,12 +370,11 @@ func (x *extractor) finishTimestamp() bool {
 	return true
 }
 
-// finishFlat puts the values of members that are named like a whole path in
-// place of what the path leads to step by step.
+// finishFlat lets a member named like a whole dotted path override the nested value at that path.
 func (x *extractor) finishFlat() {
 	for _, flat := range x.flat {
 		at := slices.IndexFunc(x.found, func(v value) bool { return v.slot == flat.slot })
-		if at < 0 { // null, or the last of that name was
+		if at < 0 { // the member, or its last duplicate, was null
 			continue
 		}
 		v := x.found[at]
@@ -385,8 +384,7 @@ func (x *extractor) finishFlat() {
 	}
 }
 
-// finishTraits takes the traits of an identify: its own, or else those of its
-// context.
+// finishTraits sets the traits of an identify call: its own, or else those in its context.
 func (x *extractor) finishTraits() {
 	if x.traitsAt > 0 {
 		sc := scanner{s: x.sc.s, i: x.traitsAt}
@@ -402,8 +400,7 @@ func (x *extractor) finishTraits() {
 	x.top(&x.paths.traits, 2)
 }
 
-// contextTraits returns where the last member of that name in the context
-// begins, if it is an object; else 0.
+// contextTraits returns the offset of the context's last traits member if that is an object, and otherwise 0.
 func (x *extractor) contextTraits() (at int) {
 	sc := scanner{s: x.sc.s, i: x.contextAt}
 	if x.contextAt == 0 || sc.peek() != '{' {
@@ -430,7 +427,7 @@ func (x *extractor) finishSession() {
 	}
 }
 
-// reject is for what is wrong with the message as a whole.
+// reject fails the message as a whole, without a byte offset.
 func (x *extractor) reject(reason, detail string) bool {
 	x.sc.err = &membership.Rejection{Reason: reason, Detail: detail}
 	return false

@@ -11,49 +11,46 @@ import (
 // EventMax bounds one message: an event, or a trait update.
 const EventMax = 32 << 10
 
-// OriginPublic is the origin of a message that came with a key which stands in a
-// web page, so that anybody may have sent it. A gateway writes it.
+// OriginPublic is the origin of a message sent with a public write key, which any visitor of a page can read.
+// The gateway sets it.
 const OriginPublic = "public"
 
 // userKeyMax bounds a user id or anonymous id, in bytes.
 const userKeyMax = 256
 
-// Event is one decoded behavioural event. It shares memory with a copy of the
-// payload it was decoded from; nothing that a session keeps does.
+// Event is one decoded behavioural event. It shares memory with a copy of its payload; user state never does.
 //
-// A track call without an event name, or whose name is not a string, is
-// accepted: its Name is empty and only conditions on any event ("*", or a
-// call type) match it. Fields of the wrong type count as missing, but for
-// three: the key and the type, without which the event means nothing, and the
-// timestamp, without which it would count at the wrong time.
+// A track call whose event name is missing or not a string is accepted: its Name is empty, and only
+// conditions on any event ("*", or a call type) match it. Fields of the wrong type count as missing, with
+// three exceptions: the key and the type, without which the event is meaningless, and the timestamp, without
+// which it would count at the wrong time.
 type Event struct {
 	Call        audience.CallType
-	Untyped     bool   // it had the name of an event and no type, which makes it a track call
+	Untyped     bool   // it had an event name but no type, so it is a track call
 	Name        string // event of a track call, name of a page or screen call; the path of a page call without a name
 	Key         membership.UserKey
 	UserID      string
 	AnonymousID string
 	PreviousID  string
 	MessageID   string
-	DedupID     string // events of one user that share it count once
+	DedupID     string // a user's events with the same DedupID are deduplicated
 	Timestamp   int64  // Unix milliseconds; Never if the event carries none
 	SessionID   string
 	Traits      map[string]any // identify only
-	Public      bool           // it came with a key that stands in a web page
+	Public      bool           // it was sent with a public write key
 	Verified    bool           // it is public, and a gateway has checked a visitor token for its userId
 	Import      *Import        // set for a message of type [ImportType], which is no event itself
 
-	noID string // the member beside the userId that is neither text nor a number, if one is
-	// values are the extracted values, each path once, and from whose rules
-	// they were; body is kept to extract again for another rule set.
+	noID string // the name of a secondary id that is neither text nor a number
+	// values holds the extracted values, one per path of the rule set from. body is kept to extract them
+	// again for another rule set.
 	values []value
-	few    [8]value // what values points into while they are few
+	few    [8]value // backs values while they fit
 	from   *RuleSet
 	body   string
 }
 
-// reset makes ev an event of which nothing is known yet, and keeps the memory
-// of its values.
+// reset clears ev for reuse, and keeps the memory of its values.
 func (ev *Event) reset(rs *RuleSet, body string) {
 	ev.UserID, ev.AnonymousID, ev.PreviousID, ev.MessageID = "", "", "", ""
 	ev.SessionID, ev.Name, ev.Traits, ev.Public, ev.Import = "", "", nil, false, nil
@@ -61,8 +58,7 @@ func (ev *Event) reset(rs *RuleSet, body string) {
 	ev.noID, ev.values, ev.from, ev.body = "", ev.values[:0], rs, body
 }
 
-// Others returns the ids beside the userId, each once, and why one of them can be nobody's,
-// nil if each can be somebody's.
+// Others returns the distinct ids to merge into the userId. refused is set if one of them is invalid.
 func (ev *Event) Others() (keys []membership.UserKey, refused *membership.Rejection) {
 	if ev.UserID == "" {
 		return nil, nil
@@ -85,18 +81,21 @@ func (ev *Event) Others() (keys []membership.UserKey, refused *membership.Reject
 	return keys, refused
 }
 
-// DecodeEvent reads one event, extracting only the values that some rule of
-// the set reads. The body is checked in full, whatever the rules read.
+// DecodeEvent decodes one event, and extracts only the values that the rule set reads. It always validates
+// the whole body.
 //
-// The error is a *[membership.Rejection]: too_large over [EventMax] bytes; too_deep
-// beyond 32 levels; not_json for what is no JSON (or MessagePack) object;
-// bad_number for NaN, an infinity, or a magnitude beyond float64; no_key when
-// there is neither a userId nor an anonymousId, when the userId is neither text
-// nor a number, or when the key is longer than 256 bytes; unknown_type for a type
-// other than the six, or none and no event; bad_timestamp for a timestamp that
-// [membership.ParseTime] does not read. A timestamp in the future is
-// no error: the session counts it at log time. Of two members of one name the
-// last counts, as in encoding/json.
+// The error is a *[membership.Rejection], with one of these reasons:
+//   - too_large: over [EventMax] bytes
+//   - too_deep: over 32 levels
+//   - not_json: not a JSON or MessagePack object
+//   - bad_number: NaN, an infinity, or a magnitude beyond float64
+//   - no_key: neither a userId nor an anonymousId, a userId that is neither text nor a number,
+//     or a key longer than 256 bytes
+//   - unknown_type: a type other than the six, or neither a type nor an event
+//   - bad_timestamp: a timestamp that [membership.ParseTime] rejects
+//
+// A timestamp in the future is valid: the event counts at its ingestion time. The last of two duplicate
+// members wins, as in encoding/json.
 func (rs *RuleSet) DecodeEvent(payload []byte, enc membership.Encoding) (*Event, error) {
 	ev := new(Event)
 	if err := rs.DecodeEventInto(ev, payload, enc); err != nil {
@@ -105,8 +104,7 @@ func (rs *RuleSet) DecodeEvent(payload []byte, enc membership.Encoding) (*Event,
 	return ev, nil
 }
 
-// DecodeEventInto is [RuleSet.DecodeEvent] into an event of the caller's that nobody
-// needs any more.
+// DecodeEventInto is [RuleSet.DecodeEvent] into an existing event, which it overwrites.
 func (rs *RuleSet) DecodeEventInto(ev *Event, payload []byte, enc membership.Encoding) error {
 	body, rejection := bodyText(payload, enc)
 	if rejection == nil {
@@ -118,9 +116,8 @@ func (rs *RuleSet) DecodeEventInto(ev *Event, payload []byte, enc membership.Enc
 	return nil
 }
 
-// DecodeEventText is [RuleSet.DecodeEvent] of a body that is JSON text, into an
-// event of the caller's that nobody needs any more: for one who decodes many
-// and keeps none. The event shares the text's memory.
+// DecodeEventText is [RuleSet.DecodeEventInto] for JSON text. It suits callers that decode many events and
+// keep none: the event shares the text's memory.
 func (rs *RuleSet) DecodeEventText(ev *Event, body string) error {
 	if rejection := tooLarge(len(body)); rejection != nil {
 		return rejection
@@ -131,7 +128,7 @@ func (rs *RuleSet) DecodeEventText(ev *Event, body string) error {
 	return nil
 }
 
-// under returns the event as the rule set reads it.
+// under returns the event with the values that rs reads, and decodes it again if necessary.
 func (ev *Event) under(rs *RuleSet) *Event {
 	if ev.from == rs || ev.body == "" {
 		return ev
@@ -144,10 +141,10 @@ func (ev *Event) under(rs *RuleSet) *Event {
 	return again
 }
 
-// DecodeTraits reads one trait update: userId or anonymousId, and traits. The
-// error is a *[membership.Rejection], for the reasons of [RuleSet.DecodeEvent] that
-// apply, not_json among them where traits is no object, or missing: what a
-// producer put beside it would be dropped silently. An empty one merges nothing.
+// DecodeTraits decodes one trait update: userId or anonymousId, and traits. The error is a
+// *[membership.Rejection], with the reasons of [RuleSet.DecodeEvent] that apply. The reason is not_json if
+// traits is missing or not an object, because values sent beside it would be dropped silently. Empty traits
+// are valid and change nothing.
 func DecodeTraits(payload []byte, enc membership.Encoding) (*TraitUpdate, error) {
 	body, rejection := bodyText(payload, enc)
 	if rejection != nil {
@@ -174,8 +171,8 @@ func DecodeTraits(payload []byte, enc membership.Encoding) (*TraitUpdate, error)
 	}
 }
 
-// KeyOf returns whose message it is, an event or a trait update. The error is a
-// *[membership.Rejection], for the reasons of [RuleSet.DecodeEvent] that apply.
+// KeyOf returns the key of an event or trait update. The error is a *[membership.Rejection], with the reasons
+// of [RuleSet.DecodeEvent] that apply.
 func KeyOf(payload []byte, enc membership.Encoding) (membership.UserKey, error) {
 	body, rejection := bodyText(payload, enc)
 	if rejection != nil {
@@ -199,9 +196,8 @@ func bodyText(payload []byte, enc membership.Encoding) (string, *membership.Reje
 	return string(payload), nil
 }
 
-// JSONText returns the body of an event, or of a trait update, as JSON. The error
-// is a *[membership.Rejection], for what is no MessagePack or too large; what came
-// as JSON is returned as it is.
+// JSONText returns the body of an event or trait update as JSON; a JSON payload is returned unchanged. The
+// error is a *[membership.Rejection] for invalid MessagePack or an oversized payload.
 func JSONText(payload []byte, enc membership.Encoding) (string, error) {
 	body, rejection := bodyText(payload, enc)
 	if rejection != nil {

@@ -51,8 +51,8 @@ func (sc *scanner) peekSlow() byte {
 	return 0
 }
 
-// open enters an object or array and reports whether it has a first member.
-// Ask sc.err to tell an empty one from an error.
+// open enters an object or array and reports whether it has a first member. After false, sc.err distinguishes
+// an empty one from an error.
 func (sc *scanner) open(closing byte) bool {
 	if sc.depth++; sc.depth > depthMax {
 		return sc.fail(membership.ReasonTooDeep, "nested deeper than "+strconv.Itoa(depthMax))
@@ -97,7 +97,7 @@ func (sc *scanner) name() (string, bool) {
 	return sc.nameSlow()
 }
 
-// nameSlow reads a name that is not plain, or stands apart from its colon.
+// nameSlow reads a name that needs unescaping, is not ASCII, or has white space around it.
 func (sc *scanner) nameSlow() (string, bool) {
 	if sc.peek() != '"' {
 		return "", sc.fail(membership.ReasonNotJSON, "expected a name in quotes")
@@ -113,7 +113,7 @@ func (sc *scanner) nameSlow() (string, bool) {
 	return name, true
 }
 
-// failLiteral is the end of a scalar that is no JSON.
+// failLiteral fails at a scalar that is not valid JSON.
 func (sc *scanner) failLiteral(start int) bool {
 	rest := strings.TrimPrefix(sc.s[start:], "-")
 	if strings.HasPrefix(rest, "NaN") || strings.HasPrefix(rest, "Infinity") {
@@ -131,7 +131,7 @@ func (sc *scanner) literal(word string) bool {
 	return true
 }
 
-// skip passes over one value, checking it.
+// skip validates one value without decoding it.
 func (sc *scanner) skip() bool {
 	switch c := sc.peek(); c {
 	case '{':
@@ -173,7 +173,7 @@ func (sc *scanner) word(c byte) bool {
 	}
 }
 
-// value reads one value into its typed form, over a zero one.
+// value reads one value into v, which must be zero.
 func (sc *scanner) value(v *value) (ok bool) {
 	switch c := sc.peek(); c {
 	case '"':
@@ -199,7 +199,7 @@ func (sc *scanner) value(v *value) (ok bool) {
 	return ok
 }
 
-// plain reads one value into its plain form.
+// plain reads one value into the types of encoding/json.
 func (sc *scanner) plain() any {
 	switch sc.peek() {
 	case '{':

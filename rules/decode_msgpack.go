@@ -13,13 +13,12 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// timestampExtension is MessagePack's predefined extension for instants.
+// timestampExtension is MessagePack's predefined extension type for timestamps.
 const timestampExtension = -1
 
-// transcoder turns one MessagePack value into JSON text, so that there is one
-// decoder and both encodings mean the same. Binary counts as text, an instant
-// as its RFC 3339 form; a map's names must be strings. It allocates in
-// proportion to the input, whatever lengths the input claims.
+// transcoder converts one MessagePack value to JSON text, so that one decoder serves both encodings. Binary
+// becomes text and a timestamp its RFC 3339 form; map keys must be strings. It allocates in proportion to the
+// input, whatever lengths the input declares.
 type transcoder struct {
 	d     *msgpack.Decoder
 	r     *bytes.Reader
@@ -159,8 +158,7 @@ func (t *transcoder) list() *membership.Rejection {
 	return nil
 }
 
-// text copies a string or binary, escaped; the length it claims is held
-// against what is left.
+// text copies a string or binary value, escaped. It checks the declared length against the remaining input.
 func (t *transcoder) text() *membership.Rejection {
 	n, err := t.d.DecodeBytesLen()
 	if err != nil || n < 0 || n > t.r.Len() {
@@ -183,7 +181,7 @@ func (t *transcoder) text() *membership.Rejection {
 	return nil
 }
 
-// instant copies the timestamp extension as text; no other one is known.
+// instant copies a timestamp extension as text, and rejects other extensions.
 func (t *transcoder) instant() *membership.Rejection {
 	id, n, err := t.d.DecodeExtHeader()
 	if err != nil || n < 0 || n > t.r.Len() {

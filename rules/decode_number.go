@@ -11,15 +11,14 @@ import (
 // integer in a float64, with room to spare.
 const exactDigits = 15
 
-// powersOfTen are exact in a float64.
+// powerOfTen returns 10^n, which is exact in a float64.
 func powerOfTen(n int) float64 {
 	return [exactDigits + 1]float64{1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15}[n]
 }
 
-// float reads a number. One of few digits and without an exponent is the
-// quotient of an integer and a power of ten that are both exact in a float64,
-// so that dividing rounds once, as reading it with all care would; and it
-// needs no second look. Anything else is for number and the library.
+// float reads a number. A short one without an exponent is the quotient of an integer and a power of ten,
+// both exact in a float64. The division then rounds once, and gives the result of strconv.ParseFloat in a
+// single pass. Other numbers take the slow path.
 func (sc *scanner) float() (float64, bool) {
 	s, i := sc.s, sc.i
 	negative := s[i] == '-'
@@ -65,8 +64,8 @@ func (sc *scanner) floatSlow() (float64, bool) {
 	return f, true
 }
 
-// number reads a number and returns its text. Its magnitude is checked, so
-// that whether a message is good does not depend on which values are read.
+// number reads a number and returns its text. It checks the range, so that a message's validity does not
+// depend on which values the rules read.
 func (sc *scanner) number() (string, bool) {
 	start := sc.i
 	if sc.s[sc.i] == '-' {
@@ -115,8 +114,7 @@ func (sc *scanner) digits() int {
 	return sc.i - start
 }
 
-// numberDigits returns the digits of a whole number, as JSON writes it, if they
-// say more than the float64 f that it reads as; else nothing.
+// numberDigits returns the digits of a JSON integer if its float64 value f loses some, and otherwise "".
 func numberDigits(number string, f float64) string {
 	if len(number) <= exactDigits || strings.ContainsAny(number, ".eE") {
 		return ""
@@ -128,8 +126,7 @@ func numberDigits(number string, f float64) string {
 	return number
 }
 
-// numberText is what a number, as JSON writes it, stands for where text is
-// meant: a whole number for its digits, however many; 42.0 and 4.2e1 for 42.
+// numberText converts a JSON number to text. An integer keeps all its digits, and 42.0 and 4.2e1 become 42.
 func numberText(number string) string {
 	if !strings.ContainsAny(number, ".eE") {
 		return number

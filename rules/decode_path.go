@@ -2,23 +2,21 @@ package rules
 
 import "strings"
 
-// pathNode is one name on the way to a value that some rule reads. The nodes
-// beneath one of properties, context and traits form a trie, so that one pass
-// over a message finds all of them.
+// pathNode is one segment of a path that some rule reads. The nodes below each of properties, context and
+// traits form a trie, so that one pass over a message finds all values.
 type pathNode struct {
 	name   string
-	wanted bool  // some rule reads the value at this very path
-	slot   int32 // where a wanted value goes, else -1
-	// first and end bound the slots of this path and of all beneath it: they
-	// are given in depth-first order.
+	wanted bool  // some rule reads the value at exactly this path
+	slot   int32 // the value's slot if it is wanted, else -1
+	// first and end bound the slots of this path and its descendants. Slots are assigned depth-first.
 	first, end int32
 	kids       []*pathNode
 	byName     map[string]int // set when there are more kids than kidsScanMax
-	lengths    uint64         // the bit n says that a member of n bytes, modulo 64, may be wanted
-	// flat holds, beneath properties, context and traits, a node for each path
-	// of several names: a member may be named like the whole path.
+	lengths    uint64         // bit n is set if a wanted name has n bytes, modulo 64
+	// flat is set on a root. It has a child for each dotted path, because a member may be named like the
+	// whole path.
 	flat *pathNode
-	// path is what a node of flat stands for, if the member is there.
+	// path is set on a child of flat: the nested node that it overrides.
 	path *pathNode
 }
 
@@ -26,12 +24,11 @@ type pathNode struct {
 // faster than a map.
 const kidsScanMax = 8
 
-// pathSet is every path that a rule set, or the session machine, reads from
-// an event.
+// pathSet holds every path that a rule set or session tracking reads from an event.
 type pathSet struct {
 	properties, context, traits pathNode
 	sessionID, active           *pathNode
-	slots                       int32 // of all but the flat ones, which come last
+	slots                       int32 // their number, without the flat ones, which come last
 }
 
 func newPathSet() *pathSet {
@@ -41,8 +38,8 @@ func newPathSet() *pathSet {
 	return ps
 }
 
-// add wants the value at a path of where: it starts at properties, or at
-// what "context." or "traits." in front names.
+// add registers a path as written in where. It is relative to properties unless it starts with "context." or
+// "traits.".
 func (ps *pathSet) add(path string) *pathNode {
 	node, rest := &ps.properties, path
 	if after, ok := strings.CutPrefix(path, "context."); ok {

@@ -8,7 +8,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// text reads a string; the scanner stands on its opening quote.
+// text reads a string. The scanner must be at its opening quote.
 func (sc *scanner) text() (string, bool) {
 	start := sc.i + 1
 	end := membership.PlainEnd(sc.s, start)

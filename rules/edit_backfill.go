@@ -8,36 +8,35 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Backfill is what the new conditions of a key begin with. It is a value: who
-// takes from it copies.
+// Backfill is the initial state of one key's new conditions, computed by a [Replay]. It is immutable: readers
+// copy from it.
 type Backfill struct {
 	replay *Replay
 	spans  []backfillSpan // by span
-	merged bool           // the key has signed in, and may have given away all that it did
+	merged bool           // the key was merged into a user, which may have taken all its history
 
-	// Rank is the highest of the links by which others' pasts were found. The same may still
-	// be on their way to the key, and have to go on from there as what was found does.
+	// Rank is the highest rank of the links by which the replay found other keys' histories. The same
+	// histories may still be in transit to the key, and must be forwarded like the ones found.
 	Rank int64
 }
 
-// backfillSpan is what a session of one span holds.
+// backfillSpan is the replayed state of one span.
 type backfillSpan struct {
-	State        // of which only what is wanted is there
-	links []Link // that it has seen
-	after int64  // what happened until then was somebody else's
+	State        // only the parts that new conditions need
+	links []Link // that the replay has seen
+	after int64  // events up to this instant belong to another user
 }
 
-// Backfills are what the new conditions of all keys begin with.
+// Backfills provides the [Backfill] of each key.
 type Backfills interface {
-	// Of returns that of a key, nil for nothing.
+	// Of returns a key's backfill, or nil.
 	Of(key membership.UserKey) *Backfill
 	// Keys returns the keys that may have one, in any order.
 	Keys() iter.Seq[membership.UserKey]
 }
 
-// Beside returns the backfill of a key that remembers some sign-ins. By those that a session
-// of the replay has seen, too, and ranked alike, what was somebody else's has gone from it
-// already; what happened before others is left out.
+// Beside returns the backfill adjusted for the key's identity links. A link that the replay saw, with the
+// same rank, has already removed its history. Events up to any other link are excluded.
 func (b *Backfill) Beside(links []Link) *Backfill {
 	if len(links) == 0 {
 		return b
@@ -55,14 +54,13 @@ func (b *Backfill) Beside(links []Link) *Backfill {
 	return beside
 }
 
-// Begin prepares the state of a session that nothing was known of. It keeps what
-// lies before its own visits too: those of the key may reach further back.
+// Begin prepares an empty state for the replay. The state also retains events before its own sessions,
+// because the key's real sessions may reach further back.
 func (r *Replay) Begin(st *State) { st.inTransit = true }
 
-// NewBackfill takes what is wanted of a key's sessions: states[i] is that of
-// the session stepped by the messages of r.Spans[i], nil if there were none, and links[i]
-// the sign-ins that it has seen. Rank is that of [Backfill]. It is nil for a key none of whose
-// messages could be used.
+// NewBackfill builds a key's backfill from its replayed states. states[i] is the result of the messages of
+// r.Spans[i], or nil if there were none, and links[i] the identity links seen there. For rank, see
+// [Backfill]. It returns nil if none of the key's messages was usable.
 func (r *Replay) NewBackfill(states []*State, links [][]Link, rank int64) *Backfill {
 	var b *Backfill
 	for span, st := range states {
@@ -78,12 +76,11 @@ func (r *Replay) NewBackfill(states []*State, links [][]Link, rank int64) *Backf
 	return b
 }
 
-// take copies what is wanted of a state, under the indices of the rule set that
-// comes into force.
+// take copies the parts of st that new conditions need, renumbered for the new rule set.
 func (r *Replay) take(to *State, span int, st *State) {
 	to.latest, to.dedup = st.latest, st.dedup
 	if r.sessions.span == span {
-		to.setArchive(st.archived().with(archiveOf(st.sessions), 1)) // joined by the idle time where they arrive
+		to.setArchive(st.archived().with(archiveOf(st.sessions), 1)) // the receiving state joins them by its idle timeout
 	}
 	for i := range st.records {
 		rec := st.records[i]
@@ -110,9 +107,8 @@ func (r *Replay) take(to *State, span int, st *State) {
 	}
 }
 
-// applyBackfill gives the new conditions what they begin with. A key that nothing was
-// known of is known from here on: its messages are in the log. But one that signed
-// in has given away all that it did.
+// applyBackfill gives new conditions their initial state. An unknown key becomes known, since the log has its
+// messages, unless a merge has taken its history.
 func (e *Evaluator) applyBackfill(b *Backfill, inherited []inheritedState) {
 	if b.replay.to != e.set {
 		panic("rules: a backfill for another rule set")
@@ -141,7 +137,7 @@ func (e *Evaluator) applyBackfill(b *Backfill, inherited []inheritedState) {
 			e.mark(rec.decision)
 		}
 		if from.latest != e.state.latest {
-			continue // something that the replay has not seen is later
+			continue // the user has a later event than the replay saw
 		}
 		for _, rec := range from.context {
 			e.state.setContext(rec.path, rec.value)
@@ -150,8 +146,7 @@ func (e *Evaluator) applyBackfill(b *Backfill, inherited []inheritedState) {
 	}
 }
 
-// backfillOccurrences gives conditions that remember nothing yet what they begin
-// with, of what happened after an instant.
+// backfillOccurrences fills empty conditions with the backfilled occurrences after since.
 func (e *Evaluator) backfillOccurrences(from *State, since int64, inherited []inheritedState) {
 	repeats := from.dedup.repeatsOf(e.state.dedup)
 	for at := range from.records {
@@ -188,9 +183,9 @@ type logEntry struct {
 	part uint16
 }
 
-// ingestionTimes returns the log times of the occurrences that a condition inherits. A backfill
-// may find an earlier time for the same message: log time is the highest server time so
-// far, and the message that set it may have been erased since.
+// ingestionTimes returns the ingestion times of the occurrences that a condition inherits. A backfill may
+// find an earlier time for the same message: ingestion time is the highest server time so far, and the
+// message that set it may have been erased since.
 func ingestionTimes(inherited []inheritedState, c condIndex) (times map[logEntry]int64) {
 	for _, l := range inherited {
 		if l.migration.to != c {
@@ -206,10 +201,9 @@ func ingestionTimes(inherited []inheritedState, c condIndex) (times map[logEntry
 	return times
 }
 
-// Recall returns what a key of a replay gives another, as far as new conditions of a span
-// begin with it; nil if they do not. Payload is a transfer of a session under r.Set. What
-// happened at or before an instant is left out, and totals, of which nobody can tell when
-// that was.
+// Recall converts a transfer of the replay, encoded under r.Set, into the receiver's backfill for one span.
+// It returns nil if new conditions need none of it. It omits events at or before since, and totals, whose
+// event times are unknown.
 func (r *Replay) Recall(span int, since int64, payload []byte) []byte {
 	t, err := r.Set.DecodeTransfer(payload)
 	if err != nil || t.history == nil {

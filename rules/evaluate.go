@@ -8,22 +8,19 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Evaluator is the scratch memory of evaluation, shared by all sessions of
-// one partition. It is not safe for concurrent use.
+// Evaluator holds the scratch memory of evaluation, which all users of one partition share. It is not safe
+// for concurrent use.
 //
-// A step of a session goes: [Evaluator.Begin]; then, for each instant at
-// which something happens, [Evaluator.At], the methods that say what happens
-// (Expire, Forget, Count, Merge, Replace), and [Evaluator.Evaluate]. Nothing is
-// decided before Evaluate, so what happens at one instant is seen as a whole.
-// [Evaluator.Restore] undoes the step.
+// A step starts with [Evaluator.Begin]. For each instant, the caller then calls [Evaluator.At], the methods
+// that apply inputs (Expire, Forget, Count, Merge, Replace), and [Evaluator.Evaluate]. Nothing is decided
+// before Evaluate, so all inputs of one instant take effect together. [Evaluator.Restore] undoes the step.
 //
-// Deciding goes in two rounds: what happens touches conditions, whose truth is
-// found anew; where that turned, the audiences that name them are decided anew.
-// Of many that share a condition those are left out that cannot be true: none
-// of their guards is (see node.guards).
+// Evaluation has two rounds. Inputs touch conditions, whose results are recomputed. Then the audiences that
+// use a changed condition are decided again. For a widely shared condition, audiences without a true guard
+// are skipped (see node.guards).
 type Evaluator struct {
-	// Heirless has edited conditions begin with the log alone. Only the simulation sets it,
-	// to see that it matters.
+	// Heirless disables state migration, so that edited conditions start from the backfill alone. Only the
+	// simulation sets it, to prove that migration matters.
 	Heirless bool
 
 	set            *RuleSet
@@ -36,26 +33,26 @@ type Evaluator struct {
 	linksKnownFrom int64         // see Owned
 	ledger         *ImportLedger // see Imported
 	liveCopy       *liveCopy     // see Recognize
-	few            int           // fewOccurrences, another in a test
+	few            int           // fewOccurrences; tests override it
 
-	expiring   bool // time alone causes the evaluation at this instant
-	scheduling bool // a lower bound of the next change will do: see nextChange
+	expiring   bool // a deadline, not a message, causes this evaluation
+	scheduling bool // a lower bound of the next change suffices: see nextChange
 
-	position position // of the event at hand
-	values   []*value // by slot, of the event at hand; nil is missing
-	cel      celVars  // the event at hand, for CEL
+	position position // of the current event
+	values   []*value // the current event's, by slot; nil is missing
+	cel      celVars  // the current event, for CEL
 
 	uncomparable uncomparableCounts
-	explaining   bool // a person is told: see outlasts
+	explaining   bool // results are for an explanation: see outlastsSession
 
-	sessionEnded bool // a visit ended since the last evaluation
-	// beforeCut are the decisions of a key whose past was cut, as they were.
+	sessionEnded bool // a session ended since the last evaluation
+	// beforeCut holds the decisions as they were before [Evaluator.Cut] removed the key's history.
 	beforeCut []memberRecord
 
 	period           cachedPeriod
-	zones            audience.Zones // that traits have named
+	zones            audience.Zones // cache of the zones that traits name
 	missing          value
-	occurrenceBuffer []occurrence // see remembered
+	occurrenceBuffer []occurrence // see occurrencesOf
 	interned         []string     // see Hold
 	matched          []*matcher
 	tried            map[any]struct{} // scratch of the event index
@@ -69,9 +66,9 @@ type Evaluator struct {
 	traitBuffers traitBuffers
 	waits        waitTracker
 
-	touched   []condIndex         // their truth is to be found anew
+	touched   []condIndex         // conditions to recompute
 	isTouched []bool              // by condition
-	queue     heap[decisionIndex] // to be decided anew, in the order of evaluation
+	queue     heap[decisionIndex] // decisions to make, in evaluation order
 	queued    []bool              // by decision
 	changes   []Change            // of the last evaluation
 
@@ -79,7 +76,7 @@ type Evaluator struct {
 	replaced *ruleDiff // set while a rule change is evaluated
 }
 
-// fed is a condition that the event at hand feeds, and as what.
+// fed is a condition that the current event feeds, and the event's roles in it.
 type fed struct {
 	cond condIndex
 	as   marks
@@ -102,7 +99,7 @@ func (e *Evaluator) Begin(st *State, key membership.UserKey, rs *RuleSet, idle a
 	e.changes = e.changes[:0]
 }
 
-// Restore makes the state what Begin found.
+// Restore undoes all changes to the state since [Evaluator.Begin].
 func (e *Evaluator) Restore() {
 	for _, d := range e.queue {
 		e.queued[d] = false
@@ -115,7 +112,7 @@ func (e *Evaluator) Restore() {
 	e.saveOccurrences()
 	e.state.copyRecords(&e.saved)
 	e.state.copyOccurrences(&e.saved)
-	if !edited { // else rejected messages could have them rebuilt again and again
+	if !edited { // otherwise each rejected message could force a rebuild
 		e.state.summaries = summaries
 	}
 }
@@ -135,12 +132,11 @@ func atLeastLong[T any](s []T, n int) []T {
 	return s
 }
 
-// Hold tells texts that the session holds, so that the state does not keep
-// others that say the same.
+// Hold interns strings that the caller already retains, so that the state shares them instead of keeping
+// copies.
 func (e *Evaluator) Hold(ids ...string) { e.interned = append(e.interned[:0], ids...) }
 
-// intern returns a copy of a text that does not keep a message's body alive: one
-// that is held already, if it says the same.
+// intern returns an equal string that does not keep a message's body alive: an interned one, or else a copy.
 func (e *Evaluator) intern(text string) string {
 	for _, held := range e.interned {
 		if held == text {
@@ -150,17 +146,17 @@ func (e *Evaluator) intern(text string) string {
 	return strings.Clone(text)
 }
 
-// Owned says from when on it is known whose the key was. What happened before is given to
-// nobody, so no total may have it in it.
+// Owned sets the earliest time for which the key's identity links are known. No merge transfers earlier
+// events, so a lifetime total must not absorb them.
 func (e *Evaluator) Owned(from int64) { e.linksKnownFrom = from }
 
-// At sets the instant at which what follows happens. Instants never go back.
+// At sets the time of the following inputs. It must not decrease.
 func (e *Evaluator) At(now int64) { e.now, e.expiring = now, false }
 
 // Deadline returns the next instant at which time alone may change something.
 func (e *Evaluator) Deadline() int64 { return e.state.Deadline(e.set, e.idle, e.now) }
 
-// sessionEnd is when the open visit ends, Never if none is open.
+// sessionEnd returns when the open session ends, or Never if none is open.
 func (e *Evaluator) sessionEnd() int64 {
 	if v := e.openSession(); v != nil {
 		return later(v.last, e.idle)
@@ -168,8 +164,7 @@ func (e *Evaluator) sessionEnd() int64 {
 	return membership.Never
 }
 
-// Expire lets what waits for this instant look at the clock. It reports
-// whether a visit ended.
+// Expire fires the deadlines that are due. It reports whether a session ended.
 func (e *Evaluator) Expire() (ended bool) {
 	st := e.state
 	e.expiring = true
@@ -192,7 +187,7 @@ func (e *Evaluator) Expire() (ended bool) {
 	return e.sessionEnded
 }
 
-// markEnded marks the audiences that their members leave with the visit.
+// markEnded queues the user's audiences that have on_session_end: exit.
 func (e *Evaluator) markEnded() {
 	for i := range e.state.members {
 		if rec := &e.state.members[i]; rec.member && e.set.decisions[rec.decision].exitsWithSession() {
@@ -201,7 +196,7 @@ func (e *Evaluator) markEnded() {
 	}
 }
 
-// touchScoped touches what depends on which visit is open.
+// touchScoped touches the conditions that depend on the open session.
 func (e *Evaluator) touchScoped() {
 	for i := range e.state.records {
 		if c := e.state.records[i].cond; e.set.conds[c].scoped {
@@ -213,8 +208,7 @@ func (e *Evaluator) touchScoped() {
 	}
 }
 
-// Greet is the first message of a key: what may hold of a key of which nothing
-// is known is decided.
+// Greet initializes a key at its first message. It queues the decisions that can be true without any history.
 func (e *Evaluator) Greet() {
 	if e.state.known {
 		return
@@ -223,8 +217,7 @@ func (e *Evaluator) Greet() {
 	e.markAll(e.set.first)
 }
 
-// Forget makes the key one of which nothing is known but its enrollments. Nobody may
-// be waiting for a decision.
+// Forget erases the key's state, except for its enrollments. No decision may be pending.
 func (e *Evaluator) Forget() {
 	e.saveOccurrences()
 	e.ledger = nil
@@ -232,9 +225,8 @@ func (e *Evaluator) Forget() {
 	e.state.expireMeasurements(e.set)
 }
 
-// Count takes an event in, which entered the log at the evaluator's instant.
-// Active says whether it may begin or prolong a visit; it reports whether it
-// began the one that is open.
+// Count applies an event that was ingested at the evaluator's time. If active is set, the event may start or
+// extend a session. It reports whether the event started the open session.
 func (e *Evaluator) Count(ev *Event, seq uint64, partition int, active bool) (began bool) {
 	ev = ev.under(e.set)
 	e.position = position{at: min(ev.Timestamp, e.now), ingested: e.now, seq: seq, part: uint16(partition)}
@@ -242,7 +234,7 @@ func (e *Evaluator) Count(ev *Event, seq uint64, partition int, active bool) (be
 	for i := range ev.values {
 		e.values[ev.values[i].slot] = &ev.values[i]
 	}
-	e.Deduplicate(ev, seq, partition) // for a late event, whose state is a new one
+	e.Deduplicate(ev, seq, partition) // for a late event, which is applied to a fresh state
 	began = e.updateSessions(ev, active)
 	if vs := e.set.values; vs != nil {
 		e.touchAll(vs.perEvent)
@@ -260,7 +252,7 @@ func (e *Evaluator) Count(ev *Event, seq uint64, partition int, active bool) (be
 	return began
 }
 
-// feed feeds the event at hand to the conditions that look for it.
+// feed passes the current event to the conditions that match it.
 func (e *Evaluator) feed() {
 	e.gatherFed()
 	if e.liveCopy != nil {
@@ -287,7 +279,7 @@ func (e *Evaluator) gatherFed() {
 	e.state.reserve(len(e.fed))
 }
 
-// alsoAs adds to what an event that feeds a condition already feeds it as.
+// alsoAs adds f's roles to the condition's entry in e.fed, and reports whether there was one.
 func (e *Evaluator) alsoAs(f fed) bool {
 	for i := range e.fed {
 		if e.fed[i].cond == f.cond {
@@ -305,9 +297,8 @@ func (e *Evaluator) eventValue(slot int32) *value {
 	return &e.missing
 }
 
-// Merge merges an update into the traits, which was so at an instant and entered
-// the log as [Evaluator.Count] says of events: of each name what was set last
-// counts. What is public counts only where nothing else was ever set.
+// Merge applies a trait update with event time at; seq and partition are as for [Evaluator.Count]. For each
+// name the latest value wins, but a public value never overrides one that a server set.
 func (e *Evaluator) Merge(update map[string]any, public bool, at int64, seq uint64, partition int) *membership.Rejection {
 	return e.merge(update, setBy{public: public, untrusted: public}, at, seq, partition)
 }
@@ -344,14 +335,14 @@ func (e *Evaluator) mark(d decisionIndex) {
 	e.queue.push(d)
 }
 
-// next takes the first decision in the order of evaluation from the queue.
+// next removes the first decision in evaluation order from the queue.
 func (e *Evaluator) next() decisionIndex {
 	first := e.queue.pop()
 	e.queued[first] = false
 	return first
 }
 
-// InputKind says what an [Input] is.
+// InputKind is the kind of an [Input].
 type InputKind uint8
 
 // The kinds of input.
@@ -360,35 +351,34 @@ const (
 	EventInput InputKind = iota
 	// TraitsInput merges traits. It is not activity.
 	TraitsInput
-	// TickInput only lets time pass: deadlines at or before At fire.
+	// TickInput only advances time: deadlines at or before At fire.
 	TickInput
-	// RulesInput puts another rule set in force for the key.
+	// RulesInput activates another rule set for the key.
 	RulesInput
-	// TransferInput is what another key gives this one when somebody signs in.
+	// TransferInput is a message of an identity merge, from another key.
 	TransferInput
 )
 
-// Input is one log message as one key sees it. At is log time in Unix
-// milliseconds and Seq the message's sequence; inputs reach a key in the
-// order of (At, Seq). Before an input is applied, every deadline of the key
-// at or before At fires.
+// Input is one log message for one key. At is its ingestion time in Unix milliseconds, and Seq its log
+// sequence; a key receives its inputs in (At, Seq) order. Every deadline at or before At fires before the
+// input is applied.
 type Input struct {
 	Kind InputKind
 	At   int64
 	Seq  uint64
-	// Partition is the one in whose log the message stands.
+	// Partition identifies the log that holds the message.
 	Partition int
 	Event     *Event       // EventInput
 	Traits    *TraitUpdate // TraitsInput
 	Rules     *RuleSet     // RulesInput
-	// Backfill is what the new conditions begin with; nil for nothing.
+	// Backfill is the initial state of new conditions, or nil.
 	Backfill *Backfill // RulesInput
 	Transfer *Transfer // TransferInput
-	// Follows is set for what comes right after a message, at the same place: a
-	// transfer in a log that holds none, and another evaluation. The latter comes
-	// after all that the key was stepped by, also if that is later.
+	// Follows marks an input that directly follows a message and shares its position: a transfer in a log
+	// that stores none, or a change of evaluation version. The latter applies after all inputs that the key
+	// has processed, even later ones.
 	Follows bool
-	// Order is that of the next transition at that place.
+	// Order is the index of the next transition at that position.
 	Order int
 }
 
@@ -397,13 +387,13 @@ type TraitUpdate struct {
 	Key         membership.UserKey
 	UserID      string
 	AnonymousID string
-	Timestamp   int64          // when it was so, Unix milliseconds; Never if it does not say
+	Timestamp   int64          // event time in Unix milliseconds; Never if it has none
 	Traits      map[string]any // merged at the top level; nil deletes
-	Public      bool           // as an event's
+	Public      bool           // see Event.Public
 	Imported    bool           // the values were loaded in bulk, and did not just change
 }
 
-// heap gives out the smallest first.
+// heap is a binary min-heap.
 type heap[T cmp.Ordered] []T
 
 func (h *heap[T]) push(x T) {

@@ -7,22 +7,21 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// decision is what is decided once per evaluation and key: an audience, or a
-// held condition. Decisions are numbered so that each comes after those it
-// refers to.
+// decision is an audience or a held condition. It is made at most once per evaluation and key. Decisions are
+// numbered so that each follows those that it refers to.
 type decision struct {
-	name        string             // unique: the audience key, or what is held
-	fingerprint string             // equal meanings decide the same from the same state
+	name        string             // unique: the audience key, or the held condition's id
+	fingerprint string             // equal fingerprints give the same result from the same state
 	audience    audience.Versioned // Definition is nil for a held condition
 	held        audience.Millis    // of a held condition
-	inner       string             // likewise: what is held, canonical
+	inner       string             // of a held condition: its inner condition, canonical
 	root        node
-	leaves      []condIndex     // the root's, each once, in the order in which they were written
-	guards      []condIndex     // one of which must be true, nil if there are none such (see node.guards)
-	timed       bool            // the root's truth may change without a record saying so
-	targets     []decisionIndex // what refers to it
-	// maxKey is the greatest audience key up to this decision: deleted
-	// audiences with a smaller key leave before it.
+	leaves      []condIndex     // of root, without duplicates, in source order
+	guards      []condIndex     // one of them must be true; nil if there are none (see node.guards)
+	timed       bool            // time can change root's result without a condition's deadline
+	targets     []decisionIndex // the decisions that refer to it
+	// maxKey is the greatest audience key up to this decision. Exits from deleted audiences with a smaller
+	// key are emitted before it.
 	maxKey membership.AudienceKey
 
 	day *zoneRule // of max_entries per day
@@ -52,19 +51,17 @@ type Change struct {
 	Shadow   bool
 	// HeldOut says that the user is in the control group: the change must not be stored or delivered.
 	HeldOut bool
-	// RawChanged says that the truth of when changed, not only what the
-	// lifecycle made of it.
+	// RawChanged says that the result of when changed, and not only a lifecycle rule.
 	RawChanged bool
-	// WaitCause is what began the wait that an entry ends.
+	// WaitCause is the cause of the wait that an entry ends.
 	WaitCause WaitCause
 	decision  decisionIndex
-	gone      bool // the audience is not in the rule set any more
+	gone      bool // the audience was deleted
 	expired   bool // see Dismiss
 }
 
-// Evaluate decides everything that may have changed, each decision once and
-// after those it refers to, and returns the memberships that did, in that
-// order. They are valid until the next evaluation.
+// Evaluate makes every pending decision, once and in dependency order, and returns the changed memberships in
+// that order. The slice is valid until the next evaluation.
 func (e *Evaluator) Evaluate() []Change {
 	e.changes = e.changes[:0]
 	e.settle()
@@ -96,7 +93,7 @@ func (e *Evaluator) record(d decisionIndex) memberRecord {
 	return memberRecord{decision: d, since: e.now}
 }
 
-// storeRecord stores a record, or removes it when it says what having none says.
+// storeRecord stores a record, or removes it if it equals the default.
 func (e *Evaluator) storeRecord(rec memberRecord) {
 	st := e.state
 	i, ok := searchMember(st.members, rec.decision)
@@ -133,8 +130,7 @@ func (e *Evaluator) decideHeld(d decisionIndex) {
 	}
 }
 
-// truth returns the truth of a decision's root and, if it may change without
-// a record saying so, when to look again.
+// truth evaluates a decision's root. For a timed decision it also returns the next deadline.
 func (e *Evaluator) truth(dec *decision) (raw bool, wake int64) {
 	if dec.timed {
 		return dec.root.turns(e)
@@ -185,8 +181,8 @@ func (e *Evaluator) decideAudience(d decisionIndex) {
 	}
 }
 
-// published returns what others know of a decision, subscribers and those that
-// refer to it, which is not what it was decided by if the key's past was cut.
+// published returns the record that subscribers and dependent decisions last saw. It differs from was if the
+// key's history was cut in this step.
 func (e *Evaluator) published(d decisionIndex, was memberRecord) memberRecord {
 	if i, ok := searchMember(e.beforeCut, d); ok {
 		return e.beforeCut[i]
@@ -194,7 +190,7 @@ func (e *Evaluator) published(d decisionIndex, was memberRecord) memberRecord {
 	return was
 }
 
-// stay decides whether a member remains one, and when to look again.
+// stay decides whether a member remains one, and returns the next deadline.
 func (e *Evaluator) stay(dec *decision, rec memberRecord, life lifecycleRecord) (member bool, due int64) {
 	if dec.paused() || e.sessionEnded && dec.exitsWithSession() {
 		return false, membership.Never
@@ -213,8 +209,7 @@ func liveDue(now, due int64) int64 {
 	return due
 }
 
-// admit decides whether one of whom when is true enters, and if not, when to
-// look again: at the latest of what blocks the entry.
+// admit decides whether a user for whom when is true enters. If not, due is when the last blocking rule ends.
 func (e *Evaluator) admit(dec *decision, life *lifecycleRecord) (member bool, due int64) {
 	a := dec.audience.Definition
 	due = later(life.flippedAt, a.HoldFor)
@@ -240,8 +235,8 @@ func (e *Evaluator) admit(dec *decision, life *lifecycleRecord) (member bool, du
 
 const dayMillis = 24 * 60 * 60 * 1000
 
-// entered returns how many entries count in the period of max_entries, and
-// when by time alone the next one begins.
+// entered returns the number of entries in the current period of max_entries, and when the next period
+// starts, or Never if time alone starts none.
 func (e *Evaluator) entered(dec *decision, life *lifecycleRecord) (n int, next int64) {
 	from, next := int64(firstInstant), membership.Never
 	switch dec.audience.MaxEntries.Per {
@@ -258,7 +253,7 @@ func (e *Evaluator) entered(dec *decision, life *lifecycleRecord) (n int, next i
 	return n, next
 }
 
-// lifecycle returns what the lifecycle remembers of a decision.
+// lifecycle returns a decision's lifecycle record. turned says that the result of when has just changed.
 func (e *Evaluator) lifecycle(d decisionIndex, turned bool) lifecycleRecord {
 	i, ok := searchLifecycle(e.state.lifecycles, d)
 	if !ok {
@@ -271,7 +266,7 @@ func (e *Evaluator) lifecycle(d decisionIndex, turned bool) lifecycleRecord {
 	return life
 }
 
-// storeLifecycle stores what the lifecycle still needs, or removes it.
+// storeLifecycle stores the parts of a lifecycle record that are still needed, or removes it.
 func (e *Evaluator) storeLifecycle(dec *decision, rec memberRecord, life lifecycleRecord) {
 	a := dec.audience.Definition
 	waits := rec.raw && a.HoldFor > 0 || rec.member && !rec.raw
@@ -297,9 +292,9 @@ func (e *Evaluator) storeLifecycle(dec *decision, rec memberRecord, life lifecyc
 	}
 }
 
-// emitChange appends the change of a membership. An audience that became a
-// shadow, or ceased to be one, changes the register: its member leaves under
-// the one and enters under the other. So does a member who changes groups.
+// emitChange appends the changes of one membership. If the audience moved to or from shadow status, a member
+// exits the old membership record and enters the new one. The same applies to a member who changes holdout
+// groups.
 func (e *Evaluator) emitChange(d decisionIndex, was, rec memberRecord) {
 	dec := &e.set.decisions[d]
 	shadow := dec.audience.Status == audience.Shadow
@@ -324,20 +319,19 @@ func (e *Evaluator) emitChange(d decisionIndex, was, rec memberRecord) {
 	}
 }
 
-// append adds a change behind the deleted audiences that come before it.
+// append adds a change, after the exits from deleted audiences that sort before it.
 func (e *Evaluator) append(maxKey membership.AudienceKey, c Change) {
 	e.emitDeletedExits(func(key membership.AudienceKey) bool { return key < maxKey })
 	e.changes = append(e.changes, c)
 }
 
-// isMember reports what was last decided.
+// isMember reports the result of the last decision.
 func (e *Evaluator) isMember(d decisionIndex) bool {
 	i, ok := searchMember(e.state.members, d)
 	return ok && e.state.members[i].visible()
 }
 
-// membershipChanges returns a lower bound of the instants at which time alone
-// changes what was decided.
+// membershipChanges returns a lower bound of the next instant at which time alone changes a decision.
 func (e *Evaluator) membershipChanges(d decisionIndex) int64 {
 	dec := &e.set.decisions[d]
 	if dec.paused() {
@@ -360,7 +354,7 @@ func (e *Evaluator) membershipChanges(d decisionIndex) int64 {
 	case rec.member:
 		next = rec.wake
 	case rec.raw:
-		return rec.wake // of what blocks the entry
+		return rec.wake // when the blocking rule ends
 	default:
 		return later(next, dec.audience.HoldFor)
 	}
@@ -370,13 +364,11 @@ func (e *Evaluator) membershipChanges(d decisionIndex) int64 {
 	return next
 }
 
-// Defer is [Evaluator.Evaluate] for a key whose history is incomplete. Conditions are
-// brought up to date, but decisions are postponed until [Evaluator.Resume], which the
-// caller must call at until at the latest.
+// Defer is [Evaluator.Evaluate] for a key whose history is incomplete. Conditions are brought up to date, but
+// decisions are postponed until [Evaluator.Resume], which the caller must call no later than until.
 //
-// It returns the changes that do not depend on the missing history: exits from audiences
-// that were deleted or paused, exits of a key whose past was cut, and moves to or from
-// a shadow register.
+// It returns the changes that do not depend on the missing history: exits from deleted or paused audiences,
+// exits of a key whose history was cut, and moves to or from shadow status.
 func (e *Evaluator) Defer(until int64) []Change {
 	e.changes = e.changes[:0]
 	e.settle()
@@ -408,7 +400,7 @@ func (e *Evaluator) postpone(d decisionIndex, until int64) {
 	}
 }
 
-// Resume has the next [Evaluator.Evaluate] make all decisions that were postponed.
+// Resume queues all postponed decisions for the next [Evaluator.Evaluate].
 func (e *Evaluator) Resume() {
 	for i := range e.state.members {
 		e.mark(e.state.members[i].decision)

@@ -5,7 +5,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Inspection is what a person may see of a state.
+// Inspection is a readable view of a user's state.
 type Inspection struct {
 	Visit       InspectedVisit // the latest
 	Open        bool           // whether it is open
@@ -13,10 +13,10 @@ type Inspection struct {
 	Conditions  []InspectedCondition
 }
 
-// InspectedVisit is a visit. Instants are Unix milliseconds.
+// InspectedVisit is a session. Times are Unix milliseconds.
 type InspectedVisit struct {
 	ID            string
-	Begin, Last   int64 // of its activity
+	Begin, Last   int64 // first and last activity
 	Events, Pages int
 }
 
@@ -42,8 +42,8 @@ type Membership struct {
 	Shadow   bool
 }
 
-// Memberships returns the audiences that a key is a member of, as they were last
-// decided, in the order of evaluation. A held-out user is not a member.
+// Memberships returns the key's audiences as last decided, in evaluation order. A held-out user is not a
+// member.
 func Memberships(st *State, rs *RuleSet) []Membership {
 	var out []Membership
 	for i := range st.members {
@@ -55,8 +55,7 @@ func Memberships(st *State, rs *RuleSet) []Membership {
 	return out
 }
 
-// Inspect reports memberships and conditions as they were last decided, at
-// now.
+// Inspect reports the memberships and conditions as last decided, with their values at now.
 func Inspect(st *State, key membership.UserKey, rs *RuleSet, idle audience.Millis, now int64) Inspection {
 	e := NewEvaluator()
 	e.explaining = true

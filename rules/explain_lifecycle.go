@@ -7,8 +7,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// gates lists the rules of the lifecycle that stand between the truth of when
-// and the membership.
+// gates lists the lifecycle rules that make the membership differ from the result of when, or block an entry.
 func (e *Evaluator) gates(dec *decision, d decisionIndex, rec memberRecord) []membership.Gate {
 	out := []membership.Gate{}
 	a := dec.audience.Definition

@@ -9,8 +9,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// AppendBecause appends each condition's part in a change, in the order in
-// which they were written. Call it before the state moves on.
+// AppendBecause appends the reason for a change: the result of each condition, in source order. Call it
+// before the state changes again.
 func (e *Evaluator) AppendBecause(to []membership.Reason, c *Change) []membership.Reason {
 	if c.gone || c.expired {
 		return to
@@ -35,8 +35,7 @@ func (e *Evaluator) reason(i condIndex) membership.Reason {
 	}
 }
 
-// ExpiresAt returns a lower bound of the instants at which time alone changes
-// the membership again; Never if none does.
+// ExpiresAt returns a lower bound of the next instant at which time alone changes the membership, or Never.
 func (e *Evaluator) ExpiresAt(c *Change) int64 {
 	if c.gone || c.expired {
 		return membership.Never
@@ -44,13 +43,11 @@ func (e *Evaluator) ExpiresAt(c *Change) int64 {
 	return e.membershipChanges(c.decision)
 }
 
-// atLeast is a count of which only a lower bound was kept, because more would
-// not matter.
+// atLeast formats a count of which only a lower bound was retained.
 func atLeast(n int) string { return strconv.Itoa(n) + "+" }
 
-// shortOf says what an observed value lacks to satisfy the operators, if that can be
-// told in a few words. Step is how far apart two counts are, and 0 for numbers
-// that are no counts.
+// shortOf describes briefly how far an observed value is from satisfying the operators, or returns "". step
+// is 1 for counts and 0 for other numbers.
 func shortOf(observed any, ops []audience.Operator, step float64) string {
 	if observed == nil {
 		return "it is not set"

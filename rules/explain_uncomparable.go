@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// typedRead is a place where events need a number or a date, or an aggregate takes a
-// number. What has none there counts for nothing.
+// typedRead is a part of a rule that needs a number, date or version from events. Events with another value
+// there do not count.
 type typedRead struct {
-	path    string // as a definition names it; empty for all that a CEL expression reads
+	path    string // as written; empty for all paths of a CEL expression
 	date    bool   // it has to be a date
 	version bool   // it has to be a version
 	number  int    // in the rule set, from 1
@@ -17,7 +17,7 @@ type typedRead struct {
 	formula bool // it is the result of an aggregate's formula
 }
 
-// problem says of a value there what it was not.
+// problem describes an uncomparable value for an explanation.
 func (r *typedRead) problem() string {
 	switch {
 	case r.formula:
@@ -32,8 +32,7 @@ func (r *typedRead) problem() string {
 	return r.path + " was not a number"
 }
 
-// numberReadings numbers the readings and tells each condition those of its
-// events.
+// numberReadings numbers the typed reads, and adds those of each matcher to its conditions.
 func (rs *RuleSet) numberReadings(matchers []*matcher) {
 	number := func(r *typedRead) {
 		if r.number == 0 {
@@ -58,18 +57,16 @@ func (rs *RuleSet) numberReadings(matchers []*matcher) {
 	}
 }
 
-// uncomparableCounts counts, for the latest rule set that an evaluator has seen, how often
-// an event had a value that was no number, or no date, where one was needed. It grows with
-// the rules and not with the users.
+// uncomparableCounts counts the event values that had the wrong type, under the latest rule set that an
+// evaluator has seen. Its size grows with the rules, not with the users.
 type uncomparableCounts struct {
 	of       *RuleSet
-	counts   []uint64            // by number of the reading
-	replayed *uncomparableCounts // what another evaluator counted in the log, for the next rule set
+	counts   []uint64            // by typedRead.number
+	replayed *uncomparableCounts // the counts of a backfill, for the next rule set
 }
 
-// use goes over to a later rule set, with what was counted for conditions that it has as
-// well. Users come to it one after the other: what those count who are still under the
-// one before is left out.
+// use switches to a later rule set, and keeps the counts of the conditions that remain. Users switch one by
+// one; events of those still under the previous rule set are not counted.
 func (u *uncomparableCounts) use(rs *RuleSet) {
 	if u.of == rs || u.of != nil && rs.revision < u.of.revision {
 		return
@@ -82,7 +79,7 @@ func (u *uncomparableCounts) use(rs *RuleSet) {
 	}
 }
 
-// take counts what another has counted, if that is more.
+// take raises each count to that in from.
 func (u *uncomparableCounts) take(from *uncomparableCounts) {
 	if from.counts == nil {
 		return
@@ -111,14 +108,14 @@ func (u *uncomparableCounts) counted(r *typedRead) uint64 {
 }
 
 func (u *uncomparableCounts) add(r *typedRead, n uint64) {
-	if u.counts == nil { // most never need them
+	if u.counts == nil { // allocated lazily: most rule sets have no such values
 		u.counts = make([]uint64, u.of.reads+1)
 	}
 	u.counts[r.number] += n
 }
 
-// TakeUnread has an evaluator know, from the next rule set on, what another found in the
-// log that could not be compared.
+// TakeUnread adopts another evaluator's counts of uncomparable values, which it found in a replay. They apply
+// from the next rule set on.
 func (e *Evaluator) TakeUnread(from *Evaluator) {
 	found := from.uncomparable
 	e.uncomparable.replayed = &found
@@ -130,7 +127,7 @@ func (u *uncomparableCounts) note(rs *RuleSet, r *typedRead) {
 	}
 }
 
-// times is how often values of a condition's events lacked something, by what.
+// times returns a condition's counts, by problem.
 func (u *uncomparableCounts) times(c *condition) map[string]uint64 {
 	times := make(map[string]uint64)
 	for _, r := range c.reads {
@@ -139,8 +136,7 @@ func (u *uncomparableCounts) times(c *condition) map[string]uint64 {
 	return times
 }
 
-// describe says what could not be compared of the events of a condition: "price
-// was no number 3 times".
+// describe summarizes a condition's uncomparable values, as in "price was not a number 3 times".
 func (u *uncomparableCounts) describe(rs *RuleSet, c *condition) string {
 	if u.of != rs || u.counts == nil {
 		return ""

@@ -7,27 +7,26 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// matcher is one distinct way of selecting events, shared by all conditions
-// that say the same.
+// matcher is one distinct event filter, shared by all conditions that use it.
 type matcher struct {
 	call  audience.CallType
 	names []string // empty: any name
 	where []slotComparison
 	cel   *celTest   // nil: none
-	read  *typedRead // all that cel does
-	feeds []fed      // the conditions that look for what this selects
+	read  *typedRead // stands for every value that cel reads
+	feeds []fed      // the conditions that use it
 	reads []*typedRead
-	goals []*measurement // whose goal it is
+	goals []*measurement // the measurements that have it as their goal
 
 	trustedOnly bool // it selects only trusted events
 }
 
 // slotComparison compares the value at one path of an event.
 type slotComparison struct {
-	name    string // the path, as it was written
+	name    string // the path as written
 	path    *pathNode
 	compare comparison
-	read    *typedRead // nil: any value can be compared
+	read    *typedRead // nil if every value can be compared
 }
 
 func (m *matcher) matches(e *Evaluator, now int64) bool {
@@ -53,31 +52,30 @@ func (m *matcher) matches(e *Evaluator, now int64) bool {
 	return holds
 }
 
-// eventIndex finds the matchers that an event could satisfy: by call and
-// name, then by the value of a property that must equal something, then by a
-// bound that a number must keep.
+// eventIndex finds the matchers that an event could satisfy: by call and name, then by a property's required
+// value, then by a numeric bound.
 type eventIndex struct {
 	named [audience.Alias + 1]map[string]*matcherList
 	any   [audience.Alias + 1]*matcherList
-	// begun are those of patterns ("Product *"), by what the name begins with;
-	// lengths are how long that is, each once.
+	// begun holds the matchers of patterns ("Product *") by prefix, and lengths the distinct lengths of those
+	// prefixes.
 	begun   [audience.Alias + 1]map[string]*matcherList
 	lengths [audience.Alias + 1][]int
 }
 
 // matcherList is the matchers of one call and name.
 type matcherList struct {
-	candidates // no equality to look up
+	candidates // without an indexable equality
 	keyed      []matchersByValue
 }
 
-// candidates are matchers of which any may match.
+// candidates holds matchers that an event may satisfy.
 type candidates struct {
-	plain   []*matcher // no bound to look up
+	plain   []*matcher // without an indexable bound
 	bounded []matchersByBound
 }
 
-// matchersByValue are those that need one of certain values at a path.
+// matchersByValue indexes the matchers that require one of certain values at a path.
 type matchersByValue struct {
 	path *pathNode
 	by   *valueIndex[*candidates]
@@ -130,9 +128,8 @@ func (ix *eventIndex) list(call audience.CallType, name string) *matcherList {
 
 func (l *matcherList) add(m *matcher) { l.plain = append(l.plain, m) }
 
-// split moves the matchers that require an equality into indexes by value. A
-// matcher with several goes by the path that most of the list requires, so
-// that few paths have to be looked up.
+// split moves the matchers that require an equality into indexes by value. A matcher with several is indexed
+// by the path that most matchers use, so that an event needs few lookups.
 func (l *matcherList) split() {
 	uses := make(map[*pathNode]int)
 	for _, m := range l.plain {
@@ -166,8 +163,7 @@ func (l *matcherList) split() {
 	}
 }
 
-// groupedByValue is the index with the matchers of each value split by their
-// bounds.
+// groupedByValue returns the index with each value's matchers split by their bounds.
 func groupedByValue(from *valueIndex[*matcher]) *valueIndex[*candidates] {
 	split := func(ms []*matcher) []*candidates {
 		if len(ms) == 0 {
@@ -190,8 +186,7 @@ func groupedByValue(from *valueIndex[*matcher]) *valueIndex[*candidates] {
 	return to
 }
 
-// indexBy chooses the equality under which the matcher is found; nil if it
-// has none.
+// indexBy chooses the equality by which the matcher is indexed, or nil if it has none.
 func (m *matcher) indexBy(uses map[*pathNode]int) *slotComparison {
 	var best *slotComparison
 	for i := range m.where {
@@ -206,8 +201,8 @@ func (m *matcher) indexBy(uses map[*pathNode]int) *slotComparison {
 	return best
 }
 
-// match appends the matchers that the loaded event satisfies; one that selects
-// it by a name and by a pattern may come twice, which changes nothing.
+// match appends the matchers that the current event satisfies. One that selects it by both a name and a
+// pattern may appear twice, which is harmless.
 func (ix *eventIndex) match(e *Evaluator, ev *Event, now int64, out []*matcher) []*matcher {
 	out = ix.any[ev.Call].match(e, now, out)
 	if ix.named[ev.Call] != nil {
@@ -244,11 +239,10 @@ func (c *candidates) match(e *Evaluator, now int64, out []*matcher) []*matcher {
 	return out
 }
 
-// Names are names of events; one that ends in an asterisk is every name that
-// begins with what stands before it.
+// Names is a list of event names. A name that ends in an asterisk matches by prefix.
 type Names []string
 
-// Has reports whether a name is one of them.
+// Has reports whether name matches one of the names.
 func (ns Names) Has(name string) bool {
 	for _, n := range ns {
 		if prefix, wild := audience.NamePrefix(n); n == name || wild && strings.HasPrefix(name, prefix) {

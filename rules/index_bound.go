@@ -7,8 +7,8 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// matchersByBound are the matchers that need a number at a path which is not
-// below, or not above, a bound: for an event, those up to its own value.
+// matchersByBound indexes the matchers that require a lower or upper numeric bound at a path. An event scans
+// each list only up to its own value.
 type matchersByBound struct {
 	path  *pathNode
 	lower []boundedMatcher // by bound, ascending
@@ -30,8 +30,7 @@ const (
 	notAbove
 )
 
-// bound returns a number that a value must not be below, or not be above, to
-// satisfy the comparison.
+// bound returns a lower or upper bound that a number must meet to satisfy the comparison.
 func (c comparison) bound() (float64, boundSide) {
 	for i := range c {
 		p := &c[i]
@@ -48,8 +47,8 @@ func (c comparison) bound() (float64, boundSide) {
 	return 0, unbounded
 }
 
-// splitByBounds moves the matchers that require a bound into lists by it. A
-// matcher with several goes by the first.
+// splitByBounds moves the matchers that require a bound into sorted lists. A matcher with several bounds is
+// indexed by the first.
 func (c *candidates) splitByBounds() {
 	rest := c.plain[:0:0]
 	for _, m := range c.plain {
@@ -115,8 +114,7 @@ func (v *value) extremes() (low, high float64, ok bool) {
 	return low, high, ok
 }
 
-// match appends the matchers whose bound a member of the value keeps, and that the event
-// satisfies in all else.
+// match appends the matchers that the event satisfies, among those whose bound a member of the value meets.
 func (b *matchersByBound) match(e *Evaluator, now int64, out []*matcher) []*matcher {
 	v := e.eventValue(b.path.slot)
 	low, high, ok := v.extremes()

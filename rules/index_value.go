@@ -2,18 +2,16 @@ package rules
 
 import "github.com/usher-audiences/usher/rules/audience"
 
-// valueIndex finds what needs one of certain scalar values. Each value has one
-// place there, and what is read as the same has the same: a text that is
-// written as a number stands with that number, a boolean with 1 or 0. So what is
-// found may still not fit ("7.0" finds what needs the text "7"), but nothing is
-// missed, and nothing found twice through one scalar.
+// valueIndex maps scalar values to the items that require them. Scalars that may compare equal share a key:
+// numeric text is indexed as its number, and a boolean as 1 or 0. So a lookup may have false positives ("7.0"
+// finds an item that requires the text "7"), but it misses nothing, and one scalar finds no item twice.
 type valueIndex[T any] struct {
 	texts   map[string][]T
 	numbers map[float64][]T
 }
 
-// keys are the places of the values one of which a value must have to satisfy
-// the comparison, nil when there are none or they cannot be looked up.
+// keys returns the index keys of which a value must have one to satisfy the comparison. It returns nil if the
+// comparison cannot be indexed.
 func (c comparison) keys() []value {
 	for i := range c {
 		p := &c[i]
@@ -44,7 +42,7 @@ func (c comparison) keys() []value {
 	return nil
 }
 
-// indexed returns a scalar as its place in an index.
+// indexed returns a scalar's index key.
 func indexed(v *value) value {
 	if n, ok := v.indexNumber(); ok {
 		return value{kind: numberValue, number: n}
@@ -66,7 +64,7 @@ func (vi *valueIndex[T]) add(keys []value, x T) {
 	}
 }
 
-// find returns what a scalar could satisfy.
+// find returns the items that a scalar could satisfy.
 func (vi *valueIndex[T]) find(v *value) []T {
 	if n, ok := v.indexNumber(); ok {
 		return vi.numbers[n]
@@ -89,8 +87,7 @@ func (v *value) indexNumber() (float64, bool) {
 	return 0, ok
 }
 
-// match appends the matchers of which some member of the value at the path has
-// the value that they need, and that the event satisfies in all else.
+// match appends the matchers that the event satisfies, among those indexed by a member of its value.
 func (k *matchersByValue) match(e *Evaluator, now int64, out []*matcher) []*matcher {
 	v := e.eventValue(k.path.slot)
 	if v.kind != listValue {
@@ -125,7 +122,7 @@ func (e *Evaluator) try(x any) bool {
 	return !again
 }
 
-// each calls f with every one of the matchers.
+// each calls f with every matcher.
 func (c *candidates) each(f func(*matcher)) {
 	for _, m := range c.plain {
 		f(m)
@@ -139,14 +136,14 @@ func (c *candidates) each(f func(*matcher)) {
 	}
 }
 
-// valueLeaf is a leaf that compares a value which messages set.
+// valueLeaf is a leaf that compares a value set by messages.
 type valueLeaf interface {
 	onDemandLeaf
 	comparison() comparison
 }
 
-// valuePath is the conditions that compare the value at one path: those that
-// need one of certain values by value, the others in a list.
+// valuePath holds the conditions that compare the value at one path. Those that require certain values are
+// indexed by value, and the others are listed.
 type valuePath struct {
 	all   []condIndex
 	plain []condIndex
@@ -162,14 +159,14 @@ func (p *valuePath) add(c condIndex, l valueLeaf) {
 	}
 }
 
-// each visits the conditions.
+// each calls f with every condition.
 func (p *valuePath) each(f func(condIndex)) {
 	for _, c := range p.all {
 		f(c)
 	}
 }
 
-// changed touches what a change of the value can turn.
+// changed touches the conditions whose result may change with the value.
 func (p *valuePath) changed(e *Evaluator, before, after *value) {
 	if before.equal(after) {
 		return

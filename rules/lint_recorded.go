@@ -9,19 +9,19 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// Sightings tells, of definitions and a recorded log, which conditions no
-// recorded message could have satisfied.
+// Sightings lints definitions against recorded messages. It finds the conditions that no message could have
+// satisfied.
 type Sightings struct {
 	cel     celLinter
 	vars    celVars
 	matches []*matchCheck
-	byName  map[eventName][]*matchCheck // those that have not seen enough
-	// byPrefix has those of patterns, by call.
+	byName  map[eventName][]*matchCheck // the checks that need more events
+	// byPrefix holds the checks of name patterns, by call.
 	byPrefix map[audience.CallType][]prefixCheck
 	names    map[eventName]int // events by call and name
 	events   int
 	traits   map[string]bool // top-level traits that were set
-	// What is compared with the latest event, or with the traits.
+	// Comparisons with an event's context, and with the traits.
 	ofEvents, ofTraits []*valueCheck
 	ofZones            []*zoneCheck
 	zones              audience.Zones
@@ -32,36 +32,35 @@ type eventName struct {
 	name string
 }
 
-// prefixCheck is a match of names that begin so.
+// prefixCheck is a check of the events whose name has a prefix.
 type prefixCheck struct {
 	prefix string
 	of     *matchCheck
 }
 
-// matchCheck is one match of a definition.
+// matchCheck collects evidence about one event match of a definition.
 type matchCheck struct {
 	match *audience.Match
 	where []*valueCheck
-	// property is what an aggregate reads of the events, or nil.
+	// property is the value that an aggregate reads, or nil.
 	property   *valueCheck
 	formula    *formulaCheck // in place of property
 	cel        *celExpression
-	reads      map[string]int             // how many events had what the expression reads
-	failed     int                        // on how many it failed
-	badSamples samples                    // what it read of them
-	known      map[string]map[string]bool // names that events had, by properties, context or traits
+	reads      map[string]int             // by path of the expression: how many events had it
+	failed     int                        // how many events the expression failed on
+	badSamples samples                    // values from those events
+	known      map[string]map[string]bool // member names seen in properties, context and traits
 	named      int                        // events of its call and name
 	seen       bool
 }
 
-// checkedEventsMax bounds the events of which a condition is asked whether their
-// values can be compared, after one has satisfied it.
+// checkedEventsMax bounds the events that a satisfied condition still checks for uncomparable values.
 const checkedEventsMax = 10_000
 
-// checkedNamesMax bounds the names of properties that are remembered.
+// checkedNamesMax bounds the property names that a check retains.
 const checkedNamesMax = 200
 
-// NewSightings returns those of no message at all.
+// NewSightings returns a linter for defs that has seen no messages.
 func NewSightings(defs []*audience.Definition) *Sightings {
 	s := &Sightings{byName: make(map[eventName][]*matchCheck), byPrefix: make(map[audience.CallType][]prefixCheck), names: make(map[eventName]int), traits: make(map[string]bool)}
 	for _, d := range defs {
@@ -106,7 +105,7 @@ func (s *Sightings) condition(c audience.Condition) {
 	}
 }
 
-// want adds a match, and that of a since.
+// want adds a check for a match, and one for its since.
 func (s *Sightings) want(m, since *audience.Match) *matchCheck {
 	if since != nil {
 		s.want(since, nil)
@@ -136,7 +135,7 @@ func (s *Sightings) want(m, since *audience.Match) *matchCheck {
 	return sg
 }
 
-// wantKey adds that the events need the property by which they are grouped; per may be nil.
+// wantKey requires the property by which events are grouped; per may be nil.
 func (sg *matchCheck) wantKey(per *audience.Per) {
 	if per != nil && per.Path != "" {
 		of := &audience.Comparison{Place: per.Place, Path: per.Path, Operators: []audience.Operator{{Op: audience.OpExists, Operand: true}}}
@@ -144,7 +143,7 @@ func (sg *matchCheck) wantKey(per *audience.Per) {
 	}
 }
 
-// Event takes an event that was applied at now.
+// Event checks an event that was applied at now.
 func (s *Sightings) Event(ev *Event, now int64) {
 	s.events++
 	s.names[eventName{ev.Call, ev.Name}]++
@@ -152,7 +151,7 @@ func (s *Sightings) Event(ev *Event, now int64) {
 		s.set(ev.Traits, now)
 	}
 	s.vars.reset(ev)
-	var body map[string]any // decoded when it is needed first
+	var body map[string]any // decoded on first use
 	decoded := func() map[string]any {
 		if body == nil {
 			sc := scanner{s: ev.body}
@@ -176,7 +175,7 @@ func (s *Sightings) Event(ev *Event, now int64) {
 	}
 }
 
-// Traits takes a trait update that was applied at now.
+// Traits checks a trait update that was applied at now.
 func (s *Sightings) Traits(u *TraitUpdate, now int64) { s.set(u.Traits, now) }
 
 func (s *Sightings) set(traits map[string]any, now int64) {
@@ -206,7 +205,7 @@ func (s *Sightings) checkByName(at eventName, decoded func() map[string]any, now
 	s.byName[at] = left
 }
 
-// checkEvent takes an event that has the name.
+// checkEvent checks an event whose name matches.
 func (s *Sightings) checkEvent(sg *matchCheck, decoded func() map[string]any, now int64) {
 	if !sg.enough() {
 		sg.named++
@@ -214,13 +213,13 @@ func (s *Sightings) checkEvent(sg *matchCheck, decoded func() map[string]any, no
 	}
 }
 
-// enough reports whether further events would tell nothing new.
+// enough reports whether further events would add no evidence.
 func (sg *matchCheck) enough() bool {
 	reads := sg.cel != nil || sg.property != nil || sg.formula != nil || slices.ContainsFunc(sg.where, func(v *valueCheck) bool { return v.reads })
 	return sg.seen && (!reads || sg.named >= checkedEventsMax)
 }
 
-// satisfied compares one event with a match, and remembers what it had.
+// satisfied compares one event with a match, and records its values.
 func (s *Sightings) satisfied(sg *matchCheck, decoded func() map[string]any, now int64) bool {
 	if len(sg.where) == 0 && sg.cel == nil && sg.property == nil && sg.formula == nil {
 		return true
@@ -252,7 +251,7 @@ func (s *Sightings) satisfied(sg *matchCheck, decoded func() map[string]any, now
 	return all
 }
 
-// evaluateCEL asks the expression, and remembers what it read.
+// evaluateCEL evaluates the match's expression, and records the values that it read.
 func (sg *matchCheck) evaluateCEL(body map[string]any, vars *celVars) bool {
 	holds, failed := true, false
 	if sg.cel.test != nil {
@@ -272,7 +271,7 @@ func (sg *matchCheck) evaluateCEL(body map[string]any, vars *celVars) bool {
 	return holds
 }
 
-// failure says that the expression could not always be asked.
+// failure reports that the expression failed on some events.
 func (sg *matchCheck) failure() audience.Diagnostic {
 	bare := audience.Match{Call: sg.match.Call, Names: sg.match.Names}
 	return audience.Diagnostic{
@@ -282,10 +281,10 @@ func (sg *matchCheck) failure() audience.Diagnostic {
 	}
 }
 
-// Findings returns what no message could have satisfied, and what could not be
+// Findings reports the conditions that no message could have satisfied, and the values that could not be
 // compared.
 func (s *Sightings) Findings() audience.Diagnostics {
-	ds := s.uncomparable(false) // of others finding says it
+	ds := s.uncomparable(false) // the findings below cover the unsatisfied conditions
 	for _, sg := range s.matches {
 		switch {
 		case sg.seen:
@@ -308,8 +307,8 @@ func (s *Sightings) Findings() audience.Diagnostics {
 	return ds.Sorted()
 }
 
-// Unread returns which values were there and could not be compared, and how
-// often: text where a number or a date is wanted.
+// Unread reports the values that could not be compared, such as text in place of a number or a date, and how
+// often.
 func (s *Sightings) Unread() audience.Diagnostics {
 	return s.uncomparable(true)
 }
@@ -344,7 +343,7 @@ func (s *Sightings) uncomparable(all bool) audience.Diagnostics {
 	return ds.Sorted()
 }
 
-// unnamed says that no event has the name of a match.
+// unnamed reports that no event has the name of a match.
 func (s *Sightings) unnamed(m *audience.Match) audience.Diagnostic {
 	bare := audience.Match{Call: m.Call, Names: m.Names}
 	d := audience.Diagnostic{Place: m.Place, Message: "the log has no " + bare.Label()}
@@ -364,8 +363,8 @@ func (s *Sightings) unnamed(m *audience.Match) audience.Diagnostic {
 	return d
 }
 
-// findings says which of its comparisons no event satisfies, or, if each is
-// satisfied by some, that none satisfies them all.
+// findings reports each comparison that no event satisfies or, if there is none, that no event satisfies them
+// all.
 func (sg *matchCheck) findings() audience.Diagnostics {
 	bare := audience.Match{Call: sg.match.Call, Names: sg.match.Names}
 	of := bare.Label()

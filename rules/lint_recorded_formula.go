@@ -8,7 +8,7 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// formulaCheck is the formula of an aggregate, tried on the events of a log.
+// formulaCheck collects evidence about the formula of an aggregate.
 type formulaCheck struct {
 	of      *audience.Aggregate
 	formula *celFormula
@@ -18,7 +18,7 @@ type formulaCheck struct {
 	inputs  samples // of the events on which it failed
 }
 
-// aggregated adds the path or the formula of an aggregate to the sighting of its events.
+// aggregated adds the path or the formula of an aggregate to the check of its events.
 func (s *Sightings) aggregated(sg *matchCheck, c *audience.Aggregate) {
 	if c.Formula == "" {
 		sg.property = newPropertyCheck(c)

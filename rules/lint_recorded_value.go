@@ -10,18 +10,18 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// samplesMax is how many of the values that were seen are told.
+// samplesMax is how many sample values a finding shows.
 const samplesMax = 5
 
-// valueCheck is a value that a condition compares, looked for in a log.
+// valueCheck collects evidence about a value that a condition compares.
 type valueCheck struct {
 	of           *audience.Comparison
-	what         string // before its path, for a person
+	what         string // precedes its path in messages
 	compare      comparison
-	needs        string        // what it takes, for a person
+	needs        string        // the requirement, for messages
 	reads        bool          // some operator needs a number or a date
 	paths        []checkedPath // the value is at one of them
-	taken        int           // from how many messages
+	taken        int           // messages checked
 	found        int           // how often there was a value
 	uncomparable int           // how often it could not be compared
 	held         bool
@@ -35,10 +35,10 @@ type samples struct {
 	more  bool
 }
 
-// checkedPath is a path of a top-level member of an event, or of traits.
+// checkedPath is a path within a top-level member of an event or, if top is empty, within the traits.
 type checkedPath struct{ top, rest string }
 
-// newCheckedPath reads a path of where.
+// newCheckedPath splits a path as written in where.
 func newCheckedPath(path string) checkedPath {
 	if top, rest, ok := strings.Cut(path, "."); ok && (top == "context" || top == "traits") {
 		return checkedPath{top, rest}
@@ -46,7 +46,7 @@ func newCheckedPath(path string) checkedPath {
 	return checkedPath{"properties", path}
 }
 
-// newValueCheck returns nil for what cannot be judged by one message.
+// newValueCheck returns nil for a comparison that cannot be checked against one message.
 func newValueCheck(of *audience.Comparison, what string, paths ...checkedPath) *valueCheck {
 	plain := *of
 	plain.Operators = slices.DeleteFunc(slices.Clone(of.Operators), func(o audience.Operator) bool { return o.Ref != "" })
@@ -54,7 +54,7 @@ func newValueCheck(of *audience.Comparison, what string, paths ...checkedPath) *
 	if err != nil {
 		return nil
 	}
-	// Dates come of age, and what is missing is in no message.
+	// Time alone may satisfy a relative date, and no message shows that a value is missing.
 	held := compare.timed() || compare.holds(&value{}, 0)
 	return &valueCheck{
 		of: &plain, what: what, compare: compare, needs: plain.Needs(), paths: paths, held: held,
@@ -62,8 +62,8 @@ func newValueCheck(of *audience.Comparison, what string, paths ...checkedPath) *
 	}
 }
 
-// newPropertyCheck is the property that an aggregate reads: a number, any value,
-// or for the first and the last one that satisfies it.
+// newPropertyCheck checks the property that an aggregate reads. It must be a number for sum, avg, min and
+// max, satisfy the comparison for first and last, and exist for distinct.
 func newPropertyCheck(c *audience.Aggregate) *valueCheck {
 	of := &audience.Comparison{Place: c.Place, Path: c.Property, Operators: []audience.Operator{{Op: audience.OpExists, Operand: true}}}
 	needs := ""
@@ -80,10 +80,10 @@ func newPropertyCheck(c *audience.Aggregate) *valueCheck {
 	return v
 }
 
-// enough reports whether further messages would tell nothing new.
+// enough reports whether further messages would add no evidence.
 func (v *valueCheck) enough() bool { return v.held && (!v.reads || v.taken >= checkedEventsMax) }
 
-// take compares the value that a message has.
+// take compares the value in a message.
 func (v *valueCheck) take(body map[string]any, now int64) bool {
 	v.taken++
 	holds := false
@@ -131,8 +131,8 @@ func (s *samples) String() string {
 	return text
 }
 
-// uncomparableFinding says that the value could not always be compared; of is the event
-// that has it, if it is not any.
+// uncomparableFinding reports that some values could not be compared. of names the event, or is empty for any
+// event.
 func (v *valueCheck) uncomparableFinding(of string) audience.Diagnostic {
 	if of != "" {
 		of = " of " + of
@@ -148,8 +148,8 @@ func (v *valueCheck) uncomparableFinding(of string) audience.Diagnostic {
 	}
 }
 
-// finding says why nothing satisfied the comparison; names are those that are
-// known where its path begins.
+// finding explains why no message satisfied the comparison. names are the members that were seen at the root
+// of its path.
 func (v *valueCheck) finding(of string, names []string) (audience.Diagnostic, bool) {
 	if v.held {
 		return audience.Diagnostic{}, false

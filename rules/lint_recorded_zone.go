@@ -8,7 +8,7 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// zoneCheck is a tz that names a trait, looked for in a log.
+// zoneCheck collects evidence about a tz that names a trait.
 type zoneCheck struct {
 	audience.TimeZone
 	at         audience.Place // of its first use in a definition

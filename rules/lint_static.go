@@ -12,13 +12,12 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// Judge is [audience.Judge], with values compared and CEL read as this package
-// does when it evaluates.
+// Judge lints definitions. It is [audience.Judge] with this package's semantics for comparisons and CEL.
 func Judge(defs []*audience.Definition, idle audience.Millis) audience.Diagnostics {
 	return audience.Judge(defs, idle, &lintSemantics{})
 }
 
-// lintSemantics answers what a judge asks.
+// lintSemantics evaluates comparisons and CEL expressions for the linter.
 type lintSemantics struct{ cel celLinter }
 
 func (m *lintSemantics) Test(c *audience.Comparison) func(any) bool {
@@ -33,15 +32,14 @@ func (m *lintSemantics) Expression(text string) audience.Expression {
 	return m.cel.expression(text).Expression
 }
 
-// celExpression is what there is to say of a CEL expression apart from any
-// event.
+// celExpression is the result of analysing a CEL expression without an event.
 type celExpression struct {
 	audience.Expression
-	test  *celTest // nil: it does not compile
-	paths []string // that it reads: properties.a.b
+	test  *celTest // nil if it does not compile
+	paths []string // that it reads, such as properties.a.b
 }
 
-// celLinter judges expressions, each text once.
+// celLinter analyses expressions, each text once.
 type celLinter struct {
 	compiler celCompiler
 	known    map[string]*celExpression
@@ -58,7 +56,7 @@ func (j *celLinter) expression(text string) *celExpression {
 	j.known[text] = x
 	checked, refused := j.compiler.check(text)
 	if refused != nil {
-		return x // for Compile to refuse
+		return x // Compile reports the error
 	}
 	x.paths = celPaths(checked.NativeRep().Expr())
 	if x.test, _ = j.compiler.test(text); x.test != nil { // a formula need not be boolean
@@ -68,11 +66,11 @@ func (j *celLinter) expression(text string) *celExpression {
 	return x
 }
 
-// celUnknown is what may be true and may be false.
+// celUnknown returns the analysis of an expression that may be true or false.
 func celUnknown() audience.Expression { return audience.Expression{MayHold: true, MayFail: true} }
 
-// possibleResults evaluates the expression of an event of which nothing is known: what
-// then comes out is the same for all events.
+// possibleResults evaluates the expression with all variables unknown. A definite result then holds for every
+// event.
 func (j *celLinter) possibleResults(checked *cel.Ast) audience.Expression {
 	program, err := j.compiler.env.Program(checked, cel.EvalOptions(cel.OptPartialEval), cel.CostLimit(audience.CELCostMax))
 	if err != nil {
@@ -93,11 +91,11 @@ func (j *celLinter) possibleResults(checked *cel.Ast) audience.Expression {
 	case err == nil && types.IsUnknown(out):
 		return celUnknown()
 	}
-	return audience.Expression{MayFail: true} // false, or an error whatever comes
+	return audience.Expression{MayFail: true} // always false, or always an error
 }
 
-// celMixed returns a path that is added to a whole number, or the like: the
-// event's numbers are doubles, for which CEL has no such operation.
+// celMixed returns a path that the expression uses in arithmetic with an integer. That always fails: an
+// event's numbers are doubles, and CEL does not mix the two.
 func celMixed(checked *ast.AST) (path string) {
 	arithmetic := []string{operators.Add, operators.Subtract, operators.Multiply, operators.Divide, operators.Modulo}
 	ast.PostOrderVisit(checked.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
@@ -125,13 +123,13 @@ func celPaths(root ast.Expr) []string {
 		}
 	}))
 	slices.Sort(out)
-	// Of a.b.c the visit found a.b, too.
+	// The walk also found a.b for a.b.c.
 	return slices.DeleteFunc(out, func(path string) bool {
 		return slices.ContainsFunc(out, func(longer string) bool { return strings.HasPrefix(longer, path+".") })
 	})
 }
 
-// celPath returns the path that an expression is, if it is one of plain names.
+// celPath returns the path that an expression selects, if it consists of plain names.
 func celPath(e ast.Expr) (string, bool) {
 	switch e.Kind() {
 	case ast.IdentKind:

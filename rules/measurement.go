@@ -50,8 +50,8 @@ func (c *compiler) draftMeasurement(d *audience.Definition) {
 	c.rs.measurements[m.id] = m
 }
 
-// HoldingOut returns a rule set for tests, in which everybody is held out of one audience and
-// nobody of any other. With an empty key nobody is held out.
+// HoldingOut returns a rule set for tests, in which every user is held out of one audience and of no other.
+// With an empty key no user is held out.
 func (rs *RuleSet) HoldingOut(key membership.AudienceKey) *RuleSet {
 	if rs.measurements == nil {
 		return rs
@@ -61,8 +61,8 @@ func (rs *RuleSet) HoldingOut(key membership.AudienceKey) *RuleSet {
 	return &with
 }
 
-// enroll returns the enrollment of the key at hand, as of now. The hash is cryptographic so
-// that the splits of two measurements are independent, whatever the keys look like.
+// enroll returns a new enrollment of the current key. The hash is cryptographic so that the splits of two
+// measurements are independent, whatever the keys look like.
 func (e *Evaluator) enroll(m *measurement) enrollment {
 	sum := sha256.Sum256([]byte(m.identity + "/" + string(e.key)))
 	heldOut := binary.BigEndian.Uint64(sum[:8])%audience.BucketShares < m.share

@@ -6,13 +6,13 @@ import (
 	"slices"
 )
 
-// goalsMax bounds the goal events that a user remembers per measurement.
+// goalsMax bounds the goal events that a user retains per measurement.
 const goalsMax = 64
 
-// measurementState is a user's state in one measurement. Users who are not enrolled remember goal events
-// too, because a merge may give them an earlier enrollment.
+// measurementState is a user's state in one measurement. Users who are not enrolled retain goal events too,
+// because a merge may give them an earlier enrollment.
 //
-// Trials and their goals are never changed in place, so a step is undone by keeping a pointer.
+// The list of states and their goals are immutable, so a step is undone by keeping a pointer.
 type measurementState struct {
 	id uint64
 	enrollment
@@ -43,7 +43,7 @@ func (s *State) measurement(id uint64) measurementState {
 	return measurementState{id: id, enrollment: unenrolled()}
 }
 
-// putMeasurement stores a trial, or removes it if it is empty.
+// putMeasurement stores the state of a measurement, or removes it if it is empty.
 func (s *State) putMeasurement(t measurementState) {
 	i, found := s.searchMeasurement(t.id)
 	old := s.allMeasurements()
@@ -77,13 +77,13 @@ func (t *measurementState) addGoals(m *measurement, more ...goalEvent) {
 	t.goals = goals
 }
 
-// enrolledBy reports whether some enrollment is from an instant or earlier.
+// enrolledBy reports whether the user has an enrollment at or before an instant.
 func (s *State) enrolledBy(at int64) bool {
 	return slices.ContainsFunc(s.allMeasurements(), func(t measurementState) bool { return t.enrolled() && t.at <= at })
 }
 
-// measurementsReach reports whether a merge up to an instant has something to take from the trials:
-// a goal event, or the enrollment of an expired user. Other enrollments follow the history.
+// measurementsReach reports whether a merge up to an instant has measurement state to transfer: a goal event,
+// or the enrollment of an expired user. Other enrollments follow the history.
 func (s *State) measurementsReach(at int64) bool {
 	if s.measurements == nil {
 		return false
@@ -92,7 +92,7 @@ func (s *State) measurementsReach(at int64) bool {
 		slices.ContainsFunc(s.allMeasurements(), func(t measurementState) bool { return len(t.goals) > 0 && t.goals[0].at <= at })
 }
 
-// cutMeasurements moves the enrollments, and the goal events up to an instant, to a past.
+// cutMeasurements moves the enrollments, and the goal events up to an instant, to history.
 func (s *State) cutMeasurements(history *State, at int64) {
 	for _, t := range s.allMeasurements() {
 		n := len(t.goals)
@@ -114,7 +114,7 @@ func (s *State) moveLifecycles(to *State) {
 	}
 }
 
-// joinMeasurements takes in another id's enrollments and goal events.
+// joinMeasurements merges another id's enrollments and goal events.
 func (e *Evaluator) joinMeasurements(history *State) {
 	for _, theirs := range history.allMeasurements() {
 		if m := e.set.measurements[theirs.id]; m != nil {
@@ -126,7 +126,7 @@ func (e *Evaluator) joinMeasurements(history *State) {
 	}
 }
 
-// dropEndedMeasurements drops the trials of measurements that a rule set does not have.
+// dropEndedMeasurements drops the state of measurements that a rule set does not have.
 func (s *State) dropEndedMeasurements(rs *RuleSet) {
 	for _, t := range s.allMeasurements() {
 		if rs.measurements[t.id] == nil {
@@ -135,7 +135,7 @@ func (s *State) dropEndedMeasurements(rs *RuleSet) {
 	}
 }
 
-// expireMeasurements keeps only what reports need: enrollments and their conversions.
+// expireMeasurements keeps only the data that reports need: enrollments and their conversions.
 func (s *State) expireMeasurements(rs *RuleSet) {
 	for _, t := range s.allMeasurements() {
 		within := rs.measurements[t.id].within
@@ -144,7 +144,8 @@ func (s *State) expireMeasurements(rs *RuleSet) {
 	}
 }
 
-// measurementFields is how many fields of a stored trial precede its goal events. A known reach is one more.
+// measurementFields is how many fields of a stored measurement state precede its goal events. A known reach
+// adds one.
 const measurementFields = 5
 
 func (s *State) writeMeasurements(w *SnapshotWriter) {
@@ -165,8 +166,8 @@ func (s *State) writeMeasurements(w *SnapshotWriter) {
 	}
 }
 
-// stateFields is how many fields a stored state has. One with trials has them as an extra first field,
-// and one with dedupIds has those as a second.
+// stateFields is how many fields a stored state has. Measurements are an optional first field, and dedupIds
+// an optional second.
 const stateFields = 12
 
 // writeOptional begins a state, and writes its extra fields.
@@ -184,8 +185,8 @@ func (s *State) writeOptional(w *SnapshotWriter) {
 	}
 }
 
-// ReadThroughTrials reads the start of a state, which has all that [State.Enrollment] needs.
-// That part needs no rule set.
+// ReadThroughTrials reads a state up to and including its measurements, which is enough for
+// [State.Enrollment]. That part needs no rule set.
 func (s *State) ReadThroughTrials(r *SnapshotReader) {
 	*s = State{}
 	switch n := r.List(); n {

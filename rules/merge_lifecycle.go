@@ -6,7 +6,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// joinLifecycles takes over the progress of a past's audiences and held conditions.
+// joinLifecycles merges the progress of another id's audiences and held conditions.
 func (e *Evaluator) joinLifecycles(history *State) {
 	for i := range history.lifecycles {
 		e.joinLimits(&history.lifecycles[i])
@@ -44,9 +44,9 @@ func (e *Evaluator) joinLimits(theirs *lifecycleRecord) {
 	}
 }
 
-// joinMembership joins another id's state of one audience, whose truth last changed at
-// turned. It never starts or extends a linger: what was true of the id alone may never have
-// been true of the user. [Evaluator.joinLingers] takes over a running one.
+// joinMembership merges another id's state of one audience, whose result last changed at turned. It never
+// starts or extends a linger: a rule that was true of the id alone may never have been true of the user.
+// [Evaluator.joinLingers] takes over a running one.
 func (e *Evaluator) joinMembership(own, theirs *memberRecord, turned int64) {
 	ended := e.set.decisions[own.decision].exitsWithSession() && e.openSession() == nil
 	if (theirs.member || theirs.grant) && !own.member && !own.grant && !ended {

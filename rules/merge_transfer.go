@@ -6,78 +6,75 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// When somebody signs in, what the anonymous id did becomes the user's. It goes
-// from one key to the other by transfers, which are messages in the logs of
-// their partitions as all that changes a key: the user's step of the call gives
-// a link for the anonymous key; the step of the link gives the past of that key
-// for the user.
+// An identity merge moves an anonymous id's history to the user. The two keys may be in different partitions,
+// so they exchange transfers, which are log messages like every other input. The user's step for the
+// identifying call sends a link to the anonymous key. That key's step for the link cuts its history (see
+// [Evaluator.Cut]) and sends it to the user, who joins it (see [Evaluator.Join]).
 
-// TransferKind says what a [Transfer] is.
+// TransferKind is the kind of a [Transfer].
 type TransferKind uint8
 
 // The kinds of transfer.
 const (
-	// LinkTransfer tells a key that it signed in.
+	// LinkTransfer tells a key that it was merged into a user.
 	LinkTransfer TransferKind = iota + 1
-	// PastTransfer gives a user what another key did before.
+	// PastTransfer gives a user another key's history.
 	PastTransfer
-	// AnswerTransfer tells a user that no further past is on its way along a link: the
-	// link was empty, repeated or refused, or the pasts before it were partial.
+	// AnswerTransfer tells a user that no further history will arrive for a link: the link was empty,
+	// repeated or refused, or the histories before it were partial.
 	AnswerTransfer
 )
 
-// Link says that a key was somebody else's until an instant: what it did up to
-// At is the user's.
+// Link is an identity merge: a key's activity up to At belongs to User.
 type Link struct {
 	User membership.UserKey `json:"user"`
-	At   int64              `json:"at"` // when the call happened, Unix milliseconds
-	// Rank orders links by what their keys knew: what came by one does not go on
-	// along an earlier one, so that keys linked in a circle do not pass it round.
+	At   int64              `json:"at"` // the call's event time, Unix milliseconds
+	// Rank orders links causally. History that arrived by one link is not forwarded along an earlier one, so
+	// it cannot circulate among keys that are linked in a cycle.
 	Rank int64 `json:"rank"`
-	// Public says that anybody may have made the call: it came with a key that stands in
-	// a web page. Such a link leads only away from a key that is no user's.
+	// Public says that the call was made with a public write key. Such a link can merge only a key that is
+	// not a user id.
 	Public bool `json:"public,omitempty"`
 }
 
-// Transfer is what one key gives another.
+// Transfer is a message of an identity merge, from one key to another.
 type Transfer struct {
 	Kind TransferKind
-	To   membership.UserKey // whose log it goes into
-	From membership.UserKey // who gives it
-	Link Link               // LinkTransfer: User is who signed in; PastTransfer: by which it goes
-	// Late says of a past that it came after the others: an event that happened
-	// before the link and was logged after it.
+	To   membership.UserKey // its partition's log receives the transfer
+	From membership.UserKey // the sender
+	Link Link               // the link to make, or the one that a history follows
+	// Late marks a history that follows the main one: an event that occurred before the link but was ingested
+	// after it.
 	Late bool
-	// Partial says of a past that its giver still waits for another id's. An
-	// AnswerTransfer follows; a past that is not partial answers its link itself.
+	// Partial marks a history whose sender still waits for another id's. An AnswerTransfer follows; a
+	// complete history is itself the response to its link.
 	Partial bool
-	// Rename says of a link that the key was the previousId of a server's alias call.
+	// Rename marks a link whose key was the previousId of a server's alias call.
 	Rename bool
 	// Imported says that an import caused it.
 	Imported bool
-	// Imports lists the imported events of a past.
+	// Imports lists the imported events of a history.
 	Imports *ImportLedger
-	// Passed says of a past which keys it came through by links of this rank, in their
-	// order and without From: those of one instant may lead in a circle.
+	// Passed lists, in order and without From, the keys that a history has passed by links of this rank.
+	// Links of one instant may form a cycle.
 	Passed []membership.UserKey
 
-	// Span says of a past that was recalled for a change of rules which sessions of the
-	// replay it is for, by index in [Replay.Spans].
+	// Span is set for a history that backfills a rule change: its index in [Replay.Spans].
 	Span int
 
-	// Recalled says of such a past that the change is in force already: its conditions take
-	// what they lack, and nothing else comes of it.
+	// Recalled marks a backfill whose rule change is already active. Conditions take the events that they
+	// lack, and nothing else changes.
 	Recalled bool
 
-	// Change says of a past that was recalled for another change of rules than the one that the
-	// log is read for, which: its key learned by that change that it came, or when it came later.
+	// Change is set when a replay reads the backfill of another rule change: the revision of that change. The
+	// key learned of the transfer at that change, or on arrival if that was later.
 	Change uint64
 
-	// Counted are the messageIds that the giver has counted, as hashes.
+	// Counted holds the hashes of the messageIds that the sender has counted.
 	Counted []uint64
 
-	// history belongs to the rule set from, under which it was cut or decoded;
-	// payload is kept to decode it again for another.
+	// history belongs to the rule set from, under which it was cut or decoded. payload is kept to decode it
+	// again for another rule set.
 	history *State
 	from    *RuleSet
 	version uint64
@@ -85,17 +82,16 @@ type Transfer struct {
 	empty   bool // see Nothing
 }
 
-// EncodedTransfer is a transfer as it is sent.
+// EncodedTransfer is a transfer in wire format.
 type EncodedTransfer struct {
 	To      membership.UserKey
 	Payload []byte // see [RuleSet.DecodeTransfer]
 }
 
-// TransferMax is how large a transfer may be, encoded: it has to fit into one message.
+// TransferMax bounds an encoded transfer, which must fit one message.
 const TransferMax = 512 << 10
 
-// transferVersion is the first field of a transfer; another means another
-// layout.
+// transferVersion is the first field of a transfer, and identifies its layout.
 const transferVersion = 6
 
 // AppendTransfer appends a transfer to dst as MessagePack.
@@ -143,9 +139,8 @@ func (rs *RuleSet) AppendTransfer(dst []byte, t *Transfer) []byte {
 	return w.Bytes()
 }
 
-// DecodeHead reads whose transfer a message is, and by which link, and not what it gives:
-// a key that is given it learns that it came.
-// The error is a *[membership.Rejection].
+// DecodeHead decodes a transfer's keys and link, without its history. Applying the result only records its
+// arrival. The error is a *[membership.Rejection].
 func DecodeHead(payload []byte) (*Transfer, error) {
 	r := NewSnapshotReader(payload)
 	t := &Transfer{empty: true}
@@ -156,14 +151,13 @@ func DecodeHead(payload []byte) (*Transfer, error) {
 	return t, nil
 }
 
-// DecodeTransfer reads a transfer. What it holds of conditions that the rule set
-// does not have is left out. The error is a *[membership.Rejection].
+// DecodeTransfer decodes a transfer. It drops the state of conditions that the rule set does not have, after
+// migrating it to their successors. The error is a *[membership.Rejection].
 func (rs *RuleSet) DecodeTransfer(payload []byte) (*Transfer, error) {
 	return rs.decodeTransfer(payload, true)
 }
 
-// Heirless returns the transfer without what it holds of conditions that an edit took
-// out of force. Only the simulation asks for it.
+// Heirless returns the transfer decoded without state migration. Only the simulation uses it.
 func (t *Transfer) Heirless(rs *RuleSet) *Transfer {
 	again, err := rs.decodeTransfer(t.payload, false)
 	if err != nil {
@@ -173,10 +167,10 @@ func (t *Transfer) Heirless(rs *RuleSet) *Transfer {
 	return again
 }
 
-// DecodeRecorded reads what a transfer tells whoever reads the log again for a change to rs:
-// that a key signed in or was given something, since that ranks its links, or what was recalled
-// for this change, in one of its spans. recalled is the revision that it was recalled for, 0 if
-// it was given. The error is a *[membership.Rejection].
+// DecodeRecorded decodes a transfer for a replay that backfills the change to rs. A backfill for that change
+// is decoded in full, and assigned to span. Of any other transfer only the head is decoded, which ranks the
+// key's links. recalled is the revision that the transfer backfills, or 0. The error is a
+// *[membership.Rejection].
 func (rs *RuleSet) DecodeRecorded(payload []byte, recalled uint64, span int) (*Transfer, error) {
 	if recalled == 0 || recalled != rs.Revision() {
 		t, err := DecodeHead(payload)
@@ -217,8 +211,8 @@ func (rs *RuleSet) decodeTransfer(payload []byte, successors bool) (*Transfer, e
 	return t, nil
 }
 
-// For returns the transfer with a past that belongs to a rule set: a session may
-// be under another one than the reader of the log, behind it or ahead.
+// For returns the transfer with its history decoded under rs. A user's rule set may be older or newer than
+// that of the log's reader.
 func (t *Transfer) For(rs *RuleSet) *Transfer {
 	if t.history == nil || t.from == rs {
 		return t
@@ -272,7 +266,7 @@ func transferFields(version uint64) int {
 	return 15
 }
 
-// NewPast returns the transfer of a past along a link.
+// NewPast returns the transfer of a history along a link.
 func NewPast(from membership.UserKey, l Link, history *State) *Transfer {
 	return &Transfer{Kind: PastTransfer, To: l.User, From: from, Link: l, history: history}
 }

@@ -9,52 +9,48 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Indices into a rule set. Conditions are numbered in the order of their ids,
-// decisions in the order of evaluation.
+// Indices into a rule set. Conditions are numbered in id order, and decisions in evaluation order.
 type (
 	condIndex     uint32
 	decisionIndex uint32
 )
 
-// State is what is known of one key: its visits, its traits, what each
-// condition remembers, and what was decided. It is kept sparse: only what
-// differs from a key of which nothing is known has a record. Most records are
-// flat and hold no pointers, so that an idle key costs little memory and the
-// garbage collector nothing.
+// State is the state of one key: its sessions, traits, retained events and decisions. It is sparse: only
+// differences from an empty state have a record. Most records hold no pointers, so that an idle key costs
+// little memory and no garbage collection work.
 //
-// What a condition remembers is a set of occurrences, each with its place. So
-// events that come late, two histories that are joined and a log that is read
-// again are the same: put in, and drop what is superfluous.
+// A condition retains a set of occurrences, ordered by position. So late events, identity merges and
+// backfills all work alike: insert the occurrences, then drop the superfluous ones.
 //
-// The records refer to conditions and decisions of one rule set by index;
-// [State.Write] writes stable ids instead.
+// Records refer to the conditions and decisions of one rule set by index; [State.Write] writes stable ids
+// instead.
 type State struct {
 	Traits Traits
 
 	known bool // some message has reached the key
-	// inTransit is set of what is on its way to a state whose visits may reach
-	// further back: another key's, or one with new conditions. It is not stored.
+	// inTransit marks a temporary state that will be merged into one whose sessions may reach further back,
+	// by an identity merge or a backfill. It is not stored.
 	inTransit bool
 
-	sessionsBefore  uint32 // older than those remembered
+	sessionsBefore  uint32 // the number of sessions older than those retained
 	sessions        []session
-	archive         *archive // of sessions that have left visits; nil if it is empty
+	archive         *archive // of older sessions; nil if it is empty
 	passive         []passiveEvent
 	anonymousEvents []anonymousEvent
-	latest          position // of the latest event, whose context counts; zero before the first
+	latest          position // of the latest event, which supplies the context; zero before the first
 
-	// What the conditions remember, each sorted by condition.
+	// The conditions' state. Records are sorted by condition.
 	records    []conditionRecord
 	references []reference // to moments, in the order of the records
-	moments    []moment    // in any order; some may be there twice, or of no use any more
+	moments    []moment    // in any order; may include duplicates and unreferenced ones
 	bits       []bitsRecord
-	values     []valuesRecord  // more of each occurrence, where one number is not enough
-	sums       []sumRecord     // of what is too old to be remembered one by one
+	values     []valuesRecord  // for conditions that need more than one number per occurrence
+	sums       []sumRecord     // totals of occurrences that are no longer retained
 	context    []contextRecord // of the latest event, by path
 
-	summaries map[condIndex]summary // of conditions that remember much; not stored
+	summaries map[condIndex]summary // caches of conditions with many occurrences; not stored
 
-	// What was decided, sorted by decision.
+	// The decisions' state, sorted by decision.
 	members    []memberRecord
 	lifecycles []lifecycleRecord
 
@@ -62,34 +58,35 @@ type State struct {
 	dedup        *dedupList          // nil if no event had a dedupId
 }
 
-// Known reports whether anything is known of the key.
+// Known reports whether the key has any history.
 func (s *State) Known() bool { return s.known }
 
-// memberRecord is an audience, or a held condition, that is not simply false.
+// memberRecord is the state of an audience or a held condition. One that is false and has no deadline needs
+// no record.
 type memberRecord struct {
 	decision decisionIndex
-	raw      bool // the truth of when
+	raw      bool // the result of when
 	member   bool
 	// grant is set from the merge of an id that was a member until the next decision. If the
 	// rule is true then, or the id's linger goes on, the key enters regardless of hold_for,
 	// cooldown and max_entries.
 	grant bool
-	// heldOut is set for a member who is held out: only the lifecycle sees the membership.
+	// heldOut is set for a member in the control group: only the lifecycle sees the membership.
 	heldOut bool
-	// waitCause is what began the wait for an audience's next entry.
+	// waitCause is the cause of the wait for an audience's next entry.
 	waitCause WaitCause
-	since     int64 // when member last changed; of a held condition: raw
-	wake      int64 // when to decide again though no condition's record says so
+	since     int64 // when member last changed; for a held condition, when raw did
+	wake      int64 // the decision's own deadline, beside those of its conditions
 }
 
-// visible reports whether others see a member.
+// visible reports whether the membership is visible outside the lifecycle.
 func (r memberRecord) visible() bool { return r.member && !r.heldOut }
 
-// lifecycleRecord is what the lifecycle of an audience has to remember.
+// lifecycleRecord is the state for an audience's hold_for, linger, cooldown and max_entries.
 type lifecycleRecord struct {
 	decision  decisionIndex
 	exited    bool
-	flippedAt int64   // when raw last turned; Never while nothing counts from there
+	flippedAt int64   // when raw last changed; Never while no rule needs it
 	exitAt    int64   // the last exit, if exited
 	entries   []int64 // the newest of max_entries, ascending; never changed in place
 }
@@ -111,9 +108,8 @@ func searchLifecycle(rs []lifecycleRecord, d decisionIndex) (int, bool) {
 	return slices.BinarySearchFunc(rs, d, func(r lifecycleRecord, d decisionIndex) int { return cmp.Compare(r.decision, d) })
 }
 
-// Deadline returns the next instant at which time alone may change something:
-// the end of the open visit, or an instant that a record waits for. Now is the
-// last instant at which something happened.
+// Deadline returns the next instant at which time alone may change the state: the end of the open session, or
+// a record's deadline. now is the time of the last input.
 func (s *State) Deadline(rs *RuleSet, idle audience.Millis, now int64) int64 {
 	next := membership.Never
 	if v := s.open(idle, now); v != nil {
@@ -128,9 +124,8 @@ func (s *State) Deadline(rs *RuleSet, idle audience.Millis, now int64) int64 {
 	return next
 }
 
-// FreeSince tells since when no audience holds the key: the end of the last
-// cooldown that it remembers, 0 if it remembers none, and Never while the key
-// is a member of an audience, shadow ones included.
+// FreeSince returns the time from which no audience needs the key: the end of its last cooldown, or 0 if it
+// has none. It returns Never while the key is a member of any audience, including a shadow one.
 func (s *State) FreeSince(rs *RuleSet) int64 {
 	for i := range s.members {
 		if rec := &s.members[i]; rec.member && rs.decisions[rec.decision].audience.Definition != nil {
@@ -140,7 +135,7 @@ func (s *State) FreeSince(rs *RuleSet) int64 {
 	return s.cooldownEnd(rs)
 }
 
-// cooldownEnd returns the end of the last cooldown that the state remembers, 0 if there is none.
+// cooldownEnd returns the end of the state's last cooldown, or 0 if there is none.
 func (s *State) cooldownEnd(rs *RuleSet) int64 {
 	since := int64(0)
 	for i := range s.lifecycles {
@@ -151,8 +146,7 @@ func (s *State) cooldownEnd(rs *RuleSet) int64 {
 	return since
 }
 
-// copyRecords makes s equal to t but for the occurrences, reusing s's memory. What is
-// replaced and never changed in place is shared.
+// copyRecords copies t to s, except for the occurrences, and reuses s's memory. Immutable parts are shared.
 func (s *State) copyRecords(t *State) {
 	s.Traits, s.known, s.sessionsBefore, s.latest = t.Traits, t.known, t.sessionsBefore, t.latest
 	s.measurements, s.dedup, s.archive = t.measurements, t.dedup, t.archive
@@ -171,7 +165,7 @@ func (s *State) copyRecords(t *State) {
 	}
 }
 
-// copyOccurrences copies what copyRecords leaves out.
+// copyOccurrences copies the parts that copyRecords omits.
 func (s *State) copyOccurrences(t *State) {
 	s.summaries = nil
 	s.references = overwrite(s.references, t.references)
@@ -190,14 +184,12 @@ func (s *State) copyOccurrences(t *State) {
 	}
 }
 
-// overwrite copies src into the memory of dst, as far as it goes.
+// overwrite copies src into the memory of dst, which it grows if necessary.
 func overwrite[T any](dst, src []T) []T { return append(dst[:0], src...) }
 
-// Check evaluates every decision of the rule set, as of now, and reports the
-// first that was last decided otherwise, or a deadline that has passed. Now
-// must be the instant of the last evaluation. It is what the simulation asks
-// after each step: evaluation looks only at what it knows to have changed, and
-// this is how that is held against looking at everything.
+// Check evaluates every decision from scratch, and returns an error for the first that differs from the
+// stored result, or for a missed deadline. now must be the time of the last evaluation. The simulation calls
+// it after each step to verify incremental evaluation.
 func (s *State) Check(key membership.UserKey, rs *RuleSet, idle audience.Millis, now int64) error {
 	if next := s.Deadline(rs, idle, now); next <= now {
 		return fmt.Errorf("key %q: the deadline %d has passed at %d", key, next, now)

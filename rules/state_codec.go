@@ -9,9 +9,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Write writes the state. Conditions appear under their ids and audiences
-// under their keys, so that what is written does not depend on how the rule
-// set numbers them.
+// Write encodes the state. It writes conditions by id and audiences by key, so that the encoding does not
+// depend on the rule set's numbering.
 func (s *State) Write(w *SnapshotWriter, rs *RuleSet) {
 	s.writeOptional(w)
 	w.Bool(s.known)
@@ -136,7 +135,7 @@ func (p *position) write(w *SnapshotWriter) {
 	w.Uint(uint64(p.part))
 }
 
-// write writes a moment, its instant as a difference, which is short; none if it is zero.
+// write encodes a moment, with its time relative to from to save bytes. A zero moment is an empty list.
 func (m *moment) write(w *SnapshotWriter, from int64) {
 	if *m == (moment{}) {
 		w.List(0)
@@ -149,7 +148,7 @@ func (m *moment) write(w *SnapshotWriter, from int64) {
 	w.Uint(uint64(m.part))
 }
 
-// writeCondition writes a condition's record with what it remembers.
+// writeCondition encodes a condition's record with its occurrences.
 func (s *State) writeCondition(w *SnapshotWriter, rs *RuleSet, i int, indexes []int) {
 	rec := &s.records[i]
 	w.List(7)
@@ -231,8 +230,7 @@ func (s *State) readSessions(r *SnapshotReader) {
 	}
 }
 
-// momentOf reads the moment of something that a visit has, which may have none. Evaluation
-// 8 and those before wrote its instant alone.
+// momentOf reads an optional moment of a session. Evaluation 8 and earlier stored only its time.
 func (r *SnapshotReader) momentOf(begin int64) moment {
 	if r.listFollows() {
 		return r.moment(begin)
@@ -255,7 +253,7 @@ func (r *SnapshotReader) moment(from int64) moment {
 	return m
 }
 
-// instant reads an instant: an event may say that it happened long ago.
+// instant reads a time. It has no lower bound, because an event may be arbitrarily old.
 func (r *SnapshotReader) instant() int64 {
 	at := r.Int()
 	if at > membership.TimeMax {
@@ -331,8 +329,8 @@ func (s *State) readTraits(r *SnapshotReader) {
 	}
 }
 
-// condition returns the condition of an id, which must be after the last. It is not
-// ok for one that the rule set does not have, which only a transfer may name.
+// condition returns the condition of an id, which must sort after last. It returns false if the rule set does
+// not have it, which is valid only in a transfer.
 func (r *SnapshotReader) condition(rs *RuleSet, id uint64, last int) (c condIndex, ok bool) {
 	c, ok = rs.condition(id)
 	if r.err == nil && (!ok && !r.lenient || ok && int(c) <= last) {
@@ -405,8 +403,7 @@ func (s *State) readConditions(r *SnapshotReader, rs *RuleSet) {
 	}
 }
 
-// keeps reports whether a condition may remember so many occurrences with so
-// many bits and values.
+// keeps reports whether these numbers of occurrences, bits and values fit the condition's kind.
 func (c *condition) keeps(n, bits, values int) bool {
 	marks := 0
 	if c.hasBits {
@@ -486,9 +483,9 @@ func (s *State) readContext(r *SnapshotReader, rs *RuleSet) {
 	}
 }
 
-// readDecision reads the name of a decision, which must be after the last. It is
-// not ok for one that the rule set does not have; see readCondition. Other rule
-// sets have other orders.
+// readDecision reads the name of a decision, which must sort after last. It returns false if the rule set
+// does not have it. A transfer may have unknown names and another order, because it may come from another
+// rule set.
 func readDecision(r *SnapshotReader, rs *RuleSet, last int) (d decisionIndex, ok bool) {
 	name := r.Text()
 	d, ok = rs.decisionByName[name]

@@ -5,12 +5,12 @@ import (
 	"slices"
 )
 
-// dedupMax bounds the dedupIds that a key remembers.
+// dedupMax bounds the dedupIds retained per key.
 const dedupMax = 1024
 
-// dedupList holds the events that counted for their dedupId, in the order of ingestion. Unlike
-// the messageIds, it says where each stands: two ids may both have counted an order before
-// they merge. A list is never changed in place, and nil is empty.
+// dedupList holds the event that counted for each dedupId, in ingestion order. It records each event's
+// position, because two ids may both have counted an order before they merge. A list is immutable, and nil is
+// empty.
 type dedupList []dedupEntry
 
 type dedupEntry struct {
@@ -42,7 +42,7 @@ func newDedupList(entries dedupList) *dedupList {
 	return &entries
 }
 
-// Deduplicate remembers an event's dedupId, and reports whether an earlier event had it.
+// Deduplicate records an event's dedupId, and reports whether an earlier event had it.
 func (e *Evaluator) Deduplicate(ev *Event, seq uint64, partition int) (repeated bool) {
 	if ev.DedupID == "" {
 		return false
@@ -55,7 +55,7 @@ func (e *Evaluator) Deduplicate(ev *Event, seq uint64, partition int) (repeated 
 	return repeated
 }
 
-// repeatsOf returns the events of a list in whose place another list has a different one.
+// repeatsOf returns the events of l whose dedupId belongs to a different event in counted.
 func (l *dedupList) repeatsOf(counted *dedupList) (repeats []moment) {
 	for _, x := range l.all() {
 		if first, ok := counted.find(x.id); ok && first != x {
@@ -86,7 +86,7 @@ func (e *Evaluator) joinDedup(history *State) {
 	e.state.dedup = joined
 }
 
-// dropRepeats takes events back from conditions and goals.
+// dropRepeats removes events from conditions and goals.
 func (e *Evaluator) dropRepeats(repeats []moment) {
 	for _, m := range repeats {
 		for i := range e.state.records {

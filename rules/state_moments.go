@@ -2,8 +2,8 @@ package rules
 
 import "slices"
 
-// sharedMomentsMax bounds the search for a moment that another condition has added.
-// One that is missed is held twice until the state is written.
+// sharedMomentsMax bounds the search for a moment that another condition has added. A missed one is held
+// twice until the state is written.
 const sharedMomentsMax = 32
 
 // moment returns the index of a moment, which is appended unless it is among the
@@ -22,16 +22,16 @@ func (s *State) moment(m moment) int {
 	return len(s.moments) - 1
 }
 
-// reference returns how the state at hand refers to an occurrence.
+// reference returns the current state's reference to an occurrence, and adds its moment if necessary.
 func (e *Evaluator) reference(o *occurrence) reference {
 	if e.logging() && len(e.state.moments) == cap(e.state.moments) {
-		e.saveOccurrences() // forgetMoments may renumber every reference
+		e.saveOccurrences() // compactMoments may renumber every reference
 	}
 	return newReference(e.state.moment(o.moment), o.since)
 }
 
-// compactMoments drops the moments that no condition refers to any more, and
-// reports whether that is enough to go on with the memory there is.
+// compactMoments drops the moments that no condition refers to, and reports whether that freed enough to
+// avoid growing the slice.
 func (s *State) compactMoments() bool {
 	if len(s.moments) < 8 {
 		return false
@@ -56,8 +56,8 @@ func (s *State) compactMoments() bool {
 	return gone > 0 && 4*gone >= kept
 }
 
-// writeMoments writes the moments that conditions refer to, sorted and each once. It
-// returns the place of each among them.
+// writeMoments writes the referenced moments, sorted and without duplicates. It returns each moment's index
+// in that order.
 func (s *State) writeMoments(w *SnapshotWriter) (indexes []int) {
 	n := len(s.moments)
 	memory := make([]int, 2*n)

@@ -8,33 +8,31 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// A late event can join two visits, signing in any number of them: what one id did in
-// their gaps makes all of another's one. So a key remembers what it did for as long as
-// somebody may have gone on under another id: joinedIdles times the idle time, a day by
-// default. A visit that signing in makes longer than that lacks what is older.
+// A late event can join two sessions, and an identity merge can join any number: one id's activity may fill
+// all gaps between the other's. So a key retains events for as long as the user may have been active under
+// another id: mergeHorizonIdles times the idle timeout, a day by default. A merged session that is longer
+// lacks the older events.
 const mergeHorizonIdles = 48
 
-// Of older visits begin and last are remembered, of the newest visitsKept, so that those
-// of two ids are counted once. There are more than visitsMax only if the idle time of an
-// installation was raised.
+// Beyond the merge horizon, the newest sessionsKept sessions retain their bounds, so that a merge counts
+// overlapping sessions once. sessionsMax is exceeded only if the installation's idle timeout was raised.
 const (
 	sessionsKept = 8
 	sessionsMax  = 64
 )
 
-// session is a run of a person's activity without a gap of the idle time.
+// session is a run of user activity without a gap as long as the idle timeout.
 type session struct {
-	begin, last int64 // of its activity
+	begin, last int64 // first and last activity
 	events      uint32
 	pages       uint32
-	id          string // that of the latest event that had one, idOf
+	id          string // from the latest event that had one, which is idOf
 	idOf        moment
 	entry
 }
 
-// entry is what the visit came by: what its earliest event says that names a
-// page or, if none does, its earliest event. It is replaced, never changed, and zero if it
-// is not known.
+// entry holds a session's entry properties. They come from its earliest event that names a page, or else from
+// its earliest event. An entry is immutable, and zero if unknown.
 type entry struct {
 	entryOf moment // the event
 	paged   bool
@@ -47,7 +45,7 @@ type entryText struct {
 	text     string
 }
 
-// earlier reports whether an entry goes before another of the same visit.
+// earlier reports whether an entry takes precedence over another of the same session.
 func (n *entry) earlier(than *entry) bool {
 	switch {
 	case n.entryOf == moment{} || than.entryOf == moment{}:
@@ -58,31 +56,31 @@ func (n *entry) earlier(than *entry) bool {
 	return compareMoments(&n.entryOf, &than.entryOf) < 0
 }
 
-// passiveEvent is an event that is no activity and lies in no visit. It is remembered
-// as long as a visit may yet begin before it.
+// passiveEvent is an event that is not activity and lies outside every session. It is retained while a
+// session may still grow to include it.
 type passiveEvent struct {
 	at   int64
 	page bool
 }
 
-// anonymousEvent is when an anonymous key did something, and whether that was an activity
-// and a page: if it signs in, its visit is divided there.
+// anonymousEvent records an event of an anonymous key, so that an identity merge can split its session at the
+// time of the link.
 type anonymousEvent struct {
 	at           int64
 	active, page bool
 }
 
-// anonymousEventsMax bounds them; beyond it the oldest go first.
+// anonymousEventsMax bounds State.anonymousEvents. The oldest are dropped first.
 const anonymousEventsMax = 32
 
-// passiveMax bounds them, and oldStraysMax those for which no event comes any more, but
-// perhaps somebody who signs in; beyond it the oldest go first.
+// passiveMax bounds State.passive, and oldPassiveMax the events there that only a merge, and no late event,
+// can still bring into a session. The oldest are dropped first.
 const (
 	passiveMax    = 512
 	oldPassiveMax = 64
 )
 
-// count counts an event in the visit.
+// count adds an event to the session's counts.
 func (v *session) count(page bool) {
 	v.events++
 	if page {
@@ -90,7 +88,7 @@ func (v *session) count(page bool) {
 	}
 }
 
-// discount takes out what another visit counts now.
+// discount subtracts the counts that moved to another session.
 func (v *session) discount(w *session) {
 	v.events -= min(v.events, w.events)
 	v.pages -= min(v.pages, w.pages)
@@ -101,8 +99,7 @@ func (v *session) holds(at int64, idle audience.Millis) bool {
 	return v.begin <= at && at < later(v.last, idle)
 }
 
-// addPassive counts an event that is no activity in the visit in which it lies, or
-// remembers it for one that may yet begin before it.
+// addPassive counts a passive event in the session that contains it, or else retains it.
 func (s *State) addPassive(at int64, page bool, idle audience.Millis, now int64) {
 	if v := s.sessionAt(at); v != nil && v.holds(at, idle) {
 		v.count(page)
@@ -116,8 +113,8 @@ func (s *State) addPassive(at int64, page bool, idle audience.Millis, now int64)
 	s.trimPassive(idle, now)
 }
 
-// trimPassive forgets those that no visit can begin before any more, and the oldest of those
-// that are too many. They are in the order of time.
+// trimPassive drops the passive events that no session can reach any more, and the oldest beyond the limits.
+// They are sorted by time.
 func (s *State) trimPassive(idle audience.Millis, now int64) {
 	from, gone := s.retentionHorizon(idle, now), 0
 	for n := len(s.passive); gone < n; gone++ {
@@ -132,7 +129,7 @@ func (s *State) trimPassive(idle audience.Millis, now int64) {
 	s.passive = slices.Delete(s.passive, 0, gone)
 }
 
-// absorbPassive counts the strays that lie in a visit which has become longer.
+// absorbPassive moves the passive events that an extended session now contains into its counts.
 func (s *State) absorbPassive(v *session, idle audience.Millis) {
 	if len(s.passive) == 0 {
 		return
@@ -156,7 +153,7 @@ func (s *State) open(idle audience.Millis, now int64) *session {
 	return nil
 }
 
-// sessionCount counts the visits up to the latest.
+// sessionCount returns the number of sessions so far.
 func (s *State) sessionCount() int { return int(s.sessionsBefore) + len(s.sessions) }
 
 // latestBegin is when the latest visit began, 0 before the first.
@@ -167,10 +164,8 @@ func (s *State) latestBegin() int64 {
 	return 0
 }
 
-// lateHorizon returns the earliest instant to which a visit that is open now or
-// later can reach back. An event comes at most the idle time late for a visit,
-// so it can move the beginning of the open one and of the one before it, or
-// join the two, and no other.
+// lateHorizon returns the earliest instant to which late events can extend an open or future session. An
+// event that affects sessions is at most the idle timeout late, so it can move or join only the latest two.
 func (s *State) lateHorizon(idle audience.Millis, now int64) int64 {
 	begin := now - int64(idle) + 1
 	if n := len(s.sessions); n > 0 {
@@ -179,14 +174,12 @@ func (s *State) lateHorizon(idle audience.Millis, now int64) int64 {
 	return begin
 }
 
-// mergeHorizon returns the earliest instant to which a visit can reach back that signing in
-// makes of several.
+// mergeHorizon returns the earliest instant to which an identity merge can extend a session.
 func (s *State) mergeHorizon(idle audience.Millis, now int64) int64 {
 	return min(s.lateHorizon(idle, now), now-mergeHorizonIdles*int64(idle)+1)
 }
 
-// retentionHorizon returns the earliest instant whose events a visit may ask for now or
-// later.
+// retentionHorizon returns the earliest instant whose events a session may still need.
 func (s *State) retentionHorizon(idle audience.Millis, now int64) int64 {
 	if s.inTransit {
 		return firstInstant
@@ -194,17 +187,16 @@ func (s *State) retentionHorizon(idle audience.Millis, now int64) int64 {
 	return s.mergeHorizon(idle, now)
 }
 
-// recordActivity lets an activity at an instant begin a visit, or take part in one or
-// two, which are one then. It returns the visit's index, and whether it is
-// new.
+// recordActivity applies activity at an instant: it starts a session, extends one, or joins two. It returns
+// the session's index, and whether it is new.
 func (e *Evaluator) recordActivity(at int64) (i int, began bool) {
 	s, idle := e.state, e.idle
 	i = len(s.sessions)
 	for i > 0 && s.sessions[i-1].begin > at {
 		i--
 	}
-	// The activity lies at or after the beginning of visit i-1, if there is one,
-	// and before that of i.
+	// The activity lies at or after the start of session i-1, if there is one, and before the start of
+	// session i.
 	joinsEarlier := i > 0 && at < s.sessions[i-1].last+int64(idle)
 	joinsLater := i < len(s.sessions) && s.sessions[i].begin < at+int64(idle)
 	switch {
@@ -225,8 +217,8 @@ func (e *Evaluator) recordActivity(at int64) (i int, began bool) {
 	return i, true
 }
 
-// trimSessions forgets of visits what neither a late event nor signing in asks for any more.
-// It returns how many are only counted, and perhaps archived, from now on.
+// trimSessions drops the session data that neither a late event nor a merge can need. It returns the number
+// of sessions removed, which remain counted and may be archived.
 func (e *Evaluator) trimSessions() (gone int) {
 	s := e.state
 	from, n := s.retentionHorizon(e.idle, e.now), len(s.sessions)
@@ -246,7 +238,7 @@ func (e *Evaluator) trimSessions() (gone int) {
 	return gone
 }
 
-// join takes another visit in, that is one with it.
+// join merges an overlapping session into v.
 func (v *session) join(w *session) {
 	v.begin, v.last = min(v.begin, w.begin), max(v.last, w.last)
 	v.events += w.events
@@ -259,8 +251,7 @@ func (v *session) join(w *session) {
 	}
 }
 
-// sessionID names the visit: the id its events carried, else its beginning in
-// milliseconds.
+// sessionID returns the id that the session's events carried, or else its start in milliseconds.
 func (v *session) sessionID() string {
 	if v.id != "" {
 		return v.id
@@ -279,8 +270,7 @@ func (s *State) sessionAt(at int64) *session {
 	return nil
 }
 
-// lastEnd returns when the latest visit that is over ended; the least instant
-// if none is.
+// lastEnd returns the end of the latest finished session, or firstInstant if there is none.
 func (s *State) lastEnd(idle audience.Millis, now int64) int64 {
 	for i := len(s.sessions) - 1; i >= 0; i-- {
 		if end := s.sessions[i].last + int64(idle); end <= now {
@@ -290,8 +280,8 @@ func (s *State) lastEnd(idle audience.Millis, now int64) int64 {
 	return firstInstant
 }
 
-// finalSessionEnd returns the end of the latest visit that neither a late event nor signing in
-// can open again or join with a later one, the first instant if there is none.
+// finalSessionEnd returns the end of the latest session that neither a late event nor a merge can reopen or
+// join with a later one, or firstInstant if there is none.
 func (s *State) finalSessionEnd(idle audience.Millis, now int64) int64 {
 	from := s.retentionHorizon(idle, now)
 	for i := len(s.sessions) - 3; i >= 0; i-- {
@@ -302,7 +292,7 @@ func (s *State) finalSessionEnd(idle audience.Millis, now int64) int64 {
 	return firstInstant
 }
 
-// Visits returns how many visits the key has made.
+// Visits returns the key's number of sessions.
 func (s *State) Visits() int { return s.sessionCount() }
 
 // LatestVisit returns the id of the latest visit, empty before the first.
@@ -321,7 +311,7 @@ func (e *Evaluator) SessionID() string {
 	return ""
 }
 
-// cutSessions moves what was done up to an instant from the visits.
+// cutSessions moves the sessions and events up to an instant to history.
 func (s *State) cutSessions(history *State, at int64, idle audience.Millis) {
 	var left []session
 	for _, v := range s.sessions {
@@ -353,12 +343,13 @@ func (s *State) cutSessions(history *State, at int64, idle audience.Millis) {
 		}
 		return d.at <= at
 	})
-	if last != (anonymousEvent{}) { // so that a past has its time of which nothing else is known
+	if last != (anonymousEvent{}) { // dates a history that has no other data
 		history.anonymousEvents = []anonymousEvent{last}
 	}
 }
 
-// releasePassive takes out of a visit that goes what was no activity and came after an instant.
+// releasePassive takes the passive events after an instant out of a session that moves to another key, and
+// retains them.
 func (s *State) releasePassive(v *session, at int64, idle audience.Millis) {
 	var behind session
 	for _, d := range s.anonymousEvents {
@@ -371,7 +362,7 @@ func (s *State) releasePassive(v *session, at int64, idle audience.Millis) {
 	slices.SortStableFunc(s.passive, func(a, b passiveEvent) int { return cmp.Compare(a.at, b.at) })
 }
 
-// splitSession divides a visit by what is remembered of it.
+// splitSession splits a session at an instant, using the retained anonymous events.
 func (s *State) splitSession(v session, at int64) (before, behind session) {
 	before, behind = v, session{begin: v.last, last: v.last}
 	before.last = v.begin
@@ -397,13 +388,13 @@ func (s *State) splitSession(v session, at int64) (before, behind session) {
 	return before, behind
 }
 
-// joinSessions takes in the visits of another key.
+// joinSessions merges the sessions of another key.
 func (e *Evaluator) joinSessions(history *State) {
 	s, idle, now := e.state, e.idle, e.now
 	old := history.archive != nil || len(history.sessions) > 0 && history.sessions[0].begin < later(s.mergeHorizon(idle, now), idle)
 	if old && e.set.sessionSpan > 0 {
 		e.archiveSessions(history.archived())
-		s.summaries = nil // a sequenceIndex follows only State.visits
+		s.summaries = nil // a sequenceIndex follows only State.sessions
 	}
 	all := slices.Concat(history.sessions, s.sessions)
 	slices.SortStableFunc(all, func(a, b session) int { return cmp.Compare(a.begin, b.begin) })

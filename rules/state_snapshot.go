@@ -14,12 +14,11 @@ import (
 	"github.com/vmihailenco/msgpack/v5/msgpcode"
 )
 
-// ErrSnapshot is returned when bytes are no snapshot, or not one of the rule
-// set at hand.
+// ErrSnapshot is returned for bytes that are not a snapshot, or belong to another rule set.
 var ErrSnapshot = errors.New("rules: not a snapshot of this rule set")
 
-// SnapshotWriter appends MessagePack values. Its bytes are a function of what
-// is written: maps are sorted, and every integer has its shortest form.
+// SnapshotWriter appends MessagePack values. The encoding is deterministic: maps are sorted, and every
+// integer has its shortest form.
 type SnapshotWriter struct {
 	enc *msgpack.Encoder
 	out []byte
@@ -32,8 +31,7 @@ func NewSnapshotWriter(dst []byte) *SnapshotWriter {
 	return w
 }
 
-// appender is the end of the encoder; it cannot fail, so the encoder's errors
-// mean nothing.
+// appender is the encoder's output. It cannot fail, so the encoder's errors are ignored.
 type appender struct{ w *SnapshotWriter }
 
 func (a appender) Write(p []byte) (int, error) {
@@ -46,7 +44,7 @@ func (a appender) WriteByte(c byte) error {
 	return nil
 }
 
-// Bytes returns dst with what was written.
+// Bytes returns dst with the written values appended.
 func (w *SnapshotWriter) Bytes() []byte { return w.out }
 
 // List begins a list of n values.
@@ -58,13 +56,13 @@ func (w *SnapshotWriter) Int(n int64) { _ = w.enc.EncodeInt(n) }
 // Uint writes an unsigned integer.
 func (w *SnapshotWriter) Uint(n uint64) { _ = w.enc.EncodeUint(n) }
 
-// Bool writes a truth.
+// Bool writes a boolean.
 func (w *SnapshotWriter) Bool(b bool) { _ = w.enc.EncodeBool(b) }
 
 // Text writes a string.
 func (w *SnapshotWriter) Text(s string) { _ = w.enc.EncodeString(s) }
 
-// Plain writes a plain value.
+// Plain writes a value of one of encoding/json's types.
 func (w *SnapshotWriter) Plain(x any) {
 	switch x := x.(type) {
 	case bool:
@@ -91,17 +89,16 @@ func (w *SnapshotWriter) Plain(x any) {
 	}
 }
 
-// SnapshotReader reads what a SnapshotWriter wrote. The first error sticks
-// and every method returns zero from then on; lengths are held against what
-// is left, so what it allocates is in proportion to its input.
+// SnapshotReader reads the output of a [SnapshotWriter]. After the first error, every method returns zero. It
+// checks lengths against the remaining input, so it allocates in proportion to the input.
 type SnapshotReader struct {
 	dec *msgpack.Decoder
 	src *bytes.Reader
 	err error
-	// lenient passes over what the rule set at hand does not have.
+	// lenient skips conditions and audiences that the rule set does not have.
 	lenient    bool
-	signatures map[uint64]uint64 // by id, of the conditions in a transfer
-	revision   uint64            // of the rule set that has them
+	signatures map[uint64]uint64 // by id, of a transfer's conditions
+	revision   uint64            // of the rule set that wrote the transfer
 }
 
 // NewSnapshotReader returns a reader of src.
@@ -113,7 +110,7 @@ func NewSnapshotReader(src []byte) *SnapshotReader {
 // Err returns the first error, which wraps [ErrSnapshot].
 func (r *SnapshotReader) Err() error { return r.err }
 
-// Fail makes the reader fail, if it has not yet.
+// Fail sets the reader's error, unless it has one.
 func (r *SnapshotReader) Fail(format string, args ...any) {
 	if r.err == nil {
 		at := r.src.Size() - int64(r.src.Len())
@@ -174,7 +171,7 @@ func (r *SnapshotReader) Int() int64 { return read(r, r.dec.DecodeInt64) }
 // Uint reads an unsigned integer.
 func (r *SnapshotReader) Uint() uint64 { return read(r, r.dec.DecodeUint64) }
 
-// Count reads an integer from 0 to max.
+// Count reads an integer from 0 to limit.
 func (r *SnapshotReader) Count(limit int64) int64 {
 	n := r.Int()
 	if n < 0 || n > limit {
@@ -184,7 +181,7 @@ func (r *SnapshotReader) Count(limit int64) int64 {
 	return n
 }
 
-// Bool reads a truth.
+// Bool reads a boolean.
 func (r *SnapshotReader) Bool() bool { return read(r, r.dec.DecodeBool) }
 
 // Text reads a string.
@@ -204,7 +201,7 @@ func (r *SnapshotReader) Text() string {
 	return string(buf)
 }
 
-// Plain reads a plain value, nested at most depth deep.
+// Plain reads a value of one of encoding/json's types, with at most depth levels.
 func (r *SnapshotReader) Plain(depth int) any {
 	c := read(r, r.dec.PeekCode)
 	switch {
@@ -234,7 +231,7 @@ func (r *SnapshotReader) Plain(depth int) any {
 	}
 }
 
-// digits reads a whole number of more digits than a float64 tells.
+// digits reads an integer that has too many digits for a float64.
 func (r *SnapshotReader) digits() any {
 	text := r.Text()
 	n, ok := audience.ParseNumber(text)

@@ -13,29 +13,28 @@ import (
 // TraitsMax bounds the traits of one key, in bytes as [trait.measure] counts.
 const TraitsMax = 32 << 10
 
-// trait is one trait of a key, as it was last set; one that was set to null has
-// no value.
+// trait is the current value of one trait. A trait that was set to null has a nil value.
 type trait struct {
 	name     string
 	value    any
-	position // of what set it
+	position // of the message that set it
 	setBy
 	bytes int32 // the size of value; 0 until an update has measured it
 	// hidden is the trusted value that this untrusted one overrides, if there is one.
 	hidden *trait
 }
 
-// setBy says who set a trait.
+// setBy records the origin of a trait's value.
 type setBy struct {
-	// public is set if it came with a key that stands in a web page.
+	// public is set if it was sent with a public write key.
 	public bool
 	// untrusted is set if it is public without a visitor token, or if a merge by a public key
 	// brought it to the user.
 	untrusted bool
 }
 
-// overriddenBy reports whether a trait gives way to one that was set at a place. What
-// a page says never takes the place of what a server said.
+// overriddenBy reports whether a value set at a position replaces the trait. A public value never replaces
+// one that a server set.
 func (t *trait) overriddenBy(p *position, public bool) bool {
 	if t.public != public {
 		return t.public
@@ -43,7 +42,7 @@ func (t *trait) overriddenBy(p *position, public bool) bool {
 	return !p.before(&t.position)
 }
 
-// evictable reports whether a trait may go when an update needs its room.
+// evictable reports whether a trait may be dropped to make room for an update.
 func (t *trait) evictable(public bool) bool {
 	if public {
 		return t.public && t.value == nil && t.hidden == nil
@@ -51,13 +50,12 @@ func (t *trait) evictable(public bool) bool {
 	return t.public || t.value == nil
 }
 
-// Traits are the traits of one key, sorted by name, those that were set to null
-// among them: an update that comes late must not bring them back. A Traits is
-// never changed in place: merging makes a new one. A long one may be overwritten
+// Traits are the traits of one key, sorted by name. Null values stay as tombstones, so that a late update
+// cannot restore them. A Traits is immutable: merging makes a new one. The memory of a long one may be reused
 // once a later step of its state has replaced it.
 type Traits []trait
 
-// search finds a trait by name, or the place where it belongs.
+// search returns the index of a trait, or its insertion point.
 func (ts Traits) search(name string) (int, bool) {
 	at, end := 0, len(ts)
 	for at < end {
@@ -70,15 +68,15 @@ func (ts Traits) search(name string) (int, bool) {
 	return at, at < len(ts) && ts[at].name == name
 }
 
-// merge returns the traits with an update applied, which stands at a place in the
-// list: at the top level only, name by name what was set last, by a server if one
-// ever did. The result shares no memory with the update.
+// merge returns the traits with an update at position p applied. It merges the top level only. For each name
+// the latest value wins, or the latest from a server if there is one. The result shares no memory with the
+// update.
 func (ts Traits) merge(update map[string]any, p position, by setBy) (Traits, *membership.Rejection) {
 	out, _, rejection := ts.mergeInto(make(Traits, 0, len(ts)+len(update)), update, p, by)
 	return out, rejection
 }
 
-// mergeInto is merge into an empty buffer. It also returns the names that had to make room.
+// mergeInto is merge into an empty buffer. It also returns the names that were evicted.
 func (ts Traits) mergeInto(out Traits, update map[string]any, p position, by setBy) (Traits, []string, *membership.Rejection) {
 	for _, name := range slices.Sorted(maps.Keys(update)) {
 		i, known := ts.search(name)
@@ -97,9 +95,9 @@ func (ts Traits) mergeInto(out Traits, update map[string]any, p position, by set
 	return out, evicted, nil
 }
 
-// join merges the traits of another key: first those of servers, then the public ones, each
-// newest first. It returns the quoted names of those that find no room. Anybody with a public key
-// can cause a merge of thousands, so it copies the list twice, not once for each.
+// join merges the traits of another key: first those of servers, then the public ones, each newest first. It
+// returns the quoted names of those that do not fit. Any holder of a public key can cause a merge of
+// thousands, so it copies the list twice, not once per trait.
 func (ts Traits) join(others Traits) (joined Traits, left []string) {
 	others = slices.Clone(others)
 	slices.SortStableFunc(others, func(a, b trait) int { return comparePositions(&b.position, &a.position) })
@@ -136,7 +134,7 @@ func (ts Traits) join(others Traits) (joined Traits, left []string) {
 		}
 		ts = append(ts, added...)
 		slices.SortFunc(ts, func(a, b trait) int { return strings.Compare(a.name, b.name) })
-		ts, _, _ = ts.bound(public) // it succeeds, since the firm ones fit
+		ts, _, _ = ts.bound(public) // it succeeds, since the pinned ones fit
 	}
 	return ts, left
 }
@@ -146,7 +144,7 @@ func (t *trait) detached() trait {
 	return trait{name: strings.Clone(t.name), value: clonePlain(t.value), position: t.position, setBy: t.setBy}
 }
 
-// pinnedSize is the size of a trait that cannot be spared for an update, and else 0.
+// pinnedSize returns the trait's size, or 0 if the update may evict it.
 func (t *trait) pinnedSize(public bool) int {
 	if t.evictable(public) {
 		return 0
@@ -154,8 +152,8 @@ func (t *trait) pinnedSize(public bool) int {
 	return t.measure()
 }
 
-// bound drops, in place, what can be spared for an update as long as all are too large: what
-// pages said first, then the oldest. It is not ok if that does not help.
+// bound evicts traits, in place, until the rest fit TraitsMax: public ones first, and the oldest first. It
+// returns false if the evictable ones do not suffice.
 func (ts Traits) bound(public bool) (kept Traits, evicted []string, ok bool) {
 	excess, spare := -TraitsMax, 0
 	for i := range ts {
@@ -182,7 +180,7 @@ func (ts Traits) bound(public bool) (kept Traits, evicted []string, ok bool) {
 	return kept, evicted, true
 }
 
-// evictions returns the indices of the first spare traits that have so many bytes together.
+// evictions returns the indices of the first evictable traits that together free the given bytes.
 func (ts Traits) evictions(public bool, bytes int) (first []int) {
 	order := func(i, j int) int {
 		switch a, b := &ts[i], &ts[j]; {
@@ -206,9 +204,8 @@ func (ts Traits) evictions(public bool, bytes int) (first []int) {
 	return first
 }
 
-// measure returns what a trait counts against TraitsMax: the bytes of its name and of all names
-// and texts in it, 8 for a number, and 1 for every other value and every level. It notes the
-// size for later updates, so the trait must not be shared yet.
+// measure returns the size that counts against TraitsMax: the bytes of all names and strings, 8 for a number,
+// and 1 for every other value and every level. It caches the size, so the trait must not be shared yet.
 func (t *trait) measure() int {
 	if t.bytes == 0 {
 		t.bytes = int32(plainSize(t.value))
@@ -231,14 +228,14 @@ type traitBuffers struct {
 	free     Traits
 }
 
-// begin frees what the last step replaced.
+// begin frees the list that the last step replaced.
 func (b *traitBuffers) begin() {
 	if b.replaced != nil {
 		b.free, b.replaced = b.replaced, nil
 	}
 }
 
-// mergeTraits is [Traits.mergeInto] for the state at hand, which takes the result.
+// mergeTraits applies [Traits.mergeInto] to the current state.
 func (e *Evaluator) mergeTraits(update map[string]any, p position, by setBy) (evicted []string, rejection *membership.Rejection) {
 	st, b := e.state, &e.traitBuffers
 	n, long := len(st.Traits)+len(update), len(st.Traits)/8 > e.few

@@ -52,8 +52,8 @@ func (ts Traits) Map() map[string]any {
 	return out
 }
 
-// withoutPath returns a value without what it has at a path, in either spelling. It
-// copies the objects that it changes.
+// withoutPath returns a value without its member at a path, in either spelling. It copies the objects that it
+// changes.
 func withoutPath(x any, path string) any {
 	object, ok := x.(map[string]any)
 	if !ok {

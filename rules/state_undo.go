@@ -2,15 +2,15 @@ package rules
 
 import "slices"
 
-// undoLog lets a step be undone without copying a large state first. While it is
-// active, Evaluator.saved lacks the occurrences, and every change to them is logged.
-// Code that changes them other than by put and drop calls saveOccurrences before.
+// undoLog lets a step be undone without copying a large state first. While it is active, Evaluator.saved
+// lacks the occurrences, and every change to them is logged. Code that changes them other than by put and
+// drop must call saveOccurrences first.
 type undoLog struct {
 	state   *State // nil while inactive
 	moments int    // how many the state had at the start
 	edited  bool   // the occurrences may have changed; set also while inactive
 	edits   []edit
-	// What was dropped, in the order of the edits.
+	// The dropped data, in the order of the edits.
 	references []reference
 	bits       []uint64
 	values     []any
@@ -21,11 +21,11 @@ type edit struct {
 	cond      condIndex
 	width     int  // of the condition
 	hasBits   bool // likewise
-	from, at  int  // where the condition's references begin, and the place among them
+	from, at  int  // the offset of the condition's references, and the index among them
 	put, gone int
 }
 
-// save notes what [Evaluator.Restore] returns to.
+// save records the state that [Evaluator.Restore] returns to.
 func (e *Evaluator) save() {
 	st, u := e.state, &e.undo
 	e.saved.copyRecords(st)
@@ -40,7 +40,7 @@ func (e *Evaluator) save() {
 // logging reports whether changes to the state at hand have to be logged.
 func (e *Evaluator) logging() bool { return e.undo.state == e.state }
 
-// logEdit logs that the i-th record is about to gain or lose occurrences at a place.
+// logEdit logs that the i-th record is about to gain or lose occurrences at an index.
 func (e *Evaluator) logEdit(i, at, put, gone int) {
 	st, u := e.state, &e.undo
 	rec := &st.records[i]

@@ -9,8 +9,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// valueKind is the type of a [value]. Null counts as missing: the language
-// never tells them apart.
+// valueKind is the type of a [value]. The language treats null as missing.
 type valueKind uint8
 
 const (
@@ -25,12 +24,11 @@ const (
 // value is one extracted value, typed without boxing. Lists and objects are
 // kept as the plain values of encoding/json.
 type value struct {
-	slot   int32 // which path of the rule set it stands at, in an event's values
+	slot   int32 // the index of its path in the rule set, for an event's values
 	kind   valueKind
 	truth  bool
 	number float64
-	// text is that of a text; of a number its digits, if it is a whole one with
-	// more of them than a float64 tells.
+	// text holds a string, or the digits of an integer that a float64 cannot represent.
 	text string
 	more any // []any of a list, map[string]any of an object
 }
@@ -38,7 +36,7 @@ type value struct {
 func (v *value) list() []any            { return v.more.([]any) }
 func (v *value) object() map[string]any { return v.more.(map[string]any) }
 
-// valueOf types a plain value.
+// valueOf converts a plain value, which has one of encoding/json's types.
 func valueOf(x any) value {
 	switch x := x.(type) {
 	case bool:
@@ -65,8 +63,7 @@ func valueOf(x any) value {
 	}
 }
 
-// plain is the inverse of valueOf: a number is a float64, or a [json.Number]
-// with all digits if that has too few.
+// plain is the inverse of valueOf. A number is a float64, or a [json.Number] if that would lose digits.
 func (v *value) plain() any {
 	switch v.kind {
 	case boolValue:
@@ -83,8 +80,7 @@ func (v *value) plain() any {
 	}
 }
 
-// equal reports whether two values are the same, lists and objects deeply. It
-// is not what eq asks: see [value.is].
+// equal reports whether two values are deeply equal. For the eq operator, see [value.is].
 func (v *value) equal(w *value) bool {
 	if v.kind != w.kind || v.truth != w.truth || v.number != w.number || v.text != w.text {
 		return false
@@ -128,14 +124,12 @@ func equalObjects(a, b map[string]any) bool {
 	return true
 }
 
-// scalar reports whether the value is one that operators can fit: no list, no
-// object, and not missing.
+// scalar reports whether the value is a string, number or boolean.
 func (v *value) scalar() bool {
 	return v.kind == textValue || v.kind == numberValue || v.kind == boolValue
 }
 
-// scalars is an iterator of what operators can fit: the scalars among the
-// members of a list, or the value itself if it is one.
+// scalars iterates over the scalar members of a list, or over the value itself if it is a scalar.
 func (v *value) scalars(yield func(value) bool) {
 	if v.kind != listValue {
 		if v.scalar() {
@@ -167,8 +161,8 @@ func (v *value) each(f func(member *value)) {
 	}
 }
 
-// asText returns the text of a scalar: of a number its shortest decimal, of a
-// whole one all digits.
+// asText returns the text of a scalar. A number gives its shortest decimal form, and an integer all its
+// digits.
 func (v *value) asText() (text string, ok bool) {
 	if v.kind == textValue {
 		return v.text, true
@@ -201,7 +195,7 @@ func appendNumber(dst []byte, f float64) []byte {
 	return strconv.AppendFloat(dst, f, 'f', -1, 64)
 }
 
-// asNumber returns the number that a scalar is, or that its text is written as.
+// asNumber returns a number, or parses one from a string.
 func (v *value) asNumber() (number float64, ok bool) {
 	switch v.kind {
 	case numberValue:
@@ -213,9 +207,8 @@ func (v *value) asNumber() (number float64, ok bool) {
 	}
 }
 
-// distinctID is the same for two values exactly if they count as one: scalars
-// by their text, lists and objects by their JSON. Two of n others are mistaken
-// for one with a chance below n²/2^65. It is an FNV-1a 64 hash.
+// distinctID returns the FNV-1a 64 hash by which distinct compares values: of a scalar's text, or of the JSON
+// of a list or object. Two of n different values collide with a probability below n²/2^65.
 func (v *value) distinctID() uint64 {
 	var buf [32]byte
 	text := buf[:0]
@@ -232,8 +225,8 @@ func (v *value) distinctID() uint64 {
 	return id
 }
 
-// lookup returns the value at a path of an object: that of the member which is
-// named like the whole path, or else what the path leads to step by step.
+// lookup returns the value at a path of an object. A member named like the whole path takes precedence over
+// the nested value.
 func lookup(object map[string]any, path string) value {
 	if flat := object[path]; flat != nil {
 		return valueOf(flat)

@@ -9,11 +9,9 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// comparison is the operators that one value must all satisfy. A list stands
-// for its members: one of them must fit all operators that are no opposites,
-// and none may fit what the opposites (neq, not_in, not_contains) deny, each by
-// itself. Members that are lists or objects fit nothing, and so does a missing
-// value.
+// comparison is the operators that one value must all satisfy. For a list, one member must satisfy all
+// positive operators, and no member may violate a negative one (neq, not_in, not_contains). Nested lists,
+// objects and missing values match no operand.
 type comparison []predicate
 
 func prepareComparison(c *audience.Comparison) (comparison, error) {
@@ -52,7 +50,7 @@ func (c comparison) holds(v *value, now int64) bool {
 
 // holdsOf is holds for a list.
 func (c comparison) holdsOf(v *value, now int64) bool {
-	wanted := false // some member that fits
+	wanted := false // some operator needs a matching member
 	for i := range c {
 		switch p := &c[i]; p.scope {
 		case ofMember:
@@ -80,7 +78,7 @@ func (c comparison) holdsOf(v *value, now int64) bool {
 	return false
 }
 
-// fits reports whether a scalar fits all operators that ask for one member.
+// fits reports whether a scalar satisfies all operators that apply to one member.
 func (c comparison) fits(v *value, now int64) bool {
 	for i := range c {
 		if c[i].scope == ofMember && !c[i].fits(v, now) {
@@ -90,7 +88,7 @@ func (c comparison) fits(v *value, now int64) bool {
 	return true
 }
 
-// whole is what operators say that ask about a value as a whole.
+// whole evaluates an operator that applies to the value as a whole.
 func (p *predicate) whole(v *value, now int64) bool {
 	if p.rows != nil {
 		return p.rows.holds(v, now)
@@ -109,8 +107,7 @@ func (p *predicate) whole(v *value, now int64) bool {
 	return wanted && scalars > 0
 }
 
-// timed reports whether time alone changes what the comparison says of some
-// value.
+// timed reports whether time alone can change the comparison's result.
 func (c comparison) timed() bool {
 	return slices.ContainsFunc(c, func(p predicate) bool { return p.timed() })
 }
@@ -129,8 +126,8 @@ func (c comparison) changes(v *value, now int64) int64 {
 	return next
 }
 
-// uncomparable reports whether a value is there and cannot be compared: an operator
-// needs a number or a date, and no member of the value can be read as one.
+// uncomparable reports whether a value is present but cannot be compared: an operator needs a number, date or
+// version, and no member of the value is one.
 func (c comparison) uncomparable(v *value) bool {
 	if v.kind == missingValue || v.kind == listValue && len(v.list()) == 0 {
 		return false
@@ -177,7 +174,7 @@ type refersTo struct {
 	mode caseMode
 }
 
-// denies reports whether the operator is the opposite of another.
+// denies reports whether the operator is a negation.
 func (r *refersTo) denies() bool { return r.op == audience.OpNeq || r.op == audience.OpNotContains }
 
 // fitsAny reports whether a scalar fits a member of an earlier value.
@@ -190,18 +187,17 @@ func (r *refersTo) fitsAny(v, earlier *value) bool {
 	return false
 }
 
-// referring is a comparison of which some operands are values that earlier
-// steps had. The rest of it selects events by itself: here it only says which
-// member of a list has to fit.
+// referring is a comparison with operands from earlier steps. Its other operators, in rest, have already
+// selected the event; here they only determine which member of a list must match.
 type referring struct {
 	rest comparison
 	refs []refersTo
 }
 
-// holds compares a value of an event that occurred at an instant; earlier
-// returns what the i-th of refs refers to.
+// holds compares a value of an event with the given event time. earlier returns the operand of the i-th
+// reference.
 func (r *referring) holds(own *value, earlier func(i int) value, occurred int64) bool {
-	one := false // member has to fit all that denies nothing
+	one := false // one member must satisfy all positive operators
 	var lists listIndex
 	if own.kind == listValue {
 		lists = r.indexLists(earlier)
@@ -241,7 +237,7 @@ func (r *referring) fits(v *value, earlier func(i int) value, lists listIndex) b
 	return true
 }
 
-// fits compares two scalars: as texts, but in order as numbers if both are.
+// fits compares two scalars as text. Ordering operators compare them as numbers if both are numeric.
 func (r *refersTo) fits(v, w *value) bool {
 	switch r.op {
 	case audience.OpBefore, audience.OpAfter:
@@ -272,8 +268,7 @@ func (r *refersTo) fits(v, w *value) bool {
 	return within(r.op, own, text)
 }
 
-// sides is what a comparison says of numbers that equal none of its own: the
-// same of all that lie between two of those.
+// sides holds a comparison's result for each open interval between its numeric operands.
 type sides struct {
 	bounds []float64 // ascending
 	truths []bool    // below each bound, and above the last
@@ -296,12 +291,12 @@ func newSides(c comparison) sides {
 	return s
 }
 
-// truth compares a number that is known to within off. It is not settled if the
-// number may equal one of the comparison's, or lie beyond it.
+// truth compares a number that is known only to within off. It is not settled if an operand lies within that
+// error.
 func (s *sides) truth(about, off float64) (truth, settled bool) {
 	side := 0
 	for _, b := range s.bounds {
-		if !(math.Abs(about-b) > off) { // also if there is no telling
+		if !(math.Abs(about-b) > off) { // also true for NaN
 			return false, false
 		}
 		if about > b {
@@ -311,9 +306,8 @@ func (s *sides) truth(about, off float64) (truth, settled bool) {
 	return s.truths[side], !math.IsInf(off, 1)
 }
 
-// date reads the instant that a scalar stands for: RFC 3339 and the looser
-// forms of an event's timestamp, a bare day, which is its midnight in UTC, or
-// Unix time.
+// date parses a scalar as a time: RFC 3339 or a looser form of an event's timestamp, a bare date (midnight
+// UTC), or Unix time.
 func (v *value) date() (at time.Time, ok bool) {
 	switch v.kind {
 	case textValue:

@@ -11,26 +11,26 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Anybody with a public key can give a user a large value. Later events must not pay for it, so
-// what is derived from one is remembered. Plain values are never changed in place: a result
-// stands while its inputs are the very same lists and objects, and nothing needs to invalidate it.
+// Any holder of a public key can give a user a large value. Later events must not pay for it, so results
+// derived from one are cached. Plain values are immutable: a result is valid while its inputs are the same
+// lists and objects, and needs no invalidation.
 
-// memos is what was derived from a user's large values. Like a [summary] it is a cache: it is
-// never stored, and no result depends on it.
+// memos caches the results derived from a user's large values. Like a [summary] it is never stored, and no
+// result depends on it.
 type memos struct {
 	results map[any]*memo // by the part of the rule set that computed them
 	encoded map[*attribute]*encodedValue
 }
 
-// memo is a result with its inputs. It is valid from an instant until its next.
+// memo is a result with its inputs. It is valid from the instant from until the result's next.
 type memo struct {
 	valueResult
 	inputs []any
 	from   int64
 }
 
-// memosKey is the place of the memos among a state's summaries, so that they are dropped with
-// those and cost other users nothing.
+// memosKey is the key of the memos among a state's summaries. There they are dropped with the summaries, and
+// cost other users no memory.
 const memosKey condIndex = math.MaxUint32
 
 func (*memos) added(*Evaluator, occurrence, []any) {}
@@ -49,8 +49,8 @@ func (s *State) withMemos() *memos {
 	return s.memos()
 }
 
-// memoized returns what compute returns, which must depend only on its owner, a pointer, and the
-// inputs, and on time as its next says.
+// memoized returns the result of compute, cached if an input is large. That result must depend only on owner,
+// which is a pointer, on the inputs, and on time as its next field says.
 func (e *Evaluator) memoized(owner any, inputs []any, compute func() valueResult) valueResult {
 	if all := e.state.memos(); all != nil {
 		if m := all.results[owner]; m != nil && m.from <= e.now && e.now < m.next && slices.EqualFunc(m.inputs, inputs, sameValue) {
@@ -107,7 +107,7 @@ func spend(x any, budget int) int {
 			}
 			budget = spend(member, budget-len(name)/bytesPerPart)
 		}
-	case ref.Val: // a part of a formula made it of large inputs
+	case ref.Val: // a formula part derived it from large inputs
 		return -1
 	}
 	return budget

@@ -29,17 +29,16 @@ func modeOf(c *audience.Comparison) caseMode {
 	return caseExact
 }
 
-// operatorScope says what of a value an operator is asked about.
+// operatorScope is the part of a value to which an operator applies.
 type operatorScope uint8
 
 const (
-	ofMember operatorScope = iota // one member, which must fit all operators of this reach
-	ofNone                        // true if no member fits: the opposite of another operator
+	ofMember operatorScope = iota // one member must satisfy all operators of this scope
+	ofNone                        // a negation: true if no member matches
 	ofWhole                       // the value as a whole
 )
 
-// predicate is one operator with its operand prepared: includes is eq there,
-// and includes_any is in.
+// predicate is one operator with its operand prepared. includes becomes eq, and includes_any becomes in.
 type predicate struct {
 	op      audience.Op
 	scope   operatorScope
@@ -55,8 +54,8 @@ type predicate struct {
 	version *versionTest   // opVersion
 }
 
-// preparePredicate checks and prepares an operator. The parser refuses the
-// same mistakes with a better message; what arrives here is only guarded.
+// preparePredicate validates and prepares an operator. Its errors are a safeguard: the parser rejects the
+// same mistakes with better messages.
 func preparePredicate(o *audience.Operator, mode caseMode) (predicate, error) {
 	p := predicate{op: o.Op, mode: mode, operand: valueOf(o.Operand)}
 	if o.Ref != "" {
@@ -146,8 +145,7 @@ func (p predicate) preparePattern(o *audience.Operator) (predicate, error) {
 	return p, err
 }
 
-// ordering is the operand of an operator that asks for an order: a quoted
-// number is a number.
+// ordering converts the operand of an ordering operator: a quoted number becomes a number.
 func ordering(operand value) value {
 	if n, ok := operand.asNumber(); ok {
 		return value{kind: numberValue, number: n}
@@ -162,8 +160,7 @@ func requireKind(o *audience.Operator, v *value, kinds ...valueKind) error {
 	return nil
 }
 
-// fits reports whether a scalar fits what the operator compares with at now;
-// for one that asks for the opposite, whether it fits that.
+// fits reports whether a scalar matches the operand at now. For a negation it evaluates the positive form.
 func (p *predicate) fits(v *value, now int64) bool {
 	switch p.op {
 	case audience.OpEq, audience.OpNeq:
@@ -188,7 +185,7 @@ func (p *predicate) fits(v *value, now int64) bool {
 	}
 }
 
-// is reports whether a scalar equals an operand, read as what the operand is.
+// is reports whether a scalar, converted to the operand's type, equals the operand.
 func (v *value) is(operand *value, mode caseMode) bool {
 	switch operand.kind {
 	case numberValue:
@@ -278,7 +275,7 @@ func (v *value) compareText(s string, mode caseMode) int {
 	return cmp.Compare(v.text, s)
 }
 
-// textual looks at the text of a scalar.
+// textual evaluates a string operator on the text of a scalar.
 func (p *predicate) textual(v *value) bool {
 	switch {
 	case p.op == audience.OpMatches:
@@ -294,7 +291,7 @@ func (p *predicate) textual(v *value) bool {
 	}
 }
 
-// within reports whether a text has a part where the operator asks for it.
+// within evaluates contains, starts_with or ends_with.
 func within(op audience.Op, s, part string) bool {
 	switch op {
 	case audience.OpStartsWith:
@@ -332,13 +329,13 @@ func (p *predicate) dated(v *value, now int64) bool {
 	}
 }
 
-// timed reports whether time alone changes what the operator says.
+// timed reports whether time alone can change the operator's result.
 func (p *predicate) timed() bool {
 	return p.op == audience.OpWithinLast || p.op == audience.OpMoreThanAgo || p.op == audience.OpWithinNext || p.rows != nil && p.rows.timed
 }
 
-// changes returns the earliest instant after now at which time alone changes
-// what a timed operator says of a scalar.
+// changes returns the first instant after now at which time alone changes a timed operator's result for a
+// scalar.
 func (p *predicate) changes(v *value, now int64) int64 {
 	if p.yearly {
 		_, next := p.anniversary(v, now)
@@ -360,10 +357,8 @@ func (p *predicate) changes(v *value, now int64) int64 {
 	return membership.Never
 }
 
-// fold is Unicode simple case folding: two texts fold to the same exactly if
-// strings.EqualFold says that they are equal, and folded texts are what ci
-// puts in order. Text of lower-case ASCII is returned as it is, without an
-// allocation.
+// fold applies Unicode simple case folding: two strings fold alike exactly if strings.EqualFold is true. With
+// ci, ordering operators compare folded strings. Lower-case ASCII is returned without an allocation.
 func fold(s string) string {
 	for i := 0; i < len(s); i++ {
 		if c := s[i]; c >= utf8.RuneSelf || 'A' <= c && c <= 'Z' {
@@ -380,5 +375,5 @@ func foldRune(r rune) rune {
 	case unicode.Is(unicode.Cherokee, r): // the one script that folds to capitals
 		return unicode.ToUpper(r)
 	}
-	return unicode.ToLower(unicode.ToUpper(r)) // by the capital, for ς, ſ and the like
+	return unicode.ToLower(unicode.ToUpper(r)) // through upper case, for ς, ſ and the like
 }

@@ -41,8 +41,8 @@ func appendMembers(to []any, v *value) []any {
 	return append(to, v.plain())
 }
 
-// rows reads a list through which wanted paths lead, and finds what [throughRows] finds for
-// each of them, in one pass.
+// rows extracts the wanted paths that lead through a list, in one pass. The results equal those of
+// [throughRows].
 func (x *extractor) rows(n *pathNode) bool {
 	outer := x.found
 	x.found = nil
@@ -180,7 +180,7 @@ func (t *rowTest) inUserZone(e *Evaluator) *rowTest {
 	return &out
 }
 
-// observe returns what explanations show of a value: for some, the number of matching rows.
+// observe returns a value as explanations show it: for some, the number of matching rows.
 func (c comparison) observe(e *Evaluator, v value) observation {
 	if c.rowTest() == nil {
 		return observation{value: v.plain()}
@@ -209,7 +209,7 @@ func (c comparison) yield(v value) valueResult {
 	return y
 }
 
-// shortOfValue is [shortOf] for what [comparison.observe] returned.
+// shortOfValue is [shortOf] for a result of [comparison.observe].
 func shortOfValue(observed any, ops []audience.Operator) string {
 	for i := range ops {
 		if rows, ok := ops[i].Operand.(*audience.Rows); ok {

@@ -6,9 +6,8 @@ import (
 	"strconv"
 )
 
-// A sum near the end of float64's range, or beyond it, is kept divided by
-// farScale, which is exact but for what lies below 2^-946, and an infinity
-// stands behind it as the sign of that.
+// A sum near or beyond the range of float64 is kept divided by farScale, which is exact except for parts
+// below 2^-946. A trailing infinity marks such a sum.
 const (
 	farFrom  = 0x1p1022
 	farScale = 0x1p128
@@ -25,14 +24,13 @@ func addExact(partials []float64, x float64) []float64 {
 	return addNear(partials, x)
 }
 
-// isFar says whether one more number could lead beyond the range, or the sum
-// is kept divided.
+// isFar reports whether the sum is scaled, or one more addition could overflow.
 func isFar(partials []float64) bool {
 	n := len(partials)
 	return n > 0 && math.Abs(partials[n-1]) >= farFrom
 }
 
-// divided returns the sum without the sign of being kept divided.
+// divided returns the sum without its marker, and whether it is scaled.
 func divided(partials []float64) (sum []float64, ok bool) {
 	n := len(partials) - 1
 	if n < 0 || !math.IsInf(partials[n], 0) {
@@ -93,7 +91,7 @@ func roundExact(partials []float64) float64 {
 			break
 		}
 	}
-	// Half-way cases look at the sign of what lies below.
+	// Ties are broken by the sign of the remaining partials.
 	if n > 0 && (low < 0 && partials[n-1] < 0 || low > 0 && partials[n-1] > 0) {
 		if x := high + low*2; x-high == low*2 {
 			return x
@@ -102,8 +100,8 @@ func roundExact(partials []float64) float64 {
 	return high
 }
 
-// meanExact is the sum divided by n, rounded once: what the rounded sum
-// divided by n lies nearest to, corrected by its exact remainder.
+// meanExact returns the sum divided by n, correctly rounded. It starts from the rounded quotient, and
+// corrects that by the exact remainder.
 func meanExact(partials []float64, n int) float64 {
 	if isFar(partials) {
 		if sum, ok := divided(addFar(slices.Clone(partials), 0)); ok {
@@ -113,8 +111,8 @@ func meanExact(partials []float64, n int) float64 {
 	by := float64(n)
 	mean := roundExact(partials) / by
 	for tries := 0; tries < 3 && n > 1; tries++ {
-		// The sum lies half-way between mean and the float64 beside it, on the
-		// remainder's side, if twice the sum less by times both is nothing.
+		// The exact mean lies halfway between mean and its neighbour on the remainder's side if 2*sum -
+		// by*(mean+beside) is zero.
 		var memory [16]float64
 		remainder := roundExact(lessProduct(append(memory[:0], partials...), mean, by))
 		beside := math.Nextafter(mean, math.Copysign(math.Inf(1), remainder))
@@ -134,8 +132,8 @@ func meanExact(partials []float64, n int) float64 {
 	return mean
 }
 
-// roundDecimal rounds what is not whole to 15 significant digits. Three times 33.30 and
-// 0.10 are 100 to whoever has written them, and to doubles a little less.
+// roundDecimal rounds a non-integer to 15 significant digits. In decimal, three times 33.30 plus 0.10 is 100,
+// but in doubles it is slightly less.
 func roundDecimal(x float64) float64 {
 	if x == math.Trunc(x) {
 		return x
@@ -167,11 +165,10 @@ func (s *roundedSum) add(x float64) {
 	s.n++
 }
 
-// off is more than the sum can be off, and n times more than its average can:
-// half a unit in the last place of the magnitude for every addition and for what
-// is rounded afterwards (Higham, "Accuracy and Stability of Numerical
-// Algorithms", 4.2), doubled, and what [asWritten] takes or adds. It is infinite if that says nothing, since there
-// are no numbers, or very small or large ones.
+// off bounds the sum's error, and n times its average's error. It allows half a unit in the last place of the
+// magnitude for every addition and later rounding (Higham, "Accuracy and Stability of Numerical Algorithms",
+// 4.2), doubled, plus the effect of [roundDecimal]. It is infinite if the bound does not apply: for no
+// numbers, or very small or large ones.
 func (s *roundedSum) off() float64 {
 	if s.magnitude < 0x1p-900 || s.magnitude > 0x1p900 {
 		return math.Inf(1)

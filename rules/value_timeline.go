@@ -13,13 +13,13 @@ import (
 // at each of them would take quadratic time, so a comparison of such a list is computed
 // once for all future instants.
 
-// flips is a truth as a function of time.
+// flips is a boolean as a function of time.
 type flips struct {
-	first bool    // the truth before the first instant
+	first bool    // the value before the first instant
 	at    []int64 // the instants at which it changes, ascending
 }
 
-// truthCount counts how many of several truths hold, as a function of time.
+// truthCount counts how many of several booleans are true, as a function of time.
 type truthCount struct {
 	first   int
 	changes []truthStep
@@ -68,8 +68,8 @@ func (t *truthCount) at(now int64) int {
 	return t.changes[passed-1].to
 }
 
-// timeline is the truth of one comparison of one value, from an instant on. As a [summary]
-// it is a cache: what it returns for an instant does not depend on when it was computed.
+// timeline is the result of one comparison of one value, from an instant on. As a [summary] it is a cache:
+// its result for an instant does not depend on when it was computed.
 type timeline struct {
 	flips
 	from, until int64      // until is Never unless a date has a zone, as anniversaries do, which never end
@@ -77,7 +77,7 @@ type timeline struct {
 	dates       int        // how many values were read
 	matched     truthCount // the matching rows, if the comparison is a some
 
-	// The value, and what it and its time zones were read from.
+	// The value, and the sources of it and of its time zones.
 	input  value
 	traits Traits
 	event  position
@@ -155,7 +155,7 @@ func (t *timeline) member(c comparison, v *value) flips {
 	return out
 }
 
-// truth returns the truth at now and when it may next change.
+// truth returns the result at now and when it may next change.
 func (t *timeline) truth(now int64) (holds bool, next int64) {
 	passed, _ := slices.BinarySearch(t.at, now+1)
 	holds = t.first != (passed%2 == 1)
@@ -203,7 +203,7 @@ func (s *State) cache(c condIndex, of summary) {
 	s.summaries[c] = of
 }
 
-// dropTimelines drops the caches that know the traits by their address, before that is reused.
+// dropTimelines drops the caches that identify the traits by address, before that memory is reused.
 func (s *State) dropTimelines() {
 	maps.DeleteFunc(s.summaries, func(_ condIndex, of summary) bool {
 		switch of.(type) {
@@ -234,7 +234,7 @@ func (e *Evaluator) keepTimelineOf(c condIndex, v *value) {
 // rowTimelines is when each row of a value matches some. It is a cache like [timeline].
 type rowTimelines struct {
 	*timeline
-	serverTraits bool // see computing
+	serverTraits bool // see valueScratch
 	rows         []any
 	matches      []flips // by row
 }

@@ -11,7 +11,7 @@ import (
 // the indexes by value and by bound, which know nothing of versions.
 const opVersion audience.Op = "version"
 
-// versionTest is an operator that compares versions. For a negation it is the opposite.
+// versionTest is an operator that compares versions. For a negation it tests the positive form.
 type versionTest struct {
 	op       audience.Op
 	operands []audience.SemVer

@@ -12,19 +12,18 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// Account is somebody who may use the console, as it is stored: with the hash of
-// the password alone.
+// Account is a stored console account. It holds only the password's hash.
 type Account struct {
 	Name string `json:"name"`
-	// Editor says that the account may change audiences, not only look.
+	// Editor permits changing audiences. Without it the account is read-only.
 	Editor bool `json:"editor,omitempty"`
 	// Admin also permits erasure and managing credentials. Set Editor with it.
 	Admin   bool      `json:"admin,omitempty"`
 	Hash    []byte    `json:"hash"`
-	Created time.Time `json:"created"` // also when the password was set anew
+	Created time.Time `json:"created"` // or when the password was last set
 }
 
-// Bounds of a password, in bytes. bcrypt looks at no more than the most.
+// The limits of a password's length, in bytes. bcrypt ignores anything beyond 72.
 const (
 	PasswordMin = 12
 	PasswordMax = 72
@@ -33,18 +32,18 @@ const (
 // accountsMax bounds the accounts of an installation.
 const accountsMax = 1000
 
-// accountKey begins the record of an account, among the definitions: who may write
-// those may say who else may.
+// accountKey is the prefix of account records. They are in the definitions bucket, so a client that may write
+// definitions may also manage accounts.
 const accountKey = "account."
 
-// Accounts are those who may use the console of any node.
+// Accounts stores the console accounts that all nodes share.
 type Accounts struct{ defs *Definitions }
 
 // Accounts returns the installation's accounts.
 func (c *Conn) Accounts() *Accounts { return &Accounts{c.Definitions()} }
 
-// Put stores an account, in place of one that has its name. What was opened with
-// the password before ends.
+// Put stores an account, replacing any with the same name. That ends the login sessions of the previous
+// password.
 func (a *Accounts) Put(ctx context.Context, account *Account, password string) error {
 	_, err := a.Upsert(ctx, account, password)
 	return err
@@ -81,8 +80,8 @@ func (a *Accounts) Upsert(ctx context.Context, account *Account, password string
 	return replaced, err
 }
 
-// Remove ends an account, and all that was opened with it. The error wraps
-// [ErrNoAccount] if there is none such.
+// Remove deletes an account, which ends its login sessions. The error wraps [ErrNoAccount] if it does not
+// exist.
 func (a *Accounts) Remove(ctx context.Context, name string) error {
 	all, err := a.List(ctx)
 	if err != nil {
@@ -125,7 +124,7 @@ func (a *Accounts) Find(ctx context.Context, name string) (*Account, error) {
 	return account, nil
 }
 
-// List returns all accounts, that which was changed first the first.
+// List returns all accounts, least recently changed first.
 func (a *Accounts) List(ctx context.Context) ([]Account, error) {
 	all := []Account{}
 	err := a.defs.conn.eachRecord(ctx, subject.BucketDefinitions, accountKey+"*", func(m *storedMessage) error {
@@ -142,8 +141,8 @@ func (a *Accounts) List(ctx context.Context) ([]Account, error) {
 	return all, nil
 }
 
-// eachRecord gives what a bucket has now under keys that fit a filter, but for what
-// was deleted, the oldest first.
+// eachRecord calls each for the bucket's records whose keys match a filter, oldest first. It skips deletion
+// markers.
 func (c *Conn) eachRecord(ctx context.Context, bucket, filter string, each func(*storedMessage) error) error {
 	for seq := uint64(1); ; {
 		m, err := c.getMessageWait(ctx, bucketStream(bucket), getQuery{Seq: seq, Next: bucketSubject(bucket, filter)})
@@ -167,7 +166,7 @@ func (c *Conn) eachRecord(ctx context.Context, bucket, filter string, each func(
 	}
 }
 
-// overwrite stores a record that may change.
+// overwrite stores a mutable record without compare-and-set.
 func (d *Definitions) overwrite(ctx context.Context, key string, data []byte) error {
 	kv, err := d.conn.js.KeyValue(ctx, subject.BucketDefinitions)
 	if err == nil {

@@ -8,10 +8,9 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// Answer answers a request. The error wraps [ErrNoInbox] if the answer would go
-// where nobody waits for one: a node may publish almost anywhere, and whoever
-// asks names the subject of the answer, so that a stream could be made to
-// store it. Whatever a node answers goes this way.
+// Answer sends the response to a request. The error wraps [ErrNoInbox] if the reply subject is not an inbox:
+// the requester chooses that subject and a node may publish almost anywhere, so a response could otherwise be
+// directed into a stream. Nodes must send every response through Answer.
 func Answer(request, answer *nats.Msg) error {
 	if !subject.IsInbox(request.Reply) {
 		return fmt.Errorf("%w: %q", ErrNoInbox, request.Reply)

@@ -12,8 +12,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// The parts of JetStream's wire interface that the client library offers only
-// as calls that wait.
+// The JetStream API subjects that this package calls directly, because the client library has only blocking
+// calls for them.
 const (
 	apiMessageGet     = "$JS.API.STREAM.MSG.GET."
 	apiMessageDelete  = "$JS.API.STREAM.MSG.DELETE."
@@ -26,7 +26,7 @@ const (
 	apiDirectGet      = "$JS.API.DIRECT.GET."
 )
 
-// Error codes of JetStream that mean something here.
+// JetStream's error codes that this package handles.
 const (
 	codeNoMessage      = 10037
 	codeNoSequence     = 10043
@@ -34,11 +34,11 @@ const (
 	codeNoStream       = 10059
 	codeWrongLast      = 10071
 	codeConsumerExists = 10148 // with other settings
-	codeConflict       = 10164 // a write of the same subject is under way
+	codeConflict       = 10164 // another write to the subject is in flight
 	codeNotMatching    = 10060 // the stream is not the expected one
 )
 
-// apiError is a refusal by JetStream.
+// apiError is an error response of JetStream.
 type apiError struct {
 	Code        int    `json:"code"`
 	ErrCode     int    `json:"err_code"`
@@ -55,13 +55,13 @@ func isCode(err error, code int) bool {
 	return errors.As(err, &e) && e.ErrCode == code
 }
 
-// isRefusal reports whether it was the server that said so.
+// isAPIError reports whether err is an error response from the server.
 func isRefusal(err error) bool {
 	var e *apiError
 	return errors.As(err, &e)
 }
 
-// storedMessage is a message as the stream's leader tells it.
+// storedMessage is a message as the stream's leader returns it.
 type storedMessage struct {
 	Subject string    `json:"subject"`
 	Seq     uint64    `json:"seq"`
@@ -82,16 +82,15 @@ type getReply struct {
 	Message *storedMessage `json:"message"`
 }
 
-// getQuery selects one message: that of a sequence, the last on a subject, or
-// the next on subjects from a sequence on.
+// getQuery selects one message: by sequence, the last on a subject, or the first on a subject from a sequence
+// on.
 type getQuery struct {
 	Seq  uint64 `json:"seq,omitempty"`
 	Last string `json:"last_by_subj,omitempty"`
 	Next string `json:"next_by_subj,omitempty"`
 }
 
-// getMessage reads one message from the stream's leader. There is none: done
-// is given nil.
+// getMessage reads one message from the stream's leader. It passes nil to done if there is none.
 func (c *Conn) getMessage(stream string, q getQuery, done func(*storedMessage, error)) {
 	c.getThrough(&c.gates.api, stream, q, done)
 }
@@ -123,7 +122,7 @@ func (c *Conn) getThrough(g *gate, stream string, q getQuery, done func(*storedM
 	})
 }
 
-// getMessageWait is getMessage for those who may wait.
+// getMessageWait is the blocking form of getMessage.
 func (c *Conn) getMessageWait(ctx context.Context, stream string, q getQuery) (*storedMessage, error) {
 	return c.getWait(ctx, &c.gates.api, stream, q)
 }
@@ -143,8 +142,8 @@ func (c *Conn) getWait(ctx context.Context, g *gate, stream string, q getQuery) 
 	}
 }
 
-// call sends a request to the API and reads its answer into reply, which has
-// a field for the error.
+// call sends a JetStream API request and decodes the response into reply, unless that is nil. It returns an
+// error response as an [apiError].
 func (c *Conn) call(ctx context.Context, g *gate, subj string, body, reply any) error {
 	data := []byte(nil)
 	if body != nil {
@@ -175,7 +174,7 @@ func (c *Conn) call(ctx context.Context, g *gate, subj string, body, reply any) 
 	return nil
 }
 
-// streamState is the bounds of a stream, as its leader tells them.
+// streamState holds a stream's bounds, as reported by its leader.
 type streamState struct {
 	Messages uint64 `json:"messages"`
 	First    uint64 `json:"first_seq"`
@@ -195,8 +194,8 @@ func (c *Conn) stateThrough(ctx context.Context, g *gate, stream string) (stream
 	return r.State, err
 }
 
-// lastSequence is that of the message which a stream stored last, there still
-// or not, for those who do not wait.
+// lastSequence asynchronously reads the last sequence that a stream has assigned, even if that message has
+// been deleted.
 func (c *Conn) lastSequence(stream string, done func(uint64, error)) {
 	c.ask(&c.gates.api, &nats.Msg{Subject: apiStreamInfo + stream}, func(m *nats.Msg, err error) {
 		var r struct {
@@ -216,8 +215,8 @@ func (c *Conn) lastSequence(stream string, done func(uint64, error)) {
 	})
 }
 
-// purge removes the messages below seq (all if it is 0) on the subject (all
-// if it is empty) and returns how many.
+// purge removes the messages on subj (on all subjects if it is empty) below seq (without limit if it is 0),
+// and returns their number.
 func (c *Conn) purge(ctx context.Context, stream, subj string, seq uint64) (uint64, error) {
 	body := struct {
 		Seq    uint64 `json:"seq,omitempty"`
@@ -230,8 +229,7 @@ func (c *Conn) purge(ctx context.Context, stream, subj string, seq uint64) (uint
 	return r.Purged, err
 }
 
-// eraseMessage removes one message and overwrites it on disk. It is fine if
-// there is none.
+// eraseMessage removes one message, if it exists, and overwrites it on disk.
 func (c *Conn) eraseMessage(ctx context.Context, stream string, seq uint64) error {
 	return c.deleteMessage(ctx, stream, seq, true)
 }
@@ -249,8 +247,7 @@ func (c *Conn) deleteMessage(ctx context.Context, stream string, seq uint64, ove
 	return err
 }
 
-// isGone tells a message that is not there from a failure to delete it: the
-// server gives both one code.
+// isGone distinguishes a missing message from a failed deletion, for which the server uses the same code.
 func isGone(err error) bool {
 	return strings.Contains(err.Error(), "no message found") || strings.Contains(err.Error(), "deleted message")
 }
@@ -264,9 +261,9 @@ type pubReply struct {
 	Duplicate bool `json:"duplicate"`
 }
 
-// refused reports whether the compare-and-set was refused for good. A
-// clustered server says "wrong last sequence" also with [codeConflict], while
-// a write of the same subject is under way, and then nothing is known.
+// refused reports whether the compare-and-set definitely failed. A clustered server also says "wrong last
+// sequence" with [codeConflict] while another write to the subject is in flight, which leaves the outcome
+// unknown.
 func (r *pubReply) refused() bool { return r.Error != nil && r.Error.ErrCode == codeWrongLast }
 
 // isMissing reports whether a bucket or stream does not exist.

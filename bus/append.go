@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	// rejectedHeadersMax is kept free in a message for its headers; the
-	// detail is cut to half of it.
+	// rejectedHeadersMax is the space reserved for a rejected message's headers. The detail is truncated to
+	// half of it.
 	rejectedHeadersMax = 4096
-	// headerTruncated is the original's length in bytes, if it was cut.
+	// headerTruncated holds the original length in bytes of a truncated payload.
 	headerTruncated = "Usher-Truncated"
 )
 
@@ -53,10 +53,9 @@ func (b *Bus) AppendRules(p int, r partition.AppendRules, done func(partition.Ru
 	})
 }
 
-// Reject stores a message that cannot be used, as it was but for its length:
-// what the server would not take is cut, and [headerTruncated] says so. The
-// message id only saves space when one is rejected again soon. A message in another
-// partition than its key's is not stored if that key's erasure list drops it.
+// Reject stores an invalid message unchanged, except that a payload above the server's limit is truncated and
+// marked with [headerTruncated]. The message id only saves space when the message is soon rejected again. A
+// message in another partition than its key's is not stored if that key's erasure list drops it.
 func (b *Bus) Reject(p int, r partition.Reject, done func(partition.RejectStored)) {
 	if key, _ := rules.SenderOf(r.Payload); key == "" || partition.Routed(key, p, b.inst.Partitions) == nil {
 		b.storeRejected(p, r, done)
@@ -97,7 +96,7 @@ func rejected(p int, r *partition.Reject, payloadMax int) *nats.Msg {
 	m := nats.NewMsg(subject.Rejected(p))
 	m.Header.Set(subject.HeaderReason, r.Reason)
 	m.Header.Set(subject.HeaderDetail, r.Detail[:min(len(r.Detail), rejectedHeadersMax/2)])
-	if r.Seq > 0 { // else it is none of the log's
+	if r.Seq > 0 { // 0 if the message never reached the log
 		m.Header.Set(nats.MsgIdHdr, strconv.Itoa(p)+"-"+strconv.FormatUint(r.Seq, 10))
 	}
 	m.Data = r.Payload
@@ -108,7 +107,7 @@ func rejected(p int, r *partition.Reject, payloadMax int) *nats.Msg {
 	return m
 }
 
-// storeWait publishes and waits for the acknowledgement, or the refusal.
+// storeWait publishes m and waits for the acknowledgement or refusal.
 func (c *Conn) storeWait(ctx context.Context, m *nats.Msg) (pubReply, error) {
 	return c.storeThrough(ctx, &c.gates.appends, m)
 }

@@ -15,32 +15,31 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 )
 
-// Bus is a [partition.Bus] on NATS. When the context it was opened with ends, nothing
-// is answered any more.
+// Bus is a [partition.Bus] on NATS. It stops calling back once the context passed to [Conn.Open] ends.
 //
-// Messages of a log come on a goroutine of their own per reading, answers to
-// everything else on few: a function that blocks holds up the others.
+// Each log reader delivers on its own goroutine. All other callbacks share a few goroutines, so one that
+// blocks delays the rest.
 type Bus struct {
 	*Conn
 	inst Installation
 	sets *ruleSets
 
-	ctx   context.Context //nolint:containedctx // the methods have none: this is how long they answer
+	ctx   context.Context //nolint:containedctx // the methods take none, so this bounds their work
 	stop  context.CancelFunc
 	tasks sync.WaitGroup
 
-	revisions   sync.Map // the newest revision that a partition's log is known to have
+	revisions   sync.Map // by partition, the newest revision that its log is known to have
 	complaints  complaints
 	comparisons comparisons
 	together    together
 	tail        tail
-	scanning    chan struct{} // holds as many as are scanning snapshots
-	inParts     sync.Map      // the subjects of snapshots that were stored in parts when last seen
+	scanning    chan struct{} // semaphore of the snapshot scans
+	inParts     sync.Map      // the subjects of snapshots that had parts when last seen
 	erasers     sync.Map      // *eraser, by partition
 }
 
-// Open gives the bus of the installation, until ctx ends or Close is
-// called. The error wraps [ErrNotInstalled] if there is none.
+// Open returns the installation's bus, which runs until ctx ends or Close is called. The error wraps
+// [ErrNotInstalled] if there is no installation.
 func (c *Conn) Open(ctx context.Context) (*Bus, error) {
 	inst, err := c.Installation(ctx)
 	if err != nil {
@@ -51,30 +50,29 @@ func (c *Conn) Open(ctx context.Context) (*Bus, error) {
 	return b, nil
 }
 
-// Close ends every reading and every request and waits for them. The
-// connection stays.
+// Close stops all readers and requests and waits for them. It leaves the connection open.
 func (b *Bus) Close() {
 	b.stop()
 	b.tasks.Wait()
 }
 
-// start runs f, which ends soon after the bus's context does.
+// start runs f on a goroutine that Close waits for. f must return soon after the bus's context ends.
 func (b *Bus) start(f func()) {
 	if b.ctx.Err() == nil {
 		b.tasks.Go(f)
 	}
 }
 
-// complainEvery is how often the same sort of failure is logged.
+// logInterval is the minimum time between log lines about one kind of failure.
 const complainEvery = 5 * time.Second
 
-// complaints is when each sort of failure was last logged.
+// logThrottle records when each kind of failure was last logged.
 type complaints struct {
 	mu   sync.Mutex
 	last map[string]time.Time
 }
 
-// due reports whether what may be logged again, and notes that it is.
+// allow reports whether a kind of failure may be logged now, and records it if so.
 func (c *complaints) due(what string, now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -93,12 +91,12 @@ const (
 	backoffMax = time.Second
 )
 
-// backoff is how long to wait before the attempt after so many.
+// backoff returns the delay after a number of failed attempts.
 func backoff(attempts int) time.Duration {
 	return min(backoffMin<<min(attempts, 10), backoffMax)
 }
 
-// again reports whether to go on after a failure, and has waited if so.
+// awaitRetry logs a failure and sleeps for the backoff. It returns false if the bus has stopped.
 func (b *Bus) again(attempts int, err error, what string, attrs ...any) bool {
 	if b.ctx.Err() != nil {
 		return false
@@ -114,9 +112,8 @@ func (b *Bus) again(attempts int, err error, what string, attrs ...any) bool {
 	}
 }
 
-// complain logs the failures 1, 2, 4, 8 ... of a request that is repeated. Of
-// many requests of one sort that fail at once, as when the server is slow, it
-// logs one every complainEvery.
+// logRetry logs a request's failures number 1, 2, 4, 8 and so on. When many requests of one kind fail
+// together, as on a slow server, it logs one per logInterval.
 func (b *Bus) complain(attempts int, err error, what string, attrs ...any) {
 	if bits.OnesCount(uint(attempts)) != 1 || !b.complaints.due(what, time.Now()) {
 		return
@@ -124,8 +121,8 @@ func (b *Bus) complain(attempts int, err error, what string, attrs ...any) {
 	b.log.Warn("retrying", append([]any{slog.String("what", what), slog.Int("attempts", attempts), slog.Any("err", err)}, attrs...)...)
 }
 
-// persist tries until try ends without an error. Try starts its work without
-// waiting and tells its end once.
+// retryAsync calls try with backoff until it succeeds or the bus stops. try must not block, and must call end
+// once with its result.
 func (b *Bus) persist(what string, try func(end func(error))) { b.attempt(1, what, try) }
 
 func (b *Bus) attempt(n int, what string, try func(end func(error))) {
@@ -141,7 +138,7 @@ func (b *Bus) attempt(n int, what string, try func(end func(error))) {
 	})
 }
 
-// store publishes once and tells how it ended.
+// store publishes m once and reports the outcome.
 func (b *Bus) store(g *gate, m *nats.Msg, done func(outcome partition.Outcome, seq uint64)) {
 	b.ask(g, m, b.outcomeOf(m, done))
 }
@@ -177,8 +174,8 @@ func (b *Bus) outcomeOf(m *nats.Msg, done func(outcome partition.Outcome, seq ui
 	}
 }
 
-// doubt tells that a write is in doubt, a little later: a server that has no
-// room, or no leader, says so at once, and who is told tries again at once.
+// reportDoubt calls report after a short delay. A server without storage or a leader fails at once and the
+// partition retries at once, so they would otherwise spin.
 func (b *Bus) doubt(tell func()) {
 	time.AfterFunc(backoffMin, func() {
 		if b.ctx.Err() == nil {
@@ -187,8 +184,8 @@ func (b *Bus) doubt(tell func()) {
 	})
 }
 
-// complainOfDoubt logs why a write is in doubt: loudly, unless it passes by
-// itself, and each reason once every complainEvery.
+// logDoubt logs why a write is in doubt. Transient causes go to the debug level; the others are logged once
+// per logInterval each.
 func (b *Bus) complainOfDoubt(subj string, size int, err error) {
 	switch {
 	case errors.Is(err, nats.ErrMaxPayload):

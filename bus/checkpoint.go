@@ -14,11 +14,10 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// checkpointFormat is in every record. A reader refuses formats it does not
-// know.
+// checkpointFormat is stored in every checkpoint. Readers refuse unknown formats.
 const checkpointFormat = 1
 
-// checkpointRecord is a checkpoint as stored.
+// checkpointRecord is the stored form of a checkpoint.
 type checkpointRecord struct {
 	Format     int               `json:"format"`
 	Seq        uint64            `json:"seq"`
@@ -31,7 +30,7 @@ type checkpointRecord struct {
 	Losses     uint64            `json:"losses,omitempty"`
 	Erasing    []erasingRecord   `json:"erasing,omitempty"`
 	Taken      map[int]string    `json:"taken,omitempty"`  // position, by sender
-	Nobody     map[uint64]int64  `json:"nobody,omitempty"` // log time, by hash
+	Nobody     map[uint64]int64  `json:"nobody,omitempty"` // ingestion time, by hash
 	Dropped    uint64            `json:"dropped,omitempty"`
 }
 
@@ -158,7 +157,7 @@ func (b *Bus) SaveCheckpoint(p int, s partition.SaveCheckpoint, done func(partit
 			done(partition.CheckpointSaved{Outcome: partition.Refused})
 		default:
 			b.store(&b.gates.appends, expecting(checkpointSubject(p), data, revision), func(outcome partition.Outcome, _ uint64) {
-				if outcome == partition.Refused { // another owner's came first: compare again
+				if outcome == partition.Refused { // another owner saved first: compare again
 					b.SaveCheckpoint(p, s, done)
 					return
 				}

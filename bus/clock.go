@@ -8,21 +8,19 @@ import (
 )
 
 const (
-	// clockEvery is how often the servers' clock is asked for.
+	// clockEvery is how often the servers' clock is read.
 	clockEvery = 5 * time.Second
-	// clockMax bounds one question.
+	// clockMax is the timeout of one such request.
 	clockMax = 2 * time.Second
 )
 
-// Now is the time by the servers' clock, which stamps every message, as far as
-// it is known here: see [Conn.KeepTime].
+// Now returns an estimate of the servers' clock, which timestamps every message. See [Conn.KeepTime].
 func (c *Conn) Now() time.Time { return time.Now().Add(c.Ahead()) }
 
-// Ahead is by how much the servers' clock is ahead of this machine's.
+// Ahead returns the clock offset: how far the servers' clock is ahead of this machine's.
 func (c *Conn) Ahead() time.Duration { return time.Duration(c.ahead.Load()) }
 
-// KeepTime compares the servers' clock with this machine's every few seconds,
-// until ctx ends.
+// KeepTime updates the clock offset every few seconds, until ctx ends.
 func (c *Conn) KeepTime(ctx context.Context) {
 	tick := time.NewTicker(clockEvery)
 	defer tick.Stop()
@@ -36,8 +34,8 @@ func (c *Conn) KeepTime(ctx context.Context) {
 	}
 }
 
-// ReadClock asks once for the servers' time: the leader of a stream tells it
-// with every answer. Without an answer what was known stays.
+// ReadClock updates the clock offset once, from the timestamp in a stream leader's response. A failed request
+// leaves the offset unchanged.
 func (c *Conn) ReadClock(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, clockMax)
 	defer cancel()
@@ -52,8 +50,8 @@ func (c *Conn) ReadClock(ctx context.Context) {
 	c.ahead.Store(int64(ahead(c.Ahead(), answer.At, sent, time.Now())))
 }
 
-// ahead corrects what is known of the difference by as little as an answer
-// proves, which was written at some time between the two.
+// clockOffset returns the offset nearest to known that is consistent with a response which the server stamped
+// at some time between sent and received.
 func ahead(known time.Duration, at, sent, heard time.Time) time.Duration {
 	return min(max(known, at.Sub(heard)), at.Sub(sent))
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// comparisons are those that wait for the registers to be read: no filter
-// selects the registers of one partition, so that all that wait share a reading.
+// comparisonQueue holds the comparisons that wait for a read of the membership records. No filter selects one
+// partition's records, so all waiting comparisons share one read.
 type comparisons struct {
 	mu      sync.Mutex
 	waiting []*comparison
@@ -28,10 +28,10 @@ type comparison struct {
 	compare *partition.Comparison
 }
 
-// comparedMax is how many keys are told at a time.
+// comparedMax is the number of keys reported per batch.
 const comparedMax = 1000
 
-// CompareRegisters tells the keys of p whose snapshots and registers disagree.
+// CompareRegisters reports the keys of p whose snapshots and membership records disagree.
 func (b *Bus) CompareRegisters(p int, c partition.CompareRegisters, each func(partition.RegistersCompared)) {
 	b.comparisons.mu.Lock()
 	defer b.comparisons.mu.Unlock()
@@ -42,7 +42,7 @@ func (b *Bus) CompareRegisters(p int, c partition.CompareRegisters, each func(pa
 	}
 }
 
-// compareWaiting goes on until nobody waits.
+// compareWaiting runs batches until the queue is empty.
 func (b *Bus) compareWaiting() {
 	for {
 		b.comparisons.mu.Lock()
@@ -65,7 +65,7 @@ func (b *Bus) compareWaiting() {
 	}
 }
 
-// compareAll reads the registers once, and then the snapshots of each partition.
+// compareAll reads the membership records once, and then each partition's snapshots.
 func (b *Bus) compareAll(batch []*comparison) error {
 	byPartition := make(map[int][]*comparison)
 	for _, c := range batch {
@@ -105,8 +105,7 @@ func (b *Bus) compareAll(batch []*comparison) error {
 	return nil
 }
 
-// compareSnapshots reads the snapshots of a partition. Of one that is stored in
-// parts the first says enough.
+// compareSnapshots reads a partition's snapshots. The main record suffices for a snapshot in parts.
 func (b *Bus) compareSnapshots(c *comparison) error {
 	stream := b.inst.Snapshots().Stream(c.p)
 	state, err := b.streamState(b.ctx, stream)
@@ -126,7 +125,7 @@ func (b *Bus) compareSnapshots(c *comparison) error {
 	})
 }
 
-// registerKey reads the subject of a register.
+// parseRegisterSubject parses the subject of a membership record.
 func registerKey(s string) (partition.RegisterKey, subject.Token, bool) {
 	audience, token, ok := subject.ParseTransition(s)
 	if !ok {
@@ -139,7 +138,7 @@ func registerKey(s string) (partition.RegisterKey, subject.Token, bool) {
 	}, token, err == nil
 }
 
-// kindOf is that of a stored transition.
+// kindOf returns the kind of a stored transition.
 func kindOf(data []byte) membership.TransitionKind {
 	var t membership.Published
 	if json.Unmarshal(data, &t) != nil {

@@ -20,32 +20,29 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Config says how to reach NATS. The zero value is a server without
-// authentication on this machine.
+// Config configures the connection to NATS. The zero value connects to a local server without authentication.
 type Config struct {
 	URL         string                     // default nats.DefaultURL; several are separated by commas
-	InProcess   nats.InProcessConnProvider // takes the place of URL if not nil
+	InProcess   nats.InProcessConnProvider // replaces URL if not nil
 	Name        string                     // shown by the server; default "usher"
 	Credentials string                     // path of a credentials file
 	User        string
 	Password    string
 	Token       string
-	TLS         *tls.Config // nil: as the URL's scheme says
+	TLS         *tls.Config // nil: the URL's scheme decides
 	Logger      *slog.Logger
-	// RequestTimeout is after how long an unanswered request is given up,
-	// and a write is in doubt. It restarts while earlier requests are answered. Default 5 s.
+	// RequestTimeout is the longest wait for a response, after which a write is in doubt. It restarts while
+	// the server answers earlier requests. Default 5 s.
 	RequestTimeout time.Duration
-	// ConnectPatience is for how long Connect waits for a server, and for the
-	// cluster to have a leader. Default 0: it has to be there.
+	// ConnectPatience is how long Connect retries while no server is reachable or the cluster has no leader.
+	// Default 0: no retries.
 	ConnectPatience time.Duration
-	// Patience is for how long what fails for a reason that passes by itself
-	// is repeated, by whoever waits for it: setting up an installation, and
-	// definitions. A [Bus] has no end to its own. Default 30 s.
+	// Patience is how long blocking operations, such as installing and changing definitions, retry transient
+	// failures. A [Bus] retries indefinitely. Default 30 s.
 	Patience time.Duration
-	// Acknowledged is told of every transition of a [Bus] when its
-	// acknowledgement has come, and when the message that brought it about was
-	// stored, Unix nanoseconds; 0 if time brought it about, or it is published
-	// again. It is called on the connection's own goroutine and must not wait.
+	// Acknowledged is called for each transition of a [Bus] once the server has acknowledged it. The argument
+	// stored is the ingestion time of the message that caused it, in Unix nanoseconds, or 0 if a deadline
+	// caused it or it is republished. It runs on the connection's goroutine and must not block.
 	Acknowledged func(t *membership.Transition, stored int64)
 	Tracer       Tracer // nil: nothing is traced
 }
@@ -72,40 +69,37 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// NodeName is the name of nodes' connections, by which they are told from
-// others.
+// NodeName is the connection name that distinguishes nodes from other clients.
 const NodeName = "usher node"
 
-// A connection that is silent is given up after pingsMax pings were sent at
-// this interval without an answer.
+// A connection counts as lost after pingsMax unanswered pings at this interval.
 const (
 	pingInterval = 2 * time.Second
 	pingsMax     = 2
 )
 
-// Conn is one connection to NATS. It reconnects by itself, for ever; what was
-// on its way when the connection broke is in doubt at once.
+// Conn is a connection to NATS that reconnects indefinitely. When it breaks, the writes in flight are
+// reported as in doubt at once.
 type Conn struct {
 	cfg Config
 	log *slog.Logger
 	nc  *nats.Conn
 	js  jetstream.JetStream
 	req *requests
-	// clustered says that the server is, or was once, one of several: a stream
-	// may then have replicas that are behind.
+	// clustered is set once the server has been seen in a cluster, where a stream's replicas may lag.
 	clustered atomic.Bool
-	ahead     atomic.Int64 // of this machine's clock the servers' is, nanoseconds
+	ahead     atomic.Int64 // the servers' clock minus this machine's, in nanoseconds
 
 	ingest *ingest.Sender
 
 	known known
 	gates gates
 	mu    sync.Mutex
-	pulls map[*pull]struct{} // to be reset when the connection is back
+	pulls map[*pull]struct{} // reset after a reconnect
 }
 
-// Connect connects. The error says what to do about it, unless it is
-// [nats.ErrAuthorization]: who asks knows where the credentials are from.
+// Connect connects to NATS. Its errors include a remedy, except [nats.ErrAuthorization]: only the caller
+// knows where the credentials came from.
 func Connect(ctx context.Context, cfg Config) (*Conn, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -134,7 +128,7 @@ func Connect(ctx context.Context, cfg Config) (*Conn, error) {
 		return err
 	})
 	if err != nil {
-		// A server does not answer who may not ask: it says so beside.
+		// The server does not answer a denied request; it reports the violation separately.
 		if refused := nc.LastError(); errors.Is(refused, nats.ErrPermissionViolation) {
 			err = refused
 		}
@@ -144,11 +138,11 @@ func Connect(ctx context.Context, cfg Config) (*Conn, error) {
 	return c, nil
 }
 
-// NATS returns the connection itself, for requests and for subscribers.
+// NATS returns the underlying connection, for requests and subscriptions.
 func (c *Conn) NATS() *nats.Conn { return c.nc }
 
-// Connected says why nothing can be stored or asked for just now, or nil. It asks
-// no server: one that has fallen silent is noticed within seconds.
+// Connected returns an error while the connection is down. It sends no request: pings detect a silent server
+// within seconds.
 func (c *Conn) Connected() error {
 	if !c.nc.IsConnected() {
 		return errors.New("no connection to NATS")
@@ -156,12 +150,11 @@ func (c *Conn) Connected() error {
 	return nil
 }
 
-// drainMax bounds how long Close waits for a server that does not answer.
+// drainMax bounds how long Close waits for an unresponsive server.
 const drainMax = 2 * time.Second
 
-// Close closes the connection once its subscribers have seen what has come in:
-// to a question that lies in a subscription nobody else will reply. Whatever
-// is on its way is given up.
+// Close drains the subscriptions and closes the connection. No other node would answer a request that is
+// already queued in a subscription here. Outgoing requests in flight are abandoned.
 func (c *Conn) Close() {
 	closed := c.nc.StatusChanged(nats.CLOSED)
 	if c.nc.Drain() == nil {
@@ -182,17 +175,14 @@ func (c *Conn) options() []nats.Option {
 		nats.CustomInboxPrefix(subject.InboxPrefix),
 		nats.MaxReconnects(-1),
 		nats.CustomReconnectDelay(reconnectDelay),
-		// What is published while there is no connection fails at once. A
-		// buffer would send it much later, when its answer is no longer
-		// waited for.
+		// Fail publishes at once while disconnected. A buffer would send them long after their responses have
+		// timed out.
 		nats.ReconnectBufSize(-1),
-		// A server that was frozen or cut off says nothing. The library's own
-		// values would notice it after minutes.
+		// A frozen or unreachable server is silent, which the library's defaults detect only after minutes.
 		nats.PingInterval(pingInterval),
 		nats.MaxPingsOutstanding(pingsMax),
 		nats.FlusherTimeout(pingInterval * pingsMax),
-		// Passwords may be changed on the servers before they are changed
-		// here, or the other way round.
+		// A password rotation may reach the servers before this client, or the reverse.
 		nats.IgnoreAuthErrorAbort(),
 		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) { c.disconnected(err) }),
 		nats.ReconnectHandler(func(*nats.Conn) { c.reconnected() }),
@@ -220,9 +210,8 @@ func (c *Conn) options() []nats.Option {
 	return opts
 }
 
-// reconnectDelay is how long to wait when every server has been tried so often.
-// Before the first time there is no reason to: the connection may have been cut
-// and the server be there, and members of a cluster are soon missed.
+// reconnectDelay returns the pause before a round of attempts on all servers. The first round has none: the
+// server may still be up, and a cluster quickly evicts a disconnected node.
 func reconnectDelay(rounds int) time.Duration {
 	if rounds <= 1 {
 		return 0
@@ -260,7 +249,7 @@ func (c *Conn) track(p *pull) {
 	c.pulls[p] = struct{}{}
 }
 
-// pullShare is how many bytes one of the pulls may ask for at a time.
+// pullShare returns how many bytes one pull may request at a time.
 func (c *Conn) pullShare() int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()

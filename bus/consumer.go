@@ -14,18 +14,16 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// Whoever may make consumers may write: a push consumer delivers to any
-// subject, also to one that a stream stores or that deletes one. So those in
-// other accounts have them made by a node, which makes what they ask for as
-// long as it delivers only to those who ask it. They do not notice: their
-// account leads JetStream's own subjects here (deploy/nats/users.conf).
+// Permission to create consumers amounts to write access: a push consumer delivers to any subject, including
+// one that a stream stores or that deletes a stream. So a node creates consumers for the other accounts, and
+// allows only pull consumers. Clients do not notice, because their account maps JetStream's API subjects to
+// this proxy (deploy/nats/users.conf).
 
-// ownerKey names, in a consumer's metadata, the user that it belongs to. Nobody
-// else's request changes or deletes it.
+// ownerKey is the metadata key for the user who owns a consumer. No other user can change or delete it.
 const ownerKey = "usher_owner"
 
-// offeredSettings are those of a consumer that others may choose. All that
-// says where it delivers is missing.
+// allowedSettings lists the consumer settings that other accounts may choose. None of them sets a delivery
+// subject.
 func offeredSettings() []string {
 	return []string{
 		"name", "durable_name", "description", "metadata",
@@ -36,34 +34,33 @@ func offeredSettings() []string {
 	}
 }
 
-// consumerRequest is JetStream's request to make a consumer.
+// consumerRequest is JetStream's request to create or update a consumer.
 type consumerRequest struct {
 	Stream string                     `json:"stream_name"`
 	Config map[string]json.RawMessage `json:"config"`
 	Action string                     `json:"action,omitempty"`
 }
 
-// The actions of such a request. None is either.
+// The actions of a consumerRequest. An empty action allows both.
 const (
 	actionCreate = "create"
 	actionUpdate = "update"
 )
 
-// refusedSetting is JetStream's code for a consumer whose settings it refuses.
+// codeBadSetting is JetStream's code for invalid consumer settings.
 const refusedSetting = 10012
 
-// offering answers requests for consumers.
+// consumerProxy serves the consumer requests of other accounts.
 type offering struct{ conn *Conn }
 
-// offersMax is how many requests for consumers are answered at a time.
+// proxyWorkers is how many consumer requests are served concurrently.
 const offersMax = 8
 
-// OfferConsumers makes and deletes consumers for those who must not do it
-// themselves, until the connection is closed. Any number of nodes may do it at
-// once.
+// OfferConsumers creates and deletes consumers on behalf of other accounts, until the connection is closed.
+// Any number of nodes may do so at once.
 func (c *Conn) OfferConsumers() error {
 	o := &offering{conn: c}
-	for range offersMax { // each has a goroutine of its own
+	for range offersMax { // each subscription has its own goroutine
 		if _, err := c.nc.QueueSubscribe(subject.ConsumersAll, subject.Queue, o.answer); err != nil {
 			return fmt.Errorf("offer consumers: %w", err)
 		}
@@ -71,7 +68,7 @@ func (c *Conn) OfferConsumers() error {
 	return nil
 }
 
-// offerMax bounds the wait for JetStream.
+// proxyTimeout bounds the wait for JetStream.
 const offerMax = 5 * time.Second
 
 func (o *offering) answer(m *nats.Msg) {
@@ -85,12 +82,12 @@ func (o *offering) answer(m *nats.Msg) {
 	if err == nil {
 		err = Answer(m, &nats.Msg{Data: answer})
 	}
-	if err != nil { // who asked will ask again
+	if err != nil { // the client will retry
 		o.conn.log.Warn("consumer request failed", "subject", m.Subject, "err", err)
 	}
 }
 
-// do returns JetStream's answer, or a refusal.
+// do returns JetStream's response, or a refusal.
 func (o *offering) do(ctx context.Context, m *nats.Msg) (json.RawMessage, error) {
 	verb, stream, name, ok := subject.ParseConsumer(m.Subject)
 	owner, err := requester(m)
@@ -111,7 +108,7 @@ func (o *offering) do(ctx context.Context, m *nats.Msg) (json.RawMessage, error)
 	}
 }
 
-// create makes a consumer, or changes one that belongs to who asks.
+// create creates a consumer, or updates one that the requester owns.
 func (o *offering) create(ctx context.Context, m *nats.Msg, stream, name, owner string) (json.RawMessage, error) {
 	request, err := readConsumerRequest(m.Data, owner)
 	if err != nil {
@@ -132,7 +129,7 @@ func (o *offering) create(ctx context.Context, m *nats.Msg, stream, name, owner 
 	return o.call(ctx, api, request)
 }
 
-// readConsumerRequest refuses what is not offered, and notes the owner.
+// readConsumerRequest refuses settings that are not allowed, and records the owner.
 func readConsumerRequest(data []byte, owner string) (*consumerRequest, error) {
 	var r consumerRequest
 	if err := json.Unmarshal(data, &r); err != nil {
@@ -171,8 +168,8 @@ func isUnset(value json.RawMessage) bool {
 	return slices.Contains([]string{`null`, `false`, `0`, `""`, `[]`, `{}`, `"0001-01-01T00:00:00Z"`}, string(value))
 }
 
-// belongs refuses who is not the owner of a consumer. One that no node has made
-// for somebody belongs to whoever knows its name.
+// checkOwner refuses a user who does not own the consumer. A consumer without a recorded owner is open to any
+// user who knows its name.
 func (o *offering) belongs(ctx context.Context, stream, name, owner string) error {
 	var info struct {
 		Config struct {
@@ -194,8 +191,8 @@ func (o *offering) call(ctx context.Context, subj string, body any) (json.RawMes
 	return answer, err
 }
 
-// requester names who asks, as the server tells it: account and user. It is
-// empty for a request from this account.
+// requester returns the account and user that the server attached to a request. It is empty for a request
+// from this account.
 func requester(m *nats.Msg) (string, error) {
 	text := m.Header.Get("Nats-Request-Info")
 	if text == "" {

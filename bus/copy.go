@@ -16,25 +16,25 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// Stored is a message as a stream holds it.
+// Stored is a message in a stream.
 type Stored struct {
 	Subject string
-	Header  []byte // as it goes over the wire; nil if there is none
+	Header  []byte // in wire format; nil if there is none
 	Data    []byte
 	Seq     uint64
 	Time    int64 // Unix nanoseconds
 }
 
-// StreamState is what a stream's leader says of it.
+// StreamState is a stream's state, as reported by its leader.
 type StreamState struct {
-	Config   json.RawMessage // as the server has it
+	Config   json.RawMessage // the server's JSON
 	Messages uint64
 	Bytes    uint64
 	First    uint64
 	Last     uint64
 }
 
-// StreamState asks a stream's leader.
+// StreamState reads a stream's state from its leader.
 func (c *Conn) StreamState(ctx context.Context, stream string) (StreamState, error) {
 	var r struct {
 		Config json.RawMessage `json:"config"`
@@ -49,18 +49,17 @@ func (c *Conn) StreamState(ctx context.Context, stream string) (StreamState, err
 	return StreamState{Config: r.Config, Messages: r.State.Messages, Bytes: r.State.Bytes, First: r.State.First, Last: r.State.Last}, err
 }
 
-// roundsMax is how often a copy goes on to where the stream ends by then, before
-// it asks for the subjects that it lacks.
+// copyRounds is how often Copy catches up with the stream's end before it fetches the missing subjects one by
+// one.
 const roundsMax = 3
 
-// Copy gives each the messages of a stream in order, while it is being written.
-// Of every subject it gives one that was the last at some instant after it began.
+// Copy passes a stream's messages to each, in order, while the stream is being written. For every subject it
+// includes a message that was the latest at some time after the call began.
 //
-// A message that has gone before it was read has gone because of a later one. So
-// the copy goes on to what was stored meanwhile, which is less each time, and
-// then asks for each subject that it has not seen. The server's own snapshots
-// end where the stream did when they began, and lack what was stored anew since;
-// and what a consumer says of how much is left is wrong while that goes on.
+// A message disappears before it is read only if a later one replaced it. So Copy continues through the newer
+// messages, which are fewer in each round, and then fetches every subject that it has not seen. The server's
+// own snapshots would not do: they stop at the stream's original end, and so lack the subjects rewritten
+// since. A consumer's pending count is also wrong during writes.
 func (c *Conn) Copy(ctx context.Context, stream string, each func(Stored) error) error {
 	seed, seen, last := maphash.MakeSeed(), make(map[uint64]struct{}), uint64(0)
 	for range roundsMax {
@@ -89,8 +88,8 @@ func (c *Conn) Copy(ctx context.Context, stream string, each func(Stored) error)
 	return err
 }
 
-// missing returns the last message of each subject that was not seen, in order.
-// They all lie after what was read.
+// unseenMessages returns the last message of each unseen subject, in stream order. All of them follow the
+// sequence read.
 func (c *Conn) missing(ctx context.Context, stream string, read uint64, seen func(subj string) bool) ([]Stored, error) {
 	subjects, err := c.subjects(ctx, stream)
 	if err != nil {
@@ -117,8 +116,8 @@ func (c *Conn) missing(ctx context.Context, stream string, read uint64, seen fun
 	return found, nil
 }
 
-// subjects returns those that a stream has messages on. The client would wait five
-// seconds for the server to list them, which takes longer the more there are.
+// subjects returns a stream's subjects with their message counts. Listing many can outlast the client's
+// default timeout of five seconds.
 func (c *Conn) subjects(ctx context.Context, stream string) (subjects map[string]uint64, err error) {
 	err = c.persevere(ctx, c.cfg.Patience, "list the subjects of "+stream, func() error {
 		patient, cancel := context.WithTimeout(ctx, longLimit)
@@ -136,8 +135,8 @@ func (c *Conn) subjects(ctx context.Context, stream string) (subjects map[string
 	return subjects, err
 }
 
-// CopyTo gives each the messages of a stream in order up to the sequence end, where
-// nothing is stored in the place of another.
+// CopyTo passes a stream's messages up to the sequence end to each, in order. Use it for streams whose
+// messages do not replace each other.
 func (c *Conn) CopyTo(ctx context.Context, stream string, end uint64, each func(Stored) error) error {
 	return c.copy(ctx, stream, 0, end, each)
 }
@@ -147,9 +146,9 @@ func (c *Conn) CopyAfter(ctx context.Context, stream string, last, end uint64, e
 	return c.copy(ctx, stream, last, end, each)
 }
 
-// sweepPart gives each the messages after *last and up to end, and advances *last. It stops
-// after an empty message, which ends a server's responses to another account, so call it
-// until *last stays or reaches end.
+// sweepPart passes the messages after *last and up to end to each, and advances *last. It stops after an
+// empty message, which ends a server's responses to another account, so call it until *last stays or reaches
+// end.
 func (c *Conn) sweepPart(ctx context.Context, stream string, last *uint64, end uint64, each func(*nats.Msg, metadata) error) error {
 	from := consumerConfig{Deliver: deliverFrom, StartSeq: *last + 1}
 	return c.sweep(ctx, stream, from, end, func(m *nats.Msg, meta metadata) error {
@@ -168,7 +167,7 @@ func (c *Conn) sweepPart(ctx context.Context, stream string, last *uint64, end u
 	})
 }
 
-// copy gives each the messages after a sequence and up to another.
+// copy passes the messages after last and up to end to each.
 func (c *Conn) copy(ctx context.Context, stream string, last, end uint64, each func(Stored) error) error {
 	if last >= end {
 		return nil
@@ -186,14 +185,14 @@ func (c *Conn) copy(ctx context.Context, stream string, last, end uint64, each f
 	}
 }
 
-// wireHeader writes headers as a client does.
+// wireHeader encodes headers in the wire format.
 func wireHeader(h nats.Header) []byte {
 	if len(h) == 0 {
 		return nil
 	}
 	var b bytes.Buffer
 	b.WriteString("NATS/1.0\r\n")
-	_ = http.Header(h).Write(&b) // a buffer takes everything
+	_ = http.Header(h).Write(&b) // writing to a buffer cannot fail
 	b.WriteString("\r\n")
 	return b.Bytes()
 }
@@ -225,7 +224,7 @@ func (c *Conn) durables(ctx context.Context, stream string) ([]*jetstream.Consum
 	return out, nil
 }
 
-// Streams is [Installation.Streams] for a new installation of so many partitions.
+// Streams is [Installation.Streams] for a new installation with that many partitions.
 func Streams(partitions int) []string {
 	return (&Installation{Partitions: partitions}).sharded().Streams()
 }
@@ -235,14 +234,12 @@ func PossibleStreams() []string {
 	return slices.Insert(largestInstallation().Streams(), 1, subject.Unsharded.Stream(0))
 }
 
-// Streams returns the names of the streams that the installation
-// keeps its state in, in the order in which they are to be copied
-// while it runs. Who works on what now is not among them.
+// Streams returns the streams that hold the installation's state, in the order in which a live backup must
+// copy them. The buckets of nodes and partition owners are not included.
 //
-// Each is read after those that speak of it. A session is saved only when its
-// transitions are stored (rule 4), a checkpoint when its sessions are, and what
-// the logs have beyond both is read again by whoever takes over. The logs name
-// revisions of the definitions.
+// Each stream follows those that refer to it. A user is saved only after their transitions are stored (rule
+// 4), and a checkpoint only after its users are saved. The next owner replays the logs beyond both. The logs
+// refer to revisions of the definitions.
 func (i *Installation) Streams() []string {
 	names := slices.Concat([]string{bucketStream(subject.BucketCheckpoints)}, stateStreams(i), []string{subject.StreamTransitions})
 	for p := range i.Partitions {

@@ -14,46 +14,44 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Definitions is the audience definitions of an installation, by revision.
+// Definitions stores an installation's audience definitions, by revision.
 //
-// A definition is stored under its digest and never changes. A revision is a
-// manifest of digests, which never changes either; storing the manifest
-// number n + 1, if there is none, is what puts it in force. The head record
-// only says how far the numbers go.
+// A definition is immutable and stored under its digest. A revision is an immutable manifest of digests.
+// Creating manifest n + 1, by compare-and-set, activates it. The head record only tracks the highest number.
 type Definitions struct{ conn *Conn }
 
-// ApplyOptions says how to apply. The zero value adds and replaces, and
-// deletes nothing.
+// ApplyOptions configures [Definitions.Apply]. The zero value adds and replaces definitions, and deletes
+// none.
 type ApplyOptions struct {
 	// PruneMissing deletes the audiences that are not among the documents.
 	PruneMissing bool
-	// DryRun only says what would change.
+	// DryRun reports the change without storing it.
 	DryRun bool
-	// On is the revision on which the change was decided, if it matters: where
-	// another is in force nothing changes, and the error wraps [ErrConflict].
+	// On, if set, is the revision that the change is based on. If another revision is active, nothing changes
+	// and the error wraps [ErrConflict].
 	On *uint64
 }
 
-// Change is what applying changed, or would. Revision is the one now in
-// force; it is the old one if nothing changed or it was a dry run.
+// Change is the result of applying definitions, or of a dry run. Revision is the active revision: the old one
+// after a dry run or if nothing changed.
 type Change struct {
 	Revision  uint64
 	Added     []ManifestEntry
 	Changed   []ManifestEntry
 	Unchanged []ManifestEntry
 	Removed   []ManifestEntry // with their last version
-	// Placeholders says that the list of placeholder ids is another.
+	// Placeholders says that the list of placeholder ids changed.
 	Placeholders bool
 	// ForgetAnonymous says that the retention of anonymous visitors changed.
 	ForgetAnonymous bool
 
-	planned *plan // of a dry run
+	planned *plan // set by a dry run
 }
 
-// plan is a revision that may be stored: it compiles.
+// plan is a revision that has compiled and is ready to be stored.
 type plan struct {
 	next Manifest
-	docs map[string]*audience.Definition // the new ones, by digest
+	docs map[string]*audience.Definition // the new definitions, by digest
 }
 
 // Empty reports whether nothing changed.
@@ -61,17 +59,17 @@ func (c *Change) Empty() bool {
 	return len(c.Added)+len(c.Changed)+len(c.Removed) == 0 && !c.Placeholders && !c.ForgetAnonymous
 }
 
-// applyAttemptsMax is how often a lost race is run again.
+// applyAttemptsMax is how often a change is tried when it conflicts with others.
 const applyAttemptsMax = 10
 
 // Definitions returns the installation's definitions.
 func (c *Conn) Definitions() *Definitions { return &Definitions{conn: c} }
 
-// Apply adds and replaces definitions as one revision. All are refused if one
-// is wrong: the error is then the rules package's, with the places. It wraps
-// [ErrConflict] if others were faster again and again.
+// Apply adds and replaces definitions as one revision. If one is invalid, none is stored and the error has
+// the rules package's diagnostics with their positions. The error wraps [ErrConflict] after repeated
+// concurrent changes.
 func (d *Definitions) Apply(ctx context.Context, docs []*audience.Definition, opts ApplyOptions) (Change, error) {
-	if opts.PruneMissing { // nothing else will be there
+	if opts.PruneMissing { // docs will be the whole set
 		if err := audience.CheckSet(docs); err != nil {
 			return Change{}, err
 		}
@@ -80,7 +78,7 @@ func (d *Definitions) Apply(ctx context.Context, docs []*audience.Definition, op
 		wanted := make(map[membership.AudienceKey]bool, len(docs))
 		for _, doc := range docs {
 			if wanted[doc.Audience] {
-				return audience.CheckSet(docs) // says where the two are
+				return audience.CheckSet(docs) // reports the positions of both
 			}
 			wanted[doc.Audience] = true
 			set.put(doc)
@@ -92,14 +90,14 @@ func (d *Definitions) Apply(ctx context.Context, docs []*audience.Definition, op
 	})
 }
 
-// Make changes what a dry run told of. Where another revision than then is in force
-// nothing changes, and the error wraps [ErrConflict].
+// Make stores the change that a dry run returned. If the active revision has changed since, nothing is stored
+// and the error wraps [ErrConflict].
 func (d *Definitions) Make(ctx context.Context, told Change) (Change, error) {
 	head, err := d.newest(ctx, &told.Revision)
 	if err != nil {
 		return Change{}, err
 	}
-	if told.planned == nil { // it changes nothing
+	if told.planned == nil { // an empty change
 		return told, nil
 	}
 	stored, err := d.publish(ctx, head, told.planned)
@@ -113,7 +111,8 @@ func (d *Definitions) Make(ctx context.Context, told Change) (Change, error) {
 	return told, nil
 }
 
-// newest is head for a change, which may have been decided on a revision.
+// headForChange is head with the checks for a change: the active revision must be *on, unless on is nil, and
+// the evaluation version must be this build's.
 func (d *Definitions) newest(ctx context.Context, on *uint64) (headState, error) {
 	head, err := d.head(ctx)
 	switch {
@@ -134,8 +133,8 @@ func (d *Definitions) Delete(ctx context.Context, keys ...membership.AudienceKey
 	return d.remove(ctx, ApplyOptions{}, keys)
 }
 
-// DeleteOn is Delete on the revision on which it was decided: where another is in
-// force nothing changes, and the error wraps [ErrConflict].
+// DeleteOn is Delete based on a given revision. If another revision is active, nothing changes and the error
+// wraps [ErrConflict].
 func (d *Definitions) DeleteOn(ctx context.Context, revision uint64, keys ...membership.AudienceKey) (Change, error) {
 	return d.remove(ctx, ApplyOptions{On: &revision}, keys)
 }
@@ -163,8 +162,8 @@ func (d *Definitions) remove(ctx context.Context, opts ApplyOptions, keys []memb
 	return change, err
 }
 
-// Current returns the newest revision with its definitions, by key. Without
-// any revision the manifest's is 0.
+// Current returns the newest revision with its definitions, sorted by key. Before the first change that is
+// revision 0.
 func (d *Definitions) Current(ctx context.Context) (Manifest, []*audience.Definition, error) {
 	head, err := d.head(ctx)
 	if err != nil {
@@ -178,7 +177,7 @@ func (d *Definitions) Current(ctx context.Context) (Manifest, []*audience.Defini
 	return m, defs, err
 }
 
-// Since tells what has changed since a revision.
+// Since returns the changes from a revision to the newest.
 func (d *Definitions) Since(ctx context.Context, revision uint64) (Change, error) {
 	head, err := d.head(ctx)
 	if err != nil {
@@ -197,8 +196,8 @@ func (d *Definitions) Since(ctx context.Context, revision uint64) (Change, error
 	return change, nil
 }
 
-// Revision returns a revision with its definitions, by key; revision 0 has
-// none. Revisions never change and are kept for ever.
+// Revision returns a revision with its definitions, sorted by key; revision 0 has none. Revisions are
+// immutable and never deleted.
 func (d *Definitions) Revision(ctx context.Context, revision uint64) (Manifest, []*audience.Definition, error) {
 	m, err := d.manifest(ctx, revision)
 	if err != nil {
@@ -208,8 +207,8 @@ func (d *Definitions) Revision(ctx context.Context, revision uint64) (Manifest, 
 	return m, defs, err
 }
 
-// change reads the newest revision, lets edit change it and stores the
-// outcome as the next, again if somebody else was faster.
+// change applies edit to the newest revision and stores the result as the next one. It starts over after a
+// concurrent change.
 func (d *Definitions) change(ctx context.Context, opts ApplyOptions, edit func(*definitionSet) error) (Change, error) {
 	for range applyAttemptsMax {
 		head, err := d.newest(ctx, opts.On)
@@ -279,8 +278,8 @@ func newDefinitionSet(m Manifest, defs []*audience.Definition) *definitionSet {
 	return s
 }
 
-// put adds or replaces a definition. One that says the same as before keeps
-// its version, but its places are those of the new document, for messages.
+// put adds or replaces a definition. An equivalent definition keeps its version, but diagnostics use the new
+// document's positions.
 func (s *definitionSet) put(def *audience.Definition) {
 	e := s.entries[def.Audience]
 	digest := def.Digest()
@@ -307,7 +306,7 @@ func (s *definitionSet) keep(wanted map[membership.AudienceKey]bool) {
 	}
 }
 
-// check refuses what would not compile, whole.
+// check returns an error unless the whole revision compiles.
 func (s *definitionSet) check(m Manifest) error {
 	versioned := make([]audience.Versioned, len(m.Audiences))
 	defs := make([]*audience.Definition, len(m.Audiences))
@@ -369,7 +368,7 @@ func difference(before, after Manifest) Change {
 	return c
 }
 
-// ReadRuleSet reads a revision, compiled. All partitions share one.
+// ReadRuleSet reads and compiles a revision. All partitions share the result.
 func (b *Bus) ReadRuleSet(r partition.ReadRuleSet, done func(partition.RuleSetRead)) {
 	b.start(func() {
 		for attempts := 1; ; attempts++ {

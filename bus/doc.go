@@ -1,17 +1,14 @@
-// Package bus keeps everything Usher stores on NATS: the partitions' logs,
-// the transition registers, snapshots, checkpoints and audience definitions,
-// all in JetStream.
+// Package bus stores all of Usher's state in NATS JetStream: the partitions' logs, membership records
+// (registers, in exported names), snapshots, checkpoints and audience definitions.
 //
-// [Connect] makes a connection, [Conn.Install] creates what an installation
-// needs, [Conn.Open] gives a [partition.Bus], and [Conn.Definitions] is where
-// definitions are applied.
+// [Connect] opens a connection, [Conn.Install] creates an installation's streams, [Conn.Open] returns a
+// [partition.Bus], and [Conn.Definitions] applies definitions.
 //
-// A bus never waits. A request that has no outcome to tell is repeated
-// until it is answered; one that has an outcome is tried once, and what is not
-// known to be stored or refused is told as doubt. What decides anything (a
-// register, a checkpoint, the message at a cursor) is read from the stream's
-// leader, because another replica may be behind. A consumer may live on such a
-// replica, so that it has no more is believed when the leader says so too.
+// The methods of a [partition.Bus] never block. A request whose result has no outcome is retried until it
+// succeeds. A write with an outcome is tried once, and is reported as in doubt unless the server confirms or
+// refuses it. Membership records, checkpoints and the message at a cursor are read from the stream's leader,
+// because another replica may lag. A consumer may live on such a replica, so the leader must confirm that a
+// consumer has reached the end.
 //
-// It does not decide what a message means: that is package partition's.
+// Package partition interprets the messages; this package only stores and reads them.
 package bus

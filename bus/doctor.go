@@ -20,18 +20,18 @@ type Severity string
 // The severities.
 const (
 	Fine    Severity = "ok"
-	Note    Severity = "note"    // nothing to do; or it could not be looked at
-	Warning Severity = "warning" // it works, and may soon not
-	Failure Severity = "error"   // something does not work, or is not kept as it should be
+	Note    Severity = "note"    // no action needed, or the check could not run
+	Warning Severity = "warning" // it works now, but may soon fail
+	Failure Severity = "error"   // something is broken or misconfigured
 )
 
-// Finding is one thing that an examination has looked at.
+// Finding is the result of one check.
 type Finding struct {
 	Severity Severity `json:"severity" enum:"ok,note,warning,error"`
-	Check    string   `json:"check"`            // what was looked at, a word or two
+	Check    string   `json:"check"`            // the check's name, a word or two
 	About    string   `json:"about,omitempty"`  // a server, stream, subject ...
 	Found    string   `json:"found"`            // a sentence
-	Remedy   string   `json:"remedy,omitempty"` // what to do, unless it is fine
+	Remedy   string   `json:"remedy,omitempty"` // how to fix it; empty if it is fine
 }
 
 // The checks, as findings name them.
@@ -51,16 +51,14 @@ const (
 	checkRejected    = "rejected"
 )
 
-// examineMax bounds the wait for any one answer. What says nothing for that
-// long is a finding of its own.
+// examineMax is the timeout of each request. Exceeding it is itself a finding.
 const examineMax = 5 * time.Second
 
-// refusalPause is how often it is looked whether a server has refused.
+// denialPoll is how often the connection is polled for a permission violation.
 const refusalPause = 20 * time.Millisecond
 
-// Examine looks at the servers that cfg names and at the installation on them
-// with the credentials of cfg, and says what is right and what is not. It
-// changes nothing and stores nothing.
+// Examine checks the servers that cfg names, and the installation on them, with the credentials of cfg. It
+// returns both good and bad findings, and changes nothing.
 func Examine(ctx context.Context, cfg Config) []Finding {
 	e := &examination{cfg: cfg}
 	if err := e.cfg.validate(); err != nil {
@@ -96,7 +94,7 @@ type examination struct {
 	js         jetstream.JetStream
 	account    *jetstream.AccountInfo
 	inst       Installation
-	statistics []serverStatistics // empty if nobody may know
+	statistics []serverStatistics // empty without permission to read them
 }
 
 func (e *examination) add(s Severity, check, about, found, remedy string) {
@@ -106,16 +104,16 @@ func (e *examination) add(s Severity, check, about, found, remedy string) {
 	e.findings = append(e.findings, Finding{Severity: s, Check: check, About: about, Found: found, Remedy: remedy})
 }
 
-// options are those of a connection that reports what it may not do.
+// options returns the options of a connection that neither reconnects nor logs.
 func (e *examination) options() []nats.Option {
 	c := Conn{cfg: e.cfg, log: e.cfg.Logger}
 	return append(c.options(), nats.NoReconnect(), nats.Timeout(examineMax),
 		nats.DisconnectErrHandler(nil), nats.ReconnectHandler(nil),
-		// What is not permitted is a finding, and nothing to log.
+		// A permission violation becomes a finding rather than a log line.
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
 }
 
-// reach connects to each server that was named, and keeps one connection.
+// reach connects to each configured server, and keeps one connection.
 func (e *examination) reach(ctx context.Context) bool {
 	urls := strings.Split(e.cfg.URL, ",")
 	var failures int
@@ -172,7 +170,7 @@ func (e *examination) unreachable(url string, err error, named int) {
 	e.add(severity, checkReach, url, err.Error(), remedy)
 }
 
-// ask requests and waits. A refusal of permission is told at once.
+// request sends m and waits for the response. It returns a permission violation at once.
 func (e *examination) ask(m *nats.Msg) (*nats.Msg, error) {
 	m.Reply = e.nc.NewInbox()
 	var sub *nats.Subscription
@@ -199,8 +197,8 @@ func (e *examination) ask(m *nats.Msg) (*nats.Msg, error) {
 	}
 }
 
-// permitted does what a server may refuse to permit, and waits until it has.
-// Such a refusal comes before the answer to the ping that is sent after it.
+// checkPermitted calls do and returns any permission violation that it caused. The server reports a violation
+// before it answers the following ping.
 func (e *examination) permitted(do func() error) error {
 	before := e.nc.LastError()
 	if err := do(); err != nil {
@@ -215,8 +213,8 @@ func (e *examination) permitted(do func() error) error {
 	return nil
 }
 
-// limited does something that has to end within examineMax, and ends it at
-// once when a server refuses to permit it, which is then the error.
+// withTimeout calls do with a timeout of examineMax. A permission violation cancels it at once, and becomes
+// the error.
 func (e *examination) limited(ctx context.Context, do func(context.Context) error) error {
 	ctx, refuse := context.WithCancelCause(ctx)
 	defer refuse(nil)
@@ -248,7 +246,7 @@ func (e *examination) limited(ctx context.Context, do func(context.Context) erro
 	return err
 }
 
-// jetStream asks what the account may store.
+// jetStream checks the account's JetStream limits.
 func (e *examination) jetStream(ctx context.Context) bool {
 	var info *jetstream.AccountInfo
 	err := e.limited(ctx, func(ctx context.Context) (err error) {
@@ -280,10 +278,10 @@ func (e *examination) jetStream(ctx context.Context) bool {
 	return true
 }
 
-// payloadNeeded is what an installation of ordinary size needs.
+// payloadNeeded is the max_payload that an installation of ordinary size needs.
 const payloadNeeded = 1 << 20
 
-// readInstallation reads what was fixed.
+// readInstallation reads the installation's settings.
 func (e *examination) readInstallation(ctx context.Context) error {
 	bucket, err := e.js.KeyValue(ctx, subject.BucketInstallation)
 	if err != nil {
@@ -297,7 +295,7 @@ func (e *examination) readInstallation(ctx context.Context) error {
 	return err
 }
 
-// installation tells what was fixed.
+// installation reports the installation's settings.
 func (e *examination) installation(ctx context.Context) bool {
 	err := e.limited(ctx, func(ctx context.Context) error {
 		for {
@@ -326,7 +324,7 @@ func (e *examination) installation(ctx context.Context) bool {
 	return true
 }
 
-// full warns of a store that is nearly full. A limit of 0 or less is none.
+// storageUsage reports how full a store is. A limit of 0 or less means no limit.
 func (e *examination) full(about string, used uint64, limit int64, remedy string) {
 	if limit <= 0 {
 		return

@@ -24,7 +24,7 @@ const checkIdentity = "identity"
 const (
 	// identitySampleMax is how many of the latest log messages are read, over all partitions.
 	identitySampleMax = 50_000
-	// plausibleLinksMax is with how many other ids one person is merged within that sample.
+	// plausibleLinksMax is the most ids that one person is plausibly merged with in that sample.
 	plausibleLinksMax = 20
 	// unmergedPercentMax is the share of logins that may lack an identify call.
 	unmergedPercentMax = 10
@@ -86,7 +86,7 @@ func mostFrequent(counts map[string]int, unit string) string {
 	return strings.Join(words, ", ")
 }
 
-// identitySample is what recent messages say about ids.
+// identitySample holds statistics about the ids in recent messages.
 type identitySample struct {
 	decoder   *rules.RuleSet
 	list      membership.Placeholders
@@ -105,7 +105,7 @@ type idPair struct{ user, other string }
 
 type pairSighting struct {
 	merged bool
-	// covered is from when on the sample has all events of the user, Unix nanoseconds.
+	// covered is the time since which the sample has all of the user's events, in Unix nanoseconds.
 	covered int64
 }
 
@@ -138,7 +138,7 @@ func sampleIdentities(ctx context.Context, cfg Config, inst *Installation) (*ide
 	return s, err
 }
 
-// read takes in the last n messages of a log.
+// read adds the last n messages of a log to the sample.
 func (s *identitySample) read(ctx context.Context, conn *Conn, stream string, n uint64) error {
 	state, err := conn.streamState(ctx, stream)
 	if err != nil || state.Last == 0 || state.First > state.Last {

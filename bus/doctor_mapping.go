@@ -12,15 +12,14 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// moreProbes is how many keys are followed besides one of each partition.
+// moreProbes is the number of keys probed besides one per partition.
 const moreProbes = 32
 
-// mapping follows a key of each partition to the stream that would store it.
-// Nothing is stored: see probeStream.
+// mapping checks which stream would store a key of each partition. It stores nothing: see probeStream.
 func (e *examination) mapping(ctx context.Context) {
 	reached := make(map[subject.Token]string)
 	tokens := probeTokens(e.inst.Partitions)
-	for n := range moreProbes { // to tell by what other number it is mapped
+	for n := range moreProbes { // to identify a wrong partition count
 		tokens = append(tokens, subject.Token("usher-examination-"+strconv.Itoa(n)))
 	}
 	for _, token := range tokens {
@@ -36,7 +35,7 @@ func (e *examination) mapping(ctx context.Context) {
 				there, led = e.isLed(ctx, want)
 			}
 			if !there {
-				continue // the streams are another check
+				continue // the streams check reports it
 			}
 			if !led {
 				e.add(Warning, checkMapping, want, "the log has no leader, so its mapping cannot be checked", "see the streams check, then retry")
@@ -55,7 +54,7 @@ func (e *examination) mapping(ctx context.Context) {
 	}
 }
 
-// probeTokens has one key of each partition.
+// probeTokens returns one key for each partition.
 func probeTokens(partitions int) []subject.Token {
 	out := make([]subject.Token, partitions)
 	for n, missing := 0, partitions; missing > 0; n++ {
@@ -67,7 +66,7 @@ func probeTokens(partitions int) []subject.Token {
 	return out
 }
 
-// isLed reports whether a stream exists, and whether it has a leader now.
+// hasLeader reports whether a stream exists, and whether it has a leader now.
 func (e *examination) isLed(ctx context.Context, name string) (there, led bool) {
 	var info *jetstream.StreamInfo
 	err := e.limited(ctx, func(ctx context.Context) error {
@@ -100,11 +99,10 @@ func (e *examination) judgeMapping(reached map[subject.Token]string) {
 	}
 }
 
-// mappedPartitions is the number of partitions that explains where each key
-// was found to lead, and 0 if none does. A number above the installation's
-// leads some keys to streams that do not exist.
+// mappedPartitions returns the partition count that explains which stream each key reached, or 0 if none
+// does. A count above the installation's maps some keys to streams that do not exist.
 func mappedPartitions(reached map[subject.Token]string, installed int) int {
-	candidates := []int{installed} // looked at first
+	candidates := []int{installed} // tried first
 	for p := range subject.PartitionsMax {
 		candidates = append(candidates, p+1)
 	}
@@ -124,8 +122,7 @@ func mappedPartitions(reached map[subject.Token]string, installed int) int {
 	return 0
 }
 
-// follow names the stream that stores what is published on subj; empty if none
-// does.
+// probe returns the stream that stores messages published on subj, or "" if none does.
 func (e *examination) follow(subj string) (string, error) {
 	m := nats.NewMsg(subj)
 	m.Header.Set(nats.ExpectedStreamHdr, probeStream)

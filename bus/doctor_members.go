@@ -16,7 +16,7 @@ import (
 	"github.com/usher-audiences/usher/rules"
 )
 
-// members looks at who owns what, as nodes have recorded it.
+// nodes checks the recorded nodes and partition owners.
 func (e *examination) members(ctx context.Context) {
 	members, err := e.records(ctx, subject.BucketMembers)
 	var owners []memberRecord
@@ -28,7 +28,7 @@ func (e *examination) members(ctx context.Context) {
 		return
 	}
 	if len(members) == 0 {
-		// A node with its own server inside is alone and leaves no record.
+		// A node with an embedded server runs alone and writes no record.
 		if told, err := e.askStatus(); err == nil {
 			e.add(Fine, checkMembers, "", "a node responds", "")
 			e.alarms(told.Alarms)
@@ -61,7 +61,7 @@ func (e *examination) members(ctx context.Context) {
 	e.served(ctx)
 }
 
-// evaluations finds nodes that cannot go on with what others have begun.
+// evaluations checks that the nodes and this command have one evaluation version.
 func (e *examination) evaluations(members []memberRecord) {
 	names := make(map[int][]string)
 	for _, m := range members {
@@ -82,7 +82,7 @@ func (e *examination) evaluations(members []memberRecord) {
 	}
 }
 
-// servedAnswer is what of the nodes' answer on usher.status is looked at.
+// statusResponse holds the fields of the response on usher.status that the checks use.
 type servedAnswer struct {
 	Members []struct {
 		Name    string `json:"name"`
@@ -91,7 +91,7 @@ type servedAnswer struct {
 	Partitions []struct {
 		Owner string `json:"owner"`
 		State string `json:"state"`
-		// Upgrade is how many users are yet to be decided anew.
+		// Upgrade counts the users that are still to be re-evaluated.
 		Upgrade *struct{ Keys, Left int } `json:"upgrade"`
 	} `json:"partitions"`
 	RejectedBy map[string]uint64 `json:"rejectedBy"`
@@ -107,11 +107,11 @@ func (e *examination) askStatus() (*servedAnswer, error) {
 	return told, json.Unmarshal(answer.Data, told)
 }
 
-// served asks the nodes whether they do what the records say.
+// nodeStatus checks that the nodes respond and serve their partitions.
 func (e *examination) served(ctx context.Context) {
 	const remedy = "this clears within seconds after a node starts or stops; otherwise check `usher status` and that node's log"
 	told, err := e.askStatus()
-	if errors.Is(err, nats.ErrTimeout) { // it may have gone to one that is frozen
+	if errors.Is(err, nats.ErrTimeout) { // the request may have reached a frozen node
 		told, err = e.askStatus()
 	}
 	if errors.Is(err, nats.ErrPermissionViolation) {
@@ -156,7 +156,7 @@ func (e *examination) served(ctx context.Context) {
 	e.rejected(ctx, told.RejectedBy)
 }
 
-// alarms looks at what should not have happened, and was survived.
+// alarms reports the faults that the nodes have detected and survived.
 func (e *examination) alarms(by map[string]uint64) {
 	for _, kind := range slices.Sorted(maps.Keys(by)) {
 		if by[kind] > 0 {
@@ -166,14 +166,14 @@ func (e *examination) alarms(by map[string]uint64) {
 	}
 }
 
-// memberRecord is what members and owners have in common.
+// nodeRecord holds the fields shared by the records of nodes and of partition owners.
 type memberRecord struct {
 	ID         string `json:"id"`
 	Name       string `json:"name"`
-	Evaluation int    `json:"evaluation"` // of members
+	Evaluation int    `json:"evaluation"` // only in a node's record
 }
 
-// records reads what a bucket holds now.
+// records reads a bucket's current records.
 func (e *examination) records(ctx context.Context, bucket string) ([]memberRecord, error) {
 	var all []memberRecord
 	err := e.limited(ctx, func(ctx context.Context) error {
@@ -188,7 +188,7 @@ func (e *examination) records(ctx context.Context, bucket string) ([]memberRecor
 		for subj := range info.State.Subjects {
 			m, err := stream.GetLastMsgForSubject(ctx, subj)
 			if errors.Is(err, jetstream.ErrMsgNotFound) || err == nil && len(m.Data) == 0 {
-				continue // gone, or the marker of that
+				continue // deleted, or a deletion marker
 			}
 			var r memberRecord
 			if err == nil {

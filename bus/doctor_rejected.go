@@ -15,8 +15,8 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// rejected looks at what nodes have set aside, by reason, since they joined. It
-// is called when a node has answered.
+// rejected reports the messages that the nodes have rejected since they joined, by reason. It is called once
+// a node has responded.
 func (e *examination) rejected(ctx context.Context, by map[string]uint64) {
 	e.strays()
 	var words []string
@@ -31,8 +31,7 @@ func (e *examination) rejected(ctx context.Context, by map[string]uint64) {
 		"fix the producers: the stream "+subject.StreamRejected+" holds each message, with "+subject.HeaderReason+" and "+subject.HeaderDetail+" in its headers")
 }
 
-// lastRejected says when and why a message was last set aside, if it can be
-// read.
+// lastRejected describes the time and reason of the latest rejection, if it can be read.
 func (e *examination) lastRejected(ctx context.Context) string {
 	var text string
 	err := e.limited(ctx, func(ctx context.Context) error {
@@ -46,14 +45,13 @@ func (e *examination) lastRejected(ctx context.Context) string {
 		}
 		return err
 	})
-	if err != nil { // erased, or not permitted: the counts stand without it
+	if err != nil { // erased, or not permitted: the counts suffice
 		return ""
 	}
 	return text
 }
 
-// strays asks whether somebody listens to subjects that are no key's. Nothing
-// is stored: see probeStream.
+// strays checks that a node listens on subjects with an unencoded key. It stores nothing: see probeStream.
 func (e *examination) strays() {
 	for _, root := range []string{"events", "traits"} {
 		subj := root + ".usher.probe"

@@ -22,15 +22,14 @@ const (
 	minorNeeded = 15
 )
 
-// Clocks are compared to within half the time that the answer took. Beyond
-// these bounds the order of time between partitions, and with a change of
-// leaders within one, is off by as much.
+// The thresholds of clock skew, which is measured to within half a round trip. Skew misorders time by the
+// same amount between partitions, and within a partition when its leader changes.
 const (
 	skewWarn = 100 * time.Millisecond
 	skewFail = time.Second
 )
 
-// serverStatistics is what a server says of itself, and when it was heard.
+// serverStatistics is a server's report about itself, with the times of the request and response.
 type serverStatistics struct {
 	Server struct {
 		Name    string    `json:"name"`
@@ -45,15 +44,14 @@ type serverStatistics struct {
 			} `json:"config"`
 			Stats struct {
 				Store    uint64 `json:"storage"`
-				Reserved uint64 `json:"reserved_storage"` // by streams with a bound of their own
+				Reserved uint64 `json:"reserved_storage"` // by streams with a size limit
 			} `json:"stats"`
 		} `json:"jetstream"`
 	} `json:"statsz"`
 	sent, heard time.Time
 }
 
-// servers looks at each server of the cluster if it may, else at the one that
-// it is connected to.
+// servers checks each server of the cluster or, without permission for that, only the connected one.
 func (e *examination) servers(ctx context.Context) {
 	e.statistics = e.askServers()
 	if len(e.statistics) == 0 {
@@ -86,7 +84,7 @@ func (e *examination) servers(ctx context.Context) {
 	e.clocks()
 }
 
-// askServers hears every server that answers, in the order of their names.
+// queryServers returns the statistics of every responding server, sorted by name.
 func (e *examination) askServers() []serverStatistics {
 	sent := time.Now()
 	var all []serverStatistics
@@ -100,15 +98,15 @@ func (e *examination) askServers() []serverStatistics {
 	return all
 }
 
-// heard is an answer, and when it came.
+// timedResponse is a response with its arrival time.
 type heard struct {
 	*nats.Msg
 	heard time.Time
 }
 
-// askAll hears every server that answers. It is nobody if it is not permitted.
+// requestAll collects the responses of all servers. It returns none if the request is not permitted.
 func (e *examination) askAll(subj string, data []byte) []heard {
-	const quiet = 300 * time.Millisecond // after the last answer
+	const quiet = 300 * time.Millisecond // after the last response
 	inbox := e.nc.NewInbox()
 	sub, err := e.nc.SubscribeSync(inbox)
 	if err != nil {
@@ -147,8 +145,7 @@ func atLeast(version string, major, minor int) bool {
 	return err1 == nil && err2 == nil && (haveMajor > major || haveMajor == major && haveMinor >= minor)
 }
 
-// clocks compares each server's clock with this machine's, and thereby with
-// one another's.
+// clocks compares each server's clock with this machine's, and so with the other servers'.
 func (e *examination) clocks() {
 	var least, most time.Duration
 	for i := range e.statistics {
@@ -165,21 +162,20 @@ func (e *examination) clocks() {
 	}
 }
 
-// clockOfStream is for those who may not ask the servers: a stream's leader
-// says when it answers.
+// clockOfStream is the fallback without permission to query the servers. It uses the timestamp in a stream
+// leader's response.
 func (e *examination) clockOfStream(ctx context.Context) {
 	sent := time.Now()
 	stream, err := e.js.Stream(ctx, subject.StreamTransitions)
 	if err != nil {
-		return // the streams are another check
+		return // the streams check reports it
 	}
 	if at := stream.CachedInfo().TimeStamp; !at.IsZero() {
 		e.clock("leader of "+subject.StreamTransitions, at, sent, time.Now())
 	}
 }
 
-// clock notes how far the other clock is ahead of this one, as far as can be
-// told, and returns it.
+// clock reports and returns an estimate of how far a server's clock is ahead of this machine's.
 func (e *examination) clock(about string, at, sent, heard time.Time) time.Duration {
 	took := heard.Sub(sent)
 	skew := at.Sub(sent.Add(took / 2))
@@ -204,7 +200,7 @@ func severityOfSkew(skew time.Duration) Severity {
 	}
 }
 
-// access looks at what the credentials permit beyond what they should.
+// access checks whether the credentials permit more than they should.
 func (e *examination) access() {
 	if !e.nc.AuthRequired() {
 		e.add(Note, checkPermissions, "", "the server does not require authentication", "configure accounts and users before exposing it to other machines; see deploy/nats")

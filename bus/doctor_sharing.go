@@ -12,11 +12,10 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// separate is what to do about those who share the nodes' account.
+// separateAccounts is the remedy for clients that share the nodes' account.
 const separate = "only nodes may use Usher's NATS account: give other clients their own accounts, as in deploy/nats/users.conf (docs/security.md)"
 
-// sharing finds who could write where only nodes may, because they are in one
-// account with them.
+// sharing finds clients in the nodes' account, which could write to every stream.
 func (e *examination) sharing() {
 	if e.makesConsumers() {
 		e.add(Warning, checkPermissions, "consumers", "these credentials can create a push consumer to any subject, and so write to every stream", separate)
@@ -30,13 +29,12 @@ func (e *examination) sharing() {
 	e.add(Fine, checkPermissions, "accounts", "these credentials are isolated from the nodes' account", "")
 }
 
-// codeStreamMismatch is JetStream's for a request that names one stream in its
-// subject and another in its body.
+// codeStreamMismatch is JetStream's code for a request that names one stream in its subject and another in
+// its body.
 const codeStreamMismatch = 10056
 
-// makesConsumers reports whether JetStream itself answers a request for a
-// consumer. It is one that cannot be made. A node, which answers it for those
-// in other accounts, refuses it for another reason.
+// canCreateConsumers reports whether JetStream itself answers a consumer request. The probe is invalid, so it
+// creates nothing. A node's proxy for other accounts refuses it with another code.
 func (e *examination) makesConsumers() bool {
 	answer, err := e.ask(&nats.Msg{
 		Subject: apiConsumerCreate + subject.StreamTransitions + "." + probeStream,
@@ -51,8 +49,8 @@ func (e *examination) makesConsumers() bool {
 	return json.Unmarshal(answer.Data, &r) == nil && r.Error != nil && r.Error.ErrCode == codeStreamMismatch
 }
 
-// strangers names the users, with their connections' names, that are connected
-// to the nodes' account and are no nodes. There are none if nobody may know.
+// otherClients returns the user and connection names of the clients, other than nodes, in the nodes' account.
+// It returns none without permission to list connections.
 func (e *examination) strangers() []string {
 	found := make(map[string]bool)
 	for _, answer := range e.askAll(subject.Connections, []byte(`{"auth": true, "limit": 10000}`)) {

@@ -17,18 +17,15 @@ import (
 )
 
 const (
-	// lagMax is how many operations a replica may be behind before it is
-	// told.
+	// lagMax is how many operations a replica may lag before it gets a warning.
 	lagMax = 10_000
-	// silentMax is for how long a replica may say nothing; it should every
-	// second.
+	// silentMax is how long a replica may be silent. A healthy one reports every second.
 	silentMax = 5 * time.Second
-	// idleConsumerAge is after how long a durable consumer that nobody asks
-	// is taken for forgotten.
+	// idleConsumerAge is how long a durable consumer may go unused before it counts as abandoned.
 	idleConsumerAge = 7 * 24 * time.Hour
 )
 
-// streams compares every stream with what Usher makes of it.
+// streams compares every stream with its expected configuration.
 func (e *examination) streams(ctx context.Context) {
 	leaders := make(map[string]int)
 	good, perfect := 0, true
@@ -87,14 +84,14 @@ func (e *examination) noStream(name string, err error) {
 	e.add(Failure, checkStreams, name, "cannot inspect the stream: "+err.Error(), remedy)
 }
 
-// settings names what differs from what Usher wants.
+// settings reports the settings that differ from the expected ones.
 func (e *examination) settings(have, want *jetstream.StreamConfig) {
 	if err := compatible(have, want); err != nil {
 		e.add(Failure, checkStreams, have.Name, err.Error(), "if it is not Usher's, use another account; otherwise back it up and remove it with `nats stream rm "+have.Name+"`")
 		return
 	}
 	next := adjusted(*have, want)
-	next.Replicas = have.Replicas // a check of its own
+	next.Replicas = have.Replicas // checked separately
 	a, b := reflect.ValueOf(*have), reflect.ValueOf(next)
 	var differ []string
 	for i := range a.NumField() {
@@ -107,7 +104,7 @@ func (e *examination) settings(have, want *jetstream.StreamConfig) {
 	}
 }
 
-// replicas looks at how many copies there are, and whether they are current.
+// replicas checks the number of replicas, and whether they are current.
 func (e *examination) replicas(info *jetstream.StreamInfo, want int) {
 	name := info.Config.Name
 	if have := info.Config.Replicas; have != want {
@@ -146,8 +143,7 @@ func (e *examination) fullLog(info *jetstream.StreamInfo) {
 	}
 }
 
-// spread tells of replicas that would lose data with one server, and of
-// leaders that are all on one.
+// spread reports unreplicated data in a cluster, and unevenly distributed stream leaders.
 func (e *examination) spread(leaders map[string]int) {
 	servers := max(len(e.statistics), len(leaders))
 	if e.nc.ConnectedClusterName() != "" && e.inst.Replicas == 1 {
@@ -175,7 +171,7 @@ func (e *examination) spread(leaders map[string]int) {
 	e.add(severity, checkReplicas, "leaders", "stream leaders per server: "+strings.Join(words, ", "), "`nats stream cluster balance` redistributes them, with a brief pause for each stream")
 }
 
-// consumers finds those that nobody asks any more.
+// consumers finds abandoned durable consumers.
 func (e *examination) consumers(ctx context.Context, stream jetstream.Stream) {
 	if stream.CachedInfo().State.Consumers == 0 {
 		return

@@ -17,10 +17,10 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// erasing is one key that is being erased.
+// pendingErasure is the erasure of one key while it is in progress.
 type erasing struct {
 	partition.Erase
-	found bool // something of it was stored
+	found bool // some of the key's data was stored
 	done  func(partition.Erased)
 }
 
@@ -46,13 +46,11 @@ func (b *Bus) ErasureProgress(p int) (deleted, left uint64) {
 	return x.deleted.Load(), uint64(max(x.left.Load(), 0))
 }
 
-// Erase removes what there is of a key before a position from p's log, from the
-// rejected messages, the registers, the snapshots and the state of syncs. It is
-// idempotent, and what lies at or after the position stays.
+// Erase removes a key's data before a position from p's log, the rejected messages, the membership records,
+// the snapshots and the state of syncs. It is idempotent, and leaves data at or after the position.
 //
-// Messages of the log, rejected ones and registers are overwritten on disk. The
-// snapshot and all earlier ones of it leave the disk a little later: see
-// [Bus.Retain].
+// Log messages, rejected messages and transitions are overwritten on disk. The snapshot and its earlier
+// versions leave the disk a little later: see [Bus.Retain].
 func (b *Bus) Erase(p int, e partition.Erase, done func(partition.Erased)) {
 	b.tail.forget()
 	x := b.eraser(p)
@@ -83,10 +81,11 @@ func (b *Bus) eraseWaiting(p int, x *eraser) {
 	})
 }
 
-// erasures are those of one batch, by key.
+// erasureBatch holds the erasures of one batch, by key.
 type erasures map[membership.UserKey][]*erasing
 
-// take reports whether an erasure of the key takes a message.
+// covers reports whether an erasure of the key applies to a message, and marks that erasure as having found
+// data.
 func (es erasures) take(key membership.UserKey, before func(membership.Position) bool) (taken bool) {
 	for _, e := range es[key] {
 		if before(e.Before) {
@@ -138,7 +137,7 @@ func (b *Bus) erase(ctx context.Context, p int, batch []*erasing) error {
 	return b.noteErased(ctx, p)
 }
 
-// takeRejected reports whether a rejected message goes. One that came on another user's
+// coversRejected reports whether the batch erases a rejected message. One that arrived on another user's
 // subject is stored under that user's partition.
 func (es erasures) takeRejected(p int, latest uint64, m *nats.Msg, meta metadata) (taken bool) {
 	if m.Subject == subject.Rejected(p) {
@@ -199,8 +198,8 @@ func (c *Conn) find(ctx context.Context, stream string, cfg consumerConfig, end 
 	return found, nil
 }
 
-// eraseSnapshot purges the record that was found, and none stored after it, unless it is
-// the same one, renewed.
+// eraseSnapshot purges the key's snapshot while the erasure covers it. It leaves a later snapshot, unless
+// that is a rewritten copy of the same one.
 func (b *Bus) eraseSnapshot(ctx context.Context, p int, e *erasing) error {
 	stream, subj := b.inst.Snapshots().Stream(p), b.snapshotSubject(p, e.Key)
 	for {
@@ -218,7 +217,7 @@ func (b *Bus) eraseSnapshot(ctx context.Context, p int, e *erasing) error {
 	}
 }
 
-// recordWait is readRecord for those who may wait.
+// recordWait is the blocking form of readRecord.
 func (b *Bus) recordWait(ctx context.Context, stream, subj string) ([]byte, uint64, error) {
 	type answer struct {
 		data []byte
@@ -235,16 +234,15 @@ func (b *Bus) recordWait(ctx context.Context, stream, subj string) ([]byte, uint
 	}
 }
 
-// rejectedSeq is the sequence of a rejected message in its log, 0 if it was
-// none of a log's.
+// rejectedSeq returns a rejected message's sequence in its log, or 0 if it never reached a log.
 func rejectedSeq(m *nats.Msg) uint64 {
 	_, seq, _ := strings.Cut(m.Header.Get(nats.MsgIdHdr), "-")
 	n, _ := strconv.ParseUint(seq, 10, 64) // 0 if it is no number
 	return n
 }
 
-// named returns the keys that a rejected message names: its own, and those that its detail
-// quotes, such as the one on whose subject it came.
+// mentionedKeys returns the keys that a rejected message mentions: its sender, and those quoted in its
+// detail, such as the key on whose subject it arrived.
 func named(m *nats.Msg) []membership.UserKey {
 	var keys []membership.UserKey
 	if owner, _ := rules.SenderOf(m.Data); owner != "" {
@@ -261,16 +259,16 @@ func named(m *nats.Msg) []membership.UserKey {
 	return keys
 }
 
-// positionedBefore reports whether a transition lies before a position. One
-// that does not say where it lies is none of Usher's.
+// positionedBefore reports whether a transition precedes a position. A message without a position was not
+// written by Usher, and counts as earlier.
 func positionedBefore(m *nats.Msg, before membership.Position) bool {
 	pos, err := membership.ParsePosition(m.Header.Get(subject.HeaderPosition))
 	return err != nil || pos.Compare(before) < 0
 }
 
-// ownerOf returns whose a message is, empty for an owner's own, such as a change of rules.
-// One that is not readable goes with every erasure: it was set aside and counts for nobody,
-// its subject no longer says on whose it was published, and it may hold anything about anybody.
+// ownerOf returns the key that a message belongs to, or "" for a partition's own message, such as a rule
+// change. Every erasure deletes unreadable messages: they were rejected and count for no user, their subject
+// no longer has the key, and they may hold anyone's data.
 func ownerOf(m *nats.Msg) (key membership.UserKey, readable bool) {
 	switch _, kind, ok := subject.ParseLog(m.Subject); {
 	case !ok || kind == subject.KindEvents || kind == subject.KindTraits:

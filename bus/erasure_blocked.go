@@ -10,9 +10,9 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// BlockedKeys tells which users are erased and accept no trait updates. A producer that
-// stores keys calls Refresh after each write and removes those that are blocked by then;
-// the erasure removes all others. It is not safe for concurrent use.
+// BlockedKeys is the set of erased users who accept no trait updates. A producer that stores keys calls
+// Refresh after each write and removes those that are blocked by then; the erasure removes all others. It is
+// not safe for concurrent use.
 type BlockedKeys struct {
 	conn     *Conn
 	revision uint64

@@ -136,8 +136,8 @@ func (c *Conn) ImportErasures(ctx context.Context, from *Erasures) (erased int, 
 	return erased, nil
 }
 
-// tombstones returns the entries that may belong to one of so many partitions. A key's
-// partitions under two counts are equal modulo their greatest common divisor.
+// tombstones returns the entries that may belong to partition p of the given count. A key's partitions under
+// two counts are equal modulo their greatest common divisor.
 func (e *Erasures) tombstones(p, partitions int) []partition.Tombstone {
 	gcd := partitions
 	for rest := e.Partitions; rest > 0; {
@@ -222,8 +222,8 @@ func (b *Bus) keysOutsideLogs(ctx context.Context, list *partition.ErasureList) 
 	return found, nil
 }
 
-// importInto erases before it stores tombstones, so that a second attempt finds what the
-// first one left.
+// importInto erases before it stores tombstones, so that a second attempt finds the users that the first one
+// missed.
 func (b *Bus) importInto(ctx context.Context, p int, from *Erasures, outside *keySet) (int, error) {
 	imported := from.tombstones(p, b.inst.Partitions)
 	if len(imported) == 0 {
@@ -274,8 +274,8 @@ func (b *Bus) listedIn(ctx context.Context, p int, last uint64, outside *keySet,
 	return batch, err
 }
 
-// eraseStopped erases keys while no node runs. Their messages may lie at the checkpoint or
-// beyond it, so it first tells the next owner that those are not lost.
+// eraseStopped erases keys while no node runs. Their messages may be at or after the checkpoint, so it first
+// records for the next owner that the gap is not data loss.
 func (b *Bus) eraseStopped(ctx context.Context, p int, last uint64, batch []*erasing) error {
 	if err := b.storeSurely(ctx, &nats.Msg{Subject: erasuresSubject(p, "edited"), Data: strconv.AppendUint(nil, last, 10)}); err != nil {
 		return err

@@ -37,7 +37,7 @@ func erasuresSubject(p int, rest string) string {
 	return bucketSubject(subject.BucketInstallation, "erasures."+strconv.Itoa(p)+"."+rest)
 }
 
-// retrying runs try in the background until it succeeds, and then calls done.
+// retryInBackground runs try on a goroutine until it succeeds, and then calls done.
 func (b *Bus) retrying(what string, p int, try func(context.Context) error, done func()) {
 	b.start(func() {
 		for attempts := 1; ; attempts++ {
@@ -193,8 +193,8 @@ func (c *Conn) erasuresOf(ctx context.Context, key membership.UserKey, partition
 	return partition.NewErasureList(secrets, found), p, nil
 }
 
-// ofErased reports whether the erasure list drops a message that did not reach its key's
-// log, so that no owner has checked it.
+// isErased reports whether the erasure list drops a message that did not reach its key's log, so that no
+// owner has checked it.
 func (c *Conn) ofErased(ctx context.Context, msg *partition.Message, partitions int) (bool, error) {
 	key, _ := rules.SenderOf(msg.Payload)
 	if _, invalid := subject.Encode(string(key)); invalid != nil {

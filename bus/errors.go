@@ -8,16 +8,15 @@ import (
 var (
 	// ErrNotInstalled is returned when the server has no Usher installation.
 	ErrNotInstalled = errors.New("there is no Usher installation on this server")
-	// ErrFixed is returned when something else is asked for than the
-	// installation was made with, such as another number of partitions.
+	// ErrFixed is returned for an attempt to change an immutable setting of the installation, such as the
+	// number of partitions.
 	ErrFixed = errors.New("fixed at installation")
-	// ErrIncomplete is returned when a part of an installation is missing that
-	// holds what nobody can make anew.
+	// ErrIncomplete is returned when a stream with irreplaceable data is missing.
 	ErrIncomplete = errors.New("part of the installation is missing")
-	// ErrNoDefinitions is an [ErrIncomplete] that cannot be gone on with at all.
+	// ErrNoDefinitions is an [ErrIncomplete] that recreating the stream cannot repair.
 	ErrNoDefinitions = fmt.Errorf("%w, and the logs and checkpoints cannot be read without it", ErrIncomplete)
-	// ErrNoRecord is an [ErrIncomplete] that can be gone on with only by who knows
-	// what the installation was made with.
+	// ErrNoRecord is an [ErrIncomplete] that can be repaired only by supplying the installation's original
+	// settings.
 	ErrNoRecord = fmt.Errorf("%w, and its settings cannot be derived from other streams", ErrIncomplete)
 	// ErrIncompatible is returned when a stream or bucket exists with a
 	// setting that Usher cannot work with and the server cannot change.
@@ -28,35 +27,30 @@ var (
 	// ErrNoJetStream is returned when the server or the account has no
 	// JetStream.
 	ErrNoJetStream = errors.New("JetStream is not enabled")
-	// ErrEvaluation is returned when a revision was written by a build of
-	// Usher that decides differently: this one can neither decide by it nor
-	// write the next.
+	// ErrEvaluation is returned when a revision was written by a build with another evaluation version. This
+	// build can neither evaluate it nor write the next one.
 	ErrEvaluation = errors.New("the revision belongs to another evaluation version of Usher")
 	// ErrTooOld is returned, together with [ErrEvaluation], when an installation is
 	// older than rules.EvaluationOldest.
 	ErrTooOld = errors.New("the installation is too old to upgrade in place")
-	// ErrNoRevision is returned when a revision of the definitions is asked
-	// for that does not exist.
+	// ErrNoRevision is returned for a revision of the definitions that does not exist.
 	ErrNoRevision = errors.New("no such revision")
-	// ErrConflict is returned when definitions were changed by somebody else
-	// again and again while a change was being applied.
+	// ErrConflict is returned when a concurrent change of the definitions prevents a change.
 	ErrConflict = errors.New("the definitions were changed concurrently")
 	// ErrUnknownAudience is returned when an audience to delete does not exist.
 	ErrUnknownAudience = errors.New("no such audience")
-	// ErrNoInbox is returned when the answer to a request would go to a subject
-	// on which nobody waits for answers.
+	// ErrNoInbox is returned when a request's reply subject is not an inbox.
 	ErrNoInbox = errors.New("no response sent: the request's reply subject is not an inbox")
-	// ErrNotStored is returned when it is not known of every event that its log
-	// has stored it.
+	// ErrNotStored is returned when the logs have not acknowledged every event.
 	ErrNotStored = errors.New("not acknowledged by the log")
-	// ErrNoKey is returned for a write key that does not exist, or no longer.
+	// ErrNoKey is returned for a write key that is unknown or revoked.
 	ErrNoKey = errors.New("no such write key")
-	// ErrKeyName is returned when a write key is to have the name of another.
+	// ErrKeyName is returned when a new write key's name is in use.
 	ErrKeyName = errors.New("a write key with this name already exists")
-	// ErrNoAccount is returned for an account of the console that does not exist.
+	// ErrNoAccount is returned for a console account that does not exist.
 	ErrNoAccount = errors.New("no such account")
 	// ErrLimit is returned when an installation has the maximum number of write keys or accounts.
 	ErrLimit = errors.New("limit reached")
-	// ErrPassword is returned for a password that an account may not have.
+	// ErrPassword is returned for a password that is too short or too long.
 	ErrPassword = fmt.Errorf("a password must have %d to %d bytes", PasswordMin, PasswordMax)
 )

@@ -8,34 +8,32 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// The server drops requests when too many of one sort are waiting, and then
-// all of them. These bounds keep well away from that.
+// When too many requests of one kind are queued, the server drops all of them. These concurrency limits stay
+// well below its own.
 const (
-	apiMax         = 512  // of its 10,000 for all clients together
+	apiMax         = 512  // the server allows 10,000 for all clients together
 	recordsMax     = 256  // of the same 10,000
-	directMax      = 1024 // answers to which may be large
-	transitionsMax = 4096 // of 10,000 per stream
+	directMax      = 1024 // their responses may be large
+	transitionsMax = 4096 // the server allows 10,000 per stream
 	snapshotsMax   = 1024
 	appendsMax     = 1024
 	longMax        = 2 // each keeps a stream's leader busy
-	partsMax       = 8 // each as large as a message may be
+	partsMax       = 8 // each may be as large as max_payload
 )
 
-// longLimit bounds the wait for what takes the server longer the more it has
-// stored, and for what may be large.
+// longLimit is the timeout of large requests, and of those whose duration grows with the stored data.
 const longLimit = time.Minute
 
-// patient is a gate for one who has to come to an end however slow the server is: each
-// request is repeated until it was given up after limit. Who then has come no further
-// asks anew through one that waits for twice as long.
+// resendingLimiter returns a limiter for work that must finish however slow the server is. It resends each
+// request until the timeout. A caller that made no progress retries with twice the timeout.
 func patient(limit time.Duration) *gate {
 	return &gate{free: apiMax, terms: terms{limit: limit, repeat: true}}
 }
 
-// compactMin is how many gone requests a queue keeps before it is moved up.
+// compactMin is how many dequeued slots a queue keeps before it is compacted.
 const compactMin = 1024
 
-// gates is a connection's bounds, by sort of request.
+// limiters holds a connection's concurrency limits, by kind of request.
 type gates struct {
 	api, direct, records, transitions, snapshots, appends, long, parts gate
 }
@@ -50,13 +48,12 @@ func newGates() gates {
 	}
 }
 
-// gate lets so many requests through at a time; the others wait in order. Who
-// asks bounds how many those are.
+// limiter bounds the requests in flight, and queues the rest in order. Callers must bound the queue.
 type gate struct {
 	terms   terms
 	mu      sync.Mutex
 	free    int
-	waiting []waiting // a queue; those before head are gone
+	waiting []waiting // the entries before head have been dequeued
 	head    int
 }
 
@@ -66,7 +63,7 @@ type waiting struct {
 	done   func(*nats.Msg, error)
 }
 
-// enter reports whether the request may go now; otherwise it is queued.
+// acquire reports whether the request may be sent now, and queues it otherwise.
 func (g *gate) enter(w waiting) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -78,7 +75,7 @@ func (g *gate) enter(w waiting) bool {
 	return false
 }
 
-// leave frees a place and returns who takes it.
+// release frees a slot, and returns the queued request that takes it, if any.
 func (g *gate) leave() (waiting, bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -97,7 +94,7 @@ func (g *gate) leave() (waiting, bool) {
 	return w, true
 }
 
-// ask sends m through the gate and calls done once with the answer.
+// request sends m under the limiter and calls done once with the response.
 func (c *Conn) ask(g *gate, m *nats.Msg, done func(*nats.Msg, error)) {
 	c.submit(g, waiting{m: m, done: done})
 }
@@ -108,7 +105,7 @@ func (c *Conn) submit(g *gate, w waiting) {
 	}
 }
 
-// askWait is ask for those who may wait.
+// requestWait is the blocking form of request.
 func (c *Conn) askWait(ctx context.Context, g *gate, m *nats.Msg) (*nats.Msg, error) {
 	type answer struct {
 		m   *nats.Msg

@@ -9,24 +9,22 @@ import (
 	"github.com/usher-audiences/usher/internal/wire/ingest"
 )
 
-// ingestRoom is kept free in a message for the server's own headers.
+// ingestHeadersMax is the space reserved in a message for the server's headers.
 const ingestRoom = 4096
 
-// Event is one event of a producer: whose it is, and its JSON.
+// Event is a producer's event: its user's key and its JSON.
 type Event struct {
 	Key     subject.Token
 	Payload []byte
 }
 
-// Ingest stores events, in their order for each key unless one has to be sent
-// again, and returns when the logs have acknowledged all of them. What is in
-// doubt is sent again until ctx ends; the error then wraps [ErrNotStored]. So an
-// event may be stored twice, and is told apart by its messageId. For that to work,
-// all calls together send at most 256 events of a key while one is unacknowledged.
-// Under load, the events of all calls are sent in batches through a node.
+// Ingest stores events, and returns when the logs have acknowledged all of them. Each key's events keep their
+// order unless one is retried. Unacknowledged events are retried until ctx ends; the error then wraps
+// [ErrNotStored]. So an event may be stored twice, and is deduplicated by its messageId. For that to work,
+// all calls together send at most 256 events of a key while one is unacknowledged. Under load, the events of
+// all calls are sent in batches through a node.
 //
-// Of an event that is larger than the server takes as much is stored as it does:
-// a node rejects it as too large.
+// An event above the server's size limit is truncated, and a node then rejects it as too large.
 func (c *Conn) Ingest(ctx context.Context, events []Event) error {
 	largest := max(int(c.nc.MaxPayload())-ingestRoom, 0)
 	messages := make([]ingest.Message, len(events))

@@ -16,42 +16,39 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// Installation is what is fixed when Usher is first set up on a server.
+// Installation holds the settings that are chosen when Usher is first set up on a server.
 type Installation struct {
 	// Partitions is the number of logs, and the unit of ownership. It can
 	// never change. Default 16.
 	Partitions int `json:"partitions"`
-	// Idle is after how long without activity a session ends. It can never
-	// change, because a replay would then decide differently. Default 30
-	// minutes.
+	// Idle is the inactivity timeout of a session. It can never change, because a replay would then give
+	// different results. Default 30 minutes.
 	Idle audience.Millis `json:"idle"`
-	// ForgetKeys is how long a key must have been silent to be forgotten. It can
-	// never change, for the same reason. Default 365 days.
+	// ForgetKeys is how long a user must be inactive to expire. It can never change, for the same reason.
+	// Default 365 days.
 	ForgetKeys audience.Millis `json:"forgetKeys"`
 	// ForgetAnonymous is the retention of anonymous visitors with which the installation was
 	// created; 0 or less for none. [Definitions.SetForgetAnonymous] changes it for later revisions.
 	ForgetAnonymous audience.Millis `json:"forgetAnonymous,omitempty"`
-	// NoActivity names track events that begin and prolong no visit: a background
-	// tab's sign of life. "Tab *" names all that begin so. They can never change,
-	// for the same reason.
+	// NoActivity names track events that neither start nor extend a session, such as a background tab's
+	// heartbeat. "Tab *" matches every name with that prefix. The list can never change, for the same reason.
 	NoActivity []string `json:"noActivity,omitempty"`
-	// LinkCalls has every call that carries a userId and an anonymousId sign the
-	// latter in, not only identify and alias. It can never change, for the same
-	// reason.
+	// LinkCalls makes every call with a userId and an anonymousId merge the two identities, not only identify
+	// and alias. It can never change, for the same reason.
 	LinkCalls bool `json:"linkCalls,omitempty"`
 	// Replicas of every stream and bucket: 1, 3 or 5. Default 3 on a cluster,
 	// else 1.
 	Replicas int `json:"replicas"`
-	// LogBytesMax bounds one partition's log; a producer is refused when it
-	// is full. 0 leaves it to the server's own limit.
+	// LogBytesMax bounds one partition's log, which refuses producers when it is full. With 0, only the
+	// server's limit applies.
 	LogBytesMax int64 `json:"logBytesMax,omitempty"`
-	// SnapshotShards is the number of streams that hold the snapshots. [Conn.Install] sets it,
-	// whatever is asked for. It is 0 in an older installation until [Bus.ShardSnapshots].
+	// SnapshotShards is the number of streams that hold the snapshots. [Conn.Install] sets it, and ignores
+	// the requested value. It is 0 in an older installation until [Bus.ShardSnapshots].
 	SnapshotShards int `json:"snapshotShards,omitempty"`
 
-	// Recreate has [Conn.Install] make anew what an installation has lost, except
-	// its definitions. If that is this record, Idle and ForgetKeys have to be given,
-	// and NoActivity and LinkCalls as they were. It is not stored.
+	// Recreate lets [Conn.Install] recreate lost streams, except the definitions. If this record is lost,
+	// Idle and ForgetKeys are required, and NoActivity and LinkCalls must have their original values.
+	// Recreate is not stored.
 	Recreate bool `json:"-"`
 }
 
@@ -92,12 +89,10 @@ func (i *Installation) validate() error {
 	return nil
 }
 
-// Install creates what is missing, updates what differs and checks the
-// server's subject mapping. It is idempotent. Zero fields mean: as it is, or
-// the default in a new installation.
+// Install creates missing streams, updates their settings and checks the server's subject mapping. It is
+// idempotent. A zero field keeps the current value, or takes the default in a new installation.
 //
-// What was there once and is gone is not made anew unless that is asked for: it
-// held events, sessions or memberships.
+// A lost stream that held events, user state or memberships is recreated only with [Installation.Recreate].
 //
 // The error wraps [ErrFixed], [ErrIncomplete], [ErrNoDefinitions], [ErrNoRecord],
 // [ErrIncompatible], [ErrMapping] or [ErrRestoreIncomplete].
@@ -147,8 +142,7 @@ func (c *Conn) Install(ctx context.Context, want Installation) (Installation, er
 	return inst, c.noteComplete(ctx)
 }
 
-// Installation returns what was fixed. The error wraps [ErrNotInstalled] if
-// there is none.
+// Installation returns the stored settings. The error wraps [ErrNotInstalled] if there is no installation.
 func (c *Conn) Installation(ctx context.Context) (Installation, error) {
 	var inst Installation
 	err := c.persevere(ctx, c.cfg.Patience, "read the installation", func() (err error) {
@@ -187,8 +181,7 @@ func (c *Conn) updateInstallation(ctx context.Context, change func(have Installa
 	}
 }
 
-// merge is what have becomes when want is asked for. A zero have is a new
-// installation.
+// mergeSettings applies the requested settings to the stored ones. A zero have means a new installation.
 func merge(have, want Installation) (Installation, error) {
 	if have.Partitions == 0 {
 		have = Installation{Partitions: partitionsDefault, Idle: idleDefault, Replicas: 1}
@@ -197,7 +190,7 @@ func merge(have, want Installation) (Installation, error) {
 		have.SnapshotShards = min(want.SnapshotShards, have.Partitions)
 		have.ForgetAnonymous = max(want.ForgetAnonymous, 0)
 	}
-	if have.ForgetKeys == 0 { // or stored by a build that forgot none
+	if have.ForgetKeys == 0 { // also in a record from a build without expiry
 		have.ForgetKeys = or(want.ForgetKeys, forgetKeysDefault)
 	}
 	if want.Partitions != 0 && want.Partitions != have.Partitions {

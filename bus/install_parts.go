@@ -12,14 +12,13 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// completeKey is stored beside the installation once all its streams were there.
-// A first start that was interrupted has not stored it, and is gone on with.
+// completeKey is stored in the installation's bucket once all streams exist. Without it, the next start
+// continues an interrupted first one.
 const completeKey = "complete"
 
-// checkParts refuses an installation of which something is missing that once was
-// there. Recreate lets all go but definitions: every checkpoint and every log names
-// revisions of them, and nothing can be decided without. What nothing is decided by is
-// made anew, and the log says so.
+// checkLostStreams refuses an installation that has lost a stream with irreplaceable data. With recreate it
+// accepts any loss except the definitions: checkpoints and logs refer to their revisions, so nothing can be
+// evaluated without them. It logs the streams that will be recreated.
 func (c *Conn) checkParts(ctx context.Context, have *Installation, recreate bool) error {
 	m, err := c.getMessageWait(ctx, bucketStream(subject.BucketInstallation), getQuery{Last: bucketSubject(subject.BucketInstallation, completeKey)})
 	if err != nil || m == nil {
@@ -58,8 +57,8 @@ func (c *Conn) checkParts(ctx context.Context, have *Installation, recreate bool
 	return nil
 }
 
-// CheckWhole looks whether every stream of an installation is there. The error wraps
-// [ErrIncomplete] if one is not.
+// CheckWhole checks that every stream of an installation exists. The error wraps [ErrIncomplete] if one is
+// missing.
 func (c *Conn) CheckWhole(ctx context.Context, inst Installation) error {
 	there, err := c.streamNames(ctx)
 	if err != nil {
@@ -76,12 +75,11 @@ func (c *Conn) CheckWhole(ctx context.Context, inst Installation) error {
 	return nil
 }
 
-// Extent tells between which sequences a stream has messages. Where there are none First is
-// that of the next one, or 0.
+// Extent is the range of sequences in a stream. In an empty stream, First is the next sequence or 0.
 type Extent struct{ First, Last, Messages uint64 }
 
-// Purged reports whether nothing of what was stored before is there any more, nor the first
-// of what came since. If that is not known, nor is this.
+// Purged reports whether the stream has lost all messages of an earlier extent, or the first message stored
+// after it. It returns false if before is nil.
 func (e Extent) Purged(before *Extent) bool {
 	if before == nil {
 		return false
@@ -98,8 +96,8 @@ func (c *Conn) Transitions(ctx context.Context) (*Extent, error) {
 	return &Extent{First: s.First, Last: s.Last, Messages: s.Messages}, nil
 }
 
-// checkNone refuses to begin an installation over what is left of another, unless
-// that is to be gone on with. It then returns want with what the streams tell of it.
+// checkRemains refuses to create an installation over the remains of another, unless want asks to recreate
+// that one. It then returns want with the settings that the streams reveal.
 func (c *Conn) checkNone(ctx context.Context, want Installation) (Installation, error) {
 	there, err := c.streamNames(ctx)
 	if err != nil {
@@ -110,10 +108,10 @@ func (c *Conn) checkNone(ctx context.Context, want Installation) (Installation, 
 		return want, err
 	}
 	if _, err := c.Installation(ctx); !errors.Is(err, ErrNotInstalled) {
-		return want, err // nil: another node has begun one meanwhile
+		return want, err // nil: another node has created one meanwhile
 	}
 	if err := compatible(left, left); err != nil {
-		return want, err // somebody else's
+		return want, err // not Usher's stream
 	}
 	if !slices.Contains(there, bucketStream(subject.BucketDefinitions)) {
 		return want, fmt.Errorf("the stream %s is missing, although %s exists: %w", bucketStream(subject.BucketDefinitions), left.Name, ErrNoDefinitions)
@@ -135,7 +133,7 @@ func (c *Conn) checkNone(ctx context.Context, want Installation) (Installation, 
 	return want, nil
 }
 
-// anyOf returns the settings of a stream that holds a part of an installation, or nil.
+// anyEssentialStream returns the configuration of any existing stream with irreplaceable data, or nil.
 func (c *Conn) anyOf(ctx context.Context, there []string) (*jetstream.StreamConfig, error) {
 	for _, name := range append(keptStreams(largestInstallation()), subject.Unsharded.Stream(0)) {
 		if !slices.Contains(there, name) {
@@ -164,8 +162,8 @@ func (c *Conn) listedConfig(ctx context.Context, name string) (config *jetstream
 	return config, nil
 }
 
-// Partitions is how many an installation has, also if its record is lost; 0 if there
-// is no installation.
+// Partitions returns the installation's partition count, even if its record is lost. It returns 0 if there is
+// no installation.
 func (c *Conn) Partitions(ctx context.Context) (int, error) {
 	inst, err := c.Installation(ctx)
 	if !errors.Is(err, ErrNotInstalled) {
@@ -178,8 +176,8 @@ func (c *Conn) Partitions(ctx context.Context) (int, error) {
 	return c.partitionsLeft(ctx, there)
 }
 
-// partitionsLeft counts partitions by their logs and by who owned them: the last log
-// may be lost as well.
+// inferPartitions derives the partition count from the logs and the owner records, since the last log may be
+// lost too.
 func (c *Conn) partitionsLeft(ctx context.Context, there []string) (int, error) {
 	var owned map[string]uint64
 	if bucket := bucketStream(subject.BucketPartitions); slices.Contains(there, bucket) {
@@ -208,8 +206,8 @@ func (c *Conn) streamNames(ctx context.Context) ([]string, error) {
 	return there, nil
 }
 
-// keptStreams are those that hold what nobody can make anew, definitions first.
-// Without the others only rejected messages are gone, and who runs what now.
+// essentialStreams returns the streams with irreplaceable data, definitions first. The others hold rejected
+// messages, dead letters, the settings and the cluster's current state.
 func keptStreams(i *Installation) []string {
 	var names []string
 	for _, bucket := range []string{subject.BucketDefinitions, subject.BucketCheckpoints, subject.BucketKeys} {
@@ -222,8 +220,8 @@ func keptStreams(i *Installation) []string {
 	return names
 }
 
-// Recover creates those of the named streams that an installation has, on a server that has
-// their messages and has lost their settings. It returns how many it has created.
+// Recover recreates the named streams of an installation on a server that still has their messages but lost
+// their settings. It returns how many it created.
 func (c *Conn) Recover(ctx context.Context, names []string) (created int, err error) {
 	if len(names) == 0 {
 		return 0, nil
@@ -242,8 +240,8 @@ func (c *Conn) Recover(ctx context.Context, names []string) (created int, err er
 	return created, nil
 }
 
-// Parts names the streams that an installation has, or what is left of one without a record,
-// such as a restoration that broke off. The record comes last.
+// Parts returns an installation's streams, or those that remain without its record, as after an interrupted
+// restore. The record's stream comes last.
 func (c *Conn) Parts(ctx context.Context) ([]string, error) {
 	there, err := c.streamNames(ctx)
 	if err != nil {
@@ -263,7 +261,7 @@ func (c *Conn) Parts(ctx context.Context) ([]string, error) {
 			continue
 		}
 		have := config.Subjects
-		if slices.Equal(have, want.Subjects) || slices.Equal(have, c.Restoration().PausedSubjects(want.Name)) { // else it is somebody else's
+		if slices.Equal(have, want.Subjects) || slices.Equal(have, c.Restoration().PausedSubjects(want.Name)) { // else the stream is not Usher's
 			parts = append(parts, want.Name)
 		}
 	}
@@ -273,9 +271,8 @@ func (c *Conn) Parts(ctx context.Context) ([]string, error) {
 	return parts, nil
 }
 
-// Uninstall deletes an installation with all that it has stored, its own record last, so that
-// it can go on where it was interrupted. No node may run on it. Only a node's credentials
-// permit it.
+// Uninstall deletes an installation with all its data. The record goes last, so that an interrupted call can
+// be repeated. No node may be running. It needs a node's credentials.
 func (c *Conn) Uninstall(ctx context.Context) error {
 	parts, err := c.Parts(ctx)
 	if err != nil {
@@ -289,7 +286,7 @@ func (c *Conn) Uninstall(ctx context.Context) error {
 	return nil
 }
 
-// noteComplete stores that all streams were there.
+// markComplete records that all streams exist.
 func (c *Conn) noteComplete(ctx context.Context) error {
 	kv, err := c.js.KeyValue(ctx, subject.BucketInstallation)
 	if err == nil {

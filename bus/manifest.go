@@ -24,8 +24,8 @@ type Manifest struct {
 	Revision uint64 `json:"revision"`
 	// Evaluation is rules.EvaluationVersion of the build that wrote it.
 	Evaluation int `json:"evaluation"`
-	// Digest is the SHA-256 of all that decides, so that equal sets of
-	// definitions have equal digests.
+	// Digest is the SHA-256 of everything that affects evaluation, so equal sets of definitions have equal
+	// digests.
 	Digest    string          `json:"digest"`
 	Audiences []ManifestEntry `json:"audiences,omitempty"` // by key
 	// PlaceholderIDs replace the default list, unless they are nil: see [Manifest.Placeholders].
@@ -47,8 +47,8 @@ type ManifestEntry struct {
 	Digest  string                 `json:"digest"`
 }
 
-// manifestRecord is a manifest as stored. The audiences of a large one are in
-// parts, each stored under its digest, so that no record outgrows a message.
+// manifestRecord is the stored form of a manifest. A large one lists its audiences in parts, each stored
+// under its digest, so that no record exceeds the message size.
 type manifestRecord struct {
 	Manifest
 	Parts []string `json:"parts,omitempty"`
@@ -57,7 +57,7 @@ type manifestRecord struct {
 // partMax is how many audiences one record lists.
 const partMax = 2000
 
-// Records of the bucket.
+// The keys and key prefixes of the definitions bucket.
 const (
 	headKey     = "head"
 	revisionKey = "rev."
@@ -82,7 +82,7 @@ func digestOf(m *Manifest) string {
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-// headRecord says which revision is the newest, and which evaluation decides by it.
+// headRecord names the newest revision, and the installation's evaluation version.
 type headRecord struct {
 	Revision   uint64 `json:"revision"`
 	Digest     string `json:"digest"`
@@ -96,9 +96,8 @@ type headState struct {
 	seq        uint64
 }
 
-// head finds the newest revision. It moves the head record on if whoever
-// stored a later manifest did not live to do it. The error wraps [ErrEvaluation]
-// if a newer build has taken the installation over.
+// head finds the newest revision. It advances the head record if the writer of a later manifest stopped
+// before doing so. The error wraps [ErrEvaluation] if a newer build has upgraded the installation.
 func (d *Definitions) head(ctx context.Context) (headState, error) {
 	for {
 		m, err := d.get(ctx, headKey)
@@ -134,8 +133,7 @@ func (d *Definitions) head(ctx context.Context) (headState, error) {
 	}
 }
 
-// advance moves the head record to m. Losing against another is fine: it
-// moved it at least as far.
+// advance moves the head record to m. A conflict is harmless: the other writer moved it at least as far.
 func (d *Definitions) advance(ctx context.Context, from headState, m Manifest) error {
 	data, err := json.Marshal(headRecord{Revision: m.Revision, Digest: m.Digest, Evaluation: max(m.Evaluation, from.evaluation)})
 	if err != nil {
@@ -154,8 +152,8 @@ func (d *Definitions) advance(ctx context.Context, from headState, m Manifest) e
 	return nil
 }
 
-// publish stores the documents, then the manifest if its number is free. It
-// reports whether it was, in which case the plan's revision is in force.
+// publish stores the documents, and then the manifest if its revision number is free. It reports whether it
+// was, in which case the plan's revision is active.
 func (d *Definitions) publish(ctx context.Context, from headState, planned *plan) (bool, error) {
 	m := planned.next
 	record := manifestRecord{Manifest: m}
@@ -191,23 +189,22 @@ func (d *Definitions) publish(ctx context.Context, from headState, planned *plan
 	if err != nil || !stored {
 		return false, err
 	}
-	// In force now, even if the head record cannot be moved: the next to look
-	// for it moves it.
+	// The revision is active even if advancing the head fails: the next reader advances it.
 	return true, d.advance(ctx, from, m)
 }
 
-// persevere repeats what does no harm if it is done twice.
+// retry is [Conn.retry] with the default timeout. try must be idempotent.
 func (d *Definitions) persevere(ctx context.Context, what string, try func() error) error {
 	return d.conn.persevere(ctx, d.conn.cfg.Patience, what, try)
 }
 
-// putContent stores records whose names are their digests.
+// putContent stores content-addressed records.
 func (d *Definitions) putContent(ctx context.Context, content map[string][]byte) error {
 	return d.persevere(ctx, "store the definitions", func() error { return d.putOnce(ctx, content) })
 }
 
-// putOnce tries to store each record once, and takes those out of content that
-// are stored. The error is the first of them.
+// putOnce tries to store each record once, and removes the stored ones from content. It returns the first
+// error.
 func (d *Definitions) putOnce(ctx context.Context, content map[string][]byte) error {
 	type result struct {
 		key string
@@ -220,7 +217,7 @@ func (d *Definitions) putOnce(ctx context.Context, content map[string][]byte) er
 			if err == nil {
 				r, err = readPubReply(m.Data)
 			}
-			if err == nil && r.Error != nil && !r.refused() { // refused: it is there
+			if err == nil && r.Error != nil && !r.refused() { // a refusal means that it exists
 				err = r.Error
 			}
 			ends <- result{key, err}
@@ -242,8 +239,8 @@ func (d *Definitions) putOnce(ctx context.Context, content map[string][]byte) er
 	return first
 }
 
-// create stores a record if there is none of its name and reports whether
-// it did. When an acknowledgement was lost it looks.
+// create stores a record unless its key exists, and reports whether it did. After a lost acknowledgement it
+// reads the record to find out.
 func (d *Definitions) create(ctx context.Context, key string, data []byte) (bool, error) {
 	stored, doubt := false, false
 	err := d.persevere(ctx, "store "+key, func() error {
@@ -306,14 +303,14 @@ func (d *Definitions) manifest(ctx context.Context, revision uint64) (Manifest, 
 	return r.Manifest, nil
 }
 
-// known are the definitions of the revision that was read last, by digest: what has one
-// never changes, so that of the next only what is new need be read.
+// definitionCache holds the definitions of the revision read last, by digest. They are immutable, so loading
+// the next revision reads only the new ones.
 type known struct {
 	mu sync.Mutex
 	by map[string]*audience.Definition
 }
 
-// load returns the definitions of the entries, in their order. Nobody may change them.
+// load returns the entries' definitions, in order. They are shared and must not be modified.
 func (d *Definitions) load(ctx context.Context, entries []ManifestEntry) ([]*audience.Definition, error) {
 	d.conn.known.mu.Lock()
 	before := d.conn.known.by

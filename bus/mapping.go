@@ -13,17 +13,16 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// probeStream is no stream's name. A message that expects it is refused by
-// whichever stream it reaches, which says its own name and stores nothing.
+// probeStream is a name that no stream has. Any stream refuses a message that expects it, so the response
+// reveals the stream's name and nothing is stored.
 const probeStream = "USHER_PROBE"
 
 // headerProbe has the id of the check that a message belongs to.
 const headerProbe = "Usher-Probe"
 
-// CheckMapping finds out, without storing anything, whether the server maps
-// what producers publish to the logs of so many partitions, which need not be
-// there yet. Only a node's credentials permit it. The error wraps [ErrMapping]
-// and has the lines that are needed.
+// CheckMapping checks, without storing anything, that the server maps producers' subjects to the logs of that
+// many partitions. The logs need not exist yet. It needs a node's credentials. The error wraps [ErrMapping]
+// and includes the required configuration lines.
 func (c *Conn) CheckMapping(ctx context.Context, partitions int) error {
 	var led map[string]string
 	err := c.persevere(ctx, c.cfg.Patience, "check the mapping", func() (err error) {
@@ -47,7 +46,7 @@ func (c *Conn) CheckMapping(ctx context.Context, partitions int) error {
 	return fmt.Errorf("%w: %s and reload it:\n\n%s", ErrMapping, wrong, MappingLines(partitions))
 }
 
-// probes are as many keys as tell any two numbers of partitions apart.
+// probes returns enough keys to distinguish any two partition counts.
 func probes() []subject.Token {
 	out := make([]subject.Token, 64)
 	for n := range out {
@@ -56,8 +55,8 @@ func probes() []subject.Token {
 	return out
 }
 
-// followProbes publishes as producers do, and listens to where the server has it go: to
-// which subject of a log each subject leads. Those that lead to none are left out.
+// followProbes publishes on producers' subjects, and returns the log subject that the server maps each one
+// to. Unmapped subjects are omitted.
 func (c *Conn) followProbes(ctx context.Context) (map[string]string, error) {
 	heard, err := c.nc.SubscribeSync(subject.LogsAll)
 	if err != nil {
@@ -72,7 +71,7 @@ func (c *Conn) followProbes(ctx context.Context) (map[string]string, error) {
 		m.Data = []byte(to)
 		return c.nc.PublishMsg(m)
 	}
-	last := subject.Log(0, subject.KindEvents) // needs no mapping, and comes after all others
+	last := subject.Log(0, subject.KindEvents) // needs no mapping, and arrives after all others
 	for _, token := range probes() {
 		err = errors.Join(err, publish(subject.Events(token)), publish(subject.Traits(token)))
 	}
@@ -86,14 +85,14 @@ func (c *Conn) followProbes(ctx context.Context) (map[string]string, error) {
 	for {
 		m, err := heard.NextMsgWithContext(ctx)
 		if err != nil {
-			// A server does not answer what it refuses to permit: it says so beside.
+			// The server does not answer a denied publish; it reports the violation separately.
 			if refused := c.nc.LastError(); errors.Is(refused, nats.ErrPermissionViolation) {
 				err = refused
 			}
 			return nil, err
 		}
 		switch from := string(m.Data); {
-		case m.Header.Get(headerProbe) != id: // somebody's event
+		case m.Header.Get(headerProbe) != id: // a real event, or another check's probe
 		case from == last:
 			return led, nil
 		default:
@@ -102,8 +101,7 @@ func (c *Conn) followProbes(ctx context.Context) (map[string]string, error) {
 	}
 }
 
-// partitionsOf is the number of partitions that explains where each probe was led, and 0
-// if none does.
+// partitionsOf returns the partition count that explains the probes' routes, or 0 if none does.
 func partitionsOf(led map[string]string) int {
 	for partitions := 1; partitions <= subject.PartitionsMax; partitions++ {
 		if leads(led, partitions) {
@@ -123,7 +121,7 @@ func leads(led map[string]string, partitions int) bool {
 	return true
 }
 
-// MappingLines is what an external server's configuration needs.
+// MappingLines returns the subject mappings for an external server's configuration.
 func MappingLines(partitions int) string {
 	var b strings.Builder
 	b.WriteString("mappings = {\n")

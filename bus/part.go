@@ -11,29 +11,27 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 )
 
-// A snapshot may be larger than a message: one user may have done a lot that
-// many conditions count. Its record then holds the beginning, with all that a
-// scan wants to know, and names the parts that hold the rest. They are stored
-// before it, under names of their own, so that the record before is whole until
-// this one takes its place, and go when they are named no more.
+// A very active user's snapshot may exceed the message size. Its main record then holds the beginning, which
+// includes everything that a scan needs, and names the parts that hold the rest. Parts are stored first and
+// under a new id, so the previous snapshot stays complete until the main record is replaced. They are purged
+// once no record names them.
 
-// headerParts is the id of a record's parts, and how many there are.
+// headerParts holds the id and the number of a record's parts.
 const headerParts = "Usher-Parts"
 
-// snapshotHeadersMax is kept free in a message for its headers.
+// snapshotHeadersMax is the space reserved in a message for its headers.
 const snapshotHeadersMax = 1024
 
 // errPartGone says that a record was replaced while it was read.
 var errPartGone = errors.New("the snapshot was replaced while it was read")
 
-// saveInParts stores what does not fit into the record, and then the record.
-// The id names the parts, and must be new.
+// saveInParts stores the parts, and then the main record. The id names the parts, and must be new.
 func (b *Bus) saveInParts(p int, subj, id string, s *partition.SaveSnapshot, size int, done func(partition.Outcome, uint64)) {
 	parts := slices.Collect(slices.Chunk(s.Data[size:], size))
 	m := expecting(subj, s.Data[:size], s.Revision)
 	m.Header.Set(headerParts, id+" "+strconv.Itoa(len(parts)))
 	b.inParts.Store(subj, nil)
-	first := s.Revision + 1 // of the new parts; without any, the old ones lie before the old record
+	first := s.Revision + 1 // the first new part's sequence; without any, the old parts precede the old record
 	var next func(i int)
 	next = func(i int) {
 		if i == len(parts) {
@@ -62,7 +60,7 @@ func (b *Bus) saveInParts(p int, subj, id string, s *partition.SaveSnapshot, siz
 
 func partSubject(subj, id string, i int) string { return subj + "." + id + "." + strconv.Itoa(i) }
 
-// saveWhole stores a record without parts. Those of the one before go.
+// saveWhole stores a record without parts, and purges the previous record's parts.
 func (b *Bus) saveWhole(p int, subj string, s *partition.SaveSnapshot, done func(partition.Outcome, uint64)) {
 	w := newWrite(subj, s.Revision)
 	w.msg.Data = s.Data
@@ -76,8 +74,8 @@ func (b *Bus) saveWhole(p int, subj string, s *partition.SaveSnapshot, done func
 	})
 }
 
-// purgeParts removes a key's parts below a sequence. What is left over when it
-// fails goes with the next, or when the key is erased.
+// purgeParts removes a key's parts below a sequence. After a failure, the next purge or the key's erasure
+// removes them.
 func (b *Bus) purgeParts(p int, subj string, below uint64) {
 	b.start(func() {
 		if _, err := b.purge(b.ctx, b.inst.Snapshots().Stream(p), subj+".>", below); err != nil && b.ctx.Err() == nil {
@@ -86,8 +84,8 @@ func (b *Bus) purgeParts(p int, subj string, below uint64) {
 	})
 }
 
-// gather adds a record's parts to its data, if it has any. One that is missing
-// though the record still stands leaves the data cut off, which nobody can use.
+// appendParts appends a record's parts, if any, to its data. If a part is missing although the record is
+// current, the data stays truncated and will not decode.
 func (b *Bus) gather(stream, subj string, h nats.Header, data []byte, seq uint64, done func([]byte, error)) {
 	id, count, _ := strings.Cut(h.Get(headerParts), " ")
 	parts, _ := strconv.Atoi(count) // 0 if there are none
@@ -121,8 +119,8 @@ func (b *Bus) gather(stream, subj string, h nats.Header, data []byte, seq uint64
 	next(0)
 }
 
-// readPart reads a part, nil if it is gone. It never changes, so that any
-// replica which has it will do: the leader's way costs many times as much.
+// readPart reads a part, or nil if it is gone. Parts are immutable, so any replica that has it will do; a
+// read from the leader costs many times as much.
 func (b *Bus) readPart(stream, subj string, done func([]byte, error)) {
 	b.getDirect(&b.gates.parts, stream, subj, func(m *nats.Msg, err error) {
 		switch {

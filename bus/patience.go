@@ -2,25 +2,23 @@ package bus
 
 import "time"
 
-// patience is how long an answer is waited for, learnt from how long answers
-// take: their mean and four times their mean deviation, as RFC 6298 has it for
-// TCP, within bounds, and twice as long after each that did not come.
+// adaptiveTimeout derives a request timeout from measured round trips, as RFC 6298 does for TCP: the mean
+// plus four mean deviations, within bounds, and doubled after each timeout.
 //
-// A stream that changes its leader loses what is on its way, and nobody tells.
-// A fixed time would have to suit a server that is busy, and then be far too
-// long for that.
+// A stream that changes its leader silently drops the requests in flight. A fixed timeout would have to suit
+// a busy server, and so would detect that far too late.
 type patience struct {
 	most      time.Duration
-	mean      time.Duration // 0 until something was answered
+	mean      time.Duration // 0 until the first response
 	deviation time.Duration
 	doublings int
-	doubled   time.Time // when last
+	doubled   time.Time // time of the last doubling
 }
 
-// patienceMin is far more than a server takes that is not busy.
+// timeoutMin is far above the response time of an idle server.
 const patienceMin = time.Second
 
-// now is how long to wait for an answer to what is sent now.
+// current returns the timeout for a request that is sent now.
 func (p *patience) now() time.Duration {
 	if p.mean == 0 {
 		return p.most
@@ -29,7 +27,7 @@ func (p *patience) now() time.Duration {
 	return min(wait, p.most)
 }
 
-// answered learns from an answer.
+// observe records a round trip.
 func (p *patience) answered(took time.Duration) {
 	p.doublings = 0
 	if p.mean == 0 {
@@ -40,8 +38,8 @@ func (p *patience) answered(took time.Duration) {
 	p.mean = max(p.mean+(took-p.mean)/8, 1)
 }
 
-// missed notes that what was sent at an instant was not answered. Of many that
-// were sent together only the first counts.
+// missed records the timeout of a request that was sent at the given time. Of requests that were in flight
+// together, only the first doubles the timeout.
 func (p *patience) missed(sent time.Time) {
 	const doublingsMax = 8
 	if sent.After(p.doubled) && p.doublings < doublingsMax {

@@ -16,7 +16,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// Error codes of JetStream that tell a lasting refusal from one that passes.
+// JetStream's error codes that distinguish permanent from transient failures.
 const (
 	codeNoPeers          = 10005 // too few servers fit, perhaps because one is down
 	codeNotEnabledServer = 10076
@@ -27,19 +27,16 @@ const (
 	codeStreamsMax       = 10027 // of this account
 )
 
-// roomPatience is how long servers may say that none has room for a stream.
-// One that has just started is taken for full until it has told what it stores,
-// which each does every ten seconds.
+// placementTimeout is how long to retry while no server has storage for a stream. A server that has just
+// started counts as full until it reports its usage, which it does every ten seconds.
 const roomPatience = 15 * time.Second
 
-// persevere repeats try while it fails for a reason that passes by itself: no
-// leader, a server that is starting, no answer. It gives up after so long, or
-// when there has been no room for [roomPatience], and returns the last error
-// then. Try must do no harm when it is repeated after it was done without its
-// answer being heard.
+// retry calls try with backoff until it succeeds or fails permanently. Transient failures include a missing
+// leader, a starting server and a timeout. It returns the last error after the timeout, or after
+// [placementTimeout] without storage. try must be idempotent, because a response may be lost.
 func (c *Conn) persevere(ctx context.Context, patience time.Duration, what string, try func() error) error {
 	deadline := time.Now().Add(patience)
-	roomless := deadline // when to give up for want of room
+	roomless := deadline // when to give up for lack of storage
 	for attempts := 1; ; attempts++ {
 		err := try()
 		if err == nil || ctx.Err() != nil || !Passes(err) || !time.Now().Before(deadline) {
@@ -66,8 +63,8 @@ func (c *Conn) persevere(ctx context.Context, patience time.Duration, what strin
 	}
 }
 
-// Passes reports whether a failure may be gone a little later, without anyone
-// doing anything about it but starting servers.
+// Passes reports whether an error is transient: a retry may succeed with no other intervention than starting
+// servers.
 func Passes(err error) bool {
 	if code, status, ok := refusal(err); ok {
 		switch code {
@@ -93,14 +90,14 @@ func Passes(err error) bool {
 	return errors.As(err, &network)
 }
 
-// lacksRoom reports whether every server that was heard of is too full for a
-// stream, by what is known of it.
+// allPeersFull reports whether placement failed because every server is online but appears too full for the
+// stream.
 func lacksRoom(err error) bool {
 	code, _, _ := refusal(err)
 	return code == codeNoPeers && strings.Contains(err.Error(), "insufficient storage") && !strings.Contains(err.Error(), "peer offline")
 }
 
-// refusal is what the server said, whichever way it was asked.
+// errorCodes extracts JetStream's error code and status from this package's or the client library's errors.
 func refusal(err error) (code, status int, ok bool) {
 	var ours *apiError
 	if errors.As(err, &ours) {
@@ -118,12 +115,12 @@ func refusal(err error) (code, status int, ok bool) {
 	return 0, 0, false
 }
 
-// placementError adds the remedy to a refusal to store with that many replicas.
+// placementError adds a remedy to a failure to place a stream with that many replicas.
 func (c *Conn) placementError(err error, replicas int) error {
 	switch code, _, _ := refusal(err); {
 	case code == codeNoReplicas:
 		return fmt.Errorf("%w; the server is not in a cluster: use --replicas 1", err)
-	case code == codeNoStorage && c.cfg.InProcess != nil: // its limit is what the disk has
+	case code == codeNoStorage && c.cfg.InProcess != nil: // an embedded server's limit follows the free disk space
 		return fmt.Errorf("%w: not enough free disk space for the data directory; NATS uses up to three quarters of it, and stream %s alone reserves %s: free some space or use another disk",
 			err, subject.StreamRejected, bytesWords(int64(rejectedBytesMax)))
 	case code == codeNoStorage, code == codeNoMemory, lacksRoom(err):

@@ -15,15 +15,15 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// The placeholder ids are a part of each revision, so that partitions change the list at
-// a position of their logs. Gateways may not read revisions. They read a copy of the
-// newest list from the bucket of the write keys, which tells them of every change.
+// The placeholder ids are part of each revision, so that partitions change the list at a position in their
+// logs. Gateways may not read revisions. They read a copy of the newest list from the write keys' bucket,
+// which notifies them of every change.
 
 // placeholdersKey names that copy. The hash of a write key has no dot.
 const placeholdersKey = "settings.placeholders"
 
-// placeholdersRefresh is how often a follower reads the copy unprompted: it is not told
-// of a change while it is disconnected.
+// placeholdersRefresh is how often a follower polls the copy, because it misses notifications while it is
+// disconnected.
 const placeholdersRefresh = 10 * time.Second
 
 type placeholdersRecord struct {

@@ -16,21 +16,19 @@ import (
 )
 
 const (
-	// pullMax is how many messages are asked for at a time. More are asked
-	// for when half of them have come.
+	// pullMax is the batch size of a pull request. The next request is sent when half of the messages have
+	// arrived.
 	pullMax = 1000
-	// pullBytesMax is how much all pulls of a connection together ask for at a time.
-	// Twice that may be on its way, and the server ends a connection that more than 64 MB
-	// wait for.
+	// pullBytesMax bounds the bytes that all pulls of a connection request at a time. Twice that may be in
+	// flight, and the server closes a connection with more than 64 MB pending.
 	pullBytesMax = 16 << 20
 	pullExpires  = 30 * time.Second
-	// heartbeat is how often a consumer that has nothing to deliver says that
-	// it is there. In a cluster it may live on another server than the client
-	// is connected to, and nobody tells when that one dies.
+	// heartbeat is the interval of an idle consumer's heartbeats. In a cluster the consumer may live on
+	// another server than the client's, whose failure is not otherwise reported.
 	heartbeat = time.Second
-	// silenceMax is how long a consumer with a request open may say nothing.
+	// silenceMax is how long a consumer may be silent while a request is open.
 	silenceMax = 3*heartbeat + heartbeat/2
-	// abandonedAfter is when the server removes a consumer nobody asks.
+	// abandonedAfter is how long the server keeps an unused consumer.
 	abandonedAfter = time.Minute
 )
 
@@ -48,10 +46,10 @@ type consumerConfig struct {
 	Filters  []string   `json:"filter_subjects,omitempty"`
 	Headers  bool       `json:"headers_only,omitempty"`
 
-	Long bool `json:"-"` // the server looks at very many subjects before it has made it
-	Want int  `json:"-"` // messages that are wanted: so many are asked for, and more only when none are left
+	Long bool `json:"-"` // the server must examine many subjects to create the consumer
+	Want int  `json:"-"` // if set, the batch size; the next batch is requested only when one is complete
 
-	through *gate // that the server is asked through, if not with all others
+	through *gate // for the consumer's API requests; nil for the shared one
 }
 
 // The deliver policies used.
@@ -62,7 +60,7 @@ const (
 	deliverLast  = "last_per_subject"
 )
 
-// metadata is what a consumer says of a message it delivers.
+// metadata is JetStream's metadata of a delivered message.
 type metadata struct {
 	seq      uint64 // in the stream
 	delivery uint64 // counted by the consumer, from 1 without a gap
@@ -70,15 +68,14 @@ type metadata struct {
 	pending  uint64 // how many more the consumer has
 }
 
-// pull is one ephemeral consumer and the requests for its messages. It ends
-// by itself, once, when the consumer can no longer be relied on; who owns it
-// then makes another.
+// pull is an ephemeral consumer with its pull requests. It fails, once, when the consumer becomes unreliable;
+// its owner then creates another.
 type pull struct {
 	conn    *Conn
 	stream  string
 	name    string
 	start   uint64 // the sequence that the consumer starts at
-	pending uint64 // how many messages it had when it was made
+	pending uint64 // its backlog when it was created
 	inbox   string
 	sub     *nats.Subscription
 	// lost is closed when the pull has failed; reason is then set.
@@ -91,18 +88,18 @@ type pull struct {
 	dead     bool       // under delivery: nothing is delivered any more
 	last     uint64     // under delivery: delivery number of the last message
 
-	most   int           // messages asked for at a time
-	least  int           // more are asked for when no more than these have yet to come
-	quiet  time.Duration // how long it may say nothing, if that is more than [silenceMax]
+	most   int           // messages per request
+	least  int           // more are requested when at most this many are outstanding
+	quiet  time.Duration // replaces [silenceMax] if it is longer
 	asking sync.Mutex
-	open   int          // under asking: messages asked for that have not come
-	large  bool         // under asking: the next message is larger than what was asked for
-	paused *atomic.Bool // the owner's: while it is set no more is asked for
+	open   int          // under requesting: messages requested but not received
+	large  bool         // under requesting: the next message exceeds the requested bytes
+	paused *atomic.Bool // set by the owner to stop further requests
 	heard  atomic.Int64 // Unix nanoseconds
 }
 
-// newPull makes the consumer. Its messages come after fill has been called,
-// on the subscription's own goroutine.
+// newPull creates the consumer. Once fill is called, its messages are delivered on the subscription's
+// goroutine.
 func (c *Conn) newPull(ctx context.Context, stream string, cfg consumerConfig, paused *atomic.Bool, each func(*nats.Msg, metadata)) (*pull, error) {
 	p := &pull{
 		conn: c, stream: stream, name: "usher-" + nuid.Next(), inbox: c.nc.NewInbox(),
@@ -130,7 +127,7 @@ func (c *Conn) newPull(ctx context.Context, stream string, cfg consumerConfig, p
 	if p.sub, err = c.nc.Subscribe(p.inbox, p.received); err != nil {
 		return nil, fmt.Errorf("consumer of %s: %w", stream, err)
 	}
-	err = p.sub.SetPendingLimits(-1, -1) // bounded by what is asked for
+	err = p.sub.SetPendingLimits(-1, -1) // the pull requests bound the backlog
 	gate := &c.gates.api
 	switch {
 	case cfg.Long:
@@ -150,15 +147,14 @@ func (c *Conn) newPull(ctx context.Context, stream string, cfg consumerConfig, p
 	return p, nil
 }
 
-// stop ends the pull; no message is being delivered when it returns, and none
-// will be.
+// stop ends the pull. When it returns, no delivery is in progress and none will follow.
 func (p *pull) stop() {
 	p.delivery.Lock()
 	p.dead = true
 	p.delivery.Unlock()
 	p.conn.untrack(p)
 	_ = p.sub.Unsubscribe() // fails only when the connection is closed
-	// Not waited for: the server removes what is abandoned.
+	// No need to wait: the server removes abandoned consumers.
 	_ = p.conn.nc.Publish(apiConsumerDelete+p.stream+"."+p.name, nil)
 }
 
@@ -170,9 +166,8 @@ func (p *pull) fail(reason error) {
 	})
 }
 
-// watch fails the pull if it should have heard of its consumer and has not.
-// It is called now and then. While a message is being delivered, as to a reader
-// whose mailbox is full, nobody listens to what comes after it.
+// checkSilence fails the pull if its consumer has missed its heartbeats. It is called periodically. It does
+// nothing during a delivery, such as one blocked on a full mailbox, because heartbeats are not read then.
 func (p *pull) watch(now time.Time) {
 	if !p.delivery.TryLock() {
 		return
@@ -202,7 +197,7 @@ func (p *pull) wait(ctx context.Context) error {
 	}
 }
 
-// fill asks for more messages when enough of those asked for have come.
+// fill requests more messages once few enough are outstanding.
 func (p *pull) fill() {
 	p.asking.Lock()
 	defer p.asking.Unlock()
@@ -252,13 +247,13 @@ func (p *pull) received(m *nats.Msg) {
 	default:
 		p.last = meta.delivery
 		p.each(m, meta)
-		p.heard.Store(time.Now().UnixNano()) // it may have taken long, and nobody asks meanwhile: see watch
+		p.heard.Store(time.Now().UnixNano()) // the delivery may have been slow: see checkSilence
 	}
 	p.delivery.Unlock()
 	p.arrived(1)
 }
 
-// arrived counts messages that have come, or will not, and asks for more.
+// arrived counts messages as no longer outstanding, and requests more.
 func (p *pull) arrived(n int) {
 	p.asking.Lock()
 	p.open = max(p.open-n, 0)
@@ -269,15 +264,15 @@ func (p *pull) arrived(n int) {
 	}
 }
 
-// status reads a message of the server about the requests.
+// status handles a status message about the pull requests.
 func (p *pull) status(m *nats.Msg) {
 	code, what := m.Header.Get("Status"), m.Header.Get("Description")
 	switch {
-	case code == "100": // still there
+	case code == "100": // a heartbeat
 	case code == "404", code == "408", code == "409" && endsRequest(what):
 		n, err := strconv.Atoi(m.Header.Get("Nats-Pending-Messages"))
 		if err != nil {
-			n = p.most // not told: nothing is open any more
+			n = p.most // unknown: assume that nothing is outstanding
 		}
 		if strings.EqualFold(what, tooLarge) {
 			p.asking.Lock()
@@ -290,8 +285,8 @@ func (p *pull) status(m *nats.Msg) {
 	}
 }
 
-// goneError is the end of the consumer, by the server's words. For want of
-// anybody to ask it has none.
+// goneError describes the loss of the consumer with the server's status. A no-responders status has no
+// description.
 func goneError(code, what string) error {
 	if what == "" && code == "503" {
 		what = "no responders"
@@ -299,10 +294,10 @@ func goneError(code, what string) error {
 	return fmt.Errorf("%w: %s", errConsumerGone, strings.TrimSpace(code+" "+what))
 }
 
-// tooLarge ends a request of which too little is left for the next message.
+// tooLarge is the status that ends a request whose remaining bytes do not fit the next message.
 const tooLarge = "Message Size Exceeds MaxBytes"
 
-// endsRequest tells the end of one request from the end of the consumer.
+// endsRequest reports whether a status ends only one request, rather than the consumer.
 func endsRequest(what string) bool {
 	return strings.EqualFold(what, "Batch Completed") || strings.EqualFold(what, tooLarge)
 }

@@ -14,12 +14,11 @@ import (
 )
 
 const (
-	// rangeMax and rangeBytesMax bound what one batch of a range holds.
+	// rangeMax and rangeBytesMax bound one batch of a range.
 	rangeMax      = 4000
 	rangeBytesMax = 8 << 20
-	// clockStepMax is how far the server's clock may have stepped back within
-	// a log: the server looks for an instant as if time never did, so a range
-	// begins that much earlier.
+	// clockStepMax is how far the server's clock may have stepped back within a log. The server searches by
+	// time as if it were monotonic, so a range starts that much earlier.
 	clockStepMax = 10 * time.Minute
 )
 
@@ -70,12 +69,12 @@ func (b *Bus) readRange(ctx context.Context, stream string, r partition.ReadRang
 		}
 		return nil
 	})
-	// Where what stood below the end is lost, no message tells the end.
+	// If the messages before the end are lost, none marks the end, so any batch that is not full is the last.
 	in.Done = err == nil && !full
 	return in, err
 }
 
-// logMessage is a message of a log as a consumer delivers it.
+// logMessage converts a delivered log message.
 func logMessage(m *nats.Msg, meta metadata) partition.Message {
 	msg := partition.Message{Seq: meta.seq, Time: meta.time, Payload: m.Data}
 	msg.Kind = partition.MessageKind(m.Subject[strings.LastIndexByte(m.Subject, '.')+1:])
@@ -83,7 +82,7 @@ func logMessage(m *nats.Msg, meta metadata) partition.Message {
 	return msg
 }
 
-// encodingOf is how a producer says that the body is written.
+// encodingOf returns the payload encoding that the producer declared.
 func encodingOf(m *nats.Msg) membership.Encoding {
 	if len(m.Header) > 0 && strings.HasPrefix(m.Header.Get(headerContentType), typeMessagePack) {
 		return membership.MessagePack

@@ -16,16 +16,15 @@ const (
 	typeMessagePack   = "application/msgpack"
 )
 
-// reader reads one log through one unfiltered consumer after another. An
-// ordered consumer of the client library would go on by itself after a reset;
-// but a consumer that starts beyond the log's end says nothing until the
-// sequence comes round, and one that starts below its first message silently
-// jumps. So before each consumer the message at the cursor is compared.
+// reader reads one log through a succession of unfiltered consumers. The client library's ordered consumer
+// would resume by itself after a reset, but could hide data loss: a consumer that starts beyond the log's end
+// is silent until the log reaches that sequence, and one that starts before the first message skips ahead. So
+// the reader verifies the message at its cursor before it creates each consumer.
 type reader struct {
 	bus     *Bus
 	number  int // of the partition
 	stream  string
-	reading int // 1 is the first by an owner
+	reading int // 1 for an owner's first read
 	deliver func(partition.Input)
 
 	ctx    context.Context //nolint:containedctx // ends with the reading
@@ -34,16 +33,15 @@ type reader struct {
 	pull   atomic.Pointer[pull]
 	end    atomic.Uint64
 
-	// Only one goroutine at a time has these: the one that opens, or the
-	// subscription's while a pull delivers.
+	// One goroutine at a time uses these fields: the one that opens a consumer, or the subscription's while a
+	// pull delivers.
 	cursor partition.Cursor
-	intact bool // messages come after cursor by sequence
+	intact bool // the next messages follow cursor by sequence
 	next   partition.Message
 }
 
-// Read delivers the answers LogOpened and Message in order, until the reader
-// is stopped. The function is called on the connection's own goroutine for
-// this log; while it has not returned, no more messages of the log are read.
+// Read delivers LogOpened and then each Message, in order, until the reader is stopped. It calls deliver on a
+// goroutine dedicated to this log, and reads no further while deliver blocks.
 func (b *Bus) Read(p int, r partition.Read, deliver func(partition.Input)) partition.Reader {
 	rd := &reader{bus: b, number: p, stream: subject.LogStream(p), reading: r.Reading, deliver: deliver, cursor: r.After}
 	rd.ctx, rd.cancel = context.WithCancel(b.ctx)
@@ -51,7 +49,7 @@ func (b *Bus) Read(p int, r partition.Read, deliver func(partition.Input)) parti
 	return rd
 }
 
-// Pause stops asking for messages. Those asked for still come.
+// Pause stops requesting messages. Those already requested still arrive.
 func (r *reader) Pause() { r.paused.Store(true) }
 
 // Resume ends a Pause.
@@ -62,16 +60,16 @@ func (r *reader) Resume() {
 	}
 }
 
-// Stop ends the reading.
+// Stop stops the reader.
 func (r *reader) Stop() { r.cancel() }
 
-// End is the log's last sequence as the last message delivered told it. It
-// counts what was erased behind that message as being before it.
+// End returns the log's last sequence, estimated from the last delivered message and its pending count. It
+// falls short by the number of later messages that were erased.
 func (r *reader) End() uint64 { return r.end.Load() }
 
 func (r *reader) run() {
 	defer r.cancel()
-	if r.reading == 1 { // the partition is taken over
+	if r.reading == 1 { // a new owner
 		if err := r.bus.readTail(r.ctx, r.number); err != nil && r.ctx.Err() == nil {
 			r.bus.log.Warn("falling back to reading membership records one at a time", "partition", r.number, "err", err)
 		}
@@ -97,7 +95,7 @@ func (r *reader) run() {
 	}
 }
 
-// follow delivers what the pull brings until it fails or the reading ends.
+// follow delivers the pull's messages until it fails or the reader stops.
 func (r *reader) follow(p *pull) error {
 	r.pull.Store(p)
 	defer r.pull.Store(nil)
@@ -105,8 +103,7 @@ func (r *reader) follow(p *pull) error {
 	return p.wait(r.ctx)
 }
 
-// open compares the message at the cursor and makes a consumer of those after
-// it.
+// open verifies the message at the cursor, and creates a consumer for the messages after it.
 func (r *reader) open() (*pull, partition.LogOpened, error) {
 	opened := partition.LogOpened{Reading: r.reading}
 	state, err := r.bus.streamState(r.ctx, r.stream)
@@ -131,16 +128,15 @@ func (r *reader) open() (*pull, partition.LogOpened, error) {
 	return p, opened, nil
 }
 
-// lastStored is the sequence of the last message that is still there. Whoever
-// waits for it would wait for ever for one that was deleted.
+// lastStored returns the sequence of the last message that still exists. A partition would wait forever for a
+// deleted one.
 func (r *reader) lastStored(p *pull, state streamState) (uint64, error) {
 	if state.Messages == 0 {
 		return 0, nil
 	}
 	last := state.Last
 	if r.intact && p.pending == 0 {
-		// Either nothing stands after the cursor, or the consumer's replica
-		// lags behind.
+		// Either no message follows the cursor, or the consumer's replica lags.
 		more, err := r.bus.anyBetween(r.ctx, &consumerConfig{}, r.stream, r.cursor.Seq, last)
 		if err != nil || !more {
 			return min(last, r.cursor.Seq), err
@@ -158,7 +154,7 @@ func (r *reader) lastStored(p *pull, state streamState) (uint64, error) {
 	return last, nil
 }
 
-// finding is what stands at a cursor.
+// cursorCheck is the result of verifying the message at a cursor.
 type finding uint8
 
 const (

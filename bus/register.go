@@ -12,8 +12,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// registerSubject is where a register is stored. A key without a token never
-// gets this far: its partition cannot be told.
+// registerSubject returns the subject of a membership record. A key without a token never gets this far,
+// because it has no partition.
 func registerSubject(r *partition.RegisterKey) string {
 	token := mustToken(r.Key)
 	if r.Shadow {
@@ -30,8 +30,7 @@ func mustToken(key membership.UserKey) subject.Token {
 	return token
 }
 
-// Publish stores a transition if its register's last sequence is still the
-// expected one.
+// Publish stores a transition by compare-and-set on its membership record's last sequence.
 func (b *Bus) Publish(p partition.Publish, done func(partition.Published)) {
 	subj := registerSubject(&p.Register)
 	if b.tail.refuses(subj, p.Expected) {
@@ -72,16 +71,15 @@ func appendTransition(dst []byte, t *membership.Published) []byte {
 }
 
 const (
-	// transitionHeadersMax is kept free in a message for its headers.
+	// transitionHeadersMax is the space reserved in a message for its headers.
 	transitionHeadersMax = 4096
-	// observedMax is how much is left of what a condition observed, in bytes,
-	// if a transition is too large.
+	// observedMax is the length, in bytes, to which observed values are truncated if a transition is too
+	// large.
 	observedMax = 1024
 )
 
-// encodeTransition writes what a condition observed as text if JSON has no
-// form for it, such as an infinite sum. A transition must not be refused for
-// its size: one of more than most bytes has its reasons cut, or left out.
+// encodeTransition encodes observed values as text if JSON cannot represent one, such as an infinite sum. A
+// transition must not be refused for its size, so above limit bytes its reasons are truncated or omitted.
 func encodeTransition(t *membership.Published, most int) ([]byte, error) {
 	body, err := t.MarshalJSON()
 	if err != nil {
@@ -114,7 +112,7 @@ func encodeTransition(t *membership.Published, most int) ([]byte, error) {
 	return t.MarshalJSON()
 }
 
-// ReadRegister reads a register's last message from the stream's leader.
+// ReadRegister reads a membership record's last transition from the stream's leader.
 func (b *Bus) ReadRegister(r partition.ReadRegister, done func(partition.RegisterRead)) {
 	q := getQuery{Last: registerSubject(&r.Register)}
 	if last, ok := b.tail.take(q.Last, &r.Register); ok {
@@ -131,8 +129,8 @@ func (b *Bus) ReadRegister(r partition.ReadRegister, done func(partition.Registe
 	})
 }
 
-// register is what a register's last message says. One that Usher did not
-// write says only where it stands: the next transition then replaces it.
+// decodeRegister decodes a membership record's last message. For one that Usher did not write it returns only
+// the sequence, so that the next transition replaces it.
 func (b *Bus) register(key *partition.RegisterKey, m *storedMessage) partition.Register {
 	out := partition.Register{Audience: key.Audience, Shadow: key.Shadow}
 	if m == nil {
@@ -148,8 +146,8 @@ func (b *Bus) register(key *partition.RegisterKey, m *storedMessage) partition.R
 	return out
 }
 
-// CheckTransition looks whether the message at the sequence is still that
-// transition, and if there is none whether the stream has come as far.
+// CheckTransition checks that the message at a sequence is still the given transition. If there is none, it
+// reports whether the stream has reached that sequence, which distinguishes a deletion from a loss.
 func (b *Bus) CheckTransition(c partition.CheckTransition, done func(partition.TransitionChecked)) {
 	want := c.Transition
 	if want.Sequence == 0 {

@@ -16,31 +16,30 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// A server takes what was replaced out of a file only when less than half of that is
-// in use, and never out of the one that it writes to. Earlier copies of a session that
-// was erased would stay on disk for as long as their neighbours are not touched. So
-// after an erasure all records of its shard are stored anew: the files in which they
-// lay are then empty, and the server removes them.
+// A server compacts a file only when less than half of it is live, and never compacts the file that it is
+// writing. An erased user's earlier snapshots would stay on disk until their neighbours changed. So after an
+// erasure all records of the shard are rewritten. Their old files are then empty, and the server deletes
+// them.
 
 const (
-	// erasedKey is stored beside the installation from an erasure until the files are
-	// without it. In a sharded installation, a dot and the shard follow.
+	// erasedKey is in the installation's bucket from an erasure until its old copies have left the disk. In a
+	// sharded installation, a dot and the shard follow.
 	erasedKey = "erased"
-	// fillKey is a record of nothing, by which a file is filled and another one begun.
+	// fillKey is a padding record, which fills a file so that the server starts another.
 	fillKey = "=fill"
-	// fileMax is the largest file that the server makes of a bucket, in bytes.
+	// fileMax is the largest file that the server writes for a bucket, in bytes.
 	fileMax = 8 << 20
 	fillMax = 1 << 20
-	// renewEvery is how often it is looked whether something was erased.
+	// compactEvery is how often a node checks for new erasures.
 	renewEvery = 2 * time.Second
-	// renewRest is how many times as long as it took it is left alone afterwards, so that
-	// many erasures do not keep the servers busy with it.
+	// compactRest is the pause after a compaction, as a multiple of its duration, so that many erasures do
+	// not keep the servers busy.
 	renewRest = 20
-	// namedMax is how long a checkpoint may name an erasure that is over.
+	// checkpointWaitMax bounds the wait for checkpoints to drop finished erasures.
 	namedMax = 10 * time.Second
 )
 
-// noteErased has some node renew the records of a partition's shard.
+// markErased requests a compaction of a partition's shard.
 func (b *Bus) noteErased(ctx context.Context, p int) error {
 	return b.storeSurely(ctx, &nats.Msg{Subject: b.erasedSubject(p), Data: []byte("true")})
 }
@@ -53,8 +52,8 @@ func (b *Bus) erasedSubject(p int) string {
 	return bucketSubject(subject.BucketInstallation, key)
 }
 
-// storeSurely stores a message that may be stored twice. One that expects another
-// record than there is by now is not needed any more.
+// storeWithRetry stores a message that is safe to store twice. A failed compare-and-set counts as success,
+// because the write is then obsolete.
 func (c *Conn) storeSurely(ctx context.Context, m *nats.Msg) error {
 	return c.persevere(ctx, c.cfg.Patience, "store "+m.Subject, func() error {
 		r, err := c.storeWait(ctx, m)
@@ -65,8 +64,8 @@ func (c *Conn) storeSurely(ctx context.Context, m *nats.Msg) error {
 	})
 }
 
-// keepRenewing renews the records after erasures, for as long as it is this member's to
-// do, until ctx or the bus ends.
+// runCompactions compacts the streams after erasures whenever responsible reports true, until ctx or the bus
+// ends.
 func (b *Bus) keepRenewing(ctx context.Context, mine func() bool) {
 	look := time.NewTimer(renewEvery)
 	defer look.Stop()
@@ -94,8 +93,8 @@ func (b *Bus) keepRenewing(ctx context.Context, mine func() bool) {
 	}
 }
 
-// erasureNotes returns the notes of erasures whose old copies may still be on disk. One from
-// before the migration names no shard, and needs none: only current records were copied.
+// erasureMarks returns the marks of erasures whose old copies may still be on disk. One from before the
+// migration names no shard, and needs none: only current records were copied.
 func (b *Bus) erasureNotes(ctx context.Context) (notes []*storedMessage, err error) {
 	for _, filter := range []string{erasedKey, erasedKey + ".*"} {
 		err := b.eachRecord(ctx, subject.BucketInstallation, filter, func(m *storedMessage) error {
@@ -136,7 +135,7 @@ func (b *Bus) renewAfterErasure(ctx context.Context) error {
 	if err := b.renew(ctx, bucketStream(subject.BucketCheckpoints), bucketSubject(subject.BucketCheckpoints, ""), "*"); err != nil {
 		return err
 	}
-	beside := b.inst.Replicas > 1 // the servers' logs of what they agree on
+	beside := b.inst.Replicas > 1 // copies may remain in the servers' Raft logs
 	for _, keyed := range indexed {
 		dropped, err := b.dropIndex(ctx, keyed)
 		if err != nil {
@@ -144,7 +143,7 @@ func (b *Bus) renewAfterErasure(ctx context.Context) error {
 		}
 		beside = beside || !dropped
 	}
-	for _, note := range notes { // a later one stays
+	for _, note := range notes { // a later mark stays
 		if _, err := b.purge(ctx, bucketStream(subject.BucketInstallation), note.Subject, note.Seq+1); err != nil {
 			return err
 		}
@@ -158,17 +157,16 @@ func (b *Bus) renewAfterErasure(ctx context.Context) error {
 	return nil
 }
 
-// dropIndex has the server remove its index of a stream's subjects, in which keys stand:
-// it writes that every two to three minutes, and one of more than a million subjects only
-// when it ends. A purge of what lies before the first message does that and nothing else,
-// unless that message is the very first of the stream.
+// dropIndex makes the server delete its on-disk index of a stream's subjects, which contain keys. The server
+// rewrites that index only every two to three minutes, and above a million subjects only at shutdown. A purge
+// below the first message deletes it and changes nothing else, unless that message has sequence 1.
 func (b *Bus) dropIndex(ctx context.Context, stream string) (dropped bool, err error) {
 	for purged := uint64(0); ; {
 		state, err := b.streamState(ctx, stream)
-		if err != nil || state.First <= 1 { // a purge below 0 would be one of everything
+		if err != nil || state.First <= 1 { // a purge below 0 would remove everything
 			return state.Last == 0, err
 		}
-		if state.First == purged { // and was when the purge came: it never goes back
+		if state.First == purged { // so it was the same during the purge: it never decreases
 			return true, nil
 		}
 		purged = state.First
@@ -178,8 +176,8 @@ func (b *Bus) dropIndex(ctx context.Context, stream string) (dropped bool, err e
 	}
 }
 
-// renew stores a stream's records anew, unless somebody has replaced them meanwhile. Their
-// subjects are the prefix and what fits the filter.
+// rewriteRecords rewrites a stream's records whose subjects match prefix and filter, except those that are
+// replaced meanwhile.
 func (b *Bus) renew(ctx context.Context, stream, prefix, filter string) error {
 	state, err := b.streamState(ctx, stream)
 	if err != nil || state.Last == 0 { // it never had a record
@@ -210,7 +208,7 @@ func (b *Bus) renew(ctx context.Context, stream, prefix, filter string) error {
 			}
 			continue
 		}
-		header.Del(nats.ExpectedLastSeqHdr) // the migration's
+		header.Del(nats.ExpectedLastSeqHdr) // set by the migration
 		header.Set(nats.ExpectedLastSubjSeqHdr, strconv.FormatUint(m.Seq, 10))
 		if err := b.storeSurely(ctx, &nats.Msg{Subject: m.Subject, Header: header, Data: m.Data}); err != nil {
 			return err
@@ -218,11 +216,11 @@ func (b *Bus) renew(ctx context.Context, stream, prefix, filter string) error {
 	}
 }
 
-// renewWithParts saves a large snapshot again and removes its old parts, which lie at or before last.
-// One part can keep the server from ever compacting its file, all the more a compressed one.
+// rewriteWithParts saves a large snapshot again and removes its old parts, which are at or before last. One
+// part can keep the server from ever compacting its file, especially a compressed one.
 func (b *Bus) renewWithParts(ctx context.Context, stream string, m *storedMessage, last uint64) error {
 	data, seq, err := b.recordWait(ctx, stream, m.Subject)
-	if err != nil || seq != m.Seq { // whoever replaced it removes its parts
+	if err != nil || seq != m.Seq { // the writer that replaced it removes its parts
 		return err
 	}
 	key, ok := b.inst.Snapshots().Key(m.Subject)
@@ -264,7 +262,7 @@ func (b *Bus) purgeUnusedParts(ctx context.Context, stream, subj, id string, las
 	return err
 }
 
-// beginFile has the server write to another file than before.
+// beginFile makes the server start a new file for the stream.
 func (b *Bus) beginFile(ctx context.Context, stream, prefix string) error {
 	nothing := &nats.Msg{
 		Subject: prefix + fillKey,
@@ -279,9 +277,8 @@ func (b *Bus) beginFile(ctx context.Context, stream, prefix string) error {
 	return err
 }
 
-// awaitUnnamed waits until no checkpoint names an erasure, with its key: owners take
-// those off that are over. While others come one after the other, their end is not
-// waited for.
+// awaitCleanCheckpoints waits until no checkpoint lists an erasure, which includes its key. Owners remove the
+// finished ones. It gives up after checkpointWaitMax, because new erasures may keep arriving.
 func (b *Bus) awaitUnnamed(ctx context.Context) error {
 	for end := time.Now().Add(namedMax); time.Now().Before(end); {
 		named := false

@@ -14,9 +14,9 @@ import (
 // errTimeout is the failure of a request that was not answered in time.
 var errTimeout = errors.New("request timed out")
 
-// requests sends requests without waiting, over one subscription for all
-// answers, on whose goroutine they are given. What is on its way fails at once
-// when the connection breaks; the client library's futures would wait.
+// requests sends asynchronous requests. All responses share one subscription, on whose goroutine the
+// callbacks run. Requests in flight fail as soon as the connection breaks, whereas the client library's
+// futures would wait.
 type requests struct {
 	nc      *nats.Conn
 	sub     *nats.Subscription
@@ -31,34 +31,32 @@ type requests struct {
 	oldest   uint64 // lowest id answered since the last sweep; 0 if none
 }
 
-// terms are how an answer is waited for. The zero value waits as long as others
-// take, and learns from it.
+// requestPolicy says how to wait for a response. The zero value uses the adaptive timeout, and contributes
+// its round trip to it.
 type terms struct {
-	limit time.Duration // when the request is given up; 0: as learnt
-	// repeat sends the request again while there is no answer, which may be lost
-	// or may only be large: after as long as others take, then after twice as
-	// long, and so on. Any answer counts, also one to an earlier sending, so that
-	// a busy server is given the time and a lost request is not waited for.
+	limit time.Duration // the timeout; 0 for the adaptive one
+	// resend sends the request again while there is no response, which may be lost or merely large: first
+	// after the adaptive timeout, then with exponential backoff. A response to any attempt counts, so a busy
+	// server gets its time and a lost request is replaced early.
 	repeat bool
 }
 
-// call is one request on its way.
+// call is a request in flight.
 type call struct {
-	m        *nats.Msg // valid only if the terms repeat it
+	m        *nats.Msg // valid only if the policy resends it
 	terms    terms
 	sent     time.Time
 	since    time.Time     // when it was sent, or an earlier request was last answered
-	pause    time.Duration // from then until it is sent again
+	pause    time.Duration // from since until the next resend
 	deadline time.Time
-	failure  error // told at the deadline
+	failure  error // reported at the deadline
 	done     func(*nats.Msg, error)
 }
 
-// repeatMax is how long at most it takes until a request is sent again: what lost it may
-// have lasted for long.
+// resendMax bounds the pause between resends, so that a request recovers soon after a long outage.
 const repeatMax = 15 * time.Second
 
-// sweepEvery is how exact the time-outs are.
+// sweepEvery is the resolution of the timeouts.
 const sweepEvery = 100 * time.Millisecond
 
 func newRequests(nc *nats.Conn, timeout time.Duration) (*requests, error) {
@@ -70,7 +68,7 @@ func newRequests(nc *nats.Conn, timeout time.Duration) (*requests, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Answers are as many as requests, and those are bounded.
+	// The limiters bound the requests, and so the responses.
 	if err := sub.SetPendingLimits(-1, -1); err != nil {
 		return nil, err
 	}
@@ -85,8 +83,7 @@ func (r *requests) close() {
 	r.failAll(nats.ErrConnectionClosed)
 }
 
-// send sends m and calls done once: with the answer, or with why there is
-// none. It sets m.Reply.
+// send sends m and calls done once, with the response or an error. It sets m.Reply.
 func (r *requests) send(m *nats.Msg, t terms, done func(*nats.Msg, error)) {
 	r.mu.Lock()
 	r.next++
@@ -96,8 +93,7 @@ func (r *requests) send(m *nats.Msg, t terms, done func(*nats.Msg, error)) {
 	m.Reply = r.prefix + strconv.FormatUint(id, 36)
 	r.mu.Unlock()
 	if err := r.nc.PublishMsg(m); err != nil {
-		// Told by the sweep and not here, so that who asks again at once
-		// neither spins nor recurses.
+		// The sweep reports the error, so that a caller that retries at once neither spins nor recurses.
 		r.expire(id, err)
 	}
 }
@@ -110,7 +106,7 @@ func (r *requests) expire(id uint64, err error) {
 	}
 }
 
-// failAll ends every request that is on its way.
+// failAll fails every request in flight.
 func (r *requests) failAll(err error) {
 	r.mu.Lock()
 	calls := r.calls
@@ -128,7 +124,7 @@ func (r *requests) answered(m *nats.Msg) {
 	}
 	c := r.take(id)
 	if c == nil {
-		return // given up
+		return // already timed out
 	}
 	if len(m.Data) == 0 && m.Header.Get("Status") == "503" {
 		c.done(nil, nats.ErrNoResponders)
@@ -167,14 +163,13 @@ func (r *requests) sweep() {
 				c.done(nil, c.failure)
 			}
 			for _, m := range again {
-				_ = r.nc.PublishMsg(m) // fails without a connection, and then the call does
+				_ = r.nc.PublishMsg(m) // fails only without a connection, which also fails the call
 			}
 		}
 	}
 }
 
-// expired returns the calls that end without an answer, and the requests that
-// are to be sent again.
+// expired returns the calls that have timed out, and the requests to resend.
 func (r *requests) expired(now time.Time) (late []*call, again []*nats.Msg) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -33,9 +33,9 @@ type LastRestore struct {
 	Revision uint64 `json:"-"`
 }
 
-// PauseTriggers records a restore, which pauses the destinations in trigger mode: a backup
-// does not know who has had a message since. No node may be running. The time of the backup
-// guards against a local clock that is behind.
+// PauseTriggers records a restore, which pauses the destinations in trigger mode: a backup does not know
+// which users have been messaged since. No node may be running. The time of the backup guards against a local
+// clock that is behind.
 func (r *Restoration) PauseTriggers(ctx context.Context, backup time.Time) error {
 	last := LastRestore{At: time.Now().UTC()}
 	if backup.After(last.At) {

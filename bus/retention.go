@@ -17,34 +17,31 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// Retention says how long what is kept.
+// Retention configures how long data is kept.
 type Retention struct {
-	// Keep is how long messages stay in the logs, and may stay a little
-	// longer. Default [KeepDefault]. What is not yet below its partition's
-	// checkpoint stays in any case.
+	// Keep is the minimum time that messages stay in the logs. Default [KeepDefault]. Messages from a
+	// partition's checkpoint on are always kept.
 	Keep time.Duration
-	// ForgetExits is how long after an exit its register is forgotten.
-	// Default 90 days.
+	// ForgetExits is how long after an exit its membership record is deleted. Default 90 days.
 	ForgetExits time.Duration
-	// Every is how often the logs are purged. Default one hour. Exits and keys
-	// are forgotten once a day.
+	// Every is how often the logs are purged. Default one hour. Expired exits and users are purged once a
+	// day.
 	Every time.Duration
-	// Owns tells which partitions this member owns: it purges their logs and
-	// forgets their keys, and exits if it owns the first. Default: all.
+	// Owns reports which partitions this node owns. It purges their logs and expired users, and the expired
+	// exits if it owns partition 0. Default: all.
 	Owns func(partition int) bool
 	// OwnerPause is the longest pause that an owner is assumed to survive, and the interval at
 	// which exits and keys are purged. Default 24 hours, which only tests may shorten.
 	OwnerPause time.Duration
 }
 
-// KeepDefault is how long messages stay in the logs unless told otherwise.
+// KeepDefault is the default retention of the logs.
 const KeepDefault = 72 * time.Hour
 
 const (
-	// ownerPauseMax is the longest pause that an owner of a partition
-	// survives with its state.
+	// ownerPauseMax is the longest pause after which a partition's owner may continue with its state.
 	ownerPauseMax = 24 * time.Hour
-	// forgetMax is how many keys of a partition are forgotten at a time.
+	// expiryBatchMax is how many of a partition's expired users are purged in one pass.
 	forgetMax = 250_000
 )
 
@@ -58,21 +55,19 @@ func (r *Retention) validate(inst *Installation) error {
 		return fmt.Errorf("retention %v and purge interval %v: must be positive", r.Keep, r.Every)
 	}
 	if r.ForgetExits <= r.Keep+r.OwnerPause {
-		// A replay, or an owner that was paused, would publish the exit's
-		// entry again into the empty register.
+		// A replay or a paused owner would republish the exit's entry into the empty membership record.
 		return fmt.Errorf("exit retention of %v: must exceed the log retention (%v) plus the longest owner pause (%v)",
 			r.ForgetExits, r.Keep, r.OwnerPause)
 	}
 	if forget := inst.forgetKeys(); forget <= r.Keep+r.OwnerPause {
-		// A backfill would count what a forgotten key sent, and an owner that was
-		// paused bring its snapshot back.
+		// A backfill would count an expired user's events, and a paused owner would restore their snapshot.
 		return fmt.Errorf("retention of %v: must be shorter than %v, a day less than the user expiry, which was %w",
 			r.Keep, forget-r.OwnerPause, ErrFixed)
 	}
 	return nil
 }
 
-// Check refuses what does not go together, or not with the installation.
+// Check returns an error if the settings conflict with each other or with the installation.
 func (r Retention) Check(inst Installation) error { return r.validate(&inst) }
 
 // ErrAnonymousRetention says that anonymous visitors would expire while a replay can still need them.
@@ -87,9 +82,8 @@ func (r Retention) CheckAnonymous(retention audience.Millis) error {
 	return nil
 }
 
-// Retain purges and forgets until ctx or the bus ends. Each member does it for
-// what it owns; it does no harm if two do it for the same. After an erasure it sees to
-// it that nothing of that stays on disk.
+// Retain enforces the retention until ctx or the bus ends. Each node runs it for its own partitions; an
+// overlap is harmless. It also removes the old copies of erased data from disk.
 func (b *Bus) Retain(ctx context.Context, r Retention) error {
 	if err := r.validate(&b.inst); err != nil {
 		return fmt.Errorf("retention: %w", err)
@@ -109,7 +103,7 @@ func (b *Bus) Retain(ctx context.Context, r Retention) error {
 		case <-b.ctx.Done():
 			return nil
 		}
-		for p := range swept { // not at once: a node that starts has more urgent things to read
+		for p := range swept { // not at startup, when a node has more urgent reads
 			if r.Owns(p) && time.Since(swept[p]) >= r.OwnerPause {
 				swept[p] = time.Now()
 				b.forget(ctx, r, p)
@@ -118,7 +112,7 @@ func (b *Bus) Retain(ctx context.Context, r Retention) error {
 	}
 }
 
-// forget forgets p's keys, and exits with the first partition.
+// purgeExpired purges p's expired users and, for partition 0, the expired exits.
 func (b *Bus) forget(ctx context.Context, r Retention, p int) {
 	if p == 0 {
 		if n, err := b.forgetExpiredExits(ctx, &r); err != nil && ctx.Err() == nil {
@@ -145,10 +139,9 @@ func (b *Bus) purgeLogs(ctx context.Context, r Retention) {
 	}
 }
 
-// PurgeLog removes the messages of p's log that were stored before an instant
-// and lie below the partition's stored checkpoint. The checkpoint's own
-// message stays: a new owner compares it; and so does what a rules message
-// after the checkpoint may read again. It returns how many were removed.
+// PurgeLog removes the messages of p's log that were stored before an instant and precede the stored
+// checkpoint, and returns their number. It keeps the checkpoint's own message, which a new owner verifies,
+// and the messages that a rule change after the checkpoint may replay.
 func (b *Bus) PurgeLog(ctx context.Context, p int, before time.Time) (uint64, error) {
 	c, err := b.storedCheckpoint(ctx, p)
 	if err != nil || c == nil || c.Seq == 0 {
@@ -194,8 +187,7 @@ func (b *Bus) storedCheckpoint(ctx context.Context, p int) (*partition.Checkpoin
 	}
 }
 
-// rulesAfter reads the rules messages of p's log after a sequence, up to
-// another.
+// rulesAfter reads the rule changes in p's log after seq and up to last.
 func (b *Bus) rulesAfter(ctx context.Context, p int, seq, last uint64) ([]partition.Message, error) {
 	cfg := consumerConfig{Deliver: deliverFrom, StartSeq: seq + 1, Filters: []string{subject.Log(p, subject.KindRules)}}
 	var found []partition.Message
@@ -206,8 +198,8 @@ func (b *Bus) rulesAfter(ctx context.Context, p int, seq, last uint64) ([]partit
 	return found, err
 }
 
-// firstSince is the sequence of the first message stored at or after an
-// instant. A consumer that starts there knows it.
+// firstSince returns the sequence of the first message stored at or after an instant, by creating a consumer
+// that starts there.
 func (c *Conn) firstSince(ctx context.Context, stream string, since time.Time) (uint64, error) {
 	since = since.UTC()
 	p, err := c.newPull(ctx, stream, consumerConfig{Deliver: deliverAfter, Start: &since}, new(atomic.Bool), nil)
@@ -218,14 +210,14 @@ func (c *Conn) firstSince(ctx context.Context, stream string, since time.Time) (
 	return p.start, nil
 }
 
-// place is one message of a stream.
+// messageRef identifies a message in a stream.
 type place struct {
 	subject string
 	seq     uint64
 }
 
-// purgeUpTo removes each of the messages, and what is older on its subject. A
-// later one stays. It returns how many were dealt with.
+// purgeUpTo removes each message and the older ones on its subject, but no later one. It returns how many
+// subjects it purged.
 func (b *Bus) purgeUpTo(ctx context.Context, stream string, places []place) (int, error) {
 	var purged atomic.Int64
 	err := removeEach(ctx, places, func(ctx context.Context, at place) error {
@@ -238,8 +230,8 @@ func (b *Bus) purgeUpTo(ctx context.Context, stream string, places []place) (int
 	return int(purged.Load()), err
 }
 
-// ForgetKeys removes the snapshots of those of p's keys that had been silent for
-// so long at the checkpoint ([partition.Forgettable]), and returns how many.
+// ForgetKeys deletes the snapshots of p's expired users, who had been inactive for the given time at the
+// checkpoint ([partition.Forgettable]). It returns their number.
 func (b *Bus) ForgetKeys(ctx context.Context, p int, silent audience.Millis) (forgotten int, err error) {
 	for n := forgetMax; n == forgetMax && err == nil; {
 		err = b.persevere(ctx, b.cfg.Patience, "purge expired users", func() (err error) {

@@ -16,11 +16,10 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// ruleSetsMax is how many compiled revisions are kept for partitions that
-// have yet to ask for them.
+// ruleSetsMax is how many compiled revisions are cached for partitions that have not requested them yet.
 const ruleSetsMax = 4
 
-// ruleSets keeps the revisions used last, compiled, for all partitions.
+// ruleSetCache is an LRU cache of compiled revisions, shared by all partitions.
 type ruleSets struct {
 	defs *Definitions
 
@@ -29,7 +28,7 @@ type ruleSets struct {
 	uses  uint64
 }
 
-// setName is a revision as an evaluation decides by it.
+// ruleSetKey identifies a revision compiled for an evaluation version.
 type setName struct {
 	revision   uint64
 	evaluation int
@@ -39,14 +38,14 @@ type ruleSetSlot struct {
 	loading  sync.Mutex // held while the revision is read and compiled
 	compiled *rules.RuleSet
 	manifest *Manifest
-	used     uint64 // under ruleSets.mu
+	used     uint64 // under ruleSetCache.mu
 }
 
 func newRuleSets(d *Definitions) *ruleSets {
 	return &ruleSets{defs: d, slots: make(map[setName]*ruleSetSlot)}
 }
 
-// slot returns a revision's slot; the one used longest ago goes.
+// slot returns a revision's slot, and evicts the least recently used one.
 func (s *ruleSets) slot(name setName) *ruleSetSlot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -69,8 +68,7 @@ func (s *ruleSets) slot(name setName) *ruleSetSlot {
 	return slot
 }
 
-// read returns a revision, compiled once for all who ask for it, and when it was
-// stored.
+// read returns a revision, compiled once for all callers, and when it was stored.
 func (s *ruleSets) read(ctx context.Context, revision uint64, evaluation int) (set *rules.RuleSet, defined int64, err error) {
 	slot := s.slot(setName{revision, evaluation})
 	slot.loading.Lock()
@@ -113,8 +111,7 @@ func (s *ruleSets) manifest(ctx context.Context, revision uint64) (Manifest, err
 	return m, err
 }
 
-// Watch tells the newest revision, now (unless there is none) and at every
-// change, until stop is called.
+// Watch reports the newest revision, now (unless there is none) and after every change, until stop is called.
 func (b *Bus) Watch(each func(partition.RevisionAvailable)) (stop func()) {
 	ctx, cancel := context.WithCancel(b.ctx)
 	w := &watch{bus: b, each: each}
@@ -142,8 +139,8 @@ func (w *watch) run(ctx context.Context) error {
 		return err
 	}
 	w.tell(ctx, head.revision)
-	// The manifests and not the head: a revision whose writer died before it
-	// moved the head is in force all the same.
+	// Watch the manifests rather than the head: a revision is active even if its writer died before advancing
+	// the head.
 	prefix := definitionSubject(revisionKey)
 	cfg := consumerConfig{Deliver: deliverFrom, StartSeq: max(head.seq, 1), Filters: []string{prefix + "*"}, Headers: true}
 	var never atomic.Bool

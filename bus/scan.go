@@ -13,29 +13,28 @@ import (
 )
 
 const (
-	// scanBatchMax is how many heads are told at a time.
+	// scanBatchMax is the number of heads reported per batch.
 	scanBatchMax = 1000
 	// scanMarker is a record that a scan writes before it reads: base64url
 	// has no '=', so no key has this name.
 	scanMarker = "=scan"
-	// scanRoundsMax is how often a scan reads on for records that were written
-	// meanwhile, before it leaves it at not having told all keys.
+	// scanRoundsMax is how often a scan catches up with concurrent writes before it reports that it may have
+	// missed keys.
 	scanRoundsMax = 20
-	// scanWaitMax is by how much a scan waits for longer each time at most.
+	// scanWaitMax bounds each increase of a scan's timeout.
 	scanWaitMax = 10 * time.Minute
 )
 
-// ScanSnapshots tells the head of every stored snapshot of p.
+// ScanSnapshots reports the head of every stored snapshot of p.
 //
-// The scan first stores a marker among the records and reads until it comes
-// to it. So it has seen whatever an owner before this one saved, even if the
-// replica it reads from lags behind.
+// The scan first stores a marker among the records, and reads until it reaches it. So it sees everything that
+// a previous owner saved, even on a lagging replica.
 //
-// However slow the server is, it comes to its end: it goes on after the last record that
-// it was given, and where no more came it waits for longer.
+// It finishes however slow the server is: it resumes after the last record received, and raises its timeout
+// after an attempt without progress.
 //
-// As many scan at a time as there are processors: more would be no faster, and the logs,
-// for which people wait, would be read later.
+// At most GOMAXPROCS scans run at once. More would be no faster, and would delay the reading of the logs,
+// which users wait for.
 func (b *Bus) ScanSnapshots(p int, s partition.ScanSnapshots, each func(partition.SnapshotsScanned)) {
 	b.start(func() {
 		select {
@@ -97,9 +96,9 @@ func (s *snapshotScan) run(p int) error {
 	return nil
 }
 
-// readOn reports whether every key has been seen. A record that is replaced while the
-// scan is on its way moves to the end, perhaps beyond the marker. If at one instant
-// nothing stands after the last record seen, each key's stood before it, and was seen.
+// catchUp reports whether every key has been seen. A record that is replaced during the scan moves to the
+// end, perhaps beyond the marker. If at some instant no record follows the last one seen, every key's record
+// preceded it and was seen.
 func (s *snapshotScan) readOn(stream string, cfg consumerConfig) (all bool, err error) {
 	for range scanRoundsMax {
 		next, err := s.bus.getWait(s.bus.ctx, s.through, stream, getQuery{Seq: s.last + 1, Next: cfg.Filters[0]})
@@ -118,7 +117,7 @@ func (s *snapshotScan) readOn(stream string, cfg consumerConfig) (all bool, err 
 	return false, nil
 }
 
-// record takes one record, and ends the sweep at the marker or beyond it.
+// record handles one record, and ends the sweep at or beyond the marker.
 func (s *snapshotScan) record(m *nats.Msg, meta metadata) error {
 	s.last = meta.seq
 	if head, ok := s.head(m); ok {

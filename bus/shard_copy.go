@@ -46,7 +46,7 @@ type copyTarget struct {
 	digest recordDigest
 }
 
-// recordDigest sums up records in order.
+// recordDigest is an order-dependent checksum of records.
 type recordDigest struct {
 	count uint64
 	hash  *xxhash.Digest
@@ -58,7 +58,7 @@ func (d *recordDigest) add(subj, parts string, data []byte) {
 		binary.LittleEndian.PutUint64(sizes[8*i:], uint64(size))
 	}
 	d.count++
-	_, _ = d.hash.Write(sizes[:]) // a hash takes everything
+	_, _ = d.hash.Write(sizes[:]) // writing to a hash cannot fail
 	_, _ = d.hash.WriteString(subj)
 	_, _ = d.hash.WriteString(parts)
 	_, _ = d.hash.Write(data)
@@ -89,7 +89,7 @@ func (c *shardCopy) route(m *nats.Msg) (to *copyTarget, subj string) {
 	return &c.targets[c.layout.Shard(int(p))], c.layout.ShardPrefix(int(p)) + key
 }
 
-// copy stores the records that the shards lack, and sums up all of them.
+// copy stores the records that the shards lack, and computes the digest of all records.
 func (c *shardCopy) copy(ctx context.Context) error {
 	old := subject.Unsharded.Stream(0)
 	source, err := c.streamState(ctx, old)
@@ -135,8 +135,8 @@ func (c *shardCopy) copy(ctx context.Context) error {
 	}
 }
 
-// checkUnrecorded fails if another node has recorded the layout. Otherwise no partition has
-// changed the shards, so what was read of them until now is the migration's work alone.
+// checkUnrecorded fails if another node has recorded the layout. Otherwise no partition has changed the
+// shards, so everything read from them so far was written by the migration.
 func (c *shardCopy) checkUnrecorded(ctx context.Context) error {
 	inst, err := c.Installation(ctx)
 	if err == nil && inst.SnapshotShards > 0 {

@@ -12,10 +12,10 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// headerOperation marks what other clients of a bucket store when they delete.
+// headerOperation marks the deletion markers that other clients of a bucket store.
 const headerOperation = "KV-Operation"
 
-// snapshotSubject is where a key's snapshot is stored.
+// snapshotSubject returns the subject of a key's snapshot.
 func (b *Bus) snapshotSubject(p int, key membership.UserKey) string {
 	name, err := subject.BucketKey(string(key))
 	if err != nil {
@@ -37,10 +37,9 @@ func (b *Bus) ReadSnapshot(p int, r partition.ReadSnapshot, done func(partition.
 	})
 }
 
-// readRecord reads the last record of subj. From a server without others it is
-// read directly, at a fraction of the cost; in a cluster only the leader is sure
-// to have what an owner before this one saved last. How many replicas the
-// installation had when this node began does not count: there may be more now.
+// readRecord reads the last record on subj. On a single server it uses a direct get, which is much cheaper.
+// In a cluster only the leader is sure to have the previous owner's last save. The replica count at this
+// node's start does not decide, because it may have been raised since.
 func (b *Bus) readRecord(stream, subj string, done func(data []byte, seq uint64, err error)) {
 	if b.clustered.Load() {
 		b.readLeader(stream, subj, done)
@@ -60,8 +59,8 @@ func (b *Bus) readRecord(stream, subj string, done func(data []byte, seq uint64,
 	})
 }
 
-// getDirect reads the last message on subj from any replica, which may not have
-// it yet. There is none: done is given nil.
+// getDirect reads the last message on subj from any replica, which may lag. It passes nil to done if there is
+// none.
 func (c *Conn) getDirect(g *gate, stream, subj string, done func(*nats.Msg, error)) {
 	c.ask(g, &nats.Msg{Subject: apiDirectGet + stream + "." + subj}, func(m *nats.Msg, err error) {
 		if err != nil {
@@ -95,7 +94,7 @@ func (b *Bus) readLeader(stream, subj string, done func(data []byte, seq uint64,
 	})
 }
 
-// record is a bucket's record, nil if it only says that there is none.
+// recordValue returns a bucket record's data, or nil for a deletion marker.
 func record(data []byte, h nats.Header) []byte {
 	if h.Get(headerOperation) != "" {
 		return nil
@@ -106,8 +105,7 @@ func record(data []byte, h nats.Header) []byte {
 	return data
 }
 
-// SaveSnapshot replaces a stored snapshot if its revision is still the
-// expected one.
+// SaveSnapshot replaces a stored snapshot by compare-and-set on its revision.
 func (b *Bus) SaveSnapshot(p int, s partition.SaveSnapshot, done func(partition.SnapshotSaved)) {
 	subj := b.snapshotSubject(p, s.Key)
 	saved := func(outcome partition.Outcome, seq uint64) {
@@ -120,8 +118,8 @@ func (b *Bus) SaveSnapshot(p int, s partition.SaveSnapshot, done func(partition.
 	b.saveWhole(p, subj, &s, saved)
 }
 
-// expecting is a message that is stored only if the last one on its subject
-// has that sequence; 0 means that there is none.
+// expecting returns a compare-and-set message, which is stored only if the last message on its subject has
+// the sequence last. With 0, there must be none.
 func expecting(subj string, data []byte, last uint64) *nats.Msg {
 	return &nats.Msg{Subject: subj, Data: data, Header: nats.Header{
 		nats.ExpectedLastSubjSeqHdr: {strconv.FormatUint(last, 10)},

@@ -18,20 +18,19 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// A message on events.ann@example.com is on no user's subject, for a key is one
-// token: no log would have it, and nobody would know. So a stream takes all such,
-// whether nodes run or not, and nodes store what it has as rejected. It
-// acknowledges nothing: a producer who waits is refused by a node.
+// A stray is a message on a subject such as events.ann@example.com, whose key is not one token. No log would
+// store it, and it would vanish unnoticed. So the stream STRAYS captures these subjects, even while no node
+// runs, and nodes move its messages to the rejected ones. That stream sends no acknowledgements: a node
+// refuses a producer that waits for one.
 
-// straysReader is the consumer by which all nodes together read that stream.
+// straysReader is the consumer of STRAYS that all nodes share.
 const straysReader = "nodes"
 
-// straysAtOnceMax is how many of its messages a node has in hand.
+// straysAtOnceMax is how many of its messages a node prefetches.
 const straysAtOnceMax = 16
 
-// RefuseStrays tells producers who publish below events. and traits. on the subject
-// of no key what to write instead, until the connection is closed. Any number of
-// nodes may do it at once.
+// RefuseStrays answers producers that publish below events. or traits. with an unencoded key, and names the
+// correct subject, until the connection is closed. Any number of nodes may do so at once.
 func (c *Conn) RefuseStrays() error {
 	for _, pattern := range subject.Strays() {
 		if _, err := c.nc.QueueSubscribe(pattern, subject.Queue, c.refuseStray); err != nil {
@@ -46,7 +45,7 @@ func (c *Conn) refuseStray(m *nats.Msg) {
 		return
 	}
 	refusal := &apiError{Code: 400, ErrCode: codeNotMatching, Description: "no stream is expected to store it"}
-	if m.Header.Get(nats.ExpectedStreamHdr) == "" { // else it is a question where the subject leads
+	if m.Header.Get(nats.ExpectedStreamHdr) == "" { // else it is a mapping probe
 		_, detail := strayed(m.Subject)
 		refusal = &apiError{Code: 400, Description: detail}
 	}
@@ -59,7 +58,7 @@ func (c *Conn) refuseStray(m *nats.Msg) {
 	}
 }
 
-// strays stores as rejected what was published beside users' subjects.
+// strayRejecter moves strays to the rejected messages.
 type strays struct {
 	conn       *Conn
 	partitions int
@@ -67,9 +66,9 @@ type strays struct {
 	complaints complaints
 }
 
-// RejectStrays stores as rejected what is published below events. and traits. on the
-// subject of no key, and what was while nobody did it, until ctx ends. Any number of
-// nodes may do it at once. Rejected is called for each message that was stored.
+// RejectStrays stores the messages published below events. or traits. with an unencoded key as rejected,
+// including those from while no node ran, until ctx ends. Any number of nodes may do so at once. It calls
+// rejected for each message that it stores.
 func (c *Conn) RejectStrays(ctx context.Context, partitions int, rejected func()) {
 	s := &strays{conn: c, partitions: partitions, rejected: rejected}
 	for attempts := 1; ; attempts++ {
@@ -88,7 +87,7 @@ func (c *Conn) RejectStrays(ctx context.Context, partitions int, rejected func()
 	}
 }
 
-// read takes message after message from the stream, until something fails.
+// read processes the stream's messages until an error occurs.
 func (s *strays) read(ctx context.Context) error {
 	consumer, err := s.conn.js.CreateOrUpdateConsumer(ctx, subject.StreamStrays, jetstream.ConsumerConfig{
 		Durable: straysReader, AckPolicy: jetstream.AckExplicitPolicy,
@@ -107,13 +106,13 @@ func (s *strays) read(ctx context.Context) error {
 			return err
 		}
 		if err := s.take(ctx, m); err != nil {
-			_ = m.Nak() // else it is to be had a little later
+			_ = m.Nak() // if this fails, the message is redelivered a little later
 			return err
 		}
 	}
 }
 
-// take stores a message as rejected, and removes it.
+// move stores a message as rejected, and removes it from STRAYS.
 func (s *strays) take(ctx context.Context, m jetstream.Msg) error {
 	meta, err := m.Metadata()
 	if err != nil {
@@ -149,12 +148,12 @@ func (s *strays) keep(ctx context.Context, id string, m *nats.Msg) error {
 	return nil
 }
 
-// reject stores a message as rejected, with a detail. Again says that it was there:
-// one may be read twice, and the id tells.
+// reject stores a message as rejected, and returns its detail. A message may be delivered twice, so duplicate
+// reports whether its id was already stored.
 func (s *strays) reject(ctx context.Context, id string, m *nats.Msg) (detail string, again bool, err error) {
 	key, detail := strayed(m.Subject)
 	if owner, _ := rules.SenderOf(m.Data); owner != "" {
-		key = owner // by which it is found when that key is to be forgotten
+		key = owner // so that this key's erasure finds it
 	}
 	p := 0
 	if token, err := subject.Encode(string(key)); err == nil {
@@ -174,8 +173,7 @@ func (s *strays) reject(ctx context.Context, id string, m *nats.Msg) (detail str
 	return detail, again, err
 }
 
-// strayed returns the key that was probably meant by a subject of more than one
-// token, and says what to write instead.
+// explainStray returns the key that a stray's subject probably meant, and a message with the correct subject.
 func strayed(subj string) (key membership.UserKey, detail string) {
 	root, meant := subject.SplitStray(subj)
 	token, err := subject.Encode(meant)

@@ -14,36 +14,33 @@ import (
 )
 
 const (
-	// registerMessagesMax is how many transitions of one register are kept.
-	// A consumer further behind than that sees a gap in n.
+	// registerMessagesMax is how many transitions a membership record keeps. A consumer that lags further
+	// sees a gap in n.
 	registerMessagesMax = 64
-	// What is kept of rejected messages: they are there to be looked at.
+	// The retention of rejected messages, which are kept only for inspection.
 	rejectedBytesMax = 1 << 30
 	rejectedAgeMax   = 30 * 24 * time.Hour
-	// straysBytesMax is for what waits while no node runs.
+	// straysBytesMax bounds the strays that accumulate while no node runs.
 	straysBytesMax = 64 << 20
-	// parkedMax is how many parked transitions are known. Of each there is a
-	// note of some 500 bytes.
+	// parkedMax is how many dead letters are kept. Each takes about 500 bytes.
 	parkedMax = 1_000_000
-	// ownersHistory is how many owners of a partition are kept, for people:
-	// who had it before, and when.
+	// ownersHistory is how many successive owners of a partition are kept, for troubleshooting.
 	ownersHistory = 5
-	// sameIDWithin is how long a stream takes a second message with one Nats-Msg-Id
-	// for the first, which would be acknowledged and never stored: the least
-	// that the server allows. Sessions know an event by its messageId. When it starts,
-	// the server reads all once more that a stream was given within this time.
+	// duplicateWindow is how long a stream acknowledges, but drops, a message with a repeated Nats-Msg-Id. It
+	// is the server's minimum: user state deduplicates events by messageId, and a starting server rereads
+	// every message within the window.
 	sameIDWithin = 100 * time.Millisecond
 	// transitionsFirst is the first sequence of the transitions: see dropIndex.
 	transitionsFirst = 2
-	// expiryKept is how long a member's expiry can still be read. A watcher
-	// that was cut off for longer has to list the members again.
+	// expiryKept is how long a node's expiry marker stays readable. A watcher that was disconnected for
+	// longer must list the nodes again.
 	expiryKept = 10 * time.Minute
 )
 
 func bucketStream(bucket string) string       { return "KV_" + bucket }
 func bucketSubject(bucket, key string) string { return "$KV." + bucket + "." + key }
 
-// streamConfigs is every stream of an installation.
+// streamConfigs returns the configuration of every stream of an installation.
 func streamConfigs(i *Installation) []jetstream.StreamConfig {
 	var out []jetstream.StreamConfig
 	for p := range i.Partitions {
@@ -57,8 +54,8 @@ func streamConfigs(i *Installation) []jetstream.StreamConfig {
 	return append(out, keysConfig(i.Replicas), membersConfig(i.Replicas), partitionsConfig(i.Replicas))
 }
 
-// logConfig: when it is full a producer is refused and nothing is
-// overwritten; only its owner purges it.
+// logConfig configures a log to refuse producers when it is full, rather than drop messages. Only its owner
+// purges it.
 func logConfig(p int, i *Installation) jetstream.StreamConfig {
 	return jetstream.StreamConfig{
 		Name: subject.LogStream(p), Subjects: []string{subject.LogAll(p)},
@@ -67,8 +64,8 @@ func logConfig(p int, i *Installation) jetstream.StreamConfig {
 	}
 }
 
-// transitionsConfig has no age limit: when an exit expired, the entry before
-// it would be the register's last message again.
+// transitionsConfig sets no age limit: an expired exit would make the entry before it the membership record's
+// last message again.
 func transitionsConfig(i *Installation) jetstream.StreamConfig {
 	return jetstream.StreamConfig{
 		Name: subject.StreamTransitions, Subjects: []string{subject.TransitionsAll, subject.ShadowAll, subject.RemovalsAll},
@@ -87,8 +84,8 @@ func rejectedConfig(i *Installation) jetstream.StreamConfig {
 	}
 }
 
-// straysConfig takes what would reach no stream. It acknowledges nothing, so that no
-// producer believes that it counts.
+// straysConfig captures messages that would reach no other stream. It sends no acknowledgements, so that no
+// producer believes that they count.
 func straysConfig(i *Installation) jetstream.StreamConfig {
 	return jetstream.StreamConfig{
 		Name: subject.StreamStrays, Subjects: subject.Strays(), NoAck: true,
@@ -97,8 +94,8 @@ func straysConfig(i *Installation) jetstream.StreamConfig {
 	}
 }
 
-// parkedConfig keeps what the server itself says of transitions that a consumer
-// gave up, so that nobody needs to be allowed to write there.
+// parkedConfig captures the server's advisories about dead-lettered transitions, so that no client needs
+// permission to write there.
 func parkedConfig(i *Installation) jetstream.StreamConfig {
 	return jetstream.StreamConfig{
 		Name: subject.StreamParked, Subjects: subject.ParkedAll(),
@@ -107,8 +104,8 @@ func parkedConfig(i *Installation) jetstream.StreamConfig {
 	}
 }
 
-// bucketConfig is what every NATS client makes of a bucket with a history of
-// one, so that any can read it.
+// bucketConfig matches the stream that NATS clients create for a bucket with a history of one, so that any
+// client can read it.
 func bucketConfig(bucket string, replicas int) jetstream.StreamConfig {
 	return jetstream.StreamConfig{
 		Name: bucketStream(bucket), Subjects: []string{bucketSubject(bucket, ">")},
@@ -117,17 +114,16 @@ func bucketConfig(bucket string, replicas int) jetstream.StreamConfig {
 	}
 }
 
-// membersConfig lets each record say how long it lives. When it expires the
-// server stores a marker, so that watchers are told as of a deletion. On disk,
-// so that the members outlive a restart of every server.
+// membersConfig allows a TTL per record. On expiry the server stores a marker, which watchers see as a
+// deletion. The bucket is on disk, so that the nodes' records survive a restart of all servers.
 func membersConfig(replicas int) jetstream.StreamConfig {
 	cfg := bucketConfig(subject.BucketMembers, replicas)
 	cfg.AllowMsgTTL, cfg.SubjectDeleteMarkerTTL = true, expiryKept
 	return cfg
 }
 
-// keysConfig has the server tell gateways of each change once it is stored, so
-// that what they read then is not older. What is stored it does not tell.
+// keysConfig makes the server notify gateways of each change after storing it, so that their next read is not
+// stale. The notification omits the value.
 func keysConfig(replicas int) jetstream.StreamConfig {
 	cfg := bucketConfig(subject.BucketKeys, replicas)
 	cfg.RePublish = &jetstream.RePublish{Source: bucketSubject(subject.BucketKeys, ">"), Destination: subject.KeysChanged + ">", HeadersOnly: true}
@@ -140,11 +136,11 @@ func partitionsConfig(replicas int) jetstream.StreamConfig {
 	return cfg
 }
 
-// streamsAtOnceMax is how many streams are looked at, or created, at a time. In
-// a cluster each takes an election.
+// streamsAtOnceMax is how many streams are checked or created concurrently. In a cluster each creation takes
+// an election.
 const streamsAtOnceMax = 8
 
-// ensureStreams is ensureStream for all of them.
+// ensureStreams calls ensureStream for each configuration.
 func (c *Conn) ensureStreams(ctx context.Context, want []jetstream.StreamConfig) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -158,7 +154,7 @@ func (c *Conn) ensureStreams(ctx context.Context, want []jetstream.StreamConfig)
 				return
 			}
 			if err := c.ensureStream(ctx, cfg); err != nil {
-				cancel(err) // the first one is told
+				cancel(err) // the first error is returned
 			}
 		})
 	}
@@ -166,8 +162,8 @@ func (c *Conn) ensureStreams(ctx context.Context, want []jetstream.StreamConfig)
 	return context.Cause(ctx)
 }
 
-// ensureStream creates the stream or brings it up to want, and perseveres.
-// Settings that Usher has no opinion on are left as they are.
+// ensureStream creates or updates a stream, with retries. It leaves the settings that Usher does not manage
+// unchanged.
 func (c *Conn) ensureStream(ctx context.Context, want jetstream.StreamConfig) error {
 	err := c.persevere(ctx, c.cfg.Patience, "set up stream "+want.Name, func() error { return c.bringUp(ctx, want) })
 	return c.placementError(err, want.Replicas)
@@ -183,7 +179,7 @@ func (c *Conn) bringUp(ctx context.Context, want jetstream.StreamConfig) error {
 		if !errors.Is(err, jetstream.ErrStreamNameAlreadyInUse) {
 			return fmt.Errorf("create stream %s: %w", want.Name, err)
 		}
-		s, err = c.js.Stream(ctx, want.Name) // another member was faster
+		s, err = c.js.Stream(ctx, want.Name) // another node was faster
 	}
 	if err != nil {
 		return fmt.Errorf("look up stream %s: %w", want.Name, err)
@@ -203,7 +199,7 @@ func (c *Conn) bringUp(ctx context.Context, want jetstream.StreamConfig) error {
 	return nil
 }
 
-// compatible looks at what the server refuses to change.
+// checkCompatible checks the settings that the server cannot change.
 func compatible(have, want *jetstream.StreamConfig) error {
 	var what string
 	switch {
@@ -226,7 +222,7 @@ func compatible(have, want *jetstream.StreamConfig) error {
 		have.Name, what, ErrIncompatible)
 }
 
-// adjusted is have with what Usher has an opinion on.
+// withManagedSettings returns have with the settings that Usher manages taken from want.
 func adjusted(have jetstream.StreamConfig, want *jetstream.StreamConfig) jetstream.StreamConfig {
 	have.Subjects = want.Subjects
 	have.Discard, have.DiscardNewPerSubject = want.Discard, false
@@ -237,7 +233,7 @@ func adjusted(have jetstream.StreamConfig, want *jetstream.StreamConfig) jetstre
 	if want.Duplicates > 0 {
 		have.Duplicates = want.Duplicates
 	}
-	if want.AllowMsgTTL { // it can be allowed and never forbidden again
+	if want.AllowMsgTTL { // once allowed, it cannot be disabled
 		have.AllowMsgTTL, have.SubjectDeleteMarkerTTL = true, want.SubjectDeleteMarkerTTL
 	}
 	if want.MaxBytes > 0 && want.Name != subject.StreamRejected {

@@ -10,22 +10,19 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// errEnough ends a sweep that has seen what it wants.
+// errEnough ends a sweep early, without an error.
 var errEnough = errors.New("enough")
 
-// behindPause is how long a sweep waits for a replica that lags behind before
-// it asks the leader again.
+// lagPause is how long a sweep waits for a lagging replica before it asks the leader again.
 const behindPause = 50 * time.Millisecond
 
-// sweep gives each the messages that cfg selects up to the sequence end, which
-// the stream's leader told, and perhaps some after it, until each returns an
-// error ([errEnough] ends the sweep well).
+// sweep passes the messages that cfg selects to each, up to the sequence end and possibly beyond it, until
+// each returns an error. [errEnough] ends it successfully. The caller gets end from the stream's leader.
 //
-// The consumer may live on a replica that lags behind, and then says that it
-// has no more when the leader has. So the leader is asked whether anything
-// stands between the last message seen and end; if so it will come. It is asked
-// as well when nothing has come for a while: what is removed meanwhile was
-// counted, and never comes.
+// The consumer may live on a lagging replica, and report no pending messages although the leader has more. So
+// sweep asks the leader whether any message remains between the last one seen and end, and waits for it. It
+// also asks when nothing has arrived for a while, because a message that is deleted meanwhile was counted as
+// pending and never arrives.
 func (c *Conn) sweep(ctx context.Context, stream string, cfg consumerConfig, end uint64, each func(*nats.Msg, metadata) error) error {
 	reading, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -93,8 +90,8 @@ func notify(c chan<- struct{}) {
 	}
 }
 
-// anyBetween asks the stream's leader whether a message that cfg's filters
-// select stands after one sequence, up to another.
+// anyBetween asks the stream's leader whether cfg's filters match a message after one sequence and up to
+// another.
 func (c *Conn) anyBetween(ctx context.Context, cfg *consumerConfig, stream string, after, end uint64) (bool, error) {
 	if after >= end {
 		return false, nil

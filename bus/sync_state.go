@@ -33,8 +33,8 @@ const (
 
 var errSyncPage = errors.New("a page of the sync's state is damaged: delete the sync and apply it again")
 
-// SyncState is what a stored sync remembers between runs. Operators may read it, and only
-// nodes may write it.
+// SyncState is the state that a stored sync keeps between runs. Operators may read it, and only nodes may
+// write it.
 type SyncState struct {
 	conn *Conn
 	id   string

@@ -12,16 +12,16 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// tail is what stands in the registers since the checkpoints of partitions that are taken
-// over. Whoever replays a log decides again what stands there already: the server would
-// refuse each of these transitions, and would then be asked for what it has, one by one:
-// a start after which 500,000 were decided again took 50 s so, and 15 s with them read at once.
+// tailCache holds the transitions stored since the checkpoints of newly acquired partitions. A replay derives
+// those transitions again. The server would refuse each one, and the partition would then read its membership
+// record, one at a time. A start that replayed 500,000 transitions took 50 s that way, and 15 s with this
+// bulk read.
 //
-// It only spares questions. A register of which it knows less than the server does is
-// refused by the server, and read there.
+// The cache only saves requests. If it is stale, the server refuses the transition and the record is read
+// from there.
 type tail struct {
 	reading sync.Mutex // held while the stream is read
-	from    uint64     // of what was read: a sequence, and how far
+	from    uint64     // the range of sequences that has been read
 	to      uint64
 
 	mu        sync.Mutex
@@ -31,21 +31,21 @@ type tail struct {
 
 type tailed struct {
 	partition.Register
-	refused bool // a transition, by this register
+	refused bool // this entry has refused a transition
 }
 
 const (
-	// tailMin is how many messages to replay are worth it, and tailMax how many of
-	// the newest transitions are read.
+	// tailMin is the shortest replay for which the cache is filled, and tailMax how many of the newest
+	// transitions are read.
 	tailMin, tailMax = 1000, 500_000
-	// tailEarlier allows for servers whose clocks differ.
+	// tailEarlier allows for clock skew between servers.
 	tailEarlier = time.Second
-	// tailKept is how long they are kept when nobody asks for any.
+	// tailKept is how long the cache is kept without use.
 	tailKept = 30 * time.Second
 )
 
-// readTail reads what was published since p's checkpoint, if much has to be replayed.
-// Partitions that are taken over at one time share it.
+// readTail caches the transitions since p's checkpoint, if the replay is long. Partitions that are acquired
+// together share the cache.
 func (b *Bus) readTail(ctx context.Context, p int) error {
 	c, err := b.Checkpoint(ctx, p)
 	if err != nil {
@@ -64,7 +64,7 @@ func (b *Bus) readTail(ctx context.Context, p int) error {
 	if err != nil || state.Messages == 0 {
 		return err
 	}
-	// What was decided after the checkpoint was published after its message was stored.
+	// A transition derived after the checkpoint was published after the checkpoint's message was stored.
 	first, err := b.firstSince(ctx, subject.StreamTransitions, time.Unix(0, c.Time).Add(-tailEarlier))
 	if err != nil {
 		return err
@@ -84,7 +84,7 @@ func (b *Bus) readTail(ctx context.Context, p int) error {
 	return nil
 }
 
-// begin makes room, unless there is some.
+// begin allocates the cache unless it exists.
 func (t *tail) begin(after uint64, drop func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -120,7 +120,7 @@ func (t *tail) add(subj string, r partition.Register) {
 	}
 }
 
-// refuses reports whether something later than expected is known to stand in a register.
+// refuses reports whether a membership record is known to have a later sequence than expected.
 func (t *tail) refuses(subj string, expected uint64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -136,7 +136,7 @@ func (t *tail) refuses(subj string, expected uint64) bool {
 	return true
 }
 
-// take returns by what a transition was refused, once.
+// take returns and removes the entry that refused a transition.
 func (t *tail) take(subj string, key *partition.RegisterKey) (partition.Register, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -149,7 +149,7 @@ func (t *tail) take(subj string, key *partition.RegisterKey) (partition.Register
 	return r.Register, true
 }
 
-// forget drops everything: some of it is being erased.
+// invalidate empties the cache, which may hold data that is being erased.
 func (t *tail) forget() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

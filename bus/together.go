@@ -11,27 +11,26 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// preparedKey begins the records, one for each partition, of the revision that its owner
-// has asked for, among the definitions.
+// preparedKey is the prefix of the records, one per partition in the definitions bucket, of the revision that
+// its owner is ready to append.
 const preparedKey = "prepared."
 
 const (
-	// togetherEvery is how often it is looked for others that have asked.
+	// barrierPoll is how often a waiting partition checks the others.
 	togetherEvery = 50 * time.Millisecond
-	// togetherMax is for how long a partition without an owner can hold up a change. What
-	// was read of the logs for it is good for longer.
+	// barrierTimeout is how long a partition without an owner can delay a change. The log data that was read
+	// for the change stays valid for longer.
 	togetherMax = 10 * time.Minute
 )
 
-// together is which revision all partitions have asked for, as seen last.
+// revisionBarrier caches the newest revision that all partitions are ready for.
 type together struct {
 	mu    sync.Mutex
 	at    time.Time
 	least uint64
 }
 
-// awaitAll says that a partition's owner has asked for a revision, and waits until all
-// have.
+// awaitBarrier records that p is ready for a revision, and waits until all partitions are.
 func (b *Bus) awaitAll(p int, revision uint64) error {
 	if err := b.sets.defs.overwrite(b.ctx, preparedKey+strconv.Itoa(p), []byte(strconv.FormatUint(revision, 10))); err != nil {
 		return err
@@ -53,8 +52,7 @@ func (b *Bus) awaitAll(p int, revision uint64) error {
 	return nil
 }
 
-// asked reports whether all partitions have asked for a revision. Those that wait look once
-// for all of them.
+// allReady reports whether all partitions are ready for a revision. Waiting partitions share one read.
 func (t *together) asked(b *Bus, revision uint64) (bool, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -87,7 +85,7 @@ func (b *Bus) leastAsked(ctx context.Context) (least uint64, err error) {
 	return least, err
 }
 
-// appendTogether appends a revision when the owners of all partitions have asked for it.
+// appendTogether appends a revision once the owners of all partitions have requested it.
 func (b *Bus) appendTogether(p int, r partition.AppendRules, done func(partition.RulesAppended)) {
 	b.start(func() {
 		if err := b.awaitAll(p, r.Revision); err != nil {

@@ -7,24 +7,21 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// Tracer makes spans of the way of a message, from the log to the transitions
-// that it brings about. It is asked only about messages whose producer says,
-// in a traceparent header, that it traces them. Its methods are called from
-// any goroutine and must not wait.
+// Tracer creates spans for a message's path from the log to the transitions that it causes. It is called only
+// for messages with a sampled traceparent header. Its methods may be called from any goroutine and must not
+// block.
 type Tracer interface {
-	// Read tells of a message of partition p that was just read. It continues
-	// the producer's trace and returns what goes along with the message, or
-	// nil if it is not to be traced after all.
+	// Read is called for a message just read from partition p. It continues the producer's trace, and returns
+	// the context that travels with the message, or nil to leave it untraced.
 	Read(p int, m partition.Message, producer partition.Trace) *partition.Trace
-	// Publish tells of a transition that is about to be published and was
-	// brought about by a traced message of partition p. It returns the headers
-	// that subscribers continue the trace from, and what to call, once, with
-	// the outcome; it is not called if the bus is closed first.
+	// Publish is called before publishing a transition that a traced message of partition p caused. It
+	// returns the headers from which subscribers continue the trace, and a function that is called once with
+	// the outcome, unless the bus is closed first.
 	Publish(p int, e partition.Publish) (onward partition.Trace, end func(partition.Outcome))
 }
 
-// readTrace is what goes along with a message: nil, at the price of looking
-// into its headers, unless its producer traces it.
+// readTrace returns a message's trace context, or nil unless its producer samples it. An untraced message
+// costs only a header lookup.
 func (b *Bus) readTrace(p int, m partition.Message, h nats.Header) *partition.Trace {
 	if b.cfg.Tracer == nil {
 		return nil
@@ -36,8 +33,7 @@ func (b *Bus) readTrace(p int, m partition.Message, h nats.Header) *partition.Tr
 	return b.cfg.Tracer.Read(p, m, partition.Trace{Parent: parent, State: header(h, subject.HeaderTraceState, "Tracestate")})
 }
 
-// header looks for either spelling: NATS tells them apart, and libraries made
-// for HTTP write the second.
+// header accepts both spellings: NATS headers are case-sensitive, and HTTP libraries capitalize the name.
 func header(h nats.Header, name, spelledForHTTP string) string {
 	if v := h.Get(name); v != "" {
 		return v
@@ -45,10 +41,8 @@ func header(h nats.Header, name, spelledForHTTP string) string {
 	return h.Get(spelledForHTTP)
 }
 
-// sampled tells whether a traceparent, such as
-// 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01, says that the
-// caller records the trace: the lowest bit of its flags. That it is well
-// formed is for the tracer to see.
+// sampled reports whether a traceparent, such as 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01, has
+// the sampled flag, its lowest bit. The tracer validates the rest.
 func sampled(parent string) bool {
 	const flags = len("00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-0")
 	if len(parent) <= flags {
@@ -62,8 +56,7 @@ func sampled(parent string) bool {
 	}
 }
 
-// publishTrace begins the span of a publication and writes its headers. It
-// returns whom to tell of the outcome.
+// publishTrace starts the span of a publish and sets its headers. It returns done, wrapped to end the span.
 func (b *Bus) publishTrace(p partition.Publish, m *nats.Msg, done func(partition.Published)) func(partition.Published) {
 	if p.Trace == nil || b.cfg.Tracer == nil {
 		return done

@@ -10,9 +10,8 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// AppendTransfer appends a transfer to another partition's log, or to the
-// sender's own, until it is stored. It may be stored twice: who reads it takes
-// it once.
+// AppendTransfer appends a transfer to another partition's log, or to the sender's own, and retries until it
+// is stored. It may be stored twice; the receiver deduplicates it.
 func (b *Bus) AppendTransfer(t partition.AppendTransfer, done func(partition.TransferStored)) {
 	b.persist("send a transfer to another partition", func(end func(error)) {
 		b.rulesFirst(t, func(err error) {
@@ -34,10 +33,10 @@ func (b *Bus) AppendTransfer(t partition.AppendTransfer, done func(partition.Tra
 	})
 }
 
-// rulesFirst appends the revisions that a transfer's sender has and the log does
-// not: what is given is remembered under conditions that whoever takes it must
-// know. Its own owner may append the same, which changes nothing. Those that were
-// purged the checkpoint knows, which is read after the log.
+// rulesFirst appends the revisions that a transfer's sender has and the target log lacks, because the
+// transferred state refers to conditions that the receiver must know. The log's owner may append the same
+// revisions, which is harmless. The checkpoint covers revisions that were purged, and so is read after the
+// log.
 func (b *Bus) rulesFirst(t partition.AppendTransfer, then func(error)) {
 	if known, ok := b.revisions.Load(t.To); ok && known.(uint64) >= t.Revision || t.Revision == 0 {
 		then(nil)
@@ -81,7 +80,7 @@ func (b *Bus) appendUpTo(t partition.AppendTransfer, last uint64, then func(erro
 	})
 }
 
-// Transfers gives each the transfers in a partition's log, with their sequences.
+// Transfers calls each for the transfers in a partition's log, with their sequences.
 func (c *Conn) Transfers(ctx context.Context, p int, each func(seq uint64, t *partition.Transfer)) error {
 	_, err := c.findAll(ctx, subject.LogStream(p), []string{subject.Log(p, subject.KindTransfers)}, func(m *nats.Msg, meta metadata) bool {
 		if t, err := partition.DecodeTransfer(m.Data); err == nil { // else the owner rejects it

@@ -9,9 +9,8 @@ import (
 	"github.com/usher-audiences/usher/rules"
 )
 
-// Evaluation returns the version of the evaluation that the installation is of, 0 if
-// nothing has been stored yet. The error wraps [ErrEvaluation] if it is newer than
-// this build's.
+// Evaluation returns the installation's evaluation version, or 0 if nothing has been stored yet. The error
+// wraps [ErrEvaluation] if it is newer than this build's.
 func (d *Definitions) Evaluation(ctx context.Context) (int, error) {
 	head, err := d.head(ctx)
 	return head.evaluation, err
@@ -42,9 +41,9 @@ func errTooOld() error {
 	return fmt.Errorf("%w (this build upgrades from evaluation %d): %w", ErrTooOld, rules.EvaluationOldest, ErrEvaluation)
 }
 
-// TakeOver makes the installation one of this build's evaluation, and returns the one
-// before. From then on no build of that one may run a partition or change the
-// definitions. Whoever calls it knows that none does.
+// TakeOver upgrades the installation to this build's evaluation version, and returns the previous one. From
+// then on, builds of the previous version may neither run a partition nor change the definitions. The caller
+// must ensure that none is running.
 func (d *Definitions) TakeOver(ctx context.Context) (before int, err error) {
 	for {
 		head, err := d.head(ctx)

@@ -12,34 +12,34 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Version is an audience as it was from one revision of the definitions on.
+// Version is an entry in an audience's history: its definition from one revision on.
 type Version struct {
 	Revision uint64    `json:"revision"`
-	Version  uint64    `json:"version"` // the one that was deleted, if Change says so
+	Version  uint64    `json:"version"` // the deleted version, if Change is "removed"
 	Change   string    `json:"change" enum:"added,changed,removed"`
 	At       time.Time `json:"at"`
-	By       string    `json:"by,omitempty"` // who changed it, where that is known
+	By       string    `json:"by,omitempty"` // the author, if known
 	YAML     string    `json:"yaml,omitempty"`
 }
 
-// Versions are those of one audience, the latest first.
+// Versions is a page of an audience's history, latest first.
 type Versions struct {
 	Audience membership.AudienceKey `json:"audience"`
 	Versions []Version              `json:"versions"`
-	// Next is what to give as before for those behind; 0: there are none.
+	// Next is the value of before for the next page, or 0 if there is none.
 	Next uint64 `json:"next"`
 }
 
 const (
-	// manifestsAtOnce is how many revisions are read at a time to look for versions,
-	// and lookingMax how long that is done for one answer.
+	// manifestsAtOnce is how many revisions are read concurrently to find versions, and versionSearchMax
+	// bounds the search for one page.
 	manifestsAtOnce = 16
 	lookingMax      = 2 * time.Second
 )
 
-// Versions returns the latest versions of an audience that came before a revision; 0
-// stands for the one behind the newest. There may be fewer than limit, and more behind
-// them: revisions hold all audiences, so most of them have nothing new of this one.
+// Versions returns an audience's latest versions before a revision; 0 starts at the newest. A page may have
+// fewer than limit although more follow: every revision lists all audiences, so the search reads many that do
+// not change this one.
 func (d *Definitions) Versions(ctx context.Context, key membership.AudienceKey, before uint64, limit int) (*Versions, error) {
 	head, err := d.head(ctx)
 	if err != nil {
@@ -76,7 +76,7 @@ func (d *Definitions) Versions(ctx context.Context, key membership.AudienceKey, 
 	return out, nil
 }
 
-// manifestsBelow reads some revisions before one, the latest first; the last may be 0.
+// manifestsBelow reads a batch of the revisions before one, latest first. The last may be revision 0.
 func (d *Definitions) manifestsBelow(ctx context.Context, revision uint64) ([]Manifest, error) {
 	all, failed := make([]Manifest, min(manifestsAtOnce, revision)), make([]error, min(manifestsAtOnce, revision))
 	var reading sync.WaitGroup
@@ -100,7 +100,7 @@ func (m *Manifest) entry(key membership.AudienceKey) (ManifestEntry, bool) {
 	return m.Audiences[i], true
 }
 
-// versionOf tells what a revision made of an audience.
+// versionOf returns how a revision changed an audience, and whether it did.
 func versionOf(key membership.AudienceKey, before, after *Manifest) (Version, bool) {
 	was, there := before.entry(key)
 	is, still := after.entry(key)
@@ -116,7 +116,7 @@ func versionOf(key membership.AudienceKey, before, after *Manifest) (Version, bo
 	return v, v.Change != ""
 }
 
-// describe adds who changed the audience, and how it was written then.
+// describe adds the author and the source text to a version.
 func (d *Definitions) describe(ctx context.Context, key membership.AudienceKey, v *Version, before, after *Manifest) error {
 	e, there := after.entry(key)
 	if !there {
@@ -138,10 +138,10 @@ func (d *Definitions) describe(ctx context.Context, key membership.AudienceKey, 
 	return err
 }
 
-// authorKey begins the record of who made a revision.
+// authorKey is the prefix of the records of revisions' authors.
 const authorKey = "by."
 
-// Sign notes who made a revision. Nothing is decided by it.
+// Sign records a revision's author. It does not affect evaluation.
 func (d *Definitions) Sign(ctx context.Context, revision uint64, by string) error {
 	if by == "" {
 		return nil
@@ -167,16 +167,15 @@ func (d *Definitions) Newest(ctx context.Context) (uint64, error) {
 	return head.revision, err
 }
 
-// sizesKey is the record of how large audiences were lately. It is whoever wrote it who
-// reads it again.
+// sizesKey is the record of recent audience sizes. Its format is up to the caller.
 const sizesKey = "sizes"
 
-// KeepSizes stores how large audiences were lately. Nothing is decided by it.
+// KeepSizes stores the recent audience sizes. They do not affect evaluation.
 func (d *Definitions) KeepSizes(ctx context.Context, data []byte) error {
 	return d.overwrite(ctx, sizesKey, data)
 }
 
-// Sizes returns what KeepSizes stored last; nil if there is nothing.
+// Sizes returns the data last stored by KeepSizes, or nil.
 func (d *Definitions) Sizes(ctx context.Context) ([]byte, error) {
 	m, err := d.get(ctx, sizesKey)
 	if err != nil || m == nil {

@@ -18,16 +18,14 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// WriteKey is what is stored of a key by which events come in over HTTP: not the
-// key itself, only its hash.
+// WriteKey holds the stored settings of a key for HTTP ingestion. The key itself is stored only as a hash.
 type WriteKey struct {
 	Name string `json:"name"`
-	// Public says that the key stands in web pages, so that anybody may have
-	// sent what comes with it.
+	// Public says that the key is embedded in web pages, so its events are untrusted.
 	Public bool `json:"public,omitempty"`
-	// Origins are those of the pages that may use it; none are all.
+	// Origins lists the origins of the pages that may use the key. Empty allows all.
 	Origins []string `json:"origins,omitempty"`
-	// Rate is how many events a second each gateway takes with it; 0 is any.
+	// Rate limits the key's events per second on each gateway. 0 means no limit.
 	Rate int `json:"rate,omitempty"`
 	// ParseUserAgent fills in context.device.type, context.browser and context.os
 	// from the user agent.
@@ -43,8 +41,7 @@ type WriteKey struct {
 	// DeduplicateBy is the path of a property, such as order_id. A user's events that share
 	// their name and its value count once.
 	DeduplicateBy string `json:"deduplicateBy,omitempty"`
-	// Secret signs the tokens by which pages hear of their visitors. The site's
-	// backend has it too.
+	// Secret signs visitor tokens, with which pages read their visitor's data. The site's backend has it too.
 	Secret  string    `json:"secret"`
 	Created time.Time `json:"created"`
 }
@@ -58,20 +55,20 @@ type WriteKeys struct{ conn *Conn }
 // WriteKeys returns the installation's write keys.
 func (c *Conn) WriteKeys() *WriteKeys { return &WriteKeys{conn: c} }
 
-// How keys begin, so that people and scanners of code know one when they see it.
+// The prefixes let people and secret scanners recognize a key.
 const (
 	publicKeyPrefix = "public_"
 	serverKeyPrefix = "server_"
 	writeKeyLength  = len(publicKeyPrefix) + 26
 )
 
-// isWriteKey reports whether a text may be a key: what cannot be is not looked for.
+// isWriteKey reports whether a text has the form of a key. Other texts need no lookup.
 func isWriteKey(key string) bool {
 	return len(key) == writeKeyLength && (strings.HasPrefix(key, publicKeyPrefix) || strings.HasPrefix(key, serverKeyPrefix))
 }
 
-// hashWriteKey is under what a key is stored. A key is as random as a hash is
-// long, so that a slow one would protect no better.
+// hashWriteKey returns the name under which a key is stored. Keys are long and random, so a slow hash would
+// add no protection.
 func hashWriteKey(key string) string {
 	sum := sha256.Sum256([]byte(key))
 	return hex.EncodeToString(sum[:])
@@ -104,7 +101,7 @@ func (k *WriteKeys) Create(ctx context.Context, w *WriteKey) (string, error) {
 	return key, nil
 }
 
-// notInstalled says so where a bucket is missing.
+// notInstalled wraps the error of a missing bucket in [ErrNotInstalled].
 func notInstalled(err error) error {
 	if errors.Is(err, jetstream.ErrBucketNotFound) || isCode(err, codeNoStream) {
 		return fmt.Errorf("%w, or an older version created it: %w", ErrNotInstalled, err)
@@ -211,8 +208,8 @@ func (k *WriteKeys) replace(ctx context.Context, w *storedKey) error {
 	return err
 }
 
-// Find asks the leader, so that one that was revoked is never found again. The
-// error wraps [ErrNoKey] if there is none such; after any other it is not known.
+// Find looks a key up on the stream's leader, so a revoked key is never found. The error wraps [ErrNoKey] if
+// the key does not exist; any other error leaves that unknown.
 func (k *WriteKeys) Find(ctx context.Context, key string) (*WriteKey, error) {
 	if !isWriteKey(key) {
 		return nil, ErrNoKey
@@ -243,9 +240,8 @@ func readWriteKey(m *storedMessage) (*WriteKey, error) {
 	return w, nil
 }
 
-// Watch calls changed, with the hash of a key, each time that one was made or
-// revoked, until the function returned is called. What happens while the
-// connection is lost it does not tell.
+// Watch calls changed with a key's hash whenever that key is created, updated or revoked, until stop is
+// called. It misses changes while the connection is down.
 func (k *WriteKeys) Watch(changed func(hash string)) (stop func(), err error) {
 	sub, err := k.conn.nc.Subscribe(subject.KeysChanged+">", func(m *nats.Msg) { changed(m.Subject[len(subject.KeysChanged):]) })
 	if err != nil {

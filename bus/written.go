@@ -9,20 +9,18 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// Written is a definition as somebody wrote it, with comments and layout. Nothing is
-// decided by it.
+// Written is a definition's source text, with its comments and layout. It does not affect evaluation.
 type Written struct {
 	Text string    `json:"text"`
-	By   string    `json:"by,omitempty"` // the account; empty where nobody had to say who
+	By   string    `json:"by,omitempty"` // the author's account; empty without authentication
 	At   time.Time `json:"at"`
 }
 
-// writtenKey begins the record of a text, under the digest of what it says: so a
-// change of a comment alone needs no new version.
+// writtenKey is the prefix of source texts. Each is stored under its definition's digest, so changing only a
+// comment needs no new version.
 const writtenKey = "text."
 
-// Keep stores how a definition was written, in place of what was stored of one that
-// says the same.
+// Keep stores a definition's source text, replacing that of an equivalent definition.
 func (d *Definitions) Keep(ctx context.Context, def *audience.Definition, w Written) error {
 	data, err := json.Marshal(w)
 	if err != nil {
@@ -31,7 +29,7 @@ func (d *Definitions) Keep(ctx context.Context, def *audience.Definition, w Writ
 	return d.overwrite(ctx, writtenKey+def.Digest(), data)
 }
 
-// Written returns how a definition was written, and false if that was not kept.
+// Written returns a definition's source text, or false if none is stored.
 func (d *Definitions) Written(ctx context.Context, def *audience.Definition) (w Written, kept bool, err error) {
 	if w, kept, err = d.written(ctx, def.Digest()); err != nil {
 		err = fmt.Errorf("the text of %s: %w", def.Audience, err)

@@ -9,8 +9,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 )
 
-// TestAnswersGoToInboxes asks for answers on subjects that a stream stores, and
-// on those where somebody waits.
+// TestAnswersGoToInboxes checks that responses go to inboxes, and never to subjects that a stream stores.
 func TestAnswersGoToInboxes(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 1)

@@ -27,7 +27,7 @@ func fill(b *testing.B, s *site, n int) {
 	<-js.PublishAsyncComplete()
 }
 
-// patient publishes asynchronously and waits when much is on its way.
+// asyncPublisher returns a client that publishes asynchronously, and blocks when many messages are in flight.
 func patient(b *testing.B, s *site) jetstream.JetStream {
 	b.Helper()
 	js, err := jetstream.New(s.conn.NATS(), jetstream.WithPublishAsyncMaxPending(4096))
@@ -49,8 +49,7 @@ func BenchmarkRead(b *testing.B) {
 	b.ReportMetric(float64(stored)*float64(b.N)/b.Elapsed().Seconds(), "messages/s")
 }
 
-// BenchmarkReadRange is the same log, read again for a change of rules, a
-// batch at a time.
+// BenchmarkReadRange rereads the same log in batches, as for a rule change.
 func BenchmarkReadRange(b *testing.B) {
 	const stored = 100_000
 	s := newSite(b, 1)
@@ -89,8 +88,7 @@ func readAll(s *site, n int) {
 	reader.Stop()
 }
 
-// BenchmarkPublish is one transition to a register of its own, thousands on
-// their way.
+// BenchmarkPublish publishes each transition to its own membership record, with thousands in flight.
 func BenchmarkPublish(b *testing.B) {
 	s := newSite(b, 1)
 	tr := &membership.Transition{
@@ -123,8 +121,8 @@ func BenchmarkPublish(b *testing.B) {
 	}
 }
 
-// BenchmarkPublishLibrary is the same messages by the client library's own
-// asynchronous publishing, to compare.
+// BenchmarkPublishLibrary is the baseline: the same messages through the client library's asynchronous
+// publishing.
 func BenchmarkPublishLibrary(b *testing.B) {
 	s := newSite(b, 1)
 	body := make([]byte, 400)
@@ -189,7 +187,7 @@ func BenchmarkSaveSnapshot(b *testing.B) {
 	wg.Wait()
 }
 
-// BenchmarkReadSnapshot is one snapshot at random, many on their way.
+// BenchmarkReadSnapshot reads random snapshots, with many reads in flight.
 func BenchmarkReadSnapshot(b *testing.B) {
 	s := withSnapshots(b)
 	var wg sync.WaitGroup

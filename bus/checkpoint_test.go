@@ -8,8 +8,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// TestCheckpointFormat: builds of one evaluation version go on from each other's
-// checkpoints. Whoever changes this text raises [rules.EvaluationVersion].
+// TestCheckpointFormat pins the format, because builds of one evaluation version resume from each other's
+// checkpoints. Changing this text requires raising [rules.EvaluationVersion].
 func TestCheckpointFormat(t *testing.T) {
 	t.Parallel()
 	const stored = `{"format":1,"seq":1,"time":2,"logTime":3,"revision":4,"evaluation":5,"uncompared":true,` +

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// TestAhead: an answer that was under way for long proves little.
+// TestClockOffset checks that a slow response corrects the offset only as far as it proves.
 func TestAhead(t *testing.T) {
 	t.Parallel()
 	sent := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)

@@ -7,8 +7,8 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// TestCloseAnswers closes a connection in which questions wait for the one
-// before them: all are answered, since nobody else has got them.
+// TestCloseAnswers closes a connection with queued requests. All must be answered, since no other node
+// received them.
 func TestCloseAnswers(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 1)

@@ -7,7 +7,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// TestStreamsAreAll: a stream that is new here belongs into a backup, too.
+// TestStreamsAreAll checks that backups include every new stream.
 func TestStreamsAreAll(t *testing.T) {
 	t.Parallel()
 	names := Streams(2)

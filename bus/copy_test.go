@@ -7,8 +7,8 @@ import (
 	"github.com/usher-audiences/usher/bus"
 )
 
-// TestCopyOfABucketThatIsWritten has every key, though each is stored anew all the
-// time: what stood at the beginning has gone by the time it is read.
+// TestCopyOfABucketThatIsWritten checks that a copy has every key, although each is rewritten constantly and
+// its original message is gone before it is read.
 func TestCopyOfABucketThatIsWritten(t *testing.T) {
 	t.Parallel()
 	const keys, rounds = 2000, 40

@@ -96,8 +96,7 @@ func TestDelete(t *testing.T) {
 	}
 }
 
-// TestApplyRace applies from many sides at once: nothing is lost and no
-// revision is skipped.
+// TestApplyRace applies concurrently: no change is lost and no revision is skipped.
 func TestApplyRace(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 1)
@@ -118,7 +117,7 @@ func TestApplyRace(t *testing.T) {
 	}
 }
 
-// TestHeadIsMovedOn: whoever stored a manifest may not live to move the head.
+// TestHeadIsMovedOn covers a writer that dies between storing a manifest and advancing the head.
 func TestHeadIsMovedOn(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 1)
@@ -134,7 +133,7 @@ func TestHeadIsMovedOn(t *testing.T) {
 	}
 	told := make(chan uint64, 10)
 	defer s.bus.Watch(func(r partition.RevisionAvailable) { told <- r.Revision })()
-	for got := range told { // it may be seen on its way
+	for got := range told { // an intermediate revision may be reported first
 		if got == 2 {
 			break
 		}
@@ -144,8 +143,8 @@ func TestHeadIsMovedOn(t *testing.T) {
 	}
 }
 
-// TestRevisionIsToldWithoutHead: a revision whose writer died before it moved the
-// head is in force, and not at some later time, when somebody else looks.
+// TestRevisionIsToldWithoutHead checks that watchers see a revision at once, even if its writer died before
+// advancing the head.
 func TestRevisionIsToldWithoutHead(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 1)
@@ -207,7 +206,7 @@ func TestOtherEvaluation(t *testing.T) {
 	if _, _, err := s.conn.Definitions().Current(t.Context()); !errors.Is(err, bus.ErrEvaluation) {
 		t.Errorf("got %v, want %v", err, bus.ErrEvaluation)
 	}
-	// Its nodes could not read what this build would write, nor go past it.
+	// The installation's nodes could neither read nor skip a revision of this build.
 	_, err = s.conn.Definitions().Apply(t.Context(), []*audience.Definition{definition(t, "a", "X")}, bus.ApplyOptions{})
 	if !errors.Is(err, bus.ErrEvaluation) {
 		t.Errorf("apply: got %v, want %v", err, bus.ErrEvaluation)

@@ -28,7 +28,7 @@ func TestAtLeast(t *testing.T) {
 	}
 }
 
-// TestAlarmFindings: every alarm is an error, also of what has been mended since.
+// TestAlarmFindings checks that every alarm is an error, even if the fault has been repaired.
 func TestAlarmFindings(t *testing.T) {
 	t.Parallel()
 	e := &examination{}
@@ -68,7 +68,7 @@ func TestClockFindings(t *testing.T) {
 	}
 }
 
-// TestMissingStream: the remedy is one that a node's start does not refuse.
+// TestMissingStream checks that the remedy is one that a starting node accepts.
 func TestMissingStream(t *testing.T) {
 	t.Parallel()
 	for name, want := range map[string]string{
@@ -85,8 +85,7 @@ func TestMissingStream(t *testing.T) {
 	}
 }
 
-// TestMappedPartitions finds by what number a mapping was made, from where it
-// leads the keys that are tried.
+// TestMappedPartitions infers a mapping's partition count from the probes' routes.
 func TestMappedPartitions(t *testing.T) {
 	t.Parallel()
 	const installed = 16
@@ -112,7 +111,7 @@ func TestMappedPartitions(t *testing.T) {
 	}
 }
 
-// TestPasses: what is repeated, and what has to be told at once.
+// TestPasses checks which errors are transient.
 func TestPasses(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
@@ -132,7 +131,7 @@ func TestPasses(t *testing.T) {
 		{&jetstream.APIError{Code: 400, ErrorCode: 10005}, true},           // no suitable peers
 		{&jetstream.APIError{Code: 503, ErrorCode: 10008}, true},           // no leader
 		{&apiError{Code: 400, ErrCode: codeConflict}, true},                // another write
-		{&apiError{Code: 400, ErrCode: codeWrongLast}, false},              // refused for good
+		{&apiError{Code: 400, ErrCode: codeWrongLast}, false},              // permanently refused
 		{&apiError{Code: 404, ErrCode: codeNoStream}, false},               // not there
 		{&jetstream.APIError{Code: 500, ErrorCode: codeNoReplicas}, false}, // no cluster
 		{&jetstream.APIError{Code: 503, ErrorCode: codeNotEnabled}, false}, // no JetStream

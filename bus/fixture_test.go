@@ -53,7 +53,7 @@ func newSite(t testing.TB, partitions int) *site {
 	return newSiteOn(t, embedded.Config{Partitions: partitions})
 }
 
-// newSiteOn is newSite on a server that is as cfg says, but for its directory.
+// newSiteOn is newSite with a server configuration, whose directory it replaces.
 func newSiteOn(t testing.TB, cfg embedded.Config) *site {
 	t.Helper()
 	s := &site{t: t, data: filepath.Join(t.TempDir(), "data"), cfg: cfg}
@@ -200,7 +200,7 @@ func TestConformance(t *testing.T) {
 	bustest.Run(t, func(t *testing.T) *bustest.Fixture { return newSite(t, bustest.Partitions).fixture() })
 }
 
-// definition is an audience of those who had the event in this session.
+// definition returns an audience of the users who had the event in this session.
 func definition(t testing.TB, key, event string) *audience.Definition {
 	t.Helper()
 	docs, err := rules.Parse(key+".yaml", fmt.Appendf(nil, "audience: %s\nwhen:\n  event: %s\n", key, event))

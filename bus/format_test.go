@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// TestRecordFormats holds the records that are fixed for an installation's life against
-// examples. Whoever changes one goes on reading what is here, and adds another: builds of
-// all evaluations read them, before they know by which they are.
+// TestRecordFormats pins the records that last for an installation's life. To change one, keep reading these
+// examples and add another: builds of every evaluation version read them before they know the installation's
+// version.
 func TestRecordFormats(t *testing.T) {
 	t.Parallel()
 	for _, f := range []struct {
@@ -29,7 +29,7 @@ func TestRecordFormats(t *testing.T) {
 	}
 }
 
-// filled wants every field that is stored to have a value in the example.
+// filled checks that every stored field has a value in the example.
 func filled(t *testing.T, v reflect.Value) {
 	t.Helper()
 	for i := range v.NumField() {

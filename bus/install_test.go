@@ -64,8 +64,7 @@ func TestInstallRepairs(t *testing.T) {
 	}
 }
 
-// TestMembersExpire: a member that does not renew its record is gone, and who
-// watches is told.
+// TestMembersExpire checks that a node's record expires unless it is renewed, and that watchers are notified.
 func TestMembersExpire(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 1)
@@ -95,7 +94,7 @@ func TestMembersExpire(t *testing.T) {
 	}
 }
 
-// TestOwnersHistory keeps who had a partition before.
+// TestOwnersHistory checks that a partition's previous owners are kept.
 func TestOwnersHistory(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 1)
@@ -131,8 +130,7 @@ func TestInstallRefusesIncompatible(t *testing.T) {
 	}
 }
 
-// TestInstallRefusesParts: nothing that was lost is made anew without a word, and
-// definitions never are.
+// TestInstallRefusesParts checks that no lost stream is recreated silently, and the definitions never.
 func TestInstallRefusesParts(t *testing.T) {
 	t.Parallel()
 	bucket := func(name string) string { return "KV_" + name }
@@ -168,8 +166,8 @@ func TestInstallRefusesParts(t *testing.T) {
 	}
 }
 
-// TestInstallWithoutRecord: what the streams do not tell of a lost record has to be
-// given, and nothing may contradict them.
+// TestInstallWithoutRecord checks that the settings of a lost record must be supplied unless the streams
+// reveal them, and must not contradict the streams.
 func TestInstallWithoutRecord(t *testing.T) {
 	t.Parallel()
 	const idle, year = 10 * 60 * 1000, 365 * 24 * 60 * 60 * 1000
@@ -237,9 +235,8 @@ func newPlain(t *testing.T, lines string) *bus.Conn {
 	return conn
 }
 
-// TestMapping: a server without the mapping is found out, one configured with
-// the lines that the error names is not, and one with those of another number
-// of partitions is.
+// TestMapping checks that a missing mapping is detected, that the lines in the error repair it, and that a
+// mapping for another partition count is detected.
 func TestMapping(t *testing.T) {
 	t.Parallel()
 	without := newPlain(t, "")
@@ -306,7 +303,7 @@ func TestPlainPublish(t *testing.T) {
 	}
 }
 
-// TestRepublish: subscribers are told of stored transitions and of no others.
+// TestRepublish checks that subscribers receive only stored transitions.
 func TestRepublish(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 1)

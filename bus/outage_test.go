@@ -13,8 +13,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// TestOutage asks while no server runs: a write is in doubt at once, and what
-// has no outcome is answered when the server is back.
+// TestOutage sends requests while no server runs. A write is in doubt at once, and a request without an
+// outcome completes when the server is back.
 func TestOutage(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 1)
@@ -82,9 +82,8 @@ func TestRejectCutsPayload(t *testing.T) {
 	}
 }
 
-// TestCutConnectionIsBackAtOnce: the members of a cluster evict one whose
-// connection has been gone for 100 ms, so nothing may be waited for before the
-// servers have been tried once more.
+// TestCutConnectionIsBackAtOnce checks that the first reconnect has no delay, because a cluster evicts a node
+// that has been disconnected for 100 ms.
 func TestCutConnectionIsBackAtOnce(t *testing.T) {
 	t.Parallel()
 	conn, err := bus.Connect(t.Context(), bus.Config{InProcess: newSite(t, 1)})
@@ -98,8 +97,7 @@ func TestCutConnectionIsBackAtOnce(t *testing.T) {
 	}
 }
 
-// TestTransitionIsCutToSize: what was observed may be as large as an event, once
-// for each condition.
+// TestTransitionIsCutToSize covers observed values as large as an event, one for each condition.
 func TestTransitionIsCutToSize(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 1)

@@ -20,7 +20,7 @@ func TestPatience(t *testing.T) {
 	}
 	sent := start.Add(-time.Second)
 	p.missed(start)
-	p.missed(sent) // sent before the first was found missing
+	p.missed(sent) // sent before the first timed out
 	if got := p.now(); got != 2*patienceMin {
 		t.Errorf("after one miss %v, want %v", got, 2*patienceMin)
 	}

@@ -17,9 +17,8 @@ func placement(code jetstream.ErrorCode, status int, text string) error {
 	return fmt.Errorf("create stream X: %w", &jetstream.APIError{ErrorCode: code, Code: status, Description: text})
 }
 
-// TestPerseverance wants what cannot pass by itself to be told at once, what
-// may to be waited for, and a lack of room to be waited for only as long as
-// servers that start take to tell of theirs.
+// TestRetry checks that a permanent failure is returned at once, a transient one is retried, and a lack of
+// storage is retried only until starting servers have reported theirs.
 func TestPerseverance(t *testing.T) {
 	const patience = time.Hour
 	for _, c := range []struct {
@@ -52,7 +51,7 @@ func TestPerseverance(t *testing.T) {
 	}
 }
 
-// TestRoomWithin: the server inside the process has no configuration to change.
+// TestRoomWithin checks the remedy for an embedded server, which has no configuration to change.
 func TestRoomWithin(t *testing.T) {
 	t.Parallel()
 	conn := &Conn{cfg: Config{InProcess: new(server.Server)}}
@@ -62,8 +61,7 @@ func TestRoomWithin(t *testing.T) {
 	}
 }
 
-// TestRoomIsAwaitedAnew: what was no lack of room in between begins its time
-// again.
+// TestRoomIsAwaitedAnew checks that another kind of failure restarts the placement timeout.
 func TestRoomIsAwaitedAnew(t *testing.T) {
 	scarce := placement(10005, 400, "no suitable peers for placement, insufficient storage")
 	offline := placement(10005, 400, "no suitable peers for placement, peer offline")

@@ -54,8 +54,7 @@ func TestGoneError(t *testing.T) {
 	}
 }
 
-// TestGate lets no more through than it should, in order, and forgets those
-// that are gone.
+// TestLimiter checks the concurrency limit, the queue's order, and that dequeued entries are dropped.
 func TestGate(t *testing.T) {
 	t.Parallel()
 	g := gate{free: 2}
@@ -88,8 +87,8 @@ func TestGate(t *testing.T) {
 	}
 }
 
-// TestSilence: a consumer is silent that has messages to deliver and says
-// nothing, and not one whose last message is still being taken.
+// TestSilence checks that a consumer fails when it is silent with a request open, but not during a slow
+// delivery.
 func TestSilence(t *testing.T) {
 	t.Parallel()
 	now := time.Now()

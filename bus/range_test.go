@@ -7,8 +7,8 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// TestRangeAsksForNoMore reads a part of a log, as an edit does: the server finds and sends
-// that part, and nothing that would be thrown away.
+// TestRangeAsksForNoMore reads a part of a log, as an edit does, and checks that the server sends nothing
+// beyond it.
 func TestRangeAsksForNoMore(t *testing.T) {
 	t.Parallel()
 	const stored, wanted = 1000, 200
@@ -24,10 +24,10 @@ func TestRangeAsksForNoMore(t *testing.T) {
 	if got := len((<-read).Messages); got != wanted {
 		t.Fatalf("got %d messages, want %d", got, wanted)
 	}
-	if err := s.conn.NATS().Flush(); err != nil { // what was sent before has come then
+	if err := s.conn.NATS().Flush(); err != nil { // everything sent earlier has then arrived
 		t.Fatal(err)
 	}
-	const others = wanted / 4 // answers to requests
+	const others = wanted / 4 // responses to requests
 	if got := s.conn.NATS().Stats().InMsgs - before; got > wanted+others {
 		t.Errorf("%d messages were sent, want %d", got, wanted)
 	}

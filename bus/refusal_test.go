@@ -11,8 +11,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// attemptsWithin asks again as soon as an outcome is in doubt, as a partition
-// does, for a while, and returns how often it has.
+// attemptsWithin retries each write in doubt at once, as a partition does, and returns the number of attempts
+// within a period.
 func attemptsWithin(t *testing.T, while time.Duration, ask func(done func(partition.Outcome))) int {
 	t.Helper()
 	outcomes := make(chan partition.Outcome, 1)
@@ -26,8 +26,7 @@ func attemptsWithin(t *testing.T, while time.Duration, ask func(done func(partit
 	return attempts
 }
 
-// TestRefusalIsNoSpin: a server that has no room refuses at once, and goes on
-// refusing. Who asks again does not keep it busy with that.
+// TestRefusalIsNoSpin checks that retries do not spin on a full server, which refuses every write at once.
 func TestRefusalIsNoSpin(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 1)

@@ -14,7 +14,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// saying hands on what is logged.
+// logLines forwards log output to a channel.
 type saying chan string
 
 func (s saying) Write(line []byte) (int, error) {
@@ -22,9 +22,8 @@ func (s saying) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// TestSaysWhereErasedMayBe: what an installation of before has stored first is the first
-// message of the stream, and its server keeps the index of subjects. So a node does not say
-// that all has left the disk.
+// TestSaysWhereErasedMayBe covers an older installation whose transitions start at sequence 1, so that the
+// server keeps its subject index. The node must not claim that all erased data has left the disk.
 func TestSaysWhereErasedMayBe(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 1)

@@ -10,7 +10,7 @@ import (
 	"github.com/usher-audiences/usher/bus/embedded"
 )
 
-// served is a server of its own and a connection to it.
+// newServerConn starts a server and connects to it.
 func served(t *testing.T) (*embedded.Server, *Conn) {
 	server, err := embedded.Start(embedded.Config{Data: t.TempDir(), Partitions: 1})
 	if err != nil {
@@ -29,9 +29,8 @@ func served(t *testing.T) (*embedded.Server, *Conn) {
 	return server, c
 }
 
-// questioned is a connection with somebody beside it who answers "question" at
-// once; what begins with "slow" later than others are waited for, and with
-// "twice" when it has been sent twice.
+// withResponder returns a connection with a responder. It answers "question" at once, requests that begin
+// with "slow" after the adaptive timeout, and those that begin with "twice" on their second attempt.
 func questioned(t *testing.T) *Conn {
 	_, c := served(t)
 	sent := make(map[string]bool)
@@ -45,7 +44,7 @@ func questioned(t *testing.T) *Conn {
 			sent[how] = true
 			return
 		}
-		time.AfterFunc(takes, func() { _ = m.Respond(m.Data) }) // whoever waits for it finds out
+		time.AfterFunc(takes, func() { _ = m.Respond(m.Data) }) // the requester notices a failure
 	}
 	if _, err := c.nc.Subscribe("question", answer); err != nil {
 		t.Fatal(err)
@@ -63,8 +62,7 @@ func question(t *testing.T, c *Conn, g *gate, how string) error {
 	return err
 }
 
-// TestLongRequest: what is known to take long is waited for, however quick
-// all other answers are, and does not make those wait longer.
+// TestLongRequest checks that a long request outlasts the adaptive timeout, and does not raise it.
 func TestLongRequest(t *testing.T) {
 	t.Parallel()
 	c := questioned(t)
@@ -82,9 +80,8 @@ func TestLongRequest(t *testing.T) {
 	}
 }
 
-// TestLargeRecord: a busy server is given the time that a record of megabytes
-// takes, however quick all other answers are, and a request that is lost, as
-// when a stream changes its leader, is sent again meanwhile.
+// TestLargeRecord checks that a large read outlasts the adaptive timeout, and is resent meanwhile if it was
+// lost, as in a leader change.
 func TestLargeRecord(t *testing.T) {
 	t.Parallel()
 	c := questioned(t)

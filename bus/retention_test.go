@@ -103,8 +103,8 @@ func TestForgetExits(t *testing.T) {
 	}
 }
 
-// TestForgetKeysLeavesTheSaved saves snapshots anew while the old ones are found
-// and removed: each is either refused or there afterwards.
+// TestForgetKeysLeavesTheSaved saves snapshots while their old versions are being purged. Each save must be
+// refused or survive.
 func TestForgetKeysLeavesTheSaved(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 1)

@@ -10,8 +10,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// TestSameMessageID: another event that a client sends with an id that it has used
-// before is stored, and not only acknowledged.
+// TestSameMessageID checks that a new event with a reused Nats-Msg-Id is stored, and not only acknowledged.
 func TestSameMessageID(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 1)
@@ -27,7 +26,7 @@ func TestSameMessageID(t *testing.T) {
 	}
 	send(`{"type":"track","event":"Seen","userId":"ada"}`)
 	stored := false
-	for !stored { // the server needs its moment
+	for !stored { // until the duplicate window has passed
 		stored = send(`{"type":"track","event":"Bought","userId":"ada"}`)
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// TestScanOutlastsSlowServer: a server that makes a consumer only when it has been asked for
-// the same one three times takes longer than anybody waits at first.
+// TestScanOutlastsSlowServer uses a server that creates a consumer only on the third identical request, which
+// outlasts the initial timeout.
 func TestScanOutlastsSlowServer(t *testing.T) {
 	t.Parallel()
 	s, c := served(t)
@@ -41,9 +41,8 @@ func TestScanOutlastsSlowServer(t *testing.T) {
 	}
 }
 
-// slowDown has each consumer of the snapshots made when it was asked for so many times, and
-// all of them once somebody has asked for too many. It tells how many were asked for by a
-// connection that gives up what is not answered at once.
+// slowDown creates each snapshot consumer only after that many requests for it, and all of them once too many
+// consumers were requested. It reports how many were requested by a connection with a short timeout.
 func slowDown(t *testing.T, account *server.Account, c *Conn, times, askedMax int) *atomic.Int64 {
 	const create = apiConsumerCreate + "SNAPSHOTS_0"
 	if err := account.AddMapping(create+".*", "slow.{{wildcard(1)}}"); err != nil {

@@ -16,7 +16,7 @@ import (
 
 const bot membership.UserKey = "bot"
 
-// parts counts the messages that hold what is left of the bot's snapshot.
+// parts counts the messages that hold the parts of the bot's snapshot.
 func (s *site) parts() int {
 	s.t.Helper()
 	stream, err := s.js.Stream(s.t.Context(), "SNAPSHOTS_0")

@@ -15,9 +15,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// TestStrays publishes on subjects that are no key's, also while no node runs: it is
-// stored with what to write instead, where it is found when the key is to be forgotten,
-// and its producer is refused.
+// TestStrays publishes with unencoded keys, also while no node runs. Each message is stored as rejected with
+// the correct subject, where the key's erasure finds it, and its producer is refused.
 func TestStrays(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 4)
@@ -41,7 +40,7 @@ func TestStrays(t *testing.T) {
 	}
 	for _, tt := range []struct {
 		subject, body string
-		key           membership.UserKey // by which it is kept
+		key           membership.UserKey // the key under which it is stored
 		detail        string
 	}{
 		{"events.ann@example.com", `{"userId": "ann@example.com"}`, "ann@example.com", `use "events.ann@example%2Ecom" for the key "ann@example.com"`},
@@ -64,7 +63,7 @@ func TestStrays(t *testing.T) {
 	if err := s.conn.NATS().Publish("events.bob@example.com", []byte(`{"userId": "bob@example.com"}`)); err != nil {
 		t.Fatal(err)
 	}
-	<-counted // without anyone who waits for an answer, too
+	<-counted // also without a reply subject
 	p := partitionOf(t, "bob@example.com", 4)
 	before := s.rejected(p)
 	erased := make(chan partition.Erased, 1)
@@ -88,8 +87,8 @@ func TestStrays(t *testing.T) {
 	}
 }
 
-// TestErasesWhatWasRejected wherever it came: on the subject of somebody in another partition,
-// or of no key. What cannot be read there is anybody's.
+// TestErasesWhatWasRejected covers rejected messages from the subject of a user in another partition, and
+// from a stray subject. Every erasure deletes an unreadable one.
 func TestErasesWhatWasRejected(t *testing.T) {
 	t.Parallel()
 	const ann = "ann@example.com"

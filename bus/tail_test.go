@@ -11,8 +11,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// TestTail: who takes a partition over knows what was published since its checkpoint
-// without asking for each register, and believes the server where that says otherwise.
+// TestTail checks that a new owner knows the transitions since its checkpoint without reading each membership
+// record, and that the server prevails where they differ.
 func TestTail(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 1)
@@ -20,7 +20,7 @@ func TestTail(t *testing.T) {
 	done := make(chan partition.Published, len(registers))
 	for i := range registers {
 		registers[i] = partition.RegisterKey{Audience: "vip", Key: membership.UserKey(fmt.Sprintf("u_%d", i))}
-		s.produce(0, subject.KindEvents, membership.JSON, []byte(`{}`)) // there is as much to replay
+		s.produce(0, subject.KindEvents, membership.JSON, []byte(`{}`)) // a replay of the same length
 		s.bus.Publish(entering(registers[i], 0, 1), func(in partition.Published) { done <- in })
 	}
 	for range registers {

@@ -9,7 +9,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 )
 
-// mute is a tracer that is never to be asked.
+// mute is a tracer that must never be called.
 type mute struct{ asked int }
 
 func (m *mute) Read(int, partition.Message, partition.Trace) *partition.Trace {
@@ -24,9 +24,8 @@ func (m *mute) Publish(int, partition.Publish) (partition.Trace, func(partition.
 
 const unsampled = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-00"
 
-// TestTracingIsFree holds what reading an event and publishing a transition
-// allocate: the same without a tracer, with one and no trace, and with one
-// and a trace that its producer does not sample.
+// TestTracingIsFree checks that reading an event and publishing a transition allocate the same without a
+// tracer, without a trace, and with an unsampled trace.
 func TestTracingIsFree(t *testing.T) {
 	plain := nats.Header{"Other": {"1"}}
 	cases := []struct {
@@ -59,8 +58,7 @@ func TestTracingIsFree(t *testing.T) {
 	}
 }
 
-// BenchmarkReadMessage is what the reader does with one delivered message,
-// with and without tracing.
+// BenchmarkReadMessage measures the reader's work for one delivered message, with and without tracing.
 func BenchmarkReadMessage(b *testing.B) {
 	for _, bb := range []struct {
 		name   string

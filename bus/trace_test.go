@@ -19,7 +19,7 @@ const (
 	onwardTrace    = "00-4bf92f3577b34da6a3ce929d0e0e4736-53995c3f42cd8ad8-01"
 )
 
-// tracer keeps what it is told, and stands for one that traces everything.
+// tracer records its calls, and traces everything.
 type tracer struct {
 	read   []partition.Trace
 	number int // of the last publish's partition
@@ -144,8 +144,7 @@ func TestTraceOfATransition(t *testing.T) {
 	if got, want := <-told, (acknowledged{p.Transition.Position, 42}); got != want {
 		t.Errorf("acknowledged: got %v, want %v", got, want)
 	}
-	// Expected is 0 once more, but the register has a message: refused, and
-	// not acknowledged.
+	// Expected is 0 again, but the membership record has a transition: refused, and not acknowledged.
 	b.Publish(p, func(partition.Published) {})
 	if got := <-tr.ended; got != partition.Refused {
 		t.Errorf("the second span ended with outcome %d, want refused", got)

@@ -10,7 +10,7 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// TestVersions tells what became of an audience, whatever others did meanwhile, in parts.
+// TestVersions pages through an audience's history, among changes to other audiences.
 func TestVersions(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 1)

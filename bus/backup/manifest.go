@@ -13,7 +13,7 @@ const (
 	formatSharded = 2
 )
 
-// Manifest says what a backup holds.
+// Manifest describes a backup's contents.
 type Manifest struct {
 	Format     int       `json:"format"`
 	Begun      time.Time `json:"begun"`
@@ -32,7 +32,7 @@ type Stream struct {
 	Bytes    int64           `json:"bytes"` // in the file
 }
 
-// Messages is how many there are in all streams.
+// Messages returns the number of messages in all streams.
 func (m *Manifest) Messages() (n uint64) {
 	for i := range m.Streams {
 		n += m.Streams[i].Messages
@@ -58,5 +58,5 @@ const (
 	RollingBack Phase = "rolling back"
 )
 
-// fileName is that of a stream in the archive.
+// fileName returns the name of a stream's entry in the archive.
 func fileName(stream string) string { return "streams/" + stream + ".s2" }

@@ -123,7 +123,7 @@ func (w *writer) stream(ctx context.Context, name string) (Stream, error) {
 		w.tell(Progress{Stream: name, Done: out.Messages, Of: max(state.Messages, out.Messages)})
 		return a.message(m)
 	}
-	if noted || name == subject.StreamTransitions { // a register keeps its last 64
+	if noted || name == subject.StreamTransitions { // a membership record keeps its last 64 transitions
 		err = w.conn.CopyTo(ctx, name, state.Last, each)
 	} else {
 		err = w.conn.Copy(ctx, name, each)
@@ -138,7 +138,7 @@ func (w *writer) stream(ctx context.Context, name string) (Stream, error) {
 	return out, err
 }
 
-// streamState and consumerState are what the server reads of a stream first.
+// streamState and consumerState are the entries that precede a stream's messages in its archive.
 type streamState struct {
 	Messages  uint64 `json:"messages"`
 	Bytes     uint64 `json:"bytes"`
@@ -155,8 +155,7 @@ type consumerState struct {
 	} `json:"state"`
 }
 
-// head writes the stream's state and its durable consumers. They begin again
-// where all was acknowledged.
+// head writes the stream's state and its durable consumers, which resume at their ack floor.
 func (w *writer) head(ctx context.Context, a *entries, name string, state bus.StreamState) error {
 	var consumers []*jetstream.ConsumerInfo
 	if name == subject.StreamTransitions || name == subject.StreamParked {
@@ -179,7 +178,7 @@ func (w *writer) head(ctx context.Context, a *entries, name string, state bus.St
 	return nil
 }
 
-// entries writes a stream in the server's format.
+// archiveWriter writes a stream in the server's archive format.
 type entries struct{ archive *archive.Writer }
 
 func (e *entries) json(name string, v any) error {
@@ -208,7 +207,7 @@ func (e *entries) write(h *archive.Header, parts ...[]byte) error {
 	return nil
 }
 
-// end writes the entry by which a whole stream is told from one that was cut.
+// end writes the trailer that distinguishes a complete archive from a truncated one.
 func (e *entries) end() error {
 	if err := e.archive.WriteHeader(&archive.Header{}); err != nil {
 		return err
@@ -216,7 +215,7 @@ func (e *entries) end() error {
 	return e.archive.Close()
 }
 
-// counter counts what is written.
+// counter counts the bytes written.
 type counter struct {
 	to io.Writer
 	n  int64

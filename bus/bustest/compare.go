@@ -9,8 +9,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// registersAreCompared has one key whose snapshot agrees with its registers, and
-// three of which one of the two says more.
+// registersAreCompared has one key whose snapshot agrees with its membership records, and three where they
+// disagree.
 func registersAreCompared(t *tester) {
 	var keys []membership.UserKey // of one partition
 	for _, key := range []membership.UserKey{"a.1", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l", "m", "n", "o", "p"} {

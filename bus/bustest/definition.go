@@ -10,7 +10,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// definition is an audience of those who have seen a page in this session.
+// definition returns an audience of the users who viewed the pricing page in this session.
 func definition(key membership.AudienceKey) *audience.Definition {
 	docs, err := rules.Parse(string(key), []byte("audience: "+string(key)+"\nwhen:\n  event: Pricing Viewed\n"))
 	if err != nil {

@@ -1,6 +1,6 @@
-// Package bustest is the conformance suite of [partition.Bus]: what every bus
-// must do, whether it is NATS or memory.
+// Package bustest is the conformance suite of [partition.Bus], which both the NATS and the in-memory bus must
+// pass.
 //
-// A bus that answers inline, in the caller's goroutine, conforms. One that
-// only moves when it is told to gives a Pump.
+// A bus may call back inline, on the caller's goroutine. A bus that makes progress only when driven supplies
+// [Fixture.Pump].
 package bustest

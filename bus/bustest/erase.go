@@ -10,7 +10,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// everything is where nothing lies at or after.
+// everything returns a position after all data.
 func everything() membership.Position {
 	return membership.Position{At: membership.Never, Seq: math.MaxInt64}
 }
@@ -35,7 +35,7 @@ func erasesKey(t *tester) {
 	t.event(0, `{"anonymousId":"\u0061da"}`)
 	t.Produce(0, partition.TraitsMessage, membership.JSON, []byte(`{"userId":"ada","traits":{}}`))
 	t.event(0, `{"userId":"adam"}`)
-	t.event(0, `{"broken lovelace@example.com`) // whose it was nobody can tell
+	t.event(0, `{"broken lovelace@example.com`) // its owner is unknown
 	ada := partition.RegisterKey{Audience: "vip", Key: "ada"}
 	shadow := partition.RegisterKey{Audience: "vip", Key: "ada", Shadow: true}
 	bob := partition.RegisterKey{Audience: "vip", Key: "bob"}
@@ -70,7 +70,7 @@ func erasesKey(t *tester) {
 	}
 }
 
-// erasesNumber: an id may have been sent as a number.
+// erasesNumber checks the erasure of an id that was sent as a number.
 func erasesNumber(t *tester) {
 	packed, err := msgpack.Marshal(map[string]any{"userId": 4200})
 	if err != nil {
@@ -84,7 +84,7 @@ func erasesNumber(t *tester) {
 	t.payloads(t.read(0, partition.Read{Reading: 1}).wait(1), `{"userId":42,"n":4200}`)
 }
 
-// erasesBefore: what lies at or after the position stays.
+// erasesBefore checks that data at or after the position stays.
 func erasesBefore(t *tester) {
 	for n := range 3 {
 		t.event(0, fmt.Sprintf(`{"userId":"ada","n":%d}`, n))
@@ -117,8 +117,8 @@ func erasesBefore(t *tester) {
 	t.payloads(t.read(0, partition.Read{Reading: 2}).wait(2), `{"userId":"ada","n":1}`, `{"userId":"ada","n":2}`)
 }
 
-// missingCursorIsTold: whether what is missing was lost is not for the log to
-// say.
+// missingCursorIsReported checks that an erased cursor message is reported as not intact. The partition
+// decides whether that is data loss.
 func missingCursorIsTold(t *tester) {
 	t.event(0, `{"userId":"bob"}`)
 	t.event(0, `{"userId":"ada"}`)

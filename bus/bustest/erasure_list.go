@@ -7,8 +7,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// erasureListIsStored: tombstones are read back in their partition, and exactly the dropped
-// messages of a range are deleted. A bus without erasure lists has nothing to show.
+// erasureListIsStored checks that tombstones are read back in their partition, and that exactly the dropped
+// messages of a range are deleted. A bus without erasure lists passes.
 func erasureListIsStored(t *tester) {
 	bus, ok := t.Bus.(partition.ErasureBus)
 	if !ok {

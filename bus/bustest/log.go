@@ -93,7 +93,7 @@ func logPausesAndResumes(t *tester) {
 		t.event(0, "more")
 		total++
 	}
-	// What is delivered elsewhere shows that this reader had its chance.
+	// A second reader's progress shows that the paused one had time to deliver.
 	t.read(0, partition.Read{Reading: 2}).wait(total)
 	if got := rec.count(); got > pausedMax {
 		t.Errorf("a paused reader was given %d of %d messages, want at most %d", got, total, pausedMax)
@@ -109,8 +109,7 @@ func logStops(t *tester) {
 	rec.reader.Stop()
 	t.event(0, "second")
 	t.read(0, partition.Read{Reading: 2}).wait(2)
-	// A message already on its way may come; those of a later production
-	// may not.
+	// A message already in flight may arrive, but none that is produced later.
 	for range pausedMax {
 		t.event(0, "more")
 	}
@@ -147,8 +146,8 @@ func logPurgedToCursor(t *tester) {
 	t.payloads(rec.wait(1), "2")
 }
 
-// logLostItsTail: the cursor's message was never stored, as far as the disk
-// knows, and another stands in its place, or none.
+// logLostItsTail loses the cursor's message in a rollback, so that its sequence holds another message or
+// none.
 func logLostItsTail(t *tester) {
 	for n := range 3 {
 		t.event(0, fmt.Sprint(n))
@@ -188,7 +187,7 @@ func logLostItsTail(t *tester) {
 	t.payloads(kept.wait(4), "again 3", "again 4", "again 5", "again 6")
 }
 
-// logLostItsTailWhileRead: the reader is told once more how the log stands.
+// logLostItsTailWhileRead checks that an active reader gets another LogOpened after a rollback.
 func logLostItsTailWhileRead(t *tester) {
 	t.event(0, "0")
 	t.event(1, "0")
@@ -230,7 +229,7 @@ func logCarriesTicksAndRules(t *tester) {
 	if want := (partition.RulesAppended{Revision: revision, Outcome: partition.Stored}); appended != want {
 		t.Fatalf("the revision was appended with %+v, want %+v", appended, want)
 	}
-	for _, key := range []membership.UserKey{"1", "12", "1234", "0"} { // nobody's, though it has their letters
+	for _, key := range []membership.UserKey{"1", "12", "1234", "0"} { // ticks and rule changes belong to no user, although they contain these ids
 		t.erase(0, key, everything())
 	}
 	got := t.read(0, partition.Read{Reading: 1}).wait(2)

@@ -10,8 +10,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// ranged reads a range to its end, a batch at a time, and tells how many
-// batches it took and what the log's first sequence was.
+// readRange reads a range to its end in batches. It also returns the log's first sequence and the number of
+// batches.
 func (t *tester) ranged(p int, r partition.ReadRange) (got []partition.Message, first uint64, batches int) {
 	t.Helper()
 	for {
@@ -65,7 +65,7 @@ func rangeIsRead(t *tester) {
 	}
 }
 
-// rangeOfLargeMessages: a batch is bounded in bytes as well, and comes whole.
+// rangeOfLargeMessages checks that batches are also bounded in bytes, and that no message is lost.
 func rangeOfLargeMessages(t *tester) {
 	large := strings.Repeat("x", 30<<10)
 	for range 600 {
@@ -90,8 +90,7 @@ func rangeOfPurgedLog(t *tester) {
 	}
 }
 
-// rangeBeginsByTime: from the first message on that was stored later, at the
-// latest.
+// rangeBeginsByTime checks that a range includes every message stored after its start time.
 func rangeBeginsByTime(t *tester) {
 	for n := range 3000 {
 		t.event(0, fmt.Sprint(n))
@@ -108,8 +107,8 @@ func rangeBeginsByTime(t *tester) {
 	}
 }
 
-// pendingRulesKeepTheLog: what a rules message after the checkpoint may read
-// is not purged, whatever its age, before the checkpoint has passed it.
+// pendingRulesKeepTheLog checks that messages which a rule change may replay are not purged, however old,
+// until the checkpoint has passed that change.
 func pendingRulesKeepTheLog(t *tester) {
 	const hour = 3_600_000
 	first := t.event(0, "0")

@@ -17,7 +17,7 @@ func transition(r partition.RegisterKey, kind membership.TransitionKind, at int6
 	}
 }
 
-// publish stores the transition number n with the kind that n says.
+// publish publishes transition number n: an entry if n is odd, else an exit.
 func (t *tester) publish(r partition.RegisterKey, expected, n uint64, at int64) partition.Published {
 	t.Helper()
 	kind := membership.Entered
@@ -32,7 +32,7 @@ func (t *tester) publish(r partition.RegisterKey, expected, n uint64, at int64) 
 	return got
 }
 
-// stored is publish for one that must be stored.
+// mustPublish is publish for a transition that must be stored.
 func (t *tester) stored(r partition.RegisterKey, expected, n uint64, at int64) uint64 {
 	t.Helper()
 	got := t.publish(r, expected, n, at)
@@ -133,8 +133,8 @@ func transitionIsChecked(t *tester) {
 	}
 }
 
-// removedIsNotLost: of a transition that is not there it is told whether the
-// stream has come as far, also when nothing was stored behind it.
+// removedIsNotLost checks that a deleted transition is distinguished from a lost one, even if it was the
+// stream's last message.
 func removedIsNotLost(t *tester) {
 	keys := register()
 	bob := keys

@@ -8,7 +8,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// silentSince is a snapshot that was taken at 5000.
+// inactiveSince returns a snapshot, taken at 5000, of a user last active at the given time.
 func silentSince(at int64) []byte {
 	return partition.EncodeSnapshot(&partition.Snapshot{AppliedAt: 5000, AppliedSeq: 9, Next: membership.Never, Silent: at, State: []byte("state")})
 }
@@ -21,7 +21,7 @@ func silentKeysAreForgotten(t *tester) {
 	held, younger := t.save(0, "held", silentSince(membership.Never), 0), t.save(0, "younger", silentSince(3001), 0)
 	t.save(1, "another", silentSince(1), 0)
 	t.Damage(0, "damaged")
-	t.scan(0) // leaves a mark among the snapshots
+	t.scan(0) // leaves a marker among the snapshots
 	if n := t.ForgetKeys(0, 1000); n != 0 {
 		t.Errorf("forgot %d keys of a partition without a checkpoint", n)
 	}

@@ -76,7 +76,7 @@ func snapshotsOfPartitionsAreApart(t *tester) {
 	}
 }
 
-// scan returns the heads by key and how many there were.
+// scan returns the heads by key, and how many were reported.
 func (t *tester) scan(p int) (map[membership.UserKey]partition.SnapshotHead, int) {
 	t.Helper()
 	var mu sync.Mutex
@@ -128,7 +128,7 @@ func snapshotsAreScanned(t *tester) {
 	if n != len(want) || !reflect.DeepEqual(heads, want) {
 		t.Errorf("a scan tells %d heads of %d keys, want each of %d once with its deadline", n, len(heads), len(want))
 	}
-	// An overwritten record is told once, as it is now.
+	// An overwritten record is reported once, in its current state.
 	read := t.snapshot(0, "key 1")
 	t.save(0, "key 1", snapshotData(99, 99), read.Revision)
 	want["key 1"] = partition.SnapshotHead{Key: "key 1", Next: 99, Revision: 99, Applied: applied}

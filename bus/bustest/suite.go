@@ -2,8 +2,8 @@ package bustest
 
 import "testing"
 
-// Run runs the whole suite. Open is called once per test and gives a fresh
-// fixture; it may use t.Cleanup to end it.
+// Run runs the whole suite. It calls open once per test for a new fixture, which may register its teardown
+// with t.Cleanup.
 func Run(t *testing.T, open func(t *testing.T) *Fixture) {
 	for _, c := range []struct {
 		name string

@@ -9,8 +9,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// waitMax is how long an answer may take before a test fails. It is far more
-// than any takes, and no test waits for it to pass.
+// waitMax is the timeout of every wait. A passing test never reaches it.
 const waitMax = 30 * time.Second
 
 type tester struct {
@@ -18,7 +17,7 @@ type tester struct {
 	*Fixture
 }
 
-// until waits for a condition, moving the bus meanwhile.
+// until waits for a condition, and pumps the bus meanwhile.
 func (t *tester) until(what string, done func() bool) {
 	t.Helper()
 	for end := time.Now().Add(waitMax); !done(); {
@@ -39,7 +38,7 @@ func pause() {
 	<-timer.C
 }
 
-// answer waits for the answer to what start asks for, and that it comes once.
+// await waits for the response to the request that start sends, and checks that there is only one.
 func answer[A any](t *tester, what string, start func(done func(A))) A {
 	t.Helper()
 	var mu sync.Mutex
@@ -62,7 +61,7 @@ func answer[A any](t *tester, what string, start func(done func(A))) A {
 	return got[0]
 }
 
-// recording is everything a reader was given.
+// recording holds everything that a reader delivered.
 type recording struct {
 	t      *tester
 	reader partition.Reader
@@ -73,7 +72,7 @@ type recording struct {
 	early    int // messages that came before any LogOpened
 }
 
-// read starts reading and ends it with the test.
+// read starts a reader that stops with the test.
 func (t *tester) read(p int, r partition.Read) *recording {
 	t.Helper()
 	rec := &recording{t: t}
@@ -122,8 +121,8 @@ func (r *recording) count() int {
 	return len(r.messages)
 }
 
-// wait waits for n messages and returns them. They must be exactly those, in
-// ascending order, of this reading and after its opening.
+// wait waits for n messages and returns them. There must be exactly n, all from this reader and after its
+// LogOpened.
 func (r *recording) wait(n int) []partition.Message {
 	r.t.Helper()
 	r.t.until("messages of the log", func() bool { return r.count() >= n })
@@ -140,7 +139,7 @@ func (r *recording) wait(n int) []partition.Message {
 	return append([]partition.Message(nil), r.messages...)
 }
 
-// payloads wants the payloads of the messages.
+// wantPayloads checks the messages' payloads.
 func (t *tester) payloads(got []partition.Message, want ...string) {
 	t.Helper()
 	if len(got) != len(want) {

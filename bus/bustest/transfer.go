@@ -21,7 +21,7 @@ func (t *tester) give(to int, order int, revision uint64) partition.Transfer {
 	return given
 }
 
-// transferred wants the messages to be transfers.
+// wantTransfers checks that the messages are the given transfers.
 func (t *tester) transferred(got []partition.Message, want ...partition.Transfer) {
 	t.Helper()
 	for i, m := range got {
@@ -32,7 +32,7 @@ func (t *tester) transferred(got []partition.Message, want ...partition.Transfer
 	}
 }
 
-// erasesTransfers: what others gave the key goes as well.
+// erasesTransfers checks that transfers addressed to the key are erased too.
 func erasesTransfers(t *tester) {
 	set, err := rules.Compile(0, nil)
 	if err != nil {
@@ -52,8 +52,8 @@ func erasesTransfers(t *tester) {
 	}
 }
 
-// transferComesAfterRules: whoever takes a transfer must know the definitions that
-// its sender knew.
+// transferComesAfterRules checks that the receiver of a transfer first gets the revisions that its sender
+// had.
 func transferComesAfterRules(t *tester) {
 	t.Define(definition("vip"))
 	newest := t.Define(definition("vip"), definition("bot"))
@@ -70,8 +70,7 @@ func transferComesAfterRules(t *tester) {
 	t.transferred(t.read(0, partition.Read{Reading: 1}).wait(1), own)
 }
 
-// transferComesAfterPurgedRules: what the log no longer holds is not appended
-// again.
+// transferComesAfterPurgedRules checks that a purged revision is not appended again.
 func transferComesAfterPurgedRules(t *tester) {
 	newest := t.Define(definition("vip"))
 	answer(t, "the revision", func(done func(partition.RulesAppended)) {

@@ -13,8 +13,7 @@ import (
 	"github.com/usher-audiences/usher/bus/embedded"
 )
 
-// TestBrokenStorage takes a stream's directory away. From then on the server
-// refuses what is published, and would do so until it is started anew.
+// TestBrokenStorage removes a stream's directory. The server then refuses publishes until it is restarted.
 func TestBrokenStorage(t *testing.T) {
 	t.Parallel()
 	cfg := embedded.Config{Data: t.TempDir(), Listen: "127.0.0.1:0"}

@@ -1,4 +1,3 @@
-// Package embedded runs a nats-server with JetStream inside the process, with
-// everything on disk under one directory and the mapping from producers'
-// subjects to the partitions' logs in place.
+// Package embedded runs a nats-server with JetStream inside the process. It stores everything in one
+// directory, and maps producers' subjects to the partitions' logs.
 package embedded

@@ -10,14 +10,13 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// ErrStrange is returned for a data directory that has files and no data of a server.
+// ErrStrange is returned for a data directory that is not empty and holds no server data.
 var ErrStrange = errors.New("the directory is not empty and holds no installation")
 
 // lockFile is in every data directory.
 const lockFile = "usher.lock"
 
-// checkFolder refuses to begin among somebody else's files: the directory is then
-// most likely not the one that was meant.
+// checkDataDir refuses a directory with unrelated files, which is probably the wrong one.
 func checkFolder(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -33,7 +32,7 @@ func checkFolder(dir string) error {
 		return nil
 	}
 	for _, e := range entries {
-		if name := e.Name(); name != lockFile && name != "lost+found" { // the latter is in the root of a volume
+		if name := e.Name(); name != lockFile && name != "lost+found" { // a volume's root has lost+found
 			return fmt.Errorf("%w (found %s): pass --data with an empty or new directory, or with an existing installation's",
 				ErrStrange, name)
 		}

@@ -9,12 +9,12 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// logger passes the server's own messages on. Its notices are about itself,
-// a dozen at every start, and so of no interest to most: they become debug.
+// logger forwards the server's log to slog. Its notices, a dozen at every start, rarely matter, so they go to
+// the debug level.
 type logger struct {
 	log    *slog.Logger
-	fatal  chan string // of one; see Fatalf
-	broken chan string // of one; see Errorf
+	fatal  chan string // capacity 1; see Fatalf
+	broken chan string // capacity 1; see Errorf
 	slow   rate.Sometimes
 }
 
@@ -22,8 +22,8 @@ func (l *logger) Warnf(format string, v ...any)  { l.log.Warn(said, text(format,
 func (l *logger) Debugf(format string, v ...any) { l.log.Debug(said, text(format, v)) }
 func (l *logger) Tracef(format string, v ...any) { l.log.Debug(said, text(format, v)) }
 
-// Noticef is also how the server says that it ends the connection of a client who does
-// not read. There may be very many of them.
+// Noticef also receives the reports of disconnected slow consumers. It raises those to warnings, with a rate
+// limit, since there may be very many.
 func (l *logger) Noticef(format string, v ...any) {
 	t, level := text(format, v), slog.LevelDebug
 	if strings.Contains(t.Value.String(), "Slow Consumer Detected") {
@@ -32,10 +32,9 @@ func (l *logger) Noticef(format string, v ...any) {
 	l.log.Log(context.Background(), level, said, t)
 }
 
-// Errorf is also how the server says that a stream takes no more writes, or that
-// JetStream has ended: a disk was full for a moment, or there were no file
-// descriptors. It goes on without, until it is started anew. Nothing else tells
-// of it, and [TestBrokenStorage] holds the words.
+// Errorf also receives the only sign that a stream accepts no more writes or that JetStream is disabled, as
+// after a full disk or a lack of file descriptors. The server then runs on without them until it is
+// restarted. [TestBrokenStorage] pins the wording.
 func (l *logger) Errorf(format string, v ...any) {
 	t := text(format, v)
 	l.log.Error(said, t)
@@ -52,8 +51,8 @@ func tell(of chan<- string, what string) {
 	}
 }
 
-// Fatalf is said by the server when it gives up while it starts. It does not
-// end by that, so whoever waits for it is told.
+// Fatalf is called when the server fails to start. The server does not exit, so the error is passed to the
+// goroutine that waits for it.
 func (l *logger) Fatalf(format string, v ...any) {
 	t := text(format, v)
 	l.log.Error(said, t)

@@ -21,15 +21,15 @@ const (
 	gatewayUser    = "gateway"
 )
 
-// roles lets each client in as what it is, into the accounts of deploy/nats.
+// roles authenticates clients as the users of deploy/nats, in their accounts.
 type roles struct {
 	configured []*server.User
-	users      map[string]*server.User // the same by name, when they are admitted
+	users      map[string]*server.User // by name; filled by admit
 	operator   *server.User
-	token      string // makes an operator of who shows it; empty: nobody
+	token      string // authenticates as the operator; empty for none
 }
 
-// Check lets a client in, or does not.
+// Check authenticates a client.
 func (r *roles) Check(c server.ClientAuthentication) bool {
 	shown := c.GetOpts()
 	user := r.users[shown.Username]
@@ -44,13 +44,12 @@ func (r *roles) Check(c server.ClientAuthentication) bool {
 
 func equal(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }
 
-// separate gives the server the accounts of deploy/nats, with their users. The
-// nodes' account is the global one, which has the streams also when everybody
-// shares it.
+// addAccounts gives the server the accounts and users of deploy/nats. The nodes use the global account, so
+// that the streams are in the same account with and without roles.
 func (c *Config) separate(opts *server.Options) error {
 	var text strings.Builder
 	for _, role := range []string{"NODE", "SYSTEM", "OPERATOR", "PRODUCER", "SUBSCRIBER", "GATEWAY"} {
-		fmt.Fprintf(&text, "USHER_%s_PASSWORD: %q\n", role, rand.Text()) // nobody knows it
+		fmt.Fprintf(&text, "USHER_%s_PASSWORD: %q\n", role, rand.Text()) // unusable unless admit replaces it
 	}
 	fmt.Fprintf(&text, "system_account: SYS\naccounts {\nSYS {\n%s}\nUSHER {\njetstream: enabled\n%s}\n%s}\n", deploy.System, deploy.Nodes, deploy.Users)
 	var parsed server.Options
@@ -68,8 +67,7 @@ func (c *Config) separate(opts *server.Options) error {
 	return nil
 }
 
-// admit makes the users known, with the passwords that they were given, and
-// with their accounts as the server has them.
+// admit registers the users, with their configured passwords and the running server's accounts.
 func (r *roles) admit(s *server.Server, c *Config) error {
 	passwords := map[string]string{
 		operatorUser: c.Password, producerUser: c.ProducerPassword, subscriberUser: c.SubscriberPassword, gatewayUser: c.GatewayPassword,

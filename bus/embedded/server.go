@@ -27,32 +27,29 @@ var (
 )
 
 const (
-	// syncInterval is how much acknowledged work a power loss can take. A
-	// crash of the process takes none: written pages are the kernel's.
+	// syncInterval bounds the acknowledged writes that a power loss can lose. A process crash loses none,
+	// because the kernel has the written pages.
 	syncInterval = time.Second
-	// payloadMax is the largest message by default: the snapshot of a very busy
-	// user. One that is larger is stored in parts. Events are bounded by the
-	// rules package, far lower.
+	// payloadMax is the default message size limit, which fits a very active user's snapshot. A larger one is
+	// stored in parts. Package rules has a much lower limit for events.
 	payloadMax = 8 << 20
-	// writeDeadline is how long a client may take nothing of what it is sent before its
-	// connection is ended, as in deploy/nats: until then all of that is kept in memory.
-	// Who reads slowly may stay.
+	// writeDeadline is how long a client may read nothing before it is disconnected, as in deploy/nats. Until
+	// then its pending data stays in memory. A client that merely reads slowly stays connected.
 	writeDeadline = 2 * time.Second
-	// filesPerLog and filesBeside are files that are not left to clients: a server that
-	// cannot open one of its own stores nothing any more.
+	// filesPerLog and filesReserved are the file descriptors withheld from clients: a server that cannot open
+	// its own files stops storing messages.
 	filesPerLog = 4
 	filesBeside = 132
-	// connectionsLeast are let in however few files there may be.
+	// connectionsMin is the number of connections allowed however low the file limit is.
 	connectionsLeast = 16
 	// readyMax is how long recovering the streams may take.
 	readyMax  = 5 * time.Minute
 	readyStep = 200 * time.Millisecond
 )
 
-// Config says how to run the server.
+// Config configures the server.
 type Config struct {
-	// Data is the directory that everything is kept in. A new one is made, and an
-	// empty one begun in; one with other files is refused.
+	// Data is the data directory. It is created if it is missing, and refused if it has unrelated files.
 	Data string
 	// Listen is the address for clients: "127.0.0.1:0" takes a free port.
 	// Empty means that only this process can connect.
@@ -64,22 +61,19 @@ type Config struct {
 	// SyncAlways waits for the disk before each acknowledgement.
 	SyncAlways bool
 
-	// User and Password, or Token, are what clients must show. On this machine
-	// whoever does may do everything. Beyond it they make an operator, and
-	// producers, subscribers and gateways are users of their own, each if it has
-	// a password: the accounts are those of deploy/nats.
+	// User and Password, or Token, are the credentials that clients need. On a loopback address they permit
+	// everything. On any other address they authenticate the operator, and producers, subscribers and
+	// gateways are separate users, each enabled by its password. The accounts are those of deploy/nats.
 	User, Password                                        string
 	Token                                                 string
 	ProducerPassword, SubscriberPassword, GatewayPassword string
-	// TLSCert and TLSKey are paths of PEM files. With TLSCA, clients must
-	// show a certificate signed by it.
+	// TLSCert and TLSKey are paths of PEM files. With TLSCA, clients must present a certificate signed by it.
 	TLSCert, TLSKey, TLSCA string
-	// Open lets the server listen beyond this machine without TLS, and without
-	// asking who clients are if no token and no user is given: where something
-	// else keeps others away, as a container's network does.
+	// Open allows a non-loopback address without TLS and, if no token or user is set, without authentication.
+	// Use it where something else restricts access, such as a container's network.
 	Open bool
-	// Elsewhere is which part of the process's connections ([ConnectionsMax]) may come to
-	// other addresses than the server's. They are not left to its clients.
+	// Elsewhere is the fraction of the process's connections ([ConnectionsMax]) that is reserved for its
+	// other listeners.
 	Elsewhere float64
 
 	Logger *slog.Logger
@@ -120,13 +114,13 @@ func (c *Config) isExposed() bool {
 	return err == nil && host != "localhost" && (ip == nil || !ip.IsLoopback())
 }
 
-// hasRoles reports whether clients are told apart.
+// hasRoles reports whether clients have separate accounts.
 func (c *Config) hasRoles() bool {
 	return c.isExposed() && (c.User != "" || c.Token != "") ||
 		c.ProducerPassword != "" || c.SubscriberPassword != "" || c.GatewayPassword != ""
 }
 
-// checkExposure refuses an open door.
+// checkExposure refuses a non-loopback address without authentication and TLS.
 func (c *Config) checkExposure() error {
 	if c.Open || !c.isExposed() {
 		return nil
@@ -146,19 +140,18 @@ type Server struct {
 	unread []string
 }
 
-// Unread names the streams whose settings were lost, as by a loss of power, while there are
-// messages of theirs. Who creates such a stream has them back; its durable consumers are known
-// when the server starts the next time.
+// Unread returns the streams that have messages but lost their settings, as in a power loss. Creating such a
+// stream recovers its messages; its durable consumers return at the server's next start.
 func (s *Server) Unread() []string { return s.unread }
 
-// Broken tells, once, that the server does not store everything any more, and
-// why. It does not heal: the server has to be started anew.
+// Broken receives the reason, once, when the server can no longer store everything. Only a restart recovers
+// from that.
 func (s *Server) Broken() <-chan string { return s.broken }
 
-// Credentials are what a client shows.
+// Credentials authenticate a client.
 type Credentials struct{ User, Password, Token string }
 
-// Credentials returns those of the node that the server is part of.
+// Credentials returns the credentials of the node that embeds the server.
 func (s *Server) Credentials() Credentials { return s.node }
 
 // Start runs a server and waits until it can be used.
@@ -222,7 +215,7 @@ func start(cfg *Config, opts *server.Options, broken chan string) (*server.Serve
 	return s, nil
 }
 
-// ready waits until the server can be used or says why it cannot be.
+// ready waits until the server is usable, or returns why it failed to start.
 func ready(s *server.Server, fatal <-chan string) error {
 	for end := time.Now().Add(readyMax); time.Now().Before(end); {
 		if s.ReadyForConnections(readyStep) && s.JetStreamEnabled() {
@@ -237,10 +230,10 @@ func ready(s *server.Server, fatal <-chan string) error {
 	return fmt.Errorf("not ready after %v: check that the directory is writable, and see the log", readyMax)
 }
 
-// ClientURL is where clients connect. It is of no use when Listen was empty.
+// ClientURL returns the URL for clients. It is meaningless if Listen was empty.
 func (s *Server) ClientURL() string { return s.server.ClientURL() }
 
-// InProcess gives connections that do not use the network.
+// InProcess returns a provider of connections that bypass the network.
 func (s *Server) InProcess() nats.InProcessConnProvider { return s.server }
 
 // Shutdown stops the server and waits until everything is on disk.
@@ -285,12 +278,12 @@ func (c *Config) options() (*server.Options, error) {
 	return opts, nil
 }
 
-// ConnectionsMax is how many connections the process may have at all its addresses and leave
-// a server with so many partitions the files that it needs; 0 is unknown.
+// ConnectionsMax returns how many connections the process may have on all its listeners, while leaving enough
+// file descriptors for a server with that many partitions. 0 means unknown.
 func ConnectionsMax(partitions int) int { return connectionsMax(filesMax(), partitions, 0) }
 
-// connectionsMax is how many clients may connect where so many files may be open, and a part
-// of all connections comes elsewhere; 0 is the server's default.
+// connectionsMax returns the server's connection limit, given the file limit and the fraction reserved for
+// other listeners. 0 selects the server's default.
 func connectionsMax(files, partitions int, elsewhere float64) int {
 	if files == 0 {
 		return 0

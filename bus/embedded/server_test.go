@@ -39,7 +39,7 @@ func shutdown(t *testing.T, s *embedded.Server) {
 	}
 }
 
-// TestStrangeFolder: nothing is begun, or left, among somebody else's files.
+// TestStrangeFolder checks that a directory with unrelated files is refused and left unchanged.
 func TestStrangeFolder(t *testing.T) {
 	t.Parallel()
 	data := t.TempDir()
@@ -111,8 +111,7 @@ func TestKeepsData(t *testing.T) {
 	}
 }
 
-// TestRolesKeepStreams begins with a server on which everybody may do everything,
-// and finds the streams again when clients are told apart.
+// TestRolesKeepStreams starts a server without roles, and finds its streams again after enabling them.
 func TestRolesKeepStreams(t *testing.T) {
 	t.Parallel()
 	cfg := embedded.Config{Data: t.TempDir()}
@@ -201,7 +200,7 @@ func TestConfigIsChecked(t *testing.T) {
 	}
 }
 
-// TestAuthentication lets in who knows the token or the password, over TLS.
+// TestAuthentication checks tokens and passwords over TLS.
 func TestAuthentication(t *testing.T) {
 	t.Parallel()
 	cert, key := certificate(t)
@@ -258,7 +257,7 @@ func file(t *testing.T) string {
 	return path
 }
 
-// certificate makes one for this machine that signs itself.
+// certificate creates a self-signed certificate for this machine.
 func certificate(t *testing.T) (certFile, keyFile string) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

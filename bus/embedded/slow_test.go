@@ -20,7 +20,7 @@ import (
 	"github.com/usher-audiences/usher/bus/embedded"
 )
 
-// notes keeps what is logged.
+// notes records log output.
 type notes struct {
 	mu   sync.Mutex
 	text bytes.Buffer
@@ -38,8 +38,8 @@ func (n *notes) String() string {
 	return n.text.String()
 }
 
-// TestDeafSubscriber: whoever subscribes and reads nothing is soon cut off, since all
-// that it is sent is kept for it.
+// TestDeafSubscriber checks that a subscriber that never reads is disconnected soon, since its messages stay
+// in memory.
 func TestDeafSubscriber(t *testing.T) {
 	t.Parallel()
 	var said notes
@@ -83,7 +83,7 @@ func TestDeafSubscriber(t *testing.T) {
 	}
 }
 
-// TestAsDeployed: separate servers are told the same of clients that do not read.
+// TestAsDeployed checks that deploy/nats has the same settings for clients that do not read.
 func TestAsDeployed(t *testing.T) {
 	t.Setenv("USHER_NATS_STORE", t.TempDir())
 	deployed, err := server.ProcessConfigFile(filepath.Join("..", "..", "deploy", "nats", "storage.conf"))

@@ -10,9 +10,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// forgetSettings removes settings of streams that a server could not read, and returns the names
-// of those that have messages. A power loss empties files that were just written; the server
-// then knows nothing of the stream, though its messages are there.
+// removeBrokenSettings removes the unreadable settings of streams that have messages, and returns their
+// names. A power loss empties recently written files, and the server then ignores the stream although its
+// messages are intact.
 func forgetSettings(data string) (unread []string, err error) {
 	dir := filepath.Join(data, server.JetStreamStoreDir, server.DEFAULT_GLOBAL_ACCOUNT, "streams")
 	streams, err := os.ReadDir(dir)
@@ -22,11 +22,11 @@ func forgetSettings(data string) (unread []string, err error) {
 	for _, stream := range streams {
 		settings := filepath.Join(dir, stream.Name(), server.JetStreamMetaFile)
 		checksum := filepath.Join(dir, stream.Name(), server.JetStreamMetaFileSum)
-		blocks, _ := filepath.Glob(filepath.Join(dir, stream.Name(), "msgs", "*.blk")) // the pattern is a good one
+		blocks, _ := filepath.Glob(filepath.Join(dir, stream.Name(), "msgs", "*.blk")) // the pattern is valid
 		if hasText(settings) && hasText(checksum) || !slices.ContainsFunc(blocks, hasText) {
 			continue
 		}
-		for _, name := range []string{settings, checksum} { // else the server would keep what is there
+		for _, name := range []string{settings, checksum} { // otherwise the server would keep the broken files
 			if gone := os.Remove(name); !errors.Is(gone, fs.ErrNotExist) {
 				err = errors.Join(err, gone)
 			}
@@ -36,7 +36,7 @@ func forgetSettings(data string) (unread []string, err error) {
 	return unread, err
 }
 
-// hasText reports whether a file is there and not empty.
+// isNonEmpty reports whether a file exists and is not empty.
 func hasText(name string) bool {
 	info, err := os.Stat(name)
 	return err == nil && info.Size() > 0

@@ -5,8 +5,7 @@ import (
 	"net/http"
 )
 
-// The codes of refusals. SDKs look at the status, and one at whether there is a
-// code at all.
+// The codes of error responses. SDKs act on the status, and one also on the presence of a code.
 const (
 	codeNotJSON     = "invalid_json"
 	codeTooLarge    = "payload_too_large"
@@ -17,10 +16,9 @@ const (
 	codeNotFound    = "not_found"
 )
 
-// Refuse answers with an error: JSON with a code and a message, without both of
-// which an SDK takes a refusal for a failure and sends the same again for
-// minutes. The status decides what SDKs do: after 429 and 5xx they send it
-// again, after anything else the events are lost.
+// Refuse sends an error response: JSON with a code and a message. Without both, one SDK treats a refusal as
+// transient and retries for minutes. SDKs retry after 429 and 5xx, and drop the events after any other
+// status.
 func Refuse(w http.ResponseWriter, status int, code, message string) {
 	reportOf(w).Reason = code
 	answer(w, status, struct {
@@ -32,7 +30,7 @@ func Refuse(w http.ResponseWriter, status int, code, message string) {
 func answer(w http.ResponseWriter, status int, body any) {
 	w.Header().Set("Content-Type", "application/json; charset=utf-8")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
-	data, _ := json.Marshal(body) // cannot fail: texts and numbers
+	data, _ := json.Marshal(body) // cannot fail: strings and numbers
 	w.WriteHeader(status)
-	_, _ = w.Write(append(data, '\n')) // who does not read it asks again
+	_, _ = w.Write(append(data, '\n')) // a client that misses it retries
 }

@@ -13,16 +13,15 @@ import (
 )
 
 const (
-	// bodyMax bounds a request after it was decompressed, in bytes: the largest
-	// batch of an SDK is 4 MiB, and what stands around it.
+	// bodyMax bounds a decompressed request body, in bytes: the largest SDK batch of 4 MiB, plus its
+	// envelope.
 	bodyMax = 4<<20 + 64<<10
-	// drainMax is how much of a body that is too large is read all the same. A
-	// client that is cut off while it sends does not see the answer, and sends
-	// all of it again.
+	// drainMax is how much of an oversized body is read and discarded. A client that is disconnected while
+	// sending never sees the response, and retries.
 	drainMax = 16 << 20
-	// memoryMax bounds the bodies that are held at a time, in bytes.
+	// memoryMax bounds the total size of the bodies in memory, in bytes.
 	memoryMax = 256 << 20
-	// chunk is in what steps a body is given room.
+	// chunk is the smallest step by which a body's buffer grows.
 	chunk = 16 << 10
 	// declaredMax is how much memory a Content-Length reserves before the body has arrived.
 	declaredMax = 2 * chunk
@@ -35,10 +34,10 @@ var (
 	errSlow     = errors.New("the request body did not arrive within the limit of 8 seconds")
 )
 
-// room is what is left of the memory for bodies.
+// bodyBudget accounts for the memory of request bodies.
 type room struct{ used atomic.Int64 }
 
-// take reserves n bytes, or does not.
+// reserve reserves n bytes, and reports whether they fit.
 func (m *room) take(n int64) bool {
 	if m.used.Add(n) > memoryMax {
 		m.used.Add(-n)
@@ -47,9 +46,8 @@ func (m *room) take(n int64) bool {
 	return true
 }
 
-// read reads a request's body whole, decompressed if it is gzip, whatever its
-// headers say of it. The function returned gives the room back and is called in
-// any case. The error is one of those above.
+// read reads a request's whole body, and decompresses it if it is gzip, regardless of the headers. The caller
+// must always call free, which returns the memory. The error is one of those above.
 func (m *room) read(r *http.Request) (body []byte, free func(), err error) {
 	var taken int64
 	free = func() { m.used.Add(-taken) }
@@ -70,7 +68,7 @@ func (m *room) read(r *http.Request) (body []byte, free func(), err error) {
 		var n int
 		n, err = source.Read(body[len(body):cap(body)])
 		if body = body[:len(body)+n]; len(body) > bodyMax {
-			_, _ = io.CopyN(io.Discard, r.Body, drainMax) // as far as it goes
+			_, _ = io.CopyN(io.Discard, r.Body, drainMax) // best effort
 			return nil, free, errTooLarge
 		}
 	}
@@ -84,13 +82,12 @@ func (m *room) read(r *http.Request) (body []byte, free func(), err error) {
 	}
 }
 
-// unzipped decompresses what begins as gzip does. Done is called when all is
-// read.
+// decompressed decompresses a body that starts with the gzip magic number. Call done after reading.
 func unzipped(body io.Reader) (source io.Reader, done func(), err error) {
 	buffered := bufio.NewReaderSize(body, 2) // only to peek; longer reads bypass it
 	first, err := buffered.Peek(2)
 	if errors.Is(err, io.EOF) {
-		err = nil // no more than one byte
+		err = nil // the body has at most one byte
 	}
 	if err != nil || !bytes.Equal(first, []byte{0x1f, 0x8b}) {
 		return buffered, func() {}, err
@@ -103,9 +100,9 @@ func unzipped(body io.Reader) (source io.Reader, done func(), err error) {
 	if err := z.Reset(bufio.NewReaderSize(buffered, chunk)); err != nil {
 		return nil, done, err
 	}
-	z.Multistream(false) // nothing that follows counts
+	z.Multistream(false) // ignore trailing data
 	return z, done, nil
 }
 
-// unzippers are kept, as each has 40 KB.
+// gzipReaders pools the decompressors, which take 40 KB each.
 var unzippers sync.Pool

@@ -9,30 +9,28 @@ import (
 	"time"
 )
 
-// certificateEvery is how often it is looked whether a certificate was renewed.
+// certificateEvery is how often the certificate's files are checked for changes.
 const certificateEvery = time.Second
 
-// certificate is a pair of files. Whoever renews them tells nobody, so connections
-// look for themselves.
+// certificate is a key pair in two files. Nothing signals a renewal, so new connections check the files.
 type certificate struct {
 	certFile, keyFile string
 	log               *slog.Logger
 
 	mu     sync.Mutex
 	pair   *tls.Certificate
-	marks  [2]mark // of the files that were read last
+	marks  [2]mark // of the files as last read
 	looked time.Time
 }
 
-// mark tells whether a file is still the same: its size and when it was written.
+// fileStamp identifies a file's version by its size and modification time.
 type mark struct {
 	size    int64
 	written time.Time
 }
 
-// Certificate returns a configuration for [Serve] with the certificate in two files
-// in PEM form. Once they are replaced, new connections get the new one; while the
-// two do not fit together they get the one before.
+// Certificate returns a TLS configuration for [Serve] from two PEM files. After they are replaced, new
+// connections get the new certificate. While the two do not match, they get the previous one.
 func Certificate(certFile, keyFile string, log *slog.Logger) (*tls.Config, error) {
 	c := &certificate{certFile: certFile, keyFile: keyFile, log: log}
 	if _, err := c.renew(time.Now()); err != nil {
@@ -44,7 +42,7 @@ func Certificate(certFile, keyFile string, log *slog.Logger) (*tls.Config, error
 	}, nil
 }
 
-// current is what a new connection gets.
+// current returns the certificate for a new connection.
 func (c *certificate) current(now time.Time) *tls.Certificate {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -60,7 +58,7 @@ func (c *certificate) current(now time.Time) *tls.Certificate {
 	return c.pair
 }
 
-// renew reads the files if they are others. What is wrong with them it says once.
+// reload reads the files if they have changed. It returns an error only once per change.
 func (c *certificate) renew(now time.Time) (bool, error) {
 	c.looked = now
 	var marks [2]mark

@@ -42,7 +42,7 @@ func certify(t *testing.T, serial int64, certFile, keyFile string) {
 	}
 }
 
-// heard is told of what is logged.
+// logSignal signals each log line.
 type heard chan struct{}
 
 func (h heard) Write(p []byte) (int, error) {
@@ -53,8 +53,7 @@ func (h heard) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// TestCertificate: one that was renewed is used without a restart, and one that
-// cannot be used is not.
+// TestCertificate checks that a renewed certificate is used without a restart, and an invalid one is not.
 func TestCertificate(t *testing.T) {
 	t.Parallel()
 	cert, key := filepath.Join(t.TempDir(), "cert.pem"), filepath.Join(t.TempDir(), "key.pem")
@@ -79,7 +78,7 @@ func TestCertificate(t *testing.T) {
 	}()
 	serial := func() int64 {
 		t.Helper()
-		c, err := tls.Dial("tcp", l.Addr().String(), &tls.Config{InsecureSkipVerify: true}) // it is looked at below
+		c, err := tls.Dial("tcp", l.Addr().String(), &tls.Config{InsecureSkipVerify: true}) // verified below
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -2,13 +2,11 @@ package gateway
 
 import "net/http"
 
-// preflightAge is how long a browser may remember what it was allowed to send,
-// in seconds. Chromium takes no more.
+// preflightAge is how long a browser may cache a preflight response, in seconds. It is Chromium's maximum.
 const preflightAge = "7200"
 
-// allowOrigin lets a page of any origin read the answer, errors included: which
-// origins a key is for is checked with the key. It reports whether the request
-// is only the browser's question beforehand, and has answered that.
+// allowOrigin sets the CORS headers that let any origin read the response, including errors: a key's origins
+// are checked with the key. If the request is a preflight, it responds and returns true.
 func allowOrigin(w http.ResponseWriter, r *http.Request) (preflight bool) {
 	h := w.Header()
 	h.Add("Vary", "Origin")
@@ -20,8 +18,7 @@ func allowOrigin(w http.ResponseWriter, r *http.Request) (preflight bool) {
 	if r.Method != http.MethodOptions {
 		return false
 	}
-	// Whatever it asks for: each SDK has headers of its own, and more of them
-	// when it sends again.
+	// Allow any requested header: each SDK has its own, and adds more on retries.
 	if asked := r.Header.Get("Access-Control-Request-Headers"); asked != "" {
 		h.Set("Access-Control-Allow-Headers", asked)
 	}

@@ -22,20 +22,20 @@ func (g *Gateway) addEvents() {
 			g.routes.HandleFunc("POST "+path, g.events(kind))
 		}
 	}
-	// How a browser SDK itself is doing: no event, and without a key.
+	// A browser SDK's own metrics, which carry no event and no key.
 	g.routes.HandleFunc("POST /v1/m", func(w http.ResponseWriter, _ *http.Request) {
 		answer(w, http.StatusOK, accepted{Success: true})
 	})
 }
 
-// events stores what a request brings: one event of a kind, or a batch.
+// events returns the handler that stores one event of a kind, or a batch.
 func (g *Gateway) events(kind string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		received := time.Now()
 		ctx, cancel := context.WithDeadline(r.Context(), received.Add(answerMax))
 		defer cancel()
 		r = r.WithContext(ctx)
-		// Where there is no connection to set it on, the body is there already.
+		// This fails only without a connection, and then the body is already available.
 		_ = http.NewResponseController(w).SetReadDeadline(received.Add(answerMax - time.Second))
 		body, free, err := g.room.read(r)
 		defer free()

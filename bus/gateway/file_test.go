@@ -43,7 +43,7 @@ func FuzzFileReadsLikeGateway(f *testing.F) {
 		return fmt.Sprint(ev.Call, ev.Key, "|", ev.Name, "|", ev.AnonymousID, "|", ev.Timestamp, ev.Traits)
 	}
 	f.Fuzz(func(t *testing.T, line string) {
-		// Left out: what only a request has, the envelopes of a log, and escaped member names.
+		// Excluded: fields that only a request has, log envelopes, and escaped member names.
 		for _, other := range []string{"sentAt", "batch", "kind", "body", `\`} {
 			if strings.Contains(line, other) {
 				return

@@ -14,9 +14,8 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// FuzzRequest sends whatever comes over the network. Every request has an answer
-// that SDKs understand, and what is stored is what a node can use, or what the
-// answer says is none.
+// FuzzRequest sends arbitrary requests. Every response must be one that SDKs understand, and every stored
+// event must be valid or be listed as rejected.
 func FuzzRequest(f *testing.F) {
 	for _, r := range recordings(f) {
 		path, query, _ := strings.Cut(r.Path, "?")
@@ -82,7 +81,7 @@ func FuzzRequest(f *testing.F) {
 	})
 }
 
-// checkAddress wants no visitor's address in an event.
+// checkAddress checks that an event has no visitor's address.
 func checkAddress(t *testing.T, payload []byte) {
 	t.Helper()
 	var stored struct{ Context map[string]any }

@@ -18,18 +18,16 @@ import (
 
 // Log stores events; a *[bus.Conn] does.
 type Log interface {
-	// Ingest returns when all events are stored, or with an error at the end of
-	// ctx. One that was stored may be sent again.
+	// Ingest returns when all events are stored, or with an error when ctx ends. It may store an event twice.
 	Ingest(ctx context.Context, events []bus.Event) error
 }
 
-// Config says how a gateway works.
+// Config configures a gateway.
 type Config struct {
 	Log  Log
 	Keys Keys // default: [NewAnyKey]
-	// Addresses stores the addresses of visitors, as context.ip: those that SDKs
-	// send, and those from which events with a public key come. Without it they are
-	// stored nowhere.
+	// Addresses stores visitors' IP addresses as context.ip: those that SDKs send, and the source address of
+	// events with a public key. Without it, no address is stored.
 	Addresses bool
 	Logger    *slog.Logger // default: none
 	// PublicURL is the URL, with any path prefix, at which clients reach the gateway.
@@ -46,7 +44,7 @@ type Placeholders interface {
 	Placeholders() membership.Placeholders
 }
 
-// Gateway answers SDKs. It is safe for concurrent use.
+// Gateway serves the event SDKs' HTTP APIs. It is safe for concurrent use.
 type Gateway struct {
 	cfg    Config
 	log    *slog.Logger
@@ -76,11 +74,11 @@ func New(cfg Config) (*Gateway, error) {
 	return g, nil
 }
 
-// HandlerFunc answers those who hold a write key.
+// HandlerFunc handles a request with a valid write key.
 type HandlerFunc func(w http.ResponseWriter, r *http.Request, key Key)
 
-// Handle adds a route; see the package's documentation. It is called before the
-// gateway serves. The key has to stand before the body.
+// Handle adds a route; see the package documentation. Call it before the gateway serves. The write key must
+// be in the headers or the URL, not in the body.
 func (g *Gateway) Handle(pattern string, answers HandlerFunc) {
 	g.routes.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 		if key, ok := g.admit(w, r, sentKey(r)); ok {
@@ -89,7 +87,7 @@ func (g *Gateway) Handle(pattern string, answers HandlerFunc) {
 	})
 }
 
-// ServeHTTP answers one request.
+// ServeHTTP handles one request.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if g.cfg.Observer != nil {
 		rec, start := &recorder{ResponseWriter: w, report: Report{Status: http.StatusOK}}, time.Now()
@@ -111,8 +109,8 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	g.routes.ServeHTTP(w, r)
 }
 
-// recovered answers for what panicked, so that the events are sent again. The
-// server of the library would log the address of the visitor.
+// recoverPanic responds with 500 after a panic, so that the SDK retries. The recovery of net/http would log
+// the visitor's address.
 func (g *Gateway) recovered(w http.ResponseWriter) {
 	switch cause := recover(); cause {
 	case nil:
@@ -124,8 +122,8 @@ func (g *Gateway) recovered(w http.ResponseWriter) {
 	}
 }
 
-// missing answers what is no route. Whoever sends events there loses them, so it
-// says what is wrong.
+// notFound responds to a request without a route. Events sent there are lost, so the message says what is
+// wrong.
 func (g *Gateway) missing(w http.ResponseWriter, r *http.Request) {
 	for _, method := range []string{http.MethodGet, http.MethodPost} {
 		other := r.Clone(r.Context())
@@ -139,8 +137,8 @@ func (g *Gateway) missing(w http.ResponseWriter, r *http.Request) {
 	Refuse(w, http.StatusNotFound, codeNotFound, "no route for "+r.URL.Path+": send events to /v1/batch, /v1/track or another call type")
 }
 
-// Admits returns what tells whether the write key of a request that was admitted is
-// still good, or cannot be checked just now.
+// Admits returns a function that rechecks an admitted request's write key. It reports true if the key is
+// still valid, or cannot be checked at the moment.
 func (g *Gateway) Admits(r *http.Request) func(context.Context) bool {
 	sent := strings.Clone(sentKey(r))
 	return func(ctx context.Context) bool {
@@ -149,7 +147,7 @@ func (g *Gateway) Admits(r *http.Request) func(context.Context) bool {
 	}
 }
 
-// admit checks a write key and answers if it is refused.
+// admit checks a write key, and sends the error response if it is refused.
 func (g *Gateway) admit(w http.ResponseWriter, r *http.Request, sent string) (Key, bool) {
 	key, err := g.cfg.Keys.Check(r.Context(), sent)
 	if err == nil {
@@ -159,7 +157,7 @@ func (g *Gateway) admit(w http.ResponseWriter, r *http.Request, sent string) (Ke
 	case errors.Is(err, ErrKey):
 		Refuse(w, http.StatusUnauthorized, codeKey, ErrKey.Error())
 	case err != nil:
-		// Never 401: after that an SDK drops what it has.
+		// Never 401, which makes an SDK drop its events.
 		g.log.Warn("cannot verify a write key", "err", err)
 		Refuse(w, http.StatusServiceUnavailable, codeUnavailable, "the write key could not be verified: retry later")
 	case !isFrom(&key, r.Header.Get("Origin")):
@@ -170,14 +168,14 @@ func (g *Gateway) admit(w http.ResponseWriter, r *http.Request, sent string) (Ke
 	return Key{}, false
 }
 
-// roots are how the paths of all routes begin that are served below a prefix.
+// roots returns the first segments of all routes that are served below a prefix.
 func roots() []string { return []string{"/v1/", "/api/s/", "/sourceConfig/"} }
 
-// prefixKey is where a request's context has what stood before its path.
+// prefixKey is the context key of the prefix that was stripped from a request's path.
 type prefixKey struct{}
 
-// withoutPrefix takes what stands before a route, and a slash at the end, off
-// the path: SDKs add one, and sites put a gateway below a path of their own.
+// withoutPrefix strips any prefix and trailing slash from the path. SDKs add the slash, and sites mount a
+// gateway below their own path.
 func withoutPrefix(r *http.Request) *http.Request {
 	full, at := strings.TrimRight(r.URL.Path, "/")+"/", 0
 	for _, root := range roots() {
@@ -193,6 +191,6 @@ func withoutPrefix(r *http.Request) *http.Request {
 	return short
 }
 
-// answerMax is within what a request is answered, its body included: SDKs give
-// up after 10 s, and some never.
+// requestTimeout bounds a request, including reading its body. Most SDKs time out after 10 s, and some never
+// do.
 const answerMax = 9 * time.Second

@@ -11,7 +11,7 @@ import (
 	"github.com/usher-audiences/usher/ushertest"
 )
 
-// TestTransition: a batch that comes over HTTP makes somebody enter.
+// TestTransition checks that a batch over HTTP makes a user enter an audience.
 func TestTransition(t *testing.T) {
 	t.Parallel()
 	i := ushertest.Start(t)

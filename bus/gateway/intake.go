@@ -43,8 +43,7 @@ type rejection struct {
 // rejectionsMax bounds each list of a response.
 const rejectionsMax = 10
 
-// nobody is the key under which events without one are stored, so that a node
-// rejects them like any other invalid event.
+// noUserToken routes events without a key, so that a node rejects them like any other invalid event.
 const nobody = subject.Token("nobody")
 
 // intake turns the events of one request into messages for the log.
@@ -158,7 +157,7 @@ func (in *intake) verify(e *sdkevent.Event) *membership.Rejection {
 	}
 	const prefix = "the event counts, but context.visitorToken does not: "
 	switch {
-	case in.key.Secret == "": // anybody could sign with it
+	case in.key.Secret == "": // anyone could sign with an empty secret
 		return &membership.Rejection{Reason: reasonToken, Detail: prefix + "this write key has no secret"}
 	case t.err != nil:
 		return &membership.Rejection{Reason: reasonToken, Detail: prefix + t.err.Error()}

@@ -14,37 +14,33 @@ import (
 	"github.com/usher-audiences/usher/bus"
 )
 
-// ErrKey is returned by [Keys] for a write key that does not exist, or no
-// longer.
+// ErrKey is returned by [Keys] for a write key that is unknown or revoked.
 var ErrKey = errors.New("invalid write key")
 
 // Keys checks write keys.
 type Keys interface {
-	// Check returns what is known of a key as it was sent. The error wraps
-	// [ErrKey] if there is none such; after any other it is not known, and the
-	// sender is told to come again.
+	// Check returns the settings of a key as it was sent. The error wraps [ErrKey] if the key does not exist.
+	// After any other error the client is told to retry.
 	Check(ctx context.Context, key string) (Key, error)
 }
 
-// Key is what is known of a write key.
+// Key holds a write key's settings.
 type Key = bus.WriteKey
 
-// AnyKey accepts every write key, as one that anybody may have sent: for trying
-// things out.
+// AnyKey accepts every write key as a public one. It is meant for trials.
 type AnyKey struct{ secret string }
 
-// NewAnyKey returns one with a secret that nobody knows, so that pages hear of
-// visitors who have not signed in and of nobody else.
+// NewAnyKey returns an AnyKey with a random secret. No backend can then sign visitor tokens, so pages can
+// read only anonymous visitors.
 func NewAnyKey() AnyKey { return AnyKey{rand.Text()} }
 
-// Check accepts it.
+// Check accepts any key.
 func (a AnyKey) Check(context.Context, string) (Key, error) {
 	return Key{Name: "any", Public: true, Secret: a.secret}, nil
 }
 
-// sentKey returns the write key of a request, "" if it has none before its
-// body. What stands in headers counts first: an SDK that sends it there may
-// write anything into the body.
+// sentKey returns the write key in a request's headers or URL, or "". Headers take precedence: an SDK that
+// sends the key there may put anything in the body.
 func sentKey(r *http.Request) string {
 	if user, _, ok := r.BasicAuth(); ok && user != "" {
 		return user
@@ -58,8 +54,8 @@ func sentKey(r *http.Request) string {
 	return r.URL.Query().Get("writeKey")
 }
 
-// isFrom reports whether a key may be used by the page that sends a request. Who
-// is no browser names whatever origin it likes, or none.
+// allowsOrigin reports whether a key may be used from an origin. This restricts only browsers: other clients
+// can send any origin, or none.
 func isFrom(key *Key, origin string) bool {
 	if origin == "" || len(key.Origins) == 0 {
 		return true
@@ -70,20 +66,20 @@ func isFrom(key *Key, origin string) bool {
 	})
 }
 
-// allowances hold each key to its rate.
+// rateLimiter enforces each key's rate.
 type allowances struct {
 	mu     sync.Mutex
 	byName map[string]*allowance
 }
 
-// allowance is what may still come with a key. A batch may be larger than what
-// is left: what comes after it waits the longer.
+// tokenBucket is a key's remaining allowance of events. A batch may overdraw it, and later requests then wait
+// longer.
 type allowance struct {
 	left float64
 	at   time.Time
 }
 
-// take returns 0 if so many events may come now, and otherwise how long to wait.
+// take returns 0 if that many events are allowed now, and otherwise how long to wait.
 func (a *allowances) take(key *Key, events int, now time.Time) time.Duration {
 	if key.Rate == 0 {
 		return 0

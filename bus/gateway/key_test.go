@@ -60,7 +60,7 @@ func (k *keyed) send(key, origin, path, body string) *httptest.ResponseRecorder 
 
 const seen = `{"event": "Seen", "userId": "ann"}`
 
-// TestKeys: who may send what, with which key and from where.
+// TestKeys checks each kind of key from each origin.
 func TestKeys(t *testing.T) {
 	t.Parallel()
 	k := startKeyed(t)
@@ -95,7 +95,7 @@ func TestKeys(t *testing.T) {
 	}
 }
 
-// TestRevokedKey: it is refused once it is revoked, and can be made anew.
+// TestRevokedKey checks that a revoked key is refused, and that its name can be reused.
 func TestRevokedKey(t *testing.T) {
 	t.Parallel()
 	k := startKeyed(t)
@@ -123,7 +123,7 @@ func TestRevokedKey(t *testing.T) {
 	}
 }
 
-// TestRate: beyond it an SDK is told when to come again.
+// TestRate checks that an SDK above the rate limit is told when to retry.
 func TestRate(t *testing.T) {
 	t.Parallel()
 	k := startKeyed(t)
@@ -142,8 +142,7 @@ func TestRate(t *testing.T) {
 	}
 }
 
-// TestPublicTraits: no visitor makes himself a customer, whatever he writes into
-// the event.
+// TestPublicTraits checks that no event with a public key can make its visitor a customer.
 func TestPublicTraits(t *testing.T) {
 	t.Parallel()
 	k := startKeyed(t)

@@ -21,8 +21,7 @@ import (
 	"github.com/usher-audiences/usher/bus/gateway"
 )
 
-// recorded is a request as a real SDK has sent it, with demo-write-key; those of
-// Jitsu's with demo-key.
+// recorded is a request that a real SDK sent, with demo-write-key or, for Jitsu, demo-key.
 type recorded struct {
 	Method, Path string
 	Headers      map[string]string
@@ -59,7 +58,7 @@ func recordings(t testing.TB) map[string]recorded {
 	return all
 }
 
-// request is it, once more.
+// request rebuilds the HTTP request.
 func (r *recorded) request(ctx context.Context) *http.Request {
 	q := httptest.NewRequestWithContext(ctx, r.Method, r.Path, strings.NewReader(r.Body))
 	for name, value := range r.Headers {
@@ -91,12 +90,12 @@ func zipped(body string) string {
 	z := gzip.NewWriter(&b)
 	_, err := io.WriteString(z, body)
 	if err := errors.Join(err, z.Close()); err != nil {
-		panic(err) // a buffer takes all
+		panic(err) // writing to a buffer cannot fail
 	}
 	return b.String()
 }
 
-// store keeps what a gateway stores, or fails.
+// store records the events that a gateway stores, or fails.
 type store struct {
 	events []bus.Event
 	err    error
@@ -110,7 +109,7 @@ func (s *store) Ingest(_ context.Context, events []bus.Event) error {
 	return s.err
 }
 
-// stored returns the events as objects, and forgets them.
+// stored returns the events as objects, and clears them.
 func (s *store) stored(t *testing.T) []map[string]any {
 	t.Helper()
 	all := make([]map[string]any, len(s.events))
@@ -132,7 +131,7 @@ func newGateway(t testing.TB, cfg gateway.Config) *gateway.Gateway {
 	return g
 }
 
-// oneKey knows one key, and cannot say anything of "unknown".
+// oneKey accepts one key, and fails to check the key "unknown".
 type oneKey string
 
 func (k oneKey) Check(_ context.Context, sent string) (gateway.Key, error) {
@@ -146,8 +145,7 @@ func (k oneKey) Check(_ context.Context, sent string) (gateway.Key, error) {
 	}
 }
 
-// TestRecordedRequests: what the SDKs send is stored, each event with all that it
-// says, at the key of its person.
+// TestRecordedRequests checks that each event that the SDKs sent is stored completely, under its user's key.
 func TestRecordedRequests(t *testing.T) {
 	t.Parallel()
 	log := &store{}
@@ -178,8 +176,7 @@ func TestRecordedRequests(t *testing.T) {
 	}
 }
 
-// compareStored wants the events of a request stored, none of them poorer than it
-// was sent.
+// compareStored checks that a request's events were stored without losing a field.
 func compareStored(t *testing.T, name, body string, log *store) {
 	t.Helper()
 	var batch struct{ Batch []map[string]any }

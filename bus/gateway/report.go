@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// Observer is told about every request after it was answered, for metrics. It is
-// called concurrently.
+// Observer is called after every response, for metrics. It is called concurrently.
 type Observer interface {
 	Observe(r *Report)
 }

@@ -20,8 +20,7 @@ import (
 	"github.com/usher-audiences/usher/ushertest"
 )
 
-// Each test here is something by which SDKs lose, double or misplace events if it
-// does not hold.
+// Each test here covers a behaviour without which SDKs lose, duplicate or misroute events.
 
 // post sends a body; headers are pairs.
 func post(t *testing.T, g http.Handler, path, body string, headers ...string) *httptest.ResponseRecorder {
@@ -35,7 +34,8 @@ func post(t *testing.T, g http.Handler, path, body string, headers ...string) *h
 	return w
 }
 
-// TestBodyIsWhatItIs: whatever the headers say of it, and without a length.
+// TestBodyIsWhatItIs checks that the body's encoding is detected regardless of the headers, also without a
+// length.
 func TestBodyIsWhatItIs(t *testing.T) {
 	t.Parallel()
 	log := &store{}
@@ -66,8 +66,8 @@ func TestBodyIsWhatItIs(t *testing.T) {
 	}
 }
 
-// TestErrorsAreUnderstood: every refusal has the status by which SDKs do the right
-// thing, and a body with a code and a message.
+// TestErrorsAreUnderstood checks that every refusal has the status that SDKs need, and a body with a code and
+// a message.
 func TestErrorsAreUnderstood(t *testing.T) {
 	t.Parallel()
 	down := newGateway(t, gateway.Config{Log: &store{err: context.DeadlineExceeded}})
@@ -102,8 +102,8 @@ func TestErrorsAreUnderstood(t *testing.T) {
 	}
 }
 
-// TestBadEvent: it goes where rejected events go, and does not cost its batch. So does one
-// of which only the other id is wrong, which counts nevertheless.
+// TestBadEvent checks that an invalid event is rejected without failing its batch. One with only an invalid
+// second id is reported too, but still counts.
 func TestBadEvent(t *testing.T) {
 	t.Parallel()
 	i := ushertest.Start(t)
@@ -140,7 +140,7 @@ func TestAnswersInTime(t *testing.T) {
 	})
 }
 
-// hanging is a log that stores nothing and says nothing.
+// hanging is a log that never stores or responds.
 type hanging struct{}
 
 func (hanging) Ingest(ctx context.Context, _ []bus.Event) error {
@@ -151,8 +151,8 @@ func (hanging) Ingest(ctx context.Context, _ []bus.Event) error {
 // connected is the health of a gateway whose log is always there.
 func connected() error { return nil }
 
-// TestRestartDoesNotShow: who is connected is answered to the end, and told to
-// connect elsewhere.
+// TestRestartDoesNotShow checks that connected clients are served until the end, and told to reconnect
+// elsewhere.
 func TestRestartDoesNotShow(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -189,7 +189,7 @@ func TestRestartDoesNotShow(t *testing.T) {
 	}
 }
 
-// TestFilledIn: what SDKs write in other places, or nowhere.
+// TestFilledIn covers fields that SDKs put elsewhere or omit.
 func TestFilledIn(t *testing.T) {
 	t.Parallel()
 	log := &store{}
@@ -246,8 +246,8 @@ func TestClocks(t *testing.T) {
 	})
 }
 
-// TestEveryAnonymousId: one that stands beside a userId signs nobody in by itself:
-// an SDK makes up a new one for each event.
+// TestEveryAnonymousID checks that an anonymousId beside a userId causes no identity merge by itself: one SDK
+// generates a new one for each event.
 func TestEveryAnonymousID(t *testing.T) {
 	t.Parallel()
 	i := ushertest.Start(t)
@@ -297,7 +297,7 @@ func TestPreflight(t *testing.T) {
 	}
 }
 
-// TestWhereTheKeyStands: in any of five places, of which headers count first.
+// TestWhereTheKeyStands checks the five places for a write key, of which headers take precedence.
 func TestWhereTheKeyStands(t *testing.T) {
 	t.Parallel()
 	g := newGateway(t, gateway.Config{Log: &store{}, Keys: oneKey("good")})
@@ -320,8 +320,8 @@ func TestWhereTheKeyStands(t *testing.T) {
 	}
 }
 
-// TestSettings: with them Segment's browser SDK sends to where it asked, one event
-// after the other, and nothing to its vendor.
+// TestSettings checks that the settings make Segment's browser SDK send to this gateway, one event at a time,
+// and nothing to its vendor.
 func TestSettings(t *testing.T) {
 	t.Parallel()
 	g := newGateway(t, gateway.Config{Log: &store{}})
@@ -336,7 +336,7 @@ func TestSettings(t *testing.T) {
 	}
 }
 
-// TestAddresses: those of visitors are stored only where that is asked for.
+// TestAddresses checks that visitors' addresses are stored only if configured.
 func TestAddresses(t *testing.T) {
 	t.Parallel()
 	const sent = `{"event": "E", "userId": "u", "context": {"ip": "192.0.2.1", "page": {}}}`

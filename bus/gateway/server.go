@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	// headerMax is within what a request's headers come.
+	// headerMax is the timeout for reading a request's headers.
 	headerMax = 5 * time.Second
-	// writeMax is within what a request is read and its answer written.
+	// writeMax is the timeout for reading a request and writing its response.
 	writeMax = answerMax + 5*time.Second
-	// idleMax is longer than SDKs wait between two batches: one that finds its
-	// connection closed has to try again.
+	// idleMax exceeds the SDKs' interval between batches, because an SDK that finds its connection closed has
+	// to retry.
 	idleMax = 2 * time.Minute
 )
 
@@ -33,9 +33,9 @@ type Server struct {
 	draining atomic.Bool
 }
 
-// Serve begins to answer on a listener, which becomes the server's. Health checks
-// at /healthz fail while healthy, which has to be cheap, returns an error: anybody
-// may read it. With a TLS configuration the server speaks HTTPS, and HTTP/2 too.
+// Serve starts serving on a listener, which it takes over. Health checks at /healthz fail while healthy
+// returns an error. That endpoint is public, so healthy must be cheap and its error is visible to anyone.
+// With a TLS configuration the server speaks HTTPS, including HTTP/2.
 func Serve(l net.Listener, answers http.Handler, healthy func() error, secure *tls.Config) *Server {
 	s := &Server{healthy: healthy}
 	s.server = http.Server{
@@ -43,11 +43,11 @@ func Serve(l net.Listener, answers http.Handler, healthy func() error, secure *t
 		TLSConfig:         secure,
 		ReadHeaderTimeout: headerMax, WriteTimeout: writeMax, IdleTimeout: idleMax,
 		MaxHeaderBytes: 64 << 10,
-		ErrorLog:       slog.NewLogLogger(slog.DiscardHandler, slog.LevelError), // it has the addresses of visitors
+		ErrorLog:       slog.NewLogLogger(slog.DiscardHandler, slog.LevelError), // it would log visitors' addresses
 	}
 	s.serving.Go(func() {
-		// After Shutdown it returns ErrServerClosed; an error of the listener
-		// shows in the checks that no longer answer.
+		// Serving returns ErrServerClosed after Shutdown. A listener's failure shows as unanswered health
+		// checks.
 		if secure != nil {
 			_ = s.server.ServeTLS(l, "", "")
 			return
@@ -57,8 +57,7 @@ func Serve(l net.Listener, answers http.Handler, healthy func() error, secure *t
 	return s
 }
 
-// closing says with each answer of a server that is draining that the
-// connection ends, and tells health checks.
+// withHealth serves /healthz, and adds "Connection: close" to every response while the server drains.
 func (s *Server) closing(answers http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		draining := s.draining.Load()
@@ -82,10 +81,9 @@ func (s *Server) closing(answers http.Handler) http.Handler {
 	})
 }
 
-// Stop ends the server without refusing anybody: for as long as notice says it
-// answers as before, and says that each connection ends, so that clients and
-// balancers turn to another gateway. Then it finishes what it has begun, within
-// ctx. What would never end by itself, end ends.
+// Stop shuts the server down without refusing a request. During the notice period it keeps serving but closes
+// each connection, so that clients and load balancers move to another gateway. It then calls end, which must
+// stop handlers that never finish by themselves, and waits for the requests in flight until ctx ends.
 func (s *Server) Stop(ctx context.Context, notice time.Duration, end func() error) error {
 	s.draining.Store(true)
 	t := time.NewTimer(notice)

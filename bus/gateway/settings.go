@@ -19,10 +19,9 @@ func (g *Gateway) addSettings() {
 
 type jsonObject map[string]any
 
-// segmentSettings is what Segment's browser SDK asks for before it sends
-// anything. It sends the events to where these say, with the key that these say,
-// one after the other in the order of the calls. How it is doing itself it tells
-// its vendor, unless they switch that off.
+// segmentSettings returns the settings that Segment's browser SDK fetches before it sends anything. They give
+// it the URL and the key, make it send events one at a time in call order, and turn off the metrics that it
+// would send to its vendor.
 func (g *Gateway) segmentSettings(r *http.Request) any {
 	scheme, host := g.publicAddress(r)
 	return jsonObject{
@@ -39,8 +38,8 @@ func (g *Gateway) segmentSettings(r *http.Request) any {
 	}
 }
 
-// rudderConfig is what RudderStack's SDKs ask for before they send anything. The
-// Android SDK sends nothing if config lacks statsCollection.
+// rudderConfig returns the configuration that RudderStack's SDKs fetch before they send anything. The Android
+// SDK sends nothing if config lacks statsCollection.
 func rudderConfig() any {
 	off := jsonObject{"enabled": false}
 	return jsonObject{"source": jsonObject{

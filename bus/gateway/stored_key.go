@@ -10,29 +10,28 @@ import (
 )
 
 const (
-	// knownMax is how long a key is believed without being asked for again: the
-	// server tells of changes, but not while the connection is lost.
+	// keyCacheTTL is how long a key is cached. The server notifies of changes, but not while the connection
+	// is down.
 	knownMax = 10 * time.Second
-	// knownKeysMax bounds those that are remembered, wrong ones among them.
+	// keyCacheMax bounds the cached keys, including invalid ones.
 	knownKeysMax = 10_000
 	// sentKeyMax is longer than any key, in bytes.
 	sentKeyMax = 128
 )
 
-// StoredKeys checks write keys against those of the installation. A key that is
-// revoked is refused from then on.
+// StoredKeys checks write keys against the installation's. It refuses a key once it is revoked.
 type StoredKeys struct {
 	keys *bus.WriteKeys
 	stop func()
 
 	mu      sync.Mutex
 	known   map[string]knownKey // by the key as it was sent
-	changes uint64              // so far
+	changes uint64              // number of invalidations
 }
 
-// knownKey is what the installation said of a key.
+// cachedKey is the cached result of a lookup.
 type knownKey struct {
-	key   *Key // nil: there is none
+	key   *Key // nil if the key does not exist
 	until time.Time
 }
 
@@ -44,10 +43,10 @@ func NewStoredKeys(conn *bus.Conn) (*StoredKeys, error) {
 	return s, err
 }
 
-// Close ends the watching.
+// Close stops watching for changes.
 func (s *StoredKeys) Close() { s.stop() }
 
-// forget forgets all: keys change rarely.
+// invalidate clears the whole cache, since keys rarely change.
 func (s *StoredKeys) forget() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -79,7 +78,7 @@ func (s *StoredKeys) Check(ctx context.Context, sent string) (Key, error) {
 	return *k.key, nil
 }
 
-// remember keeps what was read, unless something has changed since.
+// remember caches a lookup's result, unless the cache was invalidated since the lookup began.
 func (s *StoredKeys) remember(sent string, k knownKey, changes uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -77,8 +77,8 @@ func deviceType(text, os string) string {
 	}
 }
 
-// describe adds the device, browser and operating system to an event's context.
-// What the SDK reported itself stays.
+// describe adds the device, browser and operating system to an event's context. It keeps the values that the
+// SDK reported.
 func (a *userAgent) describe(e *sdkevent.Event) {
 	e.SetContextDefault("device", "type", a.deviceType)
 	for _, part := range [...]struct{ group, name, version string }{

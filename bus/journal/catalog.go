@@ -21,22 +21,22 @@ import (
 // Catalog summarizes recent events by name. Names and counts are complete unless Estimated
 // is set or Omitted is not zero.
 type Catalog struct {
-	From      int64      `json:"from"` // Unix milliseconds; later than asked for where nothing had come in before
+	From      int64      `json:"from"` // Unix milliseconds; later than requested if no earlier event exists
 	To        int64      `json:"to"`
-	Messages  uint64     `json:"messages"` // that came in
-	Read      int        `json:"read"`     // of them
+	Messages  uint64     `json:"messages"` // received in the period
+	Read      int        `json:"read"`     // how many of them were read
 	Events    []Named    `json:"events"`   // the most frequent first
-	Rejected  []Rejected `json:"rejected"` // what could not be used, of the latest 200
+	Rejected  []Rejected `json:"rejected"` // summarizes the latest 200 rejected messages
 	Estimated bool       `json:"estimated,omitempty" doc:"only part of the events were read: counts are estimates, and rare names may be missing"`
 	Omitted   int        `json:"omitted,omitempty" doc:"names that were left out because of a limit"`
 }
 
-// Named are the events of one name.
+// Named summarizes the events of one name.
 type Named struct {
 	Type       string     `json:"type"` // as in [Event]
 	Name       string     `json:"name,omitempty"`
 	Count      uint64     `json:"count"`
-	People     int        `json:"people"` // with such an event among those that were read: at least so many
+	People     int        `json:"people"` // distinct users among the sampled events: a lower bound
 	Curve      []uint64   `json:"curve"`  // the count in each twentieth of the time
 	Properties []Property `json:"properties"`
 	Last       *Event     `json:"last" nullable:"false"`
@@ -53,7 +53,7 @@ type place struct {
 	*sighting
 }
 
-// Property is what a property was like, or a trait.
+// Property summarizes the values of a property or trait.
 type Property struct {
 	Name   string   `json:"name"`
 	Share  float64  `json:"share"` // of the events that have it
@@ -61,10 +61,10 @@ type Property struct {
 	Least  *float64 `json:"least,omitempty"`
 	Most   *float64 `json:"most,omitempty"`
 	Values []Value  `json:"values"` // the most frequent first, at most 8
-	// Spread is how numbers lie between Least and Most: the share of each twentieth. It is
-	// there if they are more than Values has.
+	// Spread is a histogram of the numbers: the share of each twentieth between Least and Most. It is present
+	// if there are more distinct numbers than Values holds.
 	Spread []float64 `json:"spread,omitempty"`
-	// Distinct is how many values were seen, and is not counted beyond 100.
+	// Distinct is the number of distinct values seen, up to 100.
 	Distinct int `json:"distinct"`
 
 	read    int
@@ -78,7 +78,7 @@ type Value struct {
 	Share float64         `json:"share"`
 }
 
-// Rejected are messages that could not be used, for one reason.
+// Rejected summarizes the messages that were rejected for one reason.
 type Rejected struct {
 	Reason string `json:"reason"`
 	Count  int    `json:"count"`
@@ -104,7 +104,7 @@ const (
 	rejectedBodyMax = 200
 )
 
-// Catalog looks at what came in since an instant.
+// Catalog summarizes the events received since an instant.
 func (j *Journal) Catalog(ctx context.Context, from time.Time) (*Catalog, error) {
 	unlock, err := j.census.lock(ctx)
 	if err != nil {
@@ -342,7 +342,7 @@ func (n *Named) finish(from, to int64, scale float64) {
 	slices.SortStableFunc(n.Properties, func(a, b Property) int { return cmp.Compare(b.Share, a.Share) })
 }
 
-// rejected tells what could not be used lately, by reason, the latest first.
+// rejected summarizes the recently rejected messages by reason, latest first.
 func (j *Journal) rejected(ctx context.Context) ([]Rejected, error) {
 	out := []Rejected{}
 	stream, err := j.streams.Stream(ctx, subject.StreamRejected)

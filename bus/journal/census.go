@@ -32,14 +32,14 @@ func nameOf(ev *Event) unique.Handle[eventName] {
 	return unique.Make(eventName{ev.Type, ev.Name[:min(len(ev.Name), catalogNameBytesMax+1)]})
 }
 
-// sighting is one event in a log, without its user or body.
+// countedEvent is one event in a log, without its user or body.
 type sighting struct {
 	name unique.Handle[eventName]
 	seq  uint64
 	at   int64 // ingestion time, Unix milliseconds
 }
 
-// blockID names the [stretchMax] messages of a log from sequence index*stretchMax+1.
+// blockID names the [batchMax] messages of a log from sequence index*batchMax+1.
 type blockID struct {
 	partition int
 	index     uint64
@@ -155,7 +155,7 @@ func (c *census) choose(all []*span) []*span {
 	return all[:len(kept)]
 }
 
-// fill reads what the cache lacks of each span, within one request's budget.
+// fill reads the uncached part of each span, within one request's budget.
 func (j *Journal) fill(ctx context.Context, spans []*span) error {
 	var unread []*span
 	required, size := 0, uint64(0)

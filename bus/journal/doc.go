@@ -1,11 +1,10 @@
-// Package journal reads what is recorded, for people who look: what one person
-// did and what was concluded from it, and what comes in at the moment.
+// Package journal reads the logs for people to browse: one user's events and transitions, the latest events
+// of all users, and a catalog of event names.
 //
-// The logs have no index of people, and need none: sessions are what they were
-// for. So a person's events are found by reading the log of their partition
-// backwards, the latest first, a stretch at a time; every answer says how far it
-// has come and where to go on.
+// The logs have no index by user, because evaluation needs only user state. A user's events are found by
+// reading their partition's log backwards in batches. Each response says how far it has read and where to
+// continue.
 //
-// A server that gives a stretch stores nothing in that log meanwhile. So
-// stretches are short, about a millisecond, and events go on between two.
+// A server stores nothing in a log while it serves a batch from it. So batches are short, about a
+// millisecond, and ingestion continues between them.
 package journal

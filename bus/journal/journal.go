@@ -20,12 +20,11 @@ import (
 )
 
 const (
-	// stretchMax bounds the messages that are read at once.
+	// batchMax bounds the messages that are read at once.
 	stretchMax = 500
-	// answerMax bounds how long a person's events are looked for: what is found by
-	// then is told.
+	// searchTimeout bounds the search for a user's events. The response has those found by then.
 	answerMax = 250 * time.Millisecond
-	// bodiesMax bounds the bodies in one answer, which is one message of NATS.
+	// bodiesMax bounds the bodies in a response, which is one NATS message.
 	bodiesMax = 384 << 10
 )
 
@@ -33,11 +32,11 @@ const (
 type Journal struct {
 	streams    jetstream.JetStream
 	partitions int
-	nothing    *rules.RuleSet // reads of an event what it is, and no values
+	nothing    *rules.RuleSet // an empty rule set, which decodes an event's envelope but no properties
 	census     *census
 }
 
-// New returns a journal that reads over a connection which somebody else closes.
+// New returns a journal that reads over nc. The caller closes the connection.
 func New(nc *nats.Conn, partitions int) (*Journal, error) {
 	streams, err := jetstream.New(nc)
 	if err != nil {
@@ -51,19 +50,18 @@ func New(nc *nats.Conn, partitions int) (*Journal, error) {
 type Event struct {
 	Partition int    `json:"partition"`
 	Sequence  uint64 `json:"sequence"` // in the partition's log
-	// At is when it reached the log, and Occurred when it happened, which is not
-	// later. Both are Unix milliseconds.
+	// At is the ingestion time and Occurred the event time, which is never later. Both are Unix milliseconds.
 	At        int64              `json:"at"`
 	Occurred  int64              `json:"occurred"`
 	Key       membership.UserKey `json:"key"`
 	Type      string             `json:"type"` // track, page, screen, identify, group, alias; or traits for a trait update
 	Name      string             `json:"name,omitempty"`
 	MessageID string             `json:"messageId,omitempty"`
-	Body      json.RawMessage    `json:"body" raw:"object"` // as it came; what came as MessagePack is JSON here
+	Body      json.RawMessage    `json:"body" raw:"object"` // as received, with MessagePack converted to JSON
 }
 
-// read gives the messages of a stream from a sequence up to another, at most
-// [stretchMax] of them; those that were removed are not there.
+// read passes a stream's messages from one sequence up to another to each, at most [batchMax] of them. It
+// skips deleted ones.
 func (j *Journal) read(ctx context.Context, stream string, from, to uint64, each func(*jetstream.RawStreamMsg)) error {
 	most := min(stretchMax, to-from+1)
 	messages, err := jetstreamext.GetBatch(ctx, j.streams, stream, int(most), jetstreamext.GetBatchSeq(from))
@@ -76,15 +74,15 @@ func (j *Journal) read(ctx context.Context, stream string, from, to uint64, each
 			return nil
 		case err != nil:
 			return err
-		case m.Sequence <= to: // the rest is read nevertheless, since it is on its way
+		case m.Sequence <= to: // later ones are already in flight, and are drained
 			each(m)
 		}
 	}
 	return ctx.Err()
 }
 
-// event reads what a message of a log says of itself. It is nil for one that is
-// neither an event nor a trait update, or could not be used.
+// event decodes a log message. It returns nil for an invalid one, and for any that is neither an event nor a
+// trait update.
 func (j *Journal) event(partition int, m *jetstream.RawStreamMsg) *Event {
 	_, kind, _ := subject.ParseLog(m.Subject)
 	encoding := membership.JSON
@@ -92,7 +90,7 @@ func (j *Journal) event(partition int, m *jetstream.RawStreamMsg) *Event {
 		encoding = membership.MessagePack
 	}
 	out := &Event{Partition: partition, Sequence: m.Sequence, At: m.Time.UnixMilli()}
-	var occurred int64 // Never if it does not say
+	var occurred int64 // Never without a timestamp
 	switch kind {
 	case subject.KindEvents:
 		ev, err := j.nothing.DecodeEvent(m.Data, encoding)
@@ -120,8 +118,7 @@ func (j *Journal) event(partition int, m *jetstream.RawStreamMsg) *Event {
 	return out
 }
 
-// last is the sequence of the last event or trait update of a log, 0 if there is
-// none.
+// last returns the sequence of a log's last event or trait update, or 0.
 func (j *Journal) last(ctx context.Context, partition int) (uint64, error) {
 	messages, err := jetstreamext.GetLastMsgsFor(ctx, j.streams, subject.LogStream(partition),
 		[]string{subject.Log(partition, subject.KindEvents), subject.Log(partition, subject.KindTraits)})
@@ -136,7 +133,7 @@ func (j *Journal) last(ctx context.Context, partition int) (uint64, error) {
 	return last, errors.Join(err, ctx.Err())
 }
 
-// collect takes all that the server gives; nothing is no error.
+// collect gathers a batch's messages. An empty batch is no error.
 func collect(messages iter.Seq2[*jetstream.RawStreamMsg, error]) ([]*jetstream.RawStreamMsg, error) {
 	var all []*jetstream.RawStreamMsg
 	for m, err := range messages {
@@ -151,11 +148,11 @@ func collect(messages iter.Seq2[*jetstream.RawStreamMsg, error]) ([]*jetstream.R
 	return all, nil
 }
 
-// atOnce is how many logs, or registers, are read at a time, and singlesAtOnce how many single
-// messages: with few of them on their way, who waits waits for the way.
+// atOnce is how many logs or membership records are read concurrently, and singlesAtOnce how many single
+// messages. With fewer of those in flight, round trips would dominate.
 const atOnce, singlesAtOnce = 8, 128
 
-// together calls each with 0 to n-1, so many at a time, and joins the errors.
+// forEach calls each with 0 to n-1, at most atOnce at a time, and joins the errors.
 func together(n, atOnce int, each func(i int) error) error {
 	var reading sync.WaitGroup
 	errs := make([]error, n)

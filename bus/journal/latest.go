@@ -13,39 +13,36 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Wanted says which events of those that came in are told.
+// Wanted is the query of [Journal.Latest].
 type Wanted struct {
-	// After is how far each partition's log was told already: next of the answer
-	// before. Empty asks for the latest there are.
+	// After is the cursor: Next of the previous response, with a sequence for each partition. Empty requests
+	// the latest events.
 	After []uint64 `json:"after,omitempty"`
 	Limit int      `json:"limit,omitempty"` // default 50, at most 500
-	// Event is a name, or the beginning of names with * behind it, and Key a
-	// person. Empty is any.
+	// Event is a name, or a prefix followed by *, and Key a user. Empty matches all.
 	Event string             `json:"event,omitempty"`
 	Key   membership.UserKey `json:"key,omitempty"`
-	// Text is a part of the person's key or of anything that an event says, in small letters
-	// or large ones.
+	// Text is a case-insensitive substring of the user's key or the event's body.
 	Text string `json:"text,omitempty"`
 }
 
-// Latest are the latest events of those that came in.
+// Latest is the response of [Journal.Latest].
 type Latest struct {
-	Events []*Event `json:"events"` // in the order in which they came, as far as partitions have one
+	Events []*Event `json:"events"` // by ingestion time
 	Next   []uint64 `json:"next"`
-	// Passed is how many messages were passed over, since there were too many to
-	// look at.
+	// Passed is how many messages were skipped because there were too many.
 	Passed uint64 `json:"passed"`
 }
 
 const (
 	limitDefault = 50
 	limitMax     = 500
-	// lookedAtMax bounds the messages that are looked at for one answer.
+	// scanMax bounds the messages that are read for one response.
 	lookedAtMax = 2000
 )
 
-// Latest returns the latest events that came in after those told already. Where
-// more came than can be looked at, each partition's latest are.
+// Latest returns the latest events after the cursor. If there are too many to read, it reads the latest of
+// each partition.
 func (j *Journal) Latest(ctx context.Context, w Wanted) (*Latest, error) {
 	if w.Limit <= 0 {
 		w.Limit = limitDefault
@@ -95,7 +92,7 @@ func (j *Journal) Latest(ctx context.Context, w Wanted) (*Latest, error) {
 	return out, err
 }
 
-// fitting is how many of the last events one answer holds.
+// fitting returns how many of the last events fit in one response.
 func fitting(events []*Event, most int) int {
 	n, size := 0, 0
 	for _, ev := range slices.Backward(events) {
@@ -107,7 +104,7 @@ func fitting(events []*Event, most int) int {
 	return n
 }
 
-// unread is the part of a log that was not told yet.
+// unread is the part of a log after the cursor.
 type unread struct{ after, to, passed uint64 }
 
 func (j *Journal) unread(ctx context.Context, p int, w Wanted) (*unread, error) {
@@ -119,7 +116,7 @@ func (j *Journal) unread(ctx context.Context, p int, w Wanted) (*unread, error) 
 	case w.Key != "" && !j.has(p, w.Key):
 		l.after = last
 	case p < len(w.After):
-		l.after, l.to = w.After[p], max(last, w.After[p]) // a replica that lags behind may have answered
+		l.after, l.to = w.After[p], max(last, w.After[p]) // a lagging replica may have responded
 	default:
 		l.after = last - min(last, uint64(max(1, lookedAtMax/j.partitions)))
 	}
@@ -131,7 +128,7 @@ func (j *Journal) has(p int, key membership.UserKey) bool {
 	return err == nil && subject.Partition(token, j.partitions) == p
 }
 
-// since reads what was not told yet of a log.
+// since reads the wanted events in the unread part of a log.
 func (j *Journal) since(ctx context.Context, p int, l *unread, w Wanted) ([]*Event, error) {
 	var found []*Event
 	for from := l.after + l.passed + 1; from <= l.to; {

@@ -16,40 +16,39 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Message is a message of a log as it was stored: one of a person's, or one that
-// changes the rules.
+// Message is a stored log message: a user's, or a rule change.
 type Message struct {
 	Kind     subject.Kind
-	At       int64 // log time, Unix milliseconds
+	At       int64 // ingestion time, Unix milliseconds
 	Sequence uint64
 	Encoding membership.Encoding
-	Body     []byte // of a transfer only what it carries
-	// Recalled is the change of rules that a past was recalled for, 0 of others, and Span
-	// which part of it.
+	Body     []byte // for a transfer, only its payload
+	// Recalled is the rule change for which this transfer backfills anonymous history, or 0 for other
+	// messages. Span is the part of that backfill.
 	Recalled uint64
 	Span     int
 	// Name and MessageID are those of an event.
 	Name, MessageID string
 }
 
-// Own is what a log has of one person, and the changes of the rules beside it, in
-// order. It grows by [Journal.Read].
+// Own is one user's history: their messages and the rule changes from a log, in order. [Journal.Read] extends
+// it.
 type Own struct {
 	Key       membership.UserKey
 	Partition int
 	Messages  []Message
-	Begins    int64  // log time where the log began; 0 if it was empty
-	Whole     bool   // nothing had been removed there
+	Begins    int64  // ingestion time of the log's start; 0 if it was empty
+	Whole     bool   // no earlier message had been removed
 	After     uint64 // messages up to this sequence are not wanted
 	Size      int    // of the bodies, in bytes
 
 	read  uint64 // sequence
-	now   int64  // log time there
+	now   int64  // ingestion time at read
 	taken map[int]membership.Position
 }
 
-// NewOwn returns what is known of a person before anything is read. It will have what lies
-// after a sequence, whose log time is at; 0 is the beginning.
+// NewOwn returns an empty history of a user. It will hold the messages after the sequence after, whose
+// ingestion time is at; 0 starts at the beginning.
 func (j *Journal) NewOwn(key membership.UserKey, after uint64, at int64) (*Own, error) {
 	token, err := subject.Encode(string(key))
 	if err != nil {
@@ -61,19 +60,18 @@ func (j *Journal) NewOwn(key membership.UserKey, after uint64, at int64) (*Own, 
 	}, nil
 }
 
-// Reached is the sequence as far as the log was read for it.
+// Reached returns the sequence up to which the log has been read.
 func (o *Own) Reached() uint64 { return o.read }
 
-// Trail is where a person's latest messages lie in the log, as the owner of the session
-// knows it.
+// Trail lists the log sequences of a user's latest messages, as their user state records them.
 type Trail struct {
-	Since uint64   // all from this sequence on are in it
+	Since uint64   // the trail is complete from this sequence on
 	At    []uint64 // the latest last
-	Read  uint64   // as far as the log had been read
+	Read  uint64   // the sequence up to which the owner had read the log
 }
 
-// Follow adds what a trail leads to, without reading what lies between. It does nothing
-// where the trail does not go back to what was read before, or to where the log begins.
+// Follow adds the messages of a trail to a history, without reading those in between. It does nothing unless
+// the trail reaches back to the history's end or the log's start.
 func (j *Journal) Follow(ctx context.Context, o *Own, t Trail) error {
 	stream, err := j.streams.Stream(ctx, subject.LogStream(o.Partition))
 	if err != nil {
@@ -105,7 +103,7 @@ func (j *Journal) Follow(ctx context.Context, o *Own, t Trail) error {
 	return nil
 }
 
-// changesOfRules reads those messages of a log that change the rules.
+// ruleChanges reads a log's rule changes within a range.
 func (j *Journal) changesOfRules(ctx context.Context, p int, from, to uint64) ([]*jetstream.RawStreamMsg, error) {
 	var all []*jetstream.RawStreamMsg
 	for from <= to {
@@ -124,7 +122,7 @@ func (j *Journal) changesOfRules(ctx context.Context, p int, from, to uint64) ([
 	return all, ctx.Err()
 }
 
-// messages reads single messages of a log. Those that were removed are not there.
+// messages reads single messages of a log, and omits deleted ones.
 func (j *Journal) messages(ctx context.Context, stream jetstream.Stream, at []uint64) ([]*jetstream.RawStreamMsg, error) {
 	found := make([]*jetstream.RawStreamMsg, len(at))
 	err := together(len(at), singlesAtOnce, func(i int) (err error) {
@@ -137,7 +135,7 @@ func (j *Journal) messages(ctx context.Context, stream jetstream.Stream, at []ui
 	return slices.DeleteFunc(found, func(m *jetstream.RawStreamMsg) bool { return m == nil }), err
 }
 
-// Read adds what the log has got since, up to its end.
+// Read extends a history to the end of the log.
 func (j *Journal) Read(ctx context.Context, o *Own) error {
 	stream, err := j.streams.Stream(ctx, subject.LogStream(o.Partition))
 	if err != nil {
@@ -186,8 +184,8 @@ func messageOf(m *jetstream.RawStreamMsg) Message {
 	return out
 }
 
-// Single returns the messages of a partition's log at some places, in their order. Those that
-// were removed are not there.
+// Single returns the messages at the given sequences of a partition's log, in that order. It omits deleted
+// ones.
 func (j *Journal) Single(ctx context.Context, p int, at []uint64) ([]Message, error) {
 	stream, err := j.streams.Stream(ctx, subject.LogStream(p))
 	if err != nil {
@@ -201,7 +199,7 @@ func (j *Journal) Single(ctx context.Context, p int, at []uint64) ([]Message, er
 	return all, err
 }
 
-// owns tells whether a message is the person's, or changes the rules.
+// owns reports whether a message is the user's or a rule change.
 func (o *Own) owns(j *Journal, m *Message) bool {
 	switch m.Kind {
 	case subject.KindRules:
@@ -219,7 +217,7 @@ func (o *Own) owns(j *Journal, m *Message) bool {
 	case subject.KindTransfers:
 		t, err := partition.DecodeTransfer(m.Body)
 		if err != nil || t.Recalled() == 0 && t.Position.Compare(o.taken[t.Sender]) <= 0 {
-			return false // some are stored twice
+			return false // a transfer may be stored twice
 		}
 		if m.Recalled = t.Recalled(); m.Recalled > 0 {
 			m.Span = t.Position.Order
@@ -234,9 +232,8 @@ func (o *Own) owns(j *Journal, m *Message) bool {
 	}
 }
 
-// Name fills in what the events that count say of themselves, as far as the logs
-// still have them. What is known of a person spares most of the reading; it may be
-// nil.
+// Name fills in the names and message ids of an explanation's events, as far as the logs still have them. The
+// user's history o saves most of the reads; it may be nil.
 func (j *Journal) Name(ctx context.Context, o *Own, x *membership.Explanation) error {
 	var events []*membership.ExplainedEvent
 	_ = x.EachEvent(func(ev *membership.ExplainedEvent) error { // it returns only the callback's errors

@@ -18,30 +18,28 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Timeline is a part of what one person did, and what was concluded from it.
+// Timeline is a page of one user's events, with their transitions.
 type Timeline struct {
 	Key       membership.UserKey `json:"key"`
 	Partition int                `json:"partition"`
 	Events    []*Event           `json:"events"` // the latest first
-	// Linked is what the person did under other ids before signing in, the latest first, no
-	// more than the events that were asked for. Only the first part has it.
+	// Linked holds the user's events under other ids before an identity merge, latest first, up to the
+	// requested limit. Only the first page has it.
 	Linked []*Event `json:"linked,omitempty"`
-	// Unanswered are those of these ids of which nothing could be told at the moment.
+	// Unanswered lists those ids whose events could not be read at the moment.
 	Unanswered []membership.UserKey `json:"unanswered,omitempty"`
-	// Changes are the person's transitions, as they were published, the latest
-	// first: of each audience at most the last 64. Shadows are those of audiences
-	// with that status. Only the first part has them.
+	// Changes are the user's published transitions, latest first, and at most 64 per audience. Shadows are
+	// those of shadow audiences. Only the first page has them.
 	Changes []json.RawMessage `json:"changes,omitempty" raw:"transitions"`
 	Shadows []json.RawMessage `json:"shadows,omitempty" raw:"transitions"`
-	// Next is what to give as before for the part behind this one; 0 where the
-	// log begins. Since is how far back this part goes, in Unix milliseconds.
+	// Next is the value of before for the next page, or 0 at the log's start. Since is how far back this page
+	// reaches, in Unix milliseconds.
 	Next  uint64 `json:"next"`
 	Since int64  `json:"since"`
 }
 
-// Person returns the latest events of a person that lie before a sequence of the
-// log, at most limit of them: fewer, and perhaps none, where reading took too
-// long. Next tells where to go on.
+// Person returns up to limit of a user's latest events before a log sequence. It returns fewer, perhaps none,
+// if the search times out. Next says where to continue.
 func (j *Journal) Person(ctx context.Context, key membership.UserKey, before uint64, limit int) (*Timeline, error) {
 	token, err := subject.Encode(string(key))
 	if err != nil {
@@ -52,7 +50,7 @@ func (j *Journal) Person(ctx context.Context, key membership.UserKey, before uin
 	if err != nil {
 		return nil, err
 	}
-	first := max(1, stream.CachedInfo().State.FirstSeq) // that is 0 before the first message
+	first := max(1, stream.CachedInfo().State.FirstSeq) // FirstSeq is 0 in a new log
 	may := mention(key)
 	size, last, full := 0, uint64(0), false
 	for began := time.Now(); before > first && !full && len(t.Events) < limit && time.Since(began) < answerMax; {
@@ -88,8 +86,8 @@ func (j *Journal) Person(ctx context.Context, key membership.UserKey, before uin
 	return t, nil
 }
 
-// Recent returns the latest events of a person that a trail leads to. Next tells where to
-// go on, if the trail does not go back to where the log begins.
+// Recent returns a user's latest events from a trail. Next says where to continue if the trail does not reach
+// the log's start.
 func (j *Journal) Recent(ctx context.Context, key membership.UserKey, trail Trail, limit int) (*Timeline, error) {
 	token, err := subject.Encode(string(key))
 	if err != nil {
@@ -113,7 +111,7 @@ func (j *Journal) Recent(ctx context.Context, key membership.UserKey, trail Trai
 	for _, m := range slices.Backward(found) {
 		ev := j.event(t.Partition, m)
 		if ev == nil || ev.Key != key {
-			continue // it was given what another did
+			continue // a transfer from another key
 		}
 		if size += len(ev.Body); len(t.Events) > 0 && size > bodiesMax {
 			t.Next = t.Events[len(t.Events)-1].Sequence
@@ -124,8 +122,8 @@ func (j *Journal) Recent(ctx context.Context, key membership.UserKey, trail Trai
 	return t, err
 }
 
-// Among returns the latest events of a key that a trail leads to and that are wanted, at
-// most limit of them: fewer where reading took too long.
+// Among returns up to limit of a key's latest events from a trail that satisfy wanted. It returns fewer if
+// the search times out.
 func (j *Journal) Among(ctx context.Context, key membership.UserKey, trail Trail, limit int, wanted func(*Event) bool) ([]*Event, error) {
 	token, err := subject.Encode(string(key))
 	if err != nil {
@@ -153,7 +151,7 @@ func (j *Journal) Among(ctx context.Context, key membership.UserKey, trail Trail
 	return out[:min(len(out), limit)], nil
 }
 
-// Link adds to a timeline what was done under other ids, as far as an answer has room.
+// Link adds events under other ids to a timeline, as many as fit in a response.
 func (t *Timeline) Link(events []*Event, limit int) {
 	slices.SortFunc(events, func(a, b *Event) int {
 		return cmp.Or(cmp.Compare(b.At, a.At), cmp.Compare(b.Partition, a.Partition), cmp.Compare(b.Sequence, a.Sequence))
@@ -167,8 +165,8 @@ func (t *Timeline) Link(events []*Event, limit int) {
 	}
 }
 
-// mention tells quickly of most messages that they are not about a key. Where
-// JSON may write the key in more than one way it says nothing.
+// mayMention returns a fast filter that rules out most messages which are not about a key. If JSON can spell
+// the key in several ways, the filter passes everything.
 func mention(key membership.UserKey) func([]byte) bool {
 	plain := func(r rune) bool {
 		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r == '-' || r == '_' || r == '.' || r == '@' || r == ':' || r >= '0' && r <= '9'
@@ -181,10 +179,10 @@ func mention(key membership.UserKey) func([]byte) bool {
 	return func(data []byte) bool { return bytes.Contains(data, []byte(key)) }
 }
 
-// registersMax bounds the audiences whose changes are read.
+// registersMax bounds the audiences whose transitions are read.
 const registersMax = 200
 
-// Changes adds the person's transitions to a timeline.
+// Changes adds the user's transitions to a timeline.
 func (j *Journal) Changes(ctx context.Context, t *Timeline) error {
 	token, err := subject.Encode(string(t.Key))
 	if err != nil {
@@ -205,8 +203,7 @@ func (j *Journal) Changes(ctx context.Context, t *Timeline) error {
 	return nil
 }
 
-// registers lists the subjects that a person's transitions are on, those that
-// changed last first.
+// registers lists the subjects of a user's membership records, most recently changed first.
 func (j *Journal) registers(ctx context.Context, pattern string) ([]string, error) {
 	messages, err := jetstreamext.GetLastMsgsFor(ctx, j.streams, subject.StreamTransitions, []string{pattern})
 	if err != nil {
@@ -224,7 +221,7 @@ func (j *Journal) registers(ctx context.Context, pattern string) ([]string, erro
 	return subjects, ctx.Err()
 }
 
-// changes reads all that some registers hold, the latest first.
+// transitions reads the transitions of membership records, latest first.
 func (j *Journal) changes(ctx context.Context, registers []string) ([]json.RawMessage, error) {
 	var (
 		mu  sync.Mutex
@@ -244,14 +241,14 @@ func (j *Journal) changes(ctx context.Context, registers []string) ([]json.RawMe
 		if size += len(m.Data); size > bodiesMax/2 {
 			break
 		}
-		if json.Valid(m.Data) { // not what marks a register as removed
+		if json.Valid(m.Data) { // not a deletion marker
 			bodies = append(bodies, m.Data)
 		}
 	}
 	return bodies, errors.Join(failed, ctx.Err())
 }
 
-// registerMax is more than a register ever holds.
+// registerMax exceeds the number of transitions that a membership record keeps.
 const registerMax = 100
 
 func (j *Journal) register(ctx context.Context, register string) ([]*jetstream.RawStreamMsg, error) {

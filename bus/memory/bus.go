@@ -13,8 +13,8 @@ import (
 
 // Bus is an installation's storage. It is not safe for concurrent use.
 type Bus struct {
-	// Decide, if it is set, gives what a revision means to an evaluation: definitions
-	// that decide as a build of it does.
+	// Decide, if set, rewrites a revision's definitions so that they behave as under the given evaluation
+	// version.
 	Decide func(evaluation int, defs []audience.Versioned) []audience.Versioned
 	// Configure, if it is set, gives a rule set the settings of its revision.
 	Configure func(*rules.RuleSet) *rules.RuleSet
@@ -29,7 +29,7 @@ type Bus struct {
 	tombstones [][]partition.Tombstone // by partition
 }
 
-// store is all that is stored; a copy of it is what a power loss goes back to.
+// store is the persistent state. A simulated power loss restores a copy of it.
 type store struct {
 	logs        []logStream
 	transitions []Transition
@@ -38,7 +38,7 @@ type store struct {
 	rejected    []map[uint64]partition.Reject
 	snapshots   []map[membership.UserKey]record
 	checkpoints []*partition.Checkpoint
-	prepared    []uint64               // by partition: the revision that its owner has asked for
+	prepared    []uint64               // by partition: the revision that its owner is ready to append
 	definitions [][]audience.Versioned // revision 1 first
 	defined     []int64                // when, Unix milliseconds
 	revisions   uint64                 // of the snapshots
@@ -50,7 +50,7 @@ type record struct {
 	revision uint64
 }
 
-// watch is one who is told of new revisions.
+// watch is a subscription to new revisions.
 type watch struct {
 	each func(partition.RevisionAvailable)
 }
@@ -71,7 +71,7 @@ func New(partitions int, now func() int64) *Bus {
 	return b
 }
 
-// ReadCheckpoint gives the partition's checkpoint.
+// ReadCheckpoint returns the partition's checkpoint.
 func (b *Bus) ReadCheckpoint(p int, done func(partition.CheckpointRead)) {
 	var in partition.CheckpointRead
 	if c := b.stored.checkpoints[p]; c != nil {
@@ -92,8 +92,7 @@ func (b *Bus) SaveCheckpoint(p int, s partition.SaveCheckpoint, done func(partit
 	done(partition.CheckpointSaved{Outcome: partition.Stored})
 }
 
-// ReadRuleSet gives a revision, compiled. A revision that was not defined is
-// not answered.
+// ReadRuleSet returns a compiled revision. It never responds for an undefined one.
 func (b *Bus) ReadRuleSet(r partition.ReadRuleSet, done func(partition.RuleSetRead)) {
 	if r.Revision > uint64(len(b.stored.definitions)) {
 		return
@@ -128,7 +127,7 @@ func (b *Bus) definedAt(revision uint64) int64 {
 	return b.stored.defined[revision-1]
 }
 
-// Define stores the next revision and tells those who watch.
+// Define stores the next revision and notifies the watchers.
 func (b *Bus) Define(defs []audience.Versioned) (revision uint64) {
 	b.stored.definitions, b.stored.defined = append(b.stored.definitions, defs), append(b.stored.defined, b.now()/1_000_000)
 	revision = uint64(len(b.stored.definitions))
@@ -138,7 +137,7 @@ func (b *Bus) Define(defs []audience.Versioned) (revision uint64) {
 	return revision
 }
 
-// Definitions gives every revision.
+// Definitions returns every revision.
 func (b *Bus) Definitions() map[uint64][]audience.Versioned {
 	out := make(map[uint64][]audience.Versioned)
 	for i, defs := range b.stored.definitions {
@@ -147,7 +146,7 @@ func (b *Bus) Definitions() map[uint64][]audience.Versioned {
 	return out
 }
 
-// Watch tells the newest revision, now and at every change.
+// Watch reports the newest revision, now and after every change.
 func (b *Bus) Watch(each func(partition.RevisionAvailable)) (stop func()) {
 	w := &watch{each: each}
 	b.watches = append(b.watches, w)
@@ -165,8 +164,7 @@ func without[T comparable](list []T, gone T) []T {
 	return out
 }
 
-// Erase removes what there is of a key before a position from log, registers
-// and snapshots.
+// Erase removes a key's data before a position from the log, the membership records and the snapshots.
 func (b *Bus) Erase(p int, e partition.Erase, done func(partition.Erased)) {
 	found := slices.ContainsFunc(b.stored.logs[p].messages, func(m partition.Message) bool {
 		key, err := rules.KeyOf(m.Payload, m.Encoding)

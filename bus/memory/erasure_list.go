@@ -8,7 +8,7 @@ import (
 
 var _ partition.ErasureBus = (*Bus)(nil)
 
-// ReadErasures gives p's erasure list. Its secret is fixed.
+// ReadErasures returns p's erasure list. Its secret is fixed.
 func (b *Bus) ReadErasures(p int, done func(partition.ErasuresRead)) {
 	done(partition.ErasuresRead{Secrets: [][]byte{[]byte("memory")}, Tombstones: slices.Clone(b.tombstones[p])})
 }

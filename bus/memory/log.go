@@ -23,7 +23,7 @@ func (l *logStream) erase(key membership.UserKey, before uint64) {
 	})
 }
 
-// belongs reports whether a message is of key, or of nobody knows whom.
+// belongs reports whether a message is the key's, or has no readable key.
 func belongs(m *partition.Message, key membership.UserKey) bool {
 	if m.Kind == partition.TransferMessage {
 		return partition.GivenTo(m.Payload) == key
@@ -44,7 +44,7 @@ func (l *logStream) first() uint64 {
 	return l.messages[0].Seq
 }
 
-// holds reports whether the message at the cursor is the one it was.
+// holds reports whether the message at the cursor is unchanged.
 func (l *logStream) holds(c partition.Cursor) bool {
 	i := l.after(c.Seq)
 	return i > 0 && l.messages[i-1].Seq == c.Seq && l.messages[i-1].Time == c.Time
@@ -92,10 +92,10 @@ func (b *Bus) Append(p int, kind partition.MessageKind, enc membership.Encoding,
 	return last
 }
 
-// rangeBatch is how many messages of a range come at once.
+// rangeBatch is the number of messages per batch of a range.
 const rangeBatch = 16
 
-// ReadRange gives some messages of p's log.
+// ReadRange returns a batch of p's log.
 func (b *Bus) ReadRange(p int, r partition.ReadRange, done func(partition.RangeRead)) {
 	l := &b.stored.logs[p]
 	from := l.after(r.After)
@@ -128,14 +128,14 @@ func (b *Bus) AppendTransfer(t partition.AppendTransfer, done func(partition.Tra
 	done(partition.TransferStored{To: t.To, Position: t.Transfer.Position})
 }
 
-// awaited is a revision that waits for the owners of other partitions.
+// waitingRevision is a revision that waits for the owners of the other partitions.
 type awaited struct {
 	p     int
 	rules partition.AppendRules
 	done  func(partition.RulesAppended)
 }
 
-// appendTogether appends the revisions that all partitions have asked for, or have.
+// appendTogether appends the revisions that all partitions have requested or already have.
 func (b *Bus) appendTogether() {
 	least := uint64(math.MaxUint64)
 	for p := range b.stored.logs {
@@ -155,7 +155,7 @@ func (b *Bus) appendTogether() {
 	b.awaited = append(left, b.awaited...)
 }
 
-// revisionOf is the newest that a log has, or had.
+// revisionOf returns the newest revision in a partition's log or checkpoint.
 func (b *Bus) revisionOf(p int) (last uint64) {
 	if c := b.stored.checkpoints[p]; c != nil {
 		last = c.Revision
@@ -182,7 +182,7 @@ func (b *Bus) AppendRules(p int, r partition.AppendRules, done func(partition.Ru
 	done(partition.RulesAppended{Revision: r.Revision, Outcome: partition.Stored})
 }
 
-// Reject stores a message that cannot be used, once per sequence.
+// Reject stores an invalid message, once per sequence.
 func (b *Bus) Reject(p int, r partition.Reject, done func(partition.RejectStored)) {
 	if _, stored := b.stored.rejected[p][r.Seq]; !stored {
 		b.stored.rejected[p][r.Seq] = r
@@ -190,7 +190,7 @@ func (b *Bus) Reject(p int, r partition.Reject, done func(partition.RejectStored
 	done(partition.RejectStored{Seq: r.Seq})
 }
 
-// Rejected gives the rejected messages of p, by sequence.
+// Rejected returns p's rejected messages, by sequence.
 func (b *Bus) Rejected(p int) []partition.Reject {
 	var out []partition.Reject
 	for _, r := range b.stored.rejected[p] {
@@ -205,7 +205,7 @@ func (b *Bus) Rejected(p int) []partition.Reject {
 	return out
 }
 
-// Log gives the messages of p's log. The caller does not change them.
+// Log returns the messages of p's log. The caller must not modify them.
 func (b *Bus) Log(p int) []partition.Message { return slices.Clip(b.stored.logs[p].messages) }
 
 // Purge removes the messages of p's log below a sequence.
@@ -214,9 +214,8 @@ func (b *Bus) Purge(p int, below uint64) {
 	l.messages = slices.Clone(l.messages[l.after(below-1):])
 }
 
-// Retain removes the messages of p's log that were stored before an instant
-// (Unix nanoseconds), lie below the checkpoint, and are not wanted by a rules
-// message after it.
+// Retain removes the messages of p's log that were stored before an instant (Unix nanoseconds), precede the
+// checkpoint, and are not needed by a later rule change.
 func (b *Bus) Retain(p int, before int64) {
 	l, c := &b.stored.logs[p], b.stored.checkpoints[p]
 	if c == nil || c.Seq == 0 {
@@ -236,8 +235,7 @@ func (b *Bus) Retain(p int, before int64) {
 	b.Purge(p, below)
 }
 
-// reader is one reading. It keeps no messages: while it is paused they stay
-// where they are.
+// reader reads one log. It has no buffer: while it is paused, messages stay in the log.
 type reader struct {
 	bus     *Bus
 	p       int
@@ -258,7 +256,7 @@ func (b *Bus) Read(p int, r partition.Read, deliver func(partition.Input)) parti
 	return rd
 }
 
-// open compares the cursor with the log and tells where reading begins.
+// open verifies the cursor against the log, and delivers LogOpened.
 func (r *reader) open() {
 	l := &r.bus.stored.logs[r.p]
 	intact := r.at.Seq == 0 || l.holds(r.at)
@@ -271,8 +269,7 @@ func (r *reader) open() {
 	r.deliver(partition.LogOpened{Reading: r.reading, First: l.first(), Last: l.last, Intact: intact})
 }
 
-// deliverAll delivers what there is. A delivery that leads to another append
-// is not nested.
+// deliverAll delivers the pending messages. It does not recurse when a delivery causes another append.
 func (r *reader) deliverAll() {
 	if r.busy {
 		return
@@ -301,7 +298,7 @@ func (r *reader) deliverNext() bool {
 // Pause stops the delivery until Resume.
 func (r *reader) Pause() { r.paused = true }
 
-// Resume goes on.
+// Resume ends a Pause.
 func (r *reader) Resume() {
 	r.paused = false
 	r.deliverAll()
@@ -310,7 +307,7 @@ func (r *reader) Resume() {
 // End is the log's last sequence.
 func (r *reader) End() uint64 { return r.bus.stored.logs[r.p].last }
 
-// Stop ends the reading.
+// Stop stops the reader.
 func (r *reader) Stop() {
 	r.paused = true
 	r.bus.readers = without(r.bus.readers, r)

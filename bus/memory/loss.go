@@ -7,8 +7,8 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 )
 
-// Mark remembers all that is stored. What it returns brings the bus back to
-// that, as a power loss does; readings go on and find out.
+// Mark saves the stored state. The returned function rolls the bus back to it, like a power loss; readers
+// keep running and detect the loss.
 func (b *Bus) Mark() (restore func()) {
 	kept := b.stored.copy()
 	return func() {
@@ -38,8 +38,7 @@ func (s *store) copy() store {
 	return out
 }
 
-// LoseLog removes the last n messages of p's log. Their sequences are given
-// again.
+// LoseLog removes the last n messages of p's log. Their sequences are reused.
 func (b *Bus) LoseLog(p, n int) {
 	l := &b.stored.logs[p]
 	l.messages = slices.Clone(l.messages[:max(0, len(l.messages)-n)])
@@ -54,8 +53,7 @@ func (b *Bus) LoseLog(p, n int) {
 	}
 }
 
-// LoseTransitions removes the last n transitions. Their sequences are given
-// again.
+// LoseTransitions removes the last n transitions. Their sequences are reused.
 func (b *Bus) LoseTransitions(n int) {
 	kept := max(0, len(b.stored.transitions)-n)
 	b.stored.transitions = slices.Clone(b.stored.transitions[:kept])
@@ -66,15 +64,14 @@ func (b *Bus) LoseTransitions(n int) {
 	b.index()
 }
 
-// PurgeTransitions removes all transitions, as by hand. Those that come have sequences of
-// their own.
+// PurgeTransitions removes all transitions, as an operator might. Their sequences are not reused.
 func (b *Bus) PurgeTransitions() {
 	b.stored.transitions = nil
 	b.index()
 }
 
-// reset is what a consumer does when its stream has changed under it: it goes
-// on only if the last message it delivered is still there.
+// reset simulates a consumer whose stream has changed: it reopens the log unless its last delivered message
+// is still there.
 func (r *reader) reset() {
 	if r.at != (partition.Cursor{}) && !r.bus.stored.logs[r.p].holds(r.at) {
 		r.open()

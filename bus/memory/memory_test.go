@@ -30,7 +30,7 @@ func newBus() *memory.Bus {
 	return memory.New(bustest.Partitions, func() int64 { now += 1000; return now })
 }
 
-// fixture is of a bus that is reached by do.
+// fixture returns the fixture of a bus that do gives access to.
 func fixture(bus partition.Bus, do func(func(*memory.Bus))) *bustest.Fixture {
 	return &bustest.Fixture{
 		Bus: bus,
@@ -65,8 +65,8 @@ func fixture(bus partition.Bus, do func(func(*memory.Bus))) *bustest.Fixture {
 	}
 }
 
-// TestAnswersAreInOrder holds that one call's answers come before it returns
-// and that a message appended while another is delivered comes after it.
+// TestAnswersAreInOrder checks that callbacks run before their call returns, and that a message appended
+// during a delivery follows it.
 func TestAnswersAreInOrder(t *testing.T) {
 	b := memory.New(1, func() int64 { return 1 })
 	var seqs []uint64

@@ -8,8 +8,8 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// CompareRegisters gives the keys of p whose snapshots and registers disagree,
-// in batches, by key.
+// CompareRegisters reports the keys of p whose snapshots and membership records disagree, in batches sorted
+// by key.
 func (b *Bus) CompareRegisters(p int, c partition.CompareRegisters, each func(partition.RegistersCompared)) {
 	comparison := partition.NewComparison()
 	for _, t := range b.stored.transitions {

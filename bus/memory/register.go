@@ -18,7 +18,7 @@ func registerOf(t *membership.Transition) partition.RegisterKey {
 	return partition.RegisterKey{Audience: t.Audience, Key: t.Key, Shadow: t.Shadow}
 }
 
-// last is the register's last message, nil if it holds none.
+// last returns a membership record's last transition, or nil.
 func (b *Bus) last(key partition.RegisterKey) *Transition {
 	i, held := b.stored.registers[key]
 	if !held {
@@ -27,7 +27,7 @@ func (b *Bus) last(key partition.RegisterKey) *Transition {
 	return &b.stored.transitions[i]
 }
 
-// index notes where every register's last message stands.
+// index rebuilds the index of each membership record's last transition.
 func (b *Bus) index() {
 	b.stored.registers = make(map[partition.RegisterKey]int)
 	for i := range b.stored.transitions {
@@ -35,8 +35,7 @@ func (b *Bus) index() {
 	}
 }
 
-// Publish stores a transition if the register's last sequence is the expected
-// one.
+// Publish stores a transition by compare-and-set on its membership record's last sequence.
 func (b *Bus) Publish(p partition.Publish, done func(partition.Published)) {
 	answer := partition.Published{Register: p.Register, Attempt: p.Attempt, Outcome: partition.Refused}
 	var last uint64
@@ -53,7 +52,7 @@ func (b *Bus) Publish(p partition.Publish, done func(partition.Published)) {
 	done(answer)
 }
 
-// ReadRegister gives a register's last message.
+// ReadRegister returns a membership record's last transition.
 func (b *Bus) ReadRegister(r partition.ReadRegister, done func(partition.RegisterRead)) {
 	answer := partition.RegisterRead{Register: r.Register, Attempt: r.Attempt}
 	answer.Last = partition.Register{Audience: r.Register.Audience, Shadow: r.Register.Shadow}
@@ -64,7 +63,7 @@ func (b *Bus) ReadRegister(r partition.ReadRegister, done func(partition.Registe
 	done(answer)
 }
 
-// CheckTransition tells whether the transition still stands where it stood.
+// CheckTransition reports whether the transition is still at its sequence.
 func (b *Bus) CheckTransition(c partition.CheckTransition, done func(partition.TransitionChecked)) {
 	i := slices.IndexFunc(b.stored.transitions, func(t Transition) bool { return t.Sequence == c.Transition.Sequence })
 	intact := i >= 0 && registerOf(&b.stored.transitions[i].Transition) == c.Transition.Register &&
@@ -72,6 +71,5 @@ func (b *Bus) CheckTransition(c partition.CheckTransition, done func(partition.T
 	done(partition.TransitionChecked{Intact: intact, Removed: i < 0 && c.Transition.Sequence <= b.stored.sequence})
 }
 
-// Transitions gives every stored transition, in order. The caller does not
-// change them.
+// Transitions returns every stored transition, in order. The caller must not modify them.
 func (b *Bus) Transitions() []Transition { return slices.Clip(b.stored.transitions) }

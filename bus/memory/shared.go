@@ -6,25 +6,24 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 )
 
-// Shared is a [Bus] that many goroutines may use. A log is read on a goroutine
-// of its own, which a slow reader holds up and nobody else; all other answers
-// are given on the goroutine that asked, before its call returns.
+// Shared is a [Bus] that is safe for concurrent use. Each log reader has its own goroutine, so a slow one
+// delays no other. All other callbacks run on the calling goroutine, before the call returns.
 type Shared struct {
 	mu      sync.Mutex
 	changed *sync.Cond
 	bus     *Bus
-	told    []func() // answers to give when mu is free again
+	told    []func() // callbacks to run once mu is released
 }
 
-// Share takes a bus over.
+// Share wraps a bus, which must then be used only through the result.
 func Share(b *Bus) *Shared {
 	s := &Shared{bus: b}
 	s.changed = sync.NewCond(&s.mu)
 	return s
 }
 
-// Do has somebody use the bus alone. What the bus answers meanwhile to the
-// methods of Shared comes when use has returned.
+// Do calls use with exclusive access to the bus. Callbacks that it triggers for the methods of Shared run
+// after use returns.
 func (s *Shared) Do(use func(*Bus)) {
 	s.mu.Lock()
 	use(s.bus)
@@ -37,13 +36,13 @@ func (s *Shared) Do(use func(*Bus)) {
 	}
 }
 
-// after has an answer wait until the bus is free.
+// deferred delays a callback until the lock is released.
 func after[A any](s *Shared, done func(A)) func(A) {
 	return func(a A) { s.told = append(s.told, func() { done(a) }) }
 }
 
-// sharedReader takes one message at a time from a reading that is paused, and
-// what a reset tells in between.
+// sharedReader pulls one message at a time from a paused reader, along with any LogOpened that a reset
+// delivers in between.
 type sharedReader struct {
 	shared          *Shared
 	reader          *reader
@@ -95,7 +94,7 @@ func (r *sharedReader) End() (last uint64) {
 	return last
 }
 
-// The other methods are the bus's own, one at a time.
+// The remaining methods call the bus's under the lock.
 
 // ReadRange is [Bus.ReadRange].
 func (s *Shared) ReadRange(p int, r partition.ReadRange, done func(partition.RangeRead)) {

@@ -9,10 +9,10 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// scanBatch is how many heads come at once.
+// scanBatch is the number of heads per batch.
 const scanBatch = 16
 
-// ReadSnapshot gives the stored snapshot of a key.
+// ReadSnapshot returns a key's stored snapshot.
 func (b *Bus) ReadSnapshot(p int, r partition.ReadSnapshot, done func(partition.SnapshotRead)) {
 	stored := b.stored.snapshots[p][r.Key]
 	done(partition.SnapshotRead{Key: r.Key, Data: slices.Clone(stored.data), Revision: stored.revision})
@@ -34,19 +34,17 @@ func (b *Bus) put(p int, key membership.UserKey, data []byte) {
 	b.stored.snapshots[p][key] = record{data: slices.Clone(data), revision: b.stored.revisions}
 }
 
-// Damage stores something that is no snapshot as the key's.
+// Damage replaces the key's snapshot with invalid data.
 func (b *Bus) Damage(p int, key membership.UserKey) { b.put(p, key, []byte("damaged")) }
 
-// Renew stores all of p's snapshots anew, as they are: nothing but their revisions
-// changes.
+// Renew rewrites all of p's snapshots, which changes only their revisions.
 func (b *Bus) Renew(p int) {
 	for _, key := range slices.Sorted(maps.Keys(b.stored.snapshots[p])) {
 		b.put(p, key, b.stored.snapshots[p][key].data)
 	}
 }
 
-// ForgetKeys removes the snapshots of p's silent keys that nothing holds, and
-// returns how many.
+// ForgetKeys deletes the snapshots of p's expired users ([partition.Forgettable]), and returns their number.
 func (b *Bus) ForgetKeys(p int, silent audience.Millis) int {
 	c, before := b.stored.checkpoints[p], len(b.stored.snapshots[p])
 	maps.DeleteFunc(b.stored.snapshots[p], func(_ membership.UserKey, r record) bool {
@@ -55,7 +53,7 @@ func (b *Bus) ForgetKeys(p int, silent audience.Millis) int {
 	return before - len(b.stored.snapshots[p])
 }
 
-// ScanSnapshots gives the heads of p's snapshots in batches, by key.
+// ScanSnapshots reports the heads of p's snapshots, in batches sorted by key.
 func (b *Bus) ScanSnapshots(p int, s partition.ScanSnapshots, each func(partition.SnapshotsScanned)) {
 	var heads []partition.SnapshotHead
 	for _, key := range slices.Sorted(maps.Keys(b.stored.snapshots[p])) {

@@ -6,12 +6,12 @@ const (
 	// Unix milliseconds, the sequence of the log message that caused it or 0
 	// for a deadline, and the order within that evaluation.
 	HeaderPosition = "Usher-Position"
-	// HeaderReason is the word that says why a message was rejected.
+	// HeaderReason is the code of the reason for which a message was rejected.
 	HeaderReason = "Usher-Reason"
-	// HeaderDetail says for a person what was wrong with a rejected message.
+	// HeaderDetail explains a rejection in human-readable form.
 	HeaderDetail = "Usher-Detail"
-	// HeaderTraceParent and HeaderTraceState are the headers of W3C Trace
-	// Context, of events and transitions that are traced.
+	// HeaderTraceParent and HeaderTraceState are the W3C Trace Context headers of traced events and
+	// transitions.
 	HeaderTraceParent = "traceparent"
 	HeaderTraceState  = "tracestate"
 )

@@ -10,8 +10,7 @@ import (
 // KeyMax is the greatest length of a user's key, in bytes, before encoding.
 const KeyMax = 256
 
-// Token is a user's key as it stands in a subject. One key has exactly one
-// token and one token exactly one key.
+// Token is a user's key, encoded for use in a subject. Keys and tokens correspond one to one.
 type Token string
 
 const upperHex = "0123456789ABCDEF"
@@ -45,10 +44,9 @@ func Encode(key string) (Token, error) {
 	return Token(b), nil
 }
 
-// Decode returns the key that the token stands for. It accepts only what
-// Encode returns: an unneeded escape, lower-case digits or a character that
-// should have been escaped give ErrNotEncoded, for otherwise one user would
-// have two tokens and with them two partitions.
+// Decode returns a token's key. It accepts only the output of Encode: an unneeded escape, lower-case digits
+// or an unescaped special character give ErrNotEncoded. Otherwise one user could have two tokens, and so two
+// partitions.
 func Decode(t Token) (string, error) {
 	key, ok := unescape(string(t))
 	if !ok {
@@ -64,9 +62,8 @@ func Decode(t Token) (string, error) {
 	return key, nil
 }
 
-// BucketKey returns the name under which something of a user is kept in a
-// key-value bucket. Bucket keys allow fewer characters than subjects, so it
-// is the unpadded base64url form of the key as sent. Its errors are Encode's.
+// BucketKey encodes a user's key for a key-value bucket. Bucket keys allow fewer characters than subjects, so
+// it uses unpadded base64url. Its errors are Encode's.
 func BucketKey(key string) (string, error) {
 	if err := checkLength(key); err != nil {
 		return "", err
@@ -74,10 +71,9 @@ func BucketKey(key string) (string, error) {
 	return base64.RawURLEncoding.EncodeToString([]byte(key)), nil
 }
 
-// FromBucketKey returns the user's key that BucketKey made the name from, and
-// ErrNotEncoded for any other string.
+// FromBucketKey reverses BucketKey. It returns ErrNotEncoded for any other string.
 func FromBucketKey(name string) (string, error) {
-	// The decoder passes over line ends; a bucket key has none.
+	// The decoder would skip line breaks, which no bucket key has.
 	if strings.ContainsAny(name, "\r\n") {
 		return "", fmt.Errorf("bucket key %q: %w", name, ErrNotEncoded)
 	}
@@ -102,8 +98,8 @@ func checkLength(key string) error {
 	}
 }
 
-// next looks at the first character of s: how many bytes it has and whether
-// it stays as it is. A byte to be escaped is always taken alone.
+// next returns the size of the first character of s, and whether it needs no escape. Escapes apply to one
+// byte at a time.
 func next(s string) (size int, plain bool) {
 	c := s[0]
 	if c < utf8.RuneSelf {

@@ -138,8 +138,7 @@ func FuzzEncode(f *testing.F) {
 
 const bucketKeyLetters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_"
 
-// FuzzDecode: whatever Decode accepts is what Encode returns for the result,
-// so no two tokens stand for one key.
+// FuzzDecode checks that Decode accepts only the output of Encode, so that no key has two tokens.
 func FuzzDecode(f *testing.F) {
 	for _, s := range []string{"u_42", "a%2Eb", "%2e", "%41", "%", "%C3%AB", "%FF", "a\xff"} {
 		f.Add(s)

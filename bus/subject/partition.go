@@ -29,8 +29,7 @@ type Mapping struct {
 	Destination string
 }
 
-// Mappings returns what a server must map so that a message on events.<key>
-// or traits.<key> is stored in its partition's log.
+// Mappings returns the subject mappings that route events.<key> and traits.<key> to their partition's log.
 func Mappings(partitions int) []Mapping {
 	return []Mapping{
 		{Source: EventsAll, Destination: mapped(partitions, KindEvents)},

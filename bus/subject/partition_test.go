@@ -10,8 +10,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestPartitionIsTheServers lets nats-server's own mapping place random keys
-// and wants the subject that Partition and Log give.
+// TestPartitionIsTheServers routes random keys through nats-server's own mapping, and expects the subject
+// from Partition and Log.
 func TestPartitionIsTheServers(t *testing.T) {
 	for _, partitions := range []int{1, 2, 3, 16, 64, 100, PartitionsMax} {
 		t.Run(fmt.Sprint(partitions), func(t *testing.T) {

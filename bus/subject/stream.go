@@ -6,19 +6,19 @@ import "strconv"
 const (
 	StreamTransitions = "TRANSITIONS"
 	StreamRejected    = "REJECTED"
-	StreamParked      = "PARKED" // which transitions a consumer has given up
-	StreamStrays      = "STRAYS" // what was published on the subject of no key, until a node has rejected it
+	StreamParked      = "PARKED" // dead-lettered transitions
+	StreamStrays      = "STRAYS" // messages published with an unencoded key, until a node rejects them
 )
 
 // Key-value buckets.
 const (
-	BucketInstallation = "usher_installation" // what was fixed when it was set up
+	BucketInstallation = "usher_installation" // the installation's settings
 	BucketDefinitions  = "usher_definitions"  // audience definitions and their manifest
-	BucketSnapshots    = "usher_snapshots"    // sessions
-	BucketCheckpoints  = "usher_checkpoints"  // how far each partition has come
+	BucketSnapshots    = "usher_snapshots"    // user state, in an unsharded installation
+	BucketCheckpoints  = "usher_checkpoints"  // each partition's progress
 	BucketKeys         = "usher_keys"         // write keys, by their hash
 	BucketMembers      = "usher_members"      // the nodes of the cluster
-	BucketPartitions   = "usher_partitions"   // who owns which partition
+	BucketPartitions   = "usher_partitions"   // each partition's owner
 )
 
 const logStreamPrefix = "LOG_"

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Kind is the last token of a log subject: what sort of message it is.
+// Kind is the type of a log message, and the last token of its subject.
 type Kind string
 
 // The kinds of log message.
@@ -14,11 +14,11 @@ const (
 	KindTraits Kind = "traits" // a trait update
 	KindTick   Kind = "tick"   // time has passed
 	KindRules  Kind = "rules"  // another revision of the definitions
-	// KindTransfers is what one key gives another when somebody signs in.
+	// KindTransfers carries state from one key to another in an identity merge.
 	KindTransfers Kind = "transfers"
 )
 
-// Patterns to subscribe to, and those a stream or a permission names.
+// Wildcard patterns for subscriptions, streams and permissions.
 const (
 	EventsAll      = "events.*"
 	TraitsAll      = "traits.*"
@@ -30,35 +30,33 @@ const (
 	LogsAll        = logPrefix + ">"
 )
 
-// InboxPrefix begins the subjects on which nodes and operators are answered,
-// and on which logs are delivered to them. It is not the client libraries'
-// own, so that whoever is permitted that one, as producers and subscribers are,
-// cannot read what Usher reads even where all share an account.
+// InboxPrefix begins the subjects on which nodes and operators receive responses and log messages. It differs
+// from the client libraries' default, which producers and subscribers may use, so they cannot read Usher's
+// traffic even in a shared account.
 const InboxPrefix = "_USHER"
 
-// IsInbox reports whether s is a subject on which somebody waits for an answer:
-// one of Usher's own, one that client libraries make up, or one that the server
-// makes up for a request from another account.
+// IsInbox reports whether s is a reply inbox: Usher's own, a client library's, or one that the server creates
+// for a request from another account.
 func IsInbox(s string) bool {
 	return strings.HasPrefix(s, InboxPrefix+".") || strings.HasPrefix(s, "_INBOX.") || strings.HasPrefix(s, "_R_.")
 }
 
-// Subjects that an external server's configuration imports from its system
-// account; see deploy/nats. Without them nobody answers.
+// Subjects that an external server's configuration imports from its system account; see deploy/nats. Without
+// the imports they have no responders.
 const (
-	// Disconnected tells which connection has ended, in the server's own form.
+	// Disconnected carries the server's advisories about closed connections.
 	Disconnected = "usher.disconnected"
 	// Servers asks every server of the cluster for its statistics.
 	Servers = "usher.servers"
-	// Connections asks every server who is connected to the nodes' account.
+	// Connections asks every server for the connections of the nodes' account.
 	Connections = "usher.connections"
 )
 
-// KeysChanged begins the subjects on which the server tells that a write key was
-// made or revoked; its hash follows.
+// KeysChanged begins the subjects on which the server announces a change of a write key. The key's hash
+// follows.
 const KeysChanged = "usher.keys."
 
-// Subjects on which a node answers requests.
+// Subjects of the nodes' queries.
 const (
 	RequestSession   = "usher.session"
 	RequestMembers   = "usher.members"
@@ -76,11 +74,11 @@ const (
 	RequestDoctor    = "usher.doctor"
 )
 
-// ParkedAll are the subjects on which the server tells that a consumer of the
-// transitions has given one up, or that nobody who got it said how it went.
+// ParkedAll returns the subjects of the server's dead-letter advisories: a consumer terminated a transition,
+// or reached its delivery limit without an acknowledgement.
 func ParkedAll() []string { return ParkedBy(wildcard) }
 
-// ParkedBy are those subjects for one consumer.
+// ParkedBy returns those subjects for one consumer.
 func ParkedBy(consumer string) []string {
 	const advisory = "$JS.EVENT.ADVISORY.CONSUMER."
 	return []string{
@@ -89,11 +87,11 @@ func ParkedBy(consumer string) []string {
 	}
 }
 
-// Queue is the group of the nodes that answer requests: one of them gets each.
+// Queue is the queue group of the nodes, so that one node gets each request.
 const Queue = "q"
 
-// Subjects on which nodes make and delete consumers for other accounts. After
-// the prefix they are as JetStream's own: stream, name, and the filter.
+// Subjects on which nodes create and delete consumers for other accounts. After the prefix they have
+// JetStream's own tokens: stream, name and filter.
 const (
 	ConsumersAll         = "usher.consumer.>"
 	ConsumerCreate       = "create"
@@ -101,8 +99,7 @@ const (
 	ConsumerCreatePrefix = "usher.consumer." + ConsumerCreate + "."
 )
 
-// ParseConsumer returns what such a subject asks for. Ok is false if it names
-// no consumer.
+// ParseConsumer parses such a subject. It returns false if the subject names no consumer.
 func ParseConsumer(s string) (verb, stream, name string, ok bool) {
 	tokens := strings.SplitN(s, ".", 6)
 	if len(tokens) < 5 {
@@ -111,9 +108,8 @@ func ParseConsumer(s string) (verb, stream, name string, ok bool) {
 	return tokens[2], tokens[3], tokens[4], true
 }
 
-// NodeRequest returns the subject on which one node, by the id of its
-// membership, is asked by the others. The request is the last token of one of
-// those above.
+// NodeRequest returns the subject on which other nodes query the node with that id. The request is the last
+// token of one of the query subjects above.
 func NodeRequest(id, request string) string { return "usher.node." + id + "." + request }
 
 const (
@@ -134,12 +130,12 @@ func Events(t Token) string { return eventsPrefix + string(t) }
 // Traits is where producers publish a user's trait updates.
 func Traits(t Token) string { return traitsPrefix + string(t) }
 
-// Strays are the patterns of what lies below events. and traits. and is the subject
-// of no key.
+// Strays returns the patterns of the subjects below events. and traits. that have more than one token for the
+// key.
 func Strays() []string { return []string{eventsPrefix + "*.>", traitsPrefix + "*.>"} }
 
-// SplitStray splits a subject that one of [Strays] matches: the rest is what
-// should have been encoded as one token.
+// SplitStray splits a subject that matches one of [Strays]. The rest is the key that should have been encoded
+// as one token.
 func SplitStray(s string) (root, rest string) {
 	root, rest, _ = strings.Cut(s, ".")
 	return root, rest
@@ -171,7 +167,7 @@ func ParseLog(s string) (partition int, kind Kind, ok bool) {
 	}
 }
 
-// Rejected is where a partition publishes messages that it could not use.
+// Rejected is where a partition publishes invalid messages.
 func Rejected(partition int) string { return rejectedPrefix + strconv.Itoa(partition) }
 
 // ParseRejected returns the partition of a rejected subject.
@@ -183,18 +179,17 @@ func ParseRejected(s string) (partition int, ok bool) {
 	return parsePartition(number)
 }
 
-// Transition is the register of one audience and one user: the subject on
-// which transitions are stored by compare-and-set.
+// Transition is the subject of a membership record, on which one user's transitions in one audience are
+// stored by compare-and-set.
 func Transition(audience string, t Token) string { return join(transitionsToken, audience, string(t)) }
 
-// Transitions is the pattern of the registers of one audience.
+// Transitions is the pattern of one audience's membership records.
 func Transitions(audience string) string { return join(transitionsToken, audience, wildcard) }
 
-// UserTransitions is the pattern of one user's registers.
+// UserTransitions is the pattern of one user's membership records.
 func UserTransitions(t Token) string { return join(transitionsToken, wildcard, string(t)) }
 
-// Audience is where the server republishes a transition after it is stored:
-// what subscribers listen to.
+// Audience is the subject for subscribers, on which the server republishes a transition after storing it.
 func Audience(audience string, t Token) string { return join(audiencesToken, audience, string(t)) }
 
 // Audiences is the pattern of one audience's republished transitions.
@@ -203,13 +198,13 @@ func Audiences(audience string) string { return join(audiencesToken, audience, w
 // UserAudiences is the pattern of one user's republished transitions.
 func UserAudiences(t Token) string { return join(audiencesToken, wildcard, string(t)) }
 
-// Shadow is the register of one user in an audience whose status is shadow.
+// Shadow is the subject of a user's membership record in a shadow audience.
 func Shadow(audience string, t Token) string { return join(shadowToken, audience, string(t)) }
 
-// ShadowTransitions is the pattern of the registers of one shadow audience.
+// ShadowTransitions is the pattern of one shadow audience's membership records.
 func ShadowTransitions(audience string) string { return join(shadowToken, audience, wildcard) }
 
-// UserShadow is the pattern of one user's registers in shadow audiences.
+// UserShadow is the pattern of one user's membership records in shadow audiences.
 func UserShadow(t Token) string { return join(shadowToken, wildcard, string(t)) }
 
 // Removal is where an erasure stores, for one consumer, the exit from the entry at a sequence.
@@ -226,8 +221,8 @@ func RemovalConsumer(s string) string {
 	return consumer
 }
 
-// ParseTransition returns the audience and the user of a subject that names
-// both: a register, a shadow register or a republished transition.
+// ParseTransition returns the audience and the user of a subject that names both: a membership record's, a
+// shadow one's or a republished transition's.
 func ParseTransition(s string) (audience string, t Token, ok bool) {
 	root, rest, _ := strings.Cut(s, ".")
 	switch root {
@@ -244,8 +239,7 @@ func ParseTransition(s string) (audience string, t Token, ok bool) {
 
 func join(root, middle, last string) string { return root + "." + middle + "." + last }
 
-// parsePartition accepts only the digits that the names are made with, so
-// that one partition does not go by two names.
+// parsePartition accepts only the canonical decimal form, so that no partition has two names.
 func parsePartition(s string) (int, bool) {
 	p, err := strconv.Atoi(s)
 	if err != nil || p < 0 || p >= PartitionsMax || strconv.Itoa(p) != s {

@@ -10,6 +10,11 @@ import (
 // held last.
 type Inspection struct {
 	Partition int `json:"partition"`
+	// Node is the name of the node that owns the partition. An older node sets neither it nor Active.
+	Node string `json:"node,omitempty"`
+	// Active reports whether the user's actor was running when the request arrived. An actor
+	// that is started only to serve the request does not count.
+	Active bool `json:"active"`
 	session.View
 	Registers []RegisterView `json:"registers"`
 	// Profile holds the attributes as of the request; it is nil if none are defined.
@@ -42,7 +47,10 @@ type RegisterView struct {
 }
 
 func inspection(v session.View, m *inspectSession) *Inspection {
-	in := &Inspection{Partition: m.partition, View: v, Registers: make([]RegisterView, len(m.registers)), Erased: m.erased, TraitsBlocked: m.blocked}
+	in := &Inspection{
+		Partition: m.partition, Node: m.node, Active: m.active, View: v,
+		Registers: make([]RegisterView, len(m.registers)), Erased: m.erased, TraitsBlocked: m.blocked,
+	}
 	for i, r := range m.registers {
 		in.Registers[i] = registerView(r)
 	}

@@ -154,7 +154,8 @@ func (a *partitionActor) ask(ctx actor.Context, q *question) {
 		return
 	}
 	a.asks++
-	a.asked[a.asks] = asked{by: ctx.Sender(), question: q, read: a.machine.Status().Seq}
+	_, active := a.sessions[q.key]
+	a.asked[a.asks] = asked{by: ctx.Sender(), question: q, read: a.machine.Status().Seq, active: active}
 	if q.forget {
 		a.feed(ctx, partition.Forget{Key: q.key, ID: a.asks})
 		return
@@ -175,7 +176,8 @@ func (a *partitionActor) inspect(ctx actor.Context, e partition.Inspect) {
 	}
 	a.tell(ctx, e.Key, &actor.MessageEnvelope{
 		Message: &inspectSession{
-			partition: a.number, read: q.read, registers: e.Registers, erased: e.Erased, blocked: e.Blocked,
+			partition: a.number, node: a.node.config.Cluster.Name(), active: q.active,
+			read: q.read, registers: e.Registers, erased: e.Erased, blocked: e.Blocked,
 			explain: q.question.explain, profile: q.question.profile, now: a.node.config.Now().UnixMilli(),
 		},
 		Sender: q.by,
@@ -214,6 +216,7 @@ type asked struct {
 	by       *actor.PID
 	question *question // nil to reconcile
 	read     uint64    // sequence of the last message that had been read
+	active   bool      // the user's actor was running before the query, which may start it
 }
 
 func (a *partitionActor) question(id uint64) asked {

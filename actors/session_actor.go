@@ -74,6 +74,8 @@ type (
 	captureSession struct{ memberships bool }
 	inspectSession struct {
 		partition int
+		node      string
+		active    bool
 		read      uint64 // by the partition, when the question came
 		registers []partition.Register
 		erased    int64

@@ -22,7 +22,11 @@ func newInspect(con *console) *cobra.Command {
 		Use:   "inspect KEY",
 		Short: "Show a user's state",
 		Long: `Show the state of the user KEY (a user id or anonymous id): traits, session,
-attributes, memberships and the state of each condition.`,
+attributes, memberships and the state of each condition.
+
+It also names the node that owns the user, and says whether the user's actor is
+active there. An inactive user is loaded by their next event or deadline.
+Inspecting a user does not make them active.`,
 		Example: `  usher inspect u_42
   usher inspect u_42 --json | jq .traits`,
 		Args: cobra.ExactArgs(1),
@@ -61,9 +65,11 @@ func printInspection(con *console, a *actors.Inspection) {
 	}
 	if a.Seq == 0 {
 		con.print("%s: unknown user (partition %d)", a.Key, a.Partition)
+		printOwner(con, a)
 		return
 	}
 	con.print("%s: partition %d, last message %s", a.Key, a.Partition, instant(a.At))
+	printOwner(con, a)
 	if a.SignedInAs != "" {
 		con.print("merged into %s, which now has this id's history", oneLine(string(a.SignedInAs)))
 	}
@@ -92,6 +98,17 @@ func printInspection(con *console, a *actors.Inspection) {
 		}
 		con.print("  [%s] %s", mark(c.True), text)
 	}
+}
+
+func printOwner(con *console, a *actors.Inspection) {
+	if a.Node == "" { // an older node responded
+		return
+	}
+	state := "not active"
+	if a.Active {
+		state = "active"
+	}
+	con.print("owned by node %s; actor %s", oneLine(a.Node), state)
 }
 
 func printAttributes(con *console, a *membership.Attributes) {

@@ -20,6 +20,7 @@ import (
 	"github.com/usher-audiences/usher/cluster"
 	"github.com/usher-audiences/usher/internal/control/history"
 	"github.com/usher-audiences/usher/internal/destination"
+	"github.com/usher-audiences/usher/internal/report/doctor"
 	"github.com/usher-audiences/usher/internal/source/syncs"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -485,7 +486,7 @@ func (n *Node) Examine(ctx context.Context) []bus.Finding {
 		_, address, _ := strings.Cut(n.server.ClientURL(), "://")
 		c.URL = "nats://" + address // to name it: within the process nobody dials
 	}
-	return append(append(bus.Examine(ctx, c), n.destinations.Examine(ctx)...), history.Examine(ctx, n.conn)...)
+	return append(bus.Examine(ctx, c), doctor.ExamineProduct(ctx, n.conn, n.destinations)...)
 }
 
 // Installation is what the node found, or made.

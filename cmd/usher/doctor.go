@@ -9,7 +9,7 @@ import (
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/node"
-	"github.com/usher-audiences/usher/internal/ops/doctor"
+	"github.com/usher-audiences/usher/internal/report/doctor"
 )
 
 func newDoctor(con *console) *cobra.Command {

@@ -24,7 +24,13 @@ func Examine(ctx context.Context, cfg bus.Config) []bus.Finding {
 		return append(findings, bus.Finding{Severity: bus.Note, Check: "destinations", Found: "not checked: " + err.Error()})
 	}
 	defer conn.Close()
-	return slices.Concat(findings, destination.NewService(conn, destination.ServiceConfig{}).Examine(ctx), history.Examine(ctx, conn))
+	return append(findings, ExamineProduct(ctx, conn, destination.NewService(conn, destination.ServiceConfig{}))...)
+}
+
+// ExamineProduct runs the checks that follow [bus.Examine], for the command and for a node.
+// Add a new check here.
+func ExamineProduct(ctx context.Context, conn *bus.Conn, destinations *destination.Service) []bus.Finding {
+	return slices.Concat(destinations.Examine(ctx), history.Examine(ctx, conn))
 }
 
 // CountSimilar returns how many consecutive findings, starting at i, differ only in the

@@ -8,15 +8,12 @@ import (
 	"os/user"
 	"strconv"
 
+	"github.com/usher-audiences/usher/cluster/node/nodeconfig"
 	"github.com/usher-audiences/usher/internal/control"
-	presets "github.com/usher-audiences/usher/internal/destination/catalog"
-	"github.com/usher-audiences/usher/internal/source/traitsync"
 )
 
 // resourceKinds are the kinds of stored resource that definition files may hold.
-func resourceKinds() control.Kinds {
-	return control.Kinds{presets.Resource(), traitsync.Resource()}
-}
+func resourceKinds() control.Kinds { return nodeconfig.Kinds() }
 
 // withControl connects, and passes the installation's write path to do.
 func (a *access) withControl(ctx context.Context, con *console, do func(*control.Service) error) error {

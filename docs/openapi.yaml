@@ -36,6 +36,8 @@ components:
     ActorsInspection:
       additionalProperties: false
       properties:
+        active:
+          type: boolean
         anonymousId:
           type: string
         at:
@@ -77,6 +79,8 @@ components:
           type:
             - integer
             - "null"
+        node:
+          type: string
         partition:
           format: int64
           type: integer
@@ -131,6 +135,7 @@ components:
           type: array
       required:
         - partition
+        - active
         - registers
         - recent
         - recentSince

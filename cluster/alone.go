@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// Alone is the source of a cluster of one, which owns everything from the
-// beginning.
+// Alone is the [Source] of a single-node cluster, whose node owns every partition from the start.
 type Alone struct{}
 
 func (Alone) lease() time.Duration { return 0 }
@@ -23,15 +22,14 @@ func (Alone) join(_ context.Context, self Peer, l *loop) (store, error) {
 	return memory{l}, nil
 }
 
-// memory is the store of a cluster of one: nothing is refused, and nothing
-// lasts longer than the process.
+// memoryStore is the store of a single-node cluster. Every write succeeds, and nothing is persisted.
 type memory struct{ loop *loop }
 
 func (m memory) claim(c claim) {
 	m.loop.post(func(d *decision, now time.Duration) { d.claimed(now, c, c.expected+1) })
 }
 
-// The others are asked for only with a lease, or after a refusal.
+// The remaining methods are needed only with a lease, or after a conflict.
 func (memory) beat(beat)          {}
 func (memory) readSelf()          {}
 func (memory) evict(evict)        {}

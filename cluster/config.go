@@ -8,21 +8,19 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// Config says which cluster a member belongs to. Partitions must be set;
-// other zero values mean the defaults.
+// Config configures a [Member]. Partitions is required; other zero values select the defaults.
 type Config struct {
 	Cluster    string // the cluster's name. Default "usher"
-	Name       string // the member's, unique among the members. Default: one made up at each start
-	Partitions int    // of the installation
+	Name       string // the node's name, unique in the cluster. Default: generated at each start
+	Partitions int    // the installation's partition count
 	Source     Source // default Alone
-	Version    string // of the program, shown to the others
-	Machine    string // that the program runs on, shown to the others; empty if that is not known
+	Version    string // the program's version, shown to other nodes
+	Machine    string // identifies the host to other nodes; empty if unknown
 
-	// Recorded is told of every change of owner that this member has
-	// recorded, if it is set. It must not wait.
+	// Recorded, if set, is called for each ownership change that this node stores. It must not block.
 	Recorded func(HandOver)
 
-	Logger *slog.Logger // what changes hands; and what the library has to say, from warnings on. Default: none
+	Logger *slog.Logger // receives ownership changes, and protoactor's warnings and errors. Default: none
 }
 
 func (c Config) validate() (Config, error) {

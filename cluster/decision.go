@@ -7,65 +7,63 @@ import (
 )
 
 const (
-	// handOversMax is how many partitions a member hands over at a time: the
-	// others are served meanwhile.
+	// handOversMax limits a node's concurrent handovers, so that its other partitions stay in service.
 	handOversMax = 2
-	// retiringMax is how many it hands over at a time when it is leaving.
+	// retiringMax is that limit for a node that is leaving.
 	retiringMax = 4
-	// handOverMax is how long the member that placement prefers waits for a
-	// live owner to hand over anything, before it takes the partition.
+	// handOverTimeout is how long a partition's preferred node waits for a live owner to hand over any
+	// partition, before it takes over by force.
 	handOverMax = 10 * time.Second
 )
 
-// decision decides which partitions a member holds, and which member holds a
-// membership still. It does nothing by itself: it is told what happens, by
-// its methods, and advance returns what is to be done. It reads no clock: now
-// is monotonic time since the member began, and never goes back.
+// coordinator is the pure state machine that decides which partitions this node runs and, through its
+// membership, which nodes are alive. Its methods take the inputs, and advance returns the effects. It reads
+// no clock: now is monotonic time since the membership began.
 //
-// What it rests on: a record changes hands only by a compare-and-set whose
-// outcome has been told, so each epoch of a partition has one owner; and a
-// member holds a partition only while the last record it knows names it.
+// Two invariants hold. Ownership changes only by a compare-and-set whose outcome is known, so each epoch of a
+// partition has one owner. A node runs a partition only while the latest record it has seen names it as the
+// owner.
 type decision struct {
 	roster   roster
 	parts    []part
-	wanted   []string                 // by partition, by placement
-	progress map[string]time.Duration // by membership, when it last gave a partition away
-	records  bool                     // all records are known, as of some time
-	moved    bool                     // a record has changed since the partitions were placed
-	holding  bool                     // there is a Holder
-	fresh    bool                     // nobody recorded before this member can be live
+	wanted   []string                 // each partition's preferred owner
+	progress map[string]time.Duration // by membership ID, when that node last gave up a partition
+	records  bool                     // the owner records have been listed at least once
+	moved    bool                     // an owner record has changed since the last placement
+	holding  bool                     // a Holder is attached
+	fresh    bool                     // no owner that was recorded before this membership can be alive
 	retire   bool
-	asked    time.Duration // when it was asked to retire
-	giving   int           // how many partitions are being handed over
-	ended    bool          // told that it has retired, or is fenced
+	asked    time.Duration // when retirement was requested
+	giving   int           // the number of handovers in progress
+	ended    bool          // the retired or fence effect has been emitted
 	last     HandOver
-	recorded []HandOver // since they were last told of
+	recorded []HandOver // ownership changes not yet passed to Config.Recorded
 }
 
-// hold is what a member does with a partition.
+// holdState is the Holder's state of one partition.
 type hold int
 
 const (
-	free    hold = iota // it is not held
-	held                // it is held
+	free    hold = iota // the Holder does not run it
+	held                // the Holder runs it
 	handing             // the Holder has been asked to hand it over
 )
 
-// part is one partition.
+// partitionState is the coordinator's view of one partition.
 type part struct {
 	record   Ownership
-	revision uint64 // of the record, 0: there is none
-	busy     bool   // a write or a read of the record is on its way
-	doubt    bool   // the record has to be read before it is written
+	revision uint64 // of the record; 0 if there is none
+	busy     bool   // a write or read of the record is in flight
+	doubt    bool   // the record may be stale: read it before the next write
 	retry    time.Duration
 	hold     hold
-	given    bool          // the Holder has let go, and the record is not changed yet
-	turn     uint64        // counts the hand-overs
-	since    time.Duration // when it was taken, or its hand-over began
-	away     bool          // it belongs here and another has it
-	awaySet  time.Duration // since when
-	awayOwn  int           // how many own heartbeats had come by then
-	awayID   string        // whom it is waited for
+	given    bool          // the Holder has released it, but the record is still unchanged
+	turn     uint64        // numbers the handovers, so that a stale release is ignored
+	since    time.Duration // when it was taken, or its handover began
+	away     bool          // this node is the preferred owner, but another node owns it
+	awaySet  time.Duration // when that wait began
+	awayOwn  int           // this node's heartbeat count at that time
+	awayID   string        // the owner that is waited for
 }
 
 func newDecision(self Peer, lease time.Duration, partitions int) *decision {
@@ -75,10 +73,10 @@ func newDecision(self Peer, lease time.Duration, partitions int) *decision {
 	}
 }
 
-// begin says that there is a Holder.
+// attachHolder allows partitions to be taken.
 func (d *decision) begin() { d.holding = true }
 
-// leave says that everything is to be handed over.
+// leave starts handing over all partitions.
 func (d *decision) leave(now time.Duration) {
 	if d.retire {
 		return
@@ -87,14 +85,14 @@ func (d *decision) leave(now time.Duration) {
 	d.roster.self.Leaving, d.roster.hurry, d.roster.changed = true, true, true
 }
 
-// list takes all records at some time; last is the last revision of the
-// bucket when the listing began, by its leader.
+// onOwnersListed applies a full listing of the owner records. last is the bucket's last revision, according
+// to its leader, when the listing began.
 func (d *decision) list(now time.Duration, records []record, last uint64) {
 	known := uint64(0)
 	for i := range d.parts {
 		known = max(known, d.parts[i].revision)
 	}
-	if last < known { // the bucket has lost its end: what was known of it may not be so
+	if last < known { // the bucket has lost its latest writes, so any cached record may be wrong
 		for i := range d.parts {
 			d.parts[i].doubt = true
 		}
@@ -105,14 +103,14 @@ func (d *decision) list(now time.Duration, records []record, last uint64) {
 	d.records = true
 }
 
-// record is one record of the partitions' bucket.
+// ownerRecord is one entry of the partitions bucket.
 type record struct {
 	partition int
 	ownership Ownership
 	revision  uint64
 }
 
-// learn takes a record, if it is later than what is known.
+// onOwnerChanged applies a record unless a later revision is already known.
 func (d *decision) learn(now time.Duration, r record) {
 	if r.partition < 0 || r.partition >= len(d.parts) || r.revision <= d.parts[r.partition].revision {
 		return
@@ -128,7 +126,7 @@ func (d *decision) adopt(now time.Duration, r record) {
 	p.record, p.revision, d.moved = r.ownership, r.revision, true
 }
 
-// claimed takes that a claim was stored.
+// onClaimStored handles a successful claim.
 func (d *decision) claimed(now time.Duration, c claim, revision uint64) {
 	p := &d.parts[c.partition]
 	d.last = HandOver{
@@ -140,7 +138,7 @@ func (d *decision) claimed(now time.Duration, c claim, revision uint64) {
 	d.learn(now, record{c.partition, c.record, revision})
 }
 
-// took is for how long nobody has had a partition, as far as is known here.
+// downtime estimates how long a partition has not been served.
 func (d *decision) took(p *part, now time.Duration) time.Duration {
 	heard, gone := d.roster.vanished[p.awayID]
 	switch {
@@ -155,33 +153,32 @@ func (d *decision) took(p *part, now time.Duration) time.Duration {
 	}
 }
 
-// unclaimed takes that a claim was refused: the record is another than the last
-// known, and has to be read.
+// onClaimConflict handles a failed compare-and-set. The cached record is stale and must be read again.
 func (d *decision) unclaimed(partition int) {
 	d.parts[partition].busy, d.parts[partition].doubt = false, true
 }
 
-// doubted takes that a claim may have been stored or not. The record is read a
-// little later: servers that have no room fail at once, and go on failing.
+// onClaimUnknown handles a claim that may or may not have been stored. The record is read after a delay,
+// because a server with a full disk fails at once and keeps failing.
 func (d *decision) doubted(now time.Duration, partition int) {
 	d.unclaimed(partition)
 	d.parts[partition].retry = now + d.pause()
 }
 
-// read takes a record as its leader has it; revision 0 is none.
+// onOwnerRead applies a record read from the stream's leader. Revision 0 means that there is none.
 func (d *decision) read(now time.Duration, r record) {
 	p := &d.parts[r.partition]
 	p.busy, p.doubt = false, false
 	d.adopt(now, r)
 }
 
-// unread takes that a record could not be read.
+// onOwnerReadFailed schedules another read.
 func (d *decision) unread(now time.Duration, partition int) {
 	p := &d.parts[partition]
 	p.busy, p.retry = false, now+d.pause()
 }
 
-// released takes that the Holder has let go of a partition.
+// onReleased handles the Holder's completion of a handover.
 func (d *decision) released(partition int, turn uint64) {
 	p := &d.parts[partition]
 	if p.hold == handing && p.turn == turn {
@@ -189,12 +186,12 @@ func (d *decision) released(partition int, turn uint64) {
 	}
 }
 
-// pause is how long to wait before something that failed is tried again.
+// retryDelay is the wait before a failed request is retried.
 func (d *decision) pause() time.Duration {
 	return max(d.roster.lease/beatsPerLease, 10*time.Millisecond)
 }
 
-// advance returns what is to be done now, in order.
+// advance returns the effects that are due, in order.
 func (d *decision) advance(now time.Duration) []effect {
 	if d.roster.fenced != nil {
 		return d.end()
@@ -204,7 +201,7 @@ func (d *decision) advance(now time.Duration) []effect {
 		return due
 	}
 	if !d.roster.admit(now) {
-		return due // or, at the next turn, the end
+		return due // if admission has failed, the next call emits fence
 	}
 	if d.fresh {
 		d.forget(now)
@@ -229,7 +226,7 @@ func (d *decision) advance(now time.Duration) []effect {
 	return d.finish(due)
 }
 
-// forget takes it that no owner recorded is live that is not seen now.
+// markOwnersGone treats every recorded owner that is not currently visible as dead.
 func (d *decision) forget(now time.Duration) {
 	d.fresh = false
 	for i := range d.parts {
@@ -239,7 +236,7 @@ func (d *decision) forget(now time.Duration) {
 	}
 }
 
-// end stops everything, once.
+// fenceOnce stops all partitions. It returns the fence effect only the first time.
 func (d *decision) end() []effect {
 	if d.ended {
 		return nil
@@ -251,7 +248,7 @@ func (d *decision) end() []effect {
 	return []effect{fence{d.roster.fenced}}
 }
 
-// finish adds that everything has been handed over, once.
+// appendRetired adds the retired effect, once, when all partitions have been handed over.
 func (d *decision) finish(due []effect) []effect {
 	if !d.retire || d.ended {
 		return due
@@ -266,7 +263,7 @@ func (d *decision) finish(due []effect) []effect {
 	return append(due, retired{})
 }
 
-// place computes who is to own what.
+// place recomputes the preferred owners, and forgets memberships that own nothing.
 func (d *decision) place() {
 	d.roster.changed, d.moved = false, false
 	present := make([]string, len(d.parts))
@@ -290,7 +287,7 @@ func (d *decision) place() {
 	}
 }
 
-// decide returns what is to be done with a partition, nil for nothing.
+// decide returns the next effect for a partition, or nil.
 func (d *decision) decide(n int, now time.Duration) effect {
 	p := &d.parts[n]
 	mine := p.revision != 0 && p.record.ID == d.roster.self.ID
@@ -305,8 +302,8 @@ func (d *decision) decide(n int, now time.Duration) effect {
 		return nil
 	}
 	if !d.roster.leased(now) && !mine {
-		// It has been away, or is cut off: what it believes of the others may
-		// be long past, and how long it has waited for them too.
+		// Without a lease this node was frozen or cut off. Its view of the other nodes may be stale, so the
+		// time it has waited for them does not count.
 		p.away = false
 		return nil
 	}
@@ -331,7 +328,7 @@ func (d *decision) decide(n int, now time.Duration) effect {
 	return d.claim(n, d.roster.self.Name, d.roster.self.ID, d.reason(p))
 }
 
-// keep is what to do with a partition whose record names this member.
+// decideOwned returns the next effect for a partition whose record names this node.
 func (d *decision) keep(n int, now time.Duration) effect {
 	p := &d.parts[n]
 	to := d.wanted[n]
@@ -363,16 +360,16 @@ func (d *decision) keep(n int, now time.Duration) effect {
 	return nil
 }
 
-// bounced says whether a partition would go back at once to whom it came from.
-// The two see different members: until they agree it is served here, or they
-// would pass it to and fro as fast as records can be written.
+// wouldBounce reports whether a partition would return at once to its previous owner. The two nodes then
+// disagree about the membership. This node serves the partition until they agree; otherwise they would pass
+// it back and forth as fast as records can be written.
 func (d *decision) bounced(p *part, to string) bool {
 	return !d.retire && !p.given && to != "" && to == p.record.From
 }
 
-// mayHandOver bounds how many partitions are handed over at a time. A member
-// that leaves does not begin before the others know, or they would hand back
-// what they get; and for the same reason what has just come stays for a while.
+// mayHandOver limits concurrent handovers. A leaving node first waits until its departure is announced, or
+// the other nodes would hand the partitions back. For the same reason, a partition that has just arrived
+// stays for half a lease.
 func (d *decision) mayHandOver(p *part, to string, now time.Duration) bool {
 	limit := handOversMax
 	switch {
@@ -390,8 +387,8 @@ func (d *decision) mayHandOver(p *part, to string, now time.Duration) bool {
 	return d.giving < limit
 }
 
-// due says whether a partition that belongs here may be claimed: nobody has
-// it, its owner is gone, or has been waited for long enough.
+// mayClaim reports whether a partition that is assigned to this node may be claimed: it has no owner, its
+// owner is gone, or the owner has not handed over in time.
 func (d *decision) due(p *part, now time.Duration) bool {
 	if p.revision == 0 || p.record.Owner == "" {
 		return true
@@ -402,16 +399,16 @@ func (d *decision) due(p *part, now time.Duration) bool {
 	if d.roster.live(p.record.ID) {
 		return now-max(p.awaySet, d.progress[p.record.ID]) >= handOverMax
 	}
-	// Whoever had this member's name is gone, or this one had not got it.
+	// An earlier membership with this node's name must be gone, or this one could not have joined.
 	if _, gone := d.roster.vanished[p.record.ID]; gone || p.record.Owner == d.roster.self.Name {
 		return true
 	}
-	// Its record is older than the partition's: where own heartbeats have come
-	// by since, it would have too.
+	// The owner has never been seen. Its node record predates the owner record, so the watch would have
+	// delivered it before this node's later heartbeats.
 	return d.roster.ownBeats-p.awayOwn >= ownBeatsMin && now-p.awaySet >= silenceMax(d.roster.lease)
 }
 
-// reason is why a partition is claimed.
+// claimCause classifies a claim.
 func (d *decision) reason(p *part) Cause {
 	switch {
 	case p.revision == 0:

@@ -1,23 +1,20 @@
-// Package cluster makes this process a member of a cluster, decides which
-// partitions it holds, and finds virtual actors of protoactor-go.
+// Package cluster manages a node's cluster membership and partition ownership, and locates protoactor-go's
+// virtual actors.
 //
-// Who the members are and who owns which partition is recorded where a
-// [Source] says: in two buckets on NATS, or, for a member that is [Alone],
-// nowhere. A member renews its record with heartbeats and has a lease for as
-// long as the last that was stored says; one that falls silent is evicted by
-// the others, and a member that finds its record gone is fenced: it stops what
-// it holds, and its process may come back as a new member. A partition belongs
-// to the member that package placement assigns it to, once its record says so,
-// and records change by compare-and-set only. A [placement.Holder] is told what to take,
-// to hand over and to drop.
+// A [Source] stores the node records and the partitions' owner records: in two NATS buckets, or only in
+// memory for a node that runs [Alone]. Each stored heartbeat extends the node's lease. The other nodes evict
+// a silent node. A node that finds its record gone is fenced: it stops its partitions, and its process may
+// rejoin as a new [Member]. Package placement chooses each partition's owner, and the choice takes effect
+// once the owner record has been changed by compare-and-set. A [placement.Holder] is told which partitions to
+// take, hand over and drop.
 //
-// A virtual actor is found by its identity: its partition is the one that its
-// key's subject token hashes to, and the address is that of the recorded
-// owner's door, an actor that passes on what arrives.
+// A virtual actor's identity hashes, as a subject token, to a partition. Its address is that of the
+// supervisor on the partition's recorded owner, which routes the messages.
 //
-// It is not what makes Usher correct: two members may for a while both hold a
-// partition. It decides nothing about sessions and knows none of their
-// messages. Nor does it carry anything between members: the library is told of
-// this member only, and its own remote, a gRPC listener on a free port of the
-// loopback interface, refuses every call.
+// Correctness does not depend on this package: two nodes may briefly run the same partition. It knows nothing
+// about users or their messages, and carries no traffic between nodes: protoactor sees only this node, and
+// its gRPC listener, on a free loopback port, refuses every call.
+//
+// The decisions are in two pure state machines, membership (membership.go) and coordinator (ownership.go).
+// One goroutine (loop.go) drives them, and the nats files carry out their effects.
 package cluster

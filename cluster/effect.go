@@ -2,7 +2,7 @@ package cluster
 
 import "time"
 
-// effect is something that a decision asks for.
+// effect is an action that the coordinator requests and the loop carries out.
 type effect interface{ effect() }
 
 type (
@@ -10,38 +10,38 @@ type (
 	take     struct{ partition int }
 	handOver struct {
 		partition int
-		turn      uint64 // to be given back with released
+		turn      uint64 // passed back to onReleased
 	}
 	drop  struct{ partition int }
 	fence struct{ cause error }
 
-	// beat asks to store the own record, if it still is at the revision.
+	// heartbeat stores this node's record if it is still at the expected revision.
 	beat struct {
 		peer     Peer
 		expected uint64
 		sent     time.Duration
 	}
-	// readSelf asks for the own record, from its leader.
+	// readSelf reads this node's record from the stream's leader.
 	readSelf struct{}
-	// evict asks to delete a member's record, if it still is at the revision.
+	// evict deletes a node's record if it is still at the given revision.
 	evict struct {
 		name, id string
 		revision uint64
 	}
-	// rewatch asks to begin watching again: what is seen is stale.
+	// rewatch restarts the watches, which have gone stale.
 	rewatch struct{}
 
-	// claim asks to store a partition's record, if it still is at the
-	// revision. Since is for whoever carries it out to fill in.
+	// claim stores a partition's owner record if it is still at the expected revision. The loop sets Since,
+	// because the coordinator has no clock.
 	claim struct {
 		partition int
 		record    Ownership
 		expected  uint64
 	}
-	// readRecord asks for a partition's record, from its leader.
+	// readRecord reads a partition's owner record from the stream's leader.
 	readRecord struct{ partition int }
 
-	// retired says that nothing is held any more, and nothing will be.
+	// retired reports that this node runs no partitions and will take none.
 	retired struct{}
 )
 

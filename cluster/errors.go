@@ -2,28 +2,26 @@ package cluster
 
 import "errors"
 
-// ErrNotLocated is returned when an identity has no address: nobody owns its
-// partition, or this member has not joined, or its kind is not offered.
+// ErrNotLocated is returned when an identity has no address: its partition has no owner, this node has not
+// joined, or the actor kind is not registered.
 var ErrNotLocated = errors.New("virtual actor not located")
 
-// ErrJoined is returned when a member joins for the second time. One that has
-// left comes back as a new member.
+// ErrJoined is returned by a second Join. To rejoin, create a new [Member].
 var ErrJoined = errors.New("this node has already joined")
 
-// ErrFenced is returned when the membership has been lost: the others take
-// this process for gone. It may come back as a new member.
+// ErrFenced is returned when the membership has been lost, because the other nodes consider this one dead.
+// The process may rejoin as a new [Member].
 var ErrFenced = errors.New("this node is fenced")
 
-// ErrNameTaken is returned when a live member has the name.
+// ErrNameTaken is returned when a live node already has the name.
 var ErrNameTaken = errors.New("another node has this name")
 
-// ErrEvaluation is returned when the members there decide by another version
-// of the rules' evaluation: what one of them has begun the other must not go
-// on with.
+// ErrEvaluation is returned when the running nodes have a different evaluation version. Neither version may
+// continue the other's work.
 var ErrEvaluation = errors.New("the nodes run different evaluation versions")
 
 // ErrNoBuckets is returned when the installation has no buckets for a cluster.
 var ErrNoBuckets = errors.New("the buckets of members and partitions are missing")
 
-// ErrLeft is returned when this member has left.
+// ErrLeft is returned after this node has left the cluster.
 var ErrLeft = errors.New("this node has left the cluster")

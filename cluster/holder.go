@@ -9,11 +9,10 @@ import (
 	"github.com/usher-audiences/usher/cluster/placement"
 )
 
-// errNotJoined is a mistake in the program.
+// errNotJoined indicates a programming error.
 var errNotJoined = errors.New("cluster: Hold before Join")
 
-// Hold begins to decide which partitions this member holds. It is called once,
-// after Join.
+// Hold starts assigning partitions to h. Call it once, after Join.
 func (m *Member) Hold(h placement.Holder) {
 	l := m.loop.Load()
 	if l == nil {
@@ -22,9 +21,8 @@ func (m *Member) Hold(h placement.Holder) {
 	l.hold(h)
 }
 
-// Retire hands over every partition that this member holds, and returns when
-// it holds none and will get none. When ctx ends first the error is its
-// cause, and [ErrFenced] when the membership ends before.
+// Retire hands over all of this node's partitions, and returns once it has none and will get none. The error
+// wraps ctx's cause if ctx ends first, or [ErrFenced] if the membership is lost first.
 func (m *Member) Retire(ctx context.Context) error {
 	l := m.loop.Load()
 	if l == nil {
@@ -36,9 +34,8 @@ func (m *Member) Retire(ctx context.Context) error {
 	return nil
 }
 
-// LeaseLeft is for how long the lease is still valid if no heartbeat is
-// acknowledged any more: 0 if it is not valid. A membership that needs no
-// heartbeats has centuries left.
+// LeaseLeft returns how long the lease remains valid without another acknowledged heartbeat, or 0 if it has
+// expired. A membership that needs no heartbeats has centuries left.
 func (m *Member) LeaseLeft() time.Duration {
 	l := m.loop.Load()
 	if l == nil {
@@ -47,9 +44,9 @@ func (m *Member) LeaseLeft() time.Duration {
 	return max(0, time.Duration(l.until.Load())-l.now())
 }
 
-// Leased says whether this member's lease is valid now. What an owner finds
-// out was up to date if the lease is valid afterwards: nobody else can have
-// owned the partition in the meantime, but for a member that took it by force.
+// Leased reports whether this node's lease is valid now. If it is valid after an owner has read a partition's
+// state, the read was current: no other node can have owned the partition meanwhile, unless it took over by
+// force.
 func (m *Member) Leased() bool {
 	l := m.loop.Load()
 	return l != nil && l.leased()

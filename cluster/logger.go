@@ -5,8 +5,7 @@ import (
 	"log/slog"
 )
 
-// warnings passes on warnings and errors only: what the library says at lower
-// levels is about itself.
+// warnHandler drops records below warning level, which only describe protoactor's internals.
 type warnings struct{ slog.Handler }
 
 func (w warnings) Enabled(ctx context.Context, l slog.Level) bool {

@@ -7,15 +7,15 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// lookup finds virtual actors for the library: identity, partition, owner,
-// the owner's door. It reads the member's own view: asking the library's
-// member list from within a change of topology would deadlock.
+// identityLookup implements protoactor's IdentityLookup: it maps an identity to its partition, and then to
+// the owner's supervisor. It reads the Member's own view, because reading protoactor's member list during a
+// topology change would deadlock.
 type lookup struct {
 	member     *Member
 	kind, door string
 }
 
-// Get returns the address, nil if there is none.
+// Get returns the identity's address, or nil if it has none.
 func (l *lookup) Get(ci *cluster.ClusterIdentity) *actor.PID {
 	token, err := subject.Encode(ci.Identity)
 	if err != nil || ci.Kind != l.kind {
@@ -30,11 +30,11 @@ func (l *lookup) Get(ci *cluster.ClusterIdentity) *actor.PID {
 	return actor.NewPID(address, l.door)
 }
 
-// RemovePid has nothing to forget: addresses are computed.
+// RemovePid does nothing, because addresses are computed and not cached.
 func (l *lookup) RemovePid(*cluster.ClusterIdentity, *actor.PID) {}
 
-// Setup has nothing to set up.
+// Setup does nothing.
 func (l *lookup) Setup(*cluster.Cluster, []string, bool) {}
 
-// Shutdown has nothing to shut down.
+// Shutdown does nothing.
 func (l *lookup) Shutdown() {}

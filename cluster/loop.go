@@ -11,8 +11,8 @@ import (
 	"github.com/usher-audiences/usher/cluster/placement"
 )
 
-// store carries out what a decision asks of the members' and partitions'
-// records. It returns without waiting, and posts what came of it.
+// store carries out the coordinator's effects on the node and owner records. Its methods return at once, and
+// post their results to the loop.
 type store interface {
 	beat(b beat)
 	readSelf()
@@ -20,38 +20,37 @@ type store interface {
 	claim(c claim)
 	readRecord(partition int)
 	rewatch()
-	// connected says whether an answer given now can reach who asked.
+	// connected reports whether a response sent now could reach its client.
 	connected() bool
-	// leave removes the own record, unless the revision is 0, and ends
-	// everything; nothing is posted any more when it returns.
+	// leave deletes this node's record, unless revision is 0, and stops the store. Nothing is posted after it
+	// returns.
 	leave(revision uint64) error
 }
 
-// input is something that a decision is told.
+// input delivers one event to the coordinator.
 type input func(d *decision, now time.Duration)
 
-// loop is the one goroutine that owns a member's decision: it tells it what
-// has happened and carries out what it asks for. It holds no lock while it
-// calls the Holder.
+// loop is the goroutine that owns the coordinator: it feeds it inputs and carries out its effects. It holds
+// no lock while it calls the Holder.
 type loop struct {
 	log   *slog.Logger
 	began time.Time // with a monotonic reading
 	lease time.Duration
 	store store
-	show  func(*decision) // publishes what is known, after every change
+	show  func(*decision) // publishes the coordinator's view after every change
 
 	d      *decision
-	holder placement.Holder // from begin on
+	holder placement.Holder // nil until hold
 
 	mu    sync.Mutex
 	queue []input
-	awake chan struct{} // buffers one
+	awake chan struct{} // capacity 1
 
-	until   atomic.Int64  // when the lease ends, in time since began; 0: it has
-	synced  chan struct{} // closed when members and owners are known
-	retired chan struct{} // closed when nothing is held any more
-	fenced  chan struct{} // closed when the membership is lost, or refused
-	cause   error         // why; valid when fenced is closed
+	until   atomic.Int64  // the lease's end, as time since began; 0 if it has ended
+	synced  chan struct{} // closed once the nodes and owners are known
+	retired chan struct{} // closed once all partitions are handed over
+	fenced  chan struct{} // closed when the membership is lost or refused
+	cause   error         // the reason; valid once fenced is closed
 	stopped chan struct{} // closed when run has returned
 	cancel  context.CancelFunc
 }
@@ -64,11 +63,10 @@ func newLoop(d *decision, log *slog.Logger, show func(*decision)) *loop {
 	}
 }
 
-// now is monotonic time since the member began.
+// now returns the monotonic time since the membership began.
 func (l *loop) now() time.Duration { return time.Since(l.began) }
 
-// post tells the decision something. It may be called from any goroutine, and
-// does not wait.
+// post queues an input. It may be called from any goroutine, and does not block.
 func (l *loop) post(in input) {
 	l.mu.Lock()
 	l.queue = append(l.queue, in)
@@ -79,8 +77,8 @@ func (l *loop) post(in input) {
 	}
 }
 
-// join announces a member to the source and begins to decide. Who joined has
-// to leave, also after an error, if there is a loop.
+// join registers a node with the source and starts its loop. If it returns a loop, the caller must call
+// leave, even after an error.
 func join(ctx context.Context, source Source, self Peer, partitions int, log *slog.Logger, show func(*decision)) (*loop, error) {
 	l := newLoop(newDecision(self, source.lease(), partitions), log, show)
 	var err error
@@ -100,7 +98,7 @@ func join(ctx context.Context, source Source, self Peer, partitions int, log *sl
 	}
 }
 
-// hold begins to decide what is held.
+// hold attaches the Holder.
 func (l *loop) hold(h placement.Holder) {
 	l.post(func(d *decision, _ time.Duration) {
 		l.holder = h
@@ -108,9 +106,9 @@ func (l *loop) hold(h placement.Holder) {
 	})
 }
 
-// retire hands everything over.
+// retire hands over all partitions.
 func (l *loop) retire(ctx context.Context) error {
-	if ctx.Err() != nil { // no time to hand anything over: not even to begin
+	if ctx.Err() != nil { // do not start handovers that cannot finish
 		return context.Cause(ctx)
 	}
 	l.post(func(d *decision, now time.Duration) { d.leave(now) })
@@ -126,29 +124,29 @@ func (l *loop) retire(ctx context.Context) error {
 	}
 }
 
-// stop ends the loop. The Holder is not called when it has returned.
+// stop ends the loop. The Holder is not called after it returns.
 func (l *loop) stop() {
 	l.cancel()
 	<-l.stopped
 	l.until.Store(0)
 }
 
-// leave stops, and then removes the own record.
+// leave stops the loop and then deletes this node's record.
 func (l *loop) leave() error {
 	l.stop()
-	if errors.Is(l.d.roster.fenced, ErrFenced) { // the record is gone, or another's
+	if errors.Is(l.d.roster.fenced, ErrFenced) { // the record is gone, or belongs to another node
 		return l.store.leave(0)
 	}
 	return l.store.leave(l.d.roster.revision)
 }
 
-// ticksPerLease is how exact the decision's times are. A grace is never missed
-// by more than itself, however long the lease.
+// ticksPerLease sets the resolution of the coordinator's timeouts. A tick is also never longer than
+// disconnectGrace, however long the lease.
 const ticksPerLease = 20
 
 func (l *loop) run(ctx context.Context) {
 	defer close(l.stopped)
-	every := time.Hour // without a lease nothing is due by time alone
+	every := time.Hour // without a lease there are no timeouts
 	if l.lease > 0 {
 		every = min(l.lease/ticksPerLease, cutGrace)
 	}
@@ -165,7 +163,7 @@ func (l *loop) run(ctx context.Context) {
 	}
 }
 
-// turn tells all that has happened, and carries out what is then due.
+// step delivers the queued inputs and carries out the resulting effects.
 func (l *loop) turn() {
 	l.mu.Lock()
 	inputs := l.queue
@@ -180,14 +178,14 @@ func (l *loop) turn() {
 		l.show(l.d)
 	}
 	if l.d.roster.admitted {
-		closeOnce(l.synced) // Join returns: what it joined has been shown
+		closeOnce(l.synced) // Join may return now that the view is published
 	}
 	for _, e := range due {
 		l.carryOut(e)
 	}
 }
 
-// publish lets others see until when the lease is valid.
+// publishLease makes the lease's end visible to other goroutines.
 func (l *loop) publish() {
 	r := &l.d.roster
 	switch {
@@ -200,7 +198,7 @@ func (l *loop) publish() {
 	}
 }
 
-// closeOnce is for the goroutine that alone closes the channel.
+// closeOnce closes c if it is open. Only one goroutine may call it for a channel.
 func closeOnce(c chan struct{}) {
 	select {
 	case <-c:
@@ -227,7 +225,7 @@ func (l *loop) carryOut(e effect) {
 		l.holder.Drop(e.partition)
 	case fence:
 		l.cause = e.cause
-		if !errors.Is(e.cause, ErrEvaluation) { // that is how joining ends
+		if !errors.Is(e.cause, ErrEvaluation) { // Join returns that error
 			l.log.Warn("cluster membership lost", "err", e.cause)
 		}
 		close(l.fenced)
@@ -253,8 +251,8 @@ func (l *loop) carryOut(e effect) {
 	}
 }
 
-// claimed posts that a claim was stored. Where only this member is concerned,
-// as at every start of a cluster of one, what the Holder says of it is enough.
+// claimed logs and posts a successful claim. A change that involves no other node, as at each start of a
+// single-node cluster, is logged at debug level: the Holder's own messages are enough.
 func (l *loop) claimed(c claim, revision uint64) {
 	o, level := c.record, slog.LevelInfo
 	if o.From == "" || o.Owner == "" || o.From == o.Owner {

@@ -22,16 +22,15 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 )
 
-// gossipInterval is how often the library gossips, which cannot be switched
-// off and which nothing here depends on.
+// gossipInterval is protoactor's gossip period. Gossip cannot be disabled, and nothing here depends on it.
 const gossipInterval = 2 * time.Second
 
-// loopback is where the library listens: it does not start without a listener.
+// loopback is protoactor's listen address. It does not start without a listener.
 const loopback = "127.0.0.1"
 
-// refusal ends every connection at once: the library asks nobody who they are and
-// panics on some calls. One that is not gRPC's, as of a client whose server had the port
-// before, would be logged while another member of this process sets the logger.
+// rejectingCredentials closes every connection at once, because protoactor does not authenticate callers and
+// panics on some calls. It also keeps gRPC from logging a stray connection, such as one meant for the port's
+// previous server, while another Member in this process replaces the logger.
 type refusal struct {
 	credentials.TransportCredentials
 	accepted func() // called for each connection
@@ -43,8 +42,8 @@ func (r refusal) ServerHandshake(net.Conn) (net.Conn, credentials.AuthInfo, erro
 	return nil, nil, io.EOF
 }
 
-// Member is this process as a member of the cluster. It joins once and leaves
-// once: the library blocks for ever a member that has been away.
+// Member is one membership of this process in the cluster. It joins once and leaves once, because protoactor
+// permanently blocks a member that has dropped out.
 type Member struct {
 	config Config
 	name   string
@@ -52,19 +51,19 @@ type Member struct {
 
 	mu      sync.Mutex
 	cluster *cluster.Cluster // nil until Join
-	running sync.WaitGroup   // the library's start, which goes on after Join
-	started bool             // whether it did not fail; valid when running is done
+	running sync.WaitGroup   // protoactor's start, which continues after Join returns
+	started bool             // that start succeeded; valid once running is done
 
 	loop atomic.Pointer[loop] // nil until Join
 	view atomic.Pointer[view]
 }
 
-// view is what a member knows of the cluster at one time.
+// view is an immutable snapshot of the cluster, as this node sees it.
 type view struct {
 	owners    []string          // by partition
-	addresses map[string]string // by member's name
+	addresses map[string]string // by node name
 	records   []Ownership       // by partition
-	peers     []Peer            // by name
+	peers     []Peer            // sorted by name
 	last      HandOver
 }
 
@@ -72,7 +71,7 @@ func newView(partitions int) *view {
 	return &view{owners: make([]string, partitions), records: make([]Ownership, partitions)}
 }
 
-// New returns a member that has not joined.
+// New returns a Member that has not joined yet.
 func New(c Config) (*Member, error) {
 	c, err := c.validate()
 	if err != nil {
@@ -95,34 +94,31 @@ func New(c Config) (*Member, error) {
 // returned.
 func (m *Member) System() *actor.ActorSystem { return m.system }
 
-// Name returns the member's name.
+// Name returns the node's name.
 func (m *Member) Name() string { return m.name }
 
-// ID returns the identity of this membership. A process that comes back has
-// another.
+// ID identifies this membership. A process that rejoins gets a new ID.
 func (m *Member) ID() string { return m.system.ID }
 
-// Owners tells each partition's owner by name, as recorded: element p owns
-// partition p. "" is nobody.
+// Owners returns the name of each partition's recorded owner, indexed by partition. The name is empty for an
+// unowned partition.
 func (m *Member) Owners() []string { return slices.Clone(m.view.Load().owners) }
 
-// Records tells who owns each partition, and since when.
+// Records returns the owner records, indexed by partition.
 func (m *Member) Records() []Ownership { return slices.Clone(m.view.Load().records) }
 
-// Owner tells who owns one partition.
+// Owner returns one partition's owner record.
 func (m *Member) Owner(partition int) Ownership { return m.view.Load().records[partition] }
 
-// Peers returns the members as seen now, by name, this one included.
+// Peers returns the currently visible nodes, including this one, sorted by name.
 func (m *Member) Peers() []Peer { return slices.Clone(m.view.Load().peers) }
 
-// LastHandOver returns the last change of owner that this member has
-// recorded. At is zero if there was none.
+// LastHandOver returns the last ownership change that this node stored. At is zero if there was none.
 func (m *Member) LastHandOver() HandOver { return m.view.Load().last }
 
-// Join makes this process a member that offers virtual actors of a kind. The
-// address of any of them is the actor called door at the member that owns the
-// identity's partition. It returns when the source has told who the members
-// are.
+// Join joins the cluster and registers a kind of virtual actor. Each such actor is addressed through the
+// supervisor, the actor named by door, on the node that owns the identity's partition. Join returns once the
+// source has listed the nodes.
 func (m *Member) Join(ctx context.Context, kind string, props *actor.Props, door string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -133,8 +129,8 @@ func (m *Member) Join(ctx context.Context, kind string, props *actor.Props, door
 	config := cluster.Configure(m.config.Cluster, p, &lookup{member: m, kind: kind, door: door},
 		remote.Configure(loopback, 0, remote.WithServerOptions(grpc.Creds(refusal{insecure.NewCredentials(), p.listening}))))
 	config.GossipInterval = gossipInterval
-	// Not by cluster.NewKind: it would put a middleware around every message
-	// of every session, which allocates, to note identities that are not used.
+	// cluster.NewKind would wrap every message of every user in an allocating middleware, to track identities
+	// that Usher does not use.
 	config.Kinds[kind] = &cluster.Kind{Kind: kind, Props: props}
 	m.cluster = cluster.New(m.system, config)
 	m.running.Go(func() { p.start(m.cluster) })
@@ -146,8 +142,7 @@ func (m *Member) Join(ctx context.Context, kind string, props *actor.Props, door
 	}
 }
 
-// Leave ends the membership and the actor system. Nothing of it runs any more
-// when it returns.
+// Leave ends the membership and the actor system. Both have stopped when it returns.
 func (m *Member) Leave() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -165,16 +160,15 @@ func (m *Member) Leave() {
 		m.system.Shutdown()
 		return
 	}
-	// Asked to be graceful the library would sleep for 2 s.
+	// A graceful shutdown would make protoactor sleep for 2 s.
 	m.cluster.Gossip.Shutdown()
 	grpcLogger.Lock()
 	defer grpcLogger.Unlock()
 	m.cluster.Shutdown(false)
 }
 
-// Locate returns where to send what is meant for an identity's virtual actor.
-// The library's own requests are not used: their cache of addresses never
-// forgets, and their retries do not wait.
+// Locate returns the address for messages to an identity's virtual actor. It replaces protoactor's own
+// cluster requests, whose address cache never evicts and whose retries have no delay.
 func (m *Member) Locate(kind, identity string) (*actor.PID, error) {
 	if m.view.Load().addresses == nil {
 		return nil, fmt.Errorf("%w: %s %q: not a member of the cluster", ErrNotLocated, kind, identity)
@@ -185,8 +179,7 @@ func (m *Member) Locate(kind, identity string) (*actor.PID, error) {
 	return nil, fmt.Errorf("%w: %s %q", ErrNotLocated, kind, identity)
 }
 
-// show makes what the decision knows known to everyone. It runs on the
-// decision's goroutine.
+// publishView makes the coordinator's state visible to other goroutines. It runs on the loop's goroutine.
 func (m *Member) show(d *decision) {
 	if m.config.Recorded != nil {
 		for _, h := range d.recorded {
@@ -212,8 +205,8 @@ func (m *Member) show(d *decision) {
 // member starts, and reads while its listener starts and stops.
 var grpcLogger sync.Mutex
 
-// start starts the library. It panics when it cannot listen, and it sleeps
-// for a second when all is done, which nobody needs to wait for.
+// start starts protoactor's cluster member. That panics if it cannot listen, and ends with a sleep of one
+// second, for which Join does not wait.
 func (p *provider) start(c *cluster.Cluster) {
 	grpcLogger.Lock()
 	defer p.listening()
@@ -226,12 +219,12 @@ func (p *provider) start(c *cluster.Cluster) {
 	p.member.started = true
 }
 
-// greetMax bounds the wait for the library's listener.
+// listenerTimeout bounds the wait for protoactor's listener.
 const greetMax = 10 * time.Second
 
-// greeted waits until the library's listener has accepted a connection, which
-// [refusal] closes at once. The listener starts in a goroutine that cannot be
-// awaited otherwise and reads a variable that this process's next member sets.
+// awaitListener waits until protoactor's listener has accepted a connection, which [rejectingCredentials]
+// closes at once. The listener starts in a goroutine that cannot be awaited otherwise, and reads a variable
+// that this process's next Member sets.
 func greeted(address string) error {
 	conn, err := net.DialTimeout("tcp", address, greetMax)
 	if err != nil {

@@ -18,35 +18,32 @@ import (
 
 const (
 	defaultLease = time.Second
-	// leaseMin is the shortest lease: a heartbeat then has 50 ms.
+	// leaseMin is the shortest lease, which leaves 50 ms per heartbeat.
 	leaseMin = 200 * time.Millisecond
-	// requestMax is how long a request may take; its outcome is then in doubt.
+	// requestTimeout bounds a request. After it, the outcome is unknown.
 	requestMax = 2 * time.Second
-	// recordMin is the least that a member's record lives without a heartbeat.
-	// It is for the case that nobody is left to evict, and outlasts the time in
-	// which servers elect a leader, or start and read what they store: nobody
-	// can store a heartbeat then.
+	// recordTTLMin is the minimum lifetime of a node record without a heartbeat. Expiry matters only if no
+	// node is left to evict. It outlasts a leader election or a server's start-up recovery, during which no
+	// heartbeat can be stored.
 	recordMin    = 5 * time.Minute
 	recordLeases = 10
-	// nameWaitMin is the least that joining waits for a name to become free,
-	// and for members of another evaluation to go.
+	// nameWaitMin is the minimum time that Join waits for its name to become free, and for nodes of another
+	// evaluation version to stop.
 	nameWaitMin = 10 * time.Second
 )
 
-// recordLife is how long a member's record lives without a heartbeat.
+// recordTTL returns the lifetime of a node record without a heartbeat.
 func recordLife(lease time.Duration) time.Duration { return max(recordMin, recordLeases*lease) }
 
-// NATS is the source of a cluster whose members meet on NATS, in the two
-// buckets of the installation. It lives on the connection that the member
-// works with, so that who cannot work loses its lease.
+// NATS is the [Source] that stores the records in the installation's two buckets. Give it the connection that
+// the node works on, so that a node that cannot work loses its lease.
 type NATS struct {
 	Conn  *nats.Conn
 	Lease time.Duration // default 1 s
-	// Fresh says that the server has just been started by this process, so
-	// that whoever is recorded as a member is not one any more.
+	// Fresh means that this process has just started the server, so that all stored node records are stale.
 	Fresh bool
 
-	nameWait time.Duration // how long joining waits for its name, and for those of another evaluation to go
+	nameWait time.Duration // overrides the wait that nameWaitMin describes, for tests
 }
 
 func (n *NATS) lease() time.Duration {
@@ -89,8 +86,8 @@ func (n *NATS) join(ctx context.Context, self Peer, l *loop) (store, error) {
 	return s, nil
 }
 
-// bucket returns the stream of a bucket. It asks again for as long as it may
-// wait: a server may be slow, or the stream without a leader for a moment.
+// bucket returns a bucket's stream. It retries for up to wait, because a server may be slow or the stream
+// briefly without a leader.
 func (s *records) bucket(ctx context.Context, name string, wait time.Duration) (jetstream.Stream, error) {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
@@ -115,7 +112,7 @@ func (s *records) bucket(ctx context.Context, name string, wait time.Duration) (
 	}
 }
 
-// records is the store on NATS.
+// natsStore is the store on NATS.
 type records struct {
 	nc    *nats.Conn
 	js    jetstream.JetStream
@@ -123,9 +120,9 @@ type records struct {
 	lease time.Duration
 	name  string
 	id    string
-	key   string // of the own record
+	key   string // of this node's record
 
-	entered uint64 // the revision of the own record when it was made
+	entered uint64 // the first revision of this node's record
 
 	ctx     context.Context // ends with the membership
 	cancel  context.CancelFunc
@@ -135,7 +132,7 @@ type records struct {
 	events  *nats.Subscription
 }
 
-// enter makes the own record. It waits for the name to become free.
+// register creates this node's record, and waits up to limit for the name to become free.
 func (s *records) enter(ctx context.Context, self Peer, limit time.Duration) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, ErrNameTaken)
 	defer cancel()
@@ -166,11 +163,11 @@ func (s *records) enter(ctx context.Context, self Peer, limit time.Duration) err
 	}
 }
 
-// errFree says that a name that was taken may be had now.
+// errNameFree means that registration can be retried at once.
 var errFree = errors.New("the name is free")
 
-// tryEnter tries to make the own record, and looks at the one that is in the
-// way. Either may not be answered, and is tried again then.
+// tryRegister tries to create this node's record, and after a conflict reads the existing one. The caller
+// retries if either request times out.
 func (s *records) tryEnter(ctx context.Context, self Peer, other *vigil) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestMax)
 	defer cancel()
@@ -194,33 +191,33 @@ func (s *records) notEntered(ctx context.Context, last error) error {
 	if errors.Is(cause, ErrNameTaken) && errors.Is(last, errAlive) {
 		return fmt.Errorf("%w: %q; stop the other node, or choose another name with --name", ErrNameTaken, s.name)
 	}
-	if errors.Is(cause, ErrNameTaken) { // which is not what it was
+	if errors.Is(cause, ErrNameTaken) { // the time ran out for another reason than the name
 		cause = errNotStored
 	}
 	return fmt.Errorf("announce member %q: %w: %w", s.name, cause, last)
 }
 
-// errNotStored says that a record could not be written in time.
+// errNotStored means that the record could not be written in time.
 var errNotStored = errors.New("NATS did not store the node's record; check that the bucket has a leader and that this user can publish on $KV.usher_members.>")
 
-// vigil watches over the record of another member of the same name, until it
-// is known to be dead. There may be nobody else to find that out.
+// nameWaiter observes the record of another node with the same name until that node is known to be dead.
+// There may be no other node to evict it.
 type vigil struct {
 	expected uint64 // the revision that may be overwritten
-	revision uint64 // of the other's record
+	revision uint64 // of the other node's record
 	since    time.Duration
-	looks    int // how often it has been the same
+	looks    int // consecutive reads that found it unchanged
 }
 
-// interrupt has the time begin again: while nothing is answered, the other
-// cannot renew its record either.
+// interrupt restarts the wait: while the servers do not respond, the other node cannot renew its record
+// either.
 func (v *vigil) interrupt() { v.revision = 0 }
 
-// errAlive says that the other member may be alive.
+// errAlive means that the other node may be alive.
 var errAlive = errors.New("the other node with this name is alive")
 
-// look takes the record as its leader has it, nil for none. With no error it
-// may be overwritten if it is still at the expected revision.
+// observe takes the record as read from the leader, or nil if there is none. A nil result means that the
+// record may be overwritten at the expected revision.
 func (v *vigil) look(m *stored, now, lease time.Duration) error {
 	switch {
 	case m == nil:
@@ -241,7 +238,7 @@ func (v *vigil) look(m *stored, now, lease time.Duration) error {
 	return nil
 }
 
-// begin begins to watch.
+// startWatches follows both buckets, the connection's state and the servers' disconnect events.
 func (s *records) begin() error {
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.watches = []*watch{
@@ -253,8 +250,7 @@ func (s *records) begin() error {
 	}
 	s.status = s.nc.StatusChanged(nats.CONNECTED)
 	s.running.Go(s.followConnection)
-	// Where the servers do not export the event, nothing comes, and a dead
-	// member is noticed by its silence.
+	// If the servers do not export the event, a dead node is detected only by its silence.
 	var err error
 	if s.events, err = s.nc.Subscribe(subject.Disconnected, s.disconnected); err != nil {
 		return fmt.Errorf("listen to the servers' events: %w", err)
@@ -262,8 +258,8 @@ func (s *records) begin() error {
 	return nil
 }
 
-// followConnection watches again, and renews the lease, when the connection is
-// back: what was delivered meanwhile is lost.
+// followConnection restarts the watches and renews the lease after a reconnect, because deliveries were lost
+// meanwhile.
 func (s *records) followConnection() {
 	for {
 		select {
@@ -271,7 +267,7 @@ func (s *records) followConnection() {
 			return
 		case _, ok := <-s.status:
 			if !ok {
-				return // closed for good
+				return // the connection is closed
 			}
 			s.rewatch()
 			s.loop.post(func(d *decision, _ time.Duration) { d.roster.hurry = true })
@@ -287,9 +283,8 @@ func (s *records) rewatch() {
 
 func (s *records) connected() bool { return s.nc.IsConnected() }
 
-// disconnected passes on that a client has gone. A server that shuts down
-// also says so of its clients, which then come back elsewhere, as do those
-// that it has found too slow.
+// disconnected posts a server's report that a client has gone. It ignores other reasons, such as a server
+// shutdown or a slow consumer, because those clients reconnect.
 func (s *records) disconnected(m *nats.Msg) {
 	var event struct {
 		Server struct {
@@ -324,7 +319,7 @@ func (s *records) leave(revision uint64) error {
 	if !errors.Is(err, errRefused) {
 		return err
 	}
-	// The outcome of the last heartbeat was not known.
+	// The last heartbeat, whose outcome was unknown, may have changed the revision.
 	m, err := s.readLast(ctx, subject.BucketMembers, s.key)
 	if err != nil {
 		return err

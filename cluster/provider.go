@@ -11,15 +11,15 @@ import (
 	"github.com/usher-audiences/usher/rules"
 )
 
-// provider makes the library's member one of this cluster.
+// provider implements protoactor's ClusterProvider.
 type provider struct {
 	listening func() // releases grpcLogger once the listener has accepted a connection
 	member    *Member
 	ctx       context.Context // of Join
-	told      chan error      // buffers one: how joining ended
+	told      chan error      // receives the result of joining; capacity 1
 }
 
-// StartMember announces this member and waits until it knows the others.
+// StartMember registers this node and waits until it has seen the others.
 func (p *provider) StartMember(c *cluster.Cluster) error {
 	if err := greeted(p.member.system.Address()); err != nil {
 		p.member.config.Logger.Warn("the actor library's listener did not start; Usher does not use it", "err", err)
@@ -33,7 +33,7 @@ func (p *provider) StartMember(c *cluster.Cluster) error {
 	return nil // the library panics on an error
 }
 
-// join announces this member to the source, and begins to listen to it.
+// join registers this node with the source and starts the loop.
 func (m *Member) join(ctx context.Context) (Peer, error) {
 	self := Peer{
 		Name: m.name, ID: m.system.ID, Address: m.system.Address(), Started: time.Now().UTC(),
@@ -46,7 +46,7 @@ func (m *Member) join(ctx context.Context) (Peer, error) {
 	return self, err
 }
 
-// tell ends Join, if nothing has before.
+// finishJoin makes Join return err. Only the first call counts.
 func (p *provider) tell(err error) {
 	select {
 	case p.told <- err:

@@ -18,20 +18,20 @@ import (
 	"github.com/usher-audiences/usher/internal/wire/leader"
 )
 
-// expiryKept is how long a deletion can still be read, so that watchers see
-// it. One that was cut off for longer lists the members again anyway.
+// tombstoneTTL is how long a deletion stays readable for watchers. A watcher that was cut off for longer
+// lists the nodes again anyway.
 const expiryKept = 10 * time.Minute
 
-// errRefused is the outcome of a write whose record is not at the revision.
+// errConflict means that a write's record was not at the expected revision.
 var errRefused = errors.New("the record has changed")
 
 func bucketStream(bucket string) string       { return "KV_" + bucket }
 func bucketSubject(bucket, key string) string { return "$KV." + bucket + "." + key }
 
-// stored is a record as the stream's leader has it.
+// storedRecord is a record as read from the stream's leader.
 type stored leader.Message
 
-// deleted says whether it only says that the record was deleted.
+// deleted reports whether the message is a tombstone.
 func (m *stored) deleted() bool {
 	if len(m.Headers) == 0 {
 		return false
@@ -44,7 +44,7 @@ func (m *stored) deleted() bool {
 	return err == nil && isDeletion(nats.Header(h))
 }
 
-// peer returns the member that the record is of, nil for none.
+// peer decodes a node record. It returns nil if there is none.
 func (m *stored) peer() *Peer {
 	if m == nil || m.deleted() {
 		return nil
@@ -52,13 +52,12 @@ func (m *stored) peer() *Peer {
 	return decodePeer(m.Data)
 }
 
-// isDeletion says whether a message of a bucket deletes its record: by a
-// client, or because its time was up.
+// isDeletion reports whether a bucket's message is a tombstone, from a client or from expiry.
 func isDeletion(h nats.Header) bool {
 	return h.Get("KV-Operation") != "" || h.Get("Kv-Operation") != "" || h.Get(jetstream.MarkerReasonHeader) != ""
 }
 
-// decodePeer returns nil for what is no member's record.
+// decodePeer returns nil for an invalid node record.
 func decodePeer(data []byte) *Peer {
 	var p Peer
 	if json.Unmarshal(data, &p) != nil || p.Name == "" || p.ID == "" {
@@ -77,8 +76,8 @@ func (s *records) readLast(ctx context.Context, bucket, key string) (*stored, er
 	return (*stored)(m), nil
 }
 
-// write stores a message if the record is still at the expected revision.
-// Any error but errRefused leaves open whether it was stored.
+// write stores a message if the record is still at the expected revision. After any error other than
+// errConflict, the outcome is unknown.
 func (s *records) write(ctx context.Context, m *nats.Msg, expected uint64) (uint64, error) {
 	if m.Header == nil {
 		m.Header = nats.Header{}
@@ -97,7 +96,7 @@ func (s *records) write(ctx context.Context, m *nats.Msg, expected uint64) (uint
 	}
 }
 
-// writeSelf stores the own record, and that it expires if it is not renewed.
+// writeSelf stores this node's record with a TTL.
 func (s *records) writeSelf(ctx context.Context, self Peer, expected uint64) (uint64, error) {
 	self.ServerID = s.nc.ConnectedServerId()
 	self.ClientID, _ = s.nc.GetClientID() // 0 when there is no connection
@@ -110,7 +109,7 @@ func (s *records) writeSelf(ctx context.Context, self Peer, expected uint64) (ui
 	return s.write(ctx, m, expected)
 }
 
-// remove deletes a member's record.
+// remove deletes a node's record.
 func (s *records) remove(ctx context.Context, key string, expected uint64) (uint64, error) {
 	m := &nats.Msg{Subject: bucketSubject(subject.BucketMembers, key), Header: nats.Header{
 		"KV-Operation":         {"PURGE"},
@@ -120,7 +119,7 @@ func (s *records) remove(ctx context.Context, key string, expected uint64) (uint
 	return s.write(ctx, m, expected)
 }
 
-// request runs something that is bounded in time and waited for at the end.
+// request runs f in the background with a timeout. leave waits for it.
 func (s *records) request(limit time.Duration, f func(context.Context)) {
 	s.running.Go(func() {
 		ctx, cancel := context.WithTimeout(s.ctx, limit)
@@ -129,8 +128,8 @@ func (s *records) request(limit time.Duration, f func(context.Context)) {
 	})
 }
 
-// answerMax is how long a member waits for an answer about its own record: it
-// has to renew that within the lease, also when one is lost.
+// selfTimeout bounds a request for this node's own record, so that the lease can still be renewed after a
+// lost response.
 func answerMax(lease time.Duration) time.Duration { return lease / 2 }
 
 func (s *records) beat(b beat) {
@@ -174,7 +173,7 @@ func (s *records) evict(e evict) {
 		}
 		revision, err := s.remove(ctx, key, e.revision)
 		if err != nil {
-			return // it lives, or another was faster, or it is tried again
+			return // the node is alive, another node evicted it first, or the eviction will be retried
 		}
 		s.loop.log.Warn("node evicted", "member", e.name, "id", e.id)
 		s.loop.post(func(d *decision, now time.Duration) { d.roster.see(now, entry{name: e.name, revision: revision}) })
@@ -222,7 +221,7 @@ func (s *records) readRecord(partition int) {
 	})
 }
 
-// decodeOwnership returns that of nobody for what is no partition's record.
+// decodeOwnership treats an invalid record as unowned.
 func decodeOwnership(data []byte) Ownership {
 	var o Ownership
 	if json.Unmarshal(data, &o) != nil {

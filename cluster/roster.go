@@ -9,77 +9,74 @@ import (
 )
 
 const (
-	// beatsPerLease is how many heartbeats a lease lasts.
+	// beatsPerLease is the number of heartbeats per lease.
 	beatsPerLease = 4
-	// ownBeatsMin is how many heartbeats of its own a member must have seen
-	// stored since the last one of another, before it takes that one's
-	// silence for its death: while nothing is stored nobody is evicted.
+	// ownBeatsMin is how many of its own heartbeats a node must see stored after a peer's last one, before it
+	// evicts that peer for silence. So no node is evicted while the servers store nothing.
 	ownBeatsMin = 4
-	// cutGrace is how long a member whose connection the server has reported
-	// to be cut has to come back.
+	// disconnectGrace is how long a node has to reconnect after a server has reported its disconnect.
 	cutGrace = 100 * time.Millisecond
 )
 
-// silenceMax is after how long without a heartbeat a member is evicted. It is
-// longer than the lease, which began before the heartbeat was seen: so the
-// lease of a member that is evicted for its silence has run out.
+// silenceMax is the time without a heartbeat after which a node is evicted. It exceeds the lease, which
+// starts before the heartbeat is seen, so a node that is evicted for silence no longer has a valid lease.
 func silenceMax(lease time.Duration) time.Duration { return lease + lease/4 }
 
-// errReplaced and errGone say how a membership ended.
+// errGone and errReplaced are the reasons for being fenced.
 var (
 	errGone     = errors.New("it was evicted, or its record expired")
 	errReplaced = errors.New("another node with the same name replaced it")
 )
 
-// roster is who the members are, as one of them sees it, and whether that one
-// still is a member. Like all of the decision it reads no clock: now is
-// monotonic time since the member began.
+// membership is the pure state machine of leases and failure detection. It tracks which nodes are alive, and
+// whether this node is still in the cluster. It reads no clock: now is monotonic time since the membership
+// began.
 type roster struct {
 	self  Peer
-	lease time.Duration // 0: it never ends, and nothing is stored to renew it
+	lease time.Duration // 0 means no expiry and no heartbeats
 
-	revision uint64        // of the own record, as last known
-	beating  bool          // a heartbeat is on its way
-	unsure   bool          // the own record has to be read before it is written
-	reading  bool          // it is being read
-	asked    time.Duration // since when
+	revision uint64        // the last known revision of this node's record
+	beating  bool          // a heartbeat is in flight
+	unsure   bool          // this node's record must be read before the next heartbeat
+	reading  bool          // that read is in flight
+	asked    time.Duration // when it was sent
 	hurry    bool          // the next heartbeat is due now
 	sent     time.Duration // when the last heartbeat was sent
 	until    time.Duration // when the lease ends
-	renewed  time.Duration // when it was last renewed after it had run out
-	told     bool          // the others have been told that this member is leaving
+	renewed  time.Duration // when the lease was last renewed after it had expired
+	told     bool          // a heartbeat with Leaving has been stored
 
 	peers    map[string]*sighting // by name
-	next     *listing             // what is to take the place of peers
-	synced   bool                 // peers is the members at some time
-	ownSeen  time.Duration        // when the last own heartbeat came by
-	ownBeats int                  // how many have
-	rewatch  time.Duration        // when the watch was last begun again
+	next     *listing             // a listing that will replace peers
+	synced   bool                 // the nodes have been listed at least once
+	ownSeen  time.Duration        // when the watch last delivered a heartbeat of this node
+	ownBeats int                  // how many of those it has delivered
+	rewatch  time.Duration        // when the watch was last restarted
 	vanished map[string]time.Duration
-	changed  bool // who the members are, or who is leaving, has changed
+	changed  bool // a node has joined, left or begun to leave
 
-	admitted bool          // it may begin, or has begun
-	met      bool          // it has met members of another evaluation, and waits for them to go
-	metAt    time.Duration // since when
-	patience time.Duration // for how long
+	admitted bool          // this node may take partitions
+	met      bool          // it is waiting for nodes of another evaluation version to stop
+	metAt    time.Duration // when that wait began
+	patience time.Duration // the limit of that wait
 
-	fenced error // why the membership has ended, nil if it has not
+	fenced error // why the membership ended; nil while it lasts
 }
 
-// sighting is the last that was seen of a member.
+// peerState is the last observation of a node.
 type sighting struct {
 	peer     Peer
 	revision uint64
-	at       time.Duration // when it came
-	own      int           // own heartbeats that came after it
-	cut      time.Duration // when its connection was reported to be cut
+	at       time.Duration // when the record was delivered
+	own      int           // this node's heartbeats delivered since then
+	cut      time.Duration // when a server reported the node's disconnect
 	isCut    bool
-	evicted  time.Duration // when eviction was last tried, for this revision
+	evicted  time.Duration // when eviction was last attempted for this revision
 	evicting bool
 }
 
-// keepCut takes over that the connection is cut. What was stored by way of it
-// before may be seen after that was reported.
+// inheritDisconnect carries a reported disconnect over to a newer observation, because a heartbeat from the
+// closed connection may be delivered after the report.
 func (s *sighting) keepCut(was *sighting) {
 	if was.isCut && (s.revision == was.revision ||
 		s.peer.ClientID != 0 && s.peer.ClientID == was.peer.ClientID && s.peer.ServerID == was.peer.ServerID) {
@@ -87,8 +84,8 @@ func (s *sighting) keepCut(was *sighting) {
 	}
 }
 
-// listing is a list of all members that may be older than what is known: it
-// counts when it has come as far as floor.
+// pendingList is a listing of all nodes that may be older than the current view. It takes effect once it has
+// reached the revision floor.
 type listing struct {
 	peers map[string]*sighting
 	floor uint64
@@ -98,18 +95,18 @@ func newRoster(self Peer, lease time.Duration) roster {
 	return roster{self: self, lease: lease, peers: make(map[string]*sighting), vanished: make(map[string]time.Duration)}
 }
 
-// entry is one record of the members' bucket. A nil peer is a deletion.
+// peerEntry is one entry of the members bucket. A nil peer is a deletion.
 type entry struct {
 	name     string
 	peer     *Peer
 	revision uint64
 }
 
-// list takes all records at some time. last is the last revision of the
-// bucket when the listing began, by its leader.
+// onPeersListed applies a full listing of the node records. last is the bucket's last revision, according to
+// its leader, when the listing began.
 func (r *roster) list(now time.Duration, entries []entry, last uint64) {
 	r.next = &listing{peers: make(map[string]*sighting), floor: r.revision}
-	if last < r.revision { // the bucket has lost its end
+	if last < r.revision { // the bucket has lost its latest writes
 		r.next.floor = 0
 	}
 	newest := uint64(0)
@@ -120,13 +117,13 @@ func (r *roster) list(now time.Duration, entries []entry, last uint64) {
 	r.promote(now, newest)
 }
 
-// see takes one change.
+// onPeerChanged applies one change from the watch.
 func (r *roster) see(now time.Duration, e entry) {
 	r.take(now, e)
 	r.promote(now, e.revision)
 }
 
-// take brings what is known, or is to be known next, up to an entry.
+// apply applies an entry to the pending listing if there is one, and otherwise to the current view.
 func (r *roster) take(now time.Duration, e entry) {
 	if e.name == r.self.Name {
 		r.seeSelf(now, e)
@@ -138,7 +135,7 @@ func (r *roster) take(now time.Duration, e entry) {
 	}
 }
 
-// put brings a table up to an entry.
+// put applies an entry to peers, unless they have a later revision.
 func (r *roster) put(now time.Duration, peers map[string]*sighting, e entry) {
 	known, ok := peers[e.name]
 	if ok && e.revision <= known.revision {
@@ -161,8 +158,8 @@ func (r *roster) put(now time.Duration, peers map[string]*sighting, e entry) {
 	}
 }
 
-// seeSelf takes what became of the own record. Heartbeats of its own that
-// come by are what a member measures the silence of others by.
+// applySelf handles a change of this node's record. The node measures its peers' silence in its own delivered
+// heartbeats.
 func (r *roster) seeSelf(now time.Duration, e entry) {
 	if e.peer != nil && e.peer.ID == r.self.ID {
 		r.ownSeen = now
@@ -174,7 +171,7 @@ func (r *roster) seeSelf(now time.Duration, e entry) {
 		return
 	}
 	if e.revision <= r.revision {
-		return // of an earlier membership of this name
+		return // it belongs to an earlier membership with this name
 	}
 	if e.peer == nil {
 		r.fence(errGone)
@@ -183,7 +180,7 @@ func (r *roster) seeSelf(now time.Duration, e entry) {
 	}
 }
 
-// promote makes the listing count once it has come as far as its floor.
+// promote makes the pending listing current once it has reached its floor.
 func (r *roster) promote(now time.Duration, revision uint64) {
 	if r.next == nil || revision < r.next.floor {
 		return
@@ -205,7 +202,7 @@ func (r *roster) promote(now time.Duration, revision uint64) {
 	r.ownSeen = now
 }
 
-// beaten takes that a heartbeat was stored.
+// onBeatStored extends the lease from the time when the heartbeat was sent.
 func (r *roster) beaten(b beat, revision uint64) {
 	r.beating = false
 	r.revision = max(r.revision, revision)
@@ -216,14 +213,14 @@ func (r *roster) beaten(b beat, revision uint64) {
 	r.told = r.told || b.peer.Leaving
 }
 
-// unbeaten takes that a heartbeat was not stored, as far as known.
+// onBeatFailed handles a heartbeat that is not known to have been stored.
 func (r *roster) unbeaten() { r.beating = false }
 
-// refused takes that a heartbeat was refused, because the own record is
-// another than the last known. It has to be read.
+// onBeatConflict handles a heartbeat that failed its compare-and-set. The record must be read before the next
+// one.
 func (r *roster) refused() { r.beating, r.unsure = false, true }
 
-// readBack takes the own record as its leader has it, nil for none.
+// onSelfRead applies this node's record as read from the stream's leader; peer is nil if there is none.
 func (r *roster) readBack(peer *Peer, revision uint64) {
 	r.reading, r.unsure = false, false
 	switch {
@@ -232,16 +229,15 @@ func (r *roster) readBack(peer *Peer, revision uint64) {
 	case peer.ID != r.self.ID:
 		r.fence(errReplaced)
 	default:
-		r.revision = revision // a heartbeat of its own whose outcome was not known
+		r.revision = revision // a heartbeat with an unknown outcome had been stored
 		r.hurry = true
 	}
 }
 
-// unread takes that the own record could not be read.
+// onSelfReadFailed allows another read.
 func (r *roster) unread() { r.reading = false }
 
-// foreign returns a member of another evaluation than the own, nil if there is
-// none.
+// otherVersion returns a node with a different evaluation version, or nil.
 func (r *roster) foreign() *Peer {
 	for _, name := range slices.Sorted(maps.Keys(r.peers)) {
 		if p := &r.peers[name].peer; name != r.self.Name && p.Evaluation != r.self.Evaluation {
@@ -251,10 +247,9 @@ func (r *roster) foreign() *Peer {
 	return nil
 }
 
-// admit says whether this member may begin: not beside one of another
-// evaluation. Of two such that begin at once, the one whose record is the
-// later sees the other's, since it begins with a list that has its own. Once
-// it has begun it stays; who comes later is refused.
+// admit reports whether this node may start, which it may not beside a node of another evaluation version. If
+// two such nodes start together, the one with the later record sees the other, because its first listing
+// includes its own record. An admitted node stays, and later arrivals are refused.
 func (r *roster) admit(now time.Duration) bool {
 	if r.admitted {
 		return true
@@ -280,7 +275,7 @@ func (r *roster) fence(cause error) {
 	}
 }
 
-// disconnected takes that a server has reported the end of a connection.
+// onDisconnect handles a server's report that a connection has closed.
 func (r *roster) disconnected(now time.Duration, server string, client uint64) {
 	for _, s := range r.peers {
 		if s.peer.ServerID == server && s.peer.ClientID == client && !s.isCut {
@@ -293,7 +288,7 @@ func (r *roster) leased(now time.Duration) bool {
 	return r.fenced == nil && (r.lease == 0 || now < r.until)
 }
 
-// advance returns what is due: a heartbeat, evictions.
+// advance returns the heartbeats, reads and evictions that are due.
 func (r *roster) advance(now time.Duration) []effect {
 	if r.lease == 0 || r.fenced != nil {
 		return nil
@@ -309,7 +304,7 @@ func (r *roster) advance(now time.Duration) []effect {
 		due = append(due, beat{peer: r.self, expected: r.revision, sent: now})
 	}
 	if r.leased(now) && now-r.ownSeen > silenceMax(r.lease) && now-r.rewatch > silenceMax(r.lease) {
-		// The own heartbeats are stored, and not seen: the watch is stale.
+		// This node's heartbeats are stored but not delivered, so the watch is stale.
 		r.rewatch = now
 		due = append(due, rewatch{})
 	}
@@ -319,7 +314,7 @@ func (r *roster) advance(now time.Duration) []effect {
 	return append(due, r.evictions(now)...)
 }
 
-// evictions returns whom to evict.
+// evictions returns the evictions that are due, in order of name.
 func (r *roster) evictions(now time.Duration) []effect {
 	var names []string
 	for name, s := range r.peers {
@@ -337,14 +332,14 @@ func (r *roster) evictions(now time.Duration) []effect {
 	return due
 }
 
-// silent says whether a member is to be evicted. While the own lease had run
-// out, nobody else may have been able to renew theirs: that does not count.
+// presumedDead reports whether a node should be evicted. Silence during an expiry of this node's own lease
+// does not count, because no node may have been able to renew then.
 func (r *roster) silent(s *sighting, now time.Duration) bool {
 	since := max(s.at, r.renewed)
 	return (s.isCut && now-s.cut >= cutGrace) || (s.own >= ownBeatsMin && now-since >= silenceMax(r.lease))
 }
 
-// live says whether a membership is one of those seen now.
+// live reports whether a membership ID is currently visible.
 func (r *roster) live(id string) bool {
 	if id == r.self.ID {
 		return true
@@ -357,8 +352,8 @@ func (r *roster) live(id string) bool {
 	return false
 }
 
-// candidates returns the names of those that partitions may be given to. Who
-// evaluates rules in another way is none: it could not go on with them.
+// candidates returns the names of the nodes that may be assigned partitions. A node of another evaluation
+// version is excluded, because it could not continue them.
 func (r *roster) candidates() []string {
 	var names []string
 	if !r.self.Leaving {

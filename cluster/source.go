@@ -5,31 +5,30 @@ import (
 	"time"
 )
 
-// Peer is one member as the others know it.
+// Peer is a node's record, as the other nodes see it.
 type Peer struct {
-	Name    string    `json:"name"`    // what placement goes by
-	ID      string    `json:"id"`      // of its actor system; a process that comes back has another
-	Address string    `json:"address"` // of its actor system, host:port
-	Started time.Time `json:"started"` // by its own clock
-	// Leaving says that it hands over what it has, and is given nothing.
+	Name    string    `json:"name"`    // the key for placement
+	ID      string    `json:"id"`      // the actor system's ID, which changes when the process rejoins
+	Address string    `json:"address"` // the actor system's host:port
+	Started time.Time `json:"started"` // by the node's own clock
+	// Leaving is set while the node hands over its partitions. It is assigned no new ones.
 	Leaving bool `json:"leaving,omitempty"`
-	// Evaluation is the version of the rules' evaluation that it decides by.
+	// Evaluation is the node's evaluation version.
 	Evaluation int    `json:"evaluation"`
-	Version    string `json:"version,omitempty"` // of its program
-	Machine    string `json:"machine,omitempty"` // that it runs on; empty if that is not known
-	// Beat counts its heartbeats.
+	Version    string `json:"version,omitempty"` // the program's version
+	Machine    string `json:"machine,omitempty"` // identifies the host; empty if unknown
+	// Beat counts the node's heartbeats.
 	Beat uint64 `json:"beat"`
-	// ServerID and ClientID name its connection, as the server's events do.
+	// ServerID and ClientID identify the node's connection in the servers' disconnect events.
 	ServerID string `json:"server,omitempty"`
 	ClientID uint64 `json:"client,omitempty"`
 }
 
-// Source is where it is recorded who the members are and who owns what:
-// [Alone] or [NATS].
+// Source stores the node records and owner records. It is [Alone] or [NATS].
 type Source interface {
-	// lease is how long a membership lasts without a heartbeat, 0 for ever.
+	// lease returns how long a membership lasts without a heartbeat; 0 means forever.
 	lease() time.Duration
-	// join announces this member and lets the loop, which has not started,
-	// know of what it has stored. From then on it tells of all changes.
+	// join registers this node, and posts the result and all later changes to the loop, which has not started
+	// yet.
 	join(ctx context.Context, self Peer, l *loop) (store, error)
 }

@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	// watchHeartbeat is how often the server says that the consumer is there;
-	// it allows no less. One that misses two is taken for gone.
+	// watchHeartbeat is the consumer's idle heartbeat, and the shortest that the server allows. After two
+	// missed ones the watch restarts.
 	watchHeartbeat = 500 * time.Millisecond
 	watchExpires   = 10 * time.Second
-	// watchAbandoned is when the server removes a consumer nobody asks.
+	// watchInactiveAfter is when the server deletes an unused consumer.
 	watchAbandoned = 30 * time.Second
 )
 
@@ -36,17 +36,16 @@ type change struct {
 	revision uint64
 }
 
-// spectator is told of a bucket's changes.
+// watchHandler receives a bucket's records.
 type spectator interface {
-	// listed tells all records at some time, after which only changes are
-	// told. last is the last revision when the listing began, by the leader.
+	// listed delivers a full listing, after which only changes follow. last is the bucket's last revision,
+	// according to its leader, when the listing began.
 	listed(records []change, last uint64)
 	changed(c change)
 }
 
-// watch tells of a bucket's records: all of them, then every change. Whenever
-// it cannot be sure that it has missed none it begins again, and tells all of
-// them, so that deletions are not missed either.
+// watch delivers all records of a bucket, and then every change. Whenever it may have missed a message it
+// restarts with a full listing, which also reveals missed deletions.
 type watch struct {
 	records *records
 	bucket  string
@@ -54,14 +53,14 @@ type watch struct {
 	pause   time.Duration
 
 	mu      sync.Mutex
-	restart context.CancelCauseFunc // ends the watch under way
+	restart context.CancelCauseFunc // cancels the current attempt
 }
 
 func newWatch(s *records, bucket string, told spectator) *watch {
 	return &watch{records: s, bucket: bucket, told: told, pause: s.lease / beatsPerLease}
 }
 
-// again begins the watch again.
+// reopen restarts the watch.
 func (w *watch) again() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -88,7 +87,7 @@ func (w *watch) run(ctx context.Context) {
 	}
 }
 
-// once watches until something is wrong.
+// once watches until the first error.
 func (w *watch) once(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -130,7 +129,7 @@ func (w *watch) once(ctx context.Context) error {
 	}
 }
 
-// cause is why something failed: what ended the context, if it was that.
+// cause returns ctx's cause if ctx has ended, and otherwise err.
 func cause(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -138,7 +137,7 @@ func cause(ctx context.Context, err error) error {
 	return err
 }
 
-// open makes a consumer of the last message of each record and what follows.
+// open creates a consumer that starts with the last message of each key.
 func (w *watch) open(ctx context.Context) (it jetstream.MessagesContext, last, pending uint64, err error) {
 	bounded, cancel := context.WithTimeout(ctx, requestMax)
 	defer cancel()
@@ -160,7 +159,7 @@ func (w *watch) open(ctx context.Context) (it jetstream.MessagesContext, last, p
 	return it, stream.CachedInfo().State.LastSeq, consumer.CachedInfo().NumPending, nil
 }
 
-// memberRecords tells the decision of the members' bucket.
+// peerWatcher posts the members bucket's changes to the loop.
 type memberRecords struct{ loop *loop }
 
 func (m *memberRecords) listed(all []change, last uint64) {
@@ -179,7 +178,7 @@ func (m *memberRecords) changed(c change) {
 	}
 }
 
-// entry reads a record. What is no member's is passed over.
+// entry decodes a node record. It returns false for an invalid one.
 func (m *memberRecords) entry(c change) (entry, bool) {
 	name, err := subject.FromBucketKey(c.key)
 	if err != nil {
@@ -197,7 +196,7 @@ func (m *memberRecords) entry(c change) (entry, bool) {
 	return e, true
 }
 
-// partitionRecords tells the decision of the partitions' bucket.
+// ownerWatcher posts the partitions bucket's changes to the loop.
 type partitionRecords struct{ loop *loop }
 
 func (p *partitionRecords) listed(all []change, last uint64) {

@@ -20,18 +20,16 @@ import (
 	"github.com/usher-audiences/usher/internal/wire/ingest"
 )
 
-// questionsMax bounds the requests that a node answers at a time, and again
-// those that other nodes pass on to it. Beyond it they wait in the
-// subscription.
+// requestsMax bounds a node's concurrent requests from clients, and separately those from other nodes.
+// Further requests wait in the subscription.
 const questionsMax = 64
 
-// answerMax bounds the answering of one request.
+// requestTimeout bounds the handling of one request.
 const answerMax = reconcileMax + 2*time.Second
 
-// services answers requests on NATS for the whole cluster: what another node
-// knows it asks there.
+// services serves queries on NATS for the whole cluster, and asks other nodes where necessary.
 type services struct {
-	ctx    context.Context // ends the answering
+	ctx    context.Context // ends when the services stop
 	cancel context.CancelFunc
 	node   *Node
 	nc     *nats.Conn
@@ -48,21 +46,21 @@ type services struct {
 	transfers transferCheck
 	flagNames atomic.Pointer[flagNames]
 
-	stopping  sync.Mutex           // excludes that something begins while stop waits
-	countings map[string]*counting // under stopping: by the asker's name for it
+	stopping  sync.Mutex           // keeps new work from starting while stop waits
+	countings map[string]*counting // by the client's job name; guarded by stopping
 
-	slots   chan struct{} // of requests
-	passed  chan struct{} // of those that other nodes pass on: none waits for a slot of another node
+	slots   chan struct{} // limits requests from clients
+	passed  chan struct{} // limits forwarded requests separately, so that two nodes cannot deadlock
 	running sync.WaitGroup
 }
 
-// answerFunc reads a request's body and returns what to answer.
+// handler decodes a request's body and returns the response.
 type answerFunc = api.Handler
 
-// errRequest is returned for a request that cannot be read.
+// errRequest is returned for an invalid request.
 var errRequest = errors.New("invalid request")
 
-// startServices begins to answer, until stop.
+// startServices subscribes to all queries and commands.
 func startServices(n *Node) (*services, error) {
 	nc := n.conn.NATS()
 	s := &services{
@@ -89,8 +87,8 @@ func startServices(n *Node) (*services, error) {
 	return s, nil
 }
 
-// stop ends the answering. Who still waits for an answer, or comes until the
-// connection is closed, is told to ask again.
+// stop stops serving. Pending requests, and those that arrive before the connection closes, get a retryable
+// error.
 func (s *services) stop() error {
 	var err error
 	s.stopping.Lock()
@@ -104,16 +102,14 @@ func (s *services) stop() error {
 	return err
 }
 
-// answering runs each request on a goroutine of its own, since one may wait
-// for a partition that is being taken over.
+// concurrently runs each request in its own goroutine, because one may wait for a partition's takeover.
 func (s *services) answering(answer answerFunc) nats.MsgHandler {
 	return func(r *nats.Msg) {
 		s.begin(s.slots, func(ctx context.Context) { s.answered(r.Subject, respond(ctx, r, answer)) })
 	}
 }
 
-// begin runs a request once there is a slot. After the end of the answering it
-// runs at once and finds that its context has ended.
+// begin runs a request once a slot is free. After stop, it runs the request at once with a cancelled context.
 func (s *services) begin(slots chan struct{}, run func(context.Context)) {
 	s.stopping.Lock()
 	if s.ctx.Err() != nil {

@@ -17,40 +17,35 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// keyRequest asks about one person: on usher.session for what is known, on
-// usher.forget to erase it.
+// keyRequest names one user, for example on usher.session and usher.forget.
 type keyRequest struct {
 	Key membership.UserKey `json:"key"`
 }
 
 var (
-	// ErrNobody is returned when no node takes requests on the server.
+	// ErrNobody is returned when no node is subscribed to the request's subject.
 	ErrNobody = errors.New("no Usher node is running")
-	// ErrNoAnswer is returned when some node takes a request and none answers
-	// it in time.
+	// ErrNoAnswer is returned when a node is subscribed, but no response arrives in time.
 	ErrNoAnswer = errors.New("no node responded in time")
 )
 
-// Inspect returns what is known of a person. While the partition changes hands
-// it waits, for 10 s or until ctx ends.
+// Inspect returns a user's state. While the partition moves, it retries for up to 10 s or until ctx ends.
 func Inspect(ctx context.Context, nc *nats.Conn, key membership.UserKey) (*actors.Inspection, error) {
 	return ask[actors.Inspection](ctx, nc, subject.RequestSession, keyRequest{key}, lookPatience())
 }
 
-// Explain returns why a person is, or is not, a member of an audience. It waits
-// as [Inspect] does. The error wraps [actors.ErrAudience] if there is no such
-// audience.
+// Explain returns why a user is or is not a member of an audience. It retries as [Inspect] does. The error
+// wraps [actors.ErrAudience] if there is no such audience.
 func Explain(ctx context.Context, nc *nats.Conn, key membership.UserKey, audience membership.AudienceKey) (*membership.Explanation, error) {
 	return ExplainMore(ctx, nc, past.Question{Key: key, Audience: audience})
 }
 
-// recordedMax bounds the reading of a log.
+// replayTimeout bounds an explanation that reads a log.
 const recordedMax = time.Minute
 
-// ExplainMore is [Explain] of another instant, or of more than that. What needs the
-// log may take as long as it is, a second for each few hundred thousand messages of
-// the key's partition, and up to a minute. The error wraps [past.ErrThen] if what is
-// to happen makes no sense.
+// ExplainMore is [Explain] for a past time, a projection or a hypothetical event. A query that needs the log
+// takes about a second for every few hundred thousand messages in the user's partition, and at most a minute.
+// The error wraps [past.ErrThen] if the hypothetical event is invalid.
 func ExplainMore(ctx context.Context, nc *nats.Conn, q past.Question) (*membership.Explanation, error) {
 	p := lookPatience()
 	if q.Recorded() {
@@ -63,15 +58,15 @@ func ExplainMore(ctx context.Context, nc *nats.Conn, q past.Question) (*membersh
 	return x, err
 }
 
-// Forget erases a person from log, registers and snapshots, and returns when
-// that is done: within 30 s, or it may be asked again.
+// Forget erases a user from the log, the membership records and the snapshots. It returns when that is done,
+// or fails after 30 s and may then be called again.
 func Forget(ctx context.Context, nc *nats.Conn, key membership.UserKey) error {
 	_, err := ask[struct{}](ctx, nc, subject.RequestForget, keyRequest{key}, patience{attempt: eraseMax + 2*time.Second, all: 3 * eraseMax})
 	return err
 }
 
-// partitionRequest asks, on usher.reconcile, for a comparison of a partition's
-// registers with its sessions, and reconcileAnswer tells how many differed.
+// partitionRequest names one partition, for example on usher.reconcile. reconcileAnswer has the number of
+// membership records that were repaired.
 type partitionRequest struct {
 	Partition int `json:"partition"`
 }
@@ -80,8 +75,8 @@ type reconcileAnswer struct {
 	Ended int `json:"ended"`
 }
 
-// Reconcile compares every register with its user's session, and gives those
-// that differ a transition. It returns how many did.
+// Reconcile compares every membership record with its user's state, and repairs each difference with a
+// transition. It returns their number.
 func Reconcile(ctx context.Context, nc *nats.Conn) (ended int, err error) {
 	s, err := Status(ctx, nc)
 	if err != nil {
@@ -92,7 +87,7 @@ func Reconcile(ctx context.Context, nc *nats.Conn) (ended int, err error) {
 		err    error
 	}
 	outcomes := make(chan outcome, len(s.Partitions))
-	for _, p := range s.Partitions { // together, since they share a reading of the registers
+	for _, p := range s.Partitions { // concurrently, so that they share one read of the records
 		go func() {
 			answer, err := ask[reconcileAnswer](ctx, nc, subject.RequestReconcile, partitionRequest{p.Partition},
 				patience{attempt: reconcileMax + 2*time.Second, all: 3 * reconcileMax})
@@ -109,21 +104,19 @@ func Reconcile(ctx context.Context, nc *nats.Conn) (ended int, err error) {
 	return ended, failed
 }
 
-// Status returns how the nodes and partitions of the installation are.
+// Status returns the status of the installation's nodes and partitions.
 func Status(ctx context.Context, nc *nats.Conn) (*ClusterStatus, error) {
 	return ask[ClusterStatus](ctx, nc, subject.RequestStatus, struct{}{}, lookPatience())
 }
 
-// Counts returns how many people are in each audience. It waits as [Inspect]
-// does.
+// Counts returns the size of each audience. It retries as [Inspect] does.
 func Counts(ctx context.Context, nc *nats.Conn) (*AllCounts, error) {
 	return ask[AllCounts](ctx, nc, subject.RequestMembers, membersRequest{}, lookPatience())
 }
 
-// AwaitRevision waits until every partition decides by a revision of the
-// audiences, or by a later one, and returns how they are then. The error wraps
-// [ErrNobody] if there is no node, so that the revision waits for one, and
-// [nats.ErrPermissionViolation] if the nodes may not be asked.
+// AwaitRevision waits until every partition has activated the revision or a later one, and returns the status
+// at that time. The error wraps [ErrNobody] if no node is running, in which case the revision takes effect
+// when one starts, or [nats.ErrPermissionViolation] if the user may not query the status.
 func AwaitRevision(ctx context.Context, nc *nats.Conn, revision uint64) (*ClusterStatus, error) {
 	return awaitStatus(ctx, nc, func(s *ClusterStatus) bool { return s.InForce(revision) })
 }
@@ -147,19 +140,17 @@ func awaitStatus(ctx context.Context, nc *nats.Conn, reached func(*ClusterStatus
 	}
 }
 
-// patience is after how long without an answer a question is asked again, and
-// when it is given up.
+// timeouts are the wait for a response before a query is sent again, and the limit for all attempts.
 type patience struct{ attempt, all time.Duration }
 
-// lookPatience is for questions that are answered at once if at all. A node that is
-// frozen or cut off may be given them for as long as the server does not
-// notice, and says nothing. So another is asked soon; whichever answers counts.
+// quickTimeouts are for queries that are answered at once or not at all. The server keeps routing queries to
+// a frozen or partitioned node until it notices, so the client resends early and takes the first response.
 func lookPatience() patience { return patience{attempt: lookMax / 2, all: 10 * time.Second} }
 
-// againAfter is how long a question rests that a node could not answer.
+// retryDelay is the wait after a retryable error.
 const againAfter = 20 * time.Millisecond
 
-// ask asks whichever node answers, and reads the answer.
+// ask sends a query to any node and decodes the response.
 func ask[A any](ctx context.Context, nc *nats.Conn, on string, request any, p patience) (*A, error) {
 	data, err := json.Marshal(request)
 	if err != nil {
@@ -186,10 +177,10 @@ func ask[A any](ctx context.Context, nc *nats.Conn, on string, request any, p pa
 	return answer, nil
 }
 
-// firstAnswer asks until there is an answer: again after attempt without one,
-// and soon after one that says to. All questions may be asked twice, and have
-// one address, so that an answer to an earlier attempt counts as well. When
-// ctx ends it returns the last answer that there was.
+// firstResponse sends a query until it gets a final response. It resends after attempt without a response,
+// and after retryDelay for a retryable error. All queries are idempotent, and the attempts share one inbox,
+// so a late response to an earlier attempt counts. At ctx's deadline it returns the last retryable response,
+// if there was one.
 func firstAnswer(ctx context.Context, nc *nats.Conn, on string, data []byte, attempt time.Duration) (*nats.Msg, error) {
 	question := &nats.Msg{Subject: on, Reply: nc.NewInbox(), Data: data}
 	before := nc.LastError()
@@ -221,9 +212,8 @@ func firstAnswer(ctx context.Context, nc *nats.Conn, on string, data []byte, att
 	}
 }
 
-// publish sends a question. The server says only beside that it is not
-// permitted, but before it answers a ping that was sent later. Other errors of
-// the connection, and those from before, are not the question's.
+// publish sends a query and detects a permission violation. The server reports that asynchronously, but
+// before it answers a later ping. Earlier and unrelated errors of the connection are ignored.
 func publish(ctx context.Context, nc *nats.Conn, question *nats.Msg, wait time.Duration, before error) error {
 	if err := nc.PublishMsg(question); err != nil {
 		return err
@@ -231,10 +221,10 @@ func publish(ctx context.Context, nc *nats.Conn, question *nats.Msg, wait time.D
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	if nc.FlushWithContext(ctx) != nil {
-		return nil // the wait for an answer tells what is the matter
+		return nil // the wait for the response reports the failure
 	}
 	last := nc.LastError()
-	if last == before || !errors.Is(last, nats.ErrPermissionViolation) { //nolint:errorlint // the very same
+	if last == before || !errors.Is(last, nats.ErrPermissionViolation) { //nolint:errorlint // compares identity
 		return nil
 	}
 	if text := last.Error(); strings.Contains(text, `"`+question.Subject+`"`) || strings.Contains(text, `"`+question.Reply+`"`) {
@@ -243,7 +233,7 @@ func publish(ctx context.Context, nc *nats.Conn, question *nats.Msg, wait time.D
 	return nil
 }
 
-// refusal is an error that a node answered with.
+// statusError is an error with an HTTP-like status.
 type refusal struct{ code, text string }
 
 func (r *refusal) Error() string { return r.text }

@@ -7,20 +7,19 @@ import (
 	"github.com/usher-audiences/usher/rules"
 )
 
-// Build says which build of Usher a program has.
+// Build identifies the build of Usher in a program.
 type Build struct {
 	Version    string `json:"version"`
 	Commit     string `json:"commit,omitempty"`
 	Go         string `json:"go"`
-	Evaluation int    `json:"evaluation"` // two builds with the same one decide alike
+	Evaluation int    `json:"evaluation"` // builds with the same value produce the same transitions
 }
 
-// module is what versions are of, in this program or in another that imports
-// it.
+// module is Usher's module path, whether it is the main module or a dependency.
 const module = "github.com/usher-audiences/usher"
 
-// ThisBuild reads what the linker recorded: the module's version for `go
-// install` and in other programs, the commit for a build in a checkout.
+// ThisBuild reads the linker's build information: the module's version after `go install` or as a dependency,
+// and the commit for a build in a checkout.
 func ThisBuild() Build {
 	b := Build{Version: "devel", Go: runtime.Version(), Evaluation: rules.EvaluationVersion}
 	info, ok := debug.ReadBuildInfo()

@@ -16,25 +16,23 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// Config says what a node runs on. The zero value is the node that `usher
-// serve` runs without flags.
+// Config configures a node. The zero value has the server and limits of `usher serve` without flags.
+// Documents, Kinds, OpenDestination and SyncEngine have internal types: set them with package
+// [github.com/usher-audiences/usher/cluster/node/nodeconfig].
 type Config struct {
-	// Name is the node's among the nodes, the same at each start. Default:
-	// [InventName].
+	// Name identifies the node in the cluster, and should be the same at each start. Default: [InventName].
 	Name string
 
-	// Server is the NATS server inside the process. Default: it listens on
-	// 127.0.0.1:4222 and keeps everything in ./usher-data.
+	// Server configures the embedded NATS server. Default: it listens on 127.0.0.1:4222 and stores its data
+	// in ./usher-data.
 	Server embedded.Config
-	// NATS is how to reach a server or cluster elsewhere. If it is set, there
-	// is no Server.
+	// NATS selects an external server or cluster. If it is set, Server is not used.
 	NATS *bus.Config
 
-	// Installation is what a new installation is to be. One that exists must
-	// be as the fields say that are not zero.
+	// Installation has the settings of a new installation. An existing one must match its non-zero fields.
 	Installation bus.Installation
-	// Audiences are applied before the node decides anything. Without Prune,
-	// others that the installation has stay. Uploaded lists always keep their members.
+	// Audiences are applied before the node becomes ready. Without Prune, the installation's other audiences
+	// stay. Uploaded lists always keep their members.
 	Audiences []*audience.Definition
 	Prune     bool
 	// Documents are applied instead of Audiences, with their comments and resources.
@@ -45,9 +43,9 @@ type Config struct {
 	// CheckpointEvery is the least time between two checkpoints of a partition. A quiet one waits
 	// six times as long, and so do lift reports. Default 5 s.
 	CheckpointEvery time.Duration
-	Lease           time.Duration // how long after its last sign of life the node is taken for gone. Default 1 s
-	SessionsMax     int           // kept in memory, most of them packed. Default 500,000
-	Retention       bus.Retention // what is old. Owns is the node's to say
+	Lease           time.Duration // how long after its last heartbeat the node is considered dead. Default 1 s
+	SessionsMax     int           // users cached in memory, most of them compressed. Default 500,000
+	Retention       bus.Retention // when stored data expires. The node sets Owns
 	// ForgetAnonymous is the retention of anonymous visitors, which the node stores in a revision if
 	// it differs. Negative means none. Default: unchanged, and 30 days in a new installation.
 	ForgetAnonymous time.Duration
@@ -55,15 +53,14 @@ type Config struct {
 	// OpenDestination returns the sender of a stored destination. Default: one that
 	// may use no secret and no private address.
 	OpenDestination func(preset.Config) (preset.Sender, error)
-	// SyncEngine reads the sources of stored syncs. Default: there are none.
+	// SyncEngine reads the sources of stored syncs. Default: no sources.
 	SyncEngine syncs.Engine
 
 	Tracer Tracer       // default: nothing is traced
 	Logger *slog.Logger // default: none
 }
 
-// Tracer continues the traces of producers, in what is read and published and
-// in the steps of sessions.
+// Tracer continues producers' traces through log reads, user steps and publishes.
 type Tracer interface {
 	bus.Tracer
 	actors.Tracer
@@ -91,7 +88,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// InventName makes up a node's name that no other has.
+// InventName returns the host name with a random suffix.
 func InventName() string {
 	host, err := os.Hostname()
 	if err != nil || host == "" {

@@ -15,29 +15,28 @@ import (
 	"github.com/usher-audiences/usher/rules"
 )
 
-// Whom a change of definitions would let in and put out of all partitions may take minutes to
-// count, and a node that is frozen or cut off may be given the question and say nothing. So
-// the counting goes on by itself, on one node that all others know, and is asked again and
-// again how far it has come: that is answered within a moment, or asked again.
+// An impact preview over all partitions can take minutes, and a request may go to a frozen node that never
+// responds. So the preview runs as a job on one node, which every node can determine from the job's name. The
+// client polls for progress, and resends a poll that gets no prompt response.
 
 const (
-	// countingsMax bounds the countings that a node holds. A finished one is
-	// evicted to make room, so only running ones can exhaust the limit.
+	// previewJobsMax bounds a node's preview jobs. A finished one is evicted to make room, so only running
+	// ones can exhaust the limit.
 	countingsMax = 16
-	// countingRest is for how long one goes on that nobody asks about.
+	// previewJobIdleMax is how long a job continues without being polled.
 	countingRest = 30 * time.Second
 )
 
-// counting is what a draft would change, as far as it is counted.
+// previewJob is an impact preview of all partitions, with its result so far.
 type counting struct {
-	leave *time.Timer // ends it
+	leave *time.Timer // cancels the job when it is idle
 	asked time.Time   // of the last request; guarded by services.stopping
 	stop  context.CancelFunc
 
 	mu   sync.Mutex
-	all  *recorded.Forecast // not changed in place
+	all  *recorded.Forecast // replaced, never modified
 	err  error
-	more chan struct{} // closed when there is more to tell
+	more chan struct{} // closed at the next progress
 }
 
 func (c *counting) tell(f *recorded.Forecast, err error) {
@@ -61,7 +60,7 @@ func (c *counting) told() (all *recorded.Forecast, more <-chan struct{}, err err
 	return c.all, c.more, c.err
 }
 
-// counted has the node answer that counts under the name of a request.
+// routePoll sends a poll to the node that runs the named job.
 func (s *services) counted(ctx context.Context, name string, body []byte) (any, error) {
 	m := s.node.current.Load()
 	if m == nil {
@@ -76,8 +75,8 @@ func (s *services) counted(ctx context.Context, name string, body []byte) (any, 
 	return s.forward(ctx, cluster.Ownership{ID: by.ID, Owner: by.Name}, "count", body)
 }
 
-// counter is the member that counts under a name. Whoever is asked finds the same one, and
-// another when that is gone.
+// jobOwner chooses the node for a job by rendezvous hashing, so all nodes agree on it, and on its successor
+// when it is gone.
 func counter(peers []cluster.Peer, name string) cluster.Peer {
 	var best cluster.Peer
 	most := uint64(0)
@@ -89,8 +88,8 @@ func counter(peers []cluster.Peer, name string) cluster.Peer {
 	return best
 }
 
-// count tells how far the counting has come that a request names, which begins with the first
-// such request: as soon as it is further than who asks knows, or after a moment.
+// pollJob returns the progress of the named job, which the first poll starts. It responds once more
+// partitions are done than the client knows of, or after a short wait.
 func (s *services) count(ctx context.Context, body []byte) (any, error) {
 	var r previewRequest
 	if err := json.Unmarshal(body, &r); err != nil {
@@ -148,9 +147,8 @@ func (s *services) counting(r *previewRequest) (*counting, error) {
 	return c, nil
 }
 
-// evictFinishedCounting drops the least recently requested counting that has
-// finished, and reports whether there was one. A client that asks for it again
-// restarts it. The caller holds s.stopping.
+// evictFinishedJob drops the least recently polled job that has finished, and reports whether there was one.
+// A client that polls it again restarts it. The caller holds s.stopping.
 func (s *services) evictFinishedCounting() bool {
 	var oldest *counting
 	var name string
@@ -169,7 +167,7 @@ func (s *services) evictFinishedCounting() bool {
 	return true
 }
 
-// countAll counts one partition after the other, and lets others count in between.
+// countAll counts the partitions one at a time, and lets other previews run in between.
 func (s *services) countAll(ctx context.Context, r *previewRequest, c *counting) error {
 	drafts, err := rules.Parse("", []byte(r.Definitions))
 	if err != nil {

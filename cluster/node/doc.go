@@ -1,17 +1,14 @@
-// Package node runs a node of Usher inside a Go program, and asks the nodes of
-// an installation.
+// Package node runs an Usher node inside a Go program, and queries the nodes of an installation.
 //
-// [Start] is what `usher serve` does after reading its flags: it starts a NATS
-// server in the process, or connects to another, creates the installation if
-// there is none, and joins the cluster. From then on the [Node] runs its share
-// of the partitions, comes back as a new member when it was taken for dead,
-// and answers questions on NATS, until [Node.Stop] hands everything over.
+// [Start] does the work of `usher serve`: it starts an embedded NATS server or connects to an external one,
+// creates the installation if needed, and joins the cluster. The [Node] then runs its share of the
+// partitions, rejoins if it is evicted, and serves queries on NATS, until [Node.Stop] hands its partitions
+// over. Package [github.com/usher-audiences/usher/cluster/node/nodeconfig] configures definition files,
+// destinations and syncs.
 //
-// [Inspect], [Explain], [Forget] and [Status] ask on a NATS connection, of
-// whichever node answers. They are the one place where a question is repeated:
-// a node tries once, and says that it may be asked again.
+// [Inspect], [Explain], [Forget], [Status] and the other client functions send a query to any node. Retries
+// are the client's job: on NATS, a node makes one attempt and reports whether a retry may succeed.
 //
-// The package wires actors, bus and cluster together; it lies above all three,
-// and decides nothing about audiences. What concerns the whole process (flags,
-// signals, memory, cores, listeners for HTTP) is left to the program.
+// The package wires actors, bus and cluster together, and evaluates no audiences itself. Process-wide
+// concerns (flags, signals, memory, cores, HTTP listeners) are left to the program.
 package node

@@ -61,13 +61,13 @@ func errorCode(err error) string {
 	}
 }
 
-// codedRefusal is an error that was read from a response.
+// codedError is an error that was read from a response.
 type codedRefusal struct {
 	refusal
 	errorCode string
 }
 
-// refusalOf returns the error in a response, or nil if it has none.
+// responseError returns the error in a response, or nil if it has none.
 func refusalOf(m *nats.Msg) error {
 	status := m.Header.Get(micro.ErrorCodeHeader)
 	if status == "" {
@@ -93,7 +93,7 @@ func legacyErrorCode(r *refusal) string {
 	}
 }
 
-// Unwrap returns the refusal and the sentinel error of the code, if there is one.
+// Unwrap returns the statusError and the sentinel error of the code, if there is one.
 func (r *codedRefusal) Unwrap() []error {
 	if sentinel := sentinelErrors()[r.errorCode]; sentinel != nil {
 		return []error{&r.refusal, sentinel}

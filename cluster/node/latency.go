@@ -7,9 +7,8 @@ import (
 	"time"
 )
 
-// Latency is how long decisions took lately: from an event's storage in the log, or
-// from the instant at which time alone decides, to the acknowledgement of a transition.
-// Milliseconds.
+// Latency has recent percentiles, in milliseconds, of the time from an event's storage in the log, or from a
+// deadline, to the acknowledgement of the resulting transition.
 type Latency struct {
 	P50  float64 `json:"p50"`
 	P99  float64 `json:"p99"`
@@ -17,11 +16,11 @@ type Latency struct {
 	Over int64   `json:"overSeconds"`
 }
 
-// waitBuckets divide all waits up to minutes, four to each power of two of
-// microseconds: a quantile is right to within a fifth.
+// latencyBuckets is the size of a histogram with four buckets per power of two of microseconds. It covers
+// minutes, and its quantiles are accurate to within a fifth.
 const waitBuckets = 4 * 30
 
-// waitCounts counts waits by how long they were.
+// histogram counts latencies by bucket.
 type waitCounts [waitBuckets]atomic.Uint64
 
 func waitBucket(d time.Duration) int {
@@ -30,7 +29,7 @@ func waitBucket(d time.Duration) int {
 	return min(4*power+int(us>>(power-2)&3), waitBuckets-1)
 }
 
-// waitMost is the longest wait that a bucket counts.
+// bucketLimit returns a bucket's upper bound.
 func waitMost(bucket int) time.Duration {
 	power, part := max(2, bucket/4), bucket%4
 	return time.Duration(part+5) << (power - 2) * time.Microsecond
@@ -38,7 +37,7 @@ func waitMost(bucket int) time.Duration {
 
 func (c *waitCounts) count(d time.Duration) { c[waitBucket(d)].Add(1) }
 
-// waitLook is what was counted until an instant.
+// histogramSample is a histogram's cumulative counts at one time.
 type waitLook struct {
 	at     time.Time
 	counts [waitBuckets]uint64
@@ -53,21 +52,20 @@ func (c *waitCounts) look(now time.Time) waitLook {
 }
 
 const (
-	// latencyOver is over what time latencies are told, and latencyEvery how often
-	// the counts are kept for that.
+	// latencyOver is the window of the reported latencies, and latencyEvery the interval of the samples that
+	// it is computed from.
 	latencyOver  = 5 * time.Minute
 	latencyEvery = 10 * time.Second
 )
 
-// recentWaits are the waits that were counted, with looks at the counts over the
-// last minutes. Whoever counts never waits for who looks.
+// latencyWindow is a histogram with its samples of the last minutes. Counting never waits for a reader.
 type recentWaits struct {
 	waitCounts
 	mu    sync.Mutex
 	looks []waitLook // the oldest first
 }
 
-// note looks, if it is time to.
+// record takes a sample if one is due.
 func (r *recentWaits) note(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -80,7 +78,7 @@ func (r *recentWaits) note(now time.Time) {
 	}
 }
 
-// tell returns what was counted over the last minutes.
+// report returns the counts of the last minutes.
 func (r *recentWaits) tell(now time.Time) waitsTold {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -90,7 +88,7 @@ func (r *recentWaits) tell(now time.Time) waitsTold {
 	return between(r.looks[0], r.look(now))
 }
 
-// waitsTold are the counts of the last minutes, by bucket.
+// latencyReport has the counts of the last minutes, by bucket.
 type waitsTold struct {
 	Over   int64    `json:"overSeconds"`
 	Counts []uint64 `json:"counts"`
@@ -104,7 +102,7 @@ func between(from, to waitLook) waitsTold {
 	return w
 }
 
-// latencyOf puts together what nodes counted. It is nil if that is nothing.
+// latencyOf merges the nodes' reports. It returns nil if they are all empty.
 func latencyOf(told []waitsTold) *Latency {
 	var sum [waitBuckets]uint64
 	l := &Latency{}
@@ -125,7 +123,7 @@ func latencyOf(told []waitsTold) *Latency {
 				return float64(waitMost(i).Microseconds()) / 1000
 			}
 		}
-		return 0 // not reached
+		return 0 // unreachable
 	}
 	l.P50, l.P99 = quantile(0.5), quantile(0.99)
 	return l

@@ -6,16 +6,15 @@ import (
 )
 
 const (
-	// looksMax bounds how many looks are remembered. When there are that many, each two
-	// become one, and the next are twice as far apart, up to a greatest distance: so an
-	// installation that has just begun has a curve, and one that runs its last hour, or day.
+	// samplesMax bounds the samples of a series. At the limit, pairs are merged and the interval doubles, up
+	// to a maximum. So a new installation has a curve at once, and an older one has its last hour or day.
 	looksMax = 64
 	stepMin  = time.Second
 	hourStep = 64 * time.Second
 	dayStep  = 22 * time.Minute
 )
 
-// looks are when something was looked at.
+// sampleTimes is the time axis of a series.
 type looks struct {
 	At   []int64 `json:"at"` // Unix milliseconds
 	step time.Duration
@@ -23,14 +22,14 @@ type looks struct {
 
 func (l *looks) clone() looks { return looks{slices.Clone(l.At), l.step} }
 
-// resume finds out how far looks were apart that were stored.
+// resume recovers the interval of stored samples.
 func (l *looks) resume() {
 	if n := len(l.At); n > 1 {
 		l.step = time.Duration(l.At[n-1]-l.At[n-2]) * time.Millisecond
 	}
 }
 
-// due tells when the next look is wanted.
+// due returns the time of the next sample.
 func (l *looks) due() time.Time {
 	if len(l.At) == 0 {
 		return time.Time{}
@@ -38,7 +37,7 @@ func (l *looks) due() time.Time {
 	return time.UnixMilli(l.At[len(l.At)-1]).Add(l.step)
 }
 
-// folding says what becomes of the values from before when there is another look.
+// compaction says how a series makes room for another sample.
 type folding uint8
 
 const (
@@ -47,7 +46,7 @@ const (
 	joinPairs
 )
 
-// take adds a look.
+// add appends a sample time, and returns how the series' values must be compacted.
 func (l *looks) take(now time.Time, most time.Duration) folding {
 	how := keepAll
 	switch l.step = max(l.step, stepMin); {
@@ -62,7 +61,7 @@ func (l *looks) take(now time.Time, most time.Duration) folding {
 	return how
 }
 
-// fold makes room among the values of looksMax looks.
+// compact applies a compaction to a series' values.
 func fold[T any](all []T, how folding, join func(earlier, later T) T) []T {
 	switch how {
 	case dropFirst:

@@ -101,10 +101,10 @@ type memberPath struct {
 	Key      membership.UserKey     `path:"key" doc:"the user id, or the anonymous id of an unidentified visitor"`
 }
 
-// momentMax is how long a look-up waits for partitions that change hands.
+// httpRetryFor is how long a look-up is retried while partitions move.
 const momentMax = 5 * time.Second
 
-// patiently asks again while it is for a moment only that there is no answer.
+// withRetries calls a handler again after retryable errors, for up to httpRetryFor.
 func patiently(ctx context.Context, body []byte, answer answerFunc) (any, error) {
 	for began := time.Now(); ; {
 		found, err := answer(ctx, body)
@@ -119,7 +119,7 @@ func patiently(ctx context.Context, body []byte, answer answerFunc) (any, error)
 	}
 }
 
-// answered asks as a request on usher.members would.
+// queryMembers serves a request on usher.members for an HTTP route.
 func answered[A any](ctx context.Context, n *Node, r membersRequest) (*api.Response[A], error) {
 	body, err := json.Marshal(r)
 	if err != nil {
@@ -136,7 +136,7 @@ func answered[A any](ctx context.Context, n *Node, r membersRequest) (*api.Respo
 	return &api.Response[A]{Body: *a}, nil
 }
 
-// overHTTP is an error as it is told over HTTP.
+// httpError converts an error for an HTTP response.
 func overHTTP(err error) error {
 	status, invalid := strconv.Atoi(errorStatus(err))
 	if invalid != nil {
@@ -145,7 +145,7 @@ func overHTTP(err error) error {
 	return api.Errorf(status, errorCode(err), "%v", err)
 }
 
-// typed reads an answer, which is JSON if another node gave it.
+// typed converts a response, which is JSON if it came from another node.
 func typed[A any](found any) (*A, error) {
 	switch found := found.(type) {
 	case json.RawMessage:

@@ -7,18 +7,17 @@ import (
 	"github.com/usher-audiences/usher/bus"
 )
 
-// lose notes that something stored is gone.
+// noteDataLoss requests a reconciliation, because a stored transition is missing.
 func (n *Node) lose() {
 	select {
 	case n.lost <- struct{}{}:
-	default: // it is noted
+	default: // already requested
 	}
 }
 
-// keepReconciled has all registers compared with their sessions when transitions were lost
-// while the nodes run: when one of them is missed, or when the whole stream was purged, which
-// nobody may notice for long. A partition that misses one compares only its own. Stored is
-// what there was when the node began, or nil.
+// keepReconciled reconciles all membership records with the users' states when transitions are lost while the
+// nodes run. A partition that misses a transition reconciles only its own records, and a purge of the whole
+// stream could go unnoticed for long. stored is the stream's extent at start, or nil.
 func (n *Node) keepReconciled(ctx context.Context, stored *bus.Extent) {
 	look := time.NewTicker(wholePause)
 	defer look.Stop()
@@ -29,7 +28,7 @@ func (n *Node) keepReconciled(ctx context.Context, stored *bus.Extent) {
 		case <-n.lost:
 		case <-look.C:
 			now, err := n.conn.Transitions(ctx)
-			if err != nil { // it is told by whoever needs the servers
+			if err != nil { // other users of the connection report the error
 				continue
 			}
 			purged := now.Purged(stored)
@@ -42,7 +41,7 @@ func (n *Node) keepReconciled(ctx context.Context, stored *bus.Extent) {
 			n.log.Warn("data loss detected, and reconciliation did not finish: run `usher reconcile`", "err", err)
 			continue
 		}
-		if ended > 0 { // else they were removed on purpose
+		if ended > 0 { // otherwise the transitions were deleted on purpose
 			n.log.Info("data loss detected; all memberships were reconciled", "mended", ended)
 		}
 	}

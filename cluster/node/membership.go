@@ -20,20 +20,19 @@ import (
 	"github.com/usher-audiences/usher/cluster/recorded"
 )
 
-// tenure is one time that the process is a member of the cluster, from
-// joining until it leaves or is fenced. What it asked of the bus is answered
-// to nobody else.
+// memberTerm is one cluster membership of the process, from joining until it leaves or is fenced. It has its
+// own bus, so that late responses never reach the next term.
 type tenure struct {
 	began  time.Time
 	bus    *bus.Bus
-	cancel context.CancelFunc // ends the bus
+	cancel context.CancelFunc // stops the bus
 	member *cluster.Member
 	actors *actors.Node
-	asked  *nats.Subscription // what other nodes ask of this one
-	has    atomic.Bool        // what belongs to it: see settled
+	asked  *nats.Subscription // for requests from other nodes
+	has    atomic.Bool        // it has received its initial partitions: see settled
 }
 
-// join makes the process a member. ctx bounds the joining only.
+// join starts a new term. ctx bounds only the joining.
 func (n *Node) join(ctx context.Context) error {
 	m := &tenure{began: time.Now()}
 	err := n.enter(ctx, m)
@@ -50,8 +49,7 @@ func (n *Node) join(ctx context.Context) error {
 }
 
 func (n *Node) enter(ctx context.Context, m *tenure) error {
-	// Not the caller's context: it may end at a signal, and draining needs the
-	// bus.
+	// The caller's context may end at a signal, and the drain still needs the bus.
 	background, cancel := context.WithCancel(context.Background())
 	m.cancel = cancel
 	var err error
@@ -90,7 +88,7 @@ func (n *Node) upgrade(ctx context.Context, b *bus.Bus) error {
 	return err
 }
 
-// close ends what is left of a membership.
+// close releases a term's subscription and bus.
 func (m *tenure) close() {
 	if m.asked != nil {
 		_ = m.asked.Unsubscribe() // fails only when the connection is closed
@@ -101,16 +99,16 @@ func (m *tenure) close() {
 	}
 }
 
-// A process that lost its membership waits before it comes back, longer each
-// time if that does not last.
+// A node that has lost its membership rejoins with exponential backoff. A term that lasted stableAfter resets
+// the delay.
 const (
 	restMin    = 100 * time.Millisecond
 	restMax    = 10 * time.Second
 	stableFrom = time.Minute
 )
 
-// rejoin comes back as a new member after the membership was lost, and tries
-// until it is or ctx ends. Any other failure than that is returned.
+// rejoin starts a new term after the node was fenced, and retries until it succeeds or ctx ends. Any other
+// cause is returned.
 func (n *Node) rejoin(ctx context.Context, cause error) error {
 	if !errors.Is(cause, actors.ErrFenced) {
 		return cause
@@ -127,14 +125,13 @@ func (n *Node) rejoin(ctx context.Context, cause error) error {
 		case cause == nil:
 			n.log.Info("rejoined the cluster", "member", n.config.Name)
 			return nil
-		case errors.Is(cause, cluster.ErrEvaluation): // another build has taken over meanwhile
+		case errors.Is(cause, cluster.ErrEvaluation): // another evaluation version has taken over meanwhile
 			return cause
 		}
 	}
 }
 
-// leave ends a membership that was lost, if there is one, and decides how
-// long to rest.
+// leave cleans up the lost term, if there is one, and sets the next backoff.
 func (n *Node) leave(ctx context.Context) {
 	n.restPause = min(max(2*n.restPause, restMin), restMax)
 	m := n.current.Swap(nil)
@@ -151,12 +148,12 @@ func (n *Node) leave(ctx context.Context) {
 	m.close()
 }
 
-// settleMax bounds how long a new member waits for partitions that others are to hand
-// over.
+// settleMax bounds how long a new node waits for other nodes to hand over partitions.
 const settleMax = 5 * time.Second
 
-// settled tells whether a member has got the partitions that placement gives it. Until
-// then it looks like one that rightly has none. What comes or goes later does not count.
+// settled reports whether a term has received the partitions that placement assigns to it. Without this
+// check, a node that is still waiting would look like a ready node with no partitions. Once true, it stays
+// true.
 func (n *Node) settled(m *tenure) bool {
 	if m.has.Load() {
 		return true
@@ -182,11 +179,11 @@ func (n *Node) settled(m *tenure) bool {
 	return len(names) > 0
 }
 
-// errNoMember is returned between two memberships.
+// errNoMember is returned while the node is rejoining.
 var errNoMember = fmt.Errorf("%w: this node is not a member of the cluster", actors.ErrUnavailable)
 
-// MachineName names the machine, or the container, that the process runs on,
-// and is empty where the system does not tell.
+// MachineName identifies the machine or container that runs the process. It is empty if the system does not
+// provide a boot ID and host name.
 func MachineName() string {
 	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	host, hostErr := os.Hostname()

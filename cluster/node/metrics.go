@@ -13,8 +13,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// newMetrics returns a registry of its own that reads the node's status
-// whenever it is scraped, and what observing has measured.
+// newMetrics returns a private registry with the instruments, and with a collector that reads the node's
+// status at each scrape.
 func newMetrics(status func() nodeStatus, o observing) *prometheus.Registry {
 	r := prometheus.NewRegistry()
 	r.MustRegister(
@@ -26,28 +26,27 @@ func newMetrics(status func() nodeStatus, o observing) *prometheus.Registry {
 	return r
 }
 
-// runtimeMetrics adds the pauses of the garbage collector and the waits of
-// goroutines for a processor to what the library takes by default.
+// runtimeMetrics adds garbage collector pauses and scheduler latencies to the default Go metrics.
 func runtimeMetrics() collectors.GoRuntimeMetricsRule {
 	return collectors.GoRuntimeMetricsRule{Matcher: regexp.MustCompile(`^/sched/(pauses/total/gc|latencies):seconds$`)}
 }
 
-// nodeStatus is all that is known of a node when it is scraped.
+// nodeStatus is the input of one scrape.
 type nodeStatus struct {
 	actors.Status
 	partitions int  // of the installation
 	connected  bool // to NATS
 	reconnects uint64
-	ahead      time.Duration // of this machine's clock the servers' is
-	members    int           // that this node sees, without those that leave
+	ahead      time.Duration // the servers' clock minus this machine's
+	members    int           // visible nodes that are not leaving
 	leaving    int
-	unowned    int           // partitions without an owner by record
-	leaseLeft  time.Duration // 0 if the node is no member
-	fences     uint64        // memberships that were lost
+	unowned    int           // partitions without a recorded owner
+	leaseLeft  time.Duration // 0 outside the cluster
+	fences     uint64        // the number of lost memberships
 	attendance map[membership.AudienceKey]actors.AudienceCounts
 }
 
-// observed is what metrics tell of the node.
+// scrapeStatus collects the node's status for the metrics.
 func (n *Node) observed() nodeStatus {
 	nc := n.conn.NATS()
 	s := nodeStatus{
@@ -91,7 +90,7 @@ type statusCollector struct {
 	parts      []numberOf[actors.PartitionStatus]
 }
 
-// numberOf is one number of something.
+// metricOf is a metric whose value is read from a T.
 type numberOf[T any] struct {
 	desc  *prometheus.Desc
 	kind  prometheus.ValueType
@@ -117,7 +116,7 @@ func describe(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("usher_"+name, help, labels, nil)
 }
 
-// buildMetric says which program runs, as is the custom, in labels.
+// buildMetric returns the conventional build_info metric.
 func buildMetric() prometheus.Metric {
 	v := ThisBuild()
 	desc := describe("build_info", "Always 1; the labels give the build and its evaluation version.",
@@ -181,8 +180,8 @@ func oneIf(yes bool) float64 {
 	return 0
 }
 
-// alarmKinds and rejectReasons are told from the start, at 0, so that the
-// first of a kind is seen as an increase.
+// alarmKinds and rejectReasons are exported from the start, at 0, so that the first occurrence shows as an
+// increase.
 func alarmKinds() []partition.AlarmKind {
 	return []partition.AlarmKind{partition.LogGap, partition.LogTailLost, partition.TransitionsLost, partition.SnapshotUnusable, partition.StepPanicked, partition.TransfersStuck, partition.BackfillShort, partition.RegisterDiffered, partition.LogAhead, alarmApplyBlocked}
 }
@@ -195,7 +194,7 @@ func rejectReasons() []string {
 	}
 }
 
-// Describe tells the registry what Collect will send.
+// Describe implements prometheus.Collector.
 func (c *statusCollector) Describe(out chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{c.build.Desc(), c.state, c.owned, c.members, c.checkpoint, c.alarms, c.rejected, c.inAudience, c.moves} {
 		out <- d
@@ -208,7 +207,7 @@ func (c *statusCollector) Describe(out chan<- *prometheus.Desc) {
 	}
 }
 
-// Collect reads the status once.
+// Collect implements prometheus.Collector. It reads the status once.
 func (c *statusCollector) Collect(out chan<- prometheus.Metric) {
 	s := c.status()
 	out <- c.build
@@ -235,8 +234,7 @@ func (c *statusCollector) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
-// counts sends a counter by kind, of the known kinds and no others: each is a
-// series for as long as anybody keeps them.
+// sendCounts sends a counter for each known kind and no others, because each kind becomes a permanent series.
 func counts[K ~string](out chan<- prometheus.Metric, desc *prometheus.Desc, known []K, counted map[K]uint64) {
 	for _, k := range known {
 		out <- prometheus.MustNewConstMetric(desc, prometheus.CounterValue, float64(counted[k]), string(k))

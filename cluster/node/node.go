@@ -26,20 +26,19 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// ErrStorage is why a node ends whose own server has stopped storing. Nothing but
-// a new start heals that, also when the disk has room again.
+// ErrStorage is the failure of a node whose embedded server has stopped storing data. Only a restart repairs
+// it, even after disk space has been freed.
 var ErrStorage = errors.New("the embedded NATS server has stopped storing data and needs a restart")
 
-// Node is everything that runs in one process, in the order it is started. It
-// is safe for concurrent use.
+// Node is a running Usher node. It is safe for concurrent use.
 type Node struct {
 	config       Config
 	log          *slog.Logger
 	server       *embedded.Server // nil with an external server
 	conn         *bus.Conn
-	access       bus.Config // how conn was made
+	access       bus.Config // the settings of conn
 	installation bus.Installation
-	revision     uint64 // of the audiences that were applied at the start
+	revision     uint64 // of the definitions that were applied at start
 	observing    observing
 	metrics      *prometheus.Registry
 	services     *services
@@ -48,38 +47,34 @@ type Node struct {
 	trend        *Trend
 	destinations *destination.Service
 	syncs        *syncs.Service
-	strays       atomic.Uint64 // messages on the subject of no key that this node has rejected
+	strays       atomic.Uint64 // messages that this node rejected because their subject has no valid key
 	applyBlocked atomic.Bool   // stored resources kept the start-up definitions from being applied
 
-	current   atomic.Pointer[tenure] // nil before the first, and between two
-	joined    bool                   // has been a member
-	rejoins   atomic.Uint64          // memberships that were lost
-	restPause time.Duration          // before the next one
+	current   atomic.Pointer[tenure] // nil while the node is not in the cluster
+	joined    bool                   // the node has joined at least once
+	rejoins   atomic.Uint64          // the number of lost memberships
+	restPause time.Duration          // the backoff before the next rejoin
 
-	end     context.CancelFunc // of run
+	end     context.CancelFunc // cancels run
 	running sync.WaitGroup
 	sending sync.WaitGroup // the destinations and syncs, whose last requests must not delay the handover
-	caught  chan struct{}  // closed when the node has been ready
-	lost    chan struct{}  // has one if something stored was found to be gone
-	failure chan struct{}  // closed when the node cannot go on
+	caught  chan struct{}  // closed when the node first becomes ready
+	lost    chan struct{}  // signals that stored data is missing; capacity 1
+	failure chan struct{}  // closed when the node has failed
 	failing sync.Once
-	cause   error // why; set before failure is closed
+	cause   error // set before failure is closed
 
 	stopOnce sync.Once
 	stopErr  error
 }
 
-// Start starts the server, if there is none elsewhere, sets up the
-// installation, applies the audiences and joins the cluster. It does not wait
-// until the partitions have caught up with their logs: see
-// [Node.AwaitReady]. Ctx bounds the start only; the node runs until
-// [Node.Stop].
+// Start starts the embedded server unless c.NATS is set, sets up the installation, applies the definitions
+// and joins the cluster. It does not wait for the partitions to catch up with their logs: see
+// [Node.AwaitReady]. ctx bounds only the start; the node runs until [Node.Stop].
 //
-// The error wraps a *net.OpError if Listen cannot be had, [embedded.ErrInUse]
-// for a data directory in use, [cluster.ErrNameTaken],
-// [cluster.ErrEvaluation] and [bus.ErrEvaluation] where nodes run that decide
-// by another build's rules, and what [bus.Connect] and [bus.Definitions.Apply]
-// say.
+// The error wraps a *net.OpError if the listen address is unavailable, [embedded.ErrInUse] if the data
+// directory is in use, [cluster.ErrNameTaken], [cluster.ErrEvaluation] or [bus.ErrEvaluation] if nodes of
+// another evaluation version are running, or an error of [bus.Connect] or [bus.Definitions.Apply].
 func Start(ctx context.Context, c Config) (*Node, error) {
 	c = c.withDefaults()
 	n := &Node{
@@ -132,7 +127,7 @@ func (n *Node) start(ctx context.Context) error {
 	if err := n.join(ctx); err != nil {
 		return err
 	}
-	if upgrade { // nobody changes definitions before the nodes of another build have gone
+	if upgrade { // definitions may change only after the other version's nodes have stopped
 		if err := n.define(ctx); err != nil {
 			return err
 		}
@@ -146,8 +141,8 @@ func (n *Node) start(ctx context.Context) error {
 	return err
 }
 
-// takeOver makes the installation one of this build's evaluation, now that no node of
-// another one runs.
+// takeOver records this build's evaluation version in the installation. No node of another version may be
+// running.
 func (n *Node) takeOver(ctx context.Context) error {
 	before, err := n.conn.Definitions().TakeOver(ctx)
 	if err == nil && before != 0 && before != rules.EvaluationVersion {
@@ -157,7 +152,7 @@ func (n *Node) takeOver(ctx context.Context) error {
 	return err
 }
 
-// connect connects, to an embedded server if none is named.
+// connect connects to the configured server, or starts an embedded one.
 func (n *Node) connect(ctx context.Context) error {
 	if n.config.NATS != nil {
 		return n.dial(ctx, *n.config.NATS)
@@ -168,10 +163,10 @@ func (n *Node) connect(ctx context.Context) error {
 	}
 	existing, err := n.conn.Partitions(ctx)
 	if err != nil || existing == 0 || existing == orSixteen(server.Partitions) || n.config.Installation.Partitions != 0 {
-		return err // Install says what is wrong with another number of partitions
+		return err // Install reports a mismatch of the partition count
 	}
-	// The data directory was made with another number of partitions, and
-	// nobody asked for this one: begin again with the right one.
+	// The data directory has another partition count, and none was configured. Restart the server with the
+	// stored count.
 	server.Partitions = existing
 	return n.embedAgain(ctx, server)
 }
@@ -191,8 +186,8 @@ func (n *Node) embed(ctx context.Context, server embedded.Config) error {
 	if n.server, err = embedded.Start(server); err != nil {
 		return err
 	}
-	// No URL: with TLS its scheme would have this connection, which leaves no
-	// process, verify a certificate that may be meant for other names.
+	// No URL: a TLS scheme would make this in-process connection verify a certificate that may be issued for
+	// other names.
 	self := n.server.Credentials()
 	err = n.dial(ctx, bus.Config{
 		InProcess: n.server.InProcess(),
@@ -204,10 +199,10 @@ func (n *Node) embed(ctx context.Context, server embedded.Config) error {
 	if recovered, err := n.conn.Recover(ctx, n.server.Unread()); recovered == 0 || err != nil {
 		return err
 	}
-	return n.embedAgain(ctx, server) // for the consumers of what it knows now
+	return n.embedAgain(ctx, server) // so that it loads the consumers of the recovered streams
 }
 
-// embedAgain starts the server once more.
+// restartServer restarts the embedded server and reconnects.
 func (n *Node) embedAgain(ctx context.Context, server embedded.Config) error {
 	if err := n.disconnect(); err != nil {
 		return err
@@ -228,7 +223,7 @@ func (n *Node) dial(ctx context.Context, c bus.Config) error {
 	return err
 }
 
-// checkPort finds a used port before the server waits for it in vain.
+// checkPort fails at once for an address in use, where the server would only time out.
 func checkPort(address string) error {
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
@@ -237,14 +232,14 @@ func checkPort(address string) error {
 	return listener.Close()
 }
 
-// readyPause is how often readiness is looked at, and recoveringPause how
-// often it is said that there is none yet.
+// readyPollEvery is the interval of readiness checks during start-up, and recoveryLogEvery that of progress
+// logs.
 const (
 	readyPause      = 10 * time.Millisecond
 	recoveringPause = 2 * time.Second
 )
 
-// run keeps the node a member, and what it owns in order, until ctx ends.
+// run keeps the node in the cluster and runs its background jobs until ctx ends.
 func (n *Node) run(ctx context.Context) {
 	look := time.NewTicker(readyPause)
 	defer look.Stop()
@@ -253,7 +248,7 @@ func (n *Node) run(ctx context.Context) {
 	defer keeping.Wait()
 	keeping.Go(func() { n.conn.KeepTime(ctx) })
 	keeping.Go(func() { n.keepWhole(ctx) })
-	stored, _ := n.conn.Transitions(ctx) // else it is known later
+	stored, _ := n.conn.Transitions(ctx) // after an error, the first poll sets it
 	keeping.Go(func() { n.keepReconciled(ctx, stored) })
 	for {
 		select {
@@ -281,7 +276,7 @@ func (n *Node) run(ctx context.Context) {
 	}
 }
 
-// fail takes note that the node cannot go on, and why first.
+// fail marks the node as failed. The first cause is kept.
 func (n *Node) fail(err error) {
 	n.failing.Do(func() {
 		n.cause = err
@@ -289,7 +284,7 @@ func (n *Node) fail(err error) {
 	})
 }
 
-// broken tells that the server inside the process stores nothing any more.
+// storageFailed delivers the reason when the embedded server stops storing data.
 func (n *Node) broken() <-chan string {
 	if n.server == nil {
 		return nil
@@ -314,12 +309,11 @@ func (n *Node) sayRecovering() {
 	n.log.Info("recovering", "serving", serving, "partitions", len(s.Partitions), "lag", s.Total.Lag)
 }
 
-// retain forgets what is old, now and then. Each node does it for what it
-// owns.
+// retain deletes expired data periodically. Each node does so for its own partitions.
 func (n *Node) retain(ctx context.Context) {
 	retention := n.config.Retention
 	retention.Owns = n.owns
-	// On a membership's bus it would end with it.
+	// A bus of its own, because a membership's bus closes when that membership is lost.
 	keeper, err := n.conn.Open(ctx)
 	if err == nil {
 		defer keeper.Close()
@@ -335,9 +329,8 @@ func (n *Node) owns(p int) bool {
 	return m != nil && m.member.Owner(p).ID == m.member.ID()
 }
 
-// AwaitReady waits until the node is a member and every partition that belongs
-// to it has caught up with its log. It returns the error of [Node.Err] when it
-// will never be.
+// AwaitReady waits until the node has joined and all its partitions have caught up with their logs. If the
+// node fails first, it returns [Node.Err].
 func (n *Node) AwaitReady(ctx context.Context) error {
 	select {
 	case <-n.caught:
@@ -349,9 +342,9 @@ func (n *Node) AwaitReady(ctx context.Context) error {
 	}
 }
 
-// Failed is closed when the node cannot go on, because a partition failed too
-// often, its server has stopped storing ([ErrStorage]), or the installation has lost a
-// stream ([bus.ErrIncomplete]). [Node.Err] says why, and the node is to be stopped.
+// Failed returns a channel that is closed when the node cannot continue: a partition failed too often, the
+// embedded server stopped storing data ([ErrStorage]), or the installation lost a stream
+// ([bus.ErrIncomplete]). [Node.Err] has the cause. The caller must then stop the node.
 func (n *Node) Failed() <-chan struct{} { return n.failure }
 
 // Err returns nil until the node has failed.
@@ -364,10 +357,9 @@ func (n *Node) Err() error {
 	}
 }
 
-// Stop hands the partitions over, within ctx, and ends everything. Nothing is
-// lost if ctx ends first: the error then wraps [actors.ErrNotDrained], and the
-// next owner reads again what was not saved. Further calls wait for the first
-// and return its result.
+// Stop hands over the partitions within ctx and shuts the node down. No data is lost if ctx ends first: the
+// error wraps [actors.ErrNotDrained], and the next owner replays the unsaved messages. Further calls wait for
+// the first and return its result.
 func (n *Node) Stop(ctx context.Context) error {
 	n.stopOnce.Do(func() { n.stopErr = n.shutDown(ctx) })
 	return n.stopErr
@@ -393,7 +385,7 @@ func (n *Node) shutDown(ctx context.Context) error {
 	return errors.Join(err, n.disconnect())
 }
 
-// disconnect ends connection and server.
+// disconnect closes the connection and stops the embedded server.
 func (n *Node) disconnect() error {
 	if n.conn != nil {
 		n.conn.Close()
@@ -404,10 +396,8 @@ func (n *Node) disconnect() error {
 	return n.server.Shutdown()
 }
 
-// drain hands the partitions over. A membership that has been lost meanwhile
-// has nothing to hand over. The services go on until the others answer in this
-// node's place, and the membership stays where it is: health checks read it
-// until the very end.
+// drain hands over the partitions, unless the membership has been lost. The services keep running until other
+// nodes respond in this one's place, and n.current stays set, because health checks read it until the end.
 func (n *Node) drain(ctx context.Context) error {
 	m := n.current.Load()
 	if m == nil {
@@ -423,14 +413,12 @@ func (n *Node) drain(ctx context.Context) error {
 	return err
 }
 
-// evicted reports whether a drain failed only because the membership was lost
-// in the midst of it.
+// evicted reports whether a drain failed only because the membership was lost during it.
 func evicted(err error) bool {
 	return errors.Is(err, cluster.ErrFenced) && !errors.Is(err, actors.ErrRunning)
 }
 
-// sayDraining reports each second how much is left, until the function it
-// returns is called.
+// logDraining logs the remaining work every second until stop is called.
 func (n *Node) sayDraining() (stop func()) {
 	n.log.Info("draining", "partitions", len(n.Status().Partitions))
 	ctx, cancel := context.WithCancel(context.Background())
@@ -454,7 +442,7 @@ func (n *Node) sayDraining() (stop func()) {
 	}
 }
 
-// failed tells why the current membership cannot go on.
+// actorsFailed delivers the failure of the current membership's actors.
 func (n *Node) failed() <-chan error {
 	m := n.current.Load()
 	if m == nil {
@@ -463,10 +451,10 @@ func (n *Node) failed() <-chan error {
 	return m.actors.Failed()
 }
 
-// Name is the node's among the nodes.
+// Name returns the node's name in the cluster.
 func (n *Node) Name() string { return n.config.Name }
 
-// URL is where clients connect.
+// URL returns the NATS address for clients.
 func (n *Node) URL() string {
 	if n.server != nil {
 		return n.server.ClientURL()
@@ -474,26 +462,25 @@ func (n *Node) URL() string {
 	return n.conn.NATS().ConnectedUrlRedacted()
 }
 
-// Conn is the node's connection, which ends with it: for definitions, and for
-// questions.
+// Conn returns the node's connection, for definitions and queries. It closes when the node stops.
 func (n *Node) Conn() *bus.Conn { return n.conn }
 
-// Examine looks at the servers and at the installation with the node's own rights,
-// over connections of its own: see [bus.Examine].
+// Examine runs the checks of `usher doctor` with the node's credentials. The server checks use separate
+// connections: see [bus.Examine].
 func (n *Node) Examine(ctx context.Context) []bus.Finding {
 	c := n.access
 	if n.server != nil {
 		_, address, _ := strings.Cut(n.server.ClientURL(), "://")
-		c.URL = "nats://" + address // to name it: within the process nobody dials
+		c.URL = "nats://" + address // only a label: the connection is in-process
 	}
 	return append(bus.Examine(ctx, c), doctor.ExamineProduct(ctx, n.conn, n.destinations)...)
 }
 
-// Installation is what the node found, or made.
+// Installation returns the settings of the installation that the node found or created.
 func (n *Node) Installation() bus.Installation { return n.installation }
 
-// Peers are the members of the cluster, by name, this node among them; none
-// between two memberships.
+// Peers returns the cluster's nodes, including this one, sorted by name. It returns none while the node is
+// rejoining.
 func (n *Node) Peers() []cluster.Peer {
 	if m := n.current.Load(); m != nil {
 		return m.member.Peers()
@@ -501,11 +488,11 @@ func (n *Node) Peers() []cluster.Peer {
 	return nil
 }
 
-// Status tells how the node stands. Between two memberships it owns nothing.
+// Status returns this node's status. While it is rejoining it has no partitions.
 func (n *Node) Status() actors.Status {
 	s := actors.Status{Member: n.config.Name}
 	if m := n.current.Load(); m != nil {
-		settled := n.settled(m) // before it is asked whether all that it has is served
+		settled := n.settled(m) // first, so that the status includes every partition that this counted
 		s = m.actors.Status()
 		s.Ready = s.Ready && settled
 	}
@@ -525,7 +512,7 @@ func (n *Node) Status() actors.Status {
 	return s
 }
 
-// Ready says why not every partition of the node is served now, or nil.
+// Ready returns nil if all of the node's partitions are being served, and otherwise the reason.
 func (n *Node) Ready() error {
 	if err := n.caughtUp(); err != nil {
 		return err
@@ -556,14 +543,14 @@ func (n *Node) caughtUp() error {
 		return errors.New("partitions are catching up with their logs, or draining")
 	}
 	for _, p := range m.actors.Status().Partitions {
-		if p.Revision < n.revision { // an event that comes now would not count for a new audience
+		if p.Revision < n.revision { // an event sent now would not count for a new audience
 			return fmt.Errorf("partition %d has not activated revision %d yet", p.Partition, n.revision)
 		}
 	}
 	return nil
 }
 
-// Alive says why the process can no longer do its work, or nil.
+// Alive returns nil unless the process has failed and must be restarted.
 func (n *Node) Alive() error {
 	if err := n.Err(); err != nil {
 		return err

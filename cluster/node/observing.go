@@ -10,22 +10,21 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// observing is what a node tells while it works, beyond the status that can
-// be asked for at any time.
+// instruments are the metrics that are recorded as the node works, unlike those that are read from its status
+// at each scrape.
 type observing struct {
 	latency  prometheus.Histogram
-	waits    *recentWaits // the same, for who asks for the last minutes
+	waits    *recentWaits // the same over the last minutes, for the status
 	lateness prometheus.Histogram
 	late     *recentWaits // likewise
 	takeover prometheus.Histogram
 	handOver prometheus.Histogram
 	stood    prometheus.Histogram
 	gap      *prometheus.HistogramVec // by cause
-	tracer   actors.Tracer            // nil unless it traces
+	tracer   actors.Tracer            // nil without tracing
 }
 
-// waits are the buckets of what is a millisecond when all is well, and minutes
-// after a failure.
+// durationBuckets range from a millisecond in normal operation to minutes after a failure.
 func waits() []float64 {
 	return []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300}
 }
@@ -51,7 +50,7 @@ func newObserving(tracer actors.Tracer) observing {
 			"Time for which a partition had no owner, by cause of the ownership change."), []string{"cause"}),
 	}
 	for _, cause := range ownershipCauses() {
-		o.gap.WithLabelValues(string(cause)) // told from the start, at 0
+		o.gap.WithLabelValues(string(cause)) // export the series from the start, at 0
 	}
 	return o
 }
@@ -60,28 +59,27 @@ func ownershipCauses() []cluster.Cause {
 	return []cluster.Cause{cluster.First, cluster.Join, cluster.Leave, cluster.Evicted, cluster.Forced}
 }
 
-// measured is all that is measured, for a registry.
+// collectors returns the instruments for a registry.
 func (o observing) measured() []prometheus.Collector {
 	return []prometheus.Collector{o.latency, o.lateness, o.takeover, o.handOver, o.stood, o.gap}
 }
 
-// TookOver measures a takeover.
+// TookOver records the duration of a takeover.
 func (o observing) TookOver(_ int, took time.Duration) { o.takeover.Observe(waited(took)) }
 
-// HandedOver measures a hand-over.
+// HandedOver records the duration of a handover.
 func (o observing) HandedOver(_ int, took, stood time.Duration) {
 	o.handOver.Observe(waited(took))
 	o.stood.Observe(waited(stood))
 }
 
-// recorded measures a change of owner.
+// recorded records the ownership gap of a change of owner.
 func (o observing) recorded(h cluster.HandOver) {
 	o.gap.WithLabelValues(string(h.Cause)).Observe(waited(h.Took))
 }
 
-// acknowledged measures how long a transition took, by the servers' clock at
-// both ends. One that a rule change brought about measures nothing: it waits
-// for every user to be looked at.
+// acknowledged records a transition's latency, by the servers' clock at both ends. It skips transitions from
+// a rule change, which wait for a sweep over all users.
 func (o observing) acknowledged(t *membership.Transition, stored int64, now time.Time) {
 	switch {
 	case t.Cause == membership.CauseRuleChanged:
@@ -96,6 +94,6 @@ func (o observing) acknowledged(t *membership.Transition, stored int64, now time
 	}
 }
 
-// waited is a wait as a metric. Clocks are known to within some milliseconds:
-// less than nothing is nothing.
+// clampedSeconds converts a duration for a metric. Clock offsets are known only to a few milliseconds, so a
+// negative duration counts as 0.
 func waited(d time.Duration) float64 { return max(0, d.Seconds()) }

@@ -9,10 +9,9 @@ import (
 	"github.com/usher-audiences/usher/internal/api"
 )
 
-// Operators answers what a load balancer and Prometheus ask, GET /healthz,
-// /readyz and /metrics, and look-ups below /v1. Nothing that it serves changes
-// definitions or users. It asks nobody who he is, and tells who is in which audience: it is
-// for an address that only the installation's own machines reach.
+// Operators returns the handler for load balancers and Prometheus: GET /healthz, /readyz and /metrics, and
+// the look-ups below /v1. It changes no definitions or users. It has no authentication and reveals
+// memberships, so serve it only on a private address.
 func (n *Node) Operators() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /healthz", check(n.Alive))

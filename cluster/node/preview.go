@@ -17,37 +17,33 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Draft is definitions that somebody may apply, as YAML or JSON.
+// Draft holds proposed definitions, as YAML or JSON.
 type Draft struct {
 	Definitions string `json:"definitions"`
 	Prune       bool   `json:"prune,omitempty"` // delete all others
 }
 
-// previewRequest asks, on usher.preview, what a draft would change for the people of one
-// partition. Who wants to know of all asks for one after the other, any node: each has a
-// fair share of all people.
+// previewRequest is the request on usher.preview, for a draft's impact on one partition. Each partition is a
+// uniform sample of all users, and any node can count any of them.
 type previewRequest struct {
 	Draft
 	Partition int `json:"partition" required:"false"`
-	// Estimate asks for what can be told soon: without what people did before they
-	// signed in, and of a partition that is read for long by some people.
+	// Estimate requests a fast result, which omits anonymous history and samples a large partition.
 	Estimate bool `json:"estimate,omitempty"`
-	// Spread asks how the people lie about whom one condition of the only audience
-	// decides: by its place in the answer's conditions.
+	// Spread requests the distribution of one condition's values in a single draft. It is the condition's
+	// index in the response's conditions.
 	Spread *int `json:"spread,omitempty"`
-	// Since asks what the only audience of the draft would have done from then until
-	// Until, both Unix milliseconds.
+	// Since requests a backtest of a single draft up to Until. Both are Unix milliseconds.
 	Since int64 `json:"since,omitempty"`
 	Until int64 `json:"until,omitempty"`
-	// Count asks for all partitions, in place of one, and is a name that the asker makes up.
-	// The answer comes within a moment and tells what is counted so far: who asks for the
-	// same again, with how many partitions were Done, hears of more.
+	// Count requests all partitions, as a job with this client-chosen name. The response comes promptly with
+	// the result so far. To poll, repeat the request with the response's Done.
 	Count string `json:"count,omitempty"`
 	Done  int    `json:"done,omitempty"`
 }
 
-// Preview has a node count whom a draft would let in and put out, and tells again and again
-// what is counted. A node that is frozen does not hold it up.
+// Preview runs an impact preview of a draft, and calls tell with each partial result. A frozen node does not
+// stall it.
 func Preview(ctx context.Context, nc *nats.Conn, d Draft, tell func(*recorded.Forecast)) error {
 	for r := (previewRequest{Draft: d, Count: rand.Text()}); ; {
 		all, err := ask[recorded.Forecast](ctx, nc, subject.RequestPreview, r, patience{attempt: lookMax, all: 10 * time.Second})
@@ -61,14 +57,14 @@ func Preview(ctx context.Context, nc *nats.Conn, d Draft, tell func(*recorded.Fo
 	}
 }
 
-// forecasts counts one partition at a time, since all that is known of its people is read
-// for it, and keeps what was compiled last.
+// previewer allows one partition to be counted at a time, because that loads all of its users. It caches the
+// last compiled draft.
 type forecasts struct {
 	free    chan struct{}
-	past    chan struct{} // to look back, for which the whole log is read: nobody who applies waits for that
+	past    chan struct{} // a separate slot for backtests, which read a whole log and must not delay an apply
 	draft   Draft
-	spread  int               // the condition asked about; -1: none
-	preview *recorded.Preview // nil: none yet
+	spread  int               // the requested condition; -1 for none
+	preview *recorded.Preview // nil until the first request
 }
 
 func (f *forecasts) enter(ctx context.Context) error {
@@ -175,7 +171,7 @@ func (s *services) hindsight(ctx context.Context, drafts []*audience.Definition,
 	return f, refusedDraft(err)
 }
 
-// oneOf reads a draft of one audience.
+// parseSingleDraft parses a draft of exactly one audience.
 func oneOf(definitions string) (*audience.Definition, error) {
 	drafts, err := rules.Parse("", []byte(definitions))
 	if err != nil {
@@ -184,7 +180,7 @@ func oneOf(definitions string) (*audience.Definition, error) {
 	return only(drafts)
 }
 
-// only refuses what is not a draft of one audience.
+// singleAudience returns an error unless the drafts are exactly one audience.
 func only(drafts []*audience.Definition) (*audience.Definition, error) {
 	if len(drafts) != 1 {
 		return nil, fmt.Errorf("%w: %d audiences are defined, expected one", errRequest, len(drafts))
@@ -195,7 +191,7 @@ func only(drafts []*audience.Definition) (*audience.Definition, error) {
 	return drafts[0], nil
 }
 
-// refusedDraft tells who asked about a draft what is wrong with it.
+// draftError marks mistakes in a draft as an invalid request.
 func refusedDraft(err error) error {
 	var wrong audience.Diagnostics
 	if errors.As(err, &wrong) {
@@ -204,18 +200,17 @@ func refusedDraft(err error) error {
 	return err
 }
 
-// costRequest asks, on usher.cost, what an audience in force costs, or the only one of a
-// draft.
+// costRequest is the request on usher.cost, for an active audience or a single draft.
 type costRequest struct {
 	Audience    membership.AudienceKey `json:"audience,omitempty"`
 	Definitions string                 `json:"definitions,omitempty"`
 }
 
-// costMax bounds the trying of an audience, after which another node is asked as well.
+// costTimeout is how long a cost measurement may take before the request is sent again.
 const costMax = 30 * time.Second
 
-// Cost tries an audience on the latest events, and returns what it costs. The error wraps
-// [actors.ErrAudience] if there is no such audience.
+// Cost measures an audience's cost on the latest events. The error wraps [actors.ErrAudience] if there is no
+// such audience.
 func Cost(ctx context.Context, nc *nats.Conn, key membership.AudienceKey) (*recorded.Cost, error) {
 	return ask[recorded.Cost](ctx, nc, subject.RequestCost, costRequest{Audience: key}, patience{attempt: costMax, all: 4 * costMax})
 }

@@ -7,14 +7,13 @@ import (
 	"github.com/usher-audiences/usher/actors"
 )
 
-// ratesEvery is how often the counters are looked at, and ratesOver how many
-// of these looks a rate spans.
+// ratesEvery is the sampling interval of the counters, and ratesOver the number of samples that a rate spans.
 const (
 	ratesEvery = time.Second
 	ratesOver  = 10
 )
 
-// rates watches a node's counters, to tell how fast they rise.
+// rates samples a node's counters to compute their rates.
 type rates struct {
 	mu      sync.Mutex
 	looks   []look // the oldest first
@@ -27,7 +26,7 @@ type look struct {
 	counts actors.PartitionCounts
 }
 
-// Rates is what a node does, over the last seconds.
+// Rates is a node's throughput per second, over the last seconds.
 type Rates struct {
 	Messages    float64 `json:"messages"`
 	Transitions float64 `json:"transitions"`
@@ -58,7 +57,7 @@ func (r *rates) note(l look) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if n := len(r.looks); n > 0 && l.counts.Messages < r.looks[n-1].counts.Messages {
-		r.looks = nil // counted from the beginning again: a new membership
+		r.looks = nil // a new term has reset the counters
 	}
 	r.looks = append(r.looks, l)
 	if len(r.looks) > ratesOver {

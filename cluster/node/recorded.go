@@ -14,37 +14,35 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// What is recorded any node reads by itself: it stands in the logs.
+// Any node serves the queries in this file by reading the logs itself.
 
-// timelineRequest asks, on usher.timeline, what a person did, and what was
-// concluded from it.
+// timelineRequest is the request on usher.timeline, for a user's events and transitions.
 type timelineRequest struct {
 	Key    membership.UserKey `json:"key"`
-	Before uint64             `json:"before,omitempty"` // next of the part before
-	Limit  int                `json:"limit,omitempty"`  // of the events. Default and most: 200
+	Before uint64             `json:"before,omitempty"` // Next of the previous page
+	Limit  int                `json:"limit,omitempty"`  // the number of events. Default and maximum: 200
 }
 
 const timelineMax = 200
 
-// Timeline returns the latest events of a person, with what changed by them. The
-// part behind it begins before [journal.Timeline.Next]; before is 0 for the first.
+// Timeline returns a user's latest events with their effects. Pass 0 as before for the first page, and
+// [journal.Timeline.Next] for the next.
 func Timeline(ctx context.Context, nc *nats.Conn, key membership.UserKey, before uint64, limit int) (*journal.Timeline, error) {
 	return ask[journal.Timeline](ctx, nc, subject.RequestTimeline, timelineRequest{key, before, limit}, lookPatience())
 }
 
-// Events returns the latest events of those that came in.
+// Events returns the latest incoming events that match w.
 func Events(ctx context.Context, nc *nats.Conn, w journal.Wanted) (*journal.Latest, error) {
 	// A search scans every log. Quick retries would pile more scans onto a slow node.
 	return ask[journal.Latest](ctx, nc, subject.RequestEvents, w, patience{attempt: 5 * time.Second, all: 30 * time.Second})
 }
 
-// catalogRequest asks, on usher.catalog, what has come in over the last seconds.
+// catalogRequest is the request on usher.catalog. Over is in seconds.
 type catalogRequest struct {
 	Over int `json:"over,omitempty"` // default 3600
 }
 
-// Catalog returns which events have come in lately, by name, and what could not be
-// used.
+// Catalog summarizes the recent incoming and rejected events by name.
 func Catalog(ctx context.Context, nc *nats.Conn, over time.Duration) (*journal.Catalog, error) {
 	return ask[journal.Catalog](ctx, nc, subject.RequestCatalog, catalogRequest{int(over.Seconds())}, patience{attempt: 2 * time.Second, all: 10 * time.Second})
 }
@@ -84,8 +82,7 @@ func (s *services) timeline(ctx context.Context, body []byte) (any, error) {
 	if r.Before > 0 {
 		return s.logs.Person(ctx, r.Key, r.Before, r.Limit)
 	}
-	// What lies behind the person's last message, which the owner of the session knows,
-	// need not be read.
+	// The user's owner knows the position of their last message, so the log after it need not be read.
 	found, err := s.session(ctx, body)
 	if err != nil {
 		return nil, err
@@ -95,7 +92,7 @@ func (s *services) timeline(ctx context.Context, body []byte) (any, error) {
 		return nil, err
 	}
 	t := &journal.Timeline{Next: known.Seq + 1}
-	if known.Read > 0 { // else a node of an earlier version has answered, which knows no trails
+	if known.Read > 0 { // otherwise an older node without trails responded
 		t, err = s.logs.Recent(ctx, r.Key, trailOf(known), r.Limit)
 	}
 	if err == nil && len(t.Events) == 0 && t.Next > 0 {

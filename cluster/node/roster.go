@@ -17,31 +17,28 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Who is in an audience is known by the owners, each for its partitions. Any
-// node takes a question, has the owners answer for theirs, and puts it together.
-// An answer counts if no partition has changed hands meanwhile.
+// Each owner knows the audience members in its own partitions. Any node accepts a query, asks the owners and
+// merges their responses. The result is valid only if no partition has moved meanwhile.
 
-// membersMax is the greatest number of members of a page. Keys of any bytes fit
-// into a message then.
+// membersMax is the largest page size. Such a page fits in a message, whatever its keys are.
 const membersMax = 500
 
-// membersRequest asks, on usher.members, for the members of one audience, for
-// one of them, or without an audience how many each has.
+// membersRequest is the request on usher.members: for a page of an audience's members, for one membership or,
+// without an audience, for all counts.
 type membersRequest struct {
 	Audience membership.AudienceKey `json:"audience,omitempty"`
-	Key      membership.UserKey     `json:"key,omitempty"`   // is this one a member?
-	After    membership.UserKey     `json:"after,omitempty"` // the page begins behind this key
-	Limit    int                    `json:"limit,omitempty"` // of the page. Default and most: 500. Negative: only the count
+	Key      membership.UserKey     `json:"key,omitempty"`   // the user whose membership is checked
+	After    membership.UserKey     `json:"after,omitempty"` // the page starts after this key
+	Limit    int                    `json:"limit,omitempty"` // the page size. Default and maximum: 500. Negative: only the count
 
-	Except  membership.AudienceKey `json:"except,omitempty"`  // of a page: only who is not in this one
-	Shadows bool                   `json:"shadows,omitempty"` // of a page and of counts: those of shadows, too
+	Except  membership.AudienceKey `json:"except,omitempty"`  // for a page: omit the members of this audience
+	Shadows bool                   `json:"shadows,omitempty"` // for a page or counts: include shadow memberships
 
-	// Partitions is set by a node that asks another: those that it is to answer
-	// for.
+	// Partitions is set between nodes. It names the partitions that the receiver reports on.
 	Partitions []int `json:"partitions,omitempty"`
 }
 
-// MembersPage is a part of an audience's members, in order of key.
+// MembersPage is a page of an audience's members, sorted by key.
 type MembersPage struct {
 	Audience membership.AudienceKey `json:"audience"`
 	Count    int                    `json:"count" doc:"total number of members, not the size of this page"`
@@ -50,31 +47,31 @@ type MembersPage struct {
 	Next membership.UserKey `json:"next,omitempty" doc:"cursor to pass as after for the next page; absent on the last page"`
 }
 
-// Member is somebody who is in an audience.
+// Member is a user in an audience.
 type Member struct {
 	Key   membership.UserKey `json:"key"`
 	Since time.Time          `json:"since" doc:"when the user entered"`
 }
 
-// MemberAnswer tells whether somebody is in an audience.
+// MemberAnswer is the response to a membership check.
 type MemberAnswer struct {
 	Audience membership.AudienceKey `json:"audience"`
 	Key      membership.UserKey     `json:"key"`
 	Member   bool                   `json:"member"`
 	Since    *time.Time             `json:"since,omitempty" doc:"when the user entered; absent if not a member"`
-	// SignedInAs is whom to ask about instead.
+	// SignedInAs is the user to check instead, after an identity merge.
 	SignedInAs membership.UserKey `json:"signedInAs,omitempty" doc:"the user that this anonymous id was merged into"`
 }
 
-// AllCounts is how many people are in each audience, and how many entries
-// and exits the nodes have stored since they started.
+// AllCounts has each audience's size, and the entries and exits that the nodes have stored since they
+// started.
 type AllCounts struct {
 	Audiences map[membership.AudienceKey]actors.AudienceCounts `json:"audiences" nullable:"false"`
 	// Next is set only by GET /v1/audiences with a limit.
 	Next membership.AudienceKey `json:"next,omitempty" doc:"cursor to pass as after for the next page; absent on the last page"`
 }
 
-// members answers what is asked on usher.members.
+// members serves usher.members.
 func (s *services) members(ctx context.Context, body []byte) (any, error) {
 	var r membersRequest
 	if err := json.Unmarshal(body, &r); err != nil {
@@ -101,8 +98,8 @@ func memberRequest() keyed {
 	}}
 }
 
-// member answers from what the owner has at hand, and has the session of one who
-// is no member say whether that is somebody else now.
+// member checks a membership in the owner's index. For a non-member it also reads the user's state, to report
+// an identity merge.
 func member(ctx context.Context, n *actors.Node, r *membersRequest) (*MemberAnswer, error) {
 	answer := &MemberAnswer{Audience: r.Audience, Key: r.Key}
 	since, err := n.Member(r.Audience, r.Key)
@@ -122,7 +119,7 @@ func member(ctx context.Context, n *actors.Node, r *membersRequest) (*MemberAnsw
 	return answer, nil
 }
 
-// page puts the first members together of what each owner has.
+// page merges the owners' partial pages.
 func (s *services) page(ctx context.Context, r membersRequest) (*MembersPage, error) {
 	if r.Limit == 0 || r.Limit > membersMax {
 		r.Limit = membersMax
@@ -148,8 +145,8 @@ func (s *services) page(ctx context.Context, r membersRequest) (*MembersPage, er
 	return answer, nil
 }
 
-// Counts is [Counts] of who runs the node, with those of shadows: only what others have comes
-// over NATS, and so it may be more than a message holds.
+// Counts is [Counts] for the program that runs the node, including shadows. Only other nodes' counts travel
+// over NATS, so the result may exceed the size of a message.
 func (n *Node) Counts(ctx context.Context) (*AllCounts, error) {
 	found, err := patiently(ctx, nil, func(ctx context.Context, _ []byte) (any, error) { return n.services.counts(ctx, true) })
 	if err != nil {
@@ -190,7 +187,7 @@ func (n *Node) Definitions(ctx context.Context, revision uint64) ([]audience.Ver
 	return all, err
 }
 
-// rules returns the rule set of a revision if this node decides by it, else nil.
+// activeRules returns a revision's rule set if it is active on this node, and otherwise nil.
 func (n *Node) rules(revision uint64) *rules.RuleSet {
 	if m := n.current.Load(); m != nil {
 		return m.actors.Rules(revision)
@@ -198,14 +195,13 @@ func (n *Node) rules(revision uint64) *rules.RuleSet {
 	return nil
 }
 
-// partialPage is what one owner has of a page.
+// partialPage is one owner's part of a page.
 type partialPage struct {
 	Count   int             `json:"count"`
 	Members []actors.Member `json:"members"`
 }
 
-// rosterAnswers are what a node answers for its own partitions, by the name of
-// the question.
+// memberHandlers returns, by request name, the handlers that report on a node's own partitions.
 func rosterAnswers(n *actors.Node) map[string]answerFunc {
 	read := func(answer func(r membersRequest) (any, error)) answerFunc {
 		return func(_ context.Context, body []byte) (any, error) {
@@ -225,7 +221,7 @@ func rosterAnswers(n *actors.Node) map[string]answerFunc {
 	}
 }
 
-// gather asks every owner for its partitions.
+// gather sends a request to every owner, for its partitions.
 func gather[A any](ctx context.Context, s *services, name string, r membersRequest) ([]*A, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookMax)
 	defer cancel()
@@ -254,7 +250,7 @@ func gather[A any](ctx context.Context, s *services, name string, r membersReque
 			mu.Lock()
 			defer mu.Unlock()
 			answers = append(answers, answer)
-			if err != nil && (failed == nil || failed.Error() != err.Error()) { // owners often fail alike
+			if err != nil && (failed == nil || failed.Error() != err.Error()) { // owners often fail with the same error
 				failed = errors.Join(failed, err)
 			}
 		})

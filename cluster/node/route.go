@@ -21,42 +21,40 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// What is known of a key is known by the owner of its partition. Any node
-// takes a question and passes it on to there, once: a node that is asked by
-// another answers by itself or not at all. While a partition changes hands the
-// answer is that the question may be asked again.
+// Only the owner of a user's partition has the user's state. Any node accepts a query and forwards it to the
+// owner, at most once: a node never forwards a forwarded query. During a rebalance or failover the response
+// tells the client to retry.
 
-// Bounds of one attempt to answer. A node that is frozen or gone does not say
-// so.
+// The timeouts of one attempt. They are needed because a frozen or dead node sends no error.
 const (
 	lookMax  = time.Second
 	eraseMax = 10 * time.Second
 )
 
-// The codes of answers that are errors.
+// The HTTP-like statuses of error responses.
 const (
 	codeRequest     = "400"
 	codeAudience    = "404" // there is no such audience
 	codeUnavailable = "503"
 )
 
-// keyed is a sort of request about one key.
+// ownerRoute is a kind of request that a partition's owner serves.
 type keyed struct {
 	name  string
 	bound time.Duration
 	read  func(body []byte) (question, error)
 }
 
-// question is a request that was read.
+// ownerQuery is a decoded request for a partition's owner.
 type question struct {
-	key       membership.UserKey // empty if it is about a partition
+	key       membership.UserKey // empty for a request about a partition
 	partition int
-	at        int64         // the instant that is asked about, 0 for now
-	bound     time.Duration // if it is not that of its sort
+	at        int64         // the time that is asked about; 0 for now
+	bound     time.Duration // overrides the route's timeout
 	ask       func(context.Context, *actors.Node) (any, error)
 }
 
-// session answers what is asked on usher.session, and why on usher.explain.
+// inspectUser serves usher.session, and explainUser serves usher.explain.
 func (s *services) session(ctx context.Context, body []byte) (any, error) {
 	return s.routed(sessionRequest())(ctx, body)
 }
@@ -92,7 +90,7 @@ func (s *services) explanationRequest() keyed {
 	}}
 }
 
-// explain asks the session, and reads the log for what that does not know any more.
+// explain queries the user's state, and replays the log for a past time.
 func (s *services) explain(ctx context.Context, n *actors.Node, q *past.Question) (any, error) {
 	now := time.Now().UnixMilli()
 	switch {
@@ -119,7 +117,7 @@ func (s *services) explain(ctx context.Context, n *actors.Node, q *past.Question
 	}
 }
 
-// draft compiles the draft that a question is about, if there is one.
+// compileDraft sets q.Set if the query has a draft.
 func (s *services) draft(ctx context.Context, q *past.Question) error {
 	if q.Draft == "" {
 		return nil
@@ -146,7 +144,7 @@ func forgetRequest() keyed {
 	}}
 }
 
-// reconcileMax bounds the comparison of a partition: all registers are read for it.
+// reconcileTimeout bounds the reconciliation of a partition, which reads all membership records.
 const reconcileMax = 2 * time.Minute
 
 func reconcileRequest() keyed {
@@ -171,7 +169,7 @@ func readKey(body []byte) (keyRequest, error) {
 	return request, err
 }
 
-// again tells whether the question may be answered if it is asked again.
+// retryable reports whether a retry of the query may succeed.
 func again(err error) bool {
 	var refused *refusal
 	if errors.As(err, &refused) {
@@ -181,7 +179,7 @@ func again(err error) bool {
 		errors.Is(err, nats.ErrNoResponders) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 }
 
-// routed answers requests of a sort from whichever node knows.
+// routed returns a handler that sends a route's requests to the partition's owner.
 func (s *services) routed(k keyed) answerFunc {
 	return func(ctx context.Context, body []byte) (any, error) {
 		q, err := k.read(body)
@@ -201,7 +199,7 @@ func (s *services) routed(k keyed) answerFunc {
 	}
 }
 
-// attempt asks the owner of the key's partition, as it is now.
+// attempt sends a query to its partition's current owner, once.
 func (s *services) attempt(ctx context.Context, k keyed, q question, body []byte) (any, error) {
 	m := s.node.current.Load()
 	if m == nil {
@@ -218,20 +216,20 @@ func (s *services) attempt(ctx context.Context, k keyed, q question, body []byte
 	}
 }
 
-// partition is the one that a question is about.
+// partition returns the partition that a query concerns.
 func (s *services) partition(q question) int {
 	if q.key == "" {
 		return q.partition
 	}
 	token, err := subject.Encode(string(q.key))
 	if err != nil {
-		return 0 // not reached: the request was refused
+		return 0 // unreachable: decoding has validated the key
 	}
 	return subject.Partition(token, s.node.installation.Partitions)
 }
 
-// local asks this node. The answer counts if the partition has not changed
-// hands meanwhile; that the lease is valid is seen to by whom it asks.
+// local serves a query on this node. The response is valid only if the partition's owner has not changed
+// meanwhile. [actors.Node] checks the lease.
 func (s *services) local(ctx context.Context, m *tenure, q question) (any, error) {
 	p := s.partition(q)
 	before := m.member.Owner(p)
@@ -248,7 +246,7 @@ func (s *services) local(ctx context.Context, m *tenure, q question) (any, error
 	return answer, nil
 }
 
-// forward asks the owner by way of NATS.
+// forward sends a request to the owner over NATS.
 func (s *services) forward(ctx context.Context, owner cluster.Ownership, request string, body []byte) (any, error) {
 	m, err := s.nc.RequestWithContext(ctx, subject.NodeRequest(owner.ID, request), body)
 	if err != nil {
@@ -260,7 +258,7 @@ func (s *services) forward(ctx context.Context, owner cluster.Ownership, request
 	return json.RawMessage(m.Data), nil
 }
 
-// unanswered says what to do about a question that is not answered now.
+// unavailable returns a retryable error that names the partition, its owner and the remedy.
 func (s *services) unanswered(q question, err error) error {
 	owner := "nobody"
 	p := s.partition(q)
@@ -274,7 +272,7 @@ func (s *services) unanswered(q question, err error) error {
 	return &refusal{codeUnavailable, message}
 }
 
-// listen answers what other nodes ask of a membership.
+// listen serves the requests that other nodes address to this membership.
 func (s *services) listen(m *tenure) error {
 	answers := map[string]answerFunc{
 		"status": func(context.Context, []byte) (any, error) { return s.nodeAnswer(), nil },
@@ -299,7 +297,7 @@ func (s *services) listen(m *tenure) error {
 	m.asked, err = s.nc.Subscribe(subject.NodeRequest(m.member.ID(), "*"), func(r *nats.Msg) {
 		answer := answers[r.Subject[strings.LastIndexByte(r.Subject, '.')+1:]]
 		if answer == nil {
-			return // a question of a later version
+			return // a request from a newer version
 		}
 		s.begin(s.passed, func(ctx context.Context) { s.answered(r.Subject, respond(ctx, r, answer)) })
 	})

@@ -13,9 +13,9 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// signedIn has an answer about a key that signed in name who has its past by now. The
-// key itself knows only whom it gave it to, who may have signed in as another since, or
-// been erased. What else is answered stays as it is.
+// resolveMerge sets the SignedInAs of a response about a merged id to the user who has that id's history now.
+// The id's own state names only the first target, which may since have been merged again or erased. Other
+// responses are returned unchanged.
 func (s *services) signedIn(ctx context.Context, q question, answer any) (any, error) {
 	var name *membership.UserKey
 	switch x := answer.(type) {
@@ -38,8 +38,8 @@ func (s *services) signedIn(ctx context.Context, q question, answer any) (any, e
 	return answer, err
 }
 
-// signedInElsewhere is signedIn of what another node answered, of which all else is left
-// as it was written.
+// resolveMergeJSON is resolveMerge for another node's response. It leaves all other fields as they were
+// encoded.
 func (s *services) signedInElsewhere(ctx context.Context, q question, answer json.RawMessage) (any, error) {
 	const name = "signedInAs"
 	if !bytes.Contains(answer, []byte(`"`+name+`"`)) {
@@ -50,7 +50,7 @@ func (s *services) signedInElsewhere(ctx context.Context, q question, answer jso
 		return nil, err
 	}
 	if fields[name] == nil {
-		return answer, nil // it was a trait's
+		return answer, nil // the match was inside a trait
 	}
 	holder, err := s.holder(ctx, q)
 	if err != nil {
@@ -65,8 +65,7 @@ func (s *services) signedInElsewhere(ctx context.Context, q question, answer jso
 	return json.RawMessage(changed), err
 }
 
-// holder asks the owners for [session.Holder] of the key that a question is about, at
-// its instant.
+// holder computes [session.Holder] for a query's key and time, by asking the owners.
 func (s *services) holder(ctx context.Context, q question) (membership.UserKey, error) {
 	return session.Holder(q.key, func(key membership.UserKey) ([]rules.Link, int64, error) {
 		known, err := s.inspect(ctx, key)
@@ -81,7 +80,7 @@ func (s *services) holder(ctx context.Context, q question) (membership.UserKey, 
 	})
 }
 
-// inspect asks the owner of a key what it knows of it.
+// inspect fetches a user's state from the partition's owner.
 func (s *services) inspect(ctx context.Context, key membership.UserKey) (*actors.Inspection, error) {
 	body, err := json.Marshal(keyRequest{key})
 	if err != nil {
@@ -101,12 +100,11 @@ func (s *services) inspect(ctx context.Context, key membership.UserKey) (*actors
 	return typed[actors.Inspection](found)
 }
 
-// linkedMax bounds the ids that a timeline looks at besides the person's own: those that
-// signed in last.
+// linkedMax bounds the merged ids in a timeline. The most recently merged are used.
 const linkedMax = 8
 
-// linked adds to a person's timeline what was done under ids that signed in, and before
-// that under those that signed in as them. Of whom nobody answers, that is said.
+// addMergedEvents adds to a user's timeline the events of ids that were merged into the user, directly or
+// through other ids. Ids whose owner does not respond are listed in t.Unanswered.
 func (s *services) linked(ctx context.Context, t *journal.Timeline, person *actors.Inspection, limit int) error {
 	known := map[membership.UserKey]*actors.Inspection{person.Key: person}
 	var others []*actors.Inspection
@@ -127,12 +125,12 @@ func (s *services) linked(ctx context.Context, t *journal.Timeline, person *acto
 		if in := known[key]; in != nil {
 			return in.Links, max(in.Erased, in.LinksSince), nil
 		}
-		return nil, 0, nil // somebody else
+		return nil, 0, nil // an unrelated user
 	}
 	var events []*journal.Event
 	for _, other := range others {
 		found, err := s.logs.Among(ctx, other.Key, trailOf(other), limit, func(ev *journal.Event) bool {
-			holder, _ := session.HolderAt(other.Key, ev.Occurred, links) // does not fail: all is known
+			holder, _ := session.HolderAt(other.Key, ev.Occurred, links) // links never fails
 			return holder == person.Key
 		})
 		if err != nil {

@@ -14,48 +14,48 @@ import (
 	"github.com/usher-audiences/usher/internal/source/syncs"
 )
 
-// nodeAnswer is what a node says of itself to another.
+// nodeReport is one node's status, as it sends it to another node.
 type nodeAnswer struct {
 	Build
 	ID      string    `json:"id"`            // of the membership
 	Uptime  int64     `json:"uptimeSeconds"` // of the process
 	Leased  bool      `json:"leased"`
-	Rejoins uint64    `json:"rejoins"` // memberships that were lost
+	Rejoins uint64    `json:"rejoins"` // the number of lost memberships
 	Rates   Rates     `json:"rates"`
 	Waits   waitsTold `json:"waits"`
 	Late    waitsTold `json:"late"`
 	actors.Status
 }
 
-// ClusterStatus is what any node says of the whole cluster on usher.status.
+// ClusterStatus is the response on usher.status: the status of the whole cluster.
 type ClusterStatus struct {
-	Build                                       // of the node that answers
+	Build                                       // of the responding node
 	Node         string                         `json:"node"`  // its name
-	Ready        bool                           `json:"ready"` // every node is, and every partition is served
+	Ready        bool                           `json:"ready"` // all nodes are ready, and all partitions are served
 	Members      []MemberStatus                 `json:"members"`
-	Partitions   []OwnedPartition               `json:"partitions"` // all of the installation
+	Partitions   []OwnedPartition               `json:"partitions"` // every partition of the installation
 	Total        actors.PartitionCounts         `json:"total"`
 	Alarms       map[partition.AlarmKind]uint64 `json:"alarms"`
 	RejectedBy   map[string]uint64              `json:"rejectedBy"`         // messages, by reason
-	Latency      *Latency                       `json:"latency,omitempty"`  // of all nodes; absent without a decision
-	Lateness     *Latency                       `json:"lateness,omitempty"` // likewise, of what time alone decides, after its instant
+	Latency      *Latency                       `json:"latency,omitempty"`  // of all nodes; absent without recent transitions
+	Lateness     *Latency                       `json:"lateness,omitempty"` // likewise, from a deadline to its transition
 	LastHandOver *ChangeOfHands                 `json:"lastHandOver,omitempty"`
 	// Destinations has the stored ones, and then all webhooks as one without a name.
 	Destinations []destination.Status `json:"destinations,omitempty"`
 	Syncs        []syncs.Status       `json:"syncs,omitempty"` // the stored ones
 }
 
-// MemberStatus is one node.
+// MemberStatus is the status of one node.
 type MemberStatus struct {
 	Name       string           `json:"name"`
 	ID         string           `json:"id"`
-	Answers    bool             `json:"answers"` // when asked for its status. If not, what follows is as the others know it
+	Answers    bool             `json:"answers"` // it responded; otherwise only its record and partition count are known
 	Ready      bool             `json:"ready"`
 	Leaving    bool             `json:"leaving"`
 	Leased     bool             `json:"leased"` // its lease is valid
 	Version    string           `json:"version"`
 	Evaluation int              `json:"evaluation"`
-	Since      time.Time        `json:"since"` // it is a member
+	Since      time.Time        `json:"since"` // when it joined
 	Uptime     int64            `json:"uptimeSeconds"`
 	Rejoins    uint64           `json:"rejoins"`
 	Partitions int              `json:"partitions"`
@@ -64,7 +64,7 @@ type MemberStatus struct {
 	HandOver   *actors.HandOver `json:"lastHandOver,omitempty"`
 }
 
-// State is how the node is, in a word.
+// State summarizes the node's status in a word or two.
 func (m *MemberStatus) State() string {
 	switch {
 	case !m.Answers:
@@ -80,9 +80,8 @@ func (m *MemberStatus) State() string {
 	}
 }
 
-// OwnedPartition is one partition with who owns it by record. Its state is what
-// the owner says; it is "unowned", or "silent" if the owner does not answer,
-// or "starting" if the owner does not know of it yet.
+// OwnedPartition is a partition's status with its owner record. State comes from the owner, or is "unowned",
+// "silent" if the owner does not respond, or "starting" if the owner has not started the partition yet.
 type OwnedPartition struct {
 	Epoch uint64        `json:"epoch"`
 	Since time.Time     `json:"since"`
@@ -91,7 +90,7 @@ type OwnedPartition struct {
 	actors.PartitionStatus
 }
 
-// ChangeOfHands is the last time that a partition went to another owner.
+// ChangeOfHands is the latest rebalance or failover of a partition.
 type ChangeOfHands struct {
 	Partition int           `json:"partition"`
 	From      string        `json:"from,omitempty"`
@@ -100,8 +99,7 @@ type ChangeOfHands struct {
 	Cause     cluster.Cause `json:"cause"`
 }
 
-// InForce tells whether every partition decides by a revision of the audiences,
-// or by a later one.
+// InForce reports whether every partition has activated the revision or a later one.
 func (s *ClusterStatus) InForce(revision uint64) bool {
 	for i := range s.Partitions {
 		if s.Partitions[i].Revision < revision {
@@ -125,10 +123,10 @@ func (s *ClusterStatus) Applied() (revision uint64) {
 	return revision
 }
 
-// gatherMax is how long a node waits for what others say of themselves.
+// gatherTimeout bounds the wait for other nodes' reports.
 const gatherMax = time.Second
 
-// nodeAnswer is what this node says of itself.
+// ownReport returns this node's report.
 func (s *services) nodeAnswer() nodeAnswer {
 	n, now := s.node, time.Now()
 	own := nodeAnswer{
@@ -142,7 +140,7 @@ func (s *services) nodeAnswer() nodeAnswer {
 	return own
 }
 
-// status gathers what all nodes say of themselves.
+// status serves usher.status.
 func (s *services) status(ctx context.Context, _ []byte) (any, error) {
 	if s.node.current.Load() == nil { // a stopped node has no connection either
 		return nil, errNoMember
@@ -184,14 +182,14 @@ func (s *services) nodesStatus(ctx context.Context) (*ClusterStatus, error) {
 	}
 	asking.Wait()
 	for i, p := range peers {
-		if p.ID == m.member.ID() { // a node that was frozen tells of a time gone by
+		if p.ID == m.member.ID() { // check again: this node may have been frozen since its report
 			told[i].Leased = m.member.Leased()
 		}
 	}
 	return clusterStatus(s.node.config.Name, peers, told, records), nil
 }
 
-// Cluster is [Status] of who runs the node.
+// Cluster is [Status] for the program that runs the node.
 func (n *Node) Cluster(ctx context.Context) (*ClusterStatus, error) {
 	found, err := patiently(ctx, nil, n.services.status)
 	if err != nil {
@@ -200,7 +198,7 @@ func (n *Node) Cluster(ctx context.Context) (*ClusterStatus, error) {
 	return typed[ClusterStatus](found)
 }
 
-// askNode returns nil if the node does not answer in time.
+// fetchReport returns nil if the node does not respond in time.
 func (s *services) askNode(ctx context.Context, id string) *nodeAnswer {
 	m, err := s.nc.RequestWithContext(ctx, subject.NodeRequest(id, "status"), nil)
 	if err != nil {
@@ -213,8 +211,7 @@ func (s *services) askNode(ctx context.Context, id string) *nodeAnswer {
 	return &told
 }
 
-// clusterStatus puts together what the nodes told; nil stands for one that did
-// not answer.
+// clusterStatus merges the nodes' reports. A report is nil if its node did not respond.
 func clusterStatus(name string, peers []cluster.Peer, told []*nodeAnswer, records []cluster.Ownership) *ClusterStatus {
 	s := &ClusterStatus{
 		Build: ThisBuild(), Node: name, Ready: len(peers) > 0,

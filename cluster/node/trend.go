@@ -19,74 +19,72 @@ import (
 )
 
 const (
-	// tracksMax bounds the audiences whose past is remembered; of more of them it is only
-	// known who came and went lately.
-	// curvesMax bounds those that are told at a time, and stored.
+	// tracksMax bounds the audiences with a size history. Beyond it, only recent entries and exits are known.
+	// curvesMax bounds the curves in one response, and in the stored trend.
 	tracksMax = sizes.AudiencesMax
 	curvesMax = 100
-	// recentMax is the time over which entries and exits are added up.
+	// recentMax is the window of [Trend.Recent].
 	recentMax = 5 * time.Minute
-	// quietMin is for how long nobody has entered an audience that is told as quiet.
+	// quietMin is the time without an entry after which an audience is reported as quiet.
 	quietMin = 24 * time.Hour
-	// keepEvery is how often it is stored how things were, for nodes that start anew.
+	// saveEvery is how often the trend is stored for nodes that start later.
 	keepEvery = time.Minute
 )
 
-// Curve is an audience over time: its size at each look, and who came and went since the
-// one before.
+// Curve is an audience's time series: its size at each sample, and the entries and exits since the previous
+// one.
 type Curve struct {
 	Size    []int    `json:"size"`
 	Entered []uint64 `json:"entered"`
 	Exited  []uint64 `json:"exited"`
-	Timed   []uint64 `json:"timed"` // of those who exited: by time alone
+	Timed   []uint64 `json:"timed"` // the exits that a deadline caused
 }
 
 func (c *Curve) clone() *Curve {
 	return &Curve{slices.Clone(c.Size), slices.Clone(c.Entered), slices.Clone(c.Exited), slices.Clone(c.Timed)}
 }
 
-// Traffic is how many events came in, at each look since the one before.
+// Traffic is the number of incoming events since the previous sample, at each sample.
 type Traffic struct {
 	looks
 	Events []uint64 `json:"events"`
 }
 
-// Sizes are how large audiences were over the last hour, and what came in over the last
-// day; of an installation that is younger, as far as there is something.
+// Sizes has the audiences' sizes over the last hour and the traffic over the last day, or less for a younger
+// installation.
 type Sizes struct {
 	looks
 	Audiences map[membership.AudienceKey]*Curve `json:"audiences"`
 	Day       Traffic                           `json:"day"`
-	// Quiet has the audiences, paused ones too, that people used to enter and nobody has
-	// for a day, and when somebody last did, in Unix milliseconds: the latest curvesMax.
+	// Quiet has the audiences, including paused ones, whose last entry is at least a day old, with the time
+	// of that entry in Unix milliseconds. It is limited to the latest curvesMax.
 	Quiet map[membership.AudienceKey]int64 `json:"quiet,omitempty"`
 }
 
-// Trend remembers how large audiences were. It is safe for concurrent use.
+// Trend keeps the recent history of audience sizes. It is safe for concurrent use.
 type Trend struct {
 	mu   sync.Mutex
 	past Sizes
-	last AllCounts // at the last look: see [Node.RecordedCounts]
-	seen uint64    // likewise, of events
-	came entries   // of each audience that is followed
-	many [2]tally  // of more audiences than tracksMax: the last two, recentMax apart
+	last AllCounts // at the last sample: see [Node.RecordedCounts]
+	seen uint64    // the event count at the last sample of the traffic
+	came entries   // for each tracked audience
+	many [2]tally  // with more than tracksMax audiences: the last two samples, recentMax apart
 }
 
-// tally is how all audiences were at an instant.
+// countsSample is the counts of all audiences at one time.
 type tally struct {
 	at time.Time
-	of *AllCounts // nil: there was none
+	of *AllCounts // nil if there is no sample
 }
 
-// entries tells when somebody last entered each audience, in Unix milliseconds. One that
-// nobody is known to have entered is not in it.
+// lastEntries has the time of each audience's last known entry, in Unix milliseconds.
 type entries map[membership.AudienceKey]int64
 
 func newTrend() *Trend {
 	return &Trend{past: Sizes{Audiences: make(map[membership.AudienceKey]*Curve)}, came: make(entries)}
 }
 
-// take remembers a look.
+// add records a sample.
 func (t *Trend) take(now time.Time, c *AllCounts, seen uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -125,22 +123,22 @@ func (t *Trend) take(now time.Time, c *AllCounts, seen uint64) {
 		curve.Exited = append(curve.Exited, rise(last.Exited, counted.Exited, known))
 		curve.Timed = append(curve.Timed, rise(last.Timed, counted.Timed, known))
 		if _, ever := t.came[key]; counted.Entered > last.Entered && (known || !ever) {
-			t.came[key] = now.UnixMilli() // at the latest
+			t.came[key] = now.UnixMilli() // an upper bound
 		}
 	}
 	t.last = *c
 }
 
-// before returns an audience's counts at the last look, and whether there was one. An audience
-// that was created since then started from zero.
+// before returns an audience's counts at the last sample, and whether there was one. An audience that was
+// created since then started from zero.
 func (t *Trend) before(key membership.AudienceKey) (c actors.AudienceCounts, known bool) {
 	return t.last.Audiences[key], t.last.Audiences != nil
 }
 
 func sum(a, b uint64) uint64 { return a + b }
 
-// rise is what a counter has counted. One that fell lacks a node that has gone, or began
-// anew; nobody knows what it counted then.
+// increase returns a counter's increase. It is 0 for a counter that fell, because a node left or restarted
+// and the true increase is unknown.
 func rise(from, to uint64, known bool) uint64 {
 	if !known || to < from {
 		return 0
@@ -148,15 +146,15 @@ func rise(from, to uint64, known bool) uint64 {
 	return to - from
 }
 
-// due tells when the next look is wanted.
+// due returns the time of the next sample.
 func (t *Trend) due() time.Time {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.past.due()
 }
 
-// Recent tells how many came into an audience and left it over the last minutes, given
-// how many there are now, and how many minutes that are.
+// Recent returns each audience's entries and exits over the last minutes, up to the current counts c, and the
+// length of that period.
 func (t *Trend) Recent(now time.Time, c *AllCounts) (moved func(membership.AudienceKey) (entered, exited uint64), span time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -180,7 +178,7 @@ func (t *Trend) Recent(now time.Time, c *AllCounts) (moved func(membership.Audie
 	return func(key membership.AudienceKey) (entered, exited uint64) { return all[key].entered, all[key].exited }, now.Sub(time.UnixMilli(t.past.At[from]))
 }
 
-// movedOfMany is Recent of more audiences than tracksMax, over 5 to 10 minutes.
+// movedOfMany is Recent for more than tracksMax audiences, over 5 to 10 minutes.
 func (t *Trend) movedOfMany(now time.Time, c *AllCounts) (moved func(membership.AudienceKey) (entered, exited uint64), span time.Duration) {
 	from := t.many[0]
 	if from.of == nil {
@@ -195,8 +193,8 @@ func (t *Trend) movedOfMany(now time.Time, c *AllCounts) (moved func(membership.
 	}, now.Sub(from.at)
 }
 
-// Sizes returns what is remembered, of one audience, or of the largest if that is empty.
-// It shares no memory with the trend.
+// Sizes returns the history of one audience, or of the largest ones if of is empty. The result shares no
+// memory with the trend.
 func (t *Trend) Sizes(of membership.AudienceKey) *Sizes {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -217,7 +215,7 @@ func (t *Trend) Sizes(of membership.AudienceKey) *Sizes {
 	return out
 }
 
-// quiet returns, of some audiences, those that nobody has entered for long.
+// quiet returns those of the given audiences that have had no entry for quietMin.
 func (t *Trend) quiet(of []membership.AudienceKey) entries {
 	found := make(entries)
 	for _, key := range of {
@@ -233,8 +231,8 @@ func (t *Trend) quiet(of []membership.AudienceKey) entries {
 	return found
 }
 
-// kept is what is stored of a trend: less than a message holds, also of tracksMax audiences
-// with long keys.
+// storedTrend is the stored form of a trend. It fits in one message, even with tracksMax audiences with long
+// keys.
 type kept struct {
 	*Sizes
 	Came entries `json:"came"`
@@ -247,7 +245,7 @@ func (t *Trend) keep() ([]byte, error) {
 	return json.Marshal(kept{past, t.came})
 }
 
-// restore begins with what was stored, unless that does not fit together.
+// restore loads a stored trend. It ignores inconsistent data.
 func (t *Trend) restore(data []byte) {
 	past, came := newTrend().past, make(entries)
 	if json.Unmarshal(data, &kept{&past, came}) != nil || len(past.Day.At) != len(past.Day.Events) {
@@ -257,7 +255,7 @@ func (t *Trend) restore(data []byte) {
 		if c == nil || len(c.Size) != len(past.At) || len(c.Entered) != len(past.At) || len(c.Exited) != len(past.At) {
 			return
 		}
-		if len(c.Timed) != len(past.At) { // stored by a build that did not tell them apart
+		if len(c.Timed) != len(past.At) { // stored by a build that did not count timed exits
 			c.Timed = make([]uint64, len(past.At))
 		}
 	}
@@ -268,12 +266,12 @@ func (t *Trend) restore(data []byte) {
 	t.past, t.came = past, came
 }
 
-// sizesRequest asks, on usher.sizes, how large an audience was lately, or the largest.
+// sizesRequest is the request on usher.sizes, for one audience or the largest ones.
 type sizesRequest struct {
 	Audience membership.AudienceKey `json:"audience,omitempty"`
 }
 
-// AudienceSizes returns how large an audience was lately; empty stands for the largest.
+// AudienceSizes returns an audience's recent sizes, or those of the largest audiences if key is empty.
 func AudienceSizes(ctx context.Context, nc *nats.Conn, key membership.AudienceKey) (*Sizes, error) {
 	return ask[Sizes](ctx, nc, subject.RequestSizes, sizesRequest{key}, lookPatience())
 }
@@ -286,7 +284,7 @@ func (s *services) sizes(_ context.Context, body []byte) (any, error) {
 	return s.node.trend.Sizes(r.Audience), nil
 }
 
-// follow looks at the audiences until ctx ends, and has one node store how they were.
+// sampleSizes samples the audiences' sizes until ctx ends. The owner of partition 0 stores the trend.
 func (n *Node) follow(ctx context.Context) {
 	var recording sync.WaitGroup
 	defer recording.Wait()
@@ -321,5 +319,5 @@ func (n *Node) follow(ctx context.Context) {
 	}
 }
 
-// Trend is what the node remembers of the audiences' sizes.
+// Trend returns the node's history of audience sizes.
 func (n *Node) Trend() *Trend { return n.trend }

@@ -13,17 +13,17 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// versionsRequest asks, on usher.versions, how an audience was written before.
+// versionsRequest is the request on usher.versions, for an audience's earlier definitions.
 type versionsRequest struct {
 	Audience membership.AudienceKey `json:"audience"`
-	Before   uint64                 `json:"before,omitempty"` // next of the part before
-	Limit    int                    `json:"limit,omitempty"`  // default and most: 20
+	Before   uint64                 `json:"before,omitempty"` // Next of the previous page
+	Limit    int                    `json:"limit,omitempty"`  // default and maximum: 20
 }
 
 const versionsMax = 20
 
-// Versions returns the latest versions of an audience, also of one that was deleted. The
-// part behind them begins before [bus.Versions.Next]; before is 0 for the first.
+// Versions returns the latest versions of an audience, even of a deleted one. Pass 0 as before for the first
+// page, and [bus.Versions.Next] for the next.
 func Versions(ctx context.Context, nc *nats.Conn, key membership.AudienceKey, before uint64) (*bus.Versions, error) {
 	return ask[bus.Versions](ctx, nc, subject.RequestVersions, versionsRequest{Audience: key, Before: before}, patience{attempt: 5 * time.Second, all: 15 * time.Second})
 }
@@ -39,23 +39,22 @@ func (s *services) versions(ctx context.Context, body []byte) (any, error) {
 	return s.node.conn.Definitions().Versions(ctx, r.Audience, r.Before, r.Limit)
 }
 
-// Examination is what a node found of the servers and the installation, with its own
-// rights.
+// Examination is the result of the checks of `usher doctor`, run with a node's credentials.
 type Examination struct {
 	At       time.Time     `json:"at"`
 	Findings []bus.Finding `json:"findings"`
 }
 
-// examinedFor is for how long an examination is given to who asks for one.
+// doctorCacheFor is how long an examination is reused.
 const examinedFor = 2 * time.Second
 
-// examination keeps the last, and has one made at a time.
+// doctorCache holds the last examination, and allows one to run at a time.
 type examination struct {
 	free chan struct{}
 	last Examination
 }
 
-// Doctor has a node examine the servers and the installation.
+// Doctor asks a node to check the servers and the installation.
 func Doctor(ctx context.Context, nc *nats.Conn) (*Examination, error) {
 	return ask[Examination](ctx, nc, subject.RequestDoctor, struct{}{}, patience{attempt: 15 * time.Second, all: time.Minute})
 }

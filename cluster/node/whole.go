@@ -9,15 +9,15 @@ import (
 )
 
 const (
-	// wholePause is how often the node looks whether all streams are there.
+	// streamCheckEvery is how often the node checks the streams.
 	wholePause = time.Second
-	// missedMax is how often in a row one has to be missing: the servers of a
-	// cluster that start may not know of every stream yet.
+	// missedMax is how many consecutive checks must miss a stream, because the servers of a starting cluster
+	// may not know every stream yet.
 	missedMax = 3
 )
 
-// keepWhole ends the node when the installation has lost a stream. Whoever writes
-// there would try for ever, and only a start makes anew what may be.
+// watchStreams fails the node when the installation has lost a stream. Writers would otherwise retry forever,
+// and only a restart recreates the streams for which that is safe.
 func (n *Node) keepWhole(ctx context.Context) {
 	look := time.NewTicker(wholePause)
 	defer look.Stop()
@@ -28,7 +28,7 @@ func (n *Node) keepWhole(ctx context.Context) {
 		case <-look.C:
 		}
 		err := n.conn.CheckWhole(ctx, n.installation)
-		if !errors.Is(err, bus.ErrIncomplete) { // other errors are told by whoever needs the servers
+		if !errors.Is(err, bus.ErrIncomplete) { // other users of the connection report the other errors
 			missed = 0
 			continue
 		}

@@ -1,11 +1,10 @@
-// Package past answers what was known of a person at an instant, what time alone
-// does from there on, and what something that has not happened would bring about.
+// Package past explains a user's membership at a past time, projects it into the future without further
+// events, and evaluates hypothetical events.
 //
-// What was known then is computed anew, from the person's messages in the log of
-// their partition, by the rules that were in force. Where the latest of them lie the
-// session knows, and what was known between them where they are many: so the log need not
-// be searched for an instant among these. For one further back it is read once, and for a
-// while only what is new in it is read again.
+// A past state is recomputed by replaying the user's messages from their partition's log under the rules that
+// were active then. The user's trail has the positions of the latest messages, and periodic states if there
+// are many, so a recent time needs no scan of the log. For an earlier time the log is scanned once. The
+// user's messages are then cached, and later queries read only the new part of the log.
 package past
 
 import (
@@ -29,16 +28,15 @@ import (
 )
 
 const (
-	// peopleMax and sizeMax bound the people whose messages are kept at hand, and
-	// setsMax the rule sets.
+	// usersMax and sizeMax bound the cache of users' messages, and setsMax that of rule sets.
 	peopleMax = 16
-	sizeMax   = 4 << 20 // bytes, of one person
+	sizeMax   = 4 << 20 // bytes per user
 	setsMax   = 16
-	// readingMax bounds the logs that are read at a time.
+	// readingMax bounds the concurrent reads of logs.
 	readingMax = 2
 )
 
-// Reader answers. It is safe for concurrent use.
+// Reader serves explanation queries. It is safe for concurrent use.
 type Reader struct {
 	definitions *bus.Definitions
 	inForce     func(revision uint64) *rules.RuleSet
@@ -48,7 +46,7 @@ type Reader struct {
 	reading chan struct{}
 
 	mu     sync.Mutex
-	people []*person // the latest asked for last
+	people []*person // most recently used last
 	sets   []*rules.RuleSet
 }
 
@@ -56,54 +54,53 @@ type person struct {
 	key    membership.UserKey
 	mu     sync.Mutex
 	own    *journal.Own
-	known  *actors.Known // what own follows on; nil: the log's beginning
-	erased int64         // as in [actors.Inspection], when own began
+	known  *actors.Known // the state that precedes own; nil for the start of the log
+	erased int64         // [actors.Inspection.Erased] when own was started
 }
 
-// New returns a reader of what an installation has recorded. Rule sets that are in force are
-// at hand, and need not be compiled: inForce returns nil for others.
+// New returns a Reader of an installation's logs. inForce saves compilation: it returns the rule set of an
+// active revision, and nil for any other.
 func New(d *bus.Definitions, inForce func(revision uint64) *rules.RuleSet, logs *journal.Journal, config session.Config) *Reader {
 	return &Reader{definitions: d, inForce: inForce, logs: logs, config: config, reading: make(chan struct{}, readingMax)}
 }
 
-// Question asks why a person is, or is not, in an audience. Instants are Unix
-// milliseconds.
+// Question is a query that asks why a user is or is not in an audience. Times are Unix milliseconds.
 type Question struct {
 	Key      membership.UserKey     `json:"key"`
 	Audience membership.AudienceKey `json:"audience" required:"false"`
-	// At is an instant that has passed; 0 is now.
+	// At is a past time; 0 means now.
 	At int64 `json:"at,omitempty"`
-	// Ahead asks what time alone does from there on.
+	// Ahead requests the transitions that would follow without further events.
 	Ahead bool `json:"ahead,omitempty"`
-	// From asks when each condition was true since then, and until Until, by time
-	// alone as far as that lies behind At.
+	// From requests the periods between From and Until in which each condition was true. The part after At
+	// assumes no further events.
 	From  int64 `json:"from,omitempty"`
 	Until int64 `json:"until,omitempty"`
-	// Then is an event, or {"traits": ...}, that has not happened: the answer is
-	// what would be right after it. It needs no id.
+	// Then is a hypothetical event, or {"traits": ...}. The response explains the state right after it. It
+	// needs no user id.
 	Then json.RawMessage `json:"then,omitempty"`
-	// Would asks what would be after each event and trait that the audience looks at.
+	// Would requests the outcome of each event and trait change that the audience refers to.
 	Would bool `json:"would,omitempty"`
-	// Draft is the audience as somebody may apply it. The answer, of an instant that has
-	// passed, is as if it had been in force all along.
+	// Draft is a proposed definition of the audience. The response explains the past time At as if the draft
+	// had always been active.
 	Draft string `json:"draft,omitempty"`
-	// Set is the draft, compiled; nil: there is none.
+	// Set is the compiled Draft, or nil.
 	Set *rules.RuleSet `json:"-"`
 }
 
-// Plain tells whether only the present is asked for.
+// Plain reports whether the query asks only about the present.
 func (q *Question) Plain() bool {
 	return q.At == 0 && !q.Ahead && q.From == 0 && len(q.Then) == 0 && !q.Would
 }
 
-// Recorded tells whether the answer needs the log.
+// Recorded reports whether the query needs the log.
 func (q *Question) Recorded() bool { return q.At > 0 || q.From > 0 }
 
-// ErrThen is returned for something that could not happen.
+// ErrThen is returned for an invalid hypothetical event. Clients match its text.
 var ErrThen = errors.New("what is to happen cannot be used")
 
-// Now adds to an explanation of the present what else is asked. It changes the
-// session, a copy of the one that is explained.
+// Now adds the requested projections to an explanation of the present. It modifies s, which must be a copy of
+// the user's state.
 func (r *Reader) Now(ctx context.Context, q *Question, x *membership.Explanation, s *session.Session) (*membership.Explanation, error) {
 	a := &answer{question: q, config: r.config}
 	a.run = dryrun.NewPart(s.Rules(), r.config, dryrun.Part{Number: x.Partition, Give: nothing}, a.hear)
@@ -122,8 +119,7 @@ func (r *Reader) Now(ctx context.Context, q *Question, x *membership.Explanation
 
 func nothing(membership.Position, []byte) {}
 
-// Then answers as of an instant that has passed, from the log. Where the person's latest
-// messages lie, and what was known between them, spares most of the reading.
+// Then explains a past time by replaying the log. The trail in now saves most of the reading.
 func (r *Reader) Then(ctx context.Context, q *Question, now *actors.Inspection) (*membership.Explanation, error) {
 	p, err := r.person(q.Key)
 	if err != nil {
@@ -143,11 +139,11 @@ func (r *Reader) Then(ctx context.Context, q *Question, now *actors.Inspection) 
 	return x, err
 }
 
-// errFurther is returned where what lies before a known state is wanted.
+// errNeedsFullLog is returned when a replay needs messages from before the state that it started with.
 var errFurther = errors.New("the time is outside the retained history")
 
-// begin has a person's messages begin at the latest state that was known before all that
-// is asked about, unless those at hand are enough.
+// begin restarts a user's cached messages at the latest saved state that precedes all requested times, unless
+// the cache already suffices.
 func (r *Reader) begin(p *person, q *Question, now *actors.Inspection) error {
 	asked := q.At
 	if q.From > 0 {
@@ -195,8 +191,8 @@ func (r *Reader) then(ctx context.Context, q *Question, p *person, now *actors.I
 	return x, r.logs.Name(ctx, p.own, x)
 }
 
-// read adds what is new in the log. Few read at a time, since the server that gives a
-// log has others to serve; and what is very much is not kept at hand.
+// read adds the log's new messages to the cache. Concurrent reads are limited to protect the server, and a
+// user with more than sizeMax bytes is dropped from the cache.
 func (r *Reader) read(ctx context.Context, p *person, trail journal.Trail) error {
 	select {
 	case r.reading <- struct{}{}:
@@ -216,7 +212,7 @@ func (r *Reader) read(ctx context.Context, p *person, trail journal.Trail) error
 	return err
 }
 
-// person returns what is at hand of a person.
+// user returns a user's cache entry, which it creates if needed.
 func (r *Reader) person(key membership.UserKey) (*person, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -237,7 +233,7 @@ func (r *Reader) person(key membership.UserKey) (*person, error) {
 	return p, nil
 }
 
-// set returns the rule set of a revision.
+// ruleSet returns the rule set of a revision.
 func (r *Reader) set(ctx context.Context, revision uint64) (*rules.RuleSet, error) {
 	if set := r.inForce(revision); set != nil {
 		return set, nil
@@ -267,8 +263,8 @@ func (r *Reader) set(ctx context.Context, revision uint64) (*rules.RuleSet, erro
 	return set, nil
 }
 
-// first returns the rule set that was in force where the log begins: owners append
-// every revision, so it is the one before the first that the log has.
+// firstRuleSet returns the rule set that was active at the start of the log. Owners append every revision, so
+// it precedes the first one in the log.
 func (r *Reader) first(ctx context.Context, own *journal.Own) (*rules.RuleSet, error) {
 	for i := range own.Messages {
 		if own.Messages[i].Kind == subject.KindRules {
@@ -286,7 +282,7 @@ func (r *Reader) first(ctx context.Context, own *journal.Own) (*rules.RuleSet, e
 	return r.set(ctx, manifest.Revision)
 }
 
-// run returns a run that knows what lies before a person's messages.
+// newRun returns a dry run in the state that precedes a user's cached messages.
 func (r *Reader) run(ctx context.Context, q *Question, p *person, hear func(*membership.Published)) (*dryrun.Run, error) {
 	part := dryrun.Part{Number: p.own.Partition, Give: nothing}
 	if q.Set != nil {
@@ -312,7 +308,7 @@ func (r *Reader) run(ctx context.Context, q *Question, p *person, hear func(*mem
 	return run, nil
 }
 
-// replay has a person's messages happen again, and explains the instant.
+// replay applies a user's messages up to q.At, and explains that time.
 func (r *Reader) replay(ctx context.Context, q *Question, p *person) (*membership.Explanation, error) {
 	own, a := p.own, &answer{question: q, config: r.config}
 	var err error
@@ -334,7 +330,7 @@ func (r *Reader) replay(ctx context.Context, q *Question, p *person) (*membershi
 		}
 		err := a.do(m.At, func() error { return r.happen(ctx, a.run, own, i) })
 		var unusable *membership.Rejection
-		if err != nil && !errors.As(err, &unusable) { // a live partition sets it aside and goes on
+		if err != nil && !errors.As(err, &unusable) { // a live partition also rejects the message and continues
 			return nil, err
 		}
 	}
@@ -360,12 +356,12 @@ func kindOf(k subject.Kind) rules.InputKind {
 func messageOf(m *journal.Message) dryrun.Message {
 	out := dryrun.Message{Kind: kindOf(m.Kind), At: m.At, Seq: m.Sequence, Encoding: m.Encoding, Body: m.Body, Recalled: m.Recalled, Span: m.Span}
 	if m.Kind == subject.KindRules {
-		out.Revision, _ = partition.DecodeRules(m.Body) // what cannot be read changes nothing, as in a live partition
+		out.Revision, _ = partition.DecodeRules(m.Body) // an unreadable message has no effect, as in a live partition
 	}
 	return out
 }
 
-// happen applies a message to a run.
+// applyMessage applies own's message i to a run.
 func (r *Reader) happen(ctx context.Context, run *dryrun.Run, own *journal.Own, i int) error {
 	m := &own.Messages[i]
 	if m.Kind != subject.KindRules {
@@ -373,14 +369,14 @@ func (r *Reader) happen(ctx context.Context, run *dryrun.Run, own *journal.Own, 
 	}
 	revision, err := partition.DecodeRules(m.Body)
 	if err != nil || revision <= run.Rules().Revision() {
-		return nil //nolint:nilerr // what cannot be read changes nothing, as in a live partition
+		return nil //nolint:nilerr // an unreadable message has no effect, as in a live partition
 	}
 	set, err := r.set(ctx, revision)
 	if err != nil {
 		return err
 	}
 	if own.After > 0 && rules.NewReplay(run.Rules(), set) != nil {
-		return errFurther // new conditions begin with what the log has
+		return errFurther // new conditions are backfilled from the whole log
 	}
 	reach := func(at int64) rules.Reach { return partition.DecodeReach(m.Body, at) }
 	return run.Replace(dryrun.Change{At: m.At, Seq: m.Sequence, Rules: set, Reach: reach}, func(since int64, each func(dryrun.Message)) error {
@@ -393,12 +389,12 @@ func (r *Reader) happen(ctx context.Context, run *dryrun.Run, own *journal.Own, 
 	})
 }
 
-// answer is put together from a run that has come to the instant, or is on its way.
+// explainer builds an explanation from a dry run.
 type answer struct {
 	question *Question
 	config   session.Config
 	run      *dryrun.Run
-	course   *dryrun.Course // nil: nobody asked
+	course   *dryrun.Course // nil unless the query has From
 	telling  bool
 	ahead    []membership.Ahead
 }
@@ -419,8 +415,8 @@ func (a *answer) do(at int64, happens func() error) error {
 	return happens()
 }
 
-// explain explains an instant, behind the message of a sequence, and what is asked
-// of the time after it.
+// explain explains the state at a time, after the message with sequence last, and adds the requested
+// projections.
 func (a *answer) explain(at int64, last uint64) (*membership.Explanation, error) {
 	q := a.question
 	if len(q.Then) > 0 {
@@ -459,7 +455,7 @@ func (a *answer) explain(at int64, last uint64) (*membership.Explanation, error)
 	return &x, nil
 }
 
-// event reads what has not happened, as the key's.
+// event converts q.Then to a message of the user.
 func (q *Question) event() (dryrun.Message, error) {
 	body := make(map[string]any)
 	if err := json.Unmarshal(q.Then, &body); err != nil {

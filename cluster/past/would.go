@@ -11,11 +11,11 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// wouldMax bounds what is tried for one answer.
+// wouldMax bounds the hypothetical inputs of one response.
 const wouldMax = 6
 
-// would tries each event that the audience names, and another value of each trait.
-// Each try has a session of its own.
+// would tries each event that the audience names, and a different value of each trait. Each attempt uses its
+// own copy of the user's state.
 func (a *answer) would(config session.Config, at int64, last uint64) ([]membership.Would, error) {
 	q := a.question
 	definition, known := a.run.Rules().Definition(q.Audience)
@@ -36,7 +36,7 @@ func (a *answer) would(config session.Config, at int64, last uint64) ([]membersh
 		}
 		x, err := one.explain(at, last)
 		if err != nil {
-			continue // what was made up here does not fit: it is no answer to anything
+			continue // the generated input is invalid, so it explains nothing
 		}
 		w := membership.Would{Then: then, Member: x.Member}
 		if i := slices.IndexFunc(x.Ahead, func(t membership.Ahead) bool { return t.Audience == q.Audience }); i >= 0 {
@@ -47,7 +47,7 @@ func (a *answer) would(config session.Config, at int64, last uint64) ([]membersh
 	return out, nil
 }
 
-// possible makes up events and traits that a condition looks at, each once.
+// sampleInputs generates distinct events and trait updates that a condition refers to.
 func possible(when audience.Condition, member bool) []json.RawMessage {
 	var out []json.RawMessage
 	add := func(body map[string]any, ok bool) {
@@ -71,7 +71,7 @@ func possible(when audience.Condition, member bool) []json.RawMessage {
 	return out
 }
 
-// eventFor makes up an event that is meant. It returns false if it does not know one.
+// eventFor generates an event that matches m. It returns false if it cannot.
 func eventFor(m *audience.Match) (map[string]any, bool) {
 	body := map[string]any{"type": audience.CallTypes()[m.Call]}
 	if m.CEL != "" || len(m.Names) == 0 && m.Call <= audience.Screen || m.Call > audience.Identify {
@@ -96,7 +96,7 @@ func eventFor(m *audience.Match) (map[string]any, bool) {
 	return body, true
 }
 
-// nested puts a value where a path leads.
+// nested returns an object that has value at a dotted path.
 func nested(path string, value any) map[string]any {
 	first, rest, deeper := strings.Cut(path, ".")
 	if deeper {
@@ -105,7 +105,8 @@ func nested(path string, value any) map[string]any {
 	return map[string]any{first: value}
 }
 
-// fitting returns a value that satisfies one operator; with more it may not be there.
+// satisfyingValue returns a value that satisfies a single operator. For several there may be none, so it does
+// not try.
 func fitting(ops []audience.Operator) (any, bool) {
 	if len(ops) != 1 || ops[0].Ref != "" {
 		return nil, false

@@ -5,21 +5,18 @@ import (
 	"slices"
 )
 
-// Assign returns who is to own each partition, given who owns it now: element
-// p of both is the member that has partition p, "" for nobody. Owners that are
-// no members count as nobody. With no members every owner is "".
+// Assign returns each partition's preferred owner, given the present owners. Both slices are indexed by
+// partition, and "" means unowned. An owner that is not in members counts as none. Without members, every
+// partition is unowned.
 //
-// Each member gets its share, which is the mean rounded down or up. Those who
-// have more than the mean get the greater shares, so that as few partitions as
-// possible change hands. A member keeps what it has up to its share; the rest
-// goes to those who have less than theirs.
+// Each node's share is the mean, rounded down or up. Nodes that own more than the mean get the larger shares,
+// so that as few partitions as possible move. A node keeps its partitions up to its share, and the rest go to
+// nodes below theirs.
 //
-// Which partitions a member keeps, and which it is given, goes by the weight
-// of the pair of member and partition, which depends on nothing else:
-// rendezvous hashing (Thaler and Ravishankar, 1998), where pairs are taken by
-// falling weight. So the result does not change while it is being carried out,
-// one partition after the other: members that have heard of more or fewer of
-// the changes decide the same.
+// The partitions that a node keeps or gains are chosen by rendezvous hashing (Thaler and Ravishankar, 1998):
+// pairs of node and partition are taken by descending weight, which depends only on the pair. So the result
+// is stable while it is carried out one partition at a time, and nodes agree however many of those changes
+// they have seen.
 //
 // It takes O(n log n) time and O(n) memory for n = partitions x members.
 func Assign(present, members []string) []string {
@@ -47,8 +44,7 @@ func Assign(present, members []string) []string {
 	return owners
 }
 
-// shares returns how many partitions each of the members is to own, who are
-// sorted by name.
+// shares returns each node's number of partitions. names must be sorted.
 func shares(present, names []string) []int {
 	least, greater := len(present)/len(names), len(present)%len(names)
 	owned := make(map[string]int, len(names))
@@ -70,15 +66,14 @@ func shares(present, names []string) []int {
 	return out
 }
 
-// claim is a member's claim on a partition.
+// claim is a weighted pair of node and partition.
 type claim struct {
 	weight    uint64
 	partition int
 	member    int // index of the name
 }
 
-// claims returns every pair of member and partition by falling weight. Pairs
-// of equal weight stand in the order of partition and name.
+// claims returns all pairs by descending weight, with ties in order of partition and name.
 func claims(partitions int, names []string) []claim {
 	all := make([]claim, 0, partitions*len(names))
 	for i, name := range names {
@@ -93,9 +88,8 @@ func claims(partitions int, names []string) []claim {
 	return all
 }
 
-// weight mixes a member's hash with a partition number. All members of a
-// cluster must compute the same, also while they run different versions, so
-// it never changes.
+// weight mixes a node's hash with a partition number. It must never change, because nodes of different
+// versions have to agree.
 func weight(seed uint64, partition int) uint64 {
 	return mix(seed ^ mix(uint64(partition)+0x9E3779B97F4A7C15))
 }

@@ -1,12 +1,9 @@
-// Package placement decides which member of a cluster owns which partition.
+// Package placement assigns partitions to nodes.
 //
-// The decision is a pure function of the members' names and of who owns what
-// now, so all members that see the same decide the same without talking to
-// each other. It is not what makes Usher correct: two members may for a while
-// see different members, and both own a partition. Placement only keeps that
-// rare and short.
+// The assignment is a pure function of the nodes' names and the current owners, so nodes with the same view
+// agree without coordination. Correctness does not depend on it: two nodes may briefly have different views
+// and run the same partition. Placement only keeps that rare and short.
 //
-// It promises that members own equally many partitions, give or take one; that
-// a member who joins or leaves moves only what it gets or had; and that
-// neither the order of the names nor a name given twice matters: see [Assign].
+// [Assign] guarantees that the nodes' partition counts differ by at most one, that a join or leave moves only
+// the partitions that the node gains or had, and that the order and repetition of names do not matter.
 package placement

@@ -1,19 +1,17 @@
 package placement
 
-// Holder runs the partitions that belong to one member. Its methods return
-// without waiting, and are called one at a time; they do not call whoever
-// calls them.
+// Holder runs a node's partitions. Its methods are called one at a time. They must not block or call back
+// into their caller.
 type Holder interface {
-	// Take says that a partition belongs to this member from now on.
+	// Take starts a partition that this node now owns.
 	Take(partition int)
-	// HandOver asks to finish and save a partition, and then to call
-	// released, once, from any goroutine. The partition may be taken again,
-	// and only by another Take.
+	// HandOver drains and saves a partition, and then calls released once, from any goroutine. Only another
+	// Take starts the partition again.
 	HandOver(partition int, released func())
-	// Drop says that another member has the partition: stop it as it is. It
-	// may come while the partition is being handed over.
+	// Drop stops a partition without saving, because another node owns it. It may be called during the
+	// partition's handover.
 	Drop(partition int)
-	// Fenced says that the membership is lost: stop everything as it is. No
-	// other call follows. The process may come back as a new member.
+	// Fenced stops all partitions without saving, because the membership is lost. No call follows. The
+	// process may rejoin with a new membership.
 	Fenced(cause error)
 }

@@ -16,27 +16,26 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Cost is what one audience costs, tried on the latest events: what it adds to the
-// audiences that it refers to. Where others have the same conditions in common with it, it
-// costs less than this.
+// Cost is the cost of one audience beyond that of its dependencies, measured on the latest events. The real
+// cost is lower if other audiences share its conditions.
 type Cost struct {
 	Audience    membership.AudienceKey `json:"audience"`
-	Events      int                    `json:"events"`      // that it was tried on
-	People      int                    `json:"people"`      // who sent them
-	Nanoseconds float64                `json:"nanoseconds"` // an event, of one processor
-	Bytes       float64                `json:"bytes"`       // a person, as stored
-	Changes     float64                `json:"changes"`     // entries and exits for each 1,000 events
+	Events      int                    `json:"events"`      // the number of events evaluated
+	People      int                    `json:"people"`      // the number of users who sent them
+	Nanoseconds float64                `json:"nanoseconds"` // per event, on one processor
+	Bytes       float64                `json:"bytes"`       // stored per user
+	Changes     float64                `json:"changes"`     // entries and exits per 1,000 events
 }
 
 const (
-	// triedMax bounds the events that an audience is tried on, and roundsOfCost is how
-	// often: the shortest time counts, since others use the processors as well.
+	// costEventsMax bounds the measured events, and costRounds is the number of measurements. The fastest
+	// counts, because other work shares the processors.
 	triedMax     = 4000
 	roundsOfCost = 5
 )
 
-// Cost tries an audience in force, or a draft if that is not nil. The error wraps
-// [actors.ErrAudience] if there is no such audience.
+// Cost measures an active audience, or draft if that is not nil. The error wraps [actors.ErrAudience] if
+// there is no such audience.
 func (r *Installation) Cost(ctx context.Context, key membership.AudienceKey, draft *audience.Definition) (*Cost, error) {
 	_, all, err := r.conn.Definitions().Current(ctx)
 	if err != nil {
@@ -71,7 +70,7 @@ func (r *Installation) Cost(ctx context.Context, key membership.AudienceKey, dra
 	return c, nil
 }
 
-// alone compiles an audience with those that it refers to, and these without it.
+// compilePair compiles an audience's dependencies with and without the audience.
 func alone(key membership.AudienceKey, defs map[membership.AudienceKey]*audience.Definition) (with, without *rules.RuleSet, err error) {
 	wanted := closure([]*audience.Definition{defs[key]}, defs)
 	if with, err = rules.Compile(1, wanted); err == nil {
@@ -80,7 +79,7 @@ func alone(key membership.AudienceKey, defs map[membership.AudienceKey]*audience
 	return with, without, err
 }
 
-// latest are the latest events and trait updates, a share of each partition's.
+// latest returns the latest events and trait updates, with an equal limit for each partition.
 func (r *Installation) latest(ctx context.Context) ([]dryrun.Message, error) {
 	var all []dryrun.Message
 	share := uint64(max(1, triedMax/r.Settings.Partitions))
@@ -109,7 +108,7 @@ func (r *Installation) latest(ctx context.Context) ([]dryrun.Message, error) {
 	return all, nil
 }
 
-// trying is what came of some messages by some rules.
+// costTrial is the measurement of one rule set on some messages.
 type trying struct {
 	events, people, changes, size int
 	took                          time.Duration
@@ -122,7 +121,7 @@ func try(set *rules.RuleSet, config session.Config, messages []dryrun.Message, k
 	}
 	var out trying
 	for round := range roundsOfCost {
-		t, known := trying{}, false // at first everybody is new, and enters where they always are
+		t, known := trying{}, false // only the second half counts: at first every user is new, which inflates the entries
 		run := dryrun.New(set, config, func(p *membership.Published) {
 			if known && p.Audience == key {
 				t.changes++
@@ -131,7 +130,7 @@ func try(set *rules.RuleSet, config session.Config, messages []dryrun.Message, k
 		began := time.Now()
 		for i := range decoded {
 			known = i >= len(decoded)/2
-			if run.Take(&decoded[i]) == nil { // what cannot be used costs nothing
+			if run.Take(&decoded[i]) == nil { // rejected messages are not counted
 				t.events++
 			}
 		}

@@ -1,4 +1,3 @@
-// Package recorded reads what an installation has recorded, its logs, definitions,
-// sessions and transitions, and tells what other definitions would make of it. It
-// publishes nothing and changes nothing.
+// Package recorded evaluates draft definitions against an installation's logs, snapshots and transitions:
+// impact previews, backtests and cost estimates. It also lists identity merges. It only reads.
 package recorded

@@ -8,40 +8,39 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Forecast is whom a change would let in and put out, as far as it is counted.
+// Forecast is the result of an impact preview: the entries and exits in the partitions counted so far.
 type Forecast struct {
-	At   int64 `json:"at"`   // Unix milliseconds: it is counted as of then
-	Done int   `json:"done"` // partitions that are counted
+	At   int64 `json:"at"`   // the time of the count, in Unix milliseconds
+	Done int   `json:"done"` // the number of partitions counted
 	Of   int   `json:"of"`
-	// Audiences are those that somebody is in, or would be.
+	// Audiences has each audience that has or would have members.
 	Audiences map[membership.AudienceKey]*Moves `json:"audiences"`
-	// Conditions are of how many people each condition of a single draft is true, in
-	// the order in which they are written, each before those that it joins.
+	// Conditions has, for a single draft, the number of users who meet each condition. They are in source
+	// order, with a group before its children.
 	Conditions []int `json:"conditions"`
-	// People are some of those who would enter or leave the audience of a single draft.
+	// People are examples of users who would enter or leave a single draft's audience.
 	People []Mover `json:"people"`
 	// Missing has the carried fields of the drafts for which some members have no value.
 	Missing []Missing `json:"missing,omitempty"`
-	// Large are people left out, whose state was replaced while it was read in parts.
+	// Large counts the users who were omitted because their snapshot was replaced while its parts were read.
 	Large int `json:"large,omitempty"`
-	// Messages are the last that is counted in of each partition's log.
+	// Messages has the last counted sequence of each partition's log.
 	Messages []uint64 `json:"messages,omitempty"`
-	// Pending is the newest revision, if it was not in force everywhere yet. It is
-	// counted in.
+	// Pending is the newest revision, if some partition had not activated it yet. The forecast includes its
+	// effects.
 	Pending uint64 `json:"pending,omitempty"`
-	// Rough tells that something is left out: what people did before they signed in, or all
-	// people but some, of whom Sampled tells how many they are.
+	// Rough is set if the forecast omits anonymous history, or is extrapolated from a sample of Sampled
+	// users.
 	Rough   bool `json:"rough,omitempty"`
 	Sampled int  `json:"sampled,omitempty"`
-	// Spread is how people lie about whom one condition decides, if that was asked for:
-	// numbers, in order, each with how many people have it, of one partition.
+	// Spread is the requested distribution of one condition's value, among one partition's users for whom
+	// that condition is decisive. It has sorted pairs of value and user count.
 	Spread [][2]float64 `json:"spread,omitempty"`
-	// Past is what a single draft would have done, if that was asked for; then nothing
-	// else is counted.
+	// Past is the requested backtest of a single draft. If it is set, nothing else is counted.
 	Past *Hindsight `json:"past,omitempty"`
 }
 
-// Moves is how many are in an audience, and would enter and leave.
+// Moves counts an audience's members, and the users who would enter and leave.
 type Moves struct {
 	Members int `json:"members"`
 	Enter   int `json:"enter"`
@@ -50,21 +49,21 @@ type Moves struct {
 	Delayed int `json:"delayed,omitempty"`
 }
 
-// Mover is somebody who would enter or leave.
+// Mover is a user who would enter or leave.
 type Mover struct {
 	Key    membership.UserKey `json:"key"`
 	Enters bool               `json:"enters"`
-	// Because is what was observed that lets him in, or puts him out.
+	// Because has the observed values that cause the entry or exit.
 	Because []Observed `json:"because"`
 }
 
-// Observed is what was seen of somebody for a condition.
+// Observed is a user's value for a condition.
 type Observed struct {
 	Condition string `json:"condition"`
 	Observed  any    `json:"observed"`
 }
 
-// moversMax bounds the people who are named.
+// moversMax bounds the example users.
 const moversMax = 20
 
 func (f *Forecast) of(key membership.AudienceKey) *Moves {
@@ -76,7 +75,7 @@ func (f *Forecast) of(key membership.AudienceKey) *Moves {
 	return m
 }
 
-// scale makes what was counted of some people a number of all.
+// scale extrapolates the counts from a sample.
 func (f *Forecast) scale(by float64) {
 	all := func(n int) int { return int(math.Round(by * float64(n))) }
 	for _, m := range f.Audiences {
@@ -90,7 +89,7 @@ func (f *Forecast) scale(by float64) {
 	}
 }
 
-// Moves returns what becomes of an audience.
+// Moves returns the counts of one audience.
 func (f *Forecast) Moves(key membership.AudienceKey) Moves {
 	if m := f.Audiences[key]; m != nil {
 		return *m
@@ -98,7 +97,7 @@ func (f *Forecast) Moves(key membership.AudienceKey) Moves {
 	return Moves{}
 }
 
-// Add adds what was counted of another partition.
+// Add merges another partition's forecast into f.
 func (f *Forecast) Add(other *Forecast) {
 	f.At, f.Of = max(f.At, other.At), other.Of
 	f.Done, f.Large = f.Done+other.Done, f.Large+other.Large
@@ -123,15 +122,15 @@ func (f *Forecast) Add(other *Forecast) {
 	f.People = append(f.People, other.People[:min(len(other.People), moversMax-len(f.People))]...)
 }
 
-// probePrefix begins what no audience can be called.
+// probePrefix starts the keys of synthetic audiences. No valid audience key starts with it.
 const probePrefix = "?"
 
 func probe(i int) membership.AudienceKey {
 	return membership.AudienceKey(fmt.Sprintf("%s%d", probePrefix, i))
 }
 
-// probesOf are audiences of whoever meets one condition of the draft, for each: so
-// many are in it who were not that it is known of how many it is true.
+// probesOf returns a synthetic audience for each condition of the draft. Its entries count the users who meet
+// that condition.
 func probesOf(draft *audience.Definition) []*audience.Definition {
 	var probes []*audience.Definition
 	audience.Walk(draft.When, func(c audience.Condition) {
@@ -140,7 +139,7 @@ func probesOf(draft *audience.Definition) []*audience.Definition {
 	return probes
 }
 
-// because is what was observed that brought a transition about.
+// because returns the observed values that caused a transition.
 func because(t *membership.Published) []Observed {
 	all := []Observed{}
 	for i := range t.Because {

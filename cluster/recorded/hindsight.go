@@ -10,41 +10,41 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Hindsight is what a draft would have done over a time that has passed, beside what the
-// definition in force would have: both as if they had been there all along.
+// Hindsight is the result of a backtest. It compares a draft with the active definition over a past period,
+// as if each had always been active.
 type Hindsight struct {
-	At      []int64 `json:"at"`      // Unix milliseconds, evenly from the beginning of that time to its end
-	With    []int   `json:"with"`    // how many people are in it at each of these instants, by the draft
-	Without []int   `json:"without"` // and by the definition in force
-	Entered int     `json:"entered"` // people who would have been in it, and were not
-	LeftOut int     `json:"leftOut"` // people who were in it, and would not have been
-	People  Pair    `json:"people"`  // who were in it at some time
+	At      []int64 `json:"at"`      // evenly spaced times over the period, in Unix milliseconds
+	With    []int   `json:"with"`    // the audience's size at each time under the draft
+	Without []int   `json:"without"` // and under the active definition
+	Entered int     `json:"entered"` // users who were members only under the draft
+	LeftOut int     `json:"leftOut"` // users who were members only under the active definition
+	People  Pair    `json:"people"`  // users who were members at any time
 	Changes Pair    `json:"changes"` // entries and exits
-	New     []Late  `json:"new"`     // some of those who would have entered, the latest first
-	Begins  int64   `json:"begins"`  // the log: nothing from before is known
+	New     []Late  `json:"new"`     // examples of Entered, the latest first
+	Begins  int64   `json:"begins"`  // the start of the log; nothing earlier is known
 }
 
-// Pair is a number by the definition in force, and by the draft.
+// Pair is a count under the active definition and under the draft.
 type Pair struct {
 	Without int `json:"without"`
 	With    int `json:"with"`
 }
 
-// Late is somebody who would have entered.
+// Late is a user who would have entered under the draft.
 type Late struct {
 	Key     membership.UserKey `json:"key"`
 	At      int64              `json:"at"`
 	Because []Observed         `json:"because"`
 }
 
-// pointsMax is at how many instants it is told how many people are in the audience.
+// pointsMax is the number of times at which a backtest reports the audience's size.
 const pointsMax = 61
 
 // backtested is the key of a definition during a backtest. No audience can be called so.
 const backtested = membership.AudienceKey(probePrefix + "backtest")
 
-// Hindsight runs the log of one partition, from its beginning, and tells of the time from
-// since until until, Unix milliseconds.
+// Hindsight backtests a draft. It replays one partition's log from the start, and reports on the period
+// between since and until, in Unix milliseconds.
 func (r *Installation) Hindsight(ctx context.Context, draft *audience.Definition, p int, since, until int64) (*Forecast, error) {
 	defs, err := r.defined(ctx)
 	if err != nil {
@@ -74,11 +74,11 @@ func (r *Installation) Hindsight(ctx context.Context, draft *audience.Definition
 			return err
 		}
 		for _, run := range h.runs {
-			_ = run.Apply(m.Message) // what cannot be used changes nothing
+			_ = run.Apply(m.Message) // a rejected message has no effect
 		}
 		return ctx.Err()
 	})
-	if err != nil && err != ErrEnough { //nolint:errorlint // the very same
+	if err != nil && err != ErrEnough { //nolint:errorlint // compares identity
 		return nil, err
 	}
 	if err := h.pass(until + 1); err != nil {
@@ -99,7 +99,7 @@ func (r *Installation) addRun(ctx context.Context, h *looking, s *side, d *audie
 	if err != nil {
 		return err
 	}
-	silent := func(membership.Position, []byte) {} // the log has what was given
+	silent := func(membership.Position, []byte) {} // the log already has the transfers
 	h.runs = append(h.runs, dryrun.NewPart(set, SessionConfig(&r.Settings), r.Part(p, silent), func(t *membership.Published) {
 		if t.Audience == key {
 			h.hear(s, t)
@@ -136,14 +136,14 @@ func (r *Installation) defined(ctx context.Context) (map[membership.AudienceKey]
 	return defs, err
 }
 
-// called is an active audience of another name.
+// activeCopy returns an active copy of a definition under the given key.
 func called(d *audience.Definition, name membership.AudienceKey) *audience.Definition {
 	alike := *d
 	alike.Audience, alike.Status = name, audience.Active
 	return &alike
 }
 
-// closure adds to some definitions those that they refer to.
+// closure returns the wanted definitions with their transitive dependencies.
 func closure(wanted []*audience.Definition, defs map[membership.AudienceKey]*audience.Definition) []audience.Versioned {
 	for i := 0; i < len(wanted); i++ { // it grows
 		for _, key := range rules.Dependencies(wanted[i]) {
@@ -159,10 +159,10 @@ func closure(wanted []*audience.Definition, defs map[membership.AudienceKey]*aud
 	return out
 }
 
-// side is who is in the audience by one of the definitions.
+// backtestSide tracks the members under one of the two definitions.
 type side struct {
 	now     map[membership.UserKey]bool
-	ever    map[membership.UserKey]bool // in the time that is looked at
+	ever    map[membership.UserKey]bool // during the reported period
 	changes int
 }
 
@@ -174,10 +174,10 @@ type looking struct {
 	out           *Hindsight
 	with, without *side
 	runs          []*dryrun.Run
-	entries       []Late // by the draft, in the time that is looked at
+	entries       []Late // under the draft, during the reported period
 }
 
-// pass lets time pass to an instant, and notes how many are in the audience on the way.
+// advance moves the runs forward to a time, and records the sizes at the points on the way.
 func (h *looking) pass(to int64) error {
 	for next := len(h.out.With); next < pointsMax && h.out.At[next] < to; next++ {
 		for _, run := range h.runs {

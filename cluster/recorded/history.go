@@ -16,22 +16,20 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// History is the rule sets that were in force over the time of a recorded
-// log, each with some drafts in place of its own definitions, as if those had
-// been in force all along.
+// History provides the rule sets that were active over a recorded log. Drafts replace their definitions in
+// each revision, as if they had always been active.
 type History struct {
-	Newest uint64 // the revision in force now
+	Newest uint64 // the latest revision
 
 	recorded *Installation
 	drafts   []*audience.Definition
 	sets     map[uint64]*rules.RuleSet
-	// current are the newest definitions, for audiences that drafts refer
-	// to and an old revision does not have.
+	// current has the newest definitions, for the drafts' dependencies that an old revision lacks.
 	current map[membership.AudienceKey]*audience.Definition
 }
 
-// History returns the rule sets of the time that is recorded. What is wrong with the
-// drafts is an [audience.Diagnostics].
+// History returns the installation's rule sets with the drafts applied. Mistakes in the drafts are returned
+// as [audience.Diagnostics].
 func (r *Installation) History(ctx context.Context, drafts []*audience.Definition) (*History, error) {
 	manifest, defs, err := r.conn.Definitions().Current(ctx)
 	if err != nil {
@@ -47,11 +45,11 @@ func (r *Installation) History(ctx context.Context, drafts []*audience.Definitio
 	twice := make(map[membership.AudienceKey]bool, len(drafts))
 	for _, d := range drafts {
 		if twice[d.Audience] {
-			return nil, audience.CheckSet(drafts) // says where the two are
+			return nil, audience.CheckSet(drafts) // its error locates both definitions
 		}
 		twice[d.Audience] = true
 	}
-	_, err = h.At(ctx, manifest.Revision) // says at once what does not fit
+	_, err = h.At(ctx, manifest.Revision) // report invalid drafts at once
 	return h, err
 }
 
@@ -102,19 +100,18 @@ func (h *History) At(ctx context.Context, revision uint64) (*rules.RuleSet, erro
 // Message is a message of a log.
 type Message struct {
 	dryrun.Message
-	Given Gift // of a transfer
+	Given Gift // the origin, if the message is a transfer
 }
 
-// Gift names what one key gave another when somebody signed in: the partition
-// that it came from, and the place there of what it follows from.
+// Gift identifies the origin of an identity merge's transfer: the sending partition, and the position there
+// that caused it.
 type Gift struct {
 	Sender int
 	At     membership.Position
 }
 
-// first returns the rule set that was in force where a partition's log begins:
-// owners append every revision, so it is the one before the first that the log
-// has.
+// first returns the rule set that was active at the start of a partition's log. Owners append every revision,
+// so it precedes the first one in the log.
 func (h *History) first(ctx context.Context, p int) (*rules.RuleSet, error) {
 	revision := h.Newest
 	err := h.recorded.read(ctx, subject.LogStream(p), extent{filters: []string{subject.Log(p, subject.KindRules)}},
@@ -131,8 +128,7 @@ func (h *History) first(ctx context.Context, p int) (*rules.RuleSet, error) {
 	return h.At(ctx, revision)
 }
 
-// Run returns a run over a partition's log that begins by the rules in force
-// there.
+// Run returns a dry run for a partition's log, with the rules that were active at its start.
 func (h *History) Run(ctx context.Context, p int, emit func(*membership.Published), give dryrun.Give) (*dryrun.Run, error) {
 	set, err := h.first(ctx, p)
 	if err != nil {
@@ -141,7 +137,7 @@ func (h *History) Run(ctx context.Context, p int, emit func(*membership.Publishe
 	return dryrun.NewPart(set, SessionConfig(&h.recorded.Settings), h.recorded.Part(p, give), emit), nil
 }
 
-// Replace puts the rule set of a message of a partition's log in force.
+// Replace activates the revision that a rules message of a partition's log names.
 func (h *History) Replace(ctx context.Context, run *dryrun.Run, p int, m *Message) error {
 	change, err := h.change(ctx, m)
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Merge is a stored claim that one id was merged into another. The id's session may have
-// refused it, or dropped it since.
+// Merge is a stored claim that one id was merged into another. The id's state may have refused it, or dropped
+// it since.
 type Merge struct {
 	From membership.UserKey
 	At   int64  // when the call happened, Unix milliseconds
@@ -27,7 +27,7 @@ type Merges struct {
 	Unread []membership.UserKey
 }
 
-// Add adds the links of a key's session.
+// Add adds the links from a user's state.
 func (m *Merges) Add(key membership.UserKey, links []rules.Link) {
 	for _, l := range links {
 		m.Into[l.User] = append(m.Into[l.User], Merge{From: key, At: l.At})

@@ -22,29 +22,29 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Preview tells who would enter and leave if definitions changed now. It does what
-// a new owner of each partition would: it begins with what is stored of everybody,
-// reads on to the log's end, and changes the rules there.
+// Preview is an impact preview: it counts the users who would enter and leave if the definitions changed now.
+// Like a partition's new owner, it restores the snapshots and replays the rest of the log. It then changes
+// the rules.
 type Preview struct {
 	recorded *Installation
 	history  *History
 	next     *rules.RuleSet
-	named    membership.AudienceKey // whose people are named; empty: nobody's
+	named    membership.AudienceKey // the audience for which example users are listed; empty for none
 	probes   int
 	carrying map[membership.AudienceKey]bool // the drafts that carry fields
-	spread   *spreading                      // nil: nobody asked
-	// recalled is what people did before they signed in, by the change of rules that it is
-	// recalled for, and by partition. It stays empty where nobody has signed in.
+	spread   *spreading                      // nil unless a distribution was requested
+	// recalled holds the backfills of anonymous history, by revision and partition. It stays empty if there
+	// are no identity merges.
 	recalled map[uint64][][]dryrun.Message
-	linked   *bool // whether anybody has; nil before that is known
+	linked   *bool // whether any identity merge exists; nil until checked
 
-	// What follows is of the partition at hand.
+	// The state of the partition that is being counted.
 	forecast *Forecast
 	changing bool
 }
 
-// Preview compiles what would follow if drafts were applied. With prune all other
-// audiences would be deleted. What is wrong with them is an [audience.Diagnostics].
+// Preview compiles the rule set that would result from applying drafts. With prune, all other audiences would
+// be deleted. Mistakes in the drafts are returned as [audience.Diagnostics].
 func (r *Installation) Preview(ctx context.Context, drafts []*audience.Definition, prune bool) (*Preview, error) {
 	return r.preview(ctx, drafts, prune)
 }
@@ -65,7 +65,7 @@ func (r *Installation) preview(ctx context.Context, drafts []*audience.Definitio
 	return v, err
 }
 
-// after is the rule set that follows the newest when drafts are applied.
+// after compiles the newest definitions with the drafts applied.
 func (h *History) after(ctx context.Context, drafts []*audience.Definition, prune bool) (*rules.RuleSet, error) {
 	defs := make(map[membership.AudienceKey]*audience.Definition)
 	if !prune {
@@ -81,11 +81,11 @@ func (h *History) after(ctx context.Context, drafts []*audience.Definition, prun
 	return h.recorded.compile(ctx, h.Newest+1, versioned)
 }
 
-// Newest is the revision that the drafts would follow.
+// Newest returns the revision that the drafts would follow.
 func (v *Preview) Newest() uint64 { return v.history.Newest }
 
-// Count tells what would become of the users of one partition, which has a fair
-// share of all, as of the end of its log.
+// Count previews the change for one partition, as of the end of its log. A partition is a uniform sample of
+// all users.
 func (v *Preview) Count(ctx context.Context, p int) (*Forecast, error) {
 	newest, err := v.history.At(ctx, v.history.Newest)
 	if err == nil {
@@ -97,9 +97,8 @@ func (v *Preview) Count(ctx context.Context, p int) (*Forecast, error) {
 	return v.tried(ctx, p, v.count)
 }
 
-// Estimate is Count as far as that can be told soon: without what people did before they
-// signed in, unless that is known already, and of a partition of which much is recorded by
-// some of its people. Then it is marked as rough.
+// Estimate is a faster Count. It omits anonymous history unless that has already been read, and samples the
+// users of a large partition. Either marks the result as rough.
 func (v *Preview) Estimate(ctx context.Context, p int) (*Forecast, error) {
 	much, err := v.much(ctx, p)
 	if err != nil {
@@ -111,7 +110,7 @@ func (v *Preview) Estimate(ctx context.Context, p int) (*Forecast, error) {
 	return v.tried(ctx, p, v.count)
 }
 
-// tried is what comes of a partition's users by one of the ways to try the change on them.
+// forecastWith builds a partition's forecast with try, which counts or samples.
 func (v *Preview) tried(ctx context.Context, p int, try func(context.Context, int) error) (*Forecast, error) {
 	linked, err := v.signedIn(ctx)
 	if err != nil {
@@ -143,19 +142,18 @@ func (v *Preview) count(ctx context.Context, p int) error {
 	})
 }
 
-// replacing changes the rules of a partition's people behind the end of its log, once or
-// several times.
+// ruleChanger applies one or more rule changes to a partition's users after the end of its log.
 type replacing struct {
 	run      *dryrun.Run
 	p        int
-	at       uint64 // the place of what was put behind the log last
+	at       uint64 // the sequence of the last message, real or simulated
 	past     dryrun.Past
 	keep     audience.Millis
-	recalled bool // what people did before they signed in is counted in
+	recalled bool // include anonymous history
 }
 
-// alter puts the change in force for everybody of a run, and counts what comes of it. Somebody
-// may just have changed the definitions: what is stored and not in force yet comes first.
+// applyDrafts activates the drafts for all users of a run, and counts the result. Stored revisions that the
+// partition has not activated yet are applied first.
 func (v *Preview) alter(ctx context.Context, r *replacing) (err error) {
 	if r.keep, err = v.keep(ctx, r.p); err != nil {
 		return err
@@ -217,7 +215,7 @@ func changeTo(set *rules.RuleSet, at int64, seq uint64, keep audience.Millis) dr
 	return dryrun.Change{At: at, Seq: seq, Rules: set, Reach: func(int64) rules.Reach { return rules.Reach{Until: at, Keep: keep} }}
 }
 
-// now is everybody of a partition as of the end of its log.
+// currentState returns a run with all users of a partition, as of the end of its log.
 func (v *Preview) now(ctx context.Context, p int) (run *dryrun.Run, last uint64, err error) {
 	c, err := v.recorded.conn.Checkpoint(ctx, p)
 	if err != nil {
@@ -246,7 +244,7 @@ func (v *Preview) now(ctx context.Context, p int) (run *dryrun.Run, last uint64,
 		if m.Revision > 0 {
 			return v.history.Replace(ctx, run, p, m)
 		}
-		_ = run.Apply(m.Message) // what cannot be used changes nothing
+		_ = run.Apply(m.Message) // a rejected message has no effect
 		return nil
 	})
 	if err == nil {
@@ -255,7 +253,7 @@ func (v *Preview) now(ctx context.Context, p int) (run *dryrun.Run, last uint64,
 	return run, last, err
 }
 
-// restore gives a run what is stored of a partition's users.
+// restore loads a partition's snapshots into a run.
 func (v *Preview) restore(ctx context.Context, p int, run *dryrun.Run) error {
 	snapshots, prefix := v.recorded.Settings.Snapshots().Stream(p), v.recorded.Settings.Snapshots().Prefix(p)
 	part := extent{filters: []string{prefix + "*"}, newest: true}
@@ -266,7 +264,7 @@ func (v *Preview) restore(ctx context.Context, p int, run *dryrun.Run) error {
 	return v.recorded.read(ctx, snapshots, part, func(m jetstream.Msg, _ *jetstream.MsgMetadata) error {
 		name, unnamed := subject.FromBucketKey(strings.TrimPrefix(m.Subject(), prefix))
 		if unnamed != nil || len(m.Data()) == 0 || m.Headers().Get("KV-Operation") != "" {
-			return nil //nolint:nilerr // no user's
+			return nil //nolint:nilerr // not a user's snapshot
 		}
 		if _, gone := erased.Covers(membership.UserKey(name), m.Data()); gone {
 			return nil
@@ -277,13 +275,13 @@ func (v *Preview) restore(ctx context.Context, p int, run *dryrun.Run) error {
 		}
 		stored, unusable := partition.DecodeSnapshot(data)
 		if unusable != nil {
-			return nil //nolint:nilerr // the nodes set it aside, and tell
+			return nil //nolint:nilerr // the nodes report an unusable snapshot
 		}
 		return v.restoreOne(ctx, run, membership.UserKey(name), stored)
 	})
 }
 
-// whole returns a record with its parts, if it has any: very much is known of some.
+// joinParts returns a snapshot's data, including any further parts of a large one.
 func (v *Preview) whole(ctx context.Context, snapshots string, m jetstream.Msg) ([]byte, error) {
 	id, parts, inParts := strings.Cut(m.Headers().Get("Usher-Parts"), " ")
 	if !inParts {
@@ -302,7 +300,7 @@ func (v *Preview) whole(ctx context.Context, snapshots string, m jetstream.Msg) 
 	return data, err
 }
 
-// restoreOne gives a run what is stored of a user, as far as it can be read.
+// restoreOne loads one snapshot into a run, unless its state cannot be decoded.
 func (v *Preview) restoreOne(ctx context.Context, run *dryrun.Run, key membership.UserKey, stored *partition.Snapshot) error {
 	set, err := v.history.At(ctx, stored.Revision)
 	if err != nil {
@@ -314,7 +312,7 @@ func (v *Preview) restoreOne(ctx context.Context, run *dryrun.Run, key membershi
 	return nil
 }
 
-// tell counts what the change alone brings about.
+// countTransition counts the transitions that the drafts cause.
 func (v *Preview) tell(t *membership.Published) {
 	if !v.changing || t.Shadow || t.Cause != membership.CauseRuleChanged {
 		return
@@ -345,8 +343,7 @@ func (v *Preview) countDelayed(s *session.Session, waited []membership.AudienceK
 	}
 }
 
-// keep asks the log for how long it promises to keep its messages: its rules
-// messages say so.
+// retention returns the log's promised retention, which its rules messages state.
 func (v *Preview) keep(ctx context.Context, p int) (audience.Millis, error) {
 	stream, err := v.recorded.streams.Stream(ctx, subject.LogStream(p))
 	if err != nil {

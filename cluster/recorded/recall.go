@@ -16,8 +16,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// recall reads what people did before they signed in, which stands in the logs of other ids,
-// once for a change of rules, as the owners of those do.
+// loadAnonymousHistory computes, once per rule change, the backfills of anonymous history. They come from the
+// logs of the merged ids, whose owners would send them.
 func (v *Preview) recall(ctx context.Context, from, to *rules.RuleSet) error {
 	linked, err := v.signedIn(ctx)
 	if err != nil || !linked || v.recalled[to.Revision()] != nil {
@@ -59,7 +59,7 @@ func (v *Preview) recallFrom(ctx context.Context, p int, from, to *rules.RuleSet
 	return err
 }
 
-// signedIn is [Installation.signedIn], asked once.
+// hasMerges caches [Installation.hasMerges].
 func (v *Preview) signedIn(ctx context.Context) (bool, error) {
 	if v.linked == nil {
 		linked, err := v.recorded.signedIn(ctx)
@@ -71,7 +71,7 @@ func (v *Preview) signedIn(ctx context.Context) (bool, error) {
 	return *v.linked, nil
 }
 
-// signedIn reports whether anybody has signed in as far as the logs go back.
+// hasMerges reports whether the retained logs have any identity merge.
 func (r *Installation) signedIn(ctx context.Context) (bool, error) {
 	for p := range r.Settings.Partitions {
 		stream, err := r.streams.Stream(ctx, subject.LogStream(p))

@@ -18,17 +18,16 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Installation is what a live installation has recorded: its logs, its
-// definitions and its transitions.
+// Installation reads the logs, definitions and transitions of a live installation.
 type Installation struct {
 	Settings bus.Installation
-	// InForce returns the rule set of a revision that is at hand, or nil; it may be nil.
+	// InForce, if set, returns the already compiled rule set of an active revision, or nil.
 	InForce func(revision uint64) *rules.RuleSet
 	conn    *bus.Conn
 	streams jetstream.JetStream
 }
 
-// Of reads over a connection that somebody else closes.
+// Of returns a reader of conn's installation. The caller closes conn.
 func Of(ctx context.Context, conn *bus.Conn) (*Installation, error) {
 	r := &Installation{conn: conn}
 	var err error
@@ -38,32 +37,30 @@ func Of(ctx context.Context, conn *bus.Conn) (*Installation, error) {
 	return r, err
 }
 
-// SessionConfig is what an installation fixes for all sessions.
+// SessionConfig returns the installation's settings for every user's state.
 func SessionConfig(in *bus.Installation) session.Config {
 	return session.Config{Idle: in.Idle, Forget: in.ForgetKeys, NoActivity: in.NoActivity, LinkCalls: in.LinkCalls}
 }
 
-// Part is a partition of the installation, for a run over its log.
+// Part describes a partition for a dry run over its log.
 func (r *Installation) Part(p int, give dryrun.Give) dryrun.Part {
 	return dryrun.Part{Number: p, Give: give, Routed: func(key membership.UserKey) error {
 		return partition.Routed(key, p, r.Settings.Partitions)
 	}}
 }
 
-// Log gives the messages that a partition's log has now, in order. Bodies are
-// the message's own.
+// Log calls each for the current messages of a partition's log, in order. The callback may keep their bodies.
 func (r *Installation) Log(ctx context.Context, p int, each func(*Message) error) error {
 	return r.LogFrom(ctx, p, 0, each)
 }
 
-// LogFrom gives those that were stored at an instant, Unix milliseconds, or
-// later.
+// LogFrom is [Installation.Log] for the messages stored at or after from, in Unix milliseconds.
 func (r *Installation) LogFrom(ctx context.Context, p int, from int64, each func(*Message) error) error {
 	return r.messages(ctx, p, extent{from: from}, each)
 }
 
 func (r *Installation) messages(ctx context.Context, p int, part extent, each func(*Message) error) error {
-	taken := make(map[int]membership.Position) // the last transfer, by sender: some are stored twice
+	taken := make(map[int]membership.Position) // each sender's last transfer, to skip duplicates
 	gone, err := r.erasures(ctx, p)
 	if err != nil {
 		return err
@@ -82,7 +79,7 @@ func (r *Installation) messages(ctx context.Context, p int, part extent, each fu
 			in.Kind = rules.TraitsInput
 		case subject.KindRules:
 			in.Kind = rules.TickInput
-			in.Revision, _ = partition.DecodeRules(m.Data()) // what cannot be read changes nothing, as in a live partition
+			in.Revision, _ = partition.DecodeRules(m.Data()) // an unreadable message has no effect, as in a live partition
 		case subject.KindTransfers:
 			in.Kind = rules.TickInput
 			t, err := partition.DecodeTransfer(m.Data())
@@ -110,7 +107,7 @@ func (r *Installation) messages(ctx context.Context, p int, part extent, each fu
 	})
 }
 
-// Transitions gives the stored transitions of some audiences.
+// Transitions calls each for the stored transitions of the given audiences.
 func (r *Installation) Transitions(ctx context.Context, audiences []membership.AudienceKey, each func(*membership.Published)) error {
 	var filters []string
 	for _, a := range audiences {
@@ -126,18 +123,18 @@ func (r *Installation) Transitions(ctx context.Context, audiences []membership.A
 	})
 }
 
-// ErrEnough ends the reading of a stream where enough is read.
+// ErrEnough is returned by a callback to stop reading a stream.
 var ErrEnough = errors.New("enough is read")
 
-// extent is the part of a stream that is read.
+// streamRange selects the messages to read from a stream.
 type extent struct {
-	filters []string // of subjects; none is all
+	filters []string // subjects; empty means all
 	from    int64    // Unix milliseconds; 0 is the beginning
 	after   uint64   // a sequence, if not 0
 	newest  bool     // only the newest message of each subject
 }
 
-// read gives the messages that a stream has now, in order.
+// read calls each for the selected messages that a stream has now, in order.
 func (r *Installation) read(ctx context.Context, stream string, part extent, each func(jetstream.Msg, *jetstream.MsgMetadata) error) error {
 	config := jetstream.OrderedConsumerConfig{FilterSubjects: part.filters}
 	if part.from > 0 {

@@ -24,30 +24,30 @@ import (
 )
 
 const (
-	// soonMax is how many messages, or people, of a partition are read in a moment. Where
-	// there are more, an estimate is made by some people.
+	// exactCountMax is the most messages or users of a partition that can be read quickly. Above it, an
+	// estimate uses a sample.
 	soonMax = 25_000
-	// someMax bounds these, and tracesMax their messages that are read for it, however long
-	// the log is: of each the latest traceMax.
+	// sampleUsersMax bounds the sampled users, and tracesMax the messages that are read for them, however
+	// long the log is. Only each user's latest traceMax are read.
 	someMax   = 500
 	tracesMax = 5000
 	traceMax  = 100
 )
 
-// some are people of a partition by whom all are judged: those whose keys have the smallest
-// hashes. Where their messages are in the log stands beside their sessions.
+// userSample holds the users of a partition whose keys have the smallest hashes. Their snapshots have the log
+// positions of their messages.
 type some struct {
 	run    *dryrun.Run
 	prefix string // of the subjects of the partition's snapshots
 	people int
-	most   uint64  // the largest of these hashes
-	share  float64 // of all people of the partition
+	most   uint64  // the largest sampled hash
+	share  float64 // the sampled fraction of the partition's users
 	traces []uint64
 	own    []dryrun.Message // nil before they are read
-	latest []dryrun.Message // what came since the checkpoint
+	latest []dryrun.Message // the messages since the checkpoint
 }
 
-// much reports whether it takes long to count a partition.
+// isLarge reports whether an exact count of a partition would be slow.
 func (v *Preview) much(ctx context.Context, p int) (bool, error) {
 	log, err := v.recorded.streams.Stream(ctx, subject.LogStream(p))
 	if err != nil {
@@ -63,13 +63,13 @@ func (v *Preview) much(ctx context.Context, p int) (bool, error) {
 	return max(people, log.CachedInfo().State.Msgs) > soonMax, nil
 }
 
-// sample tells what would become of a partition's users by some of them, at most so many.
+// sample extrapolates a partition's forecast from at most the given number of users.
 func (v *Preview) sample(ctx context.Context, p, most int) error {
 	c, err := v.recorded.conn.Checkpoint(ctx, p)
 	if err != nil {
 		return err
 	}
-	if c == nil { // nothing is stored of anybody yet
+	if c == nil { // there are no snapshots yet
 		return v.count(ctx, p)
 	}
 	set, err := v.history.At(ctx, c.Revision)
@@ -94,7 +94,7 @@ func (v *Preview) sample(ctx context.Context, p, most int) error {
 	return nil
 }
 
-// pick restores those by whom all are judged.
+// pick selects the sample and restores its users.
 func (v *Preview) pick(ctx context.Context, p, most int, s *some) error {
 	snapshots, prefix := v.recorded.Settings.Snapshots().Stream(p), v.recorded.Settings.Snapshots().Prefix(p)
 	s.prefix = prefix
@@ -121,14 +121,14 @@ func (v *Preview) pick(ctx context.Context, p, most int, s *some) error {
 		m := stored[names[taken]]
 		key, unnamed := subject.FromBucketKey(strings.TrimPrefix(names[taken], prefix))
 		if unnamed != nil || m == nil || len(m.Data) == 0 || m.Header.Get("KV-Operation") != "" {
-			continue // nobody's any more
+			continue // deleted, or not a user's snapshot
 		}
 		if _, gone := erased.Covers(membership.UserKey(key), m.Data); gone {
 			continue
 		}
 		one, unusable := partition.DecodeSnapshot(m.Data)
 		if unusable != nil {
-			continue // as where very much is known, so that it is stored in parts
+			continue // for example a large snapshot, which is stored in parts
 		}
 		traces := actors.Trail(one.Trail)
 		traces = traces[max(0, len(traces)-traceMax):]
@@ -168,14 +168,13 @@ func (v *Preview) stored(ctx context.Context, snapshots string, names []string) 
 	return found, context.Cause(ctx)
 }
 
-// has reports whether a key is among them, or would be if it were not new.
+// has reports whether a key's hash is in the sampled range, even if the user is new.
 func (s *some) has(key membership.UserKey) bool {
 	name, err := subject.BucketKey(string(key))
 	return err == nil && (s.share == 1 || xxhash.Sum64String(s.prefix+name) <= s.most)
 }
 
-// catchUp has happen what came since the checkpoint, as far as that is read in a moment, and
-// returns the place of the last message.
+// catchUp applies a bounded number of messages after the checkpoint, and returns the last one's sequence.
 func (v *Preview) catchUp(ctx context.Context, p int, c *partition.Checkpoint, s *some, past dryrun.Past) (last uint64, err error) {
 	var one dryrun.Decoded
 	last = c.Seq
@@ -196,7 +195,7 @@ func (v *Preview) catchUp(ctx context.Context, p int, c *partition.Checkpoint, s
 		}
 		if one.Decode(s.run.Rules(), m.Message); one.Key() != "" && s.has(one.Key()) {
 			s.latest = append(s.latest, m.Message)
-			_ = s.run.Take(&one) // what cannot be used changes nothing
+			_ = s.run.Take(&one) // a rejected message has no effect
 		}
 		return nil
 	})
@@ -206,7 +205,8 @@ func (v *Preview) catchUp(ctx context.Context, p int, c *partition.Checkpoint, s
 	return last, err
 }
 
-// retrace gives their messages, the latest traceMax of each.
+// retrace calls each for the sampled users' messages: the latest traceMax of each, and those since the
+// checkpoint.
 func (v *Preview) retrace(ctx context.Context, p int, s *some, each func(dryrun.Message)) error {
 	if s.own == nil {
 		logs, err := journal.New(v.recorded.conn.NATS(), v.recorded.Settings.Partitions)
@@ -222,7 +222,7 @@ func (v *Preview) retrace(ctx context.Context, p int, s *some, each func(dryrun.
 		for i := range found {
 			m := &found[i]
 			kind, is := map[subject.Kind]rules.InputKind{subject.KindEvents: rules.EventInput, subject.KindTraits: rules.TraitsInput}[m.Kind]
-			if is { // what others gave them is left out
+			if is { // transfers are omitted
 				s.own = append(s.own, dryrun.Message{Kind: kind, At: m.At, Seq: m.Sequence, Encoding: m.Encoding, Body: m.Body})
 			}
 		}

@@ -14,27 +14,26 @@ import (
 )
 
 const (
-	// spreadMax bounds the values that are told of one partition.
+	// spreadMax bounds the values in one partition's distribution.
 	spreadMax = 50
-	// countedMin is up to how many events, at least, are told apart of a count.
+	// countedMin is the lowest limit up to which a widened count stays exact.
 	countedMin = 8
 )
 
-// ErrNoCondition is returned for a place at which a draft has no condition.
+// ErrNoCondition is returned for a condition index that the draft does not have.
 var ErrNoCondition = errors.New("the draft has no such condition")
 
-// valued is the audience that has the number looked at. No audience can be called so.
+// valueProbe is the synthetic audience that observes the value. No real audience can have its key.
 const valued = membership.AudienceKey(probePrefix + "value")
 
-// spreading is one condition of a draft, of which it is told how people lie around its
-// limit.
+// distribution selects the condition of a draft whose values are reported.
 type spreading struct {
 	when audience.Condition // the draft's
-	at   int                // the condition's place in it
+	at   int                // the condition's index in it
 }
 
-// Spread is [Installation.Preview] of one draft, which tells of one of its conditions how
-// people lie: by its place in [Forecast.Conditions].
+// Spread is [Installation.Preview] of one draft that also reports the distribution of one condition's values.
+// at is the condition's index in [Forecast.Conditions].
 func (r *Installation) Spread(ctx context.Context, draft *audience.Definition, at int) (*Preview, error) {
 	var wide *audience.Definition
 	i := 0
@@ -54,7 +53,8 @@ func (r *Installation) Spread(ctx context.Context, draft *audience.Definition, a
 	return v, err
 }
 
-// widened is a condition that looks at the same, and counts further than it has to.
+// widened returns the condition with a higher threshold, so that its count stays exact beyond the original
+// one.
 func widened(c audience.Condition) audience.Condition {
 	further := func(ops []audience.Operator) []audience.Operator {
 		most := float64(countedMin)
@@ -83,9 +83,8 @@ func widened(c audience.Condition) audience.Condition {
 	return c
 }
 
-// of tells how many people have each number, of those about whom the condition decides:
-// who would be in the audience if it were true, and not if it were false, or the other way
-// about.
+// of returns the number of users with each value. It counts only users for whom the condition is decisive:
+// flipping it would change their membership.
 func (s *spreading) of(run *dryrun.Run, now int64) [][2]float64 {
 	var all []float64
 	run.Sessions(func(one *session.Session) {
@@ -109,8 +108,8 @@ func (s *spreading) of(run *dryrun.Run, now int64) [][2]float64 {
 	return gathered(all)
 }
 
-// truth tells whether a condition is true, given those that join no others. Next is the
-// place of the condition among all of the draft.
+// evalTree evaluates a condition, given the results of its leaves by index. next is the condition's index in
+// the draft, and is advanced past its children.
 func truth(c audience.Condition, next *int, holds func(int) bool) bool {
 	at, n := *next, 0
 	*next++
@@ -138,7 +137,7 @@ func truth(c audience.Condition, next *int, holds func(int) bool) bool {
 	}
 }
 
-// numberOf reads what was observed; of "9+", which is 9 or more, the 9.
+// numberOf converts an observed value to a number. A capped count such as "9+" gives 9.
 func numberOf(observed any) (float64, bool) {
 	switch x := observed.(type) {
 	case int:
@@ -154,7 +153,7 @@ func numberOf(observed any) (float64, bool) {
 	}
 }
 
-// gathered counts equal numbers. Where they are very many, neighbours are counted as one.
+// histogram counts equal values, and merges neighbours until at most spreadMax remain.
 func gathered(all []float64) [][2]float64 {
 	slices.Sort(all)
 	out := [][2]float64{}

@@ -1,4 +1,4 @@
-// Package testnet finds addresses of this machine for the servers of tests.
+// Package testnet finds free local addresses for test servers.
 package testnet
 
 import (
@@ -8,9 +8,8 @@ import (
 	"testing"
 )
 
-// FreeAddress returns an address of loopback that nothing listens on, below
-// the ports that connections are given, so that it stays free while a server
-// is down.
+// FreeAddress returns an unused loopback address. Its port is below the ephemeral range, so that it stays
+// free while a server is down.
 func FreeAddress(t testing.TB) string {
 	t.Helper()
 	const first, last, triesMax = 12000, 31000, 1000

@@ -70,7 +70,7 @@ func TestTLS(t *testing.T) {
 	}
 }
 
-// TestRoles: each may do its own, out of the box.
+// TestRoles: each built-in NATS user has exactly its own permissions.
 func TestRoles(t *testing.T) {
 	t.Parallel()
 	i := serveForTest(t, "--user", "ada", "--password", "a", "--producer-password", "p", "--subscriber-password", "s")
@@ -90,7 +90,7 @@ func TestRoles(t *testing.T) {
 	}
 }
 
-// certificate makes a certificate for this machine, signed by itself.
+// certificate creates a self-signed certificate for this machine.
 func certificate(t *testing.T) (certFile, keyFile string) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

@@ -135,7 +135,7 @@ func (d *documents) warnOfLog(ctx context.Context, con *console, conn *bus.Conn)
 	}
 }
 
-// applyReview shows a plan's effect, and asks before a risky one is stored.
+// applyReview shows a plan's effect, and asks for confirmation before a risky plan is stored.
 type applyReview struct {
 	con       *console
 	conn      *bus.Conn
@@ -220,11 +220,11 @@ func listedItems(items []control.Item) string {
 	return listed(names)
 }
 
-// answered reads whether somebody says yes. An interruption does not wait for it.
+// readYes reads the answer to a yes-or-no prompt. It returns early if ctx ends.
 func (c *console) answered(ctx context.Context) (yes bool, err error) {
 	line := make(chan string, 1)
 	go func() {
-		text, _ := bufio.NewReader(c.in).ReadString('\n') // no answer is no
+		text, _ := bufio.NewReader(c.in).ReadString('\n') // end of input counts as no
 		line <- strings.ToLower(strings.TrimSpace(text))
 	}()
 	select {
@@ -235,23 +235,23 @@ func (c *console) answered(ctx context.Context) (yes bool, err error) {
 	}
 }
 
-// changeLine is one item of a change as a script reads it.
+// changeLine is the --json form of one item of a change.
 type changeLine struct {
 	Audience string `json:"audience,omitempty"` // the name, if it is an audience
-	Kind     string `json:"kind,omitempty"`     // of anything else
+	Kind     string `json:"kind,omitempty"`     // set for anything but an audience
 	Name     string `json:"name,omitempty"`
 	Change   string `json:"change"` // added changed removed unchanged
 	Version  uint64 `json:"version"`
 	Revision uint64 `json:"revision"`
-	// Members is how many there were before the change, Enter and Leave how many
-	// users it moves. All are null if that was not counted.
+	// Members is the size before the change. Enter and Leave are the users that it moves. All are null
+	// without an impact preview.
 	Members *int `json:"members"`
 	Enter   *int `json:"enter"`
 	Leave   *int `json:"leave"`
 	Delayed int  `json:"delayed,omitempty"` // the part of Enter that must wait first
 }
 
-// printChange lists what changed, then what did not. Counted may be nil.
+// printChange lists the changed items, then the unchanged ones. The impact preview may be nil.
 func printChange(con *console, plan *control.Plan, counted *recorded.Forecast, asJSON bool) error {
 	signs := map[string]string{control.Added: "+", control.Changed: "~", control.Removed: "-", control.Unchanged: "="}
 	for _, item := range plan.Items() {

@@ -10,11 +10,10 @@ import (
 	"github.com/usher-audiences/usher/cluster/node"
 )
 
-// progressEvery is how often it is told how far a change has come.
+// progressEvery is the interval of progress messages while a change is applied.
 const progressEvery = 5 * time.Second
 
-// inForce waits for a revision as [node.AwaitApplied] does, and says meanwhile how far
-// the recorded log has been read for it.
+// awaitApplied is [node.AwaitApplied] with periodic messages about the backfill's progress.
 func inForce(ctx context.Context, con *console, conn *bus.Conn, revision uint64) (*node.ClusterStatus, error) {
 	for {
 		patient, cancel := context.WithTimeout(ctx, progressEvery)
@@ -38,7 +37,7 @@ func inForce(ctx context.Context, con *console, conn *bus.Conn, revision uint64)
 	}
 }
 
-// silentWords names the nodes that do not answer. What they own others take over soon.
+// formatSilentNodes names the nodes that do not respond. Their partitions will soon fail over.
 func silentWords(s *node.ClusterStatus) string {
 	var names []string
 	for i := range s.Members {
@@ -52,8 +51,8 @@ func silentWords(s *node.ClusterStatus) string {
 	return "; no response from " + strings.Join(names, ", ")
 }
 
-// howFar tells on how many partitions a revision is in force, and how much of the logs
-// has been read for it, in percent.
+// backfillProgress returns the number of partitions on which a revision is active, and the percentage of the
+// logs that its backfill has read.
 func howFar(s *node.ClusterStatus, revision uint64) (done, read int) {
 	all := 0.0
 	for i := range s.Partitions {

@@ -18,8 +18,8 @@ when: {event: Product Viewed, count: {gte: 2}, within: 7d}
 backfill: {replay: 24h}
 `
 
-// TestBackfillLive applies an audience that begins with what was recorded
-// before there was any, and looks back at it.
+// TestBackfillLive applies an audience that is backfilled from events recorded before any audience existed,
+// and then explains its past.
 func TestBackfillLive(t *testing.T) {
 	t.Parallel()
 	i := serveForTest(t)
@@ -84,9 +84,8 @@ func purgeOne(t *testing.T, url string) {
 	}
 }
 
-// TestEditKeepsMembers changes what an event must have, which no condition has
-// remembered, and the window: who was in stays in, and apply has told before who is
-// not.
+// TestEditKeepsMembers changes an event filter to one that no condition has state for, and the window.
+// Members that still qualify stay, and apply previews the exits.
 func TestEditKeepsMembers(t *testing.T) {
 	t.Parallel()
 	i := serveForTest(t)
@@ -119,7 +118,7 @@ func TestEditKeepsMembers(t *testing.T) {
 		if asked := strings.Contains(done.err, "Continue?"); asked != (done.code == exitUsage) || asked != (e.price == 110) {
 			t.Errorf("from %d within %s: code %d\n%s", e.price, e.within, done.code, done.err)
 		}
-		if e.price == 110 { // nobody answered
+		if e.price == 110 { // the prompt got no answer
 			if done = edit(e.price, e.within, "--yes"); !strings.Contains(done.err, e.told+"as of ") || !strings.Contains(done.err, " of the logs of partitions 0 to 1\n") {
 				t.Errorf("--yes does not tell whom it puts out, and as of when: %s", done.err)
 			}

@@ -36,7 +36,7 @@ func countDefinitions(definitions []*audience.Definition) string {
 	return text
 }
 
-// carriedWords describes a transition's data, to follow its reasons.
+// formatData describes a transition's carried data. The text follows the transition's reasons.
 func carriedWords(t *usher.Transition) string {
 	var text string
 	if len(t.Data) > 0 {

@@ -114,7 +114,7 @@ func runBench(ctx context.Context, con *console, s bench.Settings) (*bench.Repor
 	return bench.Run(ctx, s, func(step string) { con.say("%s", step) })
 }
 
-// warnOfBench says what makes figures misleading.
+// warnOfBench warns of conditions that make the figures misleading.
 func warnOfBench(con *console, r *bench.Report) {
 	if r.Machine.RAMDisk {
 		con.say("warning: %s is in memory, so no disk was measured; choose another with --dir", r.Settings.Dir)

@@ -24,7 +24,7 @@ import (
 
 const defaultURL = "nats://127.0.0.1:4222"
 
-// access says which NATS server to talk to, and as whom.
+// connFlags hold the address of a NATS server and the credentials for it.
 type access struct {
 	url      string
 	token    string
@@ -52,7 +52,7 @@ func (a *access) addClientFlags(cmd *cobra.Command) {
 	instead(f, []string{"creds"}, []string{"user", "password"})
 }
 
-// recorded reads what an installation has recorded, until done is called.
+// recorded opens an installation's logs and definitions for reading. The caller must call done.
 func (a *access) recorded(ctx context.Context) (r *recorded.Installation, done func(), err error) {
 	conn, err := a.bus(ctx)
 	if err != nil {
@@ -78,14 +78,14 @@ func (a *access) client(more ...usher.Option) (*usher.Client, error) {
 	return c, nil
 }
 
-// conn connects without the SDK, for requests that nodes answer.
+// conn connects without the SDK, for queries to the nodes.
 func (a *access) conn() (*nats.Conn, error) {
 	options, err := a.natsOptions()
 	if err != nil {
 		return nil, err
 	}
 	options = append(options, nats.MaxReconnects(-1),
-		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // a question's own error says it, too
+		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // the failed request returns the error too
 	nc, err := nats.Connect(a.url, options...)
 	if err != nil {
 		return nil, a.explain(fmt.Errorf("%w at %s: %w", usher.ErrConnect, a.url, err))
@@ -93,8 +93,8 @@ func (a *access) conn() (*nats.Conn, error) {
 	return nc, nil
 }
 
-// validate refuses what --nats cannot mean, and credentials that cannot be read,
-// before anything waits for them.
+// validate rejects a malformed --nats and unreadable credentials, which would otherwise fail only after a
+// timeout.
 func (a *access) validate() error {
 	for server := range strings.SplitSeq(a.url, ",") {
 		server = strings.TrimSpace(server)
@@ -136,8 +136,8 @@ func (a *access) natsOptions() ([]nats.Option, error) {
 	return append(options, nats.Secure(config)), nil
 }
 
-// tlsConfig returns nil if no flag asks for TLS; a tls:// URL still gets it,
-// with the system's authorities.
+// tlsConfig returns nil if no flag asks for TLS. A tls:// URL then still uses TLS, with the system's
+// certificate authorities.
 func (a *access) tlsConfig() (*tls.Config, error) {
 	if a.tlsCA == "" && a.tlsCert == "" && a.tlsKey == "" {
 		return nil, nil
@@ -166,7 +166,7 @@ func (a *access) tlsConfig() (*tls.Config, error) {
 	return config, nil
 }
 
-// explain adds the remedy to an error that came of talking to the server.
+// withRemedy adds a remedy to a connection or permission error.
 func (a *access) explain(err error) error {
 	var explained *problem
 	var unread *source.ReadError

@@ -10,13 +10,13 @@ import (
 	"github.com/mattn/go-isatty"
 )
 
-// console is what a command may read of the world and write to it. Results go
-// to out, everything else to err.
+// terminal holds a command's standard streams and environment. Results go to out, and all other messages to
+// err.
 type console struct {
 	in  io.Reader
 	out io.Writer
 	err io.Writer
-	// outTerminal and errTerminal tell whether a person reads along.
+	// outTerminal and errTerminal report whether those streams are terminals.
 	outTerminal bool
 	errTerminal bool
 	env         func(name string) (string, bool)
@@ -31,7 +31,7 @@ func systemConsole() *console {
 	}
 }
 
-// say writes a line for a person, or several.
+// say writes a message to standard error. It may span several lines.
 func (c *console) say(format string, args ...any) {
 	fmt.Fprintln(c.err, visible(fmt.Sprintf(format, args...)))
 }
@@ -41,15 +41,14 @@ func (c *console) print(format string, args ...any) {
 	fmt.Fprintln(c.out, oneLine(fmt.Sprintf(format, args...)))
 }
 
-// lines writes each line of a text that was put together from such as oneLine
-// gives.
+// lines prints each line of a text. The caller must have passed its untrusted parts through oneLine.
 func (c *console) lines(text string) {
 	for line := range strings.Lines(text) {
 		c.print("%s", strings.TrimSuffix(line, "\n"))
 	}
 }
 
-// data is where JSON is written as a result.
+// data returns the writer for results in JSON, which escapes control characters.
 func (c *console) data() io.Writer { return &visibleWriter{to: c.out} }
 
 // object writes one JSON object on a line of the result.

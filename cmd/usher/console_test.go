@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestConsole: a node shows its pages and answers look-ups under this machine's
-// names only. What others ask, whoever is told the address, is as before.
+// TestConsole: a node serves its pages and look-ups only under loopback names. Health checks and metrics work
+// under any name.
 func TestConsole(t *testing.T) {
 	t.Parallel()
 	i := serveForTest(t)

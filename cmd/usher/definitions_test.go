@@ -66,7 +66,7 @@ func TestDefinitions(t *testing.T) {
 		t.Errorf("apply --prune:\n%s", out)
 	}
 	member := regexp.MustCompile(`viewers +2 +active +1 `)
-	for out := ""; !member.MatchString(out); { // a count has it a moment after the subscribers
+	for out := ""; !member.MatchString(out); { // a count lags a moment behind the subscribers
 		out, _ = mustRun(t, append(nats, "get")...)
 	}
 	code, out, said := usherRun(t, append(nats, "delete", "viewers")...)
@@ -80,8 +80,8 @@ func TestDefinitions(t *testing.T) {
 	watching.out.await(t, `exited +viewers +u +rule_changed`)
 }
 
-// TestGetQuiet: get names an audience that nobody has entered for a day, as stored by the
-// nodes from before a restart, unless it is paused.
+// TestGetQuiet: get names an audience without entries for a day, unless it is paused. The nodes' record of
+// that survives a restart.
 func TestGetQuiet(t *testing.T) {
 	t.Parallel()
 	i := serveForTest(t)
@@ -97,7 +97,7 @@ func TestGetQuiet(t *testing.T) {
 	}
 	interrupt(t, i.call)
 	i = serveOn(t, i.data)
-	for { // the node looks a moment after its start
+	for { // the node counts a moment after its start
 		_, said := mustRun(t, "get", "--nats", i.url)
 		if strings.Contains(said, "viewers") {
 			t.Fatalf("get names a paused audience:\n%s", said)
@@ -108,7 +108,7 @@ func TestGetQuiet(t *testing.T) {
 	}
 }
 
-// answering is an input that says y whenever it is read, after something has happened.
+// answering is an input that runs a function, and then answers y, whenever it is read.
 type answering func()
 
 func (a answering) Read(p []byte) (int, error) {
@@ -116,8 +116,8 @@ func (a answering) Read(p []byte) (int, error) {
 	return copy(p, "y\n"), nil
 }
 
-// TestApplyMeanwhile has somebody else change the audiences while apply waits for an
-// answer: it says so, counts again, and neither change is lost.
+// TestApplyMeanwhile changes other audiences while apply waits for confirmation. Apply reports that and
+// previews again, and neither change is lost.
 func TestApplyMeanwhile(t *testing.T) {
 	t.Parallel()
 	i := serveForTest(t)
@@ -140,9 +140,8 @@ func TestApplyMeanwhile(t *testing.T) {
 	}
 }
 
-// TestApplyReplaces has somebody else change the very audience while apply waits for an
-// answer: it asks before it replaces that, and who interrupts it there is told that
-// nothing was changed.
+// TestApplyReplaces changes the same audience while apply waits for confirmation. Apply asks before
+// overwriting it, and reports that nothing was changed if it is interrupted there.
 func TestApplyReplaces(t *testing.T) {
 	t.Parallel()
 	i := serveForTest(t)
@@ -179,8 +178,8 @@ func TestApplyReplaces(t *testing.T) {
 	}
 }
 
-// TestPruneNeedsDefinitions: an empty file, such as a template that came to
-// nothing leaves, does not delete everything.
+// TestPruneNeedsDefinitions: an empty file, such as the output of a failed template, does not delete
+// everything.
 func TestPruneNeedsDefinitions(t *testing.T) {
 	t.Parallel()
 	i := serveForTest(t)

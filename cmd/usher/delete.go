@@ -71,8 +71,8 @@ func deleteNamed(ctx context.Context, con *console, svc *control.Service, flags 
 	return awaitRevision(ctx, con, svc.Conn(), plan.Definitions.Revision, flags.wait)
 }
 
-// agreeToDelete tells how many would leave, and asks unless nobody would and no lift result
-// is lost. Without a node to tell it, it asks as well, and returns nil.
+// confirmDelete reports how many members would exit, and asks for confirmation unless there are none and no
+// lift result is lost. If no node can count the members, it also asks, and the forecast is nil.
 func agreeToDelete(ctx context.Context, con *console, conn *bus.Conn, keys []membership.AudienceKey, yes, measured bool) (*recorded.Forecast, error) {
 	counts, err := node.Counts(ctx, conn.NATS())
 	if ctx.Err() != nil {

@@ -15,16 +15,15 @@ import (
 	"github.com/usher-audiences/usher/internal/ops/demo"
 )
 
-// The terminal view stays readable at any rate: each audience has its own
-// place with its latest entry and exit, and below it a feed that takes up a
-// transition at most every feedPause.
+// The terminal view stays readable at any rate. Each audience has a fixed place with its latest entry and
+// exit. The feed below them adds at most one transition per feedPause.
 const (
 	refresh   = 200 * time.Millisecond
 	feedPause = 400 * time.Millisecond
 	barWidth  = 20
 )
 
-// demoPages are the addresses of what a browser shows.
+// demoPages are the URLs of the demo's web pages.
 type demoPages struct{ shop, console string }
 
 // showDemo plays the demo in the terminal view until it ends or the user quits.
@@ -32,7 +31,7 @@ func showDemo(ctx context.Context, con *console, d *demo.Demo, length time.Durat
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	m := &demoModel{tally: d.Tally, length: length, pages: demoPages{d.ShopURL, d.ConsoleURL}, cancel: cancel, width: 100, height: 40, style: newStyle(true)}
-	// Signals are the command's, not the view's.
+	// The command handles signals, so the view must not.
 	program := tea.NewProgram(m, tea.WithInput(con.in), tea.WithOutput(con.out), tea.WithoutSignalHandler())
 	played := make(chan error, 1)
 	go func() {
@@ -55,7 +54,7 @@ type demoModel struct {
 	pages         demoPages
 	cancel        context.CancelCauseFunc
 	width, height int
-	feed          []usher.Transition // the newest last
+	feed          []usher.Transition // oldest first
 	fed           time.Time
 	style         style
 }
@@ -66,10 +65,10 @@ func refreshLater() tea.Cmd {
 	return tea.Tick(refresh, func(time.Time) tea.Msg { return refreshMsg{} })
 }
 
-// Init begins the refreshing, and asks what the text will stand on.
+// Init starts the refresh timer, and requests the terminal's background colour.
 func (m *demoModel) Init() tea.Cmd { return tea.Batch(refreshLater(), tea.RequestBackgroundColor) }
 
-// Update takes in one message.
+// Update handles one message.
 func (m *demoModel) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	switch msg := msg.(type) {
 	case refreshMsg:
@@ -150,7 +149,7 @@ func (m *demoModel) header() []string {
 	}
 }
 
-// audience draws one audience: its size, what it is, and who came and went.
+// audience draws one audience: its size, its description, and its latest entry and exit.
 func (m *demoModel) audience(r demo.Row, most int) []string {
 	filled := r.Members * barWidth / most
 	bar := strings.Repeat("█", filled) + strings.Repeat("░", barWidth-filled)
@@ -174,7 +173,7 @@ func (m *demoModel) feedLine(t usher.Transition) string {
 	return fmt.Sprintf("  %s %-*s %s", t.At.Local().Format("15:04:05"), audienceWidth, t.Audience, m.sentence(t))
 }
 
-// sentence says who went which way, and why.
+// sentence describes a transition: its direction, user and reason.
 func (m *demoModel) sentence(t usher.Transition) string {
 	verb, look := "▲ entered", m.style.entered
 	if t.Type == usher.Exited {
@@ -187,7 +186,7 @@ func (m *demoModel) sentence(t usher.Transition) string {
 	return text
 }
 
-// style is how the view looks on the terminal it is on.
+// style holds the colours for a light or a dark terminal.
 type style struct{ title, name, bar, entered, exited, faint lipgloss.Style }
 
 func newStyle(dark bool) style {

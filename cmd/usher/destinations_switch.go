@@ -20,7 +20,7 @@ func destinationStatus(ctx context.Context, svc *destination.Service, name strin
 	return new(destination.Status), err
 }
 
-// confirmAtTerminal prints a warning, and asks if a person is there to answer.
+// confirmAtTerminal prints a warning and, if the terminal is interactive, asks for confirmation.
 func confirmAtTerminal(ctx context.Context, con *console, yes bool, warning string) error {
 	if yes || !con.interactive() {
 		con.say("warning: %s", warning)
@@ -37,7 +37,7 @@ func confirmAtTerminal(ctx context.Context, con *console, yes bool, warning stri
 // destinationChange is a command that changes one stored destination.
 type destinationChange struct {
 	verb, short, long string
-	// warning, if set, returns what to confirm first, or the empty string.
+	// warning, if set, returns a text that the user must confirm first, or the empty string.
 	warning func(*destination.Status) string
 	run     func(ctx context.Context, svc *destination.Service, conn *bus.Conn, name string) error
 }

@@ -41,8 +41,7 @@ func TestDoctor(t *testing.T) {
 	}
 }
 
-// doctorTellsOfStrays publishes as any NATS client does that does not know how
-// keys are written.
+// doctorTellsOfStrays publishes like a NATS client that does not encode keys.
 func doctorTellsOfStrays(t *testing.T, i *installation) {
 	t.Helper()
 	nc, err := nats.Connect(i.url)

@@ -12,16 +12,15 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// documents are the definitions of some files, with the files' text for
-// messages that point into it.
+// documents are the definitions of some files, with the files' text for excerpts in diagnostics.
 type documents struct {
 	definitions []*audience.Definition
 	sources     map[string][]byte
 	parsed      *control.Documents // also has the resources
 }
 
-// loadDocuments reads definitions that stand by themselves: what they refer
-// to must be among them. The error is as for [readDocuments].
+// loadDocuments is [readDocuments] for a self-contained set: every reference must be to one of its
+// definitions.
 func loadDocuments(ctx context.Context, con *console, paths []string) (*documents, error) {
 	d, err := readDocuments(ctx, con, paths)
 	if err != nil {
@@ -33,9 +32,8 @@ func loadDocuments(ctx context.Context, con *console, paths []string) (*document
 	return d, nil
 }
 
-// readDocuments reads the definitions of files and of whole directories; "-"
-// is standard input. All that is wrong in any of them is one error, a
-// [audience.Diagnostics]. What they refer to may be defined elsewhere.
+// readDocuments reads the definitions in files and directories; "-" is standard input. It returns all
+// mistakes as one [audience.Diagnostics]. References to definitions stored elsewhere are allowed.
 func readDocuments(ctx context.Context, con *console, paths []string) (*documents, error) {
 	return patiently(ctx, con, "reading the definitions", func() (*documents, error) { return parseDocuments(con, paths) })
 }
@@ -75,16 +73,15 @@ func (d *documents) summary() string {
 	return text
 }
 
-// pointed fills in the excerpts of diagnostics that came without the text.
+// locate adds source excerpts to the diagnostics in err.
 func (d *documents) pointed(err error) error { return d.parsed.Locate(err) }
 
-// doubts are the warnings, for somebody who may not want to wait for them.
+// warnings lints the documents. That can be slow, so it reports progress and can be interrupted.
 func (d *documents) doubts(ctx context.Context, con *console, idle audience.Millis) (audience.Diagnostics, error) {
 	return patiently(ctx, con, "checking for likely mistakes", func() (audience.Diagnostics, error) { return d.parsed.Warnings(idle), nil })
 }
 
-// prunable refuses to let --prune delete every audience because of files that
-// came out empty.
+// checkPrunable stops --prune from deleting every audience because the files came out empty.
 func (d *documents) prunable() error {
 	if !d.parsed.HasAudience() {
 		return usagef("%s defines no audience, so --prune would delete all of them; use `usher delete` instead", strings.Join(d.parsed.Files(), ", "))
@@ -92,12 +89,12 @@ func (d *documents) prunable() error {
 	return nil
 }
 
-// sourced fills in the excerpts and gives the findings the order of the files.
+// sorted adds source excerpts to diagnostics, and sorts them by file.
 func (d *documents) sourced(found audience.Diagnostics) audience.Diagnostics {
 	return d.parsed.Sorted(found)
 }
 
-// empty finds the files that define nothing.
+// emptyFiles returns a warning for each file that defines nothing.
 func (d *documents) empty() audience.Diagnostics {
 	return d.parsed.EmptyFiles()
 }

@@ -9,24 +9,21 @@ import (
 	"unicode/utf8"
 )
 
-// Whoever sends events chooses what is in them, and a terminal obeys control
-// characters: they could recolour it, rename its window, hide a line or make
-// one up. So whatever is printed goes through visible, or oneLine.
+// Events hold untrusted text, and a terminal obeys control characters: they could recolour it, rename its
+// window, hide a line or forge one. So all output goes through visible or oneLine.
 
-// visible shows control characters, all but line ends and tabs, and those that
-// turn the direction of writing as JSON escapes them: \u001b. So JSON stays the
-// same JSON. What is no UTF-8 becomes U+FFFD.
+// visible escapes control characters, except newlines and tabs, and bidirectional overrides. It uses JSON's
+// form, \u001b, so that JSON output keeps its meaning. Invalid UTF-8 becomes U+FFFD.
 func visible(text string) string {
 	return escaped(text, func(r rune) bool { return r != '\n' && r != '\t' && commandsTerminal(r) })
 }
 
-// oneLine is visible for what must not begin a line of its own.
+// oneLine is visible, but also escapes newlines.
 func oneLine(text string) string {
 	return escaped(text, func(r rune) bool { return r != '\t' && commandsTerminal(r) })
 }
 
-// commandsTerminal reports whether a character does something to a terminal instead of
-// standing there.
+// isTerminalControl reports whether a terminal would interpret a character instead of displaying it.
 func commandsTerminal(r rune) bool {
 	return unicode.IsControl(r) || '\u202a' <= r && r <= '\u202e' || '\u2066' <= r && r <= '\u2069'
 }
@@ -46,13 +43,13 @@ func escaped(text string, hidden func(rune) bool) string {
 	return b.String()
 }
 
-// visibleWriter passes on what is written as visible shows it.
+// visibleWriter applies visible to the bytes that it passes on.
 type visibleWriter struct {
 	to   io.Writer
-	rest []byte // of a character that has not come whole
+	rest []byte // the start of an incomplete character
 }
 
-// Write reports as written what it keeps for the next time.
+// Write buffers an incomplete final character, and counts it as written.
 func (w *visibleWriter) Write(p []byte) (int, error) {
 	text := slices.Concat(w.rest, p)
 	end := len(text)

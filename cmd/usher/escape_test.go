@@ -10,8 +10,8 @@ import (
 	"github.com/usher-audiences/usher"
 )
 
-// evil is what somebody may send: a title for the window, a colour by a control
-// character of one byte and of two, and a line that looks like another.
+// evil is hostile input: a window title, a colour set by a one-byte and a two-byte control character, and a
+// forged line.
 const evil = "x\x1b]0;owned\x07\x7f\u009b31m\r\nFAKE \u202eline"
 
 func TestVisible(t *testing.T) {
@@ -62,8 +62,7 @@ func harmless(t *testing.T, what, text string) {
 	}
 }
 
-// TestTerminalIsSafe has every command that shows something of events, traits
-// or keys show what is evil.
+// TestTerminalIsSafe passes evil through every command that prints events, traits or keys.
 func TestTerminalIsSafe(t *testing.T) {
 	t.Parallel()
 	i := serveForTest(t)

@@ -21,7 +21,7 @@ func (l *logFlags) addLogFlags(f *pflag.FlagSet) {
 	f.BoolVar(&l.sort, "sort", false, "sort the events by time first, using temporary files")
 }
 
-// recordingWanted is the remedy for what is no recording.
+// recordingWanted is the remedy for an input that is not an event log.
 const recordingWanted = "pass a JSON Lines file, optionally gzipped, an event table, a folder of those, or - for standard input"
 
 // openSource opens an event log with the default options.

@@ -66,7 +66,7 @@ messages, estimated from a sample at high volume.`,
 	return cmd
 }
 
-// catalog prints what came in, by name.
+// printCatalog summarizes the recent events by name.
 func catalog(ctx context.Context, con *console, flags *eventsFlags) error {
 	nc, err := flags.conn()
 	if err != nil {
@@ -100,7 +100,7 @@ func catalog(ctx context.Context, con *console, flags *eventsFlags) error {
 	return nil
 }
 
-// valuesWords lists the most frequent values of a property, or its range.
+// formatPropertyValues lists the most frequent values of a property, or its range.
 func valuesWords(p *journal.Property) string {
 	if p.Least != nil && p.Distinct > len(p.Values) {
 		return fmt.Sprintf("%v to %v", *p.Least, *p.Most)
@@ -116,7 +116,7 @@ func valuesWords(p *journal.Property) string {
 	return text
 }
 
-// tailEvery is how often it is looked for new events.
+// tailEvery is the polling interval for new events.
 const tailEvery = 500 * time.Millisecond
 
 func tail(ctx context.Context, con *console, flags *eventsFlags, wanted journal.Wanted) error {
@@ -171,8 +171,7 @@ func eventName(ev *journal.Event) string {
 	}
 }
 
-// particulars are the properties of an event, or the traits that it tells, and
-// when it happened if that was earlier.
+// formatEventDetails returns an event's properties and traits and, if it arrived late, its delay.
 func particulars(ev *journal.Event) string {
 	var body struct {
 		Properties json.RawMessage `json:"properties"`

@@ -30,7 +30,7 @@ func usagef(format string, args ...any) error {
 	return &usageError{err: fmt.Errorf(format, args...)}
 }
 
-// problem is an error with what to do about it.
+// remedyError is an error with advice on how to fix it.
 type problem struct {
 	err    error
 	remedy string
@@ -39,7 +39,7 @@ type problem struct {
 func (p *problem) Error() string { return p.err.Error() + "\n  " + p.remedy }
 func (p *problem) Unwrap() error { return p.err }
 
-// difference is returned when two things that should be the same are not.
+// mismatchError means that a check failed, such as a test or a comparison. It has its own exit code.
 type difference struct{ what string }
 
 func (d *difference) Error() string { return d.what }
@@ -49,7 +49,7 @@ type interruption struct{ signal os.Signal }
 
 func (i *interruption) Error() string { return "interrupted by " + i.signal.String() }
 
-// exitCode says what an error means to the caller's shell.
+// exitCode maps an error to the process's exit code.
 func exitCode(err error) int {
 	var usage *usageError
 	var diagnostics audience.Diagnostics
@@ -69,9 +69,8 @@ func exitCode(err error) int {
 	}
 }
 
-// untilSignal returns a context that ends, with an [interruption] as its
-// cause, at the first SIGINT or SIGTERM. The second one finds nobody waiting
-// for it and ends the process at once.
+// untilSignal returns a context that the first SIGINT or SIGTERM ends, with an [interruption] as its cause.
+// The handler is then removed, so a second signal ends the process at once.
 func untilSignal(parent context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(parent)
 	signals := make(chan os.Signal, 1)

@@ -102,8 +102,8 @@ const explainedStepsLog = `{"type":"track","event":"Viewed","userId":"u","messag
 {"type":"track","event":"Added","userId":"u","messageId":"m4","properties":{"sku":"b"},"timestamp":"2026-01-01T00:03:00Z","context":{"page":{"path":"/legal"}}}
 `
 
-// TestExplainSteps goes through a sequence as it comes along: the steps with
-// their events, the one that is waited for, and until when.
+// TestExplainSteps follows a sequence's progress: the completed steps with their events, the next step, and
+// its deadline.
 func TestExplainSteps(t *testing.T) {
 	t.Parallel()
 	audiences, log := write(t, "a.yaml", explainedStepsYAML), write(t, "l.jsonl", explainedStepsLog)

@@ -46,7 +46,7 @@ func printExplanation(con *console, x *membership.Explanation) {
 	printAhead(con, x)
 }
 
-// printAhead writes what time alone does to the person elsewhere.
+// printAhead prints the user's upcoming time-based transitions in other audiences.
 func printAhead(con *console, x *membership.Explanation) {
 	headed := false
 	for _, a := range x.Ahead {
@@ -87,10 +87,10 @@ func untilWords(word string, at *int64, now int64) string {
 	return fmt.Sprintf("%s %s, in %s", word, instant(*at), left(*at-now))
 }
 
-// clock writes the time of day of an instant.
+// clock formats an instant as a local time of day.
 func clock(at int64) string { return time.UnixMilli(at).Local().Format(clockForm) }
 
-// left writes how long it is until something, to the second unless it is soon.
+// remaining rounds a duration down to whole seconds, unless it is under 10 s.
 func left(ms int64) audience.Millis {
 	if ms < 10_000 {
 		return audience.Millis(ms)
@@ -118,8 +118,8 @@ func printExplained(con *console, x *membership.Explained, now int64, depth int)
 	printGates(con, x.Gates, now, indent+"    ")
 }
 
-// explainedWords says of one condition what was observed, what is missing and
-// how long it lasts: "event A within 10m: 2, needs >= 3 (1 more, 4m left)".
+// formatExplained describes one condition: the observed value, the shortfall and the time left, as in "event
+// A within 10m: 2, needs >= 3 (1 more, 4m left)".
 func explainedWords(x *membership.Explained, now int64) string {
 	text := fmt.Sprintf("%s: %s", x.Condition, valueWords(x.Observed))
 	if x.Needs != "" {
@@ -141,7 +141,7 @@ func explainedWords(x *membership.Explained, now int64) string {
 	return text
 }
 
-// hintWords says what is missing of a condition, and what time does to it.
+// formatHints describes a condition's shortfall and its next time-based change.
 func hintWords(x *membership.Explained, now int64) []string {
 	var more []string
 	if x.Missing != "" {
@@ -157,8 +157,8 @@ func hintWords(x *membership.Explained, now int64) []string {
 	return more
 }
 
-// countedWords lists the events that count, or, where they are not known,
-// when they occurred; the latest of many.
+// formatCounted lists the latest events that a condition counts. An event that the log no longer has appears
+// as its time alone.
 func countedWords(x *membership.Explained) string {
 	var words []string
 	n := x.EventsFound
@@ -187,8 +187,8 @@ func eventWords(ev *membership.ExplainedEvent) string {
 	return text
 }
 
-// printSteps writes the steps of a sequence: which are done, and by which
-// event; which comes next, and until when.
+// printSteps prints a sequence's steps: each completed one with its event, and the next one with its
+// deadline.
 func printSteps(con *console, x *membership.Explained, now int64, indent string) {
 	for i := range x.Steps {
 		s := &x.Steps[i]
@@ -206,8 +206,8 @@ func printSteps(con *console, x *membership.Explained, now int64, indent string)
 	}
 }
 
-// missingLines says what a false condition takes to be true, one line for
-// each condition that has to change; those of an any are one choice.
+// missingLines returns one line for each condition that must change for x to become true. The alternatives of
+// an any or at_least share the prefix choice.
 func missingLines(x *membership.Explained, now int64, choice string) []string {
 	if x.True {
 		return nil
@@ -232,7 +232,7 @@ func missingLines(x *membership.Explained, now int64, choice string) []string {
 	return []string{choice + missingWords(x, now)}
 }
 
-// missingWords is one line of it: "event A within 10m: 2, needs >= 3; 1 more, 4m left".
+// formatMissing formats one line of missingLines, such as "event A within 10m: 2 of 3, 1 more, 4m left".
 func missingWords(x *membership.Explained, now int64) string {
 	text := fmt.Sprintf("%s: %s, needs %s", x.Condition, valueWords(x.Observed), x.Needs)
 	if n, ok := strings.CutPrefix(x.Needs, ">= "); ok {
@@ -249,7 +249,7 @@ func missingWords(x *membership.Explained, now int64) string {
 	return text
 }
 
-// unwantedLines names what must become false.
+// unwantedLines names the conditions that must become false.
 func unwantedLines(of []membership.Explained, choice string) []string {
 	var lines []string
 	for i := range of {

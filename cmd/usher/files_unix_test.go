@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// TestGatewayLeavesFilesToTheInstallation: what a gateway may take of the process's connections
-// goes by the partitions that there are, not by those of a new installation.
+// TestGatewayLeavesFilesToTheInstallation: the gateway's connection limit depends on the installation's
+// partition count, not on the default.
 func TestGatewayLeavesFilesToTheInstallation(t *testing.T) {
 	var before syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &before); err != nil {

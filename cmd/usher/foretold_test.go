@@ -12,7 +12,7 @@ import (
 	"github.com/usher-audiences/usher"
 )
 
-// foretoldText are audiences whose edits look for other events than before.
+// foretoldText are audiences whose edits match different events than before.
 const foretoldText = `audience: lookers
 when: {event: Product Viewed, where: {price: {gte: %d}}, count: {gte: %d}, within: 7d}
 ---
@@ -23,10 +23,9 @@ when:
     - none: [{event: Order Completed, within: 1d}]
 `
 
-// TestForetold holds three together: whom `simulate` has in audiences that are not in
-// force yet, whom `apply` says they let in and put out, and whom they then do. Most of what
-// people did they did before they signed in, under an id of any partition. Who is in before
-// and after an edit has never left.
+// TestForetold compares three results: the members that `simulate` finds for drafts, the entries and exits
+// that `apply` previews, and those that then happen. Most events precede an identity merge, under an id of
+// any partition. A user who is a member before and after an edit never exits.
 func TestForetold(t *testing.T) {
 	t.Parallel()
 	i := serveForTest(t)
@@ -89,8 +88,8 @@ func movesOf(said, audience string) string {
 	return ""
 }
 
-// TestForetoldOnTop changes definitions again while the first change may not be in force yet:
-// what is said of the second comes after the first.
+// TestForetoldOnTop makes a second change while the first may not be active yet. The second preview must
+// start from the first change's result.
 func TestForetoldOnTop(t *testing.T) {
 	t.Parallel()
 	i := serveForTest(t)
@@ -113,7 +112,7 @@ func TestForetoldOnTop(t *testing.T) {
 	}
 }
 
-// publishCrowd has people look, put into carts and buy, most of them before they sign in.
+// publishCrowd publishes views, cart events and orders, most of them before an identity merge.
 func publishCrowd(t *testing.T, client *usher.Client) {
 	t.Helper()
 	for n := range 24 {
@@ -139,7 +138,7 @@ func publishCrowd(t *testing.T, client *usher.Client) {
 	}
 }
 
-// awaitSame waits until the live audiences have done all that follows from the logs.
+// awaitSame waits until the live transitions equal those simulated from the logs.
 func awaitSame(t *testing.T, i *installation) {
 	t.Helper()
 	for began := time.Now(); ; {
@@ -167,7 +166,7 @@ func liveMembers(t *testing.T, client *usher.Client, audience string) map[string
 	return out
 }
 
-// simulatedMembers are who is in an audience after simulated transitions, in order.
+// simulatedMembers returns an audience's sorted members after simulated transitions.
 func simulatedMembers(t *testing.T, transitions, audience string) []string {
 	t.Helper()
 	in := make(map[string]bool)

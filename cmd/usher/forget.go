@@ -106,8 +106,8 @@ func printErased(con *console, r erasure.Result, asJSON bool) error {
 	return nil
 }
 
-// whatStays says what the erasure of a key will not reach. A key that is still being erased
-// does not answer, and gets no remark.
+// describeUnerased names the related data that erasing a key leaves. A key whose erasure is in progress does
+// not respond, and gets no remark.
 func whatStays(ctx context.Context, nc *nats.Conn, key membership.UserKey, flags forgetFlags) (remarks []string) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()

@@ -65,7 +65,7 @@ func (e *erasureTest) until(what string, holds func() bool) {
 	}
 }
 
-// inspect returns a user's state once the partition has read all that is in its log.
+// inspect returns a user's state once the partition has read its whole log.
 func (e *erasureTest) inspect(key string) (known *actors.Inspection) {
 	e.Helper()
 	e.until("the log is read", func() bool {

@@ -13,8 +13,8 @@ import (
 	"github.com/usher-audiences/usher/internal/testutil/disksearch"
 )
 
-// TestForgetIsNoLoss erases whose message stands where a node would begin, and
-// starts another: what it does not find was erased, not lost.
+// TestForgetIsNoLoss erases the message at which a node would resume, and restarts the node. It must treat
+// the missing message as erased, not lost.
 func TestForgetIsNoLoss(t *testing.T) {
 	t.Parallel()
 	data := t.TempDir()
@@ -47,7 +47,7 @@ func TestForgetLinked(t *testing.T) {
 	url := serveOn(t, t.TempDir()).url
 	mustRun(t, "publish", "anon_9", `{"event": "Secret Viewed", "anonymousId": "anon_9"}`, "--nats", url)
 	mustRun(t, "publish", "u_9", `{"type": "identify", "anonymousId": "anon_9"}`, "--nats", url)
-	for known := ""; !strings.Contains(known, "anon_9"); { // what it did comes to the user by another log
+	for known := ""; !strings.Contains(known, "anon_9"); { // the merged history arrives through another log
 		known, _ = mustRun(t, "inspect", "u_9", "--nats", url)
 	}
 	for _, step := range [][2]string{
@@ -65,13 +65,13 @@ func TestForgetLinked(t *testing.T) {
 	}
 }
 
-// TestForgetLeavesNoCopy: a session is stored again and again, and the server's files keep
-// what it was before. When a person is forgotten that goes as well, and nobody else does.
+// TestForgetLeavesNoCopy: the server's files keep a user's overwritten snapshots. An erasure removes those
+// too, and leaves other users' alone.
 func TestForgetLeavesNoCopy(t *testing.T) {
 	t.Parallel()
 	const address, other = "ann@example.com", "bob@example.com"
 	data := t.TempDir()
-	for range 2 { // a node that ends saves everybody
+	for range 2 { // a stopping node saves all users
 		i := serveOn(t, data)
 		for key, email := range map[string]string{"u_1": address, "u_2": other} {
 			mustRun(t, "publish", key, `{"type": "identify", "traits": {"email": "`+email+`"}}`, "--nats", i.url)
@@ -107,8 +107,8 @@ func TestForgetLeavesNoCopy(t *testing.T) {
 	}
 }
 
-// TestForgetLeavesNoKey: the server keeps an index of subjects beside its messages, with the
-// keys. What a node says of the disk when somebody was forgotten is true of that as well.
+// TestForgetLeavesNoKey: the server's index of subjects holds keys. An erasure must remove the key from that
+// file too.
 func TestForgetLeavesNoKey(t *testing.T) {
 	t.Parallel()
 	const key, other = "ann@example.com", "bob@example.com"

@@ -22,7 +22,7 @@ import (
 	"github.com/usher-audiences/usher/internal/server/listener"
 )
 
-// gatewayFlags say how events are taken over HTTP.
+// gatewayFlags configure the ingestion of events over HTTP.
 type gatewayFlags struct {
 	anyKey    bool
 	addresses bool
@@ -96,7 +96,7 @@ func (g *gatewayFlags) open(l net.Listener, conn *bus.Conn, log *slog.Logger) (*
 	})
 }
 
-// standaloneFlags are those of a gateway without a node.
+// standaloneFlags are the flags of a gateway that runs without a node.
 type standaloneFlags struct {
 	access
 	events    gatewayFlags
@@ -136,7 +136,7 @@ after decompression and 10,000 events; an event may hold 32 KiB.`,
 func runGateway(ctx context.Context, con *console, flags *standaloneFlags) (err error) {
 	defer tuning.ForProducer(os.Getenv)()
 	log := newLogger(con, flags.logFormat)
-	if _, err := flags.events.certificate(log); err != nil { // before it waits for a server
+	if _, err := flags.events.certificate(log); err != nil { // fail before waiting for a server
 		return err
 	}
 	cfg, err := flags.busConfig()
@@ -175,8 +175,7 @@ func runGateway(ctx context.Context, con *console, flags *standaloneFlags) (err 
 	return errors.Join(open.Stop(drainMax), endedBySignal(ctx))
 }
 
-// endedBySignal is nil if the signal asked for an orderly stop, which is no
-// failure.
+// endedBySignal returns the cause of ctx, or nil for SIGTERM, which asks for an orderly stop.
 func endedBySignal(ctx context.Context) error {
 	var stopped *interruption
 	if errors.As(context.Cause(ctx), &stopped) && stopped.signal == syscall.SIGTERM {

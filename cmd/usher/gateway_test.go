@@ -36,6 +36,6 @@ func TestGatewayHealth(t *testing.T) {
 	serveOn(t, data, "--listen", strings.TrimPrefix(i.url, "nats://"))
 	g.err.await(t, "reconnected to NATS")
 	check(http.StatusOK, "ok")
-	g.cancel(&interruption{syscall.SIGTERM}) // while there is a server to take leave of
+	g.cancel(&interruption{syscall.SIGTERM}) // stop it while its server still runs
 	g.end(t)
 }

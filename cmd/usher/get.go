@@ -90,7 +90,7 @@ func get(ctx context.Context, con *console, flags getFlags, audience membership.
 		err = printYAML(con, definitions)
 	default:
 		counts, err := node.Counts(ctx, conn.NATS())
-		if err != nil { // the definitions are there without a node
+		if err != nil { // the definitions can be listed without a node
 			con.say("member counts are unavailable: %v", err)
 			counts = &node.AllCounts{}
 		}
@@ -152,14 +152,14 @@ func printTable(con *console, manifest bus.Manifest, definitions []*audience.Def
 	con.print("%-*s %-8s %-8s %8s  %s", audienceWidth, "AUDIENCE", "VERSION", "STATUS", "MEMBERS", "NAME")
 	for _, d := range definitions {
 		members := "-"
-		if c, known := counts.Audiences[d.Audience]; known && d.Status != audience.Shadow { // nobody who listens hears of a shadow's
+		if c, known := counts.Audiences[d.Audience]; known && d.Status != audience.Shadow { // a shadow audience's members are not published
 			members = strconv.Itoa(c.Members)
 		}
 		con.print("%-*s %-8d %-8s %8s  %s", audienceWidth, d.Audience, versions[d.Audience], statusWord(d.Status), members, d.Name)
 	}
 }
 
-// printQuiet names the audiences that people used to enter, and nobody has for a day.
+// printQuiet names the audiences that once had entries, but have had none for a day.
 func printQuiet(con *console, definitions []*audience.Definition, quiet map[membership.AudienceKey]int64) {
 	for _, d := range definitions {
 		if at, is := quiet[d.Audience]; is && d.Status == audience.Active {

@@ -10,8 +10,8 @@ import (
 	"github.com/usher-audiences/usher/internal/server/listener"
 )
 
-// listen takes the address that a flag names, and answers nobody yet: a used
-// port is found before anything else is started.
+// listen binds the address that a flag names, without serving it yet, so that a port in use is found before
+// anything else starts.
 func listen(flag, address string) (*listener.Listener, error) {
 	l, err := net.Listen("tcp", address)
 	if err != nil {
@@ -20,9 +20,9 @@ func listen(flag, address string) (*listener.Listener, error) {
 	return &listener.Listener{Listener: l}, nil
 }
 
-// deskOf is the console of a node at a listener. Open says that whoever reaches the
-// NATS server may change audiences there, so that the console asks for no more.
+// consoleConfig configures a node's console on a listener. Open means that NATS lets anonymous clients change
+// audiences, so the console need not be stricter.
 func deskOf(n *node.Node, log *slog.Logger, at *listener.Listener, open bool) webconsole.Config {
-	_, port, _ := net.SplitHostPort(at.Addr().String()) // it has one
+	_, port, _ := net.SplitHostPort(at.Addr().String()) // a listener's address has a port
 	return webconsole.Config{Node: n, Log: log, Port: port, Open: open}
 }

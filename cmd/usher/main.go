@@ -1,8 +1,8 @@
-// Command usher decides, while people are still on the site, which audiences
-// they are in. `usher demo` shows it; `usher --help` lists the rest.
+// Command usher runs and administers Usher, which computes audiences from events in real time. `usher demo`
+// shows it, and `usher --help` lists the commands.
 //
-// The package holds flags, help, output and exit codes. The commands' logic is
-// under internal/, and package cluster/node is what `usher serve` runs.
+// The package holds flags, help, output and exit codes. A command's file has its name; cli_*.go are shared by
+// all commands. The commands' logic is under internal/, and `usher serve` runs package cluster/node.
 package main
 
 import (

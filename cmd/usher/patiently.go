@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// patiently has something done that takes long with very many definitions, and says so
-// meanwhile. Who interrupts it does not wait for its end; so it changes nothing, or ctx is one
-// that no signal ends.
+// withProgress runs work that can be slow with very many definitions, and reports periodically that it is
+// still running. It returns as soon as ctx ends, without waiting for work. So work must have no side effects,
+// or ctx must be one that no signal ends.
 func patiently[T any](ctx context.Context, con *console, doing string, work func() (T, error)) (T, error) {
 	type result struct {
 		value T

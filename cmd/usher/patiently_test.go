@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// TestInterruptedWhileReading: nobody who interrupts a command waits until all definitions
-// are read.
+// TestInterruptedWhileReading: an interrupted command does not wait until all definitions are read.
 func TestInterruptedWhileReading(t *testing.T) {
 	t.Parallel()
 	endless, end := io.Pipe()

@@ -8,7 +8,7 @@ import (
 	natsserver "github.com/nats-io/nats-server/v2/server"
 )
 
-// TestAskIsRefused: who may not ask is told so, and at once.
+// TestAskIsRefused: a query without permission fails at once, and says why.
 func TestAskIsRefused(t *testing.T) {
 	t.Parallel()
 	srv, err := natsserver.NewServer(&natsserver.Options{

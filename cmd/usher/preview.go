@@ -17,12 +17,12 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// askedMax bounds the definitions that a node is asked about: a request is one message.
+// previewRequestMax bounds the bytes of the definitions in a preview request, which is one NATS message.
 const askedMax = 512 << 10
 
-// foresee counts who would enter and leave if definitions changed now, with prune also by
-// deleting all others. Nodes do it; where none answers, or the definitions are too large
-// to ask about, this command reads what they would.
+// previewImpact counts the users that would enter and exit if the definitions were applied now. With prune,
+// all other definitions count as deleted. The nodes compute it. If none responds, or the definitions are too
+// large for a request, this process computes it from the same data.
 func foresee(ctx context.Context, con *console, conn *bus.Conn, d *documents, prune bool) (*recorded.Forecast, error) {
 	var counted *recorded.Forecast
 	said := time.Now()
@@ -53,7 +53,7 @@ func foresee(ctx context.Context, con *console, conn *bus.Conn, d *documents, pr
 	return all, nil
 }
 
-// text is the definitions as one document after the other.
+// text returns the definitions as a YAML stream.
 func (d *documents) text() string {
 	var text strings.Builder
 	for _, definition := range d.definitions {
@@ -64,8 +64,8 @@ func (d *documents) text() string {
 	return text.String()
 }
 
-// sayForecast tells of each audience what becomes of it, and returns those that more than
-// a tenth of the members would leave.
+// sayForecast reports each audience's entries and exits, and returns the audiences that would lose more than
+// a tenth of their members.
 func sayForecast(con *console, f *recorded.Forecast, changed []membership.AudienceKey) (emptying []membership.AudienceKey) {
 	keys := slices.Clone(changed)
 	for key, m := range f.Audiences {
@@ -91,7 +91,7 @@ func sayForecast(con *console, f *recorded.Forecast, changed []membership.Audien
 	return emptying
 }
 
-// sayMoves tells what becomes of an audience.
+// sayMoves reports one audience's size, entries and exits.
 func sayMoves(con *console, key membership.AudienceKey, m recorded.Moves) {
 	delayed := ""
 	if m.Delayed > 0 {
@@ -100,7 +100,7 @@ func sayMoves(con *console, key membership.AudienceKey, m recorded.Moves) {
 	con.say("%s: %s; %d enter, %d leave%s", key, count(m.Members, "member"), m.Enter, m.Leave, delayed)
 }
 
-// placeOf names the messages up to which everything is counted in.
+// formatPosition names the log positions up to which a preview has counted.
 func placeOf(f *recorded.Forecast) string {
 	if len(f.Messages) == 1 {
 		return fmt.Sprintf("message %d of the log", f.Messages[0])
@@ -108,7 +108,7 @@ func placeOf(f *recorded.Forecast) string {
 	return fmt.Sprintf("messages %s of the logs of partitions 0 to %d", strings.Trim(fmt.Sprint(f.Messages), "[]"), len(f.Messages)-1)
 }
 
-// changedAudiences lists those that a change adds, changes or removes.
+// changedAudiences lists the audiences that a change adds, changes or removes.
 func changedAudiences(c *bus.Change) []membership.AudienceKey {
 	var out []membership.AudienceKey
 	for _, e := range slices.Concat(c.Added, c.Changed, c.Removed) {
@@ -120,7 +120,7 @@ func changedAudiences(c *bus.Change) []membership.AudienceKey {
 // listedMax is how many audiences a sentence names.
 const listedMax = 5
 
-// listed names audiences, the first of them if they are many.
+// listed joins the first listedMax keys, and counts the rest.
 func listed(keys []membership.AudienceKey) string {
 	var names []string
 	for _, key := range keys[:min(listedMax, len(keys))] {

@@ -11,8 +11,8 @@ import (
 	"github.com/usher-audiences/usher/cluster/recorded"
 )
 
-// TestConsolePreview: the console tells what apply tells, condition by condition,
-// and says how far it has counted.
+// TestConsolePreview: the console's preview agrees with apply's, condition by condition, and reports its
+// progress.
 func TestConsolePreview(t *testing.T) {
 	t.Parallel()
 	i := serveForTest(t)

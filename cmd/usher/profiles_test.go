@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestProfiles: they are there when asked for, and else not.
+// TestProfiles: profiles are served only with --pprof.
 func TestProfiles(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {

@@ -117,7 +117,7 @@ func publish(ctx context.Context, con *console, flags publishFlags, key usher.Us
 	return nil
 }
 
-// complete fills in what an event typed by hand lacks.
+// completeEvent adds the userId, type and messageId that a hand-written event lacks.
 func complete(key usher.UserKey, event map[string]any) {
 	if event["userId"] == nil && event["anonymousId"] != string(key) {
 		event["userId"] = string(key)

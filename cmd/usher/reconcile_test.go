@@ -13,8 +13,8 @@ import (
 	"github.com/usher-audiences/usher"
 )
 
-// TestPowerCut takes back what one stream stored last and another did not, as a
-// loss of power does. No event comes later that would have the difference end.
+// TestPowerCut drops the last writes of one stream but not of another, as a power cut does. No later event
+// repairs the difference.
 func TestPowerCut(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -70,8 +70,8 @@ func TestPowerCut(t *testing.T) {
 	}
 }
 
-// TestPurgedWhileServed purges the stream of transitions under a node that has saved nothing
-// yet, and to which nothing comes any more.
+// TestPurgedWhileServed purges the transitions stream under a node that has saved nothing yet, and gets no
+// more events.
 func TestPurgedWhileServed(t *testing.T) {
 	t.Parallel()
 	on := serveOn(t, t.TempDir(), "--audiences", filepath.Dir(write(t, "buyers.yaml", buyersText)))

@@ -11,7 +11,7 @@ import (
 	"github.com/usher-audiences/usher/internal/source/eventlog"
 )
 
-// progress shows how far the reading of a source is, on standard error.
+// progress shows on standard error how much of a source has been read.
 type progress interface {
 	sent(n int)
 	// say prints a line without spoiling the bar.
@@ -19,7 +19,7 @@ type progress interface {
 	done()
 }
 
-// newProgress shows how far what reads the source is, under that name.
+// newProgress returns a bar on a terminal if the source's size is known, and otherwise periodic lines.
 func newProgress(con *console, s *eventlog.Reader, what string) progress {
 	if con.errTerminal && s.Size > 0 {
 		return newBar(con.err, s, what)
@@ -27,7 +27,7 @@ func newProgress(con *console, s *eventlog.Reader, what string) progress {
 	return &plainProgress{con: con, what: what, source: s, start: time.Now(), last: time.Now()}
 }
 
-// plainInterval is how often progress without a terminal says a line.
+// plainInterval is the interval of progress lines without a terminal.
 const plainInterval = 5 * time.Second
 
 type plainProgress struct {
@@ -70,13 +70,13 @@ func newBar(out io.Writer, s *eventlog.Reader, what string) *barProgress {
 	return p
 }
 
-// rate is drawn by the bar's own goroutine, from what the bar was told.
+// rate runs on the bar's goroutine, so it reads only the bar's statistics.
 func (p *barProgress) rate(s decor.Statistics) string {
 	return fmt.Sprintf("%.0f s, %.1f of %.1f MB", time.Since(p.start).Seconds(), float64(s.Current)/1e6, float64(s.Total)/1e6)
 }
 
 func (p *barProgress) sent(int) {
-	p.bar.SetCurrent(min(p.source.Consumed(), p.source.Size-1)) // the end is for done
+	p.bar.SetCurrent(min(p.source.Consumed(), p.source.Size-1)) // only done completes the bar
 }
 
 func (p *barProgress) say(text string) {

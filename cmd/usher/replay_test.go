@@ -56,7 +56,7 @@ func TestReplay(t *testing.T) {
 		}
 	}
 	watching.out.await(t, `entered viewers +(u1|a 1) `)
-	// Years ago, so in no session that is open now: nobody enters.
+	// The events are years old, so they are in no open session and cause no entry.
 	out, _ = mustRun(t, "replay", file, "--speed", "max", "--json", "--nats", i.url)
 	var result replay.Result
 	if err := json.Unmarshal([]byte(out), &result); err != nil || result.Published != 3 || result.Bad != 3 {
@@ -72,9 +72,8 @@ func TestReplay(t *testing.T) {
 	}
 }
 
-// TestReplayTakesWhatSimulateTakes: trait updates go where traits belong, an
-// event in an envelope keeps the instant at which it was recorded, and a tick is
-// nothing to publish.
+// TestReplayTakesWhatSimulateTakes: trait updates go to the traits subject, an enveloped event keeps its
+// recorded time, and a tick is not published.
 func TestReplayTakesWhatSimulateTakes(t *testing.T) {
 	t.Parallel()
 	i := serveForTest(t)

@@ -28,7 +28,7 @@ func run(ctx context.Context, args []string, con *console) int {
 	return exitCode(err)
 }
 
-// report tells a person what went wrong. An interruption needs no words.
+// report prints an error. An interruption is not reported.
 func report(con *console, called *cobra.Command, err error) {
 	var stopped *interruption
 	var usage *usageError
@@ -73,7 +73,7 @@ Exit codes: 0 ok, 1 failed, 2 usage or invalid definition, 3 difference found,
 	}
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
-		if cmd == root { // the word before the flag is no command
+		if cmd == root { // an unknown command precedes the flag
 			err = cmp.Or(noCommand(cmd, cmd.Flags().Args()), err)
 		}
 		return &usageError{err: err}
@@ -131,7 +131,7 @@ func asUsage(check cobra.PositionalArgs) cobra.PositionalArgs {
 	}
 }
 
-// noCommand refuses a word that is no command, naming the nearest one.
+// noCommand rejects an unknown command, and suggests the nearest one.
 func noCommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
@@ -143,8 +143,8 @@ func noCommand(cmd *cobra.Command, args []string) error {
 	return &usageError{err: err}
 }
 
-// flagsFromEnvironment gives every flag that was not set the value of
-// USHER_<FLAG>, if there is one and no flag is set that is given in its place.
+// flagsFromEnvironment sets each flag that was not given from USHER_<FLAG>, unless one of its alternatives
+// was given.
 func flagsFromEnvironment(cmd *cobra.Command, con *console) error {
 	given := make(map[string]bool)
 	cmd.Flags().Visit(func(f *pflag.Flag) { given[f.Name] = true })
@@ -168,10 +168,10 @@ func flagsFromEnvironment(cmd *cobra.Command, con *console) error {
 	return failed
 }
 
-// alternatives is where a flag names those that are given in its place.
+// alternatives is the annotation that lists the flags which replace a flag.
 const alternatives = "usher_alternatives"
 
-// instead says that some flags are given in the place of others.
+// markAlternatives records that two sets of flags replace each other, for flagsFromEnvironment.
 func instead(flags *pflag.FlagSet, some, others []string) {
 	for _, side := range [][2][]string{{some, others}, {others, some}} {
 		for _, name := range side[0] {

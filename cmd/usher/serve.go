@@ -70,7 +70,7 @@ func serve(ctx context.Context, con *console, flags serveFlags) error {
 	s := &server{con: con, flags: flags, log: newLogger(con, flags.logFormat)}
 	s.tuner = tuning.Start(s.log, os.Getenv)
 	defer s.tuner.Restore()
-	// Before anything is started, so that a mistake in a file costs nothing.
+	// Read all files first, so that a mistake in one starts nothing.
 	var err error
 	if s.oidc, err = flags.oidc.client(con); err != nil {
 		return err
@@ -87,7 +87,7 @@ func serve(ctx context.Context, con *console, flags serveFlags) error {
 	}
 	err = s.run(ctx)
 	if stopErr := s.stop(); stopErr != nil {
-		return errors.Join(err, stopErr) // why it ends, then how
+		return errors.Join(err, stopErr) // the reason to stop, then the failure to stop cleanly
 	}
 	return err
 }
@@ -102,13 +102,13 @@ type server struct {
 	node      *node.Node
 	operators *listener.Listener
 	oidc      *sso.Client         // nil without single sign-on
-	desk      *webconsole.Console // nil without operators
-	door      *listener.Listener  // of the gateway; nil without one
-	gateway   *ingress.Server     // nil until it answers
-	tracer    *tracing.Tracer     // nil unless it traces
+	desk      *webconsole.Console // nil without --http
+	door      *listener.Listener  // nil without --gateway
+	gateway   *ingress.Server     // nil until the gateway serves
+	tracer    *tracing.Tracer     // nil without tracing
 }
 
-// run returns when it is time to stop: nil if by SIGTERM, the ordinary way.
+// run serves until a signal or a failure. It returns nil for SIGTERM.
 func (s *server) run(ctx context.Context) error {
 	if err := s.start(ctx); err != nil {
 		return err
@@ -132,8 +132,7 @@ func (s *server) run(ctx context.Context) error {
 	}
 }
 
-// ending makes a signal the end that it means: SIGTERM asks for an orderly
-// stop and is no failure.
+// stopReason returns the error with which serve ends. SIGTERM asks for an orderly stop, so it gives nil.
 func (s *server) ending(ctx context.Context, err error) error {
 	switch {
 	case ctx.Err() == nil:
@@ -186,7 +185,7 @@ func (s *server) start(ctx context.Context) error {
 	if s.node, err = node.Start(ctx, cfg); err != nil {
 		return s.flags.explain(explainStart(err, s.flags.external))
 	}
-	partitions := 0 // whose files are this process's
+	partitions := 0 // only an embedded server's partitions use this process's file descriptors
 	if !s.flags.external {
 		partitions = s.node.Installation().Partitions
 	}
@@ -206,7 +205,7 @@ func (s *server) start(ctx context.Context) error {
 	return err
 }
 
-// explainStart adds what to do about an error that only a node's start has.
+// explainStart adds a remedy to the errors of a node's start.
 func explainStart(err error, external bool) error {
 	var refused *net.OpError
 	restore := "with `usher restore FILE --data DIR` into another directory (docs/backup.md)"
@@ -239,7 +238,7 @@ func explainStart(err error, external bool) error {
 	}
 }
 
-// banner says where everything is.
+// banner prints the node's addresses and main settings.
 func (s *server) banner(ctx context.Context) {
 	var audiences int
 	var revision uint64
@@ -289,12 +288,11 @@ func (s *server) banner(ctx context.Context) {
 	s.con.say("  press Ctrl-C to drain and stop")
 }
 
-// drainMax bounds an orderly stop, unless --drain-timeout says otherwise. What
-// is not done by then is done by the next start.
+// drainMax is the default of --drain-timeout. The next owner finishes any work that is left.
 const drainMax = 30 * time.Second
 
-// stop ends everything that was started, in order: health checks are answered
-// until the node has gone.
+// stop stops everything that was started. The HTTP listener is last, so that health checks are answered until
+// the node has stopped.
 func (s *server) stop() error {
 	defer s.stopTracing()
 	start := time.Now()
@@ -314,11 +312,11 @@ func (s *server) stop() error {
 	return err
 }
 
-// stopNode hands the partitions over, if that is possible.
+// stopNode drains the node and hands over its partitions, unless its storage has failed.
 func (s *server) stopNode() error {
 	patience, broken := s.flags.drain, errors.Is(s.node.Err(), node.ErrStorage) || errors.Is(s.node.Err(), bus.ErrIncomplete)
 	if broken {
-		patience = 0 // nothing can be saved, and who starts it anew is waiting
+		patience = 0 // nothing can be saved, and waiting would only delay the restart
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
@@ -326,14 +324,14 @@ func (s *server) stopNode() error {
 	switch {
 	case !errors.Is(err, actors.ErrNotDrained):
 		return err
-	case broken: // why it ends was said; that it did not save is no second mistake
+	case broken: // the storage failure was reported, and explains the failed drain
 		return nil
 	default:
 		return &problem{err, "no data is lost: the next owner replays the unsaved messages; set --drain-timeout to allow more than " + s.flags.drain.String()}
 	}
 }
 
-// closeDoor ends the gateway while there is still a log behind it.
+// stopGateway must run before the node stops, so that accepted events can still be stored.
 func (s *server) closeDoor() error {
 	switch {
 	case s.gateway != nil:
@@ -345,8 +343,7 @@ func (s *server) closeDoor() error {
 	}
 }
 
-// stopTracing sends the last traces. That a collector is away is no reason to
-// fail.
+// stopTracing exports the remaining spans. An unreachable collector does not fail the command.
 func (s *server) stopTracing() {
 	if err := stopTracing(s.tracer); err != nil {
 		s.log.Warn("trace export failed", "err", err)

@@ -10,7 +10,7 @@ import (
 	"github.com/usher-audiences/usher/internal/destination/preset"
 )
 
-// destinationFlags say what the stored destinations may do on this node.
+// destinationFlags name the secrets and private hosts that stored destinations may use on this node.
 type destinationFlags struct {
 	secrets, private []string
 }
@@ -21,7 +21,7 @@ func (d *destinationFlags) add(f *pflag.FlagSet) {
 	f.StringSliceVar(&d.private, "destination-allow-private", nil, "let destinations reach `HOST:PORT` at a loopback or private address; may be repeated")
 }
 
-// opener returns what opens a destination's sender with the allowed secrets.
+// opener returns a function that opens a destination's sender with the allowed secrets.
 func (d *destinationFlags) opener(con *console) (func(preset.Config) (preset.Sender, error), error) {
 	policy := outbound.Policy{Env: con.env}
 	for binding := range strings.SplitSeq(strings.Join(d.secrets, ";"), ";") {

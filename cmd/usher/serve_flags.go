@@ -53,7 +53,7 @@ type serveFlags struct {
 	subscriber      string
 	gatewayUser     string
 
-	// Whether they were given, and so are to be what the installation has.
+	// Whether the flag was given. The installation's stored setting must then match it.
 	external, partitionsGiven, idleGiven, forgetKeysGiven bool
 }
 
@@ -104,14 +104,14 @@ func (s *serveFlags) add(cmd *cobra.Command) {
 	instead(f, []string{"nats", "creds", "replicas"}, []string{"listen", "data", "sync"})
 }
 
-// Bounds of --lease: shorter ones end by a pause of the scheduler or the
-// network, longer ones leave the partitions of a dead node alone for longer.
+// Bounds of --lease. A shorter lease would expire during a pause of the scheduler or the network. A longer
+// one delays the failover of a dead node's partitions.
 const (
 	leaseMin = 200 * time.Millisecond
 	leaseMax = time.Minute
 )
 
-// check refuses what cannot be meant, before anything is started.
+// check validates the flags before anything is started.
 func (s *serveFlags) check(cmd *cobra.Command) error {
 	f := cmd.Flags()
 	s.external = f.Changed("nats")
@@ -175,7 +175,7 @@ func (s *serveFlags) check(cmd *cobra.Command) error {
 	return s.checkListen()
 }
 
-// checkListen refuses a door that is open to the network.
+// checkListen refuses to expose the embedded server to the network without credentials and TLS.
 func (s *serveFlags) checkListen() error {
 	host, _, err := net.SplitHostPort(s.listen)
 	if err != nil {
@@ -204,8 +204,8 @@ func (s *serveFlags) checkListen() error {
 	return nil
 }
 
-// isLocal reports whether only this machine can reach an address. One that is
-// none is found by whoever listens on it.
+// isLocal reports whether only this machine can reach an address. A malformed address counts as local;
+// listening on it fails later.
 func isLocal(address string) bool {
 	host, _, err := net.SplitHostPort(address)
 	return err != nil || isLoopback(host)
@@ -248,13 +248,12 @@ func (s *serveFlags) nodeConfig(log *slog.Logger) (node.Config, error) {
 	return cfg, err
 }
 
-// anonymous reports whether the NATS server asks nobody who he is, as far as the
-// flags tell.
+// anonymous reports whether, judging by the flags, the NATS server accepts clients without credentials.
 func (s *serveFlags) anonymous() bool {
 	return s.token == "" && s.user == "" && s.creds == "" && s.tlsCA == "" && !strings.Contains(s.url, "@")
 }
 
-// busConfig is how to reach the server without the SDK.
+// busConfig returns the settings for connecting without the SDK.
 func (a *access) busConfig() (bus.Config, error) {
 	if err := a.validate(); err != nil {
 		return bus.Config{}, err

@@ -6,7 +6,7 @@ import (
 	"github.com/usher-audiences/usher/internal/source/traitsync"
 )
 
-// syncSourceFlags name what the stored syncs may read on this node.
+// syncSourceFlags name the connections and directories that stored syncs may read on this node.
 type syncSourceFlags struct {
 	connections, directories []string
 }

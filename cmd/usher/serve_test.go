@@ -15,7 +15,7 @@ import (
 	"github.com/usher-audiences/usher/internal/report/measure"
 )
 
-// TestFirstLight goes the way of the README: serve, apply, publish, watch.
+// TestFirstLight follows the README: serve, apply, publish, watch.
 func TestFirstLight(t *testing.T) {
 	t.Parallel()
 	i := serveForTest(t)
@@ -48,7 +48,7 @@ func TestFirstLight(t *testing.T) {
 	if err := json.Unmarshal([]byte(out), &inspection); err != nil || len(inspection.Memberships) != 1 {
 		t.Errorf("inspect --json: %v\n%s", err, out)
 	}
-	// Who watches may hear of a transition before the node hears that it is stored.
+	// A watcher may get a transition before the node gets its acknowledgement.
 	for asked := time.Now(); ; {
 		out, _ = mustRun(t, "status", "--nats", i.url)
 		if strings.Contains(out, ": ready") && strings.Contains(out, "2 transitions, 0 rejected") {
@@ -76,8 +76,7 @@ func interrupt(t *testing.T, c *call) int {
 	return c.end(t)
 }
 
-// TestServeAgain: a second start on the same directory knows everything, and
-// what was fixed by the first.
+// TestServeAgain: a restart on the same directory keeps all data, and the settings fixed at installation.
 func TestServeAgain(t *testing.T) {
 	t.Parallel()
 	data, definitions := t.TempDir(), t.TempDir()
@@ -142,7 +141,7 @@ func TestServeRefusesWrongDefinitions(t *testing.T) {
 	}
 }
 
-// TestOperators: what a load balancer and Prometheus ask.
+// TestOperators requests the health checks and metrics.
 func TestOperators(t *testing.T) {
 	t.Parallel()
 	i := serveForTest(t)
@@ -170,8 +169,7 @@ func TestOperators(t *testing.T) {
 	}
 }
 
-// TestLogFormatJSON: every line of the log is an object, also that it is
-// ready.
+// TestLogFormatJSON: every log line is an object, including the banner.
 func TestLogFormatJSON(t *testing.T) {
 	t.Parallel()
 	c := begin(t, "", nil, "serve", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--data", t.TempDir(), "--partitions", "1", "--log-format", "json")

@@ -7,8 +7,8 @@ import (
 
 const cartText = "audience: cart\nwhen: {event: Product Added, within: lifetime}\n"
 
-// TestSignedIn asks about an anonymous id that signed in as somebody who was renamed:
-// each command names who the person is now, and what is erased with whom.
+// TestSignedIn queries an anonymous id that was merged into a user who was then renamed. Each command names
+// the current user, and the data that an erasure covers.
 func TestSignedIn(t *testing.T) {
 	t.Parallel()
 	i := serveForTest(t)
@@ -45,8 +45,8 @@ func TestSignedIn(t *testing.T) {
 	}
 }
 
-// TestRenamedBack renames somebody and back, and erases another who signed in: who has
-// the past is named, and nobody who has nothing.
+// TestRenamedBack renames a user and back, and erases another after a merge. Commands name only an id that
+// has the history.
 func TestRenamedBack(t *testing.T) {
 	t.Parallel()
 	i := serveForTest(t)
@@ -63,7 +63,7 @@ func TestRenamedBack(t *testing.T) {
 		watched.await(t, call.until)
 	}
 	mustRun(t, "forget", "f2", "--nats", i.url)
-	mustRun(t, "publish", "f2", `{"event": "Product Added", "userId": "f2"}`, "--nats", i.url) // somebody else by that name
+	mustRun(t, "publish", "f2", `{"event": "Product Added", "userId": "f2"}`, "--nats", i.url) // a new user with the same id
 	watched.await(t, "entered cart +f2 +session_start ")
 	for key, holder := range map[string]string{"r1": "", "r2": "r1", "f1": ""} {
 		for _, args := range [][]string{{"inspect", key}, {"explain", "cart", key}} {
@@ -75,8 +75,8 @@ func TestRenamedBack(t *testing.T) {
 	}
 }
 
-// TestLateForTheErased has something come late that was an erased user's: a run over the
-// recorded log gives it to nobody either.
+// TestLateForTheErased sends a late event of an erased user. A backtest of the log must not credit it to any
+// user either.
 func TestLateForTheErased(t *testing.T) {
 	t.Parallel()
 	i := serveForTest(t)
@@ -93,13 +93,13 @@ func TestLateForTheErased(t *testing.T) {
 	mustRun(t, "forget", "f2", "--nats", i.url)
 	publish("f1", `{"event": "Product Added", "anonymousId": "f1", "timestamp": "2026-01-01T00:00:00Z"}`, "")
 	publish("f1", `{"event": "Product Added", "anonymousId": "f1"}`, "entered cart +f1 ")
-	publish("f2", `{"type": "identify", "userId": "f2", "anonymousId": "f1"}`, "entered cart +f2 +merge ") // after what came late
+	publish("f2", `{"type": "identify", "userId": "f2", "anonymousId": "f1"}`, "entered cart +f2 +merge ") // after the late event
 	if got := runWith(t, "", "simulate", "--from", "1h", "--diff", "--nats", i.url); got.code != exitOK {
 		t.Errorf("got code %d\n%s%s", got.code, got.out, got.err)
 	}
 }
 
-// TestExplainSignedInOffline explains by a log in which somebody signs in.
+// TestExplainSignedInOffline explains from an event log with an identity merge.
 func TestExplainSignedInOffline(t *testing.T) {
 	t.Parallel()
 	log := `{"type":"track","event":"Product Added","anonymousId":"anon","timestamp":"2026-01-01T10:00:00Z"}

@@ -89,7 +89,7 @@ match by audience, key, type and time, and by n where the log is complete.`,
 	return cmd
 }
 
-// check refuses what cannot be meant, before anything is read.
+// check validates the flags before anything is read.
 func (s *simulateFlags) check(cmd *cobra.Command) error {
 	changed := cmd.Flags().Changed
 	switch {
@@ -183,8 +183,7 @@ func loadRuleSet(ctx context.Context, con *console, path string) (*rules.RuleSet
 	return patiently(ctx, con, "checking references between definitions", documents.compile)
 }
 
-// compile makes the rule set that the definitions would be as the first
-// revision of an installation.
+// compile builds the rule set that the definitions would have as an installation's first revision.
 func (d *documents) compile() (*rules.RuleSet, error) {
 	set, err := backtest.Compile(d.definitions)
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// simulateLive runs audiences over what a live installation has recorded, and
-// prints what they did, or what they did differently, since --from.
+// simulateLive backtests audiences on a live installation's logs. It prints the transitions since --from or,
+// with --diff, those that differ from the live ones.
 func simulateLive(ctx context.Context, con *console, flags *simulateFlags) error {
 	var documents *documents
 	if flags.audiences != "" {
@@ -92,7 +92,7 @@ func sayComparison(con *console, d *backtest.Diff, from time.Time) {
 	con.say("%s on both sides, %d only live, %d only simulated", count(d.Both, "transition"), len(d.OnlyLive), len(d.OnlySimulated))
 }
 
-// sayByAudience says how many would have entered and left each audience.
+// sayByAudience reports each audience's simulated entries and exits.
 func sayByAudience(con *console, ts []membership.Published) {
 	type tally struct{ entered, exited int }
 	by := make(map[membership.AudienceKey]*tally)
@@ -130,8 +130,8 @@ func (d *documents) keys() []membership.AudienceKey {
 	return slices.Compact(keys)
 }
 
-// writeTransitions writes one JSON object a line, with a first member only if
-// one side has them alone.
+// writeTransitions writes one JSON object per line. If only is set, each starts with the field "only", which
+// names the side of a comparison that has the transition.
 func writeTransitions(out *bufio.Writer, only string, ts []membership.Published) {
 	var line []byte
 	for i := range ts {
@@ -140,6 +140,6 @@ func writeTransitions(out *bufio.Writer, only string, ts []membership.Published)
 			fmt.Fprintf(out, `{"only":%q,%s`+"\n", only, line[1:])
 			continue
 		}
-		_, _ = out.Write(append(line, '\n')) // the error stays with the writer until it is flushed
+		_, _ = out.Write(append(line, '\n')) // Flush repeats an error
 	}
 }

@@ -14,8 +14,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// TestLiveTools asks of one running installation what explain and simulate
-// say about what it recorded.
+// TestLiveTools runs explain and simulate on the logs of one running installation.
 func TestLiveTools(t *testing.T) {
 	t.Parallel()
 	i := serveForTest(t)
@@ -34,8 +33,8 @@ func TestLiveTools(t *testing.T) {
 	t.Run("signing in", func(t *testing.T) { testSignedIn(t, i) })
 }
 
-// publishMisrouted publishes an order of nobody who is in that log: no node counts
-// it, and so must nothing that reads the log.
+// publishMisrouted publishes an order to the wrong partition's log. Nodes do not count it, so no reader of
+// the log may.
 func publishMisrouted(t *testing.T, i *installation) {
 	nc, err := nats.Connect(i.url)
 	if err != nil {
@@ -79,8 +78,8 @@ func testExplainLive(t *testing.T, i *installation) {
 	}
 }
 
-// testValidateLive tries definitions on what was recorded; they may refer to
-// those in force, and may be applied alone.
+// testValidateLive checks drafts against the log. They may refer to active definitions, and may be applied
+// alone.
 func testValidateLive(t *testing.T, i *installation) {
 	path := write(t, "more.yaml", `audience: more
 when: {all: [{audience: viewers}, {event: Product Viewd}, {event: Order Completed, where: {sku: a}}]}
@@ -105,9 +104,8 @@ when: {all: [{audience: viewers}, {event: Product Viewd}, {event: Order Complete
 	}
 }
 
-// testSignedIn has some people buy before they sign in, under an id of the other
-// partition: looking back gives what was, and other audiences are given what they
-// would have remembered.
+// testSignedIn has users buy before an identity merge, under an id of the other partition. A backtest
+// reproduces the live transitions, and other audiences get the merged history too.
 func testSignedIn(t *testing.T, i *installation) {
 	watching := begin(t, "", nil, "watch", "buyers", "--members", "--nats", i.url)
 	const people = 4
@@ -134,12 +132,11 @@ func testSignedIn(t *testing.T, i *installation) {
 	}
 }
 
-// testHistory changes the rules and looks back: at what was, by the rules
-// that were in force.
+// testHistory changes the rules, and checks that the past is explained by the rules that were active then.
 func testHistory(t *testing.T, i *installation) {
 	then := time.Now().UTC().Format(time.RFC3339Nano)
 	mustRun(t, "apply", write(t, "viewers.yaml", viewers(2)), "--nats", i.url)
-	for range 2 { // the condition is a new one and knows what the one before counted
+	for range 2 { // the new condition inherits the old one's count
 		mustRun(t, "publish", "u.1", `{"event": "Product Viewed"}`, "--nats", i.url)
 	}
 	mustRun(t, "publish", "late", `{"event": "Product Viewed"}`, "--nats", i.url)
@@ -168,7 +165,7 @@ func testHistory(t *testing.T, i *installation) {
 }
 
 func testSimulateLive(t *testing.T, i *installation) {
-	// What the live audiences did is what they would have done.
+	// The simulated transitions equal the live ones.
 	same := runWith(t, "", "simulate", "--from", "1h", "--diff", "--nats", i.url)
 	if same.code != exitOK || same.out != "" || !strings.Contains(same.err, "1 transition on both sides, 0 only live, 0 only simulated") {
 		t.Errorf("--diff of the same: code %d\n%s%s", same.code, same.out, same.err)
@@ -186,7 +183,7 @@ func testSimulateLive(t *testing.T, i *installation) {
 	if differs.code != exitDifference || strings.Count(differs.out, `{"only":"simulated","key":"u`) != 2 || strings.Count(differs.out, "\n") != 2 {
 		t.Errorf("--diff: code %d\n%s%s", differs.code, differs.out, differs.err)
 	}
-	// An audience that is not in force any more did what nobody does now.
+	// A draft that matches nothing lacks the live audience's transitions.
 	never := write(t, "buyers.yaml", strings.Replace(buyersText, "Order Completed", "Order Cancelled", 1))
 	gone := runWith(t, "", "simulate", "--audiences", never, "--from", "1h", "--diff", "--nats", i.url)
 	if gone.code != exitDifference || !strings.HasPrefix(gone.out, `{"only":"live","key":"u.1","audience":"buyers"`) || strings.Count(gone.out, "\n") != 1 {

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// openResult opens a file for a result, compressed if it is called so; "-" is
-// standard output. What finish returns tells whether all of it was written.
+// openResult creates an output file, gzipped if its name ends in .gz; "-" is standard output. Finish flushes
+// and closes it, and returns any write error.
 func openResult(con *console, name string) (out *bufio.Writer, finish func() error, err error) {
 	if name == "-" {
 		out = bufio.NewWriterSize(con.data(), 1<<16)

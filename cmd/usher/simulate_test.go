@@ -86,7 +86,7 @@ func TestSimulateOut(t *testing.T) {
 	}
 }
 
-// TestSimulateNoActivity: a sign of life that is named so keeps no visit open.
+// TestSimulateNoActivity: an event named in --no-activity keeps no session open.
 func TestSimulateNoActivity(t *testing.T) {
 	t.Parallel()
 	audiences := write(t, "here.yaml", "audience: here\nwhen: {session: events, gte: 1}\n")
@@ -99,7 +99,7 @@ func TestSimulateNoActivity(t *testing.T) {
 	}
 }
 
-// TestSimulateLinkCalls: a track call with both ids signs in if that is said.
+// TestSimulateLinkCalls: with --link-calls, a track call with both ids merges them.
 func TestSimulateLinkCalls(t *testing.T) {
 	t.Parallel()
 	audiences := write(t, "both.yaml", "audience: both\nwhen: {event: A, count: 2}\n")
@@ -125,8 +125,7 @@ func TestSimulateForgetAnonymous(t *testing.T) {
 	}
 }
 
-// TestSimulateBadLines tells unusable lines by their number and goes on,
-// unless it is to be strict.
+// TestSimulateBadLines: invalid lines are reported by number and skipped, except with --strict.
 func TestSimulateBadLines(t *testing.T) {
 	t.Parallel()
 	audiences := write(t, "a.yaml", seenYAML)
@@ -179,8 +178,8 @@ func zipped(t *testing.T, text string) string {
 	return b.String()
 }
 
-// TestSimulateDirectory takes YAML and JSON of a directory and those below it,
-// and neither a schema nor what is hidden. The directory is named by a link.
+// TestSimulateDirectory reads the YAML and JSON files below a symlinked directory, but no schema and no
+// hidden file.
 func TestSimulateDirectory(t *testing.T) {
 	t.Parallel()
 	dir, link := t.TempDir(), filepath.Join(t.TempDir(), "current")

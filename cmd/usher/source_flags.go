@@ -26,7 +26,7 @@ func addAcceptFlag(f *pflag.FlagSet, accept *bool) {
 	f.BoolVar(accept, "accept", false, "read a folder although the numbers of its part files have a gap")
 }
 
-// applyTo sets the options that were given, and connects the table to the console.
+// applyTo sets the options that were given, and gives the table the command's input and environment.
 func (o *fileFlags) applyTo(t *readers.Table, con *console) {
 	if len(o.Types) > 0 {
 		t.Types = o.Types

@@ -90,7 +90,7 @@ func printCluster(con *console, s *node.ClusterStatus) {
 	con.print("%-*s %-9s %10s %8s %10s %9s %10s %7s  %s", width, "NODE", "STATE", "UP", "PARTS", "SESSIONS", "EVENTS/S", "CHANGES/S", "REJOINS", "VERSION")
 	for i := range s.Members {
 		m := &s.Members[i]
-		if !m.Answers { // what it would say of itself is not known
+		if !m.Answers { // its own figures are unknown
 			con.print("%-*s %-9s %10s %8d %10s %9s %10s %7s  %s", width, m.Name, m.State(), "-", m.Partitions, "-", "-", "-", "-", m.Version)
 			continue
 		}
@@ -116,7 +116,7 @@ func printCluster(con *console, s *node.ClusterStatus) {
 	}
 }
 
-// printStuck names the logs that take no messages, and who waits for them.
+// printStuck names the logs that reject writes, and the partitions whose identity merges wait for them.
 func printStuck(con *console, s *node.ClusterStatus) {
 	waiting := make(map[int][]string)
 	for _, p := range s.Partitions {
@@ -133,7 +133,7 @@ func printStuck(con *console, s *node.ClusterStatus) {
 	}
 }
 
-// reasons lists how many messages were rejected for what.
+// formatRejections lists the counts of rejected messages by reason.
 func reasons(by map[string]uint64) string {
 	var words []string
 	for _, reason := range slices.Sorted(maps.Keys(by)) {
@@ -142,8 +142,8 @@ func reasons(by map[string]uint64) string {
 	return strings.Join(words, ", ")
 }
 
-// nameWidth is how wide a column is that every node's name fits into. One that
-// is made up begins with the host's, which may be long.
+// nameWidth returns a column width that fits every node's name. A generated name starts with the host name,
+// which may be long.
 func nameWidth(s *node.ClusterStatus) int {
 	width := 24
 	for i := range s.Members {
@@ -155,8 +155,7 @@ func nameWidth(s *node.ClusterStatus) int {
 	return width
 }
 
-// twoDigits writes a number of at least two digits without a fraction, and others with
-// two digits.
+// twoDigits formats a number with two significant digits or, from 10 on, without a fraction.
 func twoDigits(v float64) string {
 	if v >= 10 {
 		return fmt.Sprintf("%.0f", v)

@@ -68,7 +68,7 @@ func TestPrintStuck(t *testing.T) {
 	}
 }
 
-// TestPrintUpgrade: before it is known who there is, nobody is said to be left.
+// TestPrintUpgrade: no number of remaining users is shown until they have been listed.
 func TestPrintUpgrade(t *testing.T) {
 	t.Parallel()
 	for want, u := range map[string]actors.UpgradeStatus{"listing them": {}, "2 of 9 users left": {Keys: 9, Left: 2}} {

@@ -14,9 +14,8 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// TestServeEndsWithItsStorage takes the directory of the snapshots away while they are
-// written. The node cannot mend that, so the process ends at once and says why: that a
-// session is still to be saved does not keep it.
+// TestServeEndsWithItsStorage removes the snapshots' directory during writes. The node cannot repair that, so
+// the process ends at once and says why, although a user is still unsaved.
 func TestServeEndsWithItsStorage(t *testing.T) {
 	t.Parallel()
 	i := serveForTest(t, "--audiences", filepath.Dir(write(t, "buyers.yaml", buyersText)))
@@ -56,8 +55,8 @@ func TestServeEndsWithItsStorage(t *testing.T) {
 	}
 }
 
-// TestHalfAnInstallation is not made whole without a word: member lists would be
-// empty, and nobody would know why.
+// TestHalfAnInstallation: missing streams are not recreated silently, which would leave member lists empty
+// without a hint.
 func TestHalfAnInstallation(t *testing.T) {
 	t.Parallel()
 	data := t.TempDir()
@@ -73,8 +72,8 @@ func TestHalfAnInstallation(t *testing.T) {
 	begin(t, "", nil, "watch", "--members", "--nats", again.url).out.await(t, `entered +buyers +u_1 `)
 }
 
-// TestLostSettings: a power cut may empty the files that say what a stream is. Its messages are
-// there, and so is everything at the next start.
+// TestLostSettings: a power cut may empty a stream's metadata files. Its messages remain, and the next start
+// recovers everything.
 func TestLostSettings(t *testing.T) {
 	t.Parallel()
 	data := t.TempDir()
@@ -112,8 +111,8 @@ func TestLostRecord(t *testing.T) {
 	begin(t, "", nil, "watch", "--members", "--nats", url).out.await(t, `entered +buyers +u_1 `)
 }
 
-// TestServeEndsWithoutAStream: nothing that is decided could be stored, and health
-// checks would not know.
+// TestServeEndsWithoutAStream: the node must stop, because it could store no transition and health checks
+// would not notice.
 func TestServeEndsWithoutAStream(t *testing.T) {
 	t.Parallel()
 	i := serveForTest(t)

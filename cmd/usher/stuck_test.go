@@ -11,9 +11,8 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// TestFullLogIsNamed signs people in while the log of their earlier id takes no messages:
-// others who sign in go on, status and an alarm name the log, and when it takes messages
-// again nothing is missing.
+// TestFullLogIsNamed merges ids while the earlier id's log rejects writes. Other merges continue, status and
+// an alarm name the log, and nothing is missing once it recovers.
 func TestFullLogIsNamed(t *testing.T) {
 	t.Parallel()
 	i := serveForTest(t)
@@ -33,7 +32,7 @@ func TestFullLogIsNamed(t *testing.T) {
 		watched.await(t, "entered cart +"+id+" ")
 	}
 	full := limitLog(t, i.url, 0)
-	full(1) // it has more: what it has stays
+	full(1) // it already has more, and keeps them
 	for p, id := range carts {
 		user := in([]string{"ann", "bob"}[p], 1)
 		mustRun(t, "publish", user, fmt.Sprintf(`{"type": "identify", "userId": %q, "anonymousId": %q}`, user, id), "--nats", i.url)
@@ -47,7 +46,7 @@ func TestFullLogIsNamed(t *testing.T) {
 	watched.await(t, "entered cart +"+in("ann", 1)+" +merge ")
 }
 
-// limitLog returns what has a partition's log take so many messages at most, -1 for any.
+// limitLog returns a function that limits the messages of a partition's log; -1 is unlimited.
 func limitLog(t *testing.T, url string, p int) func(messages int64) {
 	t.Helper()
 	nc, err := nats.Connect(url)

@@ -119,7 +119,7 @@ func syncTraits(ctx context.Context, con *console, flags syncFlags, source strin
 	if err := s.run(ctx, client); err != nil || next == nil {
 		return err
 	}
-	s.flags.accept, s.flags.again = false, false // they were for what was there when it began
+	s.flags.accept, s.flags.again = false, false // they apply only to the first run
 	return next.Repeat(ctx, func() {
 		if err := s.run(ctx, client); err != nil && ctx.Err() == nil {
 			con.say("usher: %v\n  the next run will retry", err)
@@ -127,7 +127,7 @@ func syncTraits(ctx context.Context, con *console, flags syncFlags, source strin
 	})
 }
 
-// feed makes of flags or a file what is to be read.
+// newJob builds the sync from the flags, or from a YAML file.
 func (f *syncFlags) feed(con *console, source string) (*syncing, error) {
 	s := &syncing{con: con, flags: f}
 	state := traitsync.StateLocation{Root: f.state, Name: f.stateName, Env: con.env}
@@ -171,7 +171,7 @@ func (f *syncFlags) feed(con *console, source string) (*syncing, error) {
 	return s, nil
 }
 
-// remedied adds what to do about an error of a run.
+// explainSync adds a remedy to the errors of a run.
 func remedied(err error) error {
 	switch {
 	case errors.Is(err, traitsync.ErrInUse):

@@ -14,14 +14,14 @@ import (
 	"github.com/usher-audiences/usher/internal/source/traitsync"
 )
 
-// syncing is one feed, run once or many times.
+// syncJob is one sync, which runs once or on a schedule.
 type syncing struct {
 	traitsync.Feed
 	con   *console
 	flags *syncFlags
 }
 
-// syncResult is what one run reports.
+// syncResult is the report of one run.
 type syncResult struct {
 	traitsync.Result
 	Seconds float64 `json:"seconds"`
@@ -31,7 +31,7 @@ type syncResult struct {
 func (s *syncing) run(ctx context.Context, to traitsync.Publisher) error {
 	r, err := s.once(ctx, to, nil)
 	if s.flags.asJSON {
-		_ = s.con.object(r) // nobody is left to tell
+		_ = s.con.object(r) // there is nowhere to report a failure
 		return err
 	}
 	s.con.print("read %d rows of %d people: %d updated, %d unchanged, %d removed, %d bad, in %.1f s (%.0f rows/s)",
@@ -73,7 +73,7 @@ func (s *syncing) once(ctx context.Context, to traitsync.Publisher, preview func
 	return syncResult{Result: result, Seconds: took, Rate: float64(result.Rows) / took}, remedied(err)
 }
 
-// followed shows the progress of a run from a goroutine of its own.
+// syncProgress controls the goroutine that shows a run's progress.
 type followed struct {
 	say  func(string)
 	done func()
@@ -97,7 +97,7 @@ func (s *syncing) follow(p *traitsync.Progress) followed {
 			mpb.AppendDecorators(decor.Any(func(decor.Statistics) string { return text() })))
 		f.say = func(line string) { fmt.Fprintln(container, visible(line)) }
 		interval, show = 200*time.Millisecond, func() {
-			bar.SetTotal(p.Whole.Load()+1, false) // the end is for done
+			bar.SetTotal(p.Whole.Load()+1, false) // the bar must not complete before done
 			bar.SetCurrent(p.Compared.Load())
 		}
 		ended = func() {

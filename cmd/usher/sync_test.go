@@ -8,8 +8,7 @@ import (
 	"testing"
 )
 
-// syncedShop writes what a shop knows of its customers, and a file that says what to
-// sync of it.
+// syncedShop writes a shop's customer tables, and a sync file for them.
 func syncedShop(t *testing.T, people, tickets string) (dir, file string) {
 	t.Helper()
 	dir = t.TempDir()

@@ -48,14 +48,14 @@ then 3.`,
 	return cmd
 }
 
-// tested is one test with how it came out.
+// testRun is one test with its outcome.
 type tested struct {
 	audience membership.AudienceKey
 	test     *audience.Test
-	outcome  *dryrun.Outcome // nil with err
+	outcome  *dryrun.Outcome // nil if err is set
 	err      error
 	took     time.Duration
-	unread   audience.Diagnostics // of a test that failed: values that could not be compared
+	unread   audience.Diagnostics // for a failed test: values that could not be compared
 }
 
 func (t *tested) passed() bool { return t.err == nil && t.outcome.Passed() }

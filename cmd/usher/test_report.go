@@ -14,7 +14,7 @@ import (
 // atWidth is the width of the column of instants in a timeline.
 const atWidth = 10
 
-// timeline says how a failed test went, up to the first difference.
+// timeline describes a failed test up to the first difference.
 func (t *tested) timeline() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "FAIL %s: %s (%s)\n", t.audience, t.name(), t.test.Place)
@@ -36,8 +36,8 @@ func (t *tested) timeline() string {
 	return b.String()
 }
 
-// moments writes what happened up to the first difference, and there, in the
-// order of time, what was expected (-) and what happened instead (+).
+// moments writes the test's inputs and transitions up to the first difference, and then the expected (-) and
+// the actual (+) transition in time order.
 func (t *tested) moments(b *strings.Builder) {
 	missing := t.outcome.Missing
 	for i := range t.outcome.Moments {
@@ -98,8 +98,8 @@ func expectationWords(e *audience.TestExpectation) string {
 	return "exited"
 }
 
-// testResult is a test's result as a script reads it. Instants are offsets
-// from the test's 0s, written as definitions write them.
+// testResult is the --json form of a test's result. Instants are offsets from the test's start, in the syntax
+// of definitions.
 type testResult struct {
 	Audience membership.AudienceKey `json:"audience"`
 	Test     string                 `json:"test"`
@@ -146,8 +146,8 @@ func newTestResult(t *tested) testResult {
 	return r
 }
 
-// The parts of JUnit's XML that its readers agree on: the attributes that the
-// schemas in use demand, and no element that one of them lacks.
+// The subset of JUnit XML that all its readers accept: every attribute that a common schema requires, and no
+// element that one lacks.
 type (
 	junitSuites struct {
 		XMLName  xml.Name     `xml:"testsuites"`
@@ -163,7 +163,7 @@ type (
 		Tests     int         `xml:"tests,attr"`
 		Failures  int         `xml:"failures,attr"`
 		Errors    int         `xml:"errors,attr"`
-		Skipped   int         `xml:"skipped,attr"` // none is
+		Skipped   int         `xml:"skipped,attr"` // always 0
 		Time      string      `xml:"time,attr"`
 		Timestamp string      `xml:"timestamp,attr"`
 		File      string      `xml:"file,attr,omitempty"`
@@ -176,8 +176,8 @@ type (
 		File      string        `xml:"file,attr,omitempty"`
 		Line      int           `xml:"line,attr,omitempty"`
 		Time      string        `xml:"time,attr"`
-		Failure   *junitFailure `xml:"failure,omitempty"` // another outcome than expected
-		Error     *junitFailure `xml:"error,omitempty"`   // a line that cannot be used
+		Failure   *junitFailure `xml:"failure,omitempty"` // an unexpected outcome
+		Error     *junitFailure `xml:"error,omitempty"`   // an invalid test line
 	}
 	junitFailure struct {
 		Message string `xml:"message,attr"`
@@ -186,8 +186,7 @@ type (
 	}
 )
 
-// junit writes the report of tests that were begun at an instant: one suite
-// for each audience.
+// junit returns the XML report, with one suite per audience.
 func junit(all []*tested, begun time.Time) []byte {
 	report := junitSuites{Name: "usher test", Tests: len(all)}
 	total := 0.0
@@ -229,7 +228,7 @@ func (s *junitSuite) add(t *tested) {
 	s.Cases = append(s.Cases, c)
 }
 
-// summary says in one line what was different.
+// summary describes the first difference in one line.
 func (t *tested) summary() string {
 	switch o := t.outcome; {
 	case t.err != nil:

@@ -69,7 +69,7 @@ func timeline(ctx context.Context, con *console, flags *timelineFlags, key membe
 	if len(t.Unanswered) > 0 {
 		con.say("the events of merged id %s are unavailable: check its partition with `usher status`", keyList(t.Unanswered))
 	}
-	// Its owner may be busy, and the rest is said.
+	// The timeline is already printed, so do not wait long for a busy owner.
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	if a, err := node.Inspect(ctx, nc, key); err == nil && a.SignedInAs != "" {
@@ -78,7 +78,7 @@ func timeline(ctx context.Context, con *console, flags *timelineFlags, key membe
 	return nil
 }
 
-// sayEvery is how often it is said how far a long search has come.
+// sayEvery is the interval of progress messages during a long search.
 const sayEvery = 2 * time.Second
 
 func readTimeline(ctx context.Context, con *console, nc *nats.Conn, key membership.UserKey, last int) (*journal.Timeline, error) {
@@ -96,11 +96,11 @@ func readTimeline(ctx context.Context, con *console, nc *nats.Conn, key membersh
 	return t, err
 }
 
-// printTimeline writes events and what came of them in the order of time.
+// printTimeline prints events and transitions in time order.
 func printTimeline(con *console, t *journal.Timeline) error {
 	type line struct {
 		at    int64
-		after int // of those at one instant: what one event brought about comes behind it
+		after int // breaks ties, so that a transition follows the event that caused it
 		text  string
 	}
 	var lines []line

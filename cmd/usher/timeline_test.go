@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestTimeline: what somebody did stands in order, each change behind its event.
+// TestTimeline: a user's events are in order, each followed by its transitions.
 func TestTimeline(t *testing.T) {
 	t.Parallel()
 	i := serveForTest(t, "--audiences", write(t, "buyers.yaml", buyersText))
@@ -21,7 +21,7 @@ func TestTimeline(t *testing.T) {
 	}
 }
 
-// TestEvents: what came in last is printed, and then what comes.
+// TestEvents: the latest events are printed, and then new ones.
 func TestEvents(t *testing.T) {
 	t.Parallel()
 	i := serveForTest(t)

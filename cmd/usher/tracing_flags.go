@@ -13,7 +13,7 @@ import (
 	"github.com/usher-audiences/usher/internal/ops/tracing"
 )
 
-// tracingFlags say whether and how the traces of producers are continued.
+// tracingFlags configure OpenTelemetry tracing, which continues the traces of producers.
 type tracingFlags struct {
 	endpoint string
 	keys     bool
@@ -24,8 +24,7 @@ func (t *tracingFlags) add(f *pflag.FlagSet) {
 	f.BoolVar(&t.keys, "otlp-keys", false, "include user keys in traces")
 }
 
-// start begins to trace if a flag or the standard variables ask for it. It
-// returns nil if they do not.
+// start starts tracing if a flag or a standard variable enables it, and otherwise returns nil.
 func (t *tracingFlags) start(ctx context.Context, con *console, log *slog.Logger, name string) (*tracing.Tracer, error) {
 	if err := t.check(con); err != nil || !t.wanted(con) {
 		return nil, err
@@ -35,8 +34,7 @@ func (t *tracingFlags) start(ctx context.Context, con *console, log *slog.Logger
 	})
 }
 
-// The standard variables that decide here; the OpenTelemetry SDK reads the
-// others.
+// The standard variables that this command reads. The OpenTelemetry SDK reads the others.
 const (
 	envDisabled       = "OTEL_SDK_DISABLED"
 	envExporter       = "OTEL_TRACES_EXPORTER"
@@ -60,7 +58,7 @@ func (t *tracingFlags) wanted(con *console) bool {
 	return exporter != "none" && (all != "" || traces != "")
 }
 
-// check refuses what would be silently without effect.
+// check rejects settings that would be silently ignored.
 func (t *tracingFlags) check(con *console) error {
 	if t.endpoint != "" {
 		u, err := url.Parse(t.endpoint)
@@ -79,7 +77,7 @@ func (t *tracingFlags) check(con *console) error {
 	return nil
 }
 
-// tracesMax bounds how long an end waits for a collector.
+// tracesMax bounds the wait for the collector at shutdown.
 const tracesMax = 3 * time.Second
 
 func stopTracing(t *tracing.Tracer) error {

@@ -26,8 +26,7 @@ import (
 	usher "github.com/usher-audiences/usher"
 )
 
-// collectorForTest is a collector that keeps what it is sent by OTLP over
-// HTTP.
+// collectorForTest keeps the spans that it receives by OTLP over HTTP.
 type collectorForTest struct {
 	*httptest.Server
 	mu       sync.Mutex
@@ -146,7 +145,7 @@ func TestTraceFromProducerToConsumer(t *testing.T) {
 		t.Errorf("the stored transition continues %v, want %v as the one that was watched", later, now)
 	}
 
-	// What waits to be sent is sent before the node ends.
+	// The node exports its queued spans before it ends.
 	i.cancel(&interruption{syscall.SIGTERM})
 	if code := i.end(t); code != exitOK {
 		t.Errorf("serve: exit code %d, want 0\n%s", code, i.err)
@@ -173,8 +172,7 @@ func continued(t *testing.T, w *usher.Watcher) trace.SpanContext {
 	return span
 }
 
-// checkWay checks the three spans of one event's way, of which the last is
-// what consumers continue.
+// checkWay checks the three spans of one event. Consumers continue the last.
 func (c *collectorForTest) checkWay(t *testing.T, last trace.SpanContext, began time.Time) {
 	t.Helper()
 	read, step, publish := c.one(t, "usher read"), c.one(t, "usher step"), c.one(t, "usher publish")
@@ -244,8 +242,7 @@ func describeAttributes(s *spans.Span) string {
 	return strings.Join(words, " ")
 }
 
-// TestTracingFlags: what would be without effect is refused, and so is what
-// cannot be.
+// TestTracingFlags: invalid and ineffective settings are refused.
 func TestTracingFlags(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {

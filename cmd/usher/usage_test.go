@@ -11,7 +11,7 @@ import (
 type nonsense struct {
 	args string
 	code int
-	want string // in what is said
+	want string // part of the message
 }
 
 // wantNamed wants every mistake named, with the exit code that a script can tell
@@ -127,8 +127,8 @@ func TestFlagsFromTheEnvironment(t *testing.T) {
 	}
 }
 
-// TestFlagsBeforeTheEnvironment: what is on the command line comes before what the
-// environment says of flags that are given in its place, and of what counts is spoken.
+// TestFlagsBeforeTheEnvironment: a flag overrides the environment variables of its alternatives, and the
+// command says so.
 func TestFlagsBeforeTheEnvironment(t *testing.T) {
 	t.Parallel()
 	env := map[string]string{

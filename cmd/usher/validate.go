@@ -56,7 +56,7 @@ type validateFlags struct {
 	visitFlags
 }
 
-// finding is one error or warning as a script reads it.
+// finding is the --json form of an error or a warning.
 type finding struct {
 	Severity string `json:"severity"` // error, warning or note
 	File     string `json:"file"`

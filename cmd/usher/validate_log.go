@@ -9,7 +9,7 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// tryOut returns the findings of a recorded log.
+// checkAgainstLog runs the definitions on recorded events, and returns the findings.
 func (d *documents) tryOut(ctx context.Context, con *console, flags *validateFlags) (audience.Diagnostics, error) {
 	var t *backtest.Trial
 	var err error
@@ -23,7 +23,7 @@ func (d *documents) tryOut(ctx context.Context, con *console, flags *validateFla
 	}
 	con.say("checked against %s, %s rejected; %s", count(t.Events, "event"), count(t.Bad, "line"), count(t.Transitions(d.keys()), "transition"))
 	if t.Events == 0 {
-		return nil, nil // of nothing there is nothing to say
+		return nil, nil // without events, every finding would be spurious
 	}
 	return t.Findings(flags.budget), nil
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestValidateFindings names what is legal and surely wrong, once each.
+// TestValidateFindings: each valid but surely mistaken construct is reported once.
 func TestValidateFindings(t *testing.T) {
 	t.Parallel()
 	path := write(t, "a.yaml", `audience: never

@@ -58,7 +58,7 @@ func versions(ctx context.Context, con *console, flags *access, key membership.A
 				con.lines(v.YAML)
 				return false, nil
 			}
-			_, err := io.WriteString(con.out, v.YAML) // to be applied as it was
+			_, err := io.WriteString(con.out, v.YAML) // unescaped, so that it can be applied again
 			return false, err
 		}
 		if asJSON {
@@ -84,7 +84,7 @@ func versions(ctx context.Context, con *console, flags *access, key membership.A
 	}
 }
 
-// eachVersion gives the versions of an audience, the latest first, until each has enough.
+// eachVersion calls each with an audience's versions, newest first, until it returns false.
 func eachVersion(ctx context.Context, nc *nats.Conn, key membership.AudienceKey, each func(*bus.Version) (more bool, err error)) error {
 	for before, first := uint64(0), true; first || before > 0; first = false {
 		found, err := node.Versions(ctx, nc, key, before)

@@ -10,8 +10,7 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// visitFlags say what the visits in recorded files are. A live installation
-// has it stored.
+// sessionFlags hold the session and identity settings for offline runs. A live installation stores its own.
 type visitFlags struct {
 	idle       time.Duration
 	noActivity []string

@@ -81,16 +81,15 @@ func watch(ctx context.Context, con *console, flags watchFlags, audience usher.A
 	return fmt.Errorf("the connection to %s was closed", flags.url)
 }
 
-// vainMax bounds how long it takes to find out. A server tells at once that
-// nobody takes a request.
+// diagnoseTimeout can be short, because a server reports at once that a request has no responders.
 const vainMax = 500 * time.Millisecond
 
-// vain says why nothing can come at the moment, if that is certain: there is no
-// node, or no such audience. A watcher would wait for ever without a word.
+// diagnoseSilence returns the reason why no transition can arrive now, if one is certain: no node is running,
+// or the audience does not exist. Otherwise the watcher would wait without a hint.
 func (a *access) vain(ctx context.Context, audience usher.AudienceKey) string {
 	nc, err := a.conn()
 	if err != nil {
-		return "" // the watcher has a connection of its own
+		return "" // the watcher reports errors of its own connection
 	}
 	defer nc.Close()
 	ctx, cancel := context.WithTimeout(ctx, vainMax)

@@ -147,7 +147,7 @@ func sendParked(ctx context.Context, con *console, nc *nats.Conn, hooks []destin
 	return failed
 }
 
-// changeWebhooks does what --discard, --resume or --skip asks for.
+// changeWebhooks carries out --discard, --resume or --skip.
 func changeWebhooks(ctx context.Context, con *console, nc *nats.Conn, hooks []destination.Config, flags *webhooksFlags) error {
 	var failed error
 	for i := range hooks {

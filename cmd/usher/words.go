@@ -9,11 +9,10 @@ import (
 	"github.com/usher-audiences/usher"
 )
 
-// clock is the form in which a person reads an instant of today.
+// clockForm is the layout of a time of day.
 const clockForm = "15:04:05.000"
 
-// because says in words why a transition happened: the conditions that made
-// it, with what was observed and what they need.
+// formatReasons lists the conditions that decided a transition, with their observed and required values.
 func because(t usher.Transition) string {
 	why := becauseIn(t, reasonWords)
 	if t.MergedWith != "" {
@@ -22,8 +21,7 @@ func because(t usher.Transition) string {
 	return why
 }
 
-// becauseBriefly is because where the line may be cut: what was observed
-// comes first.
+// formatReasonsBriefly is formatReasons for a line that may be truncated: the observed value comes first.
 func becauseBriefly(t usher.Transition) string {
 	return becauseIn(t, func(r usher.Reason) string {
 		return fmt.Sprintf("%s (%s): %s", valueWords(r.Observed), r.Needs, r.Condition)
@@ -71,7 +69,7 @@ func valueWords(v any) string {
 	}
 }
 
-// causeWords says in words what made a transition happen.
+// formatCause describes a transition's cause.
 func causeWords(t usher.Transition) string {
 	switch t.Cause {
 	case usher.CauseEvent, usher.CauseSessionStart:
@@ -94,16 +92,14 @@ func causeWords(t usher.Transition) string {
 	}
 }
 
-// Widths of the columns of a transition's line. A longer word pushes the rest
-// of its own line only.
+// Column widths of a transition's line. A longer value shifts only the rest of its own line.
 const (
 	audienceWidth = 24
 	keyWidth      = 20
 	causeWidth    = 13
 )
 
-// line is a transition as a person reads it: TIME entered AUDIENCE KEY cause,
-// and why.
+// formatTransition returns a transition's line: TIME entered AUDIENCE KEY cause, and the reasons.
 func line(t usher.Transition) string {
 	text := fmt.Sprintf("%s %-7s %-*s %-*s %-*s", t.At.Local().Format(clockForm), t.Type,
 		audienceWidth, t.Audience, keyWidth, t.Key, causeWidth, t.Cause)
@@ -113,7 +109,7 @@ func line(t usher.Transition) string {
 	return strings.TrimRight(text, " ")
 }
 
-// count writes a number with its noun: "1 event", "2 events".
+// count formats a number with its noun: "1 event", "2 events".
 func count[N int | uint64 | int64](n N, noun string) string {
 	if n == 1 {
 		return fmt.Sprintf("1 %s", noun)
@@ -124,7 +120,7 @@ func count[N int | uint64 | int64](n N, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// shortDuration writes a latency with two or three digits.
+// shortDuration formats a latency with two or three digits.
 func shortDuration(d time.Duration) string {
 	switch {
 	case d < time.Millisecond:

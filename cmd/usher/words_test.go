@@ -58,7 +58,7 @@ func TestShortDuration(t *testing.T) {
 	}
 }
 
-// TestTally: what the demo's summary says.
+// TestTally checks the demo's summary.
 func TestTally(t *testing.T) {
 	t.Parallel()
 	n := demo.NewTally(definition(t, buyersText))

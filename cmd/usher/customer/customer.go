@@ -14,7 +14,7 @@ type (
 	Options = traitsync.Options
 	// Progress says how far a run is.
 	Progress = traitsync.Progress
-	// Result counts what a run did.
+	// Result counts the rows and updates of a run.
 	Result = traitsync.Result
 )
 

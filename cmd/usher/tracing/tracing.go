@@ -10,7 +10,7 @@ import (
 )
 
 type (
-	// Config says where spans go and what they hold.
+	// Config sets the collector and the contents of spans.
 	Config = tracing.Config
 	// Tracer exports the spans of traced messages.
 	Tracer = tracing.Tracer

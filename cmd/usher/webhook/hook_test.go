@@ -30,7 +30,7 @@ type call struct {
 	body   []byte
 }
 
-// receiver is somebody else's program.
+// receiver is a webhook's HTTP receiver.
 type receiver struct {
 	*httptest.Server
 	calls chan call
@@ -137,7 +137,7 @@ func TestSigned(t *testing.T) {
 	}
 }
 
-// TestHangingReceiver: it holds up nobody else.
+// TestHangingReceiver: it does not delay other webhooks.
 func TestHangingReceiver(t *testing.T) {
 	t.Parallel()
 	i := ushertest.Start(t)
@@ -166,7 +166,7 @@ func TestHangingReceiver(t *testing.T) {
 	}
 }
 
-// TestParked: what was given up is sent again by command, once.
+// TestParked: a redrive sends a dead letter once.
 func TestParked(t *testing.T) {
 	t.Parallel()
 	i := ushertest.Start(t)
@@ -193,7 +193,7 @@ func TestParked(t *testing.T) {
 	}
 }
 
-// TestPrivateAddresses: nobody has Usher call what only Usher can reach.
+// TestPrivateAddresses: a webhook cannot make Usher call a private address.
 func TestPrivateAddresses(t *testing.T) {
 	t.Parallel()
 	i := ushertest.Start(t)

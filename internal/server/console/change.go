@@ -13,23 +13,23 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// wanted is a change that somebody decided on, having seen a version of the
-// audience; 0 is that there was none.
+// changeRequest is an edit or a deletion, with the version of the audience that its author saw: 0 if the
+// audience did not exist.
 type wanted struct {
-	Text     string                 `json:"text"`     // to apply it
-	Audience membership.AudienceKey `json:"audience"` // to delete it
+	Text     string                 `json:"text"`     // for apply
+	Audience membership.AudienceKey `json:"audience"` // for delete
 	Version  uint64                 `json:"version"`
 }
 
-// changedTo is what came of it.
+// changeResponse describes a stored change.
 type changedTo struct {
 	Audience membership.AudienceKey `json:"audience"`
-	Version  uint64                 `json:"version"` // 0: there is none any more
+	Version  uint64                 `json:"version"` // 0 after a deletion
 	Revision uint64                 `json:"revision"`
-	InForce  bool                   `json:"inForce"` // on every partition already
+	InForce  bool                   `json:"inForce"` // already active on every partition
 }
 
-// overtaken is the answer where somebody else was faster: nothing was changed.
+// conflictResponse reports a concurrent change. Nothing was stored.
 type overtaken struct {
 	Message string      `json:"message"`
 	Theirs  *definition `json:"theirs"` // null: deleted
@@ -60,7 +60,7 @@ func (d *Console) remove(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// change makes a request if the audience still has the version that its author saw.
+// change applies a request if the audience still has the version that its author saw.
 func (d *Console) change(w http.ResponseWriter, r *http.Request, key membership.AudienceKey, seen uint64, request *control.Request) {
 	request.Versions = map[control.Ref]uint64{control.RefOf(key): seen}
 	principal, _ := auth.PrincipalFrom(r.Context()) // set by the guard
@@ -83,7 +83,7 @@ func (d *Console) change(w http.ResponseWriter, r *http.Request, key membership.
 	write(w, http.StatusOK, done)
 }
 
-// read reads what a page sends, and answers by itself if it makes no sense.
+// readJSON decodes a request's body. If that fails, it responds with 400 and returns false.
 func read(w http.ResponseWriter, r *http.Request, into any) bool {
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 2*draftMax)).Decode(into); err != nil {
 		refuse(w, http.StatusBadRequest, err.Error())

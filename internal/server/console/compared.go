@@ -8,7 +8,7 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// compared says what a value must be.
+// describeOperators describes the comparisons that a value must pass.
 func compared(ops []audience.Operator) string {
 	words := make([]string, len(ops))
 	for i := range ops {
@@ -49,7 +49,7 @@ func operator(o *audience.Operator) string {
 	return fmt.Sprintf(form, value)
 }
 
-// enumerated writes "a, b or c".
+// enumerate joins words as in "a, b or c".
 func enumerated(words []string, last string) string {
 	if n := len(words) - 1; n > 0 {
 		return strings.Join(words[:n], ", ") + last + words[n]
@@ -76,7 +76,7 @@ func operand(v any) string {
 	}
 }
 
-// span writes a duration in words: "10 minutes", "1 day and 6 hours".
+// describeDuration returns a duration in words: "10 minutes", "1 day and 6 hours".
 func span(d audience.Millis) string {
 	var words []string
 	for _, u := range []struct {

@@ -17,14 +17,14 @@ import (
 	"github.com/usher-audiences/usher/internal/server/routes"
 )
 
-// Config says what a console is of, and what it may do.
+// Config configures a [Console].
 type Config struct {
 	Node *node.Node
 	Log  *slog.Logger
-	// Port is where the console is reached. Browsers give a cookie to every port
-	// of a machine, so it names the cookie.
+	// Port is the console's port. It is part of the cookie's name, because browsers send a host's cookies to
+	// all its ports.
 	Port string
-	// Open lets everybody who may look without an account change audiences, too.
+	// Open lets local users, who may read without an account, also change audiences.
 	Open bool
 	// RequireAuth treats no request as local: without an account the console is closed.
 	RequireAuth bool
@@ -59,7 +59,7 @@ type Console struct {
 	running   sync.WaitGroup
 }
 
-// New begins to look at the installation, until Close.
+// New starts a console. The caller must close it.
 func New(cfg Config) *Console {
 	n, log := cfg.Node, cfg.Log
 	if cfg.API == nil {
@@ -78,13 +78,13 @@ func New(cfg Config) *Console {
 	return d
 }
 
-// Close ends the looking, and tells the browsers that watch.
+// Close stops polling the installation, and ends the live streams.
 func (d *Console) Close() {
 	d.end()
 	d.running.Wait()
 }
 
-// strict has the browser refuse what would make text from events into a page.
+// withStrictPolicy adds security headers. Trusted Types keep text from events from becoming markup.
 func strict(pages http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Add("Content-Security-Policy", "require-trusted-types-for 'script'; trusted-types svelte-trusted-html")
@@ -93,10 +93,10 @@ func strict(pages http.Handler) http.Handler {
 	})
 }
 
-// errAsked is returned for a question that makes no sense.
+// errInvalid is returned for a malformed request.
 var errAsked = errors.New("invalid request")
 
-// answering writes what a question returns as JSON.
+// jsonHandler writes a function's result as JSON, and maps its error to a status.
 func answering(answer func(r *http.Request) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		found, err := answer(r)

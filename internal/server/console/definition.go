@@ -17,11 +17,11 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// definition is an audience as it was written, or else as a file would say it.
+// definition is an audience's text as its author wrote it or, if that was not kept, as generated YAML.
 type definition struct {
 	YAML    string     `json:"yaml"`
 	Version uint64     `json:"version"`
-	By      string     `json:"by,omitempty"` // who applied it, where that is known
+	By      string     `json:"by,omitempty"` // the author, if known
 	At      *time.Time `json:"at,omitempty"`
 }
 
@@ -34,7 +34,7 @@ func (d *Console) definition(r *http.Request) (any, error) {
 	return found, err
 }
 
-// stored returns the newest revision, and an audience in it; nil is that it has none.
+// stored returns the newest revision and an audience's definition in it, or nil if it has none.
 func (d *Console) stored(ctx context.Context, key membership.AudienceKey) (revision uint64, found *definition, err error) {
 	definitions := d.node.Conn().Definitions()
 	manifest, all, err := definitions.Current(ctx)
@@ -55,7 +55,7 @@ func (d *Console) stored(ctx context.Context, key membership.AudienceKey) (revis
 	return manifest.Revision, found, err
 }
 
-// finding is one thing that is wrong, or doubtful, in a draft.
+// finding is an error, warning or note about a draft.
 type finding struct {
 	Severity string `json:"severity"` // error, warning, note
 	Line     int    `json:"line,omitempty"`
@@ -66,8 +66,8 @@ type finding struct {
 	Admits   bool   `json:"admits,omitempty"`  // missing history would include users: ask before applying
 }
 
-// checked is what is said of a draft. Changes says what applying it would do:
-// added, changed or unchanged; it is empty where the draft cannot be applied.
+// checkResponse is the result of checking a draft. Changes is the effect of applying it: added, changed or
+// unchanged. It is empty if the draft cannot be applied.
 type checked struct {
 	Findings []finding `json:"findings"`
 	Changes  string    `json:"changes,omitempty"`
@@ -75,7 +75,7 @@ type checked struct {
 
 const draftMax = 256 << 10
 
-// check says what is wrong with a draft, without storing anything.
+// check validates a draft without storing it.
 func (d *Console) check(r *http.Request) (any, error) {
 	text, err := io.ReadAll(io.LimitReader(r.Body, draftMax+1))
 	if err != nil || len(text) > draftMax {
@@ -110,8 +110,8 @@ func (d *Console) check(r *http.Request) (any, error) {
 	return out, nil
 }
 
-// try says what applying the drafts would do, and which of their conditions would lack history.
-// It adds the warnings about their destinations to out.
+// dryRun returns the effect of applying the drafts, and their conditions that would lack history. It adds the
+// warnings about their destinations to out.
 func (d *Console) try(ctx context.Context, drafts []*audience.Definition, out *checked) (string, []history.Condition, error) {
 	svc := d.node.Control()
 	documents := &control.Documents{Definitions: drafts}

@@ -6,19 +6,19 @@ import (
 	"github.com/usher-audiences/usher/cluster/node"
 )
 
-// figures are how the installation is, in a line.
+// figures summarize the installation for the console's status line.
 type figures struct {
 	At         int64         `json:"at"`     // Unix milliseconds
-	Recent     int64         `json:"recent"` // over how long entries and exits are added up, in milliseconds
+	Recent     int64         `json:"recent"` // the window of the entry and exit counts, in milliseconds
 	People     int           `json:"people"` // with an event in the last 5 minutes
-	Events     float64       `json:"events"` // a second
+	Events     float64       `json:"events"` // per second
 	Changes    float64       `json:"changes"`
 	Waiting    uint64        `json:"waiting"` // events not read yet
 	Latency    *node.Latency `json:"latency,omitempty"`
 	Ready      bool          `json:"ready"`
 	Nodes      int           `json:"nodes"`
-	Silent     int           `json:"silent"`   // nodes that do not answer
-	Partitions int           `json:"unserved"` // that nobody serves
+	Silent     int           `json:"silent"`   // nodes that do not respond
+	Partitions int           `json:"unserved"` // partitions that are not serving
 	Alarms     uint64        `json:"alarms"`
 	Rejected   uint64        `json:"rejected"`
 	Seen       uint64        `json:"seen"` // events since the nodes started

@@ -24,7 +24,7 @@ const (
 // caller is an authenticated client.
 type caller struct {
 	auth.Principal
-	csrf string // what changes must carry in csrfHeader; empty if they need nothing
+	csrf string // the token that a change must carry in csrfHeader; empty if none is needed
 }
 
 // guard serves a request if its caller has a scope. See docs/security.md for the rules.
@@ -98,7 +98,7 @@ func (d *Console) authenticate(r *http.Request) (caller, error) {
 	return d.anonymous(r)
 }
 
-// anonymous returns what a caller without a credential may do.
+// anonymous authenticates a caller without a credential, by its address and the policy.
 func (d *Console) anonymous(r *http.Request) (caller, error) {
 	policy, err := d.policy.Read(r.Context())
 	if err != nil {

@@ -14,21 +14,21 @@ import (
 )
 
 const (
-	// tellEvery is how often a browser is told who came and went, and shownMax
-	// how many of them at a time: more cannot be read.
+	// sampleEvery is how often browsers get a sample of transitions, and shownMax is its size. A person
+	// cannot read more.
 	tellEvery = 500 * time.Millisecond
 	shownMax  = 2
-	// readMax bounds how many transitions are read for that. The rest are counted.
+	// readMax bounds the transitions that are decoded per sample. The rest are only counted.
 	readMax = 32
 )
 
-// happening is what one event, or time alone, did to one person.
+// activity is the transitions that one event or deadline caused for one user.
 type happening struct {
 	Key     membership.UserKey `json:"key"`
 	At      int64              `json:"at"` // Unix milliseconds
 	Cause   membership.Cause   `json:"cause"`
 	Event   string             `json:"event,omitempty"`
-	Turned  string             `json:"turned,omitempty"` // the condition that time alone turned
+	Turned  string             `json:"turned,omitempty"` // the condition that changed with time alone
 	Changes []changed          `json:"changes"`
 
 	position string
@@ -40,18 +40,17 @@ type changed struct {
 	Shadow   bool                   `json:"shadow,omitempty"`
 }
 
-// happenings are the latest of a moment.
+// sample is the latest activity of one interval.
 type happenings struct {
 	Shown []*happening `json:"shown"`
-	All   int          `json:"all"` // of the same moment; about
-	Ms    int64        `json:"ms"`  // how long the moment was
+	All   int          `json:"all"` // approximate number of activities in the interval
+	Ms    int64        `json:"ms"`  // length of the interval
 }
 
-// heard gathers transitions as they are published, between one telling and the
-// next.
+// sampler collects published transitions for the next sample.
 type heard struct {
 	mu   sync.Mutex
-	last string // person and position of the last one
+	last string // user and position of the last transition
 	all  int
 	read int
 	took []*happening
@@ -74,7 +73,7 @@ func (h *heard) hear(m *nats.Msg) {
 	}
 	var t usher.Transition
 	if t.UnmarshalJSON(m.Data) != nil {
-		return // of a later version
+		return // written by a later version
 	}
 	c := changed{t.Audience, t.Type, strings.HasPrefix(m.Subject, "shadow.")}
 	for _, other := range h.took {
@@ -86,7 +85,7 @@ func (h *heard) hear(m *nats.Msg) {
 	h.took = append(h.took, &happening{t.Key, t.At.UnixMilli(), t.Cause, t.Event, turned(&t), []changed{c}, position})
 }
 
-// turned names the condition that time alone turned.
+// expiredCondition names the condition that changed with time alone, if one caused the transition.
 func turned(t *usher.Transition) string {
 	if t.Cause == usher.CauseWindow {
 		for i := range t.Because {
@@ -98,7 +97,7 @@ func turned(t *usher.Transition) string {
 	return ""
 }
 
-// tell returns what was heard since it was last called.
+// take returns the current sample, and starts the next.
 func (h *heard) tell() (happenings, bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -107,7 +106,7 @@ func (h *heard) tell() (happenings, bool) {
 	return out, len(out.Shown) > 0
 }
 
-// listen tells who comes and goes while somebody watches, until ctx ends.
+// sampleTransitions broadcasts samples until ctx ends. It subscribes only while a page is open.
 func (p *pulse) listen(ctx context.Context) {
 	tick := time.NewTicker(tellEvery)
 	defer tick.Stop()

@@ -18,33 +18,32 @@ import (
 )
 
 const (
-	// lookEvery is how often the installation is looked at while somebody
-	// watches. Where that takes long, looks are as much further apart, up to
-	// lookRare.
+	// pollEvery is the polling interval while a page is open. After a slow poll it grows to pollShare times
+	// the poll's duration, up to pollEveryMax.
 	lookEvery = time.Second
 	lookShare = 5
 	lookRare  = 10 * time.Second
 	lookMax   = 10 * time.Second
-	// listedMax bounds the audiences that a browser has at a time.
+	// listedMax bounds the audiences in a browser's list.
 	listedMax = 5000
 )
 
-// pulse looks at the installation, and tells all who watch the same.
+// monitor polls the installation, and broadcasts the results to all open pages.
 type pulse struct {
 	node *node.Node
 	log  *slog.Logger
-	came chan struct{} // somebody watches
+	came chan struct{} // signals a new watcher
 
 	mu       sync.Mutex
 	watchers map[*watcher]struct{}
-	told     map[string]message // the last of each sort, for who comes later
-	anew     bool               // nobody has watched for a while: what was told is told anew
+	told     map[string]message // the latest message of each event type, for new watchers
+	anew     bool               // no page was open for a while, so the next poll sends everything
 
-	// Only run has what follows.
+	// Only run uses the following fields.
 	revision uint64
-	curved   int64                           // the last look of the curves that were told
-	listed   map[membership.AudienceKey]bool // nil before the first
-	sizes    map[membership.AudienceKey]size // as they were told
+	curved   int64                           // time of the newest point of the curves last sent
+	listed   map[membership.AudienceKey]bool // nil before the first list
+	sizes    map[membership.AudienceKey]size // as last sent
 }
 
 // message is one server-sent event.
@@ -53,32 +52,33 @@ type message struct {
 	data  []byte
 }
 
-// beginning is the order in which who comes is told what is known.
+// initialEvents returns the order in which a new watcher gets the latest messages.
 func beginning() []string { return []string{"figures", "audiences", "sizes", "curves"} }
 
-// listed is what a browser has of each audience.
+// listEntry is one audience in a browser's list.
 type listed struct {
 	Key     membership.AudienceKey `json:"key"`
 	Name    string                 `json:"name"`
 	About   string                 `json:"about"` // its description, or else its rule in words
 	Status  string                 `json:"status"`
 	Version uint64                 `json:"version"`
-	Events  []string               `json:"events,omitempty"` // that its rule names, each with its type before it
+	Events  []string               `json:"events,omitempty"` // the events that its rule names, each prefixed with its type
 	// Measured is set if it has a holdout or a goal.
 	Measured bool `json:"measured,omitempty"`
 }
 
-// foundMax bounds the audiences that are found at a time.
+// foundMax bounds the results of a search.
 const foundMax = 200
 
-// found are audiences by name, with their sizes.
+// searchResponse is the audiences that a search found, with their sizes.
 type found struct {
 	audiences
 	Sizes map[membership.AudienceKey]size `json:"sizes"`
 }
 
-// find answers GET /console/audiences?find=TEXT&by=ORDER with the first audiences that have a
-// text in their name or key, by size, by moves or by name: a browser has not all of very many.
+// find serves GET /console/audiences?find=TEXT&by=ORDER. It returns the first audiences whose name or key
+// contains the text, ordered by size, moves or name. The server must search, because a browser's list is
+// bounded.
 func (p *pulse) find(r *http.Request) (any, error) {
 	newest, err := p.node.Conn().Definitions().Newest(r.Context())
 	if err != nil {
@@ -118,11 +118,11 @@ func (p *pulse) find(r *http.Request) (any, error) {
 type counts = map[membership.AudienceKey]actors.AudienceCounts
 
 type audiences struct {
-	All    int      `json:"all"` // how many there are
+	All    int      `json:"all"` // including those that are not listed
 	Listed []listed `json:"listed"`
 }
 
-// size is how many are in an audience, and how many came and went lately.
+// size is an audience's members, recent entries and recent exits.
 type size [3]uint64
 
 func newPulse(n *node.Node, log *slog.Logger) *pulse {
@@ -132,7 +132,7 @@ func newPulse(n *node.Node, log *slog.Logger) *pulse {
 	}
 }
 
-// run looks while somebody watches, until ctx ends.
+// run polls while a page is open, until ctx ends.
 func (p *pulse) run(ctx context.Context) {
 	next := time.NewTimer(0)
 	defer next.Stop()
@@ -155,8 +155,8 @@ func (p *pulse) watched() bool {
 	return len(p.watchers) > 0
 }
 
-// look asks how many are where, and tells what is new. It returns how long the
-// asking took.
+// poll queries the counts and the cluster's status, and broadcasts the changes. It returns the duration of
+// the queries.
 func (p *pulse) look(ctx context.Context) (took time.Duration) {
 	p.mu.Lock()
 	if p.anew {
@@ -185,7 +185,7 @@ func (p *pulse) look(ctx context.Context) (took time.Duration) {
 	return took
 }
 
-// newest is the revision that some partition decides by already.
+// newestRevision returns the highest revision that is active on any partition.
 func newest(s *node.ClusterStatus) uint64 {
 	revision := uint64(0)
 	for i := range s.Partitions {
@@ -194,7 +194,7 @@ func newest(s *node.ClusterStatus) uint64 {
 	return revision
 }
 
-// list tells which audiences there are: the largest of very many.
+// broadcastList sends the list of audiences. Beyond listedMax, it keeps the largest.
 func (p *pulse) list(ctx context.Context, revision uint64, c counts) {
 	definitions, err := p.node.Definitions(ctx, revision)
 	if err != nil {
@@ -214,7 +214,7 @@ func bySize(c counts) func(a, b audience.Versioned) int {
 	return func(a, b audience.Versioned) int { return cmp.Compare(c[b.Audience].Members, c[a.Audience].Members) }
 }
 
-// list lists the first audiences of an order, if they are more than so many.
+// list converts definitions to entries. If there are more than most, it keeps the first in the given order.
 func list(definitions []audience.Versioned, first func(a, b audience.Versioned) int, most int) []listed {
 	if len(definitions) > most {
 		definitions = slices.SortedStableFunc(slices.Values(definitions), first)[:most]
@@ -244,7 +244,7 @@ func eventsOf(d *audience.Definition) []string {
 
 func statusWord(s audience.Status) string { return [...]string{"active", "paused", "shadow"}[s] }
 
-// tellSizes tells those that have changed, and keeps all for who comes later.
+// broadcastSizes sends the sizes that have changed, and keeps all of them for new watchers.
 func (p *pulse) tellSizes(c counts, moved func(membership.AudienceKey) (entered, exited uint64)) {
 	all, changed := make(map[membership.AudienceKey]size, len(p.listed)), make(map[membership.AudienceKey]size)
 	for key := range p.listed {
@@ -264,7 +264,7 @@ func sizeOf(key membership.AudienceKey, c counts, moved func(membership.Audience
 	return size{uint64(max(0, c[key].Members)), entered, exited}
 }
 
-// tellCurves tells how the audiences were over time, if there is something new of it.
+// broadcastCurves sends the size history, if it has a new point.
 func (p *pulse) tellCurves() {
 	sizes := p.node.Trend().Sizes("")
 	if n := len(sizes.At); n > 0 && sizes.At[n-1] != p.curved {
@@ -275,7 +275,7 @@ func (p *pulse) tellCurves() {
 
 func (p *pulse) tell(event string, body any) { p.tellPart(event, body, body) }
 
-// tellPart tells those who watch what is new, and keeps all for who comes later.
+// broadcastDelta sends news to the current watchers, and keeps all for new ones.
 func (p *pulse) tellPart(event string, all, news any) {
 	kept, told := written(event, all), written(event, news)
 	p.mu.Lock()
@@ -289,7 +289,7 @@ func (p *pulse) tellPart(event string, all, news any) {
 func written(event string, body any) message {
 	data, err := json.Marshal(body)
 	if err != nil {
-		panic("console: " + event + " cannot be written: " + err.Error()) // made of nothing but plain values
+		panic("console: " + event + " cannot be written: " + err.Error()) // the body holds only plain values
 	}
 	return message{event, data}
 }

@@ -11,7 +11,7 @@ import (
 //go:embed recipes.json
 var recipes []byte
 
-// recipe is an audience to begin with.
+// recipe is a template for a new audience.
 type recipe struct {
 	Name string `json:"name"`
 	YAML string `json:"yaml"`

@@ -9,15 +9,15 @@ import (
 	"github.com/usher-audiences/usher/internal/control/auth"
 )
 
-// Here reports whether a request comes from this machine, and names it as only
-// this machine does. The second keeps out pages of others whose name points to
-// 127.0.0.1: a browser takes them for the same site.
+// Here reports whether a request comes directly from this machine, and is addressed to a loopback name. The
+// name check prevents DNS rebinding: a browser takes a foreign name that resolves to 127.0.0.1 for the same
+// site.
 func Here(r *http.Request) bool {
 	from, err := netip.ParseAddrPort(r.RemoteAddr)
 	return err == nil && from.Addr().Unmap().IsLoopback() && Named(r) && !auth.Forwarded(r)
 }
 
-// Named reports whether a request names this machine as only this machine does.
+// Named reports whether a request is addressed to a loopback name.
 func Named(r *http.Request) bool {
 	host := r.Host
 	if name, _, err := net.SplitHostPort(host); err == nil {
@@ -32,13 +32,12 @@ func Named(r *http.Request) bool {
 // directly to a local name, which includes tunnels and a container's published port.
 func confidential(r *http.Request) bool { return encrypted(r) || Named(r) && !auth.Forwarded(r) }
 
-// encrypted reports whether the browser speaks HTTPS, to this node or to the proxy
-// before it.
+// encrypted reports whether the browser uses HTTPS, to this node or to a proxy in front of it.
 func encrypted(r *http.Request) bool {
 	return r.TLS != nil || r.Header.Get("X-Forwarded-Proto") == "https"
 }
 
-// fromElsewhere reports whether the page of another site asks. Browsers say so.
+// isCrossOrigin reports whether a page of another site sent the request, according to the browser's headers.
 func fromElsewhere(r *http.Request) bool {
 	site := r.Header.Get("Sec-Fetch-Site")
 	return site != "" && site != "same-origin" && site != "none" || http.NewCrossOriginProtection().Check(r) != nil

@@ -26,8 +26,8 @@ func (d *Console) SetupCode(ctx context.Context) string {
 	return d.setupCode
 }
 
-// setupAvailable reports whether a local caller could also create an account with the CLI,
-// and nobody has done so. It bypasses the policy cache, so that a code works only once.
+// setupAvailable reports whether a local caller could also create an account with the CLI, and none exists
+// yet. It bypasses the policy cache, so that a code works only once.
 func (d *Console) setupAvailable(ctx context.Context) (bool, error) {
 	if !d.Setup || !d.Open || d.RequireAuth {
 		return false, nil

@@ -78,7 +78,7 @@ func (d *Console) signInRoute(handle func(http.ResponseWriter, *http.Request, au
 	}
 }
 
-// user tells the page who is signed in.
+// user describes the signed-in user to the page.
 type user struct {
 	Accounts bool       `json:"accounts"` // password sign-in is available
 	OIDC     bool       `json:"oidc"`     // single sign-on is available
@@ -86,7 +86,7 @@ type user struct {
 	Name     string     `json:"name,omitempty"`
 	Scope    auth.Scope `json:"scope,omitempty"`
 	Editor   bool       `json:"editor"`
-	Editors  []string   `json:"editors,omitempty"` // whom a reader can ask
+	Editors  []string   `json:"editors,omitempty"` // the accounts that a reader can ask for a change
 	Token    string     `json:"token,omitempty"`   // for csrfHeader
 }
 

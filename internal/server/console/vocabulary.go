@@ -9,8 +9,8 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// vocabulary answers with the words of the language and what each means, for the
-// editor: [word, meaning], by word.
+// vocabulary returns the keywords of the definition language for the editor, as sorted pairs of word and
+// meaning.
 func vocabulary(*http.Request) (any, error) {
 	var schema struct{ Definitions map[string]any }
 	if err := json.Unmarshal(audience.Schema(), &schema); err != nil {
@@ -27,7 +27,7 @@ func vocabulary(*http.Request) (any, error) {
 	return words, nil
 }
 
-// gather adds every property that a JSON schema describes.
+// collectKeywords adds every property that a JSON schema describes.
 func gather(schema any, definitions map[string]any, into map[string]string) {
 	switch s := schema.(type) {
 	case []any:

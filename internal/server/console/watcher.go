@@ -8,24 +8,23 @@ import (
 )
 
 const (
-	// pendingMax bounds what waits for one browser. One that reads no faster
-	// connects anew, and is told how everything is.
+	// pendingMax bounds the messages queued for one browser. A slower browser is disconnected, and gets the
+	// whole state when it reconnects.
 	pendingMax = 32
-	// heartbeat tells a page that the node is there, and finds browsers that have
-	// gone.
+	// heartbeat shows a page that the node is alive, and detects closed connections.
 	heartbeat = 2 * time.Second
 	writeMax  = 10 * time.Second
-	// watchersMax bounds the browsers that watch at a time.
+	// watchersMax bounds the open pages.
 	watchersMax = 100
 )
 
-// watcher is one browser that looks.
+// watcher is the live stream of one open page.
 type watcher struct {
 	news   chan message
 	behind context.CancelFunc
 }
 
-// hear never waits.
+// enqueue never blocks. It disconnects a watcher whose queue is full.
 func (w *watcher) hear(m message) {
 	select {
 	case w.news <- m:
@@ -34,8 +33,7 @@ func (w *watcher) hear(m message) {
 	}
 }
 
-// watch answers GET /console/live with server-sent events, for as long as the
-// browser is there.
+// watch serves GET /console/live, as server-sent events, until the browser disconnects.
 func (p *pulse) watch(closing context.Context) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithCancel(r.Context())
@@ -53,12 +51,12 @@ func (p *pulse) watch(closing context.Context) http.HandlerFunc {
 		h.Set("Cache-Control", "no-store")
 		h.Set("X-Accel-Buffering", "no") // nginx buffers the stream otherwise
 		s := stream{w, http.NewResponseController(w)}
-		_ = s.control.SetReadDeadline(time.Time{}) // a browser that watches sends nothing more
-		_ = s.run(ctx, known, one.news)            // it has gone, or connects again
+		_ = s.control.SetReadDeadline(time.Time{}) // the browser sends nothing more
+		_ = s.run(ctx, known, one.news)            // a browser that is still there reconnects
 	}
 }
 
-// join returns what is known already.
+// join registers a watcher, and returns the latest messages. It fails if there are too many watchers.
 func (p *pulse) join(w *watcher) (known []message, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -66,7 +64,8 @@ func (p *pulse) join(w *watcher) (known []message, ok bool) {
 		return nil, false
 	}
 	if len(p.watchers) == 0 {
-		// A page begins with what was so then, and is told in a moment what is.
+		// Polling was paused. The page starts with the stale state, except for the figures, and the next poll
+		// replaces it.
 		delete(p.told, "figures")
 		p.anew = true
 	}
@@ -78,7 +77,7 @@ func (p *pulse) join(w *watcher) (known []message, ok bool) {
 	p.watchers[w] = struct{}{}
 	select {
 	case p.came <- struct{}{}:
-	default: // it is known
+	default: // a signal is already pending
 	}
 	return known, true
 }

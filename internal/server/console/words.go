@@ -9,18 +9,18 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// Line is one line of a rule in words, as it follows on "people who". Deeper
-// lines belong to the one before that is less deep.
+// Line is one line of a rule's description, which continues "Users who". A line belongs to the nearest
+// preceding line of lesser depth.
 type Line struct {
 	Depth int    `json:"depth"`
-	Join  string `json:"join,omitempty"` // and, or: what stands between it and the line before of its depth
+	Join  string `json:"join,omitempty"` // "and" or "or": its link to the preceding line of the same depth
 	Text  string `json:"text"`
 }
 
-// sentence says who is in an audience.
+// describeRule describes an audience's rule in lines.
 func sentence(d *audience.Definition) []Line { return lines(d.When, 0, "") }
 
-// inShort says it in one line.
+// summarizeRule describes an audience's rule in one sentence.
 func inShort(d *audience.Definition) string {
 	var b strings.Builder
 	all := sentence(d)
@@ -105,12 +105,12 @@ func leaf(c audience.Condition) string {
 		return map[bool]string{true: "are not in ", false: "are in "}[c.NotMember] + string(c.Audience)
 	case *audience.Bucket:
 		return "are in a " + strconv.FormatFloat(c.Percent, 'f', -1, 64) + "% random sample"
-	default: // hours and weekdays, and kinds that are yet to come
+	default: // hours and weekdays, and any future kind
 		return strings.TrimSpace("match the condition " + c.Label() + " " + c.Needs())
 	}
 }
 
-// did says what somebody did, or did not do.
+// describeAction describes an event as something that a user did or did not do.
 func did(m *audience.Match, not bool) string {
 	verb := map[audience.CallType]struct{ do, did, whatever string }{
 		audience.Track:     {"perform", "performed", "any event"},
@@ -142,7 +142,7 @@ func where(m *audience.Match) string {
 	return text
 }
 
-// named is what events are called behind "of" and "since".
+// describeEvents names events as a noun, to follow "in" or "since the last".
 func named(m *audience.Match) string {
 	if len(m.Names) == 0 {
 		return m.Label()
@@ -169,7 +169,7 @@ func aggregate(c *audience.Aggregate) string {
 	return fmt.Sprintf(words[c.Kind], c.Source()) + " in " + named(&c.Match)
 }
 
-// times says how often; none is true where it must not have been at all.
+// describeCount describes a count's comparisons. None is true if they require a count of 0.
 func times(ops []audience.Operator) (text string, none bool) {
 	if len(ops) != 1 {
 		if len(ops) == 0 {

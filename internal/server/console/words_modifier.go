@@ -14,7 +14,7 @@ func inZone(z audience.TimeZone) string {
 	return " in " + z.String()
 }
 
-// modified describes an operator with version, yearly or tz, given its plain description.
+// describeModifiers adds version, yearly or tz to an operator's plain description.
 func modified(o *audience.Operator, plain string) string {
 	switch {
 	case o.Version:
@@ -25,7 +25,7 @@ func modified(o *audience.Operator, plain string) string {
 	return plain + inZone(o.Zone)
 }
 
-// hasRows describes the operand of some.
+// describeRows describes the operand of some.
 func hasRows(rows *audience.Rows) string {
 	text := "has a row"
 	if ops := rows.Count; ops != nil {

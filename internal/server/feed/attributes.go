@@ -86,17 +86,17 @@ func query(ctx context.Context, nc *nats.Conn, subj string, key usher.UserKey) (
 	return m.Data, nil
 }
 
-// readAs returns what a visitor may read. An anonymous visitor who presents a user's ID gets
-// the result for an unknown ID: a refusal would reveal who is a customer.
+// readAs reads on behalf of a visitor. An anonymous visitor who presents a user's ID gets the result for an
+// unknown ID, because a refusal would reveal that the ID is a customer's.
 func readAs[T any](v visitor, read func(usher.UserKey) (result T, identified bool, err error)) (T, error) {
 	result, identified, err := read(v.key)
 	if err == nil && v.anonymous && identified {
-		result, _, err = read(usher.UserKey(crypto.Text())) // random, so that nobody can give it a history
+		result, _, err = read(usher.UserKey(crypto.Text())) // random, so that it cannot have a history
 	}
 	return result, err
 }
 
-// hearUpdate runs on the subscription's goroutine.
+// onUpdate runs on the subscription's goroutine.
 func (h *hub) hearUpdate(m *nats.Msg) {
 	person := subject.Token(strings.TrimPrefix(m.Subject, subject.Attributes("")))
 	h.mu.Lock()

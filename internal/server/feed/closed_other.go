@@ -4,5 +4,5 @@ package feed
 
 import "net"
 
-// isClosed cannot tell here: a heartbeat that fails does.
+// isClosed cannot detect a closed connection on this system. A failed heartbeat does.
 func isClosed(net.Conn) bool { return false }

@@ -9,11 +9,11 @@ import (
 	"syscall"
 )
 
-// isClosed reports whether the other side has closed a connection on which it has
-// nothing to say. It does not wait.
+// isClosed reports, without blocking, whether the peer has closed a connection. It discards any input, since
+// the browser sends nothing after its request.
 func isClosed(c net.Conn) bool {
 	if secure, ok := c.(*tls.Conn); ok {
-		c = secure.NetConn() // nobody else reads it any more
+		c = secure.NetConn() // the TLS layer no longer reads from it
 	}
 	of, ok := c.(syscall.Conn)
 	if !ok {

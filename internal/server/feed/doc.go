@@ -1,25 +1,23 @@
-// Package feed tells a browser which audiences its visitor is in, and then each
-// change, as server-sent events.
+// Package feed streams a visitor's memberships to a browser as server-sent events: first the current ones,
+// then each change.
 //
-// A [Feed] answers these requests:
+// A [Feed] serves these requests:
 //
 //	GET  /v1/me/stream   the memberships, then each entry and exit, and public attributes
-//	POST /v1/me/token    a token for a visitor who has not signed in
-//	GET  /v1/usher.js    a script that asks for both
+//	POST /v1/me/token    a token for an anonymous visitor
+//	GET  /v1/usher.js    a script that requests both
 //	POST /ofrep/v1/evaluate/flags[/{key}]   the same values for OpenFeature
 //
-// A page needs no more than this, beside its event SDK:
+// Besides its event SDK, a page needs only this:
 //
 //	<script src="https://GATEWAY/v1/usher.js?writeKey=KEY"></script>
 //	<script>usher.on("entered", "hesitating", show).on("exited", "hesitating", hide)</script>
 //
-// Who is told what goes by a token, never by what a page claims. For a visitor
-// who has not signed in the gateway makes one, for the random id that the event
-// SDK gave the browser. For a user the site's backend makes it ([Sign]); it is a
-// JSON Web Token, so that any language can.
+// A token identifies the visitor; a page's own claim never does. For an anonymous visitor the gateway issues
+// one, for the random ID that the event SDK gave the browser. For a user, the site's backend signs it
+// (usher.SignVisitor). It is a JSON Web Token, so that any language can sign it.
 //
-// A stream has no gap and no repetition, also over lost connections: each change
-// carries its place in the stream of transitions, the browser names the last one
-// that it has when it connects again, and everything after that is read there. If
-// that change is no longer stored, as after a restore, the memberships are sent again.
+// A stream has no gaps or duplicates, even across reconnects. Each event's ID holds its position in the
+// transitions stream. The browser sends its last ID when it reconnects, and the feed reads all later
+// transitions. If that transition is no longer stored, as after a restore, the memberships are sent again.
 package feed

@@ -15,30 +15,29 @@ import (
 const (
 	// streamsMax bounds the streams that are open at a time.
 	streamsMax = 20_000
-	// visitorMax bounds those of one visitor: the tabs that somebody has open.
+	// visitorMax bounds the streams of one visitor, who has one per tab.
 	visitorMax = 50
-	// readingMax bounds the visitors whose memberships are read at a time. After
-	// a restart all browsers come at once.
+	// readingMax bounds the concurrent reads of memberships. After a restart, all browsers reconnect at once.
 	readingMax = 64
 )
 
-// Config says what a [Feed] is connected to.
+// Config configures a [Feed].
 type Config struct {
 	Conn *nats.Conn
-	// Because adds to each change what was counted. It tells a visitor how the
-	// audience is defined.
+	// Because adds the deciding conditions to each change. That reveals the audience's definition to the
+	// visitor.
 	Because bool
 }
 
-// Site is the site whose page asks: what its write key stands for.
+// Site is the site that a request's write key identifies.
 type Site struct {
 	// Secret signs the tokens of its users.
 	Secret string
-	// Valid reports whether the key is still good; nil is always.
+	// Valid reports whether the write key is still valid. Nil means always.
 	Valid func(context.Context) bool
 }
 
-// Feed tells browsers of their visitors. It is safe for concurrent use.
+// Feed streams visitors' memberships to browsers. It is safe for concurrent use.
 type Feed struct {
 	cfg     Config
 	js      jetstream.JetStream
@@ -53,10 +52,10 @@ type Feed struct {
 	evaluating chan struct{} // bounds the OFREP queries in flight
 
 	opening sync.Mutex
-	hub     *hub // nil until a browser listens
+	hub     *hub // nil until the first stream
 }
 
-// New returns a feed. From the first browser on it hears all transitions.
+// New returns a feed. It subscribes to all transitions when the first stream opens.
 func New(cfg Config) (*Feed, error) {
 	js, err := jetstream.New(cfg.Conn)
 	if err != nil {
@@ -68,7 +67,7 @@ func New(cfg Config) (*Feed, error) {
 	return f, nil
 }
 
-// Close ends every stream; browsers connect again by themselves.
+// Close ends every stream. Browsers reconnect by themselves.
 func (f *Feed) Close() error {
 	f.opening.Lock()
 	defer f.opening.Unlock()
@@ -81,7 +80,7 @@ func (f *Feed) Close() error {
 	return err
 }
 
-// Streams returns how many browsers listen.
+// Streams returns the number of open streams.
 func (f *Feed) Streams() int {
 	f.opening.Lock()
 	defer f.opening.Unlock()
@@ -91,10 +90,10 @@ func (f *Feed) Streams() int {
 	return f.hub.size()
 }
 
-// errFull is returned when nobody else can listen.
+// errFull is returned when a limit on streams is reached.
 var errFull = errors.New("too many open streams: retry later")
 
-// join has a stream hear of its person from now on.
+// join registers a stream with the hub, which it starts on first use.
 func (f *Feed) join(s *stream) (*hub, error) {
 	f.opening.Lock()
 	defer f.opening.Unlock()
@@ -119,8 +118,8 @@ func (f *Feed) join(s *stream) (*hub, error) {
 	return f.hub, f.hub.join(s)
 }
 
-// watch has everybody read again what the connection may have missed, and looks for
-// browsers that have gone.
+// watch makes all streams catch up after a reconnect or dropped messages, and periodically sweeps for closed
+// ones.
 func (f *Feed) watch() {
 	connected := f.cfg.Conn.StatusChanged(nats.CONNECTED)
 	defer f.cfg.Conn.RemoveStatusListener(connected)

@@ -15,12 +15,12 @@ import (
 )
 
 const (
-	// pendingMax bounds the changes that wait for one browser. Beyond it they are
-	// read from the stream of transitions again.
+	// pendingMax bounds the changes queued for one browser. Beyond it, they are dropped and read again from
+	// the transitions stream.
 	pendingMax = 16
-	// tellersMax is how many browsers are told something at a time.
+	// workersMax is the number of goroutines that write to browsers.
 	tellersMax = 64
-	// lookEvery is how often it is looked for browsers that have gone.
+	// sweepEvery is the interval of the check for closed connections.
 	lookEvery = 5 * time.Second
 	// heartbeat keeps proxies from closing a quiet stream.
 	heartbeat = 20 * time.Second
@@ -33,8 +33,8 @@ type change struct {
 	data     []byte
 }
 
-// hub hears all transitions over one subscription and has those told who listen
-// for their person. A stream that is quiet has no goroutine, only a connection.
+// hub receives all transitions on one subscription, and dispatches each to the streams of its user. A pool of
+// workers serves them, so an idle stream has a connection but no goroutine.
 type hub struct {
 	nc  *nats.Conn
 	sub *nats.Subscription
@@ -44,31 +44,31 @@ type hub struct {
 	polls         chan *stream
 
 	mu      sync.Mutex
-	more    *sync.Cond // there is something to do, or the end
-	due     []*stream  // with something to do, each once at most
+	more    *sync.Cond // signals a queued stream, or the end
+	due     []*stream  // streams with pending work, each at most once
 	ended   bool
-	gaps    uint64 // when the connection was lost, and messages dropped, so far
-	heard   uint64 // sequence of the last transition heard
+	gaps    uint64 // reconnects and dropped messages so far
+	heard   uint64 // sequence of the last transition received
 	streams map[subject.Token]map[*stream]struct{}
 	count   int                // of all streams
 	updates *nats.Subscription // nil until there is a public attribute
 }
 
-// errands is what a stream has to do; the hub's lock protects it.
+// pendingWork is a stream's outstanding work. The hub's lock protects it.
 type errands struct {
 	changes    []change
 	behind     bool // changes may have been missed
 	beat       bool
 	review     bool // the visibility record may have changed
 	attributes *snapshot
-	taken      bool // somebody has the stream in hand, or it is in the queue
+	taken      bool // the stream is queued, or a worker is serving it
 }
 
 func newHub(nc *nats.Conn) (*hub, error) {
 	h := &hub{nc: nc, gaps: nc.Stats().Reconnects, streams: make(map[subject.Token]map[*stream]struct{})}
 	h.announced, h.polls = make(chan struct{}, 1), make(chan *stream, streamsMax)
 	h.more = sync.NewCond(&h.mu)
-	h.mu.Lock() // until the subscription is known
+	h.mu.Lock() // callbacks must wait until h.sub is set
 	defer h.mu.Unlock()
 	var err error
 	if h.sub, err = nc.Subscribe(subject.AudiencesAll, h.hear); err != nil {
@@ -87,7 +87,7 @@ func newHub(nc *nats.Conn) (*hub, error) {
 	return h, nc.FlushTimeout(readMax)
 }
 
-// close ends all streams. Nobody tells anything any more.
+// close ends all streams, and stops the workers.
 func (h *hub) close() error {
 	h.mu.Lock()
 	h.ended = true
@@ -106,7 +106,7 @@ func (h *hub) close() error {
 	return err
 }
 
-// hear runs on the subscription's goroutine and never waits.
+// onTransition runs on the subscription's goroutine, and never blocks.
 func (h *hub) hear(m *nats.Msg) {
 	_, person, ok := subject.ParseTransition(m.Subject)
 	if !ok {
@@ -129,14 +129,14 @@ func (h *hub) hear(m *nats.Msg) {
 		if len(s.errands.changes) == pendingMax {
 			s.errands.changes, s.errands.behind = nil, true
 		}
-		if !s.errands.behind { // else this one is read with those before it
+		if !s.errands.behind { // otherwise the catch-up reads this one too
 			s.errands.changes = append(s.errands.changes, change{sequence, stored, m.Data})
 		}
 		h.queue(s)
 	}
 }
 
-// queue has somebody see to a stream, under the lock.
+// queue schedules a stream for a worker. The caller holds the lock.
 func (h *hub) queue(s *stream) {
 	if !s.errands.taken {
 		s.errands.taken = true
@@ -145,7 +145,7 @@ func (h *hub) queue(s *stream) {
 	}
 }
 
-// next takes what a stream has to do. If that is nothing, the stream is left alone.
+// takeWork removes and returns a stream's pending work. If there is none, the stream is no longer scheduled.
 func (h *hub) next(s *stream) (errands, bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -154,17 +154,16 @@ func (h *hub) next(s *stream) (errands, bool) {
 	return now, s.errands.taken
 }
 
-// missed has everybody told if changes may have been missed.
+// checkGap makes all streams catch up if transitions may have been missed.
 func (h *hub) missed() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.lookForGap()
 }
 
-// lookForGap tells everybody of changes that may have been missed, before anybody
-// hears of a later one.
+// checkGapLocked is checkGap with the lock held. It must run before a later transition is queued.
 func (h *hub) lookForGap() {
-	dropped, _ := h.sub.Dropped() // of a subscription that has ended nothing is missed
+	dropped, _ := h.sub.Dropped() // fails only for a closed subscription, which misses nothing
 	gaps := h.nc.Stats().Reconnects + uint64(dropped)
 	if gaps == h.gaps {
 		return
@@ -183,7 +182,8 @@ func (h *hub) resumeAll() {
 	}
 }
 
-// join has a stream hear of its person, and is the first to have it in hand.
+// join registers a stream for its user's transitions. The stream starts as scheduled, so that the caller
+// serves it first.
 func (h *hub) join(s *stream) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -199,8 +199,8 @@ func (h *hub) join(s *stream) error {
 	return nil
 }
 
-// tabs counts the open streams of a stream's visitor. Anybody can present a user's ID as an
-// anonymous one, so those streams do not share the user's limit. The caller holds the lock.
+// tabs counts the open streams of a stream's visitor. Any client can present a user's ID as an anonymous one,
+// so those streams do not share the user's limit. The caller holds the lock.
 func (h *hub) tabs(s *stream) (n int) {
 	for other := range h.streams[s.person] {
 		if other.visitor.anonymous == s.visitor.anonymous {
@@ -222,7 +222,7 @@ func (h *hub) connect(s *stream, c net.Conn) bool {
 	return there
 }
 
-// leave ends a stream, once.
+// leave ends a stream. It is idempotent.
 func (h *hub) leave(s *stream) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -238,7 +238,7 @@ func (h *hub) leave(s *stream) {
 		delete(h.streams, s.person)
 	}
 	if s.connection != nil {
-		_ = s.connection.Close() // the browser connects again
+		_ = s.connection.Close() // the browser reconnects
 	}
 }
 
@@ -260,7 +260,7 @@ func (h *hub) all() []*stream {
 	return all
 }
 
-// tell sees to one stream after the other, until the hub is closed.
+// runWorker serves queued streams until the hub is closed.
 func (h *hub) tell(ctx context.Context) {
 	for {
 		h.mu.Lock()
@@ -278,7 +278,7 @@ func (h *hub) tell(ctx context.Context) {
 	}
 }
 
-// see does what a stream has to do until there is nothing left.
+// serve does a stream's pending work until none is left.
 func (h *hub) see(ctx context.Context, s *stream) {
 	for {
 		now, more := h.next(s)
@@ -292,8 +292,8 @@ func (h *hub) see(ctx context.Context, s *stream) {
 	}
 }
 
-// look ends the streams whose browser has gone or whose token has ended, and has
-// the others beat now and then.
+// sweep ends the streams whose connection is closed or whose token has expired, and schedules the others'
+// heartbeats.
 func (h *hub) look(now time.Time) {
 	for _, s := range h.all() {
 		switch {

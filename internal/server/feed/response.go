@@ -7,12 +7,12 @@ import (
 	"time"
 )
 
-// response is the connection of a browser that speaks HTTP/2: its stream within
-// one that others share. The request's goroutine has to stay for as long.
+// response adapts an HTTP/2 response to net.Conn. Such a connection is shared and cannot be hijacked, so the
+// request's goroutine must stay until the stream ends.
 type response struct {
-	net.Conn // none: what is not below is not called
+	net.Conn // nil: only the methods below are called
 
-	mu    sync.Mutex // nobody may write once the request has returned
+	mu    sync.Mutex // prevents writes after the handler has returned
 	w     http.ResponseWriter
 	ended chan struct{}
 	once  sync.Once
@@ -22,8 +22,8 @@ func newResponse(w http.ResponseWriter) *response {
 	return &response{w: w, ended: make(chan struct{})}
 }
 
-// Write implements [net.Conn]. The library ends a stream whose time is over also if
-// nobody writes, so each Write has its own.
+// Write implements [net.Conn]. It sets and clears its own deadline, because net/http resets an HTTP/2 stream
+// at its write deadline even if it is idle.
 func (r *response) Write(p []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -55,15 +55,14 @@ func (r *response) Close() error {
 	return nil
 }
 
-// wait returns when nobody writes any more: the stream has ended or the browser has
-// gone.
+// wait returns when the stream has ended or the browser has gone, and no write is in progress.
 func (r *response) wait(gone <-chan struct{}) {
 	select {
 	case <-r.ended:
 	case <-gone:
 	}
 	_ = r.Close() // returns nil
-	r.mu.Lock()   // until who writes has done so
+	r.mu.Lock()   // wait for a write in progress
 	r.w = nil
 	r.mu.Unlock()
 }

@@ -25,7 +25,7 @@ import (
 //go:embed usher.js
 var script []byte
 
-// ServeScript answers GET /v1/usher.js.
+// ServeScript serves GET /v1/usher.js.
 func (f *Feed) ServeScript(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "text/javascript; charset=utf-8")
 	w.Header().Set("Cache-Control", "public, max-age=3600")
@@ -35,7 +35,7 @@ func (f *Feed) ServeScript(w http.ResponseWriter, _ *http.Request) {
 // tokenBodyMax bounds the body of a request for a token.
 const tokenBodyMax = 4096
 
-// ServeToken answers POST /v1/me/token {"anonymousId": "..."} with {"token": "..."}.
+// ServeToken serves POST /v1/me/token {"anonymousId": "..."}, and responds with {"token": "..."}.
 func (f *Feed) ServeToken(w http.ResponseWriter, r *http.Request, site Site) {
 	var asked struct {
 		AnonymousID string `json:"anonymousId"`
@@ -55,23 +55,23 @@ func (f *Feed) ServeToken(w http.ResponseWriter, r *http.Request, site Site) {
 }
 
 const (
-	// writeMax is how long a browser may take to make room for what it is told. It
-	// has room for far more than one change: who has none has stopped reading.
+	// writeMax bounds one write. The socket's buffer holds many changes, so a write blocks only if the
+	// browser has stopped reading.
 	writeMax = time.Second
-	// readMax bounds each reading of the stream of transitions.
+	// readMax bounds each read from the transitions stream.
 	readMax = 10 * time.Second
 )
 
-// Change is what a browser is told of one entry or exit. Instants are RFC 3339.
+// Change is one entry or exit as a browser receives it. Instants are RFC 3339.
 type Change struct {
 	Audience  usher.AudienceKey    `json:"audience"`
 	Type      usher.TransitionType `json:"type"`
 	At        time.Time            `json:"at"`     // when it happened
 	Stored    time.Time            `json:"stored"` // when Usher had stored the transition
 	Cause     usher.Cause          `json:"cause"`
-	Event     string               `json:"event,omitempty"`     // that caused it, by name
+	Event     string               `json:"event,omitempty"`     // name of the event that caused it
 	MessageID string               `json:"messageId,omitempty"` // of that event
-	ExpiresAt *time.Time           `json:"expiresAt,omitempty"` // before which time alone does not end it
+	ExpiresAt *time.Time           `json:"expiresAt,omitempty"` // time alone does not end the membership before this instant
 	Because   []usher.Reason       `json:"because,omitempty"`
 }
 
@@ -118,8 +118,8 @@ func (f *Feed) ServeStream(w http.ResponseWriter, r *http.Request, site Site) {
 	}
 }
 
-// refuse answers who may not listen, so that a browser does not try again for
-// ever: it connects anew after an error of the server only.
+// refuse writes an error. A bad token gets 403, so that the browser does not retry forever: it reconnects
+// only after a server error.
 func refuse(w http.ResponseWriter, err error) {
 	status := http.StatusServiceUnavailable
 	switch {
@@ -133,19 +133,20 @@ func refuse(w http.ResponseWriter, err error) {
 	_ = json.NewEncoder(w).Encode(map[string]string{"code": "token", "message": err.Error()}) // the browser has gone
 }
 
-// stream is one browser that listens. Whoever has it in hand uses it alone.
+// stream is one browser's connection. Only the goroutine that is serving it may use its fields, except as
+// noted.
 type stream struct {
 	feed    *Feed
-	valid   func(context.Context) bool // the key; nil is always
+	valid   func(context.Context) bool // checks the write key; nil means always valid
 	visitor visitor
 	person  subject.Token
 	resumed bool     // the browser sent an event ID
 	last    position // of the last transition that was sent or skipped as hidden
 	sent    position // of the last transition that was sent
-	errands errands  // the hub's
-	polling polling  // the hub's
-	// concealed is set once an anonymous visitor's ID turns out to be a user's. The stream then
-	// behaves as for an unknown ID: a refusal would reveal who is a customer.
+	errands errands  // guarded by the hub's lock
+	polling polling  // guarded by the hub's lock
+	// concealed is set once an anonymous visitor's ID turns out to be a user's. The stream then behaves as
+	// for an unknown ID, because a refusal would reveal that the ID is a customer's.
 	concealed bool
 
 	visible     *visibility.Record // as last read
@@ -153,20 +154,19 @@ type stream struct {
 	established bool               // the first events have been sent
 	sentHash    uint64             // of the last attributes that were sent
 
-	early      []byte // what is told before there is a connection
+	early      []byte // output buffered until there is a connection
 	connection net.Conn
-	open       atomic.Bool // the connection is there
-	beaten     time.Time   // the hub's, when it last had it beat
+	open       atomic.Bool // connection is set
+	beaten     time.Time   // last heartbeat; used only by the hub's sweep
 }
 
-// takeOver takes the connection from the server of the library, which has 30 KB and
-// two goroutines for each. It returns a response that has to be waited for if other
-// requests share the connection.
+// hijack takes the connection from net/http, which would keep 30 KB and two goroutines for it. An HTTP/2
+// connection is shared, so hijack then returns a response, for which the caller must wait.
 func (s *stream) takeOver(to *hub, w http.ResponseWriter) (*response, error) {
 	h := w.Header()
 	h.Set("Content-Type", "text/event-stream")
 	h.Set("Cache-Control", "no-store")
-	h.Set("X-Accel-Buffering", "no") // nginx holds it back otherwise
+	h.Set("X-Accel-Buffering", "no") // nginx buffers the stream otherwise
 	connection, _, err := http.NewResponseController(w).Hijack()
 	early := s.early
 	s.early = nil
@@ -182,8 +182,8 @@ func (s *stream) takeOver(to *hub, w http.ResponseWriter) (*response, error) {
 	}
 	var head bytes.Buffer
 	head.WriteString("HTTP/1.1 200 OK\r\n")
-	h.Set("Connection", "close") // which is the end of the answer
-	_ = h.Write(&head)           // a buffer takes all
+	h.Set("Connection", "close") // closing delimits the body
+	_ = h.Write(&head)           // a buffer cannot fail
 	head.WriteString("\r\n")
 	head.Write(early)
 	if !to.connect(s, connection) {
@@ -195,7 +195,7 @@ func (s *stream) takeOver(to *hub, w http.ResponseWriter) (*response, error) {
 	return nil, s.write(head.Bytes())
 }
 
-// do tells the browser what there is to tell.
+// do carries out a batch of pending work.
 func (s *stream) do(ctx context.Context, h *hub, now *errands) error {
 	if s.concealed {
 		now.changes = nil
@@ -225,7 +225,7 @@ func (s *stream) do(ctx context.Context, h *hub, now *errands) error {
 	return s.write([]byte(":\n\n"))
 }
 
-// begin tells the memberships, or what has happened since the browser was here.
+// begin sends the memberships, or the changes since the browser's last event ID.
 func (s *stream) begin(ctx context.Context, lastEventID string) error {
 	select {
 	case s.feed.reading <- struct{}{}:
@@ -270,7 +270,7 @@ func (s *stream) tellMemberships(ctx context.Context) error {
 	var latest []change
 	for m, err := range messages {
 		if errors.Is(err, jetstreamext.ErrNoMessages) {
-			break // the visitor has never been in any
+			break // the visitor has no transitions
 		}
 		if err != nil {
 			return err
@@ -349,7 +349,7 @@ func (s *stream) next(ctx context.Context, from uint64) (*change, error) {
 	return &change{m.Seq, m.Time, m.Data}, nil
 }
 
-// tell sends each change once, unless its audience is hidden.
+// sendChanges sends each change once, unless its audience is hidden.
 func (s *stream) tell(ctx context.Context, changes ...change) error {
 	if err := s.refresh(ctx); err != nil {
 		return err
@@ -378,7 +378,7 @@ func (s *stream) isUsers(c change) bool {
 	return s.visitor.anonymous && t.UnmarshalJSON(c.data) == nil && t.UserID == string(s.visitor.key)
 }
 
-// conceal stops following the visitor's ID, and withdraws what the browser has received.
+// conceal stops following the visitor's ID, and withdraws the memberships that the browser has received.
 func (s *stream) conceal(ctx context.Context) error {
 	if s.concealed = true; s.sent.sequence == 0 {
 		return nil
@@ -386,7 +386,7 @@ func (s *stream) conceal(ctx context.Context) error {
 	return s.resume(ctx, "")
 }
 
-// read returns what a browser is told of a stored transition.
+// decode converts a stored transition to the form that a browser receives.
 func (s *stream) read(c change) (*Change, error) {
 	var t usher.Transition
 	if err := t.UnmarshalJSON(c.data); err != nil {

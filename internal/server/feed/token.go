@@ -14,34 +14,32 @@ import (
 	"github.com/usher-audiences/usher/internal/wire/visitortoken"
 )
 
-// ErrToken is returned for a token that cannot be used: forged, expired, or for
-// somebody else.
+// ErrToken is returned for a token that is forged, expired or for another visitor.
 var ErrToken = errors.New("invalid token")
 
 const (
-	// anonymousMin is how long an anonymous id has to be. Event SDKs make UUIDs.
+	// anonymousMin is the minimum length of an anonymous ID. Event SDKs generate UUIDs.
 	anonymousMin = 16
-	// tokenLife is how long an anonymous visitor's token is good for.
+	// tokenLife is the lifetime of an anonymous visitor's token.
 	tokenLife = 24 * time.Hour
 )
 
-// visitor is who a token is for.
+// visitor is the subject of a token.
 type visitor struct {
 	key       usher.UserKey
 	anonymous bool
 	until     time.Time
 }
 
-// anonymousSecret signs the tokens of a site's anonymous visitors. The site's own
-// secret is for its users: so no token is good as the other kind.
+// anonymousSecret derives the key that signs a site's anonymous tokens. It differs from the site's secret,
+// which signs its users' tokens, so neither kind can pass as the other.
 func anonymousSecret(secret string) string {
 	sum := hmac.New(sha256.New, []byte(secret))
 	_, _ = sum.Write([]byte("anonymous visitors")) // never fails
 	return hex.EncodeToString(sum.Sum(nil))
 }
 
-// signAnonymous returns a token for a visitor who has not signed in, by the random
-// id that the event SDK has given the browser.
+// signAnonymous returns a token for the random ID that an event SDK gave a browser.
 func signAnonymous(secret, id string) (string, error) {
 	if len(id) < anonymousMin {
 		return "", fmt.Errorf("%w: anonymousId must have at least %d characters, so that it cannot be guessed", ErrToken, anonymousMin)
@@ -49,7 +47,7 @@ func signAnonymous(secret, id string) (string, error) {
 	return usher.SignVisitor(anonymousSecret(secret), usher.UserKey(id), time.Now().Add(tokenLife))
 }
 
-// verify reads a token of a site.
+// verify checks a site's token of either kind.
 func verify(secret, token string) (visitor, error) {
 	v, err := read(secret, token)
 	if errors.Is(err, jwt.ErrTokenSignatureInvalid) {

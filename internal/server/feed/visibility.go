@@ -15,7 +15,7 @@ import (
 	"github.com/usher-audiences/usher/internal/wire/visibility"
 )
 
-// visibilityReader reads the record of what browsers may see. Concurrent callers share a
+// visibilityReader reads the record of hidden audiences and public attributes. Concurrent callers share a
 // request, so a gateway has at most one in flight.
 type visibilityReader struct {
 	nc      *nats.Conn

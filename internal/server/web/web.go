@@ -1,9 +1,7 @@
-// Package web holds the pages that Usher shows in a browser, as they were built
-// from the sources beside it.
+// Package web serves the console and the demo's pages, which are built from the sources beside it.
 //
-// The built files are committed, so that whoever builds Usher needs Go and
-// nothing else; `make web` makes them anew, with Node. Nothing is loaded from
-// anywhere else at run time, and the content security policy says so.
+// The built files are committed, so that building Usher needs only Go. `make web` rebuilds them with Node.
+// The pages load nothing from other origins, and the content security policy enforces that.
 package web
 
 import (
@@ -19,11 +17,11 @@ import (
 //go:embed all:dist
 var built embed.FS
 
-// policy lets a page load and ask what its own node has, and nothing else.
+// policy lets a page load from and connect to its own origin only.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; font-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
-// Pages answers GET and HEAD for the built files, compressed for who takes gzip;
-// page is what "/" shows, such as "shop.html".
+// Pages serves the built files for GET and HEAD, with gzip if the client accepts it. The path "/" shows page,
+// such as "shop.html".
 func Pages(page string) http.Handler {
 	files, err := fs.Sub(built, "dist")
 	if err != nil {
@@ -32,7 +30,7 @@ func Pages(page string) http.Handler {
 	server := http.FileServerFS(files)
 	return Compressed(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
-		h.Add("Content-Security-Policy", policy) // beside a stricter one of who shows the page
+		h.Add("Content-Security-Policy", policy) // Add keeps a stricter policy that the caller has set
 		h.Set("X-Content-Type-Options", "nosniff")
 		h.Set("Referrer-Policy", "no-referrer")
 		switch {
@@ -40,16 +38,16 @@ func Pages(page string) http.Handler {
 			h.Set("Cache-Control", "no-cache")
 			http.ServeFileFS(w, r, files, page)
 			return
-		case strings.HasPrefix(path.Clean(r.URL.Path), "/assets/"): // named by what they hold
+		case strings.HasPrefix(path.Clean(r.URL.Path), "/assets/"): // their names contain a hash of their content
 			h.Set("Cache-Control", "public, max-age=31536000, immutable")
 		}
 		server.ServeHTTP(w, r)
 	})
 }
 
-// Compressed compresses what is answered for who takes gzip, also a stream, which comes as
-// it is flushed. An answer with a secret beside what others wrote must not go through it:
-// its length would tell of the secret.
+// Compressed compresses responses for clients that accept gzip. A stream is still delivered at each flush. Do
+// not use it for a response that has a secret beside untrusted text, because its length would reveal the
+// secret.
 func Compressed(answer http.HandlerFunc) http.HandlerFunc {
 	wrap, err := gzhttp.NewWrapper(gzhttp.EnableZstd(false), gzhttp.ExceptContentTypes([]string{"font/woff2"}))
 	if err != nil {

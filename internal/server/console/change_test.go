@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// page asks as a page of the console does.
+// page sends requests as the console's page does.
 type page struct {
 	t          *testing.T
 	url, token string
@@ -53,8 +53,8 @@ type done struct {
 	}
 }
 
-// TestApply: what somebody wrote is in force, and comes back as it was written. Who
-// did not see the newest is told of it, and changes nothing.
+// TestApply: a stored definition is active, and comes back as it was written. An edit of an outdated version
+// gets a conflict, and changes nothing.
 func TestApply(t *testing.T) {
 	t.Parallel()
 	n, server := start(t)
@@ -93,7 +93,7 @@ func TestApply(t *testing.T) {
 	apply("audience: carts\nwhen: {evnt: x}\n", 2, http.StatusBadRequest)
 	apply(first+"---\n"+buyersText, 2, http.StatusBadRequest)
 
-	// By somebody else, who keeps no text.
+	// A deletion by another client, which stores no text.
 	if _, err := n.Conn().Definitions().Delete(t.Context(), "carts"); err != nil {
 		t.Fatal(err)
 	}

@@ -66,8 +66,7 @@ func await(t *testing.T, lines *bufio.Scanner, event string, is func(data string
 	t.Fatalf("the stream ended without %s: %v", event, lines.Err())
 }
 
-// TestLive: a browser that watches hears of somebody who enters, and how many are
-// in; who comes later is told the same.
+// TestLive: an open page gets an entry and the new size, and a later page gets the same size.
 func TestLive(t *testing.T) {
 	t.Parallel()
 	n, server := start(t)
@@ -97,7 +96,7 @@ func TestLive(t *testing.T) {
 	await(t, watch(), "sizes", contains(`"buyers":[1,`))
 }
 
-// TestAnswers: what the pages ask for, and what they are told of a mistake.
+// TestAnswers checks the pages' requests, and their errors.
 func TestAnswers(t *testing.T) {
 	t.Parallel()
 	_, server := start(t)
@@ -135,8 +134,7 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-// TestCheck: a draft is judged beside the audiences there are, and nothing is
-// stored.
+// TestCheck: a draft is checked against the existing audiences, and nothing is stored.
 func TestCheck(t *testing.T) {
 	t.Parallel()
 	_, server := start(t)

@@ -13,7 +13,7 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write the recipes anew")
 
-// TestRecipes: what the console offers to begin with are the recipes of the documentation.
+// TestRecipes: the console's templates are the recipes of the documentation.
 func TestRecipes(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../../docs/audiences.md")

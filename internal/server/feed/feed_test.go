@@ -39,7 +39,7 @@ func start(t *testing.T) *site {
 	return startWith(t, httptest.NewServer)
 }
 
-// startWith has a server of its own kind in front of the feed.
+// startWith puts the feed behind the server that serve starts.
 func startWith(t *testing.T, serve func(http.Handler) *httptest.Server) *site {
 	t.Helper()
 	i := ushertest.Start(t)
@@ -62,7 +62,7 @@ func (s *site) track(event, user, anonymous string) {
 // message is one server-sent event.
 type message struct{ event, id, data string }
 
-// page is a browser that listens.
+// page is a browser with an open stream.
 type page struct {
 	t     *testing.T
 	body  *bufio.Scanner
@@ -148,8 +148,7 @@ func serveHTTP2(answers http.Handler) *httptest.Server {
 	return server
 }
 
-// TestAnonymousVisitor tells a visitor of an entry and an exit, and after a lost
-// connection what happened meanwhile, once.
+// TestAnonymousVisitor: a visitor gets an entry and an exit, and after a reconnect the missed changes, once.
 func TestAnonymousVisitor(t *testing.T) {
 	t.Parallel()
 	for name, serve := range map[string]func(http.Handler) *httptest.Server{

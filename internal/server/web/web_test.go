@@ -14,8 +14,7 @@ import (
 	"github.com/usher-audiences/usher/internal/server/web"
 )
 
-// TestPages follows what the page asks for: everything is there, and nothing is
-// elsewhere.
+// TestPages follows the page's references: all exist, and none has another origin.
 func TestPages(t *testing.T) {
 	for _, name := range []string{"shop.html", "console.html"} {
 		t.Run(name, func(t *testing.T) { follow(t, web.Pages(name)) })
@@ -58,7 +57,7 @@ func follow(t *testing.T, pages http.Handler) {
 	}
 }
 
-// unpacked returns the size of what came compressed, in bytes. A small file may come as it is.
+// unpacked returns the decompressed size of a response, in bytes. A small file may be uncompressed.
 func unpacked(t *testing.T, got *httptest.ResponseRecorder) int64 {
 	t.Helper()
 	if size := got.Body.Len(); size < gzhttp.DefaultMinSize && got.Header().Get("Content-Encoding") == "" {

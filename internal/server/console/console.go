@@ -55,7 +55,7 @@ type Console struct {
 	routes    []auth.Route
 	mux       *http.ServeMux
 	pages     http.Handler
-	end       context.CancelFunc
+	cancel    context.CancelFunc
 	running   sync.WaitGroup
 }
 
@@ -65,27 +65,27 @@ func New(cfg Config) *Console {
 	if cfg.API == nil {
 		cfg.API = routes.New(routes.Config{Node: n})
 	}
-	d := &Console{
+	con := &Console{
 		Config: cfg, node: n, localCSRF: rand.Text(), setupCode: rand.Text(),
 		tokens: auth.NewVerifier(auth.NewTokens(n.Conn())), sessions: auth.NewSessions(n.Conn()), policy: auth.NewPolicyReader(n.Conn()),
 	}
 	var ctx context.Context
-	ctx, d.end = context.WithCancel(context.Background())
-	p := newPulse(n, log)
-	d.running.Go(func() { p.run(ctx) })
-	d.running.Go(func() { p.listen(ctx) })
-	d.mount(d.routeTable(ctx, p))
-	return d
+	ctx, con.cancel = context.WithCancel(context.Background())
+	mon := newMonitor(n, log)
+	con.running.Go(func() { mon.run(ctx) })
+	con.running.Go(func() { mon.sampleTransitions(ctx) })
+	con.mount(con.routeTable(ctx, mon))
+	return con
 }
 
 // Close stops polling the installation, and ends the live streams.
-func (d *Console) Close() {
-	d.end()
-	d.running.Wait()
+func (con *Console) Close() {
+	con.cancel()
+	con.running.Wait()
 }
 
 // withStrictPolicy adds security headers. Trusted Types keep text from events from becoming markup.
-func strict(pages http.Handler) http.Handler {
+func withStrictPolicy(pages http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Add("Content-Security-Policy", "require-trusted-types-for 'script'; trusted-types svelte-trusted-html")
 		w.Header().Set("Cross-Origin-Opener-Policy", "same-origin")
@@ -94,30 +94,30 @@ func strict(pages http.Handler) http.Handler {
 }
 
 // errInvalid is returned for a malformed request.
-var errAsked = errors.New("invalid request")
+var errInvalid = errors.New("invalid request")
 
 // jsonHandler writes a function's result as JSON, and maps its error to a status.
-func answering(answer func(r *http.Request) (any, error)) http.HandlerFunc {
+func jsonHandler(answer func(r *http.Request) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		found, err := answer(r)
 		switch {
 		case errors.Is(err, actors.ErrAudience):
-			refuse(w, http.StatusNotFound, err.Error())
-		case errors.Is(err, errAsked):
-			refuse(w, http.StatusBadRequest, err.Error())
+			writeError(w, http.StatusNotFound, err.Error())
+		case errors.Is(err, errInvalid):
+			writeError(w, http.StatusBadRequest, err.Error())
 		case err != nil:
-			refuse(w, http.StatusServiceUnavailable, err.Error())
+			writeError(w, http.StatusServiceUnavailable, err.Error())
 		default:
-			write(w, http.StatusOK, found)
+			writeJSON(w, http.StatusOK, found)
 		}
 	}
 }
 
-func refuse(w http.ResponseWriter, status int, why string) {
-	write(w, status, map[string]string{"message": why})
+func writeError(w http.ResponseWriter, status int, why string) {
+	writeJSON(w, status, map[string]string{"message": why})
 }
 
-func write(w http.ResponseWriter, status int, body any) {
+func writeJSON(w http.ResponseWriter, status int, body any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)

@@ -21,83 +21,83 @@ type route struct {
 }
 
 // routeTable lists everything that the console's address serves.
-func (d *Console) routeTable(ctx context.Context, p *pulse) []route {
-	operators := d.node.Operators().ServeHTTP
+func (con *Console) routeTable(ctx context.Context, mon *monitor) []route {
+	operators := con.node.Operators().ServeHTTP
 	table := []route{
 		{"GET /healthz", auth.Public, operators},
 		{"GET /readyz", auth.Public, operators},
 		{"GET /metrics", auth.Public, operators},
-		{"GET /console/session", auth.Public, d.signInRoute(d.currentUser)},
-		{"POST /console/session", auth.Public, d.signInRoute(d.signIn)},
-		{"GET /console/oidc/login", auth.Public, d.beginOIDC},
-		{"GET " + sso.CallbackPath, auth.Public, d.finishOIDC},
-		{"DELETE /console/session", auth.Read, d.signOut},
-		{"GET /console/live", auth.Read, web.Compressed(p.watch(ctx))},
-		{"GET /console/audiences", auth.Read, web.Compressed(answering(p.find))},
-		{"GET /console/definition", auth.Read, answering(d.definition)},
-		{"POST /console/check", auth.Read, answering(d.check)},
-		{"GET /console/words", auth.Read, answering(vocabulary)},
-		{"GET /console/recipes", auth.Read, answering(cookbook)},
-		{"GET /console/setup", auth.Read, answering(d.describeSetup)},
-		{"POST /console/setup", auth.Edit, d.setUp},
-		{"POST /console/change/apply", auth.Edit, d.apply},
-		{"POST /console/change/delete", auth.Edit, d.remove},
-		{ofrep.BulkRoute, auth.Lookup, d.serveFlags},
-		{ofrep.SingleRoute, auth.Lookup, d.serveFlags},
+		{"GET /console/session", auth.Public, con.signInRoute(con.currentUser)},
+		{"POST /console/session", auth.Public, con.signInRoute(con.signIn)},
+		{"GET /console/oidc/login", auth.Public, con.beginOIDC},
+		{"GET " + sso.CallbackPath, auth.Public, con.finishOIDC},
+		{"DELETE /console/session", auth.Read, con.signOut},
+		{"GET /console/live", auth.Read, web.Compressed(mon.watch(ctx))},
+		{"GET /console/audiences", auth.Read, web.Compressed(jsonHandler(mon.find))},
+		{"GET /console/definition", auth.Read, jsonHandler(con.definition)},
+		{"POST /console/check", auth.Read, jsonHandler(con.check)},
+		{"GET /console/words", auth.Read, jsonHandler(vocabulary)},
+		{"GET /console/recipes", auth.Read, jsonHandler(listRecipes)},
+		{"GET /console/setup", auth.Read, jsonHandler(con.describeSetup)},
+		{"POST /console/setup", auth.Edit, con.setUp},
+		{"POST /console/change/apply", auth.Edit, con.apply},
+		{"POST /console/change/delete", auth.Edit, con.remove},
+		{ofrep.BulkRoute, auth.Lookup, con.serveFlags},
+		{ofrep.SingleRoute, auth.Lookup, con.serveFlags},
 	}
-	for _, r := range d.API.Routes() {
+	for _, r := range con.API.Routes() {
 		method, path, _ := strings.Cut(r.Pattern, " ")
 		table = append(table,
-			route{r.Pattern, r.Scope, d.API.ServeHTTP},
-			route{method + " /console" + path, r.Scope, http.StripPrefix("/console", d.API).ServeHTTP})
+			route{r.Pattern, r.Scope, con.API.ServeHTTP},
+			route{method + " /console" + path, r.Scope, http.StripPrefix("/console", con.API).ServeHTTP})
 	}
 	return table
 }
 
 // serveFlags serves OFREP with all audiences and attributes of any user.
-func (d *Console) serveFlags(w http.ResponseWriter, r *http.Request) {
+func (con *Console) serveFlags(w http.ResponseWriter, r *http.Request) {
 	ofrep.Serve(w, r, func(ctx context.Context, target ofrep.Target) (*ofrep.Flags, error) {
-		return d.node.Flags(ctx, target.Key)
+		return con.node.Flags(ctx, target.Key)
 	})
 }
 
 // mount puts every route behind the guard.
-func (d *Console) mount(table []route) {
-	d.mux, d.pages = http.NewServeMux(), strict(web.Pages("console.html"))
+func (con *Console) mount(table []route) {
+	con.mux, con.pages = http.NewServeMux(), withStrictPolicy(web.Pages("console.html"))
 	for _, entry := range table {
-		d.routes = append(d.routes, auth.Route{Pattern: entry.pattern, Scope: entry.scope})
-		d.mux.HandleFunc(entry.pattern, func(w http.ResponseWriter, r *http.Request) { d.guard(w, r, entry.scope, entry.handler) })
+		con.routes = append(con.routes, auth.Route{Pattern: entry.pattern, Scope: entry.scope})
+		con.mux.HandleFunc(entry.pattern, func(w http.ResponseWriter, r *http.Request) { con.guard(w, r, entry.scope, entry.handler) })
 	}
 }
 
 // Routes returns every route with the scope that it requires.
-func (d *Console) Routes() []auth.Route { return slices.Clone(d.routes) }
+func (con *Console) Routes() []auth.Route { return slices.Clone(con.routes) }
 
 // ServeHTTP serves the console's pages, the HTTP API, health checks and metrics.
-func (d *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	switch _, pattern := d.mux.Handler(r); {
+func (con *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	switch _, pattern := con.mux.Handler(r); {
 	case pattern != "":
-		d.mux.ServeHTTP(w, r)
+		con.mux.ServeHTTP(w, r)
 	case strings.HasPrefix(r.URL.Path, "/v1/") || strings.HasPrefix(r.URL.Path, "/console/") || isOFREP(r):
-		d.guard(w, r, auth.Lookup, http.HandlerFunc(d.noRoute))
+		con.guard(w, r, auth.Lookup, http.HandlerFunc(con.noRoute))
 	default:
-		d.servePage(w, r)
+		con.servePage(w, r)
 	}
 }
 
-func (d *Console) noRoute(w http.ResponseWriter, r *http.Request) {
-	deny(w, r, api.NoRoute(w, r, d.mux))
+func (con *Console) noRoute(w http.ResponseWriter, r *http.Request) {
+	deny(w, r, api.NoRoute(w, r, con.mux))
 }
 
 // servePage serves the static files, which hold no data, or explains why the console is
 // closed. During an outage the page loads and reports it.
-func (d *Console) servePage(w http.ResponseWriter, r *http.Request) {
+func (con *Console) servePage(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cross-Origin-Resource-Policy", "same-origin")
-	if policy, err := d.policy.Read(r.Context()); err == nil {
-		if why := d.closedTo(r, policy); why != "" {
+	if policy, err := con.policy.Read(r.Context()); err == nil {
+		if why := con.closedTo(r, policy); why != "" {
 			http.Error(w, why, http.StatusForbidden)
 			return
 		}
 	}
-	d.pages.ServeHTTP(w, r)
+	con.pages.ServeHTTP(w, r)
 }

@@ -97,10 +97,10 @@ func readAs[T any](v visitor, read func(usher.UserKey) (result T, identified boo
 }
 
 // onUpdate runs on the subscription's goroutine.
-func (h *hub) hearUpdate(m *nats.Msg) {
-	person := subject.Token(strings.TrimPrefix(m.Subject, subject.Attributes("")))
+func (h *hub) onUpdate(m *nats.Msg) {
+	user := subject.Token(strings.TrimPrefix(m.Subject, subject.Attributes("")))
 	h.mu.Lock()
-	wanted := len(h.streams[person]) > 0
+	wanted := len(h.streams[user]) > 0
 	h.mu.Unlock()
 	if !wanted {
 		return
@@ -111,7 +111,7 @@ func (h *hub) hearUpdate(m *nats.Msg) {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for s := range h.streams[person] {
+	for s := range h.streams[user] {
 		if s.polling.timer != nil && !s.polling.latest.follows(update) && (!s.visitor.anonymous || !update.Identified) {
 			h.accept(s, update)
 		}
@@ -123,7 +123,7 @@ func (h *hub) accept(s *stream, a *snapshot) {
 	p := &s.polling
 	p.latest = version{a.position, a.At}
 	p.accepted++
-	s.errands.attributes = a
+	s.pending.attributes = a
 	h.queue(s)
 	pause := p.pause()
 	if a.ExpiresAt != nil { // both instants are the nodes', so this gateway's clock does not matter
@@ -142,12 +142,12 @@ func (p *polling) pause() time.Duration {
 func (h *hub) pollNow(s *stream, backoff time.Duration) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if _, open := h.streams[s.person][s]; !open {
+	if _, open := h.streams[s.user][s]; !open {
 		return context.Canceled
 	}
 	if h.updates == nil { // not earlier: the first release's NATS files deny it
 		var err error
-		if h.updates, err = h.nc.Subscribe(subject.AttributesAll, h.hearUpdate); err != nil {
+		if h.updates, err = h.nc.Subscribe(subject.AttributesAll, h.onUpdate); err != nil {
 			return err
 		}
 	}
@@ -163,7 +163,7 @@ func (h *hub) pollNow(s *stream, backoff time.Duration) error {
 func (h *hub) queuePoll(s *stream) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if _, open := h.streams[s.person][s]; !open {
+	if _, open := h.streams[s.user][s]; !open {
 		return
 	}
 	if !s.polling.running {
@@ -192,7 +192,7 @@ func (h *hub) runPolls(ctx context.Context) {
 func (h *hub) poll(ctx context.Context, s *stream) {
 	p := &s.polling
 	h.mu.Lock()
-	_, open := h.streams[s.person][s]
+	_, open := h.streams[s.user][s]
 	before := p.accepted
 	h.mu.Unlock()
 	if !open {
@@ -209,7 +209,7 @@ func (h *hub) poll(ctx context.Context, s *stream) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	p.running = false
-	if _, open := h.streams[s.person][s]; !open {
+	if _, open := h.streams[s.user][s]; !open {
 		return
 	}
 	if err != nil {

@@ -44,7 +44,7 @@ type Feed struct {
 	reading chan struct{}
 	closing context.Context // ends all streams
 	close   context.CancelFunc
-	hearing sync.WaitGroup
+	running sync.WaitGroup
 
 	visibility visibilityReader
 	seed       maphash.Seed
@@ -76,7 +76,7 @@ func (f *Feed) Close() error {
 		return nil
 	}
 	err := f.hub.close()
-	f.hearing.Wait()
+	f.running.Wait()
 	return err
 }
 
@@ -106,13 +106,13 @@ func (f *Feed) join(s *stream) (*hub, error) {
 			return nil, fmt.Errorf("feed: %w", err)
 		}
 		f.hub = h
-		f.hearing.Go(f.watch)
-		f.hearing.Go(f.followVisibility)
+		f.running.Go(f.watch)
+		f.running.Go(f.followVisibility)
 		for range pollersMax {
-			f.hearing.Go(func() { h.runPolls(f.closing) })
+			f.running.Go(func() { h.runPolls(f.closing) })
 		}
-		for range tellersMax {
-			f.hearing.Go(func() { h.tell(f.closing) })
+		for range workersMax {
+			f.running.Go(func() { h.runWorker(f.closing) })
 		}
 	}
 	return f.hub, f.hub.join(s)
@@ -124,22 +124,22 @@ func (f *Feed) watch() {
 	connected := f.cfg.Conn.StatusChanged(nats.CONNECTED)
 	defer f.cfg.Conn.RemoveStatusListener(connected)
 	slow := f.hub.sub.StatusChanged(nats.SubscriptionSlowConsumer)
-	look := time.NewTicker(lookEvery)
+	look := time.NewTicker(sweepEvery)
 	defer look.Stop()
 	for {
 		select {
 		case <-f.closing.Done():
 			return
 		case now := <-look.C:
-			f.hub.look(now)
+			f.hub.sweep(now)
 		case <-connected:
-			f.hub.missed()
+			f.hub.checkGap()
 		case _, open := <-slow:
 			if !open {
 				slow = nil
 				continue
 			}
-			f.hub.missed()
+			f.hub.checkGap()
 		}
 	}
 }

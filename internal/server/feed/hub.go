@@ -19,9 +19,9 @@ const (
 	// the transitions stream.
 	pendingMax = 16
 	// workersMax is the number of goroutines that write to browsers.
-	tellersMax = 64
+	workersMax = 64
 	// sweepEvery is the interval of the check for closed connections.
-	lookEvery = 5 * time.Second
+	sweepEvery = 5 * time.Second
 	// heartbeat keeps proxies from closing a quiet stream.
 	heartbeat = 20 * time.Second
 )
@@ -43,35 +43,35 @@ type hub struct {
 	announced     chan struct{} // the visibility record has changed
 	polls         chan *stream
 
-	mu      sync.Mutex
-	more    *sync.Cond // signals a queued stream, or the end
-	due     []*stream  // streams with pending work, each at most once
-	ended   bool
-	gaps    uint64 // reconnects and dropped messages so far
-	heard   uint64 // sequence of the last transition received
-	streams map[subject.Token]map[*stream]struct{}
-	count   int                // of all streams
-	updates *nats.Subscription // nil until there is a public attribute
+	mu           sync.Mutex
+	wake         *sync.Cond // signals a queued stream, or the end
+	ready        []*stream  // streams with pending work, each at most once
+	ended        bool
+	gaps         uint64 // reconnects and dropped messages so far
+	lastSequence uint64 // sequence of the last transition received
+	streams      map[subject.Token]map[*stream]struct{}
+	count        int                // of all streams
+	updates      *nats.Subscription // nil until there is a public attribute
 }
 
 // pendingWork is a stream's outstanding work. The hub's lock protects it.
-type errands struct {
+type pendingWork struct {
 	changes    []change
 	behind     bool // changes may have been missed
-	beat       bool
+	heartbeat  bool
 	review     bool // the visibility record may have changed
 	attributes *snapshot
-	taken      bool // the stream is queued, or a worker is serving it
+	scheduled  bool // the stream is queued, or a worker is serving it
 }
 
 func newHub(nc *nats.Conn) (*hub, error) {
 	h := &hub{nc: nc, gaps: nc.Stats().Reconnects, streams: make(map[subject.Token]map[*stream]struct{})}
 	h.announced, h.polls = make(chan struct{}, 1), make(chan *stream, streamsMax)
-	h.more = sync.NewCond(&h.mu)
+	h.wake = sync.NewCond(&h.mu)
 	h.mu.Lock() // callbacks must wait until h.sub is set
 	defer h.mu.Unlock()
 	var err error
-	if h.sub, err = nc.Subscribe(subject.AudiencesAll, h.hear); err != nil {
+	if h.sub, err = nc.Subscribe(subject.AudiencesAll, h.onTransition); err != nil {
 		return nil, err
 	}
 	h.announcements, err = nc.Subscribe(subject.KeysChanged+visibility.Key, func(*nats.Msg) {
@@ -91,7 +91,7 @@ func newHub(nc *nats.Conn) (*hub, error) {
 func (h *hub) close() error {
 	h.mu.Lock()
 	h.ended = true
-	h.more.Broadcast()
+	h.wake.Broadcast()
 	h.mu.Unlock()
 	for _, s := range h.all() {
 		h.leave(s)
@@ -107,30 +107,30 @@ func (h *hub) close() error {
 }
 
 // onTransition runs on the subscription's goroutine, and never blocks.
-func (h *hub) hear(m *nats.Msg) {
-	_, person, ok := subject.ParseTransition(m.Subject)
+func (h *hub) onTransition(m *nats.Msg) {
+	_, user, ok := subject.ParseTransition(m.Subject)
 	if !ok {
 		return
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.lookForGap()
+	h.checkGapLocked()
 	sequence, _ := strconv.ParseUint(m.Header.Get("Nats-Sequence"), 10, 64)
-	if sequence <= h.heard { // a restore has rewound the stream
+	if sequence <= h.lastSequence { // a restore has rewound the stream
 		h.resumeAll()
 	}
-	h.heard = sequence
-	listening := h.streams[person]
+	h.lastSequence = sequence
+	listening := h.streams[user]
 	if len(listening) == 0 {
 		return
 	}
 	stored, _ := time.Parse(time.RFC3339Nano, m.Header.Get("Nats-Time-Stamp"))
 	for s := range listening {
-		if len(s.errands.changes) == pendingMax {
-			s.errands.changes, s.errands.behind = nil, true
+		if len(s.pending.changes) == pendingMax {
+			s.pending.changes, s.pending.behind = nil, true
 		}
-		if !s.errands.behind { // otherwise the catch-up reads this one too
-			s.errands.changes = append(s.errands.changes, change{sequence, stored, m.Data})
+		if !s.pending.behind { // otherwise the catch-up reads this one too
+			s.pending.changes = append(s.pending.changes, change{sequence, stored, m.Data})
 		}
 		h.queue(s)
 	}
@@ -138,31 +138,31 @@ func (h *hub) hear(m *nats.Msg) {
 
 // queue schedules a stream for a worker. The caller holds the lock.
 func (h *hub) queue(s *stream) {
-	if !s.errands.taken {
-		s.errands.taken = true
-		h.due = append(h.due, s)
-		h.more.Signal()
+	if !s.pending.scheduled {
+		s.pending.scheduled = true
+		h.ready = append(h.ready, s)
+		h.wake.Signal()
 	}
 }
 
 // takeWork removes and returns a stream's pending work. If there is none, the stream is no longer scheduled.
-func (h *hub) next(s *stream) (errands, bool) {
+func (h *hub) takeWork(s *stream) (pendingWork, bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	now := s.errands
-	s.errands = errands{taken: now.behind || now.beat || now.review || now.attributes != nil || len(now.changes) > 0}
-	return now, s.errands.taken
+	work := s.pending
+	s.pending = pendingWork{scheduled: work.behind || work.heartbeat || work.review || work.attributes != nil || len(work.changes) > 0}
+	return work, s.pending.scheduled
 }
 
 // checkGap makes all streams catch up if transitions may have been missed.
-func (h *hub) missed() {
+func (h *hub) checkGap() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.lookForGap()
+	h.checkGapLocked()
 }
 
 // checkGapLocked is checkGap with the lock held. It must run before a later transition is queued.
-func (h *hub) lookForGap() {
+func (h *hub) checkGapLocked() {
 	dropped, _ := h.sub.Dropped() // fails only for a closed subscription, which misses nothing
 	gaps := h.nc.Stats().Reconnects + uint64(dropped)
 	if gaps == h.gaps {
@@ -176,7 +176,7 @@ func (h *hub) lookForGap() {
 func (h *hub) resumeAll() {
 	for _, listening := range h.streams {
 		for s := range listening {
-			s.errands.changes, s.errands.behind = nil, true
+			s.pending.changes, s.pending.behind = nil, true
 			h.queue(s)
 		}
 	}
@@ -191,18 +191,18 @@ func (h *hub) join(s *stream) error {
 		return errFull
 	}
 	h.count++
-	s.errands.taken = true
-	if h.streams[s.person] == nil {
-		h.streams[s.person] = make(map[*stream]struct{})
+	s.pending.scheduled = true
+	if h.streams[s.user] == nil {
+		h.streams[s.user] = make(map[*stream]struct{})
 	}
-	h.streams[s.person][s] = struct{}{}
+	h.streams[s.user][s] = struct{}{}
 	return nil
 }
 
 // tabs counts the open streams of a stream's visitor. Any client can present a user's ID as an anonymous one,
 // so those streams do not share the user's limit. The caller holds the lock.
 func (h *hub) tabs(s *stream) (n int) {
-	for other := range h.streams[s.person] {
+	for other := range h.streams[s.user] {
 		if other.visitor.anonymous == s.visitor.anonymous {
 			n++
 		}
@@ -214,7 +214,7 @@ func (h *hub) tabs(s *stream) (n int) {
 func (h *hub) connect(s *stream, c net.Conn) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	_, there := h.streams[s.person][s]
+	_, there := h.streams[s.user][s]
 	if there {
 		s.connection = c
 		s.open.Store(true)
@@ -226,16 +226,16 @@ func (h *hub) connect(s *stream, c net.Conn) bool {
 func (h *hub) leave(s *stream) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if _, there := h.streams[s.person][s]; !there {
+	if _, there := h.streams[s.user][s]; !there {
 		return
 	}
 	h.count--
 	if s.polling.timer != nil {
 		s.polling.timer.Stop()
 	}
-	delete(h.streams[s.person], s)
-	if len(h.streams[s.person]) == 0 {
-		delete(h.streams, s.person)
+	delete(h.streams[s.user], s)
+	if len(h.streams[s.user]) == 0 {
+		delete(h.streams, s.user)
 	}
 	if s.connection != nil {
 		_ = s.connection.Close() // the browser reconnects
@@ -261,31 +261,31 @@ func (h *hub) all() []*stream {
 }
 
 // runWorker serves queued streams until the hub is closed.
-func (h *hub) tell(ctx context.Context) {
+func (h *hub) runWorker(ctx context.Context) {
 	for {
 		h.mu.Lock()
-		for len(h.due) == 0 && !h.ended {
-			h.more.Wait()
+		for len(h.ready) == 0 && !h.ended {
+			h.wake.Wait()
 		}
 		if h.ended {
 			h.mu.Unlock()
 			return
 		}
-		s := h.due[0]
-		h.due = h.due[1:]
+		s := h.ready[0]
+		h.ready = h.ready[1:]
 		h.mu.Unlock()
-		h.see(ctx, s)
+		h.serve(ctx, s)
 	}
 }
 
 // serve does a stream's pending work until none is left.
-func (h *hub) see(ctx context.Context, s *stream) {
+func (h *hub) serve(ctx context.Context, s *stream) {
 	for {
-		now, more := h.next(s)
+		work, more := h.takeWork(s)
 		if !more {
 			return
 		}
-		if err := s.do(ctx, h, &now); err != nil {
+		if err := s.do(ctx, h, &work); err != nil {
 			h.leave(s)
 			return
 		}
@@ -294,16 +294,16 @@ func (h *hub) see(ctx context.Context, s *stream) {
 
 // sweep ends the streams whose connection is closed or whose token has expired, and schedules the others'
 // heartbeats.
-func (h *hub) look(now time.Time) {
+func (h *hub) sweep(now time.Time) {
 	for _, s := range h.all() {
 		switch {
 		case !s.open.Load():
 		case now.After(s.visitor.until) || isClosed(s.connection):
 			h.leave(s)
-		case now.Sub(s.beaten) >= heartbeat:
-			s.beaten = now
+		case now.Sub(s.lastHeartbeat) >= heartbeat:
+			s.lastHeartbeat = now
 			h.mu.Lock()
-			s.errands.beat = true
+			s.pending.heartbeat = true
 			h.queue(s)
 			h.mu.Unlock()
 		}

@@ -37,14 +37,14 @@ const tokenBodyMax = 4096
 
 // ServeToken serves POST /v1/me/token {"anonymousId": "..."}, and responds with {"token": "..."}.
 func (f *Feed) ServeToken(w http.ResponseWriter, r *http.Request, site Site) {
-	var asked struct {
+	var request struct {
 		AnonymousID string `json:"anonymousId"`
 	}
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, tokenBodyMax)).Decode(&asked); err != nil {
+	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, tokenBodyMax)).Decode(&request); err != nil {
 		refuse(w, fmt.Errorf("%w: the request body must be {\"anonymousId\": \"...\"}: %w", ErrToken, err))
 		return
 	}
-	token, err := signAnonymous(site.Secret, asked.AnonymousID)
+	token, err := signAnonymous(site.Secret, request.AnonymousID)
 	if err != nil {
 		refuse(w, err)
 		return
@@ -92,7 +92,7 @@ func (f *Feed) ServeStream(w http.ResponseWriter, r *http.Request, site Site) {
 		refuse(w, fmt.Errorf("%w: %w", ErrToken, err))
 		return
 	}
-	s := &stream{feed: f, valid: site.Valid, visitor: v, person: token, beaten: time.Now(), resumed: r.Header.Get("Last-Event-ID") != ""}
+	s := &stream{feed: f, valid: site.Valid, visitor: v, user: token, lastHeartbeat: time.Now(), resumed: r.Header.Get("Last-Event-ID") != ""}
 	h, err := f.join(s)
 	if err != nil {
 		refuse(w, err)
@@ -100,7 +100,7 @@ func (f *Feed) ServeStream(w http.ResponseWriter, r *http.Request, site Site) {
 	}
 	var shared *response
 	if err = s.begin(r.Context(), r.Header.Get("Last-Event-ID")); err == nil {
-		shared, err = s.takeOver(h, w)
+		shared, err = s.hijack(h, w)
 	}
 	if err != nil {
 		h.leave(s)
@@ -111,7 +111,7 @@ func (f *Feed) ServeStream(w http.ResponseWriter, r *http.Request, site Site) {
 		h.leave(s)
 	}
 	s.established = true
-	h.see(f.closing, s)
+	h.serve(f.closing, s)
 	if shared != nil {
 		shared.wait(r.Context().Done())
 		h.leave(s)
@@ -139,12 +139,12 @@ type stream struct {
 	feed    *Feed
 	valid   func(context.Context) bool // checks the write key; nil means always valid
 	visitor visitor
-	person  subject.Token
-	resumed bool     // the browser sent an event ID
-	last    position // of the last transition that was sent or skipped as hidden
-	sent    position // of the last transition that was sent
-	errands errands  // guarded by the hub's lock
-	polling polling  // guarded by the hub's lock
+	user    subject.Token
+	resumed bool        // the browser sent an event ID
+	last    position    // of the last transition that was sent or skipped as hidden
+	sent    position    // of the last transition that was sent
+	pending pendingWork // guarded by the hub's lock
+	polling polling     // guarded by the hub's lock
 	// concealed is set once an anonymous visitor's ID turns out to be a user's. The stream then behaves as
 	// for an unknown ID, because a refusal would reveal that the ID is a customer's.
 	concealed bool
@@ -154,22 +154,22 @@ type stream struct {
 	established bool               // the first events have been sent
 	sentHash    uint64             // of the last attributes that were sent
 
-	early      []byte // output buffered until there is a connection
-	connection net.Conn
-	open       atomic.Bool // connection is set
-	beaten     time.Time   // last heartbeat; used only by the hub's sweep
+	buffered      []byte // output buffered until there is a connection
+	connection    net.Conn
+	open          atomic.Bool // connection is set
+	lastHeartbeat time.Time   // last heartbeat; used only by the hub's sweep
 }
 
 // hijack takes the connection from net/http, which would keep 30 KB and two goroutines for it. An HTTP/2
 // connection is shared, so hijack then returns a response, for which the caller must wait.
-func (s *stream) takeOver(to *hub, w http.ResponseWriter) (*response, error) {
+func (s *stream) hijack(to *hub, w http.ResponseWriter) (*response, error) {
 	h := w.Header()
 	h.Set("Content-Type", "text/event-stream")
 	h.Set("Cache-Control", "no-store")
 	h.Set("X-Accel-Buffering", "no") // nginx buffers the stream otherwise
 	connection, _, err := http.NewResponseController(w).Hijack()
-	early := s.early
-	s.early = nil
+	early := s.buffered
+	s.buffered = nil
 	if errors.Is(err, http.ErrNotSupported) {
 		shared := newResponse(w)
 		if !to.connect(s, shared) {
@@ -196,27 +196,27 @@ func (s *stream) takeOver(to *hub, w http.ResponseWriter) (*response, error) {
 }
 
 // do carries out a batch of pending work.
-func (s *stream) do(ctx context.Context, h *hub, now *errands) error {
+func (s *stream) do(ctx context.Context, h *hub, work *pendingWork) error {
 	if s.concealed {
-		now.changes = nil
+		work.changes = nil
 	}
 	var err error
 	switch {
-	case now.behind || slices.ContainsFunc(now.changes, s.last.isOverwrittenBy):
-		err = s.resume(ctx, s.eventID()) // it reads now.changes again
-	case now.review || len(now.changes) > 0:
-		err = s.tell(ctx, now.changes...)
+	case work.behind || slices.ContainsFunc(work.changes, s.last.isOverwrittenBy):
+		err = s.resume(ctx, s.eventID()) // it reads work.changes again
+	case work.review || len(work.changes) > 0:
+		err = s.sendChanges(ctx, work.changes...)
 	}
 	if err == nil {
-		err = s.followAttributes(h, now.behind)
+		err = s.followAttributes(h, work.behind)
 	}
-	if err == nil && now.attributes != nil {
-		err = s.sendAttributes(now.attributes)
+	if err == nil && work.attributes != nil {
+		err = s.sendAttributes(work.attributes)
 	}
 	if err != nil {
 		return err
 	}
-	if !now.beat {
+	if !work.heartbeat {
 		return nil
 	}
 	if s.valid != nil && !s.valid(ctx) {
@@ -236,7 +236,7 @@ func (s *stream) begin(ctx context.Context, lastEventID string) error {
 	if err := s.resume(ctx, lastEventID); err != nil || !s.concealed {
 		return err
 	}
-	s.early = nil // it may hold transitions from before the ID became a user's
+	s.buffered = nil // it may hold transitions from before the ID became a user's
 	return s.resume(ctx, lastEventID)
 }
 
@@ -253,17 +253,17 @@ func (s *stream) resume(ctx context.Context, eventID string) error {
 	}
 	if s.last, s.sent = last, last; !found || epoch != s.epoch() {
 		s.last, s.sent = position{}, position{}
-		if err := s.tellMemberships(ctx); err != nil {
+		if err := s.sendMemberships(ctx); err != nil {
 			return err
 		}
 	}
 	return s.catchUp(ctx)
 }
 
-func (s *stream) tellMemberships(ctx context.Context) error {
+func (s *stream) sendMemberships(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, readMax)
 	defer cancel()
-	messages, err := jetstreamext.GetLastMsgsFor(ctx, s.feed.js, subject.StreamTransitions, []string{subject.UserTransitions(s.person)})
+	messages, err := jetstreamext.GetLastMsgsFor(ctx, s.feed.js, subject.StreamTransitions, []string{subject.UserTransitions(s.user)})
 	if err != nil {
 		return err
 	}
@@ -285,7 +285,7 @@ func (s *stream) tellMemberships(ctx context.Context) error {
 	}
 	memberships := []*Change{}
 	for _, stored := range latest {
-		c, err := s.read(stored)
+		c, err := s.decode(stored)
 		if err != nil {
 			return err
 		}
@@ -329,7 +329,7 @@ func (s *stream) catchUp(ctx context.Context) error {
 		if len(batch) == 0 {
 			return nil
 		}
-		if err := s.tell(ctx, batch...); err != nil || len(batch) < catchUpMax {
+		if err := s.sendChanges(ctx, batch...); err != nil || len(batch) < catchUpMax {
 			return err
 		}
 	}
@@ -342,7 +342,7 @@ func (s *stream) next(ctx context.Context, from uint64) (*change, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, readMax)
 	defer cancel()
-	m, err := leader.Get(ctx, s.feed.cfg.Conn, subject.StreamTransitions, leader.Query{Seq: from, Next: subject.UserTransitions(s.person)})
+	m, err := leader.Get(ctx, s.feed.cfg.Conn, subject.StreamTransitions, leader.Query{Seq: from, Next: subject.UserTransitions(s.user)})
 	if err != nil || m == nil {
 		return nil, err
 	}
@@ -350,7 +350,7 @@ func (s *stream) next(ctx context.Context, from uint64) (*change, error) {
 }
 
 // sendChanges sends each change once, unless its audience is hidden.
-func (s *stream) tell(ctx context.Context, changes ...change) error {
+func (s *stream) sendChanges(ctx context.Context, changes ...change) error {
 	if err := s.refresh(ctx); err != nil {
 		return err
 	}
@@ -361,9 +361,9 @@ func (s *stream) tell(ctx context.Context, changes ...change) error {
 		if s.isUsers(c) {
 			return s.conceal(ctx)
 		}
-		told, err := s.read(c)
-		if err == nil && s.advance(c, told) {
-			err = s.send(string(told.Type), told)
+		decoded, err := s.decode(c)
+		if err == nil && s.advance(c, decoded) {
+			err = s.send(string(decoded.Type), decoded)
 		}
 		if err != nil {
 			return err
@@ -387,7 +387,7 @@ func (s *stream) conceal(ctx context.Context) error {
 }
 
 // decode converts a stored transition to the form that a browser receives.
-func (s *stream) read(c change) (*Change, error) {
+func (s *stream) decode(c change) (*Change, error) {
 	var t usher.Transition
 	if err := t.UnmarshalJSON(c.data); err != nil {
 		return nil, fmt.Errorf("transition %d: %w", c.sequence, err)
@@ -412,7 +412,7 @@ func (s *stream) send(event string, data any) error {
 
 func (s *stream) write(text []byte) error {
 	if s.connection == nil {
-		s.early = append(s.early, text...)
+		s.buffered = append(s.buffered, text...)
 		return nil
 	}
 	if err := s.connection.SetWriteDeadline(time.Now().Add(writeMax)); err != nil {

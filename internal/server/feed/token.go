@@ -49,9 +49,9 @@ func signAnonymous(secret, id string) (string, error) {
 
 // verify checks a site's token of either kind.
 func verify(secret, token string) (visitor, error) {
-	v, err := read(secret, token)
+	v, err := parseToken(secret, token)
 	if errors.Is(err, jwt.ErrTokenSignatureInvalid) {
-		v, err = read(anonymousSecret(secret), token)
+		v, err = parseToken(anonymousSecret(secret), token)
 		v.anonymous = true
 	}
 	if err != nil {
@@ -60,7 +60,7 @@ func verify(secret, token string) (visitor, error) {
 	return v, nil
 }
 
-func read(secret, token string) (visitor, error) {
+func parseToken(secret, token string) (visitor, error) {
 	user, until, err := visitortoken.Read(secret, token)
 	return visitor{key: usher.UserKey(user), until: until}, err
 }

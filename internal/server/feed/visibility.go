@@ -69,7 +69,7 @@ func (v *visibilityReader) request(ctx context.Context) error {
 // followVisibility has every stream apply a changed record. The server announces a change;
 // the ticker covers a lost announcement.
 func (f *Feed) followVisibility() {
-	ticker := time.NewTicker(lookEvery)
+	ticker := time.NewTicker(sweepEvery)
 	defer ticker.Stop()
 	var known *visibility.Record
 	for {
@@ -92,7 +92,7 @@ func (h *hub) reviewAll() {
 	defer h.mu.Unlock()
 	for _, listening := range h.streams {
 		for s := range listening {
-			s.errands.review = true
+			s.pending.review = true
 			h.queue(s)
 		}
 	}

@@ -11,13 +11,13 @@ import (
 const oidcSeconds = 600
 
 // beginOIDC sends the browser to the identity provider.
-func (d *Console) beginOIDC(w http.ResponseWriter, r *http.Request) {
-	if !d.acceptsOIDC(w, r) {
+func (con *Console) beginOIDC(w http.ResponseWriter, r *http.Request) {
+	if !con.acceptsOIDC(w, r) {
 		return
 	}
-	location, secret, err := d.OIDC.Begin(r.Context())
+	location, secret, err := con.OIDC.Begin(r.Context())
 	if err != nil {
-		d.failOIDC(w, "", err)
+		con.failOIDC(w, "", err)
 		return
 	}
 	http.SetCookie(w, oidcCookie(r, secret, oidcSeconds))
@@ -25,38 +25,38 @@ func (d *Console) beginOIDC(w http.ResponseWriter, r *http.Request) {
 }
 
 // finishOIDC handles the provider's callback, which may reach any node.
-func (d *Console) finishOIDC(w http.ResponseWriter, r *http.Request) {
-	if !d.acceptsOIDC(w, r) {
+func (con *Console) finishOIDC(w http.ResponseWriter, r *http.Request) {
+	if !con.acceptsOIDC(w, r) {
 		return
 	}
 	pending, expired := "", oidcCookie(r, "", -1)
 	if cookie, err := r.Cookie(expired.Name); err == nil {
 		pending = cookie.Value
 	}
-	identity, err := d.OIDC.Finish(r.Context(), pending, r.URL.Query())
+	identity, err := con.OIDC.Finish(r.Context(), pending, r.URL.Query())
 	if !errors.Is(err, sso.ErrState) { // a forged callback must not cancel the real one
 		http.SetCookie(w, expired)
 	}
 	if err != nil {
-		d.failOIDC(w, identity.Name, err)
+		con.failOIDC(w, identity.Name, err)
 		return
 	}
-	secret, err := d.sessions.SignInOIDC(r.Context(), identity)
+	secret, err := con.sessions.SignInOIDC(r.Context(), identity)
 	if err == nil {
-		err = d.admit(w, r, secret)
+		err = con.admit(w, r, secret)
 	}
 	if err != nil {
-		d.failOIDC(w, identity.Name, err)
+		con.failOIDC(w, identity.Name, err)
 		return
 	}
-	d.Log.Info("signed in with OIDC", "user", identity.Name, "role", identity.Role)
-	http.Redirect(w, r, d.OIDC.ConsoleURL(), http.StatusSeeOther)
+	con.Log.Info("signed in with OIDC", "user", identity.Name, "role", identity.Role)
+	http.Redirect(w, r, con.OIDC.ConsoleURL(), http.StatusSeeOther)
 }
 
-func (d *Console) acceptsOIDC(w http.ResponseWriter, r *http.Request) bool {
+func (con *Console) acceptsOIDC(w http.ResponseWriter, r *http.Request) bool {
 	w.Header().Set("Referrer-Policy", "no-referrer")
 	switch {
-	case d.OIDC == nil:
+	case con.OIDC == nil:
 		http.Error(w, "Single sign-on is not configured on this node.", http.StatusNotFound)
 	case !confidential(r):
 		http.Error(w, httpsRequired, http.StatusForbidden)
@@ -67,15 +67,15 @@ func (d *Console) acceptsOIDC(w http.ResponseWriter, r *http.Request) bool {
 }
 
 // failOIDC shows only fixed text: the details come from the request or the provider.
-func (d *Console) failOIDC(w http.ResponseWriter, name string, err error) {
-	d.Log.Warn("OIDC sign-in failed", "user", name, "err", err)
+func (con *Console) failOIDC(w http.ResponseWriter, name string, err error) {
+	con.Log.Warn("OIDC sign-in failed", "user", name, "err", err)
 	status, reason := http.StatusServiceUnavailable, "the identity provider or Usher's storage is unavailable"
 	for _, refusal := range []error{sso.ErrState, sso.ErrRefused, sso.ErrNoRole, sso.ErrTooManyGroups} {
 		if errors.Is(err, refusal) {
 			status, reason = http.StatusForbidden, refusal.Error()
 		}
 	}
-	http.Error(w, "Sign-in failed: "+reason+".\nThe node's log has the details. Try again at "+d.OIDC.ConsoleURL(), status)
+	http.Error(w, "Sign-in failed: "+reason+".\nThe node's log has the details. Try again at "+con.OIDC.ConsoleURL(), status)
 }
 
 // oidcCookie holds a sign-in in progress. It is Lax because the callback is a navigation

@@ -18,12 +18,12 @@ type Line struct {
 }
 
 // describeRule describes an audience's rule in lines.
-func sentence(d *audience.Definition) []Line { return lines(d.When, 0, "") }
+func describeRule(d *audience.Definition) []Line { return describeCondition(d.When, 0, "") }
 
 // summarizeRule describes an audience's rule in one sentence.
-func inShort(d *audience.Definition) string {
+func summarizeRule(d *audience.Definition) string {
 	var b strings.Builder
-	all := sentence(d)
+	all := describeRule(d)
 	b.WriteString("Users who ")
 	for i, l := range all {
 		switch {
@@ -40,10 +40,10 @@ func inShort(d *audience.Definition) string {
 	return b.String()
 }
 
-func lines(c audience.Condition, depth int, join string) []Line {
+func describeCondition(c audience.Condition, depth int, join string) []Line {
 	head := func(text string, between string, of ...audience.Condition) []Line {
 		out := []Line{{depth, join, text}}
-		return append(out, joined(of, depth+1, "", between)...)
+		return append(out, describeChildren(of, depth+1, "", between)...)
 	}
 	switch c := c.(type) {
 	case *audience.Group:
@@ -51,7 +51,7 @@ func lines(c audience.Condition, depth int, join string) []Line {
 		case c.Kind == audience.None:
 			return head("match none of these conditions", "or", c.Of...)
 		case c.Kind == audience.All && depth == 0:
-			return joined(c.Of, depth, join, "and")
+			return describeChildren(c.Of, depth, join, "and")
 		case c.Kind == audience.All:
 			return head("match all of these conditions", "and", c.Of...)
 		default:
@@ -62,45 +62,45 @@ func lines(c audience.Condition, depth int, join string) []Line {
 	case *audience.AtLeast:
 		return head(fmt.Sprintf("match at least %d of these conditions", c.N), "or", c.Of...)
 	case *audience.Held:
-		return head("have matched this condition continuously for "+span(c.For), "", c.Of)
+		return head("have matched this condition continuously for "+describeDuration(c.For), "", c.Of)
 	case *audience.Sequence:
-		out := []Line{{depth, join, "completed this sequence" + within(c.Within) + lasting(c.Lasts)}}
+		out := []Line{{depth, join, "completed this sequence" + describeWindow(c.Within) + describeLasts(c.Lasts)}}
 		for i := range c.Steps {
-			out = append(out, Line{depth + 1, map[bool]string{true: "then"}[i > 0], step(&c.Steps[i])})
+			out = append(out, Line{depth + 1, map[bool]string{true: "then"}[i > 0], describeStep(&c.Steps[i])})
 		}
 		return out
 	default:
-		return []Line{{depth, join, leaf(c)}}
+		return []Line{{depth, join, describeLeaf(c)}}
 	}
 }
 
-func joined(of []audience.Condition, depth int, first, between string) []Line {
+func describeChildren(of []audience.Condition, depth int, first, between string) []Line {
 	var out []Line
 	for i, c := range of {
 		join := first
 		if i > 0 {
 			join = between
 		}
-		out = append(out, lines(c, depth, join)...)
+		out = append(out, describeCondition(c, depth, join)...)
 	}
 	return out
 }
 
-func leaf(c audience.Condition) string {
+func describeLeaf(c audience.Condition) string {
 	switch c := c.(type) {
 	case *audience.Count:
-		times, none := times(c.Count)
-		return did(&c.Match, none) + times + where(&c.Match) + inGroups(c.Per) + within(c.Within) + since(c.Since)
+		times, none := describeCount(c.Count)
+		return describeAction(&c.Match, none) + times + describeFilter(&c.Match) + describePer(c.Per) + describeWindow(c.Within) + describeSince(c.Since)
 	case *audience.Aggregate:
-		return "have " + aggregate(c) + within(c.Within) + since(c.Since) + " that " + compared(c.Operators) + inGroups(c.Per)
+		return "have " + describeAggregate(c) + describeWindow(c.Within) + describeSince(c.Since) + " that " + describeOperators(c.Operators) + describePer(c.Per)
 	case *audience.Trait:
-		return "have a trait " + c.Path + " that " + compared(c.Operators)
+		return "have a trait " + c.Path + " that " + describeOperators(c.Operators)
 	case *audience.AttributeRef:
-		return "have an attribute " + c.Path + " that " + compared(c.Operators)
+		return "have an attribute " + c.Path + " that " + describeOperators(c.Operators)
 	case *audience.SessionProperty:
-		return "have a session property " + c.Path + " that " + compared(c.Operators)
+		return "have a session property " + c.Path + " that " + describeOperators(c.Operators)
 	case *audience.ContextProperty:
-		return "have a latest context field " + c.Path + " that " + compared(c.Operators)
+		return "have a latest context field " + c.Path + " that " + describeOperators(c.Operators)
 	case *audience.Membership:
 		return map[bool]string{true: "are not in ", false: "are in "}[c.NotMember] + string(c.Audience)
 	case *audience.Bucket:
@@ -111,7 +111,7 @@ func leaf(c audience.Condition) string {
 }
 
 // describeAction describes an event as something that a user did or did not do.
-func did(m *audience.Match, not bool) string {
+func describeAction(m *audience.Match, not bool) string {
 	verb := map[audience.CallType]struct{ do, did, whatever string }{
 		audience.Track:     {"perform", "performed", "any event"},
 		audience.Page:      {"view the page", "viewed the page", "*"},
@@ -127,14 +127,14 @@ func did(m *audience.Match, not bool) string {
 	return strings.TrimSpace(verb.did + " " + names)
 }
 
-func where(m *audience.Match) string {
+func describeFilter(m *audience.Match) string {
 	text := ""
 	for i := range m.Where {
 		join := " and "
 		if i == 0 {
 			join = " where "
 		}
-		text += join + m.Where[i].Path + " " + compared(m.Where[i].Operators)
+		text += join + m.Where[i].Path + " " + describeOperators(m.Where[i].Operators)
 	}
 	if m.CEL != "" {
 		text += " where " + m.CEL
@@ -143,41 +143,41 @@ func where(m *audience.Match) string {
 }
 
 // describeEvents names events as a noun, to follow "in" or "since the last".
-func named(m *audience.Match) string {
+func describeEvents(m *audience.Match) string {
 	if len(m.Names) == 0 {
 		return m.Label()
 	}
-	return strings.Join(m.Names, " or ") + where(m)
+	return strings.Join(m.Names, " or ") + describeFilter(m)
 }
 
-func step(s *audience.Step) string {
-	text := named(&s.Match)
+func describeStep(s *audience.Step) string {
+	text := describeEvents(&s.Match)
 	if s.Absent {
-		return "no " + text + " for " + span(s.For)
+		return "no " + text + " for " + describeDuration(s.For)
 	}
 	if s.Within > 0 {
-		text += " within " + span(s.Within)
+		text += " within " + describeDuration(s.Within)
 	}
 	return text
 }
 
-func aggregate(c *audience.Aggregate) string {
+func describeAggregate(c *audience.Aggregate) string {
 	words := map[audience.AggregateKind]string{
 		audience.Sum: "a sum of %s", audience.Avg: "an average %s", audience.Min: "a minimum %s", audience.Max: "a maximum %s",
 		audience.Distinct: "a distinct count of %s", audience.First: "a first %s", audience.Last: "a last %s",
 	}
-	return fmt.Sprintf(words[c.Kind], c.Source()) + " in " + named(&c.Match)
+	return fmt.Sprintf(words[c.Kind], c.Source()) + " in " + describeEvents(&c.Match)
 }
 
 // describeCount describes a count's comparisons. None is true if they require a count of 0.
-func times(ops []audience.Operator) (text string, none bool) {
+func describeCount(ops []audience.Operator) (text string, none bool) {
 	if len(ops) != 1 {
 		if len(ops) == 0 {
 			return "", false
 		}
-		return " a number of times that " + compared(ops), false
+		return " a number of times that " + describeOperators(ops), false
 	}
-	n := operand(ops[0].Operand)
+	n := describeOperand(ops[0].Operand)
 	switch op := ops[0].Op; {
 	case op == audience.OpGte && n == "1", op == audience.OpGt && n == "0":
 		return "", false
@@ -190,33 +190,52 @@ func times(ops []audience.Operator) (text string, none bool) {
 	case op == audience.OpLte:
 		return " at most " + n + " times", false
 	default:
-		return " a number of times that " + compared(ops), false
+		return " a number of times that " + describeOperators(ops), false
 	}
 }
 
-func within(w audience.Window) string {
+func describeWindow(w audience.Window) string {
 	switch {
 	case w.This != "":
-		return " in this calendar " + string(w.This) + inZone(w.Zone)
+		return " in this calendar " + string(w.This) + describeZone(w.Zone)
 	case w.Lifetime:
 		return " at any time"
 	case w.Session:
 		return " in this session"
 	default:
-		return " within " + span(w.Last)
+		return " within " + describeDuration(w.Last)
 	}
 }
 
-func since(m *audience.Match) string {
+func describeSince(m *audience.Match) string {
 	if m == nil {
 		return ""
 	}
-	return " since the last " + named(m)
+	return " since the last " + describeEvents(m)
 }
 
-func lasting(d audience.Millis) string {
+func describeLasts(d audience.Millis) string {
 	if d == 0 {
 		return ""
 	}
-	return " (valid for " + span(d) + ")"
+	return " (valid for " + describeDuration(d) + ")"
+}
+
+// describePer says in how many groups a count or an aggregate must hold; per may be nil.
+func describePer(per *audience.Per) string {
+	if per == nil {
+		return ""
+	}
+	n, plural := "one", ""
+	if per.Groups > 1 {
+		n, plural = "each of at least "+strconv.Itoa(per.Groups), "s"
+	}
+	if per.Calendar == "" {
+		return " for " + n + " value" + plural + " of " + per.Path
+	}
+	text := " in " + n + " calendar " + string(per.Calendar) + plural
+	if per.Zone != (audience.TimeZone{}) {
+		text += " in " + per.Zone.String()
+	}
+	return text
 }

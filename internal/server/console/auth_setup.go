@@ -19,33 +19,33 @@ type setupStatus struct {
 
 // SetupCode returns the code with which a local user can create the first administrator
 // account, or "" if setup is unavailable or its state cannot be read.
-func (d *Console) SetupCode(ctx context.Context) string {
-	if available, err := d.setupAvailable(ctx); err != nil || !available {
+func (con *Console) SetupCode(ctx context.Context) string {
+	if available, err := con.setupAvailable(ctx); err != nil || !available {
 		return ""
 	}
-	return d.setupCode
+	return con.setupCode
 }
 
 // setupAvailable reports whether a local caller could also create an account with the CLI, and none exists
 // yet. It bypasses the policy cache, so that a code works only once.
-func (d *Console) setupAvailable(ctx context.Context) (bool, error) {
-	if !d.Setup || !d.Open || d.RequireAuth {
+func (con *Console) setupAvailable(ctx context.Context) (bool, error) {
+	if !con.Setup || !con.Open || con.RequireAuth {
 		return false, nil
 	}
-	policy, err := auth.NewPolicyReader(d.node.Conn()).Read(ctx)
-	return err == nil && !policy.Closed && !d.offersSignIn(policy), err
+	policy, err := auth.NewPolicyReader(con.node.Conn()).Read(ctx)
+	return err == nil && !policy.Closed && !con.offersSignIn(policy), err
 }
 
-func (d *Console) describeSetup(r *http.Request) (any, error) {
-	available, err := d.setupAvailable(r.Context())
-	return setupStatus{Available: available, Gateway: d.Gateway}, err
+func (con *Console) describeSetup(r *http.Request) (any, error) {
+	available, err := con.setupAvailable(r.Context())
+	return setupStatus{Available: available, Gateway: con.Gateway}, err
 }
 
 // setUp creates the first administrator account and signs it in.
-func (d *Console) setUp(w http.ResponseWriter, r *http.Request) {
-	secret, err := d.createFirstAccount(w, r)
+func (con *Console) setUp(w http.ResponseWriter, r *http.Request) {
+	secret, err := con.createFirstAccount(w, r)
 	if err == nil {
-		err = d.admit(w, r, secret)
+		err = con.admit(w, r, secret)
 	}
 	if err != nil {
 		deny(w, r, err)
@@ -55,17 +55,17 @@ func (d *Console) setUp(w http.ResponseWriter, r *http.Request) {
 }
 
 // createFirstAccount returns the secret of the new account's session.
-func (d *Console) createFirstAccount(w http.ResponseWriter, r *http.Request) (string, error) {
+func (con *Console) createFirstAccount(w http.ResponseWriter, r *http.Request) (string, error) {
 	var given struct{ Code, Name, Password string }
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 4096)).Decode(&given); err != nil {
 		return "", api.Errorf(http.StatusBadRequest, api.CodeInvalidRequest, "the body must be a JSON object with a code, a name and a password")
 	}
-	if subtle.ConstantTimeCompare([]byte(given.Code), []byte(d.setupCode)) == 0 {
+	if subtle.ConstantTimeCompare([]byte(given.Code), []byte(con.setupCode)) == 0 {
 		return "", forbidden("invalid setup code: use the link that this node printed at its latest start")
 	}
-	d.settingUp.Lock()
-	defer d.settingUp.Unlock()
-	available, err := d.setupAvailable(r.Context())
+	con.settingUp.Lock()
+	defer con.settingUp.Unlock()
+	available, err := con.setupAvailable(r.Context())
 	if err != nil {
 		return "", err
 	}
@@ -73,12 +73,12 @@ func (d *Console) createFirstAccount(w http.ResponseWriter, r *http.Request) (st
 	if !available || principal.Kind != auth.KindLocal {
 		return "", forbidden("setup is closed: sign in, or run `usher accounts create NAME --admin`")
 	}
-	_, err = d.node.Control().PutAccount(r.Context(), control.ActorOf(principal), given.Name, auth.Administrator, given.Password)
+	_, err = con.node.Control().PutAccount(r.Context(), control.ActorOf(principal), given.Name, auth.Administrator, given.Password)
 	if control.CodeOf(err) == control.CodeInvalid {
 		return "", api.Errorf(http.StatusBadRequest, api.CodeInvalidRequest, "%v", err)
 	}
 	if err != nil {
 		return "", err
 	}
-	return d.sessions.SignIn(r.Context(), given.Name, given.Password)
+	return con.sessions.SignIn(r.Context(), given.Name, given.Password)
 }

@@ -20,72 +20,72 @@ const (
 
 // watcher is the live stream of one open page.
 type watcher struct {
-	news   chan message
-	behind context.CancelFunc
+	queue      chan message
+	disconnect context.CancelFunc
 }
 
 // enqueue never blocks. It disconnects a watcher whose queue is full.
-func (w *watcher) hear(m message) {
+func (w *watcher) enqueue(m message) {
 	select {
-	case w.news <- m:
+	case w.queue <- m:
 	default:
-		w.behind()
+		w.disconnect()
 	}
 }
 
 // watch serves GET /console/live, as server-sent events, until the browser disconnects.
-func (p *pulse) watch(closing context.Context) http.HandlerFunc {
+func (mon *monitor) watch(closing context.Context) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithCancel(r.Context())
 		defer cancel()
 		defer context.AfterFunc(closing, cancel)()
 		one := &watcher{make(chan message, pendingMax), cancel}
-		known, ok := p.join(one)
+		known, ok := mon.join(one)
 		if !ok {
-			refuse(w, http.StatusServiceUnavailable, "too many console pages are open on this node")
+			writeError(w, http.StatusServiceUnavailable, "too many console pages are open on this node")
 			return
 		}
-		defer p.leave(one)
+		defer mon.leave(one)
 		h := w.Header()
 		h.Set("Content-Type", "text/event-stream")
 		h.Set("Cache-Control", "no-store")
 		h.Set("X-Accel-Buffering", "no") // nginx buffers the stream otherwise
 		s := stream{w, http.NewResponseController(w)}
 		_ = s.control.SetReadDeadline(time.Time{}) // the browser sends nothing more
-		_ = s.run(ctx, known, one.news)            // a browser that is still there reconnects
+		_ = s.run(ctx, known, one.queue)           // a browser that is still there reconnects
 	}
 }
 
 // join registers a watcher, and returns the latest messages. It fails if there are too many watchers.
-func (p *pulse) join(w *watcher) (known []message, ok bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if len(p.watchers) == watchersMax {
+func (mon *monitor) join(w *watcher) (known []message, ok bool) {
+	mon.mu.Lock()
+	defer mon.mu.Unlock()
+	if len(mon.watchers) == watchersMax {
 		return nil, false
 	}
-	if len(p.watchers) == 0 {
+	if len(mon.watchers) == 0 {
 		// Polling was paused. The page starts with the stale state, except for the figures, and the next poll
 		// replaces it.
-		delete(p.told, "figures")
-		p.anew = true
+		delete(mon.latest, "figures")
+		mon.stale = true
 	}
-	for _, event := range beginning() {
-		if m, is := p.told[event]; is {
+	for _, event := range initialEvents() {
+		if m, is := mon.latest[event]; is {
 			known = append(known, m)
 		}
 	}
-	p.watchers[w] = struct{}{}
+	mon.watchers[w] = struct{}{}
 	select {
-	case p.came <- struct{}{}:
+	case mon.joined <- struct{}{}:
 	default: // a signal is already pending
 	}
 	return known, true
 }
 
-func (p *pulse) leave(w *watcher) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	delete(p.watchers, w)
+func (mon *monitor) leave(w *watcher) {
+	mon.mu.Lock()
+	defer mon.mu.Unlock()
+	delete(mon.watchers, w)
 }
 
 // stream writes server-sent events.

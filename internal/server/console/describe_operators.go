@@ -9,19 +9,19 @@ import (
 )
 
 // describeOperators describes the comparisons that a value must pass.
-func compared(ops []audience.Operator) string {
+func describeOperators(ops []audience.Operator) string {
 	words := make([]string, len(ops))
 	for i := range ops {
-		words[i] = modified(&ops[i], operator(&ops[i]))
+		words[i] = describeModifiers(&ops[i], describeOperator(&ops[i]))
 	}
 	return strings.Join(words, " and ")
 }
 
-func operator(o *audience.Operator) string {
+func describeOperator(o *audience.Operator) string {
 	if rows, ok := o.Operand.(*audience.Rows); ok {
-		return hasRows(rows)
+		return describeRows(rows)
 	}
-	value := operand(o.Operand)
+	value := describeOperand(o.Operand)
 	if o.Ref != "" {
 		value = "the value of " + o.Ref
 	}
@@ -39,9 +39,9 @@ func operator(o *audience.Operator) string {
 	case o.Op == audience.OpExists:
 		return map[bool]string{true: "is set", false: "is not set"}[o.Operand == true]
 	case o.Op == audience.OpBetween && many, o.Op == audience.OpIncludesAll && many:
-		value = alternatives(list, " and ")
+		value = describeOperands(list, " and ")
 	case many:
-		value = alternatives(list, " or ")
+		value = describeOperands(list, " or ")
 	}
 	if form == "" {
 		return string(o.Op) + " " + value
@@ -50,34 +50,34 @@ func operator(o *audience.Operator) string {
 }
 
 // enumerate joins words as in "a, b or c".
-func enumerated(words []string, last string) string {
+func enumerate(words []string, last string) string {
 	if n := len(words) - 1; n > 0 {
 		return strings.Join(words[:n], ", ") + last + words[n]
 	}
 	return strings.Join(words, "")
 }
 
-func alternatives(of []any, last string) string {
+func describeOperands(of []any, last string) string {
 	words := make([]string, len(of))
 	for i, v := range of {
-		words[i] = operand(v)
+		words[i] = describeOperand(v)
 	}
-	return enumerated(words, last)
+	return enumerate(words, last)
 }
 
-func operand(v any) string {
+func describeOperand(v any) string {
 	switch v := v.(type) {
 	case float64:
 		return strconv.FormatFloat(v, 'f', -1, 64)
 	case audience.Millis:
-		return span(v)
+		return describeDuration(v)
 	default:
 		return fmt.Sprint(v)
 	}
 }
 
 // describeDuration returns a duration in words: "10 minutes", "1 day and 6 hours".
-func span(d audience.Millis) string {
+func describeDuration(d audience.Millis) string {
 	var words []string
 	for _, u := range []struct {
 		ms   audience.Millis
@@ -90,5 +90,41 @@ func span(d audience.Millis) string {
 			words = append(words, fmt.Sprintf("%d %ss", n, u.name))
 		}
 	}
-	return enumerated(words, " and ")
+	return enumerate(words, " and ")
+}
+
+// describeZone names a time zone, unless it is the default.
+func describeZone(z audience.TimeZone) string {
+	if z == (audience.TimeZone{}) {
+		return ""
+	}
+	return " in " + z.String()
+}
+
+// describeModifiers adds version, yearly or tz to an operator's plain description.
+func describeModifiers(o *audience.Operator, plain string) string {
+	switch {
+	case o.Version:
+		return plain + " as a version"
+	case o.Yearly:
+		return "has an anniversary " + strings.TrimPrefix(plain, "is ") + describeZone(o.Zone)
+	}
+	return plain + describeZone(o.Zone)
+}
+
+// describeRows describes the operand of some.
+func describeRows(rows *audience.Rows) string {
+	text := "has a row"
+	if ops := rows.Count; ops != nil {
+		text = "has a number of rows that " + describeOperators(ops)
+		if _, none := describeCount(ops); none {
+			text = "has no row"
+		} else if len(ops) == 1 && ops[0].Op == audience.OpGte {
+			text = "has " + describeOperand(ops[0].Operand) + " or more rows"
+		}
+	}
+	if len(rows.Where) == 0 {
+		return text
+	}
+	return text + " (" + strings.TrimPrefix(describeFilter(&audience.Match{Where: rows.Where}), " ") + ")"
 }

@@ -4,7 +4,9 @@ import (
 	"context"
 	"crypto/subtle"
 	"errors"
+	"net"
 	"net/http"
+	"net/netip"
 	"strings"
 	"time"
 
@@ -28,7 +30,7 @@ type caller struct {
 }
 
 // guard serves a request if its caller has a scope. See docs/security.md for the rules.
-func (d *Console) guard(w http.ResponseWriter, r *http.Request, scope auth.Scope, next http.Handler) {
+func (con *Console) guard(w http.ResponseWriter, r *http.Request, scope auth.Scope, next http.Handler) {
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("Cross-Origin-Resource-Policy", "same-origin")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
@@ -36,7 +38,7 @@ func (d *Console) guard(w http.ResponseWriter, r *http.Request, scope auth.Scope
 		next.ServeHTTP(w, r)
 		return
 	}
-	c, err := d.authorize(r, scope)
+	c, err := con.authorize(r, scope)
 	if err != nil {
 		deny(w, r, err)
 		return
@@ -45,7 +47,7 @@ func (d *Console) guard(w http.ResponseWriter, r *http.Request, scope auth.Scope
 	defer cancel()
 	if isSafe(r) || auth.Read.Includes(scope) { // a change is not abandoned halfway
 		running := r.WithContext(ctx)
-		watcher := time.AfterFunc(recheckEvery, func() { d.watchCredential(running, scope, cancel) })
+		watcher := time.AfterFunc(recheckEvery, func() { con.watchCredential(running, scope, cancel) })
 		defer watcher.Stop()
 	}
 	next.ServeHTTP(w, r.WithContext(ctx))
@@ -53,10 +55,10 @@ func (d *Console) guard(w http.ResponseWriter, r *http.Request, scope auth.Scope
 
 // watchCredential ends a stream or an export when its credential no longer permits it, or
 // cannot be verified. It returns when the request ends.
-func (d *Console) watchCredential(r *http.Request, scope auth.Scope, end context.CancelFunc) {
+func (con *Console) watchCredential(r *http.Request, scope auth.Scope, end context.CancelFunc) {
 	defer end()
 	for {
-		if _, err := d.authorize(r, scope); err != nil {
+		if _, err := con.authorize(r, scope); err != nil {
 			return
 		}
 		if retry.Sleep(r.Context(), recheckEvery) != nil {
@@ -65,8 +67,8 @@ func (d *Console) watchCredential(r *http.Request, scope auth.Scope, end context
 	}
 }
 
-func (d *Console) authorize(r *http.Request, scope auth.Scope) (caller, error) {
-	c, err := d.authenticate(r)
+func (con *Console) authorize(r *http.Request, scope auth.Scope) (caller, error) {
+	c, err := con.authenticate(r)
 	needsCSRF := c.csrf != "" && !isSafe(r) && (!isAPI(r) || !auth.Read.Includes(scope))
 	switch {
 	case err != nil:
@@ -80,57 +82,57 @@ func (d *Console) authorize(r *http.Request, scope auth.Scope) (caller, error) {
 }
 
 // authenticate identifies a caller by its token, its session or, failing both, its address.
-func (d *Console) authenticate(r *http.Request) (caller, error) {
+func (con *Console) authenticate(r *http.Request) (caller, error) {
 	if secret, ok := auth.Secret(r); ok {
-		token, err := d.tokens.Verify(r.Context(), secret)
+		token, err := con.tokens.Verify(r.Context(), secret)
 		if errors.Is(err, auth.ErrInvalid) {
 			return caller{}, unauthenticated("invalid, expired or revoked token")
 		}
 		return caller{Principal: auth.Principal{Name: token.Name, Kind: auth.KindToken, Scope: token.Scope}}, err
 	}
-	if confidential(r) && !fromElsewhere(r) {
-		for _, secret := range d.sessionSecrets(r) {
-			if session, err := d.sessions.Verify(r.Context(), secret); !errors.Is(err, auth.ErrInvalid) {
+	if confidential(r) && !isCrossOrigin(r) {
+		for _, secret := range con.sessionSecrets(r) {
+			if session, err := con.sessions.Verify(r.Context(), secret); !errors.Is(err, auth.ErrInvalid) {
 				return caller{session.Principal(), auth.CSRFToken(secret)}, err
 			}
 		}
 	}
-	return d.anonymous(r)
+	return con.anonymous(r)
 }
 
 // anonymous authenticates a caller without a credential, by its address and the policy.
-func (d *Console) anonymous(r *http.Request) (caller, error) {
-	policy, err := d.policy.Read(r.Context())
+func (con *Console) anonymous(r *http.Request) (caller, error) {
+	policy, err := con.policy.Read(r.Context())
 	if err != nil {
 		return caller{}, err
 	}
-	open := !d.RequireAuth && !policy.Closed
-	c := caller{Principal: auth.Principal{Kind: auth.KindLocal, Scope: auth.Read}, csrf: d.localCSRF}
+	open := !con.RequireAuth && !policy.Closed
+	c := caller{Principal: auth.Principal{Kind: auth.KindLocal, Scope: auth.Read}, csrf: con.localCSRF}
 	switch {
-	case open && !d.offersSignIn(policy) && Here(r) && !fromElsewhere(r):
-		if d.Open {
+	case open && !con.offersSignIn(policy) && Here(r) && !isCrossOrigin(r):
+		if con.Open {
 			c.Scope = auth.Edit
 		}
 		return c, nil
-	case open && isDirectLookup(r) && d.Loopback && !Named(r): // prevents DNS rebinding
+	case open && isDirectLookup(r) && con.Loopback && !Named(r): // prevents DNS rebinding
 		return caller{}, forbidden("use the host name 127.0.0.1 or localhost, or send a token")
 	case open && isDirectLookup(r):
 		c.Scope = auth.Lookup
 		return c, nil
-	case fromElsewhere(r):
+	case isCrossOrigin(r):
 		return caller{}, errCrossOrigin()
 	case strings.HasPrefix(r.URL.Path, "/v1/") || isOFREP(r):
 		return caller{}, unauthenticated(`a token is required: create one with "usher tokens create NAME" and send it as "Authorization: Bearer TOKEN"`)
 	}
-	if why := d.closedTo(r, policy); why != "" {
+	if why := con.closedTo(r, policy); why != "" {
 		return caller{}, forbidden(why)
 	}
 	return caller{}, unauthenticated("sign-in required")
 }
 
 // offersSignIn reports whether console users must sign in, and can.
-func (d *Console) offersSignIn(policy auth.Policy) bool {
-	return len(policy.Accounts) > 0 || d.OIDC != nil
+func (con *Console) offersSignIn(policy auth.Policy) bool {
+	return len(policy.Accounts) > 0 || con.OIDC != nil
 }
 
 // isDirectLookup reports whether a request is one of the look-ups that an installation
@@ -188,5 +190,39 @@ func deny(w http.ResponseWriter, r *http.Request, err error) {
 		api.WriteError(w, refusal)
 		return
 	}
-	refuse(w, refusal.Status, refusal.Detail)
+	writeError(w, refusal.Status, refusal.Detail)
+}
+
+// Here reports whether a request comes directly from this machine, and is addressed to a loopback name. The
+// name check prevents DNS rebinding: a browser takes a foreign name that resolves to 127.0.0.1 for the same
+// site.
+func Here(r *http.Request) bool {
+	from, err := netip.ParseAddrPort(r.RemoteAddr)
+	return err == nil && from.Addr().Unmap().IsLoopback() && Named(r) && !auth.Forwarded(r)
+}
+
+// Named reports whether a request is addressed to a loopback name.
+func Named(r *http.Request) bool {
+	host := r.Host
+	if name, _, err := net.SplitHostPort(host); err == nil {
+		host = name
+	}
+	host = strings.Trim(host, "[]")
+	ip, err := netip.ParseAddr(host)
+	return host == "localhost" || strings.HasSuffix(host, ".localhost") || err == nil && ip.Unmap().IsLoopback()
+}
+
+// confidential reports whether a password may be sent with a request: over HTTPS, or
+// directly to a local name, which includes tunnels and a container's published port.
+func confidential(r *http.Request) bool { return encrypted(r) || Named(r) && !auth.Forwarded(r) }
+
+// encrypted reports whether the browser uses HTTPS, to this node or to a proxy in front of it.
+func encrypted(r *http.Request) bool {
+	return r.TLS != nil || r.Header.Get("X-Forwarded-Proto") == "https"
+}
+
+// isCrossOrigin reports whether a page of another site sent the request, according to the browser's headers.
+func isCrossOrigin(r *http.Request) bool {
+	site := r.Header.Get("Sec-Fetch-Site")
+	return site != "" && site != "same-origin" && site != "none" || http.NewCrossOriginProtection().Check(r) != nil
 }

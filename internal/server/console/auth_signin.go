@@ -46,13 +46,13 @@ const httpsRequired = `Signing in to the console requires HTTPS. Use a proxy tha
 `
 
 // closedTo says why a browser can neither use the console nor sign in, or returns "".
-func (d *Console) closedTo(r *http.Request, policy auth.Policy) string {
-	switch signIn := d.offersSignIn(policy); {
+func (con *Console) closedTo(r *http.Request, policy auth.Policy) string {
+	switch signIn := con.offersSignIn(policy); {
 	case signIn && !confidential(r):
 		return httpsRequired
 	case signIn:
 		return ""
-	case d.RequireAuth || policy.Closed:
+	case con.RequireAuth || policy.Closed:
 		return accountRequired
 	case !Here(r):
 		return localOnly
@@ -62,12 +62,12 @@ func (d *Console) closedTo(r *http.Request, policy auth.Policy) string {
 }
 
 // signInRoute serves browsers that may not have a session yet.
-func (d *Console) signInRoute(handle func(http.ResponseWriter, *http.Request, auth.Policy) error) http.HandlerFunc {
+func (con *Console) signInRoute(handle func(http.ResponseWriter, *http.Request, auth.Policy) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		policy, err := d.policy.Read(r.Context())
+		policy, err := con.policy.Read(r.Context())
 		switch {
 		case err != nil:
-		case fromElsewhere(r):
+		case isCrossOrigin(r):
 			err = errCrossOrigin()
 		default:
 			err = handle(w, r, policy)
@@ -90,9 +90,9 @@ type user struct {
 	Token    string     `json:"token,omitempty"`   // for csrfHeader
 }
 
-func (d *Console) currentUser(w http.ResponseWriter, r *http.Request, policy auth.Policy) error {
-	u := user{Accounts: len(policy.Accounts) > 0, OIDC: d.OIDC != nil}
-	c, err := d.authorize(r, auth.Read)
+func (con *Console) currentUser(w http.ResponseWriter, r *http.Request, policy auth.Policy) error {
+	u := user{Accounts: len(policy.Accounts) > 0, OIDC: con.OIDC != nil}
+	c, err := con.authorize(r, auth.Read)
 	var refusal *api.Error
 	switch {
 	case err == nil:
@@ -105,11 +105,11 @@ func (d *Console) currentUser(w http.ResponseWriter, r *http.Request, policy aut
 			u.Editors = append(u.Editors, account.Name)
 		}
 	}
-	write(w, http.StatusOK, u)
+	writeJSON(w, http.StatusOK, u)
 	return nil
 }
 
-func (d *Console) signIn(w http.ResponseWriter, r *http.Request, policy auth.Policy) error {
+func (con *Console) signIn(w http.ResponseWriter, r *http.Request, policy auth.Policy) error {
 	if !confidential(r) {
 		return forbidden(httpsRequired)
 	}
@@ -117,7 +117,7 @@ func (d *Console) signIn(w http.ResponseWriter, r *http.Request, policy auth.Pol
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 4096)).Decode(&given); err != nil {
 		return api.Errorf(http.StatusBadRequest, api.CodeInvalidRequest, "the body must be a JSON object with a name and a password")
 	}
-	secret, err := d.sessions.SignIn(r.Context(), given.Name, given.Password)
+	secret, err := con.sessions.SignIn(r.Context(), given.Name, given.Password)
 	switch {
 	case errors.Is(err, auth.ErrAttempts):
 		w.Header().Set("Retry-After", "1")
@@ -129,7 +129,7 @@ func (d *Console) signIn(w http.ResponseWriter, r *http.Request, policy auth.Pol
 	case err != nil:
 		return err
 	}
-	if err := d.admit(w, r, secret); err != nil {
+	if err := con.admit(w, r, secret); err != nil {
 		return err
 	}
 	w.WriteHeader(http.StatusNoContent)
@@ -137,19 +137,19 @@ func (d *Console) signIn(w http.ResponseWriter, r *http.Request, policy auth.Pol
 }
 
 // admit records a new session in the audit log, and only then gives it to the browser.
-func (d *Console) admit(w http.ResponseWriter, r *http.Request, secret string) error {
-	session, err := d.sessions.Verify(r.Context(), secret)
+func (con *Console) admit(w http.ResponseWriter, r *http.Request, secret string) error {
+	session, err := con.sessions.Verify(r.Context(), secret)
 	if err == nil {
-		err = d.node.Control().RecordSignIn(r.Context(), &session)
+		err = con.node.Control().RecordSignIn(r.Context(), &session)
 	}
 	if err != nil {
 		return err
 	}
-	return d.replaceSession(w, r, secret)
+	return con.replaceSession(w, r, secret)
 }
 
-func (d *Console) signOut(w http.ResponseWriter, r *http.Request) {
-	if err := d.replaceSession(w, r, ""); err != nil {
+func (con *Console) signOut(w http.ResponseWriter, r *http.Request) {
+	if err := con.replaceSession(w, r, ""); err != nil {
 		deny(w, r, err)
 		return
 	}
@@ -157,18 +157,18 @@ func (d *Console) signOut(w http.ResponseWriter, r *http.Request) {
 }
 
 // replaceSession ends the browser's sessions, and gives it a new one unless secret is empty.
-func (d *Console) replaceSession(w http.ResponseWriter, r *http.Request, secret string) error {
-	for _, old := range d.sessionSecrets(r) {
-		_, err := d.sessions.Verify(r.Context(), old)
+func (con *Console) replaceSession(w http.ResponseWriter, r *http.Request, secret string) error {
+	for _, old := range con.sessionSecrets(r) {
+		_, err := con.sessions.Verify(r.Context(), old)
 		if err == nil {
-			err = d.sessions.SignOut(r.Context(), old)
+			err = con.sessions.SignOut(r.Context(), old)
 		}
 		if err != nil && !errors.Is(err, auth.ErrInvalid) {
 			return err
 		}
 	}
 	cookie := &http.Cookie{
-		Name: cookiePrefix + d.Port, Value: secret, Path: "/", MaxAge: int(auth.SessionLifetime / time.Second),
+		Name: cookiePrefix + con.Port, Value: secret, Path: "/", MaxAge: int(auth.SessionLifetime / time.Second),
 		HttpOnly: true, Secure: encrypted(r), SameSite: http.SameSiteStrictMode,
 	}
 	if secret == "" {
@@ -181,12 +181,12 @@ func (d *Console) replaceSession(w http.ResponseWriter, r *http.Request, secret 
 // sessionSecrets returns a request's session cookies. Their names include a port, so that
 // installations on one host do not overwrite each other's. Any port is accepted, because
 // another node of this installation may have set the cookie.
-func (d *Console) sessionSecrets(r *http.Request) []string {
+func (con *Console) sessionSecrets(r *http.Request) []string {
 	var secrets []string
 	for _, cookie := range r.Cookies() {
 		switch {
 		case !strings.HasPrefix(cookie.Name, cookiePrefix) || !auth.IsSession(cookie.Value):
-		case cookie.Name == cookiePrefix+d.Port:
+		case cookie.Name == cookiePrefix+con.Port:
 			secrets = append([]string{cookie.Value}, secrets...)
 		default:
 			secrets = append(secrets, cookie.Value)

@@ -14,79 +14,79 @@ import (
 )
 
 const (
-	// sampleEvery is how often browsers get a sample of transitions, and shownMax is its size. A person
+	// sampleEvery is how often browsers get a sample of transitions, and shownMax is its size. A key
 	// cannot read more.
-	tellEvery = 500 * time.Millisecond
-	shownMax  = 2
+	sampleEvery = 500 * time.Millisecond
+	shownMax    = 2
 	// readMax bounds the transitions that are decoded per sample. The rest are only counted.
 	readMax = 32
 )
 
 // activity is the transitions that one event or deadline caused for one user.
-type happening struct {
+type activity struct {
 	Key     membership.UserKey `json:"key"`
 	At      int64              `json:"at"` // Unix milliseconds
 	Cause   membership.Cause   `json:"cause"`
 	Event   string             `json:"event,omitempty"`
 	Turned  string             `json:"turned,omitempty"` // the condition that changed with time alone
-	Changes []changed          `json:"changes"`
+	Changes []activityChange   `json:"changes"`
 
 	position string
 }
 
-type changed struct {
+type activityChange struct {
 	Audience membership.AudienceKey `json:"audience"`
 	Type     usher.TransitionType   `json:"type"`
 	Shadow   bool                   `json:"shadow,omitempty"`
 }
 
 // sample is the latest activity of one interval.
-type happenings struct {
-	Shown []*happening `json:"shown"`
-	All   int          `json:"all"` // approximate number of activities in the interval
-	Ms    int64        `json:"ms"`  // length of the interval
+type sample struct {
+	Shown []*activity `json:"shown"`
+	All   int         `json:"all"` // approximate number of activities in the interval
+	Ms    int64       `json:"ms"`  // length of the interval
 }
 
 // sampler collects published transitions for the next sample.
-type heard struct {
-	mu   sync.Mutex
-	last string // user and position of the last transition
-	all  int
-	read int
-	took []*happening
+type sampler struct {
+	mu         sync.Mutex
+	last       string // user and position of the last transition
+	all        int
+	read       int
+	activities []*activity
 }
 
-func (h *heard) hear(m *nats.Msg) {
-	_, person, ok := subject.ParseTransition(m.Subject)
+func (s *sampler) onTransition(m *nats.Msg) {
+	_, key, ok := subject.ParseTransition(m.Subject)
 	if !ok {
 		return
 	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	position, _, _ := strings.Cut(m.Header.Get(subject.HeaderPosition), "-")
-	if one := string(person) + " " + position; one != h.last {
-		h.last = one
-		h.all++
+	if one := string(key) + " " + position; one != s.last {
+		s.last = one
+		s.all++
 	}
-	if h.read++; h.read > readMax {
+	if s.read++; s.read > readMax {
 		return
 	}
 	var t usher.Transition
 	if t.UnmarshalJSON(m.Data) != nil {
 		return // written by a later version
 	}
-	c := changed{t.Audience, t.Type, strings.HasPrefix(m.Subject, "shadow.")}
-	for _, other := range h.took {
+	c := activityChange{t.Audience, t.Type, strings.HasPrefix(m.Subject, "shadow.")}
+	for _, other := range s.activities {
 		if other.Key == t.Key && other.position == position {
 			other.Changes = append(other.Changes, c)
 			return
 		}
 	}
-	h.took = append(h.took, &happening{t.Key, t.At.UnixMilli(), t.Cause, t.Event, turned(&t), []changed{c}, position})
+	s.activities = append(s.activities, &activity{t.Key, t.At.UnixMilli(), t.Cause, t.Event, expiredCondition(&t), []activityChange{c}, position})
 }
 
 // expiredCondition names the condition that changed with time alone, if one caused the transition.
-func turned(t *usher.Transition) string {
+func expiredCondition(t *usher.Transition) string {
 	if t.Cause == usher.CauseWindow {
 		for i := range t.Because {
 			if r := &t.Because[i]; r.True == (t.Type == usher.Entered) {
@@ -98,19 +98,19 @@ func turned(t *usher.Transition) string {
 }
 
 // take returns the current sample, and starts the next.
-func (h *heard) tell() (happenings, bool) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	out := happenings{Shown: h.took[max(0, len(h.took)-shownMax):], All: max(h.all, len(h.took)), Ms: tellEvery.Milliseconds()}
-	h.last, h.all, h.read, h.took = "", 0, 0, nil
+func (s *sampler) take() (sample, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out := sample{Shown: s.activities[max(0, len(s.activities)-shownMax):], All: max(s.all, len(s.activities)), Ms: sampleEvery.Milliseconds()}
+	s.last, s.all, s.read, s.activities = "", 0, 0, nil
 	return out, len(out.Shown) > 0
 }
 
 // sampleTransitions broadcasts samples until ctx ends. It subscribes only while a page is open.
-func (p *pulse) listen(ctx context.Context) {
-	tick := time.NewTicker(tellEvery)
+func (mon *monitor) sampleTransitions(ctx context.Context) {
+	tick := time.NewTicker(sampleEvery)
 	defer tick.Stop()
-	var h *heard
+	var h *sampler
 	var subs []*nats.Subscription
 	stop := func() {
 		for _, sub := range subs {
@@ -125,19 +125,19 @@ func (p *pulse) listen(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		switch watched := p.watched(); {
+		switch watched := mon.watched(); {
 		case !watched:
 			stop()
 		case h == nil:
-			h = new(heard)
+			h = new(sampler)
 			for _, all := range []string{subject.AudiencesAll, subject.ShadowAll} {
-				if sub, err := p.node.Conn().NATS().Subscribe(all, h.hear); err == nil {
+				if sub, err := mon.node.Conn().NATS().Subscribe(all, h.onTransition); err == nil {
 					subs = append(subs, sub)
 				}
 			}
 		default:
-			if what, some := h.tell(); some {
-				p.tell("changes", what)
+			if what, some := h.take(); some {
+				mon.broadcast("changes", what)
 			}
 		}
 	}

@@ -33,7 +33,7 @@ func TestInShort(t *testing.T) {
 		"{page: Home, within: {this: week, tz: {trait: zone}}}":                                                    "who viewed the page Home in this calendar week in the zone of trait zone (else UTC)",
 		"{context: app.version, lt: '1.10', version: true}":                                                        "who have a latest context field app.version that is less than 1.10 as a version",
 	} {
-		if got := inShort(defined(t, when)); got != "Users "+want {
+		if got := summarizeRule(defined(t, when)); got != "Users "+want {
 			t.Errorf("%s:\n got %s\nwant Users %s", when, got, want)
 		}
 	}
@@ -44,9 +44,22 @@ func TestInShort(t *testing.T) {
 func TestEveryKindInWords(t *testing.T) {
 	t.Parallel()
 	for _, example := range audience.Examples() {
-		got := inShort(defined(t, example))
+		got := summarizeRule(defined(t, example))
 		if strings.Contains(got, "%!") || strings.Contains(got, "  ") || strings.HasSuffix(got, " ") || strings.Contains(got, "<nil>") {
 			t.Errorf("%s: %q", example, got)
+		}
+	}
+}
+
+func TestGroupsAndFormulasInWords(t *testing.T) {
+	t.Parallel()
+	for when, want := range map[string]string{
+		"{event: Viewed, per: category, count: 3, within: 7d}":                         "performed Viewed 3 times or more for one value of category within 7 days",
+		"{event: Shared, per: {calendar: week, tz: Asia/Tokyo}, groups: 3}":            "performed Shared in each of at least 3 calendar weeks in Asia/Tokyo in this session",
+		"{sum: {formula: properties.a * 2.0}, of: Added, per: id, gte: 5, within: 1h}": "have a sum of (properties.a * 2.0) in Added within 1 hour that is 5 or more for one value of id",
+	} {
+		if got := summarizeRule(defined(t, when)); got != "Users who "+want {
+			t.Errorf("%s:\n got %s\nwant Users who %s", when, got, want)
 		}
 	}
 }

@@ -2,11 +2,14 @@ package console
 
 import (
 	"context"
+	_ "embed" // recipes.json
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/usher-audiences/usher/actors"
@@ -25,9 +28,9 @@ type definition struct {
 	At      *time.Time `json:"at,omitempty"`
 }
 
-func (d *Console) definition(r *http.Request) (any, error) {
+func (con *Console) definition(r *http.Request) (any, error) {
 	key := membership.AudienceKey(r.URL.Query().Get("key"))
-	_, found, err := d.stored(r.Context(), key)
+	_, found, err := con.stored(r.Context(), key)
 	if err == nil && found == nil {
 		err = fmt.Errorf("%w: %q", actors.ErrAudience, key)
 	}
@@ -35,8 +38,8 @@ func (d *Console) definition(r *http.Request) (any, error) {
 }
 
 // stored returns the newest revision and an audience's definition in it, or nil if it has none.
-func (d *Console) stored(ctx context.Context, key membership.AudienceKey) (revision uint64, found *definition, err error) {
-	definitions := d.node.Conn().Definitions()
+func (con *Console) stored(ctx context.Context, key membership.AudienceKey) (revision uint64, found *definition, err error) {
+	definitions := con.node.Conn().Definitions()
 	manifest, all, err := definitions.Current(ctx)
 	if err != nil {
 		return 0, nil, err
@@ -68,7 +71,7 @@ type finding struct {
 
 // checkResponse is the result of checking a draft. Changes is the effect of applying it: added, changed or
 // unchanged. It is empty if the draft cannot be applied.
-type checked struct {
+type checkResponse struct {
 	Findings []finding `json:"findings"`
 	Changes  string    `json:"changes,omitempty"`
 }
@@ -76,12 +79,12 @@ type checked struct {
 const draftMax = 256 << 10
 
 // check validates a draft without storing it.
-func (d *Console) check(r *http.Request) (any, error) {
+func (con *Console) check(r *http.Request) (any, error) {
 	text, err := io.ReadAll(io.LimitReader(r.Body, draftMax+1))
 	if err != nil || len(text) > draftMax {
-		return nil, fmt.Errorf("%w: a draft must not exceed %d bytes", errAsked, draftMax)
+		return nil, fmt.Errorf("%w: a draft must not exceed %d bytes", errInvalid, draftMax)
 	}
-	out := checked{Findings: []finding{}}
+	out := checkResponse{Findings: []finding{}}
 	drafts, err := rules.Parse("", text)
 	if err == nil && len(drafts) == 0 {
 		out.Findings = append(out.Findings, finding{Severity: "error", Message: "nothing is defined here", Remedy: "start with \"audience: KEY\""})
@@ -89,7 +92,7 @@ func (d *Console) check(r *http.Request) (any, error) {
 	}
 	var gaps []history.Condition
 	if err == nil {
-		out.Changes, gaps, err = d.try(r.Context(), drafts, &out)
+		out.Changes, gaps, err = con.dryRun(r.Context(), drafts, &out)
 	}
 	var wrong audience.Diagnostics
 	if errors.As(err, &wrong) {
@@ -99,7 +102,7 @@ func (d *Console) check(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out.add("warning", rules.Judge(drafts, d.node.Installation().Idle))
+	out.add("warning", rules.Judge(drafts, con.node.Installation().Idle))
 	for i := range gaps {
 		f := finding{Severity: "note", Message: gaps[i].Problem, Remedy: gaps[i].Remedy, Admits: gaps[i].Admits}
 		if f.Admits {
@@ -112,8 +115,8 @@ func (d *Console) check(r *http.Request) (any, error) {
 
 // dryRun returns the effect of applying the drafts, and their conditions that would lack history. It adds the
 // warnings about their destinations to out.
-func (d *Console) try(ctx context.Context, drafts []*audience.Definition, out *checked) (string, []history.Condition, error) {
-	svc := d.node.Control()
+func (con *Console) dryRun(ctx context.Context, drafts []*audience.Definition, out *checkResponse) (string, []history.Condition, error) {
+	svc := con.node.Control()
 	documents := &control.Documents{Definitions: drafts}
 	plan, err := svc.Apply(ctx, control.Actor{}, &control.Request{Documents: documents, DryRun: true})
 	if control.CodeOf(err) == control.CodeOutdated {
@@ -139,7 +142,7 @@ func (d *Console) try(ctx context.Context, drafts []*audience.Definition, out *c
 	}
 }
 
-func (c *checked) add(severity string, found audience.Diagnostics) {
+func (c *checkResponse) add(severity string, found audience.Diagnostics) {
 	for i := range found {
 		f := &found[i]
 		word := severity
@@ -149,3 +152,58 @@ func (c *checked) add(severity string, found audience.Diagnostics) {
 		c.Findings = append(c.Findings, finding{word, f.Line, f.Column, f.Message, f.Remedy, f.Nearest, false})
 	}
 }
+
+// vocabulary returns the keywords of the definition language for the editor, as sorted pairs of word and
+// meaning.
+func vocabulary(*http.Request) (any, error) {
+	var schema struct{ Definitions map[string]any }
+	if err := json.Unmarshal(audience.Schema(), &schema); err != nil {
+		return nil, err
+	}
+	meanings := make(map[string]string)
+	delete(schema.Definitions, "destination") // the editor is for audiences
+	collectKeywords(schema.Definitions, schema.Definitions, meanings)
+	words := make([][2]string, 0, len(meanings))
+	for word, meaning := range meanings {
+		words = append(words, [2]string{word, meaning})
+	}
+	slices.SortFunc(words, func(a, b [2]string) int { return strings.Compare(a[0], b[0]) })
+	return words, nil
+}
+
+// collectKeywords adds every property that a JSON schema describes.
+func collectKeywords(schema any, definitions map[string]any, into map[string]string) {
+	switch s := schema.(type) {
+	case []any:
+		for _, one := range s {
+			collectKeywords(one, definitions, into)
+		}
+	case map[string]any:
+		properties, _ := s["properties"].(map[string]any)
+		for word, one := range properties {
+			described, _ := one.(map[string]any)
+			if ref, _ := described["$ref"].(string); strings.HasSuffix(ref, "_"+word) { // an operator
+				described, _ = definitions[strings.TrimPrefix(ref, "#/definitions/")].(map[string]any)
+			}
+			if meaning, _ := described["description"].(string); meaning != "" && (into[word] == "" || meaning < into[word]) {
+				into[word] = meaning
+			}
+		}
+		for _, one := range s {
+			collectKeywords(one, definitions, into)
+		}
+	}
+}
+
+// recipes are those of docs/audiences.md, without their tests: TestRecipes writes them.
+//
+//go:embed recipes.json
+var recipes []byte
+
+// recipe is a template for a new audience.
+type recipe struct {
+	Name string `json:"name"`
+	YAML string `json:"yaml"`
+}
+
+func listRecipes(*http.Request) (any, error) { return json.RawMessage(recipes), nil }

@@ -12,8 +12,8 @@ import (
 	"github.com/usher-audiences/usher/internal/retry"
 )
 
-// The campaign's visitors come once and abandon a checkout. They know nothing of the holdout:
-// only a reminder that reaches the inbox changes what they do.
+// The campaign's visitors come once and abandon a checkout. They know nothing of the holdout: only a reminder
+// that reaches the inbox changes their behaviour.
 const (
 	abandonerPrefix = "simulated-"
 	abandonerEvery  = 150 * time.Millisecond

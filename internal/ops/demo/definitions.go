@@ -9,7 +9,7 @@ import (
 	"github.com/usher-audiences/usher/internal/control"
 )
 
-// Idle is the demo's session timeout. It is short, so that sessions end while somebody watches.
+// Idle is the demo's session timeout. It is short, so that sessions end during a demo.
 const Idle = 8 * time.Second
 
 //go:embed audiences/*.yaml

@@ -1,5 +1,5 @@
-// Package demo runs what `usher demo` shows: a temporary node, a shop page with an inbox, the
-// console, and simulated visitors.
+// Package demo implements `usher demo`: a temporary node, a shop page with an inbox, the console, and
+// simulated visitors.
 //
 // The page's clicks and the simulated visitors take the same paths as any site's events, and
 // reminders are delivered by stored destinations over HTTP.

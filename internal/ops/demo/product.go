@@ -5,8 +5,7 @@ import "fmt"
 // shelf is how many products a category has.
 const shelf = 12
 
-// pick takes a product from a shelf. A product has the same price whenever it
-// is picked.
+// pick chooses a random product of a category. A product's price never changes.
 func (v *script) pick(category string) product { return shelved(category, v.shop.random.IntN(shelf)) }
 
 // shelved returns the nth product of a category.
@@ -19,8 +18,7 @@ func shelved(category string, n int) product {
 	}
 }
 
-// prices returns the price of the cheapest product of a category, and by how
-// much each next one is dearer.
+// prices returns the lowest price of a category, and the step to each next product.
 func prices(category string) (low, step int) {
 	switch category {
 	case "laptops":

@@ -9,8 +9,7 @@ import (
 	"github.com/usher-audiences/usher"
 )
 
-// Action is one thing that happens in the shop: an event of a visitor, or a
-// change of traits told by the shop's back office.
+// Action is a visitor's event, or a trait update from the shop's back office.
 type Action struct {
 	At     time.Duration // since the shop opened
 	Key    usher.UserKey
@@ -18,17 +17,17 @@ type Action struct {
 	Traits map[string]any // a trait update of Key
 }
 
-// visitorsMax is how many visits are under way at a time. A visitor does
-// something about every 1.3 seconds, so 100 of them make some 75 events/s.
+// visitorsMax is the number of concurrent visits. A visitor acts about every 1.3 seconds, so 100 of them make
+// some 75 events/s.
 const visitorsMax = 100
 
-// Shop is a shop with visitors who come and go for ever. It reads no clock: the same seed gives
-// the same actions at the same offsets.
+// Shop generates an endless sequence of visitors' actions. It reads no clock: the same seed gives the same
+// actions at the same offsets.
 type Shop struct {
 	random  *rand.Rand
 	visits  visitHeap
 	people  []*person
-	absent  []*person // those who are not visiting, next first
+	absent  []*person // the users who are not visiting, next first
 	counter int       // of message ids
 }
 
@@ -38,13 +37,13 @@ func NewShop(seed uint64) *Shop {
 	s.people = newPeople(s.random)
 	s.absent = append(s.absent, s.people...)
 	for range visitorsMax {
-		// Within the first two seconds, so that there is something to see.
+		// Start within two seconds, so that the demo has output at once.
 		s.arrive(s.between(50*time.Millisecond, 2*time.Second))
 	}
 	return s
 }
 
-// Next returns the next action. Their At never goes back.
+// Next returns the next action. At never decreases.
 func (s *Shop) Next() Action {
 	v := s.visits[0]
 	act := v.plan[0]
@@ -60,13 +59,13 @@ func (s *Shop) Next() Action {
 	return s.action(v, act, at)
 }
 
-// leave ends a visit; somebody else comes in a moment later.
+// leave ends a visit, and starts another a moment later.
 func (s *Shop) leave(v *visit, at time.Duration) {
 	s.absent = append(s.absent, v.who)
 	s.arrive(at + s.between(100*time.Millisecond, 1500*time.Millisecond))
 }
 
-// arrive begins a visit of who has been away longest.
+// arrive starts a visit of the user who has been away longest.
 func (s *Shop) arrive(at time.Duration) {
 	who := s.absent[0]
 	s.absent = s.absent[1:]
@@ -101,12 +100,12 @@ func (s *Shop) between(low, high time.Duration) time.Duration {
 	return low + time.Duration(s.random.Int64N(int64(high-low)))
 }
 
-// visit is one visit under way.
+// visit is a visit in progress.
 type visit struct {
 	who    *person
 	number int
-	plan   []act         // what is still to come
-	due    time.Duration // of the first of plan
+	plan   []act         // the remaining steps
+	due    time.Duration // of the next step
 	order  int
 }
 

@@ -12,7 +12,7 @@ import (
 // unusedMin is how long both pages must have been closed before the demo ends. It covers a reload.
 const unusedMin = 5 * time.Second
 
-// usage tracks whether somebody has the shop or the console open. Both pages hold an event stream.
+// usage tracks whether the shop or the console is open in a browser. Both pages hold an event stream.
 type usage struct {
 	mu       sync.Mutex
 	requests int       // in progress

@@ -7,7 +7,7 @@ import (
 	"github.com/usher-audiences/usher"
 )
 
-// person is somebody who visits the shop now and then.
+// person is a returning customer of the shop.
 type person struct {
 	key    string
 	plan   string // free, trial or pro
@@ -25,7 +25,7 @@ func lastNames() []string {
 		"jansen", "klein", "lopez", "moreau", "novak", "okafor", "patel", "rossi", "silva", "tanaka", "weber"}
 }
 
-// newPeople returns everybody who ever visits, in random order.
+// newPeople returns all customers, in random order.
 func newPeople(random *rand.Rand) []*person {
 	var people []*person
 	for _, first := range firstNames() {
@@ -50,7 +50,7 @@ func newPeople(random *rand.Rand) []*person {
 	return people
 }
 
-// plan makes up one visit: who they are, and then what they came for.
+// plan generates one visit: an identify call, and then one kind of behaviour.
 func (s *Shop) plan(who *person) []act {
 	v := &script{shop: s, who: who}
 	v.identify()
@@ -72,7 +72,7 @@ func (s *Shop) plan(who *person) []act {
 	return v.acts
 }
 
-// script is a visit being made up.
+// script builds the steps of a visit.
 type script struct {
 	shop *Shop
 	who  *person
@@ -143,7 +143,7 @@ func (v *script) fillCartAndLeave() {
 	v.page("Delivery")
 }
 
-// buy goes straight for it.
+// buy orders a product without delay.
 func (v *script) buy() {
 	v.put(v.view(v.category()))
 	v.track("Checkout Started")
@@ -151,8 +151,7 @@ func (v *script) buy() {
 	v.page("Thank you")
 }
 
-// hesitate goes to the checkout and looks for reasons not to pay; half of them
-// do, after a long silence.
+// hesitate starts a checkout and reads the returns policy. Half of these visitors order after a long pause.
 func (v *script) hesitate() {
 	v.put(v.view(v.category()))
 	v.track("Checkout Started")
@@ -162,8 +161,8 @@ func (v *script) hesitate() {
 	}
 }
 
-// readPrices looks at the prices again and again. Some upgrade in the end:
-// the billing system tells, not the browser.
+// readPrices views the pricing page repeatedly. Some visitors then upgrade, which the billing system reports
+// as a trait update.
 func (v *script) readPrices() {
 	v.page("Features")
 	for range 2 + v.shop.random.IntN(3) {

@@ -1,15 +1,13 @@
-// Package tracing continues the traces of producers through a node: it makes
-// OpenTelemetry spans of what bus and actors tell it and sends them by OTLP
-// over HTTP. It never begins a trace: an event whose producer does not sample
-// it costs nothing.
+// Package tracing continues producers' traces through a node. It turns the callbacks of bus and actors into
+// OpenTelemetry spans, and exports them by OTLP over HTTP. It never starts a trace, so an event that its
+// producer does not sample costs nothing.
 //
-//	read     from when the log stored the event to when its partition had it
-//	step     the session's evaluation
+//	read     from the event's storage in the log until its partition read it
+//	step     the user's evaluation
 //	publish  from the decision to the acknowledgement of the transition
 //
-// Step and publish are children of read, which is a child of the producer's
-// span. A transition carries the context of its publish span, for whoever
-// consumes it.
+// Step and publish are children of read, which is a child of the producer's span. A transition carries the
+// context of its publish span, for its consumers.
 package tracing
 
 import (
@@ -34,9 +32,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Config says where spans go and what they hold. What is not said here comes
-// from the OTEL_* variables of the environment, as the OpenTelemetry SDK for
-// Go reads them: the endpoint, headers, certificates, the sampler.
+// Config sets the collector and the contents of spans. All else comes from the OTEL_* environment variables,
+// as the OpenTelemetry SDK reads them: the default endpoint, headers, certificates and the sampler.
 type Config struct {
 	Endpoint string // base URL of the collector, such as http://127.0.0.1:4318; empty: the environment's
 	Instance string // the node's name
@@ -45,9 +42,8 @@ type Config struct {
 	Logger   *slog.Logger
 }
 
-// Tracer is told of the way of traced messages. It is a bus.Tracer and an
-// [actors.Tracer], and safe for concurrent use. Until a collector takes them,
-// 2,048 spans wait; more are dropped.
+// Tracer exports the spans of traced messages. It implements bus.Tracer and [actors.Tracer], and is safe for
+// concurrent use. It queues up to 2,048 spans for the collector, and drops further ones.
 type Tracer struct {
 	keys     bool
 	provider *sdk.TracerProvider
@@ -73,13 +69,13 @@ func Start(ctx context.Context, cfg Config) (*Tracer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("traces: %w", err)
 	}
-	// The SDK tells of failures nowhere else, and prints them by itself.
+	// Export failures go only to this handler. The default one prints them.
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { cfg.Logger.Warn("trace export failed", "err", err) }))
 	provider := sdk.NewTracerProvider(sdk.WithBatcher(exporter), sdk.WithResource(origin))
 	return &Tracer{keys: cfg.Keys, provider: provider, tracer: provider.Tracer("github.com/usher-audiences/usher")}, nil
 }
 
-// Stop sends what has not been sent, within ctx.
+// Stop exports the queued spans, until ctx ends.
 func (t *Tracer) Stop(ctx context.Context) error {
 	if err := t.provider.Shutdown(ctx); err != nil {
 		return fmt.Errorf("send the last traces: %w", err)
@@ -87,18 +83,18 @@ func (t *Tracer) Stop(ctx context.Context) error {
 	return nil
 }
 
-// Read tells of a message that was just read.
+// Read records the span of a message that was just read. It returns nil if the message is not traced.
 func (t *Tracer) Read(p int, m partition.Message, producer partition.Trace) *partition.Trace {
 	ctx := t.extract(&producer)
 	if !trace.SpanContextFromContext(ctx).IsValid() {
-		return nil // begin nothing
+		return nil // never start a trace
 	}
 	stored := time.Unix(0, m.Time)
 	_, span := t.tracer.Start(ctx, "usher read", trace.WithSpanKind(trace.SpanKindConsumer), trace.WithTimestamp(stored),
 		trace.WithAttributes(attribute.String("messaging.system", "nats"), attribute.Int("usher.partition", p),
 			attribute.Int64("usher.seq", int64(m.Seq)), attribute.String("usher.message", string(m.Kind))))
 	if !span.IsRecording() {
-		return nil // the sampler wants none of it
+		return nil // not sampled
 	}
 	// The server's clock, which stamped the message, may be ahead of ours.
 	now := time.Now()
@@ -110,7 +106,7 @@ func (t *Tracer) Read(p int, m partition.Message, producer partition.Trace) *par
 	return &onward
 }
 
-// Step tells of a session's step.
+// Step records the span of a user's evaluation step.
 func (t *Tracer) Step(s actors.TracedStep) {
 	_, span := t.tracer.Start(t.extract(s.Trace), "usher step", trace.WithTimestamp(s.Begin),
 		trace.WithAttributes(attribute.Int("usher.partition", s.Partition), attribute.Int64("usher.seq", int64(s.Seq)),
@@ -122,7 +118,7 @@ func (t *Tracer) Step(s actors.TracedStep) {
 	span.End(trace.WithTimestamp(s.End))
 }
 
-// Publish tells of a transition that is about to be published.
+// Publish starts the span of a transition that is about to be published.
 func (t *Tracer) Publish(p int, e partition.Publish) (onward partition.Trace, end func(partition.Outcome)) {
 	_, span := t.tracer.Start(t.extract(e.Trace), "usher publish", trace.WithSpanKind(trace.SpanKindProducer),
 		trace.WithAttributes(attribute.String("messaging.system", "nats"), attribute.Int("usher.partition", p),
@@ -139,8 +135,7 @@ func (t *Tracer) Publish(p int, e partition.Publish) (onward partition.Trace, en
 	}
 }
 
-// name says whose span it is, if that is wanted: a user's key is personal data
-// in most places.
+// addKey adds the user's key to a span if Config.Keys is set. A key is usually personal data.
 func (t *Tracer) name(span trace.Span, key membership.UserKey) {
 	if t.keys {
 		span.SetAttributes(attribute.String("usher.key", string(key)))

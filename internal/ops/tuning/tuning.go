@@ -20,39 +20,36 @@ import (
 const (
 	// Interval is how often the caller must call [Tuner.Share] and [Tuner.Tune].
 	Interval = 100 * time.Millisecond
-	// shareAfter is how many times in a row there must be more to share with. Who
-	// hands partitions over, or takes them, does so with all that there is.
+	// shareAfter is how many consecutive calls of Share must see more nodes before this node's share shrinks.
+	// So a rebalance still has all the cores.
 	shareAfter = 10
-	// memoryPart is what Go may take of the memory that there is. The rest is for what
-	// it does not know of: the files that NATS writes, the buffers of connections.
+	// memoryPart is the fraction of the available memory that Go may use. The rest is for memory that it does
+	// not see: the files that NATS writes, and socket buffers.
 	memoryPart = 0.8
-	// roomPart is of how many parts of the memory limit one is room for the heap to grow
-	// before it is collected, where as much is live and as much as allocsFull is allocated
-	// each second: see [roomPercent].
+	// When the live heap is 1/roomPart of the memory limit, and allocsFull bytes are allocated per second,
+	// the heap may double before a collection. See [roomPercent].
 	roomPart   = 8
 	allocsFull = 256 << 20
-	// roomPartMin is the least size of that part, unless it is more than half of the limit.
-	// With less, a busy node spends a third of its time in the collector.
+	// roomPartMin is a lower bound for that part of the limit, but at most half of the limit. With less, a
+	// busy node spends a third of its time in the collector.
 	roomPartMin = 256 << 20
-	// allocsKept is what part of a rate of allocation counts still when it is looked the next
-	// time: half of it after some 5 s.
+	// allocsDecay is the factor by which the allocation rate decays per call of Tune: a half-life of about 5
+	// s.
 	allocsKept = 0.986
-	// The bounds of that room, in percent of what is live.
+	// The bounds of the heap's headroom, in percent of the live heap.
 	roomLeast, roomMost = 10, 400
-	// keptMost is how much more memory the heap may keep than it may grow to, as a part of
-	// that, before it is given back at once.
+	// idleHeapMax is how much free memory the heap may keep beyond its goal, as a fraction of the goal,
+	// before it is returned to the system at once.
 	keptMost = 0.5
-	// roomFirst is the room, in percent, until a node is ready.
+	// roomFirst is the headroom, in percent, until a node is ready.
 	roomFirst = 200
 )
 
-// roomPercent is by how much the heap may grow before it is collected, in percent of
-// what is live, under a limit in bytes, where so many bytes are allocated each second.
-// Sessions live long and messages do not, so that any fixed part has a node of few users
-// collect all the time, or one of many keep more memory than it needs. The sum of both
-// costs is least where the room grows with the square root of what is live, and of what is
-// allocated: Kirisame, Shenoy and Panchekha, "Optimal Heap Limits for Reducing Browser
-// Memory Use" (2022).
+// roomPercent returns the GOGC value for a live heap and a memory limit in bytes, and an allocation rate in
+// bytes per second. User state is long-lived and messages are not, so any fixed value makes a node with few
+// users collect constantly, or one with many waste memory. The sum of both costs is least if the headroom
+// grows with the square root of the live heap and of the allocation rate: Kirisame, Shenoy and Panchekha,
+// "Optimal Heap Limits for Reducing Browser Memory Use" (2022).
 func roomPercent(live uint64, limit int64, allocs float64) int {
 	if live == 0 {
 		return roomMost
@@ -69,15 +66,15 @@ func roomPercent(live uint64, limit int64, allocs float64) int {
 // spread evenly, so equal shares fit. A Tuner is not safe for concurrent use.
 type Tuner struct {
 	log     *slog.Logger
-	name    string // empty: the system does not tell
-	cores   int    // how many Go uses by itself, which a container may limit; 0: GOMAXPROCS says
-	memory  uint64 // bytes that there are for this process alone; 0: unknown, or GOMEMLIMIT says
-	members int    // that share it
-	more    int    // how many times in a row there were more
-	percent int    // by how much the heap may grow; 0: GOGC says
+	name    string // of the machine; empty if unknown
+	cores   int    // Go's default, which a container may limit; 0 if GOMAXPROCS is set
+	memory  uint64 // available bytes; 0 if unknown, or if GOMEMLIMIT is set
+	members int    // nodes on this machine
+	more    int    // consecutive calls of Share that saw more nodes
+	percent int    // the current GOGC value; 0 if the environment sets GOGC
 
-	allocated uint64  // bytes, when it was looked last
-	allocs    float64 // each second, lately
+	allocated uint64  // total bytes at the last call of Tune
+	allocs    float64 // recent peak of bytes per second
 	releasing sync.Mutex
 
 	before struct {
@@ -105,8 +102,8 @@ func Start(log *slog.Logger, getenv func(string) string) *Tuner {
 	return m
 }
 
-// availableMemory is what the container allows, or what the machine has if that is
-// less, in bytes; 0 if the system does not tell.
+// availableMemory returns the lesser of the container's and the machine's memory in bytes, or 0 if both are
+// unknown.
 func availableMemory() uint64 {
 	least := uint64(math.MaxUint64)
 	for _, ask := range []memlimit.Provider{memlimit.FromCgroup, memlimit.FromSystem} {
@@ -155,7 +152,7 @@ func (m *Tuner) Tune() {
 	live, allocated := measured("/gc/heap/live:bytes"), measured("/gc/heap/allocs:bytes")
 	m.allocs = max(float64(allocated-m.allocated)/Interval.Seconds(), m.allocs*allocsKept)
 	m.allocated = allocated
-	// Each change stops the program for a moment.
+	// Each change briefly stops the world, so skip small ones.
 	if percent := roomPercent(live, debug.SetMemoryLimit(-1), m.allocs); percent < m.percent*9/10 || percent > m.percent*11/10 {
 		m.percent = percent
 		debug.SetGCPercent(percent)
@@ -163,12 +160,12 @@ func (m *Tuner) Tune() {
 	m.release()
 }
 
-// release gives back what the heap keeps of a burst. Go does so by itself, so slowly that it
-// takes minutes on a busy machine.
+// release returns the free memory that a burst left in the heap. Go's own scavenger takes minutes for that on
+// a busy machine.
 func (m *Tuner) release() {
 	free, goal := measured("/memory/classes/heap/free:bytes"), measured("/gc/heap/goal:bytes")
 	kept := measured("/memory/classes/heap/objects:bytes") + measured("/memory/classes/heap/unused:bytes") + free
-	// What lies between objects cannot be given back, however much it is.
+	// Fragmented memory between objects cannot be returned.
 	if min(float64(free), float64(kept)-float64(goal)) < keptMost*float64(goal) || !m.releasing.TryLock() {
 		return
 	}
@@ -178,7 +175,7 @@ func (m *Tuner) release() {
 	}()
 }
 
-// measured is a number that the runtime tells of itself; 0 if it does not know it.
+// runtimeMetric returns a metric of the runtime, or 0 if it has none of that name.
 func measured(name string) uint64 {
 	sample := []metrics.Sample{{Name: name}}
 	if metrics.Read(sample); sample[0].Value.Kind() != metrics.KindUint64 {
@@ -204,14 +201,12 @@ func (m *Tuner) Restore() {
 	}
 }
 
-// coreShare is how many cores a node uses if it would use so many alone, and the
-// Tuner's are shared by so many nodes.
+// coreShare returns a node's cores: an equal share of the total, but no more than it would use alone.
 func coreShare(alone, total, nodes int) int {
 	return min(alone, (total+nodes-1)/nodes)
 }
 
-// memoryShare is the limit of a node's memory, in bytes, where so much is shared by so
-// many nodes.
+// memoryShare returns one node's memory limit, in bytes.
 func memoryShare(available uint64, nodes int) int64 {
 	return int64(float64(available) * memoryPart / float64(nodes))
 }

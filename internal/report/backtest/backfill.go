@@ -39,8 +39,8 @@ func CheckBackfill(ctx context.Context, conn *bus.Conn, definitions []*audience.
 	return found, nil
 }
 
-// logReach is how far back every log reaches from which something was purged,
-// in whole seconds; audience.DurationMax if none was.
+// logReach returns the shortest period that a purged log still covers, in whole seconds, or
+// audience.DurationMax if no log was purged.
 func logReach(ctx context.Context, conn *bus.Conn, now time.Time) (audience.Millis, error) {
 	installation, err := conn.Installation(ctx)
 	if err != nil {

@@ -7,14 +7,14 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// change is what makes a transition the same on both sides.
+// transitionID holds the fields by which a live and a simulated transition match.
 type change struct {
 	register
 	kind membership.TransitionKind
 	at   int64
 }
 
-// register is whose and of which audience a transition is.
+// recordKey identifies a membership record.
 type register struct {
 	audience membership.AudienceKey
 	key      membership.UserKey
@@ -33,10 +33,9 @@ type Diff struct {
 	Uncounted               bool // a log is incomplete, so n was not compared everywhere
 }
 
-// differences compares what the live audiences did with what the simulated
-// ones would have done. N is compared where it can be the same: if the
-// partition's log is whole, so that the simulated register begins where the
-// live one did, and the register has no other difference.
+// differences compares live with simulated transitions. It compares N only where both can agree: the
+// partition's log is complete, so that both records start from the same point, and the record has no other
+// difference.
 func differences(live, simulated []membership.Published, whole []bool) Diff {
 	d := Diff{OnlyLive: lacking(live, simulated), OnlySimulated: lacking(simulated, live)}
 	other := make(map[register]bool)
@@ -66,7 +65,7 @@ func differences(live, simulated []membership.Published, whole []bool) Diff {
 	return d
 }
 
-// lacking returns those of one side that the other lacks.
+// lacking returns the transitions of one side that the other lacks.
 func lacking(side, other []membership.Published) []membership.Published {
 	has := make(map[change]int, len(other))
 	for i := range other {

@@ -67,7 +67,7 @@ func Explain(q *Question) (*membership.Explanation, error) {
 	return &x, err
 }
 
-// related returns a key and all that signed in as each other with it.
+// related returns a key and all keys that identity merges connect to it.
 func related(key membership.UserKey, links [][2]membership.UserKey) map[membership.UserKey]bool {
 	own := map[membership.UserKey]bool{key: true}
 	for grown := true; grown; {
@@ -81,8 +81,8 @@ func related(key membership.UserKey, links [][2]membership.UserKey) map[membersh
 	return own
 }
 
-// eachMessage gives the messages of a recorded log up to the instant that is to be
-// explained, with the numbers of their lines, and returns the last one's log time.
+// eachMessage calls each for the log's messages up to the instant to explain, with their line numbers. It
+// returns the last one's ingestion time.
 func eachMessage(q *Question, each func(d *dryrun.Decoded, number int) error) (end int64, err error) {
 	source, err := q.Open()
 	if err != nil {

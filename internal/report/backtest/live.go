@@ -24,15 +24,15 @@ type Live struct {
 
 	installation *recorded.Installation
 	history      *recorded.History
-	audiences    []membership.AudienceKey // none: all
-	from, until  int64                    // Unix milliseconds; both instants belong to it
+	audiences    []membership.AudienceKey // nil selects all
+	from, until  int64                    // Unix milliseconds, inclusive
 
-	purged    bool // some partition's log does not go back to its beginning
+	purged    bool // some partition's log is incomplete
 	whole     []bool
-	revisions map[uint64]bool          // that the logs change to; each is in every partition's
-	given     map[recorded.Gift][]byte // what keys gave others by the simulated audiences
+	revisions map[uint64]bool          // the revisions found in the logs; every partition has each
+	given     map[recorded.Gift][]byte // the merge transfers that the simulated audiences produce
 
-	is, would map[register]bool // who is a member in the end, by the live audiences and by the simulated
+	is, would map[register]bool // final memberships, live and simulated
 }
 
 // NewLive returns a simulation that reports the transitions from one time until another,
@@ -47,8 +47,8 @@ func NewLive(r *recorded.Installation, h *recorded.History, audiences []membersh
 // RuleChanges returns how many changes of the rules [Live.Run] found in the logs.
 func (l *Live) RuleChanges() int { return len(l.revisions) }
 
-// passesMax bounds how often the logs are run. Two are enough where people sign
-// in, and one more for each key that what they did has come by before.
+// passesMax bounds the passes over the logs. An identity merge needs two, and each further merge in a chain
+// needs one more.
 const passesMax = 8
 
 // Run returns the simulated transitions, ordered by position and key. A recorded identity
@@ -119,7 +119,7 @@ func (l *Live) play(ctx context.Context, p int, run *dryrun.Run) error {
 	})
 }
 
-// note keeps who is in one of the audiences that were given.
+// note tracks the memberships of the selected audiences.
 func (l *Live) note(members map[register]bool, t *membership.Published) {
 	if _, known := slices.BinarySearch(l.audiences, t.Audience); known && !t.Shadow && t.Position.At <= l.until {
 		members[registerOf(t)] = t.Kind == membership.Entered
@@ -154,10 +154,10 @@ func (l *Live) wanted(t *membership.Published) bool {
 	return (known || l.audiences == nil) && l.from <= t.Position.At && t.Position.At <= l.until
 }
 
-// stored returns what the live audiences did, and takes out of simulated what
-// is not kept of them any more: a register keeps its latest transitions only.
+// stored returns the live transitions. A membership record retains only its latest ones, so stored also
+// returns simulated without those that are older.
 func (l *Live) stored(ctx context.Context, simulated []membership.Published) (live, kept []membership.Published, err error) {
-	first := make(map[register]int64) // of registers whose beginning is not kept
+	first := make(map[register]int64) // time of the oldest retained transition, for truncated records
 	seen := make(map[register]bool)
 	l.is = make(map[register]bool)
 	err = l.installation.Transitions(ctx, l.audiences, func(t *membership.Published) {

@@ -14,23 +14,22 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// people runs everybody of a recorded log, some on each core. Nobody's audiences
-// depend on anybody else, but for those who sign in as each other: they are kept
-// together. Lines are taken a batch at a time, and what came of a batch is put
-// into the order in which one run would have given it.
+// parallelRun evaluates an event log with one shard of users per core. Users are independent except for
+// merged ids, which are kept in one shard. Lines are processed in batches, and a batch's transitions are
+// merged into the order that a single run would give.
 type people struct {
 	set      *rules.RuleSet
 	config   session.Config
 	parts    []*part
-	families map[membership.UserKey]*family // of those who signed in
+	families map[membership.UserKey]*family // only for merged ids
 	seed     maphash.Seed
-	now      int64 // the greatest log time so far
+	now      int64 // the latest ingestion time so far
 }
 
-// part is the people of one core, with what came of the batch at hand.
+// shard holds one core's users, and their results of the current batch.
 type part struct {
 	run   *dryrun.Run
-	lines []int // in the batch, of its people
+	lines []int // indexes of its users' lines in the batch
 	text  []byte
 	told  []told
 	bad   []badOne
@@ -38,21 +37,21 @@ type part struct {
 	encoder membership.Encoder
 }
 
-// told is a transition: where its line in part.text ends, and its place in order.
+// output is a transition: the end of its line in shard.text, and its sort key.
 type told struct {
 	end int
 	at  membership.Position
 	key membership.UserKey
 }
 
-// badOne is a line that cannot be used, by its index in the batch. It is a
-// *[membership.Rejection], or the run cannot go on.
+// lineError is the error of a line, by its index in the batch. Any error but a *[membership.Rejection] ends
+// the run.
 type badOne struct {
 	line int
 	err  error
 }
 
-// family is keys that signed in as each other.
+// mergeGroup is a set of keys that identity merges connect.
 type family struct {
 	part *part
 	keys []membership.UserKey
@@ -73,7 +72,7 @@ func (q *part) tell(t *membership.Published) {
 	q.told = append(q.told, told{len(q.text), t.Position, t.Key})
 }
 
-// partOf returns with whom a key is run.
+// shardOf returns the shard that evaluates a key.
 func (p *people) partOf(key membership.UserKey) *part {
 	if f := p.families[key]; f != nil {
 		return f.part
@@ -90,7 +89,7 @@ func (p *people) family(key membership.UserKey) *family {
 	return f
 }
 
-// join has two keys run together from now on, with all that either was run with.
+// join merges the groups of two keys, and moves the smaller one to the other's shard.
 func (p *people) join(a, b membership.UserKey) {
 	f, g := p.family(a), p.family(b)
 	if f == g {
@@ -106,27 +105,25 @@ func (p *people) join(a, b membership.UserKey) {
 	f.keys = append(f.keys, g.keys...)
 }
 
-// batch is some lines of a log, in order.
+// batch is consecutive lines of a log.
 type batch struct {
 	buffer  []byte
-	text    string // all that was read, which the decoded lines share
+	text    string // the text of all lines, which the decoded lines share
 	lines   []lineEnd
 	decoded []dryrun.Decoded
-	err     error // after them: io.EOF at the end
+	err     error // the error after the last line; io.EOF at the end
 }
 
-// lineEnd is a line: its number, and where it ends in the text. One that is too
-// long has an error and no text.
+// lineEnd is a line's number, and its end in the text. A line that is too long has an error and no text.
 type lineEnd struct {
 	number, end int
 	err         error
 }
 
-// batchMax is how many lines are taken at a time: enough that the cores seldom
-// wait for each other.
+// batchMax is the lines per batch: enough that the cores seldom wait for each other.
 const batchMax = 1024
 
-// read reads the next lines, into the memory of lines that are done.
+// read reads the next lines, and reuses the batch's memory.
 func (b *batch) read(from *dryrun.Lines) {
 	b.buffer, b.lines, b.err = b.buffer[:0], b.lines[:0], nil
 	defer func() { b.text = string(b.buffer) }()
@@ -149,7 +146,7 @@ func (b *batch) line(i int) string {
 	return b.text[b.lines[i-1].end:b.lines[i].end]
 }
 
-// place is that of a line in the log.
+// position returns a line's position in the log.
 func (b *batch) place(i int) membership.Position {
 	return membership.Position{At: b.decoded[i].Pass(0), Seq: uint64(b.lines[i].number)}
 }
@@ -163,7 +160,7 @@ func onEachCore(n int, f func(i int)) {
 	all.Wait()
 }
 
-// take applies a batch. It returns the lines that cannot be used, in order.
+// take applies a batch. It returns the errors of its unusable lines, in order.
 func (p *people) take(b *batch) []badOne {
 	b.decoded = slices.Grow(b.decoded, max(0, len(b.lines)-len(b.decoded)))[:len(b.lines)]
 	onEachCore(len(p.parts), func(c int) {
@@ -201,7 +198,7 @@ func (p *people) take(b *batch) []badOne {
 	return bad
 }
 
-// take applies the lines of the part's people, and lets time pass to now.
+// take applies the lines of the shard's users, and advances time to now.
 func (q *part) take(b *batch, now int64) {
 	for _, i := range q.lines {
 		if err := q.run.Take(&b.decoded[i]); err != nil {
@@ -213,7 +210,7 @@ func (q *part) take(b *batch, now int64) {
 	}
 }
 
-// advance lets time run on without a line.
+// advance moves time forward without a line.
 func (p *people) advance(to int64) error {
 	p.now = max(p.now, to)
 	errs := make([]error, len(p.parts))
@@ -221,10 +218,10 @@ func (p *people) advance(to int64) error {
 	return errors.Join(errs...)
 }
 
-// write writes what came of a batch, in order, up to a place, and forgets it. It
-// returns how many transitions that were.
+// write writes a batch's transitions in order, up to a position, and clears the shards' results. It returns
+// the number written.
 func (p *people) write(out io.Writer, last membership.Position) (n int) {
-	at := make([]int, len(p.parts)) // the next of each part
+	at := make([]int, len(p.parts)) // each shard's next output
 	for {
 		var first *part
 		next := 0
@@ -240,7 +237,7 @@ func (p *people) write(out io.Writer, last membership.Position) (n int) {
 		if at[next] > 0 {
 			from = first.told[at[next]-1].end
 		}
-		_, _ = out.Write(first.text[from:first.told[at[next]].end]) // the error stays with the writer until it is flushed
+		_, _ = out.Write(first.text[from:first.told[at[next]].end]) // Flush repeats an error
 		at[next]++
 		n++
 	}
@@ -250,8 +247,8 @@ func (p *people) write(out io.Writer, last membership.Position) (n int) {
 	return n
 }
 
-// compare orders transitions as one run gives them: deadlines of one instant by
-// key. What one line leads to is of one part.
+// compare orders transitions as a single run does: deadlines of one instant by key. All transitions of one
+// line are in one shard, so they keep their order.
 func (t *told) compare(u *told) int {
 	return cmp.Or(cmp.Compare(t.at.At, u.at.At), cmp.Compare(t.at.Seq, u.at.Seq), cmp.Compare(t.key, u.key))
 }

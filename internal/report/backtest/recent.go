@@ -37,7 +37,7 @@ func CheckRecent(ctx context.Context, conn *bus.Conn, definitions []*audience.De
 			if time.Since(now) > recentTimeout {
 				return recorded.ErrEnough
 			}
-			if sight(s, set, m.Message, m.At, routed) == nil && m.Kind == rules.EventInput { // what cannot be used tells nothing
+			if sight(s, set, m.Message, m.At, routed) == nil && m.Kind == rules.EventInput { // skip invalid messages
 				events++
 			}
 			return nil
@@ -50,7 +50,7 @@ func CheckRecent(ctx context.Context, conn *bus.Conn, definitions []*audience.De
 		}
 	}
 	if events == 0 {
-		return nil, 0, nil // of nothing there is nothing to say
+		return nil, 0, nil // without events, every finding would be spurious
 	}
 	return s.Findings(), events, nil
 }

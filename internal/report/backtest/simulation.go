@@ -94,11 +94,10 @@ func (s *Simulation) Run(ctx context.Context) error {
 	}
 }
 
-// everywhere is behind every place in a log.
+// endOfLog returns a position after all others.
 func everywhere() membership.Position { return membership.Position{At: membership.Never} }
 
-// take applies a batch, writes what came of it and names the lines that cannot be
-// used.
+// take applies a batch, writes its transitions and reports its invalid lines.
 func (s *Simulation) take(b *batch) error {
 	bad := s.people.take(b)
 	for i := range b.decoded {

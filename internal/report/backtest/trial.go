@@ -24,7 +24,7 @@ type Trial struct {
 	definitions []*audience.Definition
 	set         *rules.RuleSet
 	visits      session.Config
-	run         *dryrun.Run // over the log, or the partition of one, at hand
+	run         *dryrun.Run // of the current file or partition
 	sightings   *rules.Sightings
 	transitions map[membership.AudienceKey]int
 }
@@ -67,7 +67,7 @@ func (t *Trial) Read(source *eventlog.Reader) error {
 // ReadRecorded processes an installation's logs from a time in Unix milliseconds.
 func (t *Trial) ReadRecorded(ctx context.Context, r *recorded.Installation, from int64) error {
 	for p := range r.Settings.Partitions {
-		t.run = dryrun.NewPart(t.set, t.visits, r.Part(p, func(membership.Position, []byte) {}), t.count) // the log has what was given
+		t.run = dryrun.NewPart(t.set, t.visits, r.Part(p, func(membership.Position, []byte) {}), t.count) // the log already has the merge transfers
 		err := r.LogFrom(ctx, p, from, func(m *recorded.Message) error {
 			err := t.take(m.Message)
 			var unusable *membership.Rejection
@@ -98,8 +98,8 @@ func (t *Trial) sight(m dryrun.Message) error {
 	return sight(t.sightings, t.set, m, t.run.Now(), nil)
 }
 
-// sight tells sightings of a message that was applied at now. Routed says why a key
-// does not belong where the message is; nil: all do.
+// sight adds a message that was applied at now to the sightings. Routed, if not nil, rejects a key that does
+// not belong in the message's partition.
 func sight(s *rules.Sightings, set *rules.RuleSet, m dryrun.Message, now int64, routed func(membership.UserKey) error) error {
 	if routed == nil {
 		routed = func(membership.UserKey) error { return nil }

@@ -8,14 +8,13 @@ import (
 	"time"
 )
 
-// The first ledger format named its directory after the table or file alone, so several
-// sources could share one. A feed that has no state yet takes over such a directory only
-// as far as the directory describes this feed's people.
+// The first ledger format named its directory after the table or file alone, so several sources could share
+// one. A feed without state adopts only the entries of such a directory that describe its own users.
 
 // modTimeSlack covers the coarse clock of file modification times.
 const modTimeSlack = 20 * time.Millisecond
 
-// adoption is what a feed took over.
+// adoption describes the state that a feed adopted.
 type adoption struct {
 	shape shape
 	whole bool // the old directory was this feed's alone, and is removed afterwards
@@ -89,8 +88,7 @@ func (r *reading) copyEntries(from, to *ledger, a adoption) error {
 	return next.commit()
 }
 
-// overlap calls each for every entry of a ledger, with the source's person of that
-// key, or nil.
+// overlap calls each for every entry of a ledger, with the source's rows of that key, or nil.
 func (r *reading) overlap(l *ledger, each func(key []byte, s sent, p *person) error) error {
 	people, err := r.sortedPeople()
 	if err != nil {

@@ -14,9 +14,9 @@ import (
 	"github.com/usher-audiences/usher"
 )
 
-// A cell is one trait of one person. The ledger keeps a digest of every cell that a
-// sync has set, so that an update holds only the cells that changed: resending an
-// unchanged one would overwrite a newer value from another producer.
+// A cell is one trait of one user. The ledger keeps a digest of every cell that a sync has set, so that an
+// update holds only the cells that changed: resending an unchanged one would overwrite a newer value from
+// another producer.
 type cell struct {
 	name   string
 	value  []byte // JSON; nil is null
@@ -33,9 +33,9 @@ const (
 	digestMin
 )
 
-// cellDigests is the stored form of a person's cells: a format byte, then the hash of
-// the name and the digest of each cell. It is empty in entries of the first ledger
-// format, which recorded only a hash of the whole row.
+// cellDigests is the stored form of a user's cells: a format byte, then the hash of the name and the digest
+// of each cell. It is empty in entries of the first ledger format, which recorded only a hash of the whole
+// row.
 type cellDigests []byte
 
 const (
@@ -70,8 +70,8 @@ func (c cellDigests) of(name string) digest {
 	return neverSet
 }
 
-// cells returns the person's columns, then the lists, then an empty cell for each of
-// the given names that the row lacks.
+// cells returns the user's columns, then the lists, then an empty cell for each of the given names that the
+// row lacks.
 func (p *person) cells(lists, names []string) ([]cell, error) {
 	if p.large {
 		return nil, fmt.Errorf("%w: select fewer list columns, or use a query that returns fewer rows", usher.ErrTooLarge)
@@ -116,7 +116,7 @@ func rowCells(row []byte) ([]cell, error) {
 	return cells, err
 }
 
-// selection says which of a person's cells an update holds.
+// selection says which of a user's cells an update holds.
 type selection int
 
 const (

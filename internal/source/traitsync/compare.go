@@ -6,7 +6,7 @@ import (
 	"io"
 )
 
-// comparison walks over the people beside the ledger.
+// comparison merge-joins the sorted source with the ledger, and sends the differences.
 type comparison struct {
 	differ
 	ledger *ledger
@@ -38,7 +38,7 @@ func (c *comparison) run(ctx context.Context) error {
 	if err := c.send(ctx); err != nil || !c.dirty || c.options.Preview != nil {
 		return err
 	}
-	// What the journal says is in the new file, too.
+	// The new file includes the journal's entries.
 	return errors.Join(c.next.commit(), c.ledger.journal.Truncate(0))
 }
 

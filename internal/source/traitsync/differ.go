@@ -11,29 +11,29 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// change is one person's update.
+// change is one user's update.
 type change struct {
 	key      string
 	payload  []byte      // nil if there is nothing to send
 	imported bool        // it fires no trigger
-	pending  cellDigests // to remember while it is in flight
-	settled  sent        // to remember once it is stored
+	pending  cellDigests // recorded while the update is in flight
+	settled  sent        // recorded once the update is stored
 }
 
-// batchMax bounds the changes that are under way, and batchBytes their size.
+// batchMax bounds the changes in flight, and batchBytes their size.
 const (
 	batchMax   = 8192
 	batchBytes = 8 << 20
 )
 
-// recorder takes a differ's decisions to a state.
+// recorder applies a differ's decisions to a state store.
 type recorder interface {
-	// keep is given the entry of a person who needs no update.
+	// keep receives the entry of a user who needs no update.
 	keep(key []byte, s sent) error
 	change(ctx context.Context, one change) error
 }
 
-// differ decides what each person is sent, wherever the state is kept.
+// differ decides each user's update, independently of where the state is stored.
 type differ struct {
 	*reading
 	shape *shape
@@ -41,7 +41,7 @@ type differ struct {
 
 	seed  uint64
 	whole bool      // every row of every table could be read
-	names []string  // of all traits that anyone may have from this sync
+	names []string  // of all traits that this sync may have set
 	dated time.Time // the timestamp of updates; zero for none
 	dirty bool      // the state has changed
 }
@@ -50,7 +50,7 @@ func newDiffer(r *reading, s *shape, out recorder) differ {
 	return differ{reading: r, shape: s, out: out, seed: s.seed(), whole: r.result.Bad == 0, names: slices.Concat(s.Names, s.Gone)}
 }
 
-// person sends the cells that changed. Before is nil for a person who was never sent.
+// compareUser sends the cells that changed. Before is nil for a user who was never sent.
 func (d *differ) person(ctx context.Context, p *person, before *sent) error {
 	now := p.hash(d.seed)
 	same := before != nil && now == before.hash
@@ -80,7 +80,7 @@ func (d *differ) person(ctx context.Context, p *person, before *sent) error {
 	return d.out.change(ctx, one)
 }
 
-// update builds the message that brings a person from the ledger's entry to the cells.
+// update builds the message that changes a user's traits from the ledger's entry to the cells.
 func (d *differ) update(key []byte, cells []cell, before *sent) change {
 	one := change{key: string(key)}
 	which, was := changedCells, cellDigests(nil)
@@ -93,8 +93,8 @@ func (d *differ) update(key []byte, cells []cell, before *sent) change {
 	send, one.pending, one.settled.cells = diff(cells, was, which)
 	at := d.dated
 	if before != nil && len(was) == 0 {
-		// The first ledger format does not say which cells changed. Dated at its last
-		// run, the whole row replaces what it sent and leaves anything newer.
+		// The first ledger format does not say which cells changed. So the whole row is sent, dated at that
+		// format's last run: it replaces that run's values, and leaves newer ones.
 		send, at, one.pending = cells, d.shape.LegacyRun, nil
 	}
 	if len(send) > 0 {
@@ -115,21 +115,21 @@ func (d *differ) imports(send []cell, before *sent) bool {
 	})
 }
 
-// usableCells returns a person's cells, or the reason why the person cannot be sent.
+// usableCells returns a user's cells, or the reason why they cannot be sent.
 func (r *reading) usableCells(p *person, names []string) ([]cell, error) {
 	if p.rows > 1 {
 		return nil, fmt.Errorf("%d rows of %s have this key: put a table with several rows per user under lists", p.rows, r.People)
 	}
 	cells, err := p.cells(r.listNames(), names)
 	if err == nil {
-		_, err = rules.DecodeTraits(message(p.key, cells, time.Time{}, true), membership.JSON) // as the log will
+		_, err = rules.DecodeTraits(message(p.key, cells, time.Time{}, true), membership.JSON) // as a node will
 	}
 	return cells, err
 }
 
-// gone is told of every key in the ledger that has no row any more.
+// gone handles a key of the ledger that no longer has a row.
 func (d *differ) gone(ctx context.Context, key []byte, before sent) error {
-	if !d.Unset || !d.whole { // a row that cannot be read may be this one
+	if !d.Unset || !d.whole { // an unreadable row may be this user's
 		return d.out.keep(key, before)
 	}
 	cells := make([]cell, len(d.names))

@@ -1,17 +1,13 @@
-// Package traitsync brings what a company knows of its customers into their traits,
-// and sends only what changed.
+// Package traitsync syncs customer tables into user traits, and sends only the values that changed.
 //
-// A run reads the tables whole, at the pace of the source, into files that are
-// sorted by key; so nothing of it is sent if a table cannot be read to its end, no
-// lock of a database is held while Usher's log takes its time, and memory does not
-// grow with the tables. Then it walks over the people in the order of their keys,
-// beside the ledger, which holds a hash of what each was sent last, and publishes
-// the cells that differ.
+// A run first reads the tables completely into an external sort by key. So nothing is sent if a table cannot
+// be read to its end, no database lock is held while Usher's log is slow, and memory does not grow with the
+// tables. The run then merge-joins the users with the ledger, which holds a hash of the values last sent to
+// each, and publishes the cells that differ.
 //
-// A run can be killed at any instant. Before a batch is published the ledger notes
-// its keys as being in doubt, and once the log has stored it, what was sent. So the
-// next run passes over what is done, and sends again what is in doubt: an update
-// may be stored twice, which changes nothing, and none is lost.
+// A run can be killed at any instant. The ledger marks a batch's keys as in doubt before the batch is
+// published, and records its values once the log has stored it. The next run skips the recorded keys and
+// resends those in doubt. An update may be stored twice, which is harmless, and none is lost.
 //
 // [Feed.Run] keeps the ledger in a directory, for "usher sync". [Catalog.Run] runs a stored
 // sync on a node, keeps the ledger in JetStream, and can read by a cursor column.

@@ -14,19 +14,19 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Feed says whose traits come from where.
+// Feed describes the tables of a sync, and where its state is.
 type Feed struct {
-	// People is the table with one row for each person; its columns are traits.
+	// People is the main table, with one row per user. Its columns become traits.
 	People table.Table
-	// Lists are tables with any number of rows for each, by the name of the trait
-	// that holds them as a list of objects.
+	// Lists are tables with any number of rows per user, keyed by the name of the trait that holds the rows
+	// as a list of objects.
 	Lists map[string]table.Table
-	// Unset takes the traits of a person away whose row is gone. Else they stay.
+	// Unset removes the traits of a user whose row was deleted. By default they stay.
 	Unset bool
-	// Dir keeps what was sent, and, while a run reads, the tables.
+	// Dir holds the ledger and, during a run, temporary files.
 	Dir string
-	// Legacy is the directory that this feed would have used in the first ledger format.
-	// While Dir is empty, the feed adopts the part of it that describes its own people.
+	// Legacy is the directory that this feed would have used in the first ledger format. While Dir is empty,
+	// the feed adopts the part of it that describes its own users.
 	Legacy string
 }
 
@@ -38,46 +38,45 @@ type Publisher interface {
 
 // Options change one run.
 type Options struct {
-	// Accept takes tables that have lost a column or most of their rows as they are.
+	// Accept proceeds although a table has lost a column or most of its rows.
 	Accept bool
 	// Again resends every trait that this feed has set, changed or not, as imported.
 	Again bool
-	// Preview is given each update, as it would be published, in place of the log.
-	// Nothing is remembered of such a run. An error ends it.
+	// Preview, if set, receives each update instead of the log. Such a dry run records nothing. An error ends
+	// it.
 	Preview func(payload []byte) error
-	// Bad is told of each row and person that cannot be used, and why. They keep
-	// what they were sent before. Nil tells nobody.
+	// Bad, if set, receives the error of each unusable row or user. Their traits stay as last sent.
 	Bad func(error)
-	// Progress counts while the run goes on; it may be nil.
+	// Progress, if set, is updated during the run.
 	Progress *Progress
 	// Placeholders are ids that are no key: a row with one is bad.
 	Placeholders membership.Placeholders
 }
 
-// Progress says how far a run is.
+// Progress counts the work of a run so far.
 type Progress struct {
 	Rows     atomic.Int64 // read, of all tables
-	Whole    atomic.Int64 // people, once all is read; 0 before
-	Compared atomic.Int64 // people
+	Whole    atomic.Int64 // users in total; 0 until all rows are read
+	Compared atomic.Int64 // users
 	Sent     atomic.Int64 // updates
 }
 
-// Result counts what a run did.
+// Result counts the rows and updates of a run.
 type Result struct {
 	Rows      int64 `json:"rows"`      // read
-	People    int64 `json:"people"`    // with a row of their own
+	People    int64 `json:"people"`    // users with a row in the main table
 	Updated   int64 `json:"updated"`   // sent, and stored by the log
 	Unchanged int64 `json:"unchanged"` // not sent
-	Removed   int64 `json:"removed"`   // traits taken away, because the row is gone
-	Bad       int64 `json:"bad"`       // rows and people that cannot be used
-	Orphans   int64 `json:"orphans"`   // keys in a list's table that no person has
+	Removed   int64 `json:"removed"`   // users whose traits were unset because their row is gone
+	Bad       int64 `json:"bad"`       // unusable rows and users
+	Orphans   int64 `json:"orphans"`   // keys of a list table that the main table lacks
 	// Imported counts the updates that fire no trigger: those of a first run, a new column or a resend.
 	Imported int64 `json:"imported,omitempty"`
-	// Unclaimed counts the people in Feed.Legacy who may be another source's, and were not adopted.
+	// Unclaimed counts the users in Feed.Legacy that were not adopted, because they may be another source's.
 	Unclaimed int64 `json:"unclaimed,omitempty"`
 }
 
-// Validate returns what can be seen to be wrong without reading.
+// Validate checks the feed without reading its tables.
 func (f Feed) Validate() error {
 	if err := f.People.Validate(); err != nil {
 		return err
@@ -93,15 +92,15 @@ func (f Feed) Validate() error {
 	return nil
 }
 
-// listsMax is how many tables fit the one byte that tells whose row it is.
+// listsMax keeps a table's number within the one byte that precedes each sorted row.
 const listsMax = 100
 
 func (f Feed) listNames() []string { return slices.Sorted(maps.Keys(f.Lists)) }
 
-// Run reads the tables, and publishes what is not as it was sent before.
+// Run reads the tables, and publishes the values that differ from those last sent.
 //
-// It returns [ErrInUse], [ErrShape], [ErrBadRows], [ErrNotSent], or what kept it from reading;
-// the result counts what was done until then.
+// It returns [ErrInUse], [ErrShape], [ErrBadRows], [ErrNotSent], or a read error. The result then counts the
+// work done so far.
 func (f Feed) Run(ctx context.Context, to Publisher, options Options) (result Result, err error) {
 	if options.Progress == nil {
 		options.Progress = new(Progress)

@@ -16,15 +16,15 @@ import (
 	"github.com/usher-audiences/usher/internal/wire/filelock"
 )
 
-// hash stands for all that a person was sent. Two are never one of anybody's.
+// hash summarizes all values that a user was sent. The two values below are reserved.
 type hash uint64
 
 const (
-	doubtful hash = 0 // something was being sent
-	unset    hash = 1 // the traits were taken away
+	doubtful hash = 0 // an update was in flight
+	unset    hash = 1 // the traits were unset
 )
 
-// sent is the ledger's entry for one person.
+// ledgerEntry records the values last sent for one user.
 type sent struct {
 	hash  hash
 	cells cellDigests
@@ -32,13 +32,13 @@ type sent struct {
 
 // The files of a ledger.
 const (
-	sentFile    = "sent"    // a hash for each key, sorted by key
-	journalFile = "journal" // what came after it
+	sentFile    = "sent"    // an entry for each key, sorted by key
+	journalFile = "journal" // entries written since then
 	shapeFile   = "shape.json"
 	lockFile    = "lock"
 )
 
-// ledger remembers, in a directory, what was sent for each key.
+// ledger records, in a directory, the values last sent for each key.
 type ledger struct {
 	dir     string
 	lock    *os.File
@@ -46,8 +46,7 @@ type ledger struct {
 	buffer  []byte
 }
 
-// openLedger takes the directory for this process, and the journal into the
-// sorted file.
+// openLedger locks the directory, and merges the journal into the sorted file.
 func openLedger(dir string) (*ledger, error) {
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return nil, err
@@ -77,14 +76,13 @@ func (l *ledger) close() error {
 	return errors.Join(failed, l.lock.Close())
 }
 
-// doubt notes that something is about to be sent, and returns once that is on the
-// disk.
+// markInDoubt records that changes are about to be sent, and returns once that is on disk.
 func (l *ledger) doubt(changes []change) error {
 	return errors.Join(l.note(changes, func(c change) sent { return sent{doubtful, c.pending} }), l.journal.Sync())
 }
 
-// settle notes what the log has stored. If a power cut takes that back, it is in
-// doubt again.
+// settle records that the log has stored the changes. It does not sync: if a power cut loses the record, they
+// are in doubt again.
 func (l *ledger) settle(changes []change) error {
 	return l.note(changes, func(c change) sent { return c.settled })
 }
@@ -98,7 +96,7 @@ func (l *ledger) note(changes []change, as func(change) sent) error {
 	return err
 }
 
-// entry is the value of a record: the hash, the cells, and a check of all of it.
+// encodeEntry returns a record's value: the hash, the cells, and a checksum that also covers the key.
 func entry(key []byte, s sent) []byte {
 	value := binary.BigEndian.AppendUint64(make([]byte, 0, 16+len(s.cells)), uint64(s.hash))
 	value = append(value, s.cells...)
@@ -113,8 +111,7 @@ func readEntry(key, value []byte) (sent, error) {
 	return sent{hash(binary.BigEndian.Uint64(value)), value[8:end]}, nil
 }
 
-// compact merges the journal into the sorted file. A crash in its midst leaves the
-// journal, which is then merged again.
+// compact merges the journal into the sorted file. A crash leaves the journal, which is then merged again.
 func (l *ledger) compact() error {
 	info, err := l.journal.Stat()
 	if err != nil || info.Size() == 0 {
@@ -184,7 +181,7 @@ func (l *ledger) merge(news *extsort.Iterator) error {
 	return next.commit()
 }
 
-// entries reads the sorted file.
+// ledgerReader reads the sorted file.
 type entries struct {
 	file *os.File
 	*extsort.Reader
@@ -194,7 +191,7 @@ type entries struct {
 	err   error
 }
 
-// sent returns the sorted file at its first entry; it may not exist yet.
+// openReader returns a reader at the first entry. A missing file is empty.
 func (l *ledger) sent() (*entries, error) {
 	file, err := os.Open(l.path(sentFile))
 	if errors.Is(err, os.ErrNotExist) {
@@ -208,7 +205,8 @@ func (l *ledger) sent() (*entries, error) {
 	return e, nil
 }
 
-// advance goes to the next entry. The last record has no key, and their number.
+// advance moves to the next entry. The file ends with a record that has no key and holds the count of
+// entries.
 func (e *entries) advance() {
 	if e.err = e.Next(); e.err != nil {
 		e.err = fmt.Errorf("%s: %w", e.file.Name(), e.err)
@@ -228,7 +226,7 @@ func (e *entries) advance() {
 
 func (e *entries) at(key []byte) bool { return !e.done && e.err == nil && bytes.Equal(e.Key, key) }
 
-// upTo gives every entry before a key, and stops at the first that is not.
+// upTo calls each for the entries before a key, and stops at the first later or equal one.
 func (e *entries) upTo(key []byte, each func([]byte, sent) error) error {
 	for !e.done && e.err == nil && bytes.Compare(e.Key, key) < 0 {
 		if err := each(e.Key, e.sent); err != nil {
@@ -255,7 +253,7 @@ func (e *entries) close() {
 	}
 }
 
-// rewriting is the sorted file that takes the place of the one there is.
+// ledgerWriter writes a new sorted file, which replaces the old one at commit.
 type rewriting struct {
 	ledger *ledger
 	file   *os.File
@@ -272,8 +270,7 @@ func (l *ledger) rewrite() (*rewriting, error) {
 	return &rewriting{ledger: l, file: file, out: bufio.NewWriterSize(file, 1<<18)}, nil
 }
 
-// add appends an entry; keys come in order. Of whom the traits were taken away,
-// nothing is kept.
+// add appends an entry. Keys must come in order. A user whose traits were unset gets no entry.
 func (w *rewriting) add(key []byte, s sent) error {
 	if s.hash == unset {
 		return nil
@@ -302,13 +299,13 @@ func (w *rewriting) commit() error {
 	if err != nil {
 		return err
 	}
-	_ = dir.Sync() // not every system can, and then it need not be
+	_ = dir.Sync() // not supported on every system
 	return dir.Close()
 }
 
-// discard ends what was not committed.
+// discard removes the file unless it was committed.
 func (w *rewriting) discard() {
-	if w.file.Close() == nil { // else it is in its place
+	if w.file.Close() == nil { // otherwise commit has closed it
 		_ = os.Remove(w.file.Name())
 	}
 }

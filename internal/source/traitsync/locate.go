@@ -47,8 +47,8 @@ func (l StateLocation) Apply(f *Feed) error {
 	return nil
 }
 
-// sourceIdentity returns a file's absolute path, or what selects the data of a database.
-// Passwords and transport options are left out, so that rotating them keeps the state.
+// sourceIdentity returns a file's absolute path, or the settings that select a database's data. Passwords and
+// transport options are left out, so that rotating them keeps the state.
 func sourceIdentity(t table.Table, env Env) (string, error) {
 	if rest, ok := strings.CutPrefix(t.From, "s3://"); ok {
 		_, options, _ := strings.Cut(rest, "?")

@@ -19,8 +19,8 @@ const pagesAtOnce = 256
 // pageSet is a set of page numbers.
 type pageSet [math.MaxUint16 + 1]bool
 
-// pagedComparison compares people with a state in JetStream. An incremental run reads only the
-// pages of its rows, and every run writes only the pages that change.
+// pagedComparison compares users with a state in JetStream. An incremental run reads only the pages of its
+// rows, and every run writes only the pages that change.
 type pagedComparison struct {
 	differ
 	store *pageStore
@@ -173,7 +173,7 @@ func (c *pagedComparison) send(ctx context.Context) error {
 	if err := c.store.write(ctx, c.loaded, c.batch, func(one *change) sent { return sent{doubtful, one.pending} }); err != nil {
 		return err
 	}
-	// An erasure that began before this look may have missed the entries just written.
+	// An erasure that began before this refresh may have missed the entries just written.
 	if err := c.store.blocked.Refresh(ctx); err != nil {
 		return err
 	}

@@ -14,27 +14,27 @@ import (
 	"github.com/usher-audiences/usher/internal/source/extsort"
 )
 
-// person is all rows of one key.
+// userRows holds all rows of one key.
 type person struct {
 	key    []byte
 	row    []byte   // a JSON object; nil if only lists have the key
-	rows   int      // in the people's table
-	lists  [][]byte // the objects of each, with commas between them
+	rows   int      // in the main table
+	lists  [][]byte // each list's objects, separated by commas
 	hashes []uint64 // of row and lists; the order of a list does not matter
-	large  bool     // more than a message may have; the rest is left out
+	large  bool     // too large for a message; further rows are dropped
 }
 
-// people groups sorted rows by key.
+// userIterator groups sorted rows by key.
 type people struct {
 	rows  *extsort.Iterator
-	skip  int // bytes before each key that only sort it
+	skip  int // length of the page number that precedes each key
 	p     person
-	key   []byte // of the next person
+	key   []byte // of the next user
 	value []byte
 	err   error
 }
 
-// sortedPeople returns the people from the first on.
+// sortedUsers returns an iterator at the first user.
 func (r *reading) sortedPeople() (*people, error) {
 	rows, err := r.rows.Sorted()
 	if err != nil {
@@ -48,7 +48,7 @@ func (r *reading) sortedPeople() (*people, error) {
 	return p, nil
 }
 
-// next returns the next person, valid until the next call, or io.EOF.
+// next returns the next user, valid until the next call, or io.EOF.
 func (ps *people) next() (*person, error) {
 	if ps.err != nil {
 		return nil, ps.err
@@ -90,7 +90,7 @@ func (p *person) add(value []byte) {
 	p.lists[number-1] = append(list, object...)
 }
 
-// hash stands for all that the person's traits should be; seed for their names.
+// hash summarizes the user's trait values. The seed covers their names.
 func (p *person) hash(seed uint64) hash {
 	words := binary.BigEndian.AppendUint64(make([]byte, 0, 64), seed)
 	for _, h := range p.hashes {

@@ -15,8 +15,8 @@ import (
 	"github.com/usher-audiences/usher/internal/source/extsort"
 )
 
-// reading takes all rows of all tables into one sorter. The first byte of a value
-// says which table it is of: 0 is people, and the lists follow by name.
+// reading loads the rows of all tables into one sorter. The first byte of a value is the number of its table:
+// 0 is the main table, and the lists follow by name.
 type reading struct {
 	Feed
 	options Options
@@ -32,7 +32,7 @@ type reading struct {
 
 const pageBytes = 2
 
-// add sorts in a usable row.
+// add passes a usable row to the sorter.
 func (r *reading) add(mark []byte, row *table.Row) error {
 	if r.pages == nil {
 		return r.rows.Add(row.Key, mark, row.Object)
@@ -47,7 +47,7 @@ func (r *reading) add(mark []byte, row *table.Row) error {
 // tally counts the rows of one table.
 type tally struct {
 	rows, usable int64
-	unreadable   int64   // rows that may belong to anyone
+	unreadable   int64   // rows whose key is unknown
 	filled       []int64 // rows with a value, for each selected field of a JSON Lines file
 }
 
@@ -93,8 +93,8 @@ func (r *reading) read(ctx context.Context) (shape, error) {
 	return found, nil
 }
 
-// check refuses a table whose bad rows would be mistaken for deleted ones. A list is
-// sent whole, so a row that cannot be read would disappear from somebody's list.
+// check refuses a table whose bad rows would be mistaken for deleted ones. A list is sent whole, so an
+// unreadable row would disappear from a user's list.
 func (r *reading) check(t table.Table, number int, n tally) error {
 	switch {
 	case number > 0 && r.options.Accept || r.partial:
@@ -152,8 +152,8 @@ func (r *reading) bad(err error) {
 	r.options.Bad(err)
 }
 
-// survey counts the people who have rows in each list. It returns [ErrBadRows] if the
-// source has people and none of them can be sent.
+// survey counts the users that have rows in each list. It returns [ErrBadRows] if the source has users and
+// none of them can be sent.
 func (r *reading) survey(found shape) error {
 	people, err := r.sortedPeople()
 	if err != nil {

@@ -13,12 +13,12 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// shape is what is remembered of the tables themselves. Its maps are keyed by the name
-// of a list, and by "" for the people's table.
+// shape records the tables' columns and sizes, to detect a damaged source in the next run. Its maps are keyed
+// by the name of a list, and by "" for the main table.
 type shape struct {
 	Format int              `json:"format,omitempty"` // 0 in the first ledger format
 	Names  []string         `json:"names"`            // of the traits, sorted
-	Gone   []string         `json:"gone,omitempty"`   // names of which some may still have traits
+	Gone   []string         `json:"gone,omitempty"`   // removed columns, whose traits some users may still have
 	Rows   map[string]int64 `json:"rows"`
 	// Usable counts the rows that could be read and had a key.
 	Usable map[string]int64 `json:"usable,omitempty"`
@@ -26,8 +26,8 @@ type shape struct {
 	Columns map[string][]string `json:"columns,omitempty"`
 	// Absent are the selected fields that no row of a JSON Lines file had.
 	Absent map[string][]string `json:"absent,omitempty"`
-	// Filled counts, by trait, the people with rows in a list or with a value in a
-	// selected JSON Lines field. A changed key format or a renamed field empties those.
+	// Filled counts, by trait, the users with rows in a list or with a value in a selected JSON Lines field.
+	// A changed key format or a renamed field empties those.
 	Filled map[string]int64 `json:"filled,omitempty"`
 	// Parts describes each table that is a folder or an S3 prefix.
 	Parts map[string]parts `json:"parts,omitempty"`
@@ -48,7 +48,7 @@ const shapeFormat = 2
 type parts struct {
 	Count  int  `json:"count"`
 	Marked bool `json:"marked"` // as complete, by a _SUCCESS file or a manifest
-	// removes is set if an absent row takes something away from a user.
+	// removes is set if a missing row removes data from a user.
 	removes bool
 }
 
@@ -82,13 +82,12 @@ func (l *ledger) setShape(s shape) error {
 	return os.Rename(next, l.path(shapeFile))
 }
 
-// shrunkMin is how many rows a table must have had for the loss of more than half
-// of them to be refused. That of all of them always is.
+// shrunkMin is how many rows a table must have had for the loss of more than half of them to be refused. The
+// loss of all rows is always refused.
 const shrunkMin = 100
 
-// become returns the shape that follows. A table that is being reloaded looks
-// empty, and a renamed column is missing: what follows from either would take
-// everybody out of their audiences.
+// next returns the shape to store for this run, or [ErrShape]. A table that is being reloaded looks empty,
+// and a renamed column is missing: syncing either would remove all users from their audiences.
 func (s shape) become(found shape, accept bool) (shape, error) {
 	var wrong []string
 	lost := missingFrom(found.Names, s.Names)
@@ -116,7 +115,7 @@ func (s shape) become(found shape, accept bool) (shape, error) {
 	return found, nil
 }
 
-// tableLosses describes what one table has lost, apart from the columns already reported.
+// tableLosses describes one table's losses, apart from the columns already reported.
 func (s shape) tableLosses(found shape, name string, reported []string) (wrong []string) {
 	label := "list " + name
 	if name == "" {

@@ -101,7 +101,7 @@ func (r *storedRun) from() (source.Position, error) {
 	return r.spec.lowerBound(source.ParsePosition(head.Watermark))
 }
 
-// pass reads the rows from a cursor value on, or all of them, and sends what changed.
+// pass reads the rows from a cursor value on, or all of them, and sends the changes.
 func (r *storedRun) pass(ctx context.Context, from source.Position, out *syncs.Run) error {
 	var result Result
 	mode, head := syncs.ModeFull, &r.store.head

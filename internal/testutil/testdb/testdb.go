@@ -20,11 +20,11 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// database is a server of a test, on loopback. It runs as somebody without
-// privileges where the test is root's: both refuse to be root.
+// database is a test's server, on loopback. Both servers refuse to run as root, so under root they run as an
+// unprivileged user.
 type database struct {
 	dir   string
-	owner *syscall.Credential // nil is whoever runs the test
+	owner *syscall.Credential // nil for the test's own user
 }
 
 func newDatabase(t testing.TB) *database {
@@ -74,8 +74,8 @@ func (d *database) run(t testing.TB, name string, args ...string) {
 	}
 }
 
-// serve starts the server on a free port, once more if somebody else took it, and
-// returns the port when the server says that it is ready.
+// serve starts the server on a free port, and retries if another process took that port first. It returns the
+// port once the server reports that it is ready.
 func (d *database) serve(t testing.TB, ready, name string, args func(port string) []string) string {
 	t.Helper()
 	var said strings.Builder

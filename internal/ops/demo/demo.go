@@ -7,13 +7,16 @@ package demo
 
 import (
 	"context"
+	"embed"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"net"
 	"net/http"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -203,4 +206,80 @@ func (d *Demo) publish(ctx context.Context, a Action) error {
 		return d.client.UpdateTraits(ctx, a.Key, a.Traits)
 	}
 	return d.client.PublishAsync(ctx, a.Event)
+}
+
+// Idle is the demo's session timeout. It is short, so that sessions end during a demo.
+const Idle = 8 * time.Second
+
+//go:embed audiences/*.yaml
+var audiences embed.FS
+
+//go:embed attributes.yaml
+var attributesText string
+
+//go:embed campaign.yaml
+var campaignText string
+
+// Audiences returns the files of the shop's five example audiences, by name.
+func Audiences() (map[string][]byte, error) {
+	files := map[string][]byte{}
+	names, err := fs.Glob(audiences, "audiences/*.yaml")
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		if files[name], err = audiences.ReadFile(name); err != nil {
+			return nil, err
+		}
+	}
+	return files, nil
+}
+
+// parseDocuments returns everything that the demo applies, with its destinations aimed at the inbox.
+func parseDocuments(kinds control.Kinds, inboxURL string) (*control.Documents, error) {
+	files, err := Audiences()
+	if err != nil {
+		return nil, err
+	}
+	files["attributes.yaml"] = []byte(attributesText)
+	files["campaign.yaml"] = []byte(strings.ReplaceAll(campaignText, "INBOX_URL", inboxURL))
+	return kinds.Parse(files)
+}
+
+// unusedMin is how long both pages must have been closed before the demo ends. It covers a reload.
+const unusedMin = 5 * time.Second
+
+// usage tracks whether the shop or the console is open in a browser. Both pages hold an event stream.
+type usage struct {
+	mu       sync.Mutex
+	requests int       // in progress
+	last     time.Time // when the latest one ended
+}
+
+// track counts the requests to a handler as use.
+func (u *usage) track(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		u.add(1)
+		defer u.add(-1)
+		next.ServeHTTP(w, r)
+	})
+}
+
+func (u *usage) add(requests int) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.requests, u.last = u.requests+requests, time.Now()
+}
+
+func (u *usage) active() bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.requests > 0 || time.Since(u.last) < unusedMin
+}
+
+// awaitUnused returns when length has passed and the pages are not in use, or when ctx ends.
+func (u *usage) awaitUnused(ctx context.Context, length time.Duration) {
+	for pause := length; retry.Sleep(ctx, pause) == nil && u.active(); {
+		pause = time.Second
+	}
 }

@@ -111,7 +111,7 @@ func (t *Tracer) Step(s actors.TracedStep) {
 	_, span := t.tracer.Start(t.extract(s.Trace), "usher step", trace.WithTimestamp(s.Begin),
 		trace.WithAttributes(attribute.Int("usher.partition", s.Partition), attribute.Int64("usher.seq", int64(s.Seq)),
 			attribute.Int("usher.transitions", s.Transitions), attribute.Bool("usher.skipped", s.Skipped)))
-	t.name(span, s.Key)
+	t.addKey(span, s.Key)
 	if s.Rejected {
 		span.SetStatus(codes.Error, "the message was rejected")
 	}
@@ -125,7 +125,7 @@ func (t *Tracer) Publish(p int, e partition.Publish) (onward partition.Trace, en
 			attribute.String("usher.audience", string(e.Register.Audience)),
 			attribute.String("usher.transition", e.Transition.Kind.String()), attribute.Int64("usher.n", int64(e.N)),
 			attribute.String("usher.position", e.Transition.Position.String())))
-	t.name(span, e.Register.Key)
+	t.addKey(span, e.Register.Key)
 	return t.inject(span), func(o partition.Outcome) {
 		span.SetAttributes(attribute.String("usher.outcome", outcome(o)))
 		if o == partition.Doubt {
@@ -136,7 +136,7 @@ func (t *Tracer) Publish(p int, e partition.Publish) (onward partition.Trace, en
 }
 
 // addKey adds the user's key to a span if Config.Keys is set. A key is usually personal data.
-func (t *Tracer) name(span trace.Span, key membership.UserKey) {
+func (t *Tracer) addKey(span trace.Span, key membership.UserKey) {
 	if t.keys {
 		span.SetAttributes(attribute.String("usher.key", string(key)))
 	}

@@ -35,12 +35,12 @@ const (
 	roomPartMin = 256 << 20
 	// allocsDecay is the factor by which the allocation rate decays per call of Tune: a half-life of about 5
 	// s.
-	allocsKept = 0.986
+	allocsDecay = 0.986
 	// The bounds of the heap's headroom, in percent of the live heap.
-	roomLeast, roomMost = 10, 400
+	roomMin, roomMax = 10, 400
 	// idleHeapMax is how much free memory the heap may keep beyond its goal, as a fraction of the goal,
 	// before it is returned to the system at once.
-	keptMost = 0.5
+	idleHeapMax = 0.5
 	// roomFirst is the headroom, in percent, until a node is ready.
 	roomFirst = 200
 )
@@ -52,13 +52,13 @@ const (
 // "Optimal Heap Limits for Reducing Browser Memory Use" (2022).
 func roomPercent(live uint64, limit int64, allocs float64) int {
 	if live == 0 {
-		return roomMost
+		return roomMax
 	}
 	// Under a small limit the full room is small too, so a lower allocation rate earns it.
 	full := min(allocsFull, float64(limit)/(2*roomPart))
 	part := max(float64(limit)/roomPart, min(roomPartMin, float64(limit)/2))
 	room := math.Sqrt(part * float64(live) * min(allocs/full, 1))
-	return min(max(int(100*room/float64(live)), roomLeast), roomMost)
+	return min(max(int(100*room/float64(live)), roomMin), roomMax)
 }
 
 // Tuner limits the process to its share of the machine or container. Go would use all
@@ -66,10 +66,10 @@ func roomPercent(live uint64, limit int64, allocs float64) int {
 // spread evenly, so equal shares fit. A Tuner is not safe for concurrent use.
 type Tuner struct {
 	log     *slog.Logger
-	name    string // of the machine; empty if unknown
+	machine string // of the machine; empty if unknown
 	cores   int    // Go's default, which a container may limit; 0 if GOMAXPROCS is set
 	memory  uint64 // available bytes; 0 if unknown, or if GOMEMLIMIT is set
-	members int    // nodes on this machine
+	nodes   int    // nodes on this machine
 	more    int    // consecutive calls of Share that saw more nodes
 	percent int    // the current GOGC value; 0 if the environment sets GOGC
 
@@ -86,20 +86,20 @@ type Tuner struct {
 // Start sets the memory limit and the collector's target. It leaves alone whatever
 // GOMAXPROCS, GOMEMLIMIT and GOGC set. The caller must call [Tuner.Restore].
 func Start(log *slog.Logger, getenv func(string) string) *Tuner {
-	m := &Tuner{log: log, name: node.MachineName(), members: 1}
-	m.before.cores, m.before.memory, m.before.percent = runtime.GOMAXPROCS(0), debug.SetMemoryLimit(-1), -1
+	t := &Tuner{log: log, machine: node.MachineName(), nodes: 1}
+	t.before.cores, t.before.memory, t.before.percent = runtime.GOMAXPROCS(0), debug.SetMemoryLimit(-1), -1
 	if getenv("GOMAXPROCS") == "" {
-		m.cores = m.before.cores
+		t.cores = t.before.cores
 	}
 	if getenv("GOGC") == "" {
-		m.percent = roomFirst
-		m.before.percent = debug.SetGCPercent(m.percent)
+		t.percent = roomFirst
+		t.before.percent = debug.SetGCPercent(t.percent)
 	}
 	if getenv("GOMEMLIMIT") == "" {
-		m.memory = availableMemory()
-		m.limitMemory()
+		t.memory = availableMemory()
+		t.limitMemory()
 	}
-	return m
+	return t
 }
 
 // availableMemory returns the lesser of the container's and the machine's memory in bytes, or 0 if both are
@@ -118,65 +118,65 @@ func availableMemory() uint64 {
 }
 
 // Share divides cores and memory among the peers that run on this machine.
-func (m *Tuner) Share(peers []cluster.Peer) {
-	members := 0
+func (t *Tuner) Share(peers []cluster.Peer) {
+	nodes := 0
 	for i := range peers {
-		if peers[i].Machine == m.name && !peers[i].Leaving {
-			members++
+		if peers[i].Machine == t.machine && !peers[i].Leaving {
+			nodes++
 		}
 	}
-	if members > m.members {
-		m.more++
+	if nodes > t.nodes {
+		t.more++
 	} else {
-		m.more = 0
+		t.more = 0
 	}
-	if m.name == "" || members == 0 || members == m.members || m.more > 0 && m.more < shareAfter {
+	if t.machine == "" || nodes == 0 || nodes == t.nodes || t.more > 0 && t.more < shareAfter {
 		return
 	}
-	m.members, m.more = members, 0
-	m.limitMemory()
-	if m.cores == 0 {
+	t.nodes, t.more = nodes, 0
+	t.limitMemory()
+	if t.cores == 0 {
 		return
 	}
-	n := coreShare(m.cores, runtime.NumCPU(), members)
+	n := coreShare(t.cores, runtime.NumCPU(), nodes)
 	if runtime.GOMAXPROCS(n) != n {
-		m.log.Info("sharing CPU cores with other nodes on this machine", "nodes", members, "cores", n)
+		t.log.Info("sharing CPU cores with other nodes on this machine", "nodes", nodes, "cores", n)
 	}
 }
 
 // Tune sets the collector's target from the live heap and the allocation rate.
-func (m *Tuner) Tune() {
-	if m.percent == 0 {
+func (t *Tuner) Tune() {
+	if t.percent == 0 {
 		return
 	}
-	live, allocated := measured("/gc/heap/live:bytes"), measured("/gc/heap/allocs:bytes")
-	m.allocs = max(float64(allocated-m.allocated)/Interval.Seconds(), m.allocs*allocsKept)
-	m.allocated = allocated
+	live, allocated := runtimeMetric("/gc/heap/live:bytes"), runtimeMetric("/gc/heap/allocs:bytes")
+	t.allocs = max(float64(allocated-t.allocated)/Interval.Seconds(), t.allocs*allocsDecay)
+	t.allocated = allocated
 	// Each change briefly stops the world, so skip small ones.
-	if percent := roomPercent(live, debug.SetMemoryLimit(-1), m.allocs); percent < m.percent*9/10 || percent > m.percent*11/10 {
-		m.percent = percent
+	if percent := roomPercent(live, debug.SetMemoryLimit(-1), t.allocs); percent < t.percent*9/10 || percent > t.percent*11/10 {
+		t.percent = percent
 		debug.SetGCPercent(percent)
 	}
-	m.release()
+	t.release()
 }
 
 // release returns the free memory that a burst left in the heap. Go's own scavenger takes minutes for that on
 // a busy machine.
-func (m *Tuner) release() {
-	free, goal := measured("/memory/classes/heap/free:bytes"), measured("/gc/heap/goal:bytes")
-	kept := measured("/memory/classes/heap/objects:bytes") + measured("/memory/classes/heap/unused:bytes") + free
+func (t *Tuner) release() {
+	free, goal := runtimeMetric("/memory/classes/heap/free:bytes"), runtimeMetric("/gc/heap/goal:bytes")
+	kept := runtimeMetric("/memory/classes/heap/objects:bytes") + runtimeMetric("/memory/classes/heap/unused:bytes") + free
 	// Fragmented memory between objects cannot be returned.
-	if min(float64(free), float64(kept)-float64(goal)) < keptMost*float64(goal) || !m.releasing.TryLock() {
+	if min(float64(free), float64(kept)-float64(goal)) < idleHeapMax*float64(goal) || !t.releasing.TryLock() {
 		return
 	}
 	go func() { // it collects first; Restore waits for it
-		defer m.releasing.Unlock()
+		defer t.releasing.Unlock()
 		debug.FreeOSMemory()
 	}()
 }
 
 // runtimeMetric returns a metric of the runtime, or 0 if it has none of that name.
-func measured(name string) uint64 {
+func runtimeMetric(name string) uint64 {
 	sample := []metrics.Sample{{Name: name}}
 	if metrics.Read(sample); sample[0].Value.Kind() != metrics.KindUint64 {
 		return 0
@@ -184,20 +184,20 @@ func measured(name string) uint64 {
 	return sample[0].Value.Uint64()
 }
 
-func (m *Tuner) limitMemory() {
-	if m.memory > 0 {
-		debug.SetMemoryLimit(memoryShare(m.memory, m.members))
+func (t *Tuner) limitMemory() {
+	if t.memory > 0 {
+		debug.SetMemoryLimit(memoryShare(t.memory, t.nodes))
 	}
 }
 
 // Restore puts back the settings from before [Start].
-func (m *Tuner) Restore() {
-	m.releasing.Lock()
-	defer m.releasing.Unlock()
-	runtime.GOMAXPROCS(m.before.cores)
-	debug.SetMemoryLimit(m.before.memory)
-	if m.before.percent >= 0 {
-		debug.SetGCPercent(m.before.percent)
+func (t *Tuner) Restore() {
+	t.releasing.Lock()
+	defer t.releasing.Unlock()
+	runtime.GOMAXPROCS(t.before.cores)
+	debug.SetMemoryLimit(t.before.memory)
+	if t.before.percent >= 0 {
+		debug.SetGCPercent(t.before.percent)
 	}
 }
 
@@ -209,4 +209,31 @@ func coreShare(alone, total, nodes int) int {
 // memoryShare returns one node's memory limit, in bytes.
 func memoryShare(available uint64, nodes int) int64 {
 	return int64(float64(available) * memoryPart / float64(nodes))
+}
+
+// batchGCPercent saves a quarter of a simulation's time. Nearly everything that it allocates
+// is either kept to the end or garbage at once.
+const batchGCPercent = 400
+
+// ForBatch trades memory for speed until restore is called, unless GOGC is set.
+func ForBatch(getenv func(string) string) (restore func()) {
+	if getenv("GOGC") != "" {
+		return func() {}
+	}
+	before := debug.SetGCPercent(batchGCPercent)
+	return func() { debug.SetGCPercent(before) }
+}
+
+// heapFloor is added to the live heap. It is never written, so it is not resident itself.
+const heapFloor = 32 << 20
+
+// ForProducer makes collections rarer until restore is called, unless GOGC or GOMEMLIMIT is set.
+// A producer keeps almost nothing, so it would otherwise collect every few thousand events.
+// Unlike a higher GOGC, a floor does not multiply the memory of large requests.
+func ForProducer(getenv func(string) string) (restore func()) {
+	if getenv("GOGC") != "" || getenv("GOMEMLIMIT") != "" {
+		return func() {}
+	}
+	floor := make([]byte, heapFloor)
+	return func() { runtime.KeepAlive(floor) }
 }

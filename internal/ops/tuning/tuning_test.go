@@ -30,7 +30,7 @@ func TestMachineIsShared(t *testing.T) {
 	alone := runtime.GOMAXPROCS(0)
 	m := Start(slog.New(slog.DiscardHandler), os.Getenv)
 	defer m.Restore()
-	m.name, m.memory = "here", 1<<30 // not every system tells
+	m.machine, m.memory = "here", 1<<30 // not every system tells
 	m.limitMemory()
 	here, elsewhere := cluster.Peer{Machine: "here"}, cluster.Peer{Machine: "elsewhere"}
 	for _, c := range []struct {
@@ -72,7 +72,7 @@ func TestMachineAsTold(t *testing.T) {
 	cores, limit, percent := runtime.GOMAXPROCS(0), debug.SetMemoryLimit(-1), gcPercent()
 	m := Start(slog.New(slog.DiscardHandler), os.Getenv)
 	defer m.Restore()
-	m.name = "here"
+	m.machine = "here"
 	for range shareAfter {
 		m.Share([]cluster.Peer{{Machine: "here"}, {Machine: "here"}})
 	}
@@ -130,10 +130,10 @@ func TestBurstIsGivenBack(t *testing.T) {
 	runtime.KeepAlive(burst)
 	runtime.GC()
 	const free = "/memory/classes/heap/free:bytes"
-	before := measured(free)
+	before := runtimeMetric(free)
 	m.Tune()
 	m.Restore() // waits for it
-	if after := measured(free); before < 1<<27 || after > 1<<26 {
+	if after := runtimeMetric(free); before < 1<<27 || after > 1<<26 {
 		t.Errorf("the heap keeps %d bytes that nobody uses, and kept %d", after, before)
 	}
 }

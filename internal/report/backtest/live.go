@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"github.com/usher-audiences/usher/actors/dryrun"
+	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/recorded"
 	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -28,11 +30,11 @@ type Live struct {
 	from, until  int64                    // Unix milliseconds, inclusive
 
 	purged    bool // some partition's log is incomplete
-	whole     []bool
+	complete  []bool
 	revisions map[uint64]bool          // the revisions found in the logs; every partition has each
-	given     map[recorded.Gift][]byte // the merge transfers that the simulated audiences produce
+	transfers map[recorded.Gift][]byte // the merge transfers that the simulated audiences produce
 
-	is, would map[register]bool // final memberships, live and simulated
+	liveMembers, simulatedMembers map[recordKey]bool // final memberships, live and simulated
 }
 
 // NewLive returns a simulation that reports the transitions from one time until another,
@@ -40,7 +42,7 @@ type Live struct {
 func NewLive(r *recorded.Installation, h *recorded.History, audiences []membership.AudienceKey, from, until time.Time) *Live {
 	return &Live{
 		installation: r, history: h, audiences: audiences, from: from.UnixMilli(), until: until.UnixMilli(),
-		revisions: make(map[uint64]bool), given: make(map[recorded.Gift][]byte),
+		revisions: make(map[uint64]bool), transfers: make(map[recorded.Gift][]byte),
 	}
 }
 
@@ -56,9 +58,9 @@ const passesMax = 8
 // so Run repeats the logs until the merged states are stable.
 func (l *Live) Run(ctx context.Context) ([]membership.Published, error) {
 	for pass := 1; ; pass++ {
-		before := maps.Clone(l.given)
+		before := maps.Clone(l.transfers)
 		all, err := l.pass(ctx)
-		if err != nil || l.audiences == nil || pass == passesMax || maps.EqualFunc(before, l.given, bytes.Equal) {
+		if err != nil || l.audiences == nil || pass == passesMax || maps.EqualFunc(before, l.transfers, bytes.Equal) {
 			return all, err
 		}
 	}
@@ -67,15 +69,15 @@ func (l *Live) Run(ctx context.Context) ([]membership.Published, error) {
 func (l *Live) pass(ctx context.Context) ([]membership.Published, error) {
 	var all []membership.Published
 	l.Messages, l.Rejected, l.Users = 0, 0, 0
-	l.whole = make([]bool, l.installation.Settings.Partitions)
-	l.would = make(map[register]bool)
-	for p := range l.whole {
+	l.complete = make([]bool, l.installation.Settings.Partitions)
+	l.simulatedMembers = make(map[recordKey]bool)
+	for p := range l.complete {
 		run, err := l.history.Run(ctx, p, func(t *membership.Published) {
-			l.note(l.would, t)
+			l.note(l.simulatedMembers, t)
 			if l.wanted(t) {
 				all = append(all, t.Clone())
 			}
-		}, func(at membership.Position, payload []byte) { l.given[recorded.Gift{Sender: p, At: at}] = payload })
+		}, func(at membership.Position, payload []byte) { l.transfers[recorded.Gift{Sender: p, At: at}] = payload })
 		if err == nil {
 			err = l.play(ctx, p, run)
 		}
@@ -93,12 +95,12 @@ func (l *Live) pass(ctx context.Context) ([]membership.Published, error) {
 
 // play runs one partition's log.
 func (l *Live) play(ctx context.Context, p int, run *dryrun.Run) error {
-	l.whole[p] = true
+	l.complete[p] = true
 	firstSeq := uint64(0)
 	return l.installation.Log(ctx, p, func(m *recorded.Message) error {
 		if firstSeq == 0 {
 			firstSeq = m.Seq
-			l.whole[p] = m.Seq == 1
+			l.complete[p] = m.Seq == 1
 			l.purged = l.purged || m.Seq > 1
 		}
 		if l.First == 0 || m.At < l.First {
@@ -109,7 +111,7 @@ func (l *Live) play(ctx context.Context, p int, run *dryrun.Run) error {
 			return l.history.Replace(ctx, run, p, m)
 		}
 		l.Messages++
-		if payload, ok := l.given[m.Given]; ok && m.Kind == rules.TransferInput && l.audiences != nil {
+		if payload, ok := l.transfers[m.Given]; ok && m.Kind == rules.TransferInput && l.audiences != nil {
 			m.Body = payload
 		}
 		if run.Apply(m.Message) != nil {
@@ -120,9 +122,9 @@ func (l *Live) play(ctx context.Context, p int, run *dryrun.Run) error {
 }
 
 // note tracks the memberships of the selected audiences.
-func (l *Live) note(members map[register]bool, t *membership.Published) {
+func (l *Live) note(members map[recordKey]bool, t *membership.Published) {
 	if _, known := slices.BinarySearch(l.audiences, t.Audience); known && !t.Shadow && t.Position.At <= l.until {
-		members[registerOf(t)] = t.Kind == membership.Entered
+		members[recordOf(t)] = t.Kind == membership.Entered
 	}
 }
 
@@ -133,16 +135,16 @@ func (l *Live) Moves() map[membership.AudienceKey]*recorded.Moves {
 	for _, key := range l.audiences {
 		moves[key] = &recorded.Moves{}
 	}
-	for r, in := range l.is { // counts only; the order does not matter
+	for r, in := range l.liveMembers { // counts only; the order does not matter
 		if in {
 			moves[r.audience].Members++
 		}
-		if in && !l.would[r] {
+		if in && !l.simulatedMembers[r] {
 			moves[r.audience].Leave++
 		}
 	}
-	for r, in := range l.would {
-		if in && !l.is[r] {
+	for r, in := range l.simulatedMembers {
+		if in && !l.liveMembers[r] {
 			moves[r.audience].Enter++
 		}
 	}
@@ -157,12 +159,12 @@ func (l *Live) wanted(t *membership.Published) bool {
 // stored returns the live transitions. A membership record retains only its latest ones, so stored also
 // returns simulated without those that are older.
 func (l *Live) stored(ctx context.Context, simulated []membership.Published) (live, kept []membership.Published, err error) {
-	first := make(map[register]int64) // time of the oldest retained transition, for truncated records
-	seen := make(map[register]bool)
-	l.is = make(map[register]bool)
+	first := make(map[recordKey]int64) // time of the oldest retained transition, for truncated records
+	seen := make(map[recordKey]bool)
+	l.liveMembers = make(map[recordKey]bool)
 	err = l.installation.Transitions(ctx, l.audiences, func(t *membership.Published) {
-		l.note(l.is, t)
-		if r := registerOf(t); !seen[r] {
+		l.note(l.liveMembers, t)
+		if r := recordOf(t); !seen[r] {
 			seen[r] = true
 			if t.N > 1 {
 				first[r] = t.Position.At
@@ -174,7 +176,7 @@ func (l *Live) stored(ctx context.Context, simulated []membership.Published) (li
 	})
 	sortTransitions(live)
 	kept = slices.DeleteFunc(simulated, func(t membership.Published) bool {
-		from, cut := first[registerOf(&t)]
+		from, cut := first[recordOf(&t)]
 		return cut && t.Position.At < from
 	})
 	return live, kept, err
@@ -185,4 +187,27 @@ func sortTransitions(ts []membership.Published) {
 		return cmp.Or(cmp.Compare(a.Position.At, b.Position.At), cmp.Compare(a.Position.Seq, b.Position.Seq),
 			cmp.Compare(a.Key, b.Key), cmp.Compare(a.Position.Order, b.Position.Order))
 	})
+}
+
+// Preview counts, without a node, the users who would enter and exit if the definitions were
+// applied now. It calls progress with the running total after each partition.
+func Preview(ctx context.Context, conn *bus.Conn, definitions []*audience.Definition, prune bool, progress func(*recorded.Forecast)) (*recorded.Forecast, error) {
+	installation, err := recorded.Of(ctx, conn)
+	if err != nil {
+		return nil, err
+	}
+	preview, err := installation.Preview(ctx, definitions, prune)
+	if err != nil {
+		return nil, err
+	}
+	all := &recorded.Forecast{}
+	for p := range installation.Settings.Partitions {
+		f, err := preview.Count(ctx, p)
+		if err != nil {
+			return nil, err
+		}
+		all.Add(f)
+		progress(all)
+	}
+	return all, nil
 }

@@ -46,26 +46,26 @@ type Simulation struct {
 
 	cfg    Config
 	source *eventlog.Reader
-	people *people
+	run    *parallelRun
 	out    *bufio.Writer
 }
 
 // NewSimulation returns a simulation that writes transitions to out as JSON Lines. Write
 // errors appear when the caller flushes out.
 func NewSimulation(log *eventlog.Reader, out *bufio.Writer, cfg Config) *Simulation {
-	return &Simulation{cfg: cfg, source: log, out: out, people: newPeople(cfg.Rules, cfg.Sessions, runtime.GOMAXPROCS(0))}
+	return &Simulation{cfg: cfg, source: log, out: out, run: newParallelRun(cfg.Rules, cfg.Sessions, runtime.GOMAXPROCS(0))}
 }
 
 // Now returns the simulated time in Unix milliseconds.
-func (s *Simulation) Now() int64 { return s.people.now }
+func (s *Simulation) Now() int64 { return s.run.now }
 
 // Users returns how many users have had a message.
-func (s *Simulation) Users() int { return s.people.keys() }
+func (s *Simulation) Users() int { return s.run.keys() }
 
 // Advance moves time forward after the last line, and writes the resulting transitions.
 func (s *Simulation) Advance(until int64) error {
-	err := s.people.advance(until)
-	s.Transitions += s.people.write(s.out, everywhere())
+	err := s.run.advance(until)
+	s.Transitions += s.run.write(s.out, endOfLog())
 	return err
 }
 
@@ -95,21 +95,21 @@ func (s *Simulation) Run(ctx context.Context) error {
 }
 
 // endOfLog returns a position after all others.
-func everywhere() membership.Position { return membership.Position{At: membership.Never} }
+func endOfLog() membership.Position { return membership.Position{At: membership.Never} }
 
 // take applies a batch, writes its transitions and reports its invalid lines.
 func (s *Simulation) take(b *batch) error {
-	bad := s.people.take(b)
+	bad := s.run.take(b)
 	for i := range b.decoded {
 		if e := b.decoded[i].Event(); e != nil && e.Timestamp != membership.Never && !strings.Contains(b.line(i), `"body"`) {
 			s.source.ObserveTime(e.Timestamp)
 		}
 	}
-	last := everywhere()
+	last := endOfLog()
 	if s.cfg.Strict && len(bad) > 0 {
-		last = b.place(bad[0].line)
+		last = b.position(bad[0].line)
 	}
-	s.Transitions += s.people.write(s.out, last)
+	s.Transitions += s.run.write(s.out, last)
 	s.Used += len(b.lines) - len(bad)
 	for _, x := range bad {
 		var unusable *membership.Rejection

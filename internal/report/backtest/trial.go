@@ -5,9 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/actors/dryrun"
 	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/recorded"
 	"github.com/usher-audiences/usher/internal/source/eventlog"
 	"github.com/usher-audiences/usher/rules"
@@ -23,16 +28,16 @@ type Trial struct {
 
 	definitions []*audience.Definition
 	set         *rules.RuleSet
-	visits      session.Config
+	sessions    session.Config
 	run         *dryrun.Run // of the current file or partition
 	sightings   *rules.Sightings
 	transitions map[membership.AudienceKey]int
 }
 
 // NewTrial returns a trial of definitions that are part of set.
-func NewTrial(definitions []*audience.Definition, set *rules.RuleSet, visits session.Config) *Trial {
-	t := &Trial{definitions: definitions, set: set, visits: visits, sightings: rules.NewSightings(definitions), transitions: make(map[membership.AudienceKey]int)}
-	t.run = dryrun.New(t.set, t.visits, t.count)
+func NewTrial(definitions []*audience.Definition, set *rules.RuleSet, sessions session.Config) *Trial {
+	t := &Trial{definitions: definitions, set: set, sessions: sessions, sightings: rules.NewSightings(definitions), transitions: make(map[membership.AudienceKey]int)}
+	t.run = dryrun.New(t.set, t.sessions, t.count)
 	return t
 }
 
@@ -67,7 +72,7 @@ func (t *Trial) Read(source *eventlog.Reader) error {
 // ReadRecorded processes an installation's logs from a time in Unix milliseconds.
 func (t *Trial) ReadRecorded(ctx context.Context, r *recorded.Installation, from int64) error {
 	for p := range r.Settings.Partitions {
-		t.run = dryrun.NewPart(t.set, t.visits, r.Part(p, func(membership.Position, []byte) {}), t.count) // the log already has the merge transfers
+		t.run = dryrun.NewPart(t.set, t.sessions, r.Part(p, func(membership.Position, []byte) {}), t.count) // the log already has the merge transfers
 		err := r.LogFrom(ctx, p, from, func(m *recorded.Message) error {
 			err := t.take(m.Message)
 			var unusable *membership.Rejection
@@ -164,4 +169,100 @@ func Unread(set *rules.RuleSet, d *audience.Definition, messages []dryrun.Messag
 		_ = sight(s, set, m, m.At, nil) // each was applied before
 	}
 	return s.Unread()
+}
+
+const (
+	// RecentWindow is how far back [CheckRecent] reads.
+	RecentWindow = 6 * time.Hour
+	// recentTimeout bounds its reading, because a user is waiting.
+	recentTimeout = 2 * time.Second
+)
+
+// CheckRecent reports conditions that no recent event satisfies, and values that cannot be
+// compared. It reads one partition after another until its time is up, and returns how many
+// events it read.
+func CheckRecent(ctx context.Context, conn *bus.Conn, definitions []*audience.Definition, now time.Time) (found audience.Diagnostics, events int, err error) {
+	r, err := recorded.Of(ctx, conn)
+	if err != nil {
+		return nil, 0, err
+	}
+	set, err := rules.Compile(0, nil)
+	if err != nil {
+		return nil, 0, err
+	}
+	s := rules.NewSightings(definitions)
+	for p := range r.Settings.Partitions {
+		routed := r.Part(p, nil).Routed
+		err := r.LogFrom(ctx, p, now.Add(-RecentWindow).UnixMilli(), func(m *recorded.Message) error {
+			if time.Since(now) > recentTimeout {
+				return recorded.ErrEnough
+			}
+			if sight(s, set, m.Message, m.At, routed) == nil && m.Kind == rules.EventInput { // skip invalid messages
+				events++
+			}
+			return nil
+		})
+		if errors.Is(err, recorded.ErrEnough) {
+			break
+		}
+		if err != nil {
+			return nil, 0, err
+		}
+	}
+	if events == 0 {
+		return nil, 0, nil // without events, every finding would be spurious
+	}
+	return s.Findings(), events, nil
+}
+
+// CheckBackfill reports definitions whose backfill reaches further back than the retained
+// logs. A log that was never purged is complete.
+func CheckBackfill(ctx context.Context, conn *bus.Conn, definitions []*audience.Definition, now time.Time) (audience.Diagnostics, error) {
+	longest := audience.Millis(0)
+	for _, def := range definitions {
+		longest = max(longest, def.Backfill)
+	}
+	if longest == 0 {
+		return nil, nil
+	}
+	reach, err := logReach(ctx, conn, now)
+	if err != nil {
+		return nil, err
+	}
+	var found audience.Diagnostics
+	for _, def := range definitions {
+		if def.Backfill > reach {
+			found = append(found, audience.Diagnostic{
+				Place:   def.BackfillAt,
+				Message: fmt.Sprintf("backfill requests %s, but the log only holds %s", def.Backfill, reach),
+				Remedy:  "new conditions are backfilled from the retained log; `usher serve --retention` sets its length",
+			})
+		}
+	}
+	return found, nil
+}
+
+// logReach returns the shortest period that a purged log still covers, in whole seconds, or
+// audience.DurationMax if no log was purged.
+func logReach(ctx context.Context, conn *bus.Conn, now time.Time) (audience.Millis, error) {
+	installation, err := conn.Installation(ctx)
+	if err != nil {
+		return 0, err
+	}
+	streams, err := jetstream.New(conn.NATS())
+	if err != nil {
+		return 0, err
+	}
+	reach := audience.DurationMax
+	for p := range installation.Partitions {
+		stream, err := streams.Stream(ctx, subject.LogStream(p))
+		if err != nil {
+			return 0, fmt.Errorf("look up %s: %w", subject.LogStream(p), err)
+		}
+		state := stream.CachedInfo().State
+		if state.FirstSeq > 1 && state.Msgs > 0 {
+			reach = min(reach, audience.Millis(now.Sub(state.FirstTime).Truncate(time.Second).Milliseconds()))
+		}
+	}
+	return reach, nil
 }

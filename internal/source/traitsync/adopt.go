@@ -43,7 +43,7 @@ func (r *reading) adopt(l *ledger, found shape) (a adoption, err error) {
 	}
 	var shared, unchanged, total int64
 	seed := before.seed()
-	err = r.overlap(old, func(_ []byte, s sent, p *person) error {
+	err = r.overlap(old, func(_ []byte, s ledgerEntry, p *userRows) error {
 		if total++; p != nil {
 			shared++
 		}
@@ -76,7 +76,7 @@ func (r *reading) copyEntries(from, to *ledger, a adoption) error {
 		return err
 	}
 	defer next.discard()
-	err = r.overlap(from, func(key []byte, s sent, p *person) error {
+	err = r.overlap(from, func(key []byte, s ledgerEntry, p *userRows) error {
 		if p != nil || a.whole {
 			return next.add(key, s)
 		}
@@ -89,19 +89,19 @@ func (r *reading) copyEntries(from, to *ledger, a adoption) error {
 }
 
 // overlap calls each for every entry of a ledger, with the source's rows of that key, or nil.
-func (r *reading) overlap(l *ledger, each func(key []byte, s sent, p *person) error) error {
-	people, err := r.sortedPeople()
+func (r *reading) overlap(l *ledger, each func(key []byte, s ledgerEntry, p *userRows) error) error {
+	users, err := r.sortedUsers()
 	if err != nil {
 		return err
 	}
-	entries, err := l.sent()
+	entries, err := l.openReader()
 	if err != nil {
 		return err
 	}
 	defer entries.close()
-	absent := func(key []byte, s sent) error { return each(key, s, nil) }
+	absent := func(key []byte, s ledgerEntry) error { return each(key, s, nil) }
 	for {
-		p, err := people.next()
+		p, err := users.next()
 		if errors.Is(err, io.EOF) {
 			return entries.rest(absent)
 		}
@@ -109,7 +109,7 @@ func (r *reading) overlap(l *ledger, each func(key []byte, s sent, p *person) er
 			err = entries.upTo(p.key, absent)
 		}
 		if err == nil && p.rows > 0 && entries.at(p.key) {
-			err = each(p.key, entries.sent, p)
+			err = each(p.key, entries.entry, p)
 			entries.advance()
 		}
 		if err != nil {

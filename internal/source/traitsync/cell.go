@@ -72,7 +72,7 @@ func (c cellDigests) of(name string) digest {
 
 // cells returns the user's columns, then the lists, then an empty cell for each of the given names that the
 // row lacks.
-func (p *person) cells(lists, names []string) ([]cell, error) {
+func (p *userRows) cells(lists, names []string) ([]cell, error) {
 	if p.large {
 		return nil, fmt.Errorf("%w: select fewer list columns, or use a query that returns fewer rows", usher.ErrTooLarge)
 	}

@@ -12,18 +12,18 @@ type comparison struct {
 	ledger *ledger
 	to     Publisher
 
-	next  *rewriting
+	next  *ledgerWriter
 	batch []change
 	bytes int
 }
 
 func (c *comparison) run(ctx context.Context) error {
-	people, err := c.sortedPeople()
+	users, err := c.sortedUsers()
 	if err != nil {
 		return err
 	}
 	c.options.Progress.Whole.Store(max(c.shape.Rows[""], 1))
-	old, err := c.ledger.sent()
+	old, err := c.ledger.openReader()
 	if err != nil {
 		return err
 	}
@@ -32,7 +32,7 @@ func (c *comparison) run(ctx context.Context) error {
 		return err
 	}
 	defer c.next.discard()
-	if err := c.people(ctx, people, old); err != nil {
+	if err := c.compareAll(ctx, users, old); err != nil {
 		return err
 	}
 	if err := c.send(ctx); err != nil || !c.dirty || c.options.Preview != nil {
@@ -42,10 +42,10 @@ func (c *comparison) run(ctx context.Context) error {
 	return errors.Join(c.next.commit(), c.ledger.journal.Truncate(0))
 }
 
-func (c *comparison) people(ctx context.Context, people *people, old *entries) error {
-	gone := func(key []byte, s sent) error { return c.gone(ctx, key, s) }
+func (c *comparison) compareAll(ctx context.Context, users *userIterator, old *ledgerReader) error {
+	gone := func(key []byte, s ledgerEntry) error { return c.gone(ctx, key, s) }
 	for ctx.Err() == nil {
-		p, err := people.next()
+		p, err := users.next()
 		if errors.Is(err, io.EOF) {
 			return old.rest(gone)
 		}
@@ -59,11 +59,11 @@ func (c *comparison) people(ctx context.Context, people *people, old *entries) e
 		if err := old.upTo(p.key, gone); err != nil {
 			return err
 		}
-		var before *sent
+		var before *ledgerEntry
 		if old.at(p.key) {
-			before = &old.sent
+			before = &old.entry
 		}
-		if err := c.person(ctx, p, before); err != nil {
+		if err := c.compareUser(ctx, p, before); err != nil {
 			return err
 		}
 		if before != nil {
@@ -75,7 +75,7 @@ func (c *comparison) people(ctx context.Context, people *people, old *entries) e
 	return ctx.Err()
 }
 
-func (c *comparison) keep(key []byte, s sent) error { return c.next.add(key, s) }
+func (c *comparison) keep(key []byte, s ledgerEntry) error { return c.next.add(key, s) }
 
 func (c *comparison) change(ctx context.Context, one change) error {
 	if c.options.Preview != nil {
@@ -101,7 +101,7 @@ func (c *comparison) send(ctx context.Context) error {
 	if len(c.batch) == 0 {
 		return ctx.Err()
 	}
-	if err := c.ledger.doubt(c.batch); err != nil {
+	if err := c.ledger.markInDoubt(c.batch); err != nil {
 		return err
 	}
 	if err := publish(ctx, c.to, c.batch); err != nil {

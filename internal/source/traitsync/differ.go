@@ -17,7 +17,7 @@ type change struct {
 	payload  []byte      // nil if there is nothing to send
 	imported bool        // it fires no trigger
 	pending  cellDigests // recorded while the update is in flight
-	settled  sent        // recorded once the update is stored
+	settled  ledgerEntry // recorded once the update is stored
 }
 
 // batchMax bounds the changes in flight, and batchBytes their size.
@@ -29,7 +29,7 @@ const (
 // recorder applies a differ's decisions to a state store.
 type recorder interface {
 	// keep receives the entry of a user who needs no update.
-	keep(key []byte, s sent) error
+	keep(key []byte, s ledgerEntry) error
 	change(ctx context.Context, one change) error
 }
 
@@ -51,7 +51,7 @@ func newDiffer(r *reading, s *shape, out recorder) differ {
 }
 
 // compareUser sends the cells that changed. Before is nil for a user who was never sent.
-func (d *differ) person(ctx context.Context, p *person, before *sent) error {
+func (d *differ) compareUser(ctx context.Context, p *userRows, before *ledgerEntry) error {
 	now := p.hash(d.seed)
 	same := before != nil && now == before.hash
 	if same && len(before.cells) > 0 && !d.options.Again {
@@ -81,7 +81,7 @@ func (d *differ) person(ctx context.Context, p *person, before *sent) error {
 }
 
 // update builds the message that changes a user's traits from the ledger's entry to the cells.
-func (d *differ) update(key []byte, cells []cell, before *sent) change {
+func (d *differ) update(key []byte, cells []cell, before *ledgerEntry) change {
 	one := change{key: string(key)}
 	which, was := changedCells, cellDigests(nil)
 	if before == nil {
@@ -105,8 +105,8 @@ func (d *differ) update(key []byte, cells []cell, before *sent) change {
 }
 
 // imports reports whether an update follows from an operator's action, rather than from a changed row.
-func (d *differ) imports(send []cell, before *sent) bool {
-	if d.options.Again || d.shape.NewRows && (before == nil || before.hash == doubtful) {
+func (d *differ) imports(send []cell, before *ledgerEntry) bool {
+	if d.options.Again || d.shape.NewRows && (before == nil || before.hash == hashInDoubt) {
 		return true
 	}
 	return before != nil && slices.ContainsFunc(send, func(c cell) bool {
@@ -116,7 +116,7 @@ func (d *differ) imports(send []cell, before *sent) bool {
 }
 
 // usableCells returns a user's cells, or the reason why they cannot be sent.
-func (r *reading) usableCells(p *person, names []string) ([]cell, error) {
+func (r *reading) usableCells(p *userRows, names []string) ([]cell, error) {
 	if p.rows > 1 {
 		return nil, fmt.Errorf("%d rows of %s have this key: put a table with several rows per user under lists", p.rows, r.People)
 	}
@@ -128,7 +128,7 @@ func (r *reading) usableCells(p *person, names []string) ([]cell, error) {
 }
 
 // gone handles a key of the ledger that no longer has a row.
-func (d *differ) gone(ctx context.Context, key []byte, before sent) error {
+func (d *differ) gone(ctx context.Context, key []byte, before ledgerEntry) error {
 	if !d.Unset || !d.whole { // an unreadable row may be this user's
 		return d.out.keep(key, before)
 	}
@@ -138,12 +138,12 @@ func (d *differ) gone(ctx context.Context, key []byte, before sent) error {
 	}
 	d.dirty = true
 	one := d.update(key, cells, &before)
-	one.settled = sent{hash: unset}
+	one.settled = ledgerEntry{hash: hashUnset}
 	return d.out.change(ctx, one)
 }
 
 func (d *differ) count(one change) {
-	if one.settled.hash == unset {
+	if one.settled.hash == hashUnset {
 		d.result.Removed++
 	} else {
 		d.result.Updated++

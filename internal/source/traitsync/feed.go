@@ -150,7 +150,7 @@ func (r *reading) reshape(l *ledger, found shape) (shape, error) {
 	if err != nil {
 		return found, err
 	}
-	now, err := before.become(found, r.options.Accept)
+	now, err := before.next(found, r.options.Accept)
 	if err != nil || r.options.Preview != nil {
 		return now, err
 	}
@@ -159,3 +159,17 @@ func (r *reading) reshape(l *ledger, found shape) (shape, error) {
 	}
 	return now, removeLedger(r.Legacy)
 }
+
+var (
+	// ErrInUse is returned when another process syncs with the same directory.
+	ErrInUse = errors.New("another sync is running with this state directory")
+	// ErrShape is returned, before anything is sent, when a table has lost a column
+	// or most of its rows since the run before.
+	ErrShape = errors.New("a source table lost a column or most of its rows")
+	// ErrBadRows is returned, before anything is sent, when no row of a table is usable
+	// or a row of a list cannot be read.
+	ErrBadRows = errors.New("unusable rows")
+	// ErrNotSent is returned when the log did not store some updates. The next run
+	// sends them.
+	ErrNotSent = errors.New("some updates were not stored")
+)

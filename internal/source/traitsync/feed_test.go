@@ -263,7 +263,7 @@ func TestDamage(t *testing.T) {
 	s.write(t, `{"id":"a","x":1}`+"\n"+`{"id":"b","x":1}`, "")
 	s.run(t, l, Options{})
 	file, journal := filepath.Join(s.Dir, sentFile), filepath.Join(s.Dir, journalFile)
-	torn := extsort.AppendRecord(extsort.AppendRecord(nil, []byte("a"), entry([]byte("a"), sent{hash: doubtful})), []byte("b"), entry([]byte("b"), sent{hash: doubtful}))
+	torn := extsort.AppendRecord(extsort.AppendRecord(nil, []byte("a"), encodeEntry([]byte("a"), ledgerEntry{hash: hashInDoubt})), []byte("b"), encodeEntry([]byte("b"), ledgerEntry{hash: hashInDoubt}))
 	if err := os.WriteFile(journal, torn[:len(torn)-3], 0o600); err != nil {
 		t.Fatal(err)
 	}

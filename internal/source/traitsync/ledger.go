@@ -20,12 +20,12 @@ import (
 type hash uint64
 
 const (
-	doubtful hash = 0 // an update was in flight
-	unset    hash = 1 // the traits were unset
+	hashInDoubt hash = 0 // an update was in flight
+	hashUnset   hash = 1 // the traits were unset
 )
 
 // ledgerEntry records the values last sent for one user.
-type sent struct {
+type ledgerEntry struct {
 	hash  hash
 	cells cellDigests
 }
@@ -77,38 +77,38 @@ func (l *ledger) close() error {
 }
 
 // markInDoubt records that changes are about to be sent, and returns once that is on disk.
-func (l *ledger) doubt(changes []change) error {
-	return errors.Join(l.note(changes, func(c change) sent { return sent{doubtful, c.pending} }), l.journal.Sync())
+func (l *ledger) markInDoubt(changes []change) error {
+	return errors.Join(l.note(changes, func(c change) ledgerEntry { return ledgerEntry{hashInDoubt, c.pending} }), l.journal.Sync())
 }
 
 // settle records that the log has stored the changes. It does not sync: if a power cut loses the record, they
 // are in doubt again.
 func (l *ledger) settle(changes []change) error {
-	return l.note(changes, func(c change) sent { return c.settled })
+	return l.note(changes, func(c change) ledgerEntry { return c.settled })
 }
 
-func (l *ledger) note(changes []change, as func(change) sent) error {
+func (l *ledger) note(changes []change, as func(change) ledgerEntry) error {
 	l.buffer = l.buffer[:0]
 	for _, c := range changes {
-		l.buffer = extsort.AppendRecord(l.buffer, []byte(c.key), entry([]byte(c.key), as(c)))
+		l.buffer = extsort.AppendRecord(l.buffer, []byte(c.key), encodeEntry([]byte(c.key), as(c)))
 	}
 	_, err := l.journal.Write(l.buffer)
 	return err
 }
 
 // encodeEntry returns a record's value: the hash, the cells, and a checksum that also covers the key.
-func entry(key []byte, s sent) []byte {
+func encodeEntry(key []byte, s ledgerEntry) []byte {
 	value := binary.BigEndian.AppendUint64(make([]byte, 0, 16+len(s.cells)), uint64(s.hash))
 	value = append(value, s.cells...)
 	return binary.BigEndian.AppendUint64(value, xxhash.Sum64(key)^xxhash.Sum64(value))
 }
 
-func readEntry(key, value []byte) (sent, error) {
+func decodeEntry(key, value []byte) (ledgerEntry, error) {
 	end := len(value) - 8
 	if end < 8 || binary.BigEndian.Uint64(value[end:]) != xxhash.Sum64(key)^xxhash.Sum64(value[:end]) {
-		return sent{}, extsort.ErrRecord
+		return ledgerEntry{}, extsort.ErrRecord
 	}
-	return sent{hash(binary.BigEndian.Uint64(value)), value[8:end]}, nil
+	return ledgerEntry{hash(binary.BigEndian.Uint64(value)), value[8:end]}, nil
 }
 
 // compact merges the journal into the sorted file. A crash leaves the journal, which is then merged again.
@@ -125,7 +125,7 @@ func (l *ledger) compact() error {
 			return err
 		}
 		if err == nil {
-			_, err = readEntry(r.Key, r.Value)
+			_, err = decodeEntry(r.Key, r.Value)
 		}
 		if err != nil {
 			break // the end, or a write that a crash cut short
@@ -145,7 +145,7 @@ func (l *ledger) compact() error {
 }
 
 func (l *ledger) merge(news *extsort.Iterator) error {
-	old, err := l.sent()
+	old, err := l.openReader()
 	if err != nil {
 		return err
 	}
@@ -157,9 +157,9 @@ func (l *ledger) merge(news *extsort.Iterator) error {
 	defer next.discard()
 	key, value, err := news.Next()
 	for err == nil {
-		last, s := bytes.Clone(key), sent{}
+		last, s := bytes.Clone(key), ledgerEntry{}
 		for err == nil && bytes.Equal(key, last) {
-			s, _ = readEntry(key, bytes.Clone(value)) // checked when it was sorted
+			s, _ = decodeEntry(key, bytes.Clone(value)) // checked when it was sorted
 			key, value, err = news.Next()
 		}
 		if err := old.upTo(last, next.add); err != nil {
@@ -182,54 +182,54 @@ func (l *ledger) merge(news *extsort.Iterator) error {
 }
 
 // ledgerReader reads the sorted file.
-type entries struct {
+type ledgerReader struct {
 	file *os.File
 	*extsort.Reader
-	sent  sent // valid until advance
+	entry ledgerEntry // valid until advance
 	count uint64
 	done  bool
 	err   error
 }
 
 // openReader returns a reader at the first entry. A missing file is empty.
-func (l *ledger) sent() (*entries, error) {
+func (l *ledger) openReader() (*ledgerReader, error) {
 	file, err := os.Open(l.path(sentFile))
 	if errors.Is(err, os.ErrNotExist) {
-		return &entries{done: true}, nil
+		return &ledgerReader{done: true}, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	e := &entries{file: file, Reader: extsort.NewReader(file)}
+	e := &ledgerReader{file: file, Reader: extsort.NewReader(file)}
 	e.advance()
 	return e, nil
 }
 
 // advance moves to the next entry. The file ends with a record that has no key and holds the count of
 // entries.
-func (e *entries) advance() {
+func (e *ledgerReader) advance() {
 	if e.err = e.Next(); e.err != nil {
 		e.err = fmt.Errorf("%s: %w", e.file.Name(), e.err)
 		return
 	}
-	if e.sent, e.err = readEntry(e.Key, e.Value); e.err != nil {
+	if e.entry, e.err = decodeEntry(e.Key, e.Value); e.err != nil {
 		return
 	}
 	if len(e.Key) > 0 {
 		e.count++
 		return
 	}
-	if e.done = true; uint64(e.sent.hash) != e.count {
-		e.err = fmt.Errorf("%s: %w: %d entries, not %d", e.file.Name(), extsort.ErrRecord, e.count, e.sent.hash)
+	if e.done = true; uint64(e.entry.hash) != e.count {
+		e.err = fmt.Errorf("%s: %w: %d entries, not %d", e.file.Name(), extsort.ErrRecord, e.count, e.entry.hash)
 	}
 }
 
-func (e *entries) at(key []byte) bool { return !e.done && e.err == nil && bytes.Equal(e.Key, key) }
+func (e *ledgerReader) at(key []byte) bool { return !e.done && e.err == nil && bytes.Equal(e.Key, key) }
 
 // upTo calls each for the entries before a key, and stops at the first later or equal one.
-func (e *entries) upTo(key []byte, each func([]byte, sent) error) error {
+func (e *ledgerReader) upTo(key []byte, each func([]byte, ledgerEntry) error) error {
 	for !e.done && e.err == nil && bytes.Compare(e.Key, key) < 0 {
-		if err := each(e.Key, e.sent); err != nil {
+		if err := each(e.Key, e.entry); err != nil {
 			return err
 		}
 		e.advance()
@@ -237,9 +237,9 @@ func (e *entries) upTo(key []byte, each func([]byte, sent) error) error {
 	return e.err
 }
 
-func (e *entries) rest(each func([]byte, sent) error) error {
+func (e *ledgerReader) rest(each func([]byte, ledgerEntry) error) error {
 	for !e.done && e.err == nil {
-		if err := each(e.Key, e.sent); err != nil {
+		if err := each(e.Key, e.entry); err != nil {
 			return err
 		}
 		e.advance()
@@ -247,14 +247,14 @@ func (e *entries) rest(each func([]byte, sent) error) error {
 	return e.err
 }
 
-func (e *entries) close() {
+func (e *ledgerReader) close() {
 	if e.file != nil {
 		_ = e.file.Close() // it was only read
 	}
 }
 
 // ledgerWriter writes a new sorted file, which replaces the old one at commit.
-type rewriting struct {
+type ledgerWriter struct {
 	ledger *ledger
 	file   *os.File
 	out    *bufio.Writer
@@ -262,31 +262,31 @@ type rewriting struct {
 	count  uint64
 }
 
-func (l *ledger) rewrite() (*rewriting, error) {
+func (l *ledger) rewrite() (*ledgerWriter, error) {
 	file, err := os.Create(l.path(sentFile + ".new"))
 	if err != nil {
 		return nil, err
 	}
-	return &rewriting{ledger: l, file: file, out: bufio.NewWriterSize(file, 1<<18)}, nil
+	return &ledgerWriter{ledger: l, file: file, out: bufio.NewWriterSize(file, 1<<18)}, nil
 }
 
 // add appends an entry. Keys must come in order. A user whose traits were unset gets no entry.
-func (w *rewriting) add(key []byte, s sent) error {
-	if s.hash == unset {
+func (w *ledgerWriter) add(key []byte, s ledgerEntry) error {
+	if s.hash == hashUnset {
 		return nil
 	}
 	w.count++
 	return w.write(key, s)
 }
 
-func (w *rewriting) write(key []byte, s sent) error {
-	w.buffer = extsort.AppendRecord(w.buffer[:0], key, entry(key, s))
+func (w *ledgerWriter) write(key []byte, s ledgerEntry) error {
+	w.buffer = extsort.AppendRecord(w.buffer[:0], key, encodeEntry(key, s))
 	_, err := w.out.Write(w.buffer)
 	return err
 }
 
-func (w *rewriting) commit() error {
-	if err := w.write(nil, sent{hash: hash(w.count)}); err != nil {
+func (w *ledgerWriter) commit() error {
+	if err := w.write(nil, ledgerEntry{hash: hash(w.count)}); err != nil {
 		return err
 	}
 	if err := errors.Join(w.out.Flush(), w.file.Sync(), w.file.Close()); err != nil {
@@ -304,7 +304,7 @@ func (w *rewriting) commit() error {
 }
 
 // discard removes the file unless it was committed.
-func (w *rewriting) discard() {
+func (w *ledgerWriter) discard() {
 	if w.file.Close() == nil { // otherwise commit has closed it
 		_ = os.Remove(w.file.Name())
 	}

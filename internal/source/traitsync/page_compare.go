@@ -28,8 +28,8 @@ type pagedComparison struct {
 
 	stored *pageSet // the pages that exist; nil if unknown
 	loaded map[uint16]*bus.SyncPage
-	people *people
-	next   *person // nil after the last
+	people *userIterator
+	next   *userRows // nil after the last
 	batch  []change
 	bytes  int
 }
@@ -57,7 +57,7 @@ func (c *pagedComparison) run(ctx context.Context) (err error) {
 			wanted = append(wanted, uint16(n))
 		}
 	}
-	if c.people, err = c.sortedPeople(); err == nil {
+	if c.people, err = c.sortedUsers(); err == nil {
 		err = c.advance()
 	}
 	for numbers := range slices.Chunk(wanted, pagesAtOnce) {
@@ -118,7 +118,7 @@ func (c *pagedComparison) comparePage(ctx context.Context, page *bus.SyncPage) e
 		}
 	}
 	for key, entry := range unseen {
-		before, err := decodeSent(entry)
+		before, err := decodePageEntry(entry)
 		if err == nil {
 			err = c.gone(ctx, []byte(key), before)
 		}
@@ -137,18 +137,18 @@ func (c *pagedComparison) compareNext(ctx context.Context, page *bus.SyncPage) e
 	c.result.People++
 	entry, known := page.Entries[string(c.next.key)]
 	if !known {
-		return c.person(ctx, c.next, nil)
+		return c.compareUser(ctx, c.next, nil)
 	}
-	before, err := decodeSent(entry)
+	before, err := decodePageEntry(entry)
 	if err != nil {
 		return err
 	}
-	return c.person(ctx, c.next, &before)
+	return c.compareUser(ctx, c.next, &before)
 }
 
-func (c *pagedComparison) keep(key []byte, s sent) error {
+func (c *pagedComparison) keep(key []byte, s ledgerEntry) error {
 	entry, known := c.loaded[bus.SyncPageOf(key)].Entries[string(key)]
-	if before, err := decodeSent(entry); known && (err != nil || before.hash != s.hash || !bytes.Equal(before.cells, s.cells)) {
+	if before, err := decodePageEntry(entry); known && (err != nil || before.hash != s.hash || !bytes.Equal(before.cells, s.cells)) {
 		c.batch = append(c.batch, change{key: string(key), pending: s.cells, settled: s})
 	}
 	return nil
@@ -170,7 +170,7 @@ func (c *pagedComparison) send(ctx context.Context) error {
 	if err := c.store.blocked.Refresh(ctx); err != nil {
 		return err
 	}
-	if err := c.store.write(ctx, c.loaded, c.batch, func(one *change) sent { return sent{doubtful, one.pending} }); err != nil {
+	if err := c.store.write(ctx, c.loaded, c.batch, func(one *change) ledgerEntry { return ledgerEntry{hashInDoubt, one.pending} }); err != nil {
 		return err
 	}
 	// An erasure that began before this refresh may have missed the entries just written.
@@ -179,14 +179,14 @@ func (c *pagedComparison) send(ctx context.Context) error {
 	}
 	for i := range c.batch {
 		if one := &c.batch[i]; one.payload != nil && c.store.blocked.Has(membership.UserKey(one.key)) {
-			one.payload, one.settled = nil, sent{hash: unset}
+			one.payload, one.settled = nil, ledgerEntry{hash: hashUnset}
 			c.result.Unchanged++
 		}
 	}
 	if err := publish(ctx, c.to, c.batch); err != nil {
 		return err
 	}
-	if err := c.store.write(ctx, c.loaded, c.batch, func(one *change) sent { return one.settled }); err != nil {
+	if err := c.store.write(ctx, c.loaded, c.batch, func(one *change) ledgerEntry { return one.settled }); err != nil {
 		return err
 	}
 	for _, one := range c.batch {

@@ -123,7 +123,7 @@ type pageEdit struct {
 }
 
 // write stores an entry for each change, or deletes it if the user is erased.
-func (s *pageStore) write(ctx context.Context, pages map[uint16]*bus.SyncPage, changes []change, as func(*change) sent) error {
+func (s *pageStore) write(ctx context.Context, pages map[uint16]*bus.SyncPage, changes []change, as func(*change) ledgerEntry) error {
 	edits := make(map[uint16]*pageEdit)
 	for i := range changes {
 		key := changes[i].key
@@ -131,7 +131,7 @@ func (s *pageStore) write(ctx context.Context, pages map[uint16]*bus.SyncPage, c
 		if edits[n] == nil {
 			edits[n] = &pageEdit{pages[n], make(map[string][]byte), make(map[string][]byte)}
 		}
-		edits[n].entries[key], edits[n].before[key] = encodeSent(as(&changes[i])), pages[n].Entries[key]
+		edits[n].entries[key], edits[n].before[key] = encodePageEntry(as(&changes[i])), pages[n].Entries[key]
 	}
 	for left := slices.Collect(maps.Values(edits)); ; {
 		left = slices.DeleteFunc(left, func(e *pageEdit) bool { return !s.apply(e) })
@@ -189,17 +189,17 @@ func (s *pageStore) retryable(ctx context.Context, edits []*pageEdit, stored []b
 
 const hashBytes = 8
 
-// encodeSent returns a page's entry, or nil for a user whose traits were unset.
-func encodeSent(s sent) []byte {
-	if s.hash == unset {
+// encodePageEntry returns a page's entry, or nil for a user whose traits were unset.
+func encodePageEntry(s ledgerEntry) []byte {
+	if s.hash == hashUnset {
 		return nil
 	}
 	return append(binary.BigEndian.AppendUint64(make([]byte, 0, hashBytes+len(s.cells)), uint64(s.hash)), s.cells...)
 }
 
-func decodeSent(entry []byte) (sent, error) {
+func decodePageEntry(entry []byte) (ledgerEntry, error) {
 	if len(entry) <= hashBytes {
-		return sent{}, fmt.Errorf("the sync's state has %w", extsort.ErrRecord)
+		return ledgerEntry{}, fmt.Errorf("the sync's state has %w", extsort.ErrRecord)
 	}
-	return sent{hash(binary.BigEndian.Uint64(entry)), entry[hashBytes:]}, nil
+	return ledgerEntry{hash(binary.BigEndian.Uint64(entry)), entry[hashBytes:]}, nil
 }

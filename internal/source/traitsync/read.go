@@ -155,7 +155,7 @@ func (r *reading) bad(err error) {
 // survey counts the users that have rows in each list. It returns [ErrBadRows] if the source has users and
 // none of them can be sent.
 func (r *reading) survey(found shape) error {
-	people, err := r.sortedPeople()
+	users, err := r.sortedUsers()
 	if err != nil {
 		return err
 	}
@@ -165,7 +165,7 @@ func (r *reading) survey(found shape) error {
 		found.Filled[name] = 0
 	}
 	for !usable || len(lists) > 0 {
-		p, err := people.next()
+		p, err := users.next()
 		if errors.Is(err, io.EOF) {
 			break
 		}

@@ -88,7 +88,7 @@ const shrunkMin = 100
 
 // next returns the shape to store for this run, or [ErrShape]. A table that is being reloaded looks empty,
 // and a renamed column is missing: syncing either would remove all users from their audiences.
-func (s shape) become(found shape, accept bool) (shape, error) {
+func (s shape) next(found shape, accept bool) (shape, error) {
 	var wrong []string
 	lost := missingFrom(found.Names, s.Names)
 	if len(lost) > 0 {

@@ -31,11 +31,11 @@ func (c *Catalog) Run(ctx context.Context, conn *bus.Conn, job *syncs.Job, out *
 		return err
 	}
 	defer client.Close()
-	return classified(c.runTo(ctx, conn, client, job, out))
+	return classify(c.runTo(ctx, conn, client, job, out))
 }
 
-// classified adds the code and the remedy to the error of a stored sync's run.
-func classified(err error) error {
+// classify adds the code and the remedy to the error of a stored sync's run.
+func classify(err error) error {
 	with := func(code syncs.Code, remedy string) error {
 		return &syncs.RunError{Code: code, Err: fmt.Errorf("%w; %s", err, remedy)}
 	}
@@ -173,7 +173,7 @@ func (r *storedRun) reshape(in *reading, found shape) error {
 		return fmt.Errorf("%w: no user has a usable row", ErrBadRows)
 	}
 	if err == nil {
-		found, err = head.Shape.become(found, in.options.Accept)
+		found, err = head.Shape.next(found, in.options.Accept)
 	}
 	if err != nil {
 		return err

@@ -8,22 +8,24 @@ import (
 )
 
 // transitionID holds the fields by which a live and a simulated transition match.
-type change struct {
-	register
+type transitionID struct {
+	recordKey
 	kind membership.TransitionKind
 	at   int64
 }
 
 // recordKey identifies a membership record.
-type register struct {
+type recordKey struct {
 	audience membership.AudienceKey
 	key      membership.UserKey
 	shadow   bool
 }
 
-func registerOf(t *membership.Published) register { return register{t.Audience, t.Key, t.Shadow} }
+func recordOf(t *membership.Published) recordKey { return recordKey{t.Audience, t.Key, t.Shadow} }
 
-func changeOf(t *membership.Published) change { return change{registerOf(t), t.Kind, t.Position.At} }
+func idOf(t *membership.Published) transitionID {
+	return transitionID{recordOf(t), t.Kind, t.Position.At}
+}
 
 // Diff is the difference between live and simulated transitions.
 type Diff struct {
@@ -38,17 +40,17 @@ type Diff struct {
 // difference.
 func differences(live, simulated []membership.Published, whole []bool) Diff {
 	d := Diff{OnlyLive: lacking(live, simulated), OnlySimulated: lacking(simulated, live)}
-	other := make(map[register]bool)
+	other := make(map[recordKey]bool)
 	for _, side := range [][]membership.Published{d.OnlyLive, d.OnlySimulated} {
 		for i := range side {
-			other[registerOf(&side[i])] = true
+			other[recordOf(&side[i])] = true
 		}
 	}
-	ns := make(map[change]uint64, len(live))
+	ns := make(map[transitionID]uint64, len(live))
 	for i := range live {
-		ns[changeOf(&live[i])] = live[i].N
+		ns[idOf(&live[i])] = live[i].N
 	}
-	wrong := make(map[change]bool)
+	wrong := make(map[transitionID]bool)
 	for i := range simulated {
 		t := &simulated[i]
 		token, err := subject.Encode(string(t.Key))
@@ -56,8 +58,8 @@ func differences(live, simulated []membership.Published, whole []bool) Diff {
 			d.Uncounted = true
 			continue
 		}
-		if n, same := ns[changeOf(t)]; same && n != t.N && !other[registerOf(t)] {
-			wrong[changeOf(t)] = true
+		if n, same := ns[idOf(t)]; same && n != t.N && !other[recordOf(t)] {
+			wrong[idOf(t)] = true
 		}
 	}
 	d.OnlyLive = append(d.OnlyLive, among(live, wrong)...)
@@ -67,13 +69,13 @@ func differences(live, simulated []membership.Published, whole []bool) Diff {
 
 // lacking returns the transitions of one side that the other lacks.
 func lacking(side, other []membership.Published) []membership.Published {
-	has := make(map[change]int, len(other))
+	has := make(map[transitionID]int, len(other))
 	for i := range other {
-		has[changeOf(&other[i])]++
+		has[idOf(&other[i])]++
 	}
 	var out []membership.Published
 	for i := range side {
-		c := changeOf(&side[i])
+		c := idOf(&side[i])
 		if has[c] > 0 {
 			has[c]--
 			continue
@@ -83,10 +85,10 @@ func lacking(side, other []membership.Published) []membership.Published {
 	return out
 }
 
-func among(side []membership.Published, changes map[change]bool) []membership.Published {
+func among(side []membership.Published, changes map[transitionID]bool) []membership.Published {
 	var out []membership.Published
 	for i := range side {
-		if changes[changeOf(&side[i])] {
+		if changes[idOf(&side[i])] {
 			out = append(out, side[i])
 		}
 	}
@@ -99,7 +101,7 @@ func (l *Live) Compare(ctx context.Context, simulated []membership.Published) (D
 	if err != nil {
 		return Diff{}, err
 	}
-	d := differences(stored, kept, l.whole)
+	d := differences(stored, kept, l.complete)
 	d.Both, d.Omitted, d.Uncounted = len(kept)-len(d.OnlySimulated), len(simulated)-len(kept), d.Uncounted || l.purged
 	return d, nil
 }

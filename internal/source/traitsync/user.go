@@ -15,7 +15,7 @@ import (
 )
 
 // userRows holds all rows of one key.
-type person struct {
+type userRows struct {
 	key    []byte
 	row    []byte   // a JSON object; nil if only lists have the key
 	rows   int      // in the main table
@@ -25,22 +25,22 @@ type person struct {
 }
 
 // userIterator groups sorted rows by key.
-type people struct {
+type userIterator struct {
 	rows  *extsort.Iterator
 	skip  int // length of the page number that precedes each key
-	p     person
+	p     userRows
 	key   []byte // of the next user
 	value []byte
 	err   error
 }
 
 // sortedUsers returns an iterator at the first user.
-func (r *reading) sortedPeople() (*people, error) {
+func (r *reading) sortedUsers() (*userIterator, error) {
 	rows, err := r.rows.Sorted()
 	if err != nil {
 		return nil, err
 	}
-	p := &people{rows: rows, p: person{lists: make([][]byte, len(r.Lists)), hashes: make([]uint64, len(r.Lists)+1)}}
+	p := &userIterator{rows: rows, p: userRows{lists: make([][]byte, len(r.Lists)), hashes: make([]uint64, len(r.Lists)+1)}}
 	if r.pages != nil {
 		p.skip = pageBytes
 	}
@@ -49,7 +49,7 @@ func (r *reading) sortedPeople() (*people, error) {
 }
 
 // next returns the next user, valid until the next call, or io.EOF.
-func (ps *people) next() (*person, error) {
+func (ps *userIterator) next() (*userRows, error) {
 	if ps.err != nil {
 		return nil, ps.err
 	}
@@ -71,7 +71,7 @@ func (ps *people) next() (*person, error) {
 }
 
 // add takes a row, which begins with the number of its table.
-func (p *person) add(value []byte) {
+func (p *userRows) add(value []byte) {
 	number, object := int(value[0]), value[1:]
 	p.hashes[number] += xxhash.Sum64(object)
 	if number == 0 {
@@ -91,12 +91,12 @@ func (p *person) add(value []byte) {
 }
 
 // hash summarizes the user's trait values. The seed covers their names.
-func (p *person) hash(seed uint64) hash {
+func (p *userRows) hash(seed uint64) hash {
 	words := binary.BigEndian.AppendUint64(make([]byte, 0, 64), seed)
 	for _, h := range p.hashes {
 		words = binary.BigEndian.AppendUint64(words, h)
 	}
-	return max(hash(xxhash.Sum64(words)), unset+1)
+	return max(hash(xxhash.Sum64(words)), hashUnset+1)
 }
 
 // message returns the trait update that sets the cells. A zero time leaves it undated.

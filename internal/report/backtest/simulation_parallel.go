@@ -17,28 +17,28 @@ import (
 // parallelRun evaluates an event log with one shard of users per core. Users are independent except for
 // merged ids, which are kept in one shard. Lines are processed in batches, and a batch's transitions are
 // merged into the order that a single run would give.
-type people struct {
-	set      *rules.RuleSet
-	config   session.Config
-	parts    []*part
-	families map[membership.UserKey]*family // only for merged ids
-	seed     maphash.Seed
-	now      int64 // the latest ingestion time so far
+type parallelRun struct {
+	set    *rules.RuleSet
+	config session.Config
+	shards []*shard
+	groups map[membership.UserKey]*mergeGroup // only for merged ids
+	seed   maphash.Seed
+	now    int64 // the latest ingestion time so far
 }
 
 // shard holds one core's users, and their results of the current batch.
-type part struct {
-	run   *dryrun.Run
-	lines []int // indexes of its users' lines in the batch
-	text  []byte
-	told  []told
-	bad   []badOne
+type shard struct {
+	run     *dryrun.Run
+	lines   []int // indexes of its users' lines in the batch
+	text    []byte
+	outputs []output
+	bad     []lineError
 
 	encoder membership.Encoder
 }
 
 // output is a transition: the end of its line in shard.text, and its sort key.
-type told struct {
+type output struct {
 	end int
 	at  membership.Position
 	key membership.UserKey
@@ -46,52 +46,52 @@ type told struct {
 
 // lineError is the error of a line, by its index in the batch. Any error but a *[membership.Rejection] ends
 // the run.
-type badOne struct {
+type lineError struct {
 	line int
 	err  error
 }
 
 // mergeGroup is a set of keys that identity merges connect.
-type family struct {
-	part *part
-	keys []membership.UserKey
+type mergeGroup struct {
+	shard *shard
+	keys  []membership.UserKey
 }
 
-func newPeople(set *rules.RuleSet, config session.Config, cores int) *people {
-	p := &people{set: set, config: config, families: make(map[membership.UserKey]*family), seed: maphash.MakeSeed()}
+func newParallelRun(set *rules.RuleSet, config session.Config, cores int) *parallelRun {
+	p := &parallelRun{set: set, config: config, groups: make(map[membership.UserKey]*mergeGroup), seed: maphash.MakeSeed()}
 	for range cores {
-		q := &part{}
-		q.run = dryrun.New(set, config, q.tell)
-		p.parts = append(p.parts, q)
+		q := &shard{}
+		q.run = dryrun.New(set, config, q.emit)
+		p.shards = append(p.shards, q)
 	}
 	return p
 }
 
-func (q *part) tell(t *membership.Published) {
+func (q *shard) emit(t *membership.Published) {
 	q.text = append(q.encoder.AppendKeyFirst(q.text, t), '\n')
-	q.told = append(q.told, told{len(q.text), t.Position, t.Key})
+	q.outputs = append(q.outputs, output{len(q.text), t.Position, t.Key})
 }
 
 // shardOf returns the shard that evaluates a key.
-func (p *people) partOf(key membership.UserKey) *part {
-	if f := p.families[key]; f != nil {
-		return f.part
+func (p *parallelRun) shardOf(key membership.UserKey) *shard {
+	if f := p.groups[key]; f != nil {
+		return f.shard
 	}
-	return p.parts[maphash.String(p.seed, string(key))%uint64(len(p.parts))]
+	return p.shards[maphash.String(p.seed, string(key))%uint64(len(p.shards))]
 }
 
-func (p *people) family(key membership.UserKey) *family {
-	f := p.families[key]
+func (p *parallelRun) groupOf(key membership.UserKey) *mergeGroup {
+	f := p.groups[key]
 	if f == nil {
-		f = &family{part: p.partOf(key), keys: []membership.UserKey{key}}
-		p.families[key] = f
+		f = &mergeGroup{shard: p.shardOf(key), keys: []membership.UserKey{key}}
+		p.groups[key] = f
 	}
 	return f
 }
 
 // join merges the groups of two keys, and moves the smaller one to the other's shard.
-func (p *people) join(a, b membership.UserKey) {
-	f, g := p.family(a), p.family(b)
+func (p *parallelRun) join(a, b membership.UserKey) {
+	f, g := p.groupOf(a), p.groupOf(b)
 	if f == g {
 		return
 	}
@@ -99,8 +99,8 @@ func (p *people) join(a, b membership.UserKey) {
 		f, g = g, f
 	}
 	for _, key := range g.keys {
-		f.part.run.Adopt(key, g.part.run)
-		p.families[key] = f
+		f.shard.run.Adopt(key, g.shard.run)
+		p.groups[key] = f
 	}
 	f.keys = append(f.keys, g.keys...)
 }
@@ -147,7 +147,7 @@ func (b *batch) line(i int) string {
 }
 
 // position returns a line's position in the log.
-func (b *batch) place(i int) membership.Position {
+func (b *batch) position(i int) membership.Position {
 	return membership.Position{At: b.decoded[i].Pass(0), Seq: uint64(b.lines[i].number)}
 }
 
@@ -161,10 +161,10 @@ func onEachCore(n int, f func(i int)) {
 }
 
 // take applies a batch. It returns the errors of its unusable lines, in order.
-func (p *people) take(b *batch) []badOne {
+func (p *parallelRun) take(b *batch) []lineError {
 	b.decoded = slices.Grow(b.decoded, max(0, len(b.lines)-len(b.decoded)))[:len(b.lines)]
-	onEachCore(len(p.parts), func(c int) {
-		for i := c * len(b.lines) / len(p.parts); i < (c+1)*len(b.lines)/len(p.parts); i++ {
+	onEachCore(len(p.shards), func(c int) {
+		for i := c * len(b.lines) / len(p.shards); i < (c+1)*len(b.lines)/len(p.shards); i++ {
 			if l := &b.lines[i]; l.err != nil {
 				b.decoded[i].Refuse(dryrun.FromTimestamp, l.err)
 			} else {
@@ -172,12 +172,12 @@ func (p *people) take(b *batch) []badOne {
 			}
 		}
 	})
-	var bad []badOne
+	var bad []lineError
 	for i := range b.decoded {
 		d := &b.decoded[i]
 		p.now = d.Pass(p.now)
 		if err := d.Err(); err != nil {
-			bad = append(bad, badOne{i, err})
+			bad = append(bad, lineError{i, err})
 			continue
 		}
 		for _, other := range d.SignsIn(p.config) {
@@ -186,76 +186,76 @@ func (p *people) take(b *batch) []badOne {
 	}
 	for i := range b.decoded {
 		if key := b.decoded[i].Key(); key != "" {
-			q := p.partOf(key)
+			q := p.shardOf(key)
 			q.lines = append(q.lines, i)
 		}
 	}
-	onEachCore(len(p.parts), func(c int) { p.parts[c].take(b, p.now) })
-	for _, q := range p.parts {
+	onEachCore(len(p.shards), func(c int) { p.shards[c].take(b, p.now) })
+	for _, q := range p.shards {
 		bad = append(bad, q.bad...)
 	}
-	slices.SortStableFunc(bad, func(x, y badOne) int { return cmp.Compare(x.line, y.line) })
+	slices.SortStableFunc(bad, func(x, y lineError) int { return cmp.Compare(x.line, y.line) })
 	return bad
 }
 
 // take applies the lines of the shard's users, and advances time to now.
-func (q *part) take(b *batch, now int64) {
+func (q *shard) take(b *batch, now int64) {
 	for _, i := range q.lines {
 		if err := q.run.Take(&b.decoded[i]); err != nil {
-			q.bad = append(q.bad, badOne{i, err})
+			q.bad = append(q.bad, lineError{i, err})
 		}
 	}
 	if err := q.run.Advance(now); err != nil {
-		q.bad = append(q.bad, badOne{len(b.lines) - 1, err})
+		q.bad = append(q.bad, lineError{len(b.lines) - 1, err})
 	}
 }
 
 // advance moves time forward without a line.
-func (p *people) advance(to int64) error {
+func (p *parallelRun) advance(to int64) error {
 	p.now = max(p.now, to)
-	errs := make([]error, len(p.parts))
-	onEachCore(len(p.parts), func(c int) { errs[c] = p.parts[c].run.Advance(p.now) })
+	errs := make([]error, len(p.shards))
+	onEachCore(len(p.shards), func(c int) { errs[c] = p.shards[c].run.Advance(p.now) })
 	return errors.Join(errs...)
 }
 
 // write writes a batch's transitions in order, up to a position, and clears the shards' results. It returns
 // the number written.
-func (p *people) write(out io.Writer, last membership.Position) (n int) {
-	at := make([]int, len(p.parts)) // each shard's next output
+func (p *parallelRun) write(out io.Writer, last membership.Position) (n int) {
+	at := make([]int, len(p.shards)) // each shard's next output
 	for {
-		var first *part
+		var first *shard
 		next := 0
-		for c, q := range p.parts {
-			if at[c] < len(q.told) && (first == nil || q.told[at[c]].compare(&first.told[at[next]]) < 0) {
+		for c, q := range p.shards {
+			if at[c] < len(q.outputs) && (first == nil || q.outputs[at[c]].compare(&first.outputs[at[next]]) < 0) {
 				first, next = q, c
 			}
 		}
-		if first == nil || first.told[at[next]].at.Compare(last) > 0 {
+		if first == nil || first.outputs[at[next]].at.Compare(last) > 0 {
 			break
 		}
 		from := 0
 		if at[next] > 0 {
-			from = first.told[at[next]-1].end
+			from = first.outputs[at[next]-1].end
 		}
-		_, _ = out.Write(first.text[from:first.told[at[next]].end]) // Flush repeats an error
+		_, _ = out.Write(first.text[from:first.outputs[at[next]].end]) // Flush repeats an error
 		at[next]++
 		n++
 	}
-	for _, q := range p.parts {
-		q.lines, q.text, q.told, q.bad = q.lines[:0], q.text[:0], q.told[:0], q.bad[:0]
+	for _, q := range p.shards {
+		q.lines, q.text, q.outputs, q.bad = q.lines[:0], q.text[:0], q.outputs[:0], q.bad[:0]
 	}
 	return n
 }
 
 // compare orders transitions as a single run does: deadlines of one instant by key. All transitions of one
 // line are in one shard, so they keep their order.
-func (t *told) compare(u *told) int {
+func (t *output) compare(u *output) int {
 	return cmp.Or(cmp.Compare(t.at.At, u.at.At), cmp.Compare(t.at.Seq, u.at.Seq), cmp.Compare(t.key, u.key))
 }
 
 // keys returns how many keys have had a message.
-func (p *people) keys() (n int) {
-	for _, q := range p.parts {
+func (p *parallelRun) keys() (n int) {
+	for _, q := range p.shards {
 		n += q.run.Keys()
 	}
 	return n

@@ -57,7 +57,7 @@ func simulatedOn(t *testing.T, cores int, log string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := newPeople(set, session.Config{Idle: 8000}, cores)
+	p := newParallelRun(set, session.Config{Idle: 8000}, cores)
 	var out bytes.Buffer
 	lines, b := dryrun.NewLines(strings.NewReader(log)), new(batch)
 	for b.err == nil {
@@ -65,7 +65,7 @@ func simulatedOn(t *testing.T, cores int, log string) string {
 		for _, x := range p.take(b) {
 			fmt.Fprintf(&out, "line %d: %v\n", b.lines[x.line].number, x.err)
 		}
-		p.write(&out, everywhere())
+		p.write(&out, endOfLog())
 	}
 	if !errors.Is(b.err, io.EOF) {
 		t.Fatal(b.err)
@@ -73,7 +73,7 @@ func simulatedOn(t *testing.T, cores int, log string) string {
 	if err := p.advance(2e12); err != nil {
 		t.Fatal(err)
 	}
-	p.write(&out, everywhere())
+	p.write(&out, endOfLog())
 	fmt.Fprintf(&out, "%d keys", p.keys())
 	return out.String()
 }

@@ -2,7 +2,7 @@ package audience
 
 import "fmt"
 
-// AggregateKind is what an [Aggregate] computes.
+// AggregateKind is the function that an [Aggregate] computes.
 type AggregateKind string
 
 // The aggregates.
@@ -59,7 +59,7 @@ func aggregateKind() kind {
 	}
 }
 
-// operand returns the type of what the aggregate computes.
+// operand returns the type of the aggregate's result.
 func (k AggregateKind) operand() operandType {
 	switch k {
 	case Distinct:
@@ -94,13 +94,13 @@ func (c *Aggregate) Label() string {
 	return measure + " of " + events
 }
 
-// Needs returns what the aggregate must satisfy.
+// Needs returns the comparison as text.
 func (c *Aggregate) Needs() string { return c.Per.needs(c.Operators) }
 
-// Inner returns nothing: an aggregate joins no conditions.
+// Inner returns nil: an aggregate is a leaf.
 func (c *Aggregate) Inner() []Condition { return nil }
 
-// Events returns whose property is taken, and since what.
+// Events returns the aggregated events, and those of since.
 func (c *Aggregate) Events() []*Match { return withSince(&c.Match, c.Since) }
 
 func (c *Aggregate) canonical(f canonicalForm) string {
@@ -135,8 +135,7 @@ func (c *Aggregate) judge(j *judge) truth {
 	return t
 }
 
-// ofNone returns what the aggregate is without occurrences: nil, which is
-// missing, if it is no number then.
+// ofNone returns the aggregate of no occurrences: 0, or nil for a missing value.
 func (k AggregateKind) ofNone() any {
 	if k == Sum || k == Distinct {
 		return float64(0)

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// aggregated reads what an aggregate takes from each event: a path, or {formula: CEL}.
+// aggregated reads an aggregate's input: a path, or {formula: CEL}.
 func (p *parser) aggregated(c *Aggregate, n *parserNode) {
 	what := string(c.Kind)
 	if n.kind != parserMap {
@@ -51,7 +51,7 @@ func schemaAggregated() schema {
 		schemaMapping("A CEL expression over the event's properties, context, traits and event.", schema{"formula": text}, "formula"))
 }
 
-// source judges an aggregate's path or formula.
+// source lints an aggregate's path or formula.
 func (j *judge) source(c *Aggregate) {
 	if c.Formula != "" {
 		if mixed := j.meaning.Expression(c.Formula).Mixed; mixed != "" {

@@ -16,7 +16,7 @@ const (
 	CarryMax = 64
 	// KeepMax bounds keep.
 	KeepMax = 100
-	// ValueBytesMax bounds the property values that one value remembers per user.
+	// ValueBytesMax bounds the property values that one value retains per user.
 	ValueBytesMax = 64 << 10
 )
 
@@ -129,7 +129,7 @@ func isIdentifier(name string) bool {
 	return name != "" && strings.Contains(letters, name[:1]) && strings.TrimLeft(name, letters+"0123456789") == ""
 }
 
-// canonicalHead returns the members that say what d defines.
+// canonicalHead returns the canonical members that differ between audiences and attributes.
 func (d *Definition) canonicalHead() canonicalObject {
 	when := d.When.canonical(canonicalForm{})
 	if name := d.Attribute(); name != "" {
@@ -148,8 +148,8 @@ func (d *Definition) canonicalHead() canonicalObject {
 	return out
 }
 
-// attributes checks the number of attributes, their names, and references to them. Whoever
-// compiles formulas checks for cycles.
+// attributes checks the number of attributes, their names, and references to them. rules.Compile checks for
+// cycles, which requires compiling formulas.
 func (c *checkedSet) attributes() {
 	var names []string
 	for _, d := range c.order {

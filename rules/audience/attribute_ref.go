@@ -20,10 +20,10 @@ func attributeKind() kind {
 // Label names the attribute.
 func (c *AttributeRef) Label() string { return "attribute " + c.Path }
 
-// Inner returns nothing: a reference joins no conditions.
+// Inner returns nil: a reference is a leaf.
 func (c *AttributeRef) Inner() []Condition { return nil }
 
-// Events returns nothing: the attribute's definition selects the events.
+// Events returns nil: the attribute's definition selects the events.
 func (c *AttributeRef) Events() []*Match { return nil }
 
 func (c *AttributeRef) canonical(f canonicalForm) string { return f.value("attribute", &c.Comparison) }

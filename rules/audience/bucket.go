@@ -13,11 +13,10 @@ type Bucket struct {
 	Salt    string
 }
 
-// BucketShares is how many parts all keys are divided into.
+// BucketShares is the number of hash buckets into which keys are divided.
 const BucketShares = 10_000
 
-// Share returns how many of the [BucketShares] parts the condition is true of:
-// those that come first.
+// Share returns the number of buckets, counted from the first, for which the condition is true.
 func (c *Bucket) Share() int { return int(math.Round(c.Percent * (BucketShares / 100))) }
 
 func bucketKind() kind {
@@ -61,13 +60,13 @@ func readBucket(p *parser, word parserField, m parserMapping) Condition {
 // Label names the salt.
 func (c *Bucket) Label() string { return "bucket " + c.Salt }
 
-// Needs returns below which of the parts a key must lie.
+// Needs returns the bound on the key's bucket as text.
 func (c *Bucket) Needs() string { return "< " + strconv.Itoa(c.Share()) }
 
-// Inner returns nothing: a bucket joins no conditions.
+// Inner returns nil: a bucket is a leaf.
 func (c *Bucket) Inner() []Condition { return nil }
 
-// Events returns nothing: a bucket looks for no events.
+// Events returns nil: a bucket reads no events.
 func (c *Bucket) Events() []*Match { return nil }
 
 func (c *Bucket) canonical(f canonicalForm) string {

@@ -70,7 +70,7 @@ func (p *parser) knownZone(n *parserNode) string {
 	return name
 }
 
-// String describes the zone for a person.
+// String describes the zone for explanations.
 func (z TimeZone) String() string {
 	name := cmp.Or(z.Name, "UTC")
 	if z.Trait == "" {

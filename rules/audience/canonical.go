@@ -16,12 +16,11 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Canonical returns the definition as JSON that says the same: every default
-// that a condition has is written out, keys are sorted, durations are whole
-// milliseconds, and there are no places. Two definitions that differ only in
-// layout, comments, the order of keys, or YAML against JSON have equal bytes.
+// Canonical returns the definition as canonical JSON: conditions have explicit defaults, keys are sorted,
+// durations are whole milliseconds, and source positions are dropped. Definitions that differ only in layout,
+// comments, key order or format (YAML or JSON) have equal bytes.
 //
-// [Parse] accepts the result and returns an equal definition but for places.
+// [Parse] accepts the result, and returns an equal definition except for source positions.
 func (d *Definition) Canonical() []byte {
 	out := d.canonicalHead()
 	canonicalSet(&out, "name", d.Name)
@@ -47,15 +46,14 @@ func (d *Definition) Canonical() []byte {
 	return out.append(nil)
 }
 
-// Digest returns the SHA-256 of the canonical form, in lower-case hex. It
-// names the definition where definitions are stored by content.
+// Digest returns the SHA-256 of the canonical form, in lower-case hex. It is the definition's content address
+// in storage.
 func (d *Definition) Digest() string {
 	sum := sha256.Sum256(d.Canonical())
 	return hex.EncodeToString(sum[:])
 }
 
-// canonicalObject is an object being written: its members, of which each is JSON
-// already.
+// canonicalObject is a JSON object under construction, whose members are already encoded.
 type canonicalObject []canonicalMember
 
 type canonicalMember struct{ name, text string }
@@ -89,11 +87,10 @@ func canonicalTexts[T any](of []T) []string {
 	return canonicalList(of, func(v T) string { return canonicalText(v) })
 }
 
-// canonicalArray returns a list of what is JSON already.
+// canonicalArray joins encoded members into a JSON array.
 func canonicalArray(members []string) string { return "[" + strings.Join(members, ",") + "]" }
 
-// canonicalSet puts value under name unless it is the zero value, which is
-// what leaving the key out means.
+// canonicalSet adds a member unless it has the zero value, which an absent key means.
 func canonicalSet[T comparable](out *canonicalObject, name string, value T) {
 	var zero T
 	if value != zero {
@@ -157,8 +154,7 @@ func canonicalInput(in TestInput) any {
 	return out
 }
 
-// appendCanonical appends v as JSON with sorted keys and no blanks. It takes
-// plain values, ints and Millis; the order of a map never shows.
+// appendCanonical appends v as compact JSON with sorted keys. It accepts plain values, ints and Millis.
 func appendCanonical(dst []byte, v any) []byte {
 	switch v := v.(type) {
 	case nil:
@@ -174,7 +170,7 @@ func appendCanonical(dst []byte, v any) []byte {
 	case Millis:
 		return fmt.Appendf(dst, `"%dms"`, int64(v))
 	case string:
-		// The error is about bytes that are no UTF-8: they are replaced.
+		// The only error is invalid UTF-8, which AppendQuote replaces.
 		dst, _ = jsontext.AppendQuote(dst, v)
 		return dst
 	case []any:
@@ -200,8 +196,7 @@ func appendCanonical(dst []byte, v any) []byte {
 	panic(fmt.Sprintf("rules: %T is not a plain value", v))
 }
 
-// canonicalNumber appends the shortest decimal that reads back as f; minus
-// zero, which equals zero, is zero.
+// canonicalNumber appends the shortest decimal that parses back to f. Negative zero becomes zero.
 func canonicalNumber(dst []byte, f float64) []byte {
 	if magnitude := math.Abs(f); magnitude != 0 && (magnitude < 1e-6 || magnitude >= 1e21) {
 		return strconv.AppendFloat(dst, f, 'e', -1, 64)

@@ -6,25 +6,24 @@ import (
 	"strings"
 )
 
-// CanonicalCondition returns what a condition means, as text: two conditions
-// with equal texts are true at the same instants, and count the same things,
-// whatever user and log they are asked about. The order of a group's members,
-// of where's properties and of a list of values does not matter, nor does it
-// how a duration, a number, an instant or a default was written, nor what the
-// steps of a sequence are called. Different texts may still mean the same.
+// CanonicalCondition returns a condition's identity. Conditions with equal identities count the same events
+// and have the same result, for every user and log.
+//
+// The identity ignores the order of a group's members, of where's properties and of value lists; the spelling
+// of durations, numbers, times and defaults; and the names of sequence steps. Conditions with different
+// identities may still be equivalent.
 func CanonicalCondition(c Condition) string {
 	return c.canonical(canonicalForm{identity: true})
 }
 
-// CanonicalMatch returns which events a match selects, as text, in the same
-// sense as [CanonicalCondition]. A match in a sequence may refer to steps by
-// name; such texts compare only within one sequence.
+// CanonicalMatch returns the identity of an event filter, as [CanonicalCondition] does for a condition. A
+// match in a sequence may refer to steps by name; such identities are comparable only within that sequence.
 func CanonicalMatch(m *Match) string {
 	return canonicalForm{identity: true}.match(m).text()
 }
 
-// canonicalForm writes conditions as JSON that [Parse] would read.
-// With identity set, it also gives up what does not change the meaning.
+// canonicalForm writes conditions as JSON that [Parse] accepts. With identity set, it also normalizes
+// differences that do not affect the meaning.
 type canonicalForm struct {
 	identity bool
 	// steps maps the names of a sequence's steps to their numbers.
@@ -35,8 +34,7 @@ func (f canonicalForm) members(of []Condition) []string {
 	return f.sorted(canonicalList(of, func(c Condition) string { return c.canonical(f) }))
 }
 
-// sorted puts what is written, and whose order means nothing, in one order, for
-// identities.
+// sorted sorts texts whose order is irrelevant, if f writes an identity.
 func (f canonicalForm) sorted(texts []string) []string {
 	if f.identity {
 		slices.Sort(texts)

@@ -88,7 +88,7 @@ func canonicalCarry(fields []Carried) string {
 	return out.text()
 }
 
-// carry judges the carried values of an audience whose condition has the given truth.
+// carry lints the carried values of an audience, given the analysis of its condition.
 func (j *judge) carry(d *Definition, when truth) {
 	away := d.OnSessionEnd != ExitOnSessionEnd && when.away.holds && (d.HoldFor > 0 || j.entersByTime(d.When, false, 0))
 	for _, c := range d.Carry {
@@ -100,7 +100,7 @@ func (j *judge) carry(d *Definition, when truth) {
 	}
 }
 
-// carryReaders says once who can read carried data.
+// carryReaders notes, once, which credentials can read carried data.
 func (j *judge) carryReaders(defs []*Definition) {
 	if i := slices.IndexFunc(defs, func(d *Definition) bool { return len(d.Carry) > 0 }); i >= 0 {
 		j.note(defs[i].Carry[0].Value.Place, "carried data is stored with up to 64 transitions per membership: every subscriber and gateway credential "+
@@ -108,7 +108,7 @@ func (j *judge) carryReaders(defs []*Definition) {
 	}
 }
 
-// referenceDepthMax bounds how far the judge follows references, which may form a cycle.
+// referenceDepthMax bounds how far the linter follows references, which may form a cycle.
 const referenceDepthMax = 4
 
 // entersByTime reports whether a condition, or its opposite, can turn true without a message.

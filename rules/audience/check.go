@@ -10,8 +10,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// CheckCount refuses more than [AudiencesMax] audiences, before more is looked at. The error
-// is a [Diagnostics].
+// CheckCount rejects more than [AudiencesMax] audiences, as a cheap check before others. The error is a
+// [Diagnostics].
 func CheckCount(n int) error {
 	if found := tooMany(n); found != nil {
 		return found
@@ -26,10 +26,9 @@ func tooMany(n int) Diagnostics {
 	return Diagnostics{{Message: fmt.Sprintf("%d audiences: the limit is %d", n, AudiencesMax)}}
 }
 
-// CheckSet checks what no document can be judged for by itself: that keys are
-// unique, that every reference has its audience and none leads back to where
-// it began, and that there are at most [AudiencesMax] audiences. The error is a [Diagnostics], in the order
-// of file and place.
+// CheckSet validates the properties that span documents: keys are unique, references resolve and form no
+// cycle, and there are at most [AudiencesMax] audiences. The error is a [Diagnostics], sorted by file and
+// position.
 func CheckSet(defs []*Definition) error {
 	c := checkedSet{byKey: make(map[membership.AudienceKey]*Definition, len(defs))}
 	c.diags = tooMany(len(defs))
@@ -51,8 +50,7 @@ func CheckSet(defs []*Definition) error {
 	return c.diags.Sorted()
 }
 
-// Sorted returns ds in the order of the source, and no more of them than
-// a person reads.
+// Sorted sorts ds by source position, and truncates a long list.
 func (ds Diagnostics) Sorted() Diagnostics {
 	slices.SortStableFunc(ds, func(a, b Diagnostic) int { return checkComparePlaces(a.Place, b.Place) })
 	if len(ds) <= diagnosticsMax {
@@ -62,7 +60,7 @@ func (ds Diagnostics) Sorted() Diagnostics {
 	return append(ds[:diagnosticsMax:diagnosticsMax], rest)
 }
 
-// checkComparePlaces orders places as a reader meets them.
+// checkComparePlaces orders source positions by file, line and column.
 func checkComparePlaces(a, b Place) int {
 	return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Line, b.Line), cmp.Compare(a.Column, b.Column))
 }
@@ -70,7 +68,7 @@ func checkComparePlaces(a, b Place) int {
 // checkedSet is a set of definitions being checked.
 type checkedSet struct {
 	byKey map[membership.AudienceKey]*Definition
-	order []*Definition // without the second ones of a key
+	order []*Definition // without duplicate keys
 	diags Diagnostics
 }
 
@@ -78,8 +76,8 @@ func (c *checkedSet) report(at Place, message, remedy string) {
 	c.diags = append(c.diags, Diagnostic{Place: at, Message: message, Remedy: remedy})
 }
 
-// nearestMax bounds the unknown references for which the nearest of up to
-// AudiencesMax keys is looked for.
+// nearestMax bounds the unknown references that get a suggestion, because each searches up to AudiencesMax
+// keys.
 const nearestMax = 20
 
 // references reports references to audiences that do not exist.
@@ -114,7 +112,7 @@ func (c *checkedSet) keys() []string {
 	return keys
 }
 
-// visited says how far the search for circles has come with an audience.
+// visited is an audience's state in the search for cycles.
 type visited uint8
 
 const (
@@ -129,9 +127,8 @@ type pathStep struct {
 	left []*Membership // references not yet followed
 }
 
-// cycles reports every reference that leads back to an audience on the path
-// to it, by depth-first search from the smallest key on. The path is kept
-// here, not on the call stack: it may be as long as there are audiences.
+// cycles reports every reference that closes a cycle, by depth-first search in key order. It uses an explicit
+// stack, because a path may include every audience.
 func (c *checkedSet) cycles() {
 	state := make(map[membership.AudienceKey]visited, len(c.order))
 	for _, key := range slices.Sorted(maps.Keys(c.byKey)) {
@@ -164,7 +161,7 @@ func (c *checkedSet) enter(key membership.AudienceKey, state map[membership.Audi
 	return pathStep{key, References(c.byKey[key].When)}
 }
 
-// circleNamesMax bounds the audiences that are named of one circle.
+// circleNamesMax bounds the audiences that the diagnostic of a cycle lists.
 const circleNamesMax = 10
 
 // reportCircle reports that m, at the end of path, leads back into it.

@@ -1,7 +1,7 @@
 package audience
 
-// The limits of the language. What exceeds one is refused, with the limit's
-// name and number, and never cut.
+// The limits of the language. A definition that exceeds one is rejected with the limit in the message, never
+// truncated.
 const (
 	// AudiencesMax bounds the audiences of an installation.
 	AudiencesMax = 100_000
@@ -9,7 +9,7 @@ const (
 	ConditionsMax = 256
 	// StepsMax bounds the steps of a sequence.
 	StepsMax = 16
-	// CountMax bounds what count, and the aggregate distinct, are compared with.
+	// CountMax bounds the operands of count and distinct.
 	CountMax = 10_000
 	// SourceMax bounds one file, in bytes.
 	SourceMax = 64 << 20
@@ -26,17 +26,16 @@ const (
 	KeyMax = 128
 	// PathMax bounds a path to a property or trait, in bytes.
 	PathMax = 512
-	// CELCostMax bounds what evaluating a CEL expression once may cost, in
-	// the units of CEL: about one for each operation, each member of a list
-	// that is visited, and each ten bytes of text that are compared.
+	// CELCostMax bounds the cost of one evaluation of a CEL expression, in CEL's units: about one for each
+	// operation, each list member visited, and each ten bytes of text compared.
 	CELCostMax = 20_000
-	// aliasNodesMax bounds what the aliases of one YAML document may expand
-	// to, in nodes, so that a small file cannot become a huge one.
+	// aliasNodesMax bounds the nodes to which the aliases of one YAML document expand, so that a small file
+	// cannot become a huge one.
 	aliasNodesMax = 10_000
 	// diagnosticsMax bounds the errors listed for one file.
 	diagnosticsMax = 100
 )
 
-// OccurrencesMax bounds the occurrences remembered per condition and key.
-// Beyond it the oldest go first and the condition is inexact.
+// OccurrencesMax bounds the occurrences retained per condition and key. Beyond it the oldest are dropped and
+// the condition is inexact.
 const OccurrencesMax = 4096

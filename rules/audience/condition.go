@@ -1,56 +1,49 @@
 package audience
 
-// Condition is one node of a definition's when: a group or a leaf. The
-// concrete types are [*Group], [*Not], [*AtLeast], [*Count], [*Aggregate],
-// [*Sequence], [*Trait], [*SessionProperty], [*ContextProperty],
+// Condition is one node of a definition's when: a group or a leaf. The concrete types are [*Group], [*Not],
+// [*AtLeast], [*Count], [*Aggregate], [*Sequence], [*Trait], [*SessionProperty], [*ContextProperty],
 // [*Membership], [*Held], [*TimeOfDay], [*Bucket] and [*AttributeRef].
 //
-// Each kind has a file of its own here, which holds all that the language
-// knows of it: the words that begin it, how it is read, its canonical form,
-// what a person is told of it, and what can be wrong with it. What it means of
-// a user's events is for whoever evaluates it.
+// Each kind's file, condition_KIND.go, has its keywords, parser, schema, canonical form, labels and lint
+// rules. Package rules evaluates it.
 type Condition interface {
-	// At is where the condition was written.
+	// At returns the condition's source position.
 	At() Place
-	// Label names the condition for a person, as in "event Product Added within 10m".
+	// Label describes the condition for explanations, as in "event Product Added within 10m".
 	Label() string
-	// Needs says, for a person, what it takes to be true, as in ">= 3"; it is
-	// empty for groups.
+	// Needs describes the comparison, as in ">= 3". It is empty for groups.
 	Needs() string
-	// Inner returns the conditions that this one joins, in the order in which
-	// they were written.
+	// Inner returns the child conditions, in source order.
 	Inner() []Condition
-	// Events returns what the condition itself looks for among the events.
+	// Events returns the condition's own event filters.
 	Events() []*Match
 
-	// canonical returns a plain value that [Parse] would read as the condition.
+	// canonical returns the condition as JSON that [Parse] accepts.
 	canonical(f canonicalForm) string
-	// judge reports what is wrong with the condition, and what it can be.
+	// lint reports the condition's warnings, and returns its possible results.
 	judge(j *judge) truth
 }
 
 // At makes an embedded Place satisfy [Condition].
 func (p Place) At() Place { return p }
 
-// kind is one kind of condition, as the parser, the schema and an editor know
-// it.
+// kind describes one kind of condition to the parser and the schema.
 type kind struct {
-	// words begin such a condition; each with what it means, for an editor.
+	// words are the keywords that start such a condition.
 	words []describedWord
 	// examples are whole conditions, each accepted by [Parse].
 	examples []string
-	// read reads the condition that word begins in m.
+	// read parses the condition in m, whose keyword is word.
 	read func(p *parser, word parserField, m parserMapping) Condition
-	// schema returns what fits such a condition that word begins.
+	// schema returns the JSON Schema of the condition with that keyword.
 	schema func(word string) schema
 }
 
-// describedWord is a word of the language and what an editor says of it.
+// describedWord is a keyword and its description for editors.
 type describedWord struct{ word, meaning string }
 
-// kinds returns every kind of condition, in the order in which messages and
-// the schema list their words. This list and the type's own file are all that
-// a new kind needs here.
+// kinds returns every kind of condition, in the order in which messages and the schema list their keywords.
+// In this package a new kind needs only its own file and an entry here.
 func kinds() []kind {
 	return []kind{
 		groupKind(), notKind(), atLeastKind(), countKind(), aggregateKind(), sequenceKind(), traitKind(), sessionKind(),
@@ -58,9 +51,8 @@ func kinds() []kind {
 	}
 }
 
-// Examples returns conditions in the language's own words, every word among
-// them. Whoever evaluates conditions tests with them that no kind was
-// forgotten.
+// Examples returns sample conditions that cover every keyword. Evaluators test with them that they handle
+// every kind.
 func Examples() []string {
 	var out []string
 	for _, k := range kinds() {
@@ -88,8 +80,7 @@ func withSince(m, since *Match) []*Match {
 	return []*Match{m, since}
 }
 
-// Walk calls visit for c and everything below it, c first, in the order in
-// which they were written.
+// Walk calls visit for c and its descendants, depth-first in source order.
 func Walk(c Condition, visit func(Condition)) {
 	visit(c)
 	for _, of := range c.Inner() {

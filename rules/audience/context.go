@@ -17,10 +17,10 @@ func contextKind() kind {
 // Label names the path.
 func (c *ContextProperty) Label() string { return "context " + c.Path }
 
-// Inner returns nothing: a path of the context joins no conditions.
+// Inner returns nil: a context condition is a leaf.
 func (c *ContextProperty) Inner() []Condition { return nil }
 
-// Events returns nothing: it asks for whatever event is the latest.
+// Events returns nil: the condition reads the latest event, whatever its name.
 func (c *ContextProperty) Events() []*Match { return nil }
 
 func (c *ContextProperty) canonical(f canonicalForm) string { return f.value("context", &c.Comparison) }

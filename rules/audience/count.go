@@ -51,13 +51,13 @@ func (c *Count) Label() string {
 	return c.Per.label(c.Match.Label()+c.Within.label()+sinceLabel(c.Since), "count", c.Count)
 }
 
-// Needs returns what the count must satisfy.
+// Needs returns the comparison as text.
 func (c *Count) Needs() string { return c.Per.needs(c.Count) }
 
-// Inner returns nothing: a count joins no conditions.
+// Inner returns nil: a count is a leaf.
 func (c *Count) Inner() []Condition { return nil }
 
-// Events returns what is counted, and what it is counted since.
+// Events returns the counted events, and those of since.
 func (c *Count) Events() []*Match { return withSince(&c.Match, c.Since) }
 
 func (c *Count) canonical(f canonicalForm) string {
@@ -98,9 +98,8 @@ func (c *Count) compared() variable {
 	return variable{name: CanonicalCondition(&plain), domain: countDomain, compare: &Comparison{Operators: c.Count}}
 }
 
-// outgrown reports whether two counts of the same events exclude each other
-// because one looks at a part of the other's window and wants more than the
-// other allows.
+// outgrown reports whether two counts of the same events exclude each other, because one's window lies within
+// the other's and it requires more events than the other allows.
 func (j *judge) outgrown(part, whole *literal) bool {
 	a, ok := part.of.(*Count)
 	b, both := whole.of.(*Count)

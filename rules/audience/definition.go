@@ -37,8 +37,7 @@ type Definition struct {
 // Millis is a duration in milliseconds.
 type Millis int64
 
-// Place is where in a file something was written. Lines and columns count
-// from 1; a zero Line means unknown.
+// Place is a source position. Lines and columns count from 1; a zero Line means unknown.
 type Place struct {
 	File         string
 	Line, Column int
@@ -54,10 +53,10 @@ const (
 	Shadow
 )
 
-// SessionEndAction says what the end of a session does to a membership.
+// SessionEndAction is the effect of a session's end on a membership.
 type SessionEndAction uint8
 
-// What on_session_end may say.
+// The values of on_session_end.
 const (
 	KeepOnSessionEnd SessionEndAction = iota
 	ExitOnSessionEnd
@@ -70,7 +69,7 @@ type MaxEntries struct {
 	Zone  TimeZone // of PerDay
 }
 
-// EntryPeriod is what max_entries counts per.
+// EntryPeriod is the period over which max_entries counts.
 type EntryPeriod uint8
 
 // The periods of max_entries. A day is a day of ingestion time in MaxEntries.Zone.
@@ -90,7 +89,7 @@ type Test struct {
 	Expect   []TestExpectation
 	// Attributes are the lines of expect that check attributes.
 	Attributes []TestAttributes
-	// HeldOut puts the test's users into the audience's control group. Otherwise nobody is held out.
+	// HeldOut puts the test's users into the audience's control group. Otherwise no user is held out.
 	HeldOut bool
 	// Conversions are the lines of expect that check the goal.
 	Conversions []TestConversion

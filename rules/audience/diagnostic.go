@@ -8,21 +8,20 @@ import (
 	"unicode/utf8"
 )
 
-// Diagnostic is one thing wrong, or doubtful, in a definition: what, where,
-// and what to do about it.
+// Diagnostic is one error, warning or note about a definition.
 type Diagnostic struct {
 	Place
-	// Message says what is wrong, in one line.
+	// Message states the problem in one line.
 	Message string
-	// Remedy says what to do; empty if the message leaves no doubt.
+	// Remedy suggests a fix. It is empty if the message makes that obvious.
 	Remedy string
 	// Nearest is the known word that an unknown one most resembles; empty if
 	// none does.
 	Nearest string
-	// Note is set if all is as it should be, and only worth knowing.
+	// Note marks information that needs no change.
 	Note bool
-	// Excerpt is the source line, with a second line whose caret stands under
-	// Place. It is empty if the source is not at hand.
+	// Excerpt is the source line, followed by a line with a caret under Place. It is empty if the source is
+	// unavailable.
 	Excerpt string
 }
 
@@ -71,8 +70,8 @@ func (ds Diagnostics) Error() string {
 	return strings.Join(texts, "\n")
 }
 
-// WithSource returns ds with the excerpts of those that lie in file filled
-// in from src. [CheckSet] and [Judge] see no source; their callers have it.
+// WithSource returns a copy of ds with the excerpts for file filled in from src. [CheckSet] and [Judge] do
+// not have the source, so their callers add it.
 func (ds Diagnostics) WithSource(file string, src []byte) Diagnostics {
 	out := slices.Clone(ds)
 	text := sourceCursor{src: strings.TrimPrefix(string(src), byteOrderMark)}
@@ -84,7 +83,7 @@ func (ds Diagnostics) WithSource(file string, src []byte) Diagnostics {
 	return out
 }
 
-// byteOrderMark may begin a file in UTF-8; it is no character of the text.
+// byteOrderMark may start a UTF-8 file, and is not part of its text.
 const byteOrderMark = "\xef\xbb\xbf"
 
 // diagWidthMax bounds the runes of a source line that an excerpt shows, so
@@ -102,7 +101,7 @@ func (c *sourceCursor) excerpt(p Place) string {
 		from = max(0, column-diagWidthMax/2)
 		runes = runes[from:min(len(runes), from+diagWidthMax)]
 	}
-	for i, r := range runes { // nothing that the terminal would obey
+	for i, r := range runes { // keep control characters away from the terminal
 		if unicode.IsControl(r) && r != '\t' {
 			runes[i] = utf8.RuneError
 		}
@@ -170,14 +169,13 @@ func (c *sourceCursor) around() (runes []rune, column int) {
 	return runes, min(utf8.RuneCountInString(before), len(runes))
 }
 
-// NearestWord returns the candidate most like word, or "" if none is like
-// it: at most a third of the longer word's letters may differ, or word must
-// begin with it, as monday begins with mon.
+// NearestWord returns the candidate most similar to word, or "" if none is close. At most a third of the
+// longer word's letters may differ, or the candidate must be a prefix of word, as mon is of monday.
 func NearestWord(word string, candidates []string) string {
 	word = strings.ToLower(ClipWord(word))
 	best, bestDistance := "", 1<<30
 	for _, c := range candidates {
-		// At least the letters that one has more than the other differ.
+		// The difference in length is a lower bound of the distance.
 		if apart := len(c) - len(word); max(apart, -apart) >= bestDistance || max(apart, -apart) > max(1, max(len(c), len(word))/3) {
 			continue
 		}
@@ -198,8 +196,8 @@ func NearestWord(word string, candidates []string) string {
 	return ""
 }
 
-// OneOf lists the known words as a sentence has it, the one most like word
-// first.
+// OneOf joins the known words for a message, with the one most similar to word first. last is the final
+// conjunction.
 func OneOf(word string, known []string, last string) string {
 	known = nearestFirst(word, known)
 	end := len(known) - 1
@@ -217,7 +215,7 @@ func nearestFirst(word string, known []string) []string {
 	return known
 }
 
-// diagWordMax bounds the bytes of a foreign word that are compared or shown.
+// diagWordMax bounds the bytes of a user-supplied word that are compared or shown.
 const diagWordMax = 64
 
 // ClipWord returns s, cut at diagWordMax bytes.

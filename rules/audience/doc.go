@@ -1,11 +1,9 @@
-// Package audience is what a person wrote: the definition of an audience, with
-// the place of every word.
+// Package audience parses, validates and lints audience definitions, and keeps the source position of each
+// part for diagnostics.
 //
-// [Parse] reads definitions, [CheckSet] and [Judge] judge them, and
-// [Definition.Canonical] writes them in one form. What they mean for a user is
-// not said here but in SPEC.md one directory up: package rules evaluates it,
-// and another evaluator can be written against this package alone.
+// [Parse] reads definitions, [CheckSet] validates a set of them, [Judge] lints them, and
+// [Definition.Canonical] writes their canonical form. SPEC.md in the parent directory defines their
+// semantics, and package rules evaluates them. An independent evaluator needs only this package.
 //
-// The package is pure: the same text gives the same definitions and the same
-// diagnostics, on every machine.
+// The package is pure: the same text gives the same definitions and diagnostics on every machine.
 package audience

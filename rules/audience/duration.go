@@ -27,10 +27,9 @@ var (
 	errDurationLong  = errors.New("is longer than 36500d")
 )
 
-// ParseDuration reads a duration as definitions write it: whole numbers, each
-// with a unit of d, h, m, s or ms, from the longest unit to the shortest, as
-// in 90s, 7d or 1h30m. A bare number is not one here: in a document it is a
-// number, of seconds.
+// ParseDuration parses a duration of the definition language: integers with the units d, h, m, s or ms in
+// descending order, as in 90s, 7d or 1h30m. It rejects a bare number, which the document parser reads as
+// seconds.
 func ParseDuration(s string) (Millis, error) {
 	if s == "" {
 		return 0, errDurationForm

@@ -101,37 +101,37 @@ func readAtLeast(p *parser, word parserField, m parserMapping) Condition {
 // Label returns the group's word.
 func (c *Group) Label() string { return c.Kind.String() }
 
-// Label returns "not" and what is denied.
+// Label returns "not" and the member's label.
 func (c *Not) Label() string { return "not " + c.Of.Label() }
 
 // Label returns "at least" and the number.
 func (c *AtLeast) Label() string { return "at least " + strconv.Itoa(c.N) }
 
-// Needs returns nothing: the members say it.
+// Needs returns "": only leaves have a comparison.
 func (c *Group) Needs() string { return "" }
 
-// Needs returns nothing: the member says it.
+// Needs returns "": only leaves have a comparison.
 func (c *Not) Needs() string { return "" }
 
-// Needs returns nothing: the members say it.
+// Needs returns "": only leaves have a comparison.
 func (c *AtLeast) Needs() string { return "" }
 
 // Inner returns the members.
 func (c *Group) Inner() []Condition { return c.Of }
 
-// Events returns nothing: its members look for events.
+// Events returns nil: only leaves select events.
 func (c *Group) Events() []*Match { return nil }
 
 // Inner returns the member.
 func (c *Not) Inner() []Condition { return []Condition{c.Of} }
 
-// Events returns nothing: its member does.
+// Events returns nil: only leaves select events.
 func (c *Not) Events() []*Match { return nil }
 
 // Inner returns the members.
 func (c *AtLeast) Inner() []Condition { return c.Of }
 
-// Events returns nothing: its members do.
+// Events returns nil: only leaves select events.
 func (c *AtLeast) Events() []*Match { return nil }
 
 // canonical returns the group. As an identity, a group of one is its member,
@@ -139,7 +139,7 @@ func (c *AtLeast) Events() []*Match { return nil }
 func (c *Group) canonical(f canonicalForm) string {
 	members := f.members(c.Of)
 	if f.identity {
-		// Of two equal members one says it all. In at_least both count.
+		// Duplicate members are redundant here, unlike in at_least.
 		members = slices.Compact(members)
 		if len(members) == 1 && c.Kind == None {
 			return f.not(c.Of[0])
@@ -188,7 +188,7 @@ func (c *Group) judge(j *judge) truth {
 	return t
 }
 
-// joined judges whether n of the members hold, of any and of none.
+// joined analyses an any or none group, which requires n true members.
 func (c *Group) joined(j *judge, n int) truth {
 	t := joined(j.truths(c.Of), n)
 	if a, b, how := j.clash(denials(c.Of)); t.ever.fails && how == never {

@@ -29,16 +29,16 @@ func readHeld(p *parser, word parserField, m parserMapping) Condition {
 	return c
 }
 
-// Label names what is held.
+// Label returns "held" and the inner condition's label.
 func (c *Held) Label() string { return "held " + c.Of.Label() }
 
-// Needs returns for how long it must have been true.
+// Needs returns the required duration as text.
 func (c *Held) Needs() string { return "for " + c.For.String() }
 
 // Inner returns the condition that is held.
 func (c *Held) Inner() []Condition { return []Condition{c.Of} }
 
-// Events returns nothing: what is held does.
+// Events returns nil: the inner condition selects the events.
 func (c *Held) Events() []*Match { return nil }
 
 func (c *Held) canonical(f canonicalForm) string {
@@ -47,6 +47,6 @@ func (c *Held) canonical(f canonicalForm) string {
 
 func (c *Held) judge(j *judge) truth {
 	t := j.truth(c.Of)
-	t.ever.fails, t.unknown.fails, t.away.fails = true, true, true // until it has been long enough
+	t.ever.fails, t.unknown.fails, t.away.fails = true, true, true // it is false until the duration has passed
 	return t
 }

@@ -7,34 +7,30 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// SessionIdle is how long after its last activity a visit ends, unless the
-// installation says otherwise.
+// SessionIdle is the default idle timeout: a session ends this long after its last activity.
 const SessionIdle = 30 * minute
 
-// Meaning answers what a judge has to know of values and expressions, whose
-// meaning is the evaluator's to say.
+// Meaning supplies the linter with the evaluator's semantics of comparisons and CEL expressions.
 type Meaning interface {
-	// Test returns what says of values whether they satisfy all operators of a
-	// comparison. Nil is a missing value; others are float64, string, bool, []any
-	// and map[string]any. No operator has a Ref.
+	// Test returns a function that reports whether a value satisfies all operators of a comparison. Nil is a
+	// missing value; others are float64, string, bool, []any and map[string]any. No operator has a Ref.
 	Test(c *Comparison) func(value any) bool
-	// Expression says of a CEL expression what does not depend on the event.
+	// Expression analyses a CEL expression without an event.
 	Expression(text string) Expression
 }
 
-// Expression is what a CEL expression can be, over all events.
+// Expression holds the possible results of a CEL expression, over all events.
 type Expression struct {
 	MayHold, MayFail bool
-	// Mixed is a path that it calculates with a whole number, which fails; or
-	// empty.
+	// Mixed is a path that the expression uses in arithmetic with an integer, which always fails. It is empty
+	// if there is none.
 	Mixed string
 }
 
-// Judge returns what is legal in the definitions but surely not meant, or not
-// known to whoever wrote it: what is never or always true, what contradicts
-// itself, spans without effect, audiences of everyone that do not say so. Idle
-// is when visits end. Findings are certain; what is not found may still be
-// wrong.
+// Judge lints definitions. It reports valid forms that are almost certainly unintended: conditions that are
+// always or never true, contradictions, durations without effect, and audiences that include every user
+// without saying so. idle is the sessions' idle timeout. Every finding is certain, but not every mistake is
+// found.
 func Judge(defs []*Definition, idle Millis, meaning Meaning) Diagnostics {
 	j := judge{idle: idle, meaning: meaning, byKey: make(map[membership.AudienceKey]*Definition, len(defs)), known: make(map[membership.AudienceKey]truth)}
 	for _, d := range defs {
@@ -47,36 +43,36 @@ func Judge(defs []*Definition, idle Millis, meaning Meaning) Diagnostics {
 	return j.found.Sorted()
 }
 
-// judge walks definitions, each condition once: a condition's judge method
-// reports what is wrong there and returns what it can be.
+// judge walks definitions and visits each condition once. A condition's lint method reports its warnings and
+// returns its possible results.
 type judge struct {
 	idle    Millis
 	meaning Meaning
 	byKey   map[membership.AudienceKey]*Definition
 	known   map[membership.AudienceKey]truth // of when, by audience
 	found   Diagnostics
-	begun   int  // how many there were before the condition at hand
-	quiet   bool // of what is reported elsewhere
+	begun   int  // len(found) before the current condition
+	quiet   bool // suppresses findings that are reported elsewhere
 	// negated is set inside an odd number of none and not.
 	negated bool
-	// returning are the places of denied conditions on the open visit.
+	// negatedSessions are the positions of negated conditions on the open session.
 	returning []Place
-	// sequenced is set by a sequence that is not denied: what it says of one course
-	// of events is not meant for all that ever were.
+	// sequenced is set by a sequence that is not negated. Such an audience describes one journey, so a
+	// negation limited to the session is intended.
 	sequenced bool
 }
 
-// chance is what a condition can be, over all times.
+// chance is the set of results that a condition can have.
 type chance struct{ holds, fails bool }
 
-// open is the chance of what may go either way.
+// open returns the outcomes of a condition that may be true or false.
 func open() chance { return chance{true, true} }
 
-// always returns the chance of what never changes.
+// always returns the outcomes of a constant condition.
 func always(holds bool) chance { return chance{holds, !holds} }
 
-// truth is what a condition can be: for anybody; for somebody of whom nothing
-// is known; for somebody who is known and has no open visit.
+// truth holds a condition's outcomes for any user, for a user without history, and for a known user without
+// an open session.
 type truth struct{ ever, unknown, away chance }
 
 func (t truth) opposite() truth {
@@ -84,7 +80,7 @@ func (t truth) opposite() truth {
 	return truth{turn(t.ever), turn(t.unknown), turn(t.away)}
 }
 
-// joined judges whether n of the members hold.
+// joined combines the analyses of a group that requires n true members.
 func joined(of []truth, n int) truth {
 	count := func(pick func(*truth) chance) chance {
 		holds, fails := 0, 0
@@ -106,7 +102,7 @@ func joined(of []truth, n int) truth {
 	}
 }
 
-// truth judges one condition.
+// truth lints one condition.
 func (j *judge) truth(c Condition) truth {
 	begun := j.begun
 	j.begun = len(j.found)
@@ -123,7 +119,7 @@ func (j *judge) truths(of []Condition) []truth {
 	return out
 }
 
-// denied judges what helps the whole to be true by being false.
+// denied runs of under a negation.
 func (j *judge) denied(of func() truth) truth {
 	j.negated = !j.negated
 	t := of()
@@ -137,19 +133,19 @@ func (j *judge) report(at Place, message, remedy string) {
 	}
 }
 
-// note reports what is as it should be, and worth knowing.
+// note adds information that needs no change.
 func (j *judge) note(at Place, message, remedy string) {
 	if !j.quiet {
 		j.found = append(j.found, Diagnostic{Place: at, Message: message, Remedy: remedy, Note: true})
 	}
 }
 
-// warned reports whether there is more than notes.
+// warned reports whether found has more than notes.
 func warned(found Diagnostics) bool {
 	return slices.ContainsFunc(found, func(d Diagnostic) bool { return !d.Note })
 }
 
-// visitWindow remembers a condition on the open visit that is denied.
+// visitWindow records a negated condition on the open session.
 func (j *judge) visitWindow(at Place, within Window) {
 	if j.negated && within.Session {
 		j.returning = append(j.returning, at)
@@ -172,7 +168,7 @@ func (j *judge) definition(d *Definition) {
 			"shorten hold_for, or lengthen lasts")
 	}
 	if warned(j.found[before:]) {
-		return // the rest would follow from it
+		return // further findings would be consequences of that one
 	}
 	switch {
 	case !t.ever.holds:
@@ -190,12 +186,12 @@ func (j *judge) definition(d *Definition) {
 	}
 }
 
-// other judges another audience without reporting what is wrong in it.
+// other analyses a referenced audience without reporting its findings.
 func (j *judge) other(d *Definition) truth {
 	if t, ok := j.known[d.Audience]; ok {
 		return t
 	}
-	j.known[d.Audience] = truth{open(), open(), open()} // against circles, which others report
+	j.known[d.Audience] = truth{open(), open(), open()} // ends a cycle, which CheckSet reports
 	inner := *j
 	inner.quiet, inner.negated, inner.returning = true, false, nil
 	t := inner.truth(d.When)
@@ -203,16 +199,15 @@ func (j *judge) other(d *Definition) truth {
 	return t
 }
 
-// compares is a leaf that compares one value; those of one name compare the
-// same.
+// compares is a leaf that compares one value.
 type compares interface{ compared() variable }
 
-// leaf judges a condition that compares one value.
+// leaf lints a condition that compares one value.
 func (j *judge) leaf(c Condition, v variable) chance {
 	t := j.can(v)
 	switch {
 	case len(v.compare.Operators) == 0: // a value
-	case warned(j.found[min(j.begun, len(j.found)):]): // that says it in other words
+	case warned(j.found[min(j.begun, len(j.found)):]): // already reported in other words
 	case !t.holds:
 		j.report(c.At(), "never true: nothing satisfies "+operatorsText(v.compare.Operators), "remove an operator, or compare with a possible value")
 	case !t.fails:

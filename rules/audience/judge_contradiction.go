@@ -2,20 +2,19 @@ package audience
 
 import "slices"
 
-// literal is a condition that must be true, or must be false, for an all to
-// be.
+// literal is a condition that must be true, or false if negated, for an all group to be true.
 type literal struct {
 	of      Condition
 	text    string
 	negated bool
-	value   *variable // what it compares, if that is one value
-	// What is compared with each other literal, and told once: see [judge.prepare].
+	value   *variable // the compared value, if there is exactly one
+	// Precomputed by [linter.prepare], since each literal is compared with every other.
 	test    valueTest // of the value
 	samples []any     // likewise
-	match   string    // what a count counts, canonical
+	match   string    // a count's canonical event filter
 }
 
-// prepare tells of each literal what all others are compared with.
+// prepare precomputes each literal's test, samples and match.
 func (j *judge) prepare(literals []literal) {
 	for i := range literals {
 		l := &literals[i]
@@ -37,7 +36,7 @@ func newLiteral(c Condition, text string, negated bool) literal {
 	return l
 }
 
-// literals appends those that a condition comes down to.
+// literals flattens a condition into literals, and appends them to out.
 func literals(c Condition, out []literal) []literal {
 	switch c := c.(type) {
 	case *Group:
@@ -62,13 +61,12 @@ func literals(c Condition, out []literal) []literal {
 	return append(out, newLiteral(c, CanonicalCondition(c), false))
 }
 
-// denials are the opposites of conditions, of which all must be true for none
-// of the conditions to be.
+// denials returns the literals that must all hold for none of the conditions to be true.
 func denials(of []Condition) []literal {
 	var out []literal
 	for _, c := range of {
 		if g, group := c.(*Group); group && g.Kind != Any && len(g.Of) > 1 {
-			continue // a denied all is not all denied
+			continue // not(all) does not imply that every member is false
 		}
 		for _, a := range literals(c, nil) {
 			a.negated = !a.negated
@@ -78,17 +76,16 @@ func denials(of []Condition) []literal {
 	return out
 }
 
-// harmony is how two literals can be true together.
+// harmony says whether two literals can be true together.
 type harmony uint8
 
 const (
 	freely  harmony = iota
-	inLists         // only of a list with a member for each
+	inLists         // only for a list with a matching member for each
 	never
 )
 
-// clash finds two literals that are never true together, or else two that are
-// so only of lists.
+// clash returns two contradictory literals, or else two that only a list can satisfy together.
 func (j *judge) clash(literals []literal) (a, b literal, how harmony) {
 	if len(literals) < 2 {
 		return a, b, how
@@ -114,21 +111,21 @@ func (j *judge) together(a, b *literal) harmony {
 	case a.value == nil || b.value == nil || a.value.name != b.value.name:
 		return freely
 	case a.value.lacking && a.negated && b.negated:
-		return freely // while there is no visit, or event, both are false
+		return freely // both conditions are false without a session or event
 	}
 	mayBe := func(value any) bool { return a.wanted(a.test.of(value)) && b.wanted(b.test.of(value)) }
 	if slices.ContainsFunc(a.samples, mayBe) || slices.ContainsFunc(b.samples, mayBe) {
 		return freely
 	}
 	samples := samplesOf(a.value.domain, a.value.compare, b.value.compare)
-	if slices.ContainsFunc(samples, mayBe) { // it lies between
+	if slices.ContainsFunc(samples, mayBe) { // a value between their operands satisfies both
 		return freely
 	}
 	if a.value.domain != anyDomain {
 		return never
 	}
-	// For each of the two one member of a list is enough, and what they deny of
-	// all members is easier with fewer: so lists of two decide it.
+	// Each literal needs only one matching member, and negations are easier to satisfy with fewer members. So
+	// lists of two are sufficient.
 	for i, one := range samples {
 		for _, other := range samples[:i] {
 			if mayBe([]any{one, other}) {
@@ -139,7 +136,7 @@ func (j *judge) together(a, b *literal) harmony {
 	return never
 }
 
-// wanted reports whether the literal's condition may be as the literal has it.
+// wanted reports whether the outcomes include the result that the literal requires.
 func (a *literal) wanted(t chance) bool {
 	if a.negated {
 		return t.fails

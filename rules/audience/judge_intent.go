@@ -7,8 +7,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// intent warns about forms that can be true, but at other times or for other users than
-// their author expects. Each remedy names the form that works.
+// intent warns about forms that can be true, but at other times or for other users than their author expects.
+// Each remedy names the form that works.
 func (j *judge) intent(d *Definition) {
 	for _, root := range d.Roots() {
 		Walk(root, func(c Condition) {

@@ -6,7 +6,7 @@ import (
 	"strconv"
 )
 
-// domain is what values there are to compare.
+// domain is the set of values that a variable can have.
 type domain uint8
 
 const (
@@ -19,20 +19,19 @@ const (
 	zeroOnly                    // 0
 )
 
-// variable is a value that conditions compare: those of one name compare the
-// same value.
+// variable is a value that conditions compare. Variables with the same name have the same value.
 type variable struct {
 	name    string
 	domain  domain
 	compare *Comparison
-	// lacking is set if there may be no visit, or event, to have a value:
-	// whatever is compared is false then.
+	// mayBeAbsent is set if there may be no session or event to supply the value. Every comparison is false
+	// then.
 	lacking bool
 }
 
-// can tries kinds of values that could make a difference until it has seen both: a
-// long list has as many, and each is compared with all of it. What lies beyond the list
-// stands last.
+// can tries sample values until it has seen both results. It stops early because a long list operand gives as
+// many samples, each compared with the whole list. It starts from the last samples, which lie outside that
+// list.
 func (j *judge) can(v variable) chance {
 	t := chance{fails: v.lacking}
 	test := j.test(v.compare)
@@ -52,8 +51,7 @@ func (j *judge) can(v variable) chance {
 	return t
 }
 
-// likely returns nothing and a value that is compared with: most comparisons fit one of
-// the two.
+// likely returns a missing value and one of the operands. Most comparisons are decided by those two.
 func likely(c *Comparison) []any {
 	for i := range c.Operators {
 		switch x := c.Operators[i].Operand.(type) {
@@ -76,11 +74,11 @@ func isTextOrNumber(x any) bool {
 	return false
 }
 
-// valueTest is what the operators of a comparison say of values, one by one.
+// valueTest evaluates a comparison on sample values, operator by operator.
 type valueTest []operatorTest
 
 type operatorTest struct {
-	ref   bool // to an earlier step: of no value it can be told
+	ref   bool // it refers to an earlier step, so its result is unknown
 	vague bool
 	fits  func(value any) bool
 }
@@ -96,8 +94,8 @@ func (j *judge) test(c *Comparison) valueTest {
 	return out
 }
 
-// of returns what the comparison can say of a value. An operator of which the
-// samples are not enough is taken to go either way of a value that is there.
+// of returns the comparison's outcomes for a value. An operator that samples cannot cover may go either way
+// for any present value.
 func (t valueTest) of(value any) chance {
 	all := chance{holds: true}
 	for i := range t {
@@ -110,8 +108,7 @@ func (t valueTest) of(value any) chance {
 	return all
 }
 
-// vague reports whether an operator may tell more values apart than samplesOf
-// gives.
+// vague reports whether an operator may distinguish more values than samplesOf returns.
 func vague(op Op) bool {
 	switch op {
 	case OpContains, OpNotContains, OpStartsWith, OpEndsWith, OpMatches, OpBefore, OpAfter, OpWithinLast, OpMoreThanAgo, OpWithinNext, OpIncludesAll, OpSome:
@@ -120,8 +117,8 @@ func vague(op Op) bool {
 	return false
 }
 
-// samplesOf returns a value of each kind that the comparisons can tell apart:
-// what they compare with, and what lies between and beyond.
+// samplesOf returns one value of each class that the comparisons can distinguish: their operands, and values
+// between and beyond them.
 func samplesOf(of domain, compares ...*Comparison) []any {
 	var numbers []float64
 	var texts []string
@@ -156,7 +153,7 @@ func samplesOf(of domain, compares ...*Comparison) []any {
 	return append(append(sampleTexts(texts, numbers), sampleNumbers(numbers)...), nil, true, false, []any{})
 }
 
-// sampleNumbers adds what lies around the numbers and between them.
+// sampleNumbers returns the numbers, and values around and between them.
 func sampleNumbers(of []float64) []any {
 	of = append([]float64{0, 1}, of...)
 	slices.Sort(of)
@@ -175,7 +172,7 @@ func wholeFrom(least float64, numbers []any) []any {
 	return slices.DeleteFunc(numbers, func(x any) bool { return x.(float64) < least || x.(float64) != math.Trunc(x.(float64)) })
 }
 
-// sampleTexts adds what lies around the texts, and how numbers are written.
+// sampleTexts returns the strings, values around them, and the sample numbers as text.
 func sampleTexts(of []string, numbers []float64) []any {
 	var out []any
 	for _, s := range append(slices.Clone(of), "", "\U0010ffff") {
@@ -187,7 +184,7 @@ func sampleTexts(of []string, numbers []float64) []any {
 	return out
 }
 
-// operators warns about what operators say, whatever they are applied to.
+// operators warns about mistakes in operators that do not depend on the compared value.
 func (j *judge) operators(operators []Operator) {
 	j.modifiers(operators)
 	for _, o := range operators {
@@ -204,15 +201,14 @@ func (j *judge) operators(operators []Operator) {
 	}
 }
 
-// inexact reports whether an operand is a whole number that equals others.
+// inexact reports whether an operand is an integer too large for a float64 to represent exactly.
 func inexact(operand any) bool {
 	const exactMax = 1 << 53
 	f, ok := operand.(float64)
 	return ok && math.Abs(f) >= exactMax && f == math.Trunc(f)
 }
 
-// ofEmpty returns what an operator says with an empty operand, if that is the
-// same of every value.
+// ofEmpty describes an operator's constant result with an empty operand, or returns "" if it has none.
 func ofEmpty(op Op) string {
 	switch op {
 	case OpIn, OpIncludesAny:

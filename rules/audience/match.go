@@ -36,17 +36,16 @@ type Match struct {
 	Where []Comparison
 	CEL   string
 	CELAt Place // where the expression was written
-	// CELText is where its first character stands, if the source has it as it
-	// is, each line under the one before.
+	// CELText is the position of the expression's first character, if the source has it verbatim with its
+	// lines aligned.
 	CELText Place
 }
 
-// NamePrefix returns what names must begin with that the pattern name selects:
-// "Product *" selects those that begin with "Product ". A name without * at its
-// end is no pattern.
+// NamePrefix returns the prefix of a name pattern: "Product *" matches the names that start with "Product ".
+// A name that does not end in * is not a pattern.
 func NamePrefix(name string) (prefix string, pattern bool) { return strings.CutSuffix(name, "*") }
 
-// match reads what word, and where beside it, select.
+// match reads the event filter of a keyword and the where beside it.
 func (p *parser) match(word parserField, m parserMapping, steps *stepNames) Match {
 	match := Match{Place: m.Place, Call: Track}
 	switch word.name {
@@ -66,9 +65,8 @@ func (p *parser) match(word parserField, m parserMapping, steps *stepNames) Matc
 	return match
 }
 
-// matchValue reads what of:, since: and absent: select: the name of an event,
-// a list of names, "*", or a mapping with an event, page, screen or type.
-// The where beside it, if there is one, belongs to it.
+// matchValue reads the value of of:, since: or absent:. That is an event name, a list of names, "*", or a
+// mapping with an event, page, screen or type. A where beside it belongs to the filter.
 func (p *parser) matchValue(n *parserNode, what string, where *parserNode, steps *stepNames) Match {
 	if n.kind != parserMap {
 		match := Match{Place: n.Place, Call: Track, Names: p.names(n, what)}
@@ -99,7 +97,7 @@ func (p *parser) matchValue(n *parserNode, what string, where *parserNode, steps
 	return match
 }
 
-// callType reads what type: names.
+// callType reads the value of type:.
 func (p *parser) callType(n *parserNode) CallType {
 	word, _ := p.word(n, "type", CallTypes()...)
 	return CallType(max(0, slices.Index(CallTypes(), word)))
@@ -193,7 +191,7 @@ func parserArticle(word string) string {
 	return "a " + word
 }
 
-// Label names the events for a person.
+// Label describes the event filter for explanations.
 func (m *Match) Label() string {
 	var b strings.Builder
 	b.WriteString([...]string{"event", "page", "screen", "identify", "group", "alias"}[m.Call])
@@ -265,8 +263,7 @@ func (f canonicalForm) where(out *canonicalObject, m *Match) {
 	out.set("where", where.text())
 }
 
-// match reports what is wrong with a match, and whether some event could
-// satisfy it.
+// match lints an event filter, and reports whether any event could satisfy it.
 func (j *judge) match(m *Match) (possible bool) {
 	possible = true
 	for _, name := range m.Names {
@@ -290,7 +287,7 @@ func (j *judge) match(m *Match) (possible bool) {
 	return j.expression(m) && possible
 }
 
-// expression judges the CEL expression of a match, if it has one.
+// expression lints the CEL expression of a match, if it has one.
 func (j *judge) expression(m *Match) (possible bool) {
 	if m.CEL == "" {
 		return true
@@ -307,7 +304,7 @@ func (j *judge) expression(m *Match) (possible bool) {
 	return true
 }
 
-// counted judges what counts, and since when. It reports whether anything can.
+// counted lints a condition's event filter and its since. It reports whether any event can count.
 func (j *judge) counted(of, since *Match) (possible bool) {
 	possible = j.match(of)
 	if since == nil {
@@ -321,7 +318,7 @@ func (j *judge) counted(of, since *Match) (possible bool) {
 	return possible
 }
 
-// covers reports whether a match surely selects all that another does.
+// covers reports whether m certainly selects every event that another match does.
 func (m *Match) covers(of *Match) bool {
 	all := *m
 	all.Names = slices.Concat(m.Names, of.Names)

@@ -118,7 +118,7 @@ func (p *parser) goal(n *parserNode) *Goal {
 	return g
 }
 
-// measurement judges an audience's holdout and goal.
+// measurement lints an audience's holdout and goal.
 func (j *judge) measurement(d *Definition) {
 	if g := d.Goal; g != nil {
 		j.match(&g.Match)

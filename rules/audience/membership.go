@@ -34,8 +34,7 @@ func readMembership(p *parser, word parserField, m parserMapping) Condition {
 	return c
 }
 
-// References returns the memberships that the condition refers to, in the
-// order in which they were written.
+// References returns the memberships that the condition refers to, in source order.
 func References(c Condition) []*Membership {
 	var found []*Membership
 	Walk(c, func(c Condition) {
@@ -49,14 +48,13 @@ func References(c Condition) []*Membership {
 // Label names the other audience.
 func (c *Membership) Label() string { return "audience " + string(c.Audience) }
 
-// Needs returns "member", also of not_member, which evaluators take for the
-// opposite of a membership.
+// Needs returns "member", even for not_member, which evaluators treat as a negated membership.
 func (c *Membership) Needs() string { return "member" }
 
-// Inner returns nothing: a reference joins no conditions.
+// Inner returns nil: a reference is a leaf.
 func (c *Membership) Inner() []Condition { return nil }
 
-// Events returns nothing: the other audience does.
+// Events returns nil: the other audience selects the events.
 func (c *Membership) Events() []*Match { return nil }
 
 func (c *Membership) canonical(canonicalForm) string {
@@ -71,7 +69,7 @@ func (c *Membership) judge(j *judge) truth {
 	t := truth{ever: open(), unknown: open(), away: open()}
 	d := j.byKey[c.Audience]
 	switch {
-	case d == nil: // it is stored, and presumably says everyone: true if it needs to
+	case d == nil: // defined elsewhere; assume that it says everyone: true if it needs to
 		t.unknown = always(false)
 	case d.Status == Paused:
 		j.report(c.Place, fmt.Sprintf("audience %q is paused: it has no members", c.Audience), "resume it, or remove the reference")

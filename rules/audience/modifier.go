@@ -2,8 +2,8 @@ package audience
 
 import "slices"
 
-// A modifier is a key beside operators that changes what some of them mean. The parser
-// records it on each operator that it applies to.
+// A modifier is a key beside operators that changes the meaning of some of them. The parser records it on
+// each operator that it applies to.
 
 // modifiers returns the modifiers that fit the scope.
 func (s operandScope) modifiers() []string {

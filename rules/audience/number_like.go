@@ -14,9 +14,9 @@ var (
 	commaNumber   = regexp.MustCompile(`^-?(\d+,\d+|[1-9]\d{0,2}([. \x{a0}]\d{3})+,\d+|[1-9]\d{0,2}(\.\d{3}){2,})$`)
 )
 
-// numberLike recognizes text that a person reads as a number and the language does not, such
-// as "1,000" or "$500", and returns the number as it must be written. Digits with leading
-// zeros are taken for a code, which is meant as text.
+// numberLike recognizes text that looks like a number but is not one in the language, such as "1,000" or
+// "$500", and returns its valid spelling. Digits with leading zeros are taken for a code, which is meant as
+// text.
 func numberLike(text string) (plain string, ok bool) {
 	parts := numberUnits.FindStringSubmatch(text)
 	if _, number := ParseNumber(text); number || parts == nil || allDigits(text) {

@@ -96,8 +96,7 @@ func (p *parser) textOperand(n *parserNode, what string) {
 	}
 }
 
-// ordered reads an operand that has an order: a number, in quotes or without,
-// or text that is none.
+// ordered reads the operand of an ordering operator: a number, quoted or not, or other text.
 func (p *parser) ordered(n *parserNode, what string, scope operandScope) any {
 	if scope.value != operandDuration && n.kind == parserString {
 		if number, ok := ParseNumber(n.text); ok {

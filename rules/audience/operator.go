@@ -7,9 +7,8 @@ import (
 	"strings"
 )
 
-// Comparison is one path and the operators it must all satisfy. In where a
-// path starts at properties, unless it begins with "context." or "traits.";
-// elsewhere the condition says what it starts at.
+// Comparison is one path and the operators that its value must all satisfy. In where, a path is relative to
+// properties unless it starts with "context." or "traits."; elsewhere the condition determines its root.
 type Comparison struct {
 	Place
 	Path       string
@@ -17,7 +16,7 @@ type Comparison struct {
 	IgnoreCase bool
 }
 
-// Needs returns what the operators require, for a person.
+// Needs describes the operators for explanations.
 func (c *Comparison) Needs() string { return operatorsText(c.Operators) }
 
 // Op is an operator of the language.
@@ -50,14 +49,13 @@ const (
 	OpIncludesAll Op = "includes_all"
 )
 
-// Operator is one operator with its operand. For within_last, within_next
-// and more_than_ago, and for every operator but exists on a property of the visit
-// that is a span of time, the operand is a [Millis]; for before and after it is
-// text, RFC 3339 in UTC; for gt, gte, lt and lte it is a float64 also if it was
-// written in quotes, and text only if it is no number. Between, in and their
-// like have an []any of such values, between a pair of one type. A non-empty
-// Ref ("step.property") stands for the value that an earlier step of the
-// sequence had.
+// Operator is one operator with its operand. The operand's type depends on the operator:
+//   - within_last, within_next, more_than_ago, and all but exists on a session's durations: [Millis]
+//   - before, after: RFC 3339 text in UTC
+//   - gt, gte, lt, lte: a float64, even if it was quoted; text only if it is not a number
+//   - in and other list operators: []any of such values; for between, a pair of one type
+//
+// A non-empty Ref ("step.property") stands for a value of an earlier step of the sequence.
 type Operator struct {
 	Place
 	Op      Op
@@ -72,23 +70,23 @@ type Operator struct {
 	Zone TimeZone
 }
 
-// operandType is what operators are applied to, as far as a definition tells.
+// operandType is the type of the compared value, as far as the definition determines it.
 type operandType uint8
 
 const (
 	operandAny      operandType = iota // a trait, a property, a path of the context
-	operandFixed                       // the same where time alone changes nothing: first, last, a text of the visit
-	operandNumber                      // an aggregate, a number of the visit
+	operandFixed                       // the same, without relative dates: first, last, a session's text
+	operandNumber                      // an aggregate, or a session's number
 	operandCount                       // a count: whole, 0 to CountMax
 	operandHour                        // an hour: whole, 0 to 24
-	operandDuration                    // a span of the visit
+	operandDuration                    // a session's duration, age or idle time
 )
 
-// operandScope says where operators stand.
+// operandScope is the context in which operators are parsed.
 type operandScope struct {
 	what    string // names the value in messages
 	value   operandType
-	steps   *stepNames // of the sequence, where ref may stand; else nil
+	steps   *stepNames // of the enclosing sequence if ref is allowed; else nil
 	event   bool       // the value is part of an event that where selects
 	row     bool       // the value is part of a row that some tests
 	text    bool       // the value is never a list of objects
@@ -114,7 +112,7 @@ func (s operandScope) operators() []Op {
 	return ops
 }
 
-// words returns the keys that may stand where the operators stand.
+// words returns the keys that are valid in the scope.
 func (s operandScope) words() []string {
 	var words []string
 	for _, op := range s.operators() {
@@ -148,8 +146,8 @@ func (p *parser) comparisonOf(n *parserNode, scope operandScope) Comparison {
 	return c
 }
 
-// operatorsOf reads the operators among m's entries into c. The keys besides
-// are those that others read.
+// operatorsOf reads the operators among m's entries into c. It skips the keys in besides, which the caller
+// reads.
 func (p *parser) operatorsOf(c *Comparison, m parserMapping, scope operandScope, besides ...string) {
 	words, misplaced := scope.words(), 0
 	scope.version = scope.versioned(m)
@@ -216,7 +214,7 @@ func (f canonicalForm) operators(operators []Operator, out canonicalObject) cano
 		before := slices.IndexFunc(out, func(m canonicalMember) bool { return m.name == string(op) })
 		if before < 0 {
 			out.set(string(op), operand)
-		} else if out[before].text != operand { // two ways of saying one thing, beside each other
+		} else if out[before].text != operand { // two synonyms with different operands
 			out[before].text = canonicalArray(f.sorted([]string{out[before].text, operand}))
 		}
 	}
@@ -224,7 +222,7 @@ func (f canonicalForm) operators(operators []Operator, out canonicalObject) cano
 	return out
 }
 
-// operator returns an operator and what it compares with.
+// operator returns the canonical operator and operand.
 func (f canonicalForm) operator(o *Operator) (op Op, operand string) {
 	list, _ := o.Operand.([]any)
 	members := canonicalTexts(list)
@@ -251,8 +249,8 @@ func (f canonicalForm) operator(o *Operator) (op Op, operand string) {
 	return op, operand
 }
 
-// plain returns an operator that says the same: those for lists are those for values. If
-// one is set, it takes the only value of the list.
+// plain returns the simplest equivalent operator for an operand list of that length. If one is set, its
+// operand is the list's only value.
 func (op Op) plain(values int) (plain Op, one bool) {
 	switch op {
 	case OpIncludes:
@@ -270,7 +268,7 @@ func (op Op) plain(values int) (plain Op, one bool) {
 	return op, false
 }
 
-// operatorsText returns what operators require, for a person.
+// operatorsText describes operators for explanations.
 func operatorsText(ops []Operator) string {
 	parts := make([]string, len(ops))
 	for i := range ops {
@@ -280,7 +278,7 @@ func operatorsText(ops []Operator) string {
 }
 
 func operatorText(o *Operator) string {
-	// Conditions that say the same share their words.
+	// Equivalent conditions are shared, so they must have the same label.
 	operand := o.Operand
 	list, _ := operand.([]any)
 	op, one := o.Op.plain(len(list))
@@ -298,7 +296,7 @@ func operatorText(o *Operator) string {
 	return word + " " + OperandText(operand)
 }
 
-// OperandText writes an operand, or a value, for a person.
+// OperandText formats an operand or a value for explanations.
 func OperandText(operand any) string { return string(appendOperand(nil, operand)) }
 
 func appendOperand(dst []byte, operand any) []byte {

@@ -9,21 +9,18 @@ import (
 	"unicode/utf8"
 )
 
-// Parse reads the definitions of one file: YAML or JSON, one document,
-// several separated by ---, or lists of documents. The file's name goes into
-// every [Place].
+// Parse reads the definitions of one YAML or JSON file: one document, several separated by ---, or lists of
+// documents. The file's name goes into every [Place].
 //
-// The error is a [Diagnostics] with everything that is wrong, not only the
-// first, up to a definition that is too large; there are then no definitions.
-// Parse judges each document by itself; what depends on other documents is for [CheckSet].
-//
-// CEL expressions are left to whoever compiles them.
+// The error is a [Diagnostics] with all errors, up to the first oversized definition; no definitions are
+// returned with it. Parse validates each document alone: [CheckSet] validates references between them, and
+// rules.Compile validates CEL expressions.
 func Parse(file string, src []byte) ([]*Definition, error) {
 	return ParseCEL(file, src, func(*Match) Diagnostics { return nil })
 }
 
-// ParseCEL is [Parse], but where something is wrong it also asks refuse what
-// is wrong with each CEL expression, so that all errors are found at once.
+// ParseCEL is [Parse], but if the file has errors it also calls refuse for each CEL expression, so that all
+// errors are reported at once.
 func ParseCEL(file string, src []byte, refuse func(*Match) Diagnostics) ([]*Definition, error) {
 	defs, _, err := ParseResources(file, src, nil, refuse)
 	return defs, err
@@ -59,8 +56,8 @@ func ParseResources(file string, src []byte, kinds []string, refuse func(*Match)
 	return defs, resources, nil
 }
 
-// checkExpressions reports what is wrong with CEL expressions. Where nothing
-// else is wrong that is left to whoever compiles them anyway.
+// checkExpressions reports the errors of CEL expressions. A file without other errors leaves that to the
+// compiler.
 func (p *parser) checkExpressions(refuse func(*Match) Diagnostics) {
 	for i := range p.expressions {
 		for _, d := range refuse(&p.expressions[i]) {
@@ -69,15 +66,14 @@ func (p *parser) checkExpressions(refuse func(*Match) Diagnostics) {
 	}
 }
 
-// parser reads one file. It goes on after an error, so that all are found;
-// what it returns after one is not used.
+// parser reads one file. It continues after an error to find all of them, but its results are then discarded.
 type parser struct {
-	kinds  map[string]kind // by the words that begin them
+	kinds  map[string]kind // by keyword
 	file   string
 	src    string
 	cursor sourceCursor // in src
 	diags  Diagnostics
-	// unreadable is set when there is an error of YAML's own syntax.
+	// unreadable is set after a YAML syntax error.
 	unreadable bool
 	// oversized is set when a definition is too large. The rest of the file is then not read.
 	oversized bool
@@ -122,7 +118,7 @@ func (p *parser) readBracketed() iter.Seq[*parserNode] {
 	return slices.Values(roots)
 }
 
-// readable refuses what no reader of text can read.
+// readable rejects a file that is too large or not UTF-8.
 func (p *parser) readable() bool {
 	if len(p.src) > SourceMax {
 		p.report(Place{File: p.file}, fmt.Sprintf("file of %d bytes: the limit is %d", len(p.src), SourceMax), "split it into several files")
@@ -159,8 +155,8 @@ func (p *parser) report(at Place, message, remedy string) {
 	p.add(Diagnostic{Place: at, Message: message, Remedy: remedy})
 }
 
-// knownShownMax is how many words may be known for all to be listed although
-// one of them is most likely meant.
+// knownShownMax is the number of valid words up to which an error lists them all, even if it has a
+// suggestion.
 const knownShownMax = 8
 
 // unknown adds the error that a word is not among the known ones.
@@ -185,9 +181,8 @@ func (p *parser) add(d Diagnostic) {
 	p.diags = append(p.diags, d)
 }
 
-// inOrder returns the errors in the order of the source, each once: what an
-// alias repeats is wrong as often as it is repeated. The excerpts are cut here
-// because finding a line takes time.
+// inOrder returns the errors in source order, without the duplicates that aliases cause. It adds the excerpts
+// here, in order, because seeking a line is slow.
 func (p *parser) inOrder() Diagnostics {
 	ds := p.diags
 	slices.SortStableFunc(ds, func(a, b Diagnostic) int { return checkComparePlaces(a.Place, b.Place) })

@@ -200,8 +200,8 @@ func parserKeyRemedy(key string) string {
 	return fmt.Sprintf("write %q", legal)
 }
 
-// checkSize refuses a definition that is too large to store. It needs one
-// without errors, since others have holes.
+// checkSize rejects a definition that is too large to store. The definition must have no errors, or it may be
+// incomplete.
 func (p *parser) checkSize(d *Definition) {
 	if size := len(d.Canonical()); size > DefinitionMax {
 		p.oversized = true

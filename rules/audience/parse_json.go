@@ -32,8 +32,8 @@ func (p *parser) readJSON() ([]*parserNode, *Diagnostic) {
 	}
 }
 
-// jsonReader reads JSON values into nodes. It keeps the place of the last
-// offset it was asked for, since offsets only grow.
+// jsonReader reads JSON values into nodes. It caches the position of the last offset, since offsets only
+// grow.
 type jsonReader struct {
 	p       *parser
 	decoder *jsontext.Decoder
@@ -44,8 +44,7 @@ type jsonReader struct {
 // errJSONNesting is the only error of the reader that is not one of syntax.
 var errJSONNesting = errors.New("nested deeper than " + strconv.Itoa(NestingMax))
 
-// place returns the place of the first byte of a token at or after offset:
-// what may lie between are blanks, colons and commas.
+// place returns the position of the first token at or after offset, skipping blanks, colons and commas.
 func (r *jsonReader) place(offset int) Place {
 	for offset < len(r.p.src) && strings.IndexByte(" \t\r\n:,", r.p.src[offset]) >= 0 {
 		offset++

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// parserKind is what a node of a document is.
+// parserKind is the type of a document's node.
 type parserKind uint8
 
 const (
@@ -78,8 +78,7 @@ type parserMapping struct {
 	bare   bool // it is a value, which needs no comparison
 }
 
-// mapping reads n as a mapping, and reports keys that stand twice. It does
-// not judge which keys there are.
+// mapping reads n as a mapping, and reports duplicate keys. It does not validate the keys' names.
 func (p *parser) mapping(n *parserNode, what string) (parserMapping, bool) {
 	if n.kind != parserMap {
 		p.wrongKind(n, what, "a mapping")
@@ -88,8 +87,7 @@ func (p *parser) mapping(n *parserNode, what string) (parserMapping, bool) {
 	return parserMapping{Place: n.Place, fields: p.distinct(n.fields)}, true
 }
 
-// distinct returns fields without those whose name stood before, which it
-// reports.
+// distinct reports the fields with duplicate names, and returns the others.
 func (p *parser) distinct(fields []parserField) []parserField {
 	seen := make(map[string]Place, len(fields))
 	out := make([]parserField, 0, len(fields))
@@ -131,7 +129,7 @@ func (p *parser) only(m parserMapping, what string, known []string) {
 	}
 }
 
-// wrongKind reports that n is not what was expected.
+// wrongKind reports that n has the wrong type.
 func (p *parser) wrongKind(n *parserNode, what, want string) {
 	if n.kind == parserBroken {
 		return

@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// The readers of YAML and JSON need hundreds of bytes for each value of a document, before the
-// size of a definition is known. So a long text is first scanned, without allocating, for what
-// is certainly too large. The scan knows just enough syntax to find comments and the start of
-// each definition. Where it is unsure it counts less, and the exact check decides.
+// The YAML and JSON readers need hundreds of bytes for each value of a document, before the size of a
+// definition is known. So a long text is first scanned, without allocating, for definitions that are
+// certainly too large. The scan knows just enough syntax to find comments and the start of each definition.
+// In doubt it undercounts, and the exact check decides.
 
 const (
 	// wordsMax is more words than a definition has. In canonical form a word and its separator
@@ -59,7 +59,7 @@ func (p *parser) withinSize() bool {
 	return true
 }
 
-// next scans what begins at an offset, and returns the offset after it.
+// next scans the token at an offset, and returns the offset after it.
 func (s *sizeScanner) next(at int) int {
 	d, c := &s.document, s.src[at]
 	switch {

@@ -11,8 +11,7 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// syntaxError reports what the YAML reader could not read: in its words, or in
-// better ones where it is known what a person did.
+// syntaxError reports a YAML syntax error, and rewords it for common mistakes.
 func (r *yamlReader) syntaxError(err error) {
 	r.p.unreadable = true
 	var load *yaml.LoadError
@@ -47,7 +46,7 @@ func (r *yamlReader) syntaxError(err error) {
 	r.p.report(at, "not valid YAML: "+message, remedy)
 }
 
-// mark returns the place of a mark, which may lie behind the end.
+// mark returns the position of a mark, clamped to the end of the chunk.
 func (r *yamlReader) mark(m yaml.Mark) Place {
 	at, end := r.place(1, 1), r.end()
 	if m.Line > 0 {
@@ -59,8 +58,7 @@ func (r *yamlReader) mark(m yaml.Mark) Place {
 	return at
 }
 
-// unclosed says of a list or mapping in brackets that it is not closed, or
-// that a comma is missing.
+// unclosed describes a flow list or mapping that is not closed or lacks a comma.
 func (r *yamlReader) unclosed(at, begun Place, message string) (better, remedy string) {
 	bracket := `}`
 	if strings.Contains(message, "']'") {
@@ -100,8 +98,7 @@ func (r *jsonReader) diagnose(err error) *Diagnostic {
 	return &Diagnostic{Place: r.p.placeOf(offset), Message: "not valid JSON: " + message, Remedy: remedy}
 }
 
-// jsonRemedy says what to do about an error that lies between two parts of
-// the text.
+// jsonRemedy suggests a fix for an error between the texts before and rest.
 func jsonRemedy(message, before, rest string) string {
 	before = strings.TrimRight(before, " \t\r\n")
 	word := rest[:len(rest)-len(strings.TrimLeftFunc(rest, unicode.IsLetter))]
@@ -132,9 +129,8 @@ func jsonRemedy(message, before, rest string) string {
 	return ""
 }
 
-// looksLikeJSON reports whether a text that is neither JSON nor YAML was meant
-// to be JSON: a name in double quotes follows the first brace, or the file is
-// called so.
+// looksLikeJSON reports whether a text that is neither JSON nor YAML was meant to be JSON: a double-quoted
+// name follows the first brace, or the file has a JSON extension.
 func (p *parser) looksLikeJSON() bool {
 	for _, suffix := range []string{".json", ".jsonl", ".ndjson"} {
 		if strings.HasSuffix(p.file, suffix) {
@@ -146,9 +142,8 @@ func (p *parser) looksLikeJSON() bool {
 	return strings.HasPrefix(start, `"`)
 }
 
-// verbatim returns the place of a text's first character, if the source has
-// the text as it is: in quotes or without, or as a block after |. Else it
-// returns no place.
+// verbatim returns the position of a string's first character if the source has it verbatim: quoted,
+// unquoted, or as a block after |. Otherwise it returns the zero Place.
 func (p *parser) verbatim(n *parserNode) Place {
 	rest, at := p.from(n.Place), n.Place
 	if strings.HasPrefix(rest, "|") {

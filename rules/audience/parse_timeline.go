@@ -54,7 +54,7 @@ func (p *parser) object(n *parserNode, what string) map[string]any {
 	return object
 }
 
-// distinctDeep reports keys that stand twice in mappings below n.
+// distinctDeep reports duplicate keys in mappings below n.
 func (p *parser) distinctDeep(n *parserNode) {
 	for _, item := range n.items {
 		p.distinctDeep(item)
@@ -156,8 +156,8 @@ func (p *parser) testField(in *TestInput, f parserField, start int64) {
 	}
 }
 
-// checkTestInput gives a line with traits alone its call, and refuses a line
-// that is no message.
+// checkTestInput marks a line with only traits as a trait update, and rejects a line that has neither traits
+// nor a call.
 func (p *parser) checkTestInput(in *TestInput, m parserMapping) {
 	switch {
 	case in.Call != "":
@@ -175,8 +175,8 @@ func (p *parser) checkTestInput(in *TestInput, m parserMapping) {
 	}
 }
 
-// misspelt reports whether a line without a call has a word that nobody knows,
-// which is reported and was meant as one.
+// misspelt reports whether a line without a call has an unknown key. That key is already reported, and was
+// probably meant as the call.
 func misspelt(m parserMapping) bool {
 	fields := append(testFields(), "at")
 	return slices.ContainsFunc(m.fields, func(f parserField) bool { return !slices.Contains(fields, f.name) })

@@ -43,8 +43,8 @@ func (p *parser) yamlReadable() bool {
 	return true
 }
 
-// yamlChunks cuts src before every line that begins with the document marker.
-// YAML allows no such line inside a document, whatever stands around it.
+// yamlChunks splits src before every line that starts with the document marker. YAML allows no such line
+// inside a document, in any context.
 func yamlChunks(src string) []string {
 	var chunks []string
 	start := 0
@@ -92,9 +92,8 @@ func (p *parser) readYAMLChunk(chunk string, lines int) []*parserNode {
 	}
 }
 
-// input returns the chunk for the decoder. That holds every token of a document in brackets, in
-// case it is the key of a mapping, unless it begins on the line of the marker. So a long one is
-// moved there.
+// input returns the chunk for the decoder. The decoder buffers every token of a bracketed document, in case
+// it is a mapping key, unless it starts on the marker's line. So a long one is moved there.
 func (r *yamlReader) input() string {
 	const marker = "--- "
 	rest := r.chunk
@@ -131,7 +130,7 @@ type yamlReader struct {
 	chunk          string
 	lines          int // of the file before the chunk
 	aliasNodesLeft int
-	aliased        []*yaml.Node // what the aliases around the node at hand stand for
+	aliased        []*yaml.Node // the targets of the aliases being expanded
 	gaveUp         bool
 
 	movedLine, movedBy int // the decoder's columns in that line are too high by so many
@@ -144,8 +143,7 @@ func (r *yamlReader) place(line, column int) Place {
 	return Place{File: r.p.file, Line: line + r.lines, Column: max(column, 1)}
 }
 
-// end returns the place behind the last character of the chunk that is not
-// blank: what is missing at the end of a text is missing there.
+// end returns the position after the chunk's last non-blank character, where a missing ending is reported.
 func (r *yamlReader) end() Place {
 	text := strings.TrimRight(r.chunk, " \t\r\n")
 	last := text[strings.LastIndexByte(text, '\n')+1:]
@@ -196,8 +194,7 @@ func (r *yamlReader) giveUp(out *parserNode, message string) *parserNode {
 	return out
 }
 
-// alias returns the node that n stands for. Its place is where it was
-// written, which is the one that a person has to change.
+// alias returns the node that n refers to, with the anchor's position, since a fix belongs there.
 func (r *yamlReader) alias(n *yaml.Node, depth int) *parserNode {
 	if slices.Contains(r.aliased, n.Alias) {
 		return r.giveUp(&parserNode{Place: r.place(n.Line, n.Column), kind: parserBroken}, fmt.Sprintf("alias *%s refers to itself", ClipWord(n.Value)))
@@ -220,7 +217,7 @@ func (r *yamlReader) field(key, value *yaml.Node, out *parserNode, depth int) {
 		return
 	case key.ShortTag() == "!!merge":
 		r.p.report(at, "merge keys (<<) are not supported", "repeat the entries; an alias can only replace a whole value")
-		out.kind = parserBroken // what is not merged is not missing
+		out.kind = parserBroken // do not also report the merged keys as missing
 		return
 	}
 	out.fields = append(out.fields, parserField{at, key.Value, r.node(value, depth+1)})

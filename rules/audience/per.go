@@ -5,8 +5,8 @@ import (
 	"strconv"
 )
 
-// GroupKeyBytesMax bounds the group keys that one condition remembers for one user, summed
-// over its occurrences. Beyond it the oldest go first and the condition is inexact.
+// GroupKeyBytesMax bounds the group keys that one condition retains for one user, summed over its
+// occurrences. Beyond it the oldest are dropped and the condition is inexact.
 const GroupKeyBytesMax = 64 << 10
 
 // Per groups the events of a [Count] or an [Aggregate]. The comparison applies to each
@@ -80,7 +80,7 @@ func schemaPer(word string, mapping schema) schema {
 	return mapping
 }
 
-// Key returns what the events are grouped by, as canonical text.
+// Key returns the grouping as canonical text.
 func (p *Per) Key() string {
 	if p.Calendar == "" {
 		return canonicalText(p.Path)
@@ -101,7 +101,7 @@ func (p *Per) canonical(out *canonicalObject) {
 	}
 }
 
-// Label names what the events are grouped by, as in "category" or "calendar week".
+// Label describes the grouping, as in "category" or "calendar week".
 func (p *Per) Label() string {
 	if p.Calendar == "" {
 		return p.Path
@@ -121,7 +121,7 @@ func (p *Per) label(events, measure string, ops []Operator) string {
 	return "groups of " + events + " per " + p.Label() + " with " + measure + " " + operatorsText(ops)
 }
 
-// needs returns what the observed number must satisfy.
+// needs describes the comparison of the observed number.
 func (p *Per) needs(ops []Operator) string {
 	if p == nil {
 		return operatorsText(ops)
@@ -129,8 +129,8 @@ func (p *Per) needs(ops []Operator) string {
 	return ">= " + strconv.Itoa(p.Groups)
 }
 
-// groupVariable is what each group of a condition compares. Different groups can satisfy
-// different comparisons, so the name is shared with no other condition.
+// groupVariable is the value that each group of a condition compares. Different groups can satisfy different
+// comparisons, so its name is shared with no other condition.
 func groupVariable(c Condition, counts bool, ops []Operator) variable {
 	v := variable{name: CanonicalCondition(c), domain: numberDomain, compare: &Comparison{Operators: ops}, lacking: true}
 	if counts {
@@ -139,7 +139,7 @@ func groupVariable(c Condition, counts bool, ops []Operator) variable {
 	return v
 }
 
-// grouped judges a condition with per. Possible says whether any event can count.
+// grouped lints a condition with per. possible says whether any event can count.
 func (j *judge) grouped(per *Per, v variable, within Window, possible bool) truth {
 	j.path(per.Place, per.Path)
 	if per.Calendar != "" && per.Groups > 1 && within.Session {

@@ -12,9 +12,9 @@ const OpSome Op = "some"
 
 // Rows is the operand of some.
 type Rows struct {
-	// Where is what one row must satisfy. Its paths start at the row.
+	// Where holds the comparisons that one row must satisfy. Its paths start at the row.
 	Where []Comparison
-	// Count is what the number of such rows must satisfy; nil means at least one.
+	// Count compares the number of such rows; nil means at least one.
 	Count []Operator
 }
 
@@ -107,7 +107,7 @@ func (f canonicalForm) rows(r *Rows) string {
 	return fields.text()
 }
 
-// String says what the rows must be, for a person.
+// String describes the operand for explanations.
 func (r *Rows) String() string {
 	text := "some row"
 	if r.Count != nil {

@@ -6,12 +6,10 @@ import (
 	"fmt"
 )
 
-// Schema returns the JSON Schema of a definition (draft 7, which editors
-// know), for files that hold one document or a list of them. It is built from
-// the same tables of words that the parser reads by, so a document that
-// [Parse] takes always fits; what depends on more than one place, such as
-// the reference to an earlier step, only the parser judges. It is committed as
-// audience.schema.json.
+// Schema returns the JSON Schema (draft 7, which editors support) of a file with one document or a list of
+// them. It is built from the parser's keyword tables, so it accepts every document that [Parse] does. Only
+// the parser checks constraints between parts, such as a reference to an earlier step. The result is
+// committed as audience.schema.json.
 func Schema() []byte {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
@@ -98,7 +96,7 @@ func schemaMapping(description string, properties schema, required ...string) sc
 	return m
 }
 
-// schemaOne wants exactly one of the keys.
+// schemaOne requires exactly one of the keys.
 func schemaOne(m schema, words []string) schema {
 	var one []any
 	for _, w := range words {
@@ -157,7 +155,7 @@ func schemaEvents(properties schema) schema {
 	return properties
 }
 
-// schemaMatch is what of, since and absent select.
+// schemaMatch describes the value of of, since and absent.
 func schemaMatch(scope operandScope) schema {
 	where := "where"
 	if scope.steps != nil {
@@ -199,8 +197,8 @@ func schemaDefinition() schema {
 	return schemaMapping("One audience.", kept, "audience", "when")
 }
 
-// schemaDescribed adds a description. Beside a $ref draft 7 reads nothing, so
-// the reference moves into an allOf.
+// schemaDescribed adds a description. Draft 7 ignores the siblings of a $ref, so a reference moves into an
+// allOf.
 func schemaDescribed(of any, description string) schema {
 	described, ok := of.(schema)
 	if !ok {

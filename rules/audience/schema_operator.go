@@ -8,8 +8,7 @@ func schemaComparison(scope operandScope) schema {
 	return schemaAnyOf(schemaScalar(scope), schemaOperand(OpIn, scope), mapping)
 }
 
-// schemaOperators adds the operators that fit a scope to the keys that may
-// stand beside them.
+// schemaOperators adds the operators of a scope to properties.
 func schemaOperators(scope operandScope, properties schema) schema {
 	for _, word := range scope.words() {
 		properties[word] = schemaRef(scope.schemaName(word))
@@ -53,7 +52,7 @@ func schemaStepRef() schema {
 	return schema{"type": "string", "pattern": `^[a-zA-Z0-9_+-]+(\.[^.]+)+$`}
 }
 
-// schemaOperand is what an operator compares with.
+// schemaOperand describes an operator's operand.
 func schemaOperand(op Op, scope operandScope) schema {
 	operand := schemaPlainOperand(op, scope)
 	if scope.steps == nil || !opTakesRef(op) {

@@ -1,7 +1,6 @@
 package audience
 
-// definitionMeanings says what the keys of a definition mean, for an editor to
-// show.
+// definitionMeanings returns the descriptions of a definition's keys, for editors.
 func definitionMeanings() map[string]string {
 	return map[string]string{
 		"audience":       "The key: lower case, digits and dashes; also the subject token.",
@@ -24,8 +23,7 @@ func definitionMeanings() map[string]string {
 	}
 }
 
-// operatorMeanings says what the operators mean. Of a list, the value is one
-// member of it.
+// operatorMeanings returns the descriptions of the operators. For a list they apply to one member.
 func operatorMeanings() map[string]string {
 	return map[string]string{
 		"eq": "Equals; a bare value means this.", "neq": "The opposite of eq: also true of a missing value.",

@@ -7,16 +7,15 @@ import (
 	"strings"
 )
 
-// Sequence is true from its completion on, for as long as it says.
+// Sequence is true once its steps have matched in order, until Lasts or its window ends.
 type Sequence struct {
 	Place
 	Steps  []Step
 	Within Window // Session, Lifetime, or Last: first to last step
-	Lasts  Millis // 0: as long as the window lets it
+	Lasts  Millis // 0: the window decides
 }
 
-// Step is one step of a sequence. Absent with For is legal in the last place
-// only.
+// Step is one step of a sequence. Only the last step may be an absence.
 type Step struct {
 	Place
 	As     string
@@ -68,8 +67,7 @@ func readSequence(p *parser, word parserField, m parserMapping) Condition {
 	return c
 }
 
-// checkAbsence checks that an absence stands last, behind another step, and
-// can be completed.
+// checkAbsence checks that an absence is the last step but not the first, and can complete.
 func (p *parser) checkAbsence(c *Sequence) {
 	for i, step := range c.Steps {
 		switch {
@@ -120,7 +118,7 @@ func (p *parser) absentStep(s *Step, m parserMapping, names *stepNames) {
 	}
 }
 
-// stepMatch reads what event a step waits for.
+// stepMatch reads a step's event filter.
 func (p *parser) stepMatch(s *Step, m parserMapping, names *stepNames) {
 	var found []parserField
 	for _, f := range m.fields {
@@ -176,7 +174,7 @@ func (s *Step) Label() string {
 // Needs returns how many steps there are.
 func (c *Sequence) Needs() string { return strconv.Itoa(len(c.Steps)) + " steps" }
 
-// Inner returns nothing: a sequence joins no conditions.
+// Inner returns nil: a sequence is a leaf.
 func (c *Sequence) Inner() []Condition { return nil }
 
 // Events returns the steps.
@@ -232,8 +230,7 @@ func (c *Sequence) judge(j *judge) truth {
 	return t
 }
 
-// judgeSpans reports spans of a step that have no effect, or make others
-// impossible.
+// judgeSpans reports durations of a step that have no effect or cannot be met.
 func (c *Sequence) judgeSpans(j *judge, i int) {
 	s := &c.Steps[i]
 	switch {

@@ -2,7 +2,7 @@ package audience
 
 import "fmt"
 
-// SessionProperty compares a property of the open visit.
+// SessionProperty compares a property of the open session.
 type SessionProperty struct{ Comparison }
 
 func sessionKind() kind {
@@ -16,7 +16,7 @@ func sessionKind() kind {
 	}
 }
 
-// SessionProperties returns the closed list of what session: may name.
+// SessionProperties returns the valid values of session:.
 func SessionProperties() []string {
 	return []string{
 		"events", "pages", "duration", "age", "idle", "number", "id", "entry.page", "entry.referrer",
@@ -24,7 +24,7 @@ func SessionProperties() []string {
 	}
 }
 
-// sessionOperand is the type of a visit's property.
+// sessionOperand is the type of a session's property.
 func sessionOperand(name string) operandType {
 	switch name {
 	case "duration", "age", "idle":
@@ -52,10 +52,10 @@ func readSession(p *parser, word parserField, m parserMapping) Condition {
 // Label names the property.
 func (c *SessionProperty) Label() string { return "session " + c.Path }
 
-// Inner returns nothing: a property of the visit joins no conditions.
+// Inner returns nil: a session condition is a leaf.
 func (c *SessionProperty) Inner() []Condition { return nil }
 
-// Events returns nothing: whatever is activity makes a visit.
+// Events returns nil: any activity makes a session.
 func (c *SessionProperty) Events() []*Match { return nil }
 
 func (c *SessionProperty) canonical(f canonicalForm) string { return f.value("session", &c.Comparison) }
@@ -66,7 +66,7 @@ func (c *SessionProperty) judge(j *judge) truth {
 	return truth{ever: j.leaf(c, c.compared()), unknown: always(false), away: always(false)}
 }
 
-// judgeIdle warns about an idle time that no visit reaches.
+// judgeIdle warns about an idle time that no session reaches.
 func (c *SessionProperty) judgeIdle(j *judge) {
 	if c.Path != "idle" {
 		return

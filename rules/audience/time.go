@@ -71,8 +71,7 @@ func (p *parser) weekdayList(n *parserNode) []string {
 	return days
 }
 
-// zone reads the name of a time zone. Whether the zone exists is for
-// whoever evaluates it, who has the zones.
+// zone reads the name of a time zone, and checks only its syntax.
 func (p *parser) zone(n *parserNode) string {
 	name, ok := p.str(n, "tz")
 	if !ok {
@@ -112,10 +111,10 @@ func (c *TimeOfDay) Needs() string {
 	return strings.Join(parts, " ")
 }
 
-// Inner returns nothing: a time joins no conditions.
+// Inner returns nil: a time condition is a leaf.
 func (c *TimeOfDay) Inner() []Condition { return nil }
 
-// Events returns nothing: a time looks for no events.
+// Events returns nil: a time condition reads no events.
 func (c *TimeOfDay) Events() []*Match { return nil }
 
 func (c *TimeOfDay) canonical(f canonicalForm) string {

@@ -14,7 +14,7 @@ func traitKind() kind {
 	}
 }
 
-// valueAt reads what a trait or context condition compares.
+// valueAt reads the path and operators of a trait or context condition.
 func (p *parser) valueAt(word parserField, m parserMapping) Comparison {
 	c := Comparison{Place: m.Place, Path: p.path(word.value, word.name)}
 	scope := operandScope{what: word.name + " " + ClipWord(c.Path), value: operandAny}
@@ -22,7 +22,7 @@ func (p *parser) valueAt(word parserField, m parserMapping) Comparison {
 	return c
 }
 
-// schemaValueAt wants a path and at least one operator beside it.
+// schemaValueAt requires a path and at least one operator.
 func schemaValueAt(word string) schema {
 	m := schemaMapping("", schemaOperators(operandScope{value: operandAny}, schema{word: schemaRef("path")}), word)
 	m["minProperties"] = 2
@@ -32,10 +32,10 @@ func schemaValueAt(word string) schema {
 // Label names the trait.
 func (c *Trait) Label() string { return "trait " + c.Path }
 
-// Inner returns nothing: a trait joins no conditions.
+// Inner returns nil: a trait condition is a leaf.
 func (c *Trait) Inner() []Condition { return nil }
 
-// Events returns nothing: a trait looks for no events.
+// Events returns nil: a trait condition reads no events.
 func (c *Trait) Events() []*Match { return nil }
 
 func (c *Trait) canonical(f canonicalForm) string { return f.value("trait", &c.Comparison) }

@@ -20,7 +20,7 @@ func ParseNumber(text string) (number float64, ok bool) {
 	mantissa, point := int64(0), -1
 	for i := first; i < len(text); i++ {
 		if c := text[i] - '0'; c <= 9 {
-			mantissa = mantissa*10 + int64(c) // of too many digits it is not used
+			mantissa = mantissa*10 + int64(c) // may overflow, but is then unused
 		} else if text[i] == '.' && point < 0 {
 			point = i
 		} else {

@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// Value is what an attribute or a carried field computes: a condition without its
-// comparison, or a formula over attributes. It implements [Condition] so that [Walk] reaches
-// its source, but it has no truth and never appears inside a condition.
+// Value is the definition of an attribute or a carried field: a condition without its comparison, or a
+// formula over attributes. It implements [Condition] so that [Walk] reaches its source, but it is neither
+// true nor false, and never appears inside a condition.
 type Value struct {
 	Place
 	// Of is a [*Count], [*Aggregate], [*Trait], [*ContextProperty], [*SessionProperty] or
@@ -115,7 +115,7 @@ func (v *Value) Label() string {
 	return v.Of.Label()
 }
 
-// Needs returns nothing: a value has no comparison.
+// Needs returns "": a value has no comparison.
 func (v *Value) Needs() string { return "" }
 
 // Inner returns the source, unless the value is a formula.
@@ -126,7 +126,7 @@ func (v *Value) Inner() []Condition {
 	return []Condition{v.Of}
 }
 
-// Events returns nothing: the source selects the events.
+// Events returns nil: the source selects the events.
 func (v *Value) Events() []*Match { return nil }
 
 // canonical wraps an identity, so that it differs from that of any condition.

@@ -55,7 +55,7 @@ func (p *parser) version(n *parserNode, what string) string {
 	return text
 }
 
-// checkVersion checks the key version of m and what stands beside it.
+// checkVersion validates the key version of m and the keys beside it.
 func (p *parser) checkVersion(c *Comparison, m parserMapping) {
 	if flag := m.get("version"); flag == nil || !p.boolean(flag, "version") {
 		return

@@ -14,7 +14,7 @@ type Window struct {
 	Zone TimeZone
 }
 
-// windowOf reads within; without it the window is the open visit.
+// windowOf reads within; without it the window is the open session.
 func (p *parser) windowOf(m parserMapping) Window {
 	n := m.get("within")
 	if n == nil {
@@ -76,7 +76,7 @@ func (p *parser) windowMapping(n *parserNode) Window {
 	return w
 }
 
-// label leaves out the default, the visit.
+// label leaves out the default, the session.
 func (w Window) label() string {
 	switch {
 	case w.This != "":

@@ -8,7 +8,7 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// writtenOrder has the words in the order in which people write them; others follow by name.
+// writtenOrder lists keys in their conventional order. Other keys follow by name.
 func writtenOrder() []string {
 	return []string{
 		"audience", "attribute", "name", "description", "status", "everyone", "public", "when", "value",
@@ -18,8 +18,8 @@ func writtenOrder() []string {
 	}
 }
 
-// YAML writes the definition as a person would, so that [Parse] reads the same from it.
-// Comments and layout that it was once written with are not in it.
+// YAML returns the definition as readable YAML, which [Parse] reads back as the same definition. The original
+// comments and layout are lost.
 func (d *Definition) YAML() (string, error) {
 	var doc yaml.Node
 	if err := yaml.Unmarshal(d.Canonical(), &doc); err != nil { // JSON is YAML
@@ -30,7 +30,7 @@ func (d *Definition) YAML() (string, error) {
 	return string(text), err
 }
 
-// tidy puts the keys in order, and short things on one line.
+// tidy sorts the keys, and puts short collections on one line.
 func tidy(n *yaml.Node, top bool) {
 	n.Style = 0
 	for _, c := range n.Content {
@@ -57,11 +57,10 @@ func tidy(n *yaml.Node, top bool) {
 	}
 }
 
-// shortMax is how many words stand on one line.
+// shortMax is the largest number of scalars on one line.
 const shortMax = 8
 
-// briefly writes a value as a person would: the one name of a list, and a time
-// not in milliseconds.
+// briefly shortens a value: it unwraps a list of one name, and gives a duration its natural units.
 func briefly(key string, value *yaml.Node) {
 	switch key {
 	case "event", "page", "screen":

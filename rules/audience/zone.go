@@ -11,15 +11,14 @@ import (
 	"time"
 )
 
-// zoneinfo is the IANA time zone database, release 2025c, as Go 1.26 carries
-// it in lib/time. It is in the public domain. Another release may decide
-// differently: whoever replaces it raises rules.EvaluationVersion.
+// zoneinfo is the IANA time zone database, release 2025c, from lib/time of Go 1.26. It is in the public
+// domain. Another release may change results, so replacing it must raise rules.EvaluationVersion.
 //
 //go:embed zoneinfo.zip
 var zoneinfo string
 
-// Zones loads time zones, each once, from the database in the program. What
-// the machine has is not looked at: every node must decide alike.
+// Zones loads and caches time zones from the embedded database. It ignores the machine's database, because
+// every node must decide alike.
 type Zones struct {
 	known map[string]*time.Location
 }
@@ -28,7 +27,7 @@ type Zones struct {
 // empty name is UTC.
 func Zone(name string) (*time.Location, error) { return new(Zones).Load(name) }
 
-// Load is [Zone], which remembers.
+// Load is [Zone] with a cache.
 func (z *Zones) Load(name string) (*time.Location, error) {
 	if name == "" {
 		return time.UTC, nil
@@ -39,8 +38,8 @@ func (z *Zones) Load(name string) (*time.Location, error) {
 	return nil, fmt.Errorf("there is no time zone %q", ClipWord(name))
 }
 
-// Find is Load for a name that may be anything. It returns nil for one that is empty or
-// unknown, and remembers only the known ones.
+// Find is Load for an untrusted name. It returns nil for an empty or unknown one, and caches only known
+// zones.
 func (z *Zones) Find(name string) *time.Location {
 	if name == "UTC" {
 		return time.UTC

@@ -1,7 +1,5 @@
-// Package membership is what comes of definitions and events: who entered or
-// left which audience, where in the log and why, as it stands on the wire;
-// what an explanation says; and why a message was set aside.
+// Package membership defines the results of evaluation and their wire formats: transitions, profiles,
+// explanations and rejections.
 //
-// It decides nothing, and imports nothing but the standard library: a program
-// that only listens needs no more.
+// It has no evaluation logic and imports only the standard library, so a subscriber needs no other package.
 package membership

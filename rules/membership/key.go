@@ -4,6 +4,5 @@ package membership
 // also the audience's subject token.
 type AudienceKey string
 
-// UserKey identifies whose session it is: the user id, or the anonymous id,
-// as sent (not percent-encoded).
+// UserKey identifies a user's state: the user id, or else the anonymous id, as sent (not percent-encoded).
 type UserKey string

@@ -80,7 +80,7 @@ type Profile struct {
 	Attributes
 	// Memberships are sorted, and exclude shadow audiences.
 	Memberships []AudienceKey `json:"memberships"`
-	// SignedInAs is the user that an anonymous id was last merged into, who holds its earlier
-	// history. A public profile never has it.
+	// SignedInAs is the user that an anonymous id was last merged into, which holds its earlier history. A
+	// public profile never has it.
 	SignedInAs UserKey `json:"signedInAs,omitempty" doc:"the user that this anonymous id was last merged into"`
 }

@@ -2,7 +2,7 @@ package membership
 
 import "fmt"
 
-// Encoding is how a message's body is written.
+// Encoding is the format of a message's body.
 type Encoding uint8
 
 // The encodings of a body.
@@ -11,7 +11,7 @@ const (
 	MessagePack
 )
 
-// Why a message is set aside. These words are the Usher-Reason header.
+// The reasons for rejecting a message, as the Usher-Reason header has them.
 const (
 	ReasonNotJSON      = "not_json"
 	ReasonNoKey        = "no_key"
@@ -22,14 +22,13 @@ const (
 	ReasonBadNumber    = "bad_number"
 	ReasonUnknownType  = "unknown_type"
 	ReasonPanic        = "panic"
-	ReasonBadSubject   = "bad_subject" // published below events. or traits. on the subject of no key
-	// ReasonSignIn is that of a call which signs nobody in though it names somebody. What
-	// else it says counts.
+	ReasonBadSubject   = "bad_subject" // published below events. or traits. on a subject that is not a valid key
+	// ReasonSignIn marks a call whose identity merge was refused. The rest of the call still applies.
 	ReasonSignIn = "sign_in_refused"
-	// ReasonPlaceholder is that of a message whose key is one of the [Placeholders].
+	// ReasonPlaceholder marks a message whose key is one of the [Placeholders].
 	ReasonPlaceholder = "placeholder_id"
-	// ReasonImportOverlap is that of an event or a merge of which the user's state cannot tell
-	// whether it repeats imported events. The event does not count; the merge is made.
+	// ReasonImportOverlap marks an event or a merge that may repeat imported events, when the user's state
+	// cannot tell. The event does not count; the merge is made.
 	ReasonImportOverlap = "import_overlap"
 )
 
@@ -37,7 +36,7 @@ const (
 // the rejected stream with its reason; nothing is dropped silently.
 type Rejection struct {
 	Reason string // one of the Reason constants
-	Detail string // what was wrong and where, for a person
+	Detail string // the problem and its location
 }
 
 // Error returns the reason and the detail.

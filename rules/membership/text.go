@@ -5,20 +5,18 @@ import (
 	"unicode/utf8"
 )
 
-// Bytes eight at a time: the same one in every place of a word.
+// Constants for testing eight bytes at a time: each repeats one byte across a word.
 const (
 	everyByte   = 0x0101010101010101
 	highBits    = 0x80 * everyByte
-	quoteFlip   = 0x02 * everyByte // takes the quote, 0x22, to 0x20, and leaves what is below 0x20 there
+	quoteFlip   = 0x02 * everyByte // maps the quote, 0x22, to 0x20, and keeps control characters below 0x20
 	belowQuote  = 0x21 * everyByte
 	everyEscape = '\\' * everyByte
 )
 
-// PlainEnd returns the index of the first byte from i on that is not plain
-// text: a quote, a backslash, a control character, or not ASCII; at the end
-// the length. It looks at eight bytes at a time: a subtraction borrows into a
-// byte's high bit where the byte is smaller than what is subtracted, and of
-// the bytes flagged so the first is always right.
+// PlainEnd returns the index of the first byte from i on that is a quote, a backslash, a control character or
+// not ASCII, or len(s) if there is none. It tests eight bytes at a time: a subtraction borrows into the high
+// bit of each smaller byte, and the first byte flagged that way is never a false positive.
 func PlainEnd(s string, i int) int {
 	for ; i < len(s)-7; i += 8 {
 		w := uint64(s[i]) | uint64(s[i+1])<<8 | uint64(s[i+2])<<16 | uint64(s[i+3])<<24 |

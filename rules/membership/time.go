@@ -6,9 +6,8 @@ import (
 	"time"
 )
 
-// ParseDate reads a date as definitions, traits and properties have it: all
-// that [ParseTime] reads, to its last digit, a day alone, which is its
-// midnight in UTC, and Unix time from 1900 to 2001. The result is in UTC.
+// ParseDate parses a date in a definition, trait or property. It accepts the forms of [ParseTime] at full
+// precision, a bare date (midnight UTC), and Unix time from 1900 to 2001. The result is in UTC.
 func ParseDate(s string) (at time.Time, ok bool) {
 	if len(s) <= len(wireTime) { // no more than milliseconds
 		if ms, ok := plainInstant(s); ok {
@@ -70,10 +69,8 @@ func parseEarlyUnixDate(s string) (at time.Time, ok bool) {
 	return time.UnixMilli(ms).UTC(), true
 }
 
-// plainInstant reads an RFC 3339 instant in Unix milliseconds in the form
-// that most producers send: UTC, from 1970 on, with up to nine digits of a
-// second or none. Anything else is for the library to judge. A part of a
-// millisecond is cut off.
+// plainInstant is the fast path for the usual form of RFC 3339: UTC, from 1970 on, with up to nine fractional
+// digits. It returns Unix milliseconds, truncated, and leaves other forms to package time.
 func plainInstant(s string) (ms int64, ok bool) {
 	n := len(s) - 1
 	if n < len("2006-01-02T15:04:05") || n > len("2006-01-02T15:04:05.000000000") || s[n] != 'Z' ||
@@ -95,7 +92,7 @@ func plainInstant(s string) (ms int64, ok bool) {
 	return ms + part, ok
 }
 
-// noDigits is what twoDigits makes of anything else: less than any valid sum.
+// noDigits is the result of twoDigits for non-digits. It makes any sum negative.
 const noDigits = -1 << 20
 
 func twoDigits(s string, at int) int {
@@ -140,8 +137,7 @@ func daysFrom1970(year, month, day int) int {
 	return 365*year + year/4 - year/100 + year/400 + (153*(month-3)+2)/5 + day - 1 - 719_468
 }
 
-// parseUnixTime reads Unix time in seconds or milliseconds: from 2001 to 2286
-// the one has ten digits and the other thirteen.
+// parseUnixTime parses Unix time from 2001 to 2286: ten digits are seconds, and thirteen are milliseconds.
 func parseUnixTime(s string) (ms int64, ok bool) {
 	whole, fraction, _ := strings.Cut(s, ".")
 	if strings.Trim(fraction, "0123456789") != "" {
@@ -158,8 +154,7 @@ func parseUnixTime(s string) (ms int64, ok bool) {
 	return int64(n), err == nil
 }
 
-// completeInstant returns the RFC 3339 form of an instant that lacks only what
-// is understood.
+// completeInstant converts a looser timestamp to RFC 3339, by filling in the implied seconds and offset.
 func completeInstant(s string) string {
 	if len(s) < len("2006-01-02T15:04") || strings.IndexByte("Tt ", s[10]) < 0 {
 		return s
@@ -183,9 +178,9 @@ func completeInstant(s string) string {
 // TimeMax is the last millisecond of the year 9999.
 const TimeMax = 253402300799999
 
-// parseInstant reads an RFC 3339 date and time strictly: [time.Parse] also
-// takes a one-digit hour, a comma before the fraction and an offset of a day,
-// but no leap second. That is, as in Unix time, the second after it.
+// parseInstant parses RFC 3339 strictly. [time.Parse] also accepts a one-digit hour, a comma before the
+// fraction and an offset of a day, but rejects a leap second. As in Unix time, a leap second equals the
+// second after it.
 func parseInstant(s string) (time.Time, bool) {
 	s = strings.ToUpper(s)
 	if len(s) < len("2026-01-01T00:00:00Z") || s[10] != 'T' || s[13] != ':' || strings.Contains(s, ",") {

@@ -2,10 +2,9 @@ package membership
 
 import "cmp"
 
-// Position says where in a partition's log a transition belongs: the same
-// whoever derives it. At is log time, or the exact deadline, in Unix
-// milliseconds; Seq is the sequence of the log message that caused it, or 0
-// for a deadline; Order counts within that evaluation.
+// Position locates a transition in its partition's log. Every node derives the same one. At is the ingestion
+// time, or the exact deadline, in Unix milliseconds. Seq is the sequence of the causing message, or 0 for a
+// deadline. Order is the index within that evaluation.
 type Position struct {
 	At    int64
 	Seq   uint64
@@ -17,11 +16,11 @@ func (p Position) Compare(q Position) int {
 	return cmp.Or(cmp.Compare(p.At, q.At), cmp.Compare(p.Seq, q.Seq), cmp.Compare(p.Order, q.Order))
 }
 
-// TransitionKind says which way a membership went.
+// TransitionKind distinguishes entries from exits.
 type TransitionKind uint8
 
-// The kinds of transition. A register's n is odd for entered, even for
-// exited; NoTransition is the kind of a register that has none yet.
+// The kinds of transition. A membership record's n is odd after an entry and even after an exit. NoTransition
+// is the kind of an empty record.
 const (
 	NoTransition TransitionKind = iota
 	Entered
@@ -33,7 +32,7 @@ func (k TransitionKind) String() string {
 	return [...]string{"", "entered", "exited"}[k]
 }
 
-// Cause says what made a transition happen.
+// Cause is the kind of input that caused a transition.
 type Cause string
 
 // The causes.
@@ -47,39 +46,38 @@ const (
 	CauseRuleChanged  Cause = "rule_changed"
 	CauseMerge        Cause = "merge"
 	CauseImport       Cause = "import"
-	// CauseReconciled is that of a transition which says again what was lost, or
-	// takes back what came of messages that were lost.
+	// CauseReconciled marks a transition that replaces a lost one, or reverts the effect of lost messages.
 	CauseReconciled Cause = "reconciled"
-	// CauseExpired is that of an anonymous visitor's exit at the end of their retention.
+	// CauseExpired marks an anonymous visitor's exit at the end of their retention.
 	CauseExpired Cause = "expired"
-	// CauseChanged is that of the exit and the entry by which a member's carried field with
-	// on_change gets a new value.
+	// CauseChanged marks the exit and the entry by which a member's carried field with on_change gets a new
+	// value.
 	CauseChanged Cause = "changed"
-	// CauseErased is that of the exit which a destination with on_erasure gets for an erased user.
+	// CauseErased marks the exit that a destination with on_erasure gets for an erased user.
 	CauseErased Cause = "erased"
 )
 
-// ByTime tells whether time alone made it happen, and no message.
+// ByTime reports whether the cause is a deadline rather than a message.
 func (c Cause) ByTime() bool {
 	return c == CauseWindow || c == CauseDeadline || c == CauseSessionEnd || c == CauseExpired
 }
 
-// Transition is one decided entry or exit. It does not carry n: that is the
-// register's, and is given at publish.
+// Transition is one decided entry or exit. It has no n, which the membership record assigns when it is
+// published.
 type Transition struct {
 	Kind        TransitionKind
 	Audience    AudienceKey
 	Version     uint64 // of the audience's definition
 	Shadow      bool   // published under shadow.> only
-	Imported    bool   // an entry caused by an import or a first sync, or by an event or sign-in more than a day old
+	Imported    bool   // an entry caused by an import or a first sync, or by an event or identity merge more than a day old
 	Key         UserKey
 	UserID      string
 	AnonymousID string
 	SessionID   string
 	Position    Position
 	Cause       Cause
-	// MergedWith is the other key where somebody signed in: of an anonymous key
-	// the user, of the user the anonymous key.
+	// MergedWith is the other key of an identity merge: the user for an anonymous key, and the anonymous key
+	// for the user.
 	MergedWith UserKey
 	MessageID  string // of the event that caused it, if one did
 	EventName  string
@@ -91,7 +89,7 @@ type Transition struct {
 	Inexact, Omitted []string
 }
 
-// Reason is one condition's part in a transition.
+// Reason is one condition's result at a transition.
 type Reason struct {
 	Condition string `json:"condition"`
 	Observed  any    `json:"observed"`
@@ -100,5 +98,5 @@ type Reason struct {
 	Inexact   bool   `json:"inexact,omitempty"`
 }
 
-// Never is the instant that does not come, in Unix milliseconds.
+// Never is a time in Unix milliseconds that is later than all others.
 const Never int64 = 1<<63 - 1

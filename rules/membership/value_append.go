@@ -63,8 +63,8 @@ func (p *Published) appendData(dst []byte) []byte {
 	return appendMarks(dst, p.Inexact, p.Omitted)
 }
 
-// AppendUpdate appends the message on usher.attributes.<key>, with a JSON object in place of
-// a.Values. The first compared bytes of what it appends are equal for equal values and marks.
+// AppendUpdate appends the message on usher.attributes.<key>, with the JSON object values in place of
+// a.Values. The first compared bytes of the message are equal for equal values and marks.
 func (a *Attributes) AppendUpdate(dst, values []byte) (out []byte, compared int) {
 	from := len(dst)
 	dst = appendQuoted(append(dst, `{"key":`...), string(a.Key))

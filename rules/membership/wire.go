@@ -9,14 +9,13 @@ import (
 	"time"
 )
 
-// Published is a transition as it stands on the wire: with the register's n.
+// Published is a transition as published, with its number n in the membership record.
 type Published struct {
 	Transition
 	N uint64
 }
 
-// Clone returns a copy that shares no memory which the transition's owner may
-// use again.
+// Clone returns a copy that shares no memory that the transition's owner may reuse.
 func (p *Published) Clone() Published {
 	out := *p
 	out.Because = slices.Clone(p.Because)
@@ -34,12 +33,11 @@ func FormatTime(ms int64) string {
 	return string(appendTime(buf[:0], ms))
 }
 
-// ParseTime reads the time of an event, of the years 1970 to 9999, in Unix
-// milliseconds. A part of a millisecond is cut off. It is written as RFC 3339
-// has it, or as many programs do: with a blank for the T or before the offset,
-// without an offset or with UTC for one, without the offset's colon or minutes, or
-// the seconds; or in Unix time, of which ten digits are seconds and thirteen are
-// milliseconds.
+// ParseTime parses an event's timestamp, from 1970 to 9999, and truncates it to Unix milliseconds.
+//
+// It accepts RFC 3339 and its common variants: a blank for the T or before the offset, no offset or "UTC", an
+// offset without its colon or minutes, and no seconds. It also accepts Unix time, in which ten digits are
+// seconds and thirteen are milliseconds.
 func ParseTime(s string) (ms int64, err error) {
 	if ms, ok := plainInstant(s); ok {
 		return ms, nil
@@ -68,7 +66,7 @@ func (p Position) String() string {
 	return string(p.append(buf[:0]))
 }
 
-// ParsePosition reads what [Position.String] wrote.
+// ParsePosition parses the output of [Position.String].
 func ParsePosition(s string) (Position, error) {
 	at, rest, _ := strings.Cut(s, "-")
 	seq, order, ok := strings.Cut(rest, "-")
@@ -120,7 +118,7 @@ func (p Published) MarshalJSON() ([]byte, error) {
 	return p.AppendJSON(make([]byte, 0, usual)), nil
 }
 
-// UnmarshalJSON reads what [Published.MarshalJSON] wrote.
+// UnmarshalJSON parses the output of [Published.MarshalJSON].
 func (p *Published) UnmarshalJSON(data []byte) error {
 	var w wireTransition
 	if err := json.Unmarshal(data, &w); err != nil {
@@ -163,7 +161,7 @@ func parseKind(word string) (TransitionKind, error) {
 	}
 }
 
-// Standing is which transition stands last in a register.
+// Standing summarizes the latest transition of a membership record.
 type Standing struct {
 	N        uint64
 	Kind     TransitionKind
@@ -171,7 +169,7 @@ type Standing struct {
 	Cause    Cause
 }
 
-// ParseStanding reads no more than that of what [Published.MarshalJSON] wrote.
+// ParseStanding parses only those fields from the output of [Published.MarshalJSON].
 func ParseStanding(data []byte) (Standing, error) {
 	var w struct {
 		Type     string `json:"type"`

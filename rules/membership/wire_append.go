@@ -17,7 +17,7 @@ func (p *Published) AppendJSONKeyFirst(dst []byte) []byte {
 	return (*Encoder)(nil).AppendKeyFirst(dst, p)
 }
 
-// Append appends what [Published.AppendJSON] does.
+// Append is [Published.AppendJSON] with the encoder's cache.
 func (e *Encoder) Append(dst []byte, p *Published) []byte {
 	dst = appendQuoted(append(dst, `{"type":`...), p.Kind.String())
 	dst = appendQuoted(append(dst, `,"audience":`...), string(p.Audience))
@@ -32,7 +32,7 @@ func (e *Encoder) Append(dst []byte, p *Published) []byte {
 	return p.appendRest(dst, e)
 }
 
-// AppendKeyFirst appends what [Published.AppendJSONKeyFirst] does.
+// AppendKeyFirst is [Published.AppendJSONKeyFirst] with the encoder's cache.
 func (e *Encoder) AppendKeyFirst(dst []byte, p *Published) []byte {
 	dst = appendQuoted(append(dst, `{"key":`...), string(p.Key))
 	dst = appendQuoted(append(dst, `,"audience":`...), string(p.Audience))
@@ -57,7 +57,7 @@ func (p *Published) appendPosition(dst []byte) []byte {
 	return append(p.Position.append(dst), '"')
 }
 
-// append appends what [Position.String] returns.
+// append appends the text of [Position.String].
 func (p Position) append(dst []byte) []byte {
 	dst = strconv.AppendInt(dst, p.At, 10)
 	dst = strconv.AppendUint(append(dst, '-'), p.Seq, 10)
@@ -108,8 +108,7 @@ func (r *Reason) append(dst []byte, e *Encoder) []byte {
 	return append(dst, '}')
 }
 
-// appendMember appends a member of text unless it is empty. Its name comes
-// with the colon.
+// appendMember appends a string member unless it is empty. name must include the colon.
 func appendMember(dst []byte, name, value string) []byte {
 	if value == "" {
 		return dst
@@ -178,9 +177,8 @@ func appendPlain(dst []byte, v any) []byte {
 	return AppendEncoded(dst, v)
 }
 
-// AppendEncoded appends what the library writes, with <, > and & as they are:
-// a person reads "needs":">= 3", not \u003e. What has no JSON, such as the sum of
-// numbers too large, is written as text.
+// AppendEncoded appends v with encoding/json, without escaping <, > and &, so that "needs":">= 3" stays
+// readable. A value that JSON cannot represent, such as an infinite sum, is written as a string.
 func AppendEncoded(dst []byte, v any) []byte {
 	b := bytes.NewBuffer(dst)
 	e := json.NewEncoder(b)

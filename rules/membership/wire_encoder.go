@@ -6,19 +6,19 @@ import (
 )
 
 const (
-	// rememberedMax is how many values an [Encoder] remembers.
+	// cachedMax is how many values an [Encoder] caches.
 	rememberedMax = 32
-	// rememberedBytesMin is the size from which a value's JSON is worth remembering.
+	// cachedBytesMin is the size from which a value's JSON is worth caching.
 	rememberedBytesMin = 512
 	// shortListMax is the length of the longest list that evaluation recreates for each transition.
 	shortListMax = 100
 )
 
-// Encoder writes transitions, and remembers the JSON of the latest large observed values: a user
-// who enters and exits often has the same ones each time. It recognizes lists and objects by their
-// address, so they must not be changed afterwards.
+// Encoder writes transitions, and caches the JSON of the latest large observed values: a user who enters and
+// exits often has the same ones each time. It recognizes lists and objects by their address, so they must not
+// be changed afterwards.
 //
-// It is not safe for concurrent use. The zero value is ready to use, and nil remembers nothing.
+// It is not safe for concurrent use. The zero value is ready to use, and nil caches nothing.
 type Encoder struct {
 	remembered [rememberedMax]encodedValue
 	oldest     int
@@ -29,7 +29,7 @@ type encodedValue struct {
 	json  []byte
 }
 
-// appendObserved appends what [appendPlain] does.
+// appendObserved is [appendPlain] with the cache.
 func (e *Encoder) appendObserved(dst []byte, v any) []byte {
 	list, _ := v.([]any)
 	if e == nil || len(list) == 0 || len(list) > shortListMax {
@@ -63,7 +63,7 @@ func (e *Encoder) appendWhole(dst []byte, v any) []byte {
 	return dst
 }
 
-// recall returns nil for a value that is not remembered.
+// recall returns the cached JSON of a value, or nil.
 func (e *Encoder) recall(v any) []byte {
 	for i := range e.remembered {
 		if sameInMemory(e.remembered[i].value, v) {
@@ -83,7 +83,7 @@ func mayBeLarge(v any) bool {
 	return false
 }
 
-// sameInMemory reports whether a remembered value and another are one list or object, or equal texts.
+// sameInMemory reports whether a cached value and another are the same list or object, or equal strings.
 func sameInMemory(remembered, v any) bool {
 	switch a := remembered.(type) {
 	case string:

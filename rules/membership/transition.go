@@ -100,3 +100,10 @@ type Reason struct {
 
 // Never is a time in Unix milliseconds that is later than all others.
 const Never int64 = 1<<63 - 1
+
+// AudienceKey names an audience: lower-case letters, digits and dashes. It is
+// also the audience's subject token.
+type AudienceKey string
+
+// UserKey identifies a user's state: the user id, or else the anonymous id, as sent (not percent-encoded).
+type UserKey string

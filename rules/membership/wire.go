@@ -3,6 +3,7 @@ package membership
 import (
 	"encoding/json"
 	"fmt"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -187,3 +188,7 @@ func ParseStanding(data []byte) (Standing, error) {
 	position, err := ParsePosition(w.Position)
 	return Standing{w.N, kind, position, w.Cause}, err
 }
+
+// JSONType returns a struct type with the fields that [Published.MarshalJSON] writes,
+// for generating a schema.
+func (Published) JSONType() reflect.Type { return reflect.TypeFor[wireTransition]() }

@@ -5,8 +5,10 @@ import (
 	"encoding/json"
 	"math"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
+	"unicode/utf8"
 )
 
 // TestAppendJSONEqualsLibrary compares what is written by hand with what the
@@ -89,4 +91,28 @@ func libraryJSON(p *Published) ([]byte, error) {
 		return nil, err
 	}
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), nil
+}
+
+// TestPlainEnd puts every byte at every place of texts longer and shorter
+// than a word, behind bytes that could be mistaken.
+func TestPlainEnd(t *testing.T) {
+	for _, filling := range []byte{'a', ' ', '!', '#', '[', ']', '~', 0x7f} {
+		for length := range 20 {
+			text := strings.Repeat(string(rune(filling)), length)
+			for at := range length {
+				for c := range 256 {
+					s := text[:at] + string([]byte{byte(c)}) + text[at:]
+					want := len(s)
+					if c == '"' || c == '\\' || c < ' ' || c >= utf8.RuneSelf {
+						want = at
+					}
+					for from := range min(at+1, 3) {
+						if got := PlainEnd(s, from); got != want {
+							t.Fatalf("plainEnd(%q, %d): got %d, want %d", s, from, got, want)
+						}
+					}
+				}
+			}
+		}
+	}
 }

@@ -89,21 +89,21 @@ func canonicalCarry(fields []Carried) string {
 }
 
 // carry lints the carried values of an audience, given the analysis of its condition.
-func (j *judge) carry(d *Definition, when truth) {
-	away := d.OnSessionEnd != ExitOnSessionEnd && when.away.holds && (d.HoldFor > 0 || j.entersByTime(d.When, false, 0))
+func (l *linter) carry(d *Definition, when analysis) {
+	away := d.OnSessionEnd != ExitOnSessionEnd && when.noSession.holds && (d.HoldFor > 0 || l.entersByTime(d.When, false, 0))
 	for _, c := range d.Carry {
-		j.truth(c.Value)
-		if away && j.sessionScoped(c.Value) {
-			j.report(c.Value.Place, fmt.Sprintf("field %q covers only the open session, but users can enter after their session has ended: it is then empty", c.Name),
+		l.analyze(c.Value)
+		if away && l.sessionScoped(c.Value) {
+			l.report(c.Value.Place, fmt.Sprintf("field %q covers only the open session, but users can enter after their session has ended: it is then empty", c.Name),
 				"give the value a window such as within: 1d, or carry a trait")
 		}
 	}
 }
 
 // carryReaders notes, once, which credentials can read carried data.
-func (j *judge) carryReaders(defs []*Definition) {
+func (l *linter) carryReaders(defs []*Definition) {
 	if i := slices.IndexFunc(defs, func(d *Definition) bool { return len(d.Carry) > 0 }); i >= 0 {
-		j.note(defs[i].Carry[0].Value.Place, "carried data is stored with up to 64 transitions per membership: every subscriber and gateway credential "+
+		l.note(defs[i].Carry[0].Value.Place, "carried data is stored with up to 64 transitions per membership: every subscriber and gateway credential "+
 			"and every destination of the audience can read it; browsers cannot", "")
 	}
 }
@@ -112,7 +112,7 @@ func (j *judge) carryReaders(defs []*Definition) {
 const referenceDepthMax = 4
 
 // entersByTime reports whether a condition, or its opposite, can turn true without a message.
-func (j *judge) entersByTime(c Condition, negated bool, depth int) bool {
+func (l *linter) entersByTime(c Condition, negated bool, depth int) bool {
 	switch c := c.(type) {
 	case *Held, *TimeOfDay:
 		return true
@@ -125,14 +125,14 @@ func (j *judge) entersByTime(c Condition, negated bool, depth int) bool {
 	case *Trait:
 		return slices.ContainsFunc(c.Operators, func(o Operator) bool { return o.Op == OpMoreThanAgo || o.Op == OpWithinLast || o.Op == OpWithinNext })
 	case *Membership:
-		other := j.byKey[c.Audience]
-		return other != nil && depth < referenceDepthMax && j.entersByTime(other.When, negated != c.NotMember, depth+1)
+		other := l.byKey[c.Audience]
+		return other != nil && depth < referenceDepthMax && l.entersByTime(other.When, negated != c.NotMember, depth+1)
 	case *Not:
 		negated = !negated
 	case *Group:
 		negated = negated != (c.Kind == None)
 	}
-	return slices.ContainsFunc(c.Inner(), func(inner Condition) bool { return j.entersByTime(inner, negated, depth) })
+	return slices.ContainsFunc(c.Inner(), func(inner Condition) bool { return l.entersByTime(inner, negated, depth) })
 }
 
 func onlyLowerBounds(operators []Operator) bool {
@@ -140,7 +140,7 @@ func onlyLowerBounds(operators []Operator) bool {
 }
 
 // sessionScoped reports whether a value is empty without an open session.
-func (j *judge) sessionScoped(v *Value) bool {
+func (l *linter) sessionScoped(v *Value) bool {
 	for depth := 0; v != nil && depth < referenceDepthMax; depth++ {
 		switch of := v.Of.(type) {
 		case *Count:
@@ -150,7 +150,7 @@ func (j *judge) sessionScoped(v *Value) bool {
 		case *SessionProperty:
 			return true
 		case *AttributeRef:
-			v = j.attribute(of.Path)
+			v = l.attribute(of.Path)
 		default:
 			return false
 		}

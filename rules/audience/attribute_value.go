@@ -153,11 +153,11 @@ func (v *Value) members(f canonicalForm) canonicalObject {
 	return out
 }
 
-func (v *Value) judge(j *judge) truth {
+func (v *Value) lint(l *linter) analysis {
 	if v.Of != nil {
-		j.truth(v.Of)
+		l.analyze(v.Of)
 	}
-	return truth{open(), open(), open()}
+	return analysis{either(), either(), either()}
 }
 
 // schemaValue describes a value, with further keys beside it.

@@ -153,11 +153,11 @@ func (f canonicalForm) yearly(operators []Operator, out *canonicalObject) {
 
 // pastAndFuture warns about within_last beside within_next, which reads like a range
 // around today but asks for both.
-func (j *judge) pastAndFuture(operators []Operator) {
+func (l *linter) pastAndFuture(operators []Operator) {
 	last := slices.IndexFunc(operators, func(o Operator) bool { return o.Op == OpWithinLast })
 	next := slices.IndexFunc(operators, func(o Operator) bool { return o.Op == OpWithinNext })
 	if last >= 0 && next >= 0 {
-		j.report(operators[next].Place, "within_last and within_next must both hold, but no date is both past and future", "write two conditions and combine them with any:")
+		l.report(operators[next].Place, "within_last and within_next must both hold, but no date is both past and future", "write two conditions and combine them with any:")
 	}
 }
 

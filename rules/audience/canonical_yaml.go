@@ -8,8 +8,8 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// writtenOrder lists keys in their conventional order. Other keys follow by name.
-func writtenOrder() []string {
+// keyOrder lists keys in their conventional order. Other keys follow by name.
+func keyOrder() []string {
 	return []string{
 		"audience", "attribute", "name", "description", "status", "everyone", "public", "when", "value",
 		"event", "page", "screen", "type", "sum", "avg", "min", "max", "distinct", "first", "last", "of", "trait", "session", "context",
@@ -37,7 +37,7 @@ func tidy(n *yaml.Node, top bool) {
 		tidy(c, n.Kind == yaml.DocumentNode)
 	}
 	if n.Kind == yaml.MappingNode {
-		order := writtenOrder()
+		order := keyOrder()
 		rank := func(key string) int {
 			if at := slices.Index(order, key); at >= 0 {
 				return at
@@ -48,7 +48,7 @@ func tidy(n *yaml.Node, top bool) {
 		slices.SortStableFunc(pairs, func(a, b []*yaml.Node) int { return rank(a[0].Value) - rank(b[0].Value) })
 		n.Content = slices.Concat(pairs...)
 		for _, pair := range pairs {
-			briefly(pair[0].Value, pair[1])
+			abbreviate(pair[0].Value, pair[1])
 		}
 	}
 	short := len(n.Content) <= shortMax && !slices.ContainsFunc(n.Content, func(c *yaml.Node) bool { return c.Kind != yaml.ScalarNode })
@@ -60,8 +60,8 @@ func tidy(n *yaml.Node, top bool) {
 // shortMax is the largest number of scalars on one line.
 const shortMax = 8
 
-// briefly shortens a value: it unwraps a list of one name, and gives a duration its natural units.
-func briefly(key string, value *yaml.Node) {
+// abbreviate shortens a value: it unwraps a list of one name, and gives a duration its natural units.
+func abbreviate(key string, value *yaml.Node) {
 	switch key {
 	case "event", "page", "screen":
 		if value.Kind == yaml.SequenceNode && len(value.Content) == 1 {

@@ -148,7 +148,7 @@ func (c *checkedSet) cycles() {
 			switch {
 			case c.byKey[m.Audience] == nil:
 			case state[m.Audience] == onPath:
-				c.reportCircle(path, m)
+				c.reportCycle(path, m)
 			case state[m.Audience] == unvisited:
 				path = append(path, c.enter(m.Audience, state))
 			}
@@ -161,15 +161,15 @@ func (c *checkedSet) enter(key membership.AudienceKey, state map[membership.Audi
 	return pathStep{key, References(c.byKey[key].When)}
 }
 
-// circleNamesMax bounds the audiences that the diagnostic of a cycle lists.
-const circleNamesMax = 10
+// cycleNamesMax bounds the audiences that the diagnostic of a cycle lists.
+const cycleNamesMax = 10
 
-// reportCircle reports that m, at the end of path, leads back into it.
-func (c *checkedSet) reportCircle(path []pathStep, m *Membership) {
+// reportCycle reports that m, at the end of path, leads back into it.
+func (c *checkedSet) reportCycle(path []pathStep, m *Membership) {
 	start := slices.IndexFunc(path, func(s pathStep) bool { return s.key == m.Audience })
 	var names []string
 	for _, s := range path[start:] {
-		if names = append(names, string(s.key)); len(names) == circleNamesMax {
+		if names = append(names, string(s.key)); len(names) == cycleNamesMax {
 			names = append(names, "...")
 			break
 		}

@@ -21,7 +21,7 @@ type Condition interface {
 	// canonical returns the condition as JSON that [Parse] accepts.
 	canonical(f canonicalForm) string
 	// lint reports the condition's warnings, and returns its possible results.
-	judge(j *judge) truth
+	lint(l *linter) analysis
 }
 
 // At makes an embedded Place satisfy [Condition].
@@ -40,7 +40,7 @@ type kind struct {
 }
 
 // describedWord is a keyword and its description for editors.
-type describedWord struct{ word, meaning string }
+type describedWord struct{ word, description string }
 
 // kinds returns every kind of condition, in the order in which messages and the schema list their keywords.
 // In this package a new kind needs only its own file and an entry here.

@@ -116,25 +116,25 @@ func (c *Aggregate) canonical(f canonicalForm) string {
 	return out.text()
 }
 
-func (c *Aggregate) judge(j *judge) truth {
-	possible := j.counted(&c.Match, c.Since)
-	j.source(c)
-	j.operators(c.Operators)
-	j.visitWindow(c.Place, c.Within)
+func (c *Aggregate) lint(l *linter) analysis {
+	possible := l.counted(&c.Match, c.Since)
+	l.source(c)
+	l.operators(c.Operators)
+	l.noteSessionWindow(c.Place, c.Within)
 	if (c.Kind == Sum || c.Kind == Avg) && c.Within.Last > 0 {
-		j.note(c.Place, fmt.Sprintf("the %s over %s is exact up to %d events per user; beyond that, only the latest count", c.Kind, c.Within.Last, OccurrencesMax), "")
+		l.note(c.Place, fmt.Sprintf("the %s over %s is exact up to %d events per user; beyond that, only the latest count", c.Kind, c.Within.Last, OccurrencesMax), "")
 	}
 	v := c.compared()
 	if c.Per != nil {
-		return j.grouped(c.Per, v, c.Within, possible)
+		return l.grouped(c.Per, v, c.Within, possible)
 	}
-	t := truth{ever: j.leaf(c, v), unknown: j.test(v.compare).of(c.Kind.ofNone())}
+	t := analysis{ever: l.leaf(c, v), noHistory: l.test(v.compare).of(c.Kind.ofNone())}
 	if !possible {
-		t.ever = t.unknown
+		t.ever = t.noHistory
 	}
-	t.away = t.ever
+	t.noSession = t.ever
 	if c.Within.Session {
-		t.away = t.unknown
+		t.noSession = t.noHistory
 	}
 	return t
 }
@@ -207,35 +207,35 @@ func schemaAggregated() schema {
 }
 
 // source lints an aggregate's path or formula.
-func (j *judge) source(c *Aggregate) {
+func (l *linter) source(c *Aggregate) {
 	if c.Formula != "" {
-		if mixed := j.meaning.Expression(c.Formula).Mixed; mixed != "" {
-			j.report(c.FormulaAt, fmt.Sprintf("CEL arithmetic on %s and an integer fails for every event", mixed),
+		if mixed := l.meaning.Expression(c.Formula).Mixed; mixed != "" {
+			l.report(c.FormulaAt, fmt.Sprintf("CEL arithmetic on %s and an integer fails for every event", mixed),
 				"an event's numbers are doubles: write 2.0 for 2, and double(size(x)) for size(x)")
 		}
-		j.unpairedRows(c)
+		l.unpairedRows(c)
 		return
 	}
 	if formula, ok := arithmeticPath(c.Property); ok {
-		j.report(c.Place, fmt.Sprintf("%q is read as the name of one property, not as arithmetic", c.Property),
+		l.report(c.Place, fmt.Sprintf("%q is read as the name of one property, not as arithmetic", c.Property),
 			fmt.Sprintf("write %s: {formula: %q}", c.Kind, formula))
 		return
 	}
-	j.path(c.Place, c.Property)
-	j.unfilteredRows(c)
-	j.eventTime(c)
+	l.path(c.Place, c.Property)
+	l.unfilteredRows(c)
+	l.eventTime(c)
 }
 
 // unpairedRows warns about a formula over the rows of the list that per goes through. Only
 // a path is paired with its row's key.
-func (j *judge) unpairedRows(c *Aggregate) {
+func (l *linter) unpairedRows(c *Aggregate) {
 	if c.Per == nil {
 		return
 	}
 	for end, char := range c.Per.Path {
 		list := c.Per.Path[:end]
 		if char == '.' && (strings.Contains(c.Formula, "."+list+".map(") || strings.Contains(c.Formula, "."+list+".filter(")) {
-			j.report(c.FormulaAt, fmt.Sprintf("every group of %s receives the formula's result for all rows of %s", c.Per.Path, list),
+			l.report(c.FormulaAt, fmt.Sprintf("every group of %s receives the formula's result for all rows of %s", c.Per.Path, list),
 				fmt.Sprintf("to group each row by itself, send its amount as a property and write a path, such as %s.total", list))
 			return
 		}

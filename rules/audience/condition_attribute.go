@@ -28,12 +28,12 @@ func (c *AttributeRef) Events() []*Match { return nil }
 
 func (c *AttributeRef) canonical(f canonicalForm) string { return f.value("attribute", &c.Comparison) }
 
-func (c *AttributeRef) judge(j *judge) truth {
-	j.operators(c.Operators)
-	ever := j.leaf(c, c.compared())
-	t := truth{ever: ever, unknown: always(false), away: ever}
-	if initial, known := j.initialValue(c.Path); known {
-		t.unknown = j.test(&c.Comparison).of(initial)
+func (c *AttributeRef) lint(l *linter) analysis {
+	l.operators(c.Operators)
+	ever := l.leaf(c, c.compared())
+	t := analysis{ever: ever, noHistory: always(false), noSession: ever}
+	if initial, known := l.initialValue(c.Path); known {
+		t.noHistory = l.test(&c.Comparison).of(initial)
 	}
 	return t
 }
@@ -43,8 +43,8 @@ func (c *AttributeRef) compared() variable {
 }
 
 // attribute returns an attribute's value, or nil if it is not among the definitions.
-func (j *judge) attribute(name string) *Value {
-	if d := j.byKey[AttributeKey(name)]; d != nil {
+func (l *linter) attribute(name string) *Value {
+	if d := l.byKey[AttributeKey(name)]; d != nil {
 		v, _ := d.When.(*Value)
 		return v
 	}
@@ -52,8 +52,8 @@ func (j *judge) attribute(name string) *Value {
 }
 
 // initialValue returns an attribute's value for a user without history, if that is evident.
-func (j *judge) initialValue(name string) (initial any, known bool) {
-	v := j.attribute(name)
+func (l *linter) initialValue(name string) (initial any, known bool) {
+	v := l.attribute(name)
 	if v == nil || v.Keep > 0 || PerOf(v.Of) != nil {
 		return nil, false
 	}

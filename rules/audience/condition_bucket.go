@@ -77,15 +77,15 @@ func (c *Bucket) canonical(f canonicalForm) string {
 	return canonicalText(map[string]any{"bucket": map[string]any{"percent": percent, "salt": c.Salt}})
 }
 
-func (c *Bucket) judge(j *judge) truth {
-	t := chance{holds: c.Share() > 0, fails: c.Share() < BucketShares}
+func (c *Bucket) lint(l *linter) analysis {
+	t := outcomes{holds: c.Share() > 0, fails: c.Share() < BucketShares}
 	switch {
 	case c.Percent == 0:
-		j.report(c.Place, "no user is in a bucket of 0 percent", "raise percent, or write status: paused to switch the audience off")
+		l.report(c.Place, "no user is in a bucket of 0 percent", "raise percent, or write status: paused to switch the audience off")
 	case !t.holds:
-		j.report(c.Place, "percent rounds to 0.00, so no key is in the bucket", "raise it to at least 0.01")
+		l.report(c.Place, "percent rounds to 0.00, so no key is in the bucket", "raise it to at least 0.01")
 	case !t.fails:
-		j.report(c.Place, "every user is in a bucket of 100 percent", "remove the condition, or lower percent")
+		l.report(c.Place, "every user is in a bucket of 100 percent", "remove the condition, or lower percent")
 	}
-	return truth{t, t, t}
+	return analysis{t, t, t}
 }

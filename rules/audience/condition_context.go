@@ -25,12 +25,12 @@ func (c *ContextProperty) Events() []*Match { return nil }
 
 func (c *ContextProperty) canonical(f canonicalForm) string { return f.value("context", &c.Comparison) }
 
-func (c *ContextProperty) judge(j *judge) truth {
-	j.position(c.Place, c.Path)
-	j.operators(c.Operators)
-	j.versionPath(&c.Comparison)
-	ever := j.leaf(c, c.compared())
-	return truth{ever: ever, unknown: always(false), away: ever}
+func (c *ContextProperty) lint(l *linter) analysis {
+	l.position(c.Place, c.Path)
+	l.operators(c.Operators)
+	l.versionPath(&c.Comparison)
+	ever := l.leaf(c, c.compared())
+	return analysis{ever: ever, noHistory: always(false), noSession: ever}
 }
 
 func (c *ContextProperty) compared() variable {

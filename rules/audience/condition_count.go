@@ -70,21 +70,21 @@ func (c *Count) canonical(f canonicalForm) string {
 	return out.text()
 }
 
-func (c *Count) judge(j *judge) truth {
-	possible := j.counted(&c.Match, c.Since)
-	j.operators(c.Count)
-	j.visitWindow(c.Place, c.Within)
+func (c *Count) lint(l *linter) analysis {
+	possible := l.counted(&c.Match, c.Since)
+	l.operators(c.Count)
+	l.noteSessionWindow(c.Place, c.Within)
 	v := c.compared()
 	if c.Per != nil {
-		return j.grouped(c.Per, v, c.Within, possible)
+		return l.grouped(c.Per, v, c.Within, possible)
 	}
 	if !possible {
 		v.domain = zeroOnly
 	}
-	t := truth{ever: j.leaf(c, v), unknown: j.test(v.compare).of(float64(0))}
-	t.away = t.ever
+	t := analysis{ever: l.leaf(c, v), noHistory: l.test(v.compare).of(float64(0))}
+	t.noSession = t.ever
 	if c.Within.Session {
-		t.away = t.unknown
+		t.noSession = t.noHistory
 	}
 	return t
 }
@@ -98,9 +98,9 @@ func (c *Count) compared() variable {
 	return variable{name: CanonicalCondition(&plain), domain: countDomain, compare: &Comparison{Operators: c.Count}}
 }
 
-// outgrown reports whether two counts of the same events exclude each other, because one's window lies within
+// nestedCountsConflict reports whether two counts of the same events exclude each other, because one's window lies within
 // the other's and it requires more events than the other allows.
-func (j *judge) outgrown(part, whole *literal) bool {
+func (l *linter) nestedCountsConflict(part, whole *literal) bool {
 	a, ok := part.of.(*Count)
 	b, both := whole.of.(*Count)
 	if !ok || !both || a.Since != nil || b.Since != nil || a.Per != nil || b.Per != nil || a.Within == b.Within ||
@@ -108,7 +108,7 @@ func (j *judge) outgrown(part, whole *literal) bool {
 		return false
 	}
 	ofPart, ofWhole := Comparison{Operators: a.Count}, Comparison{Operators: b.Count}
-	samples, inPart, inWhole := samplesOf(countDomain, &ofPart, &ofWhole), j.test(&ofPart), j.test(&ofWhole)
+	samples, inPart, inWhole := samplesOf(countDomain, &ofPart, &ofWhole), l.test(&ofPart), l.test(&ofWhole)
 	for _, few := range samples {
 		for _, many := range samples {
 			if few.(float64) <= many.(float64) && part.wanted(inPart.of(few)) && whole.wanted(inWhole.of(many)) {

@@ -168,38 +168,38 @@ func (f canonicalForm) not(c Condition) string {
 	return begin + of + end
 }
 
-func (c *Group) judge(j *judge) truth {
+func (c *Group) lint(l *linter) analysis {
 	if c.Kind == None {
-		return j.denied(func() truth { return c.joined(j, 1) }).opposite()
+		return l.negating(func() analysis { return c.analyzeAny(l, 1) }).opposite()
 	}
 	if c.Kind == Any {
-		return c.joined(j, 1)
+		return c.analyzeAny(l, 1)
 	}
-	t := joined(j.truths(c.Of), len(c.Of))
-	j.sharedTraitList(c.Of)
-	switch a, b, how := j.clash(literals(c, nil)); {
+	t := combine(l.analyzeAll(c.Of), len(c.Of))
+	l.sharedTraitList(c.Of)
+	switch a, b, how := l.findConflict(literals(c, nil)); {
 	case !t.ever.holds:
-	case how == never:
-		j.report(a.of.At(), fmt.Sprintf("this contradicts the condition at %s: they are never true together", b.of.At()), "remove one of them, or combine them with any:")
+	case how == contradictory:
+		l.report(a.of.At(), fmt.Sprintf("this contradicts the condition at %s: they are never true together", b.of.At()), "remove one of them, or combine them with any:")
 		t.ever.holds = false
-	case how == inLists:
-		j.note(a.of.At(), fmt.Sprintf("this and the condition at %s can both be true only for a list with a matching member for each", b.of.At()), "if the value is not a list, use in: [...] instead, or combine them with any:")
+	case how == onlyInLists:
+		l.note(a.of.At(), fmt.Sprintf("this and the condition at %s can both be true only for a list with a matching member for each", b.of.At()), "if the value is not a list, use in: [...] instead, or combine them with any:")
 	}
 	return t
 }
 
-// joined analyses an any or none group, which requires n true members.
-func (c *Group) joined(j *judge, n int) truth {
-	t := joined(j.truths(c.Of), n)
-	if a, b, how := j.clash(denials(c.Of)); t.ever.fails && how == never {
-		j.report(a.of.At(), fmt.Sprintf("either this or the condition at %s is always true", b.of.At()), "remove both: together they have no effect")
+// analyzeAny analyses an any or none group, which requires n true members.
+func (c *Group) analyzeAny(l *linter, n int) analysis {
+	t := combine(l.analyzeAll(c.Of), n)
+	if a, b, how := l.findConflict(negatedLiterals(c.Of)); t.ever.fails && how == contradictory {
+		l.report(a.of.At(), fmt.Sprintf("either this or the condition at %s is always true", b.of.At()), "remove both: together they have no effect")
 		t.ever.fails = false
 	}
 	return t
 }
 
-func (c *Not) judge(j *judge) truth {
-	return j.denied(func() truth { return j.truth(c.Of) }).opposite()
+func (c *Not) lint(l *linter) analysis {
+	return l.negating(func() analysis { return l.analyze(c.Of) }).opposite()
 }
 
-func (c *AtLeast) judge(j *judge) truth { return joined(j.truths(c.Of), c.N) }
+func (c *AtLeast) lint(l *linter) analysis { return combine(l.analyzeAll(c.Of), c.N) }

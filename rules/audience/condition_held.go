@@ -45,8 +45,8 @@ func (c *Held) canonical(f canonicalForm) string {
 	return canonicalObject{{"held", c.Of.canonical(f)}, {"for", canonicalText(c.For)}}.text()
 }
 
-func (c *Held) judge(j *judge) truth {
-	t := j.truth(c.Of)
-	t.ever.fails, t.unknown.fails, t.away.fails = true, true, true // it is false until the duration has passed
+func (c *Held) lint(l *linter) analysis {
+	t := l.analyze(c.Of)
+	t.ever.fails, t.noHistory.fails, t.noSession.fails = true, true, true // it is false until the duration has passed
 	return t
 }

@@ -264,55 +264,55 @@ func (f canonicalForm) where(out *canonicalObject, m *Match) {
 }
 
 // match lints an event filter, and reports whether any event could satisfy it.
-func (j *judge) match(m *Match) (possible bool) {
+func (l *linter) match(m *Match) (possible bool) {
 	possible = true
 	for _, name := range m.Names {
 		if inside, _ := NamePrefix(name); strings.Contains(inside, "*") {
-			j.report(m.Place, fmt.Sprintf("in %q only a trailing * is a wildcard; any other * is literal", name), "list the names explicitly")
+			l.report(m.Place, fmt.Sprintf("in %q only a trailing * is a wildcard; any other * is literal", name), "list the names explicitly")
 		}
 	}
 	for i := range m.Where {
 		w := &m.Where[i]
-		before := len(j.found)
-		j.path(w.Place, w.Path)
-		j.operators(w.Operators)
-		j.versionPath(w)
-		if t := j.can(variable{compare: w}); !t.holds {
-			if possible = false; len(j.found) == before {
-				j.report(w.Place, fmt.Sprintf("no value of %s satisfies all of these operators", w.Path), "remove one of the operators")
+		before := len(l.found)
+		l.path(w.Place, w.Path)
+		l.operators(w.Operators)
+		l.versionPath(w)
+		if t := l.outcomesOf(variable{compare: w}); !t.holds {
+			if possible = false; len(l.found) == before {
+				l.report(w.Place, fmt.Sprintf("no value of %s satisfies all of these operators", w.Path), "remove one of the operators")
 			}
 		}
 	}
-	j.sharedList(m.Where)
-	return j.expression(m) && possible
+	l.sharedList(m.Where)
+	return l.expression(m) && possible
 }
 
 // expression lints the CEL expression of a match, if it has one.
-func (j *judge) expression(m *Match) (possible bool) {
+func (l *linter) expression(m *Match) (possible bool) {
 	if m.CEL == "" {
 		return true
 	}
-	switch x := j.meaning.Expression(m.CEL); {
+	switch x := l.meaning.Expression(m.CEL); {
 	case x.Mixed != "":
-		j.report(m.CELAt, fmt.Sprintf("CEL arithmetic on %s and an integer fails for every event", x.Mixed), fmt.Sprintf("write 2.0 for 2, or int(%s)", x.Mixed))
+		l.report(m.CELAt, fmt.Sprintf("CEL arithmetic on %s and an integer fails for every event", x.Mixed), fmt.Sprintf("write 2.0 for 2, or int(%s)", x.Mixed))
 	case !x.MayHold:
-		j.report(m.CELAt, "the expression is false for every event", "remove the condition, or compare a field of the event")
+		l.report(m.CELAt, "the expression is false for every event", "remove the condition, or compare a field of the event")
 		return false
 	case !x.MayFail:
-		j.report(m.CELAt, "the expression is true for every event", "remove where")
+		l.report(m.CELAt, "the expression is true for every event", "remove where")
 	}
 	return true
 }
 
 // counted lints a condition's event filter and its since. It reports whether any event can count.
-func (j *judge) counted(of, since *Match) (possible bool) {
-	possible = j.match(of)
+func (l *linter) counted(of, since *Match) (possible bool) {
+	possible = l.match(of)
 	if since == nil {
 		return possible
 	}
-	j.match(since)
+	l.match(since)
 	if since.covers(of) {
-		j.report(since.Place, "no event can count: since resets at the same events that the condition matches", "name another event, or remove since")
+		l.report(since.Place, "no event can count: since resets at the same events that the condition matches", "name another event, or remove since")
 		return false
 	}
 	return possible
@@ -327,9 +327,9 @@ func (m *Match) covers(of *Match) bool {
 }
 
 // path warns about a path that names the object it already starts at.
-func (j *judge) path(at Place, path string) {
-	j.position(at, path)
+func (l *linter) path(at Place, path string) {
+	l.position(at, path)
 	if rest, ok := strings.CutPrefix(path, "properties."); ok {
-		j.report(at, fmt.Sprintf("path %q looks inside a property called properties", path), fmt.Sprintf("paths already start at properties: write %s", rest))
+		l.report(at, fmt.Sprintf("path %q looks inside a property called properties", path), fmt.Sprintf("paths already start at properties: write %s", rest))
 	}
 }

@@ -65,20 +65,20 @@ func (c *Membership) canonical(canonicalForm) string {
 	return canonicalObject{{"audience", canonicalText(string(c.Audience))}, {"is", canonicalText(is)}}.text()
 }
 
-func (c *Membership) judge(j *judge) truth {
-	t := truth{ever: open(), unknown: open(), away: open()}
-	d := j.byKey[c.Audience]
+func (c *Membership) lint(l *linter) analysis {
+	t := analysis{ever: either(), noHistory: either(), noSession: either()}
+	d := l.byKey[c.Audience]
 	switch {
 	case d == nil: // defined elsewhere; assume that it says everyone: true if it needs to
-		t.unknown = always(false)
+		t.noHistory = always(false)
 	case d.Status == Paused:
-		j.report(c.Place, fmt.Sprintf("audience %q is paused: it has no members", c.Audience), "resume it, or remove the reference")
-		t = truth{ever: always(false), unknown: always(false), away: always(false)}
+		l.report(c.Place, fmt.Sprintf("audience %q is paused: it has no members", c.Audience), "resume it, or remove the reference")
+		t = analysis{ever: always(false), noHistory: always(false), noSession: always(false)}
 	default:
-		of := j.other(d)
-		t.ever.holds, t.unknown.holds, t.away.holds = of.ever.holds, of.unknown.holds, of.away.holds
+		of := l.analyzeReferenced(d)
+		t.ever.holds, t.noHistory.holds, t.noSession.holds = of.ever.holds, of.noHistory.holds, of.noSession.holds
 		if !of.ever.holds {
-			j.report(c.Place, fmt.Sprintf("audience %q never has members", c.Audience), "fix that audience, or remove the reference")
+			l.report(c.Place, fmt.Sprintf("audience %q never has members", c.Audience), "fix that audience, or remove the reference")
 		}
 	}
 	if c.NotMember {

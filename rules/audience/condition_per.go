@@ -132,7 +132,7 @@ func (p *Per) needs(ops []Operator) string {
 // groupVariable is the value that each group of a condition compares. Different groups can satisfy different
 // comparisons, so its name is shared with no other condition.
 func groupVariable(c Condition, counts bool, ops []Operator) variable {
-	v := variable{name: CanonicalCondition(c), domain: numberDomain, compare: &Comparison{Operators: ops}, lacking: true}
+	v := variable{name: CanonicalCondition(c), domain: numberDomain, compare: &Comparison{Operators: ops}, mayBeAbsent: true}
 	if counts {
 		v.domain = ordinalDomain // a group has at least one event
 	}
@@ -140,21 +140,21 @@ func groupVariable(c Condition, counts bool, ops []Operator) variable {
 }
 
 // grouped lints a condition with per. possible says whether any event can count.
-func (j *judge) grouped(per *Per, v variable, within Window, possible bool) truth {
-	j.path(per.Place, per.Path)
+func (l *linter) grouped(per *Per, v variable, within Window, possible bool) analysis {
+	l.path(per.Place, per.Path)
 	if per.Calendar != "" && per.Groups > 1 && within.Session {
-		j.report(per.Place, fmt.Sprintf("%d %ss must lie within one session", per.Groups, per.Calendar), "set within: to a duration or lifetime")
+		l.report(per.Place, fmt.Sprintf("%d %ss must lie within one session", per.Groups, per.Calendar), "set within: to a duration or lifetime")
 	}
 	if per.Path == "day" || per.Path == "week" || per.Path == "month" {
-		j.report(per.Place, fmt.Sprintf("this groups by a property called %s", per.Path), fmt.Sprintf("for calendar periods, write per: {calendar: %s}", per.Path))
+		l.report(per.Place, fmt.Sprintf("this groups by a property called %s", per.Path), fmt.Sprintf("for calendar periods, write per: {calendar: %s}", per.Path))
 	}
-	t := truth{ever: j.can(v), unknown: always(false)}
+	t := analysis{ever: l.outcomesOf(v), noHistory: always(false)}
 	if !t.ever.holds {
-		j.report(per.Place, "never true: no group satisfies "+operatorsText(v.compare.Operators), "a group exists only while it has an event")
+		l.report(per.Place, "never true: no group satisfies "+operatorsText(v.compare.Operators), "a group exists only while it has an event")
 	}
 	t.ever.holds = t.ever.holds && possible
-	if t.away = t.ever; within.Session {
-		t.away = t.unknown
+	if t.noSession = t.ever; within.Session {
+		t.noSession = t.noHistory
 	}
 	return t
 }

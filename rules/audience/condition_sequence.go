@@ -211,35 +211,35 @@ func (s *Step) canonical(f canonicalForm) string {
 	return out.text()
 }
 
-func (c *Sequence) judge(j *judge) truth {
-	t := truth{ever: open(), unknown: always(false), away: open()}
+func (c *Sequence) lint(l *linter) analysis {
+	t := analysis{ever: either(), noHistory: always(false), noSession: either()}
 	for i := range c.Steps {
 		s := &c.Steps[i]
-		if possible := j.match(&s.Match); !possible && !s.Absent {
+		if possible := l.match(&s.Match); !possible && !s.Absent {
 			t.ever.holds = false
 		}
-		c.judgeSpans(j, i)
+		c.lintDurations(l, i)
 	}
-	j.sequenced = j.sequenced || !j.negated
+	l.sequenced = l.sequenced || !l.negated
 	if c.Lasts == 0 {
-		j.visitWindow(c.Place, c.Within)
+		l.noteSessionWindow(c.Place, c.Within)
 		if c.Within.Session {
-			t.away = always(false)
+			t.noSession = always(false)
 		}
 	}
 	return t
 }
 
-// judgeSpans reports durations of a step that have no effect or cannot be met.
-func (c *Sequence) judgeSpans(j *judge, i int) {
+// lintDurations reports durations of a step that have no effect or cannot be met.
+func (c *Sequence) lintDurations(l *linter, i int) {
 	s := &c.Steps[i]
 	switch {
 	case i == 0 && s.Within > 0:
-		j.report(s.Place, "within has no effect on the first step", "remove it; within beside sequence limits the whole sequence")
+		l.report(s.Place, "within has no effect on the first step", "remove it; within beside sequence limits the whole sequence")
 	case c.Within.Last > 0 && s.Within >= c.Within.Last:
-		j.report(s.Place, fmt.Sprintf("within of this step, %s, is not shorter than that of the sequence, %s: it has no effect", s.Within, c.Within.Last), "remove it, or shorten it")
-	case s.Absent && c.Within.Session && c.Lasts == 0 && s.For >= j.idle:
-		j.report(s.Place, fmt.Sprintf("a session ends after %s without activity, before an absence of %s completes, unless other events keep it open", j.idle, s.For),
+		l.report(s.Place, fmt.Sprintf("within of this step, %s, is not shorter than that of the sequence, %s: it has no effect", s.Within, c.Within.Last), "remove it, or shorten it")
+	case s.Absent && c.Within.Session && c.Lasts == 0 && s.For >= l.idle:
+		l.report(s.Place, fmt.Sprintf("a session ends after %s without activity, before an absence of %s completes, unless other events keep it open", l.idle, s.For),
 			"write lasts: beside the sequence, or within: lifetime")
 	}
 }

@@ -60,21 +60,21 @@ func (c *SessionProperty) Events() []*Match { return nil }
 
 func (c *SessionProperty) canonical(f canonicalForm) string { return f.value("session", &c.Comparison) }
 
-func (c *SessionProperty) judge(j *judge) truth {
-	j.operators(c.Operators)
-	c.judgeIdle(j)
-	return truth{ever: j.leaf(c, c.compared()), unknown: always(false), away: always(false)}
+func (c *SessionProperty) lint(l *linter) analysis {
+	l.operators(c.Operators)
+	c.lintIdle(l)
+	return analysis{ever: l.leaf(c, c.compared()), noHistory: always(false), noSession: always(false)}
 }
 
-// judgeIdle warns about an idle time that no session reaches.
-func (c *SessionProperty) judgeIdle(j *judge) {
+// lintIdle warns about an idle time that no session reaches.
+func (c *SessionProperty) lintIdle(l *linter) {
 	if c.Path != "idle" {
 		return
 	}
 	for _, o := range c.Operators {
 		for _, v := range o.Values() {
-			if d, ok := v.(Millis); ok && d >= j.idle {
-				j.report(o.Place, fmt.Sprintf("a session ends after %s without activity, so idle never reaches %s", j.idle, d), "")
+			if d, ok := v.(Millis); ok && d >= l.idle {
+				l.report(o.Place, fmt.Sprintf("a session ends after %s without activity, so idle never reaches %s", l.idle, d), "")
 			}
 		}
 	}

@@ -141,23 +141,23 @@ func (c *TimeOfDay) canonical(f canonicalForm) string {
 	return canonicalObject{{"time", inner.text()}}.text()
 }
 
-func (c *TimeOfDay) judge(j *judge) truth {
+func (c *TimeOfDay) lint(l *linter) analysis {
 	hours := 0
-	test := j.test(&Comparison{Operators: c.Hour})
+	test := l.test(&Comparison{Operators: c.Hour})
 	for h := range hoursPerDay {
 		if test.of(float64(h)).holds {
 			hours++
 		}
 	}
 	everyDay := len(c.Weekdays) == 0 || len(c.Weekdays) == len(weekdays())
-	t := chance{holds: hours > 0, fails: hours < hoursPerDay || !everyDay}
+	t := outcomes{holds: hours > 0, fails: hours < hoursPerDay || !everyDay}
 	switch {
 	case !t.holds:
-		j.report(c.Place, "no hour matches", "hours do not wrap around midnight: for the night write any: with two time conditions")
+		l.report(c.Place, "no hour matches", "hours do not wrap around midnight: for the night write any: with two time conditions")
 	case !t.fails:
-		j.report(c.Place, "every time matches", "remove the condition, or restrict hours or weekdays")
+		l.report(c.Place, "every time matches", "remove the condition, or restrict hours or weekdays")
 	}
-	return truth{t, t, t}
+	return analysis{t, t, t}
 }
 
 const hoursPerDay = 24

@@ -40,12 +40,12 @@ func (c *Trait) Events() []*Match { return nil }
 
 func (c *Trait) canonical(f canonicalForm) string { return f.value("trait", &c.Comparison) }
 
-func (c *Trait) judge(j *judge) truth {
-	j.position(c.Place, c.Path)
-	j.operators(c.Operators)
-	j.versionPath(&c.Comparison)
-	ever := j.leaf(c, c.compared())
-	return truth{ever: ever, unknown: j.test(&c.Comparison).of(nil), away: ever}
+func (c *Trait) lint(l *linter) analysis {
+	l.position(c.Place, c.Path)
+	l.operators(c.Operators)
+	l.versionPath(&c.Comparison)
+	ever := l.leaf(c, c.compared())
+	return analysis{ever: ever, noHistory: l.test(&c.Comparison).of(nil), noSession: ever}
 }
 
 func (c *Trait) compared() variable {

@@ -15,21 +15,21 @@ type literal struct {
 }
 
 // prepare precomputes each literal's test, samples and match.
-func (j *judge) prepare(literals []literal) {
+func (l *linter) prepare(literals []literal) {
 	for i := range literals {
-		l := &literals[i]
-		if c, ok := l.of.(*Count); ok {
-			l.match = CanonicalMatch(&c.Match)
+		lit := &literals[i]
+		if c, ok := lit.of.(*Count); ok {
+			lit.match = CanonicalMatch(&c.Match)
 		}
-		if l.value != nil {
-			l.test, l.samples = j.test(l.value.compare), samplesOf(l.value.domain, l.value.compare)
+		if lit.value != nil {
+			lit.test, lit.samples = l.test(lit.value.compare), samplesOf(lit.value.domain, lit.value.compare)
 		}
 	}
 }
 
 func newLiteral(c Condition, text string, negated bool) literal {
 	l := literal{of: c, text: text, negated: negated}
-	if one, ok := c.(compares); ok {
+	if one, ok := c.(comparingLeaf); ok {
 		v := one.compared()
 		l.value = &v
 	}
@@ -61,8 +61,8 @@ func literals(c Condition, out []literal) []literal {
 	return append(out, newLiteral(c, CanonicalCondition(c), false))
 }
 
-// denials returns the literals that must all hold for none of the conditions to be true.
-func denials(of []Condition) []literal {
+// negatedLiterals returns the literals that must all hold for none of the conditions to be true.
+func negatedLiterals(of []Condition) []literal {
 	var out []literal
 	for _, c := range of {
 		if g, group := c.(*Group); group && g.Kind != Any && len(g.Of) > 1 {
@@ -76,27 +76,27 @@ func denials(of []Condition) []literal {
 	return out
 }
 
-// harmony says whether two literals can be true together.
-type harmony uint8
+// compatibility says whether two literals can be true together.
+type compatibility uint8
 
 const (
-	freely  harmony = iota
-	inLists         // only for a list with a matching member for each
-	never
+	compatible  compatibility = iota
+	onlyInLists               // only for a list with a matching member for each
+	contradictory
 )
 
-// clash returns two contradictory literals, or else two that only a list can satisfy together.
-func (j *judge) clash(literals []literal) (a, b literal, how harmony) {
+// findConflict returns two contradictory literals, or else two that only a list can satisfy together.
+func (l *linter) findConflict(literals []literal) (a, b literal, how compatibility) {
 	if len(literals) < 2 {
 		return a, b, how
 	}
-	j.prepare(literals)
+	l.prepare(literals)
 	for i := range literals {
 		for k := range i {
-			if found := j.together(&literals[i], &literals[k]); found > how {
+			if found := l.compatibility(&literals[i], &literals[k]); found > how {
 				a, b, how = literals[i], literals[k], found
 			}
-			if how == never {
+			if how == contradictory {
 				return a, b, how
 			}
 		}
@@ -104,40 +104,40 @@ func (j *judge) clash(literals []literal) (a, b literal, how harmony) {
 	return a, b, how
 }
 
-func (j *judge) together(a, b *literal) harmony {
+func (l *linter) compatibility(a, b *literal) compatibility {
 	switch {
-	case a.text == b.text && a.negated != b.negated, j.outgrown(a, b), j.outgrown(b, a):
-		return never
+	case a.text == b.text && a.negated != b.negated, l.nestedCountsConflict(a, b), l.nestedCountsConflict(b, a):
+		return contradictory
 	case a.value == nil || b.value == nil || a.value.name != b.value.name:
-		return freely
-	case a.value.lacking && a.negated && b.negated:
-		return freely // both conditions are false without a session or event
+		return compatible
+	case a.value.mayBeAbsent && a.negated && b.negated:
+		return compatible // both conditions are false without a session or event
 	}
 	mayBe := func(value any) bool { return a.wanted(a.test.of(value)) && b.wanted(b.test.of(value)) }
 	if slices.ContainsFunc(a.samples, mayBe) || slices.ContainsFunc(b.samples, mayBe) {
-		return freely
+		return compatible
 	}
 	samples := samplesOf(a.value.domain, a.value.compare, b.value.compare)
 	if slices.ContainsFunc(samples, mayBe) { // a value between their operands satisfies both
-		return freely
+		return compatible
 	}
 	if a.value.domain != anyDomain {
-		return never
+		return contradictory
 	}
 	// Each literal needs only one matching member, and negations are easier to satisfy with fewer members. So
 	// lists of two are sufficient.
 	for i, one := range samples {
 		for _, other := range samples[:i] {
 			if mayBe([]any{one, other}) {
-				return inLists
+				return onlyInLists
 			}
 		}
 	}
-	return never
+	return contradictory
 }
 
 // wanted reports whether the outcomes include the result that the literal requires.
-func (a *literal) wanted(t chance) bool {
+func (a *literal) wanted(t outcomes) bool {
 	if a.negated {
 		return t.fails
 	}

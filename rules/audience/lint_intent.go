@@ -11,97 +11,97 @@ import (
 
 // intent warns about forms that can be true, but at other times or for other users than their author expects.
 // Each remedy names the form that works.
-func (j *judge) intent(d *Definition) {
+func (l *linter) intent(d *Definition) {
 	for _, root := range d.Roots() {
 		Walk(root, func(c Condition) {
 			for _, m := range c.Events() {
-				j.futureDates(m.Where)
+				l.futureDates(m.Where)
 			}
 			switch c := c.(type) {
 			case *Count:
-				j.sharedReset(c.Per, c.Since)
+				l.sharedReset(c.Per, c.Since)
 			case *Aggregate:
 				if c.Formula == "" || len(c.Match.Names) < 2 { // else one event can undo another within its group
-					j.sharedReset(c.Per, c.Since)
+					l.sharedReset(c.Per, c.Since)
 				}
 			case *Sequence:
-				j.longSequence(d, c)
-				j.carriedItem(d, c)
+				l.longSequence(d, c)
+				l.carriedItem(d, c)
 			}
 		})
 	}
-	j.heldOutNonMembers(d.When, false)
+	l.heldOutNonMembers(d.When, false)
 }
 
 // JudgeHoldouts returns the warnings of [Judge] about a definition's references to other
 // audiences with a holdout. It serves definitions that are not applied together.
 func JudgeHoldouts(d *Definition, others map[membership.AudienceKey]*Definition) Diagnostics {
-	j := judge{byKey: others}
-	j.heldOutNonMembers(d.When, false)
-	return j.found
+	l := linter{byKey: others}
+	l.heldOutNonMembers(d.When, false)
+	return l.found
 }
 
 // futureDates warns about within_next on an event, which time never turns true.
-func (j *judge) futureDates(where []Comparison) {
+func (l *linter) futureDates(where []Comparison) {
 	for i := range where {
 		w := &where[i]
 		if rows := rowsOf(w.Operators); rows != nil {
-			j.futureDates(rows.Where)
+			l.futureDates(rows.Where)
 		}
 		if at := slices.IndexFunc(w.Operators, func(o Operator) bool { return o.Op == OpWithinNext }); at >= 0 {
-			j.report(w.Operators[at].Place, fmt.Sprintf("in where, within_next counts from the event's time: the event does not begin to match when %s draws near", w.Path),
+			l.report(w.Operators[at].Place, fmt.Sprintf("in where, within_next counts from the event's time: the event does not begin to match when %s draws near", w.Path),
 				fmt.Sprintf("to act before the date, define an attribute with value: {last: %s, of: EVENT, within: lifetime}, and test it with {attribute: NAME, within_next: ...}", w.Path))
 		}
 	}
 }
 
 // sharedReset warns about since beside a grouping by property.
-func (j *judge) sharedReset(per *Per, since *Match) {
+func (l *linter) sharedReset(per *Per, since *Match) {
 	if per != nil && per.Path != "" && since != nil {
-		j.report(since.Place, fmt.Sprintf("since resets every group, whichever %s its event has", per.Path),
+		l.report(since.Place, fmt.Sprintf("since resets every group, whichever %s its event has", per.Path),
 			fmt.Sprintf("to pair events by %s, write sequence: [{as: a, event: ...}, {absent: ..., where: {%[1]s: {ref: a.%[1]s}}, for: ...}]", per.Path))
 	}
 }
 
 // longSequence warns about a sequence that allows days for its steps, but is bound to a session.
-func (j *judge) longSequence(d *Definition, c *Sequence) {
+func (l *linter) longSequence(d *Definition, c *Sequence) {
 	switch long := slices.IndexFunc(c.Steps[1:], func(s Step) bool { return s.Within >= day }); {
 	case c.Within.Session && c.Within.Last == 0 && long >= 0:
 		s := &c.Steps[1+long]
-		j.report(s.Place, fmt.Sprintf("this step may take %s, but all steps must lie in one session", s.Within),
+		l.report(s.Place, fmt.Sprintf("this step may take %s, but all steps must lie in one session", s.Within),
 			"write within: beside the sequence, with a duration or lifetime")
 	case !c.Within.Session && c.Within.Last >= day && c.Lasts == 0 && d.OnSessionEnd != ExitOnSessionEnd:
-		j.report(c.Place, fmt.Sprintf("within: %s limits the time between the steps: once complete, the sequence holds only until a session ends", c.Within.Last),
+		l.report(c.Place, fmt.Sprintf("within: %s limits the time between the steps: once complete, the sequence holds only until a session ends", c.Within.Last),
 			fmt.Sprintf("to keep it true, write lasts: %s beside the sequence; if it should end with the session, add on_session_end: exit", c.Within.Last))
 	}
 }
 
 // carriedItem warns about a carried last value of events that a sequence pairs by ref.
-func (j *judge) carriedItem(d *Definition, c *Sequence) {
+func (l *linter) carriedItem(d *Definition, c *Sequence) {
 	if !slices.ContainsFunc(c.Events(), (*Match).hasRef) {
 		return
 	}
 	for _, field := range d.Carry {
-		v := j.resolved(field.Value)
+		v := l.resolved(field.Value)
 		if v == nil || v.Keep > 0 {
 			continue
 		}
 		last, ok := v.Of.(*Aggregate)
 		if ok && last.Kind == Last && slices.ContainsFunc(c.Steps, func(s Step) bool { return !s.Absent && s.Match.sharesEvents(&last.Match) }) {
-			j.report(field.Value.Place, fmt.Sprintf("field %q comes from the latest event, which may be about another item than the one that completed the sequence", field.Name),
+			l.report(field.Value.Place, fmt.Sprintf("field %q comes from the latest event, which may be about another item than the one that completed the sequence", field.Name),
 				"add keep: 5 to carry the recent items, or publish each item's events under a key of its own")
 		}
 	}
 }
 
 // resolved follows references to attributes. It returns nil if one is defined elsewhere.
-func (j *judge) resolved(v *Value) *Value {
+func (l *linter) resolved(v *Value) *Value {
 	for range referenceDepthMax {
 		ref, ok := v.Of.(*AttributeRef)
 		if !ok {
 			break
 		}
-		if v = j.attribute(ref.Path); v == nil {
+		if v = l.attribute(ref.Path); v == nil {
 			break
 		}
 	}
@@ -121,11 +121,11 @@ func (m *Match) sharesEvents(other *Match) bool {
 }
 
 // heldOutNonMembers warns where not being in an audience with a holdout admits users.
-func (j *judge) heldOutNonMembers(c Condition, negated bool) {
+func (l *linter) heldOutNonMembers(c Condition, negated bool) {
 	switch c := c.(type) {
 	case *Membership:
-		if other := j.byKey[c.Audience]; other != nil && other.Holdout != nil && negated != c.NotMember {
-			j.report(c.Place, fmt.Sprintf("users held out of %q are not its members, so this condition is true for them", c.Audience),
+		if other := l.byKey[c.Audience]; other != nil && other.Holdout != nil && negated != c.NotMember {
+			l.report(c.Place, fmt.Sprintf("users held out of %q are not its members, so this condition is true for them", c.Audience),
 				"to exclude both groups, move that audience's when into an audience without a holdout, and refer to it from both")
 		}
 	case *Not:
@@ -134,7 +134,7 @@ func (j *judge) heldOutNonMembers(c Condition, negated bool) {
 		negated = negated != (c.Kind == None)
 	}
 	for _, inner := range c.Inner() {
-		j.heldOutNonMembers(inner, negated)
+		l.heldOutNonMembers(inner, negated)
 	}
 }
 
@@ -142,22 +142,22 @@ func (j *judge) heldOutNonMembers(c Condition, negated bool) {
 var rowPosition = regexp.MustCompile(`\[(-?\d+|\*)?\]|\.0(\.|$)`)
 
 // position warns about a path that tries to index a list.
-func (j *judge) position(at Place, path string) {
+func (l *linter) position(at Place, path string) {
 	if found := rowPosition.FindStringIndex(path); len(found) > 0 && found[0] > 0 {
 		plain := rowPosition.ReplaceAllString(path, "$2")
-		j.report(at, fmt.Sprintf("path %q is read as names: it cannot index a list", path), fmt.Sprintf("write %s, which goes through every row", plain))
+		l.report(at, fmt.Sprintf("path %q is read as names: it cannot index a list", path), fmt.Sprintf("write %s, which goes through every row", plain))
 	}
 }
 
 // unfilteredRows notes a where on the list that is aggregated: it selects events, not rows.
-func (j *judge) unfilteredRows(c *Aggregate) {
+func (l *linter) unfilteredRows(c *Aggregate) {
 	for end, char := range c.Property {
 		list := c.Property[:end]
 		if char != '.' || segmentObject(list) {
 			continue
 		}
 		if slices.ContainsFunc(c.Match.Where, func(w Comparison) bool { return w.Path == list || strings.HasPrefix(w.Path, list+".") }) {
-			j.note(c.Place, fmt.Sprintf("where selects events, not rows: if %s is a list, %s takes all its rows", list, c.Kind),
+			l.note(c.Place, fmt.Sprintf("where selects events, not rows: if %s is a list, %s takes all its rows", list, c.Kind),
 				fmt.Sprintf(`to take only some rows, write %s: {formula: "properties.%s.filter(row, ...).map(row, row%s)"}`, c.Kind, list, c.Property[end:]))
 			return
 		}
@@ -165,9 +165,9 @@ func (j *judge) unfilteredRows(c *Aggregate) {
 }
 
 // eventTime notes an aggregate that seems to mean the event's own time.
-func (j *judge) eventTime(c *Aggregate) {
+func (l *linter) eventTime(c *Aggregate) {
 	if c.Property == "timestamp" {
-		j.note(c.Place, "this reads a property called timestamp, not the time of the event",
+		l.note(c.Place, "this reads a property called timestamp, not the time of the event",
 			"send the time as a property; to test for a recent event, count it with within")
 	}
 }

@@ -6,15 +6,15 @@ import (
 	"testing"
 )
 
-// asked counts how often a judge asks for the meaning of a comparison.
-type asked int
+// countingMeaning counts how often a judge asks for the meaning of a comparison.
+type countingMeaning int
 
-func (a *asked) Test(*Comparison) func(any) bool {
+func (a *countingMeaning) Test(*Comparison) func(any) bool {
 	*a++
 	return func(any) bool { return true }
 }
 
-func (a *asked) Expression(string) Expression { return Expression{MayHold: true} }
+func (a *countingMeaning) Expression(string) Expression { return Expression{MayHold: true} }
 
 // TestJudgeIsNotSquare: the conditions of an audience are held against each other, but
 // what each says is found once: twice as many ask twice as much.
@@ -29,7 +29,7 @@ func TestJudgeIsNotSquare(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var a asked
+		var a countingMeaning
 		_ = Judge(defs, SessionIdle, &a) // what it finds does not matter here
 		return int(a)
 	}

@@ -26,21 +26,21 @@ type variable struct {
 	compare *Comparison
 	// mayBeAbsent is set if there may be no session or event to supply the value. Every comparison is false
 	// then.
-	lacking bool
+	mayBeAbsent bool
 }
 
-// can tries sample values until it has seen both results. It stops early because a long list operand gives as
+// outcomesOf tries sample values until it has seen both results. It stops early because a long list operand gives as
 // many samples, each compared with the whole list. It starts from the last samples, which lie outside that
 // list.
-func (j *judge) can(v variable) chance {
-	t := chance{fails: v.lacking}
-	test := j.test(v.compare)
+func (l *linter) outcomesOf(v variable) outcomes {
+	t := outcomes{fails: v.mayBeAbsent}
+	test := l.test(v.compare)
 	told := func(x any) bool {
 		one := test.of(x)
 		t.holds, t.fails = t.holds || one.holds, t.fails || one.fails
 		return t.holds && t.fails
 	}
-	if v.domain == anyDomain && slices.ContainsFunc(likely(v.compare), told) {
+	if v.domain == anyDomain && slices.ContainsFunc(likelySamples(v.compare), told) {
 		return t
 	}
 	for _, x := range slices.Backward(samplesOf(v.domain, v.compare)) {
@@ -51,8 +51,8 @@ func (j *judge) can(v variable) chance {
 	return t
 }
 
-// likely returns a missing value and one of the operands. Most comparisons are decided by those two.
-func likely(c *Comparison) []any {
+// likelySamples returns a missing value and one of the operands. Most comparisons are decided by those two.
+func likelySamples(c *Comparison) []any {
 	for i := range c.Operators {
 		switch x := c.Operators[i].Operand.(type) {
 		case string, float64:
@@ -78,17 +78,17 @@ func isTextOrNumber(x any) bool {
 type valueTest []operatorTest
 
 type operatorTest struct {
-	ref   bool // it refers to an earlier step, so its result is unknown
-	vague bool
-	fits  func(value any) bool
+	ref           bool // it refers to an earlier step, so its result is unknown
+	beyondSamples bool
+	fits          func(value any) bool
 }
 
-func (j *judge) test(c *Comparison) valueTest {
+func (l *linter) test(c *Comparison) valueTest {
 	out := make(valueTest, len(c.Operators))
 	for i := range c.Operators {
 		if out[i].ref = c.Operators[i].Ref != ""; !out[i].ref {
-			out[i].fits = j.meaning.Test(&Comparison{Operators: c.Operators[i : i+1], IgnoreCase: c.IgnoreCase})
-			out[i].vague = vague(c.Operators[i].Op) || c.Operators[i].Version
+			out[i].fits = l.meaning.Test(&Comparison{Operators: c.Operators[i : i+1], IgnoreCase: c.IgnoreCase})
+			out[i].beyondSamples = beyondSamples(c.Operators[i].Op) || c.Operators[i].Version
 		}
 	}
 	return out
@@ -96,11 +96,11 @@ func (j *judge) test(c *Comparison) valueTest {
 
 // of returns the comparison's outcomes for a value. An operator that samples cannot cover may go either way
 // for any present value.
-func (t valueTest) of(value any) chance {
-	all := chance{holds: true}
+func (t valueTest) of(value any) outcomes {
+	all := outcomes{holds: true}
 	for i := range t {
-		one := open()
-		if !t[i].ref && (value == nil || !t[i].vague) {
+		one := either()
+		if !t[i].ref && (value == nil || !t[i].beyondSamples) {
 			one = always(t[i].fits(value))
 		}
 		all.holds, all.fails = all.holds && one.holds, all.fails || one.fails
@@ -108,8 +108,8 @@ func (t valueTest) of(value any) chance {
 	return all
 }
 
-// vague reports whether an operator may distinguish more values than samplesOf returns.
-func vague(op Op) bool {
+// beyondSamples reports whether an operator may distinguish more values than samplesOf returns.
+func beyondSamples(op Op) bool {
 	switch op {
 	case OpContains, OpNotContains, OpStartsWith, OpEndsWith, OpMatches, OpBefore, OpAfter, OpWithinLast, OpMoreThanAgo, OpWithinNext, OpIncludesAll, OpSome:
 		return true
@@ -185,18 +185,18 @@ func sampleTexts(of []string, numbers []float64) []any {
 }
 
 // operators warns about mistakes in operators that do not depend on the compared value.
-func (j *judge) operators(operators []Operator) {
-	j.modifiers(operators)
+func (l *linter) operators(operators []Operator) {
+	l.modifiers(operators)
 	for _, o := range operators {
 		values := o.Values()
 		if slices.ContainsFunc(values, inexact) {
-			j.report(o.Place, "numbers are IEEE 754 doubles: integers of 2^53 or more lose precision", "if it is an identifier, compare it as text, in quotes")
+			l.report(o.Place, "numbers are IEEE 754 doubles: integers of 2^53 or more lose precision", "if it is an identifier, compare it as text, in quotes")
 		}
 		if o.Op == OpBetween && len(values) == 2 && reversedBounds(o) {
-			j.report(o.Place, "the bounds of between are reversed, so nothing matches", "put the lower bound first")
+			l.report(o.Place, "the bounds of between are reversed, so nothing matches", "put the lower bound first")
 		}
 		if says := ofEmpty(o.Op); says != "" && (o.Operand == "" || len(values) == 0) {
-			j.report(o.Place, string(o.Op)+" of an empty "+says, "give a value to compare with, or remove the operator")
+			l.report(o.Place, string(o.Op)+" of an empty "+says, "give a value to compare with, or remove the operator")
 		}
 	}
 }

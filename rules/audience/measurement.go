@@ -119,21 +119,21 @@ func (p *parser) goal(n *parserNode) *Goal {
 }
 
 // measurement lints an audience's holdout and goal.
-func (j *judge) measurement(d *Definition) {
+func (l *linter) measurement(d *Definition) {
 	if g := d.Goal; g != nil {
-		j.match(&g.Match)
+		l.match(&g.Match)
 		if g.Sum != "" {
-			j.path(g.Match.Place, g.Sum)
+			l.path(g.Match.Place, g.Sum)
 		}
 	}
 	switch {
 	case d.Measured() && d.Status == Shadow:
-		j.note(d.Place, fmt.Sprintf("audience %q enrolls nobody while it is a shadow: its measurement starts when it becomes active", d.Audience), "")
+		l.note(d.Place, fmt.Sprintf("audience %q enrolls nobody while it is a shadow: its measurement starts when it becomes active", d.Audience), "")
 	case d.Holdout != nil && d.Goal == nil:
-		j.report(d.Place, fmt.Sprintf("audience %q has a holdout but no goal, so usher lift reports only the sizes of its groups", d.Audience),
+		l.report(d.Place, fmt.Sprintf("audience %q has a holdout but no goal, so usher lift reports only the sizes of its groups", d.Audience),
 			"add one now, as in goal: {event: Order Completed, within: 7d}; adding it later starts a new measurement")
 	case d.Holdout != nil && d.Holdout.Percent < 1:
-		j.note(d.Place, fmt.Sprintf("audience %q holds out %v%%, fewer than one user in a hundred", d.Audience, d.Holdout.Percent), "for one in ten, write percent: 10")
+		l.note(d.Place, fmt.Sprintf("audience %q holds out %v%%, fewer than one user in a hundred", d.Audience, d.Holdout.Percent), "for one in ten, write percent: 10")
 	}
 }
 

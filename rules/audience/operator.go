@@ -368,13 +368,13 @@ func (f canonicalForm) modifiers(operators []Operator, out *canonicalObject) {
 }
 
 // modifiers warns about operators whose modifiers are missing or do not help.
-func (j *judge) modifiers(operators []Operator) {
+func (l *linter) modifiers(operators []Operator) {
 	for _, o := range operators {
-		j.textOrder(o)
+		l.textOrder(o)
 	}
-	j.pastAndFuture(operators)
+	l.pastAndFuture(operators)
 	if rows := rowsOf(operators); rows != nil {
-		j.rows(rows)
+		l.rows(rows)
 	}
 }
 

@@ -124,22 +124,22 @@ func (r *Rows) String() string {
 }
 
 // rows warns about the fields and the count of some.
-func (j *judge) rows(r *Rows) {
-	j.operators(r.Count)
+func (l *linter) rows(r *Rows) {
+	l.operators(r.Count)
 	for i := range r.Where {
 		c := &r.Where[i]
-		before := len(j.found)
-		j.operators(c.Operators)
-		j.versionPath(c)
-		if !j.can(variable{compare: c}).holds && len(j.found) == before {
-			j.report(c.Place, fmt.Sprintf("no value of %s satisfies all of these operators", c.Path), "remove one of the operators")
+		before := len(l.found)
+		l.operators(c.Operators)
+		l.versionPath(c)
+		if !l.outcomesOf(variable{compare: c}).holds && len(l.found) == before {
+			l.report(c.Place, fmt.Sprintf("no value of %s satisfies all of these operators", c.Path), "remove one of the operators")
 		}
 	}
-	j.sharedList(r.Where)
+	l.sharedList(r.Where)
 }
 
 // sharedTraitList applies sharedList to the trait and context members of an all.
-func (j *judge) sharedTraitList(members []Condition) {
+func (l *linter) sharedTraitList(members []Condition) {
 	var traits, contexts []Comparison
 	for _, member := range members {
 		switch c := member.(type) {
@@ -149,14 +149,14 @@ func (j *judge) sharedTraitList(members []Condition) {
 			contexts = append(contexts, c.Comparison)
 		}
 	}
-	j.sharedList(traits)
-	j.sharedList(contexts)
+	l.sharedList(traits)
+	l.sharedList(contexts)
 }
 
 // sharedList suggests some where comparisons that must all hold go through the same path.
 // If that is a list, different rows can satisfy them. A definition does not say whether it
 // is, so this is a note.
-func (j *judge) sharedList(all []Comparison) {
+func (l *linter) sharedList(all []Comparison) {
 	first := make(map[string]*Comparison) // by the path that it goes through
 	noted := make(map[string]bool)
 	for i := range all {
@@ -174,7 +174,7 @@ func (j *judge) sharedList(all []Comparison) {
 			}
 			if !found && !noted[list] && !segmentObject(list) {
 				noted[list] = true
-				j.note(c.Place, fmt.Sprintf("if %s is a list, one row can satisfy %s and another %s", list, other.Path, c.Path),
+				l.note(c.Place, fmt.Sprintf("if %s is a list, one row can satisfy %s and another %s", list, other.Path, c.Path),
 					fmt.Sprintf("to test one row, write one comparison of %s with some: {%s: ..., %s: ...}", list, other.Path[end+1:], c.Path[end+1:]))
 			}
 			found = true

@@ -75,32 +75,32 @@ func ordersValues(op Op) bool {
 }
 
 // textOrder warns about versions and numbers that an operator would order as text.
-func (j *judge) textOrder(o Operator) {
+func (l *linter) textOrder(o Operator) {
 	if o.Version || !ordersValues(o.Op) {
 		return
 	}
 	for _, operand := range o.Values() {
 		text, _ := operand.(string)
 		if number, ok := numberLike(text); ok {
-			j.report(o.Place, fmt.Sprintf("%q is not a number, so %s compares text, in which 9 comes after 10", ClipWord(text), o.Op), "write "+number+", and send the value as a plain number")
+			l.report(o.Place, fmt.Sprintf("%q is not a number, so %s compares text, in which 9 comes after 10", ClipWord(text), o.Op), "write "+number+", and send the value as a plain number")
 			return
 		}
 		if _, ok := ParseSemVer(text); ok && (strings.Contains(text, ".") || text[0] > '9') {
-			j.report(o.Place, fmt.Sprintf("%s compares %q as text, in which 1.9.0 comes after 1.10.0", o.Op, ClipWord(text)), "to compare versions, add version: true beside "+string(o.Op))
+			l.report(o.Place, fmt.Sprintf("%s compares %q as text, in which 1.9.0 comes after 1.10.0", o.Op, ClipWord(text)), "to compare versions, add version: true beside "+string(o.Op))
 			return
 		}
 	}
 }
 
 // versionPath warns about a value called a version that is ordered as a decimal number.
-func (j *judge) versionPath(c *Comparison) {
+func (l *linter) versionPath(c *Comparison) {
 	if !strings.HasSuffix(strings.ToLower(c.Path), "version") {
 		return
 	}
 	for _, o := range c.Operators {
 		fraction := func(x any) bool { n, ok := x.(float64); return ok && n != float64(int64(n)) }
 		if ordersValues(o.Op) && slices.ContainsFunc(o.Values(), fraction) {
-			j.report(o.Place, fmt.Sprintf("%s compares %s as a number: 1.9 is greater than 1.10, and 1.9.2 never matches", o.Op, c.Path),
+			l.report(o.Place, fmt.Sprintf("%s compares %s as a number: 1.9 is greater than 1.10, and 1.9.2 never matches", o.Op, c.Path),
 				"to compare versions, quote the version and add version: true beside "+string(o.Op))
 		}
 	}

@@ -166,7 +166,7 @@ func schemaMatch(scope operandScope) schema {
 }
 
 func schemaDefinition() schema {
-	words := definitionMeanings()
+	words := definitionDescriptions()
 	properties := schema{
 		"audience":       schemaRef("key"),
 		"name":           schemaRef("text"),
@@ -217,7 +217,7 @@ func schemaCondition() schema {
 	var cases []any
 	for _, k := range kinds() {
 		for _, w := range k.words {
-			properties[w.word] = schema{"description": w.meaning}
+			properties[w.word] = schema{"description": w.description}
 			cases = append(cases, schema{"if": schema{"required": []string{w.word}}, "then": schemaRef("when_" + w.word)})
 		}
 	}
@@ -266,8 +266,8 @@ func schemaTest() schema {
 	}, "timeline", "expect")
 }
 
-// definitionMeanings returns the descriptions of a definition's keys, for editors.
-func definitionMeanings() map[string]string {
+// definitionDescriptions returns the descriptions of a definition's keys, for editors.
+func definitionDescriptions() map[string]string {
 	return map[string]string{
 		"audience":       "The key: lower case, digits and dashes; also the subject token.",
 		"name":           "A display name.",
@@ -289,8 +289,8 @@ func definitionMeanings() map[string]string {
 	}
 }
 
-// operatorMeanings returns the descriptions of the operators. For a list they apply to one member.
-func operatorMeanings() map[string]string {
+// operatorDescriptions returns the descriptions of the operators. For a list they apply to one member.
+func operatorDescriptions() map[string]string {
 	return map[string]string{
 		"eq": "Equals; a bare value means this.", "neq": "The opposite of eq: also true of a missing value.",
 		"gt": "Is greater than.", "gte": "Is at least.", "lt": "Is less than.", "lte": "Is at most.",

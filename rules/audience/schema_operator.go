@@ -26,7 +26,7 @@ func (s operandScope) schemaName(word string) string {
 
 // schemaOperatorDefinitions defines each operator once per type of operand.
 func schemaOperatorDefinitions(defs schema) {
-	descriptions := operatorMeanings()
+	descriptions := operatorDescriptions()
 	for _, scope := range []operandScope{{steps: &stepNames{}}, {}, {value: operandNumber}, {value: operandCount}, {value: operandHour}, {value: operandDuration}} {
 		for _, word := range scope.words() {
 			var s schema

@@ -161,18 +161,18 @@ func TestSchemaRefuses(t *testing.T) {
 func TestSchemaDescribesEveryWord(t *testing.T) {
 	for _, k := range kinds() {
 		for _, w := range k.words {
-			if w.meaning == "" {
+			if w.description == "" {
 				t.Errorf("no description of condition %s", w.word)
 			}
 		}
 	}
 	for _, word := range definitionKeys() {
-		if definitionMeanings()[word] == "" {
+		if definitionDescriptions()[word] == "" {
 			t.Errorf("no description of %s", word)
 		}
 	}
 	for _, word := range (operandScope{steps: &stepNames{}}).words() {
-		if operatorMeanings()[word] == "" {
+		if operatorDescriptions()[word] == "" {
 			t.Errorf("no description of operator %s", word)
 		}
 	}

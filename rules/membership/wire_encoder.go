@@ -7,9 +7,9 @@ import (
 
 const (
 	// cachedMax is how many values an [Encoder] caches.
-	rememberedMax = 32
+	cachedMax = 32
 	// cachedBytesMin is the size from which a value's JSON is worth caching.
-	rememberedBytesMin = 512
+	cachedBytesMin = 512
 	// shortListMax is the length of the longest list that evaluation recreates for each transition.
 	shortListMax = 100
 )
@@ -20,8 +20,8 @@ const (
 //
 // It is not safe for concurrent use. The zero value is ready to use, and nil caches nothing.
 type Encoder struct {
-	remembered [rememberedMax]encodedValue
-	oldest     int
+	cached [cachedMax]encodedValue
+	oldest int
 }
 
 type encodedValue struct {
@@ -52,22 +52,22 @@ func (e *Encoder) appendWhole(dst []byte, v any) []byte {
 	if e == nil || !mayBeLarge(v) {
 		return appendPlain(dst, v)
 	}
-	if json := e.recall(v); json != nil {
+	if json := e.lookup(v); json != nil {
 		return append(dst, json...)
 	}
 	from := len(dst)
-	if dst = appendPlain(dst, v); len(dst)-from >= rememberedBytesMin {
-		e.remembered[e.oldest] = encodedValue{v, slices.Clone(dst[from:])}
-		e.oldest = (e.oldest + 1) % rememberedMax
+	if dst = appendPlain(dst, v); len(dst)-from >= cachedBytesMin {
+		e.cached[e.oldest] = encodedValue{v, slices.Clone(dst[from:])}
+		e.oldest = (e.oldest + 1) % cachedMax
 	}
 	return dst
 }
 
-// recall returns the cached JSON of a value, or nil.
-func (e *Encoder) recall(v any) []byte {
-	for i := range e.remembered {
-		if sameInMemory(e.remembered[i].value, v) {
-			return e.remembered[i].json
+// lookup returns the cached JSON of a value, or nil.
+func (e *Encoder) lookup(v any) []byte {
+	for i := range e.cached {
+		if sameInMemory(e.cached[i].value, v) {
+			return e.cached[i].json
 		}
 	}
 	return nil
@@ -76,7 +76,7 @@ func (e *Encoder) recall(v any) []byte {
 func mayBeLarge(v any) bool {
 	switch v := v.(type) {
 	case string:
-		return len(v) >= rememberedBytesMin
+		return len(v) >= cachedBytesMin
 	case []any, map[string]any:
 		return true
 	}
@@ -84,8 +84,8 @@ func mayBeLarge(v any) bool {
 }
 
 // sameInMemory reports whether a cached value and another are the same list or object, or equal strings.
-func sameInMemory(remembered, v any) bool {
-	switch a := remembered.(type) {
+func sameInMemory(cached, v any) bool {
+	switch a := cached.(type) {
 	case string:
 		b, ok := v.(string)
 		return ok && a == b

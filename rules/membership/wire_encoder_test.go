@@ -26,7 +26,7 @@ func TestEncoderChangesNothing(t *testing.T) {
 	t.Parallel()
 	long := slices.Repeat([]any{1.5}, 400)
 	values := []any{nil, 1, 1e21, math.Inf(1), "<a>\u2028\xff", []any{}, []any(nil), map[string]any{}, long, long[:300], long[100:], largeObject(math.Inf(1))}
-	for i := range rememberedMax {
+	for i := range cachedMax {
 		values = append(values, largeObject(i), strings.Repeat(fmt.Sprint(i, "\n"), 300))
 	}
 	r := rand.New(rand.NewPCG(1, 0))

@@ -10,8 +10,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// compileCEL compiles one audience: those with an event that satisfies the
-// expression, which stands at line 3.
+// compileCEL compiles one audience of the users with an event that satisfies the expression. The expression
+// is on line 3.
 func compileCEL(text string) (*RuleSet, error) {
 	when := &audience.Count{
 		Match:  audience.Match{CEL: text, CELAt: audience.Place{File: "f", Line: 3, Column: 7}},
@@ -21,8 +21,8 @@ func compileCEL(text string) (*RuleSet, error) {
 	return Compile(1, []audience.Versioned{{Definition: &audience.Definition{Audience: "a", When: when}}})
 }
 
-// celMatch compiles an expression into a rule set, and returns what it is
-// asked with.
+// celMatch compiles an expression into a rule set, and returns a function that tests an event's body against
+// it.
 func celMatch(t testing.TB, text string) func(body string) bool {
 	t.Helper()
 	rs, err := compileCEL(text)
@@ -113,7 +113,7 @@ when: {event: B, where: "properties.x > 1"}
 	}
 }
 
-// TestCELIsLazy counts an event that no expression is asked of.
+// TestCELIsLazy counts an event that no expression reads.
 func TestCELIsLazy(t *testing.T) {
 	rs := compileText(t, "audience: a\nwhen: {event: A, where: \"properties.x > 1\"}\n")
 	e, st := NewEvaluator(), &State{}
@@ -132,8 +132,7 @@ func TestCELIsLazy(t *testing.T) {
 	}
 }
 
-// BenchmarkCEL asks an expression of an event, whose properties are built
-// anew each time.
+// BenchmarkCEL evaluates an expression on an event whose properties are rebuilt each time.
 func BenchmarkCEL(b *testing.B) {
 	rs, err := compileCEL("properties.price >= 100 && event == 'A'")
 	if err != nil {
@@ -153,8 +152,8 @@ func BenchmarkCEL(b *testing.B) {
 	}
 }
 
-// FuzzCEL checks, for any expression and properties: nothing panics, and what
-// compiles says the same twice.
+// FuzzCEL checks, for any expression and properties, that nothing panics and that evaluation is
+// deterministic.
 func FuzzCEL(f *testing.F) {
 	for _, text := range []string{
 		"properties.price >= 100 && event == 'A'", "has(properties.a.b)", "properties.map(k, k)[0] == 'a'", "timestamp(properties.at).getHours() == 23",
@@ -185,8 +184,7 @@ func FuzzCEL(f *testing.F) {
 	})
 }
 
-// TestCELErrorsStandInTheText points into an expression, however it is
-// written.
+// TestCELErrorsStandInTheText checks that errors point into the expression, in every YAML style.
 func TestCELErrorsStandInTheText(t *testing.T) {
 	for _, tc := range []struct{ where, at string }{
 		{`properties.x > foo`, "4:25"},
@@ -210,7 +208,7 @@ func TestCELErrorsStandInTheText(t *testing.T) {
 	}
 }
 
-// TestParseReportsCELBesideOtherErrors wants all errors of a file at once.
+// TestParseReportsCELBesideOtherErrors expects all errors of a file at once.
 func TestParseReportsCELBesideOtherErrors(t *testing.T) {
 	_, err := Parse("a.yaml", []byte("audience: a\nwhen: {event: A, where: \"plan == 'pro'\"}\ncooldwn: 1m\n"))
 	var told audience.Diagnostics

@@ -57,8 +57,8 @@ when: {any: [{event: B, within: session}, {event: [A], within: 600s, count: {gte
 	}
 }
 
-// TestWindowBound counts more than a comparison can tell apart: it is exact and
-// keeps one more than that.
+// TestWindowBound feeds more events than a comparison can distinguish. The result stays exact, and the
+// condition retains only one event beyond that number.
 func TestWindowBound(t *testing.T) {
 	rs := compileText(t, "audience: a\nwhen: {event: A, count: {gte: 5000}, within: 10s}\n")
 	e, st := NewEvaluator(), &State{}

@@ -47,7 +47,7 @@ func TestFloatEqualsLibrary(t *testing.T) {
 	}
 }
 
-// BenchmarkDecodeEventText decodes again and again into one event.
+// BenchmarkDecodeEventText decodes repeatedly into one event.
 func BenchmarkDecodeEventText(b *testing.B) {
 	rs, ev := compileText(b, readerRules), new(Event)
 	b.SetBytes(int64(len(shopEvent)))

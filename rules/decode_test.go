@@ -162,7 +162,7 @@ func TestDecodeEventAccepts(t *testing.T) {
 	}
 }
 
-// valueAt returns what was extracted for a path that some rule reads.
+// valueAt returns the value extracted for a path that some rule reads.
 func valueAt(rs *RuleSet, ev *Event, path string) any {
 	slot := rs.paths.add(path).slot
 	for i := range ev.values {
@@ -173,8 +173,8 @@ func valueAt(rs *RuleSet, ev *Event, path string) any {
 	return nil
 }
 
-// FuzzDecodeEvent compares the scanner with encoding/json: what it accepts,
-// and every value it extracts.
+// FuzzDecodeEvent compares the scanner with encoding/json: the inputs that it accepts, and every value that
+// it extracts.
 func FuzzDecodeEvent(f *testing.F) {
 	for _, seed := range []string{
 		shopEvent, nested(3), `{"a":{"b":1},"a":2}`,
@@ -393,7 +393,7 @@ func TestDecodeTraitsRejects(t *testing.T) {
 	}
 }
 
-// TestUnknownTypeNamesTheKnown wants the nearest type first.
+// TestUnknownTypeNamesTheKnown expects the most similar type first.
 func TestUnknownTypeNamesTheKnown(t *testing.T) {
 	rs := compileText(t, readerRules)
 	for body, want := range map[string]string{

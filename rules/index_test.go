@@ -11,8 +11,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// TestIndexFindsAllThatMatch compares what the index finds with what matches
-// of all matchers, one by one.
+// TestIndexFindsAllThatMatch compares the index's results with a scan of all matchers.
 func TestIndexFindsAllThatMatch(t *testing.T) {
 	r := rand.New(rand.NewPCG(5, 6))
 	pick := func(from ...string) string { return from[r.IntN(len(from))] }
@@ -123,8 +122,7 @@ func (l *matcherList) each(f func(*matcher)) {
 	}
 }
 
-// TestThresholdTurns compares the counts after which a threshold turns with
-// its truths.
+// TestThresholdTurns compares a threshold's turning points with its results.
 func TestThresholdTurns(t *testing.T) {
 	for _, bound := range []float64{-3, 0, 0.5, 1, 2, 2.5, 7, 63, 64, 70, audience.CountMax, audience.CountMax + 5, 1e12} {
 		for _, op := range []audience.Operator{

@@ -116,7 +116,7 @@ a.yaml:42:38: where fails on 3 of 3 recorded event Product Viewed, and is false 
 a.yaml:43:41: no recorded event Checkout Started has items.sku = x2
   recorded values: ["x1"]`
 
-// TestSightings tells each kind of condition that a log could not satisfy.
+// TestSightings checks the finding for each kind of condition that a log cannot satisfy.
 func TestSightings(t *testing.T) {
 	defs, err := audience.Parse("a.yaml", []byte(recordedYAML))
 	if err != nil {
@@ -149,8 +149,8 @@ func TestSightings(t *testing.T) {
 	}
 }
 
-// TestEveryKindIsSighted tells which kind of condition a log is not asked about. Those
-// listed look at no event of their own.
+// TestEveryKindIsSighted fails for a kind of condition that Sightings does not check. The exempt kinds read
+// no events of their own.
 func TestEveryKindIsSighted(t *testing.T) {
 	for _, when := range audience.Examples() {
 		defs, err := Parse("f", []byte("audience: a\neveryone: true\nwhen: "+when))
@@ -162,7 +162,7 @@ func TestEveryKindIsSighted(t *testing.T) {
 			case *audience.Membership, *audience.TimeOfDay, *audience.Bucket, *audience.AttributeRef:
 				return
 			case *audience.SessionProperty:
-				if !strings.Contains(c.Path, ".") { // of the visit, not of its entry
+				if !strings.Contains(c.Path, ".") { // a property of the session, not of its entry
 					return
 				}
 			}

@@ -13,9 +13,8 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write what the script gives as what it should give")
 
-// TestJudgeScript runs testdata/judge/findings.txt: documents divided by "---",
-// each line followed by what Judge says of it in comments behind "#>". All are
-// one set.
+// TestJudgeScript runs testdata/judge/findings.txt. Its documents are separated by "---" and form one set.
+// Each line is followed by its findings, in comments that start with "#>".
 func TestJudgeScript(t *testing.T) {
 	const file = "testdata/judge/findings.txt"
 	text, err := os.ReadFile(file)
@@ -81,8 +80,7 @@ func linted(t *testing.T, when string) string {
 	return strings.Join(out, "\n")
 }
 
-// TestJudgeOfTheUnknown tries what may be true of somebody of whom nothing is
-// known.
+// TestJudgeOfTheUnknown tries conditions that may be true for a user without history.
 func TestJudgeOfTheUnknown(t *testing.T) {
 	for text, want := range map[string]bool{
 		"{event: X}":                                        false,
@@ -178,8 +176,7 @@ func TestJudgeNotesHowExactASumIs(t *testing.T) {
 	}
 }
 
-// TestJudgeIsQuietAboutSamples wants no finding in what the project itself
-// shows.
+// TestJudgeIsQuietAboutSamples expects no finding in the project's own samples.
 func TestJudgeIsQuietAboutSamples(t *testing.T) {
 	spec := readForTest(t, "SPEC.md")
 	_, spec, _ = strings.Cut(spec, "```yaml\n")
@@ -206,8 +203,7 @@ func readForTest(t *testing.T, file string) string {
 	return string(text)
 }
 
-// TestEveryKind compiles conditions of every kind: it tells what was forgotten
-// when the language has a new one.
+// TestEveryKind compiles conditions of every kind, and fails if a new kind is incomplete.
 func TestEveryKind(t *testing.T) {
 	for _, when := range audience.Examples() {
 		defs, err := Parse("f", []byte("audience: a\nwhen: "+when+"\n---\naudience: buyers\nwhen: {event: Order Completed}\n---\nattribute: views\nvalue: {event: Product Viewed}\n"))
@@ -220,9 +216,8 @@ func TestEveryKind(t *testing.T) {
 	}
 }
 
-// FuzzJudge checks, for any definitions that can be read: nothing panics that looks
-// at them before they are applied, and what can be judged can be compiled or is
-// refused.
+// FuzzJudge checks, for any definitions that parse, that linting does not panic and that Compile accepts or
+// rejects them.
 func FuzzJudge(f *testing.F) {
 	for _, when := range audience.Examples() {
 		f.Add("audience: a\nwhen: " + when + "\n")

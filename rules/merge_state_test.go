@@ -2,8 +2,7 @@ package rules
 
 import "testing"
 
-// TestJoinedStrays joins two keys that each have as many events that are no activity as
-// one may remember: the newest of both stay.
+// TestJoinedStrays merges two keys that each have the maximum of passive events. The newest of both stay.
 func TestJoinedStrays(t *testing.T) {
 	var own, history State
 	for at := range int64(passiveMax) {

@@ -10,9 +10,9 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// TestSmallIsWhole runs conditions that fold, add up and forget early beside
-// the same that remember everything: events come late, by less than the idle
-// time, and the answers are the same at every one.
+// TestSmallIsWhole compares conditions that fold, add up and drop events early with the same conditions
+// retaining everything. Events are late by less than the idle timeout, and the results must agree after each
+// one.
 func TestSmallIsWhole(t *testing.T) {
 	folded := 0
 	rapid.Check(t, func(t *rapid.T) {
@@ -66,9 +66,8 @@ func TestEventBeforeAFoldIsInexact(t *testing.T) {
 	})
 }
 
-// TestBoundsTellWhenTheyMatter runs conditions that keep little beside the
-// same that keep enough: where they differ, the first say that they are
-// inexact.
+// TestBoundsTellWhenTheyMatter compares conditions with low limits with the same conditions under sufficient
+// ones. Where the results differ, the former must be marked inexact.
 func TestBoundsTellWhenTheyMatter(t *testing.T) {
 	differed := 0
 	rapid.Check(t, func(t *rapid.T) {
@@ -126,8 +125,7 @@ func newBounded(t *rapid.T, definition string) *bounded {
 	return &bounded{t: t, set: set, ev: NewEvaluator(), st: &State{}}
 }
 
-// keep lets the condition keep only so much. A count is then settled by more
-// than it keeps.
+// keep limits the condition to n occurrences. A count then needs more than it retains.
 func (b *bounded) keep(n int) {
 	switch l := b.set.conds[0].leaf.(type) {
 	case *countLeaf:
@@ -139,7 +137,7 @@ func (b *bounded) keep(n int) {
 	}
 }
 
-// fold lets the condition fold or add up beyond so much.
+// fold makes the condition fold or add up beyond n occurrences.
 func (b *bounded) fold(n int) {
 	switch l := b.set.conds[0].leaf.(type) {
 	case *aggregateLeaf:
@@ -169,5 +167,5 @@ func (b *bounded) feed(at, occurred int64, text string) membership.Reason {
 	return b.ev.reason(0)
 }
 
-// idle is that of the tests' key, in milliseconds.
+// idle is the tests' idle timeout, in milliseconds.
 const idle = 10_000

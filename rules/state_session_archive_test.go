@@ -31,7 +31,7 @@ func newSessionUser(t *testing.T, evaluation int, when string) *sessionUser {
 	return &sessionUser{t: t, set: set, ev: NewEvaluator(), st: &State{}, now: dayMillis}
 }
 
-// after lets some milliseconds pass, and evaluates what happens then.
+// after advances time by gap milliseconds, applies happen, and evaluates.
 func (l *sessionUser) after(gap int64, happen func()) membership.Reason {
 	l.ev.Begin(l.st, "u", l.set, idle)
 	l.ev.At(l.now)
@@ -131,7 +131,7 @@ func TestEditKeepsSequences(t *testing.T) {
 func TestReorderedReferences(t *testing.T) {
 	t.Parallel()
 	const when, x, z = "{sequence: [{as: a, event: A}, {event: B, where: {%s, %s}}], within: lifetime, lasts: %s}", "x: {ref: a.y}", "z: {ref: a.z}"
-	for _, lasts := range []string{"1d", "2d"} { // the same condition, and its heir
+	for _, lasts := range []string{"1d", "2d"} { // the same condition, and one that inherits its state
 		l := newSessionUser(t, EvaluationVersion, fmt.Sprintf(when, x, z, "1d"))
 		l.track(0, "A")
 		l.replace(fmt.Sprintf(when, z, x, lasts))

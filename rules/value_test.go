@@ -13,8 +13,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// comparisonCase is a value as JSON, an operator with its operand, and what it
-// says.
+// comparisonCase is a JSON value, an operator with its operand, and the expected result.
 type comparisonCase struct {
 	value   string
 	op      audience.Op
@@ -22,8 +21,8 @@ type comparisonCase struct {
 	want    bool
 }
 
-// comparisonCases go through the table of how a value is read, and what a list
-// stands for. "" is a missing value.
+// comparisonCases cover the conversion of each type of value, and the semantics of lists. "" is a missing
+// value.
 func comparisonCases() []comparisonCase {
 	list := func(xs ...any) []any { return xs }
 	return []comparisonCase{
@@ -148,8 +147,7 @@ func TestOneMemberFitsAll(t *testing.T) {
 	}
 }
 
-// drawnPlain draws a plain value of those that are easily mistaken for each
-// other.
+// drawnPlain draws a plain value from a set of easily confused ones.
 func drawnPlain(t *rapid.T, depth int) any {
 	scalars := []any{nil, true, false, "true", "True", "f", 1.0, "1", "0", "", 7.0, "7", "7.0", "007", math.Copysign(0, -1), "-0", 7.5, "7.5", "a", "A", "ab", "b", 1e21, "1e21",
 		json.Number("2053013555631882655"), "2053013555631882655", 1_000_000_000.0, "1000000000000", "2001-09-09", "2001-09-09T01:46:40Z"}
@@ -184,8 +182,8 @@ func drawnOperand(t *rapid.T, op audience.Op) any {
 	return list
 }
 
-// TestOpposites: whatever the value, neq, not_in and not_contains say the
-// opposite of eq, in and contains; and includes and includes_any say the same.
+// TestOpposites checks, for any value, that neq, not_in and not_contains negate eq, in and contains, and that
+// includes and includes_any equal eq and in.
 func TestOpposites(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		op := rapid.SampledFrom([]audience.Op{audience.OpEq, audience.OpIn, audience.OpContains}).Draw(t, "op")
@@ -204,8 +202,8 @@ func TestOpposites(t *testing.T) {
 	})
 }
 
-// TestIndexedValuesAreFound: what satisfies a comparison with keys is found
-// under one of them, through one scalar once.
+// TestIndexedValuesAreFound checks that the index finds every value that satisfies an indexed comparison,
+// once per scalar.
 func TestIndexedValuesAreFound(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		op := rapid.SampledFrom([]audience.Op{audience.OpEq, audience.OpIn}).Draw(t, "op")
@@ -320,8 +318,8 @@ func TestDistinctValues(t *testing.T) {
 	}
 }
 
-// TestComparisonChanges: from now on the truth stays until the instant told,
-// and is another at it, or told again.
+// TestComparisonChanges checks that a result holds until the reported instant, and then changes or has a new
+// deadline.
 func TestComparisonChanges(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		op := rapid.SampledFrom([]audience.Op{audience.OpWithinLast, audience.OpMoreThanAgo}).Draw(t, "op")
@@ -349,7 +347,7 @@ func TestComparisonChanges(t *testing.T) {
 	})
 }
 
-// TestComparisonsDoNotAllocate is about scalars on an event's way.
+// TestComparisonsDoNotAllocate covers the scalar comparisons on an event's hot path.
 func TestComparisonsDoNotAllocate(t *testing.T) {
 	for _, tc := range []comparisonCase{
 		{`"120.00"`, audience.OpEq, 120.0, true}, {`1004785`, audience.OpEq, "1004785", true}, {`278.55`, audience.OpIn, []any{"a", "278.55"}, true}, {`"278.55"`, audience.OpGte, 100.0, true},
@@ -432,8 +430,8 @@ func TestTraitsMerge(t *testing.T) {
 	}
 }
 
-// TestTraitsJoin joins what two keys were told in one millisecond: whichever comes
-// first, what stands later in the list counts.
+// TestTraitsJoin merges traits that two keys received in one millisecond. In either order, the later position
+// wins.
 func TestTraitsJoin(t *testing.T) {
 	told := func(value string, part uint16, seq uint64) Traits {
 		ts, rejection := Traits(nil).merge(map[string]any{"plan": value}, position{at: 10, ingested: 10, seq: seq, part: part}, setBy{})

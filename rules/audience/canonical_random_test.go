@@ -8,8 +8,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// randomDefinition draws definitions that use the whole language, in the form
-// in which Parse returns what Canonical wrote: operators and paths sorted.
+// randomDefinition draws definitions that use the whole language, with operators and paths sorted, as Parse
+// reads them from the canonical form.
 func randomDefinition(t *rapid.T) *Definition {
 	g := definitionDraw{t}
 	d := &Definition{

@@ -181,7 +181,7 @@ func TestConditionsOfDifferentMeaningDiffer(t *testing.T) {
 	}
 }
 
-// TestOrderDoesNotMatterToIdentity shuffles whatever has no order.
+// TestOrderDoesNotMatterToIdentity shuffles every unordered part.
 func TestOrderDoesNotMatterToIdentity(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := definitionDraw{t}.condition(4)

@@ -11,7 +11,7 @@ func defined(t *testing.T, when string) *Definition {
 	return parsed[0]
 }
 
-// TestYAML: what is written is what would be read, in the order of people.
+// TestYAML checks that the output is readable and has its keys in conventional order.
 func TestYAML(t *testing.T) {
 	d := defined(t, "{all: [{event: Product Added, where: {price: {gte: 100}}, count: 3, within: 10m, since: Order Completed}, {trait: plan, in: [free, trial]}]}")
 	d.Name = "Big cart: not paid"
@@ -34,7 +34,7 @@ when:
 	}
 }
 
-// TestYAMLReadsBack: every kind of condition is the same when it is read again.
+// TestYAMLReadsBack checks the round trip of every kind of condition.
 func TestYAMLReadsBack(t *testing.T) {
 	for _, example := range Examples() {
 		d := defined(t, example)

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// countingMeaning counts how often a judge asks for the meaning of a comparison.
+// countingMeaning counts the linter's calls of Meaning.Test.
 type countingMeaning int
 
 func (a *countingMeaning) Test(*Comparison) func(any) bool {
@@ -16,8 +16,8 @@ func (a *countingMeaning) Test(*Comparison) func(any) bool {
 
 func (a *countingMeaning) Expression(string) Expression { return Expression{MayHold: true} }
 
-// TestJudgeIsNotSquare: the conditions of an audience are held against each other, but
-// what each says is found once: twice as many ask twice as much.
+// TestJudgeIsNotSquare checks that each condition is analysed once, although all pairs are compared: twice
+// the conditions make twice the calls.
 func TestJudgeIsNotSquare(t *testing.T) {
 	asks := func(conditions int) int {
 		var text strings.Builder
@@ -30,7 +30,7 @@ func TestJudgeIsNotSquare(t *testing.T) {
 			t.Fatal(err)
 		}
 		var a countingMeaning
-		_ = Judge(defs, SessionIdle, &a) // what it finds does not matter here
+		_ = Judge(defs, SessionIdle, &a) // the findings do not matter here
 		return int(a)
 	}
 	if few, many := asks(ConditionsMax/4), asks(ConditionsMax/2); many > 2*few {

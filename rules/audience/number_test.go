@@ -49,7 +49,7 @@ tests:
 	}
 }
 
-// TestExamplesHaveEveryWord reads what stands for the language elsewhere.
+// TestExamplesHaveEveryWord checks that Examples covers every condition keyword.
 func TestExamplesHaveEveryWord(t *testing.T) {
 	seen := make(map[string]bool)
 	for _, when := range Examples() {

@@ -10,9 +10,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// FuzzParse checks, for any bytes: Parse returns; each of its errors has a
-// place inside the file; what it accepts has a canonical form that is read
-// back as itself, and no check panics on it.
+// FuzzParse checks, for any bytes, that Parse returns and that each error has a position inside the file. An
+// accepted definition must survive a round trip through its canonical form, and no check may panic on it.
 func FuzzParse(f *testing.F) {
 	for _, seed := range parseSeeds(f) {
 		f.Add(seed)
@@ -32,8 +31,8 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-// parseSeeds returns the sources of the script tests, some definitions drawn
-// at random, and what Parse takes apart by hand.
+// parseSeeds returns the sources of the script tests, some random definitions, and inputs for the
+// hand-written scanners.
 func parseSeeds(f *testing.F) [][]byte {
 	seeds := [][]byte{[]byte("---"), []byte("--- |\n--- x\n...\n"), []byte("\xff"), []byte("a: \u0085\u2028b"), []byte("[[[["), []byte("{\"a\":1}{\"b\":")}
 	files, err := filepath.Glob("testdata/parse/*.txt")

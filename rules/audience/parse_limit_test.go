@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestParseLimits checks that what is at a limit is accepted, and what is one
-// beyond it is refused with the limit named.
+// TestParseLimits checks that input at a limit is accepted, and that input just beyond it is rejected with
+// the limit named.
 func TestParseLimits(t *testing.T) {
 	nots := func(n int) string { return strings.Repeat("{not: ", n) + "{event: X}" + strings.Repeat("}", n) }
 	conditions := func(n int) string { return "{all: [" + strings.Repeat("{event: X}, ", n-1) + "]}" }
@@ -37,8 +37,8 @@ func TestParseLimits(t *testing.T) {
 	}
 }
 
-// TestJSONNamesItsNesting wants the limit named for JSON as it is for YAML: a
-// text that is nested too deep is valid, and only more than is read.
+// TestJSONNamesItsNesting expects JSON's nesting error to name the limit, as YAML's does, since such text is
+// valid JSON.
 func TestJSONNamesItsNesting(t *testing.T) {
 	text := func(n int) []byte {
 		return []byte(`{"audience": "a", "when": ` + strings.Repeat(`{"not": `, n) + `{"event": "X"}` + strings.Repeat("}", n+1))

@@ -9,13 +9,12 @@ import (
 	"testing"
 )
 
-// rewrite makes the script tests of this package write what they got as what
-// they want. Read the diff before committing it.
+// rewrite makes the script tests store their actual output as the expected one. Read the diff before
+// committing it.
 var rewrite = flag.Bool("rewrite", false, "write what the scripts give as what they should give")
 
-// TestParseScripts runs testdata/parse/*.txt. A case is a line "=== FILE:
-// what it shows", the source of FILE, a line "=>", and what Parse gives: its
-// error, or the canonical form of each definition and its warnings.
+// TestParseScripts runs testdata/parse/*.txt. A case is a line "=== FILE: title", the source of FILE, a line
+// "=>", and the expected output: Parse's error, or the canonical form and warnings of each definition.
 func TestParseScripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/parse/*.txt")
 	if err != nil || len(files) == 0 {
@@ -57,7 +56,7 @@ func runParseScript(t *testing.T, file string) {
 	}
 }
 
-// parseForScript returns what Parse makes of source, as text.
+// parseForScript returns the result of parsing source, as text.
 func parseForScript(file, source string) string {
 	defs, err := Parse(file, []byte(source))
 	if err != nil {

@@ -7,13 +7,12 @@ import (
 	"testing"
 )
 
-// TestSyntaxErrors breaks text as people do: each is told at its place, in
-// words that say what to do.
+// TestSyntaxErrors checks that common syntax mistakes are reported at their position, with a remedy.
 func TestSyntaxErrors(t *testing.T) {
 	for _, tc := range []struct {
 		file, source string
 		at           string // line:column
-		want         string // in what is told
+		want         string // a part of the diagnostic
 	}{
 		// YAML.
 		{"a.yaml", "audience: a\nwhen:\n\tevent: X\n", "3:1", "indent with spaces"},
@@ -41,7 +40,7 @@ func TestSyntaxErrors(t *testing.T) {
 		{"a.yaml", "audience: a\x00\nwhen: {event: X}\n", "1:12", "U+0000"},
 		{"a.yaml", "audience: a\nname: caf\xe9\nwhen: {event: X}\n", "2:10", "save the file in UTF-8"},
 		{"a.yaml", "audience: a\nwhen: {event: X}\n---\naudience: b\nwen: {event: X}\n", "5:1", `did you mean "when"?`},
-		// JSON, in a file that is called so.
+		// JSON in a .json file.
 		{"a.json", `{"audience": "a", "when": {"event": "X"},}`, "1:41", "no trailing or repeated comma"},
 		{"a.json", `{"audience": "a" "when": {"event": "X"}}`, "1:18", "write a comma between two members"},
 		{"a.json", `{'audience': 'a'}`, "1:2", `with ", not with '`},
@@ -57,11 +56,11 @@ func TestSyntaxErrors(t *testing.T) {
 		{"a.json", "{\"audience\": \"a\",\n \"when\": {\"event\": \"X\"\n", "2:23", "unexpected end of input inside a value"},
 		{"a.json", `{"audience": "a", "when": {"trait": "x", "gt": 1e999}}`, "1:48", "too large for a number"},
 		{"a.yaml", "audience: a\n\twhen: {event: X}\n", "2:1", "indent with spaces"},
-		// JSON, in one that is not.
+		// JSON in another file.
 		{"standard input", `{"audience": "a", "when": {"event": "X"`, "1:40", "not valid JSON: unexpected end of input inside a value"},
 		{"list", "[\n {\"audience\": \"a\", \"when\": {\"event\": \"X\"}},\n {\"audience\": \"b\" \"when\": 1}\n]", "3:19", "not valid JSON"},
 		{"a.jsonl", "{\"audience\": \"a\", \"when\": {\"event\": \"X\"}}\n{\"audience\": \"b\", \"when\": {\"evnt\": \"X\"}}\n", "2:28", `did you mean "event"?`},
-		// What is YAML in braces is not told to be JSON.
+		// Flow-style YAML is not reported as JSON.
 		{"a.yaml", "{audience: a, when: {event: X}", "1:31", "not valid YAML"},
 	} {
 		_, err := Parse(tc.file, []byte(tc.source))

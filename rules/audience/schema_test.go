@@ -13,8 +13,7 @@ import (
 
 const schemaFile = "audience.schema.json"
 
-// TestSchemaFile holds the committed schema to the one that the parser's
-// words give.
+// TestSchemaFile compares the committed schema with the generated one.
 func TestSchemaFile(t *testing.T) {
 	if *rewrite {
 		if err := os.WriteFile(schemaFile, Schema(), 0o644); err != nil {
@@ -39,7 +38,7 @@ func schemaForTest(t testing.TB) (validator, map[string]any) {
 	return validator{root["definitions"].(map[string]any)}, root
 }
 
-// fits returns what is wrong with the documents of a source, by the schema.
+// fits validates the documents of a source against the schema, and returns the errors.
 func fits(va validator, root map[string]any, file, source string) string {
 	p := &parser{file: file, src: source}
 	for document := range p.documents() {
@@ -50,8 +49,8 @@ func fits(va validator, root map[string]any, file, source string) string {
 	return ""
 }
 
-// TestSchemaTakesWhatParseTakes holds every sample in the repository, and the
-// parser's own scripts, to the schema.
+// TestSchemaTakesWhatParseTakes validates every sample in the repository, and the parser's scripts, against
+// the schema.
 func TestSchemaTakesWhatParseTakes(t *testing.T) {
 	va, root := schemaForTest(t)
 	var samples []string
@@ -156,8 +155,7 @@ func TestSchemaRefuses(t *testing.T) {
 	}
 }
 
-// TestSchemaDescribesEveryWord wants a description of each word an editor can
-// offer.
+// TestSchemaDescribesEveryWord expects a description for each keyword that an editor can offer.
 func TestSchemaDescribesEveryWord(t *testing.T) {
 	for _, k := range kinds() {
 		for _, w := range k.words {

@@ -10,9 +10,8 @@ import (
 	"unicode/utf8"
 )
 
-// validator holds values to a JSON Schema of draft 7. It knows the keywords
-// that the schema of definitions uses and panics at any other, so that none
-// is passed over.
+// validator validates values against a JSON Schema of draft 7. It panics at a keyword that it does not know,
+// so that none is silently ignored.
 type validator struct{ definitions map[string]any }
 
 // annotations are the keywords that demand nothing.
@@ -20,7 +19,7 @@ func annotations() []string {
 	return []string{"$schema", "title", "description", "definitions", "then", "else"}
 }
 
-// check returns what is wrong with v, "" if nothing is.
+// check returns the first violation in v, or "".
 func (va validator) check(s map[string]any, v any) string {
 	if ref, ok := s["$ref"].(string); ok {
 		name := strings.TrimPrefix(ref, "#/definitions/")

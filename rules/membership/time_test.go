@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// TestPlainInstantEqualsLibrary compares what it accepts, and demands that it
-// accepts what producers send.
+// TestPlainInstantEqualsLibrary compares the fast path with package time, and requires it to accept the usual
+// forms.
 func TestPlainInstantEqualsLibrary(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
 	accepted := 0

@@ -11,8 +11,7 @@ import (
 	"unicode/utf8"
 )
 
-// TestAppendJSONEqualsLibrary compares what is written by hand with what the
-// library writes of the same members, byte by byte.
+// TestAppendJSONEqualsLibrary compares the hand-written encoder with encoding/json, byte by byte.
 func TestAppendJSONEqualsLibrary(t *testing.T) {
 	r := rand.New(rand.NewPCG(9, 10))
 	texts := []string{"", "plain", "ü \"1\"", "d\u2028", "m\t\x00\x7f", "<A&B>", "a\xffb", `back\slash`, "a longer text that is plain, of several words"}

@@ -13,7 +13,7 @@ import (
 	"github.com/usher-audiences/usher/internal/control/auth"
 )
 
-func newAccounts(con *console) *cobra.Command {
+func newAccounts(term *terminal) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "accounts",
 		Short: "Manage console accounts",
@@ -33,15 +33,15 @@ shared by all nodes, and passwords are stored as hashes.`,
 		Args: noCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	for _, sub := range []*cobra.Command{newAccountsCreate(con), newAccountsList(con), newAccountsRemove(con)} {
+	for _, sub := range []*cobra.Command{newAccountsCreate(term), newAccountsList(term), newAccountsRemove(term)} {
 		sub.Args = asUsage(sub.Args)
 		cmd.AddCommand(sub)
 	}
 	return cmd
 }
 
-func newAccountsCreate(con *console) *cobra.Command {
-	var flags access
+func newAccountsCreate(term *terminal) *cobra.Command {
+	var flags connFlags
 	var editor, admin, given bool
 	cmd := &cobra.Command{
 		Use:   "create NAME",
@@ -61,20 +61,20 @@ its password and role are replaced and its console sessions end.`,
 			}
 			password := rand.Text()
 			if given {
-				text, err := io.ReadAll(io.LimitReader(con.in, 4096))
+				text, err := io.ReadAll(io.LimitReader(term.in, 4096))
 				if err != nil {
 					return err
 				}
 				password = strings.TrimRight(string(text), "\r\n")
 			}
-			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
+			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
 				_, err := svc.PutAccount(cmd.Context(), cliActor(), args[0], role, password)
 				if errors.Is(err, bus.ErrPassword) {
-					return &usageError{err: &problem{err, "omit --stdin to generate a password"}}
+					return &usageError{err: &remedyError{err, "omit --stdin to generate a password"}}
 				}
 				if err == nil && !given {
-					con.print("%s", password)
-					con.say("save this password now: it cannot be shown again")
+					term.print("%s", password)
+					term.say("save this password now: it cannot be shown again")
 				}
 				return err
 			})
@@ -87,21 +87,21 @@ its password and role are replaced and its console sessions end.`,
 	return cmd
 }
 
-func newAccountsList(con *console) *cobra.Command {
-	var flags access
+func newAccountsList(term *terminal) *cobra.Command {
+	var flags connFlags
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List accounts and their roles",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
+			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
 				all, err := auth.NewAccounts(svc.Conn()).List(cmd.Context())
 				if err != nil {
 					return err
 				}
-				con.say("%s", count(len(all), "account"))
+				term.say("%s", count(len(all), "account"))
 				for i := range all {
-					con.print("%-24s %-6s  %s", oneLine(all[i].Name), all[i].Role, all[i].Created.Format("2006-01-02"))
+					term.print("%-24s %-6s  %s", oneLine(all[i].Name), all[i].Role, all[i].Created.Format("2006-01-02"))
 				}
 				return nil
 			})
@@ -111,8 +111,8 @@ func newAccountsList(con *console) *cobra.Command {
 	return cmd
 }
 
-func newAccountsRemove(con *console) *cobra.Command {
-	var flags access
+func newAccountsRemove(term *terminal) *cobra.Command {
+	var flags connFlags
 	cmd := &cobra.Command{
 		Use:   "remove NAME",
 		Short: "Remove an account",
@@ -121,13 +121,13 @@ account is removed, the console asks for no password and is available only on
 each node's own machine; with --require-auth it is closed.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
+			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
 				err := svc.RemoveAccount(cmd.Context(), cliActor(), args[0])
 				if errors.Is(err, bus.ErrNoAccount) {
-					return &problem{err, "`usher accounts list` shows the existing accounts"}
+					return &remedyError{err, "`usher accounts list` shows the existing accounts"}
 				}
 				if err == nil {
-					con.say("removed")
+					term.say("removed")
 				}
 				return err
 			})

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -22,7 +21,7 @@ import (
 )
 
 type applyFlags struct {
-	access
+	connFlags
 	dryRun bool
 	prune  bool
 	yes    bool
@@ -31,7 +30,7 @@ type applyFlags struct {
 	wait   time.Duration
 }
 
-func newApply(con *console) *cobra.Command {
+func newApply(term *terminal) *cobra.Command {
 	var flags applyFlags
 	cmd := &cobra.Command{
 		Use:   "apply FILE|DIR...",
@@ -68,7 +67,7 @@ conditions that no recent event satisfies.`,
   usher apply audiences/ --prune --json`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return apply(cmd.Context(), con, flags, args)
+			return apply(cmd.Context(), term, flags, args)
 		},
 	}
 	flags.addClientFlags(cmd)
@@ -82,62 +81,62 @@ conditions that no recent event satisfies.`,
 	return cmd
 }
 
-func apply(ctx context.Context, con *console, flags applyFlags, paths []string) error {
-	documents, err := readDocuments(ctx, con, paths)
+func apply(ctx context.Context, term *terminal, flags applyFlags, paths []string) error {
+	documents, err := readDocuments(ctx, term, paths)
 	if err != nil {
 		return err
 	}
-	doubts, err := documents.doubts(ctx, con, audience.SessionIdle)
+	warnings, err := documents.warnings(ctx, term, audience.SessionIdle)
 	if err != nil {
 		return err
 	}
-	sayWarnings(con, doubts)
+	sayWarnings(term, warnings)
 	if flags.prune {
-		if err := documents.prunable(); err != nil {
+		if err := documents.checkPrunable(); err != nil {
 			return err
 		}
 	}
-	return flags.withControl(ctx, con, func(svc *control.Service) error {
-		documents.warnOfLog(ctx, con, svc.Conn())
-		review := &applyReview{con: con, conn: svc.Conn(), svc: svc, documents: documents, flags: &flags}
+	return flags.withControl(ctx, term, func(svc *control.Service) error {
+		documents.warnOfLog(ctx, term, svc.Conn())
+		review := &applyReview{term: term, conn: svc.Conn(), svc: svc, documents: documents, flags: &flags}
 		request := &control.Request{Documents: documents.parsed, Prune: flags.prune, DryRun: flags.dryRun}
 		request.Run = func(ctx context.Context, doing string, step func() (*control.Plan, error)) (*control.Plan, error) {
-			return patiently(ctx, con, doing, step)
+			return withProgress(ctx, term, doing, step)
 		}
 		request.Confirm = review.confirm
 		plan, err := svc.Apply(ctx, cliActor(), request)
 		if err != nil {
 			if ctx.Err() != nil && (errors.Is(err, context.Canceled) || errors.Is(err, context.Cause(ctx))) {
-				con.say("nothing was changed")
+				term.say("nothing was changed")
 			}
 			return err
 		}
-		if err := printChange(con, plan, review.forecast, flags.asJSON); err != nil {
+		if err := printChange(term, plan, review.forecast, flags.asJSON); err != nil {
 			return err
 		}
-		sayHowDestinationsStart(con, documents.parsed, plan)
+		sayHowDestinationsStart(term, documents.parsed, plan)
 		if flags.dryRun {
-			con.say("dry run: nothing was changed")
+			term.say("dry run: nothing was changed")
 			return nil
 		}
-		return awaitRevision(ctx, con, svc.Conn(), plan.Definitions.Revision, flags.wait)
+		return awaitRevision(ctx, term, svc.Conn(), plan.Definitions.Revision, flags.wait)
 	})
 }
 
 // warnOfLog prints the warnings that need the recorded log, if it can be read.
-func (d *documents) warnOfLog(ctx context.Context, con *console, conn *bus.Conn) {
+func (d *documents) warnOfLog(ctx context.Context, term *terminal, conn *bus.Conn) {
 	if short, err := backtest.CheckBackfill(ctx, conn, d.definitions, time.Now()); err == nil {
-		sayWarnings(con, d.sourced(short))
+		sayWarnings(term, d.sorted(short))
 	}
 	if unseen, events, err := backtest.CheckRecent(ctx, conn, d.definitions, time.Now()); err == nil && len(unseen) > 0 {
-		sayWarnings(con, d.sourced(unseen))
-		con.say("checked against %s from the last %.0f hours", count(events, "event"), backtest.RecentWindow.Hours())
+		sayWarnings(term, d.sorted(unseen))
+		term.say("checked against %s from the last %.0f hours", count(events, "event"), backtest.RecentWindow.Hours())
 	}
 }
 
 // applyReview shows a plan's effect, and asks for confirmation before a risky plan is stored.
 type applyReview struct {
-	con       *console
+	term      *terminal
 	conn      *bus.Conn
 	svc       *control.Service
 	documents *documents
@@ -148,27 +147,27 @@ type applyReview struct {
 }
 
 func (r *applyReview) confirm(ctx context.Context, plan *control.Plan) error {
-	var doubts []string
-	if admitting := reviewHistory(ctx, r.con, r.svc, plan); len(admitting) > 0 && r.con.interactive() && !r.flags.asJSON {
-		doubts = append(doubts, listed(admitting)+" would include users whose earlier events are unknown")
+	var concerns []string
+	if admitting := reviewHistory(ctx, r.term, r.svc, plan); len(admitting) > 0 && r.term.interactive() && !r.flags.asJSON {
+		concerns = append(concerns, listed(admitting)+" would include users whose earlier events are unknown")
 	}
 	if pruned := slices.DeleteFunc(slices.Clone(plan.Resources), func(item control.Item) bool { return item.Change != control.Removed }); len(pruned) > 0 {
-		doubts = append(doubts, listedItems(pruned)+" would be deleted")
+		concerns = append(concerns, listedItems(pruned)+" would be deleted")
 	}
 	if ended := plan.EndsMeasurements; len(ended) > 0 {
-		sayEndedMeasurements(ctx, r.con, r.conn, ended)
-		doubts = append(doubts, "the lift result of "+listed(ended)+" would be discarded")
+		sayEndedMeasurements(ctx, r.term, r.conn, ended)
+		concerns = append(concerns, "the lift result of "+listed(ended)+" would be discarded")
 	}
 	if !r.flags.count {
 		r.reviewDestinations(ctx, plan)
-		return r.ask(ctx, doubts)
+		return r.ask(ctx, concerns)
 	}
 	if newer := plan.Concurrent[r.concurrent:]; len(newer) > 0 {
-		r.con.say("%s changed concurrently; nothing was applied yet, recomputing the preview", listedItems(newer))
+		r.term.say("%s changed concurrently; nothing was applied yet, recomputing the preview", listedItems(newer))
 		r.concurrent = len(plan.Concurrent)
 	}
 	if replaced := plan.Overwrites(); len(replaced) > 0 {
-		doubts = append(doubts, "this would overwrite a concurrent change to "+listedItems(replaced)+" just now")
+		concerns = append(concerns, "this would overwrite a concurrent change to "+listedItems(replaced)+" just now")
 	}
 	emptying, err := r.preview(ctx, &plan.Definitions)
 	if err != nil {
@@ -176,17 +175,17 @@ func (r *applyReview) confirm(ctx context.Context, plan *control.Plan) error {
 	}
 	r.reviewDestinations(ctx, plan)
 	if len(emptying) > 0 {
-		doubts = append(doubts, "more than a tenth of the members of "+listed(emptying)+" would exit")
+		concerns = append(concerns, "more than a tenth of the members of "+listed(emptying)+" would exit")
 	}
-	return r.ask(ctx, doubts)
+	return r.ask(ctx, concerns)
 }
 
-func (r *applyReview) ask(ctx context.Context, doubts []string) error {
-	if len(doubts) == 0 || r.flags.dryRun || r.flags.yes {
+func (r *applyReview) ask(ctx context.Context, concerns []string) error {
+	if len(concerns) == 0 || r.flags.dryRun || r.flags.yes {
 		return nil
 	}
-	r.con.say("%s. Continue? [y/N]", strings.Join(doubts, ", and "))
-	yes, err := r.con.answered(ctx)
+	r.term.say("%s. Continue? [y/N]", strings.Join(concerns, ", and "))
+	yes, err := r.term.readYes(ctx)
 	if err == nil && !yes {
 		return usagef("nothing was changed; pass --yes to confirm")
 	}
@@ -199,9 +198,9 @@ func (r *applyReview) preview(ctx context.Context, change *bus.Change) ([]member
 	if change.Empty() || change.Revision == 0 { // before the first revision there are no members
 		return nil, nil
 	}
-	forecast, err := foresee(ctx, r.con, r.conn, r.documents, r.flags.prune)
+	forecast, err := previewImpact(ctx, r.term, r.conn, r.documents, r.flags.prune)
 	if errors.Is(err, nats.ErrPermissionViolation) || errors.Is(err, context.DeadlineExceeded) {
-		r.con.say("cannot preview entries and exits: %v", err)
+		r.term.say("cannot preview entries and exits: %v", err)
 		return nil, nil
 	}
 	if err != nil {
@@ -209,7 +208,7 @@ func (r *applyReview) preview(ctx context.Context, change *bus.Change) ([]member
 	}
 	r.forecast = forecast
 	audiences := slices.DeleteFunc(changedAudiences(change), func(key membership.AudienceKey) bool { return audience.AttributeName(key) != "" })
-	return sayForecast(r.con, forecast, audiences), nil
+	return sayForecast(r.term, forecast, audiences), nil
 }
 
 func listedItems(items []control.Item) string {
@@ -218,21 +217,6 @@ func listedItems(items []control.Item) string {
 		names[i] = membership.AudienceKey(item.Ref().String())
 	}
 	return listed(names)
-}
-
-// readYes reads the answer to a yes-or-no prompt. It returns early if ctx ends.
-func (c *console) answered(ctx context.Context) (yes bool, err error) {
-	line := make(chan string, 1)
-	go func() {
-		text, _ := bufio.NewReader(c.in).ReadString('\n') // end of input counts as no
-		line <- strings.ToLower(strings.TrimSpace(text))
-	}()
-	select {
-	case text := <-line:
-		return text == "y" || text == "yes", ctx.Err()
-	case <-ctx.Done():
-		return false, ctx.Err()
-	}
 }
 
 // changeLine is the --json form of one item of a change.
@@ -252,11 +236,11 @@ type changeLine struct {
 }
 
 // printChange lists the changed items, then the unchanged ones. The impact preview may be nil.
-func printChange(con *console, plan *control.Plan, counted *recorded.Forecast, asJSON bool) error {
+func printChange(term *terminal, plan *control.Plan, counted *recorded.Forecast, asJSON bool) error {
 	signs := map[string]string{control.Added: "+", control.Changed: "~", control.Removed: "-", control.Unchanged: "="}
 	for _, item := range plan.Items() {
 		if !asJSON {
-			con.print("%s %-*s %-9s version %d", signs[item.Change], audienceWidth, item.Ref(), item.Change, item.Version)
+			term.print("%s %-*s %-9s version %d", signs[item.Change], audienceWidth, item.Ref(), item.Change, item.Version)
 			continue
 		}
 		line := changeLine{Change: item.Change, Version: item.Version, Revision: plan.Definitions.Revision}
@@ -269,7 +253,7 @@ func printChange(con *console, plan *control.Plan, counted *recorded.Forecast, a
 			f := counted.Moves(membership.AudienceKey(item.Name))
 			line.Members, line.Enter, line.Leave, line.Delayed = &f.Members, &f.Enter, &f.Leave, f.Delayed
 		}
-		if err := con.object(line); err != nil {
+		if err := term.object(line); err != nil {
 			return err
 		}
 	}
@@ -278,27 +262,27 @@ func printChange(con *console, plan *control.Plan, counted *recorded.Forecast, a
 
 // awaitRevision waits until every partition has stored the revision's transitions.
 // If no node is running, it says so and returns.
-func awaitRevision(ctx context.Context, con *console, conn *bus.Conn, revision uint64, limit time.Duration) error {
+func awaitRevision(ctx context.Context, term *terminal, conn *bus.Conn, revision uint64, limit time.Duration) error {
 	if limit <= 0 {
-		con.say("revision %d is stored", revision)
+		term.say("revision %d is stored", revision)
 		return nil
 	}
 	start := time.Now()
 	waiting, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	status, err := inForce(waiting, con, conn, revision)
+	status, err := awaitApplied(waiting, term, conn, revision)
 	switch {
 	case err == nil:
-		con.say("revision %d active on %s after %s", revision,
+		term.say("revision %d active on %s after %s", revision,
 			count(len(status.Partitions), "partition"), shortDuration(time.Since(start)))
 		return nil
 	case errors.Is(err, node.ErrNobody):
-		con.say("revision %d is stored; no node is running, so it takes effect when one starts", revision)
+		term.say("revision %d is stored; no node is running, so it takes effect when one starts", revision)
 		return nil
 	case errors.Is(err, nats.ErrPermissionViolation):
 		return fmt.Errorf("revision %d is stored, but its status is unavailable: %w", revision, err)
 	case ctx.Err() != nil:
-		con.say("revision %d is stored; the nodes will activate it in the background", revision)
+		term.say("revision %d is stored; the nodes will activate it in the background", revision)
 		return ctx.Err()
 	default:
 		return fmt.Errorf("revision %d is stored, but was not applied on every partition within %v; see `usher status`", revision, limit)

@@ -15,10 +15,10 @@ import (
 func (r *applyReview) reviewDestinations(ctx context.Context, plan *control.Plan) {
 	review, err := r.svc.Review(ctx, r.documents.parsed, plan)
 	if err != nil {
-		r.con.say("cannot compare the destinations with their audiences: %v", err)
+		r.term.say("cannot compare the destinations with their audiences: %v", err)
 		return
 	}
-	sayWarnings(r.con, review.Warnings)
+	sayWarnings(r.term, review.Warnings)
 	changed, changes := changedAudiences(&plan.Definitions), plan.Changes()
 	addresses := slices.DeleteFunc(review.Addresses, func(a control.Address) bool {
 		return !a.Required || !slices.Contains(changed, a.Audience) &&
@@ -35,8 +35,8 @@ func (r *applyReview) reviewDestinations(ctx context.Context, plan *control.Plan
 		}
 	}
 	if forecast == nil {
-		if forecast, err = foresee(ctx, r.con, r.conn, &drafts, r.flags.prune); err != nil {
-			r.con.say("cannot count the members without an address: %v", err)
+		if forecast, err = previewImpact(ctx, r.term, r.conn, &drafts, r.flags.prune); err != nil {
+			r.term.say("cannot count the members without an address: %v", err)
 			return
 		}
 	}
@@ -48,7 +48,7 @@ func (r *applyReview) reviewDestinations(ctx context.Context, plan *control.Plan
 		}
 		for _, m := range forecast.Missing {
 			if m.Audience == a.Audience && m.Field == a.Carried {
-				r.con.say("%s", missingAddress(a.Destination, m, forecast.Moves(a.Audience)))
+				r.term.say("%s", missingAddress(a.Destination, m, forecast.Moves(a.Audience)))
 			}
 		}
 	}

@@ -14,31 +14,31 @@ import (
 const progressEvery = 5 * time.Second
 
 // awaitApplied is [node.AwaitApplied] with periodic messages about the backfill's progress.
-func inForce(ctx context.Context, con *console, conn *bus.Conn, revision uint64) (*node.ClusterStatus, error) {
+func awaitApplied(ctx context.Context, term *terminal, conn *bus.Conn, revision uint64) (*node.ClusterStatus, error) {
 	for {
-		patient, cancel := context.WithTimeout(ctx, progressEvery)
-		status, err := node.AwaitApplied(patient, conn.NATS(), revision)
+		attempt, cancel := context.WithTimeout(ctx, progressEvery)
+		status, err := node.AwaitApplied(attempt, conn.NATS(), revision)
 		cancel()
 		if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
 			return status, err
 		}
-		patient, cancel = context.WithTimeout(ctx, progressEvery/2)
-		status, err = node.Status(patient, conn.NATS())
+		attempt, cancel = context.WithTimeout(ctx, progressEvery/2)
+		status, err = node.Status(attempt, conn.NATS())
 		cancel()
 		switch {
 		case err == nil && status.InForce(revision):
-			con.say("revision %d is active; storing its transitions%s", revision, silentWords(status))
+			term.say("revision %d is active; storing its transitions%s", revision, formatSilentNodes(status))
 		case err == nil:
-			done, read := howFar(status, revision)
-			con.say("backfilling, %d %%; active on %d of %s%s", read, done, count(len(status.Partitions), "partition"), silentWords(status))
+			done, read := backfillProgress(status, revision)
+			term.say("backfilling, %d %%; active on %d of %s%s", read, done, count(len(status.Partitions), "partition"), formatSilentNodes(status))
 		case errors.Is(err, node.ErrNoAnswer):
-			con.say("revision %d is stored, but no node responds; run `usher doctor`", revision)
+			term.say("revision %d is stored, but no node responds; run `usher doctor`", revision)
 		}
 	}
 }
 
 // formatSilentNodes names the nodes that do not respond. Their partitions will soon fail over.
-func silentWords(s *node.ClusterStatus) string {
+func formatSilentNodes(s *node.ClusterStatus) string {
 	var names []string
 	for i := range s.Members {
 		if !s.Members[i].Answers {
@@ -53,7 +53,7 @@ func silentWords(s *node.ClusterStatus) string {
 
 // backfillProgress returns the number of partitions on which a revision is active, and the percentage of the
 // logs that its backfill has read.
-func howFar(s *node.ClusterStatus, revision uint64) (done, read int) {
+func backfillProgress(s *node.ClusterStatus, revision uint64) (done, read int) {
 	all := 0.0
 	for i := range s.Partitions {
 		p := &s.Partitions[i]

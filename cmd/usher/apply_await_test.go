@@ -15,7 +15,7 @@ func TestHowFar(t *testing.T) {
 		{PartitionStatus: actors.PartitionStatus{Revision: 1}},
 		{PartitionStatus: actors.PartitionStatus{Revision: 3}},
 	}}
-	if done, read := howFar(s, 2); done != 2 || read != 62 {
+	if done, read := backfillProgress(s, 2); done != 2 || read != 62 {
 		t.Errorf("active on %d, %d %% read, want 2, 62", done, read)
 	}
 }

@@ -13,13 +13,13 @@ import (
 )
 
 type auditFlags struct {
-	access
+	connFlags
 	query        control.AuditQuery
 	since, until string
 	asJSON       bool
 }
 
-func newAudit(con *console) *cobra.Command {
+func newAudit(term *terminal) *cobra.Command {
 	var flags auditFlags
 	cmd := &cobra.Command{
 		Use:   "audit",
@@ -39,7 +39,7 @@ was interrupted and may be stored wholly or in part.`,
 			if err := flags.check(); err != nil {
 				return err
 			}
-			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error { return flags.list(cmd.Context(), con, svc) })
+			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error { return flags.list(cmd.Context(), term, svc) })
 		},
 	}
 	flags.addClientFlags(cmd)
@@ -84,7 +84,7 @@ func auditTime(flag, text string) (time.Time, error) {
 }
 
 // list prints up to the limit, reading on where a filter leaves a page short.
-func (f *auditFlags) list(ctx context.Context, con *console, svc *control.Service) error {
+func (f *auditFlags) list(ctx context.Context, term *terminal, svc *control.Service) error {
 	for q := f.query; ; {
 		page, err := svc.Audit(ctx, &q)
 		if err != nil {
@@ -92,20 +92,20 @@ func (f *auditFlags) list(ctx context.Context, con *console, svc *control.Servic
 		}
 		for i := range page.Records {
 			if !f.asJSON {
-				con.print("%s", auditLine(&page.Records[i]))
-			} else if err := con.object(page.Records[i]); err != nil {
+				term.print("%s", auditLine(&page.Records[i]))
+			} else if err := term.object(page.Records[i]); err != nil {
 				return err
 			}
 		}
 		q.Before, q.Limit = page.Next, q.Limit-len(page.Records)
 		switch {
 		case page.Next == 0 && q.Limit == f.query.Limit:
-			con.say("no audit records match")
+			term.say("no audit records match")
 			return nil
 		case page.Next == 0:
 			return nil
 		case q.Limit == 0:
-			con.say("continue with --before %d", page.Next)
+			term.say("continue with --before %d", page.Next)
 			return nil
 		}
 	}

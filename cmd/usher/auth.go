@@ -16,7 +16,7 @@ const (
 	modeLegacy = "legacy"
 )
 
-func newAuth(con *console) *cobra.Command {
+func newAuth(term *terminal) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "auth",
 		Short: "Set the authentication mode; list and end console sessions",
@@ -29,15 +29,15 @@ is signed out.`,
 		Args: noCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	for _, sub := range []*cobra.Command{newAuthMode(con), newAuthSessions(con), newAuthSignOut(con)} {
+	for _, sub := range []*cobra.Command{newAuthMode(term), newAuthSessions(term), newAuthSignOut(term)} {
 		sub.Args = asUsage(sub.Args)
 		cmd.AddCommand(sub)
 	}
 	return cmd
 }
 
-func newAuthMode(con *console) *cobra.Command {
-	var flags access
+func newAuthMode(term *terminal) *cobra.Command {
+	var flags connFlags
 	cmd := &cobra.Command{
 		Use:   "mode [strict|legacy]",
 		Short: "Print or set what HTTP callers may do without a credential",
@@ -58,7 +58,7 @@ A node with --require-auth always requires a credential.`,
 			if len(args) == 1 && args[0] != modeStrict && args[0] != modeLegacy {
 				return usagef("mode %q: expected strict or legacy", args[0])
 			}
-			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
+			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
 				if len(args) == 1 {
 					if err := svc.SetStrictAuth(cmd.Context(), cliActor(), args[0] == modeStrict); err != nil {
 						return err
@@ -66,7 +66,7 @@ A node with --require-auth always requires a credential.`,
 				}
 				policy, err := auth.NewPolicyReader(svc.Conn()).Read(cmd.Context())
 				if err == nil {
-					printAuthMode(con, policy)
+					printAuthMode(term, policy)
 				}
 				return err
 			})
@@ -76,22 +76,22 @@ A node with --require-auth always requires a credential.`,
 	return cmd
 }
 
-func printAuthMode(con *console, policy auth.Policy) {
+func printAuthMode(term *terminal, policy auth.Policy) {
 	switch {
 	case policy.Closed:
-		con.print(modeStrict)
-		con.say("every data route needs a credential")
+		term.print(modeStrict)
+		term.say("every data route needs a credential")
 	case policy.Strict:
-		con.print(modeStrict)
-		con.say("every data route will need a credential once an account or token exists")
+		term.print(modeStrict)
+		term.say("every data route will need a credential once an account or token exists")
 	default:
-		con.print(modeLegacy)
-		con.say("direct look-ups need no credential")
+		term.print(modeLegacy)
+		term.say("direct look-ups need no credential")
 	}
 }
 
-func newAuthSessions(con *console) *cobra.Command {
-	var flags access
+func newAuthSessions(term *terminal) *cobra.Command {
+	var flags connFlags
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "sessions",
@@ -101,19 +101,19 @@ the expiry and a single sign-on user's other names.`,
 		Example: `  usher auth sessions`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
+			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
 				all, err := auth.NewSessions(svc.Conn()).List(cmd.Context())
 				if err != nil {
 					return err
 				}
 				if asJSON {
-					return con.object(map[string]any{"sessions": all})
+					return term.object(map[string]any{"sessions": all})
 				}
-				con.say("%s", count(len(all), "session"))
+				term.say("%s", count(len(all), "session"))
 				for i := range all {
 					s := &all[i]
 					line := fmt.Sprintf("%-32s %-7s  %-6s  until %s  %s", oneLine(s.Name), s.Kind, s.Role, s.Expires.Format(time.RFC3339), oneLine(strings.Join(s.Aliases, ", ")))
-					con.print("%s", strings.TrimRight(line, " "))
+					term.print("%s", strings.TrimRight(line, " "))
 				}
 				return nil
 			})
@@ -124,8 +124,8 @@ the expiry and a single sign-on user's other names.`,
 	return cmd
 }
 
-func newAuthSignOut(con *console) *cobra.Command {
-	var flags access
+func newAuthSignOut(term *terminal) *cobra.Command {
+	var flags connFlags
 	cmd := &cobra.Command{
 		Use:   "sign-out NAME",
 		Short: "End a user's console sessions on all nodes",
@@ -138,13 +138,13 @@ command fails if no session or account has that name.`,
 		Example: `  usher auth sign-out ann@example.com`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
+			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
 				ended, err := svc.SignOut(cmd.Context(), cliActor(), args[0])
 				if control.CodeOf(err) == control.CodeNotFound {
-					return &problem{err, "`usher auth sessions` lists who is signed in, and under which names"}
+					return &remedyError{err, "`usher auth sessions` lists who is signed in, and under which names"}
 				}
 				if err == nil {
-					con.say("ended %s", count(ended, "session"))
+					term.say("ended %s", count(ended, "session"))
 				}
 				return err
 			})

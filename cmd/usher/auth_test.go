@@ -20,7 +20,7 @@ func TestAuthCommands(t *testing.T) {
 		return strings.TrimSpace(out)
 	}
 	wantDoctor := func(want bus.Severity) {
-		var report doctorAnswer
+		var report doctorReport
 		out := run("doctor --json")
 		err := json.Unmarshal([]byte(out), &report)
 		if err != nil || !slices.ContainsFunc(report.Findings, func(f bus.Finding) bool { return f.Check == "auth" && f.Severity == want }) {

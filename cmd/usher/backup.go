@@ -15,8 +15,8 @@ import (
 	"github.com/usher-audiences/usher/internal/ops/backupfile"
 )
 
-func newBackup(con *console) *cobra.Command {
-	var flags access
+func newBackup(term *terminal) *cobra.Command {
+	var flags connFlags
 	cmd := &cobra.Command{
 		Use:   "backup FILE",
 		Short: "Back up a running installation to one file",
@@ -33,17 +33,17 @@ On external NATS servers, an operator's credentials are enough.`,
   usher backup --nats nats://n1:4222 --user operator --password "$PASSWORD" usher-monday.zip`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.explain(writeBackup(cmd.Context(), con, flags, args[0]))
+			return flags.withRemedy(writeBackup(cmd.Context(), term, flags, args[0]))
 		},
 	}
 	flags.addClientFlags(cmd)
 	return cmd
 }
 
-func writeBackup(ctx context.Context, con *console, flags access, path string) error {
+func writeBackup(ctx context.Context, term *terminal, flags connFlags, path string) error {
 	_, err := os.Stat(path)
 	if err == nil {
-		return &problem{fmt.Errorf("%s already exists", path), "choose another name: a backup never overwrites a file"}
+		return &remedyError{fmt.Errorf("%s already exists", path), "choose another name: a backup never overwrites a file"}
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -54,9 +54,9 @@ func writeBackup(ctx context.Context, con *console, flags access, path string) e
 	}
 	defer conn.Close()
 	begun := time.Now()
-	m, err := backupfile.Write(ctx, conn, path, newCopying(con))
+	m, err := backupfile.Write(ctx, conn, path, newBackupProgress(term))
 	if bus.Passes(err) {
-		return &problem{err, "the servers did not respond in time, perhaps during a failover: try again (the partial file was removed)"}
+		return &remedyError{err, "the servers did not respond in time, perhaps during a failover: try again (the partial file was removed)"}
 	}
 	if err != nil {
 		return err
@@ -65,15 +65,15 @@ func writeBackup(ctx context.Context, con *console, flags access, path string) e
 	for i := range m.Streams {
 		size += m.Streams[i].Bytes
 	}
-	con.print("%s: %s in %d streams, %.1f MB, in %v", path, count(m.Messages(), "message"), len(m.Streams), float64(size)/1e6, time.Since(begun).Round(time.Millisecond))
+	term.print("%s: %s in %d streams, %.1f MB, in %v", path, count(m.Messages(), "message"), len(m.Streams), float64(size)/1e6, time.Since(begun).Round(time.Millisecond))
 	if err := conn.CheckServerVersion(); err != nil {
-		con.say("warning: these servers cannot restore this backup: %v", err)
+		term.say("warning: these servers cannot restore this backup: %v", err)
 	}
 	return nil
 }
 
-// newCopying returns a callback that announces each phase and reports progress periodically.
-func newCopying(con *console) func(backup.Progress) {
+// newBackupProgress returns a callback that announces each phase and reports progress periodically.
+func newBackupProgress(term *terminal) func(backup.Progress) {
 	phases := map[backup.Phase]string{
 		backup.Verifying:   "verifying that the servers accept the backup",
 		backup.Saving:      "saving the current installation",
@@ -84,7 +84,7 @@ func newCopying(con *console) func(backup.Progress) {
 	return func(p backup.Progress) {
 		if p.Phase != phase {
 			phase = p.Phase
-			con.say("%s", phases[phase])
+			term.say("%s", phases[phase])
 		}
 		unit := "bytes"
 		if phase == "" || phase == backup.Saving {
@@ -92,7 +92,7 @@ func newCopying(con *console) func(backup.Progress) {
 		}
 		if now := time.Now(); now.Sub(last) >= plainInterval {
 			last = now
-			con.say("%s: %d of %d %s", p.Stream, p.Done, p.Of, unit)
+			term.say("%s: %d of %d %s", p.Stream, p.Done, p.Of, unit)
 		}
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/usher-audiences/usher/internal/ops/bench"
 )
 
-func newBench(con *console) *cobra.Command {
+func newBench(term *terminal) *cobra.Command {
 	var s bench.Settings
 	var duration time.Duration
 	var asJSON bool
@@ -43,15 +43,15 @@ Keep the machine otherwise idle. See docs/benchmarks.md.`,
 			if err := checkBench(&s, duration); err != nil {
 				return err
 			}
-			r, err := runBench(cmd.Context(), con, s)
+			r, err := runBench(cmd.Context(), term, s)
 			if err != nil {
 				return err
 			}
-			warnOfBench(con, r)
+			warnOfBench(term, r)
 			if asJSON {
-				return con.object(r)
+				return term.object(r)
 			}
-			printBench(con, r)
+			printBench(term, r)
 			return nil
 		},
 	}
@@ -104,51 +104,51 @@ func checkBench(s *bench.Settings, duration time.Duration) error {
 }
 
 // runBench also cleans up when the terminal is closed, or a reader of the progress exits.
-func runBench(ctx context.Context, con *console, s bench.Settings) (*bench.Report, error) {
+func runBench(ctx context.Context, term *terminal, s bench.Settings) (*bench.Report, error) {
 	signal.Ignore(syscall.SIGPIPE)
 	if !signal.Ignored(syscall.SIGHUP) { // as under nohup
 		var stop func()
 		ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP)
 		defer stop()
 	}
-	return bench.Run(ctx, s, func(step string) { con.say("%s", step) })
+	return bench.Run(ctx, s, func(step string) { term.say("%s", step) })
 }
 
 // warnOfBench warns of conditions that make the figures misleading.
-func warnOfBench(con *console, r *bench.Report) {
+func warnOfBench(term *terminal, r *bench.Report) {
 	if r.Machine.RAMDisk {
-		con.say("warning: %s is in memory, so no disk was measured; choose another with --dir", r.Settings.Dir)
+		term.say("warning: %s is in memory, so no disk was measured; choose another with --dir", r.Settings.Dir)
 	}
 	for i, l := range []bench.Latency{r.Usher.Latency, r.Baseline.Latency} {
 		if !l.Sustained {
-			con.say("warning: this machine did not sustain %d events/s: %s reached %.0f, so its latencies measure a backlog; lower --rate",
+			term.say("warning: this machine did not sustain %d events/s: %s reached %.0f, so its latencies measure a backlog; lower --rate",
 				r.Settings.Rate, []string{"Usher", "the baseline"}[i], l.AchievedRate)
 		}
 	}
 }
 
-func printBench(con *console, r *bench.Report) {
+func printBench(term *terminal, r *bench.Report) {
 	s, m, u, b := &r.Settings, &r.Machine, &r.Usher, &r.Baseline
 	servers, node := "an embedded NATS server", "node with its server"
 	if s.Replicas > 1 {
 		servers, node = "three NATS servers, three replicas", "node"
 	}
-	con.print("Build     %s", versionLine(r.Build))
-	con.print("Machine   %s, %s, %.1f GiB, %s/%s", cmp.Or(m.CPU, "unknown CPU"), count(m.Cores, "core"), float64(m.MemoryBytes)/(1<<30), m.OS, m.Arch)
-	con.print("Set-up    one node, %s, %s, in %s", servers, count(s.Partitions, "partition"), s.Dir)
-	con.print("Workload  %d audiences, %s, %s producer; %d transitions verified", r.Audiences, count(s.Users, "user"), s.Producer, u.Transitions)
-	con.print("Baseline  a consumer that evaluates nothing and stores as many transitions")
+	term.print("Build     %s", versionLine(r.Build))
+	term.print("Machine   %s, %s, %.1f GiB, %s/%s", cmp.Or(m.CPU, "unknown CPU"), count(m.Cores, "core"), float64(m.MemoryBytes)/(1<<30), m.OS, m.Arch)
+	term.print("Set-up    one node, %s, %s, in %s", servers, count(s.Partitions, "partition"), s.Dir)
+	term.print("Workload  %d audiences, %s, %s producer; %d transitions verified", r.Audiences, count(s.Users, "user"), s.Producer, u.Transitions)
+	term.print("Baseline  a consumer that evaluates nothing and stores as many transitions")
 	const columns = "  %-36s %10s %10s %7s"
 	row := func(label string, digits int, usher, baseline float64) {
 		ratio := "-"
 		if baseline > 0 {
 			ratio = fmt.Sprintf("%.2f", usher/baseline)
 		}
-		con.print(columns, label, strconv.FormatFloat(usher, 'f', digits, 64), strconv.FormatFloat(baseline, 'f', digits, 64), ratio)
+		term.print(columns, label, strconv.FormatFloat(usher, 'f', digits, 64), strconv.FormatFloat(baseline, 'f', digits, 64), ratio)
 	}
-	con.print("")
-	con.print(columns, "", "Usher", "baseline", "ratio")
-	con.print("Event to transition at %d events/s for %g s (%s)", s.Rate, s.Seconds, count(u.Latency.Samples, "sample"))
+	term.print("")
+	term.print(columns, "", "Usher", "baseline", "ratio")
+	term.print("Event to transition at %d events/s for %g s (%s)", s.Rate, s.Seconds, count(u.Latency.Samples, "sample"))
 	if !u.Latency.Sustained || !b.Latency.Sustained {
 		row("RATE NOT SUSTAINED: events/s", 0, u.Latency.AchievedRate, b.Latency.AchievedRate)
 	}
@@ -156,7 +156,7 @@ func printBench(con *console, r *bench.Report) {
 	row("p99, ms", 2, u.Latency.P99, b.Latency.P99)
 	row("max, ms", 2, u.Latency.Max, b.Latency.Max)
 	row("producer's delay (included), p99, ms", 2, u.Latency.SendDelayP99, b.Latency.SendDelayP99)
-	con.print("Full speed, until %d events are evaluated", s.Events)
+	term.print("Full speed, until %d events are evaluated", s.Events)
 	row("events/s", 0, u.EventsPerSecond, b.EventsPerSecond)
 	row("CPU per event, µs", 1, u.CPU.Total, b.CPU.Total)
 	if s.Replicas > 1 {

@@ -29,9 +29,9 @@ func TestBenchReportsAnUnsustainedRate(t *testing.T) {
 	r.Usher = bench.Result{Latency: bench.Latency{AchievedRate: 4500}, CPU: bench.CPU{Servers: 90}}
 	r.Baseline = bench.Result{Latency: bench.Latency{AchievedRate: 9000, Sustained: true}, CPU: bench.CPU{Servers: 60}}
 	var out, said strings.Builder
-	con := &console{out: &out, err: &said}
-	warnOfBench(con, r)
-	printBench(con, r)
+	term := &terminal{out: &out, err: &said}
+	warnOfBench(term, r)
+	printBench(term, r)
 	if !regexp.MustCompile(`(?s)NOT SUSTAINED\D+4500 +9000 +0\.50.*servers +90\.0 +60\.0 +1\.50`).MatchString(out.String()) {
 		t.Errorf("got:\n%s", &out)
 	}

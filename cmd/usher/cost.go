@@ -10,8 +10,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-func newCost(con *console) *cobra.Command {
-	var flags access
+func newCost(term *terminal) *cobra.Command {
+	var flags connFlags
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "cost [AUDIENCE...]",
@@ -27,7 +27,7 @@ Audiences share identical conditions, so their total cost is below the sum.`,
   usher cost big-cart --json | jq .nanoseconds`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.explain(cost(cmd.Context(), con, &flags, args, asJSON))
+			return flags.withRemedy(cost(cmd.Context(), term, &flags, args, asJSON))
 		},
 	}
 	flags.addClientFlags(cmd)
@@ -35,7 +35,7 @@ Audiences share identical conditions, so their total cost is below the sum.`,
 	return cmd
 }
 
-func cost(ctx context.Context, con *console, flags *access, names []string, asJSON bool) error {
+func cost(ctx context.Context, term *terminal, flags *connFlags, names []string, asJSON bool) error {
 	nc, err := flags.conn()
 	if err != nil {
 		return err
@@ -57,16 +57,16 @@ func cost(ctx context.Context, con *console, flags *access, names []string, asJS
 			return err
 		}
 		if asJSON {
-			if err := con.object(c); err != nil {
+			if err := term.object(c); err != nil {
 				return err
 			}
 			continue
 		}
 		if i == 0 {
-			con.say("measured on %s from %s", count(c.Events, "event"), count(c.People, "user"))
-			con.print("%-*s %8s %9s %7s", audienceWidth, "AUDIENCE", "CHANGES", "NS/EVENT", "BYTES")
+			term.say("measured on %s from %s", count(c.Events, "event"), count(c.People, "user"))
+			term.print("%-*s %8s %9s %7s", audienceWidth, "AUDIENCE", "CHANGES", "NS/EVENT", "BYTES")
 		}
-		con.print("%-*s %8.1f %9.0f %7.0f", audienceWidth, c.Audience, c.Changes, c.Nanoseconds, c.Bytes)
+		term.print("%-*s %8.1f %9.0f %7.0f", audienceWidth, c.Audience, c.Changes, c.Nanoseconds, c.Bytes)
 	}
 	return nil
 }

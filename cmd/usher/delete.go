@@ -13,7 +13,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-func newDelete(con *console) *cobra.Command {
+func newDelete(term *terminal) *cobra.Command {
 	var flags applyFlags
 	cmd := &cobra.Command{
 		Use:   "delete AUDIENCE...",
@@ -28,7 +28,7 @@ Give an attribute as attribute:NAME, and a resource as KIND/NAME.`,
   usher delete destination/reminder`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error { return deleteNamed(cmd.Context(), con, svc, &flags, args) })
+			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error { return deleteNamed(cmd.Context(), term, svc, &flags, args) })
 		},
 	}
 	flags.addClientFlags(cmd)
@@ -39,7 +39,7 @@ Give an attribute as attribute:NAME, and a resource as KIND/NAME.`,
 	return cmd
 }
 
-func deleteNamed(ctx context.Context, con *console, svc *control.Service, flags *applyFlags, names []string) error {
+func deleteNamed(ctx context.Context, term *terminal, svc *control.Service, flags *applyFlags, names []string) error {
 	request := &control.Request{}
 	var audiences []membership.AudienceKey
 	for _, name := range names {
@@ -53,27 +53,27 @@ func deleteNamed(ctx context.Context, con *console, svc *control.Service, flags 
 	request.Confirm = func(ctx context.Context, plan *control.Plan) (err error) {
 		if !asked {
 			asked = true
-			sayEndedMeasurements(ctx, con, svc.Conn(), plan.EndsMeasurements)
-			leaving, err = agreeToDelete(ctx, con, svc.Conn(), audiences, flags.yes, len(plan.EndsMeasurements) > 0)
+			sayEndedMeasurements(ctx, term, svc.Conn(), plan.EndsMeasurements)
+			leaving, err = confirmDelete(ctx, term, svc.Conn(), audiences, flags.yes, len(plan.EndsMeasurements) > 0)
 		}
 		return err
 	}
 	plan, err := svc.Apply(ctx, cliActor(), request)
 	if control.CodeOf(err) == control.CodeNotFound {
-		return &problem{err, "nothing was deleted; `usher get` lists the audiences, and `usher destinations list` the destinations"}
+		return &remedyError{err, "nothing was deleted; `usher get` lists the audiences, and `usher destinations list` the destinations"}
 	}
 	if err != nil {
 		return err
 	}
-	if err := printChange(con, plan, leaving, flags.asJSON); err != nil || plan.Definitions.Empty() {
+	if err := printChange(term, plan, leaving, flags.asJSON); err != nil || plan.Definitions.Empty() {
 		return err
 	}
-	return awaitRevision(ctx, con, svc.Conn(), plan.Definitions.Revision, flags.wait)
+	return awaitRevision(ctx, term, svc.Conn(), plan.Definitions.Revision, flags.wait)
 }
 
 // confirmDelete reports how many members would exit, and asks for confirmation unless there are none and no
 // lift result is lost. If no node can count the members, it also asks, and the forecast is nil.
-func agreeToDelete(ctx context.Context, con *console, conn *bus.Conn, keys []membership.AudienceKey, yes, measured bool) (*recorded.Forecast, error) {
+func confirmDelete(ctx context.Context, term *terminal, conn *bus.Conn, keys []membership.AudienceKey, yes, measured bool) (*recorded.Forecast, error) {
 	counts, err := node.Counts(ctx, conn.NATS())
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
@@ -81,22 +81,22 @@ func agreeToDelete(ctx context.Context, con *console, conn *bus.Conn, keys []mem
 	var leaving *recorded.Forecast
 	all := 0
 	if err != nil {
-		con.say("member counts are unavailable: %v", err)
+		term.say("member counts are unavailable: %v", err)
 	} else {
 		leaving = &recorded.Forecast{Audiences: make(map[membership.AudienceKey]*recorded.Moves)}
 		for _, key := range keys {
 			n := counts.Audiences[key].Members
 			leaving.Audiences[key] = &recorded.Moves{Members: n, Leave: n}
 			if all += n; n > 0 {
-				sayMoves(con, key, *leaving.Audiences[key])
+				sayMoves(term, key, *leaving.Audiences[key])
 			}
 		}
 	}
 	if yes || err == nil && all == 0 && !measured {
 		return leaving, nil
 	}
-	con.say("delete %s? [y/N]", listed(keys))
-	if agreed, err := con.answered(ctx); err != nil {
+	term.say("delete %s? [y/N]", listed(keys))
+	if agreed, err := term.readYes(ctx); err != nil {
 		return nil, err
 	} else if !agreed {
 		return nil, usagef("nothing was deleted; pass --yes to confirm")

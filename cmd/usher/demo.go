@@ -25,7 +25,7 @@ type demoFlags struct {
 	http   string
 }
 
-func newDemo(con *console) *cobra.Command {
+func newDemo(term *terminal) *cobra.Command {
 	var flags demoFlags
 	cmd := &cobra.Command{
 		Use:   "demo",
@@ -48,7 +48,7 @@ In a terminal, press q to quit. Otherwise it prints one line per transition.`,
 			if flags.length <= 0 {
 				return usagef("--for %v: expected a positive duration", flags.length)
 			}
-			return runDemo(cmd.Context(), con, flags)
+			return runDemo(cmd.Context(), term, flags)
 		},
 	}
 	f := cmd.Flags()
@@ -59,49 +59,49 @@ In a terminal, press q to quit. Otherwise it prints one line per transition.`,
 	return cmd
 }
 
-func runDemo(ctx context.Context, con *console, flags demoFlags) error {
+func runDemo(ctx context.Context, term *terminal, flags demoFlags) error {
 	shop, err := net.Listen("tcp", flags.http)
 	if err != nil {
-		return &problem{err, "choose another address with --http"}
+		return &remedyError{err, "choose another address with --http"}
 	}
-	log := slog.New(slog.NewTextHandler(con.err, &slog.HandlerOptions{Level: slog.LevelError}))
+	log := slog.New(slog.NewTextHandler(term.err, &slog.HandlerOptions{Level: slog.LevelError}))
 	d, err := demo.Start(ctx, demo.Config{Shop: shop, Seed: flags.seed, Kinds: resourceKinds(), Logger: log})
 	if err != nil {
 		return err
 	}
-	if con.outTerminal && !flags.plain {
-		err = showDemo(ctx, con, d, flags.length)
+	if term.outTerminal && !flags.plain {
+		err = showDemo(ctx, term, d, flags.length)
 	} else {
-		con.say("usher demo: %s, NATS at %s, seed %d, for %v", count(len(d.Tally.Rows()), "audience"), d.NATSURL, flags.seed, flags.length)
-		con.say("shop: %s", d.ShopURL)
-		con.say("console: %s", d.ConsoleURL)
-		err = d.Play(ctx, flags.length, func(t usher.Transition) { con.print("%s", line(t)) })
+		term.say("usher demo: %s, NATS at %s, seed %d, for %v", count(len(d.Tally.Rows()), "audience"), d.NATSURL, flags.seed, flags.length)
+		term.say("shop: %s", d.ShopURL)
+		term.say("console: %s", d.ConsoleURL)
+		err = d.Play(ctx, flags.length, func(t usher.Transition) { term.print("%s", formatTransition(t)) })
 	}
 	stopErr := d.Stop()
-	printDemoSummary(con, d.Tally, flags.seed)
+	printDemoSummary(term, d.Tally, flags.seed)
 	return errors.Join(stopErr, err)
 }
 
-func printDemoSummary(con *console, t *demo.Tally, seed uint64) {
+func printDemoSummary(term *terminal, t *demo.Tally, seed uint64) {
 	f := t.Figures()
-	con.print("")
-	con.print("%-*s %8s %8s %8s  %s", audienceWidth, "AUDIENCE", "ENTERED", "EXITED", "MEMBERS", "EXITS BY CAUSE")
+	term.print("")
+	term.print("%-*s %8s %8s %8s  %s", audienceWidth, "AUDIENCE", "ENTERED", "EXITED", "MEMBERS", "EXITS BY CAUSE")
 	exits := map[usher.Cause]int{}
 	for _, r := range t.Rows() {
-		con.print("%-*s %8d %8d %8d  %s", audienceWidth, r.Key, r.Entered, r.Exited, r.Members, causeCounts(r.Exits))
+		term.print("%-*s %8d %8d %8d  %s", audienceWidth, r.Key, r.Entered, r.Exited, r.Members, causeCounts(r.Exits))
 		for cause, n := range r.Exits {
 			exits[cause] += n
 		}
 	}
-	con.print("")
-	con.print("%s in %v (%.0f/s), %s; seed %d", count(f.Events, "event"), f.Elapsed.Round(time.Second),
+	term.print("")
+	term.print("%s in %v (%.0f/s), %s; seed %d", count(f.Events, "event"), f.Elapsed.Round(time.Second),
 		float64(f.Events)/f.Elapsed.Seconds(), count(f.Transitions, "transition"), seed)
 	if f.Transitions > 0 {
-		con.print("event-to-transition latency: p50 %s, p99 %s", shortDuration(f.P50), shortDuration(f.P99))
+		term.print("event-to-transition latency: p50 %s, p99 %s", shortDuration(f.P50), shortDuration(f.P99))
 	}
 	maps.DeleteFunc(exits, func(c usher.Cause, _ int) bool { return !c.ByTime() })
 	if len(exits) > 0 {
-		con.print("time-based exits (%s): received within %s of the deadline (p99)", causeCounts(exits), shortDuration(f.Late99))
+		term.print("time-based exits (%s): received within %s of the deadline (p99)", causeCounts(exits), shortDuration(f.Late99))
 	}
 }
 

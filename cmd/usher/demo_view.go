@@ -27,12 +27,12 @@ const (
 type demoPages struct{ shop, console string }
 
 // showDemo plays the demo in the terminal view until it ends or the user quits.
-func showDemo(ctx context.Context, con *console, d *demo.Demo, length time.Duration) error {
+func showDemo(ctx context.Context, term *terminal, d *demo.Demo, length time.Duration) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	m := &demoModel{tally: d.Tally, length: length, pages: demoPages{d.ShopURL, d.ConsoleURL}, cancel: cancel, width: 100, height: 40, style: newStyle(true)}
 	// The command handles signals, so the view must not.
-	program := tea.NewProgram(m, tea.WithInput(con.in), tea.WithOutput(con.out), tea.WithoutSignalHandler())
+	program := tea.NewProgram(m, tea.WithInput(term.in), tea.WithOutput(term.out), tea.WithoutSignalHandler())
 	played := make(chan error, 1)
 	go func() {
 		played <- d.Play(ctx, length, func(t usher.Transition) { program.Send(t) })
@@ -179,8 +179,8 @@ func (m *demoModel) sentence(t usher.Transition) string {
 	if t.Type == usher.Exited {
 		verb, look = "▼ left   ", m.style.exited
 	}
-	text := fmt.Sprintf("%s %-17s %-16s", look.Render(verb), oneLine(string(t.Key)), oneLine(causeWords(t)))
-	if why := becauseBriefly(t); why != "" {
+	text := fmt.Sprintf("%s %-17s %-16s", look.Render(verb), oneLine(string(t.Key)), oneLine(formatCause(t)))
+	if why := formatReasonsBriefly(t); why != "" {
 		text += m.style.faint.Render("  " + oneLine(why))
 	}
 	return text

@@ -20,7 +20,7 @@ import (
 	"github.com/usher-audiences/usher/internal/wire/natsconf"
 )
 
-func newDestinations(con *console) *cobra.Command {
+func newDestinations(term *terminal) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "destinations",
 		Short: "List, test, pause and redrive destinations",
@@ -33,8 +33,8 @@ docs/destinations.md.`,
 		Args: noCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	for _, sub := range append(destinationChanges(con),
-		newDestinationsList(con), newDestinationsTest(con), newDestinationsRedrive(con), newDestinationsReceive(con),
+	for _, sub := range append(destinationChanges(term),
+		newDestinationsList(term), newDestinationsTest(term), newDestinationsRedrive(term), newDestinationsReceive(term),
 	) {
 		sub.Args = asUsage(sub.Args)
 		cmd.AddCommand(sub)
@@ -42,9 +42,9 @@ docs/destinations.md.`,
 	return cmd
 }
 
-func (a *access) withDestinations(ctx context.Context, con *console, do func(*destination.Service, *bus.Conn) error) error {
-	return a.withControl(ctx, con, func(svc *control.Service) error {
-		return do(destination.NewService(svc.Conn(), destination.ServiceConfig{Logger: controlConfig(con).Logger}), svc.Conn())
+func (a *connFlags) withDestinations(ctx context.Context, term *terminal, do func(*destination.Service, *bus.Conn) error) error {
+	return a.withControl(ctx, term, func(svc *control.Service) error {
+		return do(destination.NewService(svc.Conn(), destination.ServiceConfig{Logger: controlConfig(term).Logger}), svc.Conn())
 	})
 }
 
@@ -65,8 +65,8 @@ func askNodeOnce[Resp any](ctx context.Context, conn *bus.Conn, subject string, 
 	return response, err
 }
 
-func newDestinationsList(con *console) *cobra.Command {
-	var flags access
+func newDestinationsList(term *terminal) *cobra.Command {
+	var flags connFlags
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:     "list",
@@ -74,13 +74,13 @@ func newDestinationsList(con *console) *cobra.Command {
 		Example: "  usher destinations list --json",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return flags.withDestinations(cmd.Context(), con, func(svc *destination.Service, _ *bus.Conn) error {
+			return flags.withDestinations(cmd.Context(), term, func(svc *destination.Service, _ *bus.Conn) error {
 				all, err := svc.Statuses(cmd.Context())
 				if err == nil && !asJSON {
-					listDestinations(con, all)
+					listDestinations(term, all)
 				}
 				for i := 0; i < len(all) && asJSON && err == nil; i++ {
-					err = con.object(all[i])
+					err = term.object(all[i])
 				}
 				return err
 			})
@@ -91,31 +91,31 @@ func newDestinationsList(con *console) *cobra.Command {
 	return cmd
 }
 
-func listDestinations(con *console, all []destination.Status) {
+func listDestinations(term *terminal, all []destination.Status) {
 	if len(all) == 0 {
-		con.say("there are no destinations; add one with `usher apply`")
+		term.say("there are no destinations; add one with `usher apply`")
 	}
-	printDestinationStatus(con, all)
+	printDestinationStatus(term, all)
 	for i := range all {
 		s := &all[i]
 		if s.Problem != "" {
-			con.print("%s: %s", s.Name, oneLine(s.Problem))
+			term.print("%s: %s", s.Name, oneLine(s.Problem))
 		}
 		if s.Gaps > 0 {
-			con.print("%s: gaps: %d; a user was too far ahead, and older transitions were dropped", s.Name, s.Gaps)
+			term.print("%s: gaps: %d; a user was too far ahead, and older transitions were dropped", s.Name, s.Gaps)
 		}
 		if n := s.Skipped[destination.SkipNoAddress]; n > 0 {
-			con.print("%s: skipped without an address: %d; the field had no value when the user entered: it was not set, not yet carried, or set by a sender that the field does not trust; "+
+			term.print("%s: skipped without an address: %d; the field had no value when the user entered: it was not set, not yet carried, or set by a sender that the field does not trust; "+
 				"a trait from a public key needs a visitor token, or from_pages: true to accept any sender", s.Name, n)
 		}
 		if s.LastError != "" {
-			con.print("%s: last error, at %s: %s", s.Name, instant(s.LastErrorAt.UnixMilli()), oneLine(s.LastError))
+			term.print("%s: last error, at %s: %s", s.Name, instant(s.LastErrorAt.UnixMilli()), oneLine(s.LastError))
 		}
 	}
 }
 
-func newDestinationsRedrive(con *console) *cobra.Command {
-	var flags access
+func newDestinationsRedrive(term *terminal) *cobra.Command {
+	var flags connFlags
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "redrive NAME",
@@ -125,15 +125,15 @@ has superseded is skipped. The exit code is 1 if any remain.`,
 		Example: "  usher destinations redrive reminder",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.withDestinations(cmd.Context(), con, func(_ *destination.Service, conn *bus.Conn) error {
+			return flags.withDestinations(cmd.Context(), term, func(_ *destination.Service, conn *bus.Conn) error {
 				total, err := redriveAll(cmd.Context(), conn, args[0])
 				if total == nil {
 					return err
 				}
 				if asJSON {
-					err = errors.Join(err, con.object(total))
+					err = errors.Join(err, term.object(total))
 				} else {
-					con.print("%s: %d sent%s", args[0], total.Sent, total.Unsent())
+					term.print("%s: %d sent%s", args[0], total.Sent, total.Unsent())
 				}
 				if left := total.Failed + total.Untried; err == nil && left > 0 {
 					err = fmt.Errorf("%s left: %s", count(left, "dead letter"), cmp.Or(total.LastError, "run the command again"))
@@ -148,7 +148,7 @@ has superseded is skipped. The exit code is 1 if any remain.`,
 }
 
 // sayHowDestinationsStart tells of each added destination whether existing members are sent.
-func sayHowDestinationsStart(con *console, documents *control.Documents, plan *control.Plan) {
+func sayHowDestinationsStart(term *terminal, documents *control.Documents, plan *control.Plan) {
 	for _, doc := range documents.Resources {
 		added := slices.ContainsFunc(plan.Resources, func(item control.Item) bool {
 			return item.Kind == doc.Kind && item.Name == doc.Name && item.Change == control.Added
@@ -163,12 +163,12 @@ func sayHowDestinationsStart(con *console, documents *control.Documents, plan *c
 		mirrors := cfg.Mode != preset.Trigger
 		switch {
 		case mirrors && slices.ContainsFunc(plan.Definitions.Added, func(e bus.ManifestEntry) bool { return e.Key == cfg.Audience }):
-			con.say("%s: its audience is new, so all members are sent", doc.Name)
+			term.say("%s: its audience is new, so all members are sent", doc.Name)
 		case mirrors && slices.Contains(plan.Joined, control.Ref{Kind: doc.Kind, Name: doc.Name}):
-			con.say("%s: a change of its audience is still being applied, and all of that change's transitions are sent; "+
+			term.say("%s: a change of its audience is still being applied, and all of that change's transitions are sent; "+
 				"to send earlier members too, create the destination with `from: members`", doc.Name)
 		default:
-			con.say("%s: %s", doc.Name, destination.Notice(&cfg))
+			term.say("%s: %s", doc.Name, destination.Notice(&cfg))
 		}
 	}
 }

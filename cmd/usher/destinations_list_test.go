@@ -10,7 +10,7 @@ import (
 func TestDestinationsListShowsGaps(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
-	listDestinations(&console{out: &out}, []destination.Status{{Name: "crm", Counts: destination.Counts{Gaps: 2}}, {Name: "push"}})
+	listDestinations(&terminal{out: &out}, []destination.Status{{Name: "crm", Counts: destination.Counts{Gaps: 2}}, {Name: "push"}})
 	if got := out.String(); !strings.Contains(got, "crm: gaps: 2") || strings.Contains(got, "push: gaps") {
 		t.Errorf("got %s", got)
 	}

@@ -21,13 +21,13 @@ func destinationStatus(ctx context.Context, svc *destination.Service, name strin
 }
 
 // confirmAtTerminal prints a warning and, if the terminal is interactive, asks for confirmation.
-func confirmAtTerminal(ctx context.Context, con *console, yes bool, warning string) error {
-	if yes || !con.interactive() {
-		con.say("warning: %s", warning)
+func confirmAtTerminal(ctx context.Context, term *terminal, yes bool, warning string) error {
+	if yes || !term.interactive() {
+		term.say("warning: %s", warning)
 		return nil
 	}
-	con.say("%s. Continue? [y/N]", warning)
-	yes, err := con.answered(ctx)
+	term.say("%s. Continue? [y/N]", warning)
+	yes, err := term.readYes(ctx)
 	if err == nil && !yes {
 		return usagef("nothing was changed; pass --yes to confirm")
 	}
@@ -42,8 +42,8 @@ type destinationChange struct {
 	run     func(ctx context.Context, svc *destination.Service, conn *bus.Conn, name string) error
 }
 
-func (c destinationChange) command(con *console) *cobra.Command {
-	var flags access
+func (c destinationChange) command(term *terminal) *cobra.Command {
+	var flags connFlags
 	var yes bool
 	cmd := &cobra.Command{
 		Use: c.verb + " NAME", Short: c.short, Long: c.long,
@@ -51,11 +51,11 @@ func (c destinationChange) command(con *console) *cobra.Command {
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			return flags.withDestinations(ctx, con, func(svc *destination.Service, conn *bus.Conn) error {
+			return flags.withDestinations(ctx, term, func(svc *destination.Service, conn *bus.Conn) error {
 				if c.warning != nil {
 					status, err := destinationStatus(ctx, svc, args[0])
 					if warning := c.warning(status); warning != "" {
-						err = confirmAtTerminal(ctx, con, yes, warning)
+						err = confirmAtTerminal(ctx, term, yes, warning)
 					}
 					if err != nil {
 						return err
@@ -73,10 +73,10 @@ func (c destinationChange) command(con *console) *cobra.Command {
 }
 
 // destinationChanges returns the commands pause, resume, skip and discard.
-func destinationChanges(con *console) []*cobra.Command {
+func destinationChanges(term *terminal) []*cobra.Command {
 	followed := func(err error, name, what string) error {
 		if err == nil {
-			con.say("%s %s; the nodes follow within about a second", name, what)
+			term.say("%s %s; the nodes follow within about a second", name, what)
 		}
 		return err
 	}
@@ -86,7 +86,7 @@ func destinationChanges(con *console) []*cobra.Command {
 			run: func(ctx context.Context, svc *destination.Service, _ *bus.Conn, name string) error {
 				return followed(svc.PauseAs(ctx, cliActor(), name), name, "is paused")
 			},
-		}.command(con),
+		}.command(term),
 		destinationChange{
 			verb: "resume", short: "Continue after a pause, a restore or status 410",
 			warning: func(s *destination.Status) string {
@@ -99,7 +99,7 @@ func destinationChanges(con *console) []*cobra.Command {
 			run: func(ctx context.Context, svc *destination.Service, _ *bus.Conn, name string) error {
 				return followed(svc.ResumeAs(ctx, cliActor(), name), name, "is resumed")
 			},
-		}.command(con),
+		}.command(term),
 		destinationChange{
 			verb: "skip", short: "Drop a trigger's entries up to now, and continue",
 			long: `Resume a trigger without sending the entries up to now: those that are pending,
@@ -108,7 +108,7 @@ restore. They count as skipped, with the reason discarded.`,
 			run: func(ctx context.Context, svc *destination.Service, _ *bus.Conn, name string) error {
 				return followed(svc.SkipAs(ctx, cliActor(), name), name, "skips the entries up to now, and sends later ones")
 			},
-		}.command(con),
+		}.command(term),
 		destinationChange{
 			verb: "discard", short: "Delete the dead letters without sending them",
 			warning: func(s *destination.Status) string {
@@ -122,14 +122,14 @@ restore. They count as skipped, with the reason discarded.`,
 				if err != nil {
 					return err
 				}
-				return sayDiscarded(con, name, result)
+				return sayDiscarded(term, name, result)
 			},
-		}.command(con),
+		}.command(term),
 	}
 }
 
-func sayDiscarded(con *console, name string, result *destination.Discarded) error {
-	con.print("%s: %s discarded", name, count(result.Discarded, "dead letter"))
+func sayDiscarded(term *terminal, name string, result *destination.Discarded) error {
+	term.print("%s: %s discarded", name, count(result.Discarded, "dead letter"))
 	if result.Left > 0 {
 		return fmt.Errorf("%s left: run the command again", count(result.Left, "dead letter"))
 	}
@@ -137,29 +137,29 @@ func sayDiscarded(con *console, name string, result *destination.Discarded) erro
 }
 
 // reportTriggers names the triggers that a restore has paused, and says how to continue.
-func reportTriggers(ctx context.Context, con *console, conn *bus.Conn) {
+func reportTriggers(ctx context.Context, term *terminal, conn *bus.Conn) {
 	all, err := destination.NewService(conn, destination.ServiceConfig{}).Statuses(ctx)
 	if err != nil {
-		con.say("any triggers are paused; `usher destinations list` names them, and says how to resume or skip")
+		term.say("any triggers are paused; `usher destinations list` names them, and says how to resume or skip")
 		return
 	}
 	stored := slices.DeleteFunc(slices.Clone(all), func(s destination.Status) bool { return s.Kind != destination.KindStored || !s.Restored })
 	if len(stored) > 0 {
-		con.say("these triggers are paused, because their users may have had the message, or left, since the backup:")
+		term.say("these triggers are paused, because their users may have had the message, or left, since the backup:")
 		for i := range stored {
-			con.say("  %s: %d pending, and more once the nodes notice past deadlines", stored[i].Name, stored[i].Pending)
+			term.say("  %s: %d pending, and more once the nodes notice past deadlines", stored[i].Name, stored[i].Pending)
 		}
-		con.say("start the nodes and resend any lost events; then run one of these for each (in a drill, neither):")
-		con.say("  usher destinations skip NAME     drop the entries up to then, and send later ones")
-		con.say("  usher destinations resume NAME   send them all")
+		term.say("start the nodes and resend any lost events; then run one of these for each (in a drill, neither):")
+		term.say("  usher destinations skip NAME     drop the entries up to then, and send later ones")
+		term.say("  usher destinations resume NAME   send them all")
 	}
 	if slices.ContainsFunc(all, func(s destination.Status) bool { return s.Kind == destination.KindWebhook }) {
-		con.say("webhooks with `mode: trigger` are paused until `usher webhooks FILE --skip` drops their entries up to then, or `--resume` sends them")
+		term.say("webhooks with `mode: trigger` are paused until `usher webhooks FILE --skip` drops their entries up to then, or `--resume` sends them")
 	}
 	if slices.ContainsFunc(all, func(s destination.Status) bool {
 		return s.Kind == destination.KindStored && s.State != destination.StatePaused
 	}) {
-		con.say("mirrors continue when the nodes start; in a drill, give the nodes no --destination flags and no route to the receivers")
-		con.say("a mirror's receiver keeps what it got after the backup: unless you resend all lost events, empty it, delete the mirror, and apply it again with `from: members`")
+		term.say("mirrors continue when the nodes start; in a drill, give the nodes no --destination flags and no route to the receivers")
+		term.say("a mirror's receiver keeps what it got after the backup: unless you resend all lost events, empty it, delete the mirror, and apply it again with `from: members`")
 	}
 }

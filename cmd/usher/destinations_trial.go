@@ -21,13 +21,13 @@ import (
 )
 
 type destinationsTestFlags struct {
-	access
+	connFlags
 	options destination.TestOptions
 	data    string
 	asJSON  bool
 }
 
-func newDestinationsTest(con *console) *cobra.Command {
+func newDestinationsTest(term *terminal) *cobra.Command {
 	var flags destinationsTestFlags
 	cmd := &cobra.Command{
 		Use:   "test NAME",
@@ -46,8 +46,8 @@ destination accepts the request.`,
 			if flags.options.Data = []byte(flags.data); flags.data != "" && !json.Valid(flags.options.Data) {
 				return usagef(`--carry: expected a JSON object, such as '{"total": 12.5}'`)
 			}
-			return flags.withDestinations(cmd.Context(), con, func(svc *destination.Service, conn *bus.Conn) error {
-				return flags.test(cmd.Context(), con, svc, conn, args[0])
+			return flags.withDestinations(cmd.Context(), term, func(svc *destination.Service, conn *bus.Conn) error {
+				return flags.test(cmd.Context(), term, svc, conn, args[0])
 			})
 		},
 	}
@@ -61,7 +61,7 @@ destination accepts the request.`,
 	return cmd
 }
 
-func (f *destinationsTestFlags) test(ctx context.Context, con *console, svc *destination.Service, conn *bus.Conn, name string) (err error) {
+func (f *destinationsTestFlags) test(ctx context.Context, term *terminal, svc *destination.Service, conn *bus.Conn, name string) (err error) {
 	var result *destination.TestResult
 	if f.options.DryRun {
 		result, err = svc.Test(ctx, cliActor(), name, &f.options)
@@ -74,10 +74,10 @@ func (f *destinationsTestFlags) test(ctx context.Context, con *console, svc *des
 	}
 	response := result.Response
 	if f.asJSON {
-		err = con.object(result)
-	} else if printRequest(con, &result.Request); response != nil && response.Status != 0 {
-		con.print("%d %s", response.Status, http.StatusText(response.Status))
-		con.print("%s", response.Body)
+		err = term.object(result)
+	} else if printRequest(term, &result.Request); response != nil && response.Status != 0 {
+		term.print("%d %s", response.Status, http.StatusText(response.Status))
+		term.print("%s", response.Body)
 	}
 	if err == nil && response != nil && response.Outcome != preset.Delivered {
 		err = fmt.Errorf("not delivered (%s): %s", response.Outcome, response.Error)
@@ -85,17 +85,17 @@ func (f *destinationsTestFlags) test(ctx context.Context, con *console, svc *des
 	return err
 }
 
-func printRequest(con *console, r *outbound.Preview) {
-	con.print("%s %s", r.Method, oneLine(r.URL))
+func printRequest(term *terminal, r *outbound.Preview) {
+	term.print("%s %s", r.Method, oneLine(r.URL))
 	for _, name := range slices.Sorted(maps.Keys(r.Header)) {
-		con.print("%s: %s", name, oneLine(r.Header[name]))
+		term.print("%s: %s", name, oneLine(r.Header[name]))
 	}
-	con.print("")
-	con.print("%s", oneLine(r.Body))
-	con.print("")
+	term.print("")
+	term.print("%s", oneLine(r.Body))
+	term.print("")
 }
 
-func newDestinationsReceive(con *console) *cobra.Command {
+func newDestinationsReceive(term *terminal) *cobra.Command {
 	var address string
 	cmd := &cobra.Command{
 		Use:   "receive",
@@ -105,19 +105,19 @@ request and responds 200. Start the node with --destination-allow-private and
 the same address.`,
 		Example: "  usher destinations receive --address 127.0.0.1:9000",
 		Args:    cobra.NoArgs,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return receive(cmd.Context(), con, address) },
+		RunE:    func(cmd *cobra.Command, _ []string) error { return receive(cmd.Context(), term, address) },
 	}
 	cmd.Flags().StringVar(&address, "address", "127.0.0.1:9000", "loopback `ADDRESS` to listen on; port 0 picks a free port")
 	return cmd
 }
 
-func receive(ctx context.Context, con *console, address string) error {
+func receive(ctx context.Context, term *terminal, address string) error {
 	if !isLocal(address) {
 		return usagef("--address %s: expected a loopback address, such as 127.0.0.1:9000", address)
 	}
 	l, err := net.Listen("tcp", address)
 	if err != nil {
-		return &problem{err, "choose another --address"}
+		return &remedyError{err, "choose another --address"}
 	}
 	var printing sync.Mutex
 	server := &http.Server{ReadTimeout: 10 * time.Second, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -135,9 +135,9 @@ func receive(ctx context.Context, con *console, address string) error {
 		}
 		printing.Lock()
 		defer printing.Unlock()
-		printRequest(con, &shown)
+		printRequest(term, &shown)
 	})}
-	con.say("receiving on http://%s", l.Addr())
+	term.say("receiving on http://%s", l.Addr())
 	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
 	if err := server.Serve(l); ctx.Err() == nil {
 		return err

@@ -12,8 +12,8 @@ import (
 	"github.com/usher-audiences/usher/internal/report/doctor"
 )
 
-func newDoctor(con *console) *cobra.Command {
-	var flags access
+func newDoctor(term *terminal) *cobra.Command {
+	var flags connFlags
 	var output doctorOutput
 	cmd := &cobra.Command{
 		Use:   "doctor",
@@ -48,7 +48,7 @@ Severities are ok, note, warning and error. Any error makes the exit code 1.`,
   usher doctor --json | jq '.findings[] | select(.severity == "error")'`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return flags.explain(examine(cmd.Context(), con, &flags, output))
+			return flags.withRemedy(examine(cmd.Context(), term, &flags, output))
 		},
 	}
 	flags.addClientFlags(cmd)
@@ -61,19 +61,19 @@ Severities are ok, note, warning and error. Any error makes the exit code 1.`,
 // doctorOutput says whose findings are printed, and how.
 type doctorOutput struct{ json, all, byNode bool }
 
-// doctorAnswer is what --json prints.
-type doctorAnswer struct {
+// doctorReport is what --json prints.
+type doctorReport struct {
 	Errors   int           `json:"errors"`
 	Warnings int           `json:"warnings"`
 	Findings []bus.Finding `json:"findings"`
 }
 
-func examine(ctx context.Context, con *console, flags *access, output doctorOutput) error {
+func examine(ctx context.Context, term *terminal, flags *connFlags, output doctorOutput) error {
 	findings, err := findingsOf(ctx, flags, output.byNode)
 	if err != nil {
 		return err
 	}
-	a := doctorAnswer{Findings: findings}
+	a := doctorReport{Findings: findings}
 	for _, f := range a.Findings {
 		switch f.Severity {
 		case bus.Failure:
@@ -83,13 +83,13 @@ func examine(ctx context.Context, con *console, flags *access, output doctorOutp
 		}
 	}
 	if output.json {
-		if err := con.object(a); err != nil {
+		if err := term.object(a); err != nil {
 			return err
 		}
 	} else {
-		printExamination(con, a.Findings, output)
-		con.print("")
-		con.print("%s, %s", count(a.Errors, "error"), count(a.Warnings, "warning"))
+		printDoctorFindings(term, a.Findings, output)
+		term.print("")
+		term.print("%s, %s", count(a.Errors, "error"), count(a.Warnings, "warning"))
 	}
 	if a.Errors > 0 {
 		return fmt.Errorf("doctor found %s", count(a.Errors, "error"))
@@ -97,7 +97,7 @@ func examine(ctx context.Context, con *console, flags *access, output doctorOutp
 	return nil
 }
 
-func findingsOf(ctx context.Context, flags *access, byNode bool) ([]bus.Finding, error) {
+func findingsOf(ctx context.Context, flags *connFlags, byNode bool) ([]bus.Finding, error) {
 	if byNode {
 		nc, err := flags.conn()
 		if err != nil {
@@ -117,35 +117,35 @@ func findingsOf(ctx context.Context, flags *access, byNode bool) ([]bus.Finding,
 	return doctor.Examine(ctx, cfg), ctx.Err()
 }
 
-// alikeMax is how many findings that differ only in what they are about are
+// similarMax is how many findings that differ only in what they are about are
 // printed, unless all are wanted.
-const alikeMax = 3
+const similarMax = 3
 
-func printExamination(con *console, findings []bus.Finding, output doctorOutput) {
-	con.print("%-8s %-13s %s", "SEVERITY", "CHECK", "FOUND")
+func printDoctorFindings(term *terminal, findings []bus.Finding, output doctorOutput) {
+	term.print("%-8s %-13s %s", "SEVERITY", "CHECK", "FOUND")
 	for i := 0; i < len(findings); i++ {
 		f := &findings[i]
-		alike := doctor.CountSimilar(findings, i)
-		if alike > alikeMax && !output.all {
-			printOne(con, f, fmt.Sprintf("and %d similar findings: --all lists them", alike-1))
-			i += alike - 1
+		similar := doctor.CountSimilar(findings, i)
+		if similar > similarMax && !output.all {
+			printFinding(term, f, fmt.Sprintf("and %d similar findings: --all lists them", similar-1))
+			i += similar - 1
 			continue
 		}
-		printOne(con, f, "")
+		printFinding(term, f, "")
 	}
 }
 
-func printOne(con *console, f *bus.Finding, more string) {
+func printFinding(term *terminal, f *bus.Finding, more string) {
 	const indent = "                       "
 	text := f.Found
 	if f.About != "" {
 		text = f.About + ": " + text
 	}
-	con.print("%-8s %-13s %s", f.Severity, f.Check, text)
+	term.print("%-8s %-13s %s", f.Severity, f.Check, text)
 	if more != "" {
-		con.print("%s(%s)", indent, more)
+		term.print("%s(%s)", indent, more)
 	}
 	if f.Remedy != "" {
-		con.lines(indent + "-> " + strings.ReplaceAll(strings.TrimSpace(f.Remedy), "\n", "\n"+indent+"   "))
+		term.lines(indent + "-> " + strings.ReplaceAll(strings.TrimSpace(f.Remedy), "\n", "\n"+indent+"   "))
 	}
 }

@@ -30,7 +30,7 @@ func TestDoctor(t *testing.T) {
 		}
 	}
 	out, _ = mustRun(t, "doctor", "--json", "--nats", i.url)
-	var answer doctorAnswer
+	var answer doctorReport
 	if err := json.Unmarshal([]byte(out), &answer); err != nil || answer.Errors != 0 || len(answer.Findings) < 8 || answer.Findings[0].Severity != bus.Fine {
 		t.Errorf("--json: %+v, %v", answer, err)
 	}
@@ -73,7 +73,7 @@ func TestDoctorSumsUp(t *testing.T) {
 	findings = append(findings, bus.Finding{Severity: bus.Fine, Check: "members", Found: "a node answers"})
 	printed := func(all bool) string {
 		var out strings.Builder
-		printExamination(&console{out: &out}, findings, doctorOutput{all: all})
+		printDoctorFindings(&terminal{out: &out}, findings, doctorOutput{all: all})
 		return out.String()
 	}
 	if got := printed(false); strings.Count(got, "it does not exist") != 1 || !strings.Contains(got, "and 4 similar findings") || !strings.Contains(got, "a node answers") {

@@ -16,7 +16,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-func newErasures(con *console) *cobra.Command {
+func newErasures(term *terminal) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "erasures",
 		Short: "Export or import the erasure list, or lift a block",
@@ -28,7 +28,7 @@ docs/privacy.md has the whole procedure.`,
 		Args: noCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	for _, sub := range []*cobra.Command{newErasuresExport(con), newErasuresImport(con), newErasuresLift(con)} {
+	for _, sub := range []*cobra.Command{newErasuresExport(term), newErasuresImport(term), newErasuresLift(term)} {
 		sub.Args = asUsage(sub.Args)
 		cmd.AddCommand(sub)
 	}
@@ -37,25 +37,25 @@ docs/privacy.md has the whole procedure.`,
 
 // erasuresTarget is a running server, or the directory of a stopped embedded one.
 type erasuresTarget struct {
-	access
+	connFlags
 	data string
 }
 
 func (t *erasuresTarget) addFlags(cmd *cobra.Command) {
 	t.addClientFlags(cmd)
 	cmd.Flags().StringVar(&t.data, "data", "", "data `DIR` of a stopped `usher serve`, instead of --nats")
-	instead(cmd.Flags(), []string{"nats"}, []string{"data"})
+	markAlternatives(cmd.Flags(), []string{"nats"}, []string{"data"})
 }
 
-func (t *erasuresTarget) use(cmd *cobra.Command, con *console, do func(*bus.Conn) error) error {
+func (t *erasuresTarget) use(cmd *cobra.Command, term *terminal, do func(*bus.Conn) error) error {
 	ctx := cmd.Context()
 	if t.data == "" {
 		conn, err := t.bus(ctx)
 		if err != nil {
-			return t.explain(err)
+			return t.withRemedy(err)
 		}
 		defer conn.Close()
-		return t.explain(do(conn))
+		return t.withRemedy(do(conn))
 	}
 	if cmd.Flags().Changed("nats") {
 		return usagef("give --data or --nats, not both")
@@ -63,10 +63,10 @@ func (t *erasuresTarget) use(cmd *cobra.Command, con *console, do func(*bus.Conn
 	if _, err := os.Stat(filepath.Join(t.data, "jetstream")); err != nil {
 		return usagef("%s is not a data directory of `usher serve`", t.data)
 	}
-	return datadir.Use(ctx, t.data, newLogger(con, "text"), do)
+	return datadir.Use(ctx, t.data, newLogger(term, "text"), do)
 }
 
-func newErasuresExport(con *console) *cobra.Command {
+func newErasuresExport(term *terminal) *cobra.Command {
 	var target erasuresTarget
 	cmd := &cobra.Command{
 		Use:   "export FILE",
@@ -77,13 +77,13 @@ like a backup.`,
 		Example: "  usher erasures export erasures.json",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return target.use(cmd, con, func(conn *bus.Conn) error {
+			return target.use(cmd, term, func(conn *bus.Conn) error {
 				list, err := conn.ExportErasures(cmd.Context())
 				if err == nil {
 					err = erasure.WriteList(args[0], list)
 				}
 				if err == nil {
-					con.print("%s: %s", args[0], count(len(list.Erased), "erasure"))
+					term.print("%s: %s", args[0], count(len(list.Erased), "erasure"))
 				}
 				return err
 			})
@@ -93,7 +93,7 @@ like a backup.`,
 	return cmd
 }
 
-func newErasuresImport(con *console) *cobra.Command {
+func newErasuresImport(term *terminal) *cobra.Command {
 	var target erasuresTarget
 	cmd := &cobra.Command{
 		Use:   "import FILE",
@@ -109,13 +109,13 @@ user only. If it fails, run it again.`,
 			if err != nil {
 				return err
 			}
-			return target.use(cmd, con, func(conn *bus.Conn) error {
+			return target.use(cmd, term, func(conn *bus.Conn) error {
 				if _, err := node.Status(cmd.Context(), conn.NATS()); !errors.Is(err, node.ErrNobody) {
-					return &problem{errors.Join(errors.New("nodes are running on this installation"), err), "stop all of them first; give an embedded server's directory with --data"}
+					return &remedyError{errors.Join(errors.New("nodes are running on this installation"), err), "stop all of them first; give an embedded server's directory with --data"}
 				}
-				erased, err := erasure.Import(cmd.Context(), control.New(conn, controlConfig(con)), cliActor(), list)
+				erased, err := erasure.Import(cmd.Context(), control.New(conn, controlConfig(term)), cliActor(), list)
 				if err == nil {
-					reportErasures(con, len(list.Erased), erased)
+					reportErasures(term, len(list.Erased), erased)
 				}
 				return err
 			})
@@ -125,20 +125,20 @@ user only. If it fails, run it again.`,
 	return cmd
 }
 
-func reportErasures(con *console, listed, erased int) {
-	con.say("applied an erasure list of %s: %s erased again", count(listed, "id"), count(erased, "user"))
+func reportErasures(term *terminal, listed, erased int) {
+	term.say("applied an erasure list of %s: %s erased again", count(listed, "id"), count(erased, "user"))
 }
 
 // erasureOptions reads the --erasures file of a restore, if one is given.
-func erasureOptions(con *console, path string, file *backup.File) (options backup.ErasureOptions, err error) {
+func erasureOptions(term *terminal, path string, file *backup.File) (options backup.ErasureOptions, err error) {
 	if file.Manifest.Partial {
-		con.say("warning: no erasure list is applied to an incomplete installation; repair it, then run `usher erasures import`")
+		term.say("warning: no erasure list is applied to an incomplete installation; repair it, then run `usher erasures import`")
 	}
 	options.Applied = func(listed, erased int) {
 		if listed > 0 {
-			reportErasures(con, listed, erased)
+			reportErasures(term, listed, erased)
 		} else {
-			con.say("no erasure list was applied: users erased since the backup are back; see `usher erasures import`")
+			term.say("no erasure list was applied: users erased since the backup are back; see `usher erasures import`")
 		}
 	}
 	if path != "" {
@@ -147,8 +147,8 @@ func erasureOptions(con *console, path string, file *backup.File) (options backu
 	return options, err
 }
 
-func newErasuresLift(con *console) *cobra.Command {
-	var flags access
+func newErasuresLift(term *terminal) *cobra.Command {
+	var flags connFlags
 	var ids string
 	cmd := &cobra.Command{
 		Use:   "lift [KEY...]",
@@ -159,16 +159,16 @@ dropped. Use ` + "`usher sync --full`" + ` to resend unchanged rows.`,
 		Example: "  usher erasures lift u_42",
 		Args:    cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			keys, err := userKeys(con, args, ids)
+			keys, err := userKeys(term, args, ids)
 			if err != nil {
 				return err
 			}
-			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
+			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
 				return erasure.Lift(cmd.Context(), svc, cliActor(), keys, func(key membership.UserKey, lifted bool) {
 					if lifted {
-						con.say("%s: trait updates are accepted again; `usher sync --full` resends the row, with all others, and overwrites newer values", oneLine(string(key)))
+						term.say("%s: trait updates are accepted again; `usher sync --full` resends the row, with all others, and overwrites newer values", oneLine(string(key)))
 					} else {
-						con.say("%s is not blocked", oneLine(string(key)))
+						term.say("%s is not blocked", oneLine(string(key)))
 					}
 				})
 			})

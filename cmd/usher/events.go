@@ -15,14 +15,14 @@ import (
 )
 
 type eventsFlags struct {
-	access
+	connFlags
 	key    string
 	last   int
 	names  time.Duration
 	asJSON bool
 }
 
-func newEvents(con *console) *cobra.Command {
+func newEvents(term *terminal) *cobra.Command {
 	var flags eventsFlags
 	cmd := &cobra.Command{
 		Use:   "events [NAME]",
@@ -48,13 +48,13 @@ messages, estimated from a sample at high volume.`,
 				if flags.names < time.Second {
 					return usagef("--names %v: expected at least 1s", flags.names)
 				}
-				return flags.explain(catalog(cmd.Context(), con, &flags))
+				return flags.withRemedy(printCatalog(cmd.Context(), term, &flags))
 			}
 			wanted := journal.Wanted{Key: membership.UserKey(flags.key), Limit: max(1, flags.last)}
 			if len(args) == 1 {
 				wanted.Event = args[0]
 			}
-			return flags.explain(tail(cmd.Context(), con, &flags, wanted))
+			return flags.withRemedy(tail(cmd.Context(), term, &flags, wanted))
 		},
 	}
 	flags.addClientFlags(cmd)
@@ -67,7 +67,7 @@ messages, estimated from a sample at high volume.`,
 }
 
 // printCatalog summarizes the recent events by name.
-func catalog(ctx context.Context, con *console, flags *eventsFlags) error {
+func printCatalog(ctx context.Context, term *terminal, flags *eventsFlags) error {
 	nc, err := flags.conn()
 	if err != nil {
 		return err
@@ -78,30 +78,30 @@ func catalog(ctx context.Context, con *console, flags *eventsFlags) error {
 		return err
 	}
 	if flags.asJSON {
-		return con.object(c)
+		return term.object(c)
 	}
 	about, least := "", ""
 	if uint64(c.Read) < c.Messages {
 		least = "at least "
 		about = fmt.Sprintf(", estimated from %d", c.Read)
 	}
-	con.say("%s since %s%s", count(c.Messages, "message"), membership.FormatTime(c.From), about)
+	term.say("%s since %s%s", count(c.Messages, "message"), membership.FormatTime(c.From), about)
 	for i := range c.Events {
 		n := &c.Events[i]
-		con.print("%8d  %s, users: %s%d", n.Count, eventName(&journal.Event{Type: n.Type, Name: n.Name}), least, n.People)
+		term.print("%8d  %s, users: %s%d", n.Count, eventName(&journal.Event{Type: n.Type, Name: n.Name}), least, n.People)
 		for j := range n.Properties {
 			p := &n.Properties[j]
-			con.print("            %-*s %s, in %.0f %%: %s", keyWidth, p.Name, p.Kind, 100*p.Share, valuesWords(p))
+			term.print("            %-*s %s, in %.0f %%: %s", keyWidth, p.Name, p.Kind, 100*p.Share, formatPropertyValues(p))
 		}
 	}
 	for _, r := range c.Rejected {
-		con.print("%8d  rejected, %s: %s", r.Count, r.Reason, r.Detail)
+		term.print("%8d  rejected, %s: %s", r.Count, r.Reason, r.Detail)
 	}
 	return nil
 }
 
 // formatPropertyValues lists the most frequent values of a property, or its range.
-func valuesWords(p *journal.Property) string {
+func formatPropertyValues(p *journal.Property) string {
 	if p.Least != nil && p.Distinct > len(p.Values) {
 		return fmt.Sprintf("%v to %v", *p.Least, *p.Most)
 	}
@@ -119,7 +119,7 @@ func valuesWords(p *journal.Property) string {
 // tailEvery is the polling interval for new events.
 const tailEvery = 500 * time.Millisecond
 
-func tail(ctx context.Context, con *console, flags *eventsFlags, wanted journal.Wanted) error {
+func tail(ctx context.Context, term *terminal, flags *eventsFlags, wanted journal.Wanted) error {
 	nc, err := flags.conn()
 	if err != nil {
 		return err
@@ -133,13 +133,13 @@ func tail(ctx context.Context, con *console, flags *eventsFlags, wanted journal.
 			return err
 		}
 		if latest.Passed > 0 {
-			con.say("about %s more not shown", count(latest.Passed, "event"))
+			term.say("about %s more not shown", count(latest.Passed, "event"))
 		}
 		for _, ev := range latest.Events {
 			if first && flags.last == 0 {
 				break
 			}
-			if err := printEvent(con, ev, flags.asJSON); err != nil {
+			if err := printEvent(term, ev, flags.asJSON); err != nil {
 				return err
 			}
 		}
@@ -152,11 +152,11 @@ func tail(ctx context.Context, con *console, flags *eventsFlags, wanted journal.
 	}
 }
 
-func printEvent(con *console, ev *journal.Event, asJSON bool) error {
+func printEvent(term *terminal, ev *journal.Event, asJSON bool) error {
 	if asJSON {
-		return con.object(ev)
+		return term.object(ev)
 	}
-	con.print("%s %-*s %-*s %s", clock(ev.At), audienceWidth, eventName(ev), keyWidth, ev.Key, particulars(ev))
+	term.print("%s %-*s %-*s %s", clock(ev.At), audienceWidth, eventName(ev), keyWidth, ev.Key, formatEventDetails(ev))
 	return nil
 }
 
@@ -172,7 +172,7 @@ func eventName(ev *journal.Event) string {
 }
 
 // formatEventDetails returns an event's properties and traits and, if it arrived late, its delay.
-func particulars(ev *journal.Event) string {
+func formatEventDetails(ev *journal.Event) string {
 	var body struct {
 		Properties json.RawMessage `json:"properties"`
 		Traits     json.RawMessage `json:"traits"`
@@ -189,7 +189,7 @@ func particulars(ev *journal.Event) string {
 		}
 	}
 	if late := ev.At - ev.Occurred; late >= time.Second.Milliseconds() {
-		text += fmt.Sprintf(" (happened %s earlier)", left(late))
+		text += fmt.Sprintf(" (happened %s earlier)", remaining(late))
 	}
 	return text
 }

@@ -1,9 +1,12 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -12,22 +15,24 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/cluster/past"
+	"github.com/usher-audiences/usher/internal/report/backtest"
+	"github.com/usher-audiences/usher/internal/source/eventlog"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
 type explainFlags struct {
-	access
+	connFlags
 	at        string
 	audiences string
 	log       string
-	visitFlags
+	sessionFlags
 	then   string
 	asJSON bool
 
 	instant int64 // --at; 0 is now
 }
 
-func newExplain(con *console) *cobra.Command {
+func newExplain(term *terminal) *cobra.Command {
 	var flags explainFlags
 	cmd := &cobra.Command{
 		Use:   "explain AUDIENCE KEY",
@@ -53,15 +58,15 @@ whole partition since its last failover or rebalance.`,
 			if err := flags.check(args[1]); err != nil {
 				return err
 			}
-			x, err := explain(cmd.Context(), con, &flags, membership.AudienceKey(args[0]), membership.UserKey(args[1]))
+			x, err := explain(cmd.Context(), term, &flags, membership.AudienceKey(args[0]), membership.UserKey(args[1]))
 			if err != nil {
-				return flags.explain(err)
+				return flags.withRemedy(err)
 			}
 			if flags.asJSON {
-				return con.object(x)
+				return term.object(x)
 			}
-			printExplanation(con, x)
-			flags.sayHistory(cmd.Context(), con, membership.AudienceKey(args[0]))
+			printExplanation(term, x)
+			flags.sayHistory(cmd.Context(), term, membership.AudienceKey(args[0]))
 			return nil
 		},
 	}
@@ -71,9 +76,9 @@ whole partition since its last failover or rebalance.`,
 	f.StringVar(&flags.then, "then", "", "evaluate the hypothetical `EVENT` (JSON, without an id), now or at --at")
 	f.StringVar(&flags.audiences, "audiences", "", "offline: `PATH` of a definition file or directory")
 	f.StringVar(&flags.log, "log", "", "offline: event log `FILE`")
-	flags.addVisitFlags(f, "offline: ")
+	flags.addSessionFlags(f, "offline: ")
 	f.BoolVar(&flags.asJSON, "json", false, "print a JSON object")
-	instead(f, []string{"then"}, []string{"audiences", "log"})
+	markAlternatives(f, []string{"then"}, []string{"audiences", "log"})
 	return cmd
 }
 
@@ -95,9 +100,9 @@ func (f *explainFlags) check(key string) error {
 	return err
 }
 
-func explain(ctx context.Context, con *console, flags *explainFlags, audience membership.AudienceKey, key membership.UserKey) (*membership.Explanation, error) {
+func explain(ctx context.Context, term *terminal, flags *explainFlags, audience membership.AudienceKey, key membership.UserKey) (*membership.Explanation, error) {
 	if flags.log != "" {
-		return explainFile(ctx, con, flags, audience, key)
+		return explainFile(ctx, term, flags, audience, key)
 	}
 	nc, err := flags.conn()
 	if err != nil {
@@ -109,19 +114,19 @@ func explain(ctx context.Context, con *console, flags *explainFlags, audience me
 	case errors.Is(err, actors.ErrAudience) && flags.at != "":
 		return nil, usagef("AUDIENCE: %q was not defined at %s: %w", audience, flags.at, err)
 	case errors.Is(err, actors.ErrAudience):
-		return nil, &problem{err, "`usher get` lists the audiences"}
+		return nil, &remedyError{err, "`usher get` lists the audiences"}
 	case errors.Is(err, past.ErrThen):
 		// Clients match the text of ErrThen, so it is reworded only here.
 		_, detail, _ := strings.Cut(err.Error(), past.ErrThen.Error())
 		return nil, usagef("--then: invalid hypothetical event%s", detail)
 	case err == nil && x.Begins != nil:
-		con.say("the retained log of %s starts at %s; earlier events are unknown", oneLine(string(key)), sinceWords(*x.Begins))
+		term.say("the retained log of %s starts at %s; earlier events are unknown", oneLine(string(key)), formatSince(*x.Begins))
 	}
 	return x, err
 }
 
 // sayHistory reports the audience's incomplete history, if the credentials may read it.
-func (f *explainFlags) sayHistory(ctx context.Context, con *console, audience membership.AudienceKey) {
+func (f *explainFlags) sayHistory(ctx context.Context, term *terminal, audience membership.AudienceKey) {
 	if f.log != "" || f.at != "" {
 		return
 	}
@@ -131,6 +136,32 @@ func (f *explainFlags) sayHistory(ctx context.Context, con *console, audience me
 	}
 	defer conn.Close()
 	if conn.Records("history").Permitted(ctx) == nil {
-		sayHistory(ctx, con, conn, audience)
+		sayHistory(ctx, term, conn, audience)
 	}
+}
+
+// explainFile explains a membership from the event log of --log.
+func explainFile(ctx context.Context, term *terminal, flags *explainFlags, name membership.AudienceKey, key membership.UserKey) (*membership.Explanation, error) {
+	set, err := loadRuleSet(ctx, term, flags.audiences)
+	if err != nil {
+		return nil, err
+	}
+	var input []byte // the log is read twice
+	if flags.log == "-" {
+		if input, err = io.ReadAll(term.in); err != nil {
+			return nil, fmt.Errorf("standard input: %w", err)
+		}
+	}
+	open := func() (*eventlog.Reader, error) {
+		log, err := openSource(&terminal{in: bytes.NewReader(input), out: term.out, err: term.err}, flags.log)
+		if err != nil {
+			return nil, &usageError{err: err}
+		}
+		return log, nil
+	}
+	x, err := backtest.Explain(&backtest.Question{Rules: flags.configure(set), Sessions: flags.sessionConfig(), Audience: name, Key: key, At: flags.instant, Open: open})
+	if errors.Is(err, actors.ErrAudience) {
+		return nil, usagef("AUDIENCE: %w", err)
+	}
+	return x, err
 }

@@ -2,12 +2,15 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os"
 	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
+	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/bulk/erasure"
 	"github.com/usher-audiences/usher/internal/control"
@@ -15,13 +18,13 @@ import (
 )
 
 type forgetFlags struct {
-	access
+	connFlags
 	ids    string
 	linked bool
 	asJSON bool
 }
 
-func newForget(con *console) *cobra.Command {
+func newForget(term *terminal) *cobra.Command {
 	var flags forgetFlags
 	cmd := &cobra.Command{
 		Use:   "forget [KEY...]",
@@ -46,11 +49,11 @@ docs/privacy.md has the whole procedure.`,
   usher forget --ids requests.txt --linked --json`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			keys, err := userKeys(con, args, flags.ids)
+			keys, err := userKeys(term, args, flags.ids)
 			if err != nil {
 				return err
 			}
-			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error { return forget(cmd.Context(), con, svc, flags, keys) })
+			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error { return forget(cmd.Context(), term, svc, flags, keys) })
 		},
 	}
 	flags.addClientFlags(cmd)
@@ -60,55 +63,55 @@ docs/privacy.md has the whole procedure.`,
 	return cmd
 }
 
-func forget(ctx context.Context, con *console, svc *control.Service, flags forgetFlags, keys []membership.UserKey) error {
+func forget(ctx context.Context, term *terminal, svc *control.Service, flags forgetFlags, keys []membership.UserKey) error {
 	var remarks []string
 	if len(keys) == 1 {
-		remarks = whatStays(ctx, svc.Conn().NATS(), keys[0], flags)
+		remarks = describeUnerased(ctx, svc.Conn().NATS(), keys[0], flags)
 	}
 	shown := time.Now()
 	sum, err := erasure.Erase(ctx, svc, cliActor(), &erasure.Request{
 		Keys: keys, Linked: flags.linked,
-		Each: func(r erasure.Result) error { return printErased(con, r, flags.asJSON) },
+		Each: func(r erasure.Result) error { return printErased(term, r, flags.asJSON) },
 		Progress: func(status string) {
 			if time.Since(shown) >= plainInterval {
 				shown = time.Now()
-				con.say("%s", status)
+				term.say("%s", status)
 			}
 		},
 	})
 	if sum.Done < sum.Total {
-		con.say("%d of %d ids are done; run the command again to finish", sum.Done, sum.Total)
+		term.say("%d of %d ids are done; run the command again to finish", sum.Done, sum.Total)
 	}
 	if err != nil {
 		return err
 	}
 	if flags.linked && sum.Linked == 0 {
-		con.say("no merged ids were found")
+		term.say("no merged ids were found")
 	}
 	for _, remark := range remarks {
-		con.say("%s", remark)
+		term.say("%s", remark)
 	}
 	if sum.Done > 1 {
-		con.say("%s: %d erased, %d unknown", count(sum.Done, "id"), sum.Done-sum.Unknown, sum.Unknown)
+		term.say("%s: %d erased, %d unknown", count(sum.Done, "id"), sum.Done-sum.Unknown, sum.Unknown)
 	}
 	return nil
 }
 
-func printErased(con *console, r erasure.Result, asJSON bool) error {
+func printErased(term *terminal, r erasure.Result, asJSON bool) error {
 	switch {
 	case asJSON:
-		return con.object(r)
+		return term.object(r)
 	case r.Found:
-		con.say("erased the events, state and memberships of %s", oneLine(string(r.Key)))
+		term.say("erased the events, state and memberships of %s", oneLine(string(r.Key)))
 	default:
-		con.say("%s is unknown: nothing is stored under this id; it is on the erasure list", oneLine(string(r.Key)))
+		term.say("%s is unknown: nothing is stored under this id; it is on the erasure list", oneLine(string(r.Key)))
 	}
 	return nil
 }
 
 // describeUnerased names the related data that erasing a key leaves. A key whose erasure is in progress does
 // not respond, and gets no remark.
-func whatStays(ctx context.Context, nc *nats.Conn, key membership.UserKey, flags forgetFlags) (remarks []string) {
+func describeUnerased(ctx context.Context, nc *nats.Conn, key membership.UserKey, flags forgetFlags) (remarks []string) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	user, err := node.Inspect(ctx, nc, key)
@@ -123,4 +126,45 @@ func whatStays(ctx context.Context, nc *nats.Conn, key membership.UserKey, flags
 		remarks = append(remarks, fmt.Sprintf("the history of %s that was merged into %s belongs to that user and was not erased", name, oneLine(string(user.SignedInAs))))
 	}
 	return remarks
+}
+
+// userKeys returns the ids of the arguments and of a file, if one is named, each once. It
+// checks all of them, so that a bad line stops the command before it changes anything.
+func userKeys(term *terminal, args []string, path string) ([]membership.UserKey, error) {
+	for _, id := range args {
+		if _, err := subject.Encode(id); err != nil {
+			return nil, usagef("KEY: %w", err)
+		}
+	}
+	if path != "" {
+		more, err := readIDs(term, path)
+		if err != nil {
+			return nil, usagef("%s: %w", path, err)
+		}
+		args = append(args, more...)
+	}
+	if len(args) == 0 {
+		return nil, usagef("name at least one KEY, or give --ids FILE")
+	}
+	var keys []membership.UserKey
+	seen := make(map[string]bool, len(args))
+	for _, id := range args {
+		if !seen[id] {
+			seen[id], keys = true, append(keys, membership.UserKey(id))
+		}
+	}
+	return keys, nil
+}
+
+// readIDs reads the file of --ids; "-" is standard input.
+func readIDs(term *terminal, path string) ([]string, error) {
+	if path == "-" {
+		return erasure.ReadIDs(term.in)
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, errors.Unwrap(err)
+	}
+	defer func() { _ = file.Close() }() // it is only read
+	return erasure.ReadIDs(file)
 }

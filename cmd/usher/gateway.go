@@ -9,7 +9,6 @@ import (
 	"net/url"
 	"os"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -98,7 +97,7 @@ func (g *gatewayFlags) open(l net.Listener, conn *bus.Conn, log *slog.Logger) (*
 
 // standaloneFlags are the flags of a gateway that runs without a node.
 type standaloneFlags struct {
-	access
+	connFlags
 	events    gatewayFlags
 	listen    string
 	metrics   string
@@ -106,7 +105,7 @@ type standaloneFlags struct {
 	wait      time.Duration
 }
 
-func newGateway(con *console) *cobra.Command {
+func newGateway(term *terminal) *cobra.Command {
 	var flags standaloneFlags
 	cmd := &cobra.Command{
 		Use:   "gateway",
@@ -121,7 +120,7 @@ after decompression and 10,000 events; an event may hold 32 KiB.`,
 		Example: `  usher gateway --nats nats://nats.example.com:4222 --listen :8080
   usher gateway --listen :8080 --public-url https://shop.example/usher --metrics 127.0.0.1:9090`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return runGateway(cmd.Context(), con, &flags) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return runGateway(cmd.Context(), term, &flags) },
 	}
 	flags.addClientFlags(cmd)
 	f := cmd.Flags()
@@ -133,9 +132,9 @@ after decompression and 10,000 events; an event may hold 32 KiB.`,
 	return cmd
 }
 
-func runGateway(ctx context.Context, con *console, flags *standaloneFlags) (err error) {
+func runGateway(ctx context.Context, term *terminal, flags *standaloneFlags) (err error) {
 	defer tuning.ForProducer(os.Getenv)()
-	log := newLogger(con, flags.logFormat)
+	log := newLogger(term, flags.logFormat)
 	if _, err := flags.events.certificate(log); err != nil { // fail before waiting for a server
 		return err
 	}
@@ -158,7 +157,7 @@ func runGateway(ctx context.Context, con *console, flags *standaloneFlags) (err 
 	l.Limit(0, 1)
 	conn, err := bus.Connect(ctx, cfg)
 	if err != nil {
-		return errors.Join(flags.explain(err), l.Stop())
+		return errors.Join(flags.withRemedy(err), l.Stop())
 	}
 	defer conn.Close()
 	open, err := flags.events.open(l, conn, log)
@@ -170,16 +169,7 @@ func runGateway(ctx context.Context, con *console, flags *standaloneFlags) (err 
 		metrics.Serve(open.Metrics.Handler())
 		banner += "\n  metrics    " + metrics.URL() + "/metrics"
 	}
-	con.say("%s", banner)
+	term.say("%s", banner)
 	<-ctx.Done()
 	return errors.Join(open.Stop(drainMax), endedBySignal(ctx))
-}
-
-// endedBySignal returns the cause of ctx, or nil for SIGTERM, which asks for an orderly stop.
-func endedBySignal(ctx context.Context) error {
-	var stopped *interruption
-	if errors.As(context.Cause(ctx), &stopped) && stopped.signal == syscall.SIGTERM {
-		return nil
-	}
-	return context.Cause(ctx)
 }

@@ -12,17 +12,18 @@ import (
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/control"
+	presets "github.com/usher-audiences/usher/internal/destination/catalog"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
 type getFlags struct {
-	access
+	connFlags
 	output string
 	asJSON bool
 }
 
-func newGet(con *console) *cobra.Command {
+func newGet(term *terminal) *cobra.Command {
 	var flags getFlags
 	cmd := &cobra.Command{
 		Use:   "get [AUDIENCE | attribute:NAME]",
@@ -44,7 +45,7 @@ destinations and syncs; name one as destination/NAME or sync/NAME.`,
 			if len(args) == 1 {
 				audience = definitionKey(args[0])
 			}
-			return flags.explain(get(cmd.Context(), con, flags, audience))
+			return flags.withRemedy(get(cmd.Context(), term, flags, audience))
 		},
 	}
 	flags.addClientFlags(cmd)
@@ -53,7 +54,7 @@ destinations and syncs; name one as destination/NAME or sync/NAME.`,
 	return cmd
 }
 
-func get(ctx context.Context, con *console, flags getFlags, audience membership.AudienceKey) error {
+func get(ctx context.Context, term *terminal, flags getFlags, audience membership.AudienceKey) error {
 	switch flags.output {
 	case "", "yaml", "json":
 	default:
@@ -65,7 +66,7 @@ func get(ctx context.Context, con *console, flags getFlags, audience membership.
 	}
 	defer conn.Close()
 	if kind, name, ok := strings.Cut(string(audience), "/"); ok {
-		return getResources(ctx, con, conn, control.Ref{Kind: kind, Name: name}, flags.output, false)
+		return getResources(ctx, term, conn, control.Ref{Kind: kind, Name: name}, flags.output, false)
 	}
 	manifest, definitions, err := conn.Definitions().Current(ctx)
 	if err != nil {
@@ -74,36 +75,36 @@ func get(ctx context.Context, con *console, flags getFlags, audience membership.
 	output := flags.output
 	if audience != "" {
 		if definitions = only(definitions, audience); definitions == nil {
-			return &problem{fmt.Errorf("%s: %w", oneLine(string(audience)), bus.ErrUnknownAudience), "`usher get` lists the audiences"}
+			return &remedyError{fmt.Errorf("%s: %w", oneLine(string(audience)), bus.ErrUnknownAudience), "`usher get` lists the audiences"}
 		}
 		if output == "" {
 			output = "yaml"
 		}
 	}
 	if flags.output == "" { // scripts name a format
-		defer sayHistory(ctx, con, conn, audience)
+		defer sayHistory(ctx, term, conn, audience)
 	}
 	switch output {
 	case "json":
-		err = printJSON(con, definitions)
+		err = printJSON(term, definitions)
 	case "yaml":
-		err = printYAML(con, definitions)
+		err = printYAML(term, definitions)
 	default:
 		counts, err := node.Counts(ctx, conn.NATS())
 		if err != nil { // the definitions can be listed without a node
-			con.say("member counts are unavailable: %v", err)
+			term.say("member counts are unavailable: %v", err)
 			counts = &node.AllCounts{}
 		}
-		printTable(con, manifest, definitions, counts)
+		printTable(term, manifest, definitions, counts)
 		if sizes, err := node.AudienceSizes(ctx, conn.NATS(), ""); err == nil {
-			printQuiet(con, definitions, sizes.Quiet)
+			printQuiet(term, definitions, sizes.Quiet)
 		}
 		return nil
 	}
 	if err != nil || audience != "" {
 		return err
 	}
-	return getResources(ctx, con, conn, control.Ref{}, output, len(definitions) > 0)
+	return getResources(ctx, term, conn, control.Ref{}, output, len(definitions) > 0)
 }
 
 func only(definitions []*audience.Definition, name membership.AudienceKey) []*audience.Definition {
@@ -115,55 +116,55 @@ func only(definitions []*audience.Definition, name membership.AudienceKey) []*au
 	return nil
 }
 
-func printJSON(con *console, definitions []*audience.Definition) error {
+func printJSON(term *terminal, definitions []*audience.Definition) error {
 	for _, d := range definitions {
-		if _, err := fmt.Fprintf(con.data(), "%s\n", d.Canonical()); err != nil {
+		if _, err := fmt.Fprintf(term.data(), "%s\n", d.Canonical()); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func printYAML(con *console, definitions []*audience.Definition) error {
+func printYAML(term *terminal, definitions []*audience.Definition) error {
 	for i, d := range definitions {
 		text, err := d.YAML()
 		if err != nil {
 			return fmt.Errorf("%s: %w", d.Audience, err)
 		}
 		if i > 0 {
-			con.print("---")
+			term.print("---")
 		}
-		if _, err := io.WriteString(con.out, text); err != nil {
+		if _, err := io.WriteString(term.out, text); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func printTable(con *console, manifest bus.Manifest, definitions []*audience.Definition, counts *node.AllCounts) {
+func printTable(term *terminal, manifest bus.Manifest, definitions []*audience.Definition, counts *node.AllCounts) {
 	versions := map[membership.AudienceKey]uint64{}
 	for _, e := range manifest.Audiences {
 		versions[e.Key] = e.Version
 	}
-	con.say("revision %d, %s", manifest.Revision, countDefinitions(definitions))
+	term.say("revision %d, %s", manifest.Revision, countDefinitions(definitions))
 	if len(definitions) == 0 {
 		return
 	}
-	con.print("%-*s %-8s %-8s %8s  %s", audienceWidth, "AUDIENCE", "VERSION", "STATUS", "MEMBERS", "NAME")
+	term.print("%-*s %-8s %-8s %8s  %s", audienceWidth, "AUDIENCE", "VERSION", "STATUS", "MEMBERS", "NAME")
 	for _, d := range definitions {
 		members := "-"
 		if c, known := counts.Audiences[d.Audience]; known && d.Status != audience.Shadow { // a shadow audience's members are not published
 			members = strconv.Itoa(c.Members)
 		}
-		con.print("%-*s %-8d %-8s %8s  %s", audienceWidth, d.Audience, versions[d.Audience], statusWord(d.Status), members, d.Name)
+		term.print("%-*s %-8d %-8s %8s  %s", audienceWidth, d.Audience, versions[d.Audience], statusWord(d.Status), members, d.Name)
 	}
 }
 
 // printQuiet names the audiences that once had entries, but have had none for a day.
-func printQuiet(con *console, definitions []*audience.Definition, quiet map[membership.AudienceKey]int64) {
+func printQuiet(term *terminal, definitions []*audience.Definition, quiet map[membership.AudienceKey]int64) {
 	for _, d := range definitions {
 		if at, is := quiet[d.Audience]; is && d.Status == audience.Active {
-			con.say("no user has entered %s since %s", d.Audience, instant(at))
+			term.say("no user has entered %s since %s", d.Audience, instant(at))
 		}
 	}
 }
@@ -177,4 +178,42 @@ func statusWord(s audience.Status) string {
 	default:
 		return "active"
 	}
+}
+
+// getResources prints the stored resources that ref selects; an empty field selects all.
+// If documents precede them, YAML starts with a separator.
+func getResources(ctx context.Context, term *terminal, conn *bus.Conn, ref control.Ref, output string, preceded bool) error {
+	all, err := selectResources(ctx, control.New(conn, controlConfig(term)), ref)
+	for i := 0; i < len(all) && err == nil; i++ {
+		if output == "json" {
+			_, err = fmt.Fprintf(term.data(), "%s\n", all[i].Spec)
+			continue
+		}
+		if preceded || i > 0 {
+			term.print("---")
+		}
+		var text []byte
+		if text, err = presets.YAML(all[i].Spec); err == nil {
+			_, err = term.out.Write(text)
+		}
+	}
+	return err
+}
+
+func selectResources(ctx context.Context, svc *control.Service, ref control.Ref) (all []control.Resource, err error) {
+	if ref.Name != "" {
+		one, err := svc.Resource(ctx, ref.Kind, ref.Name)
+		if err != nil {
+			return nil, err
+		}
+		return []control.Resource{*one}, nil
+	}
+	for _, kind := range svc.Kinds() {
+		if err == nil && (ref.Kind == "" || ref.Kind == kind.Name) {
+			var some []control.Resource
+			some, err = svc.Resources(ctx, kind.Name)
+			all = append(all, some...)
+		}
+	}
+	return all, err
 }

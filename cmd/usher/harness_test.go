@@ -76,11 +76,11 @@ func begin(t *testing.T, stdin string, env map[string]string, args ...string) *c
 	t.Helper()
 	ctx, cancel := context.WithCancelCause(context.Background())
 	c := &call{out: newTranscript(), err: newTranscript(), cancel: cancel, code: make(chan int, 1)}
-	con := &console{
+	term := &terminal{
 		in: strings.NewReader(stdin), out: c.out, err: c.err,
 		env: func(name string) (string, bool) { v, ok := env[name]; return v, ok },
 	}
-	go func() { c.code <- run(ctx, args, con) }()
+	go func() { c.code <- run(ctx, args, term) }()
 	t.Cleanup(func() {
 		cancel(&interruption{syscall.SIGTERM})
 		c.end(t)

@@ -14,7 +14,7 @@ import (
 )
 
 type importFlags struct {
-	access
+	connFlags
 	fileFlags
 	importer.Config
 
@@ -39,7 +39,7 @@ with the event log and with earlier imports. If a row is invalid, or events
 would probably count twice, nothing is imported. --dry-run shows the warnings.
 The command needs operator credentials and a running node.`
 
-func newImport(con *console) *cobra.Command {
+func newImport(term *terminal) *cobra.Command {
 	var flags importFlags
 	cmd := &cobra.Command{
 		Use:   "import SOURCE",
@@ -50,10 +50,10 @@ func newImport(con *console) *cobra.Command {
   usher import postgres://me@db/shop --table tracks --covers-from lifetime`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := flags.complete(con, args[0]); err != nil {
+			if err := flags.complete(term, args[0]); err != nil {
 				return err
 			}
-			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error { return importEvents(cmd.Context(), con, &flags, svc) })
+			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error { return importEvents(cmd.Context(), term, &flags, svc) })
 		},
 	}
 	flags.addClientFlags(cmd)
@@ -85,10 +85,10 @@ func newImport(con *console) *cobra.Command {
 }
 
 // complete checks the flags and derives the source and the options.
-func (f *importFlags) complete(con *console, from string) (err error) {
+func (f *importFlags) complete(term *terminal, from string) (err error) {
 	f.Source.From, f.Source.UserColumn = from, f.Columns.UserID
-	f.applyTo(&f.Source, con)
-	f.Source.Warn = func(message string) { con.say("warning: %s", message) }
+	f.applyTo(&f.Source, term)
+	f.Source.Warn = func(message string) { term.say("warning: %s", message) }
 	if _, err := table.Open(f.Source); err != nil {
 		return usagef("SOURCE: %w", err)
 	}
@@ -114,13 +114,13 @@ func (f *importFlags) complete(con *console, from string) (err error) {
 	return err
 }
 
-func importEvents(ctx context.Context, con *console, flags *importFlags, svc *control.Service) error {
+func importEvents(ctx context.Context, term *terminal, flags *importFlags, svc *control.Service) error {
 	cfg, last := &flags.Config, time.Now()
 	cfg.Actor = cliActor()
-	cfg.Warn = func(w importer.Warning) { con.say("warning: %s", w.Message) }
+	cfg.Warn = func(w importer.Warning) { term.say("warning: %s", w.Message) }
 	cfg.Invalid = func(row, invalid int, why error) {
 		if invalid <= badLinesShown {
-			con.say("row %d: %v", row, why)
+			term.say("row %d: %v", row, why)
 		}
 	}
 	cfg.Progress = func(stage importer.Stage, done, total int) {
@@ -129,38 +129,38 @@ func importEvents(ctx context.Context, con *console, flags *importFlags, svc *co
 		}
 		switch last = time.Now(); stage {
 		case importer.Reading:
-			con.say("read %s", count(done, "row"))
+			term.say("read %s", count(done, "row"))
 		case importer.Comparing:
-			con.say("compared with %s of the event log", count(done, "message"))
+			term.say("compared with %s of the event log", count(done, "message"))
 		case importer.Sending:
-			con.say("sent %d of %s", done, count(total, "event"))
+			term.say("sent %d of %s", done, count(total, "event"))
 		}
 	}
 	report, err := importer.Run(ctx, svc, cfg)
 	var refusal *importer.Refusal
 	switch {
 	case errors.As(err, &refusal):
-		return &problem{refusal, refusal.Remedy}
+		return &remedyError{refusal, refusal.Remedy}
 	case errors.Is(err, importer.ErrNoDefinition):
 		return usagef("--for: %w", err)
 	case errors.Is(err, importer.ErrIncomplete):
-		con.say("run the same command again to resume")
+		term.say("run the same command again to resume")
 		return err
 	case err != nil:
 		return err
 	}
 	if !cfg.DryRun {
-		defer sayHistory(ctx, con, svc.Conn(), "")
+		defer sayHistory(ctx, term, svc.Conn(), "")
 	}
-	return reportImport(con, flags, report)
+	return reportImport(term, flags, report)
 }
 
-func reportImport(con *console, flags *importFlags, r *importer.Report) error {
+func reportImport(term *terminal, flags *importFlags, r *importer.Report) error {
 	if r.Resumed > 0 {
-		con.say("resumed an interrupted import after %s", count(r.Resumed, "event"))
+		term.say("resumed an interrupted import after %s", count(r.Resumed, "event"))
 	}
 	if flags.asJSON {
-		return con.object(r)
+		return term.object(r)
 	}
 	verb := "imported"
 	if flags.DryRun {
@@ -168,9 +168,9 @@ func reportImport(con *console, flags *importFlags, r *importer.Report) error {
 	}
 	if r.Overlapping > 0 {
 		verb += " at most"
-		con.say("%s may have been imported before; no condition counts one twice", count(r.Overlapping, "event"))
+		term.say("%s may have been imported before; no condition counts one twice", count(r.Overlapping, "event"))
 	}
-	con.print("%s %s into %s in %.1f s; skipped %d already imported, %d live, %d duplicate, %d unused, %d invalid",
+	term.print("%s %s into %s in %.1f s; skipped %d already imported, %d live, %d duplicate, %d unused, %d invalid",
 		verb, count(r.Usable-r.Repeated, "event"), count(r.Conditions, "condition"), r.Seconds, r.Repeated, r.Live, r.Duplicates, r.Unused, r.Invalid)
 	return nil
 }

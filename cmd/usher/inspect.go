@@ -15,8 +15,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-func newInspect(con *console) *cobra.Command {
-	var flags access
+func newInspect(term *terminal) *cobra.Command {
+	var flags connFlags
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "inspect KEY",
@@ -31,7 +31,7 @@ Inspecting a user does not make them active.`,
   usher inspect u_42 --json | jq .traits`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.explain(inspect(cmd.Context(), con, flags, membership.UserKey(args[0]), asJSON))
+			return flags.withRemedy(inspect(cmd.Context(), term, flags, membership.UserKey(args[0]), asJSON))
 		},
 	}
 	flags.addClientFlags(cmd)
@@ -39,7 +39,7 @@ Inspecting a user does not make them active.`,
 	return cmd
 }
 
-func inspect(ctx context.Context, con *console, flags access, key membership.UserKey, asJSON bool) error {
+func inspect(ctx context.Context, term *terminal, flags connFlags, key membership.UserKey, asJSON bool) error {
 	if _, err := subject.Encode(string(key)); err != nil {
 		return usagef("KEY: %w", err)
 	}
@@ -53,54 +53,54 @@ func inspect(ctx context.Context, con *console, flags access, key membership.Use
 		return err
 	}
 	if asJSON {
-		return con.object(answer)
+		return term.object(answer)
 	}
-	printInspection(con, answer)
+	printInspection(term, answer)
 	return nil
 }
 
-func printInspection(con *console, a *actors.Inspection) {
+func printInspection(term *terminal, a *actors.Inspection) {
 	if a.TraitsBlocked {
-		defer con.print("erased %s; trait updates are dropped until new activity or `usher erasures lift`", instant(a.Erased))
+		defer term.print("erased %s; trait updates are dropped until new activity or `usher erasures lift`", instant(a.Erased))
 	}
 	if a.Seq == 0 {
-		con.print("%s: unknown user (partition %d)", a.Key, a.Partition)
-		printOwner(con, a)
+		term.print("%s: unknown user (partition %d)", a.Key, a.Partition)
+		printOwner(term, a)
 		return
 	}
-	con.print("%s: partition %d, last message %s", a.Key, a.Partition, instant(a.At))
-	printOwner(con, a)
+	term.print("%s: partition %d, last message %s", a.Key, a.Partition, instant(a.At))
+	printOwner(term, a)
 	if a.SignedInAs != "" {
-		con.print("merged into %s, which now has this id's history", oneLine(string(a.SignedInAs)))
+		term.print("merged into %s, which now has this id's history", oneLine(string(a.SignedInAs)))
 	}
 	if len(a.Linked) > 0 {
-		con.print("includes the merged history of %s", keyList(a.Linked))
+		term.print("includes the merged history of %s", keyList(a.Linked))
 	}
 	if s := a.Session; s != nil {
-		con.print("session %s since %s: %s, %s; ends %s without activity", s.ID, instant(s.Start),
+		term.print("session %s since %s: %s, %s; ends %s without activity", s.ID, instant(s.Start),
 			count(s.Events, "event"), count(s.Pages, "page"), instant(s.Ends))
 	} else {
-		con.print("no open session; %s so far", count(a.Sessions, "session"))
+		term.print("no open session; %s so far", count(a.Sessions, "session"))
 	}
 	if len(a.Traits) > 0 {
-		con.print("traits %s", valueWords(a.Traits))
+		term.print("traits %s", formatValue(a.Traits))
 	}
 	if a.Profile != nil {
-		printAttributes(con, a.Profile)
+		printAttributes(term, a.Profile)
 	}
 	for _, m := range a.Memberships {
-		con.print("member of %s since %s", m.Audience, instant(m.Since))
+		term.print("member of %s since %s", m.Audience, instant(m.Since))
 	}
 	for _, c := range a.Conditions {
-		text := reasonWords(membership.Reason{Condition: c.Condition, Observed: c.Observed, Needs: c.Needs, True: c.True, Inexact: c.Inexact})
+		text := formatReason(membership.Reason{Condition: c.Condition, Observed: c.Observed, Needs: c.Needs, True: c.True, Inexact: c.Inexact})
 		if c.Changes != nil {
 			text += "; next time-based change " + instant(*c.Changes)
 		}
-		con.print("  [%s] %s", mark(c.True), text)
+		term.print("  [%s] %s", mark(c.True), text)
 	}
 }
 
-func printOwner(con *console, a *actors.Inspection) {
+func printOwner(term *terminal, a *actors.Inspection) {
 	if a.Node == "" { // an older node responded
 		return
 	}
@@ -108,18 +108,18 @@ func printOwner(con *console, a *actors.Inspection) {
 	if a.Active {
 		state = "active"
 	}
-	con.print("owned by node %s; actor %s", oneLine(a.Node), state)
+	term.print("owned by node %s; actor %s", oneLine(a.Node), state)
 }
 
-func printAttributes(con *console, a *membership.Attributes) {
+func printAttributes(term *terminal, a *membership.Attributes) {
 	for _, name := range slices.Sorted(maps.Keys(a.Values)) {
-		con.print("attribute %s %s", name, oneLine(string(membership.AppendValue(nil, a.Values[name]))))
+		term.print("attribute %s %s", name, oneLine(string(membership.AppendValue(nil, a.Values[name]))))
 	}
 	if len(a.Inexact) > 0 {
-		con.print("inexact, because events were dropped at a limit: %s", strings.Join(a.Inexact, ", "))
+		term.print("inexact, because events were dropped at a limit: %s", strings.Join(a.Inexact, ", "))
 	}
 	if len(a.Omitted) > 0 {
-		con.print("omitted, because they are too large: %s", strings.Join(a.Omitted, ", "))
+		term.print("omitted, because they are too large: %s", strings.Join(a.Omitted, ", "))
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/usher-audiences/usher/internal/control"
 )
 
-func newKeys(con *console) *cobra.Command {
+func newKeys(term *terminal) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "keys",
 		Short: "Create, update, list and revoke write keys for event SDKs",
@@ -33,15 +33,15 @@ keys and must stay secret.`,
 		Args: noCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	for _, sub := range []*cobra.Command{newKeysCreate(con), newKeysUpdate(con), newKeysList(con), newKeysRevoke(con)} {
+	for _, sub := range []*cobra.Command{newKeysCreate(term), newKeysUpdate(term), newKeysList(term), newKeysRevoke(term)} {
 		sub.Args = asUsage(sub.Args)
 		cmd.AddCommand(sub)
 	}
 	return cmd
 }
 
-func newKeysCreate(con *console) *cobra.Command {
-	var flags access
+func newKeysCreate(term *terminal) *cobra.Command {
+	var flags connFlags
 	var key bus.WriteKey
 	var asJSON bool
 	cmd := &cobra.Command{
@@ -56,15 +56,15 @@ the site's backend uses to sign visitor tokens (docs/browser.md).`,
 			if err := control.CheckKey(&key); err != nil {
 				return asFlagError(err)
 			}
-			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
+			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
 				sent, err := svc.CreateKey(cmd.Context(), cliActor(), &key)
 				if errors.Is(err, bus.ErrKeyName) {
-					return &problem{err, "choose another name, or revoke that key with `usher keys revoke " + oneLine(key.Name) + "`"}
+					return &remedyError{err, "choose another name, or revoke that key with `usher keys revoke " + oneLine(key.Name) + "`"}
 				}
 				if err != nil {
 					return err
 				}
-				return printKey(con, &key, sent, asJSON)
+				return printKey(term, &key, sent, asJSON)
 			})
 		},
 	}
@@ -87,8 +87,8 @@ func addKeyOptions(f *pflag.FlagSet, key *bus.WriteKey) {
 	f.StringVar(&key.DeduplicateBy, "deduplicate-by", "", "count a user's events once if they share their name and the value of `PROPERTY`, such as order_id")
 }
 
-func newKeysUpdate(con *console) *cobra.Command {
-	var flags access
+func newKeysUpdate(term *terminal) *cobra.Command {
+	var flags connFlags
 	var given bus.WriteKey
 	cmd := &cobra.Command{
 		Use:   "update NAME",
@@ -102,13 +102,13 @@ whole list; an empty value clears it.`,
   usher keys update shop --drop-crawlers=false --require-consent ''`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
+			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
 				key, err := svc.UpdateKey(cmd.Context(), cliActor(), args[0], func(key *bus.WriteKey) { copyKeyOptions(cmd.Flags(), key, &given) })
 				if errors.Is(err, bus.ErrNoKey) {
-					return &problem{err, keysListed}
+					return &remedyError{err, keysListed}
 				}
 				if err == nil {
-					con.print("%s", keyWords(key))
+					term.print("%s", formatKey(key))
 				}
 				return err
 			})
@@ -144,7 +144,7 @@ func copyKeyOptions(f *pflag.FlagSet, to, from *bus.WriteKey) {
 	}
 }
 
-func printKey(con *console, key *bus.WriteKey, sent string, asJSON bool) error {
+func printKey(term *terminal, key *bus.WriteKey, sent string, asJSON bool) error {
 	if asJSON {
 		out := struct {
 			Key string `json:"key"`
@@ -154,32 +154,32 @@ func printKey(con *console, key *bus.WriteKey, sent string, asJSON bool) error {
 		if err != nil {
 			return err
 		}
-		con.print("%s", data)
+		term.print("%s", data)
 		return nil
 	}
-	con.print("%s", sent)
+	term.print("%s", sent)
 	if key.Public {
-		con.say("this key is public; the site's backend signs visitor tokens with the secret %s", key.Secret)
+		term.say("this key is public; the site's backend signs visitor tokens with the secret %s", key.Secret)
 	}
-	con.say("save the key now: it cannot be shown again")
+	term.say("save the key now: it cannot be shown again")
 	return nil
 }
 
-func newKeysList(con *console) *cobra.Command {
-	var flags access
+func newKeysList(term *terminal) *cobra.Command {
+	var flags connFlags
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List write keys and their options",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
+			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
 				all, err := svc.Conn().WriteKeys().List(cmd.Context())
 				if err != nil {
 					return err
 				}
-				con.say("%s", count(len(all), "write key"))
+				term.say("%s", count(len(all), "write key"))
 				for i := range all {
-					con.print("%s", keyWords(&all[i]))
+					term.print("%s", formatKey(&all[i]))
 				}
 				return nil
 			})
@@ -189,8 +189,8 @@ func newKeysList(con *console) *cobra.Command {
 	return cmd
 }
 
-// keyWords says on one line what a key is for.
-func keyWords(key *bus.WriteKey) string {
+// formatKey says on one line what a key is for.
+func formatKey(key *bus.WriteKey) string {
 	kind, rate, origins := "server", "any rate", ""
 	if key.Public {
 		kind = "public"
@@ -220,21 +220,21 @@ func keyWords(key *bus.WriteKey) string {
 	return line
 }
 
-func newKeysRevoke(con *console) *cobra.Command {
-	var flags access
+func newKeysRevoke(term *terminal) *cobra.Command {
+	var flags connFlags
 	cmd := &cobra.Command{
 		Use:   "revoke NAME",
 		Short: "Revoke a write key",
 		Long:  "Revoke a write key, given by its name or its value. Every gateway rejects it from then on.",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
+			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
 				err := svc.RevokeKey(cmd.Context(), cliActor(), args[0])
 				if errors.Is(err, bus.ErrNoKey) {
-					return &problem{err, keysListed}
+					return &remedyError{err, keysListed}
 				}
 				if err == nil {
-					con.say("revoked")
+					term.say("revoked")
 				}
 				return err
 			})

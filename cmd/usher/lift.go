@@ -14,8 +14,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-func newLift(con *console) *cobra.Command {
-	var flags access
+func newLift(term *terminal) *cobra.Command {
+	var flags connFlags
 	var asJSON, ended bool
 	cmd := &cobra.Command{
 		Use:   "lift AUDIENCE",
@@ -33,7 +33,7 @@ a measurement, oldest first.`,
   usher lift abandoned-checkout --json`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.explain(lift(cmd.Context(), con, &flags, membership.AudienceKey(args[0]), asJSON, ended))
+			return flags.withRemedy(lift(cmd.Context(), term, &flags, membership.AudienceKey(args[0]), asJSON, ended))
 		},
 	}
 	flags.addClientFlags(cmd)
@@ -42,71 +42,71 @@ a measurement, oldest first.`,
 	return cmd
 }
 
-func lift(ctx context.Context, con *console, flags *access, key membership.AudienceKey, asJSON, ended bool) error {
+func lift(ctx context.Context, term *terminal, flags *connFlags, key membership.AudienceKey, asJSON, ended bool) error {
 	conn, err := flags.bus(ctx)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
 	if ended {
-		return printEndedLift(ctx, con, conn, key, asJSON)
+		return printEndedLift(ctx, term, conn, key, asJSON)
 	}
-	report, err := measure.Read(ctx, conn, key, liftProgress(con))
+	report, err := measure.Read(ctx, conn, key, liftProgress(term))
 	switch {
 	case errors.Is(err, bus.ErrUnknownAudience):
-		return &problem{err, "`usher get` lists the audiences"}
+		return &remedyError{err, "`usher get` lists the audiences"}
 	case errors.Is(err, measure.ErrNotMeasured):
-		return &problem{err, "add holdout: {percent: 10} and goal: {event: NAME, within: 7d} to its definition"}
+		return &remedyError{err, "add holdout: {percent: 10} and goal: {event: NAME, within: 7d} to its definition"}
 	case err != nil:
 		return err
 	case asJSON:
-		return con.object(report)
+		return term.object(report)
 	}
-	return report.WriteText(con.data())
+	return report.WriteText(term.data())
 }
 
-func printEndedLift(ctx context.Context, con *console, conn *bus.Conn, key membership.AudienceKey, asJSON bool) error {
+func printEndedLift(ctx context.Context, term *terminal, conn *bus.Conn, key membership.AudienceKey, asJSON bool) error {
 	reports, err := measure.Ended(ctx, conn, key)
 	if err == nil && len(reports) == 0 {
 		return fmt.Errorf("no report of an ended measurement of %q is saved", key)
 	}
 	for _, report := range reports {
 		if asJSON {
-			err = errors.Join(err, con.object(report))
+			err = errors.Join(err, term.object(report))
 		} else {
-			err = errors.Join(err, report.WriteText(con.data()))
+			err = errors.Join(err, report.WriteText(term.data()))
 		}
 	}
 	return err
 }
 
 // liftProgress returns a function that prints progress every two seconds.
-func liftProgress(con *console) func(measure.Progress) {
+func liftProgress(term *terminal) func(measure.Progress) {
 	said := time.Now()
 	return func(p measure.Progress) {
 		if time.Since(said) >= 2*time.Second {
 			said = time.Now()
-			con.say("read %d of about %d users", p.Scanned, p.Total)
+			term.say("read %d of about %d users", p.Scanned, p.Total)
 		}
 	}
 }
 
 // sayEndedMeasurements prints the last results of measurements that a change ends. A report
 // that fails does not prevent the change.
-func sayEndedMeasurements(ctx context.Context, con *console, conn *bus.Conn, keys []membership.AudienceKey) {
+func sayEndedMeasurements(ctx context.Context, term *terminal, conn *bus.Conn, keys []membership.AudienceKey) {
 	for _, key := range keys {
-		con.say("this change ends the measurement of %s and discards its result:", key)
+		term.say("this change ends the measurement of %s and discards its result:", key)
 		var text strings.Builder
-		report, err := measure.Read(ctx, conn, key, liftProgress(con))
+		report, err := measure.Read(ctx, conn, key, liftProgress(term))
 		if err == nil {
 			err = report.WriteText(&text)
 		}
 		if err != nil {
-			con.say("cannot read the result: %v", err)
+			term.say("cannot read the result: %v", err)
 			continue
 		}
 		for line := range strings.Lines(text.String()) {
-			con.say("%s", strings.TrimRight("  "+line, " \n"))
+			term.say("%s", strings.TrimRight("  "+line, " \n"))
 		}
 	}
 }

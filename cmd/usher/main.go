@@ -8,6 +8,9 @@ package main
 import (
 	"context"
 	"os"
+	"strings"
+	"time"
+	_ "time/tzdata" // TZ works without zone files, as in the container image
 
 	"github.com/usher-audiences/usher/internal/ops/bench"
 )
@@ -18,7 +21,16 @@ func main() {
 	}
 	useTimeZone()
 	ctx, stop := untilSignal(context.Background())
-	code := run(ctx, os.Args[1:], systemConsole())
+	code := run(ctx, os.Args[1:], systemTerminal())
 	stop()
 	os.Exit(code)
+}
+
+// useTimeZone applies TZ. A dependency may have read the local zone during initialization,
+// before the embedded zone data was registered, which leaves it at UTC.
+func useTimeZone() {
+	name := strings.TrimPrefix(os.Getenv("TZ"), ":")
+	if zone, err := time.LoadLocation(name); name != "" && err == nil {
+		time.Local = zone
+	}
 }

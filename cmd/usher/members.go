@@ -15,8 +15,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-func newMembers(con *console) *cobra.Command {
-	var flags access
+func newMembers(term *terminal) *cobra.Command {
+	var flags connFlags
 	var r export.Request
 	cmd := &cobra.Command{
 		Use:   "members AUDIENCE",
@@ -35,7 +35,7 @@ with an invalid line, and the command fails.`,
 			if err := r.Check(); err != nil {
 				return usagef("%w", err)
 			}
-			return flags.explain(exportMembers(cmd.Context(), con, &flags, r))
+			return flags.withRemedy(exportMembers(cmd.Context(), term, &flags, r))
 		},
 	}
 	flags.addClientFlags(cmd)
@@ -44,7 +44,7 @@ with an invalid line, and the command fails.`,
 	return cmd
 }
 
-func exportMembers(ctx context.Context, con *console, flags *access, r export.Request) error {
+func exportMembers(ctx context.Context, term *terminal, flags *connFlags, r export.Request) error {
 	conn, err := flags.bus(ctx)
 	if err != nil {
 		return err
@@ -58,23 +58,23 @@ func exportMembers(ctx context.Context, con *console, flags *access, r export.Re
 	e, err := export.Prepare(ctx, conn, r)
 	if err != nil {
 		if node.ErrorCode(err) == api.CodeAudienceNotFound {
-			return &problem{err, "`usher get` lists the audiences"}
+			return &remedyError{err, "`usher get` lists the audiences"}
 		}
 		return err
 	}
-	if err := control.New(conn, controlConfig(con)).RecordExport(ctx, cliActor(), r.Audience, r.Traits); err != nil {
+	if err := control.New(conn, controlConfig(term)).RecordExport(ctx, cliActor(), r.Audience, r.Traits); err != nil {
 		return fmt.Errorf("nothing was exported: %w", err)
 	}
-	out := con.out
-	if con.outTerminal {
-		out = con.data()
+	out := term.out
+	if term.outTerminal {
+		out = term.data()
 	}
 	summary, err := e.Write(ctx, out)
 	if err != nil {
 		return fmt.Errorf("the export is incomplete: %w", err)
 	}
 	if len(summary.Empty) > 0 {
-		con.say("warning: no member has %s; `usher inspect KEY` shows a user's traits", strings.Join(summary.Empty, ", "))
+		term.say("warning: no member has %s; `usher inspect KEY` shows a user's traits", strings.Join(summary.Empty, ", "))
 	}
 	return nil
 }

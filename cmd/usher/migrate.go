@@ -11,7 +11,7 @@ import (
 	"github.com/usher-audiences/usher/internal/ops/migrate"
 )
 
-func newMigrate(con *console) *cobra.Command {
+func newMigrate(term *terminal) *cobra.Command {
 	var options migrate.Options
 	var asJSON bool
 	cmd := &cobra.Command{
@@ -27,16 +27,16 @@ and everything that could not be carried exactly. See docs/upgrade.md.`,
 		Example: `  usher migrate ./usher-data ./usher-data-new`,
 		Args:    cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			options.From, options.To, options.Logger = args[0], args[1], newLogger(con, "text")
+			options.From, options.To, options.Logger = args[0], args[1], newLogger(term, "text")
 			report, err := migrate.Run(cmd.Context(), options)
 			if err != nil {
 				return explainMigrate(err)
 			}
 			if asJSON {
-				return json.NewEncoder(con.out).Encode(report)
+				return json.NewEncoder(term.out).Encode(report)
 			}
-			printMigration(con, report)
-			con.say("next: run `usher serve --data %s` without --audiences, and replace your definition files with the output of `usher get -o yaml`", options.To)
+			printMigration(term, report)
+			term.say("next: run `usher serve --data %s` without --audiences, and replace your definition files with the output of `usher get -o yaml`", options.To)
 			return nil
 		},
 	}
@@ -48,22 +48,22 @@ and everything that could not be carried exactly. See docs/upgrade.md.`,
 func explainMigrate(err error) error {
 	switch {
 	case errors.Is(err, embedded.ErrInUse):
-		return &problem{err, "stop the node or migration that uses it"}
+		return &remedyError{err, "stop the node or migration that uses it"}
 	case errors.Is(err, migrate.ErrSource):
-		return &problem{err, "give the --data directory of the old node; `usher serve` upgrades evaluation 7 and later by itself"}
+		return &remedyError{err, "give the --data directory of the old node; `usher serve` upgrades evaluation 7 and later by itself"}
 	case errors.Is(err, migrate.ErrSnapshot):
-		return &problem{err, "--skip-unreadable continues without this user's stored state"}
+		return &remedyError{err, "--skip-unreadable continues without this user's stored state"}
 	case errors.Is(err, migrate.ErrDefinition):
-		return &problem{err, "change or delete the audience with the old build, stop it with SIGTERM, and migrate again"}
+		return &remedyError{err, "change or delete the audience with the old build, stop it with SIGTERM, and migrate again"}
 	}
 	return err
 }
 
-func printMigration(con *console, r *migrate.Report) {
-	con.print("migrated %s, %s, %s, %s and %s", count(r.Audiences, "audience"), count(r.Users, "user"),
+func printMigration(term *terminal, r *migrate.Report) {
+	term.print("migrated %s, %s, %s, %s and %s", count(r.Audiences, "audience"), count(r.Users, "user"),
 		count(r.Messages, "log message"), count(r.Transitions, "transition"), count(r.Consumers, "durable consumer"))
 	if r.Pending > 0 {
-		con.print("the first node evaluates the %s above the checkpoints by today's rules, which can change more memberships than listed here", count(r.Pending, "log message"))
+		term.print("the first node evaluates the %s above the checkpoints by today's rules, which can change more memberships than listed here", count(r.Pending, "log message"))
 	}
 	for _, section := range []struct {
 		kind  migrate.Kind
@@ -79,8 +79,8 @@ func printMigration(con *console, r *migrate.Report) {
 				continue
 			}
 			if section.title != "" {
-				con.print("")
-				con.print("%s", section.title)
+				term.print("")
+				term.print("%s", section.title)
 				section.title = ""
 			}
 			line := f.Message
@@ -90,7 +90,7 @@ func printMigration(con *console, r *migrate.Report) {
 			if f.Users > 0 {
 				line += fmt.Sprintf(" (%s, including %q)", count(f.Users, "user"), f.Examples)
 			}
-			con.print("  %s", oneLine(line))
+			term.print("  %s", oneLine(line))
 		}
 	}
 }

@@ -17,13 +17,13 @@ import (
 )
 
 type placeholderFlags struct {
-	access
+	connFlags
 	edit   control.PlaceholderEdit
 	asJSON bool
 	wait   time.Duration
 }
 
-func newPlaceholders(con *console) *cobra.Command {
+func newPlaceholders(term *terminal) *cobra.Command {
 	var flags placeholderFlags
 	cmd := &cobra.Command{
 		Use:   "placeholders",
@@ -41,7 +41,7 @@ stored under an id stays until 'usher forget' erases it.`,
   usher placeholders --reset`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error { return placeholders(cmd.Context(), con, svc, &flags) })
+			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error { return placeholders(cmd.Context(), term, svc, &flags) })
 		},
 	}
 	flags.addClientFlags(cmd)
@@ -54,7 +54,7 @@ stored under an id stays until 'usher forget' erases it.`,
 	return cmd
 }
 
-func placeholders(ctx context.Context, con *console, svc *control.Service, flags *placeholderFlags) error {
+func placeholders(ctx context.Context, term *terminal, svc *control.Service, flags *placeholderFlags) error {
 	conn := svc.Conn()
 	if edit := &flags.edit; edit.Reset || len(edit.Add)+len(edit.Remove) > 0 {
 		change, err := svc.EditPlaceholders(ctx, cliActor(), edit)
@@ -62,8 +62,8 @@ func placeholders(ctx context.Context, con *console, svc *control.Service, flags
 			return err
 		}
 		if change.Empty() {
-			con.say("the list is unchanged")
-		} else if err := awaitRevision(ctx, con, conn, change.Revision, flags.wait); err != nil {
+			term.say("the list is unchanged")
+		} else if err := awaitRevision(ctx, term, conn, change.Revision, flags.wait); err != nil {
 			return err
 		}
 	}
@@ -72,13 +72,13 @@ func placeholders(ctx context.Context, con *console, svc *control.Service, flags
 		return err
 	}
 	if flags.asJSON {
-		return con.object(struct {
+		return term.object(struct {
 			IDs     []string `json:"ids"`
 			Default bool     `json:"default"`
 		}{list.IDs(), list.IsDefault()})
 	}
 	for _, id := range list.IDs() {
-		con.print("%q", id)
+		term.print("%q", id)
 	}
 	return nil
 }
@@ -100,7 +100,7 @@ func (l *placeholderList) addFallbackTo(f *pflag.FlagSet) {
 const placeholdersTimeout = 5 * time.Second
 
 // resolve returns the installation's list if it can be read, else the flag's or the default.
-func (l *placeholderList) resolve(ctx context.Context, con *console, a *access) (membership.Placeholders, error) {
+func (l *placeholderList) resolve(ctx context.Context, term *terminal, a *connFlags) (membership.Placeholders, error) {
 	nc, err := a.conn()
 	if err != nil {
 		return l.Placeholders, err
@@ -111,13 +111,13 @@ func (l *placeholderList) resolve(ctx context.Context, con *console, a *access) 
 	nc.SetErrorHandler(func(*nats.Conn, *nats.Subscription, error) { cancel() }) // a denied request gets no reply
 	list, err := bus.ReadPlaceholders(read, nc)
 	if errors.Is(err, context.DeadlineExceeded) {
-		con.say("warning: timed out reading the installation's placeholder ids; using --placeholders or the default list")
+		term.say("warning: timed out reading the installation's placeholder ids; using --placeholders or the default list")
 	}
 	if err != nil {
 		return l.Placeholders, ctx.Err()
 	}
 	if !l.IsDefault() && !slices.Equal(l.IDs(), list.IDs()) {
-		con.say("warning: using the installation's placeholder ids, which differ from --placeholders; change them with `usher placeholders`")
+		term.say("warning: using the installation's placeholder ids, which differ from --placeholders; change them with `usher placeholders`")
 	}
 	return list, nil
 }

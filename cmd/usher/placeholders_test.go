@@ -35,7 +35,7 @@ func until(t *testing.T, what string, holds func() bool) {
 func identityWarnings(t *testing.T, i *installation) map[string]string {
 	t.Helper()
 	out, _ := mustRun(t, "doctor", "--json", "--nats", i.url)
-	var answer doctorAnswer
+	var answer doctorReport
 	if err := json.Unmarshal([]byte(out), &answer); err != nil {
 		t.Fatal(err)
 	}

@@ -17,12 +17,12 @@ import (
 )
 
 type publishFlags struct {
-	access
+	connFlags
 	placeholders placeholderList
 	traits       bool
 }
 
-func newPublish(con *console) *cobra.Command {
+func newPublish(term *terminal) *cobra.Command {
 	var flags publishFlags
 	cmd := &cobra.Command{
 		Use:   "publish KEY JSON",
@@ -37,11 +37,11 @@ Segment-spec event, or - for standard input. Missing fields get defaults: userId
   usher publish u_42 --traits '{"plan": "pro"}'`,
 		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			object, err := readObject(con, args[1])
+			object, err := readObject(term, args[1])
 			if err != nil {
 				return err
 			}
-			return flags.explain(publish(cmd.Context(), con, flags, usher.UserKey(args[0]), object))
+			return flags.withRemedy(publish(cmd.Context(), term, flags, usher.UserKey(args[0]), object))
 		},
 	}
 	flags.addClientFlags(cmd)
@@ -51,11 +51,11 @@ Segment-spec event, or - for standard input. Missing fields get defaults: userId
 }
 
 // readObject reads the JSON object of an argument, or of standard input.
-func readObject(con *console, text string) (map[string]any, error) {
+func readObject(term *terminal, text string) (map[string]any, error) {
 	data := []byte(text)
 	if text == "-" {
 		var err error
-		if data, err = io.ReadAll(io.LimitReader(con.in, usher.MessageMax+1)); err != nil {
+		if data, err = io.ReadAll(io.LimitReader(term.in, usher.MessageMax+1)); err != nil {
 			return nil, fmt.Errorf("standard input: %w", err)
 		}
 	}
@@ -74,8 +74,8 @@ func readObject(con *console, text string) (map[string]any, error) {
 	return object, nil
 }
 
-func publish(ctx context.Context, con *console, flags publishFlags, key usher.UserKey, object map[string]any) error {
-	list, err := flags.placeholders.resolve(ctx, con, &flags.access)
+func publish(ctx context.Context, term *terminal, flags publishFlags, key usher.UserKey, object map[string]any) error {
+	list, err := flags.placeholders.resolve(ctx, term, &flags.connFlags)
 	if err != nil {
 		return err
 	}
@@ -88,10 +88,10 @@ func publish(ctx context.Context, con *console, flags publishFlags, key usher.Us
 		if err := client.UpdateTraits(ctx, key, object); err != nil {
 			return err
 		}
-		con.say("stored the traits of %s", oneLine(string(key)))
+		term.say("stored the traits of %s", oneLine(string(key)))
 		return nil
 	}
-	complete(key, object)
+	completeEvent(key, object)
 	payload, err := json.Marshal(object)
 	if err != nil {
 		return err
@@ -108,17 +108,17 @@ func publish(ctx context.Context, con *console, flags publishFlags, key usher.Us
 		return usagef("invalid event: %w", err)
 	}
 	if list.Has(string(key)) {
-		con.say("warning: %q is a placeholder id, so nodes reject the event; see `usher placeholders`", key)
+		term.say("warning: %q is a placeholder id, so nodes reject the event; see `usher placeholders`", key)
 	}
 	if err := client.PublishRaw(ctx, key, payload); err != nil {
 		return err
 	}
-	con.say("stored the event of %s, message id %s", oneLine(string(key)), oneLine(fmt.Sprint(object["messageId"])))
+	term.say("stored the event of %s, message id %s", oneLine(string(key)), oneLine(fmt.Sprint(object["messageId"])))
 	return nil
 }
 
 // completeEvent adds the userId, type and messageId that a hand-written event lacks.
-func complete(key usher.UserKey, event map[string]any) {
+func completeEvent(key usher.UserKey, event map[string]any) {
 	if event["userId"] == nil && event["anonymousId"] != string(key) {
 		event["userId"] = string(key)
 	}

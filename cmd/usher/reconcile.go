@@ -8,8 +8,8 @@ import (
 	"github.com/usher-audiences/usher/cluster/node"
 )
 
-func newReconcile(con *console) *cobra.Command {
-	var flags access
+func newReconcile(term *terminal) *cobra.Command {
+	var flags connFlags
 	cmd := &cobra.Command{
 		Use:   "reconcile",
 		Short: "Repair stored memberships from user state",
@@ -23,14 +23,14 @@ nodes keep serving meanwhile.`,
 		Example: `  usher reconcile`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return flags.explain(reconcile(cmd.Context(), con, flags))
+			return flags.withRemedy(reconcile(cmd.Context(), term, flags))
 		},
 	}
 	flags.addClientFlags(cmd)
 	return cmd
 }
 
-func reconcile(ctx context.Context, con *console, flags access) error {
+func reconcile(ctx context.Context, term *terminal, flags connFlags) error {
 	nc, err := flags.conn()
 	if err != nil {
 		return err
@@ -41,9 +41,9 @@ func reconcile(ctx context.Context, con *console, flags access) error {
 		return err
 	}
 	if ended == 0 {
-		con.print("all memberships match the user state")
+		term.print("all memberships match the user state")
 		return nil
 	}
-	con.print("%s differed from the user state; each was repaired with a transition", count(ended, "membership"))
+	term.print("%s differed from the user state; each was repaired with a transition", count(ended, "membership"))
 	return nil
 }

@@ -14,7 +14,7 @@ import (
 )
 
 type replayFlags struct {
-	access
+	connFlags
 	logFlags
 	placeholders placeholderList
 
@@ -25,7 +25,7 @@ type replayFlags struct {
 	asJSON     bool
 }
 
-func newReplay(con *console) *cobra.Command {
+func newReplay(term *terminal) *cobra.Command {
 	var flags replayFlags
 	cmd := &cobra.Command{
 		Use:   "replay FILE",
@@ -48,7 +48,7 @@ fails if no line is valid. Events without a messageId are not deduplicated.`,
 			if flags.speed, err = parseSpeed(flags.speedText); err != nil {
 				return err
 			}
-			return flags.explain(replayFile(cmd.Context(), con, flags, args[0]))
+			return flags.withRemedy(replayFile(cmd.Context(), term, flags, args[0]))
 		},
 	}
 	flags.addClientFlags(cmd)
@@ -73,14 +73,14 @@ func parseSpeed(text string) (float64, error) {
 	return speed, nil
 }
 
-func replayFile(ctx context.Context, con *console, flags replayFlags, file string) error {
+func replayFile(ctx context.Context, term *terminal, flags replayFlags, file string) error {
 	defer tuning.ForProducer(os.Getenv)()
-	source, err := openLog(ctx, con, file, &flags.logFlags)
+	source, err := openLog(ctx, term, file, &flags.logFlags)
 	if err != nil {
 		return err
 	}
 	defer source.Close()
-	if source.Placeholders, err = flags.placeholders.resolve(ctx, con, &flags.access); err != nil {
+	if source.Placeholders, err = flags.placeholders.resolve(ctx, term, &flags.connFlags); err != nil {
 		return err
 	}
 	client, err := flags.client()
@@ -94,30 +94,30 @@ func replayFile(ctx context.Context, con *console, flags replayFlags, file strin
 	}
 	importedFrom, importedUntil := importer.Period(ctx, nc)
 	nc.Close()
-	progress := newProgress(con, source, "replay")
+	progress := newProgress(term, source, "replay")
 	result, err := replay.Run(ctx, client, source, replay.Config{
 		Speed: flags.speed, ShiftToNow: flags.shiftToNow, Invalid: reportBadLines(progress, flags.strict), Progress: progress.sent,
 		ImportedFrom: importedFrom, ImportedUntil: importedUntil, Warn: progress.say,
 	})
 	progress.done()
 	source.FlushWarnings()
-	printReplay(con, result, flags.asJSON)
+	printReplay(term, result, flags.asJSON)
 	switch {
 	case err != nil:
 		return err
 	case result.Refused > 0:
 		return fmt.Errorf("%s: %s not stored", source.Name, count(result.Refused, "event"))
 	case result.Published == 0 && result.Bad > 0:
-		return &problem{fmt.Errorf("%s: no line is a valid event", source.Name), recordingWanted + "; use `usher apply` for audience definitions"}
+		return &remedyError{fmt.Errorf("%s: no line is a valid event", source.Name), recordingWanted + "; use `usher apply` for audience definitions"}
 	default:
 		return nil
 	}
 }
 
-func printReplay(con *console, r replay.Result, asJSON bool) {
+func printReplay(term *terminal, r replay.Result, asJSON bool) {
 	if asJSON {
-		_ = con.object(r) // there is nowhere to report a failure
+		_ = term.object(r) // there is nowhere to report a failure
 		return
 	}
-	con.print("published %d, refused %d, bad lines %d, in %.1f s (%.0f events/s)", r.Published, r.Refused, r.Bad, r.Seconds, r.Rate)
+	term.print("published %d, refused %d, bad lines %d, in %.1f s (%.0f events/s)", r.Published, r.Refused, r.Bad, r.Seconds, r.Rate)
 }

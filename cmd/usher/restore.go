@@ -18,7 +18,7 @@ import (
 )
 
 type restoreFlags struct {
-	access
+	connFlags
 	data     string
 	replace  bool
 	copied   bool
@@ -26,7 +26,7 @@ type restoreFlags struct {
 	erasures string
 }
 
-func newRestore(con *console) *cobra.Command {
+func newRestore(term *terminal) *cobra.Command {
 	var flags restoreFlags
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
@@ -57,7 +57,7 @@ of the installation that --replace overwrites, or in the file of --erasures.`,
 				if flags.data != "" || flags.replace || flags.save != "" || flags.erasures != "" || cmd.Flags().Changed("nats") {
 					return usagef("--copied takes only the directory: usher restore --copied DIR")
 				}
-				return restoreCopy(cmd.Context(), con, args[0])
+				return restoreCopy(cmd.Context(), term, args[0])
 			}
 			if (flags.data != "") == cmd.Flags().Changed("nats") {
 				return usagef("give exactly one target: --data DIR for `usher serve`, or --nats URL for external servers")
@@ -68,7 +68,7 @@ of the installation that --replace overwrites, or in the file of --erasures.`,
 			if flags.save != "" && !flags.replace {
 				return usagef("--save needs --replace")
 			}
-			return restore(cmd.Context(), con, flags, args[0])
+			return restore(cmd.Context(), term, flags, args[0])
 		},
 	}
 	flags.addClientFlags(cmd)
@@ -79,45 +79,45 @@ of the installation that --replace overwrites, or in the file of --erasures.`,
 	f.StringVar(&flags.save, "save", "", "with --replace: new `FILE` for the safety copy; by default next to the backup")
 	f.StringVar(&flags.data, "data", "", "new `DIR` for the embedded server of 'usher serve'")
 	f.StringVar(&flags.erasures, "erasures", "", "`FILE` from 'usher erasures export': erase its users again")
-	instead(f, []string{"nats", "replace", "save"}, []string{"data"})
-	instead(f, []string{"nats", "replace", "save", "data", "erasures"}, []string{"copied"})
+	markAlternatives(f, []string{"nats", "replace", "save"}, []string{"data"})
+	markAlternatives(f, []string{"nats", "replace", "save", "data", "erasures"}, []string{"copied"})
 	return cmd
 }
 
-func restore(ctx context.Context, con *console, flags restoreFlags, path string) error {
+func restore(ctx context.Context, term *terminal, flags restoreFlags, path string) error {
 	file, err := backup.Open(path)
 	if errors.Is(err, backup.ErrNoBackup) {
-		return &problem{err, "use a file written by `usher backup`; a .part file is an interrupted backup and cannot be restored"}
+		return &remedyError{err, "use a file written by `usher backup`; a .part file is an interrupted backup and cannot be restored"}
 	}
 	if errors.Is(err, backup.ErrDamaged) {
-		return &problem{err, "nothing was changed; use another copy or another backup"}
+		return &remedyError{err, "nothing was changed; use another copy or another backup"}
 	}
 	if err != nil {
 		return err
 	}
 	defer func() { _ = file.Close() }() // read only
-	erasures, err := erasureOptions(con, flags.erasures, file)
+	erasures, err := erasureOptions(term, flags.erasures, file)
 	if err != nil {
 		return err
 	}
 	begun := time.Now()
 	if flags.data != "" {
-		err = restoreInto(ctx, con, file, flags.data, erasures)
+		err = restoreInto(ctx, term, file, flags.data, erasures)
 	} else {
-		err = restoreOn(ctx, con, file, flags, path, erasures)
+		err = restoreOn(ctx, term, file, flags, path, erasures)
 	}
 	if err != nil {
 		err = explainRestore(err)
 		if ctx.Err() != nil { // an interruption is not reported otherwise
-			con.say("usher: %v", err)
+			term.say("usher: %v", err)
 			return context.Cause(ctx)
 		}
 		return err
 	}
-	con.print("restored %s from the backup of %s in %v", count(file.Manifest.Messages(), "message"),
+	term.print("restored %s from the backup of %s in %v", count(file.Manifest.Messages(), "message"),
 		file.Manifest.Ended.Local().Format(time.DateTime), time.Since(begun).Round(time.Millisecond))
 	if file.Manifest.Partial {
-		con.say("warning: this file is the safety copy of an incomplete installation; `usher serve` names the missing streams")
+		term.say("warning: this file is the safety copy of an incomplete installation; `usher serve` names the missing streams")
 	}
 	return nil
 }
@@ -126,110 +126,110 @@ func restore(ctx context.Context, con *console, flags restoreFlags, path string)
 func explainRestore(err error) error {
 	switch {
 	case errors.Is(err, nats.ErrPermissionViolation):
-		return &problem{err, "only the nodes' user may restore, as in deploy/nats/nodes.conf"}
+		return &remedyError{err, "only the nodes' user may restore, as in deploy/nats/nodes.conf"}
 	case errors.Is(err, backup.ErrUnfinished):
-		return &problem{err, "nodes refuse to start until a restore succeeds: fix the cause and restore again (docs/backup.md)"}
+		return &remedyError{err, "nodes refuse to start until a restore succeeds: fix the cause and restore again (docs/backup.md)"}
 	case errors.Is(err, backup.ErrRolledBack):
-		return &problem{err, "the previous installation is back in place, and nodes can start on it"}
+		return &remedyError{err, "the previous installation is back in place, and nodes can start on it"}
 	case errors.Is(err, context.Canceled):
 		return err
 	case errors.Is(err, datadir.ErrNotEmpty):
-		return &problem{err, "restore into a new or empty directory"}
+		return &remedyError{err, "restore into a new or empty directory"}
 	case errors.Is(err, backup.ErrNotEmpty):
-		return &problem{err, "restore onto empty servers, or add --replace to overwrite this installation"}
+		return &remedyError{err, "restore onto empty servers, or add --replace to overwrite this installation"}
 	case errors.Is(err, backup.ErrTrial):
-		return &problem{err, "if storage is short, free disk space or raise max_file_store: the trial needs room for the backup's largest stream beside the installation"}
+		return &remedyError{err, "if storage is short, free disk space or raise max_file_store: the trial needs room for the backup's largest stream beside the installation"}
 	case errors.Is(err, backup.ErrSave):
-		return &problem{err, "--save FILE chooses another location for the safety copy"}
+		return &remedyError{err, "--save FILE chooses another location for the safety copy"}
 	default:
 		return err
 	}
 }
 
 // restoreOn restores onto external servers.
-func restoreOn(ctx context.Context, con *console, file *backup.File, flags restoreFlags, path string, erasures backup.ErasureOptions) error {
+func restoreOn(ctx context.Context, term *terminal, file *backup.File, flags restoreFlags, path string, erasures backup.ErasureOptions) error {
 	conn, err := flags.bus(ctx)
 	if err != nil {
-		return flags.explain(err)
+		return flags.withRemedy(err)
 	}
 	defer conn.Close()
 	if flags.replace {
 		if flags.save == "" {
 			flags.save = backupfile.SafetyPath(path)
 		}
-		err = replace(ctx, con, conn, file, flags.save, erasures)
+		err = replace(ctx, term, conn, file, flags.save, erasures)
 	} else {
-		err = file.RestoreWith(ctx, conn, newCopying(con), erasures)
+		err = file.RestoreWith(ctx, conn, newBackupProgress(term), erasures)
 	}
 	if err != nil {
 		return err
 	}
 	ctx = context.WithoutCancel(ctx) // the restore has succeeded
-	reportCredentials(ctx, con, conn)
-	reportTriggers(ctx, con, conn)
+	reportCredentials(ctx, term, conn)
+	reportTriggers(ctx, term, conn)
 	if inst, err := conn.Installation(ctx); err == nil && inst.Replicas == 1 && conn.NATS().ConnectedClusterName() != "" {
-		con.say("the backup has one replica, so each stream is on one server only: start a node with --replicas 3 to replicate them")
+		term.say("the backup has one replica, so each stream is on one server only: start a node with --replicas 3 to replicate them")
 	}
 	return nil
 }
 
-func replace(ctx context.Context, con *console, conn *bus.Conn, file *backup.File, save string, erasures backup.ErasureOptions) error {
+func replace(ctx context.Context, term *terminal, conn *bus.Conn, file *backup.File, save string, erasures backup.ErasureOptions) error {
 	saved := "the previous installation is"
 	if errors.Is(conn.Restoration().Check(ctx), bus.ErrRestoreIncomplete) {
 		saved = "the partial streams of the unfinished restore are"
 	}
-	err := file.ReplaceWith(ctx, conn, backup.ReplaceOptions{SavePath: save, Erasures: erasures, Progress: newCopying(con), CheckIdle: func(ctx context.Context) error {
+	err := file.ReplaceWith(ctx, conn, backup.ReplaceOptions{SavePath: save, Erasures: erasures, Progress: newBackupProgress(term), CheckIdle: func(ctx context.Context) error {
 		switch _, err := node.Status(ctx, conn.NATS()); {
 		case errors.Is(err, node.ErrNobody):
 			return nil
 		case ctx.Err() != nil:
 			return ctx.Err()
 		default:
-			return &problem{errors.Join(errors.New("nodes are running on this installation"), err), "stop all nodes first: they would write their in-memory state into the restored installation"}
+			return &remedyError{errors.Join(errors.New("nodes are running on this installation"), err), "stop all nodes first: they would write their in-memory state into the restored installation"}
 		}
 	}})
 	if _, missing := os.Stat(save); missing == nil && !errors.Is(err, backup.ErrUnchanged) {
-		con.say("%s saved in %s; the file contains personal data, so delete it when you no longer need it", saved, save)
+		term.say("%s saved in %s; the file contains personal data, so delete it when you no longer need it", saved, save)
 	}
 	return err
 }
 
 // reportCredentials warns that write keys and accounts are those of the backup, and names them.
-func reportCredentials(ctx context.Context, con *console, conn *bus.Conn) {
-	con.say("credentials are as they were in the backup: write keys and look-up tokens revoked since then work again, and so do removed accounts and old passwords")
+func reportCredentials(ctx context.Context, term *terminal, conn *bus.Conn) {
+	term.say("credentials are as they were in the backup: write keys and look-up tokens revoked since then work again, and so do removed accounts and old passwords")
 	if keys, err := conn.WriteKeys().List(ctx); err == nil {
 		for i := range keys {
-			con.say("  write key  %s", oneLine(keys[i].Name))
+			term.say("  write key  %s", oneLine(keys[i].Name))
 		}
 	}
 	if accounts, err := conn.Accounts().List(ctx); err == nil {
 		for i := range accounts {
-			con.say("  account    %s", oneLine(accounts[i].Name))
+			term.say("  account    %s", oneLine(accounts[i].Name))
 		}
 	}
-	con.say("review them with `usher keys`, `usher tokens` and `usher accounts`")
+	term.say("review them with `usher keys`, `usher tokens` and `usher accounts`")
 }
 
 // restoreInto restores into a new data directory, through an embedded server.
-func restoreInto(ctx context.Context, con *console, file *backup.File, data string, erasures backup.ErasureOptions) error {
-	return datadir.Restore(ctx, data, file.Manifest.Partitions, newLogger(con, "text"), func(conn *bus.Conn) error {
-		if err := file.RestoreWith(ctx, conn, newCopying(con), erasures); err != nil {
+func restoreInto(ctx context.Context, term *terminal, file *backup.File, data string, erasures backup.ErasureOptions) error {
+	return datadir.Restore(ctx, data, file.Manifest.Partitions, newLogger(term, "text"), func(conn *bus.Conn) error {
+		if err := file.RestoreWith(ctx, conn, newBackupProgress(term), erasures); err != nil {
 			return err
 		}
-		reportCredentials(context.WithoutCancel(ctx), con, conn)
-		reportTriggers(context.WithoutCancel(ctx), con, conn)
+		reportCredentials(context.WithoutCancel(ctx), term, conn)
+		reportTriggers(context.WithoutCancel(ctx), term, conn)
 		return nil
 	})
 }
 
 // restoreCopy prepares a copy of a stopped node's data directory.
-func restoreCopy(ctx context.Context, con *console, dir string) error {
+func restoreCopy(ctx context.Context, term *terminal, dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, "jetstream")); err != nil {
 		return usagef("%s is not a data directory of `usher serve`", dir)
 	}
-	return datadir.MarkRestored(ctx, dir, newLogger(con, "text"), func(conn *bus.Conn) {
-		reportCredentials(ctx, con, conn)
-		reportTriggers(ctx, con, conn)
-		con.print("%s is ready for `usher serve --data`", dir)
+	return datadir.MarkRestored(ctx, dir, newLogger(term, "text"), func(conn *bus.Conn) {
+		reportCredentials(ctx, term, conn)
+		reportTriggers(ctx, term, conn)
+		term.print("%s is ready for `usher serve --data`", dir)
 	})
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-func newSchema(con *console) *cobra.Command {
+func newSchema(term *terminal) *cobra.Command {
 	return &cobra.Command{
 		Use:   "schema",
 		Short: "Print the JSON Schema of a definition",
@@ -19,7 +19,7 @@ Only usher validate checks references between audiences.`,
 		Example: "  usher schema > audience.schema.json",
 		Args:    cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			_, err := con.out.Write(audience.Schema())
+			_, err := term.out.Write(audience.Schema())
 			return err
 		},
 	}

@@ -25,7 +25,7 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-func newServe(con *console) *cobra.Command {
+func newServe(term *terminal) *cobra.Command {
 	var flags serveFlags
 	cmd := &cobra.Command{
 		Use:   "serve",
@@ -52,35 +52,35 @@ GOMEMLIMIT to override that.`,
 			if err := flags.check(cmd); err != nil {
 				return err
 			}
-			return serve(cmd.Context(), con, flags)
+			return serve(cmd.Context(), term, flags)
 		},
 	}
 	flags.add(cmd)
 	return cmd
 }
 
-func newLogger(con *console, format string) *slog.Logger {
+func newLogger(term *terminal, format string) *slog.Logger {
 	if format == "json" {
-		return slog.New(slog.NewJSONHandler(&visibleWriter{to: con.err}, nil))
+		return slog.New(slog.NewJSONHandler(&visibleWriter{to: term.err}, nil))
 	}
-	return slog.New(slog.NewTextHandler(con.err, nil))
+	return slog.New(slog.NewTextHandler(term.err, nil))
 }
 
-func serve(ctx context.Context, con *console, flags serveFlags) error {
-	s := &server{con: con, flags: flags, log: newLogger(con, flags.logFormat)}
+func serve(ctx context.Context, term *terminal, flags serveFlags) error {
+	s := &server{term: term, flags: flags, log: newLogger(term, flags.logFormat)}
 	s.tuner = tuning.Start(s.log, os.Getenv)
 	defer s.tuner.Restore()
 	// Read all files first, so that a mistake in one starts nothing.
 	var err error
-	if s.oidc, err = flags.oidc.client(con); err != nil {
+	if s.oidc, err = flags.oidc.client(term); err != nil {
 		return err
 	}
 	if flags.audiences != "" {
-		if s.documents, err = readDocuments(ctx, con, []string{flags.audiences}); err != nil {
+		if s.documents, err = readDocuments(ctx, term, []string{flags.audiences}); err != nil {
 			return err
 		}
 		if flags.prune {
-			if err := s.documents.prunable(); err != nil {
+			if err := s.documents.checkPrunable(); err != nil {
 				return err
 			}
 		}
@@ -94,18 +94,18 @@ func serve(ctx context.Context, con *console, flags serveFlags) error {
 
 // server is one run of serve.
 type server struct {
-	con       *console
-	flags     serveFlags
-	log       *slog.Logger
-	tuner     *tuning.Tuner
-	documents *documents // nil without --audiences
-	node      *node.Node
-	operators *listener.Listener
-	oidc      *sso.Client         // nil without single sign-on
-	desk      *webconsole.Console // nil without --http
-	door      *listener.Listener  // nil without --gateway
-	gateway   *ingress.Server     // nil until the gateway serves
-	tracer    *tracing.Tracer     // nil without tracing
+	term            *terminal
+	flags           serveFlags
+	log             *slog.Logger
+	tuner           *tuning.Tuner
+	documents       *documents // nil without --audiences
+	node            *node.Node
+	httpListener    *listener.Listener
+	oidc            *sso.Client         // nil without single sign-on
+	console         *webconsole.Console // nil without --http
+	gatewayListener *listener.Listener  // nil without --gateway
+	gateway         *ingress.Server     // nil until the gateway serves
+	tracer          *tracing.Tracer     // nil without tracing
 }
 
 // run serves until a signal or a failure. It returns nil for SIGTERM.
@@ -114,34 +114,34 @@ func (s *server) run(ctx context.Context) error {
 		return err
 	}
 	if err := s.node.AwaitReady(ctx); err != nil {
-		return s.ending(ctx, err)
+		return s.stopReason(ctx, err)
 	}
 	s.banner(ctx)
-	look := time.NewTicker(tuning.Interval)
-	defer look.Stop()
+	tick := time.NewTicker(tuning.Interval)
+	defer tick.Stop()
 	for {
 		select {
-		case <-look.C:
+		case <-tick.C:
 			s.tuner.Share(s.node.Peers())
 			s.tuner.Tune()
 		case <-ctx.Done():
-			return s.ending(ctx, ctx.Err())
+			return s.stopReason(ctx, ctx.Err())
 		case <-s.node.Failed():
-			return s.ending(ctx, s.node.Err())
+			return s.stopReason(ctx, s.node.Err())
 		}
 	}
 }
 
 // stopReason returns the error with which serve ends. SIGTERM asks for an orderly stop, so it gives nil.
-func (s *server) ending(ctx context.Context, err error) error {
+func (s *server) stopReason(ctx context.Context, err error) error {
 	switch {
 	case ctx.Err() == nil:
 		err = fmt.Errorf("the node must stop: %w", err)
 		switch {
 		case errors.Is(err, node.ErrStorage):
-			return &problem{err, "check for a full disk or too few file descriptors (ulimit -n), then restart the node"}
+			return &remedyError{err, "check for a full disk or too few file descriptors (ulimit -n), then restart the node"}
 		case errors.Is(err, bus.ErrIncomplete):
-			return &problem{err, "the stream was deleted while the node was running. Restart the node: it recreates the stream if that is safe, and otherwise names the remedy"}
+			return &remedyError{err, "the stream was deleted while the node was running. Restart the node: it recreates the stream if that is safe, and otherwise names the remedy"}
 		}
 		return err
 	default:
@@ -154,25 +154,25 @@ func (s *server) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if cfg.OpenDestination, err = s.flags.outbound.opener(s.con); err != nil {
+	if cfg.OpenDestination, err = s.flags.outbound.opener(s.term); err != nil {
 		return err
 	}
-	if cfg.SyncEngine, err = s.flags.syncSources.catalog(s.con); err != nil {
+	if cfg.SyncEngine, err = s.flags.syncSources.catalog(s.term); err != nil {
 		return err
 	}
 	if s.flags.http != "" {
-		if s.operators, err = listen("http", s.flags.http); err != nil {
+		if s.httpListener, err = listen("http", s.flags.http); err != nil {
 			return err
 		}
 		cfg.Server.Elsewhere += listener.ConsoleShare
 	}
 	if s.flags.gateway != "" {
-		if s.door, err = listen("gateway", s.flags.gateway); err != nil {
+		if s.gatewayListener, err = listen("gateway", s.flags.gateway); err != nil {
 			return err
 		}
 		cfg.Server.Elsewhere += listener.GatewayShare
 	}
-	if s.tracer, err = s.flags.tracing.start(ctx, s.con, s.log, cfg.Name); err != nil {
+	if s.tracer, err = s.flags.tracing.start(ctx, s.term, s.log, cfg.Name); err != nil {
 		return err
 	}
 	if s.tracer != nil {
@@ -183,21 +183,21 @@ func (s *server) start(ctx context.Context) error {
 		cfg.Documents, cfg.Prune = s.documents.parsed, s.flags.prune
 	}
 	if s.node, err = node.Start(ctx, cfg); err != nil {
-		return s.flags.explain(explainStart(err, s.flags.external))
+		return s.flags.withRemedy(explainStart(err, s.flags.external))
 	}
 	partitions := 0 // only an embedded server's partitions use this process's file descriptors
 	if !s.flags.external {
 		partitions = s.node.Installation().Partitions
 	}
-	if s.operators != nil {
-		s.operators.Limit(partitions, listener.ConsoleShare)
+	if s.httpListener != nil {
+		s.httpListener.Limit(partitions, listener.ConsoleShare)
 		if err := s.serveHTTP(ctx); err != nil {
 			return err
 		}
 	}
-	if s.door != nil {
-		s.door.Limit(partitions, listener.GatewayShare)
-		s.gateway, err = s.flags.gateways.open(s.door, s.node.Conn(), s.log)
+	if s.gatewayListener != nil {
+		s.gatewayListener.Limit(partitions, listener.GatewayShare)
+		s.gateway, err = s.flags.gateways.open(s.gatewayListener, s.node.Conn(), s.log)
 		if err == nil {
 			err = s.node.RegisterMetrics(s.gateway.Metrics)
 		}
@@ -214,27 +214,27 @@ func explainStart(err error, external bool) error {
 	}
 	switch {
 	case errors.Is(err, cluster.ErrNameTaken):
-		return &problem{err, "omit --name to generate a unique name"}
+		return &remedyError{err, "omit --name to generate a unique name"}
 	case errors.Is(err, cluster.ErrEvaluation):
-		return &problem{err, "stop all running nodes with SIGTERM before starting a newer build; events wait in the logs meanwhile (docs/upgrade.md)"}
+		return &remedyError{err, "stop all running nodes with SIGTERM before starting a newer build; events wait in the logs meanwhile (docs/upgrade.md)"}
 	case errors.Is(err, bus.ErrAnonymousRetention):
-		return &problem{err, "pass --forget-anonymous with at least two days more than --retention, or off"}
+		return &remedyError{err, "pass --forget-anonymous with at least two days more than --retention, or off"}
 	case errors.Is(err, bus.ErrTooOld):
-		return &problem{err, "convert a data directory of evaluation 1 with `usher migrate OLD_DIR NEW_DIR` (docs/upgrade.md)"}
+		return &remedyError{err, "convert a data directory of evaluation 1 with `usher migrate OLD_DIR NEW_DIR` (docs/upgrade.md)"}
 	case errors.Is(err, bus.ErrEvaluation):
-		return &problem{err, "to roll back to this build, restore the backup from before the upgrade (docs/upgrade.md)"}
+		return &remedyError{err, "to roll back to this build, restore the backup from before the upgrade (docs/upgrade.md)"}
 	case errors.Is(err, bus.ErrNoDefinitions):
-		return &problem{err, "check the directory or server. If a separate server logs an error about this stream's metafile, `nats kv add usher_definitions` restores its contents. --recreate cannot help here: restore a backup " + restore + ". Without a backup, start a new installation: `usher serve` on an empty directory or another server, then `usher apply`"}
+		return &remedyError{err, "check the directory or server. If a separate server logs an error about this stream's metafile, `nats kv add usher_definitions` restores its contents. --recreate cannot help here: restore a backup " + restore + ". Without a backup, start a new installation: `usher serve` on an empty directory or another server, then `usher apply`"}
 	case errors.Is(err, bus.ErrNoRecord):
-		return &problem{err, "check the directory or server. Restore a backup " + restore + ", or repeat the original settings: --recreate --session-timeout 30m --forget-keys 8760h if they were the defaults, plus --no-activity and --link-calls if they were set. Other values would change sessions and identity merges; earlier start-up logs show the session timeout"}
+		return &remedyError{err, "check the directory or server. Restore a backup " + restore + ", or repeat the original settings: --recreate --session-timeout 30m --forget-keys 8760h if they were the defaults, plus --no-activity and --link-calls if they were set. Other values would change sessions and identity merges; earlier start-up logs show the session timeout"}
 	case errors.Is(err, bus.ErrIncomplete):
-		return &problem{err, "check the directory or server. Restore a backup " + restore + ", or pass --recreate to recreate the missing stream empty. Memberships are then rebuilt from user state; write keys are not"}
+		return &remedyError{err, "check the directory or server. Restore a backup " + restore + ", or pass --recreate to recreate the missing stream empty. Memberships are then rebuilt from user state; write keys are not"}
 	case !errors.As(err, &refused) || refused.Op != "listen":
 		return err
 	case errors.Is(err, syscall.EADDRINUSE):
-		return &problem{fmt.Errorf("--listen: %w", err), "the port is in use, perhaps by another usher or nats-server: stop it, choose another port with --listen, or connect to it with --nats"}
+		return &remedyError{fmt.Errorf("--listen: %w", err), "the port is in use, perhaps by another usher or nats-server: stop it, choose another port with --listen, or connect to it with --nats"}
 	default:
-		return &problem{fmt.Errorf("--listen: %w", err), "expected a local address and a port, such as 127.0.0.1:4222"}
+		return &remedyError{fmt.Errorf("--listen: %w", err), "expected a local address and a port, such as 127.0.0.1:4222"}
 	}
 }
 
@@ -248,8 +248,8 @@ func (s *server) banner(ctx context.Context) {
 		forgetAnonymous = manifest.ForgetAnonymous
 	}
 	address := "none"
-	if s.operators != nil {
-		address = s.operators.URL()
+	if s.httpListener != nil {
+		address = s.httpListener.URL()
 	}
 	events := "none"
 	if s.gateway != nil {
@@ -260,32 +260,32 @@ func (s *server) banner(ctx context.Context) {
 		s.log.Info("ready", "nats", s.node.URL(), "http", address, "gateway", events, "partitions", in.Partitions, "audiences", audiences, "revision", revision)
 		return
 	}
-	s.con.say("usher is ready")
-	s.con.say("  NATS       %s", s.node.URL())
-	s.con.say("  operators  %s  (/healthz /readyz /metrics)", address)
-	if s.operators != nil {
-		s.con.say("  console    %s/  (in a browser on this machine)", s.operators.LocalURL())
-		if code := s.desk.SetupCode(ctx); code != "" {
-			s.con.say("  setup      %s/#/start?code=%s", s.operators.LocalURL(), code)
+	s.term.say("usher is ready")
+	s.term.say("  NATS       %s", s.node.URL())
+	s.term.say("  operators  %s  (/healthz /readyz /metrics)", address)
+	if s.httpListener != nil {
+		s.term.say("  console    %s/  (in a browser on this machine)", s.httpListener.LocalURL())
+		if code := s.console.SetupCode(ctx); code != "" {
+			s.term.say("  setup      %s/#/start?code=%s", s.httpListener.LocalURL(), code)
 		}
 	}
 	if s.gateway != nil {
-		s.con.say("  events     %s", events)
+		s.term.say("  events     %s", events)
 	}
-	s.con.say("  node       %s, one of %d", s.node.Name(), len(s.node.Peers()))
+	s.term.say("  node       %s, one of %d", s.node.Name(), len(s.node.Peers()))
 	if !s.flags.external {
-		s.con.say("  data       %s, %d partitions", s.flags.data, in.Partitions)
+		s.term.say("  data       %s, %d partitions", s.flags.data, in.Partitions)
 	}
-	s.con.say("  sessions   end after %v without activity", time.Duration(in.Idle)*time.Millisecond)
+	s.term.say("  sessions   end after %v without activity", time.Duration(in.Idle)*time.Millisecond)
 	if forgetAnonymous > 0 {
-		s.con.say("  anonymous  visitors expire after %v without a message", forgetAnonymous)
+		s.term.say("  anonymous  visitors expire after %v without a message", forgetAnonymous)
 	}
 	if audiences == 0 {
-		s.con.say("  audiences  none yet: `usher apply FILE` adds some")
+		s.term.say("  audiences  none yet: `usher apply FILE` adds some")
 	} else {
-		s.con.say("  audiences  %d, revision %d", audiences, revision)
+		s.term.say("  audiences  %d, revision %d", audiences, revision)
 	}
-	s.con.say("  press Ctrl-C to drain and stop")
+	s.term.say("  press Ctrl-C to drain and stop")
 }
 
 // drainMax is the default of --drain-timeout. The next owner finishes any work that is left.
@@ -296,15 +296,15 @@ const drainMax = 30 * time.Second
 func (s *server) stop() error {
 	defer s.stopTracing()
 	start := time.Now()
-	err := s.closeDoor()
-	if s.desk != nil {
-		s.desk.Close()
+	err := s.stopGateway()
+	if s.console != nil {
+		s.console.Close()
 	}
 	if s.node != nil {
 		err = errors.Join(err, s.stopNode())
 	}
-	if s.operators != nil {
-		err = errors.Join(err, s.operators.Stop())
+	if s.httpListener != nil {
+		err = errors.Join(err, s.httpListener.Stop())
 	}
 	if err == nil && s.node != nil {
 		s.log.Info("stopped", "took", time.Since(start).Round(time.Millisecond).String())
@@ -314,11 +314,11 @@ func (s *server) stop() error {
 
 // stopNode drains the node and hands over its partitions, unless its storage has failed.
 func (s *server) stopNode() error {
-	patience, broken := s.flags.drain, errors.Is(s.node.Err(), node.ErrStorage) || errors.Is(s.node.Err(), bus.ErrIncomplete)
+	timeout, broken := s.flags.drain, errors.Is(s.node.Err(), node.ErrStorage) || errors.Is(s.node.Err(), bus.ErrIncomplete)
 	if broken {
-		patience = 0 // nothing can be saved, and waiting would only delay the restart
+		timeout = 0 // nothing can be saved, and waiting would only delay the restart
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	err := s.node.Stop(ctx)
 	switch {
@@ -327,17 +327,17 @@ func (s *server) stopNode() error {
 	case broken: // the storage failure was reported, and explains the failed drain
 		return nil
 	default:
-		return &problem{err, "no data is lost: the next owner replays the unsaved messages; set --drain-timeout to allow more than " + s.flags.drain.String()}
+		return &remedyError{err, "no data is lost: the next owner replays the unsaved messages; set --drain-timeout to allow more than " + s.flags.drain.String()}
 	}
 }
 
 // stopGateway must run before the node stops, so that accepted events can still be stored.
-func (s *server) closeDoor() error {
+func (s *server) stopGateway() error {
 	switch {
 	case s.gateway != nil:
 		return s.gateway.Stop(drainMax)
-	case s.door != nil:
-		return s.door.Stop()
+	case s.gatewayListener != nil:
+		return s.gatewayListener.Stop()
 	default:
 		return nil
 	}
@@ -348,13 +348,4 @@ func (s *server) stopTracing() {
 	if err := stopTracing(s.tracer); err != nil {
 		s.log.Warn("trace export failed", "err", err)
 	}
-}
-
-// bus connects for commands that read or write definitions.
-func (a *access) bus(ctx context.Context) (*bus.Conn, error) {
-	cfg, err := a.busConfig()
-	if err != nil {
-		return nil, err
-	}
-	return bus.Connect(ctx, cfg)
 }

@@ -8,16 +8,21 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/node"
+	presets "github.com/usher-audiences/usher/internal/destination/catalog"
+	"github.com/usher-audiences/usher/internal/destination/outbound"
+	"github.com/usher-audiences/usher/internal/destination/preset"
+	"github.com/usher-audiences/usher/internal/source/traitsync"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
 type serveFlags struct {
-	access
+	connFlags
 	listen          string
 	http            string
 	data            string
@@ -101,7 +106,7 @@ func (s *serveFlags) add(cmd *cobra.Command) {
 	f.StringVar(&s.gateway, "gateway", "", "`ADDRESS`, such as :8080, of the HTTP gateway for Segment, RudderStack and Jitsu SDKs")
 	s.gateways.add(f, "gateway-")
 	f.BoolVar(&s.pprof, "pprof", false, "serve profiles on --http, under /debug/pprof/")
-	instead(f, []string{"nats", "creds", "replicas"}, []string{"listen", "data", "sync"})
+	markAlternatives(f, []string{"nats", "creds", "replicas"}, []string{"listen", "data", "sync"})
 }
 
 // Bounds of --lease. A shorter lease would expire during a pause of the scheduler or the network. A longer
@@ -253,11 +258,58 @@ func (s *serveFlags) anonymous() bool {
 	return s.token == "" && s.user == "" && s.creds == "" && s.tlsCA == "" && !strings.Contains(s.url, "@")
 }
 
-// busConfig returns the settings for connecting without the SDK.
-func (a *access) busConfig() (bus.Config, error) {
-	if err := a.validate(); err != nil {
-		return bus.Config{}, err
+// destinationFlags name the secrets and private hosts that stored destinations may use on this node.
+type destinationFlags struct {
+	secrets, private []string
+}
+
+func (d *destinationFlags) add(f *pflag.FlagSet) {
+	f.StringArrayVar(&d.secrets, "destination-secret", nil,
+		"let destinations use a secret with some hosts: `NAME=HOST[,HOST]` for an environment variable, or file:PATH=HOST[,HOST]; repeat it, or separate several by semicolons")
+	f.StringSliceVar(&d.private, "destination-allow-private", nil, "let destinations reach `HOST:PORT` at a loopback or private address; may be repeated")
+}
+
+// opener returns a function that opens a destination's sender with the allowed secrets.
+func (d *destinationFlags) opener(term *terminal) (func(preset.Config) (preset.Sender, error), error) {
+	policy := outbound.Policy{Env: term.env}
+	for binding := range strings.SplitSeq(strings.Join(d.secrets, ";"), ";") {
+		if binding = strings.TrimSpace(binding); binding == "" {
+			continue
+		}
+		if err := policy.AllowSecret(binding); err != nil {
+			return nil, usagef("--destination-secret: %w", err)
+		}
 	}
-	tls, err := a.tlsConfig()
-	return bus.Config{URL: a.url, User: a.user, Password: a.password, Token: a.token, Credentials: a.creds, TLS: tls}, err
+	for _, host := range d.private {
+		if err := policy.AllowPrivateHost(host); err != nil {
+			return nil, usagef("--destination-allow-private: %w", err)
+		}
+	}
+	return func(cfg preset.Config) (preset.Sender, error) { return presets.Open(cfg, policy) }, nil
+}
+
+// syncSourceFlags name the connections and directories that stored syncs may read on this node.
+type syncSourceFlags struct {
+	connections, directories []string
+}
+
+func (s *syncSourceFlags) add(f *pflag.FlagSet) {
+	f.StringSliceVar(&s.connections, "sync-connection", nil,
+		"let stored syncs read a database or S3 prefix whose URL is in the environment, `NAME=VARIABLE`, or in a file, NAME=file:PATH; may be repeated")
+	f.StringSliceVar(&s.directories, "sync-directory", nil, "let stored syncs read the files in a directory: `NAME=PATH`; may be repeated")
+}
+
+func (s *syncSourceFlags) catalog(term *terminal) (*traitsync.Catalog, error) {
+	catalog := new(traitsync.Catalog)
+	for _, binding := range s.connections {
+		if err := catalog.AddConnection(binding, term.env); err != nil {
+			return nil, usagef("--sync-connection: %w", err)
+		}
+	}
+	for _, binding := range s.directories {
+		if err := catalog.AddDirectory(binding); err != nil {
+			return nil, usagef("--sync-directory: %w", err)
+		}
+	}
+	return catalog, nil
 }

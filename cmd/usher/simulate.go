@@ -1,10 +1,13 @@
 package main
 
 import (
+	"bufio"
+	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,7 +19,7 @@ import (
 )
 
 type simulateFlags struct {
-	access
+	connFlags
 	logFlags
 	placeholders placeholderList
 
@@ -24,7 +27,7 @@ type simulateFlags struct {
 	log       string
 	out       string
 	end       string
-	visitFlags
+	sessionFlags
 	strict bool
 	from   time.Duration
 	diff   bool
@@ -32,7 +35,7 @@ type simulateFlags struct {
 	until int64 // --end
 }
 
-func newSimulate(con *console) *cobra.Command {
+func newSimulate(term *terminal) *cobra.Command {
 	var flags simulateFlags
 	cmd := &cobra.Command{
 		Use:   "simulate --audiences PATH --log FILE | --from DURATION",
@@ -68,9 +71,9 @@ match by audience, key, type and time, and by n where the log is complete.`,
 				return err
 			}
 			if flags.from > 0 {
-				return simulateLive(cmd.Context(), con, &flags)
+				return simulateLive(cmd.Context(), term, &flags)
 			}
-			return simulate(cmd.Context(), con, flags)
+			return simulate(cmd.Context(), term, flags)
 		},
 	}
 	flags.addClientFlags(cmd)
@@ -81,11 +84,11 @@ match by audience, key, type and time, and by n where the log is complete.`,
 	f.StringVar(&flags.log, "log", "", "event log `FILE`")
 	f.StringVar(&flags.out, "out", "-", "output `FILE`, gzipped if it ends in .gz; - is standard output")
 	f.StringVar(&flags.end, "end", "", "advance time to `TIME` after the last line")
-	flags.addVisitFlags(f, "")
+	flags.addSessionFlags(f, "")
 	flags.placeholders.addTo(f)
 	flags.addLogFlags(f)
 	f.BoolVar(&flags.strict, "strict", false, "stop at the first invalid line")
-	instead(f, []string{"from", "diff"}, []string{"log", "end", "idle", "no-activity", "link-calls", "forget-anonymous", "placeholders", "strict", "sort", "column-type", "format", "encoding"})
+	markAlternatives(f, []string{"from", "diff"}, []string{"log", "end", "idle", "no-activity", "link-calls", "forget-anonymous", "placeholders", "strict", "sort", "column-type", "format", "encoding"})
 	return cmd
 }
 
@@ -130,24 +133,24 @@ func parseTime(what, text string) (int64, error) {
 	return at.UnixMilli(), nil
 }
 
-func simulate(ctx context.Context, con *console, flags simulateFlags) error {
-	set, err := loadRuleSet(ctx, con, flags.audiences)
+func simulate(ctx context.Context, term *terminal, flags simulateFlags) error {
+	set, err := loadRuleSet(ctx, term, flags.audiences)
 	if err != nil {
 		return err
 	}
-	source, err := openLog(ctx, con, flags.log, &flags.logFlags)
+	source, err := openLog(ctx, term, flags.log, &flags.logFlags)
 	if err != nil {
 		return &usageError{err: err}
 	}
 	defer source.Close()
-	out, finish, err := openResult(con, flags.out)
+	out, finish, err := openResult(term, flags.out)
 	if err != nil {
 		return err
 	}
 	defer tuning.ForBatch(os.Getenv)()
-	start, progress := time.Now(), newProgress(con, source, "simulate")
+	start, progress := time.Now(), newProgress(term, source, "simulate")
 	s := backtest.NewSimulation(source, out, backtest.Config{
-		Rules: flags.configure(set).WithPlaceholders(flags.placeholders.Placeholders), Sessions: flags.visits(),
+		Rules: flags.configure(set).WithPlaceholders(flags.placeholders.Placeholders), Sessions: flags.sessionConfig(),
 		Strict: flags.strict, Invalid: reportBadLines(progress, flags.strict), Progress: progress.sent,
 	})
 	if err = s.Run(ctx); err == nil && flags.end != "" {
@@ -162,32 +165,52 @@ func simulate(ctx context.Context, con *console, flags simulateFlags) error {
 		return err
 	}
 	took := time.Since(start).Seconds()
-	con.say("%s of %s, %s rejected; %s; %.1f s, %.0f lines/s", count(s.Used, "line"),
+	term.say("%s of %s, %s rejected; %s; %.1f s, %.0f lines/s", count(s.Used, "line"),
 		count(s.Users(), "user"), count(s.Bad, "line"), count(s.Transitions, "transition"), took, float64(s.Used+s.Bad)/took)
 	if s.Used == 0 && s.Bad > 0 {
-		return &problem{fmt.Errorf("no line of %s is valid", source.Name),
+		return &remedyError{fmt.Errorf("no line of %s is valid", source.Name),
 			`expected JSON Lines, each a Segment-spec event or {"t": TIME, "kind": ..., "body": {...}}, or a table with user_id, event and timestamp`}
 	}
 	return nil
 }
 
 // loadRuleSet compiles the definitions of a file or directory.
-func loadRuleSet(ctx context.Context, con *console, path string) (*rules.RuleSet, error) {
-	documents, err := loadDocuments(ctx, con, []string{path})
+func loadRuleSet(ctx context.Context, term *terminal, path string) (*rules.RuleSet, error) {
+	documents, err := loadDocuments(ctx, term, []string{path})
 	if err != nil {
 		return nil, err
 	}
-	for _, d := range documents.empty() {
-		con.say("warning: %s", d)
+	for _, d := range documents.emptyFiles() {
+		term.say("warning: %s", d)
 	}
-	return patiently(ctx, con, "checking references between definitions", documents.compile)
+	return withProgress(ctx, term, "checking references between definitions", documents.compile)
 }
 
 // compile builds the rule set that the definitions would have as an installation's first revision.
 func (d *documents) compile() (*rules.RuleSet, error) {
 	set, err := backtest.Compile(d.definitions)
 	if err != nil {
-		return nil, d.pointed(err)
+		return nil, d.locate(err)
 	}
 	return set, nil
+}
+
+// openResult creates an output file, gzipped if its name ends in .gz; "-" is standard output. Finish flushes
+// and closes it, and returns any write error.
+func openResult(term *terminal, name string) (out *bufio.Writer, finish func() error, err error) {
+	if name == "-" {
+		out = bufio.NewWriterSize(term.data(), 1<<16)
+		return out, out.Flush, nil
+	}
+	file, err := os.Create(name)
+	if err != nil {
+		return nil, nil, err
+	}
+	if !strings.HasSuffix(name, ".gz") {
+		out = bufio.NewWriterSize(file, 1<<16)
+		return out, func() error { return errors.Join(out.Flush(), file.Close()) }, nil
+	}
+	compressed := gzip.NewWriter(file)
+	out = bufio.NewWriterSize(compressed, 1<<16)
+	return out, func() error { return errors.Join(out.Flush(), compressed.Close(), file.Close()) }, nil
 }

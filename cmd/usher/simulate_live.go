@@ -16,17 +16,17 @@ import (
 
 // simulateLive backtests audiences on a live installation's logs. It prints the transitions since --from or,
 // with --diff, those that differ from the live ones.
-func simulateLive(ctx context.Context, con *console, flags *simulateFlags) error {
+func simulateLive(ctx context.Context, term *terminal, flags *simulateFlags) error {
 	var documents *documents
 	if flags.audiences != "" {
 		var err error
-		if documents, err = readDocuments(ctx, con, []string{flags.audiences}); err != nil {
+		if documents, err = readDocuments(ctx, term, []string{flags.audiences}); err != nil {
 			return err
 		}
 	}
 	r, done, err := flags.recorded(ctx)
 	if err != nil {
-		return flags.explain(err)
+		return flags.withRemedy(err)
 	}
 	defer done()
 	var drafts []*audience.Definition
@@ -36,7 +36,7 @@ func simulateLive(ctx context.Context, con *console, flags *simulateFlags) error
 	}
 	h, err := r.History(ctx, drafts)
 	if err != nil && documents != nil {
-		return documents.pointed(err)
+		return documents.locate(err)
 	}
 	if err != nil {
 		return err
@@ -48,16 +48,16 @@ func simulateLive(ctx context.Context, con *console, flags *simulateFlags) error
 	if err != nil {
 		return err
 	}
-	con.say("%s of %s, %s rejected, %s of rules; log since %s", count(l.Messages, "message"),
-		count(l.Users, "user"), count(l.Rejected, "message"), count(l.RuleChanges(), "change"), sinceWords(l.First))
-	out, finish, err := openResult(con, flags.out)
+	term.say("%s of %s, %s rejected, %s of rules; log since %s", count(l.Messages, "message"),
+		count(l.Users, "user"), count(l.Rejected, "message"), count(l.RuleChanges(), "change"), formatSince(l.First))
+	out, finish, err := openResult(term, flags.out)
 	if err != nil {
 		return err
 	}
 	if !flags.diff {
 		writeTransitions(out, "", simulated)
-		con.say("%s since %s", count(len(simulated), "transition"), membership.FormatTime(from.UnixMilli()))
-		sayByAudience(con, simulated)
+		term.say("%s since %s", count(len(simulated), "transition"), membership.FormatTime(from.UnixMilli()))
+		sayByAudience(term, simulated)
 		return finish()
 	}
 	d, err := l.Compare(ctx, simulated)
@@ -65,7 +65,7 @@ func simulateLive(ctx context.Context, con *console, flags *simulateFlags) error
 		return err
 	}
 	if d.Omitted > 0 {
-		con.say("%s omitted: the live transitions of that time are no longer retained", count(d.Omitted, "simulated transition"))
+		term.say("%s omitted: the live transitions of that time are no longer retained", count(d.Omitted, "simulated transition"))
 	}
 	writeTransitions(out, "live", d.OnlyLive)
 	writeTransitions(out, "simulated", d.OnlySimulated)
@@ -74,26 +74,26 @@ func simulateLive(ctx context.Context, con *console, flags *simulateFlags) error
 	}
 	moves := l.Moves()
 	for _, key := range keys {
-		sayMoves(con, key, *moves[key])
+		sayMoves(term, key, *moves[key])
 	}
-	sayComparison(con, &d, from)
+	sayComparison(term, &d, from)
 	if len(d.OnlyLive)+len(d.OnlySimulated) > 0 {
-		return &difference{"the simulated transitions differ from the live ones"}
+		return &mismatchError{"the simulated transitions differ from the live ones"}
 	}
 	return nil
 }
 
-func sayComparison(con *console, d *backtest.Diff, from time.Time) {
+func sayComparison(term *terminal, d *backtest.Diff, from time.Time) {
 	byN := ", and by n"
 	if d.Uncounted {
 		byN = "; not by n where the log is incomplete"
 	}
-	con.say("compared since %s by audience, key, type and time%s", membership.FormatTime(from.UnixMilli()), byN)
-	con.say("%s on both sides, %d only live, %d only simulated", count(d.Both, "transition"), len(d.OnlyLive), len(d.OnlySimulated))
+	term.say("compared since %s by audience, key, type and time%s", membership.FormatTime(from.UnixMilli()), byN)
+	term.say("%s on both sides, %d only live, %d only simulated", count(d.Both, "transition"), len(d.OnlyLive), len(d.OnlySimulated))
 }
 
 // sayByAudience reports each audience's simulated entries and exits.
-func sayByAudience(con *console, ts []membership.Published) {
+func sayByAudience(term *terminal, ts []membership.Published) {
 	type tally struct{ entered, exited int }
 	by := make(map[membership.AudienceKey]*tally)
 	for i := range ts {
@@ -109,11 +109,11 @@ func sayByAudience(con *console, ts []membership.Published) {
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(by)) {
-		con.say("  %-*s %d entered, %d exited", audienceWidth, key, by[key].entered, by[key].exited)
+		term.say("  %-*s %d entered, %d exited", audienceWidth, key, by[key].entered, by[key].exited)
 	}
 }
 
-func sinceWords(first int64) string {
+func formatSince(first int64) string {
 	if first == 0 {
 		return "now: it is empty"
 	}

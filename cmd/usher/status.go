@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -16,8 +17,8 @@ import (
 	"github.com/usher-audiences/usher/internal/destination"
 )
 
-func newStatus(con *console) *cobra.Command {
-	var flags access
+func newStatus(term *terminal) *cobra.Command {
+	var flags connFlags
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "status",
@@ -29,7 +30,7 @@ when a node joins, and exclude nodes that have left or do not respond.`,
   usher status --json | jq .total.lag`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return flags.explain(printStatus(cmd.Context(), con, flags, asJSON))
+			return flags.withRemedy(printStatus(cmd.Context(), term, flags, asJSON))
 		},
 	}
 	flags.addClientFlags(cmd)
@@ -37,7 +38,7 @@ when a node joins, and exclude nodes that have left or do not respond.`,
 	return cmd
 }
 
-func printStatus(ctx context.Context, con *console, flags access, asJSON bool) error {
+func printStatus(ctx context.Context, term *terminal, flags connFlags, asJSON bool) error {
 	nc, err := flags.conn()
 	if err != nil {
 		return err
@@ -49,92 +50,92 @@ func printStatus(ctx context.Context, con *console, flags access, asJSON bool) e
 	}
 	s.Destinations = destination.WithWebhookNames(ctx, nc, s.Destinations)
 	if asJSON {
-		return con.object(s)
+		return term.object(s)
 	}
-	printCluster(con, s)
-	printDestinationStatus(con, s.Destinations)
-	printSyncStatus(con, s.Syncs)
+	printCluster(term, s)
+	printDestinationStatus(term, s.Destinations)
+	printSyncStatus(term, s.Syncs)
 	return nil
 }
 
-func printCluster(con *console, s *node.ClusterStatus) {
+func printCluster(term *terminal, s *node.ClusterStatus) {
 	state := "ready"
 	if !s.Ready {
 		state = "not ready"
 	}
-	con.print("%s: %s, %s, usher %s", count(len(s.Members), "node"), state, count(len(s.Partitions), "partition"), s.Version)
+	term.print("%s: %s, %s, usher %s", count(len(s.Members), "node"), state, count(len(s.Partitions), "partition"), s.Version)
 	t := s.Total
-	con.print("since the nodes joined: %s read, %s, %d rejected, %s dropped; now %s in memory, lag %d",
+	term.print("since the nodes joined: %s read, %s, %d rejected, %s dropped; now %s in memory, lag %d",
 		count(t.Messages, "message"), count(t.Transitions, "transition"), t.Rejected, count(t.Duplicates, "duplicate"), count(t.Sessions, "user"), t.Lag)
 	if l := s.Latency; l != nil {
-		con.print("event-to-transition latency over the last %v: p50 %s ms, p99 %s ms", time.Duration(l.Over)*time.Second, twoDigits(l.P50), twoDigits(l.P99))
+		term.print("event-to-transition latency over the last %v: p50 %s ms, p99 %s ms", time.Duration(l.Over)*time.Second, twoDigits(l.P50), twoDigits(l.P99))
 	}
 	if l := s.Lateness; l != nil {
-		con.print("deadline-to-transition latency: p50 %s ms, p99 %s ms", twoDigits(l.P50), twoDigits(l.P99))
+		term.print("deadline-to-transition latency: p50 %s ms, p99 %s ms", twoDigits(l.P50), twoDigits(l.P99))
 	}
 	if t.ErasedEvents+t.ErasedTraits > 0 {
-		con.print("dropped for erased users: %s, %s", count(t.ErasedEvents, "event"), count(t.ErasedTraits, "trait update"))
+		term.print("dropped for erased users: %s, %s", count(t.ErasedEvents, "event"), count(t.ErasedTraits, "trait update"))
 	}
 	if len(s.RejectedBy) > 0 {
-		con.print("rejected: %s (stored in the stream REJECTED; usher doctor shows the latest)", reasons(s.RejectedBy))
+		term.print("rejected: %s (stored in the stream REJECTED; usher doctor shows the latest)", formatRejections(s.RejectedBy))
 	}
 	if h := s.LastHandOver; h != nil {
-		con.print("last ownership change: partition %d to %s %s (%s)", h.Partition, h.To, instant(h.At), h.Cause)
+		term.print("last ownership change: partition %d to %s %s (%s)", h.Partition, h.To, instant(h.At), h.Cause)
 	}
 	for _, kind := range slices.Sorted(maps.Keys(s.Alarms)) {
-		con.print("ALARM %s: %d (see docs/operations.md#%[1]s and the nodes' logs)", kind, s.Alarms[kind])
+		term.print("ALARM %s: %d (see docs/operations.md#%[1]s and the nodes' logs)", kind, s.Alarms[kind])
 	}
-	printStuck(con, s)
-	con.print("")
+	printStuck(term, s)
+	term.print("")
 	width := nameWidth(s)
-	con.print("%-*s %-9s %10s %8s %10s %9s %10s %7s  %s", width, "NODE", "STATE", "UP", "PARTS", "SESSIONS", "EVENTS/S", "CHANGES/S", "REJOINS", "VERSION")
+	term.print("%-*s %-9s %10s %8s %10s %9s %10s %7s  %s", width, "NODE", "STATE", "UP", "PARTS", "SESSIONS", "EVENTS/S", "CHANGES/S", "REJOINS", "VERSION")
 	for i := range s.Members {
 		m := &s.Members[i]
 		if !m.Answers { // its own figures are unknown
-			con.print("%-*s %-9s %10s %8d %10s %9s %10s %7s  %s", width, m.Name, m.State(), "-", m.Partitions, "-", "-", "-", "-", m.Version)
+			term.print("%-*s %-9s %10s %8d %10s %9s %10s %7s  %s", width, m.Name, m.State(), "-", m.Partitions, "-", "-", "-", "-", m.Version)
 			continue
 		}
-		con.print("%-*s %-9s %10v %8d %10d %9.0f %10.0f %7d  %s", width, m.Name, m.State(), time.Duration(m.Uptime)*time.Second,
+		term.print("%-*s %-9s %10v %8d %10d %9.0f %10.0f %7d  %s", width, m.Name, m.State(), time.Duration(m.Uptime)*time.Second,
 			m.Partitions, m.Sessions, m.Rates.Messages, m.Rates.Transitions, m.Rejoins, m.Version)
 	}
-	con.print("")
-	con.print("%9s %-*s %-9s %9s %9s %9s %9s %12s", "PARTITION", width, "OWNER", "STATE", "REVISION", "READ", "LAG", "SESSIONS", "TRANSITIONS")
+	term.print("")
+	term.print("%9s %-*s %-9s %9s %9s %9s %9s %12s", "PARTITION", width, "OWNER", "STATE", "REVISION", "READ", "LAG", "SESSIONS", "TRANSITIONS")
 	for _, p := range s.Partitions {
-		con.print("%9d %-*s %-9s %9d %9d %9d %9d %12d", p.Partition, width, p.Owner, p.State, p.Revision, p.Seq, p.Lag, p.Sessions, p.Transitions)
+		term.print("%9d %-*s %-9s %9d %9d %9d %9d %12d", p.Partition, width, p.Owner, p.State, p.Revision, p.Seq, p.Lag, p.Sessions, p.Transitions)
 		if u := p.Upgrade; u != nil && u.Keys == 0 {
-			con.print("%9s re-evaluating users after the upgrade: listing them", "")
+			term.print("%9s re-evaluating users after the upgrade: listing them", "")
 		} else if u != nil {
-			con.print("%9s re-evaluating users after the upgrade: %d of %s left", "", u.Left, count(u.Keys, "user"))
+			term.print("%9s re-evaluating users after the upgrade: %d of %s left", "", u.Left, count(u.Keys, "user"))
 		}
 		if r := p.Replay; r != nil {
 			what := "backfilling"
 			if r.Ahead {
 				what = "preparing the backfill of"
 			}
-			con.print("%9s %s revision %d: message %d of %d, done for %.0f %% of the users", "", what, r.Revision, r.Seq, r.Below, 100*r.Keys)
+			term.print("%9s %s revision %d: message %d of %d, done for %.0f %% of the users", "", what, r.Revision, r.Seq, r.Below, 100*r.Keys)
 		}
 	}
 }
 
 // printStuck names the logs that reject writes, and the partitions whose identity merges wait for them.
-func printStuck(con *console, s *node.ClusterStatus) {
+func printStuck(term *terminal, s *node.ClusterStatus) {
 	waiting := make(map[int][]string)
 	for _, p := range s.Partitions {
 		if p.Stalled {
-			con.print("the log of partition %d rejects writes (full or unavailable): timed entries and exits are delayed; run `usher doctor`", p.Partition)
+			term.print("the log of partition %d rejects writes (full or unavailable): timed entries and exits are delayed; run `usher doctor`", p.Partition)
 		}
 		for _, to := range p.Stuck {
 			waiting[to] = append(waiting[to], strconv.Itoa(p.Partition))
 		}
 	}
 	for _, to := range slices.Sorted(maps.Keys(waiting)) {
-		con.print("the log of partition %d rejects writes: identity merges from partition %s are waiting; run `usher doctor`",
+		term.print("the log of partition %d rejects writes: identity merges from partition %s are waiting; run `usher doctor`",
 			to, strings.Join(waiting[to], ", "))
 	}
 }
 
 // formatRejections lists the counts of rejected messages by reason.
-func reasons(by map[string]uint64) string {
+func formatRejections(by map[string]uint64) string {
 	var words []string
 	for _, reason := range slices.Sorted(maps.Keys(by)) {
 		words = append(words, fmt.Sprintf("%d %s", by[reason], reason))
@@ -161,4 +162,22 @@ func twoDigits(v float64) string {
 		return fmt.Sprintf("%.0f", v)
 	}
 	return fmt.Sprintf("%.2g", v)
+}
+
+func printDestinationStatus(term *terminal, all []destination.Status) {
+	if len(all) == 0 {
+		return
+	}
+	width := len("(all webhooks)")
+	for i := range all {
+		width = max(width, len(all[i].Name))
+	}
+	term.print("")
+	term.print("%-*s %-7s %-9s %9s %9s %10s %9s %9s %12s", width,
+		"DESTINATION", "KIND", "STATE", "PENDING", "LAG", "DELIVERED", "SKIPPED", "FAILURES", "DEAD LETTERS")
+	for i := range all {
+		s := &all[i]
+		term.print("%-*s %-7s %-9s %9d %9v %10d %9d %9d %12d", width, cmp.Or(s.Name, "(all webhooks)"),
+			s.Kind, s.State, s.Pending, s.Lag(), s.Delivered, s.SkippedTotal(), s.Failures, s.DeadLetters)
+	}
 }

@@ -15,7 +15,7 @@ import (
 
 func printed(s *node.ClusterStatus) string {
 	var out bytes.Buffer
-	printCluster(&console{out: &out}, s)
+	printCluster(&terminal{out: &out}, s)
 	return out.String()
 }
 

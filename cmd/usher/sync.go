@@ -17,7 +17,7 @@ import (
 )
 
 type syncFlags struct {
-	access
+	connFlags
 	fileFlags
 	placeholders placeholderList
 
@@ -31,7 +31,7 @@ type syncFlags struct {
 	asJSON            bool
 }
 
-func newSync(con *console) *cobra.Command {
+func newSync(term *terminal) *cobra.Command {
 	var flags syncFlags
 	cmd := &cobra.Command{
 		Use:   "sync SOURCE|FILE.yaml",
@@ -74,7 +74,7 @@ no triggers. A row that is added or changes later does, so keep the state.`,
   usher sync customers.yaml --every 1m`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.explain(syncTraits(cmd.Context(), con, flags, args[0]))
+			return flags.withRemedy(syncTraits(cmd.Context(), term, flags, args[0]))
 		},
 	}
 	flags.addClientFlags(cmd)
@@ -96,8 +96,8 @@ no triggers. A row that is added or changes later does, so keep the state.`,
 	return cmd
 }
 
-func syncTraits(ctx context.Context, con *console, flags syncFlags, source string) error {
-	s, err := flags.feed(con, source)
+func syncTraits(ctx context.Context, term *terminal, flags syncFlags, source string) error {
+	s, err := flags.newJob(term, source)
 	if err != nil {
 		return err
 	}
@@ -122,20 +122,20 @@ func syncTraits(ctx context.Context, con *console, flags syncFlags, source strin
 	s.flags.accept, s.flags.again = false, false // they apply only to the first run
 	return next.Repeat(ctx, func() {
 		if err := s.run(ctx, client); err != nil && ctx.Err() == nil {
-			con.say("usher: %v\n  the next run will retry", err)
+			term.say("usher: %v\n  the next run will retry", err)
 		}
 	})
 }
 
 // newJob builds the sync from the flags, or from a YAML file.
-func (f *syncFlags) feed(con *console, source string) (*syncing, error) {
-	s := &syncing{con: con, flags: f}
-	state := traitsync.StateLocation{Root: f.state, Name: f.stateName, Env: con.env}
+func (f *syncFlags) newJob(term *terminal, source string) (*syncJob, error) {
+	s := &syncJob{term: term, flags: f}
+	state := traitsync.StateLocation{Root: f.state, Name: f.stateName, Env: term.env}
 	if ext := filepath.Ext(source); ext == ".yaml" || ext == ".yml" {
 		if f.table+f.query+f.key != "" || len(f.columns) > 0 || f.unset {
 			return nil, usagef("%s already defines the source: remove --table, --query, --key, --columns and --unset-removed", source)
 		}
-		file, err := traitsync.ReadFile(source, con.env)
+		file, err := traitsync.ReadFile(source, term.env)
 		if err != nil {
 			return nil, usagef("%w", err)
 		}
@@ -148,10 +148,10 @@ func (f *syncFlags) feed(con *console, source string) (*syncing, error) {
 		}
 		s.Unset = f.unset
 	}
-	f.applyTo(&s.People, con)
+	f.applyTo(&s.People, term)
 	piped := 0
 	traitsync.EditTables(&s.Feed, func(t *table.Table) {
-		if t.Stdin, t.Env = con.in, con.env; t.From == "-" {
+		if t.Stdin, t.Env = term.in, term.env; t.From == "-" {
 			piped++
 		}
 	})
@@ -172,42 +172,42 @@ func (f *syncFlags) feed(con *console, source string) (*syncing, error) {
 }
 
 // explainSync adds a remedy to the errors of a run.
-func remedied(err error) error {
+func explainSync(err error) error {
 	switch {
 	case errors.Is(err, traitsync.ErrInUse):
-		return &problem{err, "wait for it to finish, or give this sync its own --state-name"}
+		return &remedyError{err, "wait for it to finish, or give this sync its own --state-name"}
 	case errors.Is(err, traitsync.ErrShape):
-		return &problem{err, "nothing was sent; if the change is intended, preview it with --accept --dry-run, then run once with --accept; if this is a second sync of the same source, give it a --state-name"}
+		return &remedyError{err, "nothing was sent; if the change is intended, preview it with --accept --dry-run, then run once with --accept; if this is a second sync of the same source, give it a --state-name"}
 	case errors.Is(err, table.ErrIncomplete):
-		return &problem{err, "nothing was sent; run the sync again when the export has finished"}
+		return &remedyError{err, "nothing was sent; run the sync again when the export has finished"}
 	case errors.Is(err, traitsync.ErrBadRows):
-		return &problem{err, "nothing was sent; repair the rows, and check that --key names the user id"}
+		return &remedyError{err, "nothing was sent; repair the rows, and check that --key names the user id"}
 	case errors.Is(err, nats.ErrPermissionViolation):
-		return &problem{err, "this command needs producer permissions; see deploy/nats/users.conf"}
+		return &remedyError{err, "this command needs producer permissions; see deploy/nats/users.conf"}
 	case errors.Is(err, traitsync.ErrNotSent):
-		return &problem{err, "run the sync again to send the rest"}
+		return &remedyError{err, "run the sync again to send the rest"}
 	case errors.Is(err, table.ErrColumn):
-		return &problem{err, "check --key and --columns, or key and columns in the YAML file"}
+		return &remedyError{err, "check --key and --columns, or key and columns in the YAML file"}
 	default:
 		return err
 	}
 }
 
-func (s *syncing) preview(ctx context.Context) error {
+func (s *syncJob) preview(ctx context.Context) error {
 	shown := 0
 	result, err := s.once(ctx, nil, func(payload []byte) error {
-		if shown++; shown > previewed {
+		if shown++; shown > dryRunShown {
 			return nil
 		}
-		_, err := fmt.Fprintf(s.con.data(), "%s\n", payload)
+		_, err := fmt.Fprintf(s.term.data(), "%s\n", payload)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	s.con.say("dry run: nothing was sent; %s pending, %d unchanged", count(int(result.Updated+result.Removed), "update"), result.Unchanged)
+	s.term.say("dry run: nothing was sent; %s pending, %d unchanged", count(int(result.Updated+result.Removed), "update"), result.Unchanged)
 	return nil
 }
 
-// previewed is how many updates a dry run shows.
-const previewed = 10
+// dryRunShown is how many updates a dry run shows.
+const dryRunShown = 10

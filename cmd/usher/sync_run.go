@@ -15,9 +15,9 @@ import (
 )
 
 // syncJob is one sync, which runs once or on a schedule.
-type syncing struct {
+type syncJob struct {
 	traitsync.Feed
-	con   *console
+	term  *terminal
 	flags *syncFlags
 }
 
@@ -28,18 +28,18 @@ type syncResult struct {
 	Rate    float64 `json:"rowsPerSecond"` // over the whole run
 }
 
-func (s *syncing) run(ctx context.Context, to traitsync.Publisher) error {
+func (s *syncJob) run(ctx context.Context, to traitsync.Publisher) error {
 	r, err := s.once(ctx, to, nil)
 	if s.flags.asJSON {
-		_ = s.con.object(r) // there is nowhere to report a failure
+		_ = s.term.object(r) // there is nowhere to report a failure
 		return err
 	}
-	s.con.print("read %d rows of %d people: %d updated, %d unchanged, %d removed, %d bad, in %.1f s (%.0f rows/s)",
+	s.term.print("read %d rows of %d people: %d updated, %d unchanged, %d removed, %d bad, in %.1f s (%.0f rows/s)",
 		r.Rows, r.People, r.Updated, r.Unchanged, r.Removed, r.Bad, r.Seconds, r.Rate)
 	return err
 }
 
-func (s *syncing) once(ctx context.Context, to traitsync.Publisher, preview func([]byte) error) (syncResult, error) {
+func (s *syncJob) once(ctx context.Context, to traitsync.Publisher, preview func([]byte) error) (syncResult, error) {
 	start := time.Now()
 	var p traitsync.Progress
 	shown := s.follow(&p)
@@ -60,26 +60,26 @@ func (s *syncing) once(ctx context.Context, to traitsync.Publisher, preview func
 	})
 	shown.done()
 	if result.Imported > 0 {
-		s.con.say("%s marked as imported: a first run, a new column and --full fire no triggers", count(int(result.Imported), "update"))
+		s.term.say("%s marked as imported: a first run, a new column and --full fire no triggers", count(int(result.Imported), "update"))
 	}
 	if result.Orphans > 0 {
-		s.con.say("%s in list tables without a matching row in %s", count(int(result.Orphans), "key"), s.People)
+		s.term.say("%s in list tables without a matching row in %s", count(int(result.Orphans), "key"), s.People)
 	}
 	if result.Unclaimed > 0 && s.Unset {
-		s.con.say("%d users in the older state %s are not in this source and may belong to another sync, so their traits stay; to use that state for this sync, pass --state-name %s",
+		s.term.say("%d users in the older state %s are not in this source and may belong to another sync, so their traits stay; to use that state for this sync, pass --state-name %s",
 			result.Unclaimed, s.Legacy, filepath.Base(s.Legacy))
 	}
 	took := time.Since(start).Seconds()
-	return syncResult{Result: result, Seconds: took, Rate: float64(result.Rows) / took}, remedied(err)
+	return syncResult{Result: result, Seconds: took, Rate: float64(result.Rows) / took}, explainSync(err)
 }
 
 // syncProgress controls the goroutine that shows a run's progress.
-type followed struct {
+type syncProgress struct {
 	say  func(string)
 	done func()
 }
 
-func (s *syncing) follow(p *traitsync.Progress) followed {
+func (s *syncJob) follow(p *traitsync.Progress) syncProgress {
 	start := time.Now()
 	text := func() string {
 		took := time.Since(start).Seconds()
@@ -88,11 +88,11 @@ func (s *syncing) follow(p *traitsync.Progress) followed {
 		}
 		return fmt.Sprintf("%d rows read, %.0f rows/s", p.Rows.Load(), float64(p.Rows.Load())/took)
 	}
-	interval, show := plainInterval, func() { s.con.say("sync: %s", text()) }
-	f := followed{say: func(line string) { s.con.say("%s", line) }}
+	interval, show := plainInterval, func() { s.term.say("sync: %s", text()) }
+	f := syncProgress{say: func(line string) { s.term.say("%s", line) }}
 	ended := func() {}
-	if s.con.errTerminal {
-		container := mpb.New(mpb.WithOutput(s.con.err), mpb.WithWidth(40), mpb.WithRefreshRate(200*time.Millisecond))
+	if s.term.errTerminal {
+		container := mpb.New(mpb.WithOutput(s.term.err), mpb.WithWidth(40), mpb.WithRefreshRate(200*time.Millisecond))
 		bar := container.AddBar(0, mpb.PrependDecorators(decor.Name("sync ")),
 			mpb.AppendDecorators(decor.Any(func(decor.Statistics) string { return text() })))
 		f.say = func(line string) { fmt.Fprintln(container, visible(line)) }

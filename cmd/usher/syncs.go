@@ -15,7 +15,7 @@ import (
 	"github.com/usher-audiences/usher/internal/source/syncs"
 )
 
-func newSyncs(con *console) *cobra.Command {
+func newSyncs(term *terminal) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "syncs",
 		Short: "List, run and preview stored syncs",
@@ -28,19 +28,19 @@ See docs/stored-syncs.md.`,
 		Args: noCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	for _, sub := range []*cobra.Command{newSyncsList(con), newSyncsRun(con), newSyncsPreview(con)} {
+	for _, sub := range []*cobra.Command{newSyncsList(term), newSyncsRun(term), newSyncsPreview(term)} {
 		sub.Args = asUsage(sub.Args)
 		cmd.AddCommand(sub)
 	}
 	return cmd
 }
 
-func syncService(con *console, svc *control.Service) *syncs.Service {
-	return syncs.NewService(svc.Conn(), syncs.Config{Logger: controlConfig(con).Logger})
+func syncService(term *terminal, svc *control.Service) *syncs.Service {
+	return syncs.NewService(svc.Conn(), syncs.Config{Logger: controlConfig(term).Logger})
 }
 
-func newSyncsList(con *console) *cobra.Command {
-	var flags access
+func newSyncsList(term *terminal) *cobra.Command {
+	var flags connFlags
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:     "list",
@@ -48,18 +48,18 @@ func newSyncsList(con *console) *cobra.Command {
 		Example: "  usher syncs list --json",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
-				all, err := syncService(con, svc).Statuses(cmd.Context())
+			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
+				all, err := syncService(term, svc).Statuses(cmd.Context())
 				switch {
 				case err != nil:
 				case asJSON:
 					for i := 0; i < len(all) && err == nil; i++ {
-						err = con.object(all[i])
+						err = term.object(all[i])
 					}
 				case len(all) == 0:
-					con.say("there are no stored syncs; add one with `usher apply`")
+					term.say("there are no stored syncs; add one with `usher apply`")
 				default:
-					printSyncStatus(con, all)
+					printSyncStatus(term, all)
 				}
 				return err
 			})
@@ -70,7 +70,7 @@ func newSyncsList(con *console) *cobra.Command {
 	return cmd
 }
 
-func printSyncStatus(con *console, all []syncs.Status) {
+func printSyncStatus(term *terminal, all []syncs.Status) {
 	if len(all) == 0 {
 		return
 	}
@@ -84,22 +84,22 @@ func printSyncStatus(con *console, all []syncs.Status) {
 		}
 		return at.UTC().Format(time.RFC3339)
 	}
-	con.print("")
-	con.print("%-*s %-7s %-20s %-11s %9s %9s %9s %6s  %s", width, "SYNC", "STATE", "LAST RUN", "MODE", "ROWS", "UPDATED", "REMOVED", "BAD", "NEXT RUN")
+	term.print("")
+	term.print("%-*s %-7s %-20s %-11s %9s %9s %9s %6s  %s", width, "SYNC", "STATE", "LAST RUN", "MODE", "ROWS", "UPDATED", "REMOVED", "BAD", "NEXT RUN")
 	for i := range all {
 		s := &all[i]
 		r := cmp.Or(s.LastRun, &syncs.Run{Mode: "-"})
-		con.print("%-*s %-7s %-20s %-11s %9d %9d %9d %6d  %s", width, s.Name, s.State, clock(r.Started), r.Mode, r.Rows, r.Updated, r.Removed, r.Bad, clock(s.NextRun))
+		term.print("%-*s %-7s %-20s %-11s %9d %9d %9d %6d  %s", width, s.Name, s.State, clock(r.Started), r.Mode, r.Rows, r.Updated, r.Removed, r.Bad, clock(s.NextRun))
 	}
 	for i := range all {
 		if r := all[i].LastRun; r != nil && r.Error != "" {
-			con.print("%s: the last run failed: %s", all[i].Name, oneLine(r.Error))
+			term.print("%s: the last run failed: %s", all[i].Name, oneLine(r.Error))
 		}
 	}
 }
 
-func newSyncsRun(con *console) *cobra.Command {
-	var flags access
+func newSyncsRun(term *terminal) *cobra.Command {
+	var flags connFlags
 	var options syncs.RunOptions
 	var detach, asJSON bool
 	cmd := &cobra.Command{
@@ -111,13 +111,13 @@ code is 1 if the run fails. Interrupting the command does not stop the run.`,
   usher syncs run crm --accept`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
-				service := syncService(con, svc)
+			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
+				service := syncService(term, svc)
 				ticket, err := service.Request(cmd.Context(), cliActor(), args[0], options)
 				if err != nil {
 					return err
 				}
-				if con.say("%s is queued for the nodes", args[0]); detach {
+				if term.say("%s is queued for the nodes", args[0]); detach {
 					return nil
 				}
 				if _, err := node.Status(cmd.Context(), svc.Conn().NATS()); errors.Is(err, node.ErrNobody) {
@@ -127,7 +127,7 @@ code is 1 if the run fails. Interrupting the command does not stop the run.`,
 				if err != nil {
 					return err
 				}
-				return printSyncRun(con, run, asJSON)
+				return printSyncRun(term, run, asJSON)
 			})
 		},
 	}
@@ -141,11 +141,11 @@ code is 1 if the run fails. Interrupting the command does not stop the run.`,
 	return cmd
 }
 
-func printSyncRun(con *console, r *syncs.Run, asJSON bool) (err error) {
+func printSyncRun(term *terminal, r *syncs.Run, asJSON bool) (err error) {
 	if asJSON {
-		err = con.object(r)
+		err = term.object(r)
 	} else {
-		con.print("%s run on %s: %d rows read, %d updated, %d unchanged, %d removed, %d bad, in %.1f s",
+		term.print("%s run on %s: %d rows read, %d updated, %d unchanged, %d removed, %d bad, in %.1f s",
 			r.Mode, r.Node, r.Rows, r.Updated, r.Unchanged, r.Removed, r.Bad, r.Seconds)
 	}
 	if r.Error != "" {
@@ -154,8 +154,8 @@ func printSyncRun(con *console, r *syncs.Run, asJSON bool) (err error) {
 	return err
 }
 
-func newSyncsPreview(con *console) *cobra.Command {
-	var flags access
+func newSyncsPreview(term *terminal) *cobra.Command {
+	var flags connFlags
 	var request syncs.PreviewCommand
 	cmd := &cobra.Command{
 		Use:   "preview NAME|FILE.yaml",
@@ -177,16 +177,16 @@ that is not applied yet. Each row is printed as a JSON object. Nothing is sent.`
 				}
 				request.Name, request.Text = "", string(text)
 			}
-			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
+			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
 				preview, err := askNodeOnce[syncs.Preview](cmd.Context(), svc.Conn(), syncs.SubjectPreview, request)
 				if err != nil {
 					return err
 				}
 				for _, warning := range preview.Warnings {
-					con.say("warning: %s", warning)
+					term.say("warning: %s", warning)
 				}
 				for i := 0; i < len(preview.Rows) && err == nil; i++ {
-					err = con.object(preview.Rows[i])
+					err = term.object(preview.Rows[i])
 				}
 				return err
 			})

@@ -48,11 +48,11 @@ func TestSourceErrorGetsNoRemedyForNATS(t *testing.T) {
 	refused := errors.New("tls error: server refused TLS connection")
 	table := source.Table{From: "-", Key: "id", Stdin: iotest.ErrReader(refused)}
 	_, err := table.Read(t.Context(), func(source.Row) error { return nil })
-	var explained *problem
-	if err = new(access).explain(err); !errors.Is(err, refused) || errors.As(err, &explained) {
+	var explained *remedyError
+	if err = new(connFlags).withRemedy(err); !errors.Is(err, refused) || errors.As(err, &explained) {
 		t.Errorf("got %#v, want the error without a remedy", err)
 	}
-	if err = new(access).explain(refused); !errors.As(err, &explained) {
+	if err = new(connFlags).withRemedy(refused); !errors.As(err, &explained) {
 		t.Errorf("got %#v, want a remedy for an error of NATS", err)
 	}
 }

@@ -19,10 +19,10 @@ import (
 type testFlags struct {
 	junit  string
 	asJSON bool
-	visitFlags
+	sessionFlags
 }
 
-func newTest(con *console) *cobra.Command {
+func newTest(term *terminal) *cobra.Command {
 	var flags testFlags
 	cmd := &cobra.Command{
 		Use:   "test FILE|DIR...",
@@ -38,18 +38,18 @@ then 3.`,
   usher test audience.yaml --json | jq 'select(.passed | not)'`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return runTests(cmd.Context(), con, flags, args)
+			return runTests(cmd.Context(), term, flags, args)
 		},
 	}
 	f := cmd.Flags()
 	f.StringVar(&flags.junit, "junit", "", "write a JUnit XML report to `FILE`")
 	f.BoolVar(&flags.asJSON, "json", false, "print one JSON object per result")
-	flags.addVisitFlags(f, "")
+	flags.addSessionFlags(f, "")
 	return cmd
 }
 
 // testRun is one test with its outcome.
-type tested struct {
+type testRun struct {
 	audience membership.AudienceKey
 	test     *audience.Test
 	outcome  *dryrun.Outcome // nil if err is set
@@ -58,17 +58,17 @@ type tested struct {
 	unread   audience.Diagnostics // for a failed test: values that could not be compared
 }
 
-func (t *tested) passed() bool { return t.err == nil && t.outcome.Passed() }
+func (t *testRun) passed() bool { return t.err == nil && t.outcome.Passed() }
 
-func (t *tested) name() string {
+func (t *testRun) name() string {
 	if t.test.Name == "" {
 		return fmt.Sprintf("line %d", t.test.Line)
 	}
 	return t.test.Name
 }
 
-func runTests(ctx context.Context, con *console, flags testFlags, paths []string) error {
-	documents, err := loadDocuments(ctx, con, paths)
+func runTests(ctx context.Context, term *terminal, flags testFlags, paths []string) error {
+	documents, err := loadDocuments(ctx, term, paths)
 	if err != nil {
 		return err
 	}
@@ -76,14 +76,14 @@ func runTests(ctx context.Context, con *console, flags testFlags, paths []string
 	if err != nil {
 		return err
 	}
-	var all []*tested
+	var all []*testRun
 	begun := time.Now()
 	for _, d := range documents.definitions {
 		for i := range d.Tests {
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			all = append(all, runTest(flags.configure(set), d, &d.Tests[i], flags.visits()))
+			all = append(all, runTest(flags.configure(set), d, &d.Tests[i], flags.sessionConfig()))
 		}
 	}
 	if flags.junit != "" {
@@ -91,13 +91,13 @@ func runTests(ctx context.Context, con *console, flags testFlags, paths []string
 			return err
 		}
 	}
-	return reportTests(con, flags, documents, all)
+	return reportTests(term, flags, documents, all)
 }
 
-func runTest(set *rules.RuleSet, d *audience.Definition, test *audience.Test, visits session.Config) *tested {
+func runTest(set *rules.RuleSet, d *audience.Definition, test *audience.Test, sessions session.Config) *testRun {
 	start := time.Now()
-	t := &tested{audience: d.Audience, test: test}
-	t.outcome, t.err = dryrun.Check(set, d.Audience, test, visits)
+	t := &testRun{audience: d.Audience, test: test}
+	t.outcome, t.err = dryrun.Check(set, d.Audience, test, sessions)
 	t.took = time.Since(start)
 	if t.err == nil && !t.passed() {
 		t.unread = backtest.Unread(set, d, t.outcome.Messages)
@@ -105,7 +105,7 @@ func runTest(set *rules.RuleSet, d *audience.Definition, test *audience.Test, vi
 	return t
 }
 
-func reportTests(con *console, flags testFlags, documents *documents, all []*tested) error {
+func reportTests(term *terminal, flags testFlags, documents *documents, all []*testRun) error {
 	failed := 0
 	for _, t := range all {
 		if !t.passed() {
@@ -113,20 +113,20 @@ func reportTests(con *console, flags testFlags, documents *documents, all []*tes
 		}
 		switch {
 		case flags.asJSON:
-			if err := con.object(newTestResult(t)); err != nil {
+			if err := term.object(newTestResult(t)); err != nil {
 				return err
 			}
 		case !t.passed():
-			con.lines(t.timeline() + "\n")
+			term.lines(t.timeline() + "\n")
 		}
 	}
 	if len(all) == 0 {
-		con.say("no tests in %s", countDefinitions(documents.definitions))
+		term.say("no tests in %s", countDefinitions(documents.definitions))
 	} else if !flags.asJSON {
-		con.print("%s: %d passed, %d failed", count(len(all), "test"), len(all)-failed, failed)
+		term.print("%s: %d passed, %d failed", count(len(all), "test"), len(all)-failed, failed)
 	}
 	if failed > 0 {
-		return &difference{fmt.Sprintf("%s of %d failed", count(failed, "test"), len(all))}
+		return &mismatchError{fmt.Sprintf("%s of %d failed", count(failed, "test"), len(all))}
 	}
 	return nil
 }

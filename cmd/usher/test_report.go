@@ -15,7 +15,7 @@ import (
 const atWidth = 10
 
 // timeline describes a failed test up to the first difference.
-func (t *tested) timeline() string {
+func (t *testRun) timeline() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "FAIL %s: %s (%s)\n", t.audience, t.name(), t.test.Place)
 	if t.err != nil {
@@ -23,7 +23,7 @@ func (t *tested) timeline() string {
 		return b.String()
 	}
 	if t.test.Traits != nil {
-		momentLine(&b, ' ', 0, "traits "+valueWords(t.test.Traits))
+		momentLine(&b, ' ', 0, "traits "+formatValue(t.test.Traits))
 	}
 	t.moments(&b)
 	if w := t.outcome.Wrong; w != nil {
@@ -38,7 +38,7 @@ func (t *tested) timeline() string {
 
 // moments writes the test's inputs and transitions up to the first difference, and then the expected (-) and
 // the actual (+) transition in time order.
-func (t *tested) moments(b *strings.Builder) {
+func (t *testRun) moments(b *strings.Builder) {
 	missing := t.outcome.Missing
 	for i := range t.outcome.Moments {
 		m := &t.outcome.Moments[i]
@@ -52,7 +52,7 @@ func (t *tested) moments(b *strings.Builder) {
 			surplusLines(b, m)
 			break
 		}
-		momentLine(b, ' ', m.At, momentWords(m))
+		momentLine(b, ' ', m.At, formatMoment(m))
 	}
 	if missing != nil {
 		missingLine(b, missing)
@@ -60,13 +60,13 @@ func (t *tested) moments(b *strings.Builder) {
 }
 
 func missingLine(b *strings.Builder, e *audience.TestExpectation) {
-	momentLine(b, '-', e.At, expectationWords(e)+" was expected, at "+e.String())
+	momentLine(b, '-', e.At, formatExpectation(e)+" was expected, at "+e.String())
 }
 
 func surplusLines(b *strings.Builder, m *dryrun.Moment) {
-	momentLine(b, '+', m.At, momentWords(m))
+	momentLine(b, '+', m.At, formatMoment(m))
 	for _, r := range m.Transition.Because {
-		fmt.Fprintf(b, "  %*s    [%s] %s\n", atWidth, "", mark(r.True), reasonWords(r))
+		fmt.Fprintf(b, "  %*s    [%s] %s\n", atWidth, "", mark(r.True), formatReason(r))
 	}
 }
 
@@ -74,7 +74,7 @@ func momentLine(b *strings.Builder, mark byte, at audience.Millis, words string)
 	fmt.Fprintf(b, "%c %*s  %s\n", mark, atWidth, at, words)
 }
 
-func momentWords(m *dryrun.Moment) string {
+func formatMoment(m *dryrun.Moment) string {
 	if p := m.Transition; p != nil {
 		if p.MergedWith != "" {
 			return fmt.Sprintf("-> %s %s, cause %s with %s", p.Key, p.Kind, p.Cause, p.MergedWith)
@@ -86,12 +86,12 @@ func momentWords(m *dryrun.Moment) string {
 		text += " " + m.Input.Name
 	}
 	if len(m.Input.Event) > 0 {
-		text += " " + valueWords(m.Input.Event)
+		text += " " + formatValue(m.Input.Event)
 	}
 	return text
 }
 
-func expectationWords(e *audience.TestExpectation) string {
+func formatExpectation(e *audience.TestExpectation) string {
 	if e.Entered {
 		return "entered"
 	}
@@ -121,7 +121,7 @@ type testTransition struct {
 	Type string `json:"type"`
 }
 
-func newTestResult(t *tested) testResult {
+func newTestResult(t *testRun) testResult {
 	r := testResult{
 		Audience: t.audience, Test: t.name(), File: t.test.File, Line: t.test.Line, Passed: t.passed(),
 		Expected: []testTransition{}, Observed: []testTransition{},
@@ -136,7 +136,7 @@ func newTestResult(t *tested) testResult {
 	}
 	for i := range t.outcome.Expected {
 		e := &t.outcome.Expected[i]
-		r.Expected = append(r.Expected, testTransition{e.At.String(), expectationWords(e)})
+		r.Expected = append(r.Expected, testTransition{e.At.String(), formatExpectation(e)})
 	}
 	for _, m := range t.outcome.Moments {
 		if m.Transition != nil {
@@ -187,7 +187,7 @@ type (
 )
 
 // junit returns the XML report, with one suite per audience.
-func junit(all []*tested, begun time.Time) []byte {
+func junit(all []*testRun, begun time.Time) []byte {
 	report := junitSuites{Name: "usher test", Tests: len(all)}
 	total := 0.0
 	for _, t := range all {
@@ -212,7 +212,7 @@ func junit(all []*tested, begun time.Time) []byte {
 	return append([]byte(xml.Header), append(data, '\n')...)
 }
 
-func (s *junitSuite) add(t *tested) {
+func (s *junitSuite) add(t *testRun) {
 	c := junitCase{Name: t.name(), ClassName: string(t.audience), File: t.test.File, Line: t.test.Line, Time: seconds(t.took.Seconds())}
 	s.Tests++
 	switch {
@@ -229,7 +229,7 @@ func (s *junitSuite) add(t *tested) {
 }
 
 // summary describes the first difference in one line.
-func (t *tested) summary() string {
+func (t *testRun) summary() string {
 	switch o := t.outcome; {
 	case t.err != nil:
 		return t.err.Error()
@@ -238,9 +238,9 @@ func (t *tested) summary() string {
 	case o.Missing == nil:
 		return fmt.Sprintf("%s at %s was not expected", o.Surplus.Transition.Kind, o.Surplus.At)
 	case o.Surplus == nil:
-		return fmt.Sprintf("%s at %s did not happen", expectationWords(o.Missing), o.Missing.At)
+		return fmt.Sprintf("%s at %s did not happen", formatExpectation(o.Missing), o.Missing.At)
 	default:
-		return fmt.Sprintf("%s at %s was expected; %s at %s happened", expectationWords(o.Missing), o.Missing.At,
+		return fmt.Sprintf("%s at %s was expected; %s at %s happened", formatExpectation(o.Missing), o.Missing.At,
 			o.Surplus.Transition.Kind, o.Surplus.At)
 	}
 }

@@ -18,12 +18,12 @@ import (
 )
 
 type timelineFlags struct {
-	access
+	connFlags
 	last   int
 	asJSON bool
 }
 
-func newTimeline(con *console) *cobra.Command {
+func newTimeline(term *terminal) *cobra.Command {
 	var flags timelineFlags
 	cmd := &cobra.Command{
 		Use:   "timeline KEY",
@@ -41,7 +41,7 @@ and labelled with their id.`,
 			if flags.last < 1 {
 				return usagef("--last %d: expected at least 1", flags.last)
 			}
-			return flags.explain(timeline(cmd.Context(), con, &flags, membership.UserKey(args[0])))
+			return flags.withRemedy(timeline(cmd.Context(), term, &flags, membership.UserKey(args[0])))
 		},
 	}
 	flags.addClientFlags(cmd)
@@ -50,30 +50,30 @@ and labelled with their id.`,
 	return cmd
 }
 
-func timeline(ctx context.Context, con *console, flags *timelineFlags, key membership.UserKey) error {
+func timeline(ctx context.Context, term *terminal, flags *timelineFlags, key membership.UserKey) error {
 	nc, err := flags.conn()
 	if err != nil {
 		return err
 	}
 	defer nc.Close()
-	t, err := readTimeline(ctx, con, nc, key, flags.last)
+	t, err := readTimeline(ctx, term, nc, key, flags.last)
 	if err != nil {
 		return err
 	}
 	if flags.asJSON {
-		return con.object(t)
+		return term.object(t)
 	}
-	if err := printTimeline(con, t); err != nil {
+	if err := printTimeline(term, t); err != nil {
 		return err
 	}
 	if len(t.Unanswered) > 0 {
-		con.say("the events of merged id %s are unavailable: check its partition with `usher status`", keyList(t.Unanswered))
+		term.say("the events of merged id %s are unavailable: check its partition with `usher status`", keyList(t.Unanswered))
 	}
 	// The timeline is already printed, so do not wait long for a busy owner.
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	if a, err := node.Inspect(ctx, nc, key); err == nil && a.SignedInAs != "" {
-		con.say("merged into %s, which now has this id's history", oneLine(string(a.SignedInAs)))
+		term.say("merged into %s, which now has this id's history", oneLine(string(a.SignedInAs)))
 	}
 	return nil
 }
@@ -81,12 +81,12 @@ func timeline(ctx context.Context, con *console, flags *timelineFlags, key membe
 // sayEvery is the interval of progress messages during a long search.
 const sayEvery = 2 * time.Second
 
-func readTimeline(ctx context.Context, con *console, nc *nats.Conn, key membership.UserKey, last int) (*journal.Timeline, error) {
+func readTimeline(ctx context.Context, term *terminal, nc *nats.Conn, key membership.UserKey, last int) (*journal.Timeline, error) {
 	t, err := node.Timeline(ctx, nc, key, 0, last)
 	for said := time.Now(); err == nil && t.Next > 0 && len(t.Events) < last; {
 		if time.Since(said) > sayEvery {
 			said = time.Now()
-			con.say("searched back to %s", instant(t.Since))
+			term.say("searched back to %s", instant(t.Since))
 		}
 		var more *journal.Timeline
 		if more, err = node.Timeline(ctx, nc, key, t.Next, last-len(t.Events)); err == nil {
@@ -97,7 +97,7 @@ func readTimeline(ctx context.Context, con *console, nc *nats.Conn, key membersh
 }
 
 // printTimeline prints events and transitions in time order.
-func printTimeline(con *console, t *journal.Timeline) error {
+func printTimeline(term *terminal, t *journal.Timeline) error {
 	type line struct {
 		at    int64
 		after int // breaks ties, so that a transition follows the event that caused it
@@ -111,7 +111,7 @@ func printTimeline(con *console, t *journal.Timeline) error {
 				continue
 			}
 		}
-		lines = append(lines, line{ev.At, 0, fmt.Sprintf("%s  %-*s %s%s", instant(ev.At), audienceWidth, eventName(ev), particulars(ev), as)})
+		lines = append(lines, line{ev.At, 0, fmt.Sprintf("%s  %-*s %s%s", instant(ev.At), audienceWidth, eventName(ev), formatEventDetails(ev), as)})
 	}
 	for i, wire := range slices.Concat(t.Changes, t.Shadows) {
 		var c usher.Transition
@@ -120,7 +120,7 @@ func printTimeline(con *console, t *journal.Timeline) error {
 		}
 		if at := c.At.UnixMilli(); t.Next == 0 || at >= t.Since {
 			shadow := map[bool]string{true: " (shadow)"}[i >= len(t.Changes)]
-			why := cmp.Or(because(c), causeWords(c))
+			why := cmp.Or(formatReasons(c), formatCause(c))
 			if c.Cause == usher.CauseMerge {
 				why = "identity merge, " + why
 			}
@@ -128,16 +128,16 @@ func printTimeline(con *console, t *journal.Timeline) error {
 		}
 	}
 	if len(lines) == 0 {
-		con.print("%s: no events in the retained logs", t.Key)
+		term.print("%s: no events in the retained logs", t.Key)
 		return nil
 	}
 	slices.Reverse(lines)
 	slices.SortStableFunc(lines, func(a, b line) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.after, b.after)) })
 	for _, l := range lines {
-		con.print("%s", l.text)
+		term.print("%s", l.text)
 	}
 	if t.Next > 0 {
-		con.say("there may be more: try --last %d", 10*max(1, len(t.Events)))
+		term.say("there may be more: try --last %d", 10*max(1, len(t.Events)))
 	}
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-func newTokens(con *console) *cobra.Command {
+func newTokens(term *terminal) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "tokens",
 		Short: "Manage the tokens that programs use for the HTTP API",
@@ -32,15 +32,15 @@ which authenticates this command to NATS.`,
 		Args: noCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	for _, sub := range []*cobra.Command{newTokensCreate(con), newTokensList(con), newTokensRevoke(con)} {
+	for _, sub := range []*cobra.Command{newTokensCreate(term), newTokensList(term), newTokensRevoke(term)} {
 		sub.Args = asUsage(sub.Args)
 		cmd.AddCommand(sub)
 	}
 	return cmd
 }
 
-func newTokensCreate(con *console) *cobra.Command {
-	var flags access
+func newTokensCreate(term *terminal) *cobra.Command {
+	var flags connFlags
 	var expires, scope string
 	cmd := &cobra.Command{
 		Use:     "create NAME",
@@ -59,18 +59,18 @@ func newTokensCreate(con *console) *cobra.Command {
 					return usagef("--expires %q: want a positive duration, such as 12h or 90d", expires)
 				}
 			}
-			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
+			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
 				secret, err := svc.CreateToken(cmd.Context(), cliActor(), &token, time.Duration(lifetime)*time.Millisecond)
 				switch {
 				case errors.Is(err, auth.ErrNameTaken):
-					return &problem{err, "choose another name, or revoke the existing token first"}
+					return &remedyError{err, "choose another name, or revoke the existing token first"}
 				case errors.Is(err, auth.ErrLimit):
-					return &problem{err, "revoke unused or expired tokens first"}
+					return &remedyError{err, "revoke unused or expired tokens first"}
 				case err != nil:
 					return err
 				}
-				con.print("%s", secret)
-				con.say("save this token now: it cannot be shown again")
+				term.print("%s", secret)
+				term.say("save this token now: it cannot be shown again")
 				return nil
 			})
 		},
@@ -81,25 +81,25 @@ func newTokensCreate(con *console) *cobra.Command {
 	return cmd
 }
 
-func newTokensList(con *console) *cobra.Command {
-	var flags access
+func newTokensList(term *terminal) *cobra.Command {
+	var flags connFlags
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List tokens with their scope and expiry",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
+			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
 				all, err := auth.NewTokens(svc.Conn()).List(cmd.Context())
 				if err != nil {
 					return err
 				}
 				if asJSON {
-					return con.object(map[string]any{"tokens": all})
+					return term.object(map[string]any{"tokens": all})
 				}
-				con.say("%s", count(len(all), "token"))
+				term.say("%s", count(len(all), "token"))
 				for _, t := range all {
-					con.print("%-24s %-6s  %s  %s", t.Name, t.Scope, t.Created.Format(time.DateOnly), describeExpiry(&t))
+					term.print("%-24s %-6s  %s  %s", t.Name, t.Scope, t.Created.Format(time.DateOnly), describeExpiry(&t))
 				}
 				return nil
 			})
@@ -121,20 +121,20 @@ func describeExpiry(t *auth.Token) string {
 	}
 }
 
-func newTokensRevoke(con *console) *cobra.Command {
-	var flags access
+func newTokensRevoke(term *terminal) *cobra.Command {
+	var flags connFlags
 	cmd := &cobra.Command{
 		Use:   "revoke NAME|TOKEN",
 		Short: "Revoke a token on all nodes within " + auth.CacheTTL.String(),
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.withControl(cmd.Context(), con, func(svc *control.Service) error {
+			return flags.withControl(cmd.Context(), term, func(svc *control.Service) error {
 				err := svc.RevokeToken(cmd.Context(), cliActor(), args[0])
 				if errors.Is(err, auth.ErrNotFound) {
-					return &problem{err, "`usher tokens list` shows the existing tokens"}
+					return &remedyError{err, "`usher tokens list` shows the existing tokens"}
 				}
 				if err == nil {
-					con.say("revoked")
+					term.say("revoked")
 				}
 				return err
 			})

@@ -7,10 +7,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/usher-audiences/usher/cluster/recorded"
+	"github.com/usher-audiences/usher/internal/report/backtest"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-func newValidate(con *console) *cobra.Command {
+func newValidate(term *terminal) *cobra.Command {
 	var flags validateFlags
 	cmd := &cobra.Command{
 		Use:   "validate FILE|DIR...",
@@ -31,7 +33,7 @@ Warnings leave the exit code 0, or make it 3 with --strict.`,
   usher validate audiences/ --json | jq .message`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return validate(cmd.Context(), con, &flags, args)
+			return validate(cmd.Context(), term, &flags, args)
 		},
 	}
 	flags.addClientFlags(cmd)
@@ -41,19 +43,19 @@ Warnings leave the exit code 0, or make it 3 with --strict.`,
 	daysVar(f, &flags.from, "from", 0, "check the definitions against the last `DURATION` of the live log")
 	f.Float64Var(&flags.budget, "budget", 0.1, "with --log or --from: maximum transitions per event for one audience")
 	f.BoolVar(&flags.strict, "strict", false, "exit with 3 if there are warnings")
-	flags.addVisitFlags(f, "")
-	instead(f, []string{"from"}, []string{"log"})
+	flags.addSessionFlags(f, "")
+	markAlternatives(f, []string{"from"}, []string{"log"})
 	return cmd
 }
 
 type validateFlags struct {
-	access
+	connFlags
 	asJSON bool
 	log    string
 	from   time.Duration
 	strict bool
 	budget float64
-	visitFlags
+	sessionFlags
 }
 
 // finding is the --json form of an error or a warning.
@@ -67,7 +69,7 @@ type finding struct {
 	Nearest  string `json:"nearest,omitempty"`
 }
 
-func validate(ctx context.Context, con *console, flags *validateFlags, paths []string) error {
+func validate(ctx context.Context, term *terminal, flags *validateFlags, paths []string) error {
 	if flags.from < 0 || flags.from > 0 && flags.log != "" {
 		return usagef("pass either --log FILE or a positive --from, such as --from 24h")
 	}
@@ -75,56 +77,56 @@ func validate(ctx context.Context, con *console, flags *validateFlags, paths []s
 	if flags.from > 0 {
 		load = readDocuments
 	}
-	documents, err := load(ctx, con, paths)
+	documents, err := load(ctx, term, paths)
 	if err == nil && flags.from == 0 {
-		_, err = patiently(ctx, con, "checking references between definitions", documents.compile)
+		_, err = withProgress(ctx, term, "checking references between definitions", documents.compile)
 	}
 	if err != nil {
 		var wrong audience.Diagnostics
 		if flags.asJSON && errors.As(err, &wrong) {
-			if failed := printFindings(con, "error", wrong); failed != nil {
+			if failed := printFindings(term, "error", wrong); failed != nil {
 				return failed
 			}
 		}
 		return err
 	}
-	warnings, err := documents.doubts(ctx, con, audience.Millis(flags.idle.Milliseconds()))
+	warnings, err := documents.warnings(ctx, term, audience.Millis(flags.idle.Milliseconds()))
 	if err != nil {
 		return err
 	}
 	if flags.log != "" || flags.from > 0 {
-		found, err := documents.tryOut(ctx, con, flags)
+		found, err := documents.checkAgainstLog(ctx, term, flags)
 		if err != nil {
 			return err
 		}
-		warnings = documents.sourced(append(warnings, found...))
+		warnings = documents.sorted(append(warnings, found...))
 	}
-	if err := flags.report(con, documents, warnings); err != nil {
+	if err := flags.report(term, documents, warnings); err != nil {
 		return err
 	}
 	if n := countWarnings(warnings); flags.strict && n > 0 {
-		return &difference{count(n, "warning")}
+		return &mismatchError{count(n, "warning")}
 	}
 	return nil
 }
 
-func (f *validateFlags) report(con *console, documents *documents, warnings audience.Diagnostics) error {
+func (f *validateFlags) report(term *terminal, documents *documents, warnings audience.Diagnostics) error {
 	if f.asJSON {
-		return printFindings(con, "warning", warnings)
+		return printFindings(term, "warning", warnings)
 	}
-	sayWarnings(con, warnings)
-	con.print("%s in %s: valid, %s", documents.summary(),
+	sayWarnings(term, warnings)
+	term.print("%s in %s: valid, %s", documents.summary(),
 		count(len(documents.sources), "file"), count(countWarnings(warnings), "warning"))
 	return nil
 }
 
-func printFindings(con *console, severity string, found audience.Diagnostics) error {
+func printFindings(term *terminal, severity string, found audience.Diagnostics) error {
 	for _, d := range found {
 		severity := severity
 		if d.Note {
 			severity = "note"
 		}
-		err := con.object(finding{severity, d.File, d.Line, d.Column, d.Message, d.Remedy, d.Nearest})
+		err := term.object(finding{severity, d.File, d.Line, d.Column, d.Message, d.Remedy, d.Nearest})
 		if err != nil {
 			return err
 		}
@@ -132,12 +134,12 @@ func printFindings(con *console, severity string, found audience.Diagnostics) er
 	return nil
 }
 
-func sayWarnings(con *console, warnings audience.Diagnostics) {
+func sayWarnings(term *terminal, warnings audience.Diagnostics) {
 	for _, w := range warnings {
 		if w.Note {
-			con.say("note: %s", w)
+			term.say("note: %s", w)
 		} else {
-			con.say("warning: %s", w)
+			term.say("warning: %s", w)
 		}
 	}
 }
@@ -151,4 +153,55 @@ func countWarnings(found audience.Diagnostics) int {
 		}
 	}
 	return n
+}
+
+// checkAgainstLog runs the definitions on recorded events, and returns the findings.
+func (d *documents) checkAgainstLog(ctx context.Context, term *terminal, flags *validateFlags) (audience.Diagnostics, error) {
+	var t *backtest.Trial
+	var err error
+	if flags.log != "" {
+		t, err = d.trialOfFile(term, flags)
+	} else {
+		t, err = d.trialOfLive(ctx, flags)
+	}
+	if err != nil {
+		return nil, err
+	}
+	term.say("checked against %s, %s rejected; %s", count(t.Events, "event"), count(t.Bad, "line"), count(t.Transitions(d.keys()), "transition"))
+	if t.Events == 0 {
+		return nil, nil // without events, every finding would be spurious
+	}
+	return t.Findings(flags.budget), nil
+}
+
+func (d *documents) trialOfFile(term *terminal, flags *validateFlags) (*backtest.Trial, error) {
+	set, err := d.compile()
+	if err != nil {
+		return nil, err
+	}
+	source, err := openSource(term, flags.log)
+	if err != nil {
+		return nil, &usageError{err: err}
+	}
+	defer source.Close()
+	t := backtest.NewTrial(d.definitions, flags.configure(set), flags.sessionConfig())
+	return t, t.Read(source)
+}
+
+func (d *documents) trialOfLive(ctx context.Context, flags *validateFlags) (*backtest.Trial, error) {
+	r, done, err := flags.recorded(ctx)
+	if err != nil {
+		return nil, flags.withRemedy(err)
+	}
+	defer done()
+	h, err := r.History(ctx, d.definitions)
+	if err != nil {
+		return nil, d.locate(err)
+	}
+	set, err := h.At(ctx, h.Newest)
+	if err != nil {
+		return nil, err
+	}
+	t := backtest.NewTrial(d.definitions, set, recorded.SessionConfig(&r.Settings))
+	return t, t.ReadRecorded(ctx, r, time.Now().Add(-flags.from).UnixMilli())
 }

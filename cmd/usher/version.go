@@ -8,7 +8,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/node"
 )
 
-func newVersion(con *console) *cobra.Command {
+func newVersion(term *terminal) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:     "version",
@@ -19,9 +19,9 @@ func newVersion(con *console) *cobra.Command {
 		RunE: func(*cobra.Command, []string) error {
 			v := node.ThisBuild()
 			if asJSON {
-				return con.object(v)
+				return term.object(v)
 			}
-			con.print("%s", versionLine(v))
+			term.print("%s", versionLine(v))
 			return nil
 		},
 	}

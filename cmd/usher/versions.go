@@ -14,8 +14,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-func newVersions(con *console) *cobra.Command {
-	var flags access
+func newVersions(term *terminal) *cobra.Command {
+	var flags connFlags
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "versions AUDIENCE [VERSION]",
@@ -34,7 +34,7 @@ roll back.`,
 					return usagef("VERSION %q: expected a number from `usher versions %s`", args[1], args[0])
 				}
 			}
-			return flags.explain(versions(cmd.Context(), con, &flags, definitionKey(args[0]), wanted, asJSON))
+			return flags.withRemedy(versions(cmd.Context(), term, &flags, definitionKey(args[0]), wanted, asJSON))
 		},
 	}
 	flags.addClientFlags(cmd)
@@ -42,7 +42,7 @@ roll back.`,
 	return cmd
 }
 
-func versions(ctx context.Context, con *console, flags *access, key membership.AudienceKey, wanted uint64, asJSON bool) error {
+func versions(ctx context.Context, term *terminal, flags *connFlags, key membership.AudienceKey, wanted uint64, asJSON bool) error {
 	nc, err := flags.conn()
 	if err != nil {
 		return err
@@ -54,33 +54,33 @@ func versions(ctx context.Context, con *console, flags *access, key membership.A
 			return true, nil
 		}
 		if found++; wanted > 0 && !asJSON {
-			if con.outTerminal {
-				con.lines(v.YAML)
+			if term.outTerminal {
+				term.lines(v.YAML)
 				return false, nil
 			}
-			_, err := io.WriteString(con.out, v.YAML) // unescaped, so that it can be applied again
+			_, err := io.WriteString(term.out, v.YAML) // unescaped, so that it can be applied again
 			return false, err
 		}
 		if asJSON {
-			return wanted == 0, con.object(v)
+			return wanted == 0, term.object(v)
 		}
 		if found == 1 {
-			con.print("%8s %-8s %-19s %-16s %s", "VERSION", "CHANGE", "AT", "BY", "REVISION")
+			term.print("%8s %-8s %-19s %-16s %s", "VERSION", "CHANGE", "AT", "BY", "REVISION")
 		}
 		by := v.By
 		if by == "" {
 			by = "-"
 		}
-		con.print("%8d %-8s %-19s %-16s %d", v.Version, v.Change, v.At.Local().Format("2006-01-02 15:04:05"), by, v.Revision)
+		term.print("%8d %-8s %-19s %-16s %d", v.Version, v.Change, v.At.Local().Format("2006-01-02 15:04:05"), by, v.Revision)
 		return true, nil
 	})
 	switch {
 	case err != nil || found > 0:
 		return err
 	case wanted > 0:
-		return &problem{fmt.Errorf("%s has no version %d", oneLine(string(key)), wanted), "`usher versions " + oneLine(string(key)) + "` lists them"}
+		return &remedyError{fmt.Errorf("%s has no version %d", oneLine(string(key)), wanted), "`usher versions " + oneLine(string(key)) + "` lists them"}
 	default:
-		return &problem{fmt.Errorf("%s: %w", oneLine(string(key)), bus.ErrUnknownAudience), "`usher get` lists the audiences"}
+		return &remedyError{fmt.Errorf("%s: %w", oneLine(string(key)), bus.ErrUnknownAudience), "`usher get` lists the audiences"}
 	}
 }
 

@@ -14,12 +14,12 @@ import (
 )
 
 type watchFlags struct {
-	access
+	connFlags
 	asJSON  bool
 	members bool
 }
 
-func newWatch(con *console) *cobra.Command {
+func newWatch(term *terminal) *cobra.Command {
 	var flags watchFlags
 	cmd := &cobra.Command{
 		Use:   "watch [AUDIENCE]",
@@ -38,7 +38,7 @@ changes. Otherwise only new transitions are printed, with the lowest latency.`,
 			if len(args) == 1 {
 				audience = usher.AudienceKey(args[0])
 			}
-			return flags.explain(watch(cmd.Context(), con, flags, audience))
+			return flags.withRemedy(watch(cmd.Context(), term, flags, audience))
 		},
 	}
 	flags.addClientFlags(cmd)
@@ -47,7 +47,7 @@ changes. Otherwise only new transitions are printed, with the lowest latency.`,
 	return cmd
 }
 
-func watch(ctx context.Context, con *console, flags watchFlags, audience usher.AudienceKey) error {
+func watch(ctx context.Context, term *terminal, flags watchFlags, audience usher.AudienceKey) error {
 	client, err := flags.client()
 	if err != nil {
 		return err
@@ -62,16 +62,16 @@ func watch(ctx context.Context, con *console, flags watchFlags, audience usher.A
 		return err
 	}
 	defer w.Stop()
-	con.say("watching %s; press Ctrl-C to stop", audienceWords(audience))
-	if why := flags.vain(ctx, audience); why != "" {
-		con.say("%s", why)
+	term.say("watching %s; press Ctrl-C to stop", formatAudience(audience))
+	if why := flags.diagnoseSilence(ctx, audience); why != "" {
+		term.say("%s", why)
 	}
 	for t, err := range w.All() {
 		if err != nil {
-			con.say("usher: %v", err)
+			term.say("usher: %v", err)
 			continue
 		}
-		if err := printTransition(con, flags, t); err != nil {
+		if err := printTransition(term, flags, t); err != nil {
 			return err
 		}
 	}
@@ -82,17 +82,17 @@ func watch(ctx context.Context, con *console, flags watchFlags, audience usher.A
 }
 
 // diagnoseTimeout can be short, because a server reports at once that a request has no responders.
-const vainMax = 500 * time.Millisecond
+const diagnoseTimeout = 500 * time.Millisecond
 
 // diagnoseSilence returns the reason why no transition can arrive now, if one is certain: no node is running,
 // or the audience does not exist. Otherwise the watcher would wait without a hint.
-func (a *access) vain(ctx context.Context, audience usher.AudienceKey) string {
+func (a *connFlags) diagnoseSilence(ctx context.Context, audience usher.AudienceKey) string {
 	nc, err := a.conn()
 	if err != nil {
 		return "" // the watcher reports errors of its own connection
 	}
 	defer nc.Close()
-	ctx, cancel := context.WithTimeout(ctx, vainMax)
+	ctx, cancel := context.WithTimeout(ctx, diagnoseTimeout)
 	defer cancel()
 	if audience == "" {
 		_, err = node.Status(ctx, nc)
@@ -108,20 +108,20 @@ func (a *access) vain(ctx context.Context, audience usher.AudienceKey) string {
 	return ""
 }
 
-func printTransition(con *console, flags watchFlags, t usher.Transition) error {
+func printTransition(term *terminal, flags watchFlags, t usher.Transition) error {
 	if !flags.asJSON {
-		_, err := fmt.Fprintln(con.out, oneLine(line(t)))
+		_, err := fmt.Fprintln(term.out, oneLine(formatTransition(t)))
 		return err
 	}
 	data, err := t.MarshalJSON()
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(con.data(), "%s\n", data)
+	_, err = fmt.Fprintf(term.data(), "%s\n", data)
 	return err
 }
 
-func audienceWords(a usher.AudienceKey) string {
+func formatAudience(a usher.AudienceKey) string {
 	if a == usher.AllAudiences {
 		return "all audiences"
 	}

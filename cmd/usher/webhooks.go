@@ -19,7 +19,7 @@ import (
 )
 
 type webhooksFlags struct {
-	access
+	connFlags
 	private   bool
 	parked    bool
 	discard   bool
@@ -28,7 +28,7 @@ type webhooksFlags struct {
 	logFormat string
 }
 
-func newWebhooks(con *console) *cobra.Command {
+func newWebhooks(term *terminal) *cobra.Command {
 	var flags webhooksFlags
 	cmd := &cobra.Command{
 		Use:   "webhooks FILE",
@@ -52,8 +52,8 @@ restore, triggers wait for --skip or --resume. See docs/webhooks.md.`,
 			if chosen := slices.DeleteFunc([]bool{flags.parked, flags.discard, flags.resume, flags.skip}, func(on bool) bool { return !on }); len(chosen) > 1 {
 				return usagef("give only one of --parked, --discard, --resume and --skip")
 			}
-			log := newLogger(con, flags.logFormat)
-			hooks, err := readWebhooks(con, args[0], flags.private, log)
+			log := newLogger(term, flags.logFormat)
+			hooks, err := readWebhooks(term, args[0], flags.private, log)
 			if err != nil {
 				return err
 			}
@@ -64,11 +64,11 @@ restore, triggers wait for --skip or --resume. See docs/webhooks.md.`,
 			defer client.Close()
 			switch {
 			case flags.parked:
-				return flags.explain(sendParked(cmd.Context(), con, client.Conn(), hooks))
+				return flags.withRemedy(redriveWebhooks(cmd.Context(), term, client.Conn(), hooks))
 			case flags.discard || flags.resume || flags.skip:
-				return flags.explain(changeWebhooks(cmd.Context(), con, client.Conn(), hooks, &flags))
+				return flags.withRemedy(changeWebhooks(cmd.Context(), term, client.Conn(), hooks, &flags))
 			}
-			return flags.explain(callWebhooks(cmd.Context(), con, client.Conn(), hooks))
+			return flags.withRemedy(runWebhooks(cmd.Context(), term, client.Conn(), hooks))
 		},
 	}
 	flags.addClientFlags(cmd)
@@ -82,7 +82,7 @@ restore, triggers wait for --skip or --resume. See docs/webhooks.md.`,
 }
 
 // readWebhooks reads the file and its secrets.
-func readWebhooks(con *console, path string, private bool, log *slog.Logger) ([]destination.Config, error) {
+func readWebhooks(term *terminal, path string, private bool, log *slog.Logger) ([]destination.Config, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil, usagef("%w", err)
@@ -93,7 +93,7 @@ func readWebhooks(con *console, path string, private bool, log *slog.Logger) ([]
 	}
 	hooks := make([]destination.Config, len(all))
 	for i := range all {
-		sender, err := presets.Open(all[i], outbound.Policy{Env: con.env, Trusted: true, AllowPrivate: private})
+		sender, err := presets.Open(all[i], outbound.Policy{Env: term.env, Trusted: true, AllowPrivate: private})
 		if err != nil {
 			return nil, usagef("%s: %s: %w", path, all[i].Name, err)
 		}
@@ -102,8 +102,8 @@ func readWebhooks(con *console, path string, private bool, log *slog.Logger) ([]
 	return hooks, nil
 }
 
-// callWebhooks runs until ctx ends or a webhook cannot continue.
-func callWebhooks(ctx context.Context, con *console, nc *nats.Conn, hooks []destination.Config) error {
+// runWebhooks runs until ctx ends or a webhook cannot continue.
+func runWebhooks(ctx context.Context, term *terminal, nc *nats.Conn, hooks []destination.Config) error {
 	engines := make([]*destination.Engine, len(hooks))
 	for i := range hooks {
 		d := &hooks[i].Destination
@@ -119,18 +119,18 @@ func callWebhooks(ctx context.Context, con *console, nc *nats.Conn, hooks []dest
 			return fmt.Errorf("webhook %s: %w", d.Name, err)
 		}
 		if notice := destination.Notice(d); created && notice != "" {
-			con.say("webhook %s is new; %s", d.Name, notice)
+			term.say("webhook %s is new; %s", d.Name, notice)
 		}
 		engines[i] = engine
 	}
-	con.say("running %s; press Ctrl-C to stop", count(len(hooks), "webhook"))
+	term.say("running %s; press Ctrl-C to stop", count(len(hooks), "webhook"))
 	if err := destination.RunWebhooks(ctx, engines); ctx.Err() == nil {
 		return err
 	}
 	return endedBySignal(ctx)
 }
 
-func sendParked(ctx context.Context, con *console, nc *nats.Conn, hooks []destination.Config) error {
+func redriveWebhooks(ctx context.Context, term *terminal, nc *nats.Conn, hooks []destination.Config) error {
 	var failed error
 	for i := range hooks {
 		name := hooks[i].Destination.Name
@@ -139,7 +139,7 @@ func sendParked(ctx context.Context, con *console, nc *nats.Conn, hooks []destin
 		if err == nil {
 			result, err = engine.Redrive(ctx)
 		}
-		con.print("%s: %s sent%s", name, count(result.Sent, "parked transition"), result.Unsent())
+		term.print("%s: %s sent%s", name, count(result.Sent, "parked transition"), result.Unsent())
 		if err = cmp.Or(err, result.Err, context.Cause(ctx)); err != nil {
 			failed = errors.Join(failed, fmt.Errorf("webhook %s: %w", name, err))
 		}
@@ -148,13 +148,13 @@ func sendParked(ctx context.Context, con *console, nc *nats.Conn, hooks []destin
 }
 
 // changeWebhooks carries out --discard, --resume or --skip.
-func changeWebhooks(ctx context.Context, con *console, nc *nats.Conn, hooks []destination.Config, flags *webhooksFlags) error {
+func changeWebhooks(ctx context.Context, term *terminal, nc *nats.Conn, hooks []destination.Config, flags *webhooksFlags) error {
 	var failed error
 	for i := range hooks {
 		name := hooks[i].Destination.Name
 		engine, err := destination.New(nc, hooks[i])
 		if err == nil {
-			err = changeWebhook(ctx, con, engine, name, flags)
+			err = changeWebhook(ctx, term, engine, name, flags)
 		}
 		if err != nil {
 			failed = errors.Join(failed, fmt.Errorf("webhook %s: %w", name, err))
@@ -163,25 +163,25 @@ func changeWebhooks(ctx context.Context, con *console, nc *nats.Conn, hooks []de
 	return failed
 }
 
-func changeWebhook(ctx context.Context, con *console, engine *destination.Engine, name string, flags *webhooksFlags) error {
+func changeWebhook(ctx context.Context, term *terminal, engine *destination.Engine, name string, flags *webhooksFlags) error {
 	if flags.discard {
 		result, err := engine.Discard(ctx)
 		if err != nil {
 			return err
 		}
-		return sayDiscarded(con, name, &result)
+		return sayDiscarded(term, name, &result)
 	}
 	pending, err := engine.Resume(ctx, flags.skip)
 	switch {
 	case errors.Is(err, control.ErrUnchanged):
-		con.print("%s: unchanged; it is not a paused trigger", name)
+		term.print("%s: unchanged; it is not a paused trigger", name)
 		return nil
 	case err != nil:
 		return err
 	case flags.skip:
-		con.print("%s: skips the entries up to now, and sends later ones", name)
+		term.print("%s: skips the entries up to now, and sends later ones", name)
 	default:
-		con.print("%s: resumed, with %s", name, count(pending, "pending transition"))
+		term.print("%s: resumed, with %s", name, count(pending, "pending transition"))
 	}
 	return nil
 }

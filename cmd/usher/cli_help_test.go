@@ -27,7 +27,7 @@ func TestCLIReference(t *testing.T) {
 			describe(sub)
 		}
 	}
-	describe(newRoot(systemConsole()))
+	describe(newRoot(systemTerminal()))
 	if *rewrite {
 		if err := os.WriteFile(cliReference, []byte(page.String()), 0o600); err != nil {
 			t.Fatal(err)
@@ -42,7 +42,7 @@ func TestCLIReference(t *testing.T) {
 // and of each flag a description.
 func TestEveryCommandTeaches(t *testing.T) {
 	t.Parallel()
-	for _, cmd := range newRoot(systemConsole()).Commands() {
+	for _, cmd := range newRoot(systemTerminal()).Commands() {
 		if cmd.Name() == "help" {
 			continue
 		}

@@ -13,8 +13,8 @@ import (
 const clockForm = "15:04:05.000"
 
 // formatReasons lists the conditions that decided a transition, with their observed and required values.
-func because(t usher.Transition) string {
-	why := becauseIn(t, reasonWords)
+func formatReasons(t usher.Transition) string {
+	why := formatReasonsWith(t, formatReason)
 	if t.MergedWith != "" {
 		why = strings.TrimSuffix(fmt.Sprintf("with %s: %s", t.MergedWith, why), ": ")
 	}
@@ -22,13 +22,13 @@ func because(t usher.Transition) string {
 }
 
 // formatReasonsBriefly is formatReasons for a line that may be truncated: the observed value comes first.
-func becauseBriefly(t usher.Transition) string {
-	return becauseIn(t, func(r usher.Reason) string {
-		return fmt.Sprintf("%s (%s): %s", valueWords(r.Observed), r.Needs, r.Condition)
+func formatReasonsBriefly(t usher.Transition) string {
+	return formatReasonsWith(t, func(r usher.Reason) string {
+		return fmt.Sprintf("%s (%s): %s", formatValue(r.Observed), r.Needs, r.Condition)
 	})
 }
 
-func becauseIn(t usher.Transition, words func(usher.Reason) string) string {
+func formatReasonsWith(t usher.Transition, words func(usher.Reason) string) string {
 	wanted := t.Type == usher.Entered
 	var decisive, all []string
 	for _, r := range t.Because {
@@ -43,8 +43,8 @@ func becauseIn(t usher.Transition, words func(usher.Reason) string) string {
 	return strings.Join(decisive, ", ")
 }
 
-func reasonWords(r usher.Reason) string {
-	text := fmt.Sprintf("%s: %s", r.Condition, valueWords(r.Observed))
+func formatReason(r usher.Reason) string {
+	text := fmt.Sprintf("%s: %s", r.Condition, formatValue(r.Observed))
 	if r.Needs != "" {
 		text += ", needs " + r.Needs
 	}
@@ -54,7 +54,7 @@ func reasonWords(r usher.Reason) string {
 	return text
 }
 
-func valueWords(v any) string {
+func formatValue(v any) string {
 	switch v := v.(type) {
 	case nil:
 		return "nothing"
@@ -70,7 +70,7 @@ func valueWords(v any) string {
 }
 
 // formatCause describes a transition's cause.
-func causeWords(t usher.Transition) string {
+func formatCause(t usher.Transition) string {
 	switch t.Cause {
 	case usher.CauseEvent, usher.CauseSessionStart:
 		if t.Event != "" {
@@ -100,10 +100,10 @@ const (
 )
 
 // formatTransition returns a transition's line: TIME entered AUDIENCE KEY cause, and the reasons.
-func line(t usher.Transition) string {
+func formatTransition(t usher.Transition) string {
 	text := fmt.Sprintf("%s %-7s %-*s %-*s %-*s", t.At.Local().Format(clockForm), t.Type,
 		audienceWidth, t.Audience, keyWidth, t.Key, causeWidth, t.Cause)
-	if why := strings.TrimPrefix(because(t)+carriedWords(&t), "; "); why != "" {
+	if why := strings.TrimPrefix(formatReasons(t)+formatData(&t), "; "); why != "" {
 		text += " " + why
 	}
 	return strings.TrimRight(text, " ")

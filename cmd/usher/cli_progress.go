@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"time"
@@ -20,18 +21,18 @@ type progress interface {
 }
 
 // newProgress returns a bar on a terminal if the source's size is known, and otherwise periodic lines.
-func newProgress(con *console, s *eventlog.Reader, what string) progress {
-	if con.errTerminal && s.Size > 0 {
-		return newBar(con.err, s, what)
+func newProgress(term *terminal, s *eventlog.Reader, what string) progress {
+	if term.errTerminal && s.Size > 0 {
+		return newBar(term.err, s, what)
 	}
-	return &plainProgress{con: con, what: what, source: s, start: time.Now(), last: time.Now()}
+	return &plainProgress{term: term, what: what, source: s, start: time.Now(), last: time.Now()}
 }
 
 // plainInterval is the interval of progress lines without a terminal.
 const plainInterval = 5 * time.Second
 
 type plainProgress struct {
-	con         *console
+	term        *terminal
 	what        string
 	source      *eventlog.Reader
 	start, last time.Time
@@ -47,10 +48,10 @@ func (p *plainProgress) sent(n int) {
 	if p.source.Size > 0 {
 		text += fmt.Sprintf(", %d %% of the file read", 100*p.source.Consumed()/p.source.Size)
 	}
-	p.con.say("%s", text)
+	p.term.say("%s", text)
 }
 
-func (p *plainProgress) say(text string) { p.con.say("%s", text) }
+func (p *plainProgress) say(text string) { p.term.say("%s", text) }
 func (p *plainProgress) done()           {}
 
 // barProgress is a bar over the bytes of the file.
@@ -108,5 +109,33 @@ func reportBadLines(p progress, strict bool) func(*eventlog.BadLine) error {
 			p.say("further invalid lines are counted but not listed")
 		}
 		return nil
+	}
+}
+
+// withProgress runs work that can be slow with very many definitions, and reports periodically that it is
+// still running. It returns as soon as ctx ends, without waiting for work. So work must have no side effects,
+// or ctx must be one that no signal ends.
+func withProgress[T any](ctx context.Context, term *terminal, doing string, work func() (T, error)) (T, error) {
+	type result struct {
+		value T
+		err   error
+	}
+	done := make(chan result, 1)
+	go func() {
+		value, err := work()
+		done <- result{value, err}
+	}()
+	still := time.NewTicker(progressEvery)
+	defer still.Stop()
+	for {
+		select {
+		case r := <-done:
+			return r.value, r.err
+		case <-still.C:
+			term.say("still %s", doing)
+		case <-ctx.Done():
+			var none T
+			return none, context.Cause(ctx)
+		}
 	}
 }

@@ -19,7 +19,7 @@ func TestIncompleteHistoryIsShown(t *testing.T) {
 	file := write(t, "lapsed.yaml", lapsedText)
 
 	out, question := newTranscript(), newTranscript()
-	terminal := &console{
+	terminal := &terminal{
 		in: strings.NewReader("n\n"), out: out, err: question, outTerminal: true, errTerminal: true,
 		env: func(string) (string, bool) { return "", false },
 	}

@@ -40,7 +40,7 @@ func TestLine(t *testing.T) {
 		},
 	}
 	for _, tt := range tests {
-		if got := line(tt.transition); got != tt.want {
+		if got := formatTransition(tt.transition); got != tt.want {
 			t.Errorf("line\n got %q\nwant %q", got, tt.want)
 		}
 	}
@@ -72,7 +72,7 @@ func TestTally(t *testing.T) {
 		t.Errorf("figures %+v", f)
 	}
 	out := newTranscript()
-	printDemoSummary(&console{out: out}, n, 7)
+	printDemoSummary(&terminal{out: out}, n, 7)
 	out.await(t, `buyers +1 +1 +0  window 1\n`)
 	out.await(t, `1 event in .*, 2 transitions; seed 7`)
 	out.await(t, `p50 3\.0 ms, p99 3\.0 ms`)

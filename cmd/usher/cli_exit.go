@@ -31,18 +31,18 @@ func usagef(format string, args ...any) error {
 }
 
 // remedyError is an error with advice on how to fix it.
-type problem struct {
+type remedyError struct {
 	err    error
 	remedy string
 }
 
-func (p *problem) Error() string { return p.err.Error() + "\n  " + p.remedy }
-func (p *problem) Unwrap() error { return p.err }
+func (p *remedyError) Error() string { return p.err.Error() + "\n  " + p.remedy }
+func (p *remedyError) Unwrap() error { return p.err }
 
 // mismatchError means that a check failed, such as a test or a comparison. It has its own exit code.
-type difference struct{ what string }
+type mismatchError struct{ what string }
 
-func (d *difference) Error() string { return d.what }
+func (d *mismatchError) Error() string { return d.what }
 
 // interruption is the cause of a context that a signal ended.
 type interruption struct{ signal os.Signal }
@@ -53,7 +53,7 @@ func (i *interruption) Error() string { return "interrupted by " + i.signal.Stri
 func exitCode(err error) int {
 	var usage *usageError
 	var diagnostics audience.Diagnostics
-	var differs *difference
+	var differs *mismatchError
 	var stopped *interruption
 	switch {
 	case err == nil:
@@ -90,4 +90,13 @@ func untilSignal(parent context.Context) (context.Context, func()) {
 		cancel(nil)
 		<-done
 	}
+}
+
+// endedBySignal returns the cause of ctx, or nil for SIGTERM, which asks for an orderly stop.
+func endedBySignal(ctx context.Context) error {
+	var stopped *interruption
+	if errors.As(context.Cause(ctx), &stopped) && stopped.signal == syscall.SIGTERM {
+		return nil
+	}
+	return context.Cause(ctx)
 }

@@ -6,9 +6,12 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/url"
 	"os"
+	"os/user"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -18,14 +21,16 @@ import (
 	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/cluster/node"
+	"github.com/usher-audiences/usher/cluster/node/nodeconfig"
 	"github.com/usher-audiences/usher/cluster/recorded"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/source"
 )
 
 const defaultURL = "nats://127.0.0.1:4222"
 
 // connFlags hold the address of a NATS server and the credentials for it.
-type access struct {
+type connFlags struct {
 	url      string
 	token    string
 	user     string
@@ -38,7 +43,7 @@ type access struct {
 
 // addClientFlags adds the flags of a command that needs a running
 // installation.
-func (a *access) addClientFlags(cmd *cobra.Command) {
+func (a *connFlags) addClientFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&a.url, "nats", defaultURL, "`URL` of the NATS server")
 	f.StringVar(&a.token, "token", "", "token to authenticate with")
@@ -48,12 +53,12 @@ func (a *access) addClientFlags(cmd *cobra.Command) {
 	f.StringVar(&a.tlsCA, "tls-ca", "", "CA certificate `FILE` for verifying the server")
 	f.StringVar(&a.tlsCert, "tls-cert", "", "client certificate `FILE`")
 	f.StringVar(&a.tlsKey, "tls-key", "", "private key `FILE` of the client certificate")
-	instead(f, []string{"token"}, []string{"user", "password", "creds"})
-	instead(f, []string{"creds"}, []string{"user", "password"})
+	markAlternatives(f, []string{"token"}, []string{"user", "password", "creds"})
+	markAlternatives(f, []string{"creds"}, []string{"user", "password"})
 }
 
 // recorded opens an installation's logs and definitions for reading. The caller must call done.
-func (a *access) recorded(ctx context.Context) (r *recorded.Installation, done func(), err error) {
+func (a *connFlags) recorded(ctx context.Context) (r *recorded.Installation, done func(), err error) {
 	conn, err := a.bus(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -66,20 +71,20 @@ func (a *access) recorded(ctx context.Context) (r *recorded.Installation, done f
 }
 
 // client connects the SDK.
-func (a *access) client(more ...usher.Option) (*usher.Client, error) {
+func (a *connFlags) client(more ...usher.Option) (*usher.Client, error) {
 	options, err := a.natsOptions()
 	if err != nil {
 		return nil, err
 	}
 	c, err := usher.Connect(a.url, append(more, usher.WithNATS(options...))...)
 	if err != nil {
-		return nil, a.explain(err)
+		return nil, a.withRemedy(err)
 	}
 	return c, nil
 }
 
 // conn connects without the SDK, for queries to the nodes.
-func (a *access) conn() (*nats.Conn, error) {
+func (a *connFlags) conn() (*nats.Conn, error) {
 	options, err := a.natsOptions()
 	if err != nil {
 		return nil, err
@@ -88,14 +93,14 @@ func (a *access) conn() (*nats.Conn, error) {
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // the failed request returns the error too
 	nc, err := nats.Connect(a.url, options...)
 	if err != nil {
-		return nil, a.explain(fmt.Errorf("%w at %s: %w", usher.ErrConnect, a.url, err))
+		return nil, a.withRemedy(fmt.Errorf("%w at %s: %w", usher.ErrConnect, a.url, err))
 	}
 	return nc, nil
 }
 
 // validate rejects a malformed --nats and unreadable credentials, which would otherwise fail only after a
 // timeout.
-func (a *access) validate() error {
+func (a *connFlags) validate() error {
 	for server := range strings.SplitSeq(a.url, ",") {
 		server = strings.TrimSpace(server)
 		if !strings.Contains(server, "://") {
@@ -115,7 +120,7 @@ func (a *access) validate() error {
 	return nil
 }
 
-func (a *access) natsOptions() ([]nats.Option, error) {
+func (a *connFlags) natsOptions() ([]nats.Option, error) {
 	if err := a.validate(); err != nil {
 		return nil, err
 	}
@@ -138,7 +143,7 @@ func (a *access) natsOptions() ([]nats.Option, error) {
 
 // tlsConfig returns nil if no flag asks for TLS. A tls:// URL then still uses TLS, with the system's
 // certificate authorities.
-func (a *access) tlsConfig() (*tls.Config, error) {
+func (a *connFlags) tlsConfig() (*tls.Config, error) {
 	if a.tlsCA == "" && a.tlsCert == "" && a.tlsKey == "" {
 		return nil, nil
 	}
@@ -167,30 +172,94 @@ func (a *access) tlsConfig() (*tls.Config, error) {
 }
 
 // withRemedy adds a remedy to a connection or permission error.
-func (a *access) explain(err error) error {
-	var explained *problem
+func (a *connFlags) withRemedy(err error) error {
+	var explained *remedyError
 	var unread *source.ReadError
 	switch {
 	case err == nil, errors.As(err, &explained):
 		return err
 	case errors.Is(err, nats.ErrAuthorization), errors.Is(err, nats.ErrAuthExpired):
-		return &problem{err, "authentication failed: pass --token, --user and --password, or --creds (or set USHER_TOKEN and so on)"}
+		return &remedyError{err, "authentication failed: pass --token, --user and --password, or --creds (or set USHER_TOKEN and so on)"}
 	case errors.Is(err, nats.ErrPermissionViolation):
-		return &problem{err, "publishing needs producer permissions, and administration needs operator permissions; see deploy/nats/users.conf"}
+		return &remedyError{err, "publishing needs producer permissions, and administration needs operator permissions; see deploy/nats/users.conf"}
 	case errors.Is(err, nats.ErrSecureConnWanted):
-		return &problem{err, "the server does not use TLS: use a nats:// URL without --tls-ca, --tls-cert and --tls-key"}
+		return &remedyError{err, "the server does not use TLS: use a nats:// URL without --tls-ca, --tls-cert and --tls-key"}
 	case errors.As(err, &unread) && strings.Contains(err.Error(), "tls"):
 		return err // the --tls flags are for NATS, not for a source
 	case strings.Contains(err.Error(), "tls: "), strings.Contains(err.Error(), "tls error: "):
-		return &problem{err, "pass the server's CA with --tls-ca and, if the server requires a client certificate, --tls-cert and --tls-key"}
+		return &remedyError{err, "pass the server's CA with --tls-ca and, if the server requires a client certificate, --tls-cert and --tls-key"}
 	case errors.Is(err, node.ErrNobody):
-		return &problem{err, "is `usher serve` running? Set the server with --nats or USHER_NATS (now " + a.url + ")"}
+		return &remedyError{err, "is `usher serve` running? Set the server with --nats or USHER_NATS (now " + a.url + ")"}
 	case errors.Is(err, node.ErrNoAnswer):
-		return &problem{err, "a node may be starting or disconnected: check `usher status` and retry"}
+		return &remedyError{err, "a node may be starting or disconnected: check `usher status` and retry"}
 	case errors.Is(err, usher.ErrNotInstalled), errors.Is(err, bus.ErrNotInstalled):
-		return &problem{err, "set the server with --nats or USHER_NATS (now " + a.url + ")"}
+		return &remedyError{err, "set the server with --nats or USHER_NATS (now " + a.url + ")"}
 	case errors.Is(err, usher.ErrConnect):
-		return &problem{err, "is `usher serve` running? Set the server with --nats or USHER_NATS"}
+		return &remedyError{err, "is `usher serve` running? Set the server with --nats or USHER_NATS"}
+	default:
+		return err
+	}
+}
+
+// bus connects for commands that read or write definitions.
+func (a *connFlags) bus(ctx context.Context) (*bus.Conn, error) {
+	cfg, err := a.busConfig()
+	if err != nil {
+		return nil, err
+	}
+	return bus.Connect(ctx, cfg)
+}
+
+// busConfig returns the settings for connecting without the SDK.
+func (a *connFlags) busConfig() (bus.Config, error) {
+	if err := a.validate(); err != nil {
+		return bus.Config{}, err
+	}
+	tls, err := a.tlsConfig()
+	return bus.Config{URL: a.url, User: a.user, Password: a.password, Token: a.token, Credentials: a.creds, TLS: tls}, err
+}
+
+// resourceKinds are the kinds of stored resource that definition files may hold.
+func resourceKinds() control.Kinds { return nodeconfig.Kinds() }
+
+// withControl connects, and passes the installation's write path to do.
+func (a *connFlags) withControl(ctx context.Context, term *terminal, do func(*control.Service) error) error {
+	conn, err := a.bus(ctx)
+	if err != nil {
+		return a.withRemedy(err)
+	}
+	defer conn.Close()
+	return a.withRemedy(asFlagError(do(control.New(conn, controlConfig(term)))))
+}
+
+func controlConfig(term *terminal) control.Config {
+	warnings := slog.NewTextHandler(term.err, &slog.HandlerOptions{Level: slog.LevelWarn})
+	return control.Config{Kinds: resourceKinds(), Logger: slog.New(warnings)}
+}
+
+// cliActor is the operating system's user. NATS credentials are shared per role, so they
+// do not identify a person.
+func cliActor() control.Actor {
+	actor := control.Actor{Name: "uid " + strconv.Itoa(os.Getuid()), Kind: "user", Via: control.ViaCLI}
+	if who, err := user.Current(); err == nil {
+		actor.Name = who.Username
+	}
+	return actor
+}
+
+// asFlagError turns an invalid request into a usage error that names the flag.
+func asFlagError(err error) error {
+	var field *control.FieldError
+	var usage *usageError
+	switch {
+	case errors.As(err, &field):
+		flag := map[string]string{"name": "NAME", "origins": "--origin", "serverOnly": "--server-only", "consent": "--require-consent", "deduplicateBy": "--deduplicate-by"}[field.Field]
+		if flag == "" {
+			flag = "--" + field.Field
+		}
+		return usagef("%s%s", flag, field.Problem)
+	case control.CodeOf(err) == control.CodeInvalid && !errors.As(err, &usage):
+		return &usageError{err: err}
 	default:
 		return err
 	}

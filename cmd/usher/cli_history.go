@@ -2,10 +2,7 @@ package main
 
 import (
 	"context"
-	"os"
 	"slices"
-
-	"github.com/mattn/go-isatty"
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/internal/control"
@@ -17,43 +14,43 @@ import (
 const gapsShown = 10
 
 // sayHistory reports the incomplete history of one definition, or of all for an empty key.
-func sayHistory(ctx context.Context, con *console, conn *bus.Conn, key membership.AudienceKey) {
+func sayHistory(ctx context.Context, term *terminal, conn *bus.Conn, key membership.AudienceKey) {
 	h, err := history.Load(ctx, conn)
 	if err != nil {
-		con.say("note: the completeness of history is unknown: %v", err)
+		term.say("note: the completeness of history is unknown: %v", err)
 		return
 	}
 	keys := []membership.AudienceKey{key}
 	if key == "" {
 		keys = h.Keys()
 	}
-	sayGaps(con, h.Gaps(conn.Now(), keys...))
+	sayGaps(term, h.Gaps(conn.Now(), keys...))
 }
 
 // sayGaps lists incomplete conditions, first those that admit users.
-func sayGaps(con *console, gaps []history.Condition) {
+func sayGaps(term *terminal, gaps []history.Condition) {
 	shown := 0
 	for _, severity := range []string{"warning", "note"} {
 		for i := range gaps {
 			if g := &gaps[i]; g.Admits == (severity == "warning") && shown < gapsShown {
-				con.say("%s: %s: %s\n  %s", severity, g.Key, g.Problem, g.Remedy)
+				term.say("%s: %s: %s\n  %s", severity, g.Key, g.Problem, g.Remedy)
 				shown++
 			}
 		}
 	}
 	if len(gaps) > shown {
-		con.say("%s with incomplete history: `usher doctor --all` lists them", count(len(gaps)-shown, "more condition"))
+		term.say("%s with incomplete history: `usher doctor --all` lists them", count(len(gaps)-shown, "more condition"))
 	}
 }
 
 // reviewHistory reports a plan's incomplete history, and returns the audiences that would
 // wrongly include users.
-func reviewHistory(ctx context.Context, con *console, svc *control.Service, plan *control.Plan) []membership.AudienceKey {
+func reviewHistory(ctx context.Context, term *terminal, svc *control.Service, plan *control.Plan) []membership.AudienceKey {
 	gaps, err := svc.Gaps(ctx, plan)
 	if err != nil && ctx.Err() == nil {
-		con.say("note: the completeness of history is unknown: %v", err)
+		term.say("note: the completeness of history is unknown: %v", err)
 	}
-	sayGaps(con, gaps)
+	sayGaps(term, gaps)
 	var admitting []membership.AudienceKey
 	for i := range gaps {
 		if gaps[i].Admits {
@@ -61,10 +58,4 @@ func reviewHistory(ctx context.Context, con *console, svc *control.Service, plan
 		}
 	}
 	return slices.Compact(admitting)
-}
-
-// interactive reports whether a person sees a question and can answer it.
-func (c *console) interactive() bool {
-	file, isFile := c.in.(*os.File)
-	return c.outTerminal && c.errTerminal && (!isFile || isatty.IsTerminal(file.Fd()))
 }

@@ -15,8 +15,8 @@ func TestInterruptedWhileReading(t *testing.T) {
 	for _, command := range []string{"validate", "apply", "test"} {
 		ctx, interrupt := context.WithCancelCause(t.Context())
 		interrupt(&interruption{syscall.SIGINT})
-		con := &console{in: endless, out: io.Discard, err: io.Discard, env: func(string) (string, bool) { return "", false }}
-		if code := run(ctx, []string{command, "-"}, con); code != exitInterrupted {
+		term := &terminal{in: endless, out: io.Discard, err: io.Discard, env: func(string) (string, bool) { return "", false }}
+		if code := run(ctx, []string{command, "-"}, term); code != exitInterrupted {
 			t.Errorf("usher %s: exit code %d, want %d", command, code, exitInterrupted)
 		}
 	}

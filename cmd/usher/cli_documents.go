@@ -7,9 +7,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/usher-audiences/usher"
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/control/definitionfile"
 	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // documents are the definitions of some files, with the files' text for excerpts in diagnostics.
@@ -21,8 +23,8 @@ type documents struct {
 
 // loadDocuments is [readDocuments] for a self-contained set: every reference must be to one of its
 // definitions.
-func loadDocuments(ctx context.Context, con *console, paths []string) (*documents, error) {
-	d, err := readDocuments(ctx, con, paths)
+func loadDocuments(ctx context.Context, term *terminal, paths []string) (*documents, error) {
+	d, err := readDocuments(ctx, term, paths)
 	if err != nil {
 		return nil, err
 	}
@@ -34,15 +36,15 @@ func loadDocuments(ctx context.Context, con *console, paths []string) (*document
 
 // readDocuments reads the definitions in files and directories; "-" is standard input. It returns all
 // mistakes as one [audience.Diagnostics]. References to definitions stored elsewhere are allowed.
-func readDocuments(ctx context.Context, con *console, paths []string) (*documents, error) {
-	return patiently(ctx, con, "reading the definitions", func() (*documents, error) { return parseDocuments(con, paths) })
+func readDocuments(ctx context.Context, term *terminal, paths []string) (*documents, error) {
+	return withProgress(ctx, term, "reading the definitions", func() (*documents, error) { return parseDocuments(term, paths) })
 }
 
-func parseDocuments(con *console, paths []string) (*documents, error) {
-	sources, err := definitionfile.Read(paths, con.in)
+func parseDocuments(term *terminal, paths []string) (*documents, error) {
+	sources, err := definitionfile.Read(paths, term.in)
 	switch {
 	case errors.As(err, new(*definitionfile.ArgumentError)):
-		return nil, &usageError{err: &problem{err, "pass definition files (.yaml, .yml, .json), directories, or - for standard input"}}
+		return nil, &usageError{err: &remedyError{err, "pass definition files (.yaml, .yml, .json), directories, or - for standard input"}}
 	case errors.Is(err, definitionfile.ErrEmptyDirectory):
 		return nil, &usageError{err: err}
 	case err != nil:
@@ -74,15 +76,15 @@ func (d *documents) summary() string {
 }
 
 // locate adds source excerpts to the diagnostics in err.
-func (d *documents) pointed(err error) error { return d.parsed.Locate(err) }
+func (d *documents) locate(err error) error { return d.parsed.Locate(err) }
 
 // warnings lints the documents. That can be slow, so it reports progress and can be interrupted.
-func (d *documents) doubts(ctx context.Context, con *console, idle audience.Millis) (audience.Diagnostics, error) {
-	return patiently(ctx, con, "checking for likely mistakes", func() (audience.Diagnostics, error) { return d.parsed.Warnings(idle), nil })
+func (d *documents) warnings(ctx context.Context, term *terminal, idle audience.Millis) (audience.Diagnostics, error) {
+	return withProgress(ctx, term, "checking for likely mistakes", func() (audience.Diagnostics, error) { return d.parsed.Warnings(idle), nil })
 }
 
 // checkPrunable stops --prune from deleting every audience because the files came out empty.
-func (d *documents) prunable() error {
+func (d *documents) checkPrunable() error {
 	if !d.parsed.HasAudience() {
 		return usagef("%s defines no audience, so --prune would delete all of them; use `usher delete` instead", strings.Join(d.parsed.Files(), ", "))
 	}
@@ -90,11 +92,53 @@ func (d *documents) prunable() error {
 }
 
 // sorted adds source excerpts to diagnostics, and sorts them by file.
-func (d *documents) sourced(found audience.Diagnostics) audience.Diagnostics {
+func (d *documents) sorted(found audience.Diagnostics) audience.Diagnostics {
 	return d.parsed.Sorted(found)
 }
 
 // emptyFiles returns a warning for each file that defines nothing.
-func (d *documents) empty() audience.Diagnostics {
+func (d *documents) emptyFiles() audience.Diagnostics {
 	return d.parsed.EmptyFiles()
+}
+
+// definitionKey reads an argument that names an audience or an attribute.
+func definitionKey(argument string) membership.AudienceKey {
+	if key, ok := control.ParseRef(argument).Key(); ok {
+		return key
+	}
+	return membership.AudienceKey(argument)
+}
+
+func countAttributes(definitions []*audience.Definition) (attributes int) {
+	for _, d := range definitions {
+		if d.Attribute() != "" {
+			attributes++
+		}
+	}
+	return attributes
+}
+
+// countDefinitions says how many audiences there are, and how many attributes if any.
+func countDefinitions(definitions []*audience.Definition) string {
+	attributes := countAttributes(definitions)
+	text := count(len(definitions)-attributes, "audience")
+	if attributes > 0 {
+		text += ", " + count(attributes, "attribute")
+	}
+	return text
+}
+
+// formatData describes a transition's carried data. The text follows the transition's reasons.
+func formatData(t *usher.Transition) string {
+	var text string
+	if len(t.Data) > 0 {
+		text = "; data " + oneLine(string(t.Data.AppendJSON(nil)))
+	}
+	if len(t.Inexact) > 0 {
+		text += "; inexact: " + strings.Join(t.Inexact, ", ")
+	}
+	if len(t.Omitted) > 0 {
+		text += "; omitted: " + strings.Join(t.Omitted, ", ")
+	}
+	return text
 }

@@ -39,7 +39,7 @@ func (o *oidcFlags) add(f *pflag.FlagSet) {
 }
 
 // client returns nil if single sign-on is not configured.
-func (o *oidcFlags) client(con *console) (*sso.Client, error) {
+func (o *oidcFlags) client(term *terminal) (*sso.Client, error) {
 	cfg := o.config
 	if cfg.Issuer == "" {
 		if cfg.ClientID+cfg.ConsoleURL+o.secretFile != "" || len(slices.Concat(o.readers, o.editors, o.admins, o.readerEmails, o.editorEmails, o.adminEmails)) > 0 {
@@ -49,7 +49,7 @@ func (o *oidcFlags) client(con *console) (*sso.Client, error) {
 	}
 	cfg.Groups = map[auth.Role][]string{auth.Reader: o.readers, auth.Editor: o.editors, auth.Administrator: o.admins}
 	cfg.Emails = map[auth.Role][]string{auth.Reader: o.readerEmails, auth.Editor: o.editorEmails, auth.Administrator: o.adminEmails}
-	cfg.ClientSecret, _ = con.env(oidcSecretVariable)
+	cfg.ClientSecret, _ = term.env(oidcSecretVariable)
 	if o.secretFile != "" {
 		data, err := os.ReadFile(o.secretFile)
 		if err != nil {
@@ -62,7 +62,7 @@ func (o *oidcFlags) client(con *console) (*sso.Client, error) {
 	}
 	client, err := sso.New(cfg)
 	if err != nil {
-		return nil, &usageError{err: &problem{
+		return nil, &usageError{err: &remedyError{
 			fmt.Errorf("single sign-on: %w", err),
 			"it needs --oidc-issuer, --oidc-client-id, --oidc-console-url, a secret (" + oidcSecretVariable +
 				" or --oidc-client-secret-file) and a role, such as --oidc-reader-group or --oidc-reader-email (docs/security.md)",

@@ -263,12 +263,12 @@ func TestTracingFlags(t *testing.T) {
 		{name: "grpc, and none", env: map[string]string{envProtocol: "grpc"}},
 		{name: "keys of nothing", flags: tracingFlags{keys: true}, err: "--otlp-keys"},
 	} {
-		con := &console{env: func(name string) (string, bool) { v, ok := tt.env[name]; return v, ok }}
-		err := tt.flags.check(con)
+		term := &terminal{env: func(name string) (string, bool) { v, ok := tt.env[name]; return v, ok }}
+		err := tt.flags.check(term)
 		if (err != nil) != (tt.err != "") || err != nil && !strings.Contains(err.Error(), tt.err) {
 			t.Errorf("%s: got error %v, want %q", tt.name, err, tt.err)
 		}
-		if got := tt.flags.wanted(con); got != tt.want {
+		if got := tt.flags.wanted(term); got != tt.want {
 			t.Errorf("%s: traces are wanted: got %t, want %t", tt.name, got, tt.want)
 		}
 	}

@@ -16,13 +16,13 @@ func TestFlagAliases(t *testing.T) {
 		{"USHER_KEEP=6h", "serve --retention 7h", "keep", "7h0m0s"},
 	} {
 		name, value, _ := strings.Cut(tt.env, "=")
-		con := &console{err: new(strings.Builder), env: func(n string) (string, bool) { return value, n == name }}
-		cmd, rest, err := newRoot(con).Find(strings.Fields(tt.args))
+		term := &terminal{err: new(strings.Builder), env: func(n string) (string, bool) { return value, n == name }}
+		cmd, rest, err := newRoot(term).Find(strings.Fields(tt.args))
 		if err == nil {
 			err = cmd.ParseFlags(rest)
 		}
 		if err == nil {
-			err = flagsFromEnvironment(cmd, con)
+			err = flagsFromEnvironment(cmd, term)
 		}
 		if err != nil {
 			t.Fatalf("%+v: %v", tt, err)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -14,36 +15,36 @@ import (
 )
 
 // run is the whole command, for main and for tests.
-func run(ctx context.Context, args []string, con *console) int {
-	root := newRoot(con)
+func run(ctx context.Context, args []string, term *terminal) int {
+	root := newRoot(term)
 	root.SetArgs(args)
-	root.SetIn(con.in)
-	root.SetOut(con.out)
-	root.SetErr(con.err)
+	root.SetIn(term.in)
+	root.SetOut(term.out)
+	root.SetErr(term.err)
 	called, err := root.ExecuteContextC(ctx)
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		err = context.Cause(ctx)
 	}
-	report(con, called, err)
+	report(term, called, err)
 	return exitCode(err)
 }
 
 // report prints an error. An interruption is not reported.
-func report(con *console, called *cobra.Command, err error) {
+func report(term *terminal, called *cobra.Command, err error) {
 	var stopped *interruption
 	var usage *usageError
 	switch {
 	case err == nil, errors.As(err, &stopped):
 		return
 	case errors.As(err, &usage):
-		con.say("usher: %v", err)
-		con.say("  run `%s --help` for usage", called.CommandPath())
+		term.say("usher: %v", err)
+		term.say("  run `%s --help` for usage", called.CommandPath())
 	default:
-		con.say("usher: %v", err)
+		term.say("usher: %v", err)
 	}
 }
 
-func newRoot(con *console) *cobra.Command {
+func newRoot(term *terminal) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "usher",
 		Short: "Real-time audiences over NATS",
@@ -66,7 +67,7 @@ Exit codes: 0 ok, 1 failed, 2 usage or invalid definition, 3 difference found,
 		Args:          noCommand,
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
-			return flagsFromEnvironment(cmd, con)
+			return flagsFromEnvironment(cmd, term)
 		},
 		CompletionOptions:          cobra.CompletionOptions{HiddenDefaultCmd: true},
 		SuggestionsMinimumDistance: 2,
@@ -83,7 +84,7 @@ Exit codes: 0 ok, 1 failed, 2 usage or invalid definition, 3 difference found,
 		&cobra.Group{ID: groupDefine, Title: "Define audiences:"},
 		&cobra.Group{ID: groupData, Title: "Send and inspect data:"},
 	)
-	root.AddCommand(commands(con)...)
+	root.AddCommand(commands(term)...)
 	root.SetHelpCommandGroupID(groupRun)
 	return root
 }
@@ -95,18 +96,18 @@ const (
 	groupData   = "data"
 )
 
-func commands(con *console) []*cobra.Command {
+func commands(term *terminal) []*cobra.Command {
 	grouped := map[string][]*cobra.Command{
 		groupRun: {
-			newDemo(con), newServe(con), newGateway(con), newKeys(con), newPlaceholders(con), newAccounts(con), newTokens(con), newAuth(con), newAudit(con), newDestinations(con), newSyncs(con), newWebhooks(con), newStatus(con), newDoctor(con),
-			newReconcile(con), newBackup(con), newRestore(con), newMigrate(con), newBench(con), newVersion(con),
+			newDemo(term), newServe(term), newGateway(term), newKeys(term), newPlaceholders(term), newAccounts(term), newTokens(term), newAuth(term), newAudit(term), newDestinations(term), newSyncs(term), newWebhooks(term), newStatus(term), newDoctor(term),
+			newReconcile(term), newBackup(term), newRestore(term), newMigrate(term), newBench(term), newVersion(term),
 		},
 		groupDefine: {
-			newApply(con), newGet(con), newVersions(con), newDelete(con), newValidate(con), newTest(con), newSimulate(con), newCost(con), newSchema(con),
+			newApply(term), newGet(term), newVersions(term), newDelete(term), newValidate(term), newTest(term), newSimulate(term), newCost(term), newSchema(term),
 		},
 		groupData: {
-			newWatch(con), newEvents(con), newPublish(con), newSync(con), newImport(con), newReplay(con),
-			newMembers(con), newLift(con), newInspect(con), newTimeline(con), newExplain(con), newForget(con), newErasures(con),
+			newWatch(term), newEvents(term), newPublish(term), newSync(term), newImport(term), newReplay(term),
+			newMembers(term), newLift(term), newInspect(term), newTimeline(term), newExplain(term), newForget(term), newErasures(term),
 		},
 	}
 	var all []*cobra.Command
@@ -145,19 +146,19 @@ func noCommand(cmd *cobra.Command, args []string) error {
 
 // flagsFromEnvironment sets each flag that was not given from USHER_<FLAG>, unless one of its alternatives
 // was given.
-func flagsFromEnvironment(cmd *cobra.Command, con *console) error {
+func flagsFromEnvironment(cmd *cobra.Command, term *terminal) error {
 	given := make(map[string]bool)
 	cmd.Flags().Visit(func(f *pflag.Flag) { given[f.Name] = true })
 	var failed error
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		name := environmentName(f.Name)
-		value, ok := con.env(name)
+		value, ok := term.env(name)
 		if given[f.Name] || !ok || failed != nil {
 			return
 		}
 		for _, other := range f.Annotations[alternatives] {
 			if given[other] {
-				con.say("ignoring %s from the environment because --%s is set", name, other)
+				term.say("ignoring %s from the environment because --%s is set", name, other)
 				return
 			}
 		}
@@ -172,7 +173,7 @@ func flagsFromEnvironment(cmd *cobra.Command, con *console) error {
 const alternatives = "usher_alternatives"
 
 // markAlternatives records that two sets of flags replace each other, for flagsFromEnvironment.
-func instead(flags *pflag.FlagSet, some, others []string) {
+func markAlternatives(flags *pflag.FlagSet, some, others []string) {
 	for _, side := range [][2][]string{{some, others}, {others, some}} {
 		for _, name := range side[0] {
 			f := flags.Lookup(name)
@@ -186,4 +187,35 @@ func instead(flags *pflag.FlagSet, some, others []string) {
 
 func environmentName(flag string) string {
 	return "USHER_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
+}
+
+// addAliases gives some flags their conventional names. Both names set the same value,
+// on the command line and from the environment.
+func addAliases(flags *pflag.FlagSet) {
+	for alias, name := range map[string]string{"retention": "keep", "session-timeout": "idle", "full": "again"} {
+		original := flags.Lookup(name)
+		if original == nil {
+			continue
+		}
+		flags.AddFlag(&pflag.Flag{
+			Name: alias, Usage: original.Usage, DefValue: original.DefValue, NoOptDefVal: original.NoOptDefVal,
+			Value:       aliasValue{original.Value, flags, name},
+			Annotations: map[string][]string{alternatives: append(slices.Clone(original.Annotations[alternatives]), name)},
+		})
+		original.Usage = "same as --" + alias
+	}
+}
+
+// aliasValue sets another flag, and so marks that one as changed.
+type aliasValue struct {
+	pflag.Value
+	flags *pflag.FlagSet
+	name  string
+}
+
+func (v aliasValue) Set(text string) error {
+	if err := v.Value.Set(text); err != nil {
+		return err
+	}
+	return v.flags.Set(v.name, text)
 }

@@ -124,14 +124,14 @@ func TestApplyMeanwhile(t *testing.T) {
 	mustRun(t, "apply", write(t, "buyers.yaml", buyersText), "--nats", i.url)
 	mustRun(t, "publish", "u", `{"event": "Order Completed"}`, "--nats", i.url)
 	asked := 0
-	con := &console{out: newTranscript(), err: newTranscript(), env: func(string) (string, bool) { return "", false }, in: answering(func() {
+	term := &terminal{out: newTranscript(), err: newTranscript(), env: func(string) (string, bool) { return "", false }, in: answering(func() {
 		if asked++; asked == 1 {
 			mustRun(t, "apply", write(t, "viewers.yaml", viewers(2)), "--nats", i.url)
 		}
 	})}
 	never := write(t, "never.yaml", strings.Replace(buyersText, "Order Completed", "Order Cancelled", 1))
-	code := run(t.Context(), []string{"apply", never, "--nats", i.url}, con)
-	if said := con.err.(*transcript).String(); code != exitOK || asked != 2 || !strings.Contains(said, "viewers changed concurrently") {
+	code := run(t.Context(), []string{"apply", never, "--nats", i.url}, term)
+	if said := term.err.(*transcript).String(); code != exitOK || asked != 2 || !strings.Contains(said, "viewers changed concurrently") {
 		t.Errorf("exit code %d, asked %d times:\n%s", code, asked, said)
 	}
 	out, _ := mustRun(t, "get", "--nats", i.url, "-o", "yaml")
@@ -159,15 +159,15 @@ func TestApplyReplaces(t *testing.T) {
 		mustRun(t, "apply", write(t, "viewers.yaml", viewers(1)), "--yes", "--nats", i.url)
 		ctx, cancel := context.WithCancelCause(t.Context())
 		asked := 0
-		con := &console{out: newTranscript(), err: newTranscript(), env: func(string) (string, bool) { return "", false }, in: answering(func() {
+		term := &terminal{out: newTranscript(), err: newTranscript(), env: func(string) (string, bool) { return "", false }, in: answering(func() {
 			if asked++; asked == 1 {
 				mustRun(t, "apply", write(t, "viewers.yaml", viewers(3)), "--yes", "--nats", i.url)
 			} else if e.interrupted {
 				cancel(&interruption{syscall.SIGINT})
 			}
 		})}
-		code := run(ctx, []string{"apply", write(t, "viewers.yaml", viewers(5)), "--nats", i.url}, con)
-		said := con.err.(*transcript).String()
+		code := run(ctx, []string{"apply", write(t, "viewers.yaml", viewers(5)), "--nats", i.url}, term)
+		said := term.err.(*transcript).String()
 		if code != e.code || asked != 2 || !strings.Contains(said, "this would overwrite a concurrent change to viewers just now") || !regexp.MustCompile(e.last).MatchString(said) {
 			t.Errorf("exit code %d, asked %d times:\n%s", code, asked, said)
 		}

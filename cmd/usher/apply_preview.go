@@ -18,37 +18,37 @@ import (
 )
 
 // previewRequestMax bounds the bytes of the definitions in a preview request, which is one NATS message.
-const askedMax = 512 << 10
+const previewRequestMax = 512 << 10
 
 // previewImpact counts the users that would enter and exit if the definitions were applied now. With prune,
 // all other definitions count as deleted. The nodes compute it. If none responds, or the definitions are too
 // large for a request, this process computes it from the same data.
-func foresee(ctx context.Context, con *console, conn *bus.Conn, d *documents, prune bool) (*recorded.Forecast, error) {
+func previewImpact(ctx context.Context, term *terminal, conn *bus.Conn, d *documents, prune bool) (*recorded.Forecast, error) {
 	var counted *recorded.Forecast
 	said := time.Now()
-	tell := func(f *recorded.Forecast) {
+	progress := func(f *recorded.Forecast) {
 		if counted = f; time.Since(said) > 2*time.Second {
 			said = time.Now()
-			con.say("previewing entries and exits: %d of %s", f.Done, count(f.Of, "partition"))
+			term.say("previewing entries and exits: %d of %s", f.Done, count(f.Of, "partition"))
 		}
 	}
-	if text := d.text(); len(text) < askedMax {
-		silent := time.AfterFunc(3*time.Second, func() { con.say("waiting for a node to preview entries and exits") })
+	if text := d.text(); len(text) < previewRequestMax {
+		silent := time.AfterFunc(3*time.Second, func() { term.say("waiting for a node to preview entries and exits") })
 		err := node.Preview(ctx, conn.NATS(), node.Draft{Definitions: text, Prune: prune}, func(f *recorded.Forecast) {
 			silent.Stop()
-			tell(f)
+			progress(f)
 		})
 		silent.Stop()
 		if err == nil || !errors.Is(err, node.ErrNobody) && !errors.Is(err, node.ErrNoAnswer) && !errors.Is(err, nats.ErrPermissionViolation) {
 			return counted, err
 		}
 		if errors.Is(err, node.ErrNoAnswer) {
-			con.say("no node responds, so the preview runs locally; --count=false skips it")
+			term.say("no node responds, so the preview runs locally; --count=false skips it")
 		}
 	}
-	all, err := backtest.Preview(ctx, conn, d.definitions, prune, tell)
+	all, err := backtest.Preview(ctx, conn, d.definitions, prune, progress)
 	if err != nil {
-		return nil, d.pointed(err)
+		return nil, d.locate(err)
 	}
 	return all, nil
 }
@@ -66,7 +66,7 @@ func (d *documents) text() string {
 
 // sayForecast reports each audience's entries and exits, and returns the audiences that would lose more than
 // a tenth of their members.
-func sayForecast(con *console, f *recorded.Forecast, changed []membership.AudienceKey) (emptying []membership.AudienceKey) {
+func sayForecast(term *terminal, f *recorded.Forecast, changed []membership.AudienceKey) (emptying []membership.AudienceKey) {
 	keys := slices.Clone(changed)
 	for key, m := range f.Audiences {
 		if m.Enter+m.Leave > 0 {
@@ -76,32 +76,32 @@ func sayForecast(con *console, f *recorded.Forecast, changed []membership.Audien
 	slices.Sort(keys)
 	for _, key := range slices.Compact(keys) {
 		m := f.Moves(key)
-		sayMoves(con, key, m)
+		sayMoves(term, key, m)
 		if 10*m.Leave > m.Members {
 			emptying = append(emptying, key)
 		}
 	}
 	if f.Large > 0 {
-		con.say("%s omitted from the preview: their state is large and still changing", count(f.Large, "user"))
+		term.say("%s omitted from the preview: their state is large and still changing", count(f.Large, "user"))
 	}
 	if f.Pending > 0 {
-		con.say("the preview includes revision %d, which is not active everywhere yet", f.Pending)
+		term.say("the preview includes revision %d, which is not active everywhere yet", f.Pending)
 	}
-	con.say("as of %s, %s", membership.FormatTime(f.At), placeOf(f))
+	term.say("as of %s, %s", membership.FormatTime(f.At), formatPosition(f))
 	return emptying
 }
 
 // sayMoves reports one audience's size, entries and exits.
-func sayMoves(con *console, key membership.AudienceKey, m recorded.Moves) {
+func sayMoves(term *terminal, key membership.AudienceKey, m recorded.Moves) {
 	delayed := ""
 	if m.Delayed > 0 {
 		delayed = fmt.Sprintf("; %d of the entries follow after a wait, if the users still qualify", m.Delayed)
 	}
-	con.say("%s: %s; %d enter, %d leave%s", key, count(m.Members, "member"), m.Enter, m.Leave, delayed)
+	term.say("%s: %s; %d enter, %d leave%s", key, count(m.Members, "member"), m.Enter, m.Leave, delayed)
 }
 
 // formatPosition names the log positions up to which a preview has counted.
-func placeOf(f *recorded.Forecast) string {
+func formatPosition(f *recorded.Forecast) string {
 	if len(f.Messages) == 1 {
 		return fmt.Sprintf("message %d of the log", f.Messages[0])
 	}

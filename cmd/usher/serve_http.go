@@ -2,9 +2,13 @@ package main
 
 import (
 	"context"
+	"fmt"
+	"log/slog"
+	"net"
 	"net/http"
 	"strings"
 
+	"github.com/usher-audiences/usher/cluster/node"
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/control/auth"
 	webconsole "github.com/usher-audiences/usher/internal/server/console"
@@ -13,7 +17,7 @@ import (
 
 // serveHTTP starts serving the --http address.
 func (s *server) serveHTTP(ctx context.Context) error {
-	cfg := deskOf(s.node, s.log, s.operators, s.flags.anonymous())
+	cfg := consoleConfig(s.node, s.log, s.httpListener, s.flags.anonymous())
 	cfg.RequireAuth, cfg.Loopback, cfg.OIDC = s.flags.requireAuth, isLocal(s.flags.http), s.oidc
 	cfg.Setup = s.flags.logFormat != "json" // only the text banner shows the code
 	cfg.Gateway = s.gatewayURL()
@@ -22,13 +26,13 @@ func (s *server) serveHTTP(ctx context.Context) error {
 			return err
 		}
 	}
-	s.desk = webconsole.New(cfg)
+	s.console = webconsole.New(cfg)
 	profiles := http.NotFoundHandler()
 	if s.flags.pprof {
 		profiles = listener.WithProfiles(profiles)
 	}
 	mux := http.NewServeMux()
-	mux.Handle("/", s.desk)
+	mux.Handle("/", s.console)
 	mux.HandleFunc("/debug/pprof/", func(w http.ResponseWriter, r *http.Request) {
 		if cfg.RequireAuth || !webconsole.Here(r) {
 			api.WriteError(w, api.Errorf(http.StatusForbidden, api.CodeForbidden, "profiles are served only to direct local requests, and never with --require-auth"))
@@ -36,20 +40,37 @@ func (s *server) serveHTTP(ctx context.Context) error {
 		}
 		profiles.ServeHTTP(w, r)
 	})
-	s.operators.Serve(mux)
+	s.httpListener.Serve(mux)
 	return nil
 }
 
 // gatewayURL returns where a page reaches the node's gateway, or "" if it has none.
 func (s *server) gatewayURL() string {
 	switch flags := &s.flags.gateways; {
-	case s.door == nil:
+	case s.gatewayListener == nil:
 		return ""
 	case flags.publicURL.url != nil:
 		return flags.publicURL.String()
 	case flags.cert != "":
-		return "https" + strings.TrimPrefix(s.door.LocalURL(), "http")
+		return "https" + strings.TrimPrefix(s.gatewayListener.LocalURL(), "http")
 	default:
-		return s.door.LocalURL()
+		return s.gatewayListener.LocalURL()
 	}
+}
+
+// listen binds the address that a flag names, without serving it yet, so that a port in use is found before
+// anything else starts.
+func listen(flag, address string) (*listener.Listener, error) {
+	l, err := net.Listen("tcp", address)
+	if err != nil {
+		return nil, &remedyError{fmt.Errorf("--%s: %w", flag, err), fmt.Sprintf("the port may be in use; choose another address with --%s, or disable it with --%s ''", flag, flag)}
+	}
+	return &listener.Listener{Listener: l}, nil
+}
+
+// consoleConfig configures a node's console on a listener. Open means that NATS lets anonymous clients change
+// audiences, so the console need not be stricter.
+func consoleConfig(n *node.Node, log *slog.Logger, at *listener.Listener, open bool) webconsole.Config {
+	_, port, _ := net.SplitHostPort(at.Addr().String()) // a listener's address has a port
+	return webconsole.Config{Node: n, Log: log, Port: port, Open: open}
 }

@@ -25,8 +25,8 @@ func (t *tracingFlags) add(f *pflag.FlagSet) {
 }
 
 // start starts tracing if a flag or a standard variable enables it, and otherwise returns nil.
-func (t *tracingFlags) start(ctx context.Context, con *console, log *slog.Logger, name string) (*tracing.Tracer, error) {
-	if err := t.check(con); err != nil || !t.wanted(con) {
+func (t *tracingFlags) start(ctx context.Context, term *terminal, log *slog.Logger, name string) (*tracing.Tracer, error) {
+	if err := t.check(term); err != nil || !t.wanted(term) {
 		return nil, err
 	}
 	return tracing.Start(ctx, tracing.Config{
@@ -44,22 +44,22 @@ const (
 	envTracesProtocol = "OTEL_EXPORTER_OTLP_TRACES_PROTOCOL"
 )
 
-func (t *tracingFlags) wanted(con *console) bool {
-	disabled, _ := con.env(envDisabled)
+func (t *tracingFlags) wanted(term *terminal) bool {
+	disabled, _ := term.env(envDisabled)
 	if strings.EqualFold(disabled, "true") {
 		return false
 	}
 	if t.endpoint != "" {
 		return true
 	}
-	exporter, _ := con.env(envExporter)
-	all, _ := con.env(envEndpoint)
-	traces, _ := con.env(envTracesEndpoint)
+	exporter, _ := term.env(envExporter)
+	all, _ := term.env(envEndpoint)
+	traces, _ := term.env(envTracesEndpoint)
 	return exporter != "none" && (all != "" || traces != "")
 }
 
 // check rejects settings that would be silently ignored.
-func (t *tracingFlags) check(con *console) error {
+func (t *tracingFlags) check(term *terminal) error {
 	if t.endpoint != "" {
 		u, err := url.Parse(t.endpoint)
 		if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
@@ -67,11 +67,11 @@ func (t *tracingFlags) check(con *console) error {
 		}
 	}
 	for _, name := range []string{envProtocol, envTracesProtocol} {
-		if protocol, ok := con.env(name); ok && protocol != "http/protobuf" && t.wanted(con) {
+		if protocol, ok := term.env(name); ok && protocol != "http/protobuf" && t.wanted(term) {
 			return usagef("%s=%s: only http/protobuf is supported; collectors accept it on port 4318", name, protocol)
 		}
 	}
-	if t.keys && !t.wanted(con) {
+	if t.keys && !t.wanted(term) {
 		return usagef("--otlp-keys requires --otlp-endpoint")
 	}
 	return nil

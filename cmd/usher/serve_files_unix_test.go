@@ -40,11 +40,11 @@ func TestGatewayLeavesFilesToTheInstallation(t *testing.T) {
 		t.Fatal(err)
 	}
 	nothing := func(string) (string, bool) { return "", false }
-	s := &server{con: &console{env: nothing}, flags: flags, log: slog.New(slog.DiscardHandler)}
+	s := &server{term: &terminal{env: nothing}, flags: flags, log: slog.New(slog.DiscardHandler)}
 	if err := s.start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := s.door.Max, (1000-4*64-132)/2; got != want {
+	if got, want := s.gatewayListener.Max, (1000-4*64-132)/2; got != want {
 		t.Errorf("the gateway may have %d connections, want %d", got, want)
 	}
 	if err := s.stop(); err != nil {

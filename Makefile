@@ -9,7 +9,8 @@ GOLANGCI_VERSION := 2.12.2
 GOLANGCI := bin/golangci-lint-$(GOLANGCI_VERSION)
 
 # All builds share one cache, whichever directory the repository is cloned into.
-export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
+# GOFLAGS cannot hold a path with a space.
+export GOFLAGS := $(filter-out -trimpath -toolexec=%,$(shell $(GO) env GOFLAGS)) -trimpath $(if $(word 2,$(CURDIR)),,-toolexec=$(CURDIR)/.ci/go-tool)
 export GO
 
 # What the longer targets take from the command line.
@@ -41,7 +42,7 @@ TEST := .ci/go-test
 LANES := .ci/lanes
 # The linter's cache holds absolute paths, which -trimpath leaves out of its keys. If
 # clones shared it, nolint comments would be looked up in another clone's files.
-LINT := GOLANGCI_LINT_CACHE=$(CURDIR)/bin/lint-cache $(GOLANGCI) run
+LINT := GOGC=300 GOLANGCI_LINT_CACHE=$(CURDIR)/bin/lint-cache $(GOLANGCI) run
 
 # Package lists. Those of e2e start real programs, except for sim and audit.
 UNIT = $(shell $(GO) list ./... | grep -v '/e2e\(/\|$$\)')
@@ -76,12 +77,12 @@ check: fmt-check $(GOLANGCI) ## lint and test the packages that differ from BASE
 	if grep -qx ./e2e/sim <<<"$$packages"; then $(MAKE) --no-print-directory sim SEEDS=20; fi
 
 # Each line is a stage that pairs suites that mostly wait with work that needs CPU.
-# web-check rewrites files that Go embeds, so nothing compiles beside it.
+# web-check rewrites files that Go embeds, so only the simulation compiles beside it.
 .PHONY: test-all
 test-all: test ## make test, then linter, race detector, chaos, browsers, SDKs, databases; installs what is missing (Debian, as root)
 	@$(LANES) \
-		'e2e | idle: install lint | idle: properties' \
-		'web-check | alerts' \
+		'e2e | idle: install lint' \
+		'web-check alerts | idle: properties' \
 		'browser | event-sdks databases languages nginx oidc schemathesis deployment compat | idle: race-build' \
 		'race | bench-once'
 

@@ -61,7 +61,7 @@ Severities are ok, note, warning and error. Any error makes the exit code 1.`,
 // doctorOutput says whose findings are printed, and how.
 type doctorOutput struct{ json, all, byNode bool }
 
-// doctorReport is what --json prints.
+// doctorReport is the --json form of the findings.
 type doctorReport struct {
 	Errors   int           `json:"errors"`
 	Warnings int           `json:"warnings"`
@@ -117,8 +117,7 @@ func findingsOf(ctx context.Context, flags *connFlags, byNode bool) ([]bus.Findi
 	return doctor.Examine(ctx, cfg), ctx.Err()
 }
 
-// similarMax is how many findings that differ only in what they are about are
-// printed, unless all are wanted.
+// similarMax is how many findings that differ only in their subject are printed without --all.
 const similarMax = 3
 
 func printDoctorFindings(term *terminal, findings []bus.Finding, output doctorOutput) {

@@ -76,7 +76,7 @@ the site's backend uses to sign visitor tokens (docs/browser.md).`,
 	return cmd
 }
 
-// addKeyOptions adds the flags for what can be changed after a key is created.
+// addKeyOptions adds the flags of the options that can be changed after a key is created.
 func addKeyOptions(f *pflag.FlagSet, key *bus.WriteKey) {
 	f.StringArrayVar(&key.Origins, "origin", nil, "allow browser requests only from `ORIGIN`, such as https://shop.example; may be repeated (default: all)")
 	f.IntVar(&key.Rate, "rate", 0, "rate limit in events per second, per gateway; 0 is unlimited")
@@ -189,7 +189,7 @@ func newKeysList(term *terminal) *cobra.Command {
 	return cmd
 }
 
-// formatKey says on one line what a key is for.
+// formatKey describes a key and its options on one line.
 func formatKey(key *bus.WriteKey) string {
 	kind, rate, origins := "server", "any rate", ""
 	if key.Public {

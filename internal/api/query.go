@@ -25,7 +25,7 @@ type Spec struct {
 	Subject     string
 	Summary     string
 	Description string
-	// Scope is what the HTTP route requires. Without one, the query has no route.
+	// Scope is the scope that the HTTP route requires. Without one, the query has no route.
 	Scope auth.Scope
 	// Route is a pattern such as "GET /v1/profiles/{key}". Its path parameters are fields
 	// of the request. The other fields are the query parameters of a GET and otherwise

@@ -67,7 +67,7 @@ func correctField(r huma.Registry, s *huma.Schema, f *reflect.StructField) {
 	if p == nil || f.Tag.Get("nullable") != "" {
 		return
 	}
-	switch f.Tag.Get("raw") { // what a json.RawMessage, or a list of them, holds
+	switch f.Tag.Get("raw") { // the content of a json.RawMessage, or of a list of them
 	case "object":
 		p.Type, p.AdditionalProperties = huma.TypeObject, true
 	case "transitions":

@@ -13,8 +13,8 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 )
 
-// refuseBlanks refuses what huma would silently drop: a null field, an empty parameter
-// and the repetitions of a parameter. A null revision must not switch off its check.
+// refuseBlanks refuses input that huma would silently drop: a null field, an empty parameter and the
+// repetitions of a parameter. A null revision must not switch off its check.
 func (a *API) refuseBlanks(ctx huma.Context, next func(huma.Context)) {
 	r, w := humago.Unwrap(ctx)
 	op := ctx.Operation()

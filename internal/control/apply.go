@@ -37,7 +37,7 @@ type Request struct {
 	// Prune also deletes the definitions that Documents lack, and likewise the resources
 	// of each kind of which Documents have at least one.
 	Prune bool
-	// Delete lists what to delete. If one does not exist, none is deleted.
+	// Delete lists the audiences and resources to delete. If one does not exist, none is deleted.
 	Delete []Ref
 
 	// Revision, if set, is the revision of the definitions that must still be the newest.

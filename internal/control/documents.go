@@ -23,8 +23,8 @@ type Documents struct {
 	texts map[*audience.Definition]string // as written, with comments
 }
 
-// Parse reads files, given by name. The error is an [audience.Diagnostics] with everything
-// that is wrong in any of them. What the documents refer to may be defined elsewhere.
+// Parse reads files, given by name. The error is an [audience.Diagnostics] with everything that is wrong in
+// any of them. The documents may refer to definitions outside these files.
 func (ks Kinds) Parse(sources map[string][]byte) (*Documents, error) {
 	d := &Documents{Sources: sources, texts: map[*audience.Definition]string{}}
 	var wrong audience.Diagnostics

@@ -20,7 +20,7 @@ func (s *Service) checkFeatures(ctx context.Context, definitions []*audience.Def
 	return nil
 }
 
-// newerFeature names what a definition needs the current files for, if anything.
+// newerFeature names the feature for which a definition needs the current NATS files, if any.
 func newerFeature(def *audience.Definition) string {
 	switch name := def.Attribute(); {
 	case name != "" && def.Public():

@@ -16,7 +16,7 @@ const (
 	ResourcesMax = 1000
 	// SpecMax bounds the bytes of a resource's canonical form, and of its source text.
 	SpecMax = 64 << 10
-	// NamePattern is what the name of a resource must match.
+	// NamePattern is the pattern of a resource's name.
 	NamePattern = `^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$`
 )
 

@@ -13,13 +13,13 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Plan is what a [Request] would change or, after it was stored, has changed.
+// Plan describes the changes that a [Request] would make or, after it was stored, has made.
 type Plan struct {
 	// Definitions lists as unchanged only those that the request names. Its revision is
 	// the new one once the plan is stored.
 	Definitions bus.Change
 	Resources   []Item
-	// Concurrent is what others changed since the request's first plan.
+	// Concurrent lists the changes by others since the request's first plan.
 	Concurrent []Item
 	// EndsMeasurements are the audiences whose holdout or goal is edited or deleted, which discards their results.
 	EndsMeasurements []membership.AudienceKey
@@ -83,7 +83,7 @@ func ParseRef(text string) Ref {
 	return RefOf(membership.AudienceKey(text))
 }
 
-// String returns what [ParseRef] reads.
+// String returns the form that [ParseRef] reads.
 func (r Ref) String() string {
 	if key, ok := r.Key(); ok {
 		return string(key)

@@ -34,10 +34,10 @@ type CaughtUp struct {
 	Partitions int    `json:"partitions"`
 }
 
-// Behind names what has not caught up.
+// Behind names the stage that has not caught up.
 type Behind string
 
-// What can be behind.
+// The stages that can be behind.
 const (
 	BehindUser      Behind = "user"
 	BehindPartition Behind = "partition"

@@ -27,7 +27,7 @@ const (
 	membershipsMax = 20
 )
 
-// Outcome says what became of a transition at a destination.
+// Outcome is the result of a transition at a destination.
 type Outcome string
 
 // The outcomes.
@@ -58,8 +58,8 @@ type Exit struct {
 	Event string      `json:"event,omitempty" doc:"The name of the event that caused it."`
 }
 
-// Deliveries returns what the stored destinations did with the recent transitions of
-// some keys, newest first. It needs a node's permissions.
+// Deliveries returns the outcomes of some keys' recent transitions at the stored destinations, newest first.
+// It needs a node's permissions.
 func (s *Service) Deliveries(ctx context.Context, keys []usher.UserKey) ([]Delivery, error) {
 	all, err := s.all(ctx)
 	if err != nil {

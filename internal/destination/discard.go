@@ -17,8 +17,8 @@ type Discarded struct {
 	Left      int `json:"left" doc:"Dead letters that were not reached, or that a redrive holds. They remain."`
 }
 
-// Discard removes the dead letters that exist now, and sends nothing. When ctx ends it
-// returns what it has done.
+// Discard removes the dead letters that exist now, and sends nothing. When ctx ends it returns the counts so
+// far.
 func (e *Engine) Discard(ctx context.Context) (Discarded, error) {
 	consumer, err := e.deadLetters(ctx)
 	if err != nil {

@@ -29,8 +29,8 @@ const (
 	// pendingMax bounds the window: the transitions that an engine holds in memory,
 	// whatever its backlog. They are ready, waiting for a retry, or behind one that is.
 	pendingMax = 20_000
-	// ackWait is long because an engine sends no progress reports for what it
-	// holds. It ignores the redeliveries, and a takeover does not wait for them.
+	// ackWait is long because an engine sends no progress reports for the messages that it holds. It ignores
+	// the redeliveries, and a takeover does not wait for them.
 	ackWait = 2 * time.Minute
 	// pinTimeout is how long the active engine may be silent before another one
 	// takes over.
@@ -150,8 +150,7 @@ func (e *Engine) policy() policy {
 // lateInitialSync explains `from: members` on a destination that began without it.
 const lateInitialSync = "`from: members` applies only to a new destination: give it another name, or delete it and apply it again"
 
-// Notice returns what a user should know about the start of a new destination,
-// or the empty string.
+// Notice returns a note for the user about where a new destination starts, or the empty string.
 func Notice(d *preset.Config) string {
 	switch {
 	case d.Mode == preset.Trigger:

@@ -11,8 +11,8 @@ const (
 	windowMin = 128
 )
 
-// host is what the stored destinations of a node share. A webhook has none: its nil host
-// grants everything.
+// host holds the resources that a node's stored destinations share. A webhook has none: its nil host grants
+// everything.
 type host struct {
 	mu       sync.Mutex
 	payloads int // bytes

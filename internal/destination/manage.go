@@ -79,7 +79,7 @@ type TestCommand struct {
 	TestOptions
 }
 
-// Actor returns who the audit log names.
+// Actor returns the caller, for the audit log.
 func (c *Command) Actor() control.Actor {
 	if c.By == "" {
 		return control.Actor{Via: control.ViaNATS}

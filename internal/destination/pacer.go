@@ -16,13 +16,12 @@ const (
 	rateMemory = 5 * time.Minute
 )
 
-// pacer spaces requests by the configured rate, and by the rate that it learns
-// from 429 responses. Without the second, every pause would end in a burst that
-// the receiver refuses.
+// pacer spaces requests by the configured rate, and by the rate that it learns from 429 responses. Without
+// the second, every pause would end in a burst that the receiver refuses.
 //
-// After a first 429 the rate starts at what the receiver accepted in the last
-// second and rises quickly, since that may have been only its burst allowance.
-// After a further one it stays just below the limit and rises slowly.
+// After a first 429 the rate starts at the number of requests accepted in the last second, and rises quickly,
+// since that may have been only the receiver's burst allowance. After a further one it stays just below the
+// limit and rises slowly.
 type pacer struct {
 	limit float64 // requests per second, 0 for none
 	next  time.Time

@@ -81,9 +81,9 @@ type redrive struct {
 	unsettled map[uint64]string
 }
 
-// Redrive makes one more attempt at each dead letter that is still the last
-// transition of its membership, and drops the others. When ctx ends it returns
-// what it has done. The error is about NATS; failed deliveries are in the result.
+// Redrive makes one more attempt at each dead letter that is still the last transition of its membership, and
+// drops the others. When ctx ends it returns the counts so far. The error is about NATS; failed deliveries
+// are in the result.
 func (e *Engine) Redrive(ctx context.Context) (Redriven, error) {
 	consumer, err := e.deadLetters(ctx)
 	if err != nil {

@@ -4,8 +4,7 @@ import (
 	"cmp"
 )
 
-// RedriveAll repeats a redrive while it makes progress. With an error it returns
-// what was done before, if anything.
+// RedriveAll repeats a redrive while it makes progress. With an error it returns the totals so far, if any.
 func RedriveAll(redrive func() (*Redriven, error)) (total *Redriven, err error) {
 	for {
 		round, err := redrive()

@@ -25,7 +25,7 @@ const removalKept = 30 * 24 * time.Hour
 
 func (r *record) isRemoval() bool { return r.Cause == usher.CauseErased }
 
-// filterSubjects returns what the destination's consumer reads.
+// filterSubjects returns the subjects that the destination's consumer reads.
 func (e *Engine) filterSubjects() []string {
 	d := &e.cfg.Destination
 	all := []string{subject.TransitionsAll}

@@ -81,8 +81,8 @@ func (h *history) load(ctx context.Context, v *version) error {
 	return err
 }
 
-// nameIn returns what a version calls a field, or the empty string, and whether any version
-// of the audience has the given name.
+// nameIn returns a field's name in a version, or the empty string, and whether any version of the audience
+// has the given name.
 func (h *history) nameIn(ctx context.Context, v *version, name string) (own string, known bool, err error) {
 	if err := h.load(ctx, v); err != nil || v.field(name) != nil {
 		return name, true, err

@@ -44,7 +44,7 @@ type Counts struct {
 // there, nodes can read it, and backups include it.
 const reportKey = bus.DestinationKey
 
-// report is what the active engine publishes about itself.
+// report is the status that the active engine publishes.
 type report struct {
 	Counts
 	State State `json:"state"`

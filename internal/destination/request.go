@@ -26,7 +26,7 @@ const (
 // errUnreadable replaces a decoder's error, which may quote the transition.
 var errUnreadable = errors.New("this build cannot read the transition")
 
-// policy says what a failure leads to.
+// policy sets the consequences of a failure.
 type policy struct {
 	attempts int
 	// pauses makes an outage, 401, 403 and 410 stop the destination instead of
@@ -38,7 +38,7 @@ type policy struct {
 	retriesEndpoint bool
 }
 
-// plan is a request's batch, sorted by what happens to each delivery.
+// plan is a request's batch, sorted by the action for each delivery.
 type plan struct {
 	send    []*delivery
 	items   []preset.Item
@@ -80,7 +80,7 @@ func (s *scheduler) perform(ctx context.Context, r *request) {
 	s.finish(r, p.settled)
 }
 
-// prepare applies the filter and encodes what passes it, up to the size limit.
+// prepare applies the filter, and encodes the deliveries that pass it, up to the size limit.
 func (s *scheduler) prepare(ctx context.Context, batch []*delivery) (p plan) {
 	size := 0
 	for i, v := range s.check(ctx, batch) {
@@ -278,7 +278,7 @@ func (s *scheduler) permanent(d *delivery, result *preset.Result) bool {
 	return result.Outcome == preset.Gone || errors.Is(result.Err, preset.ErrPrivate)
 }
 
-// aboutContent reports whether a rejection blames what was sent, rather than the endpoint.
+// aboutContent reports whether a rejection blames the payload, rather than the endpoint.
 func aboutContent(status int) bool {
 	switch status {
 	case 0, http.StatusBadRequest, http.StatusConflict, http.StatusGone, http.StatusRequestEntityTooLarge, http.StatusRequestURITooLong,

@@ -39,7 +39,7 @@ type scheduler struct {
 	policy policy
 	// settle stores outcomes. The users' next deliveries wait until it returns.
 	settle func(context.Context, []outcome)
-	// refused, if set, is told when this node may not send to the destination.
+	// refused, if set, is called when this node may not send to the destination.
 	refused func(error)
 	tally   *tally
 	log     *slog.Logger

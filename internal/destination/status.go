@@ -16,7 +16,7 @@ import (
 	"github.com/usher-audiences/usher/internal/destination/preset"
 )
 
-// Kind says what runs a destination.
+// Kind distinguishes stored destinations from webhooks.
 type Kind string
 
 // The kinds.
@@ -114,7 +114,7 @@ func (in *inspector) webhooks(ctx context.Context) ([]Status, error) {
 	return all, nil
 }
 
-// fill adds what a destination's consumer shows.
+// fill adds the figures of a destination's consumer.
 func (in *inspector) fill(ctx context.Context, s *Status, info *jetstream.ConsumerInfo) (err error) {
 	r := readReport(&info.Config)
 	s.Counts, s.State = r.Counts, r.State

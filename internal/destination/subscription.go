@@ -190,8 +190,8 @@ func (s *subscription) settle(ctx context.Context, outcomes []outcome) {
 	}
 }
 
-// beginTerm drops what the previous term held: another process may have
-// delivered it since. The caller holds s.mu.
+// beginTerm drops the previous term's messages: another process may have delivered them since. The caller
+// holds s.mu.
 func (s *subscription) beginTerm(pin string) {
 	s.endTerm()
 	s.term = &term{pin: pin, began: time.Now(), held: make(map[uint64]*delivery)}
@@ -211,8 +211,8 @@ func (s *subscription) endTerm() {
 	s.term = nil
 }
 
-// resign stores the last counts and releases the pin, so that another process
-// takes over at once. With recall, the server also redelivers what this one held.
+// resign stores the last counts and releases the pin, so that another process takes over at once. With
+// recall, the server also redelivers the messages that this one held.
 func (s *subscription) resign(ctx context.Context, recall bool) {
 	if s.term == nil || !s.nc.IsConnected() {
 		return

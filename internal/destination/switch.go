@@ -31,7 +31,7 @@ type switchState struct {
 	SkipUntil time.Time `json:"skipUntil,omitzero"`
 }
 
-// loadSwitch sets what an operator or a restore has decided about a destination.
+// loadSwitch loads whether an operator or a restore has paused a destination, and its last skip.
 func (s *Service) loadSwitch(ctx context.Context, d *stored, version uint64, last bus.LastRestore) error {
 	var state switchState
 	record, err := s.conn.Records(switchRecords).GetJSON(ctx, d.Destination.Name, &state)

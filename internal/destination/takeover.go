@@ -26,7 +26,7 @@ const (
 	idlePollEvery = 2 * time.Minute
 	// leaseFor is how long requests may start after the server confirmed the pin.
 	leaseFor = pinTimeout - pullEvery
-	// recallWait replaces ackWait to make the server redeliver what is unacknowledged.
+	// recallWait replaces ackWait to make the server redeliver the unacknowledged messages.
 	recallWait = 500 * time.Millisecond
 	// settledFor is how long an acknowledged sequence is remembered.
 	settledFor = 5 * time.Second
@@ -42,7 +42,7 @@ func pinOf(info *jetstream.ConsumerInfo) string {
 	return info.PriorityGroups[0].PinnedClientID
 }
 
-// settings are what a consumer should have. A zero field means no opinion.
+// settings are a consumer's desired configuration. A zero field means no opinion.
 type settings struct {
 	ackWait time.Duration
 	window  int

@@ -85,7 +85,7 @@ func (s *csvScanner) next() ([]string, error) {
 	return s.fields, nil
 }
 
-// quoted reads a field after its opening quote, and returns what follows the closing one.
+// quoted reads a field after its opening quote, and also returns the text after the closing one.
 func (s *csvScanner) quoted(rest string) (field, tail string, err error) {
 	var b strings.Builder
 	for {

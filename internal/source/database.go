@@ -66,7 +66,7 @@ func settingsURL(text string) (*url.URL, error) {
 func takeOption(u *url.URL, names ...string) (value string) {
 	var kept []string
 	for pair := range strings.SplitSeq(u.RawQuery, "&") {
-		parsed, _ := url.ParseQuery(pair) // the driver reports what is malformed
+		parsed, _ := url.ParseQuery(pair) // the driver reports malformed options
 		taken := false
 		for _, name := range names {
 			if parsed.Has(name) {

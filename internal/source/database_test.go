@@ -78,8 +78,8 @@ INSERT INTO c VALUES ('u1', 'München', '{00000000-0000-0000-0000-000000000001}'
 	}
 }
 
-// TestPostgresTableChangesShape: who alters a table while it is read waits until it
-// is read, and every row of one reading has the same columns.
+// TestPostgresTableChangesShape: ALTER TABLE waits until a read has finished, so all rows of one read have
+// the same columns.
 func TestPostgresTableChangesShape(t *testing.T) {
 	url := testdb.Postgres(t)
 	const count = 300_000 // more than the connection holds

@@ -122,7 +122,7 @@ func isTotal(key string) bool {
 		func(label string) bool { return len(key) == len(label) && strings.EqualFold(key, label) })
 }
 
-// finish reports what only the whole file shows, and returns the column names.
+// finish reports the problems that only the whole file shows, and returns the column names.
 func (g *grid) finish() []string {
 	if g.total != nil {
 		g.in.warn("total", "the last row, %q, is a total and is skipped", g.totalAs)

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// layout says what becomes of each column of a table.
+// layout maps a table's columns to the key and the fields of a row.
 type layout struct {
 	key    int      // -1 if the table has no key
 	labels [][]byte // `"name":`, nil for a column that is not wanted
@@ -50,7 +50,7 @@ type object struct {
 	buffer []byte
 }
 
-// row appends what value gives for each wanted column.
+// row builds a row, calling value for each selected column.
 func (o *object) row(key []byte, value func(to []byte, column int) []byte) Row {
 	if len(key) == 0 && o.key >= 0 {
 		return Row{Bad: ErrNoKey}

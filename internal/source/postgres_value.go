@@ -23,7 +23,7 @@ type postgresTypes struct {
 	decimals int               // of money, which depend on the server's locale
 }
 
-// lookUpTypes asks the server what pgx does not know about the types of some columns.
+// lookUpTypes queries the server for the column types that pgx does not know.
 func lookUpTypes(ctx context.Context, conn *pgconn.PgConn, fields []pgconn.FieldDescription) (*postgresTypes, error) {
 	types := &postgresTypes{known: pgtype.NewMap(), elements: make(map[uint32]uint32)}
 	for _, f := range fields {

@@ -58,7 +58,7 @@ func parseS3(t Table) (s3Location, error) {
 type bucket struct {
 	s3Location
 	client *minio.Client
-	base   string // what entry names are relative to
+	base   string // the prefix to which entry names are relative
 }
 
 func openS3(t Table) (*bucket, error) {

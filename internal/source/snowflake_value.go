@@ -53,7 +53,7 @@ func appendSnowflake(to []byte, kind string, value driver.Value) ([]byte, error)
 	return to, fmt.Errorf("cannot read a %s as %T", kind, value)
 }
 
-// appendSnowflakeText converts what the driver gives as text: exact numbers, semi-structured
+// appendSnowflakeText converts the values that the driver gives as text: exact numbers, semi-structured
 // values and, if the account sends results as JSON, floating-point numbers and booleans.
 func appendSnowflakeText(to []byte, kind, text string) ([]byte, error) {
 	switch kind {

@@ -26,7 +26,7 @@ type Table struct {
 	Columns []Column
 	// Types declares the types of columns, by their names in the source.
 	Types map[string]string
-	// Format and Encoding override what is detected for files.
+	// Format and Encoding override the detection for files.
 	Format, Encoding string
 	// Warn receives each warning about values that may be misread. It may be nil.
 	Warn func(message string)
@@ -50,7 +50,7 @@ type Table struct {
 	Confined bool
 }
 
-// Column is one column of a table, and what it is to be called.
+// Column is one column of a table, and its name in the result.
 type Column struct{ Name, As string }
 
 // Row is one row. It may be kept only until the function that it was given to
@@ -58,8 +58,7 @@ type Column struct{ Name, As string }
 type Row struct {
 	// Key is the text of the key column.
 	Key []byte
-	// Object is a JSON object of the wanted columns; what is null in the table is
-	// null in it.
+	// Object is a JSON object of the selected columns. A null in the table is null in it.
 	Object []byte
 	// Bad says why the row cannot be used. The others go on.
 	Bad error

@@ -130,8 +130,8 @@ func TestParquet(t *testing.T) {
 	}
 }
 
-// TestFileBounds: a quote that nobody closes does not take the file into memory,
-// and a file that is being written is not taken for a whole one.
+// TestFileBounds: an unclosed quote does not load the file into memory, and a file that is being written is
+// not taken for a complete one.
 func TestFileBounds(t *testing.T) {
 	ignore := func(Row) error { return nil }
 	endless := `","` + strings.Repeat("x", 3*rowMax)

@@ -8,20 +8,19 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// appendText appends a JSON string. What is no UTF-8 is written in hexadecimal:
-// identifiers are kept in such columns.
+// appendText appends a JSON string. Text that is not UTF-8 is written in hexadecimal, because such columns
+// hold binary identifiers.
 func appendText(to, text []byte) []byte {
 	if !utf8.Valid(text) {
 		return append(hex.AppendEncode(append(to, '"'), text), '"')
 	}
-	to, _ = jsontext.AppendQuote(to, text) // fails for what is no UTF-8 only
+	to, _ = jsontext.AppendQuote(to, text) // fails only for invalid UTF-8
 	return to
 }
 
 func appendNull(to []byte) []byte { return append(to, "null"...) }
 
-// appendNumber appends a number as it is written, and null for what is none, as
-// NaN is.
+// appendNumber appends a number as it is written, or null if it is not a JSON number, such as NaN.
 func appendNumber(to, text []byte) []byte {
 	if len(text) == 0 || text[0] != '-' && (text[0] < '0' || text[0] > '9') || !jsontext.Value(text).IsValid() {
 		return appendNull(to)

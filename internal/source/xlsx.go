@@ -22,7 +22,7 @@ const (
 	columnsMax = 16384     // of a worksheet
 )
 
-// workbook holds what the cells of a worksheet refer to.
+// workbook holds the shared data to which a worksheet's cells refer.
 type workbook struct {
 	zip     *zip.Reader
 	sheet   string // the path of the worksheet

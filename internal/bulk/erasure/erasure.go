@@ -20,7 +20,7 @@ import (
 // partitionsAtOnce is how many partitions erase at the same time.
 const partitionsAtOnce = 4
 
-// Request says whom to erase. Its functions may be nil, and are never called concurrently.
+// Request names the users to erase. Its functions may be nil, and are never called concurrently.
 type Request struct {
 	Keys []membership.UserKey
 	// Linked also erases the ids that were merged into Keys.

@@ -79,8 +79,8 @@ func (e *eraser) mergedInto(ctx context.Context, users []membership.UserKey, int
 	return ids, nil
 }
 
-// accepted asks the id's session whether a merge took place. A call with a public key may name
-// any user as an earlier id; that user refuses it, and must not be erased.
+// accepted checks in the id's user state whether a merge took place. A call with a public key may name any
+// user as an earlier id; that user refuses it, and must not be erased.
 func (e *eraser) accepted(ctx context.Context, user membership.UserKey, merge recorded.Merge) (bool, error) {
 	for {
 		id, err := node.Inspect(ctx, e.nc, merge.From)

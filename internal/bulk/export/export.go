@@ -33,14 +33,14 @@ const queryTimeout = 30 * time.Second
 // definitionsTimeout bounds reading which audiences a change affects.
 const definitionsTimeout = 2 * time.Second
 
-// Request says what to export.
+// Request selects the audience, traits and format of an export.
 type Request struct {
 	Audience membership.AudienceKey
 	Traits   []string // names, or dotted paths into objects
 	Format   Format
 }
 
-// Check reports what is wrong with a request.
+// Check validates a request.
 func (r *Request) Check() error {
 	switch {
 	case r.Audience == "":

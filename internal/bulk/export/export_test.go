@@ -56,7 +56,7 @@ func start(t *testing.T) *installation {
 	}
 	in.set(t, "never", "free", "never@example.com")
 	in.await(t)
-	stop() // saves everybody
+	stop() // saves all users
 	t.Cleanup(in.run(t, config))
 	return in
 }

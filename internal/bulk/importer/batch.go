@@ -73,7 +73,7 @@ type Options struct {
 	TempDir string
 }
 
-// Counts says what became of the source's events.
+// Counts classifies the source's events by outcome.
 type Counts struct {
 	Read       int `json:"read"`
 	Invalid    int `json:"invalid"`
@@ -91,7 +91,7 @@ type Counts struct {
 // target is a condition that an import may fill.
 type target struct {
 	rules.Lookback
-	live   int64 // it has counted what was ingested from then on
+	live   int64 // it has counted the events ingested from then on
 	before int64 // its cutoff
 }
 
@@ -100,7 +100,7 @@ type eventName struct {
 	name string
 }
 
-// usage is what the conditions want of the events of one name.
+// usage describes how the conditions use the events of one name.
 type usage struct {
 	targets          []*target
 	from             int64 // the start of the longest window
@@ -364,8 +364,8 @@ func (b *Batch) Conditions() int { return len(b.filled()) }
 // staleAfter is how long before a cutoff a source may end and still count as reaching it.
 const staleAfter = day
 
-// coverage returns what the import adds to the history record, and the end of the source if
-// that is too early for some condition.
+// coverage returns the import's additions to the history record, and the end of the source if that is too
+// early for some condition.
 func (b *Batch) coverage() (added []history.Imported, endsEarly time.Time) {
 	if b.options.Partial {
 		return nil, endsEarly

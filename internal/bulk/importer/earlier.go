@@ -47,7 +47,7 @@ type digests struct {
 
 func (d *digests) add(more digests) { d.Events, d.Owners = d.Events+more.Events, d.Owners+more.Owners }
 
-// comparison is an earlier import, and what the source has in its period.
+// comparison is an earlier import, and the source's events in its period.
 type comparison struct {
 	earlier summary
 	found   digests

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Similar says what an event is if a live one has its user and name and nearly its time,
-// but neither their ids nor their times show whether they are the same.
+// Similar decides whether an event is the same as a live one with its user, name and nearly its time, when
+// neither their ids nor their times show that.
 type Similar string
 
 // The values of [Similar].
@@ -24,7 +24,7 @@ const skewMax = 15 * minute
 // candidatesMax bounds the events that one live event is compared with.
 const candidatesMax = 32
 
-// event is an event of the source, with what the log says about it.
+// event is an event of the source, with the result of comparing it with the log.
 type event struct {
 	*record
 	usage    *usage

@@ -115,8 +115,8 @@ func (s *survey) countUsable(e *event) {
 	}
 }
 
-// check refuses a planned batch that cannot be sent or would probably count events twice,
-// and warns of what it cannot rule out.
+// check refuses a planned batch that cannot be sent or would probably count events twice, and warns of
+// duplicates that it cannot rule out.
 func (b *Batch) check() ([]Warning, error) {
 	if _, err := b.cutoffs(); err != nil {
 		return nil, err
@@ -155,7 +155,7 @@ func (b *Batch) check() ([]Warning, error) {
 	return warnings, err
 }
 
-// unchecked describes what the log was too short to rule out, or returns "".
+// unchecked describes the duplicates that the log was too short to rule out, or returns "".
 func (b *Batch) unchecked() string {
 	s, from := b.survey, membership.Never
 	for _, t := range b.filled() {

@@ -72,8 +72,8 @@ type sending struct {
 	fastest      time.Duration // response to a check of the backlog
 }
 
-// Send sends a batch, waits until the nodes have evaluated it, and updates the history record.
-// It skips what an interrupted Send of the same batch has stored.
+// Send sends a batch, waits until the nodes have evaluated it, and updates the history record. It skips the
+// messages that an interrupted Send of the same batch has stored.
 func (s *Sender) Send(ctx context.Context, b *Batch) (*Result, error) {
 	cutoffs, err := b.cutoffs()
 	if err != nil {
@@ -196,8 +196,8 @@ func (s *sending) busy(backlog uint64, took time.Duration) bool {
 	return backlog > backlogMax || took > s.fastest+delayMax
 }
 
-// awaitNodes waits until the nodes have read what the logs hold now, and then briefly for
-// the transitions. Under live traffic, some are always in flight.
+// awaitNodes waits until the nodes have read the logs up to their current ends, and then briefly for the
+// transitions. Under live traffic, some are always in flight.
 func (s *sending) awaitNodes(ctx context.Context) error {
 	streams, err := jetstream.New(s.Conn.NATS())
 	if err != nil {

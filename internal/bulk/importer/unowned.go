@@ -2,8 +2,8 @@ package importer
 
 import "slices"
 
-// unowned counts anonymous events of the log that their user lacks. An import cannot add them,
-// because it skips what arrived live.
+// unowned counts anonymous events of the log that their user lacks. An import cannot add them, because it
+// skips events that arrived live.
 type unowned struct {
 	backfilled int // the backfill of some condition did not give them to the user
 	unmerged   int // only the source has the login

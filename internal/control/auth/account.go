@@ -8,7 +8,7 @@ import (
 	"github.com/usher-audiences/usher/bus"
 )
 
-// Role is what a console user may do.
+// Role sets the permissions of a console user.
 type Role string
 
 const (

@@ -54,7 +54,7 @@ func (f files) readPath(path string, stdin io.Reader) error {
 		switch {
 		case err != nil:
 			return err
-		case name != path && strings.HasPrefix(entry.Name(), "."): // such as .git, .github, and what an editor or macOS leaves
+		case name != path && strings.HasPrefix(entry.Name(), "."): // such as .git, .github, and the files of editors and macOS
 			return skipHidden(entry)
 		case entry.IsDir() || !isDefinitionFile(name):
 			return nil

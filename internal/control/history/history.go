@@ -18,7 +18,7 @@ import (
 // Always is the start of a history that lacks nothing.
 const Always = math.MinInt64 / 2
 
-// coverage is what one condition has counted. Times are Unix milliseconds.
+// coverage is the period that one condition has counted. Times are Unix milliseconds.
 type coverage struct {
 	// Revision is the one that added the condition.
 	Revision uint64 `json:"r"`
@@ -158,8 +158,8 @@ type Imported struct {
 	Since  int64
 }
 
-// RecordImport stores what an import that was planned on h has added. It skips conditions
-// that were edited or recreated since.
+// RecordImport stores the coverage added by an import that was planned on h. It skips conditions that were
+// edited or recreated since.
 func (h *History) RecordImport(ctx context.Context, conn *bus.Conn, added []Imported) error {
 	for {
 		now, err := Load(ctx, conn)

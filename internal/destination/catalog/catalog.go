@@ -47,8 +47,8 @@ func Names() []string {
 	return names
 }
 
-// Encoder checks a configuration and returns what builds its requests without
-// secrets. An error is a [preset.FieldError].
+// Encoder checks a configuration, and returns an encoder that builds its requests without secrets. An error
+// is a [preset.FieldError].
 func Encoder(cfg preset.Config) (*outbound.Encoder, error) {
 	cfg.To = cmp.Or(cfg.To, plainHTTP)
 	i := slices.Index(Names(), cfg.To)

@@ -15,7 +15,7 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// fitter compares a destination's formulas with what its audiences carry.
+// fitter compares a destination's formulas with the fields that its audiences carry.
 type fitter struct {
 	cfg         *preset.Config
 	encoder     *outbound.Encoder

@@ -18,15 +18,15 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// These bound what aliases can expand to.
+// These bound the expansion of aliases.
 const (
 	valuesMax = 100_000
 	depthMax  = 32
 	errorsMax = 100
 )
 
-// reader reads YAML nodes and collects what is wrong with them. It quotes no
-// source line, because a line may hold a secret.
+// reader reads YAML nodes and collects their errors. It quotes no source line, because a line may hold a
+// secret.
 type reader struct {
 	file   string
 	diags  audience.Diagnostics

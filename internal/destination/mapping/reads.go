@@ -46,7 +46,7 @@ func (f *Formula) Value(in *Input) (any, error) {
 	return value, err
 }
 
-// describe finds what a checked expression reads.
+// describe finds the inputs that a checked expression reads.
 func describe(f *formula, checked *ast.AST) Formula {
 	out, optional := Formula{Path: f.path, compiled: f}, map[string]bool{}
 	users := []string{"key", "userId", "anonymousId"}

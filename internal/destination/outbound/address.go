@@ -11,8 +11,7 @@ import (
 	"github.com/usher-audiences/usher/internal/destination/preset"
 )
 
-// Address is a mapped field that tells the receiver whom to reach, such as an
-// email address or a device token.
+// Address is a mapped field that identifies the recipient, such as an email address or a device token.
 type Address struct {
 	mapping.Formula
 }
@@ -154,9 +153,8 @@ func isAddressName(plain string) bool {
 	}, strings.TrimSuffix(plain, "s"))
 }
 
-// checkAddress returns an error that wraps [preset.ErrNoAddress] for an entry that
-// cannot reach anybody, and for such an exit of a mirror that is keyed by address. It leaves
-// other mistakes to the mapping.
+// checkAddress returns an error that wraps [preset.ErrNoAddress] for an entry without a recipient, and for
+// such an exit of a mirror that is keyed by address. It leaves other mistakes to the mapping.
 func (e *Encoder) checkAddress(in *mapping.Input) error {
 	if len(e.addresses) == 0 || in.Transition.Type != usher.Entered && len(e.KeyFields()) == 0 {
 		return nil

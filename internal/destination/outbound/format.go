@@ -15,7 +15,7 @@ import (
 // ErrAnonymous is in the error of Format.Encode if nothing identifies a user to the vendor.
 var ErrAnonymous = errors.New("an anonymous user")
 
-// Format is what a preset adds to the sender, for one destination.
+// Format is a preset's part of the sender, for one destination.
 type Format struct {
 	// Limits are the vendor's. Config.Batch may lower Items, and Config.Rate
 	// replaces Rate.

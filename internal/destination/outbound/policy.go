@@ -14,8 +14,8 @@ import (
 	"strings"
 )
 
-// Policy is what the operator allows destinations to do. The zero value allows
-// no secret and no private address.
+// Policy holds the secrets and hosts that the operator allows destinations to use. The zero value allows no
+// secret and no private address.
 type Policy struct {
 	// Env looks up secrets, HTTPS_PROXY and NO_PROXY. Nil means an empty
 	// environment.

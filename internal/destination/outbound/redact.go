@@ -15,10 +15,9 @@ import (
 // Redacted stands for a secret in text that is shown.
 const Redacted = "[redacted]"
 
-// redactor removes secrets from what a receiver or the network reports. It
-// matches whole values and their long parts, never arbitrary substrings: those
-// would let an editor guess a secret one character at a time, through a receiver
-// that echoes the guess.
+// redactor removes secrets from responses and network errors. It matches whole values and their long parts,
+// never arbitrary substrings: those would let an editor guess a secret one character at a time, through a
+// receiver that echoes the guess.
 type redactor struct {
 	forms []string // longest first
 }

@@ -231,8 +231,8 @@ func refusal(status int, reason error) string {
 	}
 }
 
-// private is the result of a request that the guard refused. It does not name the
-// address, which would reveal what internal names resolve to.
+// private is the result of a request that the guard refused. It does not name the address, which would reveal
+// how internal names resolve.
 func (s *Sender) private() preset.Result {
 	remedy := "`usher serve --destination-allow-private HOST:PORT`"
 	if s.transport.policy.Trusted {

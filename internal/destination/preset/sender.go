@@ -1,6 +1,5 @@
-// Package preset defines what the delivery engine and the presets share: the
-// configuration of a destination, and the interface that writes a batch and
-// classifies the response.
+// Package preset defines the contract between the delivery engine and the presets: the configuration of a
+// destination, and the interface that writes a batch and classifies the response.
 package preset
 
 import (
@@ -91,8 +90,8 @@ const (
 	Retry Outcome = "retry"
 	// Throttled means that the receiver asks for a pause of Result.RetryAfter.
 	Throttled Outcome = "throttled"
-	// Blocked means that no item can succeed until somebody intervenes: 401, 403,
-	// a redirect, an unusable secret or a refused address.
+	// Blocked means that no item can succeed until an operator intervenes: 401, 403, a redirect, an unusable
+	// secret or a refused address.
 	Blocked Outcome = "blocked"
 	// Rejected means that the receiver refuses this content. In a batch, one item
 	// may be the cause.

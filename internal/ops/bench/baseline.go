@@ -19,8 +19,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// baseline is what JetStream alone costs. It reads Usher's streams, evaluates nothing and keeps
-// no state, and stores as many transitions for each event as Usher did.
+// baseline measures the cost of JetStream alone. It reads Usher's streams, evaluates nothing and keeps no
+// state, and stores as many transitions for each event as Usher did.
 type baseline struct {
 	*child
 	js              jetstream.JetStream

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// role is what a child process runs.
+// role selects the job of a child process.
 type role string
 
 const (
@@ -19,8 +19,8 @@ const (
 	roleBaseline role = "baseline"
 )
 
-// spec is the first line of a child's standard input. The child answers it with a status once
-// it is ready, and so every further line.
+// spec is the first line of a child's standard input. The child responds with a status once it is ready, and
+// again after every further line.
 type spec struct {
 	Role        role
 	URL         string // of a separate server; empty for an embedded one

@@ -68,7 +68,7 @@ func TestEveryAudienceLives(t *testing.T) {
 	}
 }
 
-// life is what came of one minute in the shop.
+// life is the result of one minute in the shop.
 type life struct {
 	count map[membership.AudienceKey]map[membership.TransitionKind]int
 	exits map[membership.Cause]int

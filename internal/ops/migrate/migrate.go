@@ -30,16 +30,16 @@ var (
 
 const (
 	sourceEvaluation = 1
-	// targetEvaluation is older than any build with this package, so the first node
-	// re-evaluates every user and publishes what differs.
+	// targetEvaluation is older than any build with this package, so the first node re-evaluates every user
+	// and publishes the differences.
 	targetEvaluation = 15
 )
 
 // Options configure a migration.
 type Options struct {
 	From, To string
-	// SkipUnreadable leaves snapshots that cannot be converted as they are, and
-	// reports them. A node rebuilds those users from what the log still holds.
+	// SkipUnreadable leaves snapshots that cannot be converted as they are, and reports them. A node rebuilds
+	// those users from the retained log.
 	SkipUnreadable bool
 	Logger         *slog.Logger // for the embedded server; nil discards
 }

@@ -56,7 +56,7 @@ type user struct {
 	revision *revision
 	idle     int64
 	texts    map[uint64]uint64
-	logged   map[uint64][]occurrence // by condition ID: what the retained log alone gives
+	logged   map[uint64][]occurrence // by condition ID: the occurrences in the retained log
 
 	records  map[uint64]record
 	findings []Finding

@@ -29,8 +29,8 @@ func TestSpansNameUsersOnDemand(t *testing.T) {
 	}
 }
 
-// TestTracesAreNotBegun: what no producer traces, or the sampler does not
-// want, leaves no span and goes on without one.
+// TestTracesAreNotBegun: a message that is not traced or not sampled leaves no span, and passes on no
+// context.
 func TestTracesAreNotBegun(t *testing.T) {
 	stored := time.Now().UnixNano()
 	for _, tt := range []struct {

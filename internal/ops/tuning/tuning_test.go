@@ -64,7 +64,7 @@ func TestMachineIsShared(t *testing.T) {
 	}
 }
 
-// TestMachineAsTold: what the environment says is left as it is.
+// TestMachineAsTold: settings from the environment are left unchanged.
 func TestMachineAsTold(t *testing.T) {
 	for name, value := range map[string]string{"GOMAXPROCS": "2", "GOMEMLIMIT": "1GiB", "GOGC": "50"} {
 		t.Setenv(name, value)
@@ -87,8 +87,8 @@ func TestMachineAsTold(t *testing.T) {
 	}
 }
 
-// TestHeapGrowsByWhatIsLive: the more is live the less it grows for each byte of it, and
-// the less is allocated, down to a tenth of what is live.
+// TestHeapGrowsByWhatIsLive: the relative headroom falls with a larger live heap and with a lower allocation
+// rate, down to a tenth of the live heap.
 func TestHeapGrowsByWhatIsLive(t *testing.T) {
 	for _, c := range []struct {
 		live   uint64

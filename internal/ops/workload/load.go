@@ -35,12 +35,12 @@ func Index(id string) (index int, ok bool) {
 	return n - 1, ok && err == nil && n > 0
 }
 
-// Load is a shop's events from a seed: what 20,000 visitors look at, put into
-// their carts and buy. Brands are as unequally popular as real ones.
+// Load generates a shop's events from a seed: the views, cart events and orders of 20,000 visitors. The
+// popularity of brands is skewed, as in a real shop.
 type Load struct {
 	random *rand.Rand
 	users  []visitor
-	there  []visitor // of the users: who send events now
+	there  []visitor // the users that are sending events now
 	n      int
 }
 

@@ -10,9 +10,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// TestBenchmarkSet holds the benchmark to what it claims: over the load at
-// 50,000 events a second every audience changes, and at least one event in
-// twenty causes a transition.
+// TestBenchmarkSet checks the benchmark's claims: over the load at 50,000 events a second every audience
+// changes, and at least one event in twenty causes a transition.
 func TestBenchmarkSet(t *testing.T) {
 	defs, err := rules.Parse("audiences.yaml", []byte(workload.Audiences))
 	if err != nil {

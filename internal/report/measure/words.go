@@ -19,7 +19,7 @@ func goalLabel(m *audience.Match) string {
 	return m.Label()
 }
 
-// sentence states the result for somebody who knows no statistics.
+// sentence states the result without statistical terms.
 func (r *Report) sentence() string {
 	t, h, d := &r.Treated, &r.HeldOut, r.RateDifference
 	switch r.Verdict {

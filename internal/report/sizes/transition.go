@@ -6,9 +6,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// kindAndCause returns a stored transition's type and, of an exit, its cause. It runs for every
-// transition, so it avoids decoding what a node wrote: that starts with the type, and only
-// scalars precede the cause.
+// kindAndCause returns a stored transition's type and, of an exit, its cause. It runs for every transition,
+// so it avoids decoding a node's JSON, which starts with the type and has only scalars before the cause.
 func kindAndCause(data []byte) (membership.TransitionKind, membership.Cause, error) {
 	if bytes.HasPrefix(data, []byte(`{"type":"entered",`)) {
 		return membership.Entered, "", nil

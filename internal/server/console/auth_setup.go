@@ -11,7 +11,7 @@ import (
 	"github.com/usher-audiences/usher/internal/control/auth"
 )
 
-// setupStatus is what the first-run page needs to know of the node.
+// setupStatus describes the node to the first-run page.
 type setupStatus struct {
 	Available bool   `json:"available"` // a setup code can create the first account
 	Gateway   string `json:"gateway"`

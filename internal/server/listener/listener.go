@@ -46,8 +46,7 @@ func (l *Listener) Limit(partitions int, share float64) {
 func (l *Listener) Serve(answers http.Handler) {
 	l.server = &http.Server{Handler: answers, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 10 * time.Second}
 	l.serving.Go(func() {
-		// After Shutdown it returns ErrServerClosed; an error of the listener
-		// shows in the checks that no longer answer.
+		// After Shutdown it returns ErrServerClosed. A failed listener shows as failing health checks.
 		_ = l.server.Serve(l.Listener)
 	})
 }

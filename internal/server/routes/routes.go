@@ -7,8 +7,8 @@ import (
 	"github.com/usher-audiences/usher/internal/api"
 )
 
-// Config has what the handlers use. The zero value gives an API that only describes
-// itself, so a registration must not use these fields before a request arrives.
+// Config holds the handlers' dependencies. The zero value gives an API that only describes itself, so a
+// registration must not use these fields before a request arrives.
 type Config struct {
 	Node *node.Node
 }

@@ -16,7 +16,7 @@ type SyncList struct {
 	Next  string         `json:"next,omitempty" doc:"The next page's after. Absent on the last page."`
 }
 
-// SyncSourceList holds what the operator has named on one node.
+// SyncSourceList holds the connections and directories that the operator has named on one node.
 type SyncSourceList struct {
 	Sources []syncs.Source `json:"sources" nullable:"false"`
 }

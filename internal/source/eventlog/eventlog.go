@@ -57,8 +57,7 @@ type Reader struct {
 	warnings []string
 }
 
-// bufferSize is less than dryrun.Lines asks for at a time, so that what it
-// reads is not copied through the buffer.
+// bufferSize is less than one read of dryrun.Lines, so that its reads bypass the buffer.
 const bufferSize = 1 << 14
 
 // Open opens a file, a folder, an S3 prefix, or standard input for "-". With sorted, it
@@ -166,8 +165,7 @@ func (s *Reader) line() ([]byte, error) {
 	}
 }
 
-// parse reads what a line carries. One that says when it entered the log and not
-// when it happened, happened then.
+// parse decodes a line's message. If it has an ingestion time but no event time, the first serves as both.
 func (s *Reader) parse(m dryrun.Message) (Line, error) {
 	key, err := keyOf(m)
 	if err != nil {

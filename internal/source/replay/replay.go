@@ -122,8 +122,8 @@ func (r *replay) wait(ctx context.Context, timestamp time.Time) error {
 	return ctx.Err()
 }
 
-// settleTimeout bounds the wait for the last acknowledgements, and interruptedTimeout what
-// is left of it after an interruption: a server that is there needs less.
+// settleTimeout bounds the wait for the last acknowledgements. interruptedTimeout bounds the rest of it after
+// an interruption: a reachable server needs less.
 const (
 	settleTimeout      = time.Minute
 	interruptedTimeout = 2 * time.Second

@@ -36,7 +36,7 @@ type PreviewCommand struct {
 	By string `json:"by,omitempty" maxLength:"200" doc:"The user of the usher command, for the audit log."`
 }
 
-// Actor returns who the audit log names.
+// Actor returns the caller, for the audit log.
 func (c *PreviewCommand) Actor() control.Actor {
 	if c.By == "" {
 		return control.Actor{Via: control.ViaNATS}

@@ -48,8 +48,8 @@ type lease struct {
 	Released bool `json:"released,omitempty"`
 }
 
-// resume continues the unfinished run of an earlier lease. What was accepted for one version
-// of the document is not accepted for another.
+// resume continues the unfinished run of an earlier lease. The accept option holds only for the version of
+// the document for which it was given.
 func (l *lease) resume(earlier *lease) {
 	l.Options = earlier.Options
 	l.Options.Accept = l.Options.Accept && earlier.Version == l.Version

@@ -13,7 +13,7 @@ const (
 	runTimeout = 12 * time.Hour
 	// releaseTimeout bounds the handover of a stopped run; after it the lease expires.
 	releaseTimeout = 2 * time.Second
-	// takeoversMax ends a run that may be what kills its nodes, as by exhausting their memory.
+	// takeoversMax ends a run that may itself be killing its nodes, as by exhausting their memory.
 	takeoversMax = 3
 )
 

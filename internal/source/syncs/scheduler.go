@@ -146,8 +146,8 @@ func (c *scheduler) overdue() []*stored {
 	return found
 }
 
-// leftToOthers gives the nodes that have a sync's sources time to take it. After that, this
-// node takes it, and its run reports what is missing.
+// leftToOthers gives the nodes that have a sync's sources time to take it. After that, this node takes it,
+// and its run reports the missing source.
 func (c *scheduler) leftToOthers(sync *stored) bool {
 	since, waiting := c.waiting[sync.Name]
 	if !waiting && !c.config.Engine.Knows(sync.Spec) {

@@ -75,7 +75,7 @@ func (f *fixture) connect() *bus.Conn {
 	return conn
 }
 
-// node runs a service, and returns its connection and what stops it in good order.
+// node runs a service, and returns its connection and a function that stops it gracefully.
 func (f *fixture) node(cfg Config) (*bus.Conn, func()) {
 	conn, done := f.connect(), make(chan struct{})
 	ctx, cancel := context.WithCancel(f.t.Context())

@@ -16,7 +16,7 @@ import (
 // Kind is the key that introduces a sync's document.
 const Kind = "sync"
 
-// State is what a sync is doing.
+// State is a sync's current activity.
 type State string
 
 // The states.

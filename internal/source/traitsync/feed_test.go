@@ -19,7 +19,7 @@ import (
 	"github.com/usher-audiences/usher/internal/source/extsort"
 )
 
-// log is what a log would know of everybody's traits.
+// log is a fake publisher that keeps all users' traits.
 type log struct {
 	traits  map[string]map[string]any
 	updates int
@@ -91,9 +91,8 @@ func (s shop) run(t *testing.T, to Publisher, options Options) Result {
 	return result
 }
 
-// TestNothingIsLost changes tables at random, kills runs at random places, and
-// wants everybody's traits to be what the tables say after a run that ends well:
-// also where a value went back to what it was before the run that was killed.
+// TestNothingIsLost changes tables and kills runs at random. After a successful run all traits must equal the
+// tables, even if a value returned to its state from before a killed run.
 func TestNothingIsLost(t *testing.T) {
 	root := t.TempDir()
 	rapid.Check(t, func(t *rapid.T) {
@@ -165,8 +164,7 @@ func TestOnlyWhatChanged(t *testing.T) {
 	}
 }
 
-// TestResume: what is stored is not sent again by the run after the one that was
-// killed, but for what was under way.
+// TestResume: the run after a killed one resends only the batch that was in flight.
 func TestResume(t *testing.T) {
 	s, l := newShop(t.TempDir()), newLog()
 	var people strings.Builder
@@ -206,14 +204,13 @@ func TestBadRows(t *testing.T) {
 			t.Errorf("said %q, want %q at %d", said, want, i)
 		}
 	}
-	// A row that cannot be read may be that of whoever seems to be gone.
+	// An unreadable row may belong to the user who seems to be gone.
 	if l.traits["gone"]["x"] != 1.0 || l.traits["a"]["x"] != 1.0 {
 		t.Errorf("got %v", l.traits)
 	}
 }
 
-// TestShape: a table that is not what it was changes nobody, until that is
-// accepted.
+// TestShape: a table that has lost columns or rows changes no user until that is accepted.
 func TestShape(t *testing.T) {
 	s, l := newShop(t.TempDir()), newLog()
 	s.Unset = true
@@ -237,7 +234,7 @@ func TestShape(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	l.dies = -1
-	s.run(t, l, Options{}) // it was accepted, and still takes away what is gone
+	s.run(t, l, Options{}) // the change was accepted, and the removed column is still unset
 	if want := map[string]any{"x": 1.0, "tariff": "pro", "carts": []any{map[string]any{"n": 1.0}}}; !reflect.DeepEqual(l.traits["a"], want) || len(l.traits["b"]) > 0 {
 		t.Errorf("got %v, want a to have %v and b nothing", l.traits, want)
 	}

@@ -39,7 +39,7 @@ func (s *Sender) run(status chan nats.Status) {
 	}
 }
 
-// update changes the state, and sends what has become possible.
+// update changes the state, and sends the messages that have become sendable.
 func (s *Sender) update(change func(now time.Time)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -172,7 +172,7 @@ func (s *Sender) release(now time.Time) {
 	}
 }
 
-// send sends what each lane may send, in batches where that pays off.
+// send sends each lane's sendable messages, in batches where that pays off.
 func (s *Sender) send(lanes []*lane, now time.Time) {
 	s.events.candidates, s.traits.candidates = 0, 0
 	for _, l := range lanes {

@@ -168,7 +168,7 @@ func parseRecord(body []byte) (m Message, rest []byte, err error) {
 	return m, rest, nil
 }
 
-// noResponders reports whether m is the server's notice that nobody got a request.
+// noResponders reports whether m is the server's notice that a request had no subscriber.
 func noResponders(m *nats.Msg) bool { return len(m.Data) == 0 && m.Header.Get("Status") == "503" }
 
 // ackError returns nil if m is JetStream's acknowledgement of a stored message.

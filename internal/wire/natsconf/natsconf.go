@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// ErrOutdated means that the server does not permit what the current files do.
+// ErrOutdated means that the server lacks permissions that the current files grant.
 var ErrOutdated = errors.New("the NATS server's configuration is older than this release's deploy/nats")
 
 const (
@@ -22,10 +22,10 @@ const (
 	probeTimeout = 5 * time.Second
 )
 
-// Require returns an error that wraps [ErrOutdated] and lists the missing lines if
-// the connected server runs older files. Feature names what needs the current ones,
-// such as `public attribute "cart"`. It works for every role, needs no running node
-// and takes one round trip. An older server logs each check as a permission violation.
+// Require returns an error that wraps [ErrOutdated] and lists the missing lines if the connected server runs
+// older files. Feature names the reason for needing the current ones, such as `public attribute "cart"`. It
+// works for every role, needs no running node and takes one round trip. An older server logs each check as a
+// permission violation.
 func Require(ctx context.Context, nc *nats.Conn, feature string) error {
 	err := Check(ctx, nc)
 	if errors.Is(err, ErrOutdated) {

@@ -100,8 +100,8 @@ func (e *Event) field(name []byte) *[]byte {
 	}
 }
 
-// Normalize fills in what SDKs leave out or put elsewhere, and corrects the
-// event's time. Call it once, before any other method.
+// Normalize fills in the fields that SDKs leave out or put elsewhere, and corrects the event's time. Call it
+// once, before any other method.
 func (e *Event) Normalize(src *Source) {
 	if e.kind == nil && src.Type != "" {
 		e.kind = quote(src.Type)

@@ -103,8 +103,7 @@ func lookup(value []byte, path ...string) []byte {
 	return value
 }
 
-// isAbsent reports whether a value counts as missing: SDKs send null and "" for
-// what they do not know.
+// isAbsent reports whether a value counts as missing: SDKs send null and "" for unknown values.
 func isAbsent(value []byte) bool {
 	return len(value) == 0 || string(value) == "null" || string(value) == `""`
 }

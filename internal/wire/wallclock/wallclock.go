@@ -4,7 +4,7 @@ package wallclock
 
 import "time"
 
-// Read returns what the clock of t's zone shows at t.
+// Read returns the reading of the clock of t's zone at t.
 func Read(t time.Time) time.Time {
 	_, offset := t.Zone()
 	return t.UTC().Add(time.Duration(offset) * time.Second)

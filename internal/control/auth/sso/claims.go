@@ -11,7 +11,7 @@ import (
 // aliasMax bounds the bytes of an alias. It is the limit of a subject, and fits any address.
 const aliasMax = 255
 
-// claims is what the provider says about a user.
+// claims holds the provider's statements about a user.
 type claims map[string]any
 
 // find returns the claim with a name, or else the value at that dotted path, or nil.

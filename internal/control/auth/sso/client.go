@@ -138,7 +138,7 @@ func (c *Client) verify(ctx context.Context, provider *oidc.Provider, token *oau
 	return user, nil
 }
 
-// addUserInfo asks the UserInfo endpoint for what the ID token lacks. A failure refuses the
+// addUserInfo gets the claims that the ID token lacks from the UserInfo endpoint. A failure refuses the
 // sign-in only if the role depends on the response.
 func (c *Client) addUserInfo(ctx context.Context, provider *oidc.Provider, token *oauth2.Token, user claims) error {
 	lacksEmail := user.text("email") == ""

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/internal/wire/natsconf"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -188,5 +189,54 @@ func (r *Request) checkVersion(ref Ref, version uint64) error {
 		return Refusef(CodeConflict, "expected version %d of %s %s, but it does not exist", want, ref.Kind, ref.Name)
 	default:
 		return Refusef(CodeConflict, "expected version %d of %s %s, but it has version %d", want, ref.Kind, ref.Name, version)
+	}
+}
+
+// endedMeasurements returns the audiences whose measurement a planned change ends.
+func (s *Service) endedMeasurements(ctx context.Context, r *Request, change *bus.Change) ([]membership.AudienceKey, error) {
+	next := make(map[membership.AudienceKey]*audience.Definition, len(change.Changed)+len(change.Removed))
+	for _, e := range change.Removed {
+		next[e.Key] = &audience.Definition{}
+	}
+	if len(next)+len(change.Changed) == 0 {
+		return nil, nil
+	}
+	if r.Documents != nil {
+		for _, d := range r.Documents.Definitions {
+			next[d.Audience] = d
+		}
+	}
+	_, stored, err := s.conn.Definitions().Revision(ctx, change.Revision)
+	var ended []membership.AudienceKey
+	for _, old := range stored {
+		if d := next[old.Audience]; d != nil && old.Measured() && d.Measurement() != old.Measurement() {
+			ended = append(ended, old.Audience)
+		}
+	}
+	return ended, err
+}
+
+// checkFeatures refuses new or changed definitions that need newer NATS configuration
+// files than the servers run.
+func (s *Service) checkFeatures(ctx context.Context, definitions []*audience.Definition, change *bus.Change) error {
+	for _, def := range definitions {
+		if feature := newerFeature(def); feature != "" && versionIn(change.Unchanged, def.Audience) == 0 {
+			return natsconf.Require(ctx, s.conn.NATS(), feature)
+		}
+	}
+	return nil
+}
+
+// newerFeature names the feature for which a definition needs the current NATS files, if any.
+func newerFeature(def *audience.Definition) string {
+	switch name := def.Attribute(); {
+	case name != "" && def.Public():
+		return fmt.Sprintf("public attribute %q", name)
+	case name == "" && !def.Public():
+		return fmt.Sprintf("public: false of audience %q", def.Audience)
+	case def.Holdout != nil:
+		return fmt.Sprintf("the holdout of audience %q", def.Audience)
+	default:
+		return ""
 	}
 }

@@ -114,7 +114,7 @@ func (r *runner) reconcile(ctx context.Context) error {
 				old.stop()
 				<-old.done
 			}
-			r.keep(working, d)
+			r.supervise(working, d)
 		})
 	}
 	for _, deleted := range before {
@@ -126,9 +126,9 @@ func (r *runner) reconcile(ctx context.Context) error {
 	return nil
 }
 
-// keep runs a destination until ctx ends, and restarts it after a failure. While this node may
+// supervise runs a destination until ctx ends, and restarts it after a failure. While this node may
 // not send to it, it does not pull, which leaves the destination to a node that may.
-func (s *Service) keep(ctx context.Context, d *stored) {
+func (s *Service) supervise(ctx context.Context, d *stored) {
 	var logged string
 	for n, refused := 1, false; ctx.Err() == nil; n++ {
 		err := s.runOnce(ctx, d, refused)

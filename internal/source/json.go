@@ -61,13 +61,13 @@ func (in *input) readLines(ctx context.Context, each func(Row) error) ([]string,
 	return slices.Sorted(maps.Keys(o.names)), errors.Join(lines.Err(), context.Cause(ctx))
 }
 
-// leash fails when one row takes too much input.
-type leash struct {
+// limitedReader fails when one row takes too much input.
+type limitedReader struct {
 	from io.Reader
 	read int // since the previous row
 }
 
-func (l *leash) Read(p []byte) (int, error) {
+func (l *limitedReader) Read(p []byte) (int, error) {
 	if l.read > rowMax {
 		return 0, errLong
 	}
@@ -79,7 +79,7 @@ func (l *leash) Read(p []byte) (int, error) {
 // readJSON streams an array of objects, or a sequence of indented objects.
 func (in *input) readJSON(ctx context.Context, each func(Row) error) ([]string, error) {
 	o := objects{in: in, names: make(map[string]bool), each: each}
-	held := &leash{from: in.bytes}
+	held := &limitedReader{from: in.bytes}
 	d := jsontext.NewDecoder(held, jsontext.AllowDuplicateNames(true)) // o.row refuses such a row alone
 	for number := 1; ctx.Err() == nil; {
 		held.read = 0

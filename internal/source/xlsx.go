@@ -64,7 +64,7 @@ func elements[T any](w *workbook, file, name string, each func(T) error) error {
 		return err
 	}
 	defer func() { _ = text.Close() }() // it was only read
-	held := &leash{from: text}
+	held := &limitedReader{from: text}
 	for d := xml.NewDecoder(held); ; held.read = 0 {
 		token, err := d.Token()
 		if errors.Is(err, io.EOF) {

@@ -203,7 +203,7 @@ func (b *Batch) Add(line []byte) error {
 		u.oldest, b.resolution = min(u.oldest, r.at), resolutionOf(r.at, b.resolution)
 		u.note(r.at, digests{Events: hash(r.at, r.key)})
 	}
-	signsIn, err := b.addSignIns(ev, 0)
+	signsIn, err := b.addMerges(ev, 0)
 	switch {
 	case err != nil:
 		return err
@@ -267,7 +267,7 @@ func (b *Batch) decode(line []byte) (*rules.Event, []byte, error) {
 	return ev, m.Body, err
 }
 
-func (b *Batch) addSignIns(ev *rules.Event, ingested int64) (signsIn bool, err error) {
+func (b *Batch) addMerges(ev *rules.Event, ingested int64) (signsIn bool, err error) {
 	if ev.Call != audience.Identify && ev.Call != audience.Alias {
 		return false, nil
 	}

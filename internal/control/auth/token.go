@@ -144,3 +144,41 @@ func hash(secret string) string {
 	sum := sha256.Sum256([]byte(secret))
 	return hex.EncodeToString(sum[:])
 }
+
+// Verifier checks secrets against a [Store] and caches the tokens that it finds.
+// It is safe for concurrent use.
+type Verifier struct{ cache *cache[Token] }
+
+// NewVerifier returns a verifier with an empty cache.
+func NewVerifier(store *Store) *Verifier { return &Verifier{newCache(store.find)} }
+
+// Verify returns the token of a secret, or [ErrInvalid]. Any other error means that
+// storage could not be read; the caller must refuse the request then, too.
+func (v *Verifier) Verify(ctx context.Context, secret string) (Token, error) {
+	t, err := v.cache.get(ctx, hash(secret))
+	if err != nil {
+		return Token{}, err
+	}
+	if t.Expired(time.Now()) {
+		return Token{}, ErrInvalid
+	}
+	return *t, nil
+}
+
+// NameOf returns the name of the token with a name or a secret, also of an expired one.
+// The error wraps [ErrNotFound] if there is none.
+func (s *Store) NameOf(ctx context.Context, nameOrSecret string) (name string, err error) {
+	err = s.each(ctx, func(key string, t *Token) error {
+		if t.Name == nameOrSecret || key == hash(nameOrSecret) {
+			name = t.Name
+		}
+		return nil
+	})
+	if err != nil {
+		return "", fmt.Errorf("look up token: %w", err)
+	}
+	if name == "" {
+		return "", ErrNotFound
+	}
+	return name, nil
+}

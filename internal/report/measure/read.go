@@ -2,10 +2,15 @@ package measure
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"hash/maphash"
 	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/usher-audiences/usher/actors/partition"
@@ -143,4 +148,123 @@ func (c *collector) report(asOf time.Time) *Report {
 	r := newReport(c.definition, slices.DeleteFunc(c.enrollments, func(e rules.Enrollment) bool { return e.At == membership.Never }), asOf)
 	r.Unreadable = c.unreadable
 	return r
+}
+
+// unsavedStart returns the revision that started a measurement, if older snapshots may still be
+// stored, and otherwise 0. Those can hold a discarded measurement with the same identity: that of
+// an audience that was deleted and recreated, or edited and changed back.
+func unsavedStart(ctx context.Context, conn *bus.Conn, d *audience.Definition) (uint64, error) {
+	newest, err := conn.Definitions().Newest(ctx)
+	if err != nil {
+		return 0, err
+	}
+	saved, err := savedRevision(ctx, conn, newest)
+	if err != nil {
+		return 0, err
+	}
+	identity := d.Measurement()
+	for revision := newest; revision > max(saved, 1); revision-- {
+		_, before, err := conn.Definitions().Revision(ctx, revision-1)
+		if err != nil {
+			return 0, err
+		}
+		if !slices.ContainsFunc(before, func(old *audience.Definition) bool { return old.Measurement() == identity }) {
+			return revision, nil
+		}
+	}
+	return 0, nil
+}
+
+// savedRevision returns the revision, at most newest, that all stored snapshots have reached.
+func savedRevision(ctx context.Context, conn *bus.Conn, newest uint64) (uint64, error) {
+	partitions, err := conn.Partitions(ctx)
+	if err != nil {
+		return 0, err
+	}
+	for p := range partitions {
+		checkpoint, err := conn.Checkpoint(ctx, p)
+		if err != nil {
+			return 0, fmt.Errorf("read the checkpoint of partition %d: %w", p, err)
+		}
+		if checkpoint == nil {
+			return 0, nil
+		}
+		newest = min(newest, checkpoint.Revision)
+	}
+	return newest, nil
+}
+
+// Progress is how far a report has come, in snapshots.
+type Progress struct {
+	Scanned uint64 `json:"scanned"`
+	Total   uint64 `json:"total" doc:"An estimate, never below scanned."`
+}
+
+// progressEvery is the time between two calls of a progress function.
+const progressEvery = 250 * time.Millisecond
+
+// meter reports progress from its own goroutine, so that a slow reader does not stall the scan.
+type meter struct {
+	scanned atomic.Uint64
+	done    chan struct{}
+	running sync.WaitGroup
+}
+
+// startMeter reports at once, and then periodically until it is stopped. Progress may be nil.
+func startMeter(total uint64, progress func(Progress)) *meter {
+	m := &meter{done: make(chan struct{})}
+	if progress == nil {
+		return m
+	}
+	m.running.Go(func() {
+		ticker := time.NewTicker(progressEvery)
+		defer ticker.Stop()
+		for {
+			scanned := m.scanned.Load()
+			progress(Progress{scanned, max(scanned, total)})
+			select {
+			case <-ticker.C:
+			case <-m.done:
+				return
+			}
+		}
+	})
+	return m
+}
+
+func (m *meter) stop() {
+	close(m.done)
+	m.running.Wait()
+}
+
+// endedKind is the kind of the records AUDIENCE_REVISION, each the last report of a measurement.
+const endedKind = "lift"
+
+// SaveEnded stores the report of a measurement that the change after a revision is about to end.
+func SaveEnded(ctx context.Context, conn *bus.Conn, key membership.AudienceKey, revision uint64) (*Report, error) {
+	report, err := Read(ctx, conn, key, nil)
+	if err != nil {
+		return nil, err
+	}
+	data, err := json.Marshal(report)
+	if err != nil {
+		return nil, err
+	}
+	return report, conn.Records(endedKind).Put(ctx, string(key)+"_"+strconv.FormatUint(revision, 10), data)
+}
+
+// Ended returns the reports that [SaveEnded] has stored for an audience, oldest first.
+func Ended(ctx context.Context, conn *bus.Conn, key membership.AudienceKey) (reports []*Report, err error) {
+	err = conn.Records(endedKind).Each(ctx, func(name string, data []byte) error {
+		if !strings.HasPrefix(name, string(key)+"_") {
+			return nil
+		}
+		report := new(Report)
+		if err := json.Unmarshal(data, report); err != nil {
+			return fmt.Errorf("read the saved report %s: %w", name, err)
+		}
+		reports = append(reports, report)
+		return nil
+	})
+	return reports, err
 }

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -139,4 +140,67 @@ func paginate[T any](p Page, all []T, name func(*T) string) (page []T, next stri
 		return page, ""
 	}
 	return page[:end], name(&page[end-1])
+}
+
+func (r *controlRoutes) addAudit() {
+	manage(r, &api.Route{
+		ID: "list-audit", Method: http.MethodGet, Path: "/v1/audit", Scope: auth.Admin, Summary: "Read the audit log, newest first",
+		Description: "A filtered page may be short or empty although more follow: continue until there is no next.",
+	}, (*call).listAudit)
+}
+
+type auditInput struct {
+	Actor  string    `query:"actor" doc:"The name of a user, account, token or node."`
+	Via    string    `query:"via" enum:"cli,console,api,serve,nats"`
+	Action string    `query:"action" example:"keys" doc:"An action, such as keys.create, or a group, such as keys."`
+	Object string    `query:"object" doc:"The name of a listed item."`
+	Since  time.Time `query:"since"`
+	Until  time.Time `query:"until" doc:"Exclusive."`
+	After  uint64    `query:"after" minimum:"1" doc:"The previous page's next."`
+	Limit  int       `query:"limit" minimum:"1" maximum:"1000" default:"100"`
+}
+
+type auditList struct {
+	Records []control.AuditRecord `json:"records" nullable:"false"`
+	Next    uint64                `json:"next,omitempty"`
+}
+
+func (c *call) listAudit(ctx context.Context, in *auditInput) (*auditList, error) {
+	page, err := c.Audit(ctx, &control.AuditQuery{
+		Actor: in.Actor, Via: control.Via(in.Via), Action: in.Action, Name: in.Object,
+		Since: in.Since, Until: in.Until, Before: in.After, Limit: in.Limit,
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &auditList{page.Records, page.Next}, nil
+}
+
+func (r *controlRoutes) addPlaceholders() {
+	manage(r, &api.Route{
+		ID: "get-placeholders", Method: http.MethodGet, Path: "/v1/placeholders", Scope: auth.Read,
+		Summary: "List the ids that count as missing",
+	}, (*call).getPlaceholders)
+	manage(r, &api.Route{
+		ID: "edit-placeholders", Method: http.MethodPatch, Path: "/v1/placeholders", Scope: auth.Admin,
+		Summary: "Change the ids that count as missing", Errors: []int{http.StatusConflict},
+		Description: "The order is reset, remove, add.",
+	}, (*call).editPlaceholders)
+}
+
+type placeholderList struct {
+	IDs     []string `json:"ids" nullable:"false"`
+	Default bool     `json:"default"`
+}
+
+func (c *call) getPlaceholders(ctx context.Context, _ *struct{}) (*placeholderList, error) {
+	list, err := c.Conn().Definitions().Placeholders(ctx)
+	return &placeholderList{append([]string{}, list.IDs()...), list.IsDefault()}, err
+}
+
+func (c *call) editPlaceholders(ctx context.Context, in *struct{ Body control.PlaceholderEdit }) (*placeholderList, error) {
+	if _, err := c.EditPlaceholders(ctx, c.actor, &in.Body); err != nil {
+		return nil, err
+	}
+	return c.getPlaceholders(ctx, nil)
 }

@@ -60,7 +60,7 @@ func (v *celVars) object(name string) map[string]any {
 // validated.
 func topObject(body, name string) map[string]any {
 	sc, at := scanner{s: body}, -1
-	if body == "" {
+	if sc.peek() != '{' {
 		return map[string]any{}
 	}
 	for ok := sc.open('}'); ok; ok = sc.more('}') {

@@ -82,6 +82,15 @@ func TestCELIsBounded(t *testing.T) {
 	}
 }
 
+func TestCELReadsABodyWithLeadingWhiteSpace(t *testing.T) {
+	matches := celMatch(t, "properties.x == 1.0")
+	for _, space := range []string{"", " ", "\r\n\t"} {
+		if !matches(space + celEvent(`{"x":1}`)) {
+			t.Errorf("after %q: got false, want true", space)
+		}
+	}
+}
+
 // TestCELVisitsKeysInOrder would fail in one run of about 10^9 if the keys of
 // an object came in the order of Go's maps.
 func TestCELVisitsKeysInOrder(t *testing.T) {

@@ -193,8 +193,8 @@ func FuzzCEL(f *testing.F) {
 	})
 }
 
-// TestCELErrorsStandInTheText checks that errors point into the expression, in every YAML style.
-func TestCELErrorsStandInTheText(t *testing.T) {
+// TestCELErrorPositions checks that errors point into the expression, in every YAML style.
+func TestCELErrorPositions(t *testing.T) {
 	for _, tc := range []struct{ where, at string }{
 		{`properties.x > foo`, "4:25"},
 		{`"properties.x > foo"`, "4:26"},

@@ -80,8 +80,8 @@ func linted(t *testing.T, when string) string {
 	return strings.Join(out, "\n")
 }
 
-// TestJudgeOfTheUnknown tries conditions that may be true for a user without history.
-func TestJudgeOfTheUnknown(t *testing.T) {
+// TestJudgeOfUsersWithoutHistory tries conditions that may be true for a user without history.
+func TestJudgeOfUsersWithoutHistory(t *testing.T) {
 	for text, want := range map[string]bool{
 		"{event: X}":                                        false,
 		"{event: X, count: 0}":                              true,

@@ -2,8 +2,8 @@ package rules
 
 import "testing"
 
-// TestJoinedStrays merges two keys that each have the maximum of passive events. The newest of both stay.
-func TestJoinedStrays(t *testing.T) {
+// TestMergedPassiveEventsAreBounded merges two keys that each have the maximum of passive events. The newest of both stay.
+func TestMergedPassiveEventsAreBounded(t *testing.T) {
 	var own, history State
 	for at := range int64(passiveMax) {
 		own.passive = append(own.passive, passiveEvent{at: 2 * at})

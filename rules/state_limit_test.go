@@ -10,10 +10,10 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// TestSmallIsWhole compares conditions that fold, add up and drop events early with the same conditions
+// TestEarlyFoldingChangesNothing compares conditions that fold, add up and drop events early with the same conditions
 // retaining everything. Events are late by less than the idle timeout, and the results must agree after each
 // one.
-func TestSmallIsWhole(t *testing.T) {
+func TestEarlyFoldingChangesNothing(t *testing.T) {
 	folded := 0
 	rapid.Check(t, func(t *rapid.T) {
 		when := rapid.SampledFrom([]string{
@@ -66,9 +66,9 @@ func TestEventBeforeAFoldIsInexact(t *testing.T) {
 	})
 }
 
-// TestBoundsTellWhenTheyMatter compares conditions with low limits with the same conditions under sufficient
+// TestLimitsMarkInexactResults compares conditions with low limits with the same conditions under sufficient
 // ones. Where the results differ, the former must be marked inexact.
-func TestBoundsTellWhenTheyMatter(t *testing.T) {
+func TestLimitsMarkInexactResults(t *testing.T) {
 	differed := 0
 	rapid.Check(t, func(t *rapid.T) {
 		when := rapid.SampledFrom([]string{

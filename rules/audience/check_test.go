@@ -117,7 +117,7 @@ func TestCheckSetRefusesTooManyAudiences(t *testing.T) {
 	}
 }
 
-func TestCheckSetFollowsALongCircle(t *testing.T) {
+func TestCheckSetFollowsALongCycle(t *testing.T) {
 	defs := make([]*Definition, AudiencesMax)
 	for i := range defs {
 		next := membership.AudienceKey(fmt.Sprintf("a%d", (i+1)%len(defs)))

@@ -16,9 +16,9 @@ func (a *countingMeaning) Test(*Comparison) func(any) bool {
 
 func (a *countingMeaning) Expression(string) Expression { return Expression{MayHold: true} }
 
-// TestJudgeIsNotSquare checks that each condition is analysed once, although all pairs are compared: twice
+// TestJudgeIsNotQuadratic checks that each condition is analysed once, although all pairs are compared: twice
 // the conditions make twice the calls.
-func TestJudgeIsNotSquare(t *testing.T) {
+func TestJudgeIsNotQuadratic(t *testing.T) {
 	asks := func(conditions int) int {
 		var text strings.Builder
 		text.WriteString("audience: a\nwhen:\n  all:\n")

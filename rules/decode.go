@@ -401,21 +401,12 @@ func (x *extractor) finishTraits() {
 }
 
 // contextTraits returns the offset of the context's last traits member if that is an object, and otherwise 0.
-func (x *extractor) contextTraits() (at int) {
-	sc := scanner{s: x.sc.s, i: x.contextAt}
-	if x.contextAt == 0 || sc.peek() != '{' {
+func (x *extractor) contextTraits() int {
+	sc := scanner{s: x.sc.s, i: memberAt(x.sc.s, x.contextAt, "traits")}
+	if sc.i == 0 || sc.peek() != '{' {
 		return 0
 	}
-	for ok := sc.open('}'); ok; ok = sc.more('}') {
-		if name, _ := sc.name(); name == "traits" {
-			at = 0
-			if sc.peek() == '{' {
-				at = sc.i
-			}
-		}
-		sc.skip()
-	}
-	return at
+	return sc.i
 }
 
 // finishSession takes the session's id from the extracted values.

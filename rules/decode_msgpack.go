@@ -51,9 +51,9 @@ func (t *transcoder) value() *membership.Rejection {
 	switch {
 	case err != nil:
 		return t.malformed("unexpected end of data")
-	case msgpcode.IsFixedMap(c) || c == msgpcode.Map16 || c == msgpcode.Map32:
+	case isMap(c):
 		return t.object()
-	case msgpcode.IsFixedArray(c) || c == msgpcode.Array16 || c == msgpcode.Array32:
+	case isList(c):
 		return t.list()
 	case msgpcode.IsString(c) || msgpcode.IsBin(c):
 		return t.text()
@@ -62,6 +62,14 @@ func (t *transcoder) value() *membership.Rejection {
 	default:
 		return t.scalar(c)
 	}
+}
+
+func isMap(c byte) bool {
+	return msgpcode.IsFixedMap(c) || c == msgpcode.Map16 || c == msgpcode.Map32
+}
+
+func isList(c byte) bool {
+	return msgpcode.IsFixedArray(c) || c == msgpcode.Array16 || c == msgpcode.Array32
 }
 
 func (t *transcoder) scalar(c byte) *membership.Rejection {

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/vmihailenco/msgpack/v5"
-	"github.com/vmihailenco/msgpack/v5/msgpcode"
 
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -117,10 +116,6 @@ func (s *sender) readMessagePack(payload []byte) {
 	}
 }
 
-func isMap(c byte) bool {
-	return msgpcode.IsFixedMap(c) || c == msgpcode.Map16 || c == msgpcode.Map32
-}
-
 // skipValue passes over one value of any depth, without recursion.
 func skipValue(d *msgpack.Decoder) bool {
 	for left := 1; left > 0; left-- {
@@ -131,7 +126,7 @@ func skipValue(d *msgpack.Decoder) bool {
 		case isMap(c):
 			n, err = d.DecodeMapLen()
 			n *= 2
-		case msgpcode.IsFixedArray(c) || c == msgpcode.Array16 || c == msgpcode.Array32:
+		case isList(c):
 			n, err = d.DecodeArrayLen()
 		default:
 			err = d.Skip()

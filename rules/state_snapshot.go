@@ -161,10 +161,6 @@ func (r *SnapshotReader) listFollows() bool {
 	return isList(read(r, r.dec.PeekCode))
 }
 
-func isList(c byte) bool {
-	return msgpcode.IsFixedArray(c) || c == msgpcode.Array16 || c == msgpcode.Array32
-}
-
 // Int reads an integer.
 func (r *SnapshotReader) Int() int64 { return read(r, r.dec.DecodeInt64) }
 
@@ -223,7 +219,7 @@ func (r *SnapshotReader) Plain(depth int) any {
 		return r.digits()
 	case isList(c):
 		return r.plainList(depth)
-	case msgpcode.IsFixedMap(c) || c == msgpcode.Map16 || c == msgpcode.Map32:
+	case isMap(c):
 		return r.plainObject(depth)
 	default:
 		r.Fail("not a plain value")

@@ -250,17 +250,21 @@ func (f canonicalForm) names(names []string) string {
 
 func (f canonicalForm) where(out *canonicalObject, m *Match) {
 	canonicalSet(out, "where", m.CEL)
-	if len(m.Where) == 0 {
-		return
+	if len(m.Where) > 0 {
+		out.set("where", f.comparisons(m.Where))
 	}
-	where := make(canonicalObject, len(m.Where))
-	for i := range m.Where {
-		c := &m.Where[i]
+}
+
+// comparisons returns the fields of where or some as a JSON object.
+func (f canonicalForm) comparisons(all []Comparison) string {
+	fields := make(canonicalObject, len(all))
+	for i := range all {
+		c := &all[i]
 		operators := f.operators(c.Operators, nil)
 		canonicalSet(&operators, "ci", c.IgnoreCase)
-		where[i] = canonicalMember{c.Path, operators.text()}
+		fields[i] = canonicalMember{c.Path, operators.text()}
 	}
-	out.set("where", where.text())
+	return fields.text()
 }
 
 // match lints an event filter, and reports whether any event could satisfy it.

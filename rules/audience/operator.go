@@ -230,7 +230,7 @@ func (f canonicalForm) operator(o *Operator) (op Op, operand string) {
 	case o.Ref != "":
 		operand = canonicalObject{{"ref", canonicalText(f.ref(o.Ref))}}.text()
 	case o.Op == OpSome:
-		operand = f.rows(o.Operand.(*Rows))
+		operand = f.comparisons(o.Operand.(*Rows).Where)
 	case list == nil:
 		operand = canonicalText(o.Operand)
 	default:

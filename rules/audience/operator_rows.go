@@ -95,18 +95,6 @@ func (p *parser) rowCount(c *Comparison, m parserMapping) {
 	}
 }
 
-// rows returns the fields of some as a JSON object.
-func (f canonicalForm) rows(r *Rows) string {
-	fields := make(canonicalObject, len(r.Where))
-	for i := range r.Where {
-		c := &r.Where[i]
-		operators := f.operators(c.Operators, nil)
-		canonicalSet(&operators, "ci", c.IgnoreCase)
-		fields[i] = canonicalMember{c.Path, operators.text()}
-	}
-	return fields.text()
-}
-
 // String describes the operand for explanations.
 func (r *Rows) String() string {
 	text := "some row"

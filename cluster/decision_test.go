@@ -10,7 +10,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/placement"
 )
 
-// script drives a decision of member "c" with two partitions.
+// script drives the coordinator of node "c" with two partitions.
 type script struct {
 	t   *testing.T
 	d   *decision
@@ -19,7 +19,7 @@ type script struct {
 
 const scriptLease = time.Second
 
-// newScript begins with a decision that knows the members and the records.
+// newScript starts with a coordinator that has listed the nodes and the owners.
 func newScript(t *testing.T, members []string, owners ...Ownership) *script {
 	t.Helper()
 	s := &script{t: t, d: newDecision(Peer{Name: "c", ID: "c1"}, scriptLease, 2)}
@@ -40,7 +40,7 @@ func newScript(t *testing.T, members []string, owners ...Ownership) *script {
 	return s
 }
 
-// want lets time pass and compares what is asked for, without heartbeats.
+// want advances time and compares the effects, except heartbeats.
 func (s *script) want(pass time.Duration, want ...string) {
 	s.t.Helper()
 	s.now += pass
@@ -61,8 +61,7 @@ func (s *script) want(pass time.Duration, want ...string) {
 	}
 }
 
-// other is a member's name to whom placement gives partition 1 beside "c",
-// and to "c" partition 0.
+// other returns a node name for which placement assigns partition 1 to that node and partition 0 to "c".
 func other(t *testing.T) string {
 	t.Helper()
 	for i := range 1000 {
@@ -77,8 +76,8 @@ func other(t *testing.T) string {
 	return ""
 }
 
-// TestBounced: a member that is given what it would give back, since the two
-// see different members, serves it for a while.
+// TestBounced: if two nodes disagree about the membership, a node serves a partition for a while instead of
+// handing it straight back.
 func TestBounced(t *testing.T) {
 	t.Parallel()
 	b := other(t)
@@ -97,8 +96,7 @@ func TestBounced(t *testing.T) {
 	s.want(0, fmt.Sprintf("claim 1 for %s1 at 9 by join", b))
 }
 
-// TestOtherEvaluationGetsNothing: who evaluates in another way could not go on
-// with a partition, and is not placed on.
+// TestOtherEvaluationGetsNothing: a node of another evaluation version is assigned no partitions.
 func TestOtherEvaluationGetsNothing(t *testing.T) {
 	t.Parallel()
 	b := other(t)
@@ -113,8 +111,8 @@ func TestOtherEvaluationGetsNothing(t *testing.T) {
 	s.want(handOverMax)
 }
 
-// TestOtherEvaluationIsRefused: a member does not begin beside one that
-// evaluates in another way. That one may be about to go.
+// TestOtherEvaluationIsRefused: a node does not start beside one of another evaluation version, but first
+// waits for that one to stop.
 func TestOtherEvaluationIsRefused(t *testing.T) {
 	t.Parallel()
 	b := other(t)
@@ -170,9 +168,9 @@ func TestHandsOverWhatBelongsToAnother(t *testing.T) {
 	s := newScript(t, nil, owned("c1"), owned("c1"))
 	s.want(0, "cluster.take {0}", "cluster.take {1}")
 	s.d.roster.see(s.now, entry{b, &Peer{Name: b, ID: b + "1"}, 5})
-	s.want(0) // what has just come stays for a while
+	s.want(0) // a partition that has just arrived stays for a while
 	s.want(scriptLease/2, "cluster.handOver {1 1}")
-	s.d.released(1, 9) // of another turn
+	s.d.released(1, 9) // of another handover
 	s.want(0)
 	s.d.released(1, 1)
 	s.want(0, "claim 1 for "+b+"1 at 2 by join")
@@ -190,7 +188,7 @@ func TestDropsWhatAnotherHas(t *testing.T) {
 	s.want(0)
 }
 
-// TestWhenAnotherHasIt: how long is waited depends on what is known of it.
+// TestClaimWaitsForOwner: the wait before a claim depends on the owner's known state.
 func TestWhenAnotherHasIt(t *testing.T) {
 	t.Parallel()
 	b := other(t)
@@ -224,7 +222,7 @@ func TestWhenAnotherHasIt(t *testing.T) {
 	t.Run("never seen", func(t *testing.T) {
 		s := newScript(t, []string{b}, owned("x1"), owned(b+"1"))
 		s.want(0)
-		s.want(silenceMax(scriptLease)) // nor is anything else of the members
+		s.want(silenceMax(scriptLease)) // no node records are delivered either
 		heard := func() {
 			s.d.roster.alive(s.now, s.now+scriptLease)
 			s.d.roster.see(s.now, entry{b, &Peer{Name: b, ID: b + "1"}, 100})
@@ -252,8 +250,7 @@ func TestWhenAnotherHasIt(t *testing.T) {
 	})
 }
 
-// TestClaimsNothingWithoutALease: a member that was paused for long does not
-// count that as having waited.
+// TestClaimsNothingWithoutALease: a long pause does not count as time spent waiting for the owner.
 func TestClaimsNothingWithoutALease(t *testing.T) {
 	t.Parallel()
 	b := other(t)
@@ -299,7 +296,7 @@ func TestRetiresAlone(t *testing.T) {
 	s.want(time.Hour)
 }
 
-// TestNothingAfterTheEnd: who is fenced asks for nothing any more.
+// TestNothingAfterTheEnd: a fenced coordinator emits no further effects.
 func TestNothingAfterTheEnd(t *testing.T) {
 	t.Parallel()
 	s := newScript(t, nil, owned("c1"), owned("c1"))
@@ -313,7 +310,7 @@ func TestNothingAfterTheEnd(t *testing.T) {
 	}
 }
 
-// TestBucketThatLostItsEnd: what was known of the records may not be so.
+// TestBucketThatLostItsEnd: cached records are read again after the bucket loses its latest writes.
 func TestBucketThatLostItsEnd(t *testing.T) {
 	t.Parallel()
 	s := newScript(t, nil, owned("c1"), owned("c1"))
@@ -326,8 +323,7 @@ func TestBucketThatLostItsEnd(t *testing.T) {
 	s.want(0, "claim 1 for c1 at 0 by first")
 }
 
-// TestFailedClaimIsNoSpin: servers that refuse everything at once are not asked
-// again at once.
+// TestFailedClaimIsNoSpin: a claim that fails at once is retried only after a delay.
 func TestFailedClaimIsNoSpin(t *testing.T) {
 	t.Parallel()
 	s := newScript(t, []string{other(t)})

@@ -22,16 +22,14 @@ import (
 	"github.com/usher-audiences/usher/cluster/testnet"
 )
 
-// The tests of this package work below the actor library: two of its members
-// in one process race for a global variable of gRPC.
+// These tests bypass protoactor, because two of its members in one process race on a global variable of gRPC.
 
 const testPartitions = 16
 
-// testLease is short so that the tests are, and long enough for a machine
-// that does much else.
+// testLease is short enough for fast tests, and long enough for a busy machine.
 const testLease = 600 * time.Millisecond
 
-// site is a server, or several, with the buckets of an installation.
+// testServers is one server or several, with an installation's buckets.
 type site struct {
 	t       *testing.T
 	servers []*server.Server
@@ -50,7 +48,7 @@ func newSite(t *testing.T) *site {
 	return s
 }
 
-// newClusteredSite is one of three servers, each of which has everything.
+// newTestCluster starts three servers that replicate both buckets.
 func newClusteredSite(t *testing.T) *site {
 	t.Helper()
 	s := &site{t: t, board: newBoard(), servers: make([]*server.Server, 3)}
@@ -91,8 +89,8 @@ func (s *site) leader(bucket string) int {
 	})
 }
 
-// accounts adds the account of the members and that of the system, of which
-// the members' account imports the event as deploy/nats/nodes.conf has it.
+// accounts adds the nodes' account and the system account. The former imports the disconnect event, as in
+// deploy/nats/nodes.conf.
 func (s *site) accounts(o *server.Options) {
 	s.t.Helper()
 	app, sys := server.NewAccount("APP"), server.NewAccount("SYS")
@@ -179,7 +177,7 @@ func (s *site) connect(url string) *nats.Conn {
 	return nc
 }
 
-// seat is a member without the actor library.
+// testNode is a node without protoactor.
 type seat struct {
 	*loop
 	t    *testing.T
@@ -195,7 +193,7 @@ type seat struct {
 	fencing chan error // buffers one
 }
 
-// sit makes a member join and hold what it is given.
+// joinNode joins a node and attaches a Holder.
 func (s *site) sit(name string, source *NATS) *seat {
 	s.t.Helper()
 	m, err := s.trySit(s.t.Context(), name, source)
@@ -253,7 +251,7 @@ func (m *seat) show(d *decision) {
 	}
 }
 
-// sees says which members this one sees.
+// sees returns the nodes that this one sees.
 func (m *seat) sees() []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -265,7 +263,7 @@ func (m *seat) sees() []string {
 	return ids
 }
 
-// owners is whom this member knows to own what, by ID.
+// owners returns this node's view of the owners, by membership ID.
 func (m *seat) owners() []Ownership {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -276,7 +274,7 @@ func (m *seat) owners() []Ownership {
 	return out
 }
 
-// knows says whether this member knows that all is owned as placed.
+// knows reports whether this node sees the expected placement.
 func (m *seat) knows(seats ...*seat) bool {
 	var names, owners []string
 	for _, s := range seats {
@@ -288,8 +286,7 @@ func (m *seat) knows(seats ...*seat) bool {
 	return atRest(owners, names)
 }
 
-// atRest says whether every partition has an owner, and placement leaves it
-// there.
+// atRest reports whether every partition has an owner, and placement would move none.
 func atRest(owners, members []string) bool {
 	return !slices.Contains(owners, "") && slices.Equal(placement.Assign(owners, members), owners)
 }
@@ -306,7 +303,7 @@ func (m *seat) end() {
 	}
 }
 
-// die ends a member as a crash does: nobody is told.
+// die stops a node as in a crash, without notice.
 func (m *seat) die() {
 	m.mu.Lock()
 	m.gone = true
@@ -318,12 +315,12 @@ func (m *seat) die() {
 	m.hand.board.vanish(m.id)
 }
 
-// board is who holds what, as the Holders were told.
+// holdings records which Holders run each partition.
 type board struct {
 	mu      sync.Mutex
 	seats   int
 	holders []map[string]*hand // by partition, and ID
-	taken   []string           // what was taken from a member with a valid lease
+	taken   []string           // partitions taken from a node with a valid lease
 	takes   int
 }
 
@@ -367,8 +364,7 @@ func (b *board) vanish(id string) {
 	}
 }
 
-// placed says whether the members hold the partitions as placed, each held by
-// one.
+// placed reports whether each partition is run by its assigned node and no other.
 func (b *board) placed(seats ...*seat) bool {
 	owners := make([]string, testPartitions)
 	names := []string{}
@@ -385,8 +381,8 @@ func (b *board) placed(seats ...*seat) bool {
 	return atRest(owners, names)
 }
 
-// checkLeases checks that no partition was taken that a member with a valid
-// lease held. One that was evicted may hold its own until it notices.
+// checkLeases checks that no partition was taken from a node with a valid lease. An evicted node may run its
+// partitions until it notices.
 func (b *board) checkLeases(t *testing.T) {
 	t.Helper()
 	b.mu.Lock()
@@ -396,7 +392,7 @@ func (b *board) checkLeases(t *testing.T) {
 	}
 }
 
-// hand is a Holder.
+// testHolder is a Holder that reports to holdings.
 type hand struct {
 	board  *board
 	id     string
@@ -419,7 +415,7 @@ func (h *hand) Fenced(cause error) {
 	h.fenced <- cause
 }
 
-// await waits until something is so.
+// await polls until a condition is true.
 func await(t *testing.T, what string, so func() bool) {
 	t.Helper()
 	poll := time.NewTicker(5 * time.Millisecond)
@@ -434,7 +430,7 @@ func await(t *testing.T, what string, so func() bool) {
 	}
 }
 
-// proxy passes on connections to a server until it is cut.
+// proxy forwards connections to a server until it is severed.
 type proxy struct {
 	listener net.Listener
 	target   string

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestRecordFormats holds the records by which members find each other against
-// examples: builds of all evaluations read them, to tell by which the others are.
+// TestRecordFormats pins the record formats. Builds of every evaluation version read them to detect each
+// other's version.
 func TestRecordFormats(t *testing.T) {
 	t.Parallel()
 	for _, f := range []struct {

@@ -21,7 +21,7 @@ import (
 
 const partitions = 16
 
-// echo answers with what it is asked.
+// echo responds with the request.
 type echo struct{}
 
 func (echo) Receive(ctx actor.Context) {
@@ -100,7 +100,7 @@ func TestListensOnLoopbackUntilItLeaves(t *testing.T) {
 	m.Leave()
 }
 
-// hands holds what it is given, and lets go of it when it is asked to.
+// promptHolder takes every partition, and releases it as soon as it is asked to.
 type hands struct {
 	mu   sync.Mutex
 	held map[int]bool
@@ -164,8 +164,7 @@ func TestConfigRefused(t *testing.T) {
 	}
 }
 
-// TestLeaseLeft: a member alone needs no heartbeats; one that has left, or has
-// not joined, has no lease.
+// TestLeaseLeft: a single node needs no heartbeats, and has no lease before it joins or after it leaves.
 func TestLeaseLeft(t *testing.T) {
 	t.Parallel()
 	m, err := cluster.New(cluster.Config{Partitions: partitions})
@@ -185,9 +184,8 @@ func TestLeaseLeft(t *testing.T) {
 	}
 }
 
-// TestRefusesEveryCall calls what the actor library would offer to whoever
-// reaches its listener. There, ListProcesses ends the process, and a stream
-// brings messages for any actor.
+// TestRefusesEveryCall calls the services that protoactor would expose on its listener. ListProcesses would
+// end the process, and a stream could deliver messages to any actor.
 func TestRefusesEveryCall(t *testing.T) {
 	// Not parallel: its gRPC client reads the logger that starting members replace.
 	m := join(t, cluster.Config{})

@@ -71,8 +71,7 @@ func TestDeadMemberIsEvicted(t *testing.T) {
 	s.board.checkLeases(t)
 }
 
-// pause keeps a member from doing anything until resume, as if its process
-// had been stopped.
+// pause freezes a node until resume, as if its process had been stopped.
 func (m *seat) pause() (resume func()) {
 	held := make(chan struct{})
 	m.post(func(*decision, time.Duration) { <-held })
@@ -103,7 +102,7 @@ func TestPausedMemberIsFenced(t *testing.T) {
 	await(t, "it comes back as a new member", func() bool { return s.board.placed(a, back) })
 }
 
-// TestLeaseRunsOutAlone: a lease that ran out is renewed if nobody evicted.
+// TestLeaseRunsOutAlone: an expired lease is renewed if the node was not evicted.
 func TestLeaseRunsOutAlone(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
@@ -150,9 +149,8 @@ func TestServerRestartEvictsNobody(t *testing.T) {
 	}
 }
 
-// TestServersOfACluster: one of three servers goes, first that which leads the
-// members' records, then that of the partitions'. Nobody is evicted, and
-// members come and go as before.
+// TestServersOfACluster stops one of three servers: first the leader of the node records, then that of the
+// owner records. No node is evicted, and nodes can still join and leave.
 func TestServersOfACluster(t *testing.T) {
 	t.Parallel()
 	s := newClusteredSite(t)
@@ -193,8 +191,8 @@ func TestServersOfACluster(t *testing.T) {
 	await(t, "the others have it all", func() bool { return s.board.placed(seats...) })
 }
 
-// TestCutMemberIsNoticed: with the server's events a member that is cut off is
-// evicted long before its lease would have run out.
+// TestCutMemberIsNoticed: with the servers' disconnect events, a disconnected node is evicted long before its
+// lease would expire.
 func TestCutMemberIsNoticed(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
@@ -212,8 +210,7 @@ func TestCutMemberIsNoticed(t *testing.T) {
 	}
 }
 
-// TestDeletionsAreNotMissed: what happened while a member was cut off is seen
-// when it is back.
+// TestDeletionsAreNotMissed: a node that reconnects sees the changes that it missed.
 func TestDeletionsAreNotMissed(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
@@ -222,7 +219,7 @@ func TestDeletionsAreNotMissed(t *testing.T) {
 	a := s.sit("a", &NATS{Conn: s.connect(fmt.Sprintf("nats://app:app@%s", p.listener.Addr())), Lease: lease})
 	b, c := s.sit("b", &NATS{Lease: lease}), s.sit("c", &NATS{Lease: lease})
 	await(t, "a sees all", func() bool { return len(a.sees()) == 3 })
-	for _, m := range []*seat{b, c} { // who would evict a for being cut off
+	for _, m := range []*seat{b, c} { // they would evict a for its disconnect
 		if err := m.store.(*records).events.Unsubscribe(); err != nil {
 			t.Fatal(err)
 		}
@@ -253,7 +250,7 @@ func TestNameIsTaken(t *testing.T) {
 	await(t, "it has what its name had", func() bool { return s.board.placed(back) })
 }
 
-// TestNotEntered: only a name that another has is called taken.
+// TestNotEntered: ErrNameTaken is returned only if another node has the name.
 func TestNotEntered(t *testing.T) {
 	t.Parallel()
 	s := &records{name: "a"}
@@ -267,8 +264,8 @@ func TestNotEntered(t *testing.T) {
 	}
 }
 
-// TestOtherEvaluation: a build that evaluates in another way is refused, takes
-// nothing from those who are there, and leaves no trace.
+// TestOtherEvaluation: a build of another evaluation version is refused, takes no partitions and leaves no
+// record.
 func TestOtherEvaluation(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
@@ -304,7 +301,7 @@ func TestOtherEvaluation(t *testing.T) {
 	await(t, "the new build has it all", func() bool { return s.board.placed(c) })
 }
 
-// TestFresh: after a start of everything nobody waits for members of before.
+// TestFresh: after a full restart, a node does not wait for the previous nodes.
 func TestFresh(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
@@ -345,8 +342,8 @@ func TestJoinEndsWithItsContext(t *testing.T) {
 	await(t, "the other is as before", a.leased)
 }
 
-// TestJoinPastALostAnswer: a stream that changes its leader answers some
-// requests never. Joining does not hang on one.
+// TestJoinPastALostAnswer: a stream that changes its leader drops some requests. Joining does not hang on
+// one.
 func TestJoinPastALostAnswer(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)

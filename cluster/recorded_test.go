@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// TestChangesOfOwnerAreTold records three changes, two of them in one turn,
-// and wants each told once.
+// TestChangesOfOwnerAreReported stores three changes, two of them in one step, and expects each to be
+// reported once.
 func TestChangesOfOwnerAreTold(t *testing.T) {
 	t.Parallel()
 	var told []HandOver

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// watching is a roster of member "a" that has just seen "b".
+// watching returns the membership of node "a", which has just seen "b".
 func watching() *roster {
 	r := newRoster(Peer{Name: "a", ID: "a1"}, time.Second)
 	r.beaten(beat{}, 1)
@@ -16,7 +16,7 @@ func watching() *roster {
 	return &r
 }
 
-// due is what a roster asks for, but for heartbeats.
+// due returns a membership's effects, except heartbeats.
 func due(r *roster, now time.Duration) []string {
 	var out []string
 	for _, e := range r.advance(now) {
@@ -27,7 +27,7 @@ func due(r *roster, now time.Duration) []string {
 	return out
 }
 
-// alive lets own heartbeats be stored and seen, up to a time.
+// alive stores and delivers the node's own heartbeats up to a time.
 func (r *roster) alive(from, to time.Duration) {
 	for now := from; now <= to; now += 250 * time.Millisecond {
 		r.beaten(beat{sent: now}, r.revision+10)
@@ -121,8 +121,7 @@ func TestEvictionOfWhoIsCutOff(t *testing.T) {
 	})
 }
 
-// TestSilenceAfterAnOutage: when heartbeats are stored again, each member has
-// as long for its next as it always has.
+// TestSilenceAfterAnOutage: after an outage, every node gets the full time for its next heartbeat.
 func TestSilenceAfterAnOutage(t *testing.T) {
 	t.Parallel()
 	r := watching()
@@ -137,7 +136,7 @@ func TestSilenceAfterAnOutage(t *testing.T) {
 	}
 }
 
-// TestListingCountsAsAWhole: who comes after the own record on a list is on it.
+// TestListingCountsAsAWhole: a listing includes the nodes that follow this node's record.
 func TestListingCountsAsAWhole(t *testing.T) {
 	t.Parallel()
 	r := watching()
@@ -151,8 +150,8 @@ func TestListingCountsAsAWhole(t *testing.T) {
 	}
 }
 
-// TestListingThatIsBehind: a replica that does not have the own record yet
-// does not say who is gone.
+// TestListingThatIsBehind: a listing from a replica that lacks this node's record does not mark nodes as
+// gone.
 func TestListingThatIsBehind(t *testing.T) {
 	t.Parallel()
 	r := watching()
@@ -171,7 +170,7 @@ func TestListingThatIsBehind(t *testing.T) {
 	if _, gone := r.vanished["b1"]; r.live("b1") || !gone {
 		t.Error("b is not listed, and not taken for gone")
 	}
-	// A bucket that has lost its end never comes so far.
+	// A bucket that has lost its latest writes never reaches that revision.
 	r.list(5, []entry{{"b", &Peer{Name: "b", ID: "b1"}, 3}}, 3)
 	if !r.live("b1") {
 		t.Error("b is listed in a bucket that has lost its end, and taken for gone")
@@ -202,7 +201,7 @@ func TestFencing(t *testing.T) {
 	}
 }
 
-// TestRefusedHeartbeat: the own record is read before it is written again.
+// TestRefusedHeartbeat: after a conflict, the node reads its record before it writes again.
 func TestRefusedHeartbeat(t *testing.T) {
 	t.Parallel()
 	r := watching()
@@ -234,7 +233,7 @@ func TestLease(t *testing.T) {
 	}
 }
 
-// TestStaleWatch: heartbeats that are stored and never seen.
+// TestStaleWatch: the watch restarts if stored heartbeats are not delivered.
 func TestStaleWatch(t *testing.T) {
 	t.Parallel()
 	r := watching()

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// tell tells the member something, later if it is paused.
+// tell delivers an input to the node, later if it is paused.
 func (n *simNode) tell(in input) {
 	n.queue = append(n.queue, in)
 	if !n.paused {
@@ -77,7 +77,7 @@ func (n *simNode) carryOut(e effect) {
 	}
 }
 
-// take checks that nobody takes what no stored record has given to it.
+// take checks that a stored record has assigned the partition to the node.
 func (n *simNode) take(p int) {
 	if n.held[p] {
 		n.w.blame("%s takes %d, which it holds", n.id, p)
@@ -105,7 +105,7 @@ func (n *simNode) handOver(e handOver) {
 		n.w.blame("%s hands over %d partitions at once, want at most %d", n.id, len(n.handing), limit)
 	}
 	if n.w.chance(30) {
-		return // it never comes to an end
+		return // the handover never finishes
 	}
 	n.w.after(n.w.between(0, 300*time.Millisecond), func() {
 		n.tell(func(d *decision, _ time.Duration) {
@@ -118,8 +118,7 @@ func (n *simNode) handOver(e handOver) {
 	})
 }
 
-// end ends a member; one that was fenced comes back, one that has retired
-// removes its record.
+// end stops a node. A fenced one rejoins, and a retired one deletes its record.
 func (n *simNode) end(e effect) {
 	if _, ok := e.(retired); ok {
 		if len(n.held) > 0 {
@@ -145,7 +144,7 @@ func (n *simNode) beat(e beat) {
 	}, func(d *decision, _ time.Duration) { d.roster.unbeaten() })
 }
 
-// evict checks that nobody is evicted who has a lease, or who has renewed it.
+// evict checks that the evicted node has no valid or renewed lease.
 func (n *simNode) evict(e evict) {
 	n.request(2*simLease, func() func(*decision, time.Duration) {
 		before := n.w.members.last[e.name]
@@ -169,8 +168,7 @@ func (n *simNode) evict(e evict) {
 	}, func(*decision, time.Duration) {})
 }
 
-// claim checks that nobody takes a partition of a member that has a lease, but
-// by force.
+// claim checks that only a forced claim takes a partition from a node with a lease.
 func (n *simNode) claim(e claim) {
 	n.request(2*simLease, func() func(*decision, time.Duration) {
 		m := message{key: strconv.Itoa(e.partition), ownership: e.record}
@@ -194,9 +192,8 @@ func (n *simNode) claim(e claim) {
 	}, func(d *decision, now time.Duration) { d.doubted(now, e.partition) })
 }
 
-// request has something done at the servers and tells the outcome, or after a
-// time that it is not known. It may be lost on the way there or back, or be
-// late.
+// request simulates a request to the servers, and delivers its outcome or a timeout. The request or the
+// response may be lost or late.
 func (n *simNode) request(limit time.Duration, do func() func(*decision, time.Duration), doubt func(*decision, time.Duration)) {
 	there, back := n.w.between(0, 5*time.Millisecond), n.w.between(0, 5*time.Millisecond)
 	if n.w.chance(20) {

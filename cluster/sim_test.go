@@ -12,9 +12,9 @@ var (
 	simSeeds = flag.Uint64("cluster.seeds", 10, "with how many seeds to run the simulation")
 )
 
-// TestSimulation lets members die, pause, leave and come back, views be late
-// or begin again at a replica that is behind, and requests be lost, late or
-// refused. Afterwards every partition is held by its member and nobody else.
+// TestSimulation crashes, pauses, stops and restarts nodes, delays watches or restarts them at a lagging
+// replica, and loses, delays or refuses requests. Afterwards each partition must be run by its assigned node
+// and no other.
 func TestSimulation(t *testing.T) {
 	t.Parallel()
 	first, last := uint64(1), *simSeeds
@@ -38,8 +38,7 @@ func TestSimulation(t *testing.T) {
 
 const (
 	simTurmoil = 60 * time.Second
-	// simRest is long enough for what nobody hands over to be taken by force,
-	// twice, and for all to be handed over then.
+	// simRest is long enough for two forced takeovers, followed by all handovers.
 	simRest = 60 * time.Second
 )
 
@@ -62,9 +61,8 @@ func (w *world) simulate() {
 	w.check()
 }
 
-// TestElectionFencesNobody: while the servers have no leader no heartbeat is
-// stored. An election takes them up to 9 s, and is repeated when votes are
-// split; no membership ends by it.
+// TestElectionFencesNobody: no heartbeat is stored while the servers have no leader. An election takes up to
+// 9 s and is repeated after a split vote, but must end no membership.
 func TestElectionFencesNobody(t *testing.T) {
 	t.Parallel()
 	w := newWorld(1)
@@ -84,9 +82,8 @@ func TestElectionFencesNobody(t *testing.T) {
 	}
 }
 
-// TestLostAnswersFenceNobody: the answer to a heartbeat is lost, the watch stands
-// still, so that the next heartbeat is refused, and the answer to what stands
-// there instead is lost too.
+// TestLostAnswersFenceNobody: a heartbeat's response is lost while the watch stalls, so the next heartbeat
+// conflicts. The response to the following read is lost too.
 func TestLostAnswersFenceNobody(t *testing.T) {
 	t.Parallel()
 	w := newWorld(1)
@@ -111,7 +108,7 @@ func (n *simNode) resume() {
 	}
 }
 
-// fault does something to the cluster, again and again.
+// fault injects faults repeatedly.
 func (w *world) fault() {
 	if w.calm {
 		return
@@ -145,7 +142,7 @@ func (w *world) fault() {
 	}
 }
 
-// die ends a member, of which nobody is told, or the others by the servers.
+// die crashes a node, with or without a disconnect event.
 func (n *simNode) die() {
 	n.ended = true
 	if n.w.chance(500) {
@@ -167,7 +164,7 @@ func (n *simNode) reportCut() {
 	}
 }
 
-// check holds who holds what against the placement of the living.
+// check compares the running partitions with the placement on the live nodes.
 func (w *world) check() {
 	names := []string{}
 	holders := make([][]string, simPartitions)

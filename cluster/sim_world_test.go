@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// What the simulation's cluster looks like.
+// The parameters of the simulated cluster.
 const (
 	simLease      = time.Second
 	simPartitions = 16
@@ -25,7 +25,7 @@ type message struct {
 	ownership Ownership // in the partitions' bucket
 }
 
-// simBucket is a bucket, of which everything is kept.
+// simBucket is a bucket that keeps its whole history.
 type simBucket struct {
 	log  []message
 	last map[string]message
@@ -56,7 +56,7 @@ func (b *simBucket) at(seq uint64) []message {
 	return out
 }
 
-// event is something that happens at a time.
+// event is a scheduled action.
 type event struct {
 	at    time.Duration
 	order int
@@ -77,8 +77,7 @@ func (a *agenda) Pop() any {
 	return last
 }
 
-// world is a simulated cluster with everything around it, on one thread and in
-// virtual time.
+// world is a simulated cluster with its servers, on one thread and in virtual time.
 type world struct {
 	rng        *rand.Rand
 	now        time.Duration
@@ -123,14 +122,14 @@ func (w *world) between(least, most time.Duration) time.Duration {
 	return least + time.Duration(w.rng.Int64N(int64(most-least)+1))
 }
 
-// chance says yes in so many of 1,000 cases, never when all is calm.
+// chance is true with the given probability per 1,000, and never once faults have stopped.
 func (w *world) chance(permille int) bool { return !w.calm && w.rng.IntN(1000) < permille }
 
 func (w *world) blame(format string, args ...any) {
 	w.faults = append(w.faults, fmt.Sprintf("%v: ", w.now)+fmt.Sprintf(format, args...))
 }
 
-// simNode is a member.
+// simNode is a simulated node.
 type simNode struct {
 	w       *world
 	name    string
@@ -149,12 +148,11 @@ type simNode struct {
 // simWatch is a node's watch of a bucket.
 type simWatch struct {
 	bucket *simBucket
-	life   int           // counts how often it was begun again
+	life   int           // the number of restarts
 	last   time.Duration // when the last message so far is delivered
 }
 
-// join makes a member join under a name, once the name is free or who has it
-// has been silent for long enough.
+// join adds a node once its name is free, or the name's holder has been silent for long enough.
 func (w *world) join(name string) {
 	w.joined++
 	n := &simNode{w: w, name: name, id: fmt.Sprintf("%s-%d", name, w.joined), held: map[int]bool{}, handing: map[int]bool{}}
@@ -176,7 +174,7 @@ func (w *world) join(name string) {
 	n.tick()
 }
 
-// live returns the members that are not dead, fenced or gone.
+// live returns the nodes that are not dead, fenced or gone.
 func (w *world) live() []*simNode {
 	var out []*simNode
 	for _, n := range w.nodes {
@@ -187,7 +185,7 @@ func (w *world) live() []*simNode {
 	return out
 }
 
-// append stores a message and delivers it to all who watch.
+// append stores a message and delivers it to all watches.
 func (w *world) append(b *simBucket, m message, expected uint64) (uint64, bool) {
 	m.at = w.now
 	seq, ok := b.store(m, expected)
@@ -213,8 +211,7 @@ func (w *world) append(b *simBucket, m message, expected uint64) (uint64, bool) 
 	return seq, true
 }
 
-// expire removes a member's record that nobody has renewed, which takes a
-// leader, as everything that is stored.
+// expire deletes a node record that was not renewed. Like every write, that needs a leader.
 func (w *world) expire(key string, seq uint64) {
 	switch {
 	case w.members.last[key].seq != seq:
@@ -225,7 +222,7 @@ func (w *world) expire(key string, seq uint64) {
 	}
 }
 
-// deliver delivers a message in its turn.
+// deliver delivers a message in order.
 func (n *simNode) deliver(i int, m message) {
 	wa := &n.watches[i]
 	delay := n.w.between(0, 5*time.Millisecond)
@@ -253,7 +250,7 @@ func (m message) record() record {
 	return record{p, m.ownership, m.seq}
 }
 
-// rewatch begins a watch again, at a replica that may be behind.
+// rewatch restarts a watch, at a replica that may lag.
 func (n *simNode) rewatch(i int) {
 	wa := &n.watches[i]
 	wa.life++

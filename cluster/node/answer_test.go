@@ -12,7 +12,7 @@ import (
 	"github.com/usher-audiences/usher"
 )
 
-// TestAnswers asks a node as any NATS client can.
+// TestAnswers queries a node as a plain NATS client.
 func TestAnswers(t *testing.T) {
 	t.Parallel()
 	n := startForTest(t, func(c *Config) { c.Audiences = definitions(t, buyersText) })
@@ -49,7 +49,7 @@ func TestAnswers(t *testing.T) {
 		t.Errorf("usher.session: %s", m.Data)
 	}
 	var members MembersPage
-	for members.Count == 0 { // the owner hears a little later that the transition is stored
+	for members.Count == 0 { // the owner gets the acknowledgement a little later
 		if err := json.Unmarshal(request("usher.members", `{"audience":"buyers"}`).Data, &members); err != nil {
 			t.Fatal(err)
 		}

@@ -15,8 +15,7 @@ import (
 	"github.com/usher-audiences/usher/actors"
 )
 
-// TestBetweenMemberships: a node that has lost its membership says what is the
-// matter, and that it may be asked again.
+// TestBetweenMemberships: a node that has lost its membership says so in a retryable error.
 func TestBetweenMemberships(t *testing.T) {
 	t.Parallel()
 	s := &services{node: &Node{config: Config{Name: "a"}}}
@@ -26,14 +25,13 @@ func TestBetweenMemberships(t *testing.T) {
 	}
 }
 
-// TestAsk has answers come one after the other: none, as from a node that is
-// frozen, a code and a text, or an object.
+// TestAsk scripts sequences of responses: none, as from a frozen node, an error or a result.
 func TestAsk(t *testing.T) {
 	t.Parallel()
 	nc := connect(t, startForTest(t, nil))
 	for _, tt := range []struct {
 		name    string
-		answers []string // the last again and again
+		answers []string // the last one repeats
 		all     time.Duration
 		want    string
 		err     error
@@ -73,8 +71,8 @@ func TestAsk(t *testing.T) {
 	}
 }
 
-// TestAskAmongOthers: what the server refuses to somebody else on the connection
-// does not end a question, and is told to whom the connection belongs.
+// TestAskAmongOthers: a permission violation of another user of the connection does not fail a query, and
+// still reaches the connection's error handler.
 func TestAskAmongOthers(t *testing.T) {
 	t.Parallel()
 	srv, err := natsserver.NewServer(&natsserver.Options{

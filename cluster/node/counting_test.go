@@ -12,8 +12,7 @@ import (
 	"github.com/usher-audiences/usher/cluster/recorded"
 )
 
-// TestPreviewBesideFrozen has a node that says nothing get some of the questions, as one does
-// that is frozen: whom a change lets in is counted all the same.
+// TestPreviewBesideFrozen: an impact preview finishes although a frozen node receives some of its requests.
 func TestPreviewBesideFrozen(t *testing.T) {
 	t.Parallel()
 	n := startForTest(t, func(c *Config) { c.Audiences = definitions(t, buyersText) })
@@ -39,7 +38,8 @@ func TestPreviewBesideFrozen(t *testing.T) {
 	}
 }
 
-// TestCounter: all find the same member, another when that is gone, and none that leaves.
+// TestJobOwner: all nodes choose the same owner, another when that one is gone, and never one that is
+// leaving.
 func TestCounter(t *testing.T) {
 	t.Parallel()
 	peers := []cluster.Peer{{ID: "a"}, {ID: "b"}, {ID: "c", Leaving: true}}

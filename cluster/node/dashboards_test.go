@@ -20,8 +20,8 @@ const (
 	operationsDoc = "../../docs/operations.md"
 )
 
-// labelsOf returns the labels of every metric that a node shows, by name. A
-// histogram has the names that Prometheus gives its parts.
+// labelsOf returns the labels of every exported metric, by name. A histogram appears under the names of its
+// series.
 func labelsOf(t *testing.T, r *prometheus.Registry) map[string][]string {
 	t.Helper()
 	families, err := r.Gather()
@@ -49,10 +49,10 @@ type reporter interface {
 	Errorf(format string, args ...any)
 }
 
-// checkExpression parses an expression of PromQL and wants every metric and
-// label in it to exist. It returns the metrics.
+// checkExpression parses a PromQL expression, checks that its metrics and labels exist, and returns the
+// metrics.
 func checkExpression(t reporter, where, expression string, known map[string][]string) []string {
-	// Grafana puts in what these stand for.
+	// Grafana substitutes these variables.
 	for variable, value := range map[string]string{"$__rate_interval": "1m", "$job": ".*", "$instance": ".*"} {
 		expression = strings.ReplaceAll(expression, variable, value)
 	}
@@ -104,7 +104,7 @@ func checkMetric(t reporter, where string, e *metricsql.MetricExpr, known map[st
 	return names
 }
 
-// family returns the name of the metric that a part of a histogram is of.
+// family returns the name of the histogram that a series belongs to.
 func family(name string) string {
 	for _, part := range []string{"_bucket", "_count", "_sum"} {
 		if whole, ok := strings.CutSuffix(name, part); ok {
@@ -114,8 +114,7 @@ func family(name string) string {
 	return name
 }
 
-// TestDashboard: the dashboard asks only for metrics that there are, and shows
-// every one of Usher's.
+// TestDashboard: the dashboard queries only existing metrics, and shows all of Usher's.
 func TestDashboard(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile(filepath.FromSlash(dashboardFile))
@@ -150,8 +149,7 @@ func TestDashboard(t *testing.T) {
 	checkPanels(t, dashboard)
 }
 
-// checkPanels wants panels that Grafana can tell apart and that do not lie on
-// each other.
+// checkPanels checks that the panels are distinct and do not overlap.
 func checkPanels(t *testing.T, dashboard any) {
 	t.Helper()
 	panels := dashboard.(map[string]any)["panels"].([]any)
@@ -197,7 +195,7 @@ func eachString(in any, name string, found func(string)) {
 	}
 }
 
-// alertRules is what is read of Prometheus' file of rules.
+// alertRules is the relevant part of a Prometheus rules file.
 type alertRules struct {
 	Groups []struct {
 		Rules []struct {
@@ -209,8 +207,8 @@ type alertRules struct {
 	}
 }
 
-// TestAlerts: every alert can be computed from what nodes show, and leads to where the page
-// on operations says what it means. So does every kind of alarm, and nothing that is not there.
+// TestAlerts: every alert uses exported metrics and links to its explanation on the operations page. So does
+// every kind of alarm, and the page explains no others.
 func TestAlerts(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile(filepath.FromSlash(rulesFile))
@@ -234,7 +232,7 @@ func TestAlerts(t *testing.T) {
 				t.Errorf("%s says not what it is about", r.Alert)
 			}
 			about := r.Alert
-			if r.Alert == "UsherAlarm" { // each kind has a place of its own
+			if r.Alert == "UsherAlarm" { // each kind has its own anchor
 				about = "{{ $labels.kind }}"
 			}
 			if got, want := r.Annotations["runbook_url"], "https://github.com/usher-audiences/usher/blob/main/docs/operations.md#"+about; got != want {
@@ -250,8 +248,7 @@ func TestAlerts(t *testing.T) {
 	}
 }
 
-// explained are the alerts and alarms that the page on operations can be asked for by name,
-// and of which it says what each means and what to do.
+// explained returns the alerts and alarms that have an anchor, a meaning and a remedy on the operations page.
 func explained(t *testing.T) (names []string) {
 	t.Helper()
 	page, err := os.ReadFile(filepath.FromSlash(operationsDoc))
@@ -267,7 +264,7 @@ func explained(t *testing.T) (names []string) {
 	return names
 }
 
-// TestExpressionsAreChecked gives the check expressions that are wrong.
+// TestExpressionsAreChecked passes invalid expressions to checkExpression.
 func TestExpressionsAreChecked(t *testing.T) {
 	t.Parallel()
 	known := labelsOf(t, registryWithDestination())
@@ -288,7 +285,7 @@ func TestExpressionsAreChecked(t *testing.T) {
 	}
 }
 
-// findings counts what is found wrong.
+// findings counts the reported errors.
 type findings int
 
 func (f *findings) Errorf(string, ...any) { *f++ }

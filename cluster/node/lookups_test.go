@@ -15,8 +15,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// TestLookups: pages and counts are exact, also after a restart and when somebody
-// is erased.
+// TestLookups: pages and counts are exact, also after a restart and an erasure.
 func TestLookups(t *testing.T) {
 	t.Parallel()
 	const people = 1203 // three pages
@@ -52,7 +51,7 @@ func TestLookups(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for counts := (AllCounts{}); counts.Audiences["buyers"].Members < people; { // the owner hears a little later
+	for counts := (AllCounts{}); counts.Audiences["buyers"].Members < people; { // the owner gets the acknowledgements a little later
 		get(t, n, "/v1/audiences", http.StatusOK, &counts)
 	}
 	if err := client.PublishAsync(t.Context(), usher.Event{Type: "identify", UserID: string(keys[3]), AnonymousID: "device"}); err != nil {
@@ -78,8 +77,7 @@ func TestLookups(t *testing.T) {
 	wantMembers(t, n, slices.Delete(keys, 700, 701))
 }
 
-// wantMembers reads all pages, and asks for somebody who is in them and somebody
-// who is not.
+// wantMembers reads all pages, and checks one member and one non-member.
 func wantMembers(t *testing.T, n *Node, want []membership.UserKey) {
 	t.Helper()
 	var got []membership.UserKey

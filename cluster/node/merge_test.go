@@ -7,9 +7,8 @@ import (
 	"github.com/usher-audiences/usher"
 )
 
-// TestMergeEntersOnce has guests order and sign up without a pause, and renames some of
-// them before they pay. No user enters the audience of those who never ordered, and what
-// is sent under an old id reaches the new one.
+// TestMergeEntersOnce has guests order and sign up without a pause, and renames some of them before they pay.
+// No user enters the audience of non-buyers, and events sent under an old id reach the new one.
 func TestMergeEntersOnce(t *testing.T) {
 	t.Parallel()
 	const guests = 20

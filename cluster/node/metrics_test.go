@@ -23,8 +23,7 @@ import (
 
 const partitionsOfTest = 4
 
-// statusForTest is a node that has two of four partitions and something of
-// everything to tell.
+// statusForTest is the status of a node with two of four partitions and a value for every metric.
 func statusForTest() nodeStatus {
 	part := func(p int) actors.PartitionStatus {
 		return actors.PartitionStatus{
@@ -44,7 +43,7 @@ func statusForTest() nodeStatus {
 	}
 }
 
-// registryForTest has every metric that a node ever shows.
+// registryForTest has every metric that a node can export.
 func registryForTest() *prometheus.Registry {
 	o := newObserving(nil)
 	stored := time.Now().Add(-2 * time.Millisecond)
@@ -56,8 +55,7 @@ func registryForTest() *prometheus.Registry {
 	return newMetrics(statusForTest, o)
 }
 
-// TestMetricsLint holds names, units, types and texts to the conventions of
-// Prometheus.
+// TestMetricsLint checks names, units, types and help texts against Prometheus' conventions.
 func TestMetricsLint(t *testing.T) {
 	t.Parallel()
 	problems, err := testutil.GatherAndLint(registryForTest())
@@ -69,7 +67,7 @@ func TestMetricsLint(t *testing.T) {
 	}
 }
 
-// TestMetrics compares what a node shows with what its status is.
+// TestMetrics compares a node's metrics with its status.
 func TestMetrics(t *testing.T) {
 	t.Parallel()
 	want := `
@@ -116,8 +114,7 @@ usher_publish_refusals_total 8
 	}
 }
 
-// TestMetricsAreBounded: one more user, audience or reason that a stranger
-// thinks of is not one more series.
+// TestMetricsAreBounded: a user, audience or reason that an outsider invents adds no series.
 func TestMetricsAreBounded(t *testing.T) {
 	t.Parallel()
 	families, err := registryForTest().Gather()
@@ -145,7 +142,7 @@ func TestMetricsAreBounded(t *testing.T) {
 	}
 }
 
-// TestLatencyIsMeasured tells what moves which histogram.
+// TestLatencyIsMeasured checks which transitions each histogram records.
 func TestLatencyIsMeasured(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
@@ -176,8 +173,7 @@ func TestLatencyIsMeasured(t *testing.T) {
 	}
 }
 
-// observed returns how many values a histogram has taken. None may be below
-// zero.
+// observed returns a histogram's number of values, and checks that none is negative.
 func observed(t *testing.T, h prometheus.Histogram) uint64 {
 	t.Helper()
 	r := prometheus.NewRegistry()
@@ -193,7 +189,7 @@ func observed(t *testing.T, h prometheus.Histogram) uint64 {
 	return m.GetSampleCount()
 }
 
-// TestObservingIsFree: what every transition pays.
+// TestObservingIsFree checks the cost of recording a transition.
 func TestObservingIsFree(t *testing.T) {
 	o := newObserving(nil)
 	tr := &membership.Transition{Position: membership.Position{Seq: 1}, Cause: membership.CauseEvent}
@@ -203,8 +199,7 @@ func TestObservingIsFree(t *testing.T) {
 	}
 }
 
-// TestKindsAreComplete compares the kinds that are shown with the constants
-// that there are.
+// TestKindsAreComplete compares the exported label values with the constants in the source.
 func TestKindsAreComplete(t *testing.T) {
 	t.Parallel()
 	var kinds []string

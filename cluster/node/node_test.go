@@ -72,12 +72,12 @@ func connect(t *testing.T, n *Node) *nats.Conn {
 	return nc
 }
 
-// TestEvictedWhileStopping deletes a node's record, as others do that take it
-// for dead, and has it stop: others have the partitions, which is no error.
+// TestEvictedWhileStopping deletes a node's record, as an eviction does, and then stops the node. That is not
+// an error: other nodes take over the partitions.
 func TestEvictedWhileStopping(t *testing.T) {
 	t.Parallel()
 	n := startForTest(t, func(c *Config) { c.Name = "a" })
-	evict(t, n, "a") // it may notice before it begins to hand over, or in the midst of it
+	evict(t, n, "a") // it may notice before or during the handover
 }
 
 func TestEvicted(t *testing.T) {

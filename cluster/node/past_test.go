@@ -28,8 +28,8 @@ audience: hesitating
 when: {sequence: [{event: Viewed}, {absent: Bought, for: 5s}]}
 `
 
-// TestPast: what was said of a person at an instant is said again of it later, by
-// the log alone; and what was foretold has come, to the millisecond.
+// TestPast: explaining a past time from the log gives the explanation that was current then, and projected
+// transitions happen at the projected millisecond.
 func TestPast(t *testing.T) {
 	t.Parallel()
 	n := startForTest(t, func(c *Config) { c.Audiences = definitions(t, keenText) })
@@ -52,7 +52,7 @@ func TestPast(t *testing.T) {
 			}
 			said = append(said, x)
 		}
-		for now := time.Now().UnixMilli(); time.Now().UnixMilli() == now; { // what happens next happens at another instant
+		for now := time.Now().UnixMilli(); time.Now().UnixMilli() == now; { // so that the next event has a later time
 			runtime.Gosched()
 		}
 	}
@@ -100,7 +100,7 @@ func TestPast(t *testing.T) {
 	wantAgain(t, nc, said)
 }
 
-// testDraft asks why somebody who had viewed twice would not have been in an audience.
+// testDraft asks why a user with two views would not have been in a draft audience.
 func testDraft(t *testing.T, nc *nats.Conn, at int64) {
 	t.Helper()
 	thrice := past.Question{Key: "ann", Audience: "keen", At: at, Draft: "audience: keen\nwhen: {event: Viewed, count: {gte: 3}}"}
@@ -109,8 +109,7 @@ func testDraft(t *testing.T, nc *nats.Conn, at int64) {
 	}
 }
 
-// awaitTimed waits until the owner has heard that one person left an audience, by time
-// alone: that is a little later.
+// awaitTimed waits until the owner has counted one timed exit, which lags the transition.
 func awaitTimed(t *testing.T, nc *nats.Conn, audience membership.AudienceKey) {
 	t.Helper()
 	for left := (actors.AudienceCounts{}); left.Timed != 1 || left.Exited != 1; {
@@ -122,8 +121,8 @@ func awaitTimed(t *testing.T, nc *nats.Conn, audience membership.AudienceKey) {
 	}
 }
 
-// TestPastOfMany: an instant among the latest events of one who had very many is explained
-// from what was known before them: what lies further back the log need not have any more.
+// TestPastOfMany: for a user with many events, a recent time is explained from a saved state, even if the log
+// no longer has the earlier events.
 func TestPastOfMany(t *testing.T) {
 	t.Parallel()
 	n := startForTest(t, func(c *Config) {
@@ -165,7 +164,7 @@ func TestPastOfMany(t *testing.T) {
 	wantAgain(t, nc, said)
 }
 
-// wantAgain asks of each instant what was said then.
+// wantAgain checks that each past time is explained as it was then.
 func wantAgain(t *testing.T, nc *nats.Conn, said []*membership.Explanation) {
 	t.Helper()
 	for _, x := range said {
@@ -185,8 +184,8 @@ func text(t *testing.T, x *membership.Explanation) string {
 	return string(data)
 }
 
-// testThen asks what would be if ann, who is keen, had another plan, and if she
-// bought: nothing comes of the asking.
+// testThen explains a hypothetical plan change and purchase of ann, and checks that the queries change
+// nothing.
 func testThen(t *testing.T, nc *nats.Conn) {
 	t.Helper()
 	ask := func(audience membership.AudienceKey, then string) (*membership.Explanation, error) {

@@ -24,8 +24,8 @@ import (
 
 const carts = "audience: carts\nwhen: {event: Product Added, within: 1h}\n"
 
-// TestQuestions: each question is answered over NATS and over HTTP, with the same fields,
-// and is in the documentation for any language.
+// TestQuestions: each query is served over NATS and HTTP with the same fields, and is in the NATS API
+// reference.
 func TestQuestions(t *testing.T) {
 	t.Parallel()
 	n := startForTest(t, func(c *Config) { c.Audiences = definitions(t, buyersText) })
@@ -55,7 +55,7 @@ func TestQuestions(t *testing.T) {
 			t.Errorf("%s has %v over HTTP, and %v over NATS", q.Name(), got, want)
 		}
 		if q.Name() == "status" || q.Name() == "sizes" || q.Name() == "doctor" || q.Name() == "catalog" || q.Name() == "events" {
-			continue // nothing in them can be wrong but their form
+			continue // only malformed JSON is invalid for these
 		}
 		if m, err := nc.Request(q.Subject, []byte(`[]`), waitMax); err != nil || m.Header.Get(micro.ErrorCodeHeader) != "400" {
 			t.Errorf("%s of nonsense: %v, %v", q.Subject, err, m)
@@ -95,7 +95,7 @@ func fields(t *testing.T, answer []byte) []string {
 	return names
 }
 
-// TestHindsight: a stricter rule would have let in fewer of those who were in it.
+// TestHindsight: a backtest of a stricter rule has fewer members.
 func TestHindsight(t *testing.T) {
 	t.Parallel()
 	n := startForTest(t, func(c *Config) { c.Audiences = definitions(t, carts) })
@@ -145,8 +145,8 @@ func TestHindsight(t *testing.T) {
 	}
 }
 
-// TestTrailSurvives: where somebody's events lie is known after a restart, so that to
-// look back takes reading these alone, whatever others did.
+// TestTrailSurvives: the positions of a user's events survive a restart, so that explaining the past reads
+// only those events.
 func TestTrailSurvives(t *testing.T) {
 	t.Parallel()
 	config := Config{

@@ -8,8 +8,8 @@ import (
 	"github.com/usher-audiences/usher/bus/embedded"
 )
 
-// TestReadyWithPartitions: a node that has just joined has no partition yet, and is not
-// ready, in a new installation and in one that knows its name from before.
+// TestReadyWithPartitions: a node that has just joined is not ready until it has its partitions, in a new
+// installation and in one that already knows its name.
 func TestReadyWithPartitions(t *testing.T) {
 	t.Parallel()
 	const partitions = 64
@@ -36,7 +36,7 @@ func TestReadyWithPartitions(t *testing.T) {
 	}
 }
 
-// TestReadyWithoutPartitions: who joins where others have all there is gets ready.
+// TestReadyWithoutPartitions: a node that is assigned no partitions becomes ready.
 func TestReadyWithoutPartitions(t *testing.T) {
 	t.Parallel()
 	first := startForTest(t, func(c *Config) { c.Name, c.Installation.Partitions = "a", 1 })

@@ -15,8 +15,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// TestRecorded: a person's events are found in parts among those of others, with
-// what changed by them; and what comes in is told once.
+// TestRecorded: a user's events and their effects are found, page by page, among other users' events, and
+// each incoming event is reported once.
 func TestRecorded(t *testing.T) {
 	t.Parallel()
 	n := startForTest(t, func(c *Config) { c.Audiences = definitions(t, buyersText) })
@@ -32,11 +32,11 @@ func TestRecorded(t *testing.T) {
 	const rounds = 700 // more than are read at once
 	var want []string  // of ann, the latest first
 	for i := range rounds {
-		// One after the other, so that what lies between them is as evenly spread as in life.
+		// One at a time, so that the messages are interleaved as evenly as in production.
 		if err := client.Publish(t.Context(), usher.Event{Event: "Noise", UserID: fmt.Sprintf("u_%d", i%9)}); err != nil {
 			t.Fatal(err)
 		}
-		for p := range n.Installation().Partitions { // what an installation has in its logs beside events
+		for p := range n.Installation().Partitions { // the logs also hold messages other than events
 			if err := nc.Publish(subject.Log(p, subject.KindTick), []byte("{}")); err != nil {
 				t.Fatal(err)
 			}
@@ -85,7 +85,7 @@ func TestRecorded(t *testing.T) {
 	}
 }
 
-// wantCatalog asks what came in, by name, of which a part is read.
+// wantCatalog checks the summary of incoming events, which reads only a part of them.
 func wantCatalog(t *testing.T, nc *nats.Conn, noise int) {
 	t.Helper()
 	if _, err := nc.Request("events.bob", []byte(`{"userId": "bob", "event": "Late", "timestamp": "yesterday"}`), waitMax); err != nil {
@@ -96,7 +96,7 @@ func wantCatalog(t *testing.T, nc *nats.Conn, noise int) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(c.Rejected) == 0 { // it is set aside a moment after it was stored
+		if len(c.Rejected) == 0 { // it is rejected shortly after it was stored
 			continue
 		}
 		first := c.Events[0]
@@ -107,7 +107,7 @@ func wantCatalog(t *testing.T, nc *nats.Conn, noise int) {
 	}
 }
 
-// TestNobody: nothing is known of somebody, also where no message has ever come.
+// TestNobody queries an unknown user, also in a log that has never had a message.
 func TestNobody(t *testing.T) {
 	t.Parallel()
 	nc := connect(t, startForTest(t, func(*Config) {}))
@@ -116,7 +116,7 @@ func TestNobody(t *testing.T) {
 	}
 }
 
-// wantTimeline reads all parts, three events at a time.
+// wantTimeline reads all pages, three events at a time.
 func wantTimeline(t *testing.T, nc *nats.Conn, key membership.UserKey, want []string) {
 	t.Helper()
 	var got []string

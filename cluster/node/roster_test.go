@@ -19,8 +19,8 @@ status: shadow
 when: {event: Product Added, where: {price: {lte: 150}}}
 `
 
-// TestShadows: who is in a shadow is told to who asks for shadows and to nobody else, and
-// can be compared with another audience, also after a restart.
+// TestShadows: shadow members are returned only on request, and can be compared with another audience, also
+// after a restart.
 func TestShadows(t *testing.T) {
 	t.Parallel()
 	config := Config{

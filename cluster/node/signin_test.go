@@ -9,8 +9,8 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// TestSignInMessages signs in somebody who has done something: that takes the call,
-// the news for the anonymous id, and what that did before; and the id is named.
+// TestMergeMessages merges an anonymous id that has events. That takes three messages: the call, the link to
+// the anonymous id, and its history. The transition names the id.
 func TestSignInMessages(t *testing.T) {
 	t.Parallel()
 	n := startForTest(t, func(c *Config) {
@@ -64,7 +64,7 @@ func TestSignInMessages(t *testing.T) {
 		t.Errorf("got the messages %v, want the call and two transfers", after)
 	}
 	m := usher.Membership{Member: true}
-	for err == nil && m.Member { // the owner hears of the exit a little later
+	for err == nil && m.Member { // the owner gets the exit's acknowledgement a little later
 		m, err = client.Membership(t.Context(), "cart", "browser")
 	}
 	if err != nil || m.SignedInAs != "ann" {
@@ -72,7 +72,7 @@ func TestSignInMessages(t *testing.T) {
 	}
 }
 
-// logged counts the messages in all logs, by kind, but for ticks, which come by themselves.
+// logged counts the messages in all logs by kind, except ticks, which depend on timing.
 func logged(t *testing.T, js jetstream.JetStream) map[subject.Kind]uint64 {
 	t.Helper()
 	out := make(map[subject.Kind]uint64)

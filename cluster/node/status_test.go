@@ -10,7 +10,7 @@ import (
 	"github.com/usher-audiences/usher/cluster"
 )
 
-// told is what a node tells that serves some partitions.
+// told returns the report of a node that serves the given partitions.
 func told(id string, serves ...int) *nodeAnswer {
 	n := &nodeAnswer{Build: ThisBuild(), ID: id, Uptime: 7, Leased: true, Rates: Rates{Messages: 2}}
 	n.Ready = true

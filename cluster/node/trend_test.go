@@ -9,8 +9,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// TestTrend looks whenever a look is due, for two days, at an audience that somebody
-// enters each second and somebody leaves every other. Half-way the node starts anew.
+// TestTrend samples, for two days, an audience with an entry every second and an exit every other second. The
+// node restarts half-way.
 func TestTrend(t *testing.T) {
 	t.Parallel()
 	p, start := newTrend(), time.UnixMilli(1_000_000)
@@ -49,7 +49,7 @@ func TestTrend(t *testing.T) {
 			t.Fatalf("after %v the day's curve covers %v", lived, covers)
 		}
 		if lived > 24*time.Hour && lived < 25*time.Hour {
-			continue // what was counted while the node was away is not known
+			continue // the increase while the node was down is unknown
 		}
 		if n > 0 && curve.Entered[n] != uint64((got.At[n]-got.At[n-1])/1000) {
 			t.Fatalf("after %v the last bar says that %d entered in %d ms", lived, curve.Entered[n], got.At[n]-got.At[n-1])
@@ -65,8 +65,8 @@ func TestTrend(t *testing.T) {
 	}
 }
 
-// TestQuiet: an audience is quiet a day after somebody last entered it, also if the node
-// started anew meanwhile, and until somebody does again. One that nobody ever entered is not.
+// TestQuiet: an audience is quiet from a day after its last entry until the next, also across a restart. One
+// that never had an entry is not quiet.
 func TestQuiet(t *testing.T) {
 	t.Parallel()
 	p, start := newTrend(), time.UnixMilli(1_000_000)
@@ -85,7 +85,7 @@ func TestQuiet(t *testing.T) {
 	}
 	p = newTrend()
 	p.restore(stored)
-	look(24*time.Hour+time.Minute, 2) // counted by other nodes, before this one looked
+	look(24*time.Hour+time.Minute, 2) // counted by other nodes before this one's sample
 	if got := look(25*time.Hour, 2); len(got) != 1 || got["sale"] != start.Add(time.Hour).UnixMilli() {
 		t.Errorf("a day after the last entry these are quiet: %v", got)
 	}
@@ -94,8 +94,7 @@ func TestQuiet(t *testing.T) {
 	}
 }
 
-// TestTrendOfMany: of more audiences than are followed one by one it is known who came and
-// went over some minutes.
+// TestTrendOfMany: with more than tracksMax audiences, recent entries and exits are still known.
 func TestTrendOfMany(t *testing.T) {
 	t.Parallel()
 	p, start := newTrend(), time.UnixMilli(1_000_000)

@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestAssignEvenly: everybody's share is within one of the mean.
+// TestAssignEvenly: each node's share is within one of the mean.
 func TestAssignEvenly(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		present, members := drawFleet(t)
@@ -27,9 +27,8 @@ func TestAssignEvenly(t *testing.T) {
 	})
 }
 
-// TestMovesOnlyWhatItMust: no even placement lets more partitions stay. One of
-// so many members that own n partitions each keeps the mean rounded down, or n
-// if that is less; and one more, if it has it, as often as there is a rest.
+// TestMovesOnlyWhatItMust: no balanced placement moves fewer partitions. A node that owns n partitions keeps
+// the mean rounded down, or n if that is less. As many nodes as the remainder keep one more, if they have it.
 func TestMovesOnlyWhatItMust(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		present, members := drawFleet(t)
@@ -48,7 +47,7 @@ func TestMovesOnlyWhatItMust(t *testing.T) {
 	})
 }
 
-// TestJoinAndLeave: nothing passes between two who are there before and after.
+// TestJoinAndLeave: no partition moves between two nodes that are present before and after.
 func TestJoinAndLeave(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		present, members := drawFleet(t)
@@ -68,8 +67,8 @@ func TestJoinAndLeave(t *testing.T) {
 	})
 }
 
-// TestSteadyWhileItMoves: who has heard of some of the changes decides as who
-// has heard of none, and who has heard of all changes nothing.
+// TestSteadyWhileItMoves: applying some of the moves does not change the result, and after all of them
+// nothing moves.
 func TestSteadyWhileItMoves(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		present, members := drawFleet(t)
@@ -104,8 +103,8 @@ func TestAssignOrderDoesNotMatter(t *testing.T) {
 	})
 }
 
-// TestAssignIsFixed pins one placement: members of different versions must
-// agree, so it may never change.
+// TestAssignIsFixed pins one placement. It must never change, because nodes of different versions have to
+// agree.
 func TestAssignIsFixed(t *testing.T) {
 	present := []string{"", "a", "a", "a", "a", "a", "gone", "b"}
 	got := Assign(present, []string{"a", "b", "c"})
@@ -133,8 +132,7 @@ func BenchmarkAssign(b *testing.B) {
 	}
 }
 
-// drawFleet draws members, and partitions that are with them, with others who
-// are gone, and with nobody.
+// drawFleet draws nodes, and partitions that belong to them, to departed nodes or to none.
 func drawFleet(t *rapid.T) (present, members []string) {
 	name := rapid.StringMatching(`[a-z0-9-]{1,12}`)
 	members = rapid.SliceOfNDistinct(name, 1, 20, rapid.ID[string]).Draw(t, "members")

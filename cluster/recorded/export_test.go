@@ -2,7 +2,7 @@ package recorded
 
 import "context"
 
-// Sample is Estimate of a partition that is read for long, by so many people at most.
+// Sample is Estimate for a large partition, with at most the given number of users.
 func (v *Preview) Sample(ctx context.Context, p, most int) (*Forecast, error) {
 	return v.tried(ctx, p, func(ctx context.Context, p int) error { return v.sample(ctx, p, most) })
 }

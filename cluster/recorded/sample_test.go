@@ -17,13 +17,12 @@ import (
 
 const people = 300
 
-// TestSample: by all people a sample tells what a count of the whole log does, and by some of
-// them about that.
+// TestSample: a sample of all users equals the exact count, and a smaller one approximates it.
 func TestSample(t *testing.T) {
 	data := t.TempDir()
 	n := start(t, data)
 	view(t, n, 0, people)
-	if err := n.Stop(t.Context()); err != nil { // so that everybody is stored
+	if err := n.Stop(t.Context()); err != nil { // so that every user has a snapshot
 		t.Fatal(err)
 	}
 	n = start(t, data)
@@ -45,7 +44,7 @@ func TestSample(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Of the new ones some may be stored already.
+	// Some of the new users may already have a snapshot.
 	if !all.Rough || all.Sampled < people || all.Sampled > people+20 || !reflect.DeepEqual(all.Audiences, exact.Audiences) || !reflect.DeepEqual(all.Conditions, exact.Conditions) {
 		t.Errorf("by all %d people: got %+v %v, want %+v %v", all.Sampled, all.Moves("viewers"), all.Conditions, exact.Moves("viewers"), exact.Conditions)
 	}
@@ -90,7 +89,7 @@ func parsed(t *testing.T, text string) []*audience.Definition {
 	return definitions
 }
 
-// view has some people look once, twice or three times.
+// view publishes one, two or three views for each of some users.
 func view(t *testing.T, n *node.Node, from, to int) {
 	t.Helper()
 	client, err := usher.Connect(n.URL())

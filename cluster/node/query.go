@@ -1,52 +1,59 @@
 package node
 
 import (
-	"context"
-	"encoding/json"
-	"fmt"
-	"time"
-
-	"github.com/nats-io/nats.go"
-
+	"github.com/usher-audiences/usher/actors"
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/journal"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/cluster/past"
+	"github.com/usher-audiences/usher/cluster/recorded"
 	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/control/auth"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
-func (s *services) subscribe(queries []api.Query) error {
-	s.stopping.Lock()
-	defer s.stopping.Unlock()
-	for _, q := range queries {
-		sub, err := s.nc.QueueSubscribe(q.Subject, subject.Queue, s.answering(q.Serve))
-		if err != nil {
-			return fmt.Errorf("answer %s: %w", q.Subject, err)
-		}
-		s.asked = append(s.asked, sub)
+// queries lists what a node serves on NATS and over HTTP. Add a query here with
+// [api.NewQuery]. The receiver is nil when the queries are only described.
+func (s *services) queries() []api.Query {
+	return append(s.firstQueries(), s.unsavedQuery(), s.caughtUpQuery(), s.historyQuery(), s.sizeHistoryQuery(), s.profileQuery(), s.publicProfileQuery(), s.publicFlagsQuery())
+}
+
+// firstQueries are those of the first release, which have subjects of their own.
+func (s *services) firstQueries() []api.Query {
+	read := func(subject, summary string) api.Spec {
+		return api.Spec{Subject: subject, Summary: summary, Scope: auth.Read}
 	}
-	return nil
+	return []api.Query{
+		api.NewLenientQuery[membersRequest, MembersPage](api.Spec{
+			Subject: subject.RequestMembers, Scope: auth.Lookup, Summary: "List, check or count the members of audiences",
+			Description: "With `audience` and `key` the response is one membership, with `audience` alone a page, and otherwise all counts.",
+			Ignored:     ignoredKey,
+		}, s.members, MemberAnswer{}, AllCounts{}),
+		api.NewLenientQuery[sizesRequest, Sizes](read(subject.RequestSizes, "Get recent audience sizes, entries and exits"), s.sizes),
+		api.NewLenientQuery[struct{}, ClusterStatus](read(subject.RequestStatus, "Get the status and latency of nodes and partitions"), s.status),
+		api.NewLenientQuery[struct{}, Examination](read(subject.RequestDoctor, "Run the checks of usher doctor"), s.doctor),
+		api.NewLenientQuery[keyRequest, actors.Inspection](read(subject.RequestSession, "Get a user's state"), s.session),
+		api.NewLenientQuery[past.Question, membership.Explanation](read(subject.RequestExplain, "Explain a membership now, at a past time or after a hypothetical event"), s.why),
+		api.NewLenientQuery[timelineRequest, journal.Timeline](read(subject.RequestTimeline, "Get a user's events and transitions"), s.timeline),
+		api.NewLenientQuery[journal.Wanted, journal.Latest](read(subject.RequestEvents, "Sample incoming events"), s.events),
+		api.NewLenientQuery[catalogRequest, journal.Catalog](read(subject.RequestCatalog, "Summarize incoming and rejected events by name"), s.catalog),
+		api.NewLenientQuery[versionsRequest, bus.Versions](read(subject.RequestVersions, "Get an audience's version history"), s.versions),
+		api.NewLenientQuery[previewRequest, recorded.Forecast](read(subject.RequestPreview, "Preview the impact of a definition change"), s.preview),
+		api.NewLenientQuery[costRequest, recorded.Cost](read(subject.RequestCost, "Measure the cost of an audience"), s.cost),
+	}
 }
 
-// Ask sends a query to any node and decodes the response. It repeats the request after a
-// quarter of timeout without a response, and at once while a partition moves. The error
-// wraps [ErrNobody] if no node serves the subject; see also [ErrorCode].
-func Ask[Resp any](ctx context.Context, nc *nats.Conn, subj string, request any, timeout time.Duration) (*Resp, error) {
-	return ask[Resp](ctx, nc, subj, request, patience{attempt: timeout / 4, all: timeout})
-}
-
-// ErrorCode returns the code of a query's error, such as "audience_not_found".
-func ErrorCode(err error) string { return errorCode(err) }
-
-// routedTo adapts a request about one key, which its partition's owner answers, to
-// [api.NewQuery]. The owner must list k in [services.listen].
-func routedTo[Req, Resp any](s *services, k keyed) func(context.Context, *Req) (*Resp, error) {
-	return func(ctx context.Context, request *Req) (*Resp, error) {
-		body, err := json.Marshal(request)
-		if err != nil {
-			return nil, err
-		}
-		found, err := s.routed(k)(ctx, body)
-		if err != nil {
-			return nil, err
-		}
-		return typed[Resp](found)
+// commands are the requests that change something. They have no HTTP route.
+func (s *services) commands() []api.Query {
+	type forgetFields struct {
+		Key      membership.UserKey   `json:"key"`
+		Erase    []membership.UserKey `json:"erase"`
+		Job      string               `json:"job"`
+		Lift     membership.UserKey   `json:"lift"`
+		Recorded bool                 `json:"recorded"`
+	}
+	return []api.Query{
+		api.NewLenientQuery[forgetFields, ErasureProgress](api.Spec{Subject: subject.RequestForget}, s.routed(s.erasureRequests())),
+		api.NewLenientQuery[partitionRequest, reconcileAnswer](api.Spec{Subject: subject.RequestReconcile}, s.routed(reconcileRequest())),
 	}
 }

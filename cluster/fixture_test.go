@@ -30,16 +30,16 @@ const testPartitions = 16
 const testLease = 600 * time.Millisecond
 
 // testServers is one server or several, with an installation's buckets.
-type site struct {
+type testServers struct {
 	t       *testing.T
 	servers []*server.Server
 	options []*server.Options
-	board   *board
+	board   *holdings
 }
 
-func newSite(t *testing.T) *site {
+func newTestServer(t *testing.T) *testServers {
 	t.Helper()
-	s := &site{t: t, board: newBoard()}
+	s := &testServers{t: t, board: newHoldings()}
 	s.options = []*server.Options{{Host: "127.0.0.1", Port: freePort(t), JetStream: true, StoreDir: t.TempDir(), NoSigs: true, NoLog: true}}
 	s.accounts(s.options[0])
 	s.servers = []*server.Server{nil}
@@ -49,9 +49,9 @@ func newSite(t *testing.T) *site {
 }
 
 // newTestCluster starts three servers that replicate both buckets.
-func newClusteredSite(t *testing.T) *site {
+func newTestCluster(t *testing.T) *testServers {
 	t.Helper()
-	s := &site{t: t, board: newBoard(), servers: make([]*server.Server, 3)}
+	s := &testServers{t: t, board: newHoldings(), servers: make([]*server.Server, 3)}
 	var routes []*url.URL
 	for i := range s.servers {
 		port := freePort(t)
@@ -83,7 +83,7 @@ func freePort(t *testing.T) int {
 }
 
 // leader is the server that leads a bucket, -1 for none.
-func (s *site) leader(bucket string) int {
+func (s *testServers) leader(bucket string) int {
 	return slices.IndexFunc(s.servers, func(srv *server.Server) bool {
 		return srv.Running() && srv.JetStreamIsStreamLeader("APP", bucketStream(bucket))
 	})
@@ -91,7 +91,7 @@ func (s *site) leader(bucket string) int {
 
 // accounts adds the nodes' account and the system account. The former imports the disconnect event, as in
 // deploy/nats/nodes.conf.
-func (s *site) accounts(o *server.Options) {
+func (s *testServers) accounts(o *server.Options) {
 	s.t.Helper()
 	app, sys := server.NewAccount("APP"), server.NewAccount("SYS")
 	const event = "$SYS.ACCOUNT.APP.DISCONNECT"
@@ -106,7 +106,7 @@ func (s *site) accounts(o *server.Options) {
 }
 
 // start starts a server, on the port that it had before.
-func (s *site) start(i int) {
+func (s *testServers) start(i int) {
 	s.t.Helper()
 	o := *s.options[i]
 	srv, err := server.NewServer(&o)
@@ -130,12 +130,12 @@ func (s *site) start(i int) {
 	}
 }
 
-func (s *site) stop(i int) {
+func (s *testServers) stop(i int) {
 	s.servers[i].Shutdown()
 	s.servers[i].WaitForShutdown()
 }
 
-func (s *site) url(user string) string {
+func (s *testServers) url(user string) string {
 	var urls []string
 	for _, o := range s.options {
 		urls = append(urls, fmt.Sprintf("nats://%s:%s@127.0.0.1:%d", user, user, o.Port))
@@ -144,7 +144,7 @@ func (s *site) url(user string) string {
 }
 
 // install makes the buckets as an installation has them.
-func (s *site) install(replicas int) {
+func (s *testServers) install(replicas int) {
 	s.t.Helper()
 	js, err := jetstream.New(s.connect(s.url("app")))
 	if err != nil {
@@ -156,7 +156,7 @@ func (s *site) install(replicas int) {
 			Replicas: replicas, MaxMsgsPerSubject: 1, AllowDirect: true, AllowRollup: true, DenyDelete: true,
 		}
 		if name == subject.BucketMembers {
-			cfg.AllowMsgTTL, cfg.SubjectDeleteMarkerTTL = true, expiryKept
+			cfg.AllowMsgTTL, cfg.SubjectDeleteMarkerTTL = true, tombstoneTTL
 		} else {
 			cfg.MaxMsgsPerSubject = 5
 		}
@@ -167,7 +167,7 @@ func (s *site) install(replicas int) {
 	}
 }
 
-func (s *site) connect(url string) *nats.Conn {
+func (s *testServers) connect(url string) *nats.Conn {
 	s.t.Helper()
 	nc, err := nats.Connect(url, nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond), nats.ReconnectBufSize(-1))
 	if err != nil {
@@ -178,23 +178,23 @@ func (s *site) connect(url string) *nats.Conn {
 }
 
 // testNode is a node without protoactor.
-type seat struct {
+type testNode struct {
 	*loop
 	t    *testing.T
 	name string
 	id   string
 	nc   *nats.Conn
-	hand *hand
+	hand *testHolder
 
 	mu      sync.Mutex
-	parts   []part
+	parts   []partitionState
 	peers   map[string]Peer
 	gone    bool
 	fencing chan error // buffers one
 }
 
 // joinNode joins a node and attaches a Holder.
-func (s *site) sit(name string, source *NATS) *seat {
+func (s *testServers) joinNode(name string, source *NATS) *testNode {
 	s.t.Helper()
 	m, err := s.trySit(s.t.Context(), name, source)
 	if err != nil {
@@ -203,12 +203,12 @@ func (s *site) sit(name string, source *NATS) *seat {
 	return m
 }
 
-func (s *site) trySit(ctx context.Context, name string, source *NATS) (*seat, error) {
+func (s *testServers) trySit(ctx context.Context, name string, source *NATS) (*testNode, error) {
 	s.t.Helper()
 	return s.trySitAs(ctx, Peer{Name: name}, source)
 }
 
-func (s *site) trySitAs(ctx context.Context, self Peer, source *NATS) (*seat, error) {
+func (s *testServers) trySitAs(ctx context.Context, self Peer, source *NATS) (*testNode, error) {
 	s.t.Helper()
 	name := self.Name
 	if source == nil {
@@ -224,8 +224,8 @@ func (s *site) trySitAs(ctx context.Context, self Peer, source *NATS) (*seat, er
 	s.board.seats++
 	id := fmt.Sprintf("%s-%d", name, s.board.seats)
 	s.board.mu.Unlock()
-	m := &seat{t: s.t, name: name, id: id, nc: source.Conn, fencing: make(chan error, 1)}
-	m.hand = &hand{board: s.board, id: id, fenced: m.fencing}
+	m := &testNode{t: s.t, name: name, id: id, nc: source.Conn, fencing: make(chan error, 1)}
+	m.hand = &testHolder{board: s.board, id: id, fenced: m.fencing}
 	log := slog.New(slog.NewTextHandler(s.t.Output(), nil)).With("at", id)
 	var err error
 	self.ID, self.Address = id, "127.0.0.1:1"
@@ -241,18 +241,18 @@ func (s *site) trySitAs(ctx context.Context, self Peer, source *NATS) (*seat, er
 	return m, nil
 }
 
-func (m *seat) show(d *decision) {
+func (m *testNode) show(d *coordinator) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.parts = slices.Clone(d.parts)
+	m.parts = slices.Clone(d.partitions)
 	m.peers = make(map[string]Peer)
-	for name, s := range d.roster.peers {
+	for name, s := range d.membership.peers {
 		m.peers[name] = s.peer
 	}
 }
 
 // sees returns the nodes that this one sees.
-func (m *seat) sees() []string {
+func (m *testNode) sees() []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var ids []string
@@ -264,7 +264,7 @@ func (m *seat) sees() []string {
 }
 
 // owners returns this node's view of the owners, by membership ID.
-func (m *seat) owners() []Ownership {
+func (m *testNode) owners() []Ownership {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var out []Ownership
@@ -275,7 +275,7 @@ func (m *seat) owners() []Ownership {
 }
 
 // knows reports whether this node sees the expected placement.
-func (m *seat) knows(seats ...*seat) bool {
+func (m *testNode) knows(seats ...*testNode) bool {
 	var names, owners []string
 	for _, s := range seats {
 		names = append(names, s.name)
@@ -291,7 +291,7 @@ func atRest(owners, members []string) bool {
 	return !slices.Contains(owners, "") && slices.Equal(placement.Assign(owners, members), owners)
 }
 
-func (m *seat) end() {
+func (m *testNode) end() {
 	m.mu.Lock()
 	gone := m.gone
 	m.gone = true
@@ -304,7 +304,7 @@ func (m *seat) end() {
 }
 
 // die stops a node as in a crash, without notice.
-func (m *seat) die() {
+func (m *testNode) die() {
 	m.mu.Lock()
 	m.gone = true
 	m.mu.Unlock()
@@ -316,23 +316,23 @@ func (m *seat) die() {
 }
 
 // holdings records which Holders run each partition.
-type board struct {
+type holdings struct {
 	mu      sync.Mutex
 	seats   int
-	holders []map[string]*hand // by partition, and ID
-	taken   []string           // partitions taken from a node with a valid lease
+	holders []map[string]*testHolder // by partition, and ID
+	taken   []string                 // partitions taken from a node with a valid lease
 	takes   int
 }
 
-func newBoard() *board {
-	b := &board{holders: make([]map[string]*hand, testPartitions)}
+func newHoldings() *holdings {
+	b := &holdings{holders: make([]map[string]*testHolder, testPartitions)}
 	for p := range b.holders {
-		b.holders[p] = make(map[string]*hand)
+		b.holders[p] = make(map[string]*testHolder)
 	}
 	return b
 }
 
-func (b *board) take(p int, h *hand) {
+func (b *holdings) take(p int, h *testHolder) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.takes++
@@ -347,7 +347,7 @@ func (b *board) take(p int, h *hand) {
 	b.holders[p][h.id] = h
 }
 
-func (b *board) drop(p int, id string) {
+func (b *holdings) drop(p int, id string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.holders[p][id] == nil {
@@ -356,7 +356,7 @@ func (b *board) drop(p int, id string) {
 	delete(b.holders[p], id)
 }
 
-func (b *board) vanish(id string) {
+func (b *holdings) vanish(id string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for p := range b.holders {
@@ -365,7 +365,7 @@ func (b *board) vanish(id string) {
 }
 
 // placed reports whether each partition is run by its assigned node and no other.
-func (b *board) placed(seats ...*seat) bool {
+func (b *holdings) placed(seats ...*testNode) bool {
 	owners := make([]string, testPartitions)
 	names := []string{}
 	b.mu.Lock()
@@ -383,7 +383,7 @@ func (b *board) placed(seats ...*seat) bool {
 
 // checkLeases checks that no partition was taken from a node with a valid lease. An evicted node may run its
 // partitions until it notices.
-func (b *board) checkLeases(t *testing.T) {
+func (b *holdings) checkLeases(t *testing.T) {
 	t.Helper()
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -393,24 +393,24 @@ func (b *board) checkLeases(t *testing.T) {
 }
 
 // testHolder is a Holder that reports to holdings.
-type hand struct {
-	board  *board
+type testHolder struct {
+	board  *holdings
 	id     string
 	leased func() bool
 	fenced chan error
 }
 
-func (h *hand) Take(p int) { h.board.take(p, h) }
-func (h *hand) Drop(p int) { h.board.drop(p, h.id) }
+func (h *testHolder) Take(p int) { h.board.take(p, h) }
+func (h *testHolder) Drop(p int) { h.board.drop(p, h.id) }
 
-func (h *hand) HandOver(p int, released func()) {
+func (h *testHolder) HandOver(p int, released func()) {
 	go func() {
 		h.board.drop(p, h.id)
 		released()
 	}()
 }
 
-func (h *hand) Fenced(cause error) {
+func (h *testHolder) Fenced(cause error) {
 	h.board.vanish(h.id)
 	h.fenced <- cause
 }

@@ -14,7 +14,7 @@ import (
 // store carries out the coordinator's effects on the node and owner records. Its methods return at once, and
 // post their results to the loop.
 type store interface {
-	beat(b beat)
+	heartbeat(b heartbeat)
 	readSelf()
 	evict(e evict)
 	claim(c claim)
@@ -28,37 +28,37 @@ type store interface {
 }
 
 // input delivers one event to the coordinator.
-type input func(d *decision, now time.Duration)
+type input func(d *coordinator, now time.Duration)
 
 // loop is the goroutine that owns the coordinator: it feeds it inputs and carries out its effects. It holds
 // no lock while it calls the Holder.
 type loop struct {
-	log   *slog.Logger
-	began time.Time // with a monotonic reading
-	lease time.Duration
-	store store
-	show  func(*decision) // publishes the coordinator's view after every change
+	log         *slog.Logger
+	began       time.Time // with a monotonic reading
+	lease       time.Duration
+	store       store
+	publishView func(*coordinator) // publishes the coordinator's view after every change
 
-	d      *decision
-	holder placement.Holder // nil until hold
+	coordinator *coordinator
+	holder      placement.Holder // nil until hold
 
 	mu    sync.Mutex
 	queue []input
-	awake chan struct{} // capacity 1
+	wake  chan struct{} // capacity 1
 
-	until   atomic.Int64  // the lease's end, as time since began; 0 if it has ended
-	synced  chan struct{} // closed once the nodes and owners are known
-	retired chan struct{} // closed once all partitions are handed over
-	fenced  chan struct{} // closed when the membership is lost or refused
-	cause   error         // the reason; valid once fenced is closed
-	stopped chan struct{} // closed when run has returned
-	cancel  context.CancelFunc
+	leaseEnd atomic.Int64  // the lease's end, as time since began; 0 if it has ended
+	synced   chan struct{} // closed once the nodes and owners are known
+	retired  chan struct{} // closed once all partitions are handed over
+	fenced   chan struct{} // closed when the membership is lost or refused
+	cause    error         // the reason; valid once fenced is closed
+	stopped  chan struct{} // closed when run has returned
+	cancel   context.CancelFunc
 }
 
-func newLoop(d *decision, log *slog.Logger, show func(*decision)) *loop {
+func newLoop(d *coordinator, log *slog.Logger, publishView func(*coordinator)) *loop {
 	return &loop{
-		log: log, began: time.Now(), lease: d.roster.lease, d: d, show: show,
-		awake: make(chan struct{}, 1), synced: make(chan struct{}), retired: make(chan struct{}),
+		log: log, began: time.Now(), lease: d.membership.lease, coordinator: d, publishView: publishView,
+		wake: make(chan struct{}, 1), synced: make(chan struct{}), retired: make(chan struct{}),
 		fenced: make(chan struct{}), stopped: make(chan struct{}),
 	}
 }
@@ -72,15 +72,15 @@ func (l *loop) post(in input) {
 	l.queue = append(l.queue, in)
 	l.mu.Unlock()
 	select {
-	case l.awake <- struct{}{}:
+	case l.wake <- struct{}{}:
 	default:
 	}
 }
 
 // join registers a node with the source and starts its loop. If it returns a loop, the caller must call
 // leave, even after an error.
-func join(ctx context.Context, source Source, self Peer, partitions int, log *slog.Logger, show func(*decision)) (*loop, error) {
-	l := newLoop(newDecision(self, source.lease(), partitions), log, show)
+func join(ctx context.Context, source Source, self Peer, partitions int, log *slog.Logger, publishView func(*coordinator)) (*loop, error) {
+	l := newLoop(newCoordinator(self, source.lease(), partitions), log, publishView)
 	var err error
 	if l.store, err = source.join(ctx, self, l); err != nil {
 		return nil, err
@@ -100,9 +100,9 @@ func join(ctx context.Context, source Source, self Peer, partitions int, log *sl
 
 // hold attaches the Holder.
 func (l *loop) hold(h placement.Holder) {
-	l.post(func(d *decision, _ time.Duration) {
+	l.post(func(d *coordinator, _ time.Duration) {
 		l.holder = h
-		d.begin()
+		d.attachHolder()
 	})
 }
 
@@ -111,7 +111,7 @@ func (l *loop) retire(ctx context.Context) error {
 	if ctx.Err() != nil { // do not start handovers that cannot finish
 		return context.Cause(ctx)
 	}
-	l.post(func(d *decision, now time.Duration) { d.leave(now) })
+	l.post(func(d *coordinator, now time.Duration) { d.leave(now) })
 	select {
 	case <-l.retired:
 		return nil
@@ -128,16 +128,16 @@ func (l *loop) retire(ctx context.Context) error {
 func (l *loop) stop() {
 	l.cancel()
 	<-l.stopped
-	l.until.Store(0)
+	l.leaseEnd.Store(0)
 }
 
 // leave stops the loop and then deletes this node's record.
 func (l *loop) leave() error {
 	l.stop()
-	if errors.Is(l.d.roster.fenced, ErrFenced) { // the record is gone, or belongs to another node
+	if errors.Is(l.coordinator.membership.fenced, ErrFenced) { // the record is gone, or belongs to another node
 		return l.store.leave(0)
 	}
-	return l.store.leave(l.d.roster.revision)
+	return l.store.leave(l.coordinator.membership.revision)
 }
 
 // ticksPerLease sets the resolution of the coordinator's timeouts. A tick is also never longer than
@@ -148,7 +148,7 @@ func (l *loop) run(ctx context.Context) {
 	defer close(l.stopped)
 	every := time.Hour // without a lease there are no timeouts
 	if l.lease > 0 {
-		every = min(l.lease/ticksPerLease, cutGrace)
+		every = min(l.lease/ticksPerLease, disconnectGrace)
 	}
 	tick := time.NewTicker(every)
 	defer tick.Stop()
@@ -156,45 +156,45 @@ func (l *loop) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-l.awake:
+		case <-l.wake:
 		case <-tick.C:
 		}
-		l.turn()
+		l.step()
 	}
 }
 
 // step delivers the queued inputs and carries out the resulting effects.
-func (l *loop) turn() {
+func (l *loop) step() {
 	l.mu.Lock()
 	inputs := l.queue
 	l.queue = nil
 	l.mu.Unlock()
 	for _, in := range inputs {
-		in(l.d, l.now())
+		in(l.coordinator, l.now())
 	}
-	due := l.d.advance(l.now())
-	l.publish()
-	if len(inputs) > 0 || len(due) > 0 {
-		l.show(l.d)
+	effects := l.coordinator.advance(l.now())
+	l.publishLease()
+	if len(inputs) > 0 || len(effects) > 0 {
+		l.publishView(l.coordinator)
 	}
-	if l.d.roster.admitted {
+	if l.coordinator.membership.admitted {
 		closeOnce(l.synced) // Join may return now that the view is published
 	}
-	for _, e := range due {
+	for _, e := range effects {
 		l.carryOut(e)
 	}
 }
 
 // publishLease makes the lease's end visible to other goroutines.
-func (l *loop) publish() {
-	r := &l.d.roster
+func (l *loop) publishLease() {
+	r := &l.coordinator.membership
 	switch {
 	case r.fenced != nil:
-		l.until.Store(0)
+		l.leaseEnd.Store(0)
 	case l.lease == 0:
-		l.until.Store(1<<63 - 1)
+		l.leaseEnd.Store(1<<63 - 1)
 	default:
-		l.until.Store(int64(r.until))
+		l.leaseEnd.Store(int64(r.leaseEnd))
 	}
 }
 
@@ -208,7 +208,7 @@ func closeOnce(c chan struct{}) {
 }
 
 func (l *loop) leased() bool {
-	return int64(l.now()) < l.until.Load() && l.store.connected()
+	return int64(l.now()) < l.leaseEnd.Load() && l.store.connected()
 }
 
 func (l *loop) carryOut(e effect) {
@@ -217,10 +217,10 @@ func (l *loop) carryOut(e effect) {
 		l.holder.Take(e.partition)
 	case handOver:
 		l.holder.HandOver(e.partition, func() {
-			l.post(func(d *decision, _ time.Duration) { d.released(e.partition, e.turn) })
+			l.post(func(d *coordinator, _ time.Duration) { d.onReleased(e.partition, e.id) })
 		})
 	case drop:
-		o := l.d.parts[e.partition].record
+		o := l.coordinator.partitions[e.partition].record
 		l.log.Info("partition lost to another node", "partition", e.partition, "epoch", o.Epoch, "cause", o.Cause, "from", o.From, "to", o.Owner)
 		l.holder.Drop(e.partition)
 	case fence:
@@ -237,8 +237,8 @@ func (l *loop) carryOut(e effect) {
 	case claim:
 		e.record.Since = time.Now().UTC()
 		l.store.claim(e)
-	case beat:
-		l.store.beat(e)
+	case heartbeat:
+		l.store.heartbeat(e)
 	case readSelf:
 		l.store.readSelf()
 	case evict:
@@ -259,5 +259,60 @@ func (l *loop) claimed(c claim, revision uint64) {
 		level = slog.LevelDebug
 	}
 	l.log.Log(context.Background(), level, "partition changes owner", "partition", c.partition, "epoch", o.Epoch, "cause", o.Cause, "from", o.From, "to", o.Owner)
-	l.post(func(d *decision, now time.Duration) { d.claimed(now, c, revision) })
+	l.post(func(d *coordinator, now time.Duration) { d.onClaimStored(now, c, revision) })
 }
+
+// effect is an action that the coordinator requests and the loop carries out.
+type effect interface{ effect() }
+
+type (
+	// take, handOver, drop and fence are calls of the Holder.
+	take     struct{ partition int }
+	handOver struct {
+		partition int
+		id        uint64 // passed back to onReleased
+	}
+	drop  struct{ partition int }
+	fence struct{ cause error }
+
+	// heartbeat stores this node's record if it is still at the expected revision.
+	heartbeat struct {
+		peer     Peer
+		expected uint64
+		sent     time.Duration
+	}
+	// readSelf reads this node's record from the stream's leader.
+	readSelf struct{}
+	// evict deletes a node's record if it is still at the given revision.
+	evict struct {
+		name, id string
+		revision uint64
+	}
+	// rewatch restarts the watches, which have gone stale.
+	rewatch struct{}
+
+	// claim stores a partition's owner record if it is still at the expected revision. The loop sets Since,
+	// because the coordinator has no clock.
+	claim struct {
+		partition int
+		record    Ownership
+		expected  uint64
+	}
+	// readRecord reads a partition's owner record from the stream's leader.
+	readRecord struct{ partition int }
+
+	// retired reports that this node runs no partitions and will take none.
+	retired struct{}
+)
+
+func (take) effect()       {}
+func (handOver) effect()   {}
+func (drop) effect()       {}
+func (fence) effect()      {}
+func (heartbeat) effect()  {}
+func (readSelf) effect()   {}
+func (evict) effect()      {}
+func (rewatch) effect()    {}
+func (claim) effect()      {}
+func (readRecord) effect() {}
+func (retired) effect()    {}

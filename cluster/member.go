@@ -4,11 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"maps"
-	"net"
-	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -18,28 +15,45 @@ import (
 	"github.com/asynkron/protoactor-go/cluster"
 	"github.com/asynkron/protoactor-go/remote"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
+
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/cluster/placement"
+	"github.com/usher-audiences/usher/rules"
 )
 
-// gossipInterval is protoactor's gossip period. Gossip cannot be disabled, and nothing here depends on it.
-const gossipInterval = 2 * time.Second
+// Config configures a [Member]. Partitions is required; other zero values select the defaults.
+type Config struct {
+	Cluster    string // the cluster's name. Default "usher"
+	Name       string // the node's name, unique in the cluster. Default: generated at each start
+	Partitions int    // the installation's partition count
+	Source     Source // default Alone
+	Version    string // the program's version, shown to other nodes
+	Machine    string // identifies the host to other nodes; empty if unknown
 
-// loopback is protoactor's listen address. It does not start without a listener.
-const loopback = "127.0.0.1"
+	// Recorded, if set, is called for each ownership change that this node stores. It must not block.
+	Recorded func(HandOver)
 
-// rejectingCredentials closes every connection at once, because protoactor does not authenticate callers and
-// panics on some calls. It also keeps gRPC from logging a stray connection, such as one meant for the port's
-// previous server, while another Member in this process replaces the logger.
-type refusal struct {
-	credentials.TransportCredentials
-	accepted func() // called for each connection
+	Logger *slog.Logger // receives ownership changes, and protoactor's warnings and errors. Default: none
 }
 
-// ServerHandshake implements [credentials.TransportCredentials].
-func (r refusal) ServerHandshake(net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	r.accepted()
-	return nil, nil, io.EOF
+func (c Config) validate() (Config, error) {
+	if c.Partitions < 1 || c.Partitions > subject.PartitionsMax {
+		return c, fmt.Errorf("cluster: Config.Partitions is %d, expected 1 to %d", c.Partitions, subject.PartitionsMax)
+	}
+	if len(c.Name) > subject.KeyMax {
+		return c, errors.New("cluster: Config.Name is too long")
+	}
+	if c.Cluster == "" {
+		c.Cluster = "usher"
+	}
+	if c.Source == nil {
+		c.Source = Alone{}
+	}
+	if c.Logger == nil {
+		c.Logger = slog.New(slog.DiscardHandler)
+	}
+	return c, nil
 }
 
 // Member is one membership of this process in the cluster. It joins once and leaves once, because protoactor
@@ -77,7 +91,7 @@ func New(c Config) (*Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	logger := slog.New(warnings{c.Logger.Handler()})
+	logger := slog.New(warnHandler{c.Logger.Handler()})
 	m := &Member{config: c, name: c.Name}
 	m.system = actor.NewActorSystem(
 		actor.WithLoggerFactory(func(*actor.ActorSystem) *slog.Logger { return logger }),
@@ -125,9 +139,9 @@ func (m *Member) Join(ctx context.Context, kind string, props *actor.Props, door
 	if m.cluster != nil {
 		return ErrJoined
 	}
-	p := &provider{member: m, ctx: ctx, told: make(chan error, 1), listening: sync.OnceFunc(grpcLogger.Unlock)}
-	config := cluster.Configure(m.config.Cluster, p, &lookup{member: m, kind: kind, door: door},
-		remote.Configure(loopback, 0, remote.WithServerOptions(grpc.Creds(refusal{insecure.NewCredentials(), p.listening}))))
+	p := &provider{member: m, ctx: ctx, joined: make(chan error, 1), listening: sync.OnceFunc(grpcLogger.Unlock)}
+	config := cluster.Configure(m.config.Cluster, p, &identityLookup{member: m, kind: kind, supervisor: door},
+		remote.Configure(loopback, 0, remote.WithServerOptions(grpc.Creds(rejectingCredentials{insecure.NewCredentials(), p.listening}))))
 	config.GossipInterval = gossipInterval
 	// cluster.NewKind would wrap every message of every user in an allocating middleware, to track identities
 	// that Usher does not use.
@@ -135,7 +149,7 @@ func (m *Member) Join(ctx context.Context, kind string, props *actor.Props, door
 	m.cluster = cluster.New(m.system, config)
 	m.running.Go(func() { p.start(m.cluster) })
 	select {
-	case err := <-p.told:
+	case err := <-p.joined:
 		return err
 	case <-ctx.Done():
 		return fmt.Errorf("join the cluster: %w", context.Cause(ctx))
@@ -180,62 +194,103 @@ func (m *Member) Locate(kind, identity string) (*actor.PID, error) {
 }
 
 // publishView makes the coordinator's state visible to other goroutines. It runs on the loop's goroutine.
-func (m *Member) show(d *decision) {
+func (m *Member) publishView(d *coordinator) {
 	if m.config.Recorded != nil {
 		for _, h := range d.recorded {
 			m.config.Recorded(h)
 		}
 	}
 	d.recorded = d.recorded[:0]
-	v := newView(len(d.parts))
-	v.addresses, v.last = make(map[string]string, len(d.roster.peers)), d.last
-	for p := range d.parts {
-		v.records[p] = d.parts[p].record
-		v.owners[p] = d.parts[p].record.Owner
+	v := newView(len(d.partitions))
+	v.addresses, v.last = make(map[string]string, len(d.membership.peers)), d.last
+	for p := range d.partitions {
+		v.records[p] = d.partitions[p].record
+		v.owners[p] = d.partitions[p].record.Owner
 	}
-	for _, name := range slices.Sorted(maps.Keys(d.roster.peers)) {
-		peer := d.roster.peers[name].peer
+	for _, name := range slices.Sorted(maps.Keys(d.membership.peers)) {
+		peer := d.membership.peers[name].peer
 		v.peers = append(v.peers, peer)
 		v.addresses[name] = peer.Address
 	}
 	m.view.Store(v)
 }
 
-// grpcLogger guards gRPC's process-wide logger, which the library replaces whenever a
-// member starts, and reads while its listener starts and stops.
-var grpcLogger sync.Mutex
+// errNotJoined indicates a programming error.
+var errNotJoined = errors.New("cluster: Hold before Join")
 
-// start starts protoactor's cluster member. That panics if it cannot listen, and ends with a sleep of one
-// second, for which Join does not wait.
-func (p *provider) start(c *cluster.Cluster) {
-	grpcLogger.Lock()
-	defer p.listening()
-	defer func() {
-		if r := recover(); r != nil {
-			p.tell(fmt.Errorf("start the cluster member: %v\n%s", r, debug.Stack()))
-		}
-	}()
-	c.StartMember()
-	p.member.started = true
+// Hold starts assigning partitions to h. Call it once, after Join.
+func (m *Member) Hold(h placement.Holder) {
+	l := m.loop.Load()
+	if l == nil {
+		panic(errNotJoined)
+	}
+	l.hold(h)
 }
 
-// listenerTimeout bounds the wait for protoactor's listener.
-const greetMax = 10 * time.Second
-
-// awaitListener waits until protoactor's listener has accepted a connection, which [rejectingCredentials]
-// closes at once. The listener starts in a goroutine that cannot be awaited otherwise, and reads a variable
-// that this process's next Member sets.
-func greeted(address string) error {
-	conn, err := net.DialTimeout("tcp", address, greetMax)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = conn.Close() }() // nothing was written
-	if err := conn.SetReadDeadline(time.Now().Add(greetMax)); err != nil {
-		return err
-	}
-	if _, err = conn.Read(make([]byte, 1)); errors.Is(err, io.EOF) {
+// Retire hands over all of this node's partitions, and returns once it has none and will get none. The error
+// wraps ctx's cause if ctx ends first, or [ErrFenced] if the membership is lost first.
+func (m *Member) Retire(ctx context.Context) error {
+	l := m.loop.Load()
+	if l == nil {
 		return nil
 	}
-	return err
+	if err := l.retire(ctx); err != nil {
+		return fmt.Errorf("hand over the partitions: %w", err)
+	}
+	return nil
+}
+
+// LeaseLeft returns how long the lease remains valid without another acknowledged heartbeat, or 0 if it has
+// expired. A membership that needs no heartbeats has centuries left.
+func (m *Member) LeaseLeft() time.Duration {
+	l := m.loop.Load()
+	if l == nil {
+		return 0
+	}
+	return max(0, time.Duration(l.leaseEnd.Load())-l.now())
+}
+
+// Leased reports whether this node's lease is valid now. If it is valid after an owner has read a partition's
+// state, the read was current: no other node can have owned the partition meanwhile, unless it took over by
+// force.
+func (m *Member) Leased() bool {
+	l := m.loop.Load()
+	return l != nil && l.leased()
+}
+
+// ErrNotLocated is returned when an identity has no address: its partition has no owner, this node has not
+// joined, or the actor kind is not registered.
+var ErrNotLocated = errors.New("virtual actor not located")
+
+// ErrJoined is returned by a second Join. To rejoin, create a new [Member].
+var ErrJoined = errors.New("this node has already joined")
+
+// ErrFenced is returned when the membership has been lost, because the other nodes consider this one dead.
+// The process may rejoin as a new [Member].
+var ErrFenced = errors.New("this node is fenced")
+
+// ErrNameTaken is returned when a live node already has the name.
+var ErrNameTaken = errors.New("another node has this name")
+
+// ErrEvaluation is returned when the running nodes have a different evaluation version. Neither version may
+// continue the other's work.
+var ErrEvaluation = errors.New("the nodes run different evaluation versions")
+
+// ErrNoBuckets is returned when the installation has no buckets for a cluster.
+var ErrNoBuckets = errors.New("the buckets of members and partitions are missing")
+
+// ErrLeft is returned after this node has left the cluster.
+var ErrLeft = errors.New("this node has left the cluster")
+
+// join registers this node with the source and starts the loop.
+func (m *Member) join(ctx context.Context) (Peer, error) {
+	self := Peer{
+		Name: m.name, ID: m.system.ID, Address: m.system.Address(), Started: time.Now().UTC(),
+		Evaluation: rules.EvaluationVersion, Version: m.config.Version, Machine: m.config.Machine,
+	}
+	l, err := join(ctx, m.config.Source, self, m.config.Partitions, m.config.Logger, m.publishView)
+	if l != nil {
+		m.loop.Store(l)
+	}
+	return self, err
 }

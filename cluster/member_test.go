@@ -101,15 +101,17 @@ func TestListensOnLoopbackUntilItLeaves(t *testing.T) {
 }
 
 // promptHolder takes every partition, and releases it as soon as it is asked to.
-type hands struct {
+type promptHolder struct {
 	mu   sync.Mutex
 	held map[int]bool
 	full chan struct{} // closed when it holds everything
 }
 
-func newHands() *hands { return &hands{held: make(map[int]bool), full: make(chan struct{})} }
+func newPromptHolder() *promptHolder {
+	return &promptHolder{held: make(map[int]bool), full: make(chan struct{})}
+}
 
-func (h *hands) Take(p int) {
+func (h *promptHolder) Take(p int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.held[p] = true
@@ -118,18 +120,18 @@ func (h *hands) Take(p int) {
 	}
 }
 
-func (h *hands) HandOver(p int, released func()) {
+func (h *promptHolder) HandOver(p int, released func()) {
 	h.Drop(p)
 	go released()
 }
 
-func (h *hands) Drop(p int) {
+func (h *promptHolder) Drop(p int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	delete(h.held, p)
 }
 
-func (h *hands) Fenced(error) {}
+func (h *promptHolder) Fenced(error) {}
 
 func TestAloneHoldsAllUntilItRetires(t *testing.T) {
 	t.Parallel()
@@ -137,7 +139,7 @@ func TestAloneHoldsAllUntilItRetires(t *testing.T) {
 	if !m.Leased() {
 		t.Error("alone it has no lease")
 	}
-	h := newHands()
+	h := newPromptHolder()
 	m.Hold(h)
 	<-h.full
 	if err := m.Retire(t.Context()); err != nil {

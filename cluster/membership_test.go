@@ -9,18 +9,18 @@ import (
 )
 
 // watching returns the membership of node "a", which has just seen "b".
-func watching() *roster {
-	r := newRoster(Peer{Name: "a", ID: "a1"}, time.Second)
-	r.beaten(beat{}, 1)
-	r.list(0, []entry{{"a", &Peer{Name: "a", ID: "a1"}, 1}, {"b", &Peer{Name: "b", ID: "b1", ServerID: "S", ClientID: 7}, 2}}, 2)
+func watching() *membership {
+	r := newMembership(Peer{Name: "a", ID: "a1"}, time.Second)
+	r.onBeatStored(heartbeat{}, 1)
+	r.onPeersListed(0, []peerEntry{{"a", &Peer{Name: "a", ID: "a1"}, 1}, {"b", &Peer{Name: "b", ID: "b1", ServerID: "S", ClientID: 7}, 2}}, 2)
 	return &r
 }
 
 // due returns a membership's effects, except heartbeats.
-func due(r *roster, now time.Duration) []string {
+func due(r *membership, now time.Duration) []string {
 	var out []string
 	for _, e := range r.advance(now) {
-		if _, ok := e.(beat); !ok {
+		if _, ok := e.(heartbeat); !ok {
 			out = append(out, fmt.Sprintf("%T %v", e, e))
 		}
 	}
@@ -28,10 +28,10 @@ func due(r *roster, now time.Duration) []string {
 }
 
 // alive stores and delivers the node's own heartbeats up to a time.
-func (r *roster) alive(from, to time.Duration) {
+func (r *membership) alive(from, to time.Duration) {
 	for now := from; now <= to; now += 250 * time.Millisecond {
-		r.beaten(beat{sent: now}, r.revision+10)
-		r.see(now, entry{r.self.Name, &Peer{Name: r.self.Name, ID: r.self.ID}, r.revision})
+		r.onBeatStored(heartbeat{sent: now}, r.revision+10)
+		r.onPeerChanged(now, peerEntry{r.self.Name, &Peer{Name: r.self.Name, ID: r.self.ID}, r.revision})
 	}
 }
 
@@ -56,7 +56,7 @@ func TestEviction(t *testing.T) {
 	t.Run("heard of", func(t *testing.T) {
 		r := watching()
 		r.alive(0, time.Second)
-		r.see(time.Second, entry{"b", &Peer{Name: "b", ID: "b1"}, 100})
+		r.onPeerChanged(time.Second, peerEntry{"b", &Peer{Name: "b", ID: "b1"}, 100})
 		r.alive(at, at)
 		if got := due(r, at); got != nil {
 			t.Errorf("got %v, want nothing", got)
@@ -64,8 +64,8 @@ func TestEviction(t *testing.T) {
 	})
 	t.Run("nothing is stored", func(t *testing.T) {
 		r := watching()
-		r.beaten(beat{sent: at}, 10) // the first after an outage
-		r.see(at, entry{"a", &Peer{Name: "a", ID: "a1"}, 10})
+		r.onBeatStored(heartbeat{sent: at}, 10) // the first after an outage
+		r.onPeerChanged(at, peerEntry{"a", &Peer{Name: "a", ID: "a1"}, 10})
 		if got := due(r, at); got != nil {
 			t.Errorf("got %v, want nothing", got)
 		}
@@ -79,43 +79,43 @@ func TestEviction(t *testing.T) {
 	})
 }
 
-func TestEvictionOfWhoIsCutOff(t *testing.T) {
+func TestEvictionAfterDisconnect(t *testing.T) {
 	t.Parallel()
 	t.Run("for its grace", func(t *testing.T) {
 		r := watching()
-		r.disconnected(0, "S", 8)
-		r.disconnected(0, "T", 7)
-		if got := due(r, cutGrace); got != nil {
+		r.onDisconnect(0, "S", 8)
+		r.onDisconnect(0, "T", 7)
+		if got := due(r, disconnectGrace); got != nil {
 			t.Errorf("another's connection: got %v, want nothing", got)
 		}
-		r.disconnected(cutGrace, "S", 7)
-		if got := due(r, 2*cutGrace-1); got != nil {
+		r.onDisconnect(disconnectGrace, "S", 7)
+		if got := due(r, 2*disconnectGrace-1); got != nil {
 			t.Errorf("within its grace: got %v", got)
 		}
-		if got := due(r, 2*cutGrace); !slices.Equal(got, []string{evictB}) {
+		if got := due(r, 2*disconnectGrace); !slices.Equal(got, []string{evictB}) {
 			t.Errorf("got %v, want %v", got, evictB)
 		}
 	})
 	t.Run("before its last heartbeat is seen", func(t *testing.T) {
 		last := &Peer{Name: "b", ID: "b1", ServerID: "S", ClientID: 7}
 		r := watching()
-		r.disconnected(0, "S", 7)
-		r.see(1, entry{"b", last, 5})
-		if got := due(r, cutGrace); !slices.Equal(got, []string{"cluster.evict {b b1 5}"}) {
+		r.onDisconnect(0, "S", 7)
+		r.onPeerChanged(1, peerEntry{"b", last, 5})
+		if got := due(r, disconnectGrace); !slices.Equal(got, []string{"cluster.evict {b b1 5}"}) {
 			t.Errorf("got %v, want it evicted", got)
 		}
 		r = watching()
-		r.disconnected(0, "S", 7)
-		r.list(1, []entry{{"a", &Peer{Name: "a", ID: "a1"}, 1}, {"b", last, 5}}, 5)
-		if got := due(r, cutGrace); !slices.Equal(got, []string{"cluster.evict {b b1 5}"}) {
+		r.onDisconnect(0, "S", 7)
+		r.onPeersListed(1, []peerEntry{{"a", &Peer{Name: "a", ID: "a1"}, 1}, {"b", last, 5}}, 5)
+		if got := due(r, disconnectGrace); !slices.Equal(got, []string{"cluster.evict {b b1 5}"}) {
 			t.Errorf("listed: got %v, want it evicted", got)
 		}
 	})
 	t.Run("and is back", func(t *testing.T) {
 		r := watching()
-		r.disconnected(0, "S", 7)
-		r.see(1, entry{"b", &Peer{Name: "b", ID: "b1"}, 5})
-		if got := due(r, cutGrace); got != nil {
+		r.onDisconnect(0, "S", 7)
+		r.onPeerChanged(1, peerEntry{"b", &Peer{Name: "b", ID: "b1"}, 5})
+		if got := due(r, disconnectGrace); got != nil {
 			t.Errorf("got %v, want nothing", got)
 		}
 	})
@@ -141,8 +141,8 @@ func TestListingCountsAsAWhole(t *testing.T) {
 	t.Parallel()
 	r := watching()
 	r.alive(0, time.Second)
-	r.list(time.Second, []entry{{"a", &Peer{Name: "a", ID: "a1"}, r.revision}, {"b", &Peer{Name: "b", ID: "b1"}, 2}}, r.revision)
-	if _, gone := r.vanished["b1"]; gone {
+	r.onPeersListed(time.Second, []peerEntry{{"a", &Peer{Name: "a", ID: "a1"}, r.revision}, {"b", &Peer{Name: "b", ID: "b1"}, 2}}, r.revision)
+	if _, gone := r.departed["b1"]; gone {
 		t.Error("b is listed, and taken for gone")
 	}
 	if since := r.peers["b"].at; since != 0 {
@@ -155,23 +155,23 @@ func TestListingCountsAsAWhole(t *testing.T) {
 func TestListingThatIsBehind(t *testing.T) {
 	t.Parallel()
 	r := watching()
-	r.beaten(beat{sent: 1}, 5)
+	r.onBeatStored(heartbeat{sent: 1}, 5)
 	r.changed = false
-	r.list(2, []entry{{"a", &Peer{Name: "a", ID: "a1"}, 1}}, 5)
+	r.onPeersListed(2, []peerEntry{{"a", &Peer{Name: "a", ID: "a1"}, 1}}, 5)
 	if r.changed || !r.live("b1") {
 		t.Error("b is taken for gone by a listing that is behind")
 	}
-	r.see(3, entry{"b", &Peer{Name: "b", ID: "b1"}, 4})
-	r.see(3, entry{"a", &Peer{Name: "a", ID: "a1"}, 5})
+	r.onPeerChanged(3, peerEntry{"b", &Peer{Name: "b", ID: "b1"}, 4})
+	r.onPeerChanged(3, peerEntry{"a", &Peer{Name: "a", ID: "a1"}, 5})
 	if !r.changed || !r.live("b1") {
 		t.Error("the listing has come as far as what was known, and does not count")
 	}
-	r.list(4, []entry{{"a", &Peer{Name: "a", ID: "a1"}, 5}}, 6)
-	if _, gone := r.vanished["b1"]; r.live("b1") || !gone {
+	r.onPeersListed(4, []peerEntry{{"a", &Peer{Name: "a", ID: "a1"}, 5}}, 6)
+	if _, gone := r.departed["b1"]; r.live("b1") || !gone {
 		t.Error("b is not listed, and not taken for gone")
 	}
 	// A bucket that has lost its latest writes never reaches that revision.
-	r.list(5, []entry{{"b", &Peer{Name: "b", ID: "b1"}, 3}}, 3)
+	r.onPeersListed(5, []peerEntry{{"b", &Peer{Name: "b", ID: "b1"}, 3}}, 3)
 	if !r.live("b1") {
 		t.Error("b is listed in a bucket that has lost its end, and taken for gone")
 	}
@@ -182,15 +182,15 @@ func TestFencing(t *testing.T) {
 	own, another := &Peer{Name: "a", ID: "a1"}, &Peer{Name: "a", ID: "a2"}
 	tests := []struct {
 		name string
-		tell func(*roster)
+		tell func(*membership)
 		want error
 	}{
-		{"a deletion of before", func(r *roster) { r.see(0, entry{"a", nil, 1}) }, nil},
-		{"deleted", func(r *roster) { r.see(0, entry{"a", nil, 3}) }, errGone},
-		{"replaced", func(r *roster) { r.see(0, entry{"a", another, 3}) }, errReplaced},
-		{"refused, and it is there", func(r *roster) { r.refused(); r.readBack(own, 4) }, nil},
-		{"refused, and gone", func(r *roster) { r.refused(); r.readBack(nil, 0) }, errGone},
-		{"refused, and another's", func(r *roster) { r.refused(); r.readBack(another, 4) }, errReplaced},
+		{"a deletion of before", func(r *membership) { r.onPeerChanged(0, peerEntry{"a", nil, 1}) }, nil},
+		{"deleted", func(r *membership) { r.onPeerChanged(0, peerEntry{"a", nil, 3}) }, errGone},
+		{"replaced", func(r *membership) { r.onPeerChanged(0, peerEntry{"a", another, 3}) }, errReplaced},
+		{"refused, and it is there", func(r *membership) { r.onBeatConflict(); r.onSelfRead(own, 4) }, nil},
+		{"refused, and gone", func(r *membership) { r.onBeatConflict(); r.onSelfRead(nil, 0) }, errGone},
+		{"refused, and another's", func(r *membership) { r.onBeatConflict(); r.onSelfRead(another, 4) }, errReplaced},
 	}
 	for _, tt := range tests {
 		r := watching()
@@ -206,19 +206,19 @@ func TestRefusedHeartbeat(t *testing.T) {
 	t.Parallel()
 	r := watching()
 	now := time.Second
-	if got := r.advance(now); len(got) != 1 || got[0].(beat).expected != 1 {
+	if got := r.advance(now); len(got) != 1 || got[0].(heartbeat).expected != 1 {
 		t.Fatalf("got %v, want a heartbeat", got)
 	}
-	r.refused()
+	r.onBeatConflict()
 	if got := fmt.Sprint(due(r, now)); got != "[cluster.readSelf {}]" {
 		t.Errorf("got %v, want a reading", got)
 	}
-	r.unread()
+	r.onSelfReadFailed()
 	if got := fmt.Sprint(due(r, now+250*time.Millisecond)); got != "[cluster.readSelf {}]" {
 		t.Errorf("after a failure: got %v, want a reading", got)
 	}
-	r.readBack(&r.self, 9)
-	if got := r.advance(now + time.Second); len(got) == 0 || got[0].(beat).expected != 9 {
+	r.onSelfRead(&r.self, 9)
+	if got := r.advance(now + time.Second); len(got) == 0 || got[0].(heartbeat).expected != 9 {
 		t.Errorf("got %v, want a heartbeat on top of 9", got)
 	}
 }
@@ -226,10 +226,10 @@ func TestRefusedHeartbeat(t *testing.T) {
 func TestLease(t *testing.T) {
 	t.Parallel()
 	r := watching()
-	r.beaten(beat{sent: 5 * time.Second}, 2)
-	r.beaten(beat{sent: 4 * time.Second}, 3)
+	r.onBeatStored(heartbeat{sent: 5 * time.Second}, 2)
+	r.onBeatStored(heartbeat{sent: 4 * time.Second}, 3)
 	if !r.leased(6*time.Second-1) || r.leased(6*time.Second) {
-		t.Errorf("leased until %v, want for a second after the heartbeat of 5 s was sent", r.until)
+		t.Errorf("leased until %v, want for a second after the heartbeat of 5 s was sent", r.leaseEnd)
 	}
 }
 
@@ -237,35 +237,35 @@ func TestLease(t *testing.T) {
 func TestStaleWatch(t *testing.T) {
 	t.Parallel()
 	r := watching()
-	r.beaten(beat{sent: 2 * time.Second}, 5)
+	r.onBeatStored(heartbeat{sent: 2 * time.Second}, 5)
 	if got := fmt.Sprint(due(r, 2*time.Second)); got != "[cluster.rewatch {}]" {
 		t.Errorf("got %v, want to watch again", got)
 	}
 }
 
-func TestVigil(t *testing.T) {
+func TestNameWaiter(t *testing.T) {
 	t.Parallel()
-	var v vigil
+	var v nameWaiter
 	at := time.Duration(0)
-	look := func(m *stored) error {
+	look := func(m *storedRecord) error {
 		at += 300 * time.Millisecond
-		return v.look(m, at, time.Second)
+		return v.observe(m, at, time.Second)
 	}
 	for i, seq := range []uint64{5, 5, 5, 6, 6, 6, 6, 0, 6, 6, 6, 6, 6} {
 		if seq == 0 {
 			v.interrupt()
-		} else if err := look(&stored{Seq: seq}); !errors.Is(err, errAlive) {
+		} else if err := look(&storedRecord{Seq: seq}); !errors.Is(err, errAlive) {
 			t.Errorf("look %d: got %v, want %v", i, err, errAlive)
 		}
 	}
-	if err := look(&stored{Seq: 6}); err != nil || v.expected != 6 {
+	if err := look(&storedRecord{Seq: 6}); err != nil || v.expected != 6 {
 		t.Errorf("after a lease and a quarter: %v, may overwrite %d, want 6", err, v.expected)
 	}
-	deleted := &stored{Seq: 7, Headers: []byte("NATS/1.0\r\nKV-Operation: PURGE\r\n\r\n")}
+	deleted := &storedRecord{Seq: 7, Headers: []byte("NATS/1.0\r\nKV-Operation: PURGE\r\n\r\n")}
 	if err := look(deleted); err != nil || v.expected != 7 {
 		t.Errorf("deleted: %v, may overwrite %d, want 7", err, v.expected)
 	}
-	expired := &stored{Seq: 8, Headers: []byte("NATS/1.0\r\nNats-Marker-Reason: MaxAge\r\n\r\n")}
+	expired := &storedRecord{Seq: 8, Headers: []byte("NATS/1.0\r\nNats-Marker-Reason: MaxAge\r\n\r\n")}
 	if err := look(expired); err != nil || v.expected != 8 {
 		t.Errorf("expired: %v, may overwrite %d, want 8", err, v.expected)
 	}

@@ -21,11 +21,11 @@ const (
 	// leaseMin is the shortest lease, which leaves 50 ms per heartbeat.
 	leaseMin = 200 * time.Millisecond
 	// requestTimeout bounds a request. After it, the outcome is unknown.
-	requestMax = 2 * time.Second
+	requestTimeout = 2 * time.Second
 	// recordTTLMin is the minimum lifetime of a node record without a heartbeat. Expiry matters only if no
 	// node is left to evict. It outlasts a leader election or a server's start-up recovery, during which no
 	// heartbeat can be stored.
-	recordMin    = 5 * time.Minute
+	recordTTLMin = 5 * time.Minute
 	recordLeases = 10
 	// nameWaitMin is the minimum time that Join waits for its name to become free, and for nodes of another
 	// evaluation version to stop.
@@ -33,7 +33,7 @@ const (
 )
 
 // recordTTL returns the lifetime of a node record without a heartbeat.
-func recordLife(lease time.Duration) time.Duration { return max(recordMin, recordLeases*lease) }
+func recordTTL(lease time.Duration) time.Duration { return max(recordTTLMin, recordLeases*lease) }
 
 // NATS is the [Source] that stores the records in the installation's two buckets. Give it the connection that
 // the node works on, so that a node that cannot work loses its lease.
@@ -58,7 +58,7 @@ func (n *NATS) join(ctx context.Context, self Peer, l *loop) (store, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &records{nc: n.Conn, js: js, loop: l, lease: n.lease(), name: self.Name, id: self.ID}
+	s := &natsStore{nc: n.Conn, js: js, loop: l, lease: n.lease(), name: self.Name, id: self.ID}
 	if s.key, err = subject.BucketKey(self.Name); err != nil {
 		return nil, fmt.Errorf("member's name %q: %w", self.Name, err)
 	}
@@ -74,25 +74,25 @@ func (n *NATS) join(ctx context.Context, self Peer, l *loop) (store, error) {
 		if err := members.Purge(ctx); err != nil {
 			return nil, fmt.Errorf("clear old node records: %w", err)
 		}
-		l.post(func(d *decision, _ time.Duration) { d.fresh = true })
+		l.post(func(d *coordinator, _ time.Duration) { d.fresh = true })
 	}
-	l.post(func(d *decision, _ time.Duration) { d.roster.patience = wait })
-	if err := s.enter(ctx, self, wait); err != nil {
+	l.post(func(d *coordinator, _ time.Duration) { d.membership.versionWaitMax = wait })
+	if err := s.register(ctx, self, wait); err != nil {
 		return nil, err
 	}
-	if err := s.begin(); err != nil {
-		return nil, errors.Join(err, s.leave(s.entered))
+	if err := s.startWatches(); err != nil {
+		return nil, errors.Join(err, s.leave(s.firstRevision))
 	}
 	return s, nil
 }
 
 // bucket returns a bucket's stream. It retries for up to wait, because a server may be slow or the stream
 // briefly without a leader.
-func (s *records) bucket(ctx context.Context, name string, wait time.Duration) (jetstream.Stream, error) {
+func (s *natsStore) bucket(ctx context.Context, name string, wait time.Duration) (jetstream.Stream, error) {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	for {
-		attempt, end := context.WithTimeout(ctx, requestMax)
+		attempt, end := context.WithTimeout(ctx, requestTimeout)
 		stream, err := s.js.Stream(attempt, bucketStream(name))
 		end()
 		switch {
@@ -113,7 +113,7 @@ func (s *records) bucket(ctx context.Context, name string, wait time.Duration) (
 }
 
 // natsStore is the store on NATS.
-type records struct {
+type natsStore struct {
 	nc    *nats.Conn
 	js    jetstream.JetStream
 	loop  *loop
@@ -122,7 +122,7 @@ type records struct {
 	id    string
 	key   string // of this node's record
 
-	entered uint64 // the first revision of this node's record
+	firstRevision uint64 // the first revision of this node's record
 
 	ctx     context.Context // ends with the membership
 	cancel  context.CancelFunc
@@ -133,24 +133,24 @@ type records struct {
 }
 
 // register creates this node's record, and waits up to limit for the name to become free.
-func (s *records) enter(ctx context.Context, self Peer, limit time.Duration) error {
+func (s *natsStore) register(ctx context.Context, self Peer, limit time.Duration) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, ErrNameTaken)
 	defer cancel()
 	self.Beat = 1
-	var other vigil
+	var other nameWaiter
 	var last error // of the last attempt that the time limit did not interrupt
 	for {
 		sent := s.loop.now()
-		revision, err := s.tryEnter(ctx, self, &other)
+		revision, err := s.tryRegister(ctx, self, &other)
 		switch {
 		case err == nil:
-			s.entered = revision
-			s.loop.post(func(d *decision, _ time.Duration) {
-				d.roster.sent = sent
-				d.roster.beaten(beat{peer: self, sent: sent}, revision)
+			s.firstRevision = revision
+			s.loop.post(func(d *coordinator, _ time.Duration) {
+				d.membership.sent = sent
+				d.membership.onBeatStored(heartbeat{peer: self, sent: sent}, revision)
 			})
 			return nil
-		case errors.Is(err, errFree):
+		case errors.Is(err, errNameFree):
 			continue
 		case ctx.Err() == nil || last == nil:
 			last = err
@@ -158,35 +158,35 @@ func (s *records) enter(ctx context.Context, self Peer, limit time.Duration) err
 		select {
 		case <-time.After(s.lease / beatsPerLease):
 		case <-ctx.Done():
-			return s.notEntered(ctx, last)
+			return s.registerError(ctx, last)
 		}
 	}
 }
 
 // errNameFree means that registration can be retried at once.
-var errFree = errors.New("the name is free")
+var errNameFree = errors.New("the name is free")
 
 // tryRegister tries to create this node's record, and after a conflict reads the existing one. The caller
 // retries if either request times out.
-func (s *records) tryEnter(ctx context.Context, self Peer, other *vigil) (uint64, error) {
-	ctx, cancel := context.WithTimeout(ctx, requestMax)
+func (s *natsStore) tryRegister(ctx context.Context, self Peer, other *nameWaiter) (uint64, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	revision, err := s.writeSelf(ctx, self, other.expected)
 	if err == nil {
 		return revision, nil
 	}
-	var m *stored
-	if errors.Is(err, errRefused) {
+	var m *storedRecord
+	if errors.Is(err, errConflict) {
 		m, err = s.readLast(ctx, subject.BucketMembers, s.key)
 	}
 	if err != nil {
 		other.interrupt()
 		return 0, err
 	}
-	return 0, cmp.Or(other.look(m, s.loop.now(), s.lease), errFree)
+	return 0, cmp.Or(other.observe(m, s.loop.now(), s.lease), errNameFree)
 }
 
-func (s *records) notEntered(ctx context.Context, last error) error {
+func (s *natsStore) registerError(ctx context.Context, last error) error {
 	cause := context.Cause(ctx)
 	if errors.Is(cause, ErrNameTaken) && errors.Is(last, errAlive) {
 		return fmt.Errorf("%w: %q; stop the other node, or choose another name with --name", ErrNameTaken, s.name)
@@ -202,23 +202,23 @@ var errNotStored = errors.New("NATS did not store the node's record; check that 
 
 // nameWaiter observes the record of another node with the same name until that node is known to be dead.
 // There may be no other node to evict it.
-type vigil struct {
+type nameWaiter struct {
 	expected uint64 // the revision that may be overwritten
 	revision uint64 // of the other node's record
 	since    time.Duration
-	looks    int // consecutive reads that found it unchanged
+	reads    int // consecutive reads that found it unchanged
 }
 
 // interrupt restarts the wait: while the servers do not respond, the other node cannot renew its record
 // either.
-func (v *vigil) interrupt() { v.revision = 0 }
+func (v *nameWaiter) interrupt() { v.revision = 0 }
 
 // errAlive means that the other node may be alive.
 var errAlive = errors.New("the other node with this name is alive")
 
 // observe takes the record as read from the leader, or nil if there is none. A nil result means that the
 // record may be overwritten at the expected revision.
-func (v *vigil) look(m *stored, now, lease time.Duration) error {
+func (v *nameWaiter) observe(m *storedRecord, now, lease time.Duration) error {
 	switch {
 	case m == nil:
 		v.expected = 0
@@ -227,11 +227,11 @@ func (v *vigil) look(m *stored, now, lease time.Duration) error {
 		v.expected = m.Seq
 		return nil
 	case m.Seq != v.revision:
-		v.revision, v.since, v.looks = m.Seq, now, 0
+		v.revision, v.since, v.reads = m.Seq, now, 0
 		return errAlive
 	}
-	v.looks++
-	if v.looks < ownBeatsMin || now-v.since < silenceMax(lease) {
+	v.reads++
+	if v.reads < ownBeatsMin || now-v.since < silenceMax(lease) {
 		return errAlive
 	}
 	v.expected = m.Seq
@@ -239,11 +239,11 @@ func (v *vigil) look(m *stored, now, lease time.Duration) error {
 }
 
 // startWatches follows both buckets, the connection's state and the servers' disconnect events.
-func (s *records) begin() error {
+func (s *natsStore) startWatches() error {
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.watches = []*watch{
-		newWatch(s, subject.BucketMembers, &memberRecords{loop: s.loop}),
-		newWatch(s, subject.BucketPartitions, &partitionRecords{loop: s.loop}),
+		newWatch(s, subject.BucketMembers, &peerWatcher{loop: s.loop}),
+		newWatch(s, subject.BucketPartitions, &ownerWatcher{loop: s.loop}),
 	}
 	for _, w := range s.watches {
 		s.running.Go(func() { w.run(s.ctx) })
@@ -260,7 +260,7 @@ func (s *records) begin() error {
 
 // followConnection restarts the watches and renews the lease after a reconnect, because deliveries were lost
 // meanwhile.
-func (s *records) followConnection() {
+func (s *natsStore) followConnection() {
 	for {
 		select {
 		case <-s.ctx.Done():
@@ -270,22 +270,22 @@ func (s *records) followConnection() {
 				return // the connection is closed
 			}
 			s.rewatch()
-			s.loop.post(func(d *decision, _ time.Duration) { d.roster.hurry = true })
+			s.loop.post(func(d *coordinator, _ time.Duration) { d.membership.beatNow = true })
 		}
 	}
 }
 
-func (s *records) rewatch() {
+func (s *natsStore) rewatch() {
 	for _, w := range s.watches {
-		w.again()
+		w.reopen()
 	}
 }
 
-func (s *records) connected() bool { return s.nc.IsConnected() }
+func (s *natsStore) connected() bool { return s.nc.IsConnected() }
 
 // disconnected posts a server's report that a client has gone. It ignores other reasons, such as a server
 // shutdown or a slow consumer, because those clients reconnect.
-func (s *records) disconnected(m *nats.Msg) {
+func (s *natsStore) disconnected(m *nats.Msg) {
 	var event struct {
 		Server struct {
 			ID string `json:"id"`
@@ -298,10 +298,12 @@ func (s *records) disconnected(m *nats.Msg) {
 	if json.Unmarshal(m.Data, &event) != nil || !slices.Contains([]string{"Client Closed", "Read Error", "Write Error"}, event.Reason) {
 		return
 	}
-	s.loop.post(func(d *decision, now time.Duration) { d.roster.disconnected(now, event.Server.ID, event.Client.ID) })
+	s.loop.post(func(d *coordinator, now time.Duration) {
+		d.membership.onDisconnect(now, event.Server.ID, event.Client.ID)
+	})
 }
 
-func (s *records) leave(revision uint64) error {
+func (s *natsStore) leave(revision uint64) error {
 	if s.cancel != nil {
 		s.cancel()
 		s.running.Wait()
@@ -313,10 +315,10 @@ func (s *records) leave(revision uint64) error {
 	if revision == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), requestMax)
+	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
 	_, err := s.remove(ctx, s.key, revision)
-	if !errors.Is(err, errRefused) {
+	if !errors.Is(err, errConflict) {
 		return err
 	}
 	// The last heartbeat, whose outcome was unknown, may have changed the revision.

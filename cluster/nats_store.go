@@ -20,19 +20,19 @@ import (
 
 // tombstoneTTL is how long a deletion stays readable for watchers. A watcher that was cut off for longer
 // lists the nodes again anyway.
-const expiryKept = 10 * time.Minute
+const tombstoneTTL = 10 * time.Minute
 
 // errConflict means that a write's record was not at the expected revision.
-var errRefused = errors.New("the record has changed")
+var errConflict = errors.New("the record has changed")
 
 func bucketStream(bucket string) string       { return "KV_" + bucket }
 func bucketSubject(bucket, key string) string { return "$KV." + bucket + "." + key }
 
 // storedRecord is a record as read from the stream's leader.
-type stored leader.Message
+type storedRecord leader.Message
 
 // deleted reports whether the message is a tombstone.
-func (m *stored) deleted() bool {
+func (m *storedRecord) deleted() bool {
 	if len(m.Headers) == 0 {
 		return false
 	}
@@ -45,7 +45,7 @@ func (m *stored) deleted() bool {
 }
 
 // peer decodes a node record. It returns nil if there is none.
-func (m *stored) peer() *Peer {
+func (m *storedRecord) peer() *Peer {
 	if m == nil || m.deleted() {
 		return nil
 	}
@@ -68,17 +68,17 @@ func decodePeer(data []byte) *Peer {
 
 // readLast reads a record from the stream's leader, because another replica
 // may be behind. It is nil if there is none.
-func (s *records) readLast(ctx context.Context, bucket, key string) (*stored, error) {
+func (s *natsStore) readLast(ctx context.Context, bucket, key string) (*storedRecord, error) {
 	m, err := leader.Get(ctx, s.nc, bucketStream(bucket), leader.Query{Last: bucketSubject(bucket, key)})
 	if err != nil {
 		return nil, fmt.Errorf("read %s of %s: %w", key, bucket, err)
 	}
-	return (*stored)(m), nil
+	return (*storedRecord)(m), nil
 }
 
 // write stores a message if the record is still at the expected revision. After any error other than
 // errConflict, the outcome is unknown.
-func (s *records) write(ctx context.Context, m *nats.Msg, expected uint64) (uint64, error) {
+func (s *natsStore) write(ctx context.Context, m *nats.Msg, expected uint64) (uint64, error) {
 	if m.Header == nil {
 		m.Header = nats.Header{}
 	}
@@ -90,14 +90,14 @@ func (s *records) write(ctx context.Context, m *nats.Msg, expected uint64) (uint
 		return ack.Sequence, nil
 	case errors.As(err, &api) && (api.ErrorCode == jetstream.JSErrCodeStreamWrongLastSequence ||
 		api.ErrorCode == jetstream.JSErrCodeStreamWrongLastSequenceConstant):
-		return 0, errRefused
+		return 0, errConflict
 	default:
 		return 0, err
 	}
 }
 
 // writeSelf stores this node's record with a TTL.
-func (s *records) writeSelf(ctx context.Context, self Peer, expected uint64) (uint64, error) {
+func (s *natsStore) writeSelf(ctx context.Context, self Peer, expected uint64) (uint64, error) {
 	self.ServerID = s.nc.ConnectedServerId()
 	self.ClientID, _ = s.nc.GetClientID() // 0 when there is no connection
 	body, err := json.Marshal(self)
@@ -105,22 +105,22 @@ func (s *records) writeSelf(ctx context.Context, self Peer, expected uint64) (ui
 		return 0, err
 	}
 	m := &nats.Msg{Subject: bucketSubject(subject.BucketMembers, s.key), Data: body, Header: nats.Header{}}
-	m.Header.Set(jetstream.MsgTTLHeader, recordLife(s.lease).Round(time.Second).String())
+	m.Header.Set(jetstream.MsgTTLHeader, recordTTL(s.lease).Round(time.Second).String())
 	return s.write(ctx, m, expected)
 }
 
 // remove deletes a node's record.
-func (s *records) remove(ctx context.Context, key string, expected uint64) (uint64, error) {
+func (s *natsStore) remove(ctx context.Context, key string, expected uint64) (uint64, error) {
 	m := &nats.Msg{Subject: bucketSubject(subject.BucketMembers, key), Header: nats.Header{
 		"KV-Operation":         {"PURGE"},
 		jetstream.MsgRollup:    {jetstream.MsgRollupSubject},
-		jetstream.MsgTTLHeader: {expiryKept.String()},
+		jetstream.MsgTTLHeader: {tombstoneTTL.String()},
 	}}
 	return s.write(ctx, m, expected)
 }
 
 // request runs f in the background with a timeout. leave waits for it.
-func (s *records) request(limit time.Duration, f func(context.Context)) {
+func (s *natsStore) request(limit time.Duration, f func(context.Context)) {
 	s.running.Go(func() {
 		ctx, cancel := context.WithTimeout(s.ctx, limit)
 		defer cancel()
@@ -130,43 +130,43 @@ func (s *records) request(limit time.Duration, f func(context.Context)) {
 
 // selfTimeout bounds a request for this node's own record, so that the lease can still be renewed after a
 // lost response.
-func answerMax(lease time.Duration) time.Duration { return lease / 2 }
+func selfTimeout(lease time.Duration) time.Duration { return lease / 2 }
 
-func (s *records) beat(b beat) {
-	s.request(answerMax(s.lease), func(ctx context.Context) {
+func (s *natsStore) heartbeat(b heartbeat) {
+	s.request(selfTimeout(s.lease), func(ctx context.Context) {
 		revision, err := s.writeSelf(ctx, b.peer, b.expected)
-		s.loop.post(func(d *decision, _ time.Duration) {
+		s.loop.post(func(d *coordinator, _ time.Duration) {
 			switch {
 			case err == nil:
-				d.roster.beaten(b, revision)
-			case errors.Is(err, errRefused):
-				d.roster.refused()
+				d.membership.onBeatStored(b, revision)
+			case errors.Is(err, errConflict):
+				d.membership.onBeatConflict()
 			default:
-				d.roster.unbeaten()
+				d.membership.onBeatFailed()
 			}
 		})
 	})
 }
 
-func (s *records) readSelf() {
-	s.request(answerMax(s.lease), func(ctx context.Context) {
+func (s *natsStore) readSelf() {
+	s.request(selfTimeout(s.lease), func(ctx context.Context) {
 		m, err := s.readLast(ctx, subject.BucketMembers, s.key)
-		s.loop.post(func(d *decision, _ time.Duration) {
+		s.loop.post(func(d *coordinator, _ time.Duration) {
 			if err != nil {
-				d.roster.unread()
+				d.membership.onSelfReadFailed()
 				return
 			}
 			if p := m.peer(); p != nil {
-				d.roster.readBack(p, m.Seq)
+				d.membership.onSelfRead(p, m.Seq)
 				return
 			}
-			d.roster.readBack(nil, 0)
+			d.membership.onSelfRead(nil, 0)
 		})
 	})
 }
 
-func (s *records) evict(e evict) {
-	s.request(requestMax, func(ctx context.Context) {
+func (s *natsStore) evict(e evict) {
+	s.request(requestTimeout, func(ctx context.Context) {
 		key, err := subject.BucketKey(e.name)
 		if err != nil {
 			return
@@ -176,12 +176,14 @@ func (s *records) evict(e evict) {
 			return // the node is alive, another node evicted it first, or the eviction will be retried
 		}
 		s.loop.log.Warn("node evicted", "member", e.name, "id", e.id)
-		s.loop.post(func(d *decision, now time.Duration) { d.roster.see(now, entry{name: e.name, revision: revision}) })
+		s.loop.post(func(d *coordinator, now time.Duration) {
+			d.membership.onPeerChanged(now, peerEntry{name: e.name, revision: revision})
+		})
 	})
 }
 
-func (s *records) claim(c claim) {
-	s.request(requestMax, func(ctx context.Context) {
+func (s *natsStore) claim(c claim) {
+	s.request(requestTimeout, func(ctx context.Context) {
 		body, err := json.Marshal(c.record)
 		if err == nil {
 			var revision uint64
@@ -191,32 +193,32 @@ func (s *records) claim(c claim) {
 				return
 			}
 		}
-		s.loop.post(func(d *decision, now time.Duration) {
-			if errors.Is(err, errRefused) {
-				d.unclaimed(c.partition)
+		s.loop.post(func(d *coordinator, now time.Duration) {
+			if errors.Is(err, errConflict) {
+				d.onClaimConflict(c.partition)
 				return
 			}
-			d.doubted(now, c.partition)
+			d.onClaimUnknown(now, c.partition)
 		})
 	})
 }
 
-func (s *records) readRecord(partition int) {
-	s.request(requestMax, func(ctx context.Context) {
+func (s *natsStore) readRecord(partition int) {
+	s.request(requestTimeout, func(ctx context.Context) {
 		m, err := s.readLast(ctx, subject.BucketPartitions, strconv.Itoa(partition))
-		s.loop.post(func(d *decision, now time.Duration) {
+		s.loop.post(func(d *coordinator, now time.Duration) {
 			if err != nil {
-				d.unread(now, partition)
+				d.onOwnerReadFailed(now, partition)
 				return
 			}
-			r := record{partition: partition}
+			r := ownerRecord{partition: partition}
 			if m != nil {
 				r.revision = m.Seq
 				if !m.deleted() {
 					r.ownership = decodeOwnership(m.Data)
 				}
 			}
-			d.read(now, r)
+			d.onOwnerRead(now, r)
 		})
 	})
 }

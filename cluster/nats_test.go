@@ -17,12 +17,12 @@ import (
 
 func TestMembersShareOut(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
-	a := s.sit("a", nil)
+	s := newTestServer(t)
+	a := s.joinNode("a", nil)
 	await(t, "one holds all", func() bool { return s.board.placed(a) })
-	b := s.sit("b", nil)
+	b := s.joinNode("b", nil)
 	await(t, "two share", func() bool { return s.board.placed(a, b) })
-	c := s.sit("c", nil)
+	c := s.joinNode("c", nil)
 	await(t, "three share", func() bool { return s.board.placed(a, b, c) })
 	s.board.checkLeases(t)
 
@@ -58,8 +58,8 @@ func TestMembersShareOut(t *testing.T) {
 
 func TestDeadMemberIsEvicted(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
-	a, b := s.sit("a", nil), s.sit("b", nil)
+	s := newTestServer(t)
+	a, b := s.joinNode("a", nil), s.joinNode("b", nil)
 	await(t, "two share", func() bool { return s.board.placed(a, b) })
 	b.die()
 	await(t, "the other has it all", func() bool { return s.board.placed(a) && a.knows(a) })
@@ -72,16 +72,16 @@ func TestDeadMemberIsEvicted(t *testing.T) {
 }
 
 // pause freezes a node until resume, as if its process had been stopped.
-func (m *seat) pause() (resume func()) {
+func (m *testNode) pause() (resume func()) {
 	held := make(chan struct{})
-	m.post(func(*decision, time.Duration) { <-held })
+	m.post(func(*coordinator, time.Duration) { <-held })
 	return func() { close(held) }
 }
 
 func TestPausedMemberIsFenced(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
-	a, b := s.sit("a", nil), s.sit("b", nil)
+	s := newTestServer(t)
+	a, b := s.joinNode("a", nil), s.joinNode("b", nil)
 	await(t, "two share", func() bool { return s.board.placed(a, b) })
 	resume := b.pause()
 	await(t, "the other takes it all", func() bool {
@@ -98,15 +98,15 @@ func TestPausedMemberIsFenced(t *testing.T) {
 		t.Errorf("retire: %v, want %v", err, ErrFenced)
 	}
 	b.end()
-	back := s.sit("b", nil)
+	back := s.joinNode("b", nil)
 	await(t, "it comes back as a new member", func() bool { return s.board.placed(a, back) })
 }
 
 // TestLeaseRunsOutAlone: an expired lease is renewed if the node was not evicted.
 func TestLeaseRunsOutAlone(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
-	a := s.sit("a", nil)
+	s := newTestServer(t)
+	a := s.joinNode("a", nil)
 	await(t, "one holds all", func() bool { return s.board.placed(a) })
 	resume := a.pause()
 	await(t, "its lease runs out", func() bool { return !a.leased() })
@@ -119,9 +119,9 @@ func TestLeaseRunsOutAlone(t *testing.T) {
 
 func TestServerRestartEvictsNobody(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
-	a, b, c := s.sit("a", nil), s.sit("b", nil), s.sit("c", nil)
-	seats := []*seat{a, b, c}
+	s := newTestServer(t)
+	a, b, c := s.joinNode("a", nil), s.joinNode("b", nil), s.joinNode("c", nil)
+	seats := []*testNode{a, b, c}
 	await(t, "three share", func() bool { return s.board.placed(seats...) && a.knows(seats...) })
 	before := a.owners()
 	for range 2 {
@@ -153,8 +153,8 @@ func TestServerRestartEvictsNobody(t *testing.T) {
 // owner records. No node is evicted, and nodes can still join and leave.
 func TestServersOfACluster(t *testing.T) {
 	t.Parallel()
-	s := newClusteredSite(t)
-	seats := []*seat{s.sit("a", nil), s.sit("b", nil)}
+	s := newTestCluster(t)
+	seats := []*testNode{s.joinNode("a", nil), s.joinNode("b", nil)}
 	await(t, "two share", func() bool { return s.board.placed(seats...) && seats[0].knows(seats...) })
 	for i, bucket := range []string{subject.BucketMembers, subject.BucketPartitions} {
 		before := seats[0].owners()
@@ -170,7 +170,7 @@ func TestServersOfACluster(t *testing.T) {
 		if got := seats[0].owners(); !slices.Equal(got, before) {
 			t.Errorf("owners: got %+v, want as before %+v", got, before)
 		}
-		seats = append(seats, s.sit(fmt.Sprintf("c%d", i), nil))
+		seats = append(seats, s.joinNode(fmt.Sprintf("c%d", i), nil))
 		await(t, "one more shares", func() bool { return s.board.placed(seats...) && seats[0].knows(seats...) })
 		s.start(down)
 		await(t, "all servers are there", func() bool {
@@ -195,11 +195,11 @@ func TestServersOfACluster(t *testing.T) {
 // lease would expire.
 func TestCutMemberIsNoticed(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
+	s := newTestServer(t)
 	const lease = time.Hour
-	a := s.sit("a", &NATS{Lease: lease})
+	a := s.joinNode("a", &NATS{Lease: lease})
 	p := newProxy(t, s.servers[0].Addr().String())
-	b := s.sit("b", &NATS{Conn: s.connect(fmt.Sprintf("nats://app:app@%s", p.listener.Addr())), Lease: time.Second})
+	b := s.joinNode("b", &NATS{Conn: s.connect(fmt.Sprintf("nats://app:app@%s", p.listener.Addr())), Lease: time.Second})
 	await(t, "they see each other", func() bool { return len(a.sees()) == 2 && len(b.sees()) == 2 })
 	p.sever()
 	await(t, "it is evicted", func() bool { return slices.Equal(a.sees(), []string{a.id}) })
@@ -213,14 +213,14 @@ func TestCutMemberIsNoticed(t *testing.T) {
 // TestDeletionsAreNotMissed: a node that reconnects sees the changes that it missed.
 func TestDeletionsAreNotMissed(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
+	s := newTestServer(t)
 	p := newProxy(t, s.servers[0].Addr().String())
 	const lease = time.Hour
-	a := s.sit("a", &NATS{Conn: s.connect(fmt.Sprintf("nats://app:app@%s", p.listener.Addr())), Lease: lease})
-	b, c := s.sit("b", &NATS{Lease: lease}), s.sit("c", &NATS{Lease: lease})
+	a := s.joinNode("a", &NATS{Conn: s.connect(fmt.Sprintf("nats://app:app@%s", p.listener.Addr())), Lease: lease})
+	b, c := s.joinNode("b", &NATS{Lease: lease}), s.joinNode("c", &NATS{Lease: lease})
 	await(t, "a sees all", func() bool { return len(a.sees()) == 3 })
-	for _, m := range []*seat{b, c} { // they would evict a for its disconnect
-		if err := m.store.(*records).events.Unsubscribe(); err != nil {
+	for _, m := range []*testNode{b, c} { // they would evict a for its disconnect
+		if err := m.store.(*natsStore).events.Unsubscribe(); err != nil {
 			t.Fatal(err)
 		}
 		if err := m.nc.Flush(); err != nil {
@@ -230,7 +230,7 @@ func TestDeletionsAreNotMissed(t *testing.T) {
 	p.sever()
 	await(t, "a is cut off", func() bool { return !a.nc.IsConnected() })
 	b.end()
-	d := s.sit("d", &NATS{Lease: lease})
+	d := s.joinNode("d", &NATS{Lease: lease})
 	p.heal()
 	await(t, "a sees who is left and who is new", func() bool {
 		return slices.Equal(a.sees(), []string{a.id, c.id, d.id})
@@ -239,27 +239,27 @@ func TestDeletionsAreNotMissed(t *testing.T) {
 
 func TestNameIsTaken(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
-	a := s.sit("a", nil)
+	s := newTestServer(t)
+	a := s.joinNode("a", nil)
 	_, err := s.trySit(t.Context(), "a", &NATS{nameWait: 3 * testLease})
 	if !errors.Is(err, ErrNameTaken) {
 		t.Errorf("join with the name of a live member: %v, want %v", err, ErrNameTaken)
 	}
 	a.die()
-	back := s.sit("a", nil)
+	back := s.joinNode("a", nil)
 	await(t, "it has what its name had", func() bool { return s.board.placed(back) })
 }
 
 // TestNotEntered: ErrNameTaken is returned only if another node has the name.
 func TestNotEntered(t *testing.T) {
 	t.Parallel()
-	s := &records{name: "a"}
+	s := &natsStore{name: "a"}
 	ctx, cancel := context.WithTimeoutCause(t.Context(), 0, ErrNameTaken)
 	defer cancel()
-	if err := s.notEntered(ctx, errAlive); !errors.Is(err, ErrNameTaken) {
+	if err := s.registerError(ctx, errAlive); !errors.Is(err, ErrNameTaken) {
 		t.Errorf("another lives: %v, want %v", err, ErrNameTaken)
 	}
-	if err := s.notEntered(ctx, context.DeadlineExceeded); errors.Is(err, ErrNameTaken) || !errors.Is(err, errNotStored) {
+	if err := s.registerError(ctx, context.DeadlineExceeded); errors.Is(err, ErrNameTaken) || !errors.Is(err, errNotStored) {
 		t.Errorf("no answer: %v, want %v", err, errNotStored)
 	}
 }
@@ -268,12 +268,12 @@ func TestNotEntered(t *testing.T) {
 // record.
 func TestOtherEvaluation(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
-	a := s.sit("a", nil)
+	s := newTestServer(t)
+	a := s.joinNode("a", nil)
 	await(t, "one holds all", func() bool { return s.board.placed(a) })
 	takes := s.board.takes
 	b, err := join(t.Context(), &NATS{Conn: s.connect(s.url("app")), Lease: testLease, nameWait: 3 * testLease},
-		Peer{Name: "b", ID: "b", Evaluation: 1}, testPartitions, slog.New(slog.DiscardHandler), func(*decision) {})
+		Peer{Name: "b", ID: "b", Evaluation: 1}, testPartitions, slog.New(slog.DiscardHandler), func(*coordinator) {})
 	if !errors.Is(err, ErrEvaluation) {
 		t.Errorf("join with another evaluation: %v, want %v", err, ErrEvaluation)
 	}
@@ -284,7 +284,7 @@ func TestOtherEvaluation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if m, err := a.store.(*records).readLast(t.Context(), subject.BucketMembers, key); err != nil || !m.deleted() {
+	if m, err := a.store.(*natsStore).readLast(t.Context(), subject.BucketMembers, key); err != nil || !m.deleted() {
 		t.Errorf("its record: %+v, %v; want it removed", m, err)
 	}
 	if !s.board.placed(a) || s.board.takes != takes {
@@ -304,18 +304,18 @@ func TestOtherEvaluation(t *testing.T) {
 // TestFresh: after a full restart, a node does not wait for the previous nodes.
 func TestFresh(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
+	s := newTestServer(t)
 	const lease = time.Hour
-	a := s.sit("a", &NATS{Lease: lease})
+	a := s.joinNode("a", &NATS{Lease: lease})
 	await(t, "one holds all", func() bool { return s.board.placed(a) })
 	a.die()
-	b := s.sit("b", &NATS{Lease: lease, Fresh: true})
+	b := s.joinNode("b", &NATS{Lease: lease, Fresh: true})
 	await(t, "another holds all", func() bool { return s.board.placed(b) })
 }
 
 func TestNoBuckets(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
+	s := newTestServer(t)
 	nc := s.connect(s.url("app"))
 	js, err := jetstream.New(nc)
 	if err != nil {
@@ -331,8 +331,8 @@ func TestNoBuckets(t *testing.T) {
 
 func TestJoinEndsWithItsContext(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
-	a := s.sit("a", nil)
+	s := newTestServer(t)
+	a := s.joinNode("a", nil)
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cause := errors.New("no more time")
 	cancel(cause)
@@ -346,7 +346,7 @@ func TestJoinEndsWithItsContext(t *testing.T) {
 // one.
 func TestJoinPastALostAnswer(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
+	s := newTestServer(t)
 	js, err := jetstream.New(s.connect(s.url("app")))
 	if err != nil {
 		t.Fatal(err)

@@ -20,11 +20,11 @@ const (
 	watchHeartbeat = 500 * time.Millisecond
 	watchExpires   = 10 * time.Second
 	// watchInactiveAfter is when the server deletes an unused consumer.
-	watchAbandoned = 30 * time.Second
+	watchInactiveAfter = 30 * time.Second
 )
 
 var (
-	errAgain      = errors.New("asked to watch again")
+	errReopen     = errors.New("the watch was restarted")
 	errOutOfOrder = errors.New("a message of the watch is missing")
 )
 
@@ -37,7 +37,7 @@ type change struct {
 }
 
 // watchHandler receives a bucket's records.
-type spectator interface {
+type watchHandler interface {
 	// listed delivers a full listing, after which only changes follow. last is the bucket's last revision,
 	// according to its leader, when the listing began.
 	listed(records []change, last uint64)
@@ -47,25 +47,25 @@ type spectator interface {
 // watch delivers all records of a bucket, and then every change. Whenever it may have missed a message it
 // restarts with a full listing, which also reveals missed deletions.
 type watch struct {
-	records *records
-	bucket  string
-	told    spectator
-	pause   time.Duration
+	store      *natsStore
+	bucket     string
+	handler    watchHandler
+	retryDelay time.Duration
 
 	mu      sync.Mutex
 	restart context.CancelCauseFunc // cancels the current attempt
 }
 
-func newWatch(s *records, bucket string, told spectator) *watch {
-	return &watch{records: s, bucket: bucket, told: told, pause: s.lease / beatsPerLease}
+func newWatch(s *natsStore, bucket string, handler watchHandler) *watch {
+	return &watch{store: s, bucket: bucket, handler: handler, retryDelay: s.lease / beatsPerLease}
 }
 
 // reopen restarts the watch.
-func (w *watch) again() {
+func (w *watch) reopen() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.restart != nil {
-		w.restart(errAgain)
+		w.restart(errReopen)
 	}
 }
 
@@ -75,12 +75,12 @@ func (w *watch) run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		w.records.loop.log.Debug("watch ended", "bucket", w.bucket, "err", err)
-		if errors.Is(err, errAgain) {
+		w.store.loop.log.Debug("watch ended", "bucket", w.bucket, "err", err)
+		if errors.Is(err, errReopen) {
 			continue
 		}
 		select {
-		case <-time.After(w.pause):
+		case <-time.After(w.retryDelay):
 		case <-ctx.Done():
 			return
 		}
@@ -102,7 +102,7 @@ func (w *watch) once(ctx context.Context) error {
 	var all []change
 	listing := pending > 0
 	if !listing {
-		w.told.listed(nil, last)
+		w.handler.listed(nil, last)
 	}
 	for delivery := uint64(1); ; delivery++ {
 		m, err := it.Next(jetstream.NextContext(ctx))
@@ -119,11 +119,11 @@ func (w *watch) once(ctx context.Context) error {
 		}
 		switch {
 		case !listing:
-			w.told.changed(c)
+			w.handler.changed(c)
 		case md.NumPending > 0:
 			all = append(all, c)
 		default:
-			w.told.listed(append(all, c), last)
+			w.handler.listed(append(all, c), last)
 			all, listing = nil, false
 		}
 	}
@@ -139,15 +139,15 @@ func cause(ctx context.Context, err error) error {
 
 // open creates a consumer that starts with the last message of each key.
 func (w *watch) open(ctx context.Context) (it jetstream.MessagesContext, last, pending uint64, err error) {
-	bounded, cancel := context.WithTimeout(ctx, requestMax)
+	bounded, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	stream, err := w.records.js.Stream(bounded, bucketStream(w.bucket))
+	stream, err := w.store.js.Stream(bounded, bucketStream(w.bucket))
 	if err != nil {
 		return nil, 0, 0, fmt.Errorf("watch %s: %w", w.bucket, err)
 	}
 	consumer, err := stream.CreateConsumer(bounded, jetstream.ConsumerConfig{
 		DeliverPolicy: jetstream.DeliverLastPerSubjectPolicy, FilterSubject: bucketSubject(w.bucket, ">"),
-		AckPolicy: jetstream.AckNonePolicy, MemoryStorage: true, Replicas: 1, InactiveThreshold: watchAbandoned,
+		AckPolicy: jetstream.AckNonePolicy, MemoryStorage: true, Replicas: 1, InactiveThreshold: watchInactiveAfter,
 	})
 	if err != nil {
 		return nil, 0, 0, fmt.Errorf("watch %s: %w", w.bucket, err)
@@ -160,67 +160,67 @@ func (w *watch) open(ctx context.Context) (it jetstream.MessagesContext, last, p
 }
 
 // peerWatcher posts the members bucket's changes to the loop.
-type memberRecords struct{ loop *loop }
+type peerWatcher struct{ loop *loop }
 
-func (m *memberRecords) listed(all []change, last uint64) {
-	entries := make([]entry, 0, len(all))
+func (m *peerWatcher) listed(all []change, last uint64) {
+	entries := make([]peerEntry, 0, len(all))
 	for _, c := range all {
 		if e, ok := m.entry(c); ok {
 			entries = append(entries, e)
 		}
 	}
-	m.loop.post(func(d *decision, now time.Duration) { d.roster.list(now, entries, last) })
+	m.loop.post(func(d *coordinator, now time.Duration) { d.membership.onPeersListed(now, entries, last) })
 }
 
-func (m *memberRecords) changed(c change) {
+func (m *peerWatcher) changed(c change) {
 	if e, ok := m.entry(c); ok {
-		m.loop.post(func(d *decision, now time.Duration) { d.roster.see(now, e) })
+		m.loop.post(func(d *coordinator, now time.Duration) { d.membership.onPeerChanged(now, e) })
 	}
 }
 
 // entry decodes a node record. It returns false for an invalid one.
-func (m *memberRecords) entry(c change) (entry, bool) {
+func (m *peerWatcher) entry(c change) (peerEntry, bool) {
 	name, err := subject.FromBucketKey(c.key)
 	if err != nil {
-		return entry{}, false
+		return peerEntry{}, false
 	}
-	e := entry{name: name, revision: c.revision}
+	e := peerEntry{name: name, revision: c.revision}
 	if c.deleted {
 		return e, true
 	}
 	e.peer = decodePeer(c.data)
 	if e.peer == nil || e.peer.Name != name {
 		m.loop.log.Warn("ignoring an invalid node record", "key", c.key, "revision", c.revision)
-		return entry{}, false
+		return peerEntry{}, false
 	}
 	return e, true
 }
 
 // ownerWatcher posts the partitions bucket's changes to the loop.
-type partitionRecords struct{ loop *loop }
+type ownerWatcher struct{ loop *loop }
 
-func (p *partitionRecords) listed(all []change, last uint64) {
-	list := make([]record, 0, len(all))
+func (p *ownerWatcher) listed(all []change, last uint64) {
+	list := make([]ownerRecord, 0, len(all))
 	for _, c := range all {
 		if r, ok := p.record(c); ok {
 			list = append(list, r)
 		}
 	}
-	p.loop.post(func(d *decision, now time.Duration) { d.list(now, list, last) })
+	p.loop.post(func(d *coordinator, now time.Duration) { d.onOwnersListed(now, list, last) })
 }
 
-func (p *partitionRecords) changed(c change) {
+func (p *ownerWatcher) changed(c change) {
 	if r, ok := p.record(c); ok {
-		p.loop.post(func(d *decision, now time.Duration) { d.learn(now, r) })
+		p.loop.post(func(d *coordinator, now time.Duration) { d.onOwnerChanged(now, r) })
 	}
 }
 
-func (p *partitionRecords) record(c change) (record, bool) {
+func (p *ownerWatcher) record(c change) (ownerRecord, bool) {
 	n, err := strconv.Atoi(c.key)
 	if err != nil {
-		return record{}, false
+		return ownerRecord{}, false
 	}
-	r := record{partition: n, revision: c.revision}
+	r := ownerRecord{partition: n, revision: c.revision}
 	if !c.deleted {
 		r.ownership = decodeOwnership(c.data)
 	}

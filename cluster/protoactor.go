@@ -2,13 +2,21 @@ package cluster
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
 	"net"
+	"runtime/debug"
 	"strconv"
+	"sync"
 	"time"
 
+	"github.com/asynkron/protoactor-go/actor"
 	"github.com/asynkron/protoactor-go/cluster"
+	"google.golang.org/grpc/credentials"
 
-	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/bus/subject"
 )
 
 // provider implements protoactor's ClusterProvider.
@@ -16,12 +24,12 @@ type provider struct {
 	listening func() // releases grpcLogger once the listener has accepted a connection
 	member    *Member
 	ctx       context.Context // of Join
-	told      chan error      // receives the result of joining; capacity 1
+	joined    chan error      // receives the result of joining; capacity 1
 }
 
 // StartMember registers this node and waits until it has seen the others.
 func (p *provider) StartMember(c *cluster.Cluster) error {
-	if err := greeted(p.member.system.Address()); err != nil {
+	if err := awaitListener(p.member.system.Address()); err != nil {
 		p.member.config.Logger.Warn("the actor library's listener did not start; Usher does not use it", "err", err)
 	}
 	p.listening()
@@ -29,27 +37,14 @@ func (p *provider) StartMember(c *cluster.Cluster) error {
 	if err == nil {
 		c.MemberList.UpdateClusterTopology(members([]Peer{self}, c.GetClusterKinds()))
 	}
-	p.tell(err)
+	p.finishJoin(err)
 	return nil // the library panics on an error
 }
 
-// join registers this node with the source and starts the loop.
-func (m *Member) join(ctx context.Context) (Peer, error) {
-	self := Peer{
-		Name: m.name, ID: m.system.ID, Address: m.system.Address(), Started: time.Now().UTC(),
-		Evaluation: rules.EvaluationVersion, Version: m.config.Version, Machine: m.config.Machine,
-	}
-	l, err := join(ctx, m.config.Source, self, m.config.Partitions, m.config.Logger, m.show)
-	if l != nil {
-		m.loop.Store(l)
-	}
-	return self, err
-}
-
 // finishJoin makes Join return err. Only the first call counts.
-func (p *provider) tell(err error) {
+func (p *provider) finishJoin(err error) {
 	select {
-	case p.told <- err:
+	case p.joined <- err:
 	default:
 	}
 }
@@ -71,4 +66,110 @@ func members(peers []Peer, kinds []string) cluster.Members {
 		ms = append(ms, &cluster.Member{Id: p.ID, Host: host, Port: int32(n), Kinds: kinds})
 	}
 	return ms
+}
+
+// identityLookup implements protoactor's IdentityLookup: it maps an identity to its partition, and then to
+// the owner's supervisor. It reads the Member's own view, because reading protoactor's member list during a
+// topology change would deadlock.
+type identityLookup struct {
+	member           *Member
+	kind, supervisor string
+}
+
+// Get returns the identity's address, or nil if it has none.
+func (l *identityLookup) Get(ci *cluster.ClusterIdentity) *actor.PID {
+	token, err := subject.Encode(ci.Identity)
+	if err != nil || ci.Kind != l.kind {
+		return nil
+	}
+	v := l.member.view.Load()
+	owner := v.owners[subject.Partition(token, len(v.owners))]
+	address, ok := v.addresses[owner]
+	if !ok {
+		return nil
+	}
+	return actor.NewPID(address, l.supervisor)
+}
+
+// RemovePid does nothing, because addresses are computed and not cached.
+func (l *identityLookup) RemovePid(*cluster.ClusterIdentity, *actor.PID) {}
+
+// Setup does nothing.
+func (l *identityLookup) Setup(*cluster.Cluster, []string, bool) {}
+
+// Shutdown does nothing.
+func (l *identityLookup) Shutdown() {}
+
+// warnHandler drops records below warning level, which only describe protoactor's internals.
+type warnHandler struct{ slog.Handler }
+
+func (w warnHandler) Enabled(ctx context.Context, l slog.Level) bool {
+	return l >= slog.LevelWarn && w.Handler.Enabled(ctx, l)
+}
+
+func (w warnHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return warnHandler{w.Handler.WithAttrs(attrs)}
+}
+
+func (w warnHandler) WithGroup(name string) slog.Handler {
+	return warnHandler{w.Handler.WithGroup(name)}
+}
+
+// gossipInterval is protoactor's gossip period. Gossip cannot be disabled, and nothing here depends on it.
+const gossipInterval = 2 * time.Second
+
+// loopback is protoactor's listen address. It does not start without a listener.
+const loopback = "127.0.0.1"
+
+// rejectingCredentials closes every connection at once, because protoactor does not authenticate callers and
+// panics on some calls. It also keeps gRPC from logging a stray connection, such as one meant for the port's
+// previous server, while another Member in this process replaces the logger.
+type rejectingCredentials struct {
+	credentials.TransportCredentials
+	accepted func() // called for each connection
+}
+
+// ServerHandshake implements [credentials.TransportCredentials].
+func (r rejectingCredentials) ServerHandshake(net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	r.accepted()
+	return nil, nil, io.EOF
+}
+
+// grpcLogger guards gRPC's process-wide logger, which the library replaces whenever a
+// member starts, and reads while its listener starts and stops.
+var grpcLogger sync.Mutex
+
+// start starts protoactor's cluster member. That panics if it cannot listen, and ends with a sleep of one
+// second, for which Join does not wait.
+func (p *provider) start(c *cluster.Cluster) {
+	grpcLogger.Lock()
+	defer p.listening()
+	defer func() {
+		if r := recover(); r != nil {
+			p.finishJoin(fmt.Errorf("start the cluster member: %v\n%s", r, debug.Stack()))
+		}
+	}()
+	c.StartMember()
+	p.member.started = true
+}
+
+// listenerTimeout bounds the wait for protoactor's listener.
+const listenerTimeout = 10 * time.Second
+
+// awaitListener waits until protoactor's listener has accepted a connection, which [rejectingCredentials]
+// closes at once. The listener starts in a goroutine that cannot be awaited otherwise, and reads a variable
+// that this process's next Member sets.
+func awaitListener(address string) error {
+	conn, err := net.DialTimeout("tcp", address, listenerTimeout)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close() }() // nothing was written
+	if err := conn.SetReadDeadline(time.Now().Add(listenerTimeout)); err != nil {
+		return err
+	}
+	if _, err = conn.Read(make([]byte, 1)); errors.Is(err, io.EOF) {
+		return nil
+	}
+	return err
 }

@@ -54,23 +54,23 @@ func (n *simNode) carryOut(e effect) {
 		delete(n.handing, e.partition)
 	case fence, retired:
 		n.end(e)
-	case beat:
-		n.beat(e)
+	case heartbeat:
+		n.heartbeat(e)
 	case evict:
 		n.evict(e)
 	case claim:
 		n.claim(e)
 	case readSelf:
-		n.request(answerMax(simLease), func() func(*decision, time.Duration) {
+		n.request(selfTimeout(simLease), func() func(*coordinator, time.Duration) {
 			m := n.w.members.last[n.name]
-			return func(d *decision, _ time.Duration) { d.roster.readBack(m.peer, m.seq) }
-		}, func(d *decision, _ time.Duration) { d.roster.unread() })
+			return func(d *coordinator, _ time.Duration) { d.membership.onSelfRead(m.peer, m.seq) }
+		}, func(d *coordinator, _ time.Duration) { d.membership.onSelfReadFailed() })
 	case readRecord:
-		n.request(2*simLease, func() func(*decision, time.Duration) {
+		n.request(2*simLease, func() func(*coordinator, time.Duration) {
 			m := n.w.partitions.last[strconv.Itoa(e.partition)]
 			m.key = strconv.Itoa(e.partition)
-			return func(d *decision, now time.Duration) { d.read(now, m.record()) }
-		}, func(d *decision, now time.Duration) { d.unread(now, e.partition) })
+			return func(d *coordinator, now time.Duration) { d.onOwnerRead(now, m.record()) }
+		}, func(d *coordinator, now time.Duration) { d.onOwnerReadFailed(now, e.partition) })
 	case rewatch:
 		n.rewatch(0)
 		n.rewatch(1)
@@ -95,9 +95,9 @@ func (n *simNode) take(p int) {
 func (n *simNode) handOver(e handOver) {
 	n.handing[e.partition] = true
 	limit := handOversMax
-	if n.d.retire {
+	if n.d.retiring {
 		limit = retiringMax
-		if n.d.wanted[e.partition] == "" {
+		if n.d.preferred[e.partition] == "" {
 			limit = simPartitions
 		}
 	}
@@ -108,12 +108,12 @@ func (n *simNode) handOver(e handOver) {
 		return // the handover never finishes
 	}
 	n.w.after(n.w.between(0, 300*time.Millisecond), func() {
-		n.tell(func(d *decision, _ time.Duration) {
-			if d.parts[e.partition].turn == e.turn && d.parts[e.partition].hold == handing {
+		n.tell(func(d *coordinator, _ time.Duration) {
+			if d.partitions[e.partition].handOverID == e.id && d.partitions[e.partition].hold == handingOver {
 				delete(n.held, e.partition)
 				delete(n.handing, e.partition)
 			}
-			d.released(e.partition, e.turn)
+			d.onReleased(e.partition, e.id)
 		})
 	})
 }
@@ -124,53 +124,55 @@ func (n *simNode) end(e effect) {
 		if len(n.held) > 0 {
 			n.w.blame("%s has retired and holds %v", n.id, n.held)
 		}
-		n.w.append(&n.w.members, message{key: n.name}, n.d.roster.revision)
+		n.w.append(&n.w.members, message{key: n.name}, n.d.membership.revision)
 	}
 	n.ended = true
 	n.w.after(n.w.between(0, simLease), func() { n.w.join(n.name) })
 }
 
-func (n *simNode) beat(e beat) {
-	n.request(answerMax(simLease), func() func(*decision, time.Duration) {
+func (n *simNode) heartbeat(e heartbeat) {
+	n.request(selfTimeout(simLease), func() func(*coordinator, time.Duration) {
 		peer := e.peer
 		revision, ok := n.w.append(&n.w.members, message{key: n.name, peer: &peer}, e.expected)
-		return func(d *decision, _ time.Duration) {
+		return func(d *coordinator, _ time.Duration) {
 			if ok {
-				d.roster.beaten(e, revision)
+				d.membership.onBeatStored(e, revision)
 			} else {
-				d.roster.refused()
+				d.membership.onBeatConflict()
 			}
 		}
-	}, func(d *decision, _ time.Duration) { d.roster.unbeaten() })
+	}, func(d *coordinator, _ time.Duration) { d.membership.onBeatFailed() })
 }
 
 // evict checks that the evicted node has no valid or renewed lease.
 func (n *simNode) evict(e evict) {
-	n.request(2*simLease, func() func(*decision, time.Duration) {
+	n.request(2*simLease, func() func(*coordinator, time.Duration) {
 		before := n.w.members.last[e.name]
 		revision, ok := n.w.append(&n.w.members, message{key: e.name}, e.revision)
 		if !ok {
-			return func(*decision, time.Duration) {}
+			return func(*coordinator, time.Duration) {}
 		}
 		n.w.evictions++
 		for _, x := range n.w.nodes {
 			if x.id != e.id || x.wasCut {
 				continue
 			}
-			if !x.ended && x.d.roster.leased(n.w.now) {
+			if !x.ended && x.d.membership.leased(n.w.now) {
 				n.w.blame("%s evicts %s, which is leased", n.id, x.id)
 			}
 			if silent := n.w.now - before.at; silent < simLease {
 				n.w.blame("%s evicts %s, last heard of %v ago", n.id, x.id, silent)
 			}
 		}
-		return func(d *decision, now time.Duration) { d.roster.see(now, entry{name: e.name, revision: revision}) }
-	}, func(*decision, time.Duration) {})
+		return func(d *coordinator, now time.Duration) {
+			d.membership.onPeerChanged(now, peerEntry{name: e.name, revision: revision})
+		}
+	}, func(*coordinator, time.Duration) {})
 }
 
 // claim checks that only a forced claim takes a partition from a node with a lease.
 func (n *simNode) claim(e claim) {
-	n.request(2*simLease, func() func(*decision, time.Duration) {
+	n.request(2*simLease, func() func(*coordinator, time.Duration) {
 		m := message{key: strconv.Itoa(e.partition), ownership: e.record}
 		before := n.w.partitions.last[m.key].ownership
 		revision, ok := n.w.append(&n.w.partitions, m, e.expected)
@@ -178,23 +180,23 @@ func (n *simNode) claim(e claim) {
 			n.w.blame("partition %d goes from epoch %d to %d", e.partition, before.Epoch, e.record.Epoch)
 		}
 		for _, x := range n.w.live() {
-			if ok && e.record.Cause == Evicted && x.id == before.ID && !x.wasCut && x.d.roster.leased(n.w.now) {
+			if ok && e.record.Cause == Evicted && x.id == before.ID && !x.wasCut && x.d.membership.leased(n.w.now) {
 				n.w.blame("%s takes partition %d from %s, which is leased", n.id, e.partition, x.id)
 			}
 		}
-		return func(d *decision, now time.Duration) {
+		return func(d *coordinator, now time.Duration) {
 			if ok {
-				d.claimed(now, e, revision)
+				d.onClaimStored(now, e, revision)
 			} else {
-				d.unclaimed(e.partition)
+				d.onClaimConflict(e.partition)
 			}
 		}
-	}, func(d *decision, now time.Duration) { d.doubted(now, e.partition) })
+	}, func(d *coordinator, now time.Duration) { d.onClaimUnknown(now, e.partition) })
 }
 
 // request simulates a request to the servers, and delivers its outcome or a timeout. The request or the
 // response may be lost or late.
-func (n *simNode) request(limit time.Duration, do func() func(*decision, time.Duration), doubt func(*decision, time.Duration)) {
+func (n *simNode) request(limit time.Duration, do func() func(*coordinator, time.Duration), doubt func(*coordinator, time.Duration)) {
 	there, back := n.w.between(0, 5*time.Millisecond), n.w.between(0, 5*time.Millisecond)
 	if n.w.chance(20) {
 		there = n.w.between(0, 3*limit)

@@ -76,8 +76,8 @@ func TestElectionFencesNobody(t *testing.T) {
 	w.outage = false
 	w.run(w.now + 5*time.Second)
 	for _, n := range w.nodes {
-		if cause := n.d.roster.fenced; cause != nil || !n.d.roster.leased(w.now) {
-			t.Errorf("%s: leased %v, fenced for %v", n.id, n.d.roster.leased(w.now), cause)
+		if cause := n.d.membership.fenced; cause != nil || !n.d.membership.leased(w.now) {
+			t.Errorf("%s: leased %v, fenced for %v", n.id, n.d.membership.leased(w.now), cause)
 		}
 	}
 }
@@ -96,8 +96,8 @@ func TestLostAnswersFenceNobody(t *testing.T) {
 	n.watches[0].last = w.now + 2*simLease
 	n.unheard = []bool{true, false, true}
 	w.run(w.now + 5*time.Second)
-	if len(n.unheard) > 0 || n.d.roster.fenced != nil {
-		t.Errorf("answers left to lose: %v; fenced for %v", n.unheard, n.d.roster.fenced)
+	if len(n.unheard) > 0 || n.d.membership.fenced != nil {
+		t.Errorf("answers left to lose: %v; fenced for %v", n.unheard, n.d.membership.fenced)
 	}
 }
 
@@ -126,7 +126,7 @@ func (w *world) fault() {
 		n.paused = true
 		w.after(w.between(0, 4*simLease), n.resume)
 	case 2:
-		n.tell(func(d *decision, now time.Duration) { d.leave(now) })
+		n.tell(func(d *coordinator, now time.Duration) { d.leave(now) })
 	case 3:
 		n.rewatch(w.rng.IntN(2))
 	case 4:
@@ -155,9 +155,9 @@ func (n *simNode) reportCut() {
 	n.wasCut = true
 	for _, other := range n.w.live() {
 		n.w.after(n.w.between(0, 20*time.Millisecond), func() {
-			other.tell(func(d *decision, now time.Duration) {
-				if s, ok := d.roster.peers[n.name]; ok && s.peer.ID == n.id {
-					s.cut, s.isCut = now, true
+			other.tell(func(d *coordinator, now time.Duration) {
+				if s, ok := d.membership.peers[n.name]; ok && s.peer.ID == n.id {
+					s.disconnectedAt, s.disconnected = now, true
 				}
 			})
 		})

@@ -134,7 +134,7 @@ type simNode struct {
 	w       *world
 	name    string
 	id      string
-	d       *decision
+	d       *coordinator
 	ended   bool // dead, fenced or left
 	paused  bool
 	wasCut  bool
@@ -163,10 +163,10 @@ func (w *world) join(name string) {
 		return
 	}
 	revision, _ := w.append(&w.members, message{key: name, peer: &self}, old.seq)
-	n.d = newDecision(Peer{Name: name, ID: n.id}, simLease, simPartitions)
-	n.d.roster.sent = w.now
-	n.d.roster.beaten(beat{peer: self, sent: w.now}, revision)
-	n.d.begin()
+	n.d = newCoordinator(Peer{Name: name, ID: n.id}, simLease, simPartitions)
+	n.d.membership.sent = w.now
+	n.d.membership.onBeatStored(heartbeat{peer: self, sent: w.now}, revision)
+	n.d.attachHolder()
 	n.watches[0].bucket, n.watches[1].bucket = &w.members, &w.partitions
 	w.nodes = append(w.nodes, n)
 	n.rewatch(0)
@@ -198,7 +198,7 @@ func (w *world) append(b *simBucket, m message, expected uint64) (uint64, bool) 
 			w.forced++
 		}
 	} else if m.peer != nil {
-		w.after(recordLife(simLease), func() { w.expire(m.key, seq) })
+		w.after(recordTTL(simLease), func() { w.expire(m.key, seq) })
 	}
 	m.seq = seq
 	for _, n := range w.live() {
@@ -235,19 +235,19 @@ func (n *simNode) deliver(i int, m message) {
 		if wa.life != life {
 			return
 		}
-		n.tell(func(d *decision, now time.Duration) {
+		n.tell(func(d *coordinator, now time.Duration) {
 			if i == 0 {
-				d.roster.see(now, entry{m.key, m.peer, m.seq})
+				d.membership.onPeerChanged(now, peerEntry{m.key, m.peer, m.seq})
 			} else {
-				d.learn(now, m.record())
+				d.onOwnerChanged(now, m.record())
 			}
 		})
 	})
 }
 
-func (m message) record() record {
+func (m message) record() ownerRecord {
 	p, _ := strconv.Atoi(m.key)
-	return record{p, m.ownership, m.seq}
+	return ownerRecord{p, m.ownership, m.seq}
 }
 
 // rewatch restarts a watch, at a replica that may lag.
@@ -267,25 +267,25 @@ func (n *simNode) rewatch(i int) {
 		if wa.life != life {
 			return
 		}
-		n.tell(func(d *decision, now time.Duration) { listTo(d, now, i, list, last) })
+		n.tell(func(d *coordinator, now time.Duration) { listTo(d, now, i, list, last) })
 	})
 	for _, m := range b.log[seq:] {
 		n.deliver(i, m)
 	}
 }
 
-func listTo(d *decision, now time.Duration, i int, list []message, last uint64) {
+func listTo(d *coordinator, now time.Duration, i int, list []message, last uint64) {
 	if i == 0 {
-		var entries []entry
+		var entries []peerEntry
 		for _, m := range list {
-			entries = append(entries, entry{m.key, m.peer, m.seq})
+			entries = append(entries, peerEntry{m.key, m.peer, m.seq})
 		}
-		d.roster.list(now, entries, last)
+		d.membership.onPeersListed(now, entries, last)
 		return
 	}
-	var records []record
+	var records []ownerRecord
 	for _, m := range list {
 		records = append(records, m.record())
 	}
-	d.list(now, records, last)
+	d.onOwnersListed(now, records, last)
 }

@@ -31,7 +31,7 @@ var (
 
 // Inspect returns a user's state. While the partition moves, it retries for up to 10 s or until ctx ends.
 func Inspect(ctx context.Context, nc *nats.Conn, key membership.UserKey) (*actors.Inspection, error) {
-	return ask[actors.Inspection](ctx, nc, subject.RequestSession, keyRequest{key}, lookPatience())
+	return ask[actors.Inspection](ctx, nc, subject.RequestSession, keyRequest{key}, quickTimeouts())
 }
 
 // Explain returns why a user is or is not a member of an audience. It retries as [Inspect] does. The error
@@ -41,15 +41,15 @@ func Explain(ctx context.Context, nc *nats.Conn, key membership.UserKey, audienc
 }
 
 // replayTimeout bounds an explanation that reads a log.
-const recordedMax = time.Minute
+const replayTimeout = time.Minute
 
 // ExplainMore is [Explain] for a past time, a projection or a hypothetical event. A query that needs the log
 // takes about a second for every few hundred thousand messages in the user's partition, and at most a minute.
 // The error wraps [past.ErrThen] if the hypothetical event is invalid.
 func ExplainMore(ctx context.Context, nc *nats.Conn, q past.Question) (*membership.Explanation, error) {
-	p := lookPatience()
+	p := quickTimeouts()
 	if q.Recorded() {
-		p = patience{attempt: recordedMax / 4, all: recordedMax}
+		p = timeouts{attempt: replayTimeout / 4, total: replayTimeout}
 	}
 	x, err := ask[membership.Explanation](ctx, nc, subject.RequestExplain, q, p)
 	if err == nil && q.At > 0 && x.At != q.At {
@@ -61,7 +61,7 @@ func ExplainMore(ctx context.Context, nc *nats.Conn, q past.Question) (*membersh
 // Forget erases a user from the log, the membership records and the snapshots. It returns when that is done,
 // or fails after 30 s and may then be called again.
 func Forget(ctx context.Context, nc *nats.Conn, key membership.UserKey) error {
-	_, err := ask[struct{}](ctx, nc, subject.RequestForget, keyRequest{key}, patience{attempt: eraseMax + 2*time.Second, all: 3 * eraseMax})
+	_, err := ask[struct{}](ctx, nc, subject.RequestForget, keyRequest{key}, timeouts{attempt: eraseTimeout + 2*time.Second, total: 3 * eraseTimeout})
 	return err
 }
 
@@ -90,7 +90,7 @@ func Reconcile(ctx context.Context, nc *nats.Conn) (ended int, err error) {
 	for _, p := range s.Partitions { // concurrently, so that they share one read of the records
 		go func() {
 			answer, err := ask[reconcileAnswer](ctx, nc, subject.RequestReconcile, partitionRequest{p.Partition},
-				patience{attempt: reconcileMax + 2*time.Second, all: 3 * reconcileMax})
+				timeouts{attempt: reconcileTimeout + 2*time.Second, total: 3 * reconcileTimeout})
 			outcomes <- outcome{answer, err}
 		}()
 	}
@@ -106,12 +106,12 @@ func Reconcile(ctx context.Context, nc *nats.Conn) (ended int, err error) {
 
 // Status returns the status of the installation's nodes and partitions.
 func Status(ctx context.Context, nc *nats.Conn) (*ClusterStatus, error) {
-	return ask[ClusterStatus](ctx, nc, subject.RequestStatus, struct{}{}, lookPatience())
+	return ask[ClusterStatus](ctx, nc, subject.RequestStatus, struct{}{}, quickTimeouts())
 }
 
 // Counts returns the size of each audience. It retries as [Inspect] does.
 func Counts(ctx context.Context, nc *nats.Conn) (*AllCounts, error) {
-	return ask[AllCounts](ctx, nc, subject.RequestMembers, membersRequest{}, lookPatience())
+	return ask[AllCounts](ctx, nc, subject.RequestMembers, membersRequest{}, quickTimeouts())
 }
 
 // AwaitRevision waits until every partition has activated the revision or a later one, and returns the status
@@ -127,7 +127,7 @@ func AwaitApplied(ctx context.Context, nc *nats.Conn, revision uint64) (*Cluster
 }
 
 func awaitStatus(ctx context.Context, nc *nats.Conn, reached func(*ClusterStatus) bool) (*ClusterStatus, error) {
-	for pause := againAfter; ; pause = min(2*pause, 5*againAfter) {
+	for pause := retryDelay; ; pause = min(2*pause, 5*retryDelay) {
 		s, err := Status(ctx, nc)
 		if errors.Is(err, ErrNobody) || errors.Is(err, nats.ErrPermissionViolation) || err == nil && reached(s) {
 			return s, err
@@ -141,38 +141,38 @@ func awaitStatus(ctx context.Context, nc *nats.Conn, reached func(*ClusterStatus
 }
 
 // timeouts are the wait for a response before a query is sent again, and the limit for all attempts.
-type patience struct{ attempt, all time.Duration }
+type timeouts struct{ attempt, total time.Duration }
 
 // quickTimeouts are for queries that are answered at once or not at all. The server keeps routing queries to
 // a frozen or partitioned node until it notices, so the client resends early and takes the first response.
-func lookPatience() patience { return patience{attempt: lookMax / 2, all: 10 * time.Second} }
+func quickTimeouts() timeouts { return timeouts{attempt: queryTimeout / 2, total: 10 * time.Second} }
 
 // retryDelay is the wait after a retryable error.
-const againAfter = 20 * time.Millisecond
+const retryDelay = 20 * time.Millisecond
 
 // ask sends a query to any node and decodes the response.
-func ask[A any](ctx context.Context, nc *nats.Conn, on string, request any, p patience) (*A, error) {
+func ask[A any](ctx context.Context, nc *nats.Conn, subj string, request any, p timeouts) (*A, error) {
 	data, err := json.Marshal(request)
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, p.all)
+	ctx, cancel := context.WithTimeout(ctx, p.total)
 	defer cancel()
-	m, err := firstAnswer(ctx, nc, on, data, p.attempt)
+	m, err := firstResponse(ctx, nc, subj, data, p.attempt)
 	switch {
 	case errors.Is(err, nats.ErrNoResponders):
 		err = ErrNobody
 	case errors.Is(err, context.DeadlineExceeded):
 		err = fmt.Errorf("%w: %w", ErrNoAnswer, err)
 	case err == nil:
-		err = refusalOf(m)
+		err = responseError(m)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", on, err)
+		return nil, fmt.Errorf("%s: %w", subj, err)
 	}
 	answer := new(A)
 	if err := json.Unmarshal(m.Data, answer); err != nil {
-		return nil, fmt.Errorf("%s: invalid response: %w", on, err)
+		return nil, fmt.Errorf("%s: invalid response: %w", subj, err)
 	}
 	return answer, nil
 }
@@ -181,23 +181,23 @@ func ask[A any](ctx context.Context, nc *nats.Conn, on string, request any, p pa
 // and after retryDelay for a retryable error. All queries are idempotent, and the attempts share one inbox,
 // so a late response to an earlier attempt counts. At ctx's deadline it returns the last retryable response,
 // if there was one.
-func firstAnswer(ctx context.Context, nc *nats.Conn, on string, data []byte, attempt time.Duration) (*nats.Msg, error) {
-	question := &nats.Msg{Subject: on, Reply: nc.NewInbox(), Data: data}
+func firstResponse(ctx context.Context, nc *nats.Conn, subj string, data []byte, attempt time.Duration) (*nats.Msg, error) {
+	query := &nats.Msg{Subject: subj, Reply: nc.NewInbox(), Data: data}
 	before := nc.LastError()
-	responses, err := newInbox(nc, question.Reply)
+	responses, err := newInbox(nc, query.Reply)
 	if err != nil {
 		return nil, err
 	}
 	defer responses.close()
 	var last *nats.Msg
 	for {
-		if err := publish(ctx, nc, question, attempt, before); err != nil {
+		if err := publish(ctx, nc, query, attempt, before); err != nil {
 			return nil, err
 		}
 		m, err := responses.next(ctx, attempt)
-		for err == nil && m.Header.Get(micro.ErrorCodeHeader) == codeUnavailable {
+		for err == nil && m.Header.Get(micro.ErrorCodeHeader) == statusUnavailable {
 			last = m
-			m, err = responses.next(ctx, againAfter)
+			m, err = responses.next(ctx, retryDelay)
 		}
 		switch {
 		case err == nil:
@@ -214,8 +214,8 @@ func firstAnswer(ctx context.Context, nc *nats.Conn, on string, data []byte, att
 
 // publish sends a query and detects a permission violation. The server reports that asynchronously, but
 // before it answers a later ping. Earlier and unrelated errors of the connection are ignored.
-func publish(ctx context.Context, nc *nats.Conn, question *nats.Msg, wait time.Duration, before error) error {
-	if err := nc.PublishMsg(question); err != nil {
+func publish(ctx context.Context, nc *nats.Conn, query *nats.Msg, wait time.Duration, before error) error {
+	if err := nc.PublishMsg(query); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
@@ -227,13 +227,63 @@ func publish(ctx context.Context, nc *nats.Conn, question *nats.Msg, wait time.D
 	if last == before || !errors.Is(last, nats.ErrPermissionViolation) { //nolint:errorlint // compares identity
 		return nil
 	}
-	if text := last.Error(); strings.Contains(text, `"`+question.Subject+`"`) || strings.Contains(text, `"`+question.Reply+`"`) {
+	if text := last.Error(); strings.Contains(text, `"`+query.Subject+`"`) || strings.Contains(text, `"`+query.Reply+`"`) {
 		return last
 	}
 	return nil
 }
 
-// statusError is an error with an HTTP-like status.
-type refusal struct{ code, text string }
+// inboxMax bounds the unread responses to the attempts of one query.
+const inboxMax = 64
 
-func (r *refusal) Error() string { return r.text }
+// inbox receives the responses to a query. A synchronous subscription would allocate a
+// channel of 512 KB for them.
+type inbox struct {
+	sub       *nats.Subscription
+	responses chan *nats.Msg
+	closed    chan struct{}
+}
+
+func newInbox(nc *nats.Conn, subject string) (*inbox, error) {
+	in := &inbox{responses: make(chan *nats.Msg, inboxMax), closed: make(chan struct{}, 1)}
+	var err error
+	if in.sub, err = nc.ChanSubscribe(subject, in.responses); err != nil {
+		return nil, err
+	}
+	in.sub.SetClosedHandler(func(string) {
+		select {
+		case in.closed <- struct{}{}:
+		default:
+		}
+	})
+	return in, nil
+}
+
+func (in *inbox) close() { _ = in.sub.Unsubscribe() } // fails only if the connection is closed
+
+// next returns the next response, or [context.DeadlineExceeded] if none arrives in time.
+func (in *inbox) next(ctx context.Context, wait time.Duration) (*nats.Msg, error) {
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	select {
+	case m := <-in.responses:
+		if len(m.Data) == 0 && m.Header.Get("Status") == "503" {
+			return nil, nats.ErrNoResponders
+		}
+		return m, nil
+	case <-in.closed:
+		return nil, nats.ErrConnectionClosed
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// Ask sends a query to any node and decodes the response. It repeats the request after a
+// quarter of timeout without a response, and at once while a partition moves. The error
+// wraps [ErrNobody] if no node serves the subject; see also [ErrorCode].
+func Ask[Resp any](ctx context.Context, nc *nats.Conn, subj string, request any, timeout time.Duration) (*Resp, error) {
+	return ask[Resp](ctx, nc, subj, request, timeouts{attempt: timeout / 4, total: timeout})
+}
+
+// ErrorCode returns the code of a query's error, such as "audience_not_found".
+func ErrorCode(err error) string { return errorCode(err) }

@@ -20,8 +20,8 @@ func TestBetweenMemberships(t *testing.T) {
 	t.Parallel()
 	s := &services{node: &Node{config: Config{Name: "a"}}}
 	_, err := s.status(t.Context(), nil)
-	if err == nil || errorStatus(err) != codeUnavailable || !strings.Contains(err.Error(), "not a member") {
-		t.Errorf("got %v, want %s", err, codeUnavailable)
+	if err == nil || errorStatus(err) != statusUnavailable || !strings.Contains(err.Error(), "not a member") {
+		t.Errorf("got %v, want %s", err, statusUnavailable)
 	}
 }
 
@@ -50,7 +50,7 @@ func TestAsk(t *testing.T) {
 			if tt.all == 0 {
 				tt.all = waitMax
 			}
-			got, err := ask[struct{ By string }](t.Context(), nc, "test.question", struct{}{}, patience{10 * time.Millisecond, tt.all})
+			got, err := ask[struct{ By string }](t.Context(), nc, "test.question", struct{}{}, timeouts{10 * time.Millisecond, tt.all})
 			switch {
 			case tt.want != "":
 				if err != nil || got.By != tt.want {
@@ -61,7 +61,7 @@ func TestAsk(t *testing.T) {
 			}
 		})
 	}
-	if _, err := ask[struct{}](t.Context(), nc, "test.nobody", struct{}{}, lookPatience()); !errors.Is(err, ErrNobody) {
+	if _, err := ask[struct{}](t.Context(), nc, "test.nobody", struct{}{}, quickTimeouts()); !errors.Is(err, ErrNobody) {
 		t.Errorf("ask nobody: got %v, want ErrNobody", err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -100,10 +100,10 @@ func TestAskAmongOthers(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := ask[struct{ By string }](t.Context(), nc, "test.question", struct{}{}, patience{waitMax, waitMax}); err != nil || got.By != "a" {
+	if got, err := ask[struct{ By string }](t.Context(), nc, "test.question", struct{}{}, timeouts{waitMax, waitMax}); err != nil || got.By != "a" {
 		t.Errorf("got %+v, %v", got, err)
 	}
-	if _, err := ask[struct{}](t.Context(), nc, "forbidden", struct{}{}, patience{waitMax, waitMax}); !errors.Is(err, nats.ErrPermissionViolation) {
+	if _, err := ask[struct{}](t.Context(), nc, "forbidden", struct{}{}, timeouts{waitMax, waitMax}); !errors.Is(err, nats.ErrPermissionViolation) {
 		t.Errorf("a forbidden question: got %v", err)
 	}
 	if _, err := AwaitRevision(t.Context(), nc, 1); !errors.Is(err, nats.ErrPermissionViolation) {

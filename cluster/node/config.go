@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"crypto/rand"
 	"log/slog"
 	"os"
@@ -13,6 +14,7 @@ import (
 	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination/preset"
 	"github.com/usher-audiences/usher/internal/source/syncs"
+	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
@@ -95,4 +97,20 @@ func InventName() string {
 		host = "usher"
 	}
 	return host + "-" + strings.ToLower(rand.Text()[:6])
+}
+
+// wantedInstallation returns the configured installation, with the retention of anonymous visitors
+// that a new one gets. The default grows with a long retention of the logs.
+func (c *Config) wantedInstallation() bus.Installation {
+	want := c.Installation
+	shortest := cmp.Or(c.Retention.Keep, bus.KeepDefault) + 48*time.Hour
+	want.ForgetAnonymous = cmp.Or(c.forgetAnonymous(), want.ForgetAnonymous)
+	if want.ForgetAnonymous == 0 && !want.Recreate {
+		want.ForgetAnonymous = max(rules.ForgetAnonymousDefault, audience.Millis(shortest.Milliseconds()))
+	}
+	return want
+}
+
+func (c *Config) forgetAnonymous() audience.Millis {
+	return audience.Millis(c.ForgetAnonymous.Milliseconds())
 }

@@ -2,10 +2,13 @@ package node
 
 import (
 	"context"
+	"net/http"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/control"
 	"github.com/usher-audiences/usher/internal/destination"
 )
 
@@ -43,7 +46,7 @@ func (n *Node) destinationStatuses(ctx context.Context) []destination.Status {
 type destinationCollector struct {
 	statuses       func(context.Context) []destination.Status
 	state, skipped *prometheus.Desc
-	numbers        []numberOf[destination.Status]
+	numbers        []metricOf[destination.Status]
 }
 
 func newDestinationCollector(statuses func(context.Context) []destination.Status) *destinationCollector {
@@ -54,7 +57,7 @@ func newDestinationCollector(statuses func(context.Context) []destination.Status
 		skipped:  describe("destination_skipped_total", "Transitions that were not sent, by reason.", "destination", "kind", "audience", "reason"),
 	}
 	add := func(kind prometheus.ValueType, name, help string, value func(status) float64) {
-		c.numbers = append(c.numbers, numberOf[destination.Status]{describe(name, help, "destination", "kind", "audience"), kind, value})
+		c.numbers = append(c.numbers, metricOf[destination.Status]{describe(name, help, "destination", "kind", "audience"), kind, value})
 	}
 	gauge, counter := prometheus.GaugeValue, prometheus.CounterValue
 	add(gauge, "destination_pending", "Transitions that wait for delivery.", func(s status) float64 { return float64(s.Pending) })
@@ -100,5 +103,40 @@ func (c *destinationCollector) Collect(to chan<- prometheus.Metric) {
 		for _, reason := range destination.Skips() {
 			send(c.skipped, prometheus.CounterValue, float64(s.Skipped[reason]), string(reason))
 		}
+	}
+}
+
+// destinationCommands are the requests that need this node's secrets or consumers.
+func destinationCommands(s *destination.Service) []api.Query {
+	return []api.Query{
+		api.NewQuery(api.Spec{Subject: destination.SubjectTest, Summary: "Send a test request to a destination"},
+			func(ctx context.Context, c *destination.TestCommand) (*destination.TestResult, error) {
+				result, err := s.Test(ctx, c.Actor(), c.Name, &c.TestOptions)
+				return result, destinationError(err)
+			}),
+		api.NewQuery(api.Spec{Subject: destination.SubjectRedrive, Summary: "Retry a destination's dead letters"},
+			func(ctx context.Context, c *destination.Command) (*destination.Redriven, error) {
+				result, err := s.RedriveAs(ctx, c.Actor(), c.Name)
+				return result, destinationError(err)
+			}),
+		api.NewQuery(api.Spec{Subject: destination.SubjectDiscard, Summary: "Delete a destination's dead letters"},
+			func(ctx context.Context, c *destination.Command) (*destination.Discarded, error) {
+				result, err := s.DiscardAs(ctx, c.Actor(), c.Name)
+				return result, destinationError(err)
+			}),
+	}
+}
+
+// destinationError never gives 503, on which clients repeat a request.
+func destinationError(err error) error {
+	switch code := control.CodeOf(err); {
+	case err == nil:
+		return nil
+	case code == control.CodeNotFound:
+		return api.Errorf(http.StatusNotFound, string(code), "%v", err)
+	case code != "":
+		return api.Errorf(http.StatusUnprocessableEntity, string(code), "%v", err)
+	default:
+		return api.Errorf(http.StatusInternalServerError, api.CodeInternal, "%v", err)
 	}
 }

@@ -3,12 +3,14 @@ package node
 import (
 	"context"
 	"encoding/json"
-	"errors"
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/internal/api"
@@ -25,7 +27,7 @@ func (n *Node) AddRoutes(a *api.API) {
 	}
 	api.Register(a, lookup("count-audiences", "/v1/audiences", "Count the members of all audiences"),
 		func(ctx context.Context, in *countsPage) (*api.Response[AllCounts], error) {
-			all, err := answered[AllCounts](ctx, n, membersRequest{})
+			all, err := queryMembers[AllCounts](ctx, n, membersRequest{})
 			if err == nil {
 				in.cut(&all.Body)
 			}
@@ -33,7 +35,7 @@ func (n *Node) AddRoutes(a *api.API) {
 		})
 	api.Register(a, lookup("count-members", "/v1/audiences/{audience}", "Count the members of an audience"),
 		func(ctx context.Context, in *audiencePath) (*api.Response[audienceCount], error) {
-			page, err := answered[MembersPage](ctx, n, membersRequest{Audience: in.Audience, Limit: -1})
+			page, err := queryMembers[MembersPage](ctx, n, membersRequest{Audience: in.Audience, Limit: -1})
 			if err != nil {
 				return nil, err
 			}
@@ -41,11 +43,11 @@ func (n *Node) AddRoutes(a *api.API) {
 		})
 	api.Register(a, lookup("list-members", "/v1/audiences/{audience}/members", "List the members of an audience"),
 		func(ctx context.Context, in *pagePath) (*api.Response[MembersPage], error) {
-			return answered[MembersPage](ctx, n, membersRequest{Audience: in.Audience, After: in.After, Limit: in.Limit})
+			return queryMembers[MembersPage](ctx, n, membersRequest{Audience: in.Audience, After: in.After, Limit: in.Limit})
 		})
 	api.Register(a, lookup("is-member", "/v1/audiences/{audience}/members/{key}", "Check whether a user is in an audience"),
 		func(ctx context.Context, in *memberPath) (*api.Response[MemberAnswer], error) {
-			return answered[MemberAnswer](ctx, n, membersRequest{Audience: in.Audience, Key: in.Key})
+			return queryMembers[MemberAnswer](ctx, n, membersRequest{Audience: in.Audience, Key: in.Key})
 		})
 	for _, q := range s.queries() {
 		a.AddQuery(q.Wrap(forHTTP))
@@ -59,9 +61,9 @@ func lookup(id, path, summary string) api.Route {
 // forHTTP makes a handler wait while partitions move, which a NATS client does itself.
 func forHTTP(handle api.Handler) api.Handler {
 	return func(ctx context.Context, body []byte) (any, error) {
-		found, err := patiently(ctx, body, handle)
+		found, err := withRetries(ctx, body, handle)
 		if err != nil {
-			return nil, overHTTP(err)
+			return nil, httpError(err)
 		}
 		return found, nil
 	}
@@ -102,17 +104,17 @@ type memberPath struct {
 }
 
 // httpRetryFor is how long a look-up is retried while partitions move.
-const momentMax = 5 * time.Second
+const httpRetryFor = 5 * time.Second
 
 // withRetries calls a handler again after retryable errors, for up to httpRetryFor.
-func patiently(ctx context.Context, body []byte, answer answerFunc) (any, error) {
+func withRetries(ctx context.Context, body []byte, answer handler) (any, error) {
 	for began := time.Now(); ; {
 		found, err := answer(ctx, body)
-		if err == nil || !again(err) || time.Since(began) > momentMax {
+		if err == nil || !retryable(err) || time.Since(began) > httpRetryFor {
 			return found, err
 		}
 		select {
-		case <-time.After(againAfter):
+		case <-time.After(retryDelay):
 		case <-ctx.Done():
 			return nil, err
 		}
@@ -120,7 +122,7 @@ func patiently(ctx context.Context, body []byte, answer answerFunc) (any, error)
 }
 
 // queryMembers serves a request on usher.members for an HTTP route.
-func answered[A any](ctx context.Context, n *Node, r membersRequest) (*api.Response[A], error) {
+func queryMembers[A any](ctx context.Context, n *Node, r membersRequest) (*api.Response[A], error) {
 	body, err := json.Marshal(r)
 	if err != nil {
 		return nil, err
@@ -137,7 +139,7 @@ func answered[A any](ctx context.Context, n *Node, r membersRequest) (*api.Respo
 }
 
 // httpError converts an error for an HTTP response.
-func overHTTP(err error) error {
+func httpError(err error) error {
 	status, invalid := strconv.Atoi(errorStatus(err))
 	if invalid != nil {
 		return err
@@ -145,17 +147,28 @@ func overHTTP(err error) error {
 	return api.Errorf(status, errorCode(err), "%v", err)
 }
 
-// typed converts a response, which is JSON if it came from another node.
-func typed[A any](found any) (*A, error) {
-	switch found := found.(type) {
-	case json.RawMessage:
-		a := new(A)
-		return a, json.Unmarshal(found, a)
-	case *A:
-		return found, nil
-	case A:
-		return &found, nil
-	default:
-		return nil, errors.ErrUnsupported
+// Operators returns the handler for load balancers and Prometheus: GET /healthz, /readyz and /metrics, and
+// the look-ups below /v1. It changes no definitions or users. It has no authentication and reveals
+// memberships, so serve it only on a private address.
+func (n *Node) Operators() http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /healthz", healthHandler(n.Alive))
+	mux.HandleFunc("GET /readyz", healthHandler(n.Ready))
+	mux.Handle("GET /metrics", promhttp.HandlerFor(n.metrics, promhttp.HandlerOpts{}))
+	routes := api.New()
+	n.AddRoutes(routes)
+	mux.Handle("/v1/", routes)
+	return mux
+}
+
+func healthHandler(ask func() error) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+		if err := ask(); err != nil {
+			w.WriteHeader(http.StatusServiceUnavailable)
+			fmt.Fprintln(w, err)
+			return
+		}
+		fmt.Fprintln(w, "ok")
 	}
 }

@@ -15,14 +15,14 @@ import (
 
 // newMetrics returns a private registry with the instruments, and with a collector that reads the node's
 // status at each scrape.
-func newMetrics(status func() nodeStatus, o observing) *prometheus.Registry {
+func newMetrics(status func() nodeStatus, o instruments) *prometheus.Registry {
 	r := prometheus.NewRegistry()
 	r.MustRegister(
 		collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(runtimeMetrics())),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 		newStatusCollector(status),
 	)
-	r.MustRegister(o.measured()...)
+	r.MustRegister(o.collectors()...)
 	return r
 }
 
@@ -43,22 +43,22 @@ type nodeStatus struct {
 	unowned    int           // partitions without a recorded owner
 	leaseLeft  time.Duration // 0 outside the cluster
 	fences     uint64        // the number of lost memberships
-	attendance map[membership.AudienceKey]actors.AudienceCounts
+	audiences  map[membership.AudienceKey]actors.AudienceCounts
 }
 
 // scrapeStatus collects the node's status for the metrics.
-func (n *Node) observed() nodeStatus {
+func (n *Node) scrapeStatus() nodeStatus {
 	nc := n.conn.NATS()
 	s := nodeStatus{
 		Status: n.Status(), partitions: n.installation.Partitions,
 		connected: nc.IsConnected(), reconnects: nc.Stats().Reconnects, ahead: n.conn.Ahead(), fences: n.rejoins.Load(),
 	}
-	m := n.current.Load()
+	m := n.term.Load()
 	if m == nil {
 		return s
 	}
 	s.leaseLeft = m.member.LeaseLeft()
-	s.attendance = m.actors.Attendance()
+	s.audiences = m.actors.Attendance()
 	for _, p := range m.member.Peers() {
 		if p.Leaving {
 			s.leaving++
@@ -86,12 +86,12 @@ type statusCollector struct {
 	rejected   *prometheus.Desc
 	inAudience *prometheus.Desc
 	moves      *prometheus.Desc
-	nodes      []numberOf[nodeStatus]
-	parts      []numberOf[actors.PartitionStatus]
+	nodes      []metricOf[nodeStatus]
+	parts      []metricOf[actors.PartitionStatus]
 }
 
 // metricOf is a metric whose value is read from a T.
-type numberOf[T any] struct {
+type metricOf[T any] struct {
 	desc  *prometheus.Desc
 	kind  prometheus.ValueType
 	value func(*T) float64
@@ -124,15 +124,15 @@ func buildMetric() prometheus.Metric {
 	return prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, 1, v.Version, v.Commit, v.Go, strconv.Itoa(v.Evaluation))
 }
 
-func nodeMetrics() []numberOf[nodeStatus] {
+func nodeMetrics() []metricOf[nodeStatus] {
 	type s = *nodeStatus
-	gauge := func(name, help string, value func(s) float64) numberOf[nodeStatus] {
-		return numberOf[nodeStatus]{describe(name, help), prometheus.GaugeValue, value}
+	gauge := func(name, help string, value func(s) float64) metricOf[nodeStatus] {
+		return metricOf[nodeStatus]{describe(name, help), prometheus.GaugeValue, value}
 	}
-	counter := func(name, help string, value func(s) float64) numberOf[nodeStatus] {
-		return numberOf[nodeStatus]{describe(name, help), prometheus.CounterValue, value}
+	counter := func(name, help string, value func(s) float64) metricOf[nodeStatus] {
+		return metricOf[nodeStatus]{describe(name, help), prometheus.CounterValue, value}
 	}
-	return []numberOf[nodeStatus]{
+	return []metricOf[nodeStatus]{
 		gauge("ready", "1 while every partition of the node is caught up with its log.", func(s s) float64 { return oneIf(s.Ready) }),
 		gauge("nats_connected", "1 while the node is connected to NATS.", func(s s) float64 { return oneIf(s.connected) }),
 		counter("nats_reconnects_total", "Reconnections to NATS.", func(s s) float64 { return float64(s.reconnects) }),
@@ -150,15 +150,15 @@ func nodeMetrics() []numberOf[nodeStatus] {
 	}
 }
 
-func partitionMetrics() []numberOf[actors.PartitionStatus] {
+func partitionMetrics() []metricOf[actors.PartitionStatus] {
 	type p = *actors.PartitionStatus
-	metric := func(kind prometheus.ValueType) func(name, help string, value func(p) float64) numberOf[actors.PartitionStatus] {
-		return func(name, help string, value func(p) float64) numberOf[actors.PartitionStatus] {
-			return numberOf[actors.PartitionStatus]{describe(name, help, "partition"), kind, value}
+	metric := func(kind prometheus.ValueType) func(name, help string, value func(p) float64) metricOf[actors.PartitionStatus] {
+		return func(name, help string, value func(p) float64) metricOf[actors.PartitionStatus] {
+			return metricOf[actors.PartitionStatus]{describe(name, help, "partition"), kind, value}
 		}
 	}
 	gauge, counter := metric(prometheus.GaugeValue), metric(prometheus.CounterValue)
-	return []numberOf[actors.PartitionStatus]{
+	return []metricOf[actors.PartitionStatus]{
 		gauge("partition_lag_messages", "Unread messages in the partition's log.", func(s p) float64 { return float64(s.Lag) }),
 		gauge("partition_replay_messages", "Messages after the last checkpoint, which a failover would replay.", func(s p) float64 { return float64(s.Seq - min(s.Seq, s.CheckpointSeq)) }),
 		gauge("partition_revision", "Active revision of the definitions in the partition.", func(s p) float64 { return float64(s.Revision) }),
@@ -214,11 +214,11 @@ func (c *statusCollector) Collect(out chan<- prometheus.Metric) {
 	for _, m := range c.nodes {
 		out <- prometheus.MustNewConstMetric(m.desc, m.kind, m.value(&s))
 	}
-	counts(out, c.alarms, alarmKinds(), s.Alarms)
-	counts(out, c.rejected, rejectReasons(), s.RejectedBy)
+	sendCounts(out, c.alarms, alarmKinds(), s.Alarms)
+	sendCounts(out, c.rejected, rejectReasons(), s.RejectedBy)
 	out <- prometheus.MustNewConstMetric(c.members, prometheus.GaugeValue, float64(s.members), "active")
 	out <- prometheus.MustNewConstMetric(c.members, prometheus.GaugeValue, float64(s.leaving), "leaving")
-	for a, counts := range s.attendance {
+	for a, counts := range s.audiences {
 		out <- prometheus.MustNewConstMetric(c.inAudience, prometheus.GaugeValue, float64(counts.Members), string(a))
 		out <- prometheus.MustNewConstMetric(c.moves, prometheus.CounterValue, float64(counts.Entered), string(a), "entered")
 		out <- prometheus.MustNewConstMetric(c.moves, prometheus.CounterValue, float64(counts.Exited), string(a), "exited")
@@ -235,7 +235,7 @@ func (c *statusCollector) Collect(out chan<- prometheus.Metric) {
 }
 
 // sendCounts sends a counter for each known kind and no others, because each kind becomes a permanent series.
-func counts[K ~string](out chan<- prometheus.Metric, desc *prometheus.Desc, known []K, counted map[K]uint64) {
+func sendCounts[K ~string](out chan<- prometheus.Metric, desc *prometheus.Desc, known []K, counted map[K]uint64) {
 	for _, k := range known {
 		out <- prometheus.MustNewConstMetric(desc, prometheus.CounterValue, float64(counted[k]), string(k))
 	}
@@ -251,3 +251,6 @@ func (c *statusCollector) partition(out chan<- prometheus.Metric, p *actors.Part
 		out <- prometheus.MustNewConstMetric(m.desc, m.kind, m.value(p), label)
 	}
 }
+
+// RegisterMetrics adds a collector to the metrics that the node serves at /metrics.
+func (n *Node) RegisterMetrics(c prometheus.Collector) error { return n.metrics.Register(c) }

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -18,6 +19,9 @@ import (
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/cluster"
+	"github.com/usher-audiences/usher/internal/destination"
+	"github.com/usher-audiences/usher/internal/source/syncs"
+	"github.com/usher-audiences/usher/internal/wire/ingest"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -45,7 +49,7 @@ func statusForTest() nodeStatus {
 
 // registryForTest has every metric that a node can export.
 func registryForTest() *prometheus.Registry {
-	o := newObserving(nil)
+	o := newInstruments(nil)
 	stored := time.Now().Add(-2 * time.Millisecond)
 	o.acknowledged(&membership.Transition{Position: membership.Position{At: stored.UnixMilli(), Seq: 3}, Cause: membership.CauseEvent}, stored.UnixNano(), time.Now())
 	o.acknowledged(&membership.Transition{Position: membership.Position{At: stored.UnixMilli()}, Cause: membership.CauseWindow}, 0, time.Now())
@@ -158,7 +162,7 @@ func TestLatencyIsMeasured(t *testing.T) {
 		{name: "by a rule change", tr: membership.Transition{Position: membership.Position{Seq: 1}, Cause: membership.CauseRuleChanged}, stored: now},
 		{name: "published again", tr: membership.Transition{Position: membership.Position{Seq: 1}, Cause: membership.CauseEvent}},
 	} {
-		o := newObserving(nil)
+		o := newInstruments(nil)
 		stored := int64(0)
 		if !tt.stored.IsZero() {
 			stored = tt.stored.UnixNano()
@@ -167,7 +171,7 @@ func TestLatencyIsMeasured(t *testing.T) {
 		if latency, lateness := observed(t, o.latency), observed(t, o.lateness); latency != tt.latency || lateness != tt.lateness {
 			t.Errorf("%s: got %d latencies and %d latenesses, want %d and %d", tt.name, latency, lateness, tt.latency, tt.lateness)
 		}
-		if late := latencyOf([]waitsTold{between(waitLook{}, o.late.look(now))}); (late != nil) != (tt.lateness > 0) {
+		if late := latencyOf([]latencyReport{between(histogramSample{}, o.recentLateness.sample(now))}); (late != nil) != (tt.lateness > 0) {
 			t.Errorf("%s: the status tells %+v, want %d latenesses", tt.name, late, tt.lateness)
 		}
 	}
@@ -191,7 +195,7 @@ func observed(t *testing.T, h prometheus.Histogram) uint64 {
 
 // TestObservingIsFree checks the cost of recording a transition.
 func TestObservingIsFree(t *testing.T) {
-	o := newObserving(nil)
+	o := newInstruments(nil)
 	tr := &membership.Transition{Position: membership.Position{Seq: 1}, Cause: membership.CauseEvent}
 	stored := time.Now().UnixNano()
 	if n := testing.AllocsPerRun(100, func() { o.acknowledged(tr, stored, time.Now()) }); n != 0 {
@@ -213,7 +217,7 @@ func TestKindsAreComplete(t *testing.T) {
 	for _, c := range ownershipCauses() {
 		causes = append(causes, string(c))
 	}
-	if want := constants(t, "../../cluster/record.go", "Cause", ""); !same(causes, want) {
+	if want := constants(t, "../../cluster/source.go", "Cause", ""); !same(causes, want) {
 		t.Errorf("causes: got %v, want %v", causes, want)
 	}
 	want := append(constants(t, "../../rules/membership/rejection.go", "", "Reason"), string(partition.SnapshotUnusable))
@@ -258,4 +262,22 @@ func constants(t *testing.T, name, ofType, prefix string) []string {
 		t.Fatalf("%s has no such constants", name)
 	}
 	return values
+}
+
+// registryWithDestination has every metric of a node that runs a destination.
+func registryWithDestination() *prometheus.Registry {
+	r := registryForTest()
+	r.MustRegister(newDestinationCollector(func(context.Context) []destination.Status {
+		return []destination.Status{{Name: "crm", Kind: destination.KindStored, State: destination.StateRunning}}
+	}), newSyncCollector(func(context.Context) []syncs.Status {
+		return []syncs.Status{{Name: "crm", LastSuccess: time.Unix(1, 0), LastRun: &syncs.Run{Code: syncs.CodeFailed}}}
+	}), batchedCounter(new(ingest.Receiver)))
+	return r
+}
+
+func TestDestinationMetricsLint(t *testing.T) {
+	t.Parallel()
+	if problems, err := testutil.GatherAndLint(registryWithDestination()); err != nil || len(problems) > 0 {
+		t.Errorf("%v, %v", problems, err)
+	}
 }

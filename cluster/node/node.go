@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,7 +18,6 @@ import (
 	"github.com/usher-audiences/usher/cluster"
 	"github.com/usher-audiences/usher/internal/control/history"
 	"github.com/usher-audiences/usher/internal/destination"
-	"github.com/usher-audiences/usher/internal/report/doctor"
 	"github.com/usher-audiences/usher/internal/source/syncs"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -36,10 +33,10 @@ type Node struct {
 	log          *slog.Logger
 	server       *embedded.Server // nil with an external server
 	conn         *bus.Conn
-	access       bus.Config // the settings of conn
+	connConfig   bus.Config // the settings of conn
 	installation bus.Installation
 	revision     uint64 // of the definitions that were applied at start
-	observing    observing
+	instruments  instruments
 	metrics      *prometheus.Registry
 	services     *services
 	started      time.Time
@@ -50,19 +47,19 @@ type Node struct {
 	strays       atomic.Uint64 // messages that this node rejected because their subject has no valid key
 	applyBlocked atomic.Bool   // stored resources kept the start-up definitions from being applied
 
-	current   atomic.Pointer[tenure] // nil while the node is not in the cluster
-	joined    bool                   // the node has joined at least once
-	rejoins   atomic.Uint64          // the number of lost memberships
-	restPause time.Duration          // the backoff before the next rejoin
+	term        atomic.Pointer[memberTerm] // nil while the node is not in the cluster
+	joined      bool                       // the node has joined at least once
+	rejoins     atomic.Uint64              // the number of lost memberships
+	rejoinDelay time.Duration              // the backoff before the next rejoin
 
-	end     context.CancelFunc // cancels run
-	running sync.WaitGroup
-	sending sync.WaitGroup // the destinations and syncs, whose last requests must not delay the handover
-	caught  chan struct{}  // closed when the node first becomes ready
-	lost    chan struct{}  // signals that stored data is missing; capacity 1
-	failure chan struct{}  // closed when the node has failed
-	failing sync.Once
-	cause   error // set before failure is closed
+	cancel   context.CancelFunc // cancels run
+	running  sync.WaitGroup
+	sending  sync.WaitGroup // the destinations and syncs, whose last requests must not delay the handover
+	ready    chan struct{}  // closed when the node first becomes ready
+	dataLost chan struct{}  // signals that stored data is missing; capacity 1
+	failure  chan struct{}  // closed when the node has failed
+	failOnce sync.Once
+	cause    error // set before failure is closed
 
 	stopOnce sync.Once
 	stopErr  error
@@ -78,14 +75,14 @@ type Node struct {
 func Start(ctx context.Context, c Config) (*Node, error) {
 	c = c.withDefaults()
 	n := &Node{
-		config: c, log: c.Logger, started: time.Now(), observing: newObserving(c.Tracer), trend: newTrend(),
-		end: func() {}, caught: make(chan struct{}), lost: make(chan struct{}, 1), failure: make(chan struct{}),
+		config: c, log: c.Logger, started: time.Now(), instruments: newInstruments(c.Tracer), trend: newTrend(),
+		cancel: func() {}, ready: make(chan struct{}), dataLost: make(chan struct{}, 1), failure: make(chan struct{}),
 	}
 	if err := n.start(ctx); err != nil {
 		return nil, errors.Join(err, n.Stop(ctx))
 	}
 	var background context.Context
-	background, n.end = context.WithCancel(context.Background())
+	background, n.cancel = context.WithCancel(context.Background())
 	n.running.Go(func() { n.run(background) })
 	n.sending.Go(func() { n.destinations.Run(background) })
 	n.sending.Go(func() { n.syncs.Run(background) })
@@ -119,7 +116,7 @@ func (n *Node) start(ctx context.Context) error {
 	}
 	upgrade := evaluation != 0 && evaluation != rules.EvaluationVersion
 	if !upgrade {
-		if err := n.define(ctx); err != nil {
+		if err := n.applyDefinitions(ctx); err != nil {
 			return err
 		}
 	}
@@ -128,149 +125,58 @@ func (n *Node) start(ctx context.Context) error {
 		return err
 	}
 	if upgrade { // definitions may change only after the other version's nodes have stopped
-		if err := n.define(ctx); err != nil {
+		if err := n.applyDefinitions(ctx); err != nil {
 			return err
 		}
 	}
 	n.destinations = destination.NewService(n.conn, destination.ServiceConfig{Open: n.config.OpenDestination, Peers: n.peerIDs, Logger: n.log})
 	n.syncs = syncs.NewService(n.conn, syncs.Config{Engine: n.config.SyncEngine, Node: n.config.Name, Logger: n.log})
-	n.metrics = newMetrics(n.observed, n.observing)
+	n.metrics = newMetrics(n.scrapeStatus, n.instruments)
 	n.metrics.MustRegister(newDestinationCollector(n.destinationStatuses), newSyncCollector(n.syncStatuses))
-	n.rates = startRates(func() actors.PartitionCounts { return n.Status().Total }, n.observing.waits, n.observing.late)
+	n.rates = startRates(func() actors.PartitionCounts { return n.Status().Total }, n.instruments.recentLatency, n.instruments.recentLateness)
 	n.services, err = startServices(n)
 	return err
-}
-
-// takeOver records this build's evaluation version in the installation. No node of another version may be
-// running.
-func (n *Node) takeOver(ctx context.Context) error {
-	before, err := n.conn.Definitions().TakeOver(ctx)
-	if err == nil && before != 0 && before != rules.EvaluationVersion {
-		n.log.Info("upgrading from another evaluation version: re-evaluating all users, active ones first",
-			"before", before, "evaluation", rules.EvaluationVersion)
-	}
-	return err
-}
-
-// connect connects to the configured server, or starts an embedded one.
-func (n *Node) connect(ctx context.Context) error {
-	if n.config.NATS != nil {
-		return n.dial(ctx, *n.config.NATS)
-	}
-	server := n.config.Server
-	if err := n.embed(ctx, server); err != nil {
-		return err
-	}
-	existing, err := n.conn.Partitions(ctx)
-	if err != nil || existing == 0 || existing == orSixteen(server.Partitions) || n.config.Installation.Partitions != 0 {
-		return err // Install reports a mismatch of the partition count
-	}
-	// The data directory has another partition count, and none was configured. Restart the server with the
-	// stored count.
-	server.Partitions = existing
-	return n.embedAgain(ctx, server)
-}
-
-func orSixteen(partitions int) int {
-	if partitions == 0 {
-		return 16
-	}
-	return partitions
-}
-
-func (n *Node) embed(ctx context.Context, server embedded.Config) error {
-	if err := checkPort(server.Listen); err != nil {
-		return err
-	}
-	var err error
-	if n.server, err = embedded.Start(server); err != nil {
-		return err
-	}
-	// No URL: a TLS scheme would make this in-process connection verify a certificate that may be issued for
-	// other names.
-	self := n.server.Credentials()
-	err = n.dial(ctx, bus.Config{
-		InProcess: n.server.InProcess(),
-		User:      self.User, Password: self.Password, Token: self.Token, Logger: server.Logger,
-	})
-	if err != nil {
-		return err
-	}
-	if recovered, err := n.conn.Recover(ctx, n.server.Unread()); recovered == 0 || err != nil {
-		return err
-	}
-	return n.embedAgain(ctx, server) // so that it loads the consumers of the recovered streams
-}
-
-// restartServer restarts the embedded server and reconnects.
-func (n *Node) embedAgain(ctx context.Context, server embedded.Config) error {
-	if err := n.disconnect(); err != nil {
-		return err
-	}
-	n.conn, n.server = nil, nil
-	return n.embed(ctx, server)
-}
-
-func (n *Node) dial(ctx context.Context, c bus.Config) error {
-	c.Name = bus.NodeName
-	c.Acknowledged = func(t *membership.Transition, stored int64) { n.observing.acknowledged(t, stored, n.conn.Now()) }
-	if n.config.Tracer != nil {
-		c.Tracer = n.config.Tracer
-	}
-	n.access = c
-	var err error
-	n.conn, err = bus.Connect(ctx, c)
-	return err
-}
-
-// checkPort fails at once for an address in use, where the server would only time out.
-func checkPort(address string) error {
-	listener, err := net.Listen("tcp", address)
-	if err != nil {
-		return err
-	}
-	return listener.Close()
 }
 
 // readyPollEvery is the interval of readiness checks during start-up, and recoveryLogEvery that of progress
 // logs.
 const (
-	readyPause      = 10 * time.Millisecond
-	recoveringPause = 2 * time.Second
+	readyPollEvery   = 10 * time.Millisecond
+	recoveryLogEvery = 2 * time.Second
 )
 
 // run keeps the node in the cluster and runs its background jobs until ctx ends.
 func (n *Node) run(ctx context.Context) {
-	look := time.NewTicker(readyPause)
-	defer look.Stop()
-	said := time.Now()
-	var keeping sync.WaitGroup
-	defer keeping.Wait()
-	keeping.Go(func() { n.conn.KeepTime(ctx) })
-	keeping.Go(func() { n.keepWhole(ctx) })
+	poll := time.NewTicker(readyPollEvery)
+	defer poll.Stop()
+	logged := time.Now()
+	var jobs sync.WaitGroup
+	defer jobs.Wait()
+	jobs.Go(func() { n.conn.KeepTime(ctx) })
+	jobs.Go(func() { n.watchStreams(ctx) })
 	stored, _ := n.conn.Transitions(ctx) // after an error, the first poll sets it
-	keeping.Go(func() { n.keepReconciled(ctx, stored) })
+	jobs.Go(func() { n.keepReconciled(ctx, stored) })
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case err := <-n.failed():
+		case err := <-n.actorsFailed():
 			if err = n.rejoin(ctx, err); err != nil && ctx.Err() == nil {
 				n.fail(err)
 				return
 			}
-		case why := <-n.broken():
-			n.fail(fmt.Errorf("%w: %s", ErrStorage, why))
+		case reason := <-n.storageFailed():
+			n.fail(fmt.Errorf("%w: %s", ErrStorage, reason))
 			return
-		case <-look.C:
+		case <-poll.C:
 			if n.caughtUp() == nil { // not Ready: retention must start even if a log is full
-				look.Stop()
-				close(n.caught)
-				keeping.Go(func() { n.retain(ctx) })
-				keeping.Go(func() { n.follow(ctx) })
-			} else if time.Since(said) > recoveringPause {
-				said = time.Now()
-				n.sayRecovering()
+				poll.Stop()
+				close(n.ready)
+				jobs.Go(func() { n.retain(ctx) })
+				jobs.Go(func() { n.sampleSizes(ctx) })
+			} else if time.Since(logged) > recoveryLogEvery {
+				logged = time.Now()
+				n.logRecovery()
 			}
 		}
 	}
@@ -278,33 +184,25 @@ func (n *Node) run(ctx context.Context) {
 
 // fail marks the node as failed. The first cause is kept.
 func (n *Node) fail(err error) {
-	n.failing.Do(func() {
+	n.failOnce.Do(func() {
 		n.cause = err
 		close(n.failure)
 	})
 }
 
-// storageFailed delivers the reason when the embedded server stops storing data.
-func (n *Node) broken() <-chan string {
-	if n.server == nil {
-		return nil
-	}
-	return n.server.Broken()
-}
-
-func (n *Node) sayRecovering() {
-	s, serving, anew := n.Status(), 0, actors.UpgradeStatus{}
+func (n *Node) logRecovery() {
+	s, serving, upgrade := n.Status(), 0, actors.UpgradeStatus{}
 	for _, p := range s.Partitions {
 		if p.State == "serving" {
 			serving++
 		}
 		if p.Upgrade != nil {
-			anew.Keys += p.Upgrade.Keys
-			anew.Left += p.Upgrade.Left
+			upgrade.Keys += p.Upgrade.Keys
+			upgrade.Left += p.Upgrade.Left
 		}
 	}
-	if anew.Keys > 0 {
-		n.log.Info("upgrading: re-evaluating users", "left", anew.Left, "users", anew.Keys)
+	if upgrade.Keys > 0 {
+		n.log.Info("upgrading: re-evaluating users", "left", upgrade.Left, "users", upgrade.Keys)
 	}
 	n.log.Info("recovering", "serving", serving, "partitions", len(s.Partitions), "lag", s.Total.Lag)
 }
@@ -325,7 +223,7 @@ func (n *Node) retain(ctx context.Context) {
 }
 
 func (n *Node) owns(p int) bool {
-	m := n.current.Load()
+	m := n.term.Load()
 	return m != nil && m.member.Owner(p).ID == m.member.ID()
 }
 
@@ -333,7 +231,7 @@ func (n *Node) owns(p int) bool {
 // node fails first, it returns [Node.Err].
 func (n *Node) AwaitReady(ctx context.Context) error {
 	select {
-	case <-n.caught:
+	case <-n.ready:
 		return nil
 	case <-n.failure:
 		return n.cause
@@ -369,7 +267,7 @@ func (n *Node) shutDown(ctx context.Context) error {
 	if n.services != nil {
 		n.services.batches.Drain()
 	}
-	n.end()
+	n.cancel()
 	n.running.Wait()
 	err := n.drain(ctx)
 	n.sending.Wait()
@@ -379,32 +277,21 @@ func (n *Node) shutDown(ctx context.Context) error {
 	if n.rates != nil {
 		n.rates.stop()
 	}
-	if m := n.current.Swap(nil); m != nil {
+	if m := n.term.Swap(nil); m != nil {
 		m.close()
 	}
 	return errors.Join(err, n.disconnect())
 }
 
-// disconnect closes the connection and stops the embedded server.
-func (n *Node) disconnect() error {
-	if n.conn != nil {
-		n.conn.Close()
-	}
-	if n.server == nil {
-		return nil
-	}
-	return n.server.Shutdown()
-}
-
 // drain hands over the partitions, unless the membership has been lost. The services keep running until other
 // nodes respond in this one's place, and n.current stays set, because health checks read it until the end.
 func (n *Node) drain(ctx context.Context) error {
-	m := n.current.Load()
+	m := n.term.Load()
 	if m == nil {
 		return nil
 	}
-	quiet := n.sayDraining()
-	defer quiet()
+	stopLogging := n.logDraining()
+	defer stopLogging()
 	err := m.actors.Drain(ctx)
 	if evicted(err) {
 		n.log.Warn("evicted during shutdown; other nodes replay the unsaved messages, and nothing is lost", "cause", err)
@@ -419,11 +306,11 @@ func evicted(err error) bool {
 }
 
 // logDraining logs the remaining work every second until stop is called.
-func (n *Node) sayDraining() (stop func()) {
+func (n *Node) logDraining() (stop func()) {
 	n.log.Info("draining", "partitions", len(n.Status().Partitions))
 	ctx, cancel := context.WithCancel(context.Background())
-	var saying sync.WaitGroup
-	saying.Go(func() {
+	var logging sync.WaitGroup
+	logging.Go(func() {
 		ticker := time.NewTicker(time.Second)
 		defer ticker.Stop()
 		for {
@@ -438,13 +325,13 @@ func (n *Node) sayDraining() (stop func()) {
 	})
 	return func() {
 		cancel()
-		saying.Wait()
+		logging.Wait()
 	}
 }
 
 // actorsFailed delivers the failure of the current membership's actors.
-func (n *Node) failed() <-chan error {
-	m := n.current.Load()
+func (n *Node) actorsFailed() <-chan error {
+	m := n.term.Load()
 	if m == nil {
 		return nil
 	}
@@ -465,24 +352,13 @@ func (n *Node) URL() string {
 // Conn returns the node's connection, for definitions and queries. It closes when the node stops.
 func (n *Node) Conn() *bus.Conn { return n.conn }
 
-// Examine runs the checks of `usher doctor` with the node's credentials. The server checks use separate
-// connections: see [bus.Examine].
-func (n *Node) Examine(ctx context.Context) []bus.Finding {
-	c := n.access
-	if n.server != nil {
-		_, address, _ := strings.Cut(n.server.ClientURL(), "://")
-		c.URL = "nats://" + address // only a label: the connection is in-process
-	}
-	return append(bus.Examine(ctx, c), doctor.ExamineProduct(ctx, n.conn, n.destinations)...)
-}
-
 // Installation returns the settings of the installation that the node found or created.
 func (n *Node) Installation() bus.Installation { return n.installation }
 
 // Peers returns the cluster's nodes, including this one, sorted by name. It returns none while the node is
 // rejoining.
 func (n *Node) Peers() []cluster.Peer {
-	if m := n.current.Load(); m != nil {
+	if m := n.term.Load(); m != nil {
 		return m.member.Peers()
 	}
 	return nil
@@ -491,7 +367,7 @@ func (n *Node) Peers() []cluster.Peer {
 // Status returns this node's status. While it is rejoining it has no partitions.
 func (n *Node) Status() actors.Status {
 	s := actors.Status{Member: n.config.Name}
-	if m := n.current.Load(); m != nil {
+	if m := n.term.Load(); m != nil {
 		settled := n.settled(m) // first, so that the status includes every partition that this counted
 		s = m.actors.Status()
 		s.Ready = s.Ready && settled
@@ -533,7 +409,7 @@ func (n *Node) caughtUp() error {
 	if err := n.conn.Connected(); err != nil {
 		return err
 	}
-	m := n.current.Load()
+	m := n.term.Load()
 	switch {
 	case m == nil:
 		return errors.New("not a member of the cluster")

@@ -37,8 +37,8 @@ func (n *Node) Activated(ctx context.Context, revision uint64) bool {
 	return active
 }
 
-// define applies the start-up settings and definitions, if there are any.
-func (n *Node) define(ctx context.Context) error {
+// applyDefinitions applies the start-up settings and definitions, if there are any.
+func (n *Node) applyDefinitions(ctx context.Context) error {
 	if err := n.settleForgetAnonymous(ctx); err != nil {
 		return err
 	}
@@ -113,11 +113,21 @@ func (n *Node) blockedByStored(ctx context.Context, documents *control.Documents
 	return err == nil && newest > 0 && (len(references) > 0 || documents.CheckComplete() == nil)
 }
 
-// recordDirect adds to the audit log an erasure request that a NATS client sent itself.
-// It runs after the change, so that attempts during a failover leave no records.
-func (s *services) recordDirect(ctx context.Context, r *erasureRequest, entry *control.Entry) error {
-	if r.Recorded {
-		return nil
+// settleForgetAnonymous stores the configured retention of anonymous visitors if it differs from
+// the installation's. Without one, it checks the installation's against the retention of the logs.
+func (n *Node) settleForgetAnonymous(ctx context.Context) error {
+	if n.config.ForgetAnonymous == 0 {
+		manifest, err := n.conn.Definitions().Manifest(ctx)
+		if err != nil {
+			return err
+		}
+		return n.config.Retention.CheckAnonymous(manifest.ForgetAnonymous)
 	}
-	return s.node.Control().Record(ctx, control.Actor{Via: control.ViaNATS}, entry)
+	retention := max(n.config.forgetAnonymous(), 0)
+	change, err := n.Control().SetForgetAnonymous(ctx, control.Actor{Name: n.config.Name, Kind: "node", Via: control.ViaServe}, retention)
+	if err == nil && !change.Empty() {
+		n.revision = change.Revision
+		n.log.Info("retention of anonymous visitors changed", "retention", retention.String(), "revision", change.Revision)
+	}
+	return err
 }

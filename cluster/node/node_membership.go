@@ -15,32 +15,35 @@ import (
 
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster"
 	"github.com/usher-audiences/usher/cluster/placement"
 	"github.com/usher-audiences/usher/cluster/recorded"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // memberTerm is one cluster membership of the process, from joining until it leaves or is fenced. It has its
 // own bus, so that late responses never reach the next term.
-type tenure struct {
-	began  time.Time
-	bus    *bus.Bus
-	cancel context.CancelFunc // stops the bus
-	member *cluster.Member
-	actors *actors.Node
-	asked  *nats.Subscription // for requests from other nodes
-	has    atomic.Bool        // it has received its initial partitions: see settled
+type memberTerm struct {
+	began    time.Time
+	bus      *bus.Bus
+	cancel   context.CancelFunc // stops the bus
+	member   *cluster.Member
+	actors   *actors.Node
+	requests *nats.Subscription // for requests from other nodes
+	settled  atomic.Bool        // it has received its initial partitions: see settled
 }
 
 // join starts a new term. ctx bounds only the joining.
 func (n *Node) join(ctx context.Context) error {
-	m := &tenure{began: time.Now()}
-	err := n.enter(ctx, m)
+	m := &memberTerm{began: time.Now()}
+	err := n.startTerm(ctx, m)
 	if err != nil {
 		m.close()
 		return err
 	}
-	n.current.Store(m)
+	n.term.Store(m)
 	if n.services != nil {
 		err = n.services.listen(m)
 	}
@@ -48,7 +51,7 @@ func (n *Node) join(ctx context.Context) error {
 	return err
 }
 
-func (n *Node) enter(ctx context.Context, m *tenure) error {
+func (n *Node) startTerm(ctx context.Context, m *memberTerm) error {
 	// The caller's context may end at a signal, and the drain still needs the bus.
 	background, cancel := context.WithCancel(context.Background())
 	m.cancel = cancel
@@ -59,7 +62,7 @@ func (n *Node) enter(ctx context.Context, m *tenure) error {
 	m.member, err = cluster.New(cluster.Config{
 		Name: n.config.Name, Partitions: n.installation.Partitions, Version: ThisBuild().Version, Logger: n.log,
 		Machine:  MachineName(),
-		Recorded: n.observing.recorded,
+		Recorded: n.instruments.recorded,
 		Source:   &cluster.NATS{Conn: n.conn.NATS(), Lease: n.config.Lease, Fresh: n.server != nil && !n.joined},
 	})
 	if err != nil {
@@ -69,8 +72,8 @@ func (n *Node) enter(ctx context.Context, m *tenure) error {
 		Bus: m.bus, Cluster: m.member, Partitions: n.installation.Partitions,
 		SessionsMax: n.config.SessionsMax, Keep: cmp.Or(n.config.Retention.Keep, bus.KeepDefault),
 		Session:   recorded.SessionConfig(&n.installation),
-		Reconcile: n.server != nil, Now: n.conn.Now, Joined: func(ctx context.Context) error { return n.upgrade(ctx, m.bus) }, Lost: n.lose,
-		Logger: n.log, Tracer: n.observing.tracer, Observer: n.observing, PublishAttributes: n.publishAttributes, PublishHeldOut: n.publishHeldOut,
+		Reconcile: n.server != nil, Now: n.conn.Now, Joined: func(ctx context.Context) error { return n.upgrade(ctx, m.bus) }, Lost: n.noteDataLoss,
+		Logger: n.log, Tracer: n.instruments.tracer, Observer: n.instruments, PublishAttributes: n.publishAttributes, PublishHeldOut: n.publishHeldOut,
 		CheckpointEvery: n.config.CheckpointEvery, RescanAfter: n.config.Retention.OwnerPause,
 	})
 	return err
@@ -89,9 +92,9 @@ func (n *Node) upgrade(ctx context.Context, b *bus.Bus) error {
 }
 
 // close releases a term's subscription and bus.
-func (m *tenure) close() {
-	if m.asked != nil {
-		_ = m.asked.Unsubscribe() // fails only when the connection is closed
+func (m *memberTerm) close() {
+	if m.requests != nil {
+		_ = m.requests.Unsubscribe() // fails only when the connection is closed
 	}
 	if m.bus != nil {
 		m.cancel()
@@ -102,9 +105,9 @@ func (m *tenure) close() {
 // A node that has lost its membership rejoins with exponential backoff. A term that lasted stableAfter resets
 // the delay.
 const (
-	restMin    = 100 * time.Millisecond
-	restMax    = 10 * time.Second
-	stableFrom = time.Minute
+	rejoinDelayMin = 100 * time.Millisecond
+	rejoinDelayMax = 10 * time.Second
+	stableAfter    = time.Minute
 )
 
 // rejoin starts a new term after the node was fenced, and retries until it succeeds or ctx ends. Any other
@@ -115,9 +118,9 @@ func (n *Node) rejoin(ctx context.Context, cause error) error {
 	}
 	for {
 		n.leave(ctx)
-		n.log.Warn("rejoining the cluster", "cause", cause, "after", n.restPause.String(), "times", n.rejoins.Load())
+		n.log.Warn("rejoining the cluster", "cause", cause, "after", n.rejoinDelay.String(), "times", n.rejoins.Load())
 		select {
-		case <-time.After(n.restPause):
+		case <-time.After(n.rejoinDelay):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -133,14 +136,14 @@ func (n *Node) rejoin(ctx context.Context, cause error) error {
 
 // leave cleans up the lost term, if there is one, and sets the next backoff.
 func (n *Node) leave(ctx context.Context) {
-	n.restPause = min(max(2*n.restPause, restMin), restMax)
-	m := n.current.Swap(nil)
+	n.rejoinDelay = min(max(2*n.rejoinDelay, rejoinDelayMin), rejoinDelayMax)
+	m := n.term.Swap(nil)
 	if m == nil {
 		return
 	}
 	n.rejoins.Add(1)
-	if time.Since(m.began) > stableFrom {
-		n.restPause = restMin
+	if time.Since(m.began) > stableAfter {
+		n.rejoinDelay = rejoinDelayMin
 	}
 	if err := m.actors.Drain(ctx); err != nil {
 		n.log.Warn("could not clean up after losing cluster membership", "err", err)
@@ -154,8 +157,8 @@ const settleMax = 5 * time.Second
 // settled reports whether a term has received the partitions that placement assigns to it. Without this
 // check, a node that is still waiting would look like a ready node with no partitions. Once true, it stays
 // true.
-func (n *Node) settled(m *tenure) bool {
-	if m.has.Load() {
+func (n *Node) settled(m *memberTerm) bool {
+	if m.settled.Load() {
 		return true
 	}
 	var names []string
@@ -175,7 +178,7 @@ func (n *Node) settled(m *tenure) bool {
 			return false
 		}
 	}
-	m.has.Store(len(names) > 0)
+	m.settled.Store(len(names) > 0)
 	return len(names) > 0
 }
 
@@ -191,4 +194,40 @@ func MachineName() string {
 		return ""
 	}
 	return host + " " + strings.TrimSpace(string(boot))
+}
+
+// publishHeldOut publishes a transition of a held-out user. It is not stored, and a lost one
+// is not retried: reports read the user's state.
+func (n *Node) publishHeldOut(t *membership.Transition) {
+	token, err := subject.Encode(string(t.Key))
+	if err == nil {
+		published := membership.Published{Transition: *t}
+		err = n.conn.NATS().Publish(subject.HeldOut(string(t.Audience), token), published.AppendJSON(nil))
+	}
+	if err != nil {
+		n.log.Debug("could not publish a held-out transition", "err", err)
+	}
+}
+
+// takeOver records this build's evaluation version in the installation. No node of another version may be
+// running.
+func (n *Node) takeOver(ctx context.Context) error {
+	before, err := n.conn.Definitions().TakeOver(ctx)
+	if err == nil && before != 0 && before != rules.EvaluationVersion {
+		n.log.Info("upgrading from another evaluation version: re-evaluating all users, active ones first",
+			"before", before, "evaluation", rules.EvaluationVersion)
+	}
+	return err
+}
+
+// publishAttributes publishes a user's public attributes. A lost update is not retried:
+// subscribers also poll.
+func (n *Node) publishAttributes(key membership.UserKey, update []byte) {
+	token, err := subject.Encode(string(key))
+	if err == nil {
+		err = n.conn.NATS().Publish(subject.Attributes(token), update)
+	}
+	if err != nil {
+		n.log.Debug("could not publish an attribute update", "err", err)
+	}
 }

@@ -112,3 +112,13 @@ func evict(t *testing.T, n *Node, name string) {
 		t.Fatal(err)
 	}
 }
+
+func TestStopTwice(t *testing.T) {
+	t.Parallel()
+	n := startForTest(t, nil)
+	for range 2 {
+		if err := n.Stop(t.Context()); err != nil {
+			t.Error(err)
+		}
+	}
+}

@@ -32,8 +32,8 @@ func (s *services) firstQueries() []api.Query {
 		api.NewLenientQuery[sizesRequest, Sizes](read(subject.RequestSizes, "Get recent audience sizes, entries and exits"), s.sizes),
 		api.NewLenientQuery[struct{}, ClusterStatus](read(subject.RequestStatus, "Get the status and latency of nodes and partitions"), s.status),
 		api.NewLenientQuery[struct{}, Examination](read(subject.RequestDoctor, "Run the checks of usher doctor"), s.doctor),
-		api.NewLenientQuery[keyRequest, actors.Inspection](read(subject.RequestSession, "Get a user's state"), s.session),
-		api.NewLenientQuery[past.Question, membership.Explanation](read(subject.RequestExplain, "Explain a membership now, at a past time or after a hypothetical event"), s.why),
+		api.NewLenientQuery[keyRequest, actors.Inspection](read(subject.RequestSession, "Get a user's state"), s.inspectUser),
+		api.NewLenientQuery[past.Question, membership.Explanation](read(subject.RequestExplain, "Explain a membership now, at a past time or after a hypothetical event"), s.explainUser),
 		api.NewLenientQuery[timelineRequest, journal.Timeline](read(subject.RequestTimeline, "Get a user's events and transitions"), s.timeline),
 		api.NewLenientQuery[journal.Wanted, journal.Latest](read(subject.RequestEvents, "Sample incoming events"), s.events),
 		api.NewLenientQuery[catalogRequest, journal.Catalog](read(subject.RequestCatalog, "Summarize incoming and rejected events by name"), s.catalog),
@@ -53,7 +53,7 @@ func (s *services) commands() []api.Query {
 		Recorded bool                 `json:"recorded"`
 	}
 	return []api.Query{
-		api.NewLenientQuery[forgetFields, ErasureProgress](api.Spec{Subject: subject.RequestForget}, s.routed(s.erasureRequests())),
-		api.NewLenientQuery[partitionRequest, reconcileAnswer](api.Spec{Subject: subject.RequestReconcile}, s.routed(reconcileRequest())),
+		api.NewLenientQuery[forgetFields, ErasureProgress](api.Spec{Subject: subject.RequestForget}, s.routed(s.erasureRoute())),
+		api.NewLenientQuery[partitionRequest, reconcileAnswer](api.Spec{Subject: subject.RequestReconcile}, s.routed(reconcileRoute())),
 	}
 }

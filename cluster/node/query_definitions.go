@@ -4,12 +4,19 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net/http"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/api"
+	"github.com/usher-audiences/usher/internal/control/auth"
+	"github.com/usher-audiences/usher/internal/control/history"
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -25,7 +32,7 @@ const versionsMax = 20
 // Versions returns the latest versions of an audience, even of a deleted one. Pass 0 as before for the first
 // page, and [bus.Versions.Next] for the next.
 func Versions(ctx context.Context, nc *nats.Conn, key membership.AudienceKey, before uint64) (*bus.Versions, error) {
-	return ask[bus.Versions](ctx, nc, subject.RequestVersions, versionsRequest{Audience: key, Before: before}, patience{attempt: 5 * time.Second, all: 15 * time.Second})
+	return ask[bus.Versions](ctx, nc, subject.RequestVersions, versionsRequest{Audience: key, Before: before}, timeouts{attempt: 5 * time.Second, total: 15 * time.Second})
 }
 
 func (s *services) versions(ctx context.Context, body []byte) (any, error) {
@@ -39,40 +46,62 @@ func (s *services) versions(ctx context.Context, body []byte) (any, error) {
 	return s.node.conn.Definitions().Versions(ctx, r.Audience, r.Before, r.Limit)
 }
 
-// Examination is the result of the checks of `usher doctor`, run with a node's credentials.
-type Examination struct {
-	At       time.Time     `json:"at"`
-	Findings []bus.Finding `json:"findings"`
+type historyRequest struct {
+	Key membership.AudienceKey `json:"key,omitempty" doc:"An audience's key, or attribute:NAME. Without it, all definitions."`
 }
 
-// doctorCacheFor is how long an examination is reused.
-const examinedFor = 2 * time.Second
-
-// doctorCache holds the last examination, and allows one to run at a time.
-type examination struct {
-	free chan struct{}
-	last Examination
+type historyResponse struct {
+	Revision   uint64              `json:"revision"`
+	Conditions []history.Condition `json:"conditions" nullable:"false"`
 }
 
-// Doctor asks a node to check the servers and the installation.
-func Doctor(ctx context.Context, nc *nats.Conn) (*Examination, error) {
-	return ask[Examination](ctx, nc, subject.RequestDoctor, struct{}{}, patience{attempt: 15 * time.Second, all: time.Minute})
+func (s *services) historyQuery() api.Query {
+	return api.NewQuery(api.Spec{
+		Subject: subject.AdminPrefix + "history", Scope: auth.Read,
+		Summary:     "Get since when each condition's history is complete",
+		Description: "Conditions within a session or a window of at most an hour are not listed.",
+	}, s.history)
 }
 
-func (s *services) doctor(ctx context.Context, _ []byte) (any, error) {
-	e := &s.examined
-	select {
-	case e.free <- struct{}{}:
-		defer func() { <-e.free }()
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+func (s *services) history(ctx context.Context, r *historyRequest) (*historyResponse, error) {
+	conn := s.node.conn
+	h, err := history.Load(ctx, conn)
+	if err != nil {
+		return nil, err
 	}
-	if time.Since(e.last.At) > examinedFor {
-		findings := s.node.Examine(ctx)
-		if err := ctx.Err(); err != nil {
-			return nil, err
+	if err := h.Save(ctx, conn); err != nil {
+		s.node.log.Warn("the history record was not updated", "err", err)
+	}
+	keys := h.Keys()
+	if r.Key != "" {
+		if !slices.Contains(keys, r.Key) {
+			return nil, api.Errorf(http.StatusNotFound, "not_found", "no such definition: %q", r.Key)
 		}
-		e.last = Examination{time.Now(), findings}
+		keys = []membership.AudienceKey{r.Key}
 	}
-	return e.last, nil
+	return &historyResponse{h.Rules().Revision(), h.Conditions(conn.Now(), keys...)}, nil
+}
+
+// Definitions returns the audiences of a revision, without its attributes. Those of the
+// node's active revision need not be read.
+func (n *Node) Definitions(ctx context.Context, revision uint64) ([]audience.Versioned, error) {
+	if set := n.activeRules(revision); set != nil {
+		return set.Definitions(), nil
+	}
+	manifest, definitions, err := n.conn.Definitions().Revision(ctx, revision)
+	all := make([]audience.Versioned, 0, len(definitions))
+	for i, d := range definitions {
+		if d.Attribute() == "" {
+			all = append(all, audience.Versioned{Definition: d, Version: manifest.Audiences[i].Version})
+		}
+	}
+	return all, err
+}
+
+// activeRules returns a revision's rule set if it is active on this node, and otherwise nil.
+func (n *Node) activeRules(revision uint64) *rules.RuleSet {
+	if m := n.term.Load(); m != nil {
+		return m.actors.Rules(revision)
+	}
+	return nil
 }

@@ -65,7 +65,7 @@ type liftAnswer struct {
 func Erase(ctx context.Context, nc *nats.Conn, keys []membership.UserKey, progress func(ErasureProgress)) (*ErasureProgress, error) {
 	request := erasureRequest{Erase: keys, Job: nuid.Next(), Recorded: control.Recorded(ctx)}
 	for {
-		p, err := ask[ErasureProgress](ctx, nc, subject.RequestForget, request, patience{attempt: 5 * progressEvery, all: 3 * eraseMax})
+		p, err := ask[ErasureProgress](ctx, nc, subject.RequestForget, request, timeouts{attempt: 5 * progressEvery, total: 3 * eraseTimeout})
 		if err != nil || p.Done {
 			return p, err
 		}
@@ -76,33 +76,33 @@ func Erase(ctx context.Context, nc *nats.Conn, keys []membership.UserKey, progre
 // Lift accepts trait updates for an erased user again, and reports whether they were blocked.
 // Messages dated before the erasure are still dropped.
 func Lift(ctx context.Context, nc *nats.Conn, key membership.UserKey) (lifted bool, err error) {
-	answer, err := ask[liftAnswer](ctx, nc, subject.RequestForget, erasureRequest{Lift: key, Recorded: control.Recorded(ctx)}, patience{attempt: eraseMax + 2*time.Second, all: 3 * eraseMax})
+	answer, err := ask[liftAnswer](ctx, nc, subject.RequestForget, erasureRequest{Lift: key, Recorded: control.Recorded(ctx)}, timeouts{attempt: eraseTimeout + 2*time.Second, total: 3 * eraseTimeout})
 	return err == nil && answer.Lifted, err
 }
 
-// erasureRequests reads every form of request on usher.forget.
-func (s *services) erasureRequests() keyed {
-	single := forgetRequest()
-	return keyed{single.name, single.bound, func(body []byte) (question, error) {
+// erasureRoute reads every form of request on usher.forget.
+func (s *services) erasureRoute() ownerRoute {
+	single := forgetRoute()
+	return ownerRoute{single.name, single.timeout, func(body []byte) (ownerQuery, error) {
 		var r erasureRequest
 		switch err := json.Unmarshal(body, &r); {
 		case err != nil || r.Lift == "" && len(r.Erase) == 0:
-			q, err := single.read(body)
-			return question{key: q.key, ask: func(ctx context.Context, n *actors.Node) (any, error) {
-				answer, err := q.ask(ctx, n)
+			q, err := single.decode(body)
+			return ownerQuery{key: q.key, serve: func(ctx context.Context, n *actors.Node) (any, error) {
+				answer, err := q.serve(ctx, n)
 				if err == nil {
 					err = s.recordDirect(ctx, &r, control.ErasureEntry(1))
 				}
 				return answer, err
 			}}, err
 		case r.Lift == "":
-			return question{key: r.Erase[0], ask: func(ctx context.Context, n *actors.Node) (any, error) { return s.erase(ctx, n, &r) }}, s.checkBatch(&r)
+			return ownerQuery{key: r.Erase[0], serve: func(ctx context.Context, n *actors.Node) (any, error) { return s.erase(ctx, n, &r) }}, s.checkBatch(&r)
 		case len(r.Erase) > 0:
-			return question{}, fmt.Errorf("%w: want erase or lift, not both", errRequest)
+			return ownerQuery{}, fmt.Errorf("%w: want erase or lift, not both", errRequest)
 		}
 		_, err := subject.Encode(string(r.Lift))
-		return question{key: r.Lift, ask: func(ctx context.Context, _ *actors.Node) (any, error) {
-			m := s.node.current.Load()
+		return ownerQuery{key: r.Lift, serve: func(ctx context.Context, _ *actors.Node) (any, error) {
+			m := s.node.term.Load()
 			if m == nil {
 				return nil, errNoMember
 			}
@@ -123,7 +123,7 @@ func (s *services) checkBatch(r *erasureRequest) error {
 		if _, err := subject.Encode(string(key)); err != nil {
 			return err
 		}
-		if s.partition(question{key: key}) != s.partition(question{key: r.Erase[0]}) {
+		if s.partition(ownerQuery{key: key}) != s.partition(ownerQuery{key: r.Erase[0]}) {
 			return fmt.Errorf("%w: the keys belong to different partitions", errRequest)
 		}
 	}
@@ -148,11 +148,11 @@ type erasureJob struct {
 
 // erase starts or resumes a job, and waits briefly for it.
 func (s *services) erase(ctx context.Context, n *actors.Node, r *erasureRequest) (*ErasureProgress, error) {
-	m := s.node.current.Load()
+	m := s.node.term.Load()
 	if m == nil {
 		return nil, errNoMember
 	}
-	p := s.partition(question{key: r.Erase[0]})
+	p := s.partition(ownerQuery{key: r.Erase[0]})
 	deleted, _ := m.bus.ErasureProgress(p)
 	job, running := s.resume(n, r, deleted)
 	select {
@@ -235,4 +235,22 @@ func (s *services) attemptJob(n *actors.Node, r *erasureRequest, job *erasureJob
 		}
 	}
 	job.running, job.ended, job.err = nil, time.Now(), err
+}
+
+// recordDirect adds to the audit log an erasure request that a NATS client sent itself.
+// It runs after the change, so that attempts during a failover leave no records.
+func (s *services) recordDirect(ctx context.Context, r *erasureRequest, entry *control.Entry) error {
+	if r.Recorded {
+		return nil
+	}
+	return s.node.Control().Record(ctx, control.Actor{Via: control.ViaNATS}, entry)
+}
+
+func forgetRoute() ownerRoute {
+	return ownerRoute{"forget", eraseTimeout, func(body []byte) (ownerQuery, error) {
+		request, err := readKey(body)
+		return ownerQuery{key: request.Key, serve: func(ctx context.Context, n *actors.Node) (any, error) {
+			return struct{}{}, n.Forget(ctx, request.Key)
+		}}, err
+	}}
 }

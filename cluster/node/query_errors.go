@@ -1,15 +1,25 @@
 package node
 
 import (
+	"context"
 	"errors"
+	"strconv"
 	"strings"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/micro"
 
 	"github.com/usher-audiences/usher/actors"
+	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/past"
 	"github.com/usher-audiences/usher/internal/api"
+)
+
+// The HTTP-like statuses of error responses.
+const (
+	statusBadRequest  = "400"
+	statusNotFound    = "404" // there is no such audience
+	statusUnavailable = "503"
 )
 
 // errorCodeHeader identifies the error in a response. The HTTP-like status in
@@ -40,7 +50,7 @@ func setError(h nats.Header, err error) {
 // errorCode returns the code of err. A forwarded error keeps its code, even
 // one that this version does not know.
 func errorCode(err error) string {
-	var coded *codedRefusal
+	var coded *codedError
 	var declared *api.Error
 	status := errorStatus(err)
 	switch {
@@ -52,9 +62,9 @@ func errorCode(err error) string {
 		return errorAudienceNotFound
 	case errors.Is(err, past.ErrThen):
 		return errorInvalidWhatIf
-	case status == codeRequest:
+	case status == statusBadRequest:
 		return errorInvalidRequest
-	case status == codeUnavailable:
+	case status == statusUnavailable:
 		return errorUnavailable
 	default:
 		return errorInternal
@@ -62,27 +72,27 @@ func errorCode(err error) string {
 }
 
 // codedError is an error that was read from a response.
-type codedRefusal struct {
-	refusal
+type codedError struct {
+	statusError
 	errorCode string
 }
 
 // responseError returns the error in a response, or nil if it has none.
-func refusalOf(m *nats.Msg) error {
+func responseError(m *nats.Msg) error {
 	status := m.Header.Get(micro.ErrorCodeHeader)
 	if status == "" {
 		return nil
 	}
-	r := &codedRefusal{refusal{status, m.Header.Get(micro.ErrorHeader)}, m.Header.Get(errorCodeHeader)}
+	r := &codedError{statusError{status, m.Header.Get(micro.ErrorHeader)}, m.Header.Get(errorCodeHeader)}
 	if r.errorCode == "" {
-		r.errorCode = legacyErrorCode(&r.refusal)
+		r.errorCode = legacyErrorCode(&r.statusError)
 	}
 	return r
 }
 
 // legacyErrorCode derives the code for a node that predates errorCodeHeader.
 // Clients of that age match the same two texts, so the texts must not change.
-func legacyErrorCode(r *refusal) string {
+func legacyErrorCode(r *statusError) string {
 	switch {
 	case strings.Contains(r.text, actors.ErrAudience.Error()):
 		return errorAudienceNotFound
@@ -94,9 +104,46 @@ func legacyErrorCode(r *refusal) string {
 }
 
 // Unwrap returns the statusError and the sentinel error of the code, if there is one.
-func (r *codedRefusal) Unwrap() []error {
+func (r *codedError) Unwrap() []error {
 	if sentinel := sentinelErrors()[r.errorCode]; sentinel != nil {
-		return []error{&r.refusal, sentinel}
+		return []error{&r.statusError, sentinel}
 	}
-	return []error{&r.refusal}
+	return []error{&r.statusError}
 }
+
+// retryable reports whether a retry of the query may succeed.
+func retryable(err error) bool {
+	var status *statusError
+	if errors.As(err, &status) {
+		return status.status == statusUnavailable
+	}
+	return errors.Is(err, actors.ErrUnavailable) || errors.Is(err, actors.ErrElsewhere) ||
+		errors.Is(err, nats.ErrNoResponders) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
+}
+
+func errorStatus(err error) string {
+	var refused *statusError
+	var declared *api.Error
+	switch {
+	case errors.As(err, &declared):
+		return strconv.Itoa(declared.Status)
+	case errors.As(err, &refused):
+		return refused.status
+	case errors.Is(err, actors.ErrAudience):
+		return statusNotFound
+	case errors.Is(err, errRequest), errors.Is(err, past.ErrThen), errors.Is(err, subject.ErrNoKey), errors.Is(err, subject.ErrKeyTooLong):
+		return statusBadRequest
+	case retryable(err):
+		return statusUnavailable
+	default:
+		return "500"
+	}
+}
+
+// errRequest is returned for an invalid request.
+var errRequest = errors.New("invalid request")
+
+// statusError is an error with an HTTP-like status.
+type statusError struct{ status, text string }
+
+func (r *statusError) Error() string { return r.text }

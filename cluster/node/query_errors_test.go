@@ -25,7 +25,7 @@ func TestErrorCodes(t *testing.T) {
 		{fmt.Errorf("%w: %q", past.ErrThen, "no such audience"), "400", "invalid_what_if", past.ErrThen},
 		{fmt.Errorf("%w: %q", errRequest, "no such audience"), "400", "invalid_request", nil},
 		{actors.ErrUnavailable, "503", "unavailable", nil},
-		{&refusal{codeUnavailable, "failover"}, "503", "unavailable", nil},
+		{&statusError{statusUnavailable, "failover"}, "503", "unavailable", nil},
 		{errors.New("disk full"), "500", "internal", nil},
 	} {
 		err := tt.err
@@ -36,7 +36,7 @@ func TestErrorCodes(t *testing.T) {
 				t.Errorf("%v, hop %d: got %s %s, want %s %s", tt.err, hop, status, code, tt.status, tt.code)
 			}
 			m.Header.Set(micro.ErrorHeader, "reworded: "+m.Header.Get(micro.ErrorHeader)[1:])
-			err = refusalOf(m)
+			err = responseError(m)
 			for _, sentinel := range sentinelErrors() {
 				if got, want := errors.Is(err, sentinel), errors.Is(tt.sentinel, sentinel); got != want {
 					t.Errorf("%v, hop %d: Is(%v) = %t, want %t", tt.err, hop, sentinel, got, want)
@@ -60,7 +60,7 @@ func TestErrorsOfOtherVersions(t *testing.T) {
 		{"400", "x", "newer_code", "newer_code"},
 	} {
 		m := &nats.Msg{Header: nats.Header{micro.ErrorCodeHeader: {tt.status}, micro.ErrorHeader: {tt.text}, errorCodeHeader: {tt.sent}}}
-		if err := refusalOf(m); errorCode(err) != tt.want || errorStatus(err) != tt.status || err.Error() != tt.text {
+		if err := responseError(m); errorCode(err) != tt.want || errorStatus(err) != tt.status || err.Error() != tt.text {
 			t.Errorf("%+v: got %s %s %q", tt, errorStatus(err), errorCode(err), err)
 		}
 	}

@@ -28,13 +28,13 @@ const timelineMax = 200
 // Timeline returns a user's latest events with their effects. Pass 0 as before for the first page, and
 // [journal.Timeline.Next] for the next.
 func Timeline(ctx context.Context, nc *nats.Conn, key membership.UserKey, before uint64, limit int) (*journal.Timeline, error) {
-	return ask[journal.Timeline](ctx, nc, subject.RequestTimeline, timelineRequest{key, before, limit}, lookPatience())
+	return ask[journal.Timeline](ctx, nc, subject.RequestTimeline, timelineRequest{key, before, limit}, quickTimeouts())
 }
 
 // Events returns the latest incoming events that match w.
 func Events(ctx context.Context, nc *nats.Conn, w journal.Wanted) (*journal.Latest, error) {
 	// A search scans every log. Quick retries would pile more scans onto a slow node.
-	return ask[journal.Latest](ctx, nc, subject.RequestEvents, w, patience{attempt: 5 * time.Second, all: 30 * time.Second})
+	return ask[journal.Latest](ctx, nc, subject.RequestEvents, w, timeouts{attempt: 5 * time.Second, total: 30 * time.Second})
 }
 
 // catalogRequest is the request on usher.catalog. Over is in seconds.
@@ -44,7 +44,7 @@ type catalogRequest struct {
 
 // Catalog summarizes the recent incoming and rejected events by name.
 func Catalog(ctx context.Context, nc *nats.Conn, over time.Duration) (*journal.Catalog, error) {
-	return ask[journal.Catalog](ctx, nc, subject.RequestCatalog, catalogRequest{int(over.Seconds())}, patience{attempt: 2 * time.Second, all: 10 * time.Second})
+	return ask[journal.Catalog](ctx, nc, subject.RequestCatalog, catalogRequest{int(over.Seconds())}, timeouts{attempt: 2 * time.Second, total: 10 * time.Second})
 }
 
 func (s *services) catalog(ctx context.Context, body []byte) (any, error) {
@@ -83,7 +83,7 @@ func (s *services) timeline(ctx context.Context, body []byte) (any, error) {
 		return s.logs.Person(ctx, r.Key, r.Before, r.Limit)
 	}
 	// The user's owner knows the position of their last message, so the log after it need not be read.
-	found, err := s.session(ctx, body)
+	found, err := s.inspectUser(ctx, body)
 	if err != nil {
 		return nil, err
 	}
@@ -102,7 +102,7 @@ func (s *services) timeline(ctx context.Context, body []byte) (any, error) {
 		err = s.logs.Changes(ctx, t)
 	}
 	if err == nil && len(known.Linked) > 0 {
-		err = s.linked(ctx, t, known, r.Limit)
+		err = s.addMergedEvents(ctx, t, known, r.Limit)
 	}
 	return t, err
 }

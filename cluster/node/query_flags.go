@@ -14,7 +14,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-func publicProfileRequest() keyed { return profileRequest("public-profile", true) }
+func publicProfileRoute() ownerRoute { return profileRoute("public-profile", true) }
 
 func (s *services) publicProfileQuery() api.Query {
 	return api.NewQuery(api.Spec{Subject: subject.RequestPublicProfile}, func(ctx context.Context, r *keyRequest) (*membership.Profile, error) {
@@ -38,9 +38,9 @@ func (n *Node) Flags(ctx context.Context, key membership.UserKey) (*ofrep.Flags,
 }
 
 func (s *services) flags(ctx context.Context, r *keyRequest, public bool) (*ofrep.Flags, error) {
-	request := profileRequest("profile", false)
+	request := profileRoute("profile", false)
 	if public {
-		request = publicProfileRequest()
+		request = publicProfileRoute()
 	}
 	p, err := routedTo[keyRequest, membership.Profile](s, request)(ctx, r)
 	if err != nil {
@@ -68,7 +68,7 @@ type flagNames struct {
 }
 
 func (s *services) latestNames(ctx context.Context) (*flagNames, error) {
-	ctx, cancel := context.WithTimeout(ctx, lookMax)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	definitions := s.node.conn.Definitions()
 	revision, err := definitions.Newest(ctx)

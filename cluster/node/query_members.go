@@ -12,8 +12,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/bus/subject"
-	"github.com/usher-audiences/usher/rules"
-	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -81,20 +80,20 @@ func (s *services) members(ctx context.Context, body []byte) (any, error) {
 	case r.Audience == "":
 		return s.counts(ctx, r.Shadows)
 	case r.Key != "":
-		return s.routed(memberRequest())(ctx, body)
+		return s.routed(memberRoute())(ctx, body)
 	default:
 		return s.page(ctx, r)
 	}
 }
 
-func memberRequest() keyed {
-	return keyed{"member", lookMax, func(body []byte) (question, error) {
+func memberRoute() ownerRoute {
+	return ownerRoute{"member", queryTimeout, func(body []byte) (ownerQuery, error) {
 		var r membersRequest
 		if err := json.Unmarshal(body, &r); err != nil {
-			return question{}, fmt.Errorf("%w: %w", errRequest, err)
+			return ownerQuery{}, fmt.Errorf("%w: %w", errRequest, err)
 		}
 		_, err := subject.Encode(string(r.Key))
-		return question{key: r.Key, ask: func(ctx context.Context, n *actors.Node) (any, error) { return member(ctx, n, &r) }}, err
+		return ownerQuery{key: r.Key, serve: func(ctx context.Context, n *actors.Node) (any, error) { return member(ctx, n, &r) }}, err
 	}}
 }
 
@@ -148,7 +147,7 @@ func (s *services) page(ctx context.Context, r membersRequest) (*MembersPage, er
 // Counts is [Counts] for the program that runs the node, including shadows. Only other nodes' counts travel
 // over NATS, so the result may exceed the size of a message.
 func (n *Node) Counts(ctx context.Context) (*AllCounts, error) {
-	found, err := patiently(ctx, nil, func(ctx context.Context, _ []byte) (any, error) { return n.services.counts(ctx, true) })
+	found, err := withRetries(ctx, nil, func(ctx context.Context, _ []byte) (any, error) { return n.services.counts(ctx, true) })
 	if err != nil {
 		return nil, err
 	}
@@ -171,30 +170,6 @@ func (s *services) counts(ctx context.Context, shadows bool) (*AllCounts, error)
 	return answer, nil
 }
 
-// Definitions returns the audiences of a revision, without its attributes. Those of the
-// node's active revision need not be read.
-func (n *Node) Definitions(ctx context.Context, revision uint64) ([]audience.Versioned, error) {
-	if set := n.rules(revision); set != nil {
-		return set.Definitions(), nil
-	}
-	manifest, definitions, err := n.conn.Definitions().Revision(ctx, revision)
-	all := make([]audience.Versioned, 0, len(definitions))
-	for i, d := range definitions {
-		if d.Attribute() == "" {
-			all = append(all, audience.Versioned{Definition: d, Version: manifest.Audiences[i].Version})
-		}
-	}
-	return all, err
-}
-
-// activeRules returns a revision's rule set if it is active on this node, and otherwise nil.
-func (n *Node) rules(revision uint64) *rules.RuleSet {
-	if m := n.current.Load(); m != nil {
-		return m.actors.Rules(revision)
-	}
-	return nil
-}
-
 // partialPage is one owner's part of a page.
 type partialPage struct {
 	Count   int             `json:"count"`
@@ -202,8 +177,8 @@ type partialPage struct {
 }
 
 // memberHandlers returns, by request name, the handlers that report on a node's own partitions.
-func rosterAnswers(n *actors.Node) map[string]answerFunc {
-	read := func(answer func(r membersRequest) (any, error)) answerFunc {
+func memberHandlers(n *actors.Node) map[string]handler {
+	read := func(answer func(r membersRequest) (any, error)) handler {
 		return func(_ context.Context, body []byte) (any, error) {
 			var r membersRequest
 			if err := json.Unmarshal(body, &r); err != nil {
@@ -212,7 +187,7 @@ func rosterAnswers(n *actors.Node) map[string]answerFunc {
 			return answer(r)
 		}
 	}
-	return map[string]answerFunc{
+	return map[string]handler{
 		"page": read(func(r membersRequest) (any, error) {
 			count, page, err := n.Page(r.Partitions, actors.Whom{Audience: r.Audience, Except: r.Except, Shadows: r.Shadows}, r.After, r.Limit)
 			return partialPage{count, page}, err
@@ -223,9 +198,9 @@ func rosterAnswers(n *actors.Node) map[string]answerFunc {
 
 // gather sends a request to every owner, for its partitions.
 func gather[A any](ctx context.Context, s *services, name string, r membersRequest) ([]*A, error) {
-	ctx, cancel := context.WithTimeout(ctx, lookMax)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	m := s.node.current.Load()
+	m := s.node.term.Load()
 	if m == nil {
 		return nil, errNoMember
 	}
@@ -237,16 +212,16 @@ func gather[A any](ctx context.Context, s *services, name string, r membersReque
 		owned[o.ID] = append(owned[o.ID], p)
 	}
 	var (
-		asking  sync.WaitGroup
+		wg      sync.WaitGroup
 		mu      sync.Mutex
 		answers []*A
 		failed  error
 	)
 	for id, partitions := range owned {
-		asking.Go(func() {
-			mine := r
-			mine.Partitions = partitions
-			answer, err := askOwner[A](ctx, s, m, id, name, mine)
+		wg.Go(func() {
+			request := r
+			request.Partitions = partitions
+			answer, err := askOwner[A](ctx, s, m, id, name, request)
 			mu.Lock()
 			defer mu.Unlock()
 			answers = append(answers, answer)
@@ -255,7 +230,7 @@ func gather[A any](ctx context.Context, s *services, name string, r membersReque
 			}
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 	if failed != nil {
 		return nil, failed
 	}
@@ -268,13 +243,13 @@ func gather[A any](ctx context.Context, s *services, name string, r membersReque
 }
 
 // askOwner asks one owner, which may be this node.
-func askOwner[A any](ctx context.Context, s *services, m *tenure, id, name string, r membersRequest) (*A, error) {
+func askOwner[A any](ctx context.Context, s *services, m *memberTerm, id, name string, r membersRequest) (*A, error) {
 	body, err := json.Marshal(r)
 	if err != nil {
 		return nil, err
 	}
 	if id == m.member.ID() {
-		answer, err := rosterAnswers(m.actors)[name](ctx, body)
+		answer, err := memberHandlers(m.actors)[name](ctx, body)
 		if err != nil {
 			return nil, err
 		}
@@ -286,11 +261,27 @@ func askOwner[A any](ctx context.Context, s *services, m *tenure, id, name strin
 	}
 	reply, err := s.nc.RequestWithContext(ctx, subject.NodeRequest(id, name), body)
 	if err == nil {
-		err = refusalOf(reply)
+		err = responseError(reply)
 	}
 	if err != nil {
 		return nil, err
 	}
 	answer := new(A)
 	return answer, json.Unmarshal(reply.Data, answer)
+}
+
+// ignoredKey warns if a members request has a key but gets a page or counts, as happens
+// when the caller's variable for the key or the audience is unset.
+func ignoredKey(body []byte) []api.Warning {
+	var r struct {
+		Audience string          `json:"audience"`
+		Key      json.RawMessage `json:"key"`
+	}
+	if json.Unmarshal(body, &r) != nil || r.Key == nil {
+		return nil
+	}
+	if key := string(r.Key); r.Audience != "" && key != `""` && key != "null" {
+		return nil
+	}
+	return []api.Warning{{Code: api.CodeIgnoredField, Field: "key", Message: "key was ignored: to check a membership, send a non-empty audience and key"}}
 }

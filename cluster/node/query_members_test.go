@@ -1,12 +1,15 @@
 package node
 
 import (
+	"encoding/json"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/embedded"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -65,7 +68,7 @@ func wantCompared(t *testing.T, n *Node) {
 		{membersRequest{Audience: "carts", Except: "carts-next", Shadows: true}, []membership.UserKey{"much"}},
 		{membersRequest{Audience: "carts-next", Except: "carts", Shadows: true}, []membership.UserKey{"little"}},
 	} {
-		page, err := ask[MembersPage](t.Context(), nc, subject.RequestMembers, c.asked, lookPatience())
+		page, err := ask[MembersPage](t.Context(), nc, subject.RequestMembers, c.asked, quickTimeouts())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -80,5 +83,41 @@ func wantCompared(t *testing.T, n *Node) {
 	told, err := Counts(t.Context(), nc)
 	if err != nil || told.Audiences["carts"].Members != 3 || told.Audiences["carts-next"].Members != 0 {
 		t.Errorf("who does not ask for shadows is told %+v, %v", told, err)
+	}
+}
+
+func TestIgnoredKey(t *testing.T) {
+	t.Parallel()
+	for body, warns := range map[string]bool{
+		`{"audience": "a", "key": "u"}`:  false,
+		`{"audience": "a", "after": ""}`: false,
+		`{}`:                             false,
+		`{"audience": "a", "key": ""}`:   true,
+		`{"audience": "a", "key": null}`: true,
+		`{"key": "u"}`:                   true,
+	} {
+		if got := ignoredKey([]byte(body)); (got != nil) != warns {
+			t.Errorf("%s: got %v", body, got)
+		}
+	}
+}
+
+func TestMembersProblemsAreReportedOnce(t *testing.T) {
+	t.Parallel()
+	first := startForTest(t, nil)
+	second := startForTest(t, func(c *Config) { c.NATS = &bus.Config{URL: first.URL()} })
+	nc := connect(t, first)
+	for len(second.Status().Partitions) == 0 { // until there are two owners
+		if _, err := Counts(t.Context(), nc); err != nil {
+			t.Fatal(err)
+		}
+	}
+	response, err := Ask[struct{ Warnings []api.Warning }](t.Context(), nc, subject.RequestMembers, json.RawMessage(`{"key": "u"}`), waitMax)
+	if err != nil || len(response.Warnings) != 1 || response.Warnings[0].Code != api.CodeIgnoredField {
+		t.Errorf("a key without an audience: got %+v, %v", response, err)
+	}
+	_, err = Ask[MembersPage](t.Context(), nc, subject.RequestMembers, membersRequest{Audience: "missing"}, waitMax)
+	if ErrorCode(err) != errorAudienceNotFound || strings.Count(err.Error(), "missing") != 1 {
+		t.Errorf("an unknown audience: got %v", err)
 	}
 }

@@ -16,7 +16,7 @@ import (
 // resolveMerge sets the SignedInAs of a response about a merged id to the user who has that id's history now.
 // The id's own state names only the first target, which may since have been merged again or erased. Other
 // responses are returned unchanged.
-func (s *services) signedIn(ctx context.Context, q question, answer any) (any, error) {
+func (s *services) resolveMerge(ctx context.Context, q ownerQuery, answer any) (any, error) {
 	var name *membership.UserKey
 	switch x := answer.(type) {
 	case *actors.Inspection:
@@ -28,7 +28,7 @@ func (s *services) signedIn(ctx context.Context, q question, answer any) (any, e
 	case *MemberAnswer:
 		name = &x.SignedInAs
 	case json.RawMessage:
-		return s.signedInElsewhere(ctx, q, x)
+		return s.resolveMergeJSON(ctx, q, x)
 	}
 	if name == nil || *name == "" {
 		return answer, nil
@@ -40,7 +40,7 @@ func (s *services) signedIn(ctx context.Context, q question, answer any) (any, e
 
 // resolveMergeJSON is resolveMerge for another node's response. It leaves all other fields as they were
 // encoded.
-func (s *services) signedInElsewhere(ctx context.Context, q question, answer json.RawMessage) (any, error) {
+func (s *services) resolveMergeJSON(ctx context.Context, q ownerQuery, answer json.RawMessage) (any, error) {
 	const name = "signedInAs"
 	if !bytes.Contains(answer, []byte(`"`+name+`"`)) {
 		return answer, nil
@@ -66,7 +66,7 @@ func (s *services) signedInElsewhere(ctx context.Context, q question, answer jso
 }
 
 // holder computes [session.Holder] for a query's key and time, by asking the owners.
-func (s *services) holder(ctx context.Context, q question) (membership.UserKey, error) {
+func (s *services) holder(ctx context.Context, q ownerQuery) (membership.UserKey, error) {
 	return session.Holder(q.key, func(key membership.UserKey) ([]rules.Link, int64, error) {
 		known, err := s.inspect(ctx, key)
 		if err != nil {
@@ -86,14 +86,14 @@ func (s *services) inspect(ctx context.Context, key membership.UserKey) (*actors
 	if err != nil {
 		return nil, err
 	}
-	sort := sessionRequest()
-	about, err := sort.read(body)
+	route := inspectRoute()
+	query, err := route.decode(body)
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, sort.bound)
+	ctx, cancel := context.WithTimeout(ctx, route.timeout)
 	defer cancel()
-	found, err := s.attempt(ctx, sort, about, body)
+	found, err := s.attempt(ctx, route, query, body)
 	if err != nil {
 		return nil, err
 	}
@@ -105,10 +105,10 @@ const linkedMax = 8
 
 // addMergedEvents adds to a user's timeline the events of ids that were merged into the user, directly or
 // through other ids. Ids whose owner does not respond are listed in t.Unanswered.
-func (s *services) linked(ctx context.Context, t *journal.Timeline, person *actors.Inspection, limit int) error {
-	known := map[membership.UserKey]*actors.Inspection{person.Key: person}
+func (s *services) addMergedEvents(ctx context.Context, t *journal.Timeline, user *actors.Inspection, limit int) error {
+	known := map[membership.UserKey]*actors.Inspection{user.Key: user}
 	var others []*actors.Inspection
-	for of := []*actors.Inspection{person}; len(of) > 0; of = of[1:] {
+	for of := []*actors.Inspection{user}; len(of) > 0; of = of[1:] {
 		for _, key := range slices.Backward(of[0].Linked) {
 			if known[key] != nil || len(others)+len(t.Unanswered) == linkedMax {
 				continue
@@ -131,7 +131,7 @@ func (s *services) linked(ctx context.Context, t *journal.Timeline, person *acto
 	for _, other := range others {
 		found, err := s.logs.Among(ctx, other.Key, trailOf(other), limit, func(ev *journal.Event) bool {
 			holder, _ := session.HolderAt(other.Key, ev.Occurred, links) // links never fails
-			return holder == person.Key
+			return holder == user.Key
 		})
 		if err != nil {
 			return err

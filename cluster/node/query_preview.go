@@ -46,7 +46,7 @@ type previewRequest struct {
 // stall it.
 func Preview(ctx context.Context, nc *nats.Conn, d Draft, tell func(*recorded.Forecast)) error {
 	for r := (previewRequest{Draft: d, Count: rand.Text()}); ; {
-		all, err := ask[recorded.Forecast](ctx, nc, subject.RequestPreview, r, patience{attempt: lookMax, all: 10 * time.Second})
+		all, err := ask[recorded.Forecast](ctx, nc, subject.RequestPreview, r, timeouts{attempt: queryTimeout, total: 10 * time.Second})
 		if err != nil {
 			return err
 		}
@@ -59,24 +59,24 @@ func Preview(ctx context.Context, nc *nats.Conn, d Draft, tell func(*recorded.Fo
 
 // previewer allows one partition to be counted at a time, because that loads all of its users. It caches the
 // last compiled draft.
-type forecasts struct {
-	free    chan struct{}
-	past    chan struct{} // a separate slot for backtests, which read a whole log and must not delay an apply
-	draft   Draft
-	spread  int               // the requested condition; -1 for none
-	preview *recorded.Preview // nil until the first request
+type previewer struct {
+	slot         chan struct{}
+	backtestSlot chan struct{} // a separate slot for backtests, which read a whole log and must not delay an apply
+	draft        Draft
+	spread       int               // the requested condition; -1 for none
+	preview      *recorded.Preview // nil until the first request
 }
 
-func (f *forecasts) enter(ctx context.Context) error {
+func (f *previewer) acquire(ctx context.Context) error {
 	select {
-	case f.free <- struct{}{}:
+	case f.slot <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 }
 
-func (f *forecasts) leave() { <-f.free }
+func (f *previewer) release() { <-f.slot }
 
 func (s *services) preview(ctx context.Context, body []byte) (any, error) {
 	var r previewRequest
@@ -84,7 +84,7 @@ func (s *services) preview(ctx context.Context, body []byte) (any, error) {
 		return nil, fmt.Errorf("%w: want {\"definitions\": \"audience: ...\", \"partition\": 0}: %w", errRequest, err)
 	}
 	if r.Count != "" {
-		return s.counted(ctx, r.Count, body)
+		return s.routePoll(ctx, r.Count, body)
 	}
 	if r.Since > 0 && r.Until <= r.Since {
 		return nil, fmt.Errorf("%w: until must be after since", errRequest)
@@ -94,16 +94,16 @@ func (s *services) preview(ctx context.Context, body []byte) (any, error) {
 	}
 	drafts, err := rules.Parse("", []byte(r.Definitions))
 	if err != nil {
-		return nil, refusedDraft(err)
+		return nil, draftError(err)
 	}
 	if r.Since > 0 {
-		return s.hindsight(ctx, drafts, &r)
+		return s.backtest(ctx, drafts, &r)
 	}
-	f := &s.forecasts
-	if err := f.enter(ctx); err != nil {
+	f := &s.previewer
+	if err := f.acquire(ctx); err != nil {
 		return nil, err
 	}
-	defer f.leave()
+	defer f.release()
 	newest, err := s.node.conn.Definitions().Newest(ctx)
 	if err != nil {
 		return nil, err
@@ -115,7 +115,7 @@ func (s *services) preview(ctx context.Context, body []byte) (any, error) {
 	if f.preview == nil || f.draft != r.Draft || f.spread != spread || f.preview.Newest() != newest {
 		if f.preview, err = s.compile(ctx, drafts, &r); err != nil {
 			f.preview = nil
-			return nil, refusedDraft(err)
+			return nil, draftError(err)
 		}
 		f.draft, f.spread = r.Draft, spread
 	}
@@ -128,7 +128,7 @@ func (s *services) preview(ctx context.Context, body []byte) (any, error) {
 func (s *services) recorded(ctx context.Context) (*recorded.Installation, error) {
 	installation, err := recorded.Of(ctx, s.node.conn)
 	if err == nil {
-		installation.InForce = s.node.rules
+		installation.InForce = s.node.activeRules
 	}
 	return installation, err
 }
@@ -141,7 +141,7 @@ func (s *services) compile(ctx context.Context, drafts []*audience.Definition, r
 	if r.Spread == nil {
 		return installation.Preview(ctx, drafts, r.Prune)
 	}
-	draft, err := only(drafts)
+	draft, err := singleAudience(drafts)
 	if err != nil {
 		return nil, err
 	}
@@ -152,14 +152,14 @@ func (s *services) compile(ctx context.Context, drafts []*audience.Definition, r
 	return preview, err
 }
 
-func (s *services) hindsight(ctx context.Context, drafts []*audience.Definition, r *previewRequest) (any, error) {
-	draft, err := only(drafts)
+func (s *services) backtest(ctx context.Context, drafts []*audience.Definition, r *previewRequest) (any, error) {
+	draft, err := singleAudience(drafts)
 	if err != nil {
 		return nil, err
 	}
 	select {
-	case s.forecasts.past <- struct{}{}:
-		defer func() { <-s.forecasts.past }()
+	case s.previewer.backtestSlot <- struct{}{}:
+		defer func() { <-s.previewer.backtestSlot }()
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
@@ -168,20 +168,20 @@ func (s *services) hindsight(ctx context.Context, drafts []*audience.Definition,
 		return nil, err
 	}
 	f, err := installation.Hindsight(ctx, draft, r.Partition, r.Since, r.Until)
-	return f, refusedDraft(err)
+	return f, draftError(err)
 }
 
 // parseSingleDraft parses a draft of exactly one audience.
-func oneOf(definitions string) (*audience.Definition, error) {
+func parseSingleDraft(definitions string) (*audience.Definition, error) {
 	drafts, err := rules.Parse("", []byte(definitions))
 	if err != nil {
-		return nil, refusedDraft(err)
+		return nil, draftError(err)
 	}
-	return only(drafts)
+	return singleAudience(drafts)
 }
 
 // singleAudience returns an error unless the drafts are exactly one audience.
-func only(drafts []*audience.Definition) (*audience.Definition, error) {
+func singleAudience(drafts []*audience.Definition) (*audience.Definition, error) {
 	if len(drafts) != 1 {
 		return nil, fmt.Errorf("%w: %d audiences are defined, expected one", errRequest, len(drafts))
 	}
@@ -192,7 +192,7 @@ func only(drafts []*audience.Definition) (*audience.Definition, error) {
 }
 
 // draftError marks mistakes in a draft as an invalid request.
-func refusedDraft(err error) error {
+func draftError(err error) error {
 	var wrong audience.Diagnostics
 	if errors.As(err, &wrong) {
 		return fmt.Errorf("%w: %w", errRequest, wrong)
@@ -207,12 +207,12 @@ type costRequest struct {
 }
 
 // costTimeout is how long a cost measurement may take before the request is sent again.
-const costMax = 30 * time.Second
+const costTimeout = 30 * time.Second
 
 // Cost measures an audience's cost on the latest events. The error wraps [actors.ErrAudience] if there is no
 // such audience.
 func Cost(ctx context.Context, nc *nats.Conn, key membership.AudienceKey) (*recorded.Cost, error) {
-	return ask[recorded.Cost](ctx, nc, subject.RequestCost, costRequest{Audience: key}, patience{attempt: costMax, all: 4 * costMax})
+	return ask[recorded.Cost](ctx, nc, subject.RequestCost, costRequest{Audience: key}, timeouts{attempt: costTimeout, total: 4 * costTimeout})
 }
 
 func (s *services) cost(ctx context.Context, body []byte) (any, error) {
@@ -223,19 +223,19 @@ func (s *services) cost(ctx context.Context, body []byte) (any, error) {
 	var draft *audience.Definition
 	if r.Definitions != "" {
 		var err error
-		if draft, err = oneOf(r.Definitions); err != nil {
+		if draft, err = parseSingleDraft(r.Definitions); err != nil {
 			return nil, err
 		}
 	}
-	f := &s.forecasts
-	if err := f.enter(ctx); err != nil {
+	f := &s.previewer
+	if err := f.acquire(ctx); err != nil {
 		return nil, err
 	}
-	defer f.leave()
+	defer f.release()
 	installation, err := s.recorded(ctx)
 	if err != nil {
 		return nil, err
 	}
 	c, err := installation.Cost(ctx, r.Audience, draft)
-	return c, refusedDraft(err)
+	return c, draftError(err)
 }

@@ -22,62 +22,62 @@ import (
 const (
 	// previewJobsMax bounds a node's preview jobs. A finished one is evicted to make room, so only running
 	// ones can exhaust the limit.
-	countingsMax = 16
+	previewJobsMax = 16
 	// previewJobIdleMax is how long a job continues without being polled.
-	countingRest = 30 * time.Second
+	previewJobIdleMax = 30 * time.Second
 )
 
 // previewJob is an impact preview of all partitions, with its result so far.
-type counting struct {
-	leave *time.Timer // cancels the job when it is idle
-	asked time.Time   // of the last request; guarded by services.stopping
-	stop  context.CancelFunc
+type previewJob struct {
+	idle   *time.Timer // cancels the job when it is idle
+	polled time.Time   // of the last request; guarded by services.stopping
+	stop   context.CancelFunc
 
-	mu   sync.Mutex
-	all  *recorded.Forecast // replaced, never modified
-	err  error
-	more chan struct{} // closed at the next progress
+	mu         sync.Mutex
+	result     *recorded.Forecast // replaced, never modified
+	err        error
+	progressed chan struct{} // closed at the next progress
 }
 
-func (c *counting) tell(f *recorded.Forecast, err error) {
+func (c *previewJob) add(f *recorded.Forecast, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.err = err; err == nil {
 		all := &recorded.Forecast{}
-		if c.all.Done > 0 {
-			all.Add(c.all)
+		if c.result.Done > 0 {
+			all.Add(c.result)
 		}
 		all.Add(f)
-		c.all = all
+		c.result = all
 	}
-	close(c.more)
-	c.more = make(chan struct{})
+	close(c.progressed)
+	c.progressed = make(chan struct{})
 }
 
-func (c *counting) told() (all *recorded.Forecast, more <-chan struct{}, err error) {
+func (c *previewJob) progress() (all *recorded.Forecast, more <-chan struct{}, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.all, c.more, c.err
+	return c.result, c.progressed, c.err
 }
 
 // routePoll sends a poll to the node that runs the named job.
-func (s *services) counted(ctx context.Context, name string, body []byte) (any, error) {
-	m := s.node.current.Load()
+func (s *services) routePoll(ctx context.Context, name string, body []byte) (any, error) {
+	m := s.node.term.Load()
 	if m == nil {
 		return nil, errNoMember
 	}
-	by := counter(m.member.Peers(), name)
+	by := jobOwner(m.member.Peers(), name)
 	if by.ID == m.member.ID() || by.ID == "" {
-		return s.count(ctx, body)
+		return s.pollJob(ctx, body)
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookMax)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	return s.forward(ctx, cluster.Ownership{ID: by.ID, Owner: by.Name}, "count", body)
 }
 
 // jobOwner chooses the node for a job by rendezvous hashing, so all nodes agree on it, and on its successor
 // when it is gone.
-func counter(peers []cluster.Peer, name string) cluster.Peer {
+func jobOwner(peers []cluster.Peer, name string) cluster.Peer {
 	var best cluster.Peer
 	most := uint64(0)
 	for i := range peers {
@@ -90,17 +90,17 @@ func counter(peers []cluster.Peer, name string) cluster.Peer {
 
 // pollJob returns the progress of the named job, which the first poll starts. It responds once more
 // partitions are done than the client knows of, or after a short wait.
-func (s *services) count(ctx context.Context, body []byte) (any, error) {
+func (s *services) pollJob(ctx context.Context, body []byte) (any, error) {
 	var r previewRequest
 	if err := json.Unmarshal(body, &r); err != nil {
 		return nil, fmt.Errorf("%w: %w", errRequest, err)
 	}
-	c, err := s.counting(&r)
+	c, err := s.findOrStartJob(&r)
 	if err != nil {
 		return nil, err
 	}
-	for moment := time.After(lookMax / 2); ; {
-		all, more, err := c.told()
+	for moment := time.After(queryTimeout / 2); ; {
+		all, more, err := c.progress()
 		if err != nil || all.Done > r.Done || all.Done == all.Of {
 			return all, err
 		}
@@ -114,34 +114,34 @@ func (s *services) count(ctx context.Context, body []byte) (any, error) {
 	}
 }
 
-func (s *services) counting(r *previewRequest) (*counting, error) {
+func (s *services) findOrStartJob(r *previewRequest) (*previewJob, error) {
 	s.stopping.Lock()
 	defer s.stopping.Unlock()
-	if c := s.countings[r.Count]; c != nil {
-		c.asked = time.Now()
-		c.leave.Reset(countingRest)
+	if c := s.previewJobs[r.Count]; c != nil {
+		c.polled = time.Now()
+		c.idle.Reset(previewJobIdleMax)
 		return c, nil
 	}
 	if s.ctx.Err() != nil {
 		return nil, fmt.Errorf("%w: the node is stopping", actors.ErrUnavailable)
 	}
-	if len(s.countings) == countingsMax && !s.evictFinishedCounting() {
-		return nil, fmt.Errorf("%w: %d impact previews are already running", actors.ErrUnavailable, len(s.countings))
+	if len(s.previewJobs) == previewJobsMax && !s.evictFinishedJob() {
+		return nil, fmt.Errorf("%w: %d impact previews are already running", actors.ErrUnavailable, len(s.previewJobs))
 	}
 	ctx, cancel := context.WithCancel(s.ctx)
-	c := &counting{all: &recorded.Forecast{Of: s.node.installation.Partitions}, more: make(chan struct{}), asked: time.Now(), stop: cancel}
-	c.leave = time.AfterFunc(countingRest, func() {
+	c := &previewJob{result: &recorded.Forecast{Of: s.node.installation.Partitions}, progressed: make(chan struct{}), polled: time.Now(), stop: cancel}
+	c.idle = time.AfterFunc(previewJobIdleMax, func() {
 		cancel()
 		s.stopping.Lock()
 		defer s.stopping.Unlock()
-		if s.countings[r.Count] == c {
-			delete(s.countings, r.Count)
+		if s.previewJobs[r.Count] == c {
+			delete(s.previewJobs, r.Count)
 		}
 	})
-	s.countings[r.Count] = c
+	s.previewJobs[r.Count] = c
 	s.running.Go(func() {
 		if err := s.countAll(ctx, r, c); err != nil {
-			c.tell(nil, refusedDraft(err))
+			c.add(nil, draftError(err))
 		}
 	})
 	return c, nil
@@ -149,26 +149,26 @@ func (s *services) counting(r *previewRequest) (*counting, error) {
 
 // evictFinishedJob drops the least recently polled job that has finished, and reports whether there was one.
 // A client that polls it again restarts it. The caller holds s.stopping.
-func (s *services) evictFinishedCounting() bool {
-	var oldest *counting
+func (s *services) evictFinishedJob() bool {
+	var oldest *previewJob
 	var name string
-	for n, c := range s.countings {
-		all, _, err := c.told()
-		if finished := err != nil || all.Done == all.Of; finished && (oldest == nil || c.asked.Before(oldest.asked)) {
+	for n, c := range s.previewJobs {
+		all, _, err := c.progress()
+		if finished := err != nil || all.Done == all.Of; finished && (oldest == nil || c.polled.Before(oldest.polled)) {
 			oldest, name = c, n
 		}
 	}
 	if oldest == nil {
 		return false
 	}
-	oldest.leave.Stop()
+	oldest.idle.Stop()
 	oldest.stop()
-	delete(s.countings, name)
+	delete(s.previewJobs, name)
 	return true
 }
 
 // countAll counts the partitions one at a time, and lets other previews run in between.
-func (s *services) countAll(ctx context.Context, r *previewRequest, c *counting) error {
+func (s *services) countAll(ctx context.Context, r *previewRequest, c *previewJob) error {
 	drafts, err := rules.Parse("", []byte(r.Definitions))
 	if err != nil {
 		return err
@@ -178,15 +178,15 @@ func (s *services) countAll(ctx context.Context, r *previewRequest, c *counting)
 		return err
 	}
 	for p := range s.node.installation.Partitions {
-		if err := s.forecasts.enter(ctx); err != nil {
+		if err := s.previewer.acquire(ctx); err != nil {
 			return err
 		}
 		f, err := preview.Count(ctx, p)
-		s.forecasts.leave()
+		s.previewer.release()
 		if err != nil {
 			return err
 		}
-		c.tell(f, nil)
+		c.add(f, nil)
 	}
 	return nil
 }

@@ -2,11 +2,14 @@ package node
 
 import (
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/usher-audiences/usher/bus"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster"
 	"github.com/usher-audiences/usher/cluster/recorded"
@@ -40,22 +43,80 @@ func TestPreviewBesideFrozen(t *testing.T) {
 
 // TestJobOwner: all nodes choose the same owner, another when that one is gone, and never one that is
 // leaving.
-func TestCounter(t *testing.T) {
+func TestJobOwner(t *testing.T) {
 	t.Parallel()
 	peers := []cluster.Peer{{ID: "a"}, {ID: "b"}, {ID: "c", Leaving: true}}
 	found := make(map[string]int)
 	for i := range 100 {
 		name := fmt.Sprint(i)
-		by := counter(peers, name)
+		by := jobOwner(peers, name)
 		found[by.ID]++
-		if again := counter([]cluster.Peer{peers[2], peers[1], peers[0]}, name); again.ID != by.ID {
+		if again := jobOwner([]cluster.Peer{peers[2], peers[1], peers[0]}, name); again.ID != by.ID {
 			t.Errorf("%s: %s and %s", name, by.ID, again.ID)
 		}
 	}
 	if found["a"] < 20 || found["b"] < 20 || len(found) != 2 {
 		t.Errorf("got %v, want a and b about as often", found)
 	}
-	if by := counter(nil, "x"); by.ID != "" {
+	if by := jobOwner(nil, "x"); by.ID != "" {
 		t.Errorf("got %v of nobody", by)
+	}
+}
+
+// TestFinishedPreviewsMakeRoom runs more previews in a row than a node holds at a time.
+func TestFinishedPreviewsMakeRoom(t *testing.T) {
+	t.Parallel()
+	n := startForTest(t, nil)
+	nc := connect(t, n)
+	for i := range 2*previewJobsMax + 1 {
+		if err := Preview(t.Context(), nc, Draft{Definitions: carts}, func(*recorded.Forecast) {}); err != nil {
+			t.Fatalf("preview %d: %v", i+1, err)
+		}
+	}
+	n.services.stopping.Lock()
+	defer n.services.stopping.Unlock()
+	if got := len(n.services.previewJobs); got > previewJobsMax {
+		t.Errorf("the node holds %d previews, want at most %d", got, previewJobsMax)
+	}
+}
+
+// TestBacktestHoldout checks that a backtest holds out the same users as the impact preview.
+func TestBacktestHoldout(t *testing.T) {
+	t.Parallel()
+	const (
+		users = 60
+		plain = "audience: carts\nwhen: {event: Product Added, within: 1d}\n"
+		live  = plain + "holdout: {percent: 50}\n"
+	)
+	n := startForTest(t, func(c *Config) {
+		c.Audiences, c.Installation = definitions(t, live), bus.Installation{Partitions: 1}
+	})
+	nc := connect(t, n)
+	since := time.Now().UnixMilli() - 1000
+	for i := range users {
+		if _, err := nc.Request(fmt.Sprintf("events.u%d", i), fmt.Appendf(nil, `{"userId": "u%d", "event": "Product Added"}`, i), waitMax); err != nil {
+			t.Fatal(err)
+		}
+	}
+	until := time.Now().UnixMilli() + 1
+	for _, draft := range []string{live, plain, strings.Replace(live, "50", "50, salt: again", 1), strings.Replace(live, "1d", "2d", 1)} {
+		request := previewRequest{Draft: Draft{Definitions: draft}}
+		preview, err := ask[recorded.Forecast](t.Context(), nc, "usher.preview", request, quickTimeouts())
+		if err != nil {
+			t.Fatal(err)
+		}
+		want := preview.Audiences["carts"]
+		if want.Members == 0 || want.Members == users {
+			t.Fatalf("%d of %d users are treated", want.Members, users)
+		}
+		request.Since, request.Until = since, until
+		backtest, err := ask[recorded.Forecast](t.Context(), nc, "usher.preview", request, quickTimeouts())
+		if err != nil {
+			t.Fatal(err)
+		}
+		people := recorded.Pair{Without: want.Members, With: want.Members + want.Enter - want.Leave}
+		if got := backtest.Past; got.People != people || got.Entered != want.Enter || got.LeftOut != want.Leave {
+			t.Errorf("%sbacktest: %+v, %d enter, %d leave; preview: %+v", draft, got.People, got.Entered, got.LeftOut, want)
+		}
 	}
 }

@@ -8,7 +8,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
 	"github.com/usher-audiences/usher/actors"
+	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/destination"
@@ -45,9 +48,9 @@ func (s *services) caughtUp(ctx context.Context, r *destination.CaughtUpRequest)
 	if r.Anonymous && !s.allTransferred(ctx) {
 		return response, nil
 	}
-	progress, err := routedTo[keyRequest, actors.Progress](s, s.userProgressRequest())(ctx, &keyRequest{r.Key})
+	progress, err := routedTo[keyRequest, actors.Progress](s, s.userProgressRoute())(ctx, &keyRequest{r.Key})
 	switch {
-	case err != nil && !again(err):
+	case err != nil && !retryable(err):
 		return nil, err
 	case err != nil || *progress == actors.PartitionBehind:
 		response.Behind = destination.BehindPartition
@@ -72,7 +75,7 @@ func (s *services) allTransferred(ctx context.Context) bool {
 	var all sync.WaitGroup
 	for p := range behind {
 		all.Go(func() {
-			progress, err := routedTo[partitionRequest, actors.Progress](s, s.transferProgressRequest())(ctx, &partitionRequest{p})
+			progress, err := routedTo[partitionRequest, actors.Progress](s, s.transferProgressRoute())(ctx, &partitionRequest{p})
 			behind[p] = err != nil || *progress != actors.CaughtUp
 		})
 	}
@@ -84,11 +87,11 @@ func (s *services) allTransferred(ctx context.Context) bool {
 	return true
 }
 
-func (s *services) userProgressRequest() keyed {
-	return keyed{"user-progress", lookMax, func(body []byte) (question, error) {
+func (s *services) userProgressRoute() ownerRoute {
+	return ownerRoute{"user-progress", queryTimeout, func(body []byte) (ownerQuery, error) {
 		r, err := readKey(body)
-		q := question{key: r.Key}
-		q.ask = func(ctx context.Context, n *actors.Node) (any, error) {
+		q := ownerQuery{key: r.Key}
+		q.serve = func(ctx context.Context, n *actors.Node) (any, error) {
 			now := s.node.conn.Now().UnixMilli()
 			return s.awaitLogEnd(ctx, s.partition(q), func(seq uint64) (actors.Progress, error) { return n.UserProgress(ctx, r.Key, seq, now) })
 		}
@@ -96,13 +99,13 @@ func (s *services) userProgressRequest() keyed {
 	}}
 }
 
-func (s *services) transferProgressRequest() keyed {
-	return keyed{"transfer-progress", lookMax, func(body []byte) (question, error) {
+func (s *services) transferProgressRoute() ownerRoute {
+	return ownerRoute{"transfer-progress", queryTimeout, func(body []byte) (ownerQuery, error) {
 		var r partitionRequest
 		if err := json.Unmarshal(body, &r); err != nil || r.Partition < 0 || r.Partition >= s.node.installation.Partitions {
-			return question{}, fmt.Errorf("%w: there is no such partition", errRequest)
+			return ownerQuery{}, fmt.Errorf("%w: there is no such partition", errRequest)
 		}
-		return question{partition: r.Partition, ask: func(ctx context.Context, n *actors.Node) (any, error) {
+		return ownerQuery{partition: r.Partition, serve: func(ctx context.Context, n *actors.Node) (any, error) {
 			return s.awaitLogEnd(ctx, r.Partition, func(seq uint64) (actors.Progress, error) { return n.TransferProgress(ctx, r.Partition, seq) })
 		}}, nil
 	}}
@@ -143,4 +146,26 @@ func (s *services) logEnd(ctx context.Context, p int) (uint64, error) {
 		return 0, nil
 	}
 	return m.Seq, nil
+}
+
+const unsavedSubject = subject.AdminPrefix + "unsaved"
+
+// Unsaved returns the users of a partition whose stored snapshots may be out of date, so
+// that a bulk reader can trust the others. It waits as [Inspect] does.
+func Unsaved(ctx context.Context, nc *nats.Conn, number int) (*partition.Unsaved, error) {
+	return ask[partition.Unsaved](ctx, nc, unsavedSubject, partitionRequest{number}, quickTimeouts())
+}
+
+func (s *services) unsavedQuery() api.Query {
+	return api.NewQuery(api.Spec{Subject: unsavedSubject}, routedTo[partitionRequest, partition.Unsaved](s, s.unsavedRoute()))
+}
+
+func (s *services) unsavedRoute() ownerRoute {
+	return ownerRoute{"unsaved", queryTimeout, func(body []byte) (ownerQuery, error) {
+		var r partitionRequest
+		if err := json.Unmarshal(body, &r); err != nil || r.Partition < 0 || r.Partition >= s.node.installation.Partitions {
+			return ownerQuery{}, fmt.Errorf("%w: there is no such partition", errRequest)
+		}
+		return ownerQuery{partition: r.Partition, serve: func(ctx context.Context, n *actors.Node) (any, error) { return n.Unsaved(ctx, r.Partition) }}, nil
+	}}
 }

@@ -46,7 +46,7 @@ func TestQuestions(t *testing.T) {
 		if !strings.Contains(string(page), "`"+q.Subject+"`") {
 			t.Errorf("docs/nats-api.md does not name %s", q.Subject)
 		}
-		m, err := firstAnswer(t.Context(), nc, q.Subject, []byte(bodies[q.Name()]), waitMax)
+		m, err := firstResponse(t.Context(), nc, q.Subject, []byte(bodies[q.Name()]), waitMax)
 		if err != nil || m.Header.Get(micro.ErrorCodeHeader) != "" {
 			t.Errorf("%s: %v, %v", q.Subject, err, m)
 			continue
@@ -118,7 +118,7 @@ func TestHindsight(t *testing.T) {
 		t.Helper()
 		for p := range n.Installation().Partitions {
 			f, err := ask[recorded.Forecast](t.Context(), nc, "usher.preview",
-				previewRequest{Draft: Draft{Definitions: draft}, Partition: p, Since: began, Until: until}, lookPatience())
+				previewRequest{Draft: Draft{Definitions: draft}, Partition: p, Since: began, Until: until}, quickTimeouts())
 			if err != nil {
 				t.Fatal(err)
 			}

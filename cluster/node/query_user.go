@@ -2,9 +2,13 @@ package node
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
+	"time"
 
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/cluster/past"
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/control/auth"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -15,27 +19,96 @@ func (s *services) profileQuery() api.Query {
 		Subject: subject.RequestProfile, Scope: auth.Lookup, Route: "GET /v1/profiles/{key}",
 		Summary:     "Get a user's attributes and memberships",
 		Description: "Values are as of the time of the request. An unknown user has the values of an empty history.",
-	}, routedTo[keyRequest, membership.Profile](s, profileRequest("profile", false)))
+	}, routedTo[keyRequest, membership.Profile](s, profileRoute("profile", false)))
 }
 
-// profileRequest asks a key's owner for its profile, or for the public part of it.
-func profileRequest(name string, public bool) keyed {
-	return keyed{name, lookMax, func(body []byte) (question, error) {
+// profileRoute asks a key's owner for its profile, or for the public part of it.
+func profileRoute(name string, public bool) ownerRoute {
+	return ownerRoute{name, queryTimeout, func(body []byte) (ownerQuery, error) {
 		request, err := readKey(body)
-		return question{key: request.Key, ask: func(ctx context.Context, n *actors.Node) (any, error) {
+		return ownerQuery{key: request.Key, serve: func(ctx context.Context, n *actors.Node) (any, error) {
 			return n.Profile(ctx, request.Key, public)
 		}}, err
 	}}
 }
 
-// publishAttributes publishes a user's public attributes. A lost update is not retried:
-// subscribers also poll.
-func (n *Node) publishAttributes(key membership.UserKey, update []byte) {
-	token, err := subject.Encode(string(key))
-	if err == nil {
-		err = n.conn.NATS().Publish(subject.Attributes(token), update)
+// inspectUser serves usher.session, and explainUser serves usher.explain.
+func (s *services) inspectUser(ctx context.Context, body []byte) (any, error) {
+	return s.routed(inspectRoute())(ctx, body)
+}
+
+func (s *services) explainUser(ctx context.Context, body []byte) (any, error) {
+	return s.routed(s.explainRoute())(ctx, body)
+}
+
+func inspectRoute() ownerRoute {
+	return ownerRoute{"session", queryTimeout, func(body []byte) (ownerQuery, error) {
+		request, err := readKey(body)
+		return ownerQuery{key: request.Key, serve: func(ctx context.Context, n *actors.Node) (any, error) {
+			return n.Inspect(ctx, request.Key)
+		}}, err
+	}}
+}
+
+func (s *services) explainRoute() ownerRoute {
+	return ownerRoute{"explain", queryTimeout, func(body []byte) (ownerQuery, error) {
+		var request past.Question
+		if err := json.Unmarshal(body, &request); err != nil {
+			return ownerQuery{}, fmt.Errorf("%w: want {\"key\": ..., \"audience\": ...}: %w", errRequest, err)
+		}
+		_, err := subject.Encode(string(request.Key))
+		q := ownerQuery{key: request.Key, at: request.At, serve: func(ctx context.Context, n *actors.Node) (any, error) { return s.explain(ctx, n, &request) }}
+		if request.Recorded() {
+			q.timeout = replayTimeout
+		}
+		if request.Draft != "" && request.At == 0 {
+			err = fmt.Errorf("%w: a draft requires a past time in at", errRequest)
+		}
+		return q, err
+	}}
+}
+
+// explain queries the user's state, and replays the log for a past time.
+func (s *services) explain(ctx context.Context, n *actors.Node, q *past.Question) (any, error) {
+	now := time.Now().UnixMilli()
+	switch {
+	case q.Plain():
+		return n.Explain(ctx, q.Key, q.Audience, now)
+	case q.Recorded():
+		if q.At == 0 {
+			q.At = now
+		}
+		if err := s.compileDraft(ctx, q); err != nil {
+			return nil, err
+		}
+		known, err := n.Inspect(ctx, q.Key)
+		if err != nil {
+			return nil, err
+		}
+		return s.past.Then(ctx, q, known)
+	default:
+		x, state, err := n.ExplainCopy(ctx, q.Key, q.Audience, now)
+		if err != nil {
+			return nil, err
+		}
+		return s.past.Now(ctx, q, x, state)
 	}
+}
+
+// compileDraft sets q.Set if the query has a draft.
+func (s *services) compileDraft(ctx context.Context, q *past.Question) error {
+	if q.Draft == "" {
+		return nil
+	}
+	draft, err := parseSingleDraft(q.Draft)
 	if err != nil {
-		n.log.Debug("could not publish an attribute update", "err", err)
+		return err
 	}
+	installation, err := s.recorded(ctx)
+	if err != nil {
+		return err
+	}
+	q.Audience = draft.Audience
+	q.Set, err = installation.Alone(ctx, draft)
+	return draftError(err)
 }

@@ -81,7 +81,7 @@ func TestSizeHistorySurvivesMovesAndRestarts(t *testing.T) {
 func TestTrendOfNewAudience(t *testing.T) {
 	t.Parallel()
 	p, start := newTrend(), time.UnixMilli(1_000_000)
-	p.take(start, &AllCounts{Audiences: map[membership.AudienceKey]actors.AudienceCounts{}}, 0)
+	p.add(start, &AllCounts{Audiences: map[membership.AudienceKey]actors.AudienceCounts{}}, 0)
 	for i, entered := range []uint64{204, 2500} {
 		now := start.Add(time.Duration(i+1) * time.Second)
 		counts := &AllCounts{Audiences: map[membership.AudienceKey]actors.AudienceCounts{"new": {Entered: entered}}}
@@ -89,7 +89,7 @@ func TestTrendOfNewAudience(t *testing.T) {
 		if got, _ := moved("new"); got != entered {
 			t.Errorf("%d recent entries, want %d", got, entered)
 		}
-		p.take(now, counts, 0)
+		p.add(now, counts, 0)
 	}
 	if got := p.Sizes("new").Audiences["new"].Entered; got[1]+got[2] != 2500 {
 		t.Errorf("entries %v, want 2,500 in all", got)

@@ -8,29 +8,29 @@ import (
 const (
 	// samplesMax bounds the samples of a series. At the limit, pairs are merged and the interval doubles, up
 	// to a maximum. So a new installation has a curve at once, and an older one has its last hour or day.
-	looksMax = 64
-	stepMin  = time.Second
-	hourStep = 64 * time.Second
-	dayStep  = 22 * time.Minute
+	samplesMax = 64
+	stepMin    = time.Second
+	hourStep   = 64 * time.Second
+	dayStep    = 22 * time.Minute
 )
 
 // sampleTimes is the time axis of a series.
-type looks struct {
+type sampleTimes struct {
 	At   []int64 `json:"at"` // Unix milliseconds
 	step time.Duration
 }
 
-func (l *looks) clone() looks { return looks{slices.Clone(l.At), l.step} }
+func (l *sampleTimes) clone() sampleTimes { return sampleTimes{slices.Clone(l.At), l.step} }
 
 // resume recovers the interval of stored samples.
-func (l *looks) resume() {
+func (l *sampleTimes) resume() {
 	if n := len(l.At); n > 1 {
 		l.step = time.Duration(l.At[n-1]-l.At[n-2]) * time.Millisecond
 	}
 }
 
 // due returns the time of the next sample.
-func (l *looks) due() time.Time {
+func (l *sampleTimes) due() time.Time {
 	if len(l.At) == 0 {
 		return time.Time{}
 	}
@@ -38,31 +38,31 @@ func (l *looks) due() time.Time {
 }
 
 // compaction says how a series makes room for another sample.
-type folding uint8
+type compaction uint8
 
 const (
-	keepAll folding = iota
+	keepAll compaction = iota
 	dropFirst
 	joinPairs
 )
 
 // add appends a sample time, and returns how the series' values must be compacted.
-func (l *looks) take(now time.Time, most time.Duration) folding {
+func (l *sampleTimes) add(now time.Time, most time.Duration) compaction {
 	how := keepAll
 	switch l.step = max(l.step, stepMin); {
-	case len(l.At) < looksMax:
+	case len(l.At) < samplesMax:
 	case l.step >= most:
 		how = dropFirst
 	default:
 		how = joinPairs
 		l.step = min(2*l.step, most)
 	}
-	l.At = append(fold(l.At, how, func(_, later int64) int64 { return later }), now.UnixMilli())
+	l.At = append(compact(l.At, how, func(_, later int64) int64 { return later }), now.UnixMilli())
 	return how
 }
 
 // compact applies a compaction to a series' values.
-func fold[T any](all []T, how folding, join func(earlier, later T) T) []T {
+func compact[T any](all []T, how compaction, join func(earlier, later T) T) []T {
 	switch how {
 	case dropFirst:
 		return slices.Delete(all, 0, 1)

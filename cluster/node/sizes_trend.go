@@ -28,7 +28,7 @@ const (
 	// quietMin is the time without an entry after which an audience is reported as quiet.
 	quietMin = 24 * time.Hour
 	// saveEvery is how often the trend is stored for nodes that start later.
-	keepEvery = time.Minute
+	saveEvery = time.Minute
 )
 
 // Curve is an audience's time series: its size at each sample, and the entries and exits since the previous
@@ -46,14 +46,14 @@ func (c *Curve) clone() *Curve {
 
 // Traffic is the number of incoming events since the previous sample, at each sample.
 type Traffic struct {
-	looks
+	sampleTimes
 	Events []uint64 `json:"events"`
 }
 
 // Sizes has the audiences' sizes over the last hour and the traffic over the last day, or less for a younger
 // installation.
 type Sizes struct {
-	looks
+	sampleTimes
 	Audiences map[membership.AudienceKey]*Curve `json:"audiences"`
 	Day       Traffic                           `json:"day"`
 	// Quiet has the audiences, including paused ones, whose last entry is at least a day old, with the time
@@ -63,50 +63,50 @@ type Sizes struct {
 
 // Trend keeps the recent history of audience sizes. It is safe for concurrent use.
 type Trend struct {
-	mu   sync.Mutex
-	past Sizes
-	last AllCounts // at the last sample: see [Node.RecordedCounts]
-	seen uint64    // the event count at the last sample of the traffic
-	came entries   // for each tracked audience
-	many [2]tally  // with more than tracksMax audiences: the last two samples, recentMax apart
+	mu        sync.Mutex
+	history   Sizes
+	last      AllCounts       // at the last sample: see [Node.RecordedCounts]
+	events    uint64          // the event count at the last sample of the traffic
+	lastEntry lastEntries     // for each tracked audience
+	many      [2]countsSample // with more than tracksMax audiences: the last two samples, recentMax apart
 }
 
 // countsSample is the counts of all audiences at one time.
-type tally struct {
-	at time.Time
-	of *AllCounts // nil if there is no sample
+type countsSample struct {
+	at     time.Time
+	counts *AllCounts // nil if there is no sample
 }
 
 // lastEntries has the time of each audience's last known entry, in Unix milliseconds.
-type entries map[membership.AudienceKey]int64
+type lastEntries map[membership.AudienceKey]int64
 
 func newTrend() *Trend {
-	return &Trend{past: Sizes{Audiences: make(map[membership.AudienceKey]*Curve)}, came: make(entries)}
+	return &Trend{history: Sizes{Audiences: make(map[membership.AudienceKey]*Curve)}, lastEntry: make(lastEntries)}
 }
 
 // add records a sample.
-func (t *Trend) take(now time.Time, c *AllCounts, seen uint64) {
+func (t *Trend) add(now time.Time, c *AllCounts, seen uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	p := &t.past
+	p := &t.history
 	if !now.Before(p.Day.due()) {
-		p.Day.Events = fold(p.Day.Events, p.Day.take(now, dayStep), sum)
-		p.Day.Events = append(p.Day.Events, rise(t.seen, seen, t.seen > 0))
-		t.seen = seen
+		p.Day.Events = compact(p.Day.Events, p.Day.add(now, dayStep), sum)
+		p.Day.Events = append(p.Day.Events, increase(t.events, seen, t.events > 0))
+		t.events = seen
 	}
-	how := p.take(now, hourStep)
+	how := p.add(now, hourStep)
 	if len(c.Audiences) > tracksMax {
 		clear(p.Audiences)
-		clear(t.came)
+		clear(t.lastEntry)
 		t.last = AllCounts{}
-		if last := t.many[1]; last.of == nil || now.Sub(last.at) >= recentMax {
-			t.many = [2]tally{last, {now, c}}
+		if last := t.many[1]; last.counts == nil || now.Sub(last.at) >= recentMax {
+			t.many = [2]countsSample{last, {now, c}}
 		}
 		return
 	}
-	t.many = [2]tally{}
+	t.many = [2]countsSample{}
 	maps.DeleteFunc(p.Audiences, func(key membership.AudienceKey, _ *Curve) bool { _, is := c.Audiences[key]; return !is })
-	maps.DeleteFunc(t.came, func(key membership.AudienceKey, _ int64) bool { _, is := c.Audiences[key]; return !is })
+	maps.DeleteFunc(t.lastEntry, func(key membership.AudienceKey, _ int64) bool { _, is := c.Audiences[key]; return !is })
 	for key, counted := range c.Audiences {
 		curve := p.Audiences[key]
 		if curve == nil {
@@ -114,16 +114,16 @@ func (t *Trend) take(now time.Time, c *AllCounts, seen uint64) {
 			curve = &Curve{make([]int, before), make([]uint64, before), make([]uint64, before), make([]uint64, before)}
 			p.Audiences[key] = curve
 		} else {
-			curve.Size = fold(curve.Size, how, func(_, later int) int { return later })
-			curve.Entered, curve.Exited, curve.Timed = fold(curve.Entered, how, sum), fold(curve.Exited, how, sum), fold(curve.Timed, how, sum)
+			curve.Size = compact(curve.Size, how, func(_, later int) int { return later })
+			curve.Entered, curve.Exited, curve.Timed = compact(curve.Entered, how, sum), compact(curve.Exited, how, sum), compact(curve.Timed, how, sum)
 		}
 		last, known := t.before(key)
 		curve.Size = append(curve.Size, counted.Members)
-		curve.Entered = append(curve.Entered, rise(last.Entered, counted.Entered, known))
-		curve.Exited = append(curve.Exited, rise(last.Exited, counted.Exited, known))
-		curve.Timed = append(curve.Timed, rise(last.Timed, counted.Timed, known))
-		if _, ever := t.came[key]; counted.Entered > last.Entered && (known || !ever) {
-			t.came[key] = now.UnixMilli() // an upper bound
+		curve.Entered = append(curve.Entered, increase(last.Entered, counted.Entered, known))
+		curve.Exited = append(curve.Exited, increase(last.Exited, counted.Exited, known))
+		curve.Timed = append(curve.Timed, increase(last.Timed, counted.Timed, known))
+		if _, ever := t.lastEntry[key]; counted.Entered > last.Entered && (known || !ever) {
+			t.lastEntry[key] = now.UnixMilli() // an upper bound
 		}
 	}
 	t.last = *c
@@ -139,7 +139,7 @@ func sum(a, b uint64) uint64 { return a + b }
 
 // increase returns a counter's increase. It is 0 for a counter that fell, because a node left or restarted
 // and the true increase is unknown.
-func rise(from, to uint64, known bool) uint64 {
+func increase(from, to uint64, known bool) uint64 {
 	if !known || to < from {
 		return 0
 	}
@@ -150,7 +150,7 @@ func rise(from, to uint64, known bool) uint64 {
 func (t *Trend) due() time.Time {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.past.due()
+	return t.history.due()
 }
 
 // Recent returns each audience's entries and exits over the last minutes, up to the current counts c, and the
@@ -161,35 +161,35 @@ func (t *Trend) Recent(now time.Time, c *AllCounts) (moved func(membership.Audie
 	if len(c.Audiences) > tracksMax {
 		return t.movedOfMany(now, c)
 	}
-	from := slices.IndexFunc(t.past.At, func(at int64) bool { return now.Sub(time.UnixMilli(at)) <= recentMax })
+	from := slices.IndexFunc(t.history.At, func(at int64) bool { return now.Sub(time.UnixMilli(at)) <= recentMax })
 	if from < 0 {
 		return func(membership.AudienceKey) (entered, exited uint64) { return 0, 0 }, 0
 	}
 	type moves struct{ entered, exited uint64 }
-	all := make(map[membership.AudienceKey]moves, len(t.past.Audiences))
+	all := make(map[membership.AudienceKey]moves, len(t.history.Audiences))
 	for key, counted := range c.Audiences {
 		last, known := t.before(key)
-		m := moves{rise(last.Entered, counted.Entered, known), rise(last.Exited, counted.Exited, known)}
-		for i, curve := from+1, t.past.Audiences[key]; curve != nil && i < len(curve.Size); i++ {
+		m := moves{increase(last.Entered, counted.Entered, known), increase(last.Exited, counted.Exited, known)}
+		for i, curve := from+1, t.history.Audiences[key]; curve != nil && i < len(curve.Size); i++ {
 			m.entered, m.exited = m.entered+curve.Entered[i], m.exited+curve.Exited[i]
 		}
 		all[key] = m
 	}
-	return func(key membership.AudienceKey) (entered, exited uint64) { return all[key].entered, all[key].exited }, now.Sub(time.UnixMilli(t.past.At[from]))
+	return func(key membership.AudienceKey) (entered, exited uint64) { return all[key].entered, all[key].exited }, now.Sub(time.UnixMilli(t.history.At[from]))
 }
 
 // movedOfMany is Recent for more than tracksMax audiences, over 5 to 10 minutes.
 func (t *Trend) movedOfMany(now time.Time, c *AllCounts) (moved func(membership.AudienceKey) (entered, exited uint64), span time.Duration) {
 	from := t.many[0]
-	if from.of == nil {
+	if from.counts == nil {
 		from = t.many[1]
 	}
-	if from.of == nil {
+	if from.counts == nil {
 		return func(membership.AudienceKey) (entered, exited uint64) { return 0, 0 }, 0
 	}
 	return func(key membership.AudienceKey) (entered, exited uint64) {
-		before := from.of.Audiences[key] // zero for a new audience
-		return rise(before.Entered, c.Audiences[key].Entered, true), rise(before.Exited, c.Audiences[key].Exited, true)
+		before := from.counts.Audiences[key] // zero for a new audience
+		return increase(before.Entered, c.Audiences[key].Entered, true), increase(before.Exited, c.Audiences[key].Exited, true)
 	}, now.Sub(from.at)
 }
 
@@ -198,29 +198,29 @@ func (t *Trend) movedOfMany(now time.Time, c *AllCounts) (moved func(membership.
 func (t *Trend) Sizes(of membership.AudienceKey) *Sizes {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	keys := slices.Collect(maps.Keys(t.past.Audiences))
+	keys := slices.Collect(maps.Keys(t.history.Audiences))
 	if of != "" {
 		keys = slices.DeleteFunc(keys, func(key membership.AudienceKey) bool { return key != of })
 	}
 	size := func(key membership.AudienceKey) int { return t.last.Audiences[key].Members }
 	slices.SortFunc(keys, func(a, b membership.AudienceKey) int { return cmp.Or(cmp.Compare(size(b), size(a)), cmp.Compare(a, b)) })
 	out := &Sizes{
-		looks: t.past.clone(), Audiences: make(map[membership.AudienceKey]*Curve),
-		Day: Traffic{t.past.Day.clone(), slices.Clone(t.past.Day.Events)},
+		sampleTimes: t.history.clone(), Audiences: make(map[membership.AudienceKey]*Curve),
+		Day: Traffic{t.history.Day.clone(), slices.Clone(t.history.Day.Events)},
 	}
 	for _, key := range keys[:min(len(keys), curvesMax)] {
-		out.Audiences[key] = t.past.Audiences[key].clone()
+		out.Audiences[key] = t.history.Audiences[key].clone()
 	}
 	out.Quiet = t.quiet(keys)
 	return out
 }
 
 // quiet returns those of the given audiences that have had no entry for quietMin.
-func (t *Trend) quiet(of []membership.AudienceKey) entries {
-	found := make(entries)
+func (t *Trend) quiet(of []membership.AudienceKey) lastEntries {
+	found := make(lastEntries)
 	for _, key := range of {
-		at, ever := t.came[key]
-		if ever && t.past.At[len(t.past.At)-1]-at >= quietMin.Milliseconds() {
+		at, ever := t.lastEntry[key]
+		if ever && t.history.At[len(t.history.At)-1]-at >= quietMin.Milliseconds() {
 			found[key] = at
 		}
 	}
@@ -233,22 +233,22 @@ func (t *Trend) quiet(of []membership.AudienceKey) entries {
 
 // storedTrend is the stored form of a trend. It fits in one message, even with tracksMax audiences with long
 // keys.
-type kept struct {
+type storedTrend struct {
 	*Sizes
-	Came entries `json:"came"`
+	Came lastEntries `json:"came"`
 }
 
-func (t *Trend) keep() ([]byte, error) {
+func (t *Trend) encode() ([]byte, error) {
 	past := t.Sizes("")
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return json.Marshal(kept{past, t.came})
+	return json.Marshal(storedTrend{past, t.lastEntry})
 }
 
 // restore loads a stored trend. It ignores inconsistent data.
 func (t *Trend) restore(data []byte) {
-	past, came := newTrend().past, make(entries)
-	if json.Unmarshal(data, &kept{&past, came}) != nil || len(past.Day.At) != len(past.Day.Events) {
+	past, lastEntry := newTrend().history, make(lastEntries)
+	if json.Unmarshal(data, &storedTrend{&past, lastEntry}) != nil || len(past.Day.At) != len(past.Day.Events) {
 		return
 	}
 	for _, c := range past.Audiences {
@@ -263,7 +263,7 @@ func (t *Trend) restore(data []byte) {
 	past.Day.resume()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.past, t.came = past, came
+	t.history, t.lastEntry = past, lastEntry
 }
 
 // sizesRequest is the request on usher.sizes, for one audience or the largest ones.
@@ -273,7 +273,7 @@ type sizesRequest struct {
 
 // AudienceSizes returns an audience's recent sizes, or those of the largest audiences if key is empty.
 func AudienceSizes(ctx context.Context, nc *nats.Conn, key membership.AudienceKey) (*Sizes, error) {
-	return ask[Sizes](ctx, nc, subject.RequestSizes, sizesRequest{key}, lookPatience())
+	return ask[Sizes](ctx, nc, subject.RequestSizes, sizesRequest{key}, quickTimeouts())
 }
 
 func (s *services) sizes(_ context.Context, body []byte) (any, error) {
@@ -285,7 +285,7 @@ func (s *services) sizes(_ context.Context, body []byte) (any, error) {
 }
 
 // sampleSizes samples the audiences' sizes until ctx ends. The owner of partition 0 stores the trend.
-func (n *Node) follow(ctx context.Context) {
+func (n *Node) sampleSizes(ctx context.Context) {
 	var recording sync.WaitGroup
 	defer recording.Wait()
 	recording.Go(func() { n.recordSizes(ctx) })
@@ -293,7 +293,7 @@ func (n *Node) follow(ctx context.Context) {
 	if data, err := definitions.Sizes(ctx); err == nil && data != nil {
 		n.trend.restore(data)
 	}
-	next, kept := time.NewTimer(0), time.Now()
+	next, saved := time.NewTimer(0), time.Now()
 	defer next.Stop()
 	for {
 		select {
@@ -304,11 +304,11 @@ func (n *Node) follow(ctx context.Context) {
 		counts, err := n.RecordedCounts(ctx)
 		status, statusErr := n.services.nodesStatus(ctx)
 		if err == nil && statusErr == nil {
-			n.trend.take(time.Now(), counts, status.Total.Messages)
+			n.trend.add(time.Now(), counts, status.Total.Messages)
 		}
-		if n.owns(0) && time.Since(kept) > keepEvery {
-			kept = time.Now()
-			if data, err := n.trend.keep(); err == nil {
+		if n.owns(0) && time.Since(saved) > saveEvery {
+			saved = time.Now()
+			if data, err := n.trend.encode(); err == nil {
 				err = definitions.KeepSizes(ctx, data)
 				if err != nil && ctx.Err() == nil {
 					n.log.Warn("could not store audience sizes", "err", err)

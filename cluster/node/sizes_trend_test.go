@@ -26,19 +26,19 @@ func TestTrend(t *testing.T) {
 		lived := now.Sub(start)
 		if !again && lived > 24*time.Hour {
 			again = true
-			stored, err := p.keep()
+			stored, err := p.encode()
 			if err != nil {
 				t.Fatal(err)
 			}
 			p = newTrend()
 			p.restore(stored)
 		}
-		p.take(now, at(now), 10*at(now).Audiences["steady"].Entered)
+		p.add(now, at(now), 10*at(now).Audiences["steady"].Entered)
 		got := p.Sizes("steady")
 		curve := got.Audiences["steady"]
 		n := len(got.At) - 1
 		first, last := time.UnixMilli(got.At[0]), time.UnixMilli(got.At[n])
-		if n >= looksMax || len(curve.Size) != n+1 || last != now {
+		if n >= samplesMax || len(curve.Size) != n+1 || last != now {
 			t.Fatalf("after %v: %d looks, %d sizes, the last at %v", lived, n+1, len(curve.Size), last)
 		}
 		if last.Sub(first) < min(lived/2, 50*time.Minute)-2*time.Second {
@@ -59,7 +59,7 @@ func TestTrend(t *testing.T) {
 			t.Fatalf("after %v: %d entered and %d left in %v", lived, entered, exited, span)
 		}
 	}
-	p.take(start.Add(50*time.Hour), &AllCounts{Audiences: map[membership.AudienceKey]actors.AudienceCounts{"new": {Members: 7, Entered: 900}}}, 0)
+	p.add(start.Add(50*time.Hour), &AllCounts{Audiences: map[membership.AudienceKey]actors.AudienceCounts{"new": {Members: 7, Entered: 900}}}, 0)
 	if got := p.Sizes(""); got.Audiences["steady"] != nil || got.Audiences["new"].Entered[0] != 0 {
 		t.Errorf("an audience that has gone is kept, or one that is new has a past: %+v", got.Audiences)
 	}
@@ -71,7 +71,7 @@ func TestQuiet(t *testing.T) {
 	t.Parallel()
 	p, start := newTrend(), time.UnixMilli(1_000_000)
 	look := func(after time.Duration, entered uint64) map[membership.AudienceKey]int64 {
-		p.take(start.Add(after), &AllCounts{Audiences: map[membership.AudienceKey]actors.AudienceCounts{"sale": {Entered: entered}, "never": {}}}, 0)
+		p.add(start.Add(after), &AllCounts{Audiences: map[membership.AudienceKey]actors.AudienceCounts{"sale": {Entered: entered}, "never": {}}}, 0)
 		return p.Sizes("").Quiet
 	}
 	look(0, 1)
@@ -79,7 +79,7 @@ func TestQuiet(t *testing.T) {
 	if got := look(24*time.Hour, 2); len(got) != 0 {
 		t.Errorf("23 hours after the last entry these are quiet: %v", got)
 	}
-	stored, err := p.keep()
+	stored, err := p.encode()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -107,7 +107,7 @@ func TestTrendOfMany(t *testing.T) {
 	}
 	for minute := range 30 {
 		now := start.Add(time.Duration(minute) * time.Minute)
-		p.take(now, at(minute), 0)
+		p.add(now, at(minute), 0)
 		moved, span := p.Recent(now, at(minute))
 		over := uint64(span / time.Minute)
 		if entered, exited := moved("7"); entered != 7*over || exited != over || int(over) < min(minute, 5) || over > 10 {

@@ -3,6 +3,8 @@ package node
 import (
 	"context"
 	"encoding/json"
+	"runtime"
+	"runtime/debug"
 	"sync"
 	"time"
 
@@ -12,18 +14,19 @@ import (
 	"github.com/usher-audiences/usher/cluster"
 	"github.com/usher-audiences/usher/internal/destination"
 	"github.com/usher-audiences/usher/internal/source/syncs"
+	"github.com/usher-audiences/usher/rules"
 )
 
 // nodeReport is one node's status, as it sends it to another node.
-type nodeAnswer struct {
+type nodeReport struct {
 	Build
-	ID      string    `json:"id"`            // of the membership
-	Uptime  int64     `json:"uptimeSeconds"` // of the process
-	Leased  bool      `json:"leased"`
-	Rejoins uint64    `json:"rejoins"` // the number of lost memberships
-	Rates   Rates     `json:"rates"`
-	Waits   waitsTold `json:"waits"`
-	Late    waitsTold `json:"late"`
+	ID      string        `json:"id"`            // of the membership
+	Uptime  int64         `json:"uptimeSeconds"` // of the process
+	Leased  bool          `json:"leased"`
+	Rejoins uint64        `json:"rejoins"` // the number of lost memberships
+	Rates   Rates         `json:"rates"`
+	Waits   latencyReport `json:"waits"`
+	Late    latencyReport `json:"late"`
 	actors.Status
 }
 
@@ -124,17 +127,17 @@ func (s *ClusterStatus) Applied() (revision uint64) {
 }
 
 // gatherTimeout bounds the wait for other nodes' reports.
-const gatherMax = time.Second
+const gatherTimeout = time.Second
 
 // ownReport returns this node's report.
-func (s *services) nodeAnswer() nodeAnswer {
+func (s *services) ownReport() nodeReport {
 	n, now := s.node, time.Now()
-	own := nodeAnswer{
+	own := nodeReport{
 		Build: ThisBuild(), Uptime: int64(time.Since(n.started).Seconds()),
 		Rejoins: n.rejoins.Load(), Rates: n.rates.perSecond(), Status: n.Status(),
-		Waits: n.observing.waits.tell(now), Late: n.observing.late.tell(now),
+		Waits: n.instruments.recentLatency.report(now), Late: n.instruments.recentLateness.report(now),
 	}
-	if m := n.current.Load(); m != nil {
+	if m := n.term.Load(); m != nil {
 		own.ID, own.Leased = m.member.ID(), m.member.Leased()
 	}
 	return own
@@ -142,18 +145,18 @@ func (s *services) nodeAnswer() nodeAnswer {
 
 // status serves usher.status.
 func (s *services) status(ctx context.Context, _ []byte) (any, error) {
-	if s.node.current.Load() == nil { // a stopped node has no connection either
+	if s.node.term.Load() == nil { // a stopped node has no connection either
 		return nil, errNoMember
 	}
-	ctx, cancel := context.WithTimeout(ctx, gatherMax)
+	ctx, cancel := context.WithTimeout(ctx, gatherTimeout)
 	defer cancel()
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	var destinations []destination.Status
-	asking.Go(func() { destinations = destination.WithoutWebhookNames(s.node.destinationStatuses(ctx)) })
+	wg.Go(func() { destinations = destination.WithoutWebhookNames(s.node.destinationStatuses(ctx)) })
 	var synced []syncs.Status
-	asking.Go(func() { synced = s.node.syncStatuses(ctx) })
+	wg.Go(func() { synced = s.node.syncStatuses(ctx) })
 	status, err := s.nodesStatus(ctx)
-	asking.Wait()
+	wg.Wait()
 	if err != nil {
 		return nil, err
 	}
@@ -163,35 +166,35 @@ func (s *services) status(ctx context.Context, _ []byte) (any, error) {
 
 // nodesStatus is the status without destinations and syncs, which are costly to list.
 func (s *services) nodesStatus(ctx context.Context) (*ClusterStatus, error) {
-	m := s.node.current.Load()
+	m := s.node.term.Load()
 	if m == nil {
 		return nil, errNoMember
 	}
 	peers, records := m.member.Peers(), m.member.Records()
-	told := make([]*nodeAnswer, len(peers))
-	ctx, cancel := context.WithTimeout(ctx, gatherMax)
+	report := make([]*nodeReport, len(peers))
+	ctx, cancel := context.WithTimeout(ctx, gatherTimeout)
 	defer cancel()
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, p := range peers {
 		if p.ID == m.member.ID() {
-			own := s.nodeAnswer()
-			told[i] = &own
+			own := s.ownReport()
+			report[i] = &own
 			continue
 		}
-		asking.Go(func() { told[i] = s.askNode(ctx, p.ID) })
+		wg.Go(func() { report[i] = s.fetchReport(ctx, p.ID) })
 	}
-	asking.Wait()
+	wg.Wait()
 	for i, p := range peers {
 		if p.ID == m.member.ID() { // check again: this node may have been frozen since its report
-			told[i].Leased = m.member.Leased()
+			report[i].Leased = m.member.Leased()
 		}
 	}
-	return clusterStatus(s.node.config.Name, peers, told, records), nil
+	return clusterStatus(s.node.config.Name, peers, report, records), nil
 }
 
 // Cluster is [Status] for the program that runs the node.
 func (n *Node) Cluster(ctx context.Context) (*ClusterStatus, error) {
-	found, err := patiently(ctx, nil, n.services.status)
+	found, err := withRetries(ctx, nil, n.services.status)
 	if err != nil {
 		return nil, err
 	}
@@ -199,40 +202,40 @@ func (n *Node) Cluster(ctx context.Context) (*ClusterStatus, error) {
 }
 
 // fetchReport returns nil if the node does not respond in time.
-func (s *services) askNode(ctx context.Context, id string) *nodeAnswer {
+func (s *services) fetchReport(ctx context.Context, id string) *nodeReport {
 	m, err := s.nc.RequestWithContext(ctx, subject.NodeRequest(id, "status"), nil)
 	if err != nil {
 		return nil
 	}
-	var told nodeAnswer
-	if err := json.Unmarshal(m.Data, &told); err != nil || told.ID != id {
+	var report nodeReport
+	if err := json.Unmarshal(m.Data, &report); err != nil || report.ID != id {
 		return nil
 	}
-	return &told
+	return &report
 }
 
 // clusterStatus merges the nodes' reports. A report is nil if its node did not respond.
-func clusterStatus(name string, peers []cluster.Peer, told []*nodeAnswer, records []cluster.Ownership) *ClusterStatus {
+func clusterStatus(name string, peers []cluster.Peer, report []*nodeReport, records []cluster.Ownership) *ClusterStatus {
 	s := &ClusterStatus{
 		Build: ThisBuild(), Node: name, Ready: len(peers) > 0,
 		Alarms: make(map[partition.AlarmKind]uint64), RejectedBy: make(map[string]uint64),
 	}
-	byID := make(map[string]*nodeAnswer, len(told))
-	var waits, late []waitsTold
+	byID := make(map[string]*nodeReport, len(report))
+	var waits, late []latencyReport
 	for i := range peers {
-		member := memberOf(&peers[i], told[i], records)
+		member := memberOf(&peers[i], report[i], records)
 		s.Members = append(s.Members, member)
 		s.Ready = s.Ready && (member.Ready && member.Leased || member.Leaving)
-		if told[i] == nil {
+		if report[i] == nil {
 			continue
 		}
-		byID[peers[i].ID] = told[i]
-		s.Total.Add(told[i].Total)
-		waits, late = append(waits, told[i].Waits), append(late, told[i].Late)
-		for kind, n := range told[i].Alarms {
+		byID[peers[i].ID] = report[i]
+		s.Total.Add(report[i].Total)
+		waits, late = append(waits, report[i].Waits), append(late, report[i].Late)
+		for kind, n := range report[i].Alarms {
 			s.Alarms[kind] += n
 		}
-		for reason, n := range told[i].RejectedBy {
+		for reason, n := range report[i].RejectedBy {
 			s.RejectedBy[reason] += n
 		}
 	}
@@ -248,9 +251,9 @@ func clusterStatus(name string, peers []cluster.Peer, told []*nodeAnswer, record
 	return s
 }
 
-func memberOf(p *cluster.Peer, told *nodeAnswer, records []cluster.Ownership) MemberStatus {
+func memberOf(p *cluster.Peer, report *nodeReport, records []cluster.Ownership) MemberStatus {
 	m := MemberStatus{Name: p.Name, ID: p.ID, Leaving: p.Leaving, Version: p.Version, Evaluation: p.Evaluation, Since: p.Started}
-	if told == nil {
+	if report == nil {
 		for _, r := range records {
 			if r.ID == p.ID {
 				m.Partitions++
@@ -258,22 +261,22 @@ func memberOf(p *cluster.Peer, told *nodeAnswer, records []cluster.Ownership) Me
 		}
 		return m
 	}
-	m.Answers, m.Ready, m.Leased, m.Rejoins = true, told.Ready, told.Leased, told.Rejoins
-	m.Version, m.Evaluation, m.Uptime = told.Version, told.Evaluation, told.Uptime
-	m.Partitions, m.Sessions, m.Rates, m.HandOver = len(told.Partitions), told.Total.Sessions, told.Rates, told.LastHandOver
+	m.Answers, m.Ready, m.Leased, m.Rejoins = true, report.Ready, report.Leased, report.Rejoins
+	m.Version, m.Evaluation, m.Uptime = report.Version, report.Evaluation, report.Uptime
+	m.Partitions, m.Sessions, m.Rates, m.HandOver = len(report.Partitions), report.Total.Sessions, report.Rates, report.LastHandOver
 	return m
 }
 
-func ownedOf(p int, r cluster.Ownership, told *nodeAnswer) OwnedPartition {
+func ownedOf(p int, r cluster.Ownership, report *nodeReport) OwnedPartition {
 	owned := OwnedPartition{Epoch: r.Epoch, Since: r.Since, From: r.From, Cause: r.Cause}
 	owned.State = "starting"
 	switch {
 	case r.Owner == "":
 		owned.State = "unowned"
-	case told == nil:
+	case report == nil:
 		owned.State = "silent"
 	default:
-		for _, ps := range told.Partitions {
+		for _, ps := range report.Partitions {
 			if ps.Partition == p {
 				owned.PartitionStatus = ps
 			}
@@ -281,4 +284,42 @@ func ownedOf(p int, r cluster.Ownership, told *nodeAnswer) OwnedPartition {
 	}
 	owned.Partition, owned.Owner = p, r.Owner
 	return owned
+}
+
+// Build identifies the build of Usher in a program.
+type Build struct {
+	Version    string `json:"version"`
+	Commit     string `json:"commit,omitempty"`
+	Go         string `json:"go"`
+	Evaluation int    `json:"evaluation"` // builds with the same value produce the same transitions
+}
+
+// module is Usher's module path, whether it is the main module or a dependency.
+const module = "github.com/usher-audiences/usher"
+
+// ThisBuild reads the linker's build information: the module's version after `go install` or as a dependency,
+// and the commit for a build in a checkout.
+func ThisBuild() Build {
+	b := Build{Version: "devel", Go: runtime.Version(), Evaluation: rules.EvaluationVersion}
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		return b
+	}
+	if info.Main.Path != module {
+		for _, m := range info.Deps {
+			if m.Path == module {
+				b.Version = m.Version
+			}
+		}
+		return b
+	}
+	if v := info.Main.Version; v != "" && v != "(devel)" {
+		b.Version = v
+	}
+	for _, s := range info.Settings {
+		if s.Key == "vcs.revision" {
+			b.Commit = s.Value
+		}
+	}
+	return b
 }

@@ -18,33 +18,33 @@ type Latency struct {
 
 // latencyBuckets is the size of a histogram with four buckets per power of two of microseconds. It covers
 // minutes, and its quantiles are accurate to within a fifth.
-const waitBuckets = 4 * 30
+const latencyBuckets = 4 * 30
 
 // histogram counts latencies by bucket.
-type waitCounts [waitBuckets]atomic.Uint64
+type histogram [latencyBuckets]atomic.Uint64
 
-func waitBucket(d time.Duration) int {
+func bucketOf(d time.Duration) int {
 	us := uint64(max(4, d.Microseconds()))
 	power := bits.Len64(us) - 1
-	return min(4*power+int(us>>(power-2)&3), waitBuckets-1)
+	return min(4*power+int(us>>(power-2)&3), latencyBuckets-1)
 }
 
 // bucketLimit returns a bucket's upper bound.
-func waitMost(bucket int) time.Duration {
+func bucketLimit(bucket int) time.Duration {
 	power, part := max(2, bucket/4), bucket%4
 	return time.Duration(part+5) << (power - 2) * time.Microsecond
 }
 
-func (c *waitCounts) count(d time.Duration) { c[waitBucket(d)].Add(1) }
+func (c *histogram) count(d time.Duration) { c[bucketOf(d)].Add(1) }
 
 // histogramSample is a histogram's cumulative counts at one time.
-type waitLook struct {
+type histogramSample struct {
 	at     time.Time
-	counts [waitBuckets]uint64
+	counts [latencyBuckets]uint64
 }
 
-func (c *waitCounts) look(now time.Time) waitLook {
-	l := waitLook{at: now}
+func (c *histogram) sample(now time.Time) histogramSample {
+	l := histogramSample{at: now}
 	for i := range c {
 		l.counts[i] = c[i].Load()
 	}
@@ -59,43 +59,43 @@ const (
 )
 
 // latencyWindow is a histogram with its samples of the last minutes. Counting never waits for a reader.
-type recentWaits struct {
-	waitCounts
-	mu    sync.Mutex
-	looks []waitLook // the oldest first
+type latencyWindow struct {
+	histogram
+	mu      sync.Mutex
+	samples []histogramSample // the oldest first
 }
 
 // record takes a sample if one is due.
-func (r *recentWaits) note(now time.Time) {
+func (r *latencyWindow) record(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if n := len(r.looks); n > 0 && now.Sub(r.looks[n-1].at) < latencyEvery {
+	if n := len(r.samples); n > 0 && now.Sub(r.samples[n-1].at) < latencyEvery {
 		return
 	}
-	r.looks = append(r.looks, r.look(now))
-	for now.Sub(r.looks[0].at) > latencyOver {
-		r.looks = r.looks[1:]
+	r.samples = append(r.samples, r.sample(now))
+	for now.Sub(r.samples[0].at) > latencyOver {
+		r.samples = r.samples[1:]
 	}
 }
 
 // report returns the counts of the last minutes.
-func (r *recentWaits) tell(now time.Time) waitsTold {
+func (r *latencyWindow) report(now time.Time) latencyReport {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.looks) == 0 {
-		return waitsTold{}
+	if len(r.samples) == 0 {
+		return latencyReport{}
 	}
-	return between(r.looks[0], r.look(now))
+	return between(r.samples[0], r.sample(now))
 }
 
 // latencyReport has the counts of the last minutes, by bucket.
-type waitsTold struct {
+type latencyReport struct {
 	Over   int64    `json:"overSeconds"`
 	Counts []uint64 `json:"counts"`
 }
 
-func between(from, to waitLook) waitsTold {
-	w := waitsTold{Over: int64(to.at.Sub(from.at).Seconds())}
+func between(from, to histogramSample) latencyReport {
+	w := latencyReport{Over: int64(to.at.Sub(from.at).Seconds())}
 	for i := range to.counts {
 		w.Counts = append(w.Counts, to.counts[i]-from.counts[i])
 	}
@@ -103,12 +103,12 @@ func between(from, to waitLook) waitsTold {
 }
 
 // latencyOf merges the nodes' reports. It returns nil if they are all empty.
-func latencyOf(told []waitsTold) *Latency {
-	var sum [waitBuckets]uint64
+func latencyOf(reports []latencyReport) *Latency {
+	var sum [latencyBuckets]uint64
 	l := &Latency{}
-	for _, w := range told {
+	for _, w := range reports {
 		l.Over = max(l.Over, w.Over)
-		for i := range min(len(w.Counts), waitBuckets) {
+		for i := range min(len(w.Counts), latencyBuckets) {
 			sum[i] += w.Counts[i]
 			l.Of += w.Counts[i]
 		}
@@ -120,7 +120,7 @@ func latencyOf(told []waitsTold) *Latency {
 		below := uint64(0)
 		for i, n := range sum {
 			if below += n; float64(below) >= share*float64(l.Of) {
-				return float64(waitMost(i).Microseconds()) / 1000
+				return float64(bucketLimit(i).Microseconds()) / 1000
 			}
 		}
 		return 0 // unreachable

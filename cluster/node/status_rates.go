@@ -16,12 +16,12 @@ const (
 // rates samples a node's counters to compute their rates.
 type rates struct {
 	mu      sync.Mutex
-	looks   []look // the oldest first
+	samples []rateSample // the oldest first
 	end     chan struct{}
 	running sync.WaitGroup
 }
 
-type look struct {
+type rateSample struct {
 	at     time.Time
 	counts actors.PartitionCounts
 }
@@ -32,18 +32,18 @@ type Rates struct {
 	Transitions float64 `json:"transitions"`
 }
 
-func startRates(counts func() actors.PartitionCounts, waits ...*recentWaits) *rates {
+func startRates(counts func() actors.PartitionCounts, waits ...*latencyWindow) *rates {
 	r := &rates{end: make(chan struct{})}
-	r.note(look{time.Now(), counts()})
+	r.record(rateSample{time.Now(), counts()})
 	r.running.Go(func() {
 		ticker := time.NewTicker(ratesEvery)
 		defer ticker.Stop()
 		for {
 			select {
 			case now := <-ticker.C:
-				r.note(look{now, counts()})
+				r.record(rateSample{now, counts()})
 				for _, w := range waits {
-					w.note(now)
+					w.record(now)
 				}
 			case <-r.end:
 				return
@@ -53,25 +53,25 @@ func startRates(counts func() actors.PartitionCounts, waits ...*recentWaits) *ra
 	return r
 }
 
-func (r *rates) note(l look) {
+func (r *rates) record(l rateSample) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if n := len(r.looks); n > 0 && l.counts.Messages < r.looks[n-1].counts.Messages {
-		r.looks = nil // a new term has reset the counters
+	if n := len(r.samples); n > 0 && l.counts.Messages < r.samples[n-1].counts.Messages {
+		r.samples = nil // a new term has reset the counters
 	}
-	r.looks = append(r.looks, l)
-	if len(r.looks) > ratesOver {
-		r.looks = r.looks[1:]
+	r.samples = append(r.samples, l)
+	if len(r.samples) > ratesOver {
+		r.samples = r.samples[1:]
 	}
 }
 
 func (r *rates) perSecond() Rates {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.looks) < 2 {
+	if len(r.samples) < 2 {
 		return Rates{}
 	}
-	first, last := r.looks[0], r.looks[len(r.looks)-1]
+	first, last := r.samples[0], r.samples[len(r.samples)-1]
 	seconds := last.at.Sub(first.at).Seconds()
 	if seconds <= 0 {
 		return Rates{}

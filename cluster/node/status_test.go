@@ -11,8 +11,8 @@ import (
 )
 
 // told returns the report of a node that serves the given partitions.
-func told(id string, serves ...int) *nodeAnswer {
-	n := &nodeAnswer{Build: ThisBuild(), ID: id, Uptime: 7, Leased: true, Rates: Rates{Messages: 2}}
+func told(id string, serves ...int) *nodeReport {
+	n := &nodeReport{Build: ThisBuild(), ID: id, Uptime: 7, Leased: true, Rates: Rates{Messages: 2}}
 	n.Ready = true
 	n.Alarms = map[partition.AlarmKind]uint64{partition.LogGap: 1}
 	n.RejectedBy = map[string]uint64{"no_key": 2}
@@ -33,19 +33,19 @@ func TestClusterStatus(t *testing.T) {
 	whole := []cluster.Ownership{owned("a", 1), owned("b", 5), owned("a", 3)}
 	tests := []struct {
 		name    string
-		told    []*nodeAnswer
+		told    []*nodeReport
 		records []cluster.Ownership
 		ready   bool
 		states  string // of the partitions
 		members string // states of the members
 		read    uint64
 	}{
-		{"all is well", []*nodeAnswer{told("id-a", 0, 2), told("id-b", 1)}, whole, true, "serving serving serving", "ready ready", 30},
-		{"one does not answer", []*nodeAnswer{told("id-a", 0, 2), nil}, whole, false, "serving silent serving", "ready silent", 20},
-		{"one does not know yet what it owns", []*nodeAnswer{told("id-a", 0, 2), told("id-b")}, whole, false, "serving starting serving", "ready ready", 20},
-		{"two say that they serve the same", []*nodeAnswer{told("id-a", 0, 1, 2), told("id-b", 1)}, whole, true, "serving serving serving", "ready ready", 40},
-		{"nobody owns one", []*nodeAnswer{told("id-a", 0), told("id-b", 1)}, []cluster.Ownership{owned("a", 1), owned("b", 5), {}}, false, "serving serving unowned", "ready ready", 20},
-		{"the owner is gone", []*nodeAnswer{told("id-a", 0, 2), told("id-b")}, []cluster.Ownership{owned("a", 1), owned("c", 5), owned("a", 3)}, false, "serving silent serving", "ready ready", 20},
+		{"all is well", []*nodeReport{told("id-a", 0, 2), told("id-b", 1)}, whole, true, "serving serving serving", "ready ready", 30},
+		{"one does not answer", []*nodeReport{told("id-a", 0, 2), nil}, whole, false, "serving silent serving", "ready silent", 20},
+		{"one does not know yet what it owns", []*nodeReport{told("id-a", 0, 2), told("id-b")}, whole, false, "serving starting serving", "ready ready", 20},
+		{"two say that they serve the same", []*nodeReport{told("id-a", 0, 1, 2), told("id-b", 1)}, whole, true, "serving serving serving", "ready ready", 40},
+		{"nobody owns one", []*nodeReport{told("id-a", 0), told("id-b", 1)}, []cluster.Ownership{owned("a", 1), owned("b", 5), {}}, false, "serving serving unowned", "ready ready", 20},
+		{"the owner is gone", []*nodeReport{told("id-a", 0, 2), told("id-b")}, []cluster.Ownership{owned("a", 1), owned("c", 5), owned("a", 3)}, false, "serving silent serving", "ready ready", 20},
 	}
 	for _, tt := range tests {
 		s := clusterStatus("a", peers, tt.told, tt.records)
@@ -66,7 +66,7 @@ func TestClusterStatus(t *testing.T) {
 			t.Errorf("%s: last change of hands %+v, want that of partition 1", tt.name, h)
 		}
 	}
-	s := clusterStatus("a", peers, []*nodeAnswer{told("id-a", 0, 2), told("id-b", 1)}, whole)
+	s := clusterStatus("a", peers, []*nodeReport{told("id-a", 0, 2), told("id-b", 1)}, whole)
 	if s.Alarms[partition.LogGap] != 2 || s.RejectedBy["no_key"] != 4 {
 		t.Errorf("added up: alarms %v, rejected %v, want 2, 4", s.Alarms, s.RejectedBy)
 	}
@@ -80,14 +80,40 @@ func TestRates(t *testing.T) {
 		t.Errorf("before anything: %+v", got)
 	}
 	for i := range 20 {
-		r.note(look{start.Add(time.Duration(i) * time.Second), actors.PartitionCounts{Messages: uint64(i * 100), Transitions: uint64(i)}})
+		r.record(rateSample{start.Add(time.Duration(i) * time.Second), actors.PartitionCounts{Messages: uint64(i * 100), Transitions: uint64(i)}})
 	}
 	if got, want := r.perSecond(), (Rates{100, 1}); got != want {
 		t.Errorf("steady: got %+v, want %+v", got, want)
 	}
-	r.note(look{start.Add(20 * time.Second), actors.PartitionCounts{Messages: 5}})
-	r.note(look{start.Add(21 * time.Second), actors.PartitionCounts{Messages: 12}})
+	r.record(rateSample{start.Add(20 * time.Second), actors.PartitionCounts{Messages: 5}})
+	r.record(rateSample{start.Add(21 * time.Second), actors.PartitionCounts{Messages: 12}})
 	if got, want := r.perSecond(), (Rates{7, 0}); got != want {
 		t.Errorf("after the counters began anew: got %+v, want %+v", got, want)
+	}
+}
+
+// TestLatency: quantiles of two nodes together, to within a fifth.
+func TestLatency(t *testing.T) {
+	t.Parallel()
+	var a, b histogram
+	before := a.sample(time.Now())
+	for i := range 980 {
+		a.count(time.Duration(800+i) * time.Microsecond)
+	}
+	for range 20 {
+		b.count(40 * time.Millisecond)
+	}
+	after := before.at.Add(time.Minute)
+	got := latencyOf([]latencyReport{between(before, a.sample(after)), between(before, b.sample(after))})
+	if got == nil || got.Of != 1000 || got.Over != 60 || got.P50 < 1.29 || got.P50 > 1.6 || got.P99 < 40 || got.P99 > 50 {
+		t.Errorf("got %+v, want about 1.3 and 40 ms of 1000 in 60 s", got)
+	}
+	if got := latencyOf([]latencyReport{between(before, before)}); got != nil {
+		t.Errorf("got %+v of nothing", got)
+	}
+	for _, d := range []time.Duration{0, time.Microsecond, 5 * time.Microsecond, 999 * time.Microsecond, time.Second, time.Minute} {
+		if most := bucketLimit(bucketOf(d)); most < d || most > max(10*time.Microsecond, d+d/4+time.Microsecond) {
+			t.Errorf("%v is counted as up to %v", d, most)
+		}
 	}
 }

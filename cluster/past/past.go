@@ -29,9 +29,9 @@ import (
 
 const (
 	// usersMax and sizeMax bound the cache of users' messages, and setsMax that of rule sets.
-	peopleMax = 16
-	sizeMax   = 4 << 20 // bytes per user
-	setsMax   = 16
+	usersMax = 16
+	sizeMax  = 4 << 20 // bytes per user
+	setsMax  = 16
 	// readingMax bounds the concurrent reads of logs.
 	readingMax = 2
 )
@@ -39,18 +39,18 @@ const (
 // Reader serves explanation queries. It is safe for concurrent use.
 type Reader struct {
 	definitions *bus.Definitions
-	inForce     func(revision uint64) *rules.RuleSet
+	active      func(revision uint64) *rules.RuleSet
 	logs        *journal.Journal
 	config      session.Config
 
 	reading chan struct{}
 
-	mu     sync.Mutex
-	people []*person // most recently used last
-	sets   []*rules.RuleSet
+	mu    sync.Mutex
+	users []*cachedUser // most recently used last
+	sets  []*rules.RuleSet
 }
 
-type person struct {
+type cachedUser struct {
 	key    membership.UserKey
 	mu     sync.Mutex
 	own    *journal.Own
@@ -61,7 +61,7 @@ type person struct {
 // New returns a Reader of an installation's logs. inForce saves compilation: it returns the rule set of an
 // active revision, and nil for any other.
 func New(d *bus.Definitions, inForce func(revision uint64) *rules.RuleSet, logs *journal.Journal, config session.Config) *Reader {
-	return &Reader{definitions: d, inForce: inForce, logs: logs, config: config, reading: make(chan struct{}, readingMax)}
+	return &Reader{definitions: d, active: inForce, logs: logs, config: config, reading: make(chan struct{}, readingMax)}
 }
 
 // Question is a query that asks why a user is or is not in an audience. Times are Unix milliseconds.
@@ -102,26 +102,26 @@ var ErrThen = errors.New("what is to happen cannot be used")
 // Now adds the requested projections to an explanation of the present. It modifies s, which must be a copy of
 // the user's state.
 func (r *Reader) Now(ctx context.Context, q *Question, x *membership.Explanation, s *session.Session) (*membership.Explanation, error) {
-	a := &answer{question: q, config: r.config}
-	a.run = dryrun.NewPart(s.Rules(), r.config, dryrun.Part{Number: x.Partition, Give: nothing}, a.hear)
+	a := &explainer{question: q, config: r.config}
+	a.run = dryrun.NewPart(s.Rules(), r.config, dryrun.Part{Number: x.Partition, Give: discardTransfer}, a.onTransition)
 	a.run.Restore(s)
 	at, seq := s.Applied()
-	told, err := a.explain(max(at, x.At), seq)
+	projected, err := a.explain(max(at, x.At), seq)
 	if err != nil {
 		return nil, err
 	}
 	if len(q.Then) > 0 {
-		told.Partition, x = x.Partition, told
+		projected.Partition, x = x.Partition, projected
 	}
-	x.Ahead, x.Would = told.Ahead, told.Would
+	x.Ahead, x.Would = projected.Ahead, projected.Would
 	return x, r.logs.Name(ctx, nil, x)
 }
 
-func nothing(membership.Position, []byte) {}
+func discardTransfer(membership.Position, []byte) {}
 
 // Then explains a past time by replaying the log. The trail in now saves most of the reading.
 func (r *Reader) Then(ctx context.Context, q *Question, now *actors.Inspection) (*membership.Explanation, error) {
-	p, err := r.person(q.Key)
+	p, err := r.user(q.Key)
 	if err != nil {
 		return nil, err
 	}
@@ -131,7 +131,7 @@ func (r *Reader) Then(ctx context.Context, q *Question, now *actors.Inspection) 
 		return nil, err
 	}
 	x, err := r.then(ctx, q, p, now)
-	if errors.Is(err, errFurther) {
+	if errors.Is(err, errNeedsFullLog) {
 		if err = r.beginAt(p, nil); err == nil {
 			x, err = r.then(ctx, q, p, now)
 		}
@@ -140,11 +140,11 @@ func (r *Reader) Then(ctx context.Context, q *Question, now *actors.Inspection) 
 }
 
 // errNeedsFullLog is returned when a replay needs messages from before the state that it started with.
-var errFurther = errors.New("the time is outside the retained history")
+var errNeedsFullLog = errors.New("the time is outside the retained history")
 
 // begin restarts a user's cached messages at the latest saved state that precedes all requested times, unless
 // the cache already suffices.
-func (r *Reader) begin(p *person, q *Question, now *actors.Inspection) error {
+func (r *Reader) begin(p *cachedUser, q *Question, now *actors.Inspection) error {
 	asked := q.At
 	if q.From > 0 {
 		asked = min(asked, q.From)
@@ -163,7 +163,7 @@ func (r *Reader) begin(p *person, q *Question, now *actors.Inspection) error {
 	return r.beginAt(p, known)
 }
 
-func (r *Reader) beginAt(p *person, known *actors.Known) (err error) {
+func (r *Reader) beginAt(p *cachedUser, known *actors.Known) (err error) {
 	after, at := uint64(0), int64(0)
 	if known != nil {
 		after, at = known.Seq, known.At
@@ -173,7 +173,7 @@ func (r *Reader) beginAt(p *person, known *actors.Known) (err error) {
 	return err
 }
 
-func (r *Reader) then(ctx context.Context, q *Question, p *person, now *actors.Inspection) (*membership.Explanation, error) {
+func (r *Reader) then(ctx context.Context, q *Question, p *cachedUser, now *actors.Inspection) (*membership.Explanation, error) {
 	if err := r.read(ctx, p, journal.Trail{Since: now.RecentSince, At: now.Recent, Read: now.Read}); err != nil {
 		return nil, err
 	}
@@ -193,7 +193,7 @@ func (r *Reader) then(ctx context.Context, q *Question, p *person, now *actors.I
 
 // read adds the log's new messages to the cache. Concurrent reads are limited to protect the server, and a
 // user with more than sizeMax bytes is dropped from the cache.
-func (r *Reader) read(ctx context.Context, p *person, trail journal.Trail) error {
+func (r *Reader) read(ctx context.Context, p *cachedUser, trail journal.Trail) error {
 	select {
 	case r.reading <- struct{}{}:
 		defer func() { <-r.reading }()
@@ -207,35 +207,35 @@ func (r *Reader) read(ctx context.Context, p *person, trail journal.Trail) error
 	if p.own.Size > sizeMax {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		r.people = slices.DeleteFunc(r.people, func(other *person) bool { return other == p })
+		r.users = slices.DeleteFunc(r.users, func(other *cachedUser) bool { return other == p })
 	}
 	return err
 }
 
 // user returns a user's cache entry, which it creates if needed.
-func (r *Reader) person(key membership.UserKey) (*person, error) {
+func (r *Reader) user(key membership.UserKey) (*cachedUser, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if i := slices.IndexFunc(r.people, func(p *person) bool { return p.key == key }); i >= 0 {
-		p := r.people[i]
-		r.people = append(slices.Delete(r.people, i, i+1), p)
+	if i := slices.IndexFunc(r.users, func(p *cachedUser) bool { return p.key == key }); i >= 0 {
+		p := r.users[i]
+		r.users = append(slices.Delete(r.users, i, i+1), p)
 		return p, nil
 	}
 	own, err := r.logs.NewOwn(key, 0, 0)
 	if err != nil {
 		return nil, err
 	}
-	if len(r.people) == peopleMax {
-		r.people = slices.Delete(r.people, 0, 1)
+	if len(r.users) == usersMax {
+		r.users = slices.Delete(r.users, 0, 1)
 	}
-	p := &person{key: key, own: own}
-	r.people = append(r.people, p)
+	p := &cachedUser{key: key, own: own}
+	r.users = append(r.users, p)
 	return p, nil
 }
 
 // ruleSet returns the rule set of a revision.
-func (r *Reader) set(ctx context.Context, revision uint64) (*rules.RuleSet, error) {
-	if set := r.inForce(revision); set != nil {
+func (r *Reader) ruleSet(ctx context.Context, revision uint64) (*rules.RuleSet, error) {
+	if set := r.active(revision); set != nil {
 		return set, nil
 	}
 	r.mu.Lock()
@@ -265,43 +265,43 @@ func (r *Reader) set(ctx context.Context, revision uint64) (*rules.RuleSet, erro
 
 // firstRuleSet returns the rule set that was active at the start of the log. Owners append every revision, so
 // it precedes the first one in the log.
-func (r *Reader) first(ctx context.Context, own *journal.Own) (*rules.RuleSet, error) {
+func (r *Reader) firstRuleSet(ctx context.Context, own *journal.Own) (*rules.RuleSet, error) {
 	for i := range own.Messages {
 		if own.Messages[i].Kind == subject.KindRules {
 			revision, err := partition.DecodeRules(own.Messages[i].Body)
 			if err != nil || revision == 0 {
 				continue
 			}
-			return r.set(ctx, revision-1)
+			return r.ruleSet(ctx, revision-1)
 		}
 	}
 	manifest, _, err := r.definitions.Current(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return r.set(ctx, manifest.Revision)
+	return r.ruleSet(ctx, manifest.Revision)
 }
 
 // newRun returns a dry run in the state that precedes a user's cached messages.
-func (r *Reader) run(ctx context.Context, q *Question, p *person, hear func(*membership.Published)) (*dryrun.Run, error) {
-	part := dryrun.Part{Number: p.own.Partition, Give: nothing}
+func (r *Reader) newRun(ctx context.Context, q *Question, p *cachedUser, hear func(*membership.Published)) (*dryrun.Run, error) {
+	part := dryrun.Part{Number: p.own.Partition, Give: discardTransfer}
 	if q.Set != nil {
 		return dryrun.NewPart(q.Set, r.config, part, hear), nil
 	}
 	if p.known == nil {
-		set, err := r.first(ctx, p.own)
+		set, err := r.firstRuleSet(ctx, p.own)
 		if err != nil {
 			return nil, err
 		}
 		return dryrun.NewPart(set, r.config, part, hear), nil
 	}
-	set, err := r.set(ctx, p.known.Revision)
+	set, err := r.ruleSet(ctx, p.known.Revision)
 	if err != nil {
 		return nil, err
 	}
 	s, err := session.Decode(p.key, p.known.State, set, r.config)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errFurther, err)
+		return nil, fmt.Errorf("%w: %w", errNeedsFullLog, err)
 	}
 	run := dryrun.NewPart(set, r.config, part, hear)
 	run.Restore(s)
@@ -309,10 +309,10 @@ func (r *Reader) run(ctx context.Context, q *Question, p *person, hear func(*mem
 }
 
 // replay applies a user's messages up to q.At, and explains that time.
-func (r *Reader) replay(ctx context.Context, q *Question, p *person) (*membership.Explanation, error) {
-	own, a := p.own, &answer{question: q, config: r.config}
+func (r *Reader) replay(ctx context.Context, q *Question, p *cachedUser) (*membership.Explanation, error) {
+	own, a := p.own, &explainer{question: q, config: r.config}
 	var err error
-	if a.run, err = r.run(ctx, q, p, a.hear); err != nil {
+	if a.run, err = r.newRun(ctx, q, p, a.onTransition); err != nil {
 		return nil, err
 	}
 	if q.From > 0 {
@@ -328,7 +328,7 @@ func (r *Reader) replay(ctx context.Context, q *Question, p *person) (*membershi
 		if m.Kind == subject.KindRules && q.Set != nil {
 			continue
 		}
-		err := a.do(m.At, func() error { return r.happen(ctx, a.run, own, i) })
+		err := a.do(m.At, func() error { return r.applyMessage(ctx, a.run, own, i) })
 		var unusable *membership.Rejection
 		if err != nil && !errors.As(err, &unusable) { // a live partition also rejects the message and continues
 			return nil, err
@@ -362,7 +362,7 @@ func messageOf(m *journal.Message) dryrun.Message {
 }
 
 // applyMessage applies own's message i to a run.
-func (r *Reader) happen(ctx context.Context, run *dryrun.Run, own *journal.Own, i int) error {
+func (r *Reader) applyMessage(ctx context.Context, run *dryrun.Run, own *journal.Own, i int) error {
 	m := &own.Messages[i]
 	if m.Kind != subject.KindRules {
 		return run.Apply(messageOf(m))
@@ -371,12 +371,12 @@ func (r *Reader) happen(ctx context.Context, run *dryrun.Run, own *journal.Own, 
 	if err != nil || revision <= run.Rules().Revision() {
 		return nil //nolint:nilerr // an unreadable message has no effect, as in a live partition
 	}
-	set, err := r.set(ctx, revision)
+	set, err := r.ruleSet(ctx, revision)
 	if err != nil {
 		return err
 	}
 	if own.After > 0 && rules.NewReplay(run.Rules(), set) != nil {
-		return errFurther // new conditions are backfilled from the whole log
+		return errNeedsFullLog // new conditions are backfilled from the whole log
 	}
 	reach := func(at int64) rules.Reach { return partition.DecodeReach(m.Body, at) }
 	return run.Replace(dryrun.Change{At: m.At, Seq: m.Sequence, Rules: set, Reach: reach}, func(since int64, each func(dryrun.Message)) error {
@@ -390,22 +390,22 @@ func (r *Reader) happen(ctx context.Context, run *dryrun.Run, own *journal.Own, 
 }
 
 // explainer builds an explanation from a dry run.
-type answer struct {
-	question *Question
-	config   session.Config
-	run      *dryrun.Run
-	course   *dryrun.Course // nil unless the query has From
-	telling  bool
-	ahead    []membership.Ahead
+type explainer struct {
+	question   *Question
+	config     session.Config
+	run        *dryrun.Run
+	course     *dryrun.Course // nil unless the query has From
+	projecting bool
+	ahead      []membership.Ahead
 }
 
-func (a *answer) hear(t *membership.Published) {
-	if a.telling && len(a.ahead) < membership.AheadMax {
+func (a *explainer) onTransition(t *membership.Published) {
+	if a.projecting && len(a.ahead) < membership.AheadMax {
 		a.ahead = append(a.ahead, membership.Ahead{Audience: t.Audience, Shadow: t.Shadow, Type: t.Kind.String(), At: t.Position.At, Cause: t.Cause})
 	}
 }
 
-func (a *answer) do(at int64, happens func() error) error {
+func (a *explainer) do(at int64, happens func() error) error {
 	if a.course != nil {
 		return a.course.Do(at, happens)
 	}
@@ -417,7 +417,7 @@ func (a *answer) do(at int64, happens func() error) error {
 
 // explain explains the state at a time, after the message with sequence last, and adds the requested
 // projections.
-func (a *answer) explain(at int64, last uint64) (*membership.Explanation, error) {
+func (a *explainer) explain(at int64, last uint64) (*membership.Explanation, error) {
 	q := a.question
 	if len(q.Then) > 0 {
 		m, err := q.event()
@@ -439,7 +439,7 @@ func (a *answer) explain(at int64, last uint64) (*membership.Explanation, error)
 			return nil, err
 		}
 	}
-	a.telling = q.Ahead
+	a.projecting = q.Ahead
 	if a.course != nil {
 		if err := a.course.Pass(max(at, q.Until)); err != nil {
 			return nil, err

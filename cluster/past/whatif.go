@@ -16,7 +16,7 @@ const wouldMax = 6
 
 // would tries each event that the audience names, and a different value of each trait. Each attempt uses its
 // own copy of the user's state.
-func (a *answer) would(config session.Config, at int64, last uint64) ([]membership.Would, error) {
+func (a *explainer) would(config session.Config, at int64, last uint64) ([]membership.Would, error) {
 	q := a.question
 	definition, known := a.run.Rules().Definition(q.Audience)
 	if !known {
@@ -24,15 +24,15 @@ func (a *answer) would(config session.Config, at int64, last uint64) ([]membersh
 	}
 	now, _ := a.run.Explain(q.Key, at, q.Audience)
 	var out []membership.Would
-	for _, then := range possible(definition.When, now.Member) {
-		one := &answer{question: &Question{Key: q.Key, Audience: q.Audience, Ahead: true, Then: then}}
-		one.run = dryrun.NewPart(a.run.Rules(), config, dryrun.Part{Number: now.Partition, Give: nothing}, one.hear)
+	for _, then := range sampleInputs(definition.When, now.Member) {
+		one := &explainer{question: &Question{Key: q.Key, Audience: q.Audience, Ahead: true, Then: then}}
+		one.run = dryrun.NewPart(a.run.Rules(), config, dryrun.Part{Number: now.Partition, Give: discardTransfer}, one.onTransition)
 		if s := a.run.Session(q.Key); s != nil {
-			alike, err := s.Copy()
+			clone, err := s.Copy()
 			if err != nil {
 				return nil, err
 			}
-			one.run.Restore(alike)
+			one.run.Restore(clone)
 		}
 		x, err := one.explain(at, last)
 		if err != nil {
@@ -48,7 +48,7 @@ func (a *answer) would(config session.Config, at int64, last uint64) ([]membersh
 }
 
 // sampleInputs generates distinct events and trait updates that a condition refers to.
-func possible(when audience.Condition, member bool) []json.RawMessage {
+func sampleInputs(when audience.Condition, member bool) []json.RawMessage {
 	var out []json.RawMessage
 	add := func(body map[string]any, ok bool) {
 		text, err := json.Marshal(body)
@@ -61,7 +61,7 @@ func possible(when audience.Condition, member bool) []json.RawMessage {
 			add(eventFor(m))
 		}
 		if c, is := c.(*audience.Trait); is {
-			value, ok := fitting(c.Operators)
+			value, ok := satisfyingValue(c.Operators)
 			if member {
 				value, ok = nil, true // it is deleted
 			}
@@ -84,7 +84,7 @@ func eventFor(m *audience.Match) (map[string]any, bool) {
 	properties := make(map[string]any)
 	for i := range m.Where {
 		w := &m.Where[i]
-		value, ok := fitting(w.Operators)
+		value, ok := satisfyingValue(w.Operators)
 		if !ok || strings.HasPrefix(w.Path, "context.") || strings.HasPrefix(w.Path, "traits.") || strings.Contains(w.Path, ".") {
 			return nil, false
 		}
@@ -107,7 +107,7 @@ func nested(path string, value any) map[string]any {
 
 // satisfyingValue returns a value that satisfies a single operator. For several there may be none, so it does
 // not try.
-func fitting(ops []audience.Operator) (any, bool) {
+func satisfyingValue(ops []audience.Operator) (any, bool) {
 	if len(ops) != 1 || ops[0].Ref != "" {
 		return nil, false
 	}

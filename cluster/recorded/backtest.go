@@ -50,7 +50,7 @@ func (r *Installation) Hindsight(ctx context.Context, draft *audience.Definition
 	if err != nil {
 		return nil, err
 	}
-	h := &looking{out: &Hindsight{New: []Late{}}}
+	h := &backtest{out: &Hindsight{New: []Late{}}}
 	for i := range int64(pointsMax) {
 		h.out.At = append(h.out.At, since+(until-since)*i/(pointsMax-1))
 	}
@@ -70,7 +70,7 @@ func (r *Installation) Hindsight(ctx context.Context, draft *audience.Definition
 		if h.out.Begins == 0 {
 			h.out.Begins = m.At
 		}
-		if err := h.pass(m.At); err != nil {
+		if err := h.advance(m.At); err != nil {
 			return err
 		}
 		for _, run := range h.runs {
@@ -81,7 +81,7 @@ func (r *Installation) Hindsight(ctx context.Context, draft *audience.Definition
 	if err != nil && err != ErrEnough { //nolint:errorlint // compares identity
 		return nil, err
 	}
-	if err := h.pass(until + 1); err != nil {
+	if err := h.advance(until + 1); err != nil {
 		return nil, err
 	}
 	h.conclude()
@@ -90,19 +90,19 @@ func (r *Installation) Hindsight(ctx context.Context, draft *audience.Definition
 
 // addRun adds the run of one side of a backtest: a definition and those that it refers to.
 // Each side has its own run, because both may need the audience's real key.
-func (r *Installation) addRun(ctx context.Context, h *looking, s *side, d *audience.Definition, defs map[membership.AudienceKey]*audience.Definition, p int) error {
+func (r *Installation) addRun(ctx context.Context, h *backtest, s *backtestSide, d *audience.Definition, defs map[membership.AudienceKey]*audience.Definition, p int) error {
 	key := backtested // recorded merges then bring none of the live audience's memberships
 	if d.Holdout != nil {
 		key = d.Audience // the split depends on it
 	}
-	set, err := r.compile(ctx, 1, closure([]*audience.Definition{called(d, key)}, defs))
+	set, err := r.compile(ctx, 1, closure([]*audience.Definition{activeCopy(d, key)}, defs))
 	if err != nil {
 		return err
 	}
 	silent := func(membership.Position, []byte) {} // the log already has the transfers
 	h.runs = append(h.runs, dryrun.NewPart(set, SessionConfig(&r.Settings), r.Part(p, silent), func(t *membership.Published) {
 		if t.Audience == key {
-			h.hear(s, t)
+			h.onTransition(s, t)
 		}
 	}))
 	return nil
@@ -114,7 +114,7 @@ func (r *Installation) Alone(ctx context.Context, draft *audience.Definition) (*
 	if err != nil {
 		return nil, err
 	}
-	return r.compile(ctx, 1, closure([]*audience.Definition{called(draft, draft.Audience)}, defs))
+	return r.compile(ctx, 1, closure([]*audience.Definition{activeCopy(draft, draft.Audience)}, defs))
 }
 
 // compile compiles definitions with the settings of the newest revision.
@@ -137,10 +137,10 @@ func (r *Installation) defined(ctx context.Context) (map[membership.AudienceKey]
 }
 
 // activeCopy returns an active copy of a definition under the given key.
-func called(d *audience.Definition, name membership.AudienceKey) *audience.Definition {
-	alike := *d
-	alike.Audience, alike.Status = name, audience.Active
-	return &alike
+func activeCopy(d *audience.Definition, name membership.AudienceKey) *audience.Definition {
+	clone := *d
+	clone.Audience, clone.Status = name, audience.Active
+	return &clone
 }
 
 // closure returns the wanted definitions with their transitive dependencies.
@@ -160,25 +160,25 @@ func closure(wanted []*audience.Definition, defs map[membership.AudienceKey]*aud
 }
 
 // backtestSide tracks the members under one of the two definitions.
-type side struct {
+type backtestSide struct {
 	now     map[membership.UserKey]bool
 	ever    map[membership.UserKey]bool // during the reported period
 	changes int
 }
 
-func newSide() *side {
-	return &side{now: make(map[membership.UserKey]bool), ever: make(map[membership.UserKey]bool)}
+func newSide() *backtestSide {
+	return &backtestSide{now: make(map[membership.UserKey]bool), ever: make(map[membership.UserKey]bool)}
 }
 
-type looking struct {
+type backtest struct {
 	out           *Hindsight
-	with, without *side
+	with, without *backtestSide
 	runs          []*dryrun.Run
 	entries       []Late // under the draft, during the reported period
 }
 
 // advance moves the runs forward to a time, and records the sizes at the points on the way.
-func (h *looking) pass(to int64) error {
+func (h *backtest) advance(to int64) error {
 	for next := len(h.out.With); next < pointsMax && h.out.At[next] < to; next++ {
 		for _, run := range h.runs {
 			if err := run.Advance(h.out.At[next]); err != nil {
@@ -186,7 +186,7 @@ func (h *looking) pass(to int64) error {
 			}
 		}
 		if next == 0 {
-			for _, s := range []*side{h.with, h.without} {
+			for _, s := range []*backtestSide{h.with, h.without} {
 				for key := range s.now {
 					s.ever[key] = true
 				}
@@ -197,7 +197,7 @@ func (h *looking) pass(to int64) error {
 	return nil
 }
 
-func (h *looking) hear(s *side, t *membership.Published) {
+func (h *backtest) onTransition(s *backtestSide, t *membership.Published) {
 	within := len(h.out.With) > 0 && t.Position.At >= h.out.At[0]
 	if within {
 		s.changes++
@@ -216,7 +216,7 @@ func (h *looking) hear(s *side, t *membership.Published) {
 	}
 }
 
-func (h *looking) conclude() {
+func (h *backtest) conclude() {
 	out := h.out
 	out.People, out.Changes = Pair{len(h.without.ever), len(h.with.ever)}, Pair{h.without.changes, h.with.changes}
 	for key := range h.with.ever {

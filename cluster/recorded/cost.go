@@ -30,8 +30,8 @@ type Cost struct {
 const (
 	// costEventsMax bounds the measured events, and costRounds is the number of measurements. The fastest
 	// counts, because other work shares the processors.
-	triedMax     = 4000
-	roundsOfCost = 5
+	costEventsMax = 4000
+	costRounds    = 5
 )
 
 // Cost measures an active audience, or draft if that is not nil. The error wraps [actors.ErrAudience] if
@@ -51,7 +51,7 @@ func (r *Installation) Cost(ctx context.Context, key membership.AudienceKey, dra
 	if defs[key] == nil {
 		return nil, fmt.Errorf("%w: %q", actors.ErrAudience, key)
 	}
-	with, without, err := alone(key, defs)
+	with, without, err := compilePair(key, defs)
 	if err != nil {
 		return nil, err
 	}
@@ -61,8 +61,8 @@ func (r *Installation) Cost(ctx context.Context, key membership.AudienceKey, dra
 	}
 	config := SessionConfig(&r.Settings)
 	c := &Cost{Audience: key}
-	full, bare := try(with, config, tried, key), try(without, config, tried, key)
-	if c.Events, c.People = full.events, full.people; c.Events > 0 {
+	full, bare := measureCost(with, config, tried, key), measureCost(without, config, tried, key)
+	if c.Events, c.People = full.events, full.users; c.Events > 0 {
 		c.Nanoseconds = max(0, float64(full.took-bare.took)/float64(c.Events))
 		c.Bytes = max(0, float64(full.size-bare.size)/float64(max(1, c.People)))
 		c.Changes = 2000 * float64(full.changes) / float64(c.Events)
@@ -71,7 +71,7 @@ func (r *Installation) Cost(ctx context.Context, key membership.AudienceKey, dra
 }
 
 // compilePair compiles an audience's dependencies with and without the audience.
-func alone(key membership.AudienceKey, defs map[membership.AudienceKey]*audience.Definition) (with, without *rules.RuleSet, err error) {
+func compilePair(key membership.AudienceKey, defs map[membership.AudienceKey]*audience.Definition) (with, without *rules.RuleSet, err error) {
 	wanted := closure([]*audience.Definition{defs[key]}, defs)
 	if with, err = rules.Compile(1, wanted); err == nil {
 		without, err = rules.Compile(1, wanted[1:])
@@ -82,14 +82,14 @@ func alone(key membership.AudienceKey, defs map[membership.AudienceKey]*audience
 // latest returns the latest events and trait updates, with an equal limit for each partition.
 func (r *Installation) latest(ctx context.Context) ([]dryrun.Message, error) {
 	var all []dryrun.Message
-	share := uint64(max(1, triedMax/r.Settings.Partitions))
+	share := uint64(max(1, costEventsMax/r.Settings.Partitions))
 	for p := range r.Settings.Partitions {
 		stream, err := r.streams.Stream(ctx, subject.LogStream(p))
 		if err != nil {
 			return nil, fmt.Errorf("look up %s: %w", subject.LogStream(p), err)
 		}
 		last := stream.CachedInfo().State.LastSeq
-		part := extent{
+		part := streamRange{
 			filters: []string{subject.Log(p, subject.KindEvents), subject.Log(p, subject.KindTraits)},
 			after:   last - min(last, share),
 		}
@@ -109,19 +109,19 @@ func (r *Installation) latest(ctx context.Context) ([]dryrun.Message, error) {
 }
 
 // costTrial is the measurement of one rule set on some messages.
-type trying struct {
-	events, people, changes, size int
-	took                          time.Duration
+type costTrial struct {
+	events, users, changes, size int
+	took                         time.Duration
 }
 
-func try(set *rules.RuleSet, config session.Config, messages []dryrun.Message, key membership.AudienceKey) trying {
+func measureCost(set *rules.RuleSet, config session.Config, messages []dryrun.Message, key membership.AudienceKey) costTrial {
 	decoded := make([]dryrun.Decoded, len(messages))
 	for i := range messages {
 		decoded[i].Decode(set, messages[i])
 	}
-	var out trying
-	for round := range roundsOfCost {
-		t, known := trying{}, false // only the second half counts: at first every user is new, which inflates the entries
+	var out costTrial
+	for round := range costRounds {
+		t, known := costTrial{}, false // only the second half counts: at first every user is new, which inflates the entries
 		run := dryrun.New(set, config, func(p *membership.Published) {
 			if known && p.Audience == key {
 				t.changes++
@@ -137,7 +137,7 @@ func try(set *rules.RuleSet, config session.Config, messages []dryrun.Message, k
 		if t.took = time.Since(began); round > 0 {
 			t.took = min(t.took, out.took)
 		}
-		t.people = run.Keys()
+		t.users = run.Keys()
 		run.Sessions(func(s *session.Session) { t.size += len(s.Encode(nil)) })
 		out = t
 	}

@@ -4,5 +4,5 @@ import "context"
 
 // Sample is Estimate for a large partition, with at most the given number of users.
 func (v *Preview) Sample(ctx context.Context, p, most int) (*Forecast, error) {
-	return v.tried(ctx, p, func(ctx context.Context, p int) error { return v.sample(ctx, p, most) })
+	return v.forecastWith(ctx, p, func(ctx context.Context, p int) error { return v.sample(ctx, p, most) })
 }

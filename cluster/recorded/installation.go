@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 	"time"
 
@@ -56,10 +57,10 @@ func (r *Installation) Log(ctx context.Context, p int, each func(*Message) error
 
 // LogFrom is [Installation.Log] for the messages stored at or after from, in Unix milliseconds.
 func (r *Installation) LogFrom(ctx context.Context, p int, from int64, each func(*Message) error) error {
-	return r.messages(ctx, p, extent{from: from}, each)
+	return r.messages(ctx, p, streamRange{from: from}, each)
 }
 
-func (r *Installation) messages(ctx context.Context, p int, part extent, each func(*Message) error) error {
+func (r *Installation) messages(ctx context.Context, p int, part streamRange, each func(*Message) error) error {
 	taken := make(map[int]membership.Position) // each sender's last transfer, to skip duplicates
 	gone, err := r.erasures(ctx, p)
 	if err != nil {
@@ -113,7 +114,7 @@ func (r *Installation) Transitions(ctx context.Context, audiences []membership.A
 	for _, a := range audiences {
 		filters = append(filters, subject.Transitions(string(a)), subject.ShadowTransitions(string(a)))
 	}
-	return r.read(ctx, subject.StreamTransitions, extent{filters: filters}, func(m jetstream.Msg, _ *jetstream.MsgMetadata) error {
+	return r.read(ctx, subject.StreamTransitions, streamRange{filters: filters}, func(m jetstream.Msg, _ *jetstream.MsgMetadata) error {
 		var p membership.Published
 		if err := p.UnmarshalJSON(m.Data()); err != nil {
 			return fmt.Errorf("%s: %w", m.Subject(), err)
@@ -127,7 +128,7 @@ func (r *Installation) Transitions(ctx context.Context, audiences []membership.A
 var ErrEnough = errors.New("enough is read")
 
 // streamRange selects the messages to read from a stream.
-type extent struct {
+type streamRange struct {
 	filters []string // subjects; empty means all
 	from    int64    // Unix milliseconds; 0 is the beginning
 	after   uint64   // a sequence, if not 0
@@ -135,7 +136,7 @@ type extent struct {
 }
 
 // read calls each for the selected messages that a stream has now, in order.
-func (r *Installation) read(ctx context.Context, stream string, part extent, each func(jetstream.Msg, *jetstream.MsgMetadata) error) error {
+func (r *Installation) read(ctx context.Context, stream string, part streamRange, each func(jetstream.Msg, *jetstream.MsgMetadata) error) error {
 	config := jetstream.OrderedConsumerConfig{FilterSubjects: part.filters}
 	if part.from > 0 {
 		from := time.UnixMilli(part.from)
@@ -176,4 +177,28 @@ func (r *Installation) read(ctx context.Context, stream string, part extent, eac
 			return err
 		}
 	}
+}
+
+// erasures are the users who were erased from one partition.
+type erasures struct {
+	list   *partition.ErasureList
+	legacy []partition.Nobody // erased by a release without the list
+}
+
+func (r *Installation) erasures(ctx context.Context, p int) (gone erasures, err error) {
+	checkpoint, err := r.conn.Checkpoint(ctx, p)
+	if err != nil {
+		return gone, err
+	}
+	if checkpoint != nil {
+		gone.legacy = checkpoint.Nobody
+	}
+	gone.list, err = r.conn.ErasureList(ctx, p)
+	return gone, err
+}
+
+// dropsTransfer reports whether a transfer's recipient has been erased since its link.
+func (e erasures) dropsTransfer(payload []byte) bool {
+	t, err := rules.DecodeHead(payload)
+	return err == nil && (t.Link.At <= partition.ErasedAt(e.legacy, t.To) || e.list.DropsTransfer(t, math.MaxUint64))
 }

@@ -70,7 +70,7 @@ func (r *Installation) Merges(ctx context.Context, progress func(read int)) (*Me
 }
 
 func (m *Merges) addSnapshot(ctx context.Context, h *History, stored bus.Stored) error {
-	name, ok := h.recorded.Settings.Snapshots().Key(stored.Subject)
+	name, ok := h.installation.Settings.Snapshots().Key(stored.Subject)
 	if !ok || len(stored.Data) == 0 {
 		return nil
 	}
@@ -80,7 +80,7 @@ func (m *Merges) addSnapshot(ctx context.Context, h *History, stored bus.Stored)
 		if err != nil {
 			return err
 		}
-		if s, unusable := session.Decode(key, snapshot.State, set, SessionConfig(&h.recorded.Settings)); unusable == nil {
+		if s, unusable := session.Decode(key, snapshot.State, set, SessionConfig(&h.installation.Settings)); unusable == nil {
 			links, _ := s.Links()
 			m.Add(key, links)
 			return nil

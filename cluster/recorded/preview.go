@@ -26,13 +26,13 @@ import (
 // Like a partition's new owner, it restores the snapshots and replays the rest of the log. It then changes
 // the rules.
 type Preview struct {
-	recorded *Installation
-	history  *History
-	next     *rules.RuleSet
-	named    membership.AudienceKey // the audience for which example users are listed; empty for none
-	probes   int
-	carrying map[membership.AudienceKey]bool // the drafts that carry fields
-	spread   *spreading                      // nil unless a distribution was requested
+	installation *Installation
+	history      *History
+	next         *rules.RuleSet
+	named        membership.AudienceKey // the audience for which example users are listed; empty for none
+	probes       int
+	carrying     map[membership.AudienceKey]bool // the drafts that carry fields
+	spread       *distribution                   // nil unless a distribution was requested
 	// recalled holds the backfills of anonymous history, by revision and partition. It stays empty if there
 	// are no identity merges.
 	recalled map[uint64][][]dryrun.Message
@@ -54,7 +54,7 @@ func (r *Installation) preview(ctx context.Context, drafts []*audience.Definitio
 	if err != nil {
 		return nil, err
 	}
-	v := &Preview{recorded: r, history: h, recalled: make(map[uint64][][]dryrun.Message)}
+	v := &Preview{installation: r, history: h, recalled: make(map[uint64][][]dryrun.Message)}
 	v.carrying = carrying(drafts)
 	if len(drafts) == 1 && drafts[0].Attribute() == "" {
 		probes := probesOf(drafts[0])
@@ -78,7 +78,7 @@ func (h *History) after(ctx context.Context, drafts []*audience.Definition, prun
 	for _, key := range slices.Sorted(maps.Keys(defs)) {
 		versioned = append(versioned, audience.Versioned{Definition: defs[key], Version: 1})
 	}
-	return h.recorded.compile(ctx, h.Newest+1, versioned)
+	return h.installation.compile(ctx, h.Newest+1, versioned)
 }
 
 // Newest returns the revision that the drafts would follow.
@@ -89,35 +89,35 @@ func (v *Preview) Newest() uint64 { return v.history.Newest }
 func (v *Preview) Count(ctx context.Context, p int) (*Forecast, error) {
 	newest, err := v.history.At(ctx, v.history.Newest)
 	if err == nil {
-		err = v.recall(ctx, newest, v.next)
+		err = v.loadAnonymousHistory(ctx, newest, v.next)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return v.tried(ctx, p, v.count)
+	return v.forecastWith(ctx, p, v.count)
 }
 
 // Estimate is a faster Count. It omits anonymous history unless that has already been read, and samples the
 // users of a large partition. Either marks the result as rough.
 func (v *Preview) Estimate(ctx context.Context, p int) (*Forecast, error) {
-	much, err := v.much(ctx, p)
+	large, err := v.isLarge(ctx, p)
 	if err != nil {
 		return nil, err
 	}
-	if much {
-		return v.tried(ctx, p, func(ctx context.Context, p int) error { return v.sample(ctx, p, someMax) })
+	if large {
+		return v.forecastWith(ctx, p, func(ctx context.Context, p int) error { return v.sample(ctx, p, sampleUsersMax) })
 	}
-	return v.tried(ctx, p, v.count)
+	return v.forecastWith(ctx, p, v.count)
 }
 
 // forecastWith builds a partition's forecast with try, which counts or samples.
-func (v *Preview) tried(ctx context.Context, p int, try func(context.Context, int) error) (*Forecast, error) {
-	linked, err := v.signedIn(ctx)
+func (v *Preview) forecastWith(ctx context.Context, p int, try func(context.Context, int) error) (*Forecast, error) {
+	linked, err := v.hasMerges(ctx)
 	if err != nil {
 		return nil, err
 	}
 	f := &Forecast{
-		At: time.Now().UnixMilli(), Done: 1, Of: v.recorded.Settings.Partitions,
+		At: time.Now().UnixMilli(), Done: 1, Of: v.installation.Settings.Partitions,
 		Audiences: make(map[membership.AudienceKey]*Moves), Conditions: make([]int, v.probes), People: []Mover{}, Rough: linked && v.recalled[v.next.Revision()] == nil,
 	}
 	v.forecast, v.changing = f, false
@@ -132,18 +132,18 @@ func (v *Preview) tried(ctx context.Context, p int, try func(context.Context, in
 }
 
 func (v *Preview) count(ctx context.Context, p int) error {
-	run, last, err := v.now(ctx, p)
+	run, last, err := v.currentState(ctx, p)
 	if err != nil {
 		return err
 	}
 	v.forecast.Messages = []uint64{last}
-	return v.alter(ctx, &replacing{
+	return v.applyDrafts(ctx, &ruleChanger{
 		run: run, p: p, at: last, past: v.history.past(ctx, p, last+1), recalled: v.recalled[v.next.Revision()] != nil,
 	})
 }
 
 // ruleChanger applies one or more rule changes to a partition's users after the end of its log.
-type replacing struct {
+type ruleChanger struct {
 	run      *dryrun.Run
 	p        int
 	at       uint64 // the sequence of the last message, real or simulated
@@ -154,15 +154,15 @@ type replacing struct {
 
 // applyDrafts activates the drafts for all users of a run, and counts the result. Stored revisions that the
 // partition has not activated yet are applied first.
-func (v *Preview) alter(ctx context.Context, r *replacing) (err error) {
-	if r.keep, err = v.keep(ctx, r.p); err != nil {
+func (v *Preview) applyDrafts(ctx context.Context, r *ruleChanger) (err error) {
+	if r.keep, err = v.retention(ctx, r.p); err != nil {
 		return err
 	}
 	for r.run.Rules().Revision() < v.history.Newest {
 		v.forecast.Pending = v.history.Newest
 		set, err := v.history.At(ctx, r.run.Rules().Revision()+1)
 		if err == nil && r.recalled {
-			err = v.recall(ctx, r.run.Rules(), set)
+			err = v.loadAnonymousHistory(ctx, r.run.Rules(), set)
 		}
 		if err == nil {
 			err = v.replace(r, set)
@@ -194,7 +194,7 @@ func (v *Preview) alter(ctx context.Context, r *replacing) (err error) {
 	return nil
 }
 
-func (v *Preview) replace(r *replacing, set *rules.RuleSet) error {
+func (v *Preview) replace(r *ruleChanger, set *rules.RuleSet) error {
 	var recalled []dryrun.Message
 	if all := v.recalled[set.Revision()]; all != nil && r.recalled {
 		recalled = all[r.p]
@@ -216,19 +216,19 @@ func changeTo(set *rules.RuleSet, at int64, seq uint64, keep audience.Millis) dr
 }
 
 // currentState returns a run with all users of a partition, as of the end of its log.
-func (v *Preview) now(ctx context.Context, p int) (run *dryrun.Run, last uint64, err error) {
-	c, err := v.recorded.conn.Checkpoint(ctx, p)
+func (v *Preview) currentState(ctx context.Context, p int) (run *dryrun.Run, last uint64, err error) {
+	c, err := v.installation.conn.Checkpoint(ctx, p)
 	if err != nil {
 		return nil, 0, err
 	}
 	silent := func(membership.Position, []byte) {}
 	if c == nil {
 		c = &partition.Checkpoint{}
-		run, err = v.history.Run(ctx, p, v.tell, silent)
+		run, err = v.history.Run(ctx, p, v.countTransition, silent)
 	} else {
 		var set *rules.RuleSet
 		if set, err = v.history.At(ctx, c.Revision); err == nil {
-			run = dryrun.NewPart(set, SessionConfig(&v.recorded.Settings), v.recorded.Part(p, silent), v.tell)
+			run = dryrun.NewPart(set, SessionConfig(&v.installation.Settings), v.installation.Part(p, silent), v.countTransition)
 			err = v.restore(ctx, p, run)
 		}
 	}
@@ -236,7 +236,7 @@ func (v *Preview) now(ctx context.Context, p int) (run *dryrun.Run, last uint64,
 		return nil, 0, err
 	}
 	last = c.Seq
-	err = v.recorded.LogFrom(ctx, p, c.Time/int64(time.Millisecond), func(m *Message) error {
+	err = v.installation.LogFrom(ctx, p, c.Time/int64(time.Millisecond), func(m *Message) error {
 		if m.Seq <= c.Seq {
 			return nil
 		}
@@ -255,13 +255,13 @@ func (v *Preview) now(ctx context.Context, p int) (run *dryrun.Run, last uint64,
 
 // restore loads a partition's snapshots into a run.
 func (v *Preview) restore(ctx context.Context, p int, run *dryrun.Run) error {
-	snapshots, prefix := v.recorded.Settings.Snapshots().Stream(p), v.recorded.Settings.Snapshots().Prefix(p)
-	part := extent{filters: []string{prefix + "*"}, newest: true}
-	erased, err := v.recorded.conn.ErasureList(ctx, p)
+	snapshots, prefix := v.installation.Settings.Snapshots().Stream(p), v.installation.Settings.Snapshots().Prefix(p)
+	part := streamRange{filters: []string{prefix + "*"}, newest: true}
+	erased, err := v.installation.conn.ErasureList(ctx, p)
 	if err != nil {
 		return err
 	}
-	return v.recorded.read(ctx, snapshots, part, func(m jetstream.Msg, _ *jetstream.MsgMetadata) error {
+	return v.installation.read(ctx, snapshots, part, func(m jetstream.Msg, _ *jetstream.MsgMetadata) error {
 		name, unnamed := subject.FromBucketKey(strings.TrimPrefix(m.Subject(), prefix))
 		if unnamed != nil || len(m.Data()) == 0 || m.Headers().Get("KV-Operation") != "" {
 			return nil //nolint:nilerr // not a user's snapshot
@@ -269,7 +269,7 @@ func (v *Preview) restore(ctx context.Context, p int, run *dryrun.Run) error {
 		if _, gone := erased.Covers(membership.UserKey(name), m.Data()); gone {
 			return nil
 		}
-		data, err := v.whole(ctx, snapshots, m)
+		data, err := v.joinParts(ctx, snapshots, m)
 		if err != nil {
 			return err
 		}
@@ -282,14 +282,14 @@ func (v *Preview) restore(ctx context.Context, p int, run *dryrun.Run) error {
 }
 
 // joinParts returns a snapshot's data, including any further parts of a large one.
-func (v *Preview) whole(ctx context.Context, snapshots string, m jetstream.Msg) ([]byte, error) {
+func (v *Preview) joinParts(ctx context.Context, snapshots string, m jetstream.Msg) ([]byte, error) {
 	id, parts, inParts := strings.Cut(m.Headers().Get("Usher-Parts"), " ")
 	if !inParts {
 		return m.Data(), nil
 	}
 	data, n := slices.Clone(m.Data()), 0
-	rest := extent{filters: []string{m.Subject() + "." + id + ".*"}}
-	err := v.recorded.read(ctx, snapshots, rest, func(part jetstream.Msg, _ *jetstream.MsgMetadata) error {
+	rest := streamRange{filters: []string{m.Subject() + "." + id + ".*"}}
+	err := v.installation.read(ctx, snapshots, rest, func(part jetstream.Msg, _ *jetstream.MsgMetadata) error {
 		data = append(data, part.Data()...)
 		n++
 		return nil
@@ -306,14 +306,14 @@ func (v *Preview) restoreOne(ctx context.Context, run *dryrun.Run, key membershi
 	if err != nil {
 		return err
 	}
-	if s, unusable := session.Decode(key, stored.State, set, SessionConfig(&v.recorded.Settings)); unusable == nil {
+	if s, unusable := session.Decode(key, stored.State, set, SessionConfig(&v.installation.Settings)); unusable == nil {
 		run.Restore(s)
 	}
 	return nil
 }
 
 // countTransition counts the transitions that the drafts cause.
-func (v *Preview) tell(t *membership.Published) {
+func (v *Preview) countTransition(t *membership.Published) {
 	if !v.changing || t.Shadow || t.Cause != membership.CauseRuleChanged {
 		return
 	}
@@ -344,8 +344,8 @@ func (v *Preview) countDelayed(s *session.Session, waited []membership.AudienceK
 }
 
 // retention returns the log's promised retention, which its rules messages state.
-func (v *Preview) keep(ctx context.Context, p int) (audience.Millis, error) {
-	stream, err := v.recorded.streams.Stream(ctx, subject.LogStream(p))
+func (v *Preview) retention(ctx context.Context, p int) (audience.Millis, error) {
+	stream, err := v.installation.streams.Stream(ctx, subject.LogStream(p))
 	if err != nil {
 		return 0, fmt.Errorf("look up %s: %w", subject.LogStream(p), err)
 	}

@@ -18,19 +18,19 @@ import (
 
 // loadAnonymousHistory computes, once per rule change, the backfills of anonymous history. They come from the
 // logs of the merged ids, whose owners would send them.
-func (v *Preview) recall(ctx context.Context, from, to *rules.RuleSet) error {
-	linked, err := v.signedIn(ctx)
+func (v *Preview) loadAnonymousHistory(ctx context.Context, from, to *rules.RuleSet) error {
+	linked, err := v.hasMerges(ctx)
 	if err != nil || !linked || v.recalled[to.Revision()] != nil {
 		return err
 	}
-	recalled := make([][]dryrun.Message, v.recorded.Settings.Partitions)
+	recalled := make([][]dryrun.Message, v.installation.Settings.Partitions)
 	for p := range recalled {
-		if err := v.recallFrom(ctx, p, from, to, recalled); err != nil {
+		if err := v.loadAnonymousHistoryFrom(ctx, p, from, to, recalled); err != nil {
 			return fmt.Errorf("partition %d: %w", p, err)
 		}
 	}
 	for p := range recalled {
-		gone, err := v.recorded.erasures(ctx, p)
+		gone, err := v.installation.erasures(ctx, p)
 		if err != nil {
 			return err
 		}
@@ -40,13 +40,13 @@ func (v *Preview) recall(ctx context.Context, from, to *rules.RuleSet) error {
 	return nil
 }
 
-func (v *Preview) recallFrom(ctx context.Context, p int, from, to *rules.RuleSet, recalled [][]dryrun.Message) error {
-	keep, err := v.keep(ctx, p)
+func (v *Preview) loadAnonymousHistoryFrom(ctx context.Context, p int, from, to *rules.RuleSet, recalled [][]dryrun.Message) error {
+	keep, err := v.retention(ctx, p)
 	if err != nil {
 		return err
 	}
-	part := v.recorded.Part(p, func(membership.Position, []byte) {})
-	run := dryrun.NewPart(from, SessionConfig(&v.recorded.Settings), part, func(*membership.Published) {})
+	part := v.installation.Part(p, func(membership.Position, []byte) {})
+	run := dryrun.NewPart(from, SessionConfig(&v.installation.Settings), part, func(*membership.Published) {})
 	given, err := run.Recall(changeTo(to, time.Now().UnixMilli(), math.MaxUint64, keep), v.history.past(ctx, p, math.MaxUint64))
 	for _, g := range given {
 		token, err := subject.Encode(string(g.To))
@@ -60,9 +60,9 @@ func (v *Preview) recallFrom(ctx context.Context, p int, from, to *rules.RuleSet
 }
 
 // hasMerges caches [Installation.hasMerges].
-func (v *Preview) signedIn(ctx context.Context) (bool, error) {
+func (v *Preview) hasMerges(ctx context.Context) (bool, error) {
 	if v.linked == nil {
-		linked, err := v.recorded.signedIn(ctx)
+		linked, err := v.installation.hasMerges(ctx)
 		if err != nil {
 			return false, err
 		}
@@ -72,7 +72,7 @@ func (v *Preview) signedIn(ctx context.Context) (bool, error) {
 }
 
 // hasMerges reports whether the retained logs have any identity merge.
-func (r *Installation) signedIn(ctx context.Context) (bool, error) {
+func (r *Installation) hasMerges(ctx context.Context) (bool, error) {
 	for p := range r.Settings.Partitions {
 		stream, err := r.streams.Stream(ctx, subject.LogStream(p))
 		if err != nil {

@@ -26,46 +26,46 @@ import (
 const (
 	// exactCountMax is the most messages or users of a partition that can be read quickly. Above it, an
 	// estimate uses a sample.
-	soonMax = 25_000
+	exactCountMax = 25_000
 	// sampleUsersMax bounds the sampled users, and tracesMax the messages that are read for them, however
 	// long the log is. Only each user's latest traceMax are read.
-	someMax   = 500
-	tracesMax = 5000
-	traceMax  = 100
+	sampleUsersMax = 500
+	tracesMax      = 5000
+	traceMax       = 100
 )
 
 // userSample holds the users of a partition whose keys have the smallest hashes. Their snapshots have the log
 // positions of their messages.
-type some struct {
-	run    *dryrun.Run
-	prefix string // of the subjects of the partition's snapshots
-	people int
-	most   uint64  // the largest sampled hash
-	share  float64 // the sampled fraction of the partition's users
-	traces []uint64
-	own    []dryrun.Message // nil before they are read
-	latest []dryrun.Message // the messages since the checkpoint
+type userSample struct {
+	run     *dryrun.Run
+	prefix  string // of the subjects of the partition's snapshots
+	users   int
+	maxHash uint64  // the largest sampled hash
+	share   float64 // the sampled fraction of the partition's users
+	traces  []uint64
+	own     []dryrun.Message // nil before they are read
+	latest  []dryrun.Message // the messages since the checkpoint
 }
 
 // isLarge reports whether an exact count of a partition would be slow.
-func (v *Preview) much(ctx context.Context, p int) (bool, error) {
-	log, err := v.recorded.streams.Stream(ctx, subject.LogStream(p))
+func (v *Preview) isLarge(ctx context.Context, p int) (bool, error) {
+	log, err := v.installation.streams.Stream(ctx, subject.LogStream(p))
 	if err != nil {
 		return false, fmt.Errorf("look up %s: %w", subject.LogStream(p), err)
 	}
-	layout := v.recorded.Settings.Snapshots()
+	layout := v.installation.Settings.Snapshots()
 	snapshots := layout.Stream(p)
-	stored, err := v.recorded.streams.Stream(ctx, snapshots)
+	stored, err := v.installation.streams.Stream(ctx, snapshots)
 	if err != nil {
 		return false, fmt.Errorf("look up %s: %w", snapshots, err)
 	}
-	people := stored.CachedInfo().State.Msgs * uint64(len(layout.Streams())) / uint64(v.recorded.Settings.Partitions)
-	return max(people, log.CachedInfo().State.Msgs) > soonMax, nil
+	users := stored.CachedInfo().State.Msgs * uint64(len(layout.Streams())) / uint64(v.installation.Settings.Partitions)
+	return max(users, log.CachedInfo().State.Msgs) > exactCountMax, nil
 }
 
 // sample extrapolates a partition's forecast from at most the given number of users.
 func (v *Preview) sample(ctx context.Context, p, most int) error {
-	c, err := v.recorded.conn.Checkpoint(ctx, p)
+	c, err := v.installation.conn.Checkpoint(ctx, p)
 	if err != nil {
 		return err
 	}
@@ -76,8 +76,8 @@ func (v *Preview) sample(ctx context.Context, p, most int) error {
 	if err != nil {
 		return err
 	}
-	part := v.recorded.Part(p, func(membership.Position, []byte) {})
-	s := &some{run: dryrun.NewPart(set, SessionConfig(&v.recorded.Settings), part, v.tell)}
+	part := v.installation.Part(p, func(membership.Position, []byte) {})
+	s := &userSample{run: dryrun.NewPart(set, SessionConfig(&v.installation.Settings), part, v.countTransition)}
 	if err := v.pick(ctx, p, most, s); err != nil {
 		return err
 	}
@@ -86,19 +86,19 @@ func (v *Preview) sample(ctx context.Context, p, most int) error {
 	if err != nil {
 		return err
 	}
-	if err := v.alter(ctx, &replacing{run: s.run, p: p, at: last, past: past}); err != nil {
+	if err := v.applyDrafts(ctx, &ruleChanger{run: s.run, p: p, at: last, past: past}); err != nil {
 		return err
 	}
-	v.forecast.Rough, v.forecast.Sampled = true, s.people
+	v.forecast.Rough, v.forecast.Sampled = true, s.users
 	v.forecast.scale(1 / s.share)
 	return nil
 }
 
 // pick selects the sample and restores its users.
-func (v *Preview) pick(ctx context.Context, p, most int, s *some) error {
-	snapshots, prefix := v.recorded.Settings.Snapshots().Stream(p), v.recorded.Settings.Snapshots().Prefix(p)
+func (v *Preview) pick(ctx context.Context, p, most int, s *userSample) error {
+	snapshots, prefix := v.installation.Settings.Snapshots().Stream(p), v.installation.Settings.Snapshots().Prefix(p)
 	s.prefix = prefix
-	stream, err := v.recorded.streams.Stream(ctx, snapshots)
+	stream, err := v.installation.streams.Stream(ctx, snapshots)
 	if err != nil {
 		return fmt.Errorf("look up %s: %w", snapshots, err)
 	}
@@ -112,7 +112,7 @@ func (v *Preview) pick(ctx context.Context, p, most int, s *some) error {
 	if err != nil {
 		return err
 	}
-	erased, err := v.recorded.conn.ErasureList(ctx, p)
+	erased, err := v.installation.conn.ErasureList(ctx, p)
 	if err != nil {
 		return err
 	}
@@ -132,16 +132,16 @@ func (v *Preview) pick(ctx context.Context, p, most int, s *some) error {
 		}
 		traces := actors.Trail(one.Trail)
 		traces = traces[max(0, len(traces)-traceMax):]
-		if s.people > 0 && len(s.traces)+len(traces) > tracesMax {
+		if s.users > 0 && len(s.traces)+len(traces) > tracesMax {
 			break
 		}
-		s.people, s.traces = s.people+1, append(s.traces, traces...)
+		s.users, s.traces = s.users+1, append(s.traces, traces...)
 		if err := v.restoreOne(ctx, s.run, membership.UserKey(key), one); err != nil {
 			return err
 		}
 	}
 	if s.share = 1; taken < len(names) {
-		s.share, s.most = float64(taken)/float64(len(names)), xxhash.Sum64String(names[taken-1])
+		s.share, s.maxHash = float64(taken)/float64(len(names)), xxhash.Sum64String(names[taken-1])
 	}
 	return nil
 }
@@ -152,7 +152,7 @@ func (v *Preview) stored(ctx context.Context, snapshots string, names []string) 
 	if len(names) == 0 {
 		return found, nil
 	}
-	messages, err := jetstreamext.GetLastMsgsFor(ctx, v.recorded.streams, snapshots, names)
+	messages, err := jetstreamext.GetLastMsgsFor(ctx, v.installation.streams, snapshots, names)
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", snapshots, err)
 	}
@@ -169,20 +169,20 @@ func (v *Preview) stored(ctx context.Context, snapshots string, names []string) 
 }
 
 // has reports whether a key's hash is in the sampled range, even if the user is new.
-func (s *some) has(key membership.UserKey) bool {
+func (s *userSample) has(key membership.UserKey) bool {
 	name, err := subject.BucketKey(string(key))
-	return err == nil && (s.share == 1 || xxhash.Sum64String(s.prefix+name) <= s.most)
+	return err == nil && (s.share == 1 || xxhash.Sum64String(s.prefix+name) <= s.maxHash)
 }
 
 // catchUp applies a bounded number of messages after the checkpoint, and returns the last one's sequence.
-func (v *Preview) catchUp(ctx context.Context, p int, c *partition.Checkpoint, s *some, past dryrun.Past) (last uint64, err error) {
+func (v *Preview) catchUp(ctx context.Context, p int, c *partition.Checkpoint, s *userSample, past dryrun.Past) (last uint64, err error) {
 	var one dryrun.Decoded
 	last = c.Seq
-	err = v.recorded.LogFrom(ctx, p, c.Time/int64(time.Millisecond), func(m *Message) error {
+	err = v.installation.LogFrom(ctx, p, c.Time/int64(time.Millisecond), func(m *Message) error {
 		if m.Seq <= c.Seq {
 			return nil
 		}
-		if m.Seq-c.Seq > soonMax/5 {
+		if m.Seq-c.Seq > exactCountMax/5 {
 			return ErrEnough
 		}
 		last = m.Seq
@@ -207,9 +207,9 @@ func (v *Preview) catchUp(ctx context.Context, p int, c *partition.Checkpoint, s
 
 // retrace calls each for the sampled users' messages: the latest traceMax of each, and those since the
 // checkpoint.
-func (v *Preview) retrace(ctx context.Context, p int, s *some, each func(dryrun.Message)) error {
+func (v *Preview) retrace(ctx context.Context, p int, s *userSample, each func(dryrun.Message)) error {
 	if s.own == nil {
-		logs, err := journal.New(v.recorded.conn.NATS(), v.recorded.Settings.Partitions)
+		logs, err := journal.New(v.installation.conn.NATS(), v.installation.Settings.Partitions)
 		if err != nil {
 			return err
 		}

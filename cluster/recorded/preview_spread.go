@@ -24,10 +24,10 @@ const (
 var ErrNoCondition = errors.New("the draft has no such condition")
 
 // valueProbe is the synthetic audience that observes the value. No real audience can have its key.
-const valued = membership.AudienceKey(probePrefix + "value")
+const valueProbe = membership.AudienceKey(probePrefix + "value")
 
 // distribution selects the condition of a draft whose values are reported.
-type spreading struct {
+type distribution struct {
 	when audience.Condition // the draft's
 	at   int                // the condition's index in it
 }
@@ -39,7 +39,7 @@ func (r *Installation) Spread(ctx context.Context, draft *audience.Definition, a
 	i := 0
 	audience.Walk(draft.When, func(c audience.Condition) {
 		if i == at {
-			wide = &audience.Definition{Audience: valued, When: widened(c), Everyone: draft.Everyone, Backfill: draft.Backfill}
+			wide = &audience.Definition{Audience: valueProbe, When: widened(c), Everyone: draft.Everyone, Backfill: draft.Backfill}
 		}
 		i++
 	})
@@ -48,7 +48,7 @@ func (r *Installation) Spread(ctx context.Context, draft *audience.Definition, a
 	}
 	v, err := r.preview(ctx, []*audience.Definition{draft}, false, wide)
 	if err == nil {
-		v.spread = &spreading{draft.When, at}
+		v.spread = &distribution{draft.When, at}
 	}
 	return v, err
 }
@@ -85,7 +85,7 @@ func widened(c audience.Condition) audience.Condition {
 
 // of returns the number of users with each value. It counts only users for whom the condition is decisive:
 // flipping it would change their membership.
-func (s *spreading) of(run *dryrun.Run, now int64) [][2]float64 {
+func (s *distribution) of(run *dryrun.Run, now int64) [][2]float64 {
 	var all []float64
 	run.Sessions(func(one *session.Session) {
 		in := make(map[membership.AudienceKey]bool)
@@ -94,28 +94,28 @@ func (s *spreading) of(run *dryrun.Run, now int64) [][2]float64 {
 		}
 		whole := func(met bool) bool {
 			next := 0
-			return truth(s.when, &next, func(i int) bool { return i == s.at && met || i != s.at && in[probe(i)] })
+			return evalTree(s.when, &next, func(i int) bool { return i == s.at && met || i != s.at && in[probe(i)] })
 		}
 		if whole(true) == whole(false) {
 			return
 		}
-		if x, ok := one.Explain(now, valued, nil); ok {
+		if x, ok := one.Explain(now, valueProbe, nil); ok {
 			if n, ok := numberOf(x.When.Observed); ok {
 				all = append(all, n)
 			}
 		}
 	})
-	return gathered(all)
+	return histogram(all)
 }
 
 // evalTree evaluates a condition, given the results of its leaves by index. next is the condition's index in
 // the draft, and is advanced past its children.
-func truth(c audience.Condition, next *int, holds func(int) bool) bool {
+func evalTree(c audience.Condition, next *int, holds func(int) bool) bool {
 	at, n := *next, 0
 	*next++
 	inner := c.Inner()
 	for _, of := range inner {
-		if truth(of, next, holds) {
+		if evalTree(of, next, holds) {
 			n++
 		}
 	}
@@ -154,7 +154,7 @@ func numberOf(observed any) (float64, bool) {
 }
 
 // histogram counts equal values, and merges neighbours until at most spreadMax remain.
-func gathered(all []float64) [][2]float64 {
+func histogram(all []float64) [][2]float64 {
 	slices.Sort(all)
 	out := [][2]float64{}
 	for _, n := range all {

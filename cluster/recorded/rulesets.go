@@ -21,9 +21,9 @@ import (
 type History struct {
 	Newest uint64 // the latest revision
 
-	recorded *Installation
-	drafts   []*audience.Definition
-	sets     map[uint64]*rules.RuleSet
+	installation *Installation
+	drafts       []*audience.Definition
+	sets         map[uint64]*rules.RuleSet
 	// current has the newest definitions, for the drafts' dependencies that an old revision lacks.
 	current map[membership.AudienceKey]*audience.Definition
 }
@@ -36,7 +36,7 @@ func (r *Installation) History(ctx context.Context, drafts []*audience.Definitio
 		return nil, err
 	}
 	h := &History{
-		recorded: r, drafts: drafts, Newest: manifest.Revision,
+		installation: r, drafts: drafts, Newest: manifest.Revision,
 		sets: make(map[uint64]*rules.RuleSet), current: make(map[membership.AudienceKey]*audience.Definition, len(defs)),
 	}
 	for _, definition := range defs {
@@ -58,12 +58,12 @@ func (h *History) At(ctx context.Context, revision uint64) (*rules.RuleSet, erro
 	if set := h.sets[revision]; set != nil {
 		return set, nil
 	}
-	if inForce := h.recorded.InForce; inForce != nil && len(h.drafts) == 0 {
+	if inForce := h.installation.InForce; inForce != nil && len(h.drafts) == 0 {
 		if set := inForce(revision); set != nil {
 			return set, nil
 		}
 	}
-	manifest, installed, err := h.recorded.conn.Definitions().Revision(ctx, revision)
+	manifest, installed, err := h.installation.conn.Definitions().Revision(ctx, revision)
 	if err != nil {
 		return nil, err
 	}
@@ -114,7 +114,7 @@ type Gift struct {
 // so it precedes the first one in the log.
 func (h *History) first(ctx context.Context, p int) (*rules.RuleSet, error) {
 	revision := h.Newest
-	err := h.recorded.read(ctx, subject.LogStream(p), extent{filters: []string{subject.Log(p, subject.KindRules)}},
+	err := h.installation.read(ctx, subject.LogStream(p), streamRange{filters: []string{subject.Log(p, subject.KindRules)}},
 		func(m jetstream.Msg, _ *jetstream.MsgMetadata) error {
 			first, err := partition.DecodeRules(m.Data())
 			if err == nil && first > 0 {
@@ -134,7 +134,7 @@ func (h *History) Run(ctx context.Context, p int, emit func(*membership.Publishe
 	if err != nil {
 		return nil, err
 	}
-	return dryrun.NewPart(set, SessionConfig(&h.recorded.Settings), h.recorded.Part(p, give), emit), nil
+	return dryrun.NewPart(set, SessionConfig(&h.installation.Settings), h.installation.Part(p, give), emit), nil
 }
 
 // Replace activates the revision that a rules message of a partition's log names.
@@ -157,7 +157,7 @@ func (h *History) change(ctx context.Context, m *Message) (dryrun.Change, error)
 // past reads a partition's log below a sequence.
 func (h *History) past(ctx context.Context, p int, below uint64) dryrun.Past {
 	return func(since int64, each func(dryrun.Message)) error {
-		err := h.recorded.LogFrom(ctx, p, max(since, 0), func(past *Message) error {
+		err := h.installation.LogFrom(ctx, p, max(since, 0), func(past *Message) error {
 			if past.Seq >= below {
 				return ErrEnough
 			}

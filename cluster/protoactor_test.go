@@ -10,7 +10,7 @@ import (
 func TestWarningsOnly(t *testing.T) {
 	t.Parallel()
 	var b bytes.Buffer
-	l := slog.New(warnings{slog.NewTextHandler(&b, nil)}).With("lib", "actors").WithGroup("g")
+	l := slog.New(warnHandler{slog.NewTextHandler(&b, nil)}).With("lib", "actors").WithGroup("g")
 	l.Info("quiet")
 	l.Warn("loud", "n", 1)
 	if got := b.String(); strings.Contains(got, "quiet") || !strings.Contains(got, "loud lib=actors g.n=1") {

@@ -1,0 +1,62 @@
+package node
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/usher-audiences/usher/bus"
+	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/report/doctor"
+)
+
+// Examine runs the checks of `usher doctor` with the node's credentials. The server checks use separate
+// connections: see [bus.Examine].
+func (n *Node) Examine(ctx context.Context) []bus.Finding {
+	c := n.connConfig
+	if n.server != nil {
+		_, address, _ := strings.Cut(n.server.ClientURL(), "://")
+		c.URL = "nats://" + address // only a label: the connection is in-process
+	}
+	return append(bus.Examine(ctx, c), doctor.ExamineProduct(ctx, n.conn, n.destinations)...)
+}
+
+// Examination is the result of the checks of `usher doctor`, run with a node's credentials.
+type Examination struct {
+	At       time.Time     `json:"at"`
+	Findings []bus.Finding `json:"findings"`
+}
+
+// doctorCacheFor is how long an examination is reused.
+const doctorCacheFor = 2 * time.Second
+
+// doctorCache holds the last examination, and allows one to run at a time.
+type doctorCache struct {
+	slot chan struct{}
+	last Examination
+}
+
+// Doctor asks a node to check the servers and the installation.
+func Doctor(ctx context.Context, nc *nats.Conn) (*Examination, error) {
+	return ask[Examination](ctx, nc, subject.RequestDoctor, struct{}{}, timeouts{attempt: 15 * time.Second, total: time.Minute})
+}
+
+func (s *services) doctor(ctx context.Context, _ []byte) (any, error) {
+	e := &s.doctorCache
+	select {
+	case e.slot <- struct{}{}:
+		defer func() { <-e.slot }()
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	if time.Since(e.last.At) > doctorCacheFor {
+		findings := s.node.Examine(ctx)
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		e.last = Examination{time.Now(), findings}
+	}
+	return e.last, nil
+}

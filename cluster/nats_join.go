@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 const (
@@ -104,9 +105,7 @@ func (s *natsStore) bucket(ctx context.Context, name string, wait time.Duration)
 		case err == nil:
 			return stream, nil
 		}
-		select {
-		case <-time.After(s.lease / beatsPerLease):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, s.lease/beatsPerLease) != nil {
 			return nil, fmt.Errorf("look up bucket %s: %w", name, err)
 		}
 	}
@@ -155,9 +154,7 @@ func (s *natsStore) register(ctx context.Context, self Peer, limit time.Duration
 		case ctx.Err() == nil || last == nil:
 			last = err
 		}
-		select {
-		case <-time.After(s.lease / beatsPerLease):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, s.lease/beatsPerLease) != nil {
 			return s.registerError(ctx, last)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 const (
@@ -79,9 +80,7 @@ func (w *watch) run(ctx context.Context) {
 		if errors.Is(err, errReopen) {
 			continue
 		}
-		select {
-		case <-time.After(w.retryDelay):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, w.retryDelay) != nil {
 			return
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/cluster/past"
+	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -127,15 +128,13 @@ func AwaitApplied(ctx context.Context, nc *nats.Conn, revision uint64) (*Cluster
 }
 
 func awaitStatus(ctx context.Context, nc *nats.Conn, reached func(*ClusterStatus) bool) (*ClusterStatus, error) {
-	for pause := retryDelay; ; pause = min(2*pause, 5*retryDelay) {
+	for attempt := 0; ; attempt++ {
 		s, err := Status(ctx, nc)
 		if errors.Is(err, ErrNobody) || errors.Is(err, nats.ErrPermissionViolation) || err == nil && reached(s) {
 			return s, err
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
+		if err := retry.Sleep(ctx, retry.Backoff(attempt, retryDelay, 5*retryDelay)); err != nil {
+			return nil, err
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/usher-audiences/usher/actors"
 	"github.com/usher-audiences/usher/internal/api"
 	"github.com/usher-audiences/usher/internal/control/auth"
+	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -113,9 +114,7 @@ func withRetries(ctx context.Context, body []byte, answer handler) (any, error) 
 		if err == nil || !retryable(err) || time.Since(began) > httpRetryFor {
 			return found, err
 		}
-		select {
-		case <-time.After(retryDelay):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, retryDelay) != nil {
 			return nil, err
 		}
 	}

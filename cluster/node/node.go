@@ -47,10 +47,10 @@ type Node struct {
 	strays       atomic.Uint64 // messages that this node rejected because their subject has no valid key
 	applyBlocked atomic.Bool   // stored resources kept the start-up definitions from being applied
 
-	term        atomic.Pointer[memberTerm] // nil while the node is not in the cluster
-	joined      bool                       // the node has joined at least once
-	rejoins     atomic.Uint64              // the number of lost memberships
-	rejoinDelay time.Duration              // the backoff before the next rejoin
+	term           atomic.Pointer[memberTerm] // nil while the node is not in the cluster
+	joined         bool                       // the node has joined at least once
+	rejoins        atomic.Uint64              // the number of lost memberships
+	rejoinAttempts int                        // since the last stable term; sets the backoff
 
 	cancel   context.CancelFunc // cancels run
 	running  sync.WaitGroup

@@ -19,6 +19,7 @@ import (
 	"github.com/usher-audiences/usher/cluster"
 	"github.com/usher-audiences/usher/cluster/placement"
 	"github.com/usher-audiences/usher/cluster/recorded"
+	"github.com/usher-audiences/usher/internal/retry"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -118,10 +119,10 @@ func (n *Node) rejoin(ctx context.Context, cause error) error {
 	}
 	for {
 		n.leave(ctx)
-		n.log.Warn("rejoining the cluster", "cause", cause, "after", n.rejoinDelay.String(), "times", n.rejoins.Load())
-		select {
-		case <-time.After(n.rejoinDelay):
-		case <-ctx.Done():
+		delay := retry.Backoff(n.rejoinAttempts, rejoinDelayMin, rejoinDelayMax)
+		n.rejoinAttempts++
+		n.log.Warn("rejoining the cluster", "cause", cause, "after", delay.String(), "times", n.rejoins.Load())
+		if retry.Sleep(ctx, delay) != nil {
 			return ctx.Err()
 		}
 		switch cause = n.join(ctx); {
@@ -134,16 +135,15 @@ func (n *Node) rejoin(ctx context.Context, cause error) error {
 	}
 }
 
-// leave cleans up the lost term, if there is one, and sets the next backoff.
+// leave cleans up the lost term, if there is one. A stable term resets the backoff.
 func (n *Node) leave(ctx context.Context) {
-	n.rejoinDelay = min(max(2*n.rejoinDelay, rejoinDelayMin), rejoinDelayMax)
 	m := n.term.Swap(nil)
 	if m == nil {
 		return
 	}
 	n.rejoins.Add(1)
 	if time.Since(m.began) > stableAfter {
-		n.rejoinDelay = rejoinDelayMin
+		n.rejoinAttempts = 0
 	}
 	if err := m.actors.Drain(ctx); err != nil {
 		n.log.Warn("could not clean up after losing cluster membership", "err", err)

@@ -60,23 +60,12 @@ func Preview(ctx context.Context, nc *nats.Conn, d Draft, tell func(*recorded.Fo
 // previewer allows one partition to be counted at a time, because that loads all of its users. It caches the
 // last compiled draft.
 type previewer struct {
-	slot         chan struct{}
-	backtestSlot chan struct{} // a separate slot for backtests, which read a whole log and must not delay an apply
+	slot         semaphore
+	backtestSlot semaphore // a separate slot for backtests, which read a whole log and must not delay an apply
 	draft        Draft
 	spread       int               // the requested condition; -1 for none
 	preview      *recorded.Preview // nil until the first request
 }
-
-func (f *previewer) acquire(ctx context.Context) error {
-	select {
-	case f.slot <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
-
-func (f *previewer) release() { <-f.slot }
 
 func (s *services) preview(ctx context.Context, body []byte) (any, error) {
 	var r previewRequest
@@ -100,10 +89,10 @@ func (s *services) preview(ctx context.Context, body []byte) (any, error) {
 		return s.backtest(ctx, drafts, &r)
 	}
 	f := &s.previewer
-	if err := f.acquire(ctx); err != nil {
+	if err := f.slot.acquire(ctx); err != nil {
 		return nil, err
 	}
-	defer f.release()
+	defer f.slot.release()
 	newest, err := s.node.conn.Definitions().Newest(ctx)
 	if err != nil {
 		return nil, err
@@ -157,12 +146,10 @@ func (s *services) backtest(ctx context.Context, drafts []*audience.Definition, 
 	if err != nil {
 		return nil, err
 	}
-	select {
-	case s.previewer.backtestSlot <- struct{}{}:
-		defer func() { <-s.previewer.backtestSlot }()
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+	if err := s.previewer.backtestSlot.acquire(ctx); err != nil {
+		return nil, err
 	}
+	defer s.previewer.backtestSlot.release()
 	installation, err := s.recorded(ctx)
 	if err != nil {
 		return nil, err
@@ -228,10 +215,10 @@ func (s *services) cost(ctx context.Context, body []byte) (any, error) {
 		}
 	}
 	f := &s.previewer
-	if err := f.acquire(ctx); err != nil {
+	if err := f.slot.acquire(ctx); err != nil {
 		return nil, err
 	}
-	defer f.release()
+	defer f.slot.release()
 	installation, err := s.recorded(ctx)
 	if err != nil {
 		return nil, err

@@ -178,11 +178,11 @@ func (s *services) countAll(ctx context.Context, r *previewRequest, c *previewJo
 		return err
 	}
 	for p := range s.node.installation.Partitions {
-		if err := s.previewer.acquire(ctx); err != nil {
+		if err := s.previewer.slot.acquire(ctx); err != nil {
 			return err
 		}
 		f, err := preview.Count(ctx, p)
-		s.previewer.release()
+		s.previewer.slot.release()
 		if err != nil {
 			return err
 		}

@@ -48,10 +48,24 @@ type services struct {
 	stopping    sync.Mutex             // keeps new work from starting while stop waits
 	previewJobs map[string]*previewJob // by the client's job name; guarded by stopping
 
-	slots          chan struct{} // limits requests from clients
-	forwardedSlots chan struct{} // limits forwarded requests separately, so that two nodes cannot deadlock
+	slots          semaphore // limits requests from clients
+	forwardedSlots semaphore // limits forwarded requests separately, so that two nodes cannot deadlock
 	running        sync.WaitGroup
 }
+
+// semaphore limits concurrent work to its capacity.
+type semaphore chan struct{}
+
+func (s semaphore) acquire(ctx context.Context) error {
+	select {
+	case s <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+func (s semaphore) release() { <-s }
 
 // handler decodes a request's body and returns the response.
 type handler = api.Handler
@@ -61,9 +75,9 @@ func startServices(n *Node) (*services, error) {
 	nc := n.conn.NATS()
 	s := &services{
 		node: n, nc: nc, log: n.log,
-		slots: make(chan struct{}, requestsMax), forwardedSlots: make(chan struct{}, requestsMax), previewJobs: make(map[string]*previewJob),
+		slots: make(semaphore, requestsMax), forwardedSlots: make(semaphore, requestsMax), previewJobs: make(map[string]*previewJob),
 		erasures:  erasureJobs{byID: make(map[string]*erasureJob)},
-		previewer: previewer{slot: make(chan struct{}, 1), backtestSlot: make(chan struct{}, 1)}, doctorCache: doctorCache{slot: make(chan struct{}, 1)},
+		previewer: previewer{slot: make(semaphore, 1), backtestSlot: make(semaphore, 1)}, doctorCache: doctorCache{slot: make(semaphore, 1)},
 	}
 	var err error
 	if s.logs, err = journal.New(nc, n.installation.Partitions); err != nil {
@@ -106,7 +120,7 @@ func (s *services) concurrently(answer handler) nats.MsgHandler {
 }
 
 // begin runs a request once a slot is free. After stop, it runs the request at once with a cancelled context.
-func (s *services) begin(slots chan struct{}, run func(context.Context)) {
+func (s *services) begin(slots semaphore, run func(context.Context)) {
 	s.stopping.Lock()
 	if s.ctx.Err() != nil {
 		s.stopping.Unlock()
@@ -115,16 +129,14 @@ func (s *services) begin(slots chan struct{}, run func(context.Context)) {
 	}
 	s.running.Add(1)
 	s.stopping.Unlock()
-	select {
-	case slots <- struct{}{}:
-	case <-s.ctx.Done():
+	if slots.acquire(s.ctx) != nil {
 		defer s.running.Done()
 		run(s.ctx)
 		return
 	}
 	go func() {
 		defer s.running.Done()
-		defer func() { <-slots }()
+		defer slots.release()
 		ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 		defer cancel()
 		run(ctx)

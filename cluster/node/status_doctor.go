@@ -34,7 +34,7 @@ const doctorCacheFor = 2 * time.Second
 
 // doctorCache holds the last examination, and allows one to run at a time.
 type doctorCache struct {
-	slot chan struct{}
+	slot semaphore
 	last Examination
 }
 
@@ -45,12 +45,10 @@ func Doctor(ctx context.Context, nc *nats.Conn) (*Examination, error) {
 
 func (s *services) doctor(ctx context.Context, _ []byte) (any, error) {
 	e := &s.doctorCache
-	select {
-	case e.slot <- struct{}{}:
-		defer func() { <-e.slot }()
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+	if err := e.slot.acquire(ctx); err != nil {
+		return nil, err
 	}
+	defer e.slot.release()
 	if time.Since(e.last.At) > doctorCacheFor {
 		findings := s.node.Examine(ctx)
 		if err := ctx.Err(); err != nil {

@@ -37,13 +37,9 @@ const (
 // Cost measures an active audience, or draft if that is not nil. The error wraps [actors.ErrAudience] if
 // there is no such audience.
 func (r *Installation) Cost(ctx context.Context, key membership.AudienceKey, draft *audience.Definition) (*Cost, error) {
-	_, all, err := r.conn.Definitions().Current(ctx)
+	defs, err := r.defined(ctx)
 	if err != nil {
 		return nil, err
-	}
-	defs := make(map[membership.AudienceKey]*audience.Definition, len(all))
-	for _, d := range all {
-		defs[d.Audience] = d
 	}
 	if draft != nil {
 		key, defs[draft.Audience] = draft.Audience, draft

@@ -65,7 +65,7 @@ func (n *Node) applyDefinitions(ctx context.Context) error {
 	return nil
 }
 
-// applyAtStart applies documents without anybody to ask, so it spares uploaded lists and
+// applyAtStart applies documents without a confirmation prompt, so it spares uploaded lists and
 // saves the result of each measurement that it ends.
 func (n *Node) applyAtStart(ctx context.Context, documents *control.Documents) (*control.Plan, error) {
 	svc, actor := n.Control(), control.Actor{Name: n.config.Name, Kind: "node", Via: control.ViaServe}
@@ -96,7 +96,7 @@ func (n *Node) saveEndedMeasurements(ctx context.Context, plan *control.Plan) er
 	return nil
 }
 
-// blockedByStored reports whether documents were refused because of what others have stored,
+// blockedByStored reports whether documents were refused because of other stored resources,
 // and not for a mistake of their own. Exiting would then repeat at every start.
 func (n *Node) blockedByStored(ctx context.Context, documents *control.Documents, refusal error) bool {
 	code := control.CodeOf(refusal)

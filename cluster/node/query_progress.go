@@ -21,7 +21,7 @@ import (
 
 const (
 	// catchUpMax is how long an owner waits for its partition to reach the end that the log
-	// had at the request. It is below lookMax, so that the caller gets a response.
+	// had at the request. It is below queryTimeout, so that the caller gets a response.
 	catchUpMax = 750 * time.Millisecond
 	// catchUpPrompt is how long it waits for one user. After a longer wait for the partition
 	// it reads the log's end once more.

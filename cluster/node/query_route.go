@@ -196,14 +196,14 @@ func respond(ctx context.Context, r *nats.Msg, answer handler) error {
 }
 
 // routedTo adapts a request about one key, which its partition's owner answers, to
-// [api.NewQuery]. The owner must list k in [services.listen].
-func routedTo[Req, Resp any](s *services, k ownerRoute) func(context.Context, *Req) (*Resp, error) {
+// [api.NewQuery]. The owner must list route in [services.listen].
+func routedTo[Req, Resp any](s *services, route ownerRoute) func(context.Context, *Req) (*Resp, error) {
 	return func(ctx context.Context, request *Req) (*Resp, error) {
 		body, err := json.Marshal(request)
 		if err != nil {
 			return nil, err
 		}
-		found, err := s.routed(k)(ctx, body)
+		found, err := s.routed(route)(ctx, body)
 		if err != nil {
 			return nil, err
 		}

@@ -49,6 +49,10 @@ type expression struct {
 
 // valueUse says who depends on a value source.
 type valueUse struct {
+	def      *audience.Value
+	numeric  bool // the value is a number or missing
+	perEvent bool // any event may change the value
+
 	readers []condIndex // attribute conditions
 	public  bool        // a public attribute depends on it
 }
@@ -119,7 +123,7 @@ func (c *compiler) expression(v *audience.Value) *expression {
 	}
 	d := c.leaf(v).draft
 	x := &expression{draft: d, result: cel.DynType, fingerprint: d.id}
-	if l, ok := d.leaf.(*aggregateValue); ok && !l.whole() && !l.recent {
+	if d.value.numeric {
 		x.result = cel.NullableType(cel.DoubleType)
 	}
 	return x
@@ -153,7 +157,7 @@ func (c *compiler) linkValues() {
 			continue
 		}
 		vs.sources = append(vs.sources, at)
-		if l, ok := cond.leaf.(*sessionLeaf); ok && l.property <= sessionDuration {
+		if cond.value.perEvent {
 			vs.perEvent = append(vs.perEvent, at)
 		}
 	}

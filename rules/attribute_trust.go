@@ -36,11 +36,7 @@ func (c *compiler) carried(f *audience.Carried) *expression {
 }
 
 func (x *expression) readsSession() bool {
-	if x.draft == nil {
-		return false
-	}
-	_, is := x.draft.leaf.(*sessionLeaf)
-	return is
+	return x.draft != nil && x.draft.readsSession
 }
 
 // attribute returns the named attribute as the value being compiled reads it, or nil.
@@ -53,35 +49,6 @@ func (c *compiler) attribute(name string) *attribute {
 		a.trusted = &attribute{name: a.name, def: a.def}
 	}
 	return a.trusted
-}
-
-// trustedContext is the value at a path of the context, from the latest trusted event that has
-// one. A server's event without a device must not hide the token that the app registered.
-type trustedContext struct {
-	*aggregateLeaf
-	rows comparison
-}
-
-func (c *compiler) draftTrustedContext(d *draft, of *audience.ContextProperty) {
-	last := &audience.Aggregate{Kind: audience.Last, Property: "context." + of.Path, Within: audience.Window{Lifetime: true}}
-	l := &trustedContext{newAggregateLeaf(last, nil), c.comparison(&of.Comparison)}
-	d.leaf, d.width, d.eventKey = l, 1, c.draftSource(l.aggregateLeaf, last)
-	for call := audience.Track; call <= audience.Alias; call++ {
-		d.feed(c.matcher(&audience.Match{Call: call}), counted)
-	}
-}
-
-// longest is 0 because imported events affect no context.
-func (l *trustedContext) longest() audience.Millis { return 0 }
-
-func (l *trustedContext) yield(e *Evaluator, c condIndex) valueResult {
-	live := l.live(e, c)
-	var from position
-	if n := len(live.refs); n > 0 {
-		m := e.state.moments[live.refs[n-1].moment()]
-		from = position{at: m.at, seq: m.seq, part: m.part}
-	}
-	return e.timedRows(c, l.rows, from, func() value { return l.without(&live, 0) })
 }
 
 // Distrust prepares an anonymous history for a merge that a public key asked for. Anybody can

@@ -133,29 +133,3 @@ func formulaTypeRefusal(kind audience.AggregateKind, out *cel.Type) audience.Dia
 	}
 	return audience.Diagnostics{d}
 }
-
-// draftSource compiles what an aggregate takes from each event, and returns its name in
-// condition.looks.
-func (c *compiler) draftSource(l *aggregateLeaf, cond *audience.Aggregate) string {
-	if cond.Formula == "" {
-		l.property, l.read = c.rs.paths.add(cond.Property), &typedRead{path: cond.Property}
-		return string(cond.Kind) + " " + cond.Property
-	}
-	var refused audience.Diagnostics
-	l.formula, refused = c.cel.formula(cond)
-	l.read = &typedRead{formula: true}
-	c.refused = append(c.refused, refused...)
-	return fmt.Sprintf("formula %s %q", cond.Kind, cond.Formula)
-}
-
-// source returns what the aggregate takes from the event at hand.
-func (l *aggregateLeaf) source(e *Evaluator) *value {
-	if l.formula == nil {
-		return e.eventValue(l.property.slot)
-	}
-	v, failed := l.formula.result(&e.cel)
-	if failed {
-		e.uncomparable.note(e.set, l.read)
-	}
-	return &v
-}

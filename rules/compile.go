@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"hash/fnv"
 	"slices"
-	"strings"
 
 	"cel.dev/cel-go/cel"
 
@@ -167,17 +166,12 @@ func (c *compiler) finish() {
 	c.rs.numberReadings(c.all)
 	c.rs.traits = newTraitIndex(c.rs.conds)
 	c.rs.sessionIndex = newSessionIndex(c.rs.conds)
-	for i := range c.rs.conds {
-		if l, ok := c.rs.conds[i].leaf.(*contextLeaf); ok {
-			l.at, _ = slices.BinarySearchFunc(c.rs.context, l.path, func(p contextPath, path string) int { return cmp.Compare(p.path, path) })
-			c.rs.context[l.at].add(condIndex(i), l)
-		}
-	}
+	c.rs.indexContext()
 	blank := NewEvaluator()
 	blank.Begin(&State{}, "", c.rs, 1)
 	for i := range c.rs.conds {
 		c.rs.conds[i].describe(blank, condIndex(i))
-		c.rs.sessionSpan = max(c.rs.sessionSpan, c.rs.conds[i].sessionSpan())
+		c.rs.sessionSpan = max(c.rs.sessionSpan, c.rs.conds[i].spans.session)
 	}
 }
 
@@ -220,7 +214,7 @@ func (c *compiler) leaf(cond audience.Condition) *tree {
 	text := c.variant(audience.CanonicalCondition(cond))
 	d := c.conds[text]
 	if d == nil {
-		d = &draft{condition: condition{id: textID(text), text: text, source: cond, windowSpan: windowSpan(cond), trustedOnly: c.trustedOnly}}
+		d = &draft{condition: condition{id: textID(text), text: text, label: cond.Label(), needs: cond.Needs(), source: cond, trustedOnly: c.trustedOnly}}
 		c.conds[text] = d
 		c.order = append(c.order, d)
 		if c.draft(d, cond); d.eventKey != "" {
@@ -234,46 +228,6 @@ func textID(text string) uint64 {
 	h := fnv.New64a()
 	h.Write([]byte(text))
 	return h.Sum64()
-}
-
-// draft fills in what a leaf condition is. Each kind has a file of its own, named as
-// in package audience, with how it is compiled and evaluated and what it lacks.
-func (c *compiler) draft(d *draft, cond audience.Condition) {
-	d.label, d.needs = cond.Label(), cond.Needs()
-	switch cond := cond.(type) {
-	case *audience.Count:
-		c.draftCount(d, cond)
-	case *audience.Aggregate:
-		c.draftAggregate(d, cond)
-	case *audience.Sequence:
-		c.draftSequence(d, cond)
-	case *audience.Trait:
-		c.draftTrait(d, cond)
-	case *audience.SessionProperty:
-		c.draftSession(d, cond)
-	case *audience.ContextProperty:
-		c.draftContext(d, cond)
-	case *audience.Membership:
-		c.draftMembership(d, cond)
-	case *audience.Held:
-		c.draftHeld(d, cond)
-	case *audience.TimeOfDay:
-		c.draftTime(d, cond)
-	case *audience.Bucket:
-		c.draftBucket(d, cond)
-	case *audience.AttributeRef:
-		c.draftAttribute(d, cond)
-	case *audience.Value:
-		c.draftValue(d, cond)
-	default:
-		c.refuse(cond.At(), "%s cannot be evaluated by this version", kindName(cond))
-		d.leaf = &heldLeaf{}
-	}
-}
-
-func kindName(cond audience.Condition) string {
-	name := strings.TrimPrefix(fmt.Sprintf("%T", cond), "*audience.")
-	return "a condition of kind " + name
 }
 
 // draftFeeds has a condition count what matches, after what since matches.

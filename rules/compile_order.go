@@ -101,20 +101,15 @@ func (c *compiler) linkDecisions() {
 		}
 		for _, of := range d.leaves {
 			cond := &c.rs.conds[of]
-			switch l := cond.leaf.(type) {
-			case *membershipLeaf:
-				c.target(l.decision, at)
-			case *heldLeaf:
-				c.target(l.decision, at)
+			switch l, refers := cond.leaf.(referenceLeaf); {
+			case refers:
+				c.target(l.target(), at)
+			case d.guards == nil:
+				cond.targets = append(cond.targets, at)
+			case slices.Contains(d.guards, of):
+				cond.guards = append(cond.guards, at)
 			default:
-				switch {
-				case d.guards == nil:
-					cond.targets = append(cond.targets, at)
-				case slices.Contains(d.guards, of):
-					cond.guards = append(cond.guards, at)
-				default:
-					cond.guarded = append(cond.guarded, at)
-				}
+				cond.guarded = append(cond.guarded, at)
 			}
 		}
 	}
@@ -141,11 +136,8 @@ func (c *compiler) node(t *tree) node {
 	if t.kind == leafNode {
 		at, _ := c.rs.condition(t.draft.id)
 		n.cond = at
-		switch l := c.rs.conds[at].leaf.(type) {
-		case *membershipLeaf:
-			l.decision = c.rs.decisionByName[string(l.audience)]
-		case *heldLeaf:
-			l.decision = c.heldDecision(t.draft.held)
+		if l, ok := c.rs.conds[at].leaf.(referenceLeaf); ok {
+			l.link(c, t.draft)
 		}
 	}
 	for _, k := range t.kids {

@@ -1,66 +1,132 @@
 package rules
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// condition is one distinct leaf condition of a rule set, shared by all
-// audiences that name it.
+// condition is one distinct leaf condition of a rule set, shared by all audiences that use it.
 type condition struct {
 	id        uint64 // hash of text; stable across rule sets
-	text      string // canonical: equal texts mean the same
-	label     string // for a person
-	needs     string // for a person
+	text      string // canonical form: equal texts mean the same
+	label     string // shown in reasons and explanations
+	needs     string // the comparison, as shown beside label
 	leaf      leaf
-	feeds     feedingLeaf // leaf, if it is one
-	eventKey  string      // for which events: see heir; empty if that is of no use to others
-	signature uint64      // see kinship
-	value     *valueUse   // set for a value source, which has no truth
+	stateful  statefulLeaf // leaf, if it retains events; nil otherwise
+	eventKey  string       // equal for conditions that may inherit each other's state; empty if none may
+	signature uint64       // see stateSignature
+	value     *valueUse    // set for a value source, which has no result
 
-	source     audience.Condition // as it was first written
-	windowSpan audience.Millis    // for how long after an event: see windowSpan
+	source audience.Condition // as it was first written
 
-	emptyResult bool         // its truth for a key of which nothing is known
-	onDemand    bool         // its truth is found when it is asked for, and not recorded
-	scoped      bool         // its truth depends on which visit is open
-	multiFeed   bool         // one event can feed it as more than one thing
-	trustedOnly bool         // it is a source of a field with trusted_only
-	width       int          // how many values it keeps of each occurrence
-	hasBits     bool         // it keeps occurrence.bits
-	reads       []*typedRead // of its events
+	emptyResult  bool         // the result for a user without any data
+	onDemand     bool         // the result is computed when needed, and not recorded
+	scoped       bool         // the result depends on which session is open
+	multiFeed    bool         // one event can feed it in several roles
+	trustedOnly  bool         // it is a source of a field with trusted_only
+	readsSession bool         // it reads a session property, so the sessionIndex has its deadlines
+	readsClock   bool         // it reads the time of day
+	width        int          // number of values stored per occurrence
+	reads        []*typedRead // event properties that must have a certain type
 
-	// When its truth turns, targets are decided anew, and what it guards; of
-	// guarded, which others guard, those one of whose guards is true (see
-	// node.guards).
+	// Cached from stateful; zero for other conditions.
+	stateFormat
+	spans spans
+
+	// When the result flips, the decisions in targets and guards are evaluated again. Those in
+	// guarded are evaluated only if one of their own guards is true (see node.guards).
 	targets, guards, guarded []decisionIndex
 }
 
-// leaf is the evaluation of one kind of condition.
+// leaf is the engine's side of one kind of condition. Each kind is in a file condition_KIND.go
+// and is registered in [compiler.draft]. A kind that retains events is a [statefulLeaf].
 type leaf interface {
-	// truth decides at e.now. Next is a lower bound of the instants after it
-	// at which time alone changes the truth, the end of the open visit aside.
+	// truth returns the result at e.now, and a lower bound of the later instants at which time
+	// alone changes it. The bound ignores the end of the open session.
 	truth(e *Evaluator, c condIndex) (holds bool, next int64)
-	// observed returns what is compared, for a person.
+	// observed returns the compared value, for reasons and explanations.
 	observed(e *Evaluator, c condIndex) observation
-	// shortfall says what it takes for a false condition to become true, given what is
-	// observed, if that can be told in a few words.
+	// shortfall says in a few words how far a false condition is from being true, or returns "".
 	shortfall(e *Evaluator, c audience.Condition, observed any) string
+	// addLookbacks adds the stateful conditions on which the result depends to w.
+	addLookbacks(w *lookbackWalk, c *condition, negated bool)
+	// affectedBy reports whether the other history of an identity merge could have changed the
+	// result at an instant or later. If so, a running linger ends.
+	affectedBy(k *lingerCheck, c condIndex, at int64, p polarity) bool
 }
 
-// feedingLeaf is a leaf that remembers events.
-type feedingLeaf interface {
-	leaf
-	// feed remembers the event at hand, if it matters, and forgets what cannot
-	// matter any more. It reports whether the truth, or when it changes by time,
-	// may be another now.
+// statefulLeaf is a leaf that retains events as occurrences. Snapshots, edits, identity merges,
+// imports and retention work on any kind through these methods, and name no kind themselves.
+// [draft.setStateful] makes the compiler check that a kind has them all. A kind that counts
+// single events gets several of them by embedding [window].
+type statefulLeaf interface {
+	scopedLeaf
+	zonedLeaf
+
+	// format describes the stored state, and spans how long it matters. Both are called once.
+	format() stateFormat
+	spans() spans
+	// from returns the earliest event time that counts at e.now.
+	from(e *Evaluator) int64
+
+	// feed retains the current event if it matters, and drops occurrences that no longer can. It
+	// reports whether the result or its next deadline may have changed.
 	feed(e *Evaluator, c condIndex, as marks) (touched bool)
-	// join remembers an occurrence of another key, in the condition's i-th
-	// record, and trim forgets what cannot matter any more.
+	// join adds an occurrence from a merge, a backfill or a previous condition to the i-th record.
 	join(e *Evaluator, c condIndex, i int, o occurrence, values []any)
+	// trim enforces the i-th record's limits after a series of joins.
 	trim(e *Evaluator, c condIndex, i int)
+
+	// canInherit reports whether, after an edit, the state of an old condition with the same
+	// eventKey is usable, and whether that state is a total (see stateFormat.keepsTotal).
+	canInherit(old leaf) (useful, total bool)
+	// retainsEnoughFor reports whether the leaf retains as many events as a successor that
+	// inherits from it can distinguish.
+	retainsEnoughFor(successor leaf) bool
+
+	// explain adds the retained events to an explanation.
+	explain(e *Evaluator, c condIndex, source audience.Condition, x *membership.Explained)
+}
+
+// stateFormat describes how a [statefulLeaf] uses its occurrences.
+type stateFormat struct {
+	// hasBits is set if occurrence.bits is stored.
+	hasBits bool
+	// keepsTotal is set if the state covers events that it no longer lists. Such a state cannot be
+	// deduplicated against other events, so an edit inherits it whole and skips the backfill.
+	keepsTotal bool
+	// sumsLifetime is set if that total is a sumRecord. The import ledger then tracks its events.
+	sumsLifetime bool
+	// partialEvents is set if only some of an event's occurrences may be retained. A merge then
+	// passes every occurrence to join, instead of skipping the events that the record has.
+	partialEvents bool
+	// markBits selects the part of occurrence.bits that holds the marks with which the event was
+	// fed. Imports compare it to recognize live copies.
+	markBits uint64
+	// valueNames names an occurrence's values, if equivalent conditions may order them differently.
+	valueNames []string
+	// variant separates conditions with one eventKey whose states are not interchangeable. It is
+	// hashed into stateSignature, which transfers store, so it must not change.
+	variant string
+}
+
+// spans says how long a [statefulLeaf] depends on an event or a session.
+type spans struct {
+	// lookback is how far back it counts at most: see [Lookback]. It is 0 if sessions bound it.
+	lookback audience.Millis
+	// retention is how long after an event a window can count it, and so keeps an anonymous
+	// visitor from expiring. Session and lifetime windows add nothing.
+	retention audience.Millis
+	// session is how long after a session the result can depend on that session's bounds, in
+	// milliseconds. It is 0 if only the latest sessions matter.
+	session int64
+	// outlastsSession is set if the end of a session never makes a true result false. Decisions
+	// are still evaluated then, but explanations give the real end.
+	outlastsSession bool
 }
 
 // onDemandLeaf is a leaf whose truth is not recorded: it depends on other
@@ -73,10 +139,55 @@ type onDemandLeaf interface {
 	timed() bool
 }
 
-// scopedLeaf is a leaf that may depend on which visit is open.
+// scopedLeaf is a leaf that may depend on which session is open.
 type scopedLeaf interface {
 	leaf
 	scoped() bool
+}
+
+// zonedLeaf is a leaf that may depend on time zones. It is touched when a trait that names one
+// of them changes.
+type zonedLeaf interface {
+	// zoneRules returns the zones; nil entries are ignored.
+	zoneRules() []*zoneRule
+}
+
+// referenceLeaf is a leaf whose result is that of another decision.
+type referenceLeaf interface {
+	// link finds that decision, once the decisions before it are numbered. target then returns it.
+	link(c *compiler, d *draft)
+	target() decisionIndex
+}
+
+// waitingLeaf is a leaf that can delay an entry: see [WaitCause].
+type waitingLeaf interface {
+	// outlook returns the result, or outlookUnknown during a wait. wanted favors the entry.
+	outlook(e *Evaluator, c condIndex, wanted bool) outlook
+}
+
+// backfilledLeaf is a leaf that retains no events, but has other state that a backfill can fill.
+type backfilledLeaf interface {
+	// needsBackfill reports whether the previous rule set lacks that state.
+	needsBackfill(previous *RuleSet, c *condition) bool
+	// assignBackfill maps the leaf's state under [Replay.Set] to that of the same leaf in the new
+	// rule set. span is an index in [Replay.Spans].
+	assignBackfill(r *Replay, span int, to leaf)
+}
+
+// valueSourceLeaf is a leaf that can be a value source: a condition compiled without its
+// comparison. A source is stored, merged, inherited and backfilled like any condition, but has no
+// result, and is computed on demand. Its feed must report every event that may change the value.
+type valueSourceLeaf interface {
+	leaf
+	// yield returns the value at e.now. Its next may ignore the end of the open session.
+	yield(e *Evaluator, c condIndex) valueResult
+}
+
+// valueResult is a value at one instant.
+type valueResult struct {
+	value   any   // plain; nil is missing
+	inexact bool  // events were dropped at a limit
+	next    int64 // lower bound of the next change by time alone, or Never
 }
 
 // observation is what a condition compares, for a person.
@@ -85,13 +196,62 @@ type observation struct {
 	inexact bool
 }
 
+// draft is the registry of kinds: it compiles a leaf condition into d. If d.value is set, the
+// condition is the source of a value.
+func (c *compiler) draft(d *draft, cond audience.Condition) {
+	switch cond := cond.(type) {
+	case *audience.Count:
+		c.draftCount(d, cond)
+	case *audience.Aggregate:
+		c.draftAggregate(d, cond)
+	case *audience.Sequence:
+		c.draftSequence(d, cond)
+	case *audience.Trait:
+		c.draftTrait(d, cond)
+	case *audience.SessionProperty:
+		c.draftSession(d, cond)
+	case *audience.ContextProperty:
+		c.draftContext(d, cond)
+	case *audience.Membership:
+		c.draftMembership(d, cond)
+	case *audience.Held:
+		c.draftHeld(d, cond)
+	case *audience.TimeOfDay:
+		c.draftTime(d, cond)
+	case *audience.Bucket:
+		c.draftBucket(d, cond)
+	case *audience.AttributeRef:
+		c.draftAttribute(d, cond)
+	case *audience.Value:
+		c.draftValue(d, cond)
+	default:
+		c.refuse(cond.At(), "%s cannot be evaluated by this version", kindName(cond))
+		d.leaf = &heldLeaf{}
+	}
+}
+
+func kindName(cond audience.Condition) string {
+	name := strings.TrimPrefix(fmt.Sprintf("%T", cond), "*audience.")
+	return "a condition of kind " + name
+}
+
+// draftValue compiles the source of a value.
+func (c *compiler) draftValue(d *draft, v *audience.Value) {
+	d.value = &valueUse{def: v}
+	c.draft(d, v.Of)
+	if _, ok := d.leaf.(valueSourceLeaf); !ok {
+		c.refuse(v.Place, "%s cannot be a value", v.Label())
+	}
+}
+
+// setStateful sets the leaf of a condition that retains events. The leaf must be fully configured.
+func (d *draft) setStateful(l statefulLeaf) {
+	d.leaf, d.stateful, d.stateFormat, d.spans = l, l, l.format(), l.spans()
+}
+
 // describe fills in what follows from the kind of condition. The evaluator is
 // one of a key of which nothing is known.
 func (c *condition) describe(e *Evaluator, i condIndex) {
-	c.feeds, _ = c.leaf.(feedingLeaf)
-	if _, plain := c.leaf.(*countLeaf); !plain && c.feeds != nil {
-		c.hasBits = true
-	}
 	if l, ok := c.leaf.(onDemandLeaf); ok && c.value == nil {
 		_, value := c.leaf.(valueLeaf)
 		c.onDemand = !value || l.timed()
@@ -122,17 +282,10 @@ func (e *Evaluator) holds(c condIndex) bool {
 func (e *Evaluator) turns(c condIndex) (holds bool, next int64) {
 	cond := &e.set.conds[c]
 	holds, next = cond.leaf.truth(e, c)
-	if cond.scoped && holds != cond.emptyResult && (!e.explaining || !cond.outlastsSession()) {
+	if cond.scoped && holds != cond.emptyResult && (!e.explaining || !cond.spans.outlastsSession) {
 		next = min(next, e.sessionEnd())
 	}
 	return holds, next
-}
-
-// outlastsSession reports whether the end of a visit changes nothing of a condition that is true.
-// Decisions look at it again then all the same; a person is told when it really ends.
-func (c *condition) outlastsSession() bool {
-	l, is := c.leaf.(*sequenceLeaf)
-	return is && l.lasts > 0
 }
 
 // touch has a condition's truth decided anew.
@@ -172,7 +325,7 @@ func (e *Evaluator) decideCondition(c condIndex) (turned bool) {
 	e.scheduling = !e.expiring
 	holds, next := cond.leaf.truth(e, c)
 	e.scheduling = false
-	if _, indexed := cond.leaf.(*sessionLeaf); indexed {
+	if cond.readsSession {
 		next = membership.Never // the index of all of them knows
 	}
 	st := e.state

@@ -1,10 +1,12 @@
 package rules
 
 import (
+	"fmt"
 	"math"
 	"slices"
 
 	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // aggregateLeaf compares an aggregate of a property over the occurrences
@@ -41,10 +43,18 @@ type aggregateLeaf struct {
 const addedFrom = 64
 
 func (c *compiler) draftAggregate(d *draft, cond *audience.Aggregate) {
-	if cond.Per != nil {
+	switch {
+	case cond.Per != nil:
 		c.draftGroupedAggregate(d, cond)
-		return
+	case d.value != nil:
+		c.draftAggregateValue(d, cond)
+	default:
+		d.setStateful(c.aggregate(d, cond))
 	}
+}
+
+// aggregate compiles an aggregate without per, and fills in all of d but its leaf.
+func (c *compiler) aggregate(d *draft, cond *audience.Aggregate) *aggregateLeaf {
 	compare := c.comparison(&audience.Comparison{Place: cond.Place, Path: string(cond.Kind), Operators: cond.Operators, IgnoreCase: cond.IgnoreCase})
 	l := newAggregateLeaf(cond, compare)
 	if l.whole() {
@@ -52,9 +62,35 @@ func (c *compiler) draftAggregate(d *draft, cond *audience.Aggregate) {
 	}
 	source := c.draftSource(l, cond)
 	d.reads = []*typedRead{l.read}
-	d.leaf = l
 	d.eventKey = eventKeyOf(source, &cond.Match, cond.Since)
 	c.draftFeeds(d, &cond.Match, cond.Since)
+	return l
+}
+
+// draftSource compiles what an aggregate takes from each event, and returns its name in
+// condition.looks.
+func (c *compiler) draftSource(l *aggregateLeaf, cond *audience.Aggregate) string {
+	if cond.Formula == "" {
+		l.property, l.read = c.rs.paths.add(cond.Property), &typedRead{path: cond.Property}
+		return string(cond.Kind) + " " + cond.Property
+	}
+	var refused audience.Diagnostics
+	l.formula, refused = c.cel.formula(cond)
+	l.read = &typedRead{formula: true}
+	c.refused = append(c.refused, refused...)
+	return fmt.Sprintf("formula %s %q", cond.Kind, cond.Formula)
+}
+
+// source returns what the aggregate takes from the event at hand.
+func (l *aggregateLeaf) source(e *Evaluator) *value {
+	if l.formula == nil {
+		return e.eventValue(l.property.slot)
+	}
+	v, failed := l.formula.result(&e.cel)
+	if failed {
+		e.uncomparable.note(e.set, l.read)
+	}
+	return &v
 }
 
 func newAggregateLeaf(c *audience.Aggregate, compare comparison) *aggregateLeaf {
@@ -73,8 +109,6 @@ func newAggregateLeaf(c *audience.Aggregate, compare comparison) *aggregateLeaf 
 	}
 	return l
 }
-
-func (l *aggregateLeaf) scoped() bool { return l.session }
 
 // summed reports whether what counts is a sum.
 func (l *aggregateLeaf) summed() bool { return l.kind == audience.Sum || l.kind == audience.Avg }
@@ -242,6 +276,53 @@ func (l *aggregateLeaf) settles(sum *roundedSum, n int) (truth, settled bool) {
 	return l.sides.truth(about, off)
 }
 
+// runningSum returns the exact sum of the occurrences that count at e.now. It is not ok
+// if they have to be added one by one.
+func (l *aggregateLeaf) runningSum(e *Evaluator, c condIndex) (partials []float64, ok bool) {
+	st := e.state
+	i, known := st.search(c)
+	if !known || int(st.records[i].n) <= e.few {
+		return nil, false
+	}
+	s := e.summaryOf(i, func() summary { return &runningSum{from: membership.Never} }).(*runningSum)
+	first := sinces(st.referencesOf(i))
+	refs, bits, from := st.referencesOf(i)[first:], st.bitsOf(c)[first:], l.from(e)
+	was, is := st.before(refs, s.from), st.before(refs, from)
+	for ; was < is; was++ {
+		s.add(bits[was], -1)
+	}
+	for ; was > is; was-- {
+		s.add(bits[was-1], 1)
+	}
+	s.from = from
+	return s.partials, s.huge == 0
+}
+
+// slidingSum is the truth of a sum or an average over a sliding window, given the exact
+// sum of what is in it. It subtracts exactly only as far as the rounded sum does not tell.
+func (l *aggregateLeaf) slidingSum(e *Evaluator, live *liveOccurrences, sum []float64) (holds bool, next int64) {
+	var rounded roundedSum
+	rounded.add(roundExact(sum))
+	e.partials = append(e.partials[:0], sum...)
+	subtracted := 0 // from e.partials
+	without := func(gone int) bool {
+		for rounded.n <= gone { // its first number is the whole sum
+			rounded.add(-math.Float64frombits(live.bits[rounded.n-1]))
+		}
+		left := len(live.bits) - gone
+		if truth, settled := l.settles(&rounded, left); settled && left > 0 {
+			return truth
+		}
+		for ; subtracted < gone; subtracted++ {
+			e.partials = addExact(e.partials, -math.Float64frombits(live.bits[subtracted]))
+		}
+		v := l.mean(e.partials, left)
+		return l.compare.holds(&v, e.now)
+	}
+	holds = without(0)
+	return holds, l.nextChange(e, live.refs, holds, without)
+}
+
 func (l *aggregateLeaf) observed(e *Evaluator, c condIndex) observation {
 	live := l.live(e, c)
 	v, n := l.of(e, c, &live), len(live.refs)
@@ -378,4 +459,198 @@ func (e *Evaluator) addUp(c condIndex, numbers []uint64) {
 		st.sums[i].partials = addExact(st.sums[i].partials, math.Float64frombits(bits))
 		st.sums[i].n++
 	}
+}
+
+func (l *aggregateLeaf) format() stateFormat {
+	f := stateFormat{hasBits: true, keepsTotal: l.total && l.folds(), sumsLifetime: l.total && l.summed()}
+	if f.keepsTotal {
+		f.variant = "total"
+	} else if l.kind == audience.Distinct {
+		f.variant = string([]byte{byte(l.keep >> 8), byte(l.keep)})
+	}
+	return f
+}
+
+// aggregate also returns the aggregateLeaf inside a leaf that embeds one.
+func (l *aggregateLeaf) aggregate() *aggregateLeaf { return l }
+
+func (l *aggregateLeaf) canInherit(old leaf) (useful, total bool) {
+	a, ok := old.(interface{ aggregate() *aggregateLeaf })
+	if !ok || l.kind != a.aggregate().kind {
+		return false, false
+	}
+	if l.kind == audience.Distinct {
+		return l.keep <= a.aggregate().keep, false
+	}
+	return !l.folds() || l.total == a.aggregate().total, l.folds() && l.total
+}
+
+// retainsEnoughFor is true because canInherit refuses a state that retains too little.
+func (l *aggregateLeaf) retainsEnoughFor(leaf) bool { return true }
+
+func (l *aggregateLeaf) addLookbacks(w *lookbackWalk, c *condition, negated bool) {
+	w.add(c, c.admitsEmpty(negated) || !negated && l.kind != audience.Last && l.compare.boundedAbove())
+}
+
+// aggregateValue is a count or an aggregate as a value. Having no comparison, it remembers
+// everything up to the limits. A count is a sum of ones, so that it is exact over a lifetime.
+type aggregateValue struct {
+	*aggregateLeaf
+	counts bool
+	recent bool // last with keep: a distinct that remembers the values too
+}
+
+func (c *compiler) draftCountValue(d *draft, of *audience.Count) {
+	sum := &audience.Aggregate{Kind: audience.Sum, Within: of.Within, Since: of.Since}
+	d.setStateful(&aggregateValue{aggregateLeaf: newAggregateLeaf(sum, nil), counts: true})
+	d.value.numeric = true
+	d.eventKey = eventKeyOf("total count", &of.Match, of.Since)
+	c.draftFeeds(d, &of.Match, of.Since)
+}
+
+func (c *compiler) draftAggregateValue(d *draft, of *audience.Aggregate) {
+	source, keep := *of, d.value.def.Keep
+	if keep > 0 {
+		source.Kind = audience.Distinct
+	}
+	l := &aggregateValue{aggregateLeaf: c.aggregate(d, &source), recent: keep > 0}
+	switch {
+	case l.recent:
+		l.keep, d.width, d.eventKey = keep, 1, "recent "+d.eventKey
+	case l.kind == audience.Distinct:
+		l.keep, l.exact = audience.OccurrencesMax, false
+	}
+	d.setStateful(l)
+	d.value.numeric = !l.whole() && !l.recent
+}
+
+func (l *aggregateValue) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
+	floor := l.floor(e)
+	if as&since != 0 {
+		e.state.clearLoss(c, max(floor, e.position.at))
+	} else {
+		e.state.clearLoss(c, floor)
+	}
+	if as&since != 0 || !l.counts && !l.recent {
+		touched = l.aggregateLeaf.feed(e, c, as)
+		if i, ok := e.state.search(c); ok && l.kind == audience.First {
+			l.limitBytes(e, c, i)
+		}
+		return touched
+	}
+	var v *value
+	if l.recent {
+		if v = l.source(e); v.kind == missingValue {
+			return false
+		}
+	}
+	i, at, ok := e.findSlot(c, floor)
+	if !ok {
+		return true // room may have dropped occurrences
+	}
+	if l.counts {
+		e.put(i, at, newOccurrence(&e.position, math.Float64bits(1)))
+	} else {
+		l.insertRecent(e, c, i, v)
+	}
+	l.trim(e, c, i)
+	return true
+}
+
+// insertRecent remembers the members of an event's value, the first as the newest.
+func (l *aggregateValue) insertRecent(e *Evaluator, c condIndex, i int, v *value) {
+	insert := func(member *value) {
+		l.join(e, c, i, newOccurrence(&e.position, member.distinctID()), []any{clonePlain(member.plain())})
+	}
+	if v.kind != listValue {
+		insert(v)
+		return
+	}
+	for _, x := range slices.Backward(v.list()) {
+		if member := valueOf(x); x != nil {
+			insert(&member)
+		}
+	}
+}
+
+func (l *aggregateValue) join(e *Evaluator, c condIndex, i int, o occurrence, values []any) {
+	if !l.recent || o.since {
+		l.aggregateLeaf.join(e, c, i, o, values)
+		return
+	}
+	at, _ := e.state.upTo(e.state.referencesOf(i), &o.moment)
+	same := e.findDistinct(i, o.bits)
+	if same >= at {
+		return
+	}
+	if same >= 0 {
+		e.drop(i, same, same+1)
+		at--
+	}
+	e.put(i, at, o, values...)
+}
+
+func (l *aggregateValue) trim(e *Evaluator, c condIndex, i int) {
+	l.aggregateLeaf.trim(e, c, i)
+	if l.recent || l.kind == audience.First {
+		l.limitBytes(e, c, i)
+	}
+}
+
+// limitBytes drops the oldest values beyond ValueBytesMax, but never the newest. The first of
+// a lifetime stays as well: later ones matter only if the history is divided.
+func (l *aggregateValue) limitBytes(e *Evaluator, c condIndex, i int) {
+	values, from := e.state.valuesOf(c), sinces(e.state.referencesOf(i))
+	size := 0
+	if e.state.summaries[c] != nil || e.large(values) {
+		size = e.keptValues(i).bytes
+	} else {
+		for _, x := range values[from:] {
+			size += plainSize(x)
+		}
+	}
+	if size <= audience.ValueBytesMax {
+		return
+	}
+	keepsFirst := l.total && l.kind == audience.First
+	if keepsFirst {
+		first := values[from]
+		size -= e.memoized(&l.total, []any{first}, func() valueResult { return valueResult{value: plainSize(first), next: membership.Never} }).value.(int)
+		from++
+	}
+	end := from
+	for ; size > audience.ValueBytesMax && end < len(values)-1; end++ {
+		size -= plainSize(values[end])
+	}
+	e.drop(i, from, end)
+	e.state.records[i].truncated = e.state.records[i].truncated || end > from && !keepsFirst
+}
+
+func (l *aggregateValue) yield(e *Evaluator, c condIndex) valueResult {
+	live := l.live(e, c)
+	n := len(live.refs)
+	y := valueResult{next: l.slides(e, live.refs)}
+	if i, ok := e.state.search(c); ok && e.state.records[i].truncated {
+		refs := e.state.referencesOf(i)
+		y.inexact = n == len(refs)-sinces(refs) && (!l.recent || n < l.keep)
+	}
+	if !l.recent {
+		if v := l.of(e, c, &live); !math.IsInf(v.number, 0) && !math.IsNaN(v.number) {
+			y.value = l.selected(e, v)
+		}
+	} else if n > 0 {
+		values := e.state.valuesOf(c)
+		newest := slices.Clone(values[len(values)-n:])
+		slices.Reverse(newest)
+		y.value = newest
+	}
+	return y
+}
+
+// selected returns the aggregate, or for some its matching rows.
+func (l *aggregateValue) selected(e *Evaluator, v value) any {
+	if l.compare.rowTest() == nil {
+		return v.plain()
+	}
+	return e.memoized(l, []any{v.plain()}, func() valueResult { return l.compare.yield(v) }).value
 }

@@ -61,6 +61,17 @@ func (l *attributeLeaf) shortfall(_ *Evaluator, c audience.Condition, observed a
 	return shortOfValue(observed, c.(*audience.AttributeRef).Operators)
 }
 
+func (l *attributeLeaf) zoneRules() []*zoneRule { return l.compare.zoneRules() }
+
+func (l *attributeLeaf) addLookbacks(w *lookbackWalk, c *condition, negated bool) {
+	w.expression(l.attribute.value, c.admitsEmpty(negated) || !negated && l.compare.boundedAbove())
+}
+
+func (l *attributeLeaf) affectedBy(k *lingerCheck, _ condIndex, at int64, _ polarity) (affected bool) {
+	l.attribute.eachSource(func(source condIndex) { affected = affected || k.leaf(source, at, unknownPolarity) })
+	return affected
+}
+
 // findRedefined adds the conditions whose attribute was edited to those that are evaluated
 // again, along with their decisions: even the truth for an empty history may have changed.
 func (diff *ruleDiff) findRedefined() {

@@ -42,3 +42,10 @@ func (l *bucketLeaf) observed(e *Evaluator, _ condIndex) observation {
 func (l *bucketLeaf) shortfall(*Evaluator, audience.Condition, any) string {
 	return "nothing: it is fixed by the key"
 }
+
+func (l *bucketLeaf) addLookbacks(*lookbackWalk, *condition, bool) {}
+
+// affectedBy evaluates the merged user's key, which may fall into another bucket.
+func (l *bucketLeaf) affectedBy(k *lingerCheck, c condIndex, _ int64, p polarity) bool {
+	return !k.helps(l, c, p)
+}

@@ -68,19 +68,6 @@ func (e *Evaluator) unknownZoneIn(trait *traitLeaf) string {
 	return ""
 }
 
-// zonedLeaf is a leaf that may depend on time zones. It is touched when a trait that
-// names one of them changes.
-type zonedLeaf interface {
-	// zoneRules returns the zones; nil entries are ignored.
-	zoneRules() []*zoneRule
-}
-
-func (w *window) zoneRules() []*zoneRule        { return []*zoneRule{w.zone} }
-func (l *clockLeaf) zoneRules() []*zoneRule     { return []*zoneRule{l.rule} }
-func (l *traitLeaf) zoneRules() []*zoneRule     { return l.compare.zoneRules() }
-func (l *contextLeaf) zoneRules() []*zoneRule   { return l.compare.zoneRules() }
-func (l *attributeLeaf) zoneRules() []*zoneRule { return l.compare.zoneRules() }
-
 // zoneTraits returns the traits that name the zones of a leaf.
 func zoneTraits(l leaf) []*traitLeaf {
 	zoned, ok := l.(zonedLeaf)
@@ -119,49 +106,6 @@ func periodBounds(period audience.Period, at int64, zone *time.Location) (start,
 		start, end = end, startOfDay(year, month+2*months, day+2*days, zone)
 	}
 	return start, end
-}
-
-// cachedPeriod is the last period that an evaluator computed. Conditions ask for it
-// several times per event.
-type cachedPeriod struct {
-	period     audience.Period
-	zone       *time.Location
-	start, end int64
-}
-
-// currentPeriod returns the bounds of a calendar window at e.now.
-func (w *window) currentPeriod(e *Evaluator) (start, end int64) {
-	zone, c := w.zone.location(e), &e.period
-	if c.period != w.period || c.zone != zone && c.zone.String() != zone.String() || e.now < c.start || e.now >= c.end {
-		c.period, c.zone = w.period, zone
-		c.start, c.end = periodBounds(w.period, e.now, zone)
-	}
-	return c.start, c.end
-}
-
-// periodFloor returns the first instant that a calendar window may count now or later. If
-// the zone is a trait, that is the start of the period in any zone.
-func (w *window) periodFloor(e *Evaluator) int64 {
-	if w.zone.trait == nil {
-		start, _ := w.currentPeriod(e)
-		return start
-	}
-	start, _ := periodBounds(w.period, e.now-zoneBehindMax, time.UTC)
-	return start - zoneAheadMax
-}
-
-// resets returns when the end of a calendar window may change a result, or Never. refs are
-// the occurrences that count, and differs says that the result is not that of none.
-func (w *window) resets(e *Evaluator, refs []reference, differs bool) int64 {
-	if w.zone == nil || len(refs) == 0 {
-		return membership.Never
-	}
-	_, end := w.currentPeriod(e)
-	// A merged history may come from a partition whose clock is ahead.
-	if differs || e.state.moments[refs[len(refs)-1].moment()].at >= end {
-		return end
-	}
-	return membership.Never
 }
 
 // zoneRules returns the zones of the comparison's relative dates.

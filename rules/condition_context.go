@@ -20,6 +20,10 @@ type contextLeaf struct {
 }
 
 func (c *compiler) draftContext(d *draft, cond *audience.ContextProperty) {
+	if c.trustedOnly {
+		c.draftTrustedContext(d, cond)
+		return
+	}
 	compare := c.comparison(&cond.Comparison)
 	d.leaf = &contextLeaf{path: cond.Path, compare: compare, dated: compare.timed()}
 	c.readContext(cond.Path)
@@ -60,6 +64,39 @@ func (l *contextLeaf) observed(e *Evaluator, c condIndex) observation {
 
 func (l *contextLeaf) shortfall(_ *Evaluator, c audience.Condition, observed any) string {
 	return shortOfValue(observed, c.(*audience.ContextProperty).Operators)
+}
+
+func (l *contextLeaf) yield(e *Evaluator, c condIndex) valueResult {
+	v := e.state.contextValue(l.at)
+	return e.memoized(l, e.withZones([]any{v.plain()}, l.compare), func() valueResult {
+		return e.timedRows(c, l.compare, e.state.latest, func() value { return v })
+	})
+}
+
+func (l *contextLeaf) zoneRules() []*zoneRule { return l.compare.zoneRules() }
+
+func (l *contextLeaf) addLookbacks(*lookbackWalk, *condition, bool) {}
+
+func (l *contextLeaf) affectedBy(k *lingerCheck, _ condIndex, at int64, _ polarity) bool {
+	return k.hasSession(k.sessionBefore(at))
+}
+
+func (l *contextLeaf) needsBackfill(previous *RuleSet, _ *condition) bool {
+	return !slices.ContainsFunc(previous.context, func(p contextPath) bool { return p.path == l.path })
+}
+
+func (l *contextLeaf) assignBackfill(r *Replay, span int, to leaf) {
+	r.context[l.at].widen(span, to.(*contextLeaf).at)
+}
+
+// indexContext connects each context condition with its path, once conditions are numbered.
+func (rs *RuleSet) indexContext() {
+	for i := range rs.conds {
+		if l, ok := rs.conds[i].leaf.(*contextLeaf); ok {
+			l.at, _ = slices.BinarySearchFunc(rs.context, l.path, func(p contextPath, path string) int { return cmp.Compare(p.path, path) })
+			rs.context[l.at].add(condIndex(i), l)
+		}
+	}
 }
 
 // contextPath is one path of the context that conditions read.
@@ -117,4 +154,38 @@ func (s *State) setContext(path int, x any) {
 	case x != nil:
 		s.context = slices.Insert(s.context, i, contextRecord{path, x})
 	}
+}
+
+// trustedContext is the value at a path of the context, from the latest trusted event that has
+// one. A server's event without a device must not hide the token that the app registered.
+type trustedContext struct {
+	*aggregateLeaf
+	rows comparison
+}
+
+func (c *compiler) draftTrustedContext(d *draft, of *audience.ContextProperty) {
+	last := &audience.Aggregate{Kind: audience.Last, Property: "context." + of.Path, Within: audience.Window{Lifetime: true}}
+	l := &trustedContext{newAggregateLeaf(last, nil), c.comparison(&of.Comparison)}
+	d.width, d.eventKey = 1, c.draftSource(l.aggregateLeaf, last)
+	d.setStateful(l)
+	for call := audience.Track; call <= audience.Alias; call++ {
+		d.feed(c.matcher(&audience.Match{Call: call}), counted)
+	}
+}
+
+func (l *trustedContext) yield(e *Evaluator, c condIndex) valueResult {
+	live := l.live(e, c)
+	var from position
+	if n := len(live.refs); n > 0 {
+		m := e.state.moments[live.refs[n-1].moment()]
+		from = position{at: m.at, seq: m.seq, part: m.part}
+	}
+	return e.timedRows(c, l.rows, from, func() value { return l.without(&live, 0) })
+}
+
+// spans has no lookback, because imported events do not change the context.
+func (l *trustedContext) spans() spans { return spans{} }
+
+func (l *trustedContext) affectedBy(k *lingerCheck, c condIndex, at int64, _ polarity) bool {
+	return k.hasActivity(c, k.sessionBefore(at))
 }

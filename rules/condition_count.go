@@ -101,11 +101,15 @@ func (c *compiler) draftCount(d *draft, cond *audience.Count) {
 		c.draftGroupedCount(d, cond)
 		return
 	}
+	if d.value != nil {
+		c.draftCountValue(d, cond)
+		return
+	}
 	ops, err := prepareComparison(&audience.Comparison{Operators: cond.Count})
 	if err != nil {
 		c.refuse(cond.Place, "count: %v", err)
 	}
-	d.leaf = newCountLeaf(newThreshold(ops), cond.Within)
+	d.setStateful(newCountLeaf(newThreshold(ops), cond.Within))
 	d.eventKey = eventKeyOf("count", &cond.Match, cond.Since)
 	c.draftFeeds(d, &cond.Match, cond.Since)
 }
@@ -113,8 +117,6 @@ func (c *compiler) draftCount(d *draft, cond *audience.Count) {
 func newCountLeaf(t threshold, w audience.Window) *countLeaf {
 	return &countLeaf{threshold: t, window: newWindow(w), keep: t.settled + 1}
 }
-
-func (l *countLeaf) scoped() bool { return l.session }
 
 // counted returns the references to what counts at e.now.
 func (l *countLeaf) counted(e *Evaluator, c condIndex) []reference {
@@ -198,4 +200,20 @@ func (l *countLeaf) join(e *Evaluator, _ condIndex, i int, o occurrence, values 
 func (l *countLeaf) trim(e *Evaluator, _ condIndex, i int) {
 	refs := e.state.referencesOf(i)
 	e.drop(i, sinces(refs), max(sinces(refs), len(refs)-l.keep))
+}
+
+func (l *countLeaf) format() stateFormat { return stateFormat{} }
+
+func (l *countLeaf) canInherit(old leaf) (useful, total bool) {
+	_, useful = old.(*countLeaf)
+	return useful, false
+}
+
+func (l *countLeaf) retainsEnoughFor(successor leaf) bool {
+	next, ok := successor.(*countLeaf)
+	return ok && next.settled <= l.keep
+}
+
+func (l *countLeaf) addLookbacks(w *lookbackWalk, c *condition, negated bool) {
+	w.add(c, c.admitsEmpty(negated) || len(l.turns) > 1) // a range is also reached from above
 }

@@ -1,10 +1,13 @@
 package rules
 
 import (
+	"cmp"
+	"math"
 	"slices"
 	"sort"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -72,15 +75,18 @@ func (c *compiler) draftGroups(d *draft, l *groupLeaf, per *audience.Per, within
 	} else {
 		l.period, l.periodZone, l.zoneVaries = per.Calendar, newZoneRule(per.Zone), per.Zone.Trait != ""
 	}
-	d.leaf = l
+	if d.value == nil {
+		d.setStateful(l)
+		return
+	}
+	l.enough, l.ranks, d.label = 0, true, d.value.def.Of.Label()
+	d.setStateful(&groupValue{l, d.value.def.Keep})
 }
 
 // rising reports whether the truth is false up to some count and true from there on.
 func (t *threshold) rising() bool {
 	return len(t.turns) == 0 || len(t.turns) == 1 && t.holds(t.settled)
 }
-
-func (l *groupLeaf) scoped() bool { return l.session }
 
 func (l *groupLeaf) zoneRules() []*zoneRule {
 	if l.periodZone == nil {
@@ -89,9 +95,22 @@ func (l *groupLeaf) zoneRules() []*zoneRule {
 	return append(l.window.zoneRules(), l.periodZone)
 }
 
-func (l *groupLeaf) canInherit(from leaf) (useful, whole bool) {
-	_, useful = from.(groupingLeaf)
+func (l *groupLeaf) format() stateFormat {
+	return stateFormat{hasBits: true, partialEvents: l.of == nil}
+}
+
+func (l *groupLeaf) canInherit(old leaf) (useful, total bool) {
+	_, useful = old.(groupingLeaf)
 	return useful, false
+}
+
+func (l *groupLeaf) retainsEnoughFor(successor leaf) bool {
+	next, ok := successor.(groupingLeaf)
+	return ok && (l.enough == 0 || next.grouped().enough > 0 && next.grouped().enough <= l.enough)
+}
+
+func (l *groupLeaf) addLookbacks(w *lookbackWalk, c *condition, negated bool) {
+	w.add(c, c.admitsEmpty(negated) || !negated && l.compare.boundedAbove())
 }
 
 // groupingLeaf is a leaf that remembers events as a [groupLeaf] does.
@@ -99,8 +118,9 @@ type groupingLeaf interface{ grouped() *groupLeaf }
 
 func (l *groupLeaf) grouped() *groupLeaf { return l }
 
-func (l *groupLeaf) counting(e *Evaluator, c condIndex) ([]occurrence, int64) {
-	return slices.CompactFunc(l.inside(e, c), func(a, b occurrence) bool { return a.moment == b.moment }), l.last
+// explain lists an event once, however many groups it is in.
+func (l *groupLeaf) explain(e *Evaluator, c condIndex, _ audience.Condition, x *membership.Explained) {
+	l.explainEvents(x, slices.CompactFunc(l.inside(e, c), func(a, b occurrence) bool { return a.moment == b.moment }))
 }
 
 // live returns the index of the i-th record at e.now, and the occurrences that count.
@@ -243,13 +263,6 @@ func (s *State) upToKey(i int, m *moment, key string) (n int, found bool) {
 	return n, n > 0 && compare(n-1) == 0
 }
 
-// joinsSingly reports whether the condition may remember an event for only some of its
-// groups, so that its leaf must see every occurrence to tell which it has.
-func (c *condition) joinsSingly() bool {
-	l, ok := c.leaf.(groupingLeaf)
-	return ok && l.grouped().of == nil
-}
-
 func (l *groupLeaf) join(e *Evaluator, _ condIndex, i int, o occurrence, values []any) {
 	key := keyText(values)
 	at, found := e.state.upToKey(i, &o.moment, key)
@@ -312,4 +325,149 @@ func (l *groupLeaf) trim(e *Evaluator, c condIndex, i int) {
 	}
 	st.records[i].truncated = st.records[i].truncated || end > first
 	e.drop(i, first, end)
+}
+
+// groupSample is what one event adds to one group: a number, the hash of a distinct value,
+// or nothing but itself for a count.
+type groupSample struct {
+	key  string
+	bits uint64
+}
+
+// groupRows pairs a key and an aggregated value that lie in the same row of a list, as with
+// sum: products.price, per: products.category.
+type groupRows struct {
+	list       *pathNode
+	key, value string // paths within a row
+}
+
+// groupRows returns the rows at the longest prefix that two paths share, nil if there is none.
+func (c *compiler) groupRows(key, property string) *groupRows {
+	end := 0
+	for at := 0; at < min(len(key), len(property)) && key[at] == property[at]; at++ {
+		if key[at] == '.' {
+			end = at
+		}
+	}
+	if list := key[:end]; list != "" && list != "context" && list != "traits" {
+		return &groupRows{list: c.rs.paths.add(list), key: key[end+1:], value: property[end+1:]}
+	}
+	return nil
+}
+
+// samples returns what the event at hand adds, sorted by key. They are valid until the next
+// call, and not complete if the event has more than the condition can remember.
+func (l *groupLeaf) samples(e *Evaluator) (samples []groupSample, complete bool) {
+	g := &e.groupScratch
+	clear(g.samples)
+	g.samples, g.complete = g.samples[:0], true
+	key, source := &value{kind: textValue}, &e.missing
+	if l.key != nil {
+		key = e.eventValue(l.key.slot)
+	}
+	if l.rows != nil && e.eventValue(l.rows.list.slot).kind == listValue {
+		for _, member := range e.eventValue(l.rows.list.slot).list() {
+			if row, ok := member.(map[string]any); ok {
+				rowKey, rowValue := lookup(row, l.rows.key), lookup(row, l.rows.value)
+				l.sample(e, &rowKey, &rowValue)
+			}
+		}
+	} else if key.kind != missingValue {
+		if l.of != nil {
+			source = l.of.source(e)
+		}
+		l.sample(e, key, source)
+	}
+	slices.SortStableFunc(g.samples, func(a, b groupSample) int { return strings.Compare(a.key, b.key) })
+	return g.samples, g.complete
+}
+
+// sample adds each member of source to the group of each distinct text of key.
+func (l *groupLeaf) sample(e *Evaluator, key, source *value) {
+	g := &e.groupScratch
+	g.keys, g.numbers = g.keys[:0], g.numbers[:0]
+	for member := range key.scalars {
+		text, _ := member.asText()
+		g.keys = append(g.keys, text)
+	}
+	if l.of == nil {
+		g.numbers = append(g.numbers, 0)
+	}
+	source.each(func(member *value) {
+		if l.of.kind == audience.Distinct {
+			g.numbers = append(g.numbers, member.distinctID())
+		} else if x, ok := member.asNumber(); ok {
+			g.numbers = append(g.numbers, math.Float64bits(x))
+		} else {
+			e.uncomparable.note(e.set, l.of.read)
+		}
+	})
+	defer clear(g.keys) // they point into the event
+	slices.Sort(g.keys)
+	for _, text := range slices.Compact(g.keys) {
+		for _, bits := range g.numbers {
+			if len(g.samples) == l.keep {
+				g.complete = false
+				return
+			}
+			g.samples = append(g.samples, groupSample{text, bits})
+		}
+	}
+}
+
+// groupScratch is an evaluator's scratch memory for conditions with per.
+type groupScratch struct {
+	samples  []groupSample
+	complete bool
+	keys     []string
+	numbers  []uint64
+	index    groupIndex // of a condition with few occurrences
+}
+
+// groupValue is a count or an aggregate with per as a value: the list of its satisfying
+// groups. It reports each group's exact count, so it keeps all occurrences up to the limits.
+type groupValue struct {
+	*groupLeaf
+	length int // keep; 0 if it was not given
+}
+
+func (l *groupValue) yield(e *Evaluator, c condIndex) valueResult {
+	i, ok := e.state.search(c)
+	if !ok {
+		return valueResult{next: membership.Never}
+	}
+	ix, live := l.live(e, i)
+	ix.satisfying()
+	y := valueResult{inexact: e.state.incomplete(i, len(live)), next: l.slides(e, live)}
+	length := cmp.Or(l.length, audience.KeepMax)
+	list := make([]any, 0, min(len(ix.ranked), length))
+	for _, g := range slices.Backward(ix.ranked) {
+		if len(list) == length {
+			y.inexact = y.inexact || l.length == 0
+			break
+		}
+		if math.IsInf(g.value, 0) { // JSON has no such number
+			continue
+		}
+		if g.entry == nil {
+			g.entry = map[string]any{"key": ix.name(g.key), "value": g.value}
+		}
+		list = append(list, g.entry)
+	}
+	if len(list) > 0 {
+		y.value = list
+	}
+	return y
+}
+
+// name returns a group's key for a person: the property's text, the date of a day or of a
+// week's Monday, or the year and month.
+func (k *groupKeys) name(key groupKey) string {
+	switch {
+	case k.zone == nil:
+		return key.text
+	case k.leaf.period == audience.PeriodMonth:
+		return time.UnixMilli(key.start).In(k.zone).Format("2006-01")
+	}
+	return time.UnixMilli(key.start).In(k.zone).Format(time.DateOnly)
 }

@@ -42,3 +42,33 @@ func (l *heldLeaf) shortfall(e *Evaluator, c audience.Condition, _ any) string {
 	}
 	return (span - audience.Millis(e.now-e.state.members[i].since)).String() + " more"
 }
+
+func (l *heldLeaf) link(c *compiler, d *draft) { l.decision = c.heldDecision(d.held) }
+
+func (l *heldLeaf) target() decisionIndex { return l.decision }
+
+func (l *heldLeaf) addLookbacks(w *lookbackWalk, _ *condition, negated bool) {
+	w.node(&w.set.decisions[l.decision].root, negated)
+}
+
+func (l *heldLeaf) affectedBy(k *lingerCheck, _ condIndex, at int64, p polarity) bool {
+	held := &k.e.set.decisions[l.decision]
+	return k.tree(&held.root, at-int64(held.held), p)
+}
+
+func (l *heldLeaf) outlook(e *Evaluator, _ condIndex, wanted bool) outlook {
+	o, rec := e.outlookOf(l.decision, wanted), e.record(l.decision)
+	if o == outlookTrue && (!rec.raw || later(rec.since, e.set.decisions[l.decision].held) > e.now) {
+		return outlookUnknown
+	}
+	return o
+}
+
+func (l *heldLeaf) needsBackfill(previous *RuleSet, c *condition) bool {
+	_, kept := previous.condition(c.id)
+	return !kept
+}
+
+func (l *heldLeaf) assignBackfill(r *Replay, span int, to leaf) {
+	r.decisions[l.decision] = replayTarget{span, int(to.(*heldLeaf).decision)}
+}

@@ -1,6 +1,8 @@
 package rules
 
 import (
+	"slices"
+
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -34,4 +36,30 @@ func (l *membershipLeaf) observed(e *Evaluator, _ condIndex) observation {
 
 func (l *membershipLeaf) shortfall(*Evaluator, audience.Condition, any) string {
 	return "membership of " + string(l.audience)
+}
+
+func (l *membershipLeaf) link(c *compiler, _ *draft) {
+	l.decision = c.rs.decisionByName[string(l.audience)]
+}
+
+func (l *membershipLeaf) target() decisionIndex { return l.decision }
+
+func (l *membershipLeaf) addLookbacks(w *lookbackWalk, _ *condition, negated bool) {
+	w.node(&w.set.decisions[l.decision].root, negated)
+}
+
+func (l *membershipLeaf) affectedBy(k *lingerCheck, _ condIndex, _ int64, _ polarity) bool {
+	if slices.Contains(k.followed, l.decision) {
+		return false
+	}
+	k.followed = append(k.followed, l.decision)
+	return k.tree(&k.e.set.decisions[l.decision].root, distantPast, unknownPolarity)
+}
+
+func (l *membershipLeaf) outlook(e *Evaluator, _ condIndex, wanted bool) outlook {
+	o, rec := e.outlookOf(l.decision, wanted), e.record(l.decision)
+	if o == outlookUnknown || (o == outlookTrue) != rec.member {
+		return outlookUnknown
+	}
+	return certain(rec.visible())
 }

@@ -1,7 +1,9 @@
 package rules
 
 import (
+	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/usher-audiences/usher/rules/audience"
@@ -20,7 +22,8 @@ import (
 // ends a beginning of the sequence, marked as such. It does not fold earlier,
 // because a merge or an import can bring events of any age.
 type sequenceLeaf struct {
-	window         // session, and the bound from the first to the last step
+	session  bool  // all steps must lie in one session
+	last     int64 // the longest time from the first step to the last; 0 is any
 	lifetime bool  // neither
 	lasts    int64 // how long it holds from its completion; 0 is as its scope says
 	steps    []sequenceStep
@@ -284,7 +287,10 @@ func (l *sequenceLeaf) fold(e *Evaluator, c condIndex, i int, before int64) {
 
 // draftSequence compiles a sequence.
 func (c *compiler) draftSequence(d *draft, cond *audience.Sequence) {
-	l := &sequenceLeaf{window: newWindow(cond.Within), lifetime: cond.Within.Lifetime, lasts: int64(cond.Lasts), keep: audience.OccurrencesMax, folds: audience.OccurrencesMax}
+	l := &sequenceLeaf{
+		session: cond.Within.Session, last: int64(cond.Within.Last), lifetime: cond.Within.Lifetime,
+		lasts: int64(cond.Lasts), keep: audience.OccurrencesMax, folds: audience.OccurrencesMax,
+	}
 	names := make(map[string]int)
 	for i := range cond.Steps {
 		s := &cond.Steps[i]
@@ -310,7 +316,8 @@ func (c *compiler) draftSequence(d *draft, cond *audience.Sequence) {
 		c.refuse(cond.Place, "a sequence needs a step that is not an absence")
 	}
 	l.plan = newSequencePlan(l)
-	d.leaf, d.width, d.eventKey = l, len(l.paths), sequenceEventKey(cond)
+	d.setStateful(l)
+	d.width, d.eventKey = len(l.paths), sequenceEventKey(cond)
 }
 
 // sequenceEventKey is equal for sequences that match the same chains of events.
@@ -324,26 +331,64 @@ func sequenceEventKey(cond *audience.Sequence) string {
 	return audience.CanonicalCondition(&same)
 }
 
-// rearrange puts the values that one leaf remembers into the order of its successor. Equivalent
-// sequences may write their references in different orders.
-func rearrange(values []any, from, to leaf) {
-	old, ok := from.(*sequenceLeaf)
-	if !ok {
-		return
-	}
-	names := to.(*sequenceLeaf).names
-	if slices.Equal(old.names, names) {
-		return
-	}
-	for event := range slices.Chunk(values, len(names)) {
-		before := slices.Clone(event)
-		for i, name := range names {
-			event[i] = before[slices.Index(old.names, name)]
-		}
-	}
+func (l *sequenceLeaf) format() stateFormat {
+	// The names are part of the variant because a transfer's values are not rearranged.
+	return stateFormat{hasBits: true, markBits: stepsMarked, valueNames: l.names, variant: fmt.Sprintf("%q", l.names)}
 }
 
-func (l *sequenceLeaf) canInherit(leaf) (useful, whole bool) { return true, false }
+func (l *sequenceLeaf) spans() spans {
+	s := spans{retention: audience.Millis(l.lasts + l.duration()), outlastsSession: l.lasts > 0}
+	switch {
+	case l.lifetime:
+		s.lookback = Everything
+	case l.lasts == 0: // true until a session ends
+	case l.session:
+		s.session = l.wait() + l.lasts
+	default:
+		s.lookback = min(audience.Millis(l.lasts+l.last), Everything)
+	}
+	return s
+}
+
+// duration returns the length of a sliding window, or else the sum of the steps' own time limits.
+func (l *sequenceLeaf) duration() (sum int64) {
+	if !l.session && l.last > 0 {
+		return l.last
+	}
+	for _, s := range l.steps {
+		sum += s.within + s.after
+	}
+	if l.absence != nil {
+		sum += l.absence.within + l.absence.after
+	}
+	return sum
+}
+
+func (l *sequenceLeaf) zoneRules() []*zoneRule { return nil }
+
+func (l *sequenceLeaf) canInherit(leaf) (useful, total bool) { return true, false }
+
+func (l *sequenceLeaf) retainsEnoughFor(leaf) bool { return true }
+
+func (l *sequenceLeaf) addLookbacks(w *lookbackWalk, c *condition, negated bool) {
+	w.add(c, c.admitsEmpty(negated))
+}
+
+func (l *sequenceLeaf) affectedBy(k *lingerCheck, c condIndex, at int64, _ polarity) bool {
+	start := at - l.lasts - l.duration()
+	switch {
+	case l.lifetime:
+		return k.hasEvents(c, distantPast)
+	case l.session && l.lasts > 0:
+		return k.hasEvents(c, k.sessionBefore(start))
+	case l.session:
+		return k.hasActivity(c, k.sessionBefore(start))
+	case l.lasts > 0:
+		return k.hasEvents(c, start)
+	}
+	// The sequence may have completed between two sessions.
+	return k.hasActivity(c, k.sessionBefore(k.sessionBefore(start))-l.last)
+}
 
 // from returns the first instant of a chain that is true now or may become so.
 func (l *sequenceLeaf) from(e *Evaluator) int64 {
@@ -395,4 +440,67 @@ func (l *sequenceLeaf) path(set *pathSet, name string) int {
 		l.paths, l.names = append(l.paths, set.add(name)), append(l.names, name)
 	}
 	return i
+}
+
+// explain says which steps are done, which one is awaited, and until when.
+func (l *sequenceLeaf) explain(e *Evaluator, i condIndex, source audience.Condition, x *membership.Explained) {
+	cond := source.(*audience.Sequence)
+	for s := range cond.Steps {
+		x.Steps = append(x.Steps, membership.ExplainedStep{Step: cond.Steps[s].Label(), Done: x.True})
+	}
+	l.findChains(e, i)
+	best := chain{steps: len(l.steps)}
+	if x.True {
+		if done, _ := e.chains.completion(l, e.now); done != nil {
+			best = *done
+		}
+	} else {
+		best, x.OtherMatches = e.chains.furthest(e, l)
+		x.Observed = best.steps
+	}
+	if r, ok := e.state.search(i); ok {
+		os := e.occurrencesOf(r)
+		for s := range best.steps {
+			x.Steps[s].Done = true
+			if at := int(best.took[s]); at < len(os) {
+				event := explainedEvent(&os[at])
+				x.Steps[s].Event = &event
+			}
+		}
+	}
+	if x.True {
+		return
+	}
+	next := &x.Steps[best.steps]
+	next.Waits, next.Until = true, explainedAt(l.until(e, &best))
+	next.Step += l.referred(e, cond, i, &best)
+	x.Missing = "step " + strconv.Itoa(best.steps+1) + " of " + strconv.Itoa(len(cond.Steps))
+}
+
+// referred says with which values of earlier steps the next step compares.
+func (l *sequenceLeaf) referred(e *Evaluator, cond *audience.Sequence, i condIndex, ch *chain) string {
+	step := l.absence
+	if ch.steps < len(l.steps) {
+		step = &l.steps[ch.steps]
+	}
+	values := e.state.valuesOf(i)
+	refs := step.refs
+	var b strings.Builder
+	for _, w := range cond.Steps[ch.steps].Match.Where {
+		told := 0
+		for _, o := range w.Operators {
+			if o.Ref == "" {
+				continue
+			}
+			of := refs[0].earlier[told]
+			if at := int(ch.took[of.step])*len(l.paths) + of.path; at < len(values) {
+				b.WriteString(", " + o.Ref + " is " + valueText(values[at]))
+			}
+			told++
+		}
+		if told > 0 {
+			refs = refs[1:]
+		}
+	}
+	return b.String()
 }

@@ -68,7 +68,10 @@ func (c *compiler) draftSession(d *draft, cond *audience.SessionProperty) {
 	if !ok {
 		c.refuse(cond.Place, "a session has no property %q", cond.Path)
 	}
-	d.leaf = newSessionLeaf(property, c.comparison(&cond.Comparison))
+	d.leaf, d.readsSession = newSessionLeaf(property, c.comparison(&cond.Comparison)), true
+	if d.value != nil {
+		d.value.perEvent = property <= sessionDuration
+	}
 }
 
 func newSessionLeaf(property sessionProperty, compare comparison) *sessionLeaf {
@@ -202,6 +205,30 @@ func (l *sessionLeaf) lacksSpan(e *Evaluator, v *session, ops []audience.Operato
 		}
 	}
 	return ""
+}
+
+// yield gives durations in seconds, which is how the language reads a bare number.
+func (l *sessionLeaf) yield(e *Evaluator, _ condIndex) valueResult {
+	y := valueResult{next: membership.Never}
+	open := e.openSession()
+	if open == nil {
+		return y
+	}
+	v := l.value(e, open)
+	if l.property == sessionDuration || l.property == sessionAge || l.property == sessionIdle {
+		v.number /= 1000
+	}
+	y.value = v.plain()
+	return y
+}
+
+func (l *sessionLeaf) addLookbacks(*lookbackWalk, *condition, bool) {}
+
+func (l *sessionLeaf) affectedBy(k *lingerCheck, _ condIndex, at int64, _ polarity) bool {
+	if l.property == sessionNumber {
+		return k.hasSession(distantPast)
+	}
+	return k.hasSession(k.sessionBefore(at))
 }
 
 // sessionIndex finds the session conditions that a change of the open visit

@@ -24,7 +24,7 @@ func (c *compiler) draftTime(d *draft, cond *audience.TimeOfDay) {
 		c.refused = append(c.refused, audience.Diagnostic{
 			Place: cmp.Or(cond.ZoneAt, cond.Place), Message: "time: " + err.Error(), Nearest: c.zones.Nearest(cond.Zone)})
 	}
-	d.leaf = l
+	d.leaf, d.readsClock = l, true
 }
 
 func newClockLeaf(c *audience.TimeOfDay, z *audience.Zones) (*clockLeaf, error) {
@@ -104,3 +104,16 @@ func (l *clockLeaf) observed(e *Evaluator, _ condIndex) observation {
 }
 
 func (l *clockLeaf) shortfall(*Evaluator, audience.Condition, any) string { return "another time" }
+
+func (l *clockLeaf) zoneRules() []*zoneRule { return []*zoneRule{l.rule} }
+
+func (l *clockLeaf) addLookbacks(*lookbackWalk, *condition, bool) {}
+
+func (l *clockLeaf) affectedBy(*lingerCheck, condIndex, int64, polarity) bool { return false }
+
+func (l *clockLeaf) outlook(e *Evaluator, c condIndex, wanted bool) outlook {
+	if l.holds(e, c) != wanted {
+		return outlookUnknown
+	}
+	return certain(wanted)
+}

@@ -66,6 +66,29 @@ func (l *traitLeaf) timed() bool { return l.dated }
 
 func (l *traitLeaf) comparison() comparison { return l.compare }
 
+func (l *traitLeaf) yield(e *Evaluator, c condIndex) valueResult {
+	traits := e.state.Traits
+	if e.valueScratch.serverTraits {
+		traits = traits.carried(e.set.conds[c].trustedOnly)
+	}
+	compute := func() valueResult {
+		return e.timedRows(c, l.compare, position{}, func() value { return l.value(traits) })
+	}
+	if len(l.rest)+len(l.compare) == 0 || e.valueScratch.serverTraits {
+		return compute()
+	}
+	flat, nested := l.roots(traits)
+	return e.memoized(l, e.withZones([]any{flat, nested}, l.compare), compute)
+}
+
+func (l *traitLeaf) zoneRules() []*zoneRule { return l.compare.zoneRules() }
+
+func (l *traitLeaf) addLookbacks(*lookbackWalk, *condition, bool) {}
+
+func (l *traitLeaf) affectedBy(k *lingerCheck, c condIndex, _ int64, p polarity) bool {
+	return k.changes(l) && !k.helps(l, c, p)
+}
+
 // traitIndex finds the trait conditions that a change of traits can flip.
 type traitIndex struct {
 	byName map[string][]*traitPath // by the name of each trait at or above the path

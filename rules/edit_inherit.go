@@ -3,7 +3,6 @@ package rules
 import (
 	"slices"
 
-	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -35,32 +34,6 @@ type heldMigration struct {
 	from []decisionIndex
 }
 
-// inheritingLeaf is a leaf that may take over what another of its kind counts.
-type inheritingLeaf interface {
-	feedingLeaf
-	// canInherit reports whether what the other remembers is of use, and whether
-	// it is a total.
-	canInherit(from leaf) (useful, whole bool)
-	// from is the first instant that counts now.
-	from(e *Evaluator) int64
-}
-
-func (l *countLeaf) canInherit(from leaf) (useful, whole bool) {
-	_, useful = from.(*countLeaf)
-	return useful, false
-}
-
-func (l *aggregateLeaf) canInherit(from leaf) (useful, whole bool) {
-	old, same := aggregateOf(from)
-	if !same || l.kind != old.kind {
-		return false, false
-	}
-	if l.kind == audience.Distinct {
-		return l.keep <= old.keep, false
-	}
-	return !l.folds() || l.total == old.total, l.folds() && l.total
-}
-
 // planMigrations finds what new conditions begin with.
 func (diff *ruleDiff) planMigrations() {
 	before := make(map[string][]condIndex)
@@ -76,7 +49,7 @@ func (diff *ruleDiff) planMigrations() {
 		}
 		h := migration{to: condIndex(i)}
 		for _, from := range before[c.eventKey] {
-			if useful, whole := c.leaf.(inheritingLeaf).canInherit(diff.from.conds[from].leaf); useful {
+			if useful, whole := c.stateful.canInherit(diff.from.conds[from].leaf); useful {
 				h.from, h.total = append(h.from, from), whole
 			}
 		}
@@ -112,11 +85,11 @@ func (e *Evaluator) collectInherited(diff *ruleDiff) (out []inheritedState, held
 			}
 			l := inheritedState{migration: h, os: e.occurrencesOf(at), truncated: e.state.records[at].truncated}
 			if !h.total {
-				l.os = after(l.os, diff.from.conds[from].leaf.(inheritingLeaf).from(e))
+				l.os = after(l.os, diff.from.conds[from].stateful.from(e))
 			}
 			if values := e.state.valuesOf(from); values != nil {
 				l.values = slices.Clone(values[len(values)-len(l.os)*diff.from.conds[from].width:])
-				rearrange(l.values, diff.from.conds[from].leaf, diff.to.conds[h.to].leaf)
+				rearrange(l.values, diff.from.conds[from].valueNames, diff.to.conds[h.to].valueNames)
 			}
 			if i, ok := searchSum(e.state.sums, from); ok {
 				sum := e.state.sums[i]
@@ -164,4 +137,17 @@ func (e *Evaluator) inherit(from []inheritedState, held []memberRecord) {
 // before, so that a backfill has nothing for it.
 func (diff *ruleDiff) inheritsTotal(c condIndex) bool {
 	return slices.ContainsFunc(diff.migrations, func(h migration) bool { return h.total && h.to == c })
+}
+
+// rearrange reorders the values of each occurrence from one condition's valueNames to another's.
+func rearrange(values []any, from, to []string) {
+	if slices.Equal(from, to) {
+		return
+	}
+	for event := range slices.Chunk(values, len(to)) {
+		before := slices.Clone(event)
+		for i, name := range to {
+			event[i] = before[slices.Index(from, name)]
+		}
+	}
 }

@@ -39,7 +39,7 @@ type Lookback struct {
 func (rs *RuleSet) Lookbacks() []Lookback {
 	var all []Lookback
 	for i := range rs.conds {
-		if c := &rs.conds[i]; c.span() > 0 {
+		if c := &rs.conds[i]; c.spans.lookback > 0 {
 			all = append(all, c.lookback())
 		}
 	}
@@ -47,7 +47,7 @@ func (rs *RuleSet) Lookbacks() []Lookback {
 }
 
 func (c *condition) lookback() Lookback {
-	l := Lookback{ID: c.id, Label: c.label, Span: c.span(), AddsUp: c.sumsLifetime()}
+	l := Lookback{ID: c.id, Label: c.label, Span: c.spans.lookback, AddsUp: c.sumsLifetime}
 	audience.Walk(c.source, func(part audience.Condition) {
 		for _, m := range part.Events() {
 			names := m.Names
@@ -62,44 +62,6 @@ func (c *condition) lookback() Lookback {
 		}
 	})
 	return l
-}
-
-// windowed is a leaf that embeds a [window].
-type windowed interface{ longest() audience.Millis }
-
-// longest returns how far back the window reaches at most, or 0 if a session bounds it.
-func (w *window) longest() audience.Millis {
-	switch {
-	case w.session:
-		return 0
-	case w.period == audience.PeriodDay:
-		return dayMillis
-	case w.period == audience.PeriodWeek:
-		return 7 * dayMillis
-	case w.period == audience.PeriodMonth:
-		return 31 * dayMillis
-	case w.last > 0:
-		return audience.Millis(w.last)
-	}
-	return Everything
-}
-
-// longest is 0 for a sequence that is true until a session ends.
-func (l *sequenceLeaf) longest() audience.Millis {
-	switch {
-	case l.lifetime:
-		return Everything
-	case l.session || l.lasts == 0:
-		return 0
-	}
-	return min(audience.Millis(l.lasts+l.last), Everything)
-}
-
-func (c *condition) span() audience.Millis {
-	if l, ok := c.leaf.(windowed); ok && c.feeds != nil {
-		return l.longest()
-	}
-	return 0
 }
 
 // LookbacksOf returns the lookbacks that decide an audience or an attribute, also through
@@ -145,24 +107,11 @@ func (w *lookbackWalk) node(n *node, negated bool) {
 	}
 	w.seen[signedCondition{n.cond, negated}] = true
 	c := &w.set.conds[n.cond]
-	admits := c.emptyResult != negated // it has the wanted result without any event
-	switch l := c.leaf.(type) {
-	case *membershipLeaf:
-		w.node(&w.set.decisions[l.decision].root, negated)
-	case *heldLeaf:
-		w.node(&w.set.decisions[l.decision].root, negated)
-	case *attributeLeaf:
-		w.expression(l.attribute.value, admits || !negated && l.compare.boundedAbove())
-	case *countLeaf:
-		w.add(c, admits || len(l.turns) > 1) // a range is also reached from above
-	case *aggregateLeaf:
-		w.add(c, admits || !negated && l.kind != audience.Last && l.compare.boundedAbove())
-	case *groupLeaf:
-		w.add(c, admits || !negated && l.compare.boundedAbove())
-	default:
-		w.add(c, admits)
-	}
+	c.leaf.addLookbacks(w, c, negated)
 }
+
+// admitsEmpty reports whether a condition, or its negation, is true without any event.
+func (c *condition) admitsEmpty(negated bool) bool { return c.emptyResult != negated }
 
 // boundedAbove reports whether a value can fail the comparison by growing.
 func (c comparison) boundedAbove() bool {
@@ -184,7 +133,7 @@ func (w *lookbackWalk) expression(x *expression, admits bool) {
 }
 
 func (w *lookbackWalk) add(c *condition, admits bool) {
-	if c.span() == 0 {
+	if c.spans.lookback == 0 {
 		return
 	}
 	i := slices.IndexFunc(w.found, func(l Lookback) bool { return l.ID == c.id })
@@ -226,7 +175,7 @@ func Origins(from, to *RuleSet) []Origin {
 	var all []Origin
 	for i := range to.conds {
 		c, at := &to.conds[i], condIndex(i)
-		if _, kept := from.condition(c.id); kept || c.span() == 0 {
+		if _, kept := from.condition(c.id); kept || c.spans.lookback == 0 {
 			continue
 		}
 		o := Origin{ID: c.id}
@@ -234,25 +183,11 @@ func Origins(from, to *RuleSet) []Origin {
 			o.Backfill = wants.conds[at]
 		}
 		for _, old := range migrations[at].from {
-			if before := &from.conds[old]; before.span() > 0 && before.suffices(c) {
-				o.Inherits = append(o.Inherits, Inherited{before.id, before.span()})
+			if before := &from.conds[old]; before.spans.lookback > 0 && before.stateful.retainsEnoughFor(c.leaf) {
+				o.Inherits = append(o.Inherits, Inherited{before.id, before.spans.lookback})
 			}
 		}
 		all = append(all, o)
 	}
 	return all
-}
-
-// suffices reports whether a condition remembers as many events as its heir can tell apart.
-func (c *condition) suffices(successor *condition) bool {
-	switch l := c.leaf.(type) {
-	case *countLeaf:
-		next, ok := successor.leaf.(*countLeaf)
-		return ok && next.settled <= l.keep
-	case groupingLeaf:
-		next, ok := successor.leaf.(groupingLeaf)
-		enough := l.grouped().enough
-		return ok && (enough == 0 || next.grouped().enough > 0 && next.grouped().enough <= enough)
-	}
-	return true
 }

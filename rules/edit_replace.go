@@ -124,7 +124,7 @@ func (e *Evaluator) remap(diff *ruleDiff) {
 	e.remapContext(diff)
 	for _, r := range st.values {
 		if to := diff.conds[r.cond]; to >= 0 {
-			rearrange(r.values, diff.from.conds[r.cond].leaf, diff.to.conds[to].leaf)
+			rearrange(r.values, diff.from.conds[r.cond].valueNames, diff.to.conds[to].valueNames)
 		}
 	}
 	st.values = remap(st.values, func(r *valuesRecord) bool { return renumber(&r.cond, diff.conds) })
@@ -187,7 +187,7 @@ func newRuleDiff(from, to *RuleSet) *ruleDiff {
 		}
 	}
 	for i := range to.conds {
-		if _, kept := from.condition(to.conds[i].id); !kept && to.conds[i].feeds == nil && !to.conds[i].onDemand {
+		if _, kept := from.condition(to.conds[i].id); !kept && to.conds[i].stateful == nil && !to.conds[i].onDemand {
 			diff.added = append(diff.added, condIndex(i))
 		}
 	}

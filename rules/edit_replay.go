@@ -110,14 +110,12 @@ func (w *replayPlanner) leaves(n *node, visit func(condIndex)) {
 // fill: one that counts or remembers, or reads of an event what no rule read
 // before.
 func (w *replayPlanner) needsBackfill(c condIndex) bool {
-	switch l := w.to.conds[c].leaf.(type) {
-	case feedingLeaf, *heldLeaf:
-		_, kept := w.from.condition(w.to.conds[c].id)
-		return !kept
-	case *contextLeaf:
-		return !slices.ContainsFunc(w.from.context, func(p contextPath) bool { return p.path == l.path })
+	cond := &w.to.conds[c]
+	if l, ok := cond.leaf.(backfilledLeaf); ok {
+		return l.needsBackfill(w.from, cond)
 	}
-	return false
+	_, kept := w.from.condition(cond.id)
+	return cond.stateful != nil && !kept
 }
 
 // set is the rule set under which the log is read again. If most audiences want
@@ -160,15 +158,12 @@ func (r *Replay) assignTargets(w *replayPlanner) {
 	for to, length := range w.conds { // each place is its own; their order does not matter
 		span := slices.Index(r.Spans, length)
 		at, _ := r.Set.condition(r.to.conds[to].id)
-		if r.Set.conds[at].sessionSpan() > 0 {
+		if r.Set.conds[at].spans.session > 0 {
 			r.sessions.widen(span, 0)
 		}
-		switch l := r.Set.conds[at].leaf.(type) {
-		case *heldLeaf:
-			r.decisions[l.decision] = replayTarget{span, int(r.to.conds[to].leaf.(*heldLeaf).decision)}
-		case *contextLeaf:
-			r.context[l.at].widen(span, r.to.conds[to].leaf.(*contextLeaf).at)
-		default:
+		if l, ok := r.Set.conds[at].leaf.(backfilledLeaf); ok {
+			l.assignBackfill(r, span, r.to.conds[to].leaf)
+		} else {
 			r.conds[at] = replayTarget{span, int(to)}
 		}
 	}

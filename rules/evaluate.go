@@ -260,7 +260,7 @@ func (e *Evaluator) feed() {
 		return
 	}
 	for _, f := range e.fed {
-		if e.set.conds[f.cond].feeds.feed(e, f.cond, f.as) {
+		if e.set.conds[f.cond].stateful.feed(e, f.cond, f.as) {
 			e.touch(f.cond)
 		}
 	}

@@ -123,15 +123,8 @@ func (e *Evaluator) readsClock(d decisionIndex, seen map[decisionIndex]bool) boo
 	}
 	seen[d] = true
 	return slices.ContainsFunc(e.set.decisions[d].leaves, func(c condIndex) bool {
-		switch l := e.set.conds[c].leaf.(type) {
-		case *clockLeaf:
-			return true
-		case *heldLeaf:
-			return e.readsClock(l.decision, seen)
-		case *membershipLeaf:
-			return e.readsClock(l.decision, seen)
-		}
-		return false
+		l, refers := e.set.conds[c].leaf.(referenceLeaf)
+		return e.set.conds[c].readsClock || refers && e.readsClock(l.target(), seen)
 	})
 }
 
@@ -238,27 +231,14 @@ func (n *node) outlook(e *Evaluator, wanted bool) outlook {
 }
 
 func (e *Evaluator) leafOutlook(c condIndex, wanted bool) outlook {
-	var holds bool
-	switch l := e.set.conds[c].leaf.(type) {
-	case *heldLeaf:
-		o, rec := e.outlookOf(l.decision, wanted), e.record(l.decision)
-		if o == outlookTrue && (!rec.raw || later(rec.since, e.set.decisions[l.decision].held) > e.now) {
-			return outlookUnknown
-		}
-		return o
-	case *membershipLeaf:
-		o, rec := e.outlookOf(l.decision, wanted), e.record(l.decision)
-		if o == outlookUnknown || (o == outlookTrue) != rec.member {
-			return outlookUnknown
-		}
-		holds = rec.visible()
-	case *clockLeaf:
-		if holds = e.holds(c); holds != wanted {
-			return outlookUnknown
-		}
-	default:
-		holds = e.holds(c)
+	if l, ok := e.set.conds[c].leaf.(waitingLeaf); ok {
+		return l.outlook(e, c, wanted)
 	}
+	return certain(e.holds(c))
+}
+
+// certain returns the outlook of a result that no wait will change.
+func certain(holds bool) outlook {
 	if holds {
 		return outlookTrue
 	}

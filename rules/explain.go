@@ -151,14 +151,6 @@ func (e *explainer) explainMembership(c *audience.Membership) membership.Explain
 	return x
 }
 
-// countingLeaf is a leaf that remembers which events count.
-type countingLeaf interface {
-	leaf
-	// counting returns them, and for how long each counts; 0 is without a bound
-	// of its own.
-	counting(e *Evaluator, c condIndex) (os []occurrence, counts int64)
-}
-
 func (e *explainer) explainLeaf(c audience.Condition) membership.Explained {
 	i := e.index(c)
 	r := e.reason(i)
@@ -178,15 +170,8 @@ func (e *explainer) explainLeaf(c audience.Condition) membership.Explained {
 	if x.Unread == "" {
 		x.Unread = e.unknownZone(l)
 	}
-	if l, ok := l.(countingLeaf); ok {
-		os, counts := l.counting(e.Evaluator, i)
-		explainEvents(&x, os)
-		if len(os) > 0 && counts > 0 {
-			x.Fades = explainedAt(os[0].at + counts)
-		}
-	}
-	if s, ok := c.(*audience.Sequence); ok {
-		e.explainSequence(&x, s, i)
+	if l := e.set.conds[i].stateful; l != nil {
+		l.explain(e.Evaluator, i, c, &x)
 	}
 	switch {
 	case x.True:
@@ -206,31 +191,6 @@ func (e *Evaluator) index(c audience.Condition) condIndex {
 		panic("rules: a condition of the definition is not in the rule set: " + audience.CanonicalCondition(c))
 	}
 	return i
-}
-
-func (l *countLeaf) counting(e *Evaluator, c condIndex) ([]occurrence, int64) {
-	return l.inside(e, c), l.last
-}
-
-func (l *aggregateLeaf) counting(e *Evaluator, c condIndex) ([]occurrence, int64) {
-	return l.inside(e, c), l.last
-}
-
-// inside returns the occurrences of a condition that are in the window.
-func (w *window) inside(e *Evaluator, c condIndex) []occurrence {
-	i, ok := e.state.search(c)
-	if !ok {
-		return nil
-	}
-	return after(sinceLast(e.occurrencesOf(i)), w.from(e))
-}
-
-// explainEvents lists the events that count, the latest ExplainedEventsMax of them.
-func explainEvents(x *membership.Explained, os []occurrence) {
-	x.EventsFound = len(os)
-	for _, o := range os[max(0, len(os)-membership.ExplainedEventsMax):] {
-		x.Events = append(x.Events, explainedEvent(&o))
-	}
 }
 
 func explainedEvent(o *occurrence) membership.ExplainedEvent {

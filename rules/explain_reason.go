@@ -94,3 +94,11 @@ func shortfall(n float64, o audience.Operator, step float64) string {
 	}
 	return ""
 }
+
+// valueText writes an observed value.
+func valueText(x any) string {
+	if x == nil {
+		return "missing"
+	}
+	return audience.OperandText(x)
+}

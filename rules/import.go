@@ -141,7 +141,7 @@ func (e *Evaluator) Import(message *Import) *Importer {
 	im.added = make([]importEntry, 0, len(message.Events))
 	for _, cutoff := range message.Cutoffs {
 		for _, id := range cutoff.Conditions {
-			if c, ok := e.set.condition(id); ok && e.set.conds[c].span() > 0 {
+			if c, ok := e.set.condition(id); ok && e.set.conds[c].spans.lookback > 0 {
 				im.targets[c] = &importTarget{before: min(cutoff.Before, e.now), since: cutoff.Live}
 			}
 		}
@@ -251,7 +251,7 @@ func (im *Importer) resolution() int64 {
 
 func (im *Importer) feed(f fed, t *importTarget, copied int64) {
 	e, cond := im.e, &im.e.set.conds[f.cond]
-	sums := cond.sumsLifetime()
+	sums := cond.sumsLifetime
 	if t.state != e.state {
 		t.state, t.live = e.state, e.liveBefore(f.cond, t.before+im.resolution()-1)
 		if sums {
@@ -271,7 +271,7 @@ func (im *Importer) feed(f fed, t *importTarget, copied int64) {
 		return
 	}
 	before := e.state.summands(f.cond)
-	cond.feeds.feed(e, f.cond, f.as)
+	cond.stateful.feed(e, f.cond, f.as)
 	e.touch(f.cond)
 	if sums && e.state.summands(f.cond) > before { // not if the value was missing
 		im.sums = append(im.sums, cond.id)
@@ -291,12 +291,12 @@ func (e *Evaluator) liveBefore(c condIndex, before int64) []occurrence {
 
 // liveDuplicates counts the live events from at to before until that feed a condition as an imported one does.
 func liveDuplicates(c *condition, as marks, live []occurrence, at, until int64) (n int) {
-	_, sequence := c.leaf.(*sequenceLeaf)
+	imported := occurrence{bits: uint64(as), since: c.markBits == 0 && as&since != 0}
 	for _, o := range after(live, at) {
 		if o.at >= until {
 			break
 		}
-		if sequence && o.bits&stepsMarked == uint64(as) || !sequence && o.since == (as&since != 0) {
+		if c.sameRole(o, imported) {
 			n++
 		}
 	}

@@ -62,12 +62,6 @@ type importedTotal struct {
 	live []importMark
 }
 
-// sumsLifetime reports whether a condition adds up events and then forgets their places.
-func (c *condition) sumsLifetime() bool {
-	l, aggregate := aggregateOf(c.leaf)
-	return aggregate && l.total && l.summed()
-}
-
 // summands returns how many values a condition remembers or has added up.
 func (s *State) summands(c condIndex) (n uint64) {
 	if i, ok := s.search(c); ok {

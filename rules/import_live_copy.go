@@ -94,13 +94,13 @@ func (e *Evaluator) feedCopy() {
 	live, original := e.position, &e.liveCopy.of
 	for _, f := range e.fed {
 		cond := &e.set.conds[f.cond]
-		if e.position = live; cond.span() > 0 {
+		if e.position = live; cond.spans.lookback > 0 {
 			if e.liveCopy.again || slices.Contains(original.sums, cond.id) {
 				continue
 			}
 			e.position = original.mark.position()
 		}
-		if cond.feeds.feed(e, f.cond, f.as) {
+		if cond.stateful.feed(e, f.cond, f.as) {
 			e.touch(f.cond)
 		}
 	}

@@ -63,7 +63,7 @@ func (e *Evaluator) dropBoth(c condIndex, own *ImportLedger, t *Transfer) {
 	cond := &e.set.conds[c]
 	here, there := e.state.occurrences(c), t.history.occurrences(c)
 	var repeated []occurrence
-	if cond.sumsLifetime() { // it forgets places, so the ledgers have them
+	if cond.sumsLifetime { // it forgets places, so the ledgers have them
 		taken := func(o occurrence) bool {
 			return o.imported() && slices.Contains(own.entry(importMark{o.at, o.seq}).sums, cond.id)
 		}
@@ -95,7 +95,6 @@ func (e *Evaluator) copiesAmong(c condIndex, os, others []occurrence) (copies []
 		_, both := slices.BinarySearchFunc(others, o, func(a, b occurrence) int { return compareMoments(&a.moment, &b.moment) })
 		return both || o.imported()
 	})
-	_, sequence := e.set.conds[c].leaf.(*sequenceLeaf)
 	for i, imported := range others {
 		if !imported.imported() || i > 0 && sameEvent(imported, others[i-1]) {
 			continue
@@ -105,13 +104,18 @@ func (e *Evaluator) copiesAmong(c condIndex, os, others []occurrence) (copies []
 			first, last = at, at
 		}
 		for n := len(logged) - len(after(logged, first)); n < len(logged) && logged[n].at <= last; n++ {
-			if o := logged[n]; o.since == imported.since && (!sequence || o.bits&stepsMarked == imported.bits&stepsMarked) {
+			if o := logged[n]; e.set.conds[c].sameRole(o, imported) {
 				copies, logged = append(copies, o), slices.Delete(logged, n, n+1)
 				break
 			}
 		}
 	}
 	return copies
+}
+
+// sameRole reports whether two occurrences fed a condition with the same marks.
+func (c *condition) sameRole(a, b occurrence) bool {
+	return a.since == b.since && a.bits&c.markBits == b.bits&c.markBits
 }
 
 // dropEvents makes a condition forget events that it remembers.

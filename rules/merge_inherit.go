@@ -2,11 +2,8 @@ package rules
 
 import (
 	"cmp"
-	"fmt"
-	"hash/fnv"
 	"slices"
 
-	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -21,25 +18,7 @@ func (c *condition) stateSignature() uint64 {
 	if c.eventKey == "" {
 		return 0
 	}
-	h := fnv.New64a()
-	_, _ = h.Write([]byte(c.eventKey))              // does not fail
-	if sequence, ok := c.leaf.(*sequenceLeaf); ok { // a transfer's values are not rearranged
-		_, _ = fmt.Fprintf(h, "%q", sequence.names)
-	}
-	l, aggregate := aggregateOf(c.leaf)
-	switch {
-	case c.keepsTotal():
-		_, _ = h.Write([]byte("total"))
-	case aggregate && l.kind == audience.Distinct:
-		_, _ = h.Write([]byte{byte(l.keep >> 8), byte(l.keep)})
-	}
-	return h.Sum64()
-}
-
-// keepsTotal reports whether a condition keeps a total, of which nobody can tell what is in it.
-func (c *condition) keepsTotal() bool {
-	l, aggregate := aggregateOf(c.leaf)
-	return aggregate && l.total && l.folds()
+	return textID(c.eventKey + c.variant)
 }
 
 // writeSignatures writes the revision, then id and kin of the conditions that a past holds
@@ -95,7 +74,7 @@ func (r *SnapshotReader) successorsOf(rs *RuleSet, id uint64) (successors []cond
 	}
 	for _, c := range rs.bySignature[signature] {
 		_, there := r.signatures[rs.conds[c].id]
-		if !there && (!rs.conds[c].keepsTotal() || totals == 1 && rs.revision == r.revision+1) {
+		if !there && (!rs.conds[c].keepsTotal || totals == 1 && rs.revision == r.revision+1) {
 			successors = append(successors, c)
 		}
 	}

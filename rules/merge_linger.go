@@ -3,7 +3,6 @@ package rules
 import (
 	"slices"
 
-	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -82,72 +81,20 @@ func (k *lingerCheck) tree(n *node, at int64, p polarity) bool {
 	return slices.ContainsFunc(n.kids, func(kid node) bool { return k.tree(&kid, at, p) })
 }
 
-func (k *lingerCheck) leaf(c condIndex, at int64, p polarity) (bears bool) {
-	cond := &k.e.set.conds[c]
-	if slices.ContainsFunc(zoneTraits(cond.leaf), k.changes) {
-		return true
-	}
-	helps := func(l onDemandLeaf) bool { return p != unknownPolarity && l.holds(k.e, c) == (p == positive) }
-	switch l := cond.leaf.(type) {
-	case *traitLeaf:
-		return k.changes(l) && !helps(l)
-	case *bucketLeaf:
-		return !helps(l)
-	case *heldLeaf:
-		held := &k.e.set.decisions[l.decision]
-		return k.tree(&held.root, at-int64(held.held), p)
-	case *membershipLeaf:
-		if slices.Contains(k.followed, l.decision) {
-			return false
-		}
-		k.followed = append(k.followed, l.decision)
-		return k.tree(&k.e.set.decisions[l.decision].root, distantPast, unknownPolarity)
-	case *attributeLeaf:
-		l.attribute.eachSource(func(source condIndex) { bears = bears || k.leaf(source, at, unknownPolarity) })
-		return bears
-	}
-	from, sessions := k.lookback(cond.source, at-int64(cond.windowSpan))
-	return k.hasEvents(c, from) || sessions && k.hasSession(from)
+func (k *lingerCheck) leaf(c condIndex, at int64, p polarity) bool {
+	l := k.e.set.conds[c].leaf
+	return slices.ContainsFunc(zoneTraits(l), k.changes) || l.affectedBy(k, c, at, p)
+}
+
+// helps reports whether a leaf's result after the merge favors the rule.
+func (k *lingerCheck) helps(l onDemandLeaf, c condIndex, p polarity) bool {
+	return p != unknownPolarity && l.holds(k.e, c) == (p == positive)
 }
 
 // changes reports whether the joined traits differ from the holder's at a path.
 func (k *lingerCheck) changes(l *traitLeaf) bool {
 	own, joined := l.value(k.traits), l.value(k.e.state.Traits)
 	return !own.equal(&joined)
-}
-
-// lookback extends the start of a condition's span by the holder's sessions on which it depends.
-// sessions reports whether a session of the other history could change its result.
-func (k *lingerCheck) lookback(c audience.Condition, start int64) (from int64, sessions bool) {
-	var w audience.Window
-	switch c := c.(type) {
-	case *audience.Value:
-		return k.lookback(c.Of, start)
-	case *audience.Count:
-		w = c.Within
-	case *audience.Aggregate:
-		w = c.Within
-	case *audience.ContextProperty:
-		w.Session = true
-	case *audience.SessionProperty:
-		if w.Session = true; c.Path == "number" {
-			return distantPast, true
-		}
-	case *audience.Sequence:
-		switch w = c.Within; {
-		case w.Session:
-			return k.sessionBefore(start), c.Lasts == 0
-		case c.Lasts == 0 && !w.Lifetime: // it may have completed between two sessions
-			return k.sessionBefore(k.sessionBefore(start)) - int64(w.Last), true
-		}
-	}
-	switch {
-	case w.Lifetime:
-		return distantPast, false
-	case w.Session:
-		return k.sessionBefore(start), true
-	}
-	return start, false
 }
 
 // sessionBefore returns the start of the holder's latest session that began before an instant,
@@ -178,4 +125,9 @@ func (k *lingerCheck) hasSession(from int64) bool {
 		return later(v.last, k.e.idle) > from
 	}
 	return k.other.sessionsBefore > 0
+}
+
+// hasActivity reports whether the other history has a condition's event or a session from an instant on.
+func (k *lingerCheck) hasActivity(c condIndex, from int64) bool {
+	return k.hasEvents(c, from) || k.hasSession(from)
 }

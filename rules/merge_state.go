@@ -197,15 +197,15 @@ func (e *Evaluator) joinRecord(c condIndex, os []occurrence, values []any, lost 
 		for to < len(os) && compareMoments(&os[from].moment, &os[to].moment) == 0 {
 			to++
 		}
-		if cond.joinsSingly() || !e.hasEvent(i, &os[from]) {
+		if cond.partialEvents || !e.hasEvent(i, &os[from]) {
 			for at := from; at < to; at++ {
-				cond.feeds.join(e, c, i, os[at], values[at*cond.width:(at+1)*cond.width])
+				cond.stateful.join(e, c, i, os[at], values[at*cond.width:(at+1)*cond.width])
 			}
 		}
 		from = to
 	}
 	e.state.records[i].truncated = e.state.records[i].truncated || lost
-	cond.feeds.trim(e, c, i)
+	cond.stateful.trim(e, c, i)
 }
 
 // hasEvent reports whether the i-th record has the event of an occurrence, or

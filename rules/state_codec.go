@@ -409,7 +409,7 @@ func (c *condition) keeps(n, bits, values int) bool {
 	if c.hasBits {
 		marks = n
 	}
-	return bits == marks && values == c.width*n && (n == 0 || c.feeds != nil)
+	return bits == marks && values == c.width*n && (n == 0 || c.stateful != nil)
 }
 
 func (s *State) readReferences(r *SnapshotReader, rec *conditionRecord) {

@@ -4,9 +4,6 @@ import (
 	"cmp"
 	"math"
 	"slices"
-
-	"github.com/usher-audiences/usher/rules/audience"
-	"github.com/usher-audiences/usher/rules/membership"
 )
 
 // position is where something stands in the list of all that is known of a key:
@@ -314,59 +311,6 @@ func searchSum(rs []sumRecord, c condIndex) (int, bool) {
 
 // firstInstant is before everything.
 const firstInstant = math.MinInt64
-
-// window is a lower bound on the list: of one kind, or the greatest of
-// several.
-type window struct {
-	session bool  // not before the open visit's beginning
-	last    int64 // younger than so many milliseconds; 0 is any age
-	// Not before the start of the current period in a zone, if zone is not nil.
-	period audience.Period
-	zone   *zoneRule
-}
-
-func newWindow(w audience.Window) window {
-	if w.This != "" {
-		return window{period: w.This, zone: newZoneRule(w.Zone)}
-	}
-	return window{session: w.Session, last: int64(w.Last)}
-}
-
-// from returns the first instant that counts at e.now; Never if none does.
-func (w *window) from(e *Evaluator) int64 {
-	if w.zone != nil {
-		start, _ := w.currentPeriod(e)
-		return start
-	}
-	from := int64(firstInstant)
-	if w.session {
-		v := e.openSession()
-		if v == nil {
-			return membership.Never
-		}
-		from = v.begin
-	}
-	if w.last > 0 {
-		from = max(from, e.now-w.last+1)
-	}
-	return from
-}
-
-// floor returns the first instant that may count now or later, whatever comes
-// late: what lies before need not be remembered.
-func (w *window) floor(e *Evaluator) int64 {
-	if w.zone != nil {
-		return w.periodFloor(e)
-	}
-	floor := int64(firstInstant)
-	if w.session {
-		floor = e.state.retentionHorizon(e.idle, e.now)
-	}
-	if w.last > 0 {
-		floor = max(floor, e.now-w.last+1)
-	}
-	return floor
-}
 
 // after returns those that happened at an instant or later.
 func after(os []occurrence, from int64) []occurrence {

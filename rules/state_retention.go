@@ -24,49 +24,12 @@ func (rs *RuleSet) WithForgetAnonymous(retention audience.Millis) *RuleSet {
 // ForgetAnonymous returns the revision's retention of anonymous visitors, 0 if it has none.
 func (rs *RuleSet) ForgetAnonymous() audience.Millis { return rs.forgetAnonymous }
 
-// windowSpan returns how long after an event the condition's windows can count it. Sessions
-// and lifetimes add nothing.
-func windowSpan(c audience.Condition) audience.Millis {
-	switch c := c.(type) {
-	case *audience.Value:
-		return windowSpan(c.Of)
-	case *audience.Count:
-		return spanOfWindow(c.Within)
-	case *audience.Aggregate:
-		return spanOfWindow(c.Within)
-	case *audience.Sequence:
-		span := spanOfWindow(c.Within)
-		if span == 0 { // otherwise the window bounds the steps
-			for i := range c.Steps {
-				span += c.Steps[i].Within + c.Steps[i].For
-			}
-		}
-		return span + c.Lasts
-	}
-	return 0
-}
-
-// spanOfWindow gives a calendar period one day more than its length, to cover changes of zone.
-func spanOfWindow(w audience.Window) audience.Millis {
-	switch {
-	case w.Session:
-		return 0
-	case w.This == audience.PeriodDay:
-		return 2 * dayMillis
-	case w.This == audience.PeriodWeek:
-		return 8 * dayMillis
-	case w.This == audience.PeriodMonth:
-		return 32 * dayMillis
-	}
-	return w.Last
-}
-
 // NeededUntil returns the instant before which an anonymous visitor must not expire: a window still
 // counts one of their events, or a linger or cooldown still runs. No session is open after quiet.
 func (s *State) NeededUntil(rs *RuleSet, quiet int64) int64 {
 	until := quiet
 	for i := range s.records {
-		if refs, span := s.referencesOf(i), rs.conds[s.records[i].cond].windowSpan; span > 0 && len(refs) > sinces(refs) {
+		if refs, span := s.referencesOf(i), rs.conds[s.records[i].cond].spans.retention; span > 0 && len(refs) > sinces(refs) {
 			until = max(until, later(s.moments[refs[len(refs)-1].moment()].at, span))
 		}
 	}

@@ -93,15 +93,6 @@ func (s *State) sessionBegin(at int64, idle audience.Millis) (begin int64, ok bo
 	}
 }
 
-// sessionSpan returns for how long after its session a condition can still depend on that
-// session's bounds; 0 if it only asks for the latest sessions.
-func (c *condition) sessionSpan() int64 {
-	if l, ok := c.leaf.(*sequenceLeaf); ok && l.session && l.lasts > 0 {
-		return l.wait() + l.lasts
-	}
-	return 0
-}
-
 // horizon returns the first instant of the sessions that matter for a span, including those
 // that a merge may join to them.
 func (e *Evaluator) horizon(span int64) int64 { return e.now - span - mergeHorizonIdles*int64(e.idle) }
@@ -146,7 +137,7 @@ func (e *Evaluator) limitArchive() {
 func (e *Evaluator) holdsStep(x archivedSession) bool {
 	st := e.state
 	for i := range st.records {
-		if e.set.conds[st.records[i].cond].sessionSpan() > 0 {
+		if e.set.conds[st.records[i].cond].spans.session > 0 {
 			if refs := st.referencesOf(i); st.before(refs, later(x.last, e.idle)) > st.before(refs, x.begin) {
 				return true
 			}
@@ -159,7 +150,7 @@ func (e *Evaluator) holdsStep(x archivedSession) bool {
 func (e *Evaluator) markSessionsLost(before int64) {
 	st := e.state
 	for i := range st.records {
-		if span := e.set.conds[st.records[i].cond].sessionSpan(); span > 0 {
+		if span := e.set.conds[st.records[i].cond].spans.session; span > 0 {
 			refs := st.referencesOf(i)
 			st.records[i].truncated = st.records[i].truncated || st.before(refs, before) > st.before(refs, e.horizon(span))
 		}

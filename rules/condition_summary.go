@@ -1,10 +1,56 @@
 package rules
 
-import (
-	"math"
+import "math"
 
-	"github.com/usher-audiences/usher/rules/membership"
-)
+// fewOccurrences is how many occurrences a condition may read for each event. One that
+// has more, or large values, keeps a summary.
+const fewOccurrences = 32
+
+// summary is derived from a condition's occurrences and follows every put and drop, so
+// that the cost of an event does not grow with their number. It is a cache: it is never
+// stored, and no result depends on whether or when it was built.
+type summary interface {
+	added(e *Evaluator, o occurrence, values []any)
+	removed(o occurrence, values []any)
+}
+
+// summaryOf returns the summary of the i-th record, which is built if there is none.
+func (e *Evaluator) summaryOf(i int, empty func() summary) summary {
+	st := e.state
+	c := st.records[i].cond
+	if s := st.summaries[c]; s != nil {
+		return s
+	}
+	s, width, values := empty(), e.set.conds[c].width, st.valuesOf(c)
+	os := e.occurrencesOf(i)
+	for at := range os {
+		s.added(e, os[at], values[at*width:(at+1)*width])
+	}
+	if st.summaries == nil {
+		st.summaries = make(map[condIndex]summary)
+	}
+	st.summaries[c] = s
+	return s
+}
+
+// unsummarize takes occurrences that the i-th record is about to drop out of its summary.
+func (e *Evaluator) unsummarize(i, from, to int) {
+	st := e.state
+	rec := &st.records[i]
+	s := st.summaries[rec.cond]
+	if s == nil {
+		return
+	}
+	if int(rec.n)-(to-from) < max(to-from, e.few/2) && !e.large(st.valuesOf(rec.cond)) { // cheaper to rebuild, if it is needed at all
+		delete(st.summaries, rec.cond)
+		return
+	}
+	refs, bits := st.referencesOf(i), st.bitsOf(rec.cond)
+	width, values := e.set.conds[rec.cond].width, st.valuesOf(rec.cond)
+	for at := from; at < to; at++ {
+		s.removed(occurrence{moment: st.moments[refs[at].moment()], bits: bits[at], since: refs[at].since()}, values[at*width:(at+1)*width])
+	}
+}
 
 // keptValues is the summary of distinct, and of a value that remembers what events sent.
 type keptValues struct {
@@ -84,51 +130,4 @@ func (s *runningSum) add(bits uint64, sign int) {
 	} else {
 		s.partials = addExact(s.partials, x*float64(sign))
 	}
-}
-
-// runningSum returns the exact sum of the occurrences that count at e.now. It is not ok
-// if they have to be added one by one.
-func (l *aggregateLeaf) runningSum(e *Evaluator, c condIndex) (partials []float64, ok bool) {
-	st := e.state
-	i, known := st.search(c)
-	if !known || int(st.records[i].n) <= e.few {
-		return nil, false
-	}
-	s := e.summaryOf(i, func() summary { return &runningSum{from: membership.Never} }).(*runningSum)
-	first := sinces(st.referencesOf(i))
-	refs, bits, from := st.referencesOf(i)[first:], st.bitsOf(c)[first:], l.from(e)
-	was, is := st.before(refs, s.from), st.before(refs, from)
-	for ; was < is; was++ {
-		s.add(bits[was], -1)
-	}
-	for ; was > is; was-- {
-		s.add(bits[was-1], 1)
-	}
-	s.from = from
-	return s.partials, s.huge == 0
-}
-
-// slidingSum is the truth of a sum or an average over a sliding window, given the exact
-// sum of what is in it. It subtracts exactly only as far as the rounded sum does not tell.
-func (l *aggregateLeaf) slidingSum(e *Evaluator, live *liveOccurrences, sum []float64) (holds bool, next int64) {
-	var rounded roundedSum
-	rounded.add(roundExact(sum))
-	e.partials = append(e.partials[:0], sum...)
-	subtracted := 0 // from e.partials
-	without := func(gone int) bool {
-		for rounded.n <= gone { // its first number is the whole sum
-			rounded.add(-math.Float64frombits(live.bits[rounded.n-1]))
-		}
-		left := len(live.bits) - gone
-		if truth, settled := l.settles(&rounded, left); settled && left > 0 {
-			return truth
-		}
-		for ; subtracted < gone; subtracted++ {
-			e.partials = addExact(e.partials, -math.Float64frombits(live.bits[subtracted]))
-		}
-		v := l.mean(e.partials, left)
-		return l.compare.holds(&v, e.now)
-	}
-	holds = without(0)
-	return holds, l.nextChange(e, live.refs, holds, without)
 }

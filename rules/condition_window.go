@@ -1,0 +1,190 @@
+package rules
+
+import (
+	"time"
+
+	"github.com/usher-audiences/usher/rules/audience"
+	"github.com/usher-audiences/usher/rules/membership"
+)
+
+// window is a lower bound on the list: of one kind, or the greatest of
+// several.
+type window struct {
+	session bool  // not before the open visit's beginning
+	last    int64 // younger than so many milliseconds; 0 is any age
+	// Not before the start of the current period in a zone, if zone is not nil.
+	period audience.Period
+	zone   *zoneRule
+}
+
+func newWindow(w audience.Window) window {
+	if w.This != "" {
+		return window{period: w.This, zone: newZoneRule(w.Zone)}
+	}
+	return window{session: w.Session, last: int64(w.Last)}
+}
+
+// from returns the first instant that counts at e.now; Never if none does.
+func (w *window) from(e *Evaluator) int64 {
+	if w.zone != nil {
+		start, _ := w.currentPeriod(e)
+		return start
+	}
+	from := int64(firstInstant)
+	if w.session {
+		v := e.openSession()
+		if v == nil {
+			return membership.Never
+		}
+		from = v.begin
+	}
+	if w.last > 0 {
+		from = max(from, e.now-w.last+1)
+	}
+	return from
+}
+
+// floor returns the first instant that may count now or later, whatever comes
+// late: what lies before need not be remembered.
+func (w *window) floor(e *Evaluator) int64 {
+	if w.zone != nil {
+		return w.periodFloor(e)
+	}
+	floor := int64(firstInstant)
+	if w.session {
+		floor = e.state.retentionHorizon(e.idle, e.now)
+	}
+	if w.last > 0 {
+		floor = max(floor, e.now-w.last+1)
+	}
+	return floor
+}
+
+func (w *window) scoped() bool { return w.session }
+
+func (w *window) zoneRules() []*zoneRule { return []*zoneRule{w.zone} }
+
+// spans retains events for a day more than a calendar period, to cover changes of zone.
+func (w *window) spans() spans {
+	period := func(days audience.Millis) spans {
+		return spans{lookback: days * dayMillis, retention: (days + 1) * dayMillis}
+	}
+	switch {
+	case w.session:
+		return spans{}
+	case w.period == audience.PeriodDay:
+		return period(1)
+	case w.period == audience.PeriodWeek:
+		return period(7)
+	case w.period == audience.PeriodMonth:
+		return period(31)
+	case w.last > 0:
+		return spans{lookback: audience.Millis(w.last), retention: audience.Millis(w.last)}
+	}
+	return spans{lookback: Everything}
+}
+
+func (w *window) affectedBy(k *lingerCheck, c condIndex, at int64, _ polarity) bool {
+	switch {
+	case w.session:
+		return k.hasActivity(c, k.sessionBefore(at))
+	case w.last == 0 && w.zone == nil:
+		return k.hasEvents(c, distantPast)
+	}
+	return k.hasEvents(c, at-int64(w.spans().retention))
+}
+
+func (w *window) explain(e *Evaluator, c condIndex, _ audience.Condition, x *membership.Explained) {
+	w.explainEvents(x, w.inside(e, c))
+}
+
+// inside returns the occurrences of a condition that are in the window.
+func (w *window) inside(e *Evaluator, c condIndex) []occurrence {
+	i, ok := e.state.search(c)
+	if !ok {
+		return nil
+	}
+	return after(sinceLast(e.occurrencesOf(i)), w.from(e))
+}
+
+// explainEvents lists the events that count, the latest ExplainedEventsMax of them.
+func (w *window) explainEvents(x *membership.Explained, os []occurrence) {
+	x.EventsFound = len(os)
+	for _, o := range os[max(0, len(os)-membership.ExplainedEventsMax):] {
+		x.Events = append(x.Events, explainedEvent(&o))
+	}
+	if len(os) > 0 && w.last > 0 {
+		x.Fades = explainedAt(os[0].at + w.last)
+	}
+}
+
+// nextChange returns when a truth changes as occurrences leave a sliding window, the
+// oldest first. without reports the truth once so many have left; its argument grows.
+//
+// Where only a wake-up time is wanted, it reads few occurrences and returns a lower
+// bound. The evaluation at that time reads them all.
+func (w *window) nextChange(e *Evaluator, refs []reference, holds bool, without func(gone int) bool) int64 {
+	moments := e.state.moments
+	for i := range refs {
+		at := moments[refs[i].moment()].at
+		if i >= e.few && e.scheduling {
+			return min(at+w.last, later(e.now, e.idle))
+		}
+		together := i+1 < len(refs) && moments[refs[i+1].moment()].at == at
+		if !together && without(i+1) != holds {
+			return at + w.last
+		}
+	}
+	return membership.Never
+}
+
+// slides returns when the oldest of the occurrences that count leaves the window.
+func (w *window) slides(e *Evaluator, refs []reference) int64 {
+	if len(refs) == 0 || w.last == 0 {
+		return w.resets(e, refs, true)
+	}
+	return e.state.moments[refs[0].moment()].at + w.last
+}
+
+// resets returns when the end of a calendar window may change a result, or Never. refs are
+// the occurrences that count, and differs says that the result is not that of none.
+func (w *window) resets(e *Evaluator, refs []reference, differs bool) int64 {
+	if w.zone == nil || len(refs) == 0 {
+		return membership.Never
+	}
+	_, end := w.currentPeriod(e)
+	// A merged history may come from a partition whose clock is ahead.
+	if differs || e.state.moments[refs[len(refs)-1].moment()].at >= end {
+		return end
+	}
+	return membership.Never
+}
+
+// cachedPeriod is the last period that an evaluator computed. Conditions ask for it
+// several times per event.
+type cachedPeriod struct {
+	period     audience.Period
+	zone       *time.Location
+	start, end int64
+}
+
+// currentPeriod returns the bounds of a calendar window at e.now.
+func (w *window) currentPeriod(e *Evaluator) (start, end int64) {
+	zone, c := w.zone.location(e), &e.period
+	if c.period != w.period || c.zone != zone && c.zone.String() != zone.String() || e.now < c.start || e.now >= c.end {
+		c.period, c.zone = w.period, zone
+		c.start, c.end = periodBounds(w.period, e.now, zone)
+	}
+	return c.start, c.end
+}
+
+// periodFloor returns the first instant that a calendar window may count now or later. If
+// the zone is a trait, that is the start of the period in any zone.
+func (w *window) periodFloor(e *Evaluator) int64 {
+	if w.zone.trait == nil {
+		start, _ := w.currentPeriod(e)
+		return start
+	}
+	start, _ := periodBounds(w.period, e.now-zoneBehindMax, time.UTC)
+	return start - zoneAheadMax
+}

@@ -129,13 +129,13 @@ type spans struct {
 	outlastsSession bool
 }
 
-// onDemandLeaf is a leaf whose truth is not recorded: it depends on other
-// decisions, on the clock, or on the key alone.
+// onDemandLeaf is a leaf whose result can be computed without a record, because it depends only on other
+// decisions, the clock, the user's key or a stored value.
 type onDemandLeaf interface {
 	leaf
 	holds(e *Evaluator, c condIndex) bool
-	// timed reports whether it changes by time without a record to say when; a
-	// decision over it keeps a wake.
+	// timed reports whether time alone can change the result. No condition record holds that deadline, so
+	// each decision that uses the leaf stores a wake-up time.
 	timed() bool
 }
 
@@ -190,7 +190,7 @@ type valueResult struct {
 	next    int64 // lower bound of the next change by time alone, or Never
 }
 
-// observation is what a condition compares, for a person.
+// observation is the value that a condition compares, as reasons and explanations show it.
 type observation struct {
 	value   any
 	inexact bool
@@ -249,8 +249,8 @@ func (d *draft) setStateful(l statefulLeaf) {
 	d.leaf, d.stateful, d.stateFormat, d.spans = l, l, l.format(), l.spans()
 }
 
-// describe fills in what follows from the kind of condition. The evaluator is
-// one of a key of which nothing is known.
+// describe fills in the fields that follow from the leaf's optional interfaces. e must evaluate a user
+// without any data.
 func (c *condition) describe(e *Evaluator, i condIndex) {
 	if l, ok := c.leaf.(onDemandLeaf); ok && c.value == nil {
 		_, value := c.leaf.(valueLeaf)
@@ -264,8 +264,7 @@ func (c *condition) describe(e *Evaluator, i condIndex) {
 	}
 }
 
-// holds reports the truth of a condition at e.now. What was touched must have
-// been settled.
+// holds returns a condition's result at e.now. Touched conditions must have been settled.
 func (e *Evaluator) holds(c condIndex) bool {
 	cond := &e.set.conds[c]
 	if cond.onDemand {
@@ -277,8 +276,8 @@ func (e *Evaluator) holds(c condIndex) bool {
 	return cond.emptyResult
 }
 
-// turns returns the truth of a condition and a lower bound of the instants
-// after e.now at which time alone changes it.
+// turns returns a condition's result and a lower bound of the instants after e.now at which time alone
+// changes it, including the end of the session.
 func (e *Evaluator) turns(c condIndex) (holds bool, next int64) {
 	cond := &e.set.conds[c]
 	holds, next = cond.leaf.truth(e, c)
@@ -288,7 +287,7 @@ func (e *Evaluator) turns(c condIndex) (holds bool, next int64) {
 	return holds, next
 }
 
-// touch has a condition's truth decided anew.
+// touch queues a condition for the next settle.
 func (e *Evaluator) touch(c condIndex) {
 	if !e.isTouched[c] {
 		e.isTouched[c] = true
@@ -296,8 +295,7 @@ func (e *Evaluator) touch(c condIndex) {
 	}
 }
 
-// settle decides the truth of every condition that was touched, and marks
-// what is to be decided anew for those that turned.
+// settle evaluates every touched condition, and marks the decisions that depend on those that flipped.
 func (e *Evaluator) settle() {
 	if e.set.values != nil {
 		e.settleValues()
@@ -315,18 +313,17 @@ func (e *Evaluator) settle() {
 	e.touched = e.touched[:0]
 }
 
-// decideCondition finds the truth of a condition, records it, and reports
-// whether it turned.
+// decideCondition evaluates a condition, records its result, and reports whether it flipped.
 func (e *Evaluator) decideCondition(c condIndex) (turned bool) {
 	cond := &e.set.conds[c]
 	if cond.onDemand {
-		return true // nobody knows what it was
+		return true // the previous result was not recorded
 	}
 	e.scheduling = !e.expiring
 	holds, next := cond.leaf.truth(e, c)
 	e.scheduling = false
 	if cond.readsSession {
-		next = membership.Never // the index of all of them knows
+		next = membership.Never // the sessionIndex has the deadline
 	}
 	st := e.state
 	i, ok := st.search(c)
@@ -345,7 +342,7 @@ func (e *Evaluator) decideCondition(c condIndex) (turned bool) {
 	return turned
 }
 
-// insertRecord inserts the record of a condition that remembers nothing.
+// insertRecord inserts a record without occurrences.
 func (s *State) insertRecord(i int, c condIndex, holds bool) {
 	from := uint32(len(s.references))
 	if i < len(s.records) {
@@ -354,8 +351,7 @@ func (s *State) insertRecord(i int, c condIndex, holds bool) {
 	s.records = slices.Insert(s.records, i, conditionRecord{cond: c, from: from, holds: holds, next: membership.Never})
 }
 
-// markDependents marks the decisions that depend on a condition whose truth is
-// another.
+// markDependents marks the decisions that depend on a condition whose result has flipped.
 func (e *Evaluator) markDependents(c condIndex) {
 	cond := &e.set.conds[c]
 	e.markAll(cond.targets)

@@ -9,21 +9,18 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// aggregateLeaf compares an aggregate of a property over the occurrences
-// within a lower bound on the list. What it remembers, per key:
+// aggregateLeaf compares an aggregate of a property over the events in a window. It retains, per user:
 //
-//   - last: the newest; first: all within the bound, and over a lifetime the
-//     first of all;
-//   - min and max: those that no later one reaches, about ln n of n;
-//   - distinct: a 64-bit hash of the newest of each value, and of these as many
-//     as its comparison can tell apart and one more; two of n values collide
-//     with a chance below n²/2^65;
-//   - sum and avg: all within the bound. Over a lifetime, what no late event
-//     reaches is added up, exactly.
+//   - last: the newest occurrence;
+//   - first: all in the window, and over a lifetime the earliest;
+//   - min and max: those that no later one equals or beats, about ln n of n;
+//   - distinct: a 64-bit hash for the newest occurrence of each value, and of these one more than
+//     the comparison can distinguish. Two of n values collide with a probability below n²/2^65;
+//   - sum and avg: all in the window. Over a lifetime, those beyond the reach of late events are
+//     folded into an exact sum.
 //
-// At most OccurrencesMax are remembered; beyond that the oldest go first and
-// the aggregate is inexact. Beyond fewOccurrences a summary spares a feed the pass
-// over what is remembered.
+// Beyond OccurrencesMax the oldest are dropped and the aggregate is inexact. Beyond fewOccurrences a
+// [summary] saves each event a pass over all occurrences.
 type aggregateLeaf struct {
 	kind     audience.AggregateKind
 	property *pathNode
@@ -33,13 +30,12 @@ type aggregateLeaf struct {
 	window
 	total bool // over a lifetime, without a since
 	keep  int
-	adds  int   // addedFrom, less in a test
-	exact bool  // what is beyond keep does not matter
-	sides sides // of what a sum or an average is compared with
+	adds  int   // foldFrom; less in tests
+	exact bool  // dropping occurrences beyond keep cannot change the result
+	sides sides // bounds of the comparison, for sum and avg
 }
 
-// addedFrom is from how many occurrences on a sum over a lifetime adds up the
-// oldest.
+// foldFrom is the number of occurrences above which a lifetime sum folds the oldest into its total.
 const addedFrom = 64
 
 func (c *compiler) draftAggregate(d *draft, cond *audience.Aggregate) {
@@ -67,8 +63,8 @@ func (c *compiler) aggregate(d *draft, cond *audience.Aggregate) *aggregateLeaf 
 	return l
 }
 
-// draftSource compiles what an aggregate takes from each event, and returns its name in
-// condition.looks.
+// draftSource compiles the property or formula that an aggregate reads from each event, and returns its name
+// for condition.eventKey.
 func (c *compiler) draftSource(l *aggregateLeaf, cond *audience.Aggregate) string {
 	if cond.Formula == "" {
 		l.property, l.read = c.rs.paths.add(cond.Property), &typedRead{path: cond.Property}
@@ -81,7 +77,7 @@ func (c *compiler) draftSource(l *aggregateLeaf, cond *audience.Aggregate) strin
 	return fmt.Sprintf("formula %s %q", cond.Kind, cond.Formula)
 }
 
-// source returns what the aggregate takes from the event at hand.
+// source returns the aggregated value of the current event.
 func (l *aggregateLeaf) source(e *Evaluator) *value {
 	if l.formula == nil {
 		return e.eventValue(l.property.slot)
@@ -110,17 +106,16 @@ func newAggregateLeaf(c *audience.Aggregate, compare comparison) *aggregateLeaf 
 	return l
 }
 
-// summed reports whether what counts is a sum.
+// summed reports whether the aggregate is a sum or an average.
 func (l *aggregateLeaf) summed() bool { return l.kind == audience.Sum || l.kind == audience.Avg }
 
-// folds reports whether over a lifetime it keeps less than what it counted.
+// folds reports whether, over a lifetime, the result covers occurrences that were dropped.
 func (l *aggregateLeaf) folds() bool { return l.summed() || l.kind == audience.First }
 
-// whole reports whether the value itself is remembered, and not a number or a
-// hash.
+// storesValue reports whether the value itself is retained, rather than a number or a hash.
 func (l *aggregateLeaf) whole() bool { return l.kind == audience.First || l.kind == audience.Last }
 
-// comparison is of what events set; a number can always be compared.
+// comparison returns nil unless it compares a value that events sent: a computed number is always comparable.
 func (l *aggregateLeaf) comparison() comparison {
 	if !l.whole() {
 		return nil
@@ -128,7 +123,7 @@ func (l *aggregateLeaf) comparison() comparison {
 	return l.compare
 }
 
-// liveOccurrences are those of an aggregate that count, in their order.
+// liveOccurrences are the occurrences of an aggregate that are in its window, oldest first.
 type liveOccurrences struct {
 	refs   []reference
 	bits   []uint64
@@ -179,7 +174,7 @@ func (l *aggregateLeaf) truth(e *Evaluator, c condIndex) (holds bool, next int64
 	return e.truths[0], l.nextChange(e, live.refs, e.truths[0], func(gone int) bool { return e.truths[gone] })
 }
 
-// blank is the aggregate of nothing.
+// blank returns the aggregate of no events.
 func (l *aggregateLeaf) blank() value {
 	if l.kind == audience.Sum || l.kind == audience.Distinct {
 		return valueOf(0)
@@ -187,7 +182,7 @@ func (l *aggregateLeaf) blank() value {
 	return value{}
 }
 
-// of is the aggregate of the occurrences, and of what a sum has added up.
+// of returns the aggregate of the occurrences, including a sum's folded total.
 func (l *aggregateLeaf) of(e *Evaluator, c condIndex, live *liveOccurrences) value {
 	if !l.summed() {
 		return l.without(live, 0)
@@ -210,8 +205,8 @@ func (l *aggregateLeaf) of(e *Evaluator, c condIndex, live *liveOccurrences) val
 	return l.mean(e.partials, n)
 }
 
-// without is the aggregate, of a kind that is no sum, once the oldest so many
-// occurrences have left.
+// without returns the aggregate after the oldest gone occurrences have left the window. It is not for sums
+// and averages.
 func (l *aggregateLeaf) without(live *liveOccurrences, gone int) value {
 	switch n := len(live.refs); {
 	case l.kind == audience.Distinct:
@@ -226,7 +221,7 @@ func (l *aggregateLeaf) without(live *liveOccurrences, gone int) value {
 	return valueOf(math.Float64frombits(live.bits[gone])) // each is better than all later ones
 }
 
-// mean is the value of a sum or an average.
+// mean returns the value of a sum or an average, given the exact sum of n numbers.
 func (l *aggregateLeaf) mean(partials []float64, n int) value {
 	switch {
 	case l.kind == audience.Sum:
@@ -245,13 +240,12 @@ func (l *aggregateLeaf) better(a, b float64) float64 {
 	return max(a, b)
 }
 
-// sumTruths fills in what is true of a sum or an average of the numbers from each
-// one on, which is what remains when those before it have left. It adds exactly only
-// as far as the rounded sum does not tell.
+// sumResults sets e.truths[i] to the result of a sum or an average of numbers[i:], which remain once the
+// earlier ones have left the window. It adds exactly only where the rounded sum is inconclusive.
 func (l *aggregateLeaf) sumTruths(e *Evaluator, numbers []uint64) {
 	var sum roundedSum
 	e.partials = e.partials[:0]
-	exact := len(numbers) // what e.partials begins with
+	exact := len(numbers) // e.partials is the sum of numbers[exact:]
 	for i := len(numbers) - 1; i >= 0; i-- {
 		sum.add(math.Float64frombits(numbers[i]))
 		truth, settled := l.settles(&sum, sum.n)
@@ -266,8 +260,8 @@ func (l *aggregateLeaf) sumTruths(e *Evaluator, numbers []uint64) {
 	}
 }
 
-// settles compares a rounded sum of n numbers, or its average, if the exact one could
-// not compare otherwise.
+// settles compares a rounded sum of n numbers, or its average. settled is false if the rounding error could
+// change the result.
 func (l *aggregateLeaf) settles(sum *roundedSum, n int) (truth, settled bool) {
 	about, off := sum.value, sum.off()
 	if l.kind == audience.Avg {
@@ -298,8 +292,8 @@ func (l *aggregateLeaf) runningSum(e *Evaluator, c condIndex) (partials []float6
 	return s.partials, s.huge == 0
 }
 
-// slidingSum is the truth of a sum or an average over a sliding window, given the exact
-// sum of what is in it. It subtracts exactly only as far as the rounded sum does not tell.
+// slidingSum evaluates a sum or an average over a sliding window, given the exact sum of its occurrences. It
+// subtracts exactly only where the rounded sum is inconclusive.
 func (l *aggregateLeaf) slidingSum(e *Evaluator, live *liveOccurrences, sum []float64) (holds bool, next int64) {
 	var rounded roundedSum
 	rounded.add(roundExact(sum))
@@ -328,8 +322,8 @@ func (l *aggregateLeaf) observed(e *Evaluator, c condIndex) observation {
 	v, n := l.of(e, c, &live), len(live.refs)
 	o := observation{value: v.plain()}
 	if i, ok := e.state.search(c); ok {
-		// What was dropped is older than all that is remembered: once some of
-		// this does not count any more, nothing is missing.
+		// Dropped occurrences are older than all retained ones. Once a retained one has left the window, so
+		// have they.
 		refs := e.state.referencesOf(i)
 		o.inexact = e.state.records[i].truncated && n == len(refs)-sinces(refs)
 	}
@@ -359,7 +353,7 @@ func (l *aggregateLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool)
 	}
 	i, at, ok := e.findSlot(c, floor)
 	if !ok {
-		return true // what was there may have gone
+		return true // findSlot may have dropped occurrences
 	}
 	if l.whole() {
 		e.put(i, at, newOccurrence(&e.position, 0), clonePlain(v.plain()))
@@ -370,7 +364,7 @@ func (l *aggregateLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool)
 	return true
 }
 
-// insert remembers a member of the event's value.
+// insert retains one member of the event's value.
 func (l *aggregateLeaf) insert(e *Evaluator, i int, member *value) {
 	o := newOccurrence(&e.position, 0)
 	if l.kind == audience.Distinct {
@@ -384,7 +378,7 @@ func (l *aggregateLeaf) insert(e *Evaluator, i int, member *value) {
 	l.join(e, 0, i, o, nil)
 }
 
-// join remembers an occurrence, and not those that cannot matter beside it.
+// join also drops the occurrences that the new one makes irrelevant.
 func (l *aggregateLeaf) join(e *Evaluator, _ condIndex, i int, o occurrence, values []any) {
 	if l.whole() || o.since {
 		e.insertSorted(i, o, values)
@@ -419,8 +413,8 @@ func (l *aggregateLeaf) join(e *Evaluator, _ condIndex, i int, o occurrence, val
 	e.put(i, at, o)
 }
 
-// trim drops the oldest of those that are too many. A sum over a lifetime adds
-// up what no late event reaches; the first of all stays.
+// trim drops the oldest occurrences beyond the limit. A lifetime sum folds those beyond the reach of late
+// events into its total; a lifetime first keeps the earliest.
 func (l *aggregateLeaf) trim(e *Evaluator, c condIndex, i int) {
 	st := e.state
 	refs := st.referencesOf(i)
@@ -438,7 +432,7 @@ func (l *aggregateLeaf) trim(e *Evaluator, c condIndex, i int) {
 	}
 	if n := int(st.records[i].n); n-first > l.keep {
 		if l.total && l.summed() {
-			e.addUp(c, st.bitsOf(c)[:n-l.keep]) // in the order in which they came, which a late one may now differ from
+			e.addUp(c, st.bitsOf(c)[:n-l.keep]) // late events can no longer be ordered among these
 			e.drop(i, 0, n-l.keep)
 			return
 		}
@@ -447,8 +441,7 @@ func (l *aggregateLeaf) trim(e *Evaluator, c condIndex, i int) {
 	}
 }
 
-// addUp adds numbers to what a sum keeps of the occurrences that it remembers no
-// longer.
+// addUp adds numbers to a condition's folded total.
 func (e *Evaluator) addUp(c condIndex, numbers []uint64) {
 	st := e.state
 	i, ok := searchSum(st.sums, c)
@@ -492,12 +485,12 @@ func (l *aggregateLeaf) addLookbacks(w *lookbackWalk, c *condition, negated bool
 	w.add(c, c.admitsEmpty(negated) || !negated && l.kind != audience.Last && l.compare.boundedAbove())
 }
 
-// aggregateValue is a count or an aggregate as a value. Having no comparison, it remembers
-// everything up to the limits. A count is a sum of ones, so that it is exact over a lifetime.
+// aggregateValue is a count or an aggregate as a value. Having no comparison, it retains every occurrence up
+// to the limits. A count is a sum of ones, so that it is exact over a lifetime.
 type aggregateValue struct {
 	*aggregateLeaf
 	counts bool
-	recent bool // last with keep: a distinct that remembers the values too
+	recent bool // last with keep: a distinct that also retains the values
 }
 
 func (c *compiler) draftCountValue(d *draft, of *audience.Count) {
@@ -546,7 +539,7 @@ func (l *aggregateValue) feed(e *Evaluator, c condIndex, as marks) (touched bool
 	}
 	i, at, ok := e.findSlot(c, floor)
 	if !ok {
-		return true // room may have dropped occurrences
+		return true // findSlot may have dropped occurrences
 	}
 	if l.counts {
 		e.put(i, at, newOccurrence(&e.position, math.Float64bits(1)))
@@ -557,7 +550,7 @@ func (l *aggregateValue) feed(e *Evaluator, c condIndex, as marks) (touched bool
 	return true
 }
 
-// insertRecent remembers the members of an event's value, the first as the newest.
+// insertRecent retains the members of an event's value, the first as the newest.
 func (l *aggregateValue) insertRecent(e *Evaluator, c condIndex, i int, v *value) {
 	insert := func(member *value) {
 		l.join(e, c, i, newOccurrence(&e.position, member.distinctID()), []any{clonePlain(member.plain())})
@@ -647,7 +640,7 @@ func (l *aggregateValue) yield(e *Evaluator, c condIndex) valueResult {
 	return y
 }
 
-// selected returns the aggregate, or for some its matching rows.
+// selected returns the aggregate or, with the operator some, its matching rows.
 func (l *aggregateValue) selected(e *Evaluator, v value) any {
 	if l.compare.rowTest() == nil {
 		return v.plain()

@@ -34,8 +34,7 @@ func TestSumsAreExact(t *testing.T) {
 	})
 }
 
-// farNumbers are such that a few of them leave the range of float64, and a few
-// others come back.
+// farNumbers returns numbers whose partial sums can overflow float64 and come back into range.
 func farNumbers() []float64 {
 	return []float64{
 		math.MaxFloat64, -math.MaxFloat64, 1e308, -1e308, 0x1p1022, -0x1p1022, 0x1p1023, -0x1p1023, 0x1p970, -0x1p969, 1e292, -7e291, 1.5, -0.1, 1e-200,
@@ -72,8 +71,8 @@ func TestMeansAreExact(t *testing.T) {
 	})
 }
 
-// TestSumTruthsAreExact compares sums and averages with what they come to, or
-// with a number right beside it: there a rounded sum is of no use.
+// TestSumResultsAreExact compares sums and averages with their exact value or an adjacent number, where a
+// rounded sum is inconclusive.
 func TestSumTruthsAreExact(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		number := rapid.OneOf(

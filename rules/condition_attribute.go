@@ -20,8 +20,8 @@ func (c *compiler) draftAttribute(d *draft, cond *audience.AttributeRef) {
 
 func (l *attributeLeaf) comparison() comparison { return l.compare }
 
-// truth gives the next change of the value, which is cheap. For an explanation it looks
-// ahead to the change that flips the result.
+// evaluate returns the next change of the value, which is cheap. For an explanation it looks ahead to the
+// change that flips the result.
 func (l *attributeLeaf) truth(e *Evaluator, c condIndex) (holds bool, next int64) {
 	holds, next = l.current(e, c)
 	if !e.explaining {
@@ -72,8 +72,8 @@ func (l *attributeLeaf) affectedBy(k *lingerCheck, _ condIndex, at int64, _ pola
 	return affected
 }
 
-// findRedefined adds the conditions whose attribute was edited to those that are evaluated
-// again, along with their decisions: even the truth for an empty history may have changed.
+// findRedefined adds the conditions whose attribute was edited to those that are evaluated again, along with
+// their decisions: even the result for an empty history may have changed.
 func (diff *ruleDiff) findRedefined() {
 	if diff.from.values == nil || diff.to.values == nil {
 		return

@@ -8,8 +8,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// bucketLeaf is true for a share of all keys: those whose FNV-1a 64 hash with
-// the salt, modulo [audience.BucketShares], lies below the limit. It never changes.
+// bucketLeaf is true for a fixed share of users: those for whom the FNV-1a 64 hash of salt and key, modulo
+// [audience.BucketShares], is below the limit.
 type bucketLeaf struct {
 	salt  string
 	limit uint64

@@ -33,7 +33,7 @@ func newZoneRule(z audience.TimeZone) *zoneRule {
 	return rule
 }
 
-// location returns the zone of the user at hand.
+// location returns the current user's zone.
 func (z *zoneRule) location(e *Evaluator) *time.Location {
 	if z.trait == nil {
 		return z.fallback
@@ -50,7 +50,7 @@ func (v *value) zone(zones *audience.Zones) *time.Location {
 	return zones.Find(v.text)
 }
 
-// unknownZone says which trait of a leaf should name a zone but holds something else.
+// unknownZone returns a message if a trait that should name a zone of the leaf holds something else.
 func (e *Evaluator) unknownZone(l leaf) string {
 	for _, trait := range zoneTraits(l) {
 		if text := e.unknownZoneIn(trait); text != "" {
@@ -60,7 +60,7 @@ func (e *Evaluator) unknownZone(l leaf) string {
 	return ""
 }
 
-// unknownZoneIn says so if a trait holds something other than the name of a zone.
+// unknownZoneIn is unknownZone for one trait.
 func (e *Evaluator) unknownZoneIn(trait *traitLeaf) string {
 	if v := trait.value(e.state.Traits); v.kind != missingValue && v.zone(&e.zones) == nil {
 		return "the trait " + trait.path + " is not an IANA time zone"
@@ -124,7 +124,7 @@ func (c comparison) zoneRules() []*zoneRule {
 	return zones
 }
 
-// inUserZone returns the comparison with the zones that the traits of the user at hand name.
+// inUserZone returns the comparison with its zones resolved from the current user's traits.
 func (c comparison) inUserZone(e *Evaluator) comparison {
 	if len(c.zoneRules()) == 0 {
 		return c

@@ -36,7 +36,7 @@ func TestPeriodBounds(t *testing.T) {
 	}
 }
 
-// A window in the user's zone must keep whatever the most extreme zones can count.
+// A window in the user's zone must retain every event that the most extreme zones can count.
 func TestPeriodFloorCoversEveryZone(t *testing.T) {
 	t.Parallel()
 	var zones audience.Zones

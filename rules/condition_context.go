@@ -8,15 +8,14 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// contextLeaf compares a value of the context of the latest event of the list. The state keeps
-// the value of each path that some rule reads and that the latest event had,
-// once for all conditions; a path that no rule read before is unknown until
-// the next event.
+// contextLeaf compares a context value of the user's latest event, by event time. The state stores each path
+// that some rule reads once, for all conditions. A path that no rule read before is unknown until the next
+// event.
 type contextLeaf struct {
 	path    string
-	at      int // in RuleSet.context
+	at      int // index in RuleSet.context
 	compare comparison
-	dated   bool // compare is timed
+	dated   bool // compare depends on the time
 }
 
 func (c *compiler) draftContext(d *draft, cond *audience.ContextProperty) {
@@ -29,7 +28,7 @@ func (c *compiler) draftContext(d *draft, cond *audience.ContextProperty) {
 	c.readContext(cond.Path)
 }
 
-// readContext wants a path of the context, once, and keeps them sorted.
+// readContext adds a path to the sorted RuleSet.context, unless it is there.
 func (c *compiler) readContext(path string) {
 	i, ok := slices.BinarySearchFunc(c.rs.context, path, func(p contextPath, path string) int { return cmp.Compare(p.path, path) })
 	if !ok {
@@ -106,9 +105,9 @@ type contextPath struct {
 	valuePath
 }
 
-// contextRecord is a value that the context of the latest event of the list had.
+// contextRecord is one context value of the user's latest event.
 type contextRecord struct {
-	path  int // in RuleSet.context
+	path  int // index in RuleSet.context
 	value any
 }
 
@@ -121,8 +120,7 @@ func (s *State) contextValue(path int) value {
 	return value{}
 }
 
-// takeContext keeps what the event at hand says of every path that is read, if
-// it is the latest of the key.
+// takeContext stores the current event's context values, unless the user has a later event.
 func (e *Evaluator) takeContext() {
 	first := e.state.latest == (position{})
 	if !first && e.position.before(&e.state.latest) {

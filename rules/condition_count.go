@@ -7,12 +7,12 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// threshold is what a count is compared with. Its truth is the same for all
-// counts from settled on, so no condition needs to tell those apart.
+// threshold is the compiled comparison of a count. Its result is the same for all counts from settled on, so
+// a condition need not distinguish those.
 type threshold struct {
 	settled int
-	table   uint64   // truths of the counts 0 to settled, if settled < 64
-	turns   []uint32 // the counts after which the truth is another, ascending
+	table   uint64   // bit n is the result for count n, if settled < 64
+	turns   []uint32 // ascending counts n whose result differs from that of n+1
 	ops     comparison
 }
 
@@ -41,7 +41,7 @@ func newThreshold(ops comparison) threshold {
 	return t
 }
 
-// turnsNear adds the counts around a bound after which the truth turns.
+// addFlipsNear adds the flips around a bound.
 func (t *threshold) turnsNear(bound float64) {
 	near := int(math.Floor(min(max(bound, 0), audience.CountMax+1)))
 	for n := max(near-1, 0); n <= near; n++ {
@@ -51,7 +51,7 @@ func (t *threshold) turnsNear(bound float64) {
 	}
 }
 
-// turnsAfter reports whether one more than n is another truth than n.
+// flipsAfter reports whether the counts n and n+1 have different results.
 func (t *threshold) turnsAfter(n int) bool {
 	for _, turn := range t.turns {
 		if int(turn) >= n {
@@ -61,8 +61,7 @@ func (t *threshold) turnsAfter(n int) bool {
 	return false
 }
 
-// settledAt is the count from which on a comparison with bound does not
-// change any more.
+// settledAt returns the count from which a comparison with bound no longer changes.
 func settledAt(op audience.Op, bound float64) int {
 	bound = min(max(bound, 0), audience.CountMax+1)
 	if op == audience.OpGte || op == audience.OpLt {
@@ -84,12 +83,11 @@ func (t *threshold) compare(n int) bool {
 	return t.ops.holds(&v, 0)
 }
 
-// countLeaf counts events within a lower bound on the list.
+// countLeaf counts the events in a window.
 //
-// It remembers as many of the newest as its comparison can tell apart, and one
-// more: whatever the bound, those are the ones that decide, and this is exact
-// in whatever order events come. A feed costs a search and a move of what is
-// remembered.
+// It retains the newest events, one more than its comparison can distinguish. Those decide the result
+// wherever the window starts, and in whatever order events arrive. An event costs a binary search and a move
+// of the retained occurrences.
 type countLeaf struct {
 	threshold
 	window
@@ -118,7 +116,7 @@ func newCountLeaf(t threshold, w audience.Window) *countLeaf {
 	return &countLeaf{threshold: t, window: newWindow(w), keep: t.settled + 1}
 }
 
-// counted returns the references to what counts at e.now.
+// counted returns the occurrences that are in the window at e.now.
 func (l *countLeaf) counted(e *Evaluator, c condIndex) []reference {
 	i, ok := e.state.search(c)
 	if !ok {
@@ -158,7 +156,7 @@ func (l *countLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
 	}
 	i, at, ok := e.findSlot(c, l.floor(e))
 	if !ok {
-		return true // what was there may have gone
+		return true // findSlot may have dropped occurrences
 	}
 	refs := e.state.referencesOf(i)
 	first := sinces(refs)
@@ -166,7 +164,7 @@ func (l *countLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
 		e.put(i, at, newOccurrence(&e.position, 0))
 		return l.mayTurn(e, i, first, n)
 	}
-	// One too many: the oldest goes, which may be the event itself.
+	// The record is full: drop the oldest, which may be this event.
 	if at > first {
 		o := newOccurrence(&e.position, 0)
 		r := e.reference(&o)
@@ -177,18 +175,16 @@ func (l *countLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
 		copy(refs[first:], refs[first+1:at])
 		refs[at-1] = r
 	}
-	// As many as can be told apart: without a window that moves, that is settled
-	// once all of them count.
+	// A full record's result cannot change if the window does not slide and has all its occurrences.
 	return l.last > 0 || e.state.moments[refs[first].moment()].at < l.from(e)
 }
 
-// mayTurn reports whether one event more than n, which the i-th record remembers
-// from its first on, may be another truth, or bring another instant at which time
-// alone changes it.
+// mayFlip reports whether adding an event to the n occurrences of the i-th record, which start at index
+// first, may change the result or its deadline.
 func (l *countLeaf) mayTurn(e *Evaluator, i, first, n int) bool {
 	oldest := e.state.referencesOf(i)[first]
 	if l.last == 0 && e.state.moments[oldest.moment()].at >= l.from(e) {
-		return l.turnsAfter(n) // all of them count
+		return l.turnsAfter(n) // all are in the window
 	}
 	return len(l.turns) > 0 && n >= int(l.turns[0])
 }

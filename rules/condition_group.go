@@ -16,10 +16,10 @@ import (
 // groupLeaf is a count or an aggregate with per. It is true while enough groups satisfy
 // its comparison.
 //
-// It remembers one occurrence for each number and group of an event, ordered by moment and
-// then by key. The key of a property is the occurrence's value; that of a calendar period
-// follows from the moment. A count remembers only as many of each group's newest
-// occurrences as its comparison can distinguish. All else is derived: see [groupIndex].
+// It retains one occurrence for each number and group of an event, ordered by moment and then by key. The key
+// of a property is the occurrence's value; that of a calendar period follows from the moment. A count retains
+// only as many of each group's newest occurrences as its comparison can distinguish. Everything else is
+// derived: see [groupIndex].
 type groupLeaf struct {
 	window
 	of      *aggregateLeaf // the source and kind of an aggregate; nil for a count
@@ -83,7 +83,7 @@ func (c *compiler) draftGroups(d *draft, l *groupLeaf, per *audience.Per, within
 	d.setStateful(&groupValue{l, d.value.def.Keep})
 }
 
-// rising reports whether the truth is false up to some count and true from there on.
+// rising reports whether the result is false up to some count and true from there on.
 func (t *threshold) rising() bool {
 	return len(t.turns) == 0 || len(t.turns) == 1 && t.holds(t.settled)
 }
@@ -113,7 +113,7 @@ func (l *groupLeaf) addLookbacks(w *lookbackWalk, c *condition, negated bool) {
 	w.add(c, c.admitsEmpty(negated) || !negated && l.compare.boundedAbove())
 }
 
-// groupingLeaf is a leaf that remembers events as a [groupLeaf] does.
+// groupingLeaf is a [groupLeaf], or a leaf that embeds one.
 type groupingLeaf interface{ grouped() *groupLeaf }
 
 func (l *groupLeaf) grouped() *groupLeaf { return l }
@@ -173,8 +173,8 @@ func (l *groupLeaf) observed(e *Evaluator, c condIndex) observation {
 	return observation{value: ix.satisfying(), inexact: e.state.incomplete(i, len(live))}
 }
 
-// incomplete reports whether occurrences that the i-th record dropped at a limit may still
-// count. They are older than all that it remembers, of which live count.
+// incomplete reports whether occurrences that the i-th record dropped at a limit may still be in the window.
+// They are older than all retained ones, of which live are in the window.
 func (s *State) incomplete(i, live int) bool {
 	refs := s.referencesOf(i)
 	return s.records[i].truncated && live == len(refs)-sinces(refs)
@@ -216,8 +216,8 @@ func (l *groupLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
 	return true
 }
 
-// clearLoss makes a condition exact again if its oldest occurrence is about to be dropped for
-// lying before an instant: so did those that were dropped at a limit.
+// clearTruncated makes a condition exact again if its oldest occurrence is before an instant, and so about to
+// be dropped: those dropped at a limit were older still.
 func (s *State) clearLoss(c condIndex, instant int64) {
 	if i, ok := s.search(c); ok && s.records[i].truncated {
 		refs := s.referencesOf(i)
@@ -327,8 +327,8 @@ func (l *groupLeaf) trim(e *Evaluator, c condIndex, i int) {
 	e.drop(i, first, end)
 }
 
-// groupSample is what one event adds to one group: a number, the hash of a distinct value,
-// or nothing but itself for a count.
+// groupSample is one event's contribution to one group: a number, the hash of a distinct value, or zero for a
+// count.
 type groupSample struct {
 	key  string
 	bits uint64
@@ -355,8 +355,8 @@ func (c *compiler) groupRows(key, property string) *groupRows {
 	return nil
 }
 
-// samples returns what the event at hand adds, sorted by key. They are valid until the next
-// call, and not complete if the event has more than the condition can remember.
+// samples returns the current event's contributions, sorted by key and valid until the next call. complete is
+// false if the event has more than the condition can retain.
 func (l *groupLeaf) samples(e *Evaluator) (samples []groupSample, complete bool) {
 	g := &e.groupScratch
 	clear(g.samples)
@@ -460,8 +460,8 @@ func (l *groupValue) yield(e *Evaluator, c condIndex) valueResult {
 	return y
 }
 
-// name returns a group's key for a person: the property's text, the date of a day or of a
-// week's Monday, or the year and month.
+// name returns a group's key as users see it: the property's text, the date of a day or of a week's Monday,
+// or the year and month.
 func (k *groupKeys) name(key groupKey) string {
 	switch {
 	case k.zone == nil:

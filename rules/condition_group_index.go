@@ -69,8 +69,8 @@ type groupIndex struct {
 // group is one group of a groupIndex.
 type group struct {
 	key     groupKey
-	moments []moment // of all its remembered occurrences, ascending
-	tally            // of those that count
+	moments []moment // of all its retained occurrences, ascending
+	tally            // of those in the window
 	stale   bool
 
 	// As of the last refresh.
@@ -182,7 +182,7 @@ func (g *group) remove(m moment) {
 	g.moments = deleteRange(g.moments, at, at+1)
 }
 
-// moveTo makes the occurrences of the i-th record count from another instant on.
+// moveTo moves the start of the window of the i-th record's index.
 func (ix *groupIndex) moveTo(st *State, i int, from int64) {
 	if from == ix.from {
 		return

@@ -229,7 +229,7 @@ func TestGroupValue(t *testing.T) {
 	}
 }
 
-// record applies an event without describing conditions: a value has no truth.
+// record applies an event without describing conditions: a value has no result.
 func (u *groupedUser) record(at int64, properties string) {
 	u.ev.Begin(u.st, "u", u.set, idle)
 	u.ev.At(at)

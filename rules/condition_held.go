@@ -6,9 +6,9 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// heldLeaf is a condition that has been true without a break. It is decided
-// like an audience, before those that refer to it; its record holds since
-// when the inner condition has been true, in log time.
+// heldLeaf is true once its inner condition has been true for a duration without a break. It is a decision
+// like an audience, evaluated before those that use it. Its memberRecord holds the ingestion time at which
+// the inner condition became true.
 type heldLeaf struct {
 	decision decisionIndex
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// membershipLeaf is membership of another audience, after its lifecycle. What
-// it needs is the other audience's record.
+// membershipLeaf is true for members of another audience, after that audience's lifecycle. It reads that
+// audience's memberRecord and has no state of its own.
 type membershipLeaf struct {
 	audience membership.AudienceKey
 	decision decisionIndex

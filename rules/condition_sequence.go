@@ -10,66 +10,63 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// sequenceLeaf is true from the completion of a sequence of events on.
+// sequenceLeaf is true once a sequence of events has completed.
 //
-// It remembers, in the order of the list, the events that can be one of its
-// steps, and those that break its absence. Whether some assignment of events
-// to steps satisfies all is found by one pass over them (see chains). So
-// events may come in any order, and nothing has to be taken back. Beyond
-// fewOccurrences a sequenceIndex gives the same answers without that pass.
+// It retains, ordered by event time, the events that can be a step and those that break its absence. One pass
+// over them finds an assignment of events to steps (see [chains]), so events may arrive in any order and
+// nothing has to be retracted. Beyond fewOccurrences a [sequenceIndex] gives the same results without that
+// pass.
 //
-// At its limit of events it folds the old ones: it keeps only the newest that
-// ends a beginning of the sequence, marked as such. It does not fold earlier,
-// because a merge or an import can bring events of any age.
+// At its limit of events it folds the old ones: for each prefix of the steps it keeps only the newest event
+// that ends one, and marks it. It does not fold earlier, because a merge or an import can bring events of any
+// age.
 type sequenceLeaf struct {
 	session  bool  // all steps must lie in one session
 	last     int64 // the longest time from the first step to the last; 0 is any
-	lifetime bool  // neither
-	lasts    int64 // how long it holds from its completion; 0 is as its scope says
+	lifetime bool  // neither session nor last bounds it
+	lasts    int64 // how long it holds after completion; 0 leaves that to its window
 	steps    []sequenceStep
-	absence  *sequenceStep // the last step, if it is one; not among steps
-	paths    []*pathNode   // of the values that are remembered of each event
-	names    []string      // of the paths, in the order in which they were written
-	keep     int           // occurrencesMax, and
-	folds    int           // from how many it folds; less in a test
+	absence  *sequenceStep // the last step, if that is an absence; not in steps
+	paths    []*pathNode   // the values that are retained of each event
+	names    []string      // the paths as text, in the order in which they were written
+	keep     int           // limit of occurrences: OccurrencesMax, less in tests
+	folds    int           // folding starts above this many; less in tests
 	plan     sequencePlan
 }
 
-// sequenceStep is one step.
+// sequenceStep is a compiled step. Its own filters are in the matcher that feeds it.
 type sequenceStep struct {
 	refs   []earlierValue
-	within int64 // since the previous step, 0 is unbounded
-	after  int64 // of an absence: complete this long after the previous step
+	within int64 // time limit since the previous step; 0 is none
+	after  int64 // for an absence: the time after the previous step at which it completes
 }
 
-// earlierValue compares a value of the event with some that earlier steps had, all
-// by their place in sequenceLeaf.paths.
+// earlierValue compares a value of the event with values of earlier steps. All are given by their index in
+// sequenceLeaf.paths.
 type earlierValue struct {
 	own int
 	referring
-	earlier []stepValue // by place in refs
+	earlier []stepValue // parallel to refs
 }
 
-// stepValue is a value that an earlier step had.
+// stepValue identifies a value of an earlier step.
 type stepValue struct{ step, path int }
 
-// What bits of an occurrence say of a sequence: the lower ones, which steps the
-// event can be, an absence's among them; above them, which beginnings of the
-// sequence end there, by their last step.
+// The low stepBits of occurrence.bits say which steps the event matches, including an absence. In the next
+// stepBits, bit j says that a folded prefix ends at the event, with step j.
 const (
 	stepBits    = 16
 	stepsMarked = 1<<stepBits - 1
 )
 
-// foldEnd marks the newest event of a fold. One that arrives later and stands
-// before it makes the result inexact.
+// foldEnd marks the newest event of a fold. A late event that precedes it makes the result inexact.
 const foldEnd = 1 << (2 * stepBits)
 
 func (l *sequenceLeaf) scoped() bool { return !l.lifetime }
 
 func (l *sequenceLeaf) refers() bool { return len(l.paths) > 0 }
 
-// wait is how long after its last step a chain is complete.
+// wait returns how long after its last step a chain completes.
 func (l *sequenceLeaf) wait() int64 {
 	if l.absence == nil {
 		return 0
@@ -77,7 +74,7 @@ func (l *sequenceLeaf) wait() int64 {
 	return l.absence.after
 }
 
-// floor returns the first instant whose events may matter now or later.
+// floor returns the earliest event time that may matter now or later.
 func (l *sequenceLeaf) floor(e *Evaluator) int64 {
 	if l.lifetime {
 		return firstInstant
@@ -100,7 +97,7 @@ func (l *sequenceLeaf) floor(e *Evaluator) int64 {
 func (l *sequenceLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
 	i, at, ok := e.findSlot(c, l.floor(e))
 	if !ok {
-		return true // what was there may have gone
+		return true // findSlot may have dropped occurrences
 	}
 	var values []any
 	for _, path := range l.paths {
@@ -114,20 +111,20 @@ func (l *sequenceLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) 
 	} else {
 		l.trim(e, c, i)
 	}
-	// A beginning that nothing follows satisfies nothing yet.
+	// The newest event cannot change the result unless it is the last step or breaks the absence.
 	return !newest || as>>(len(l.steps)-1) != 0
 }
 
 func (l *sequenceLeaf) join(e *Evaluator, _ condIndex, i int, o occurrence, values []any) {
 	at, _ := e.state.upTo(e.state.referencesOf(i), &o.moment)
 	noteFolded(e, i, at)
-	if o.bits&foldEnd != 0 { // the record's own events may stand in the other's fold
+	if o.bits&foldEnd != 0 { // the record's own events may fall into the other's fold
 		e.state.records[i].truncated = true
 	}
 	e.put(i, at, o, values...)
 }
 
-// noteFolded marks the i-th record as inexact if a place in it has been folded.
+// noteFolded marks the i-th record as inexact if index at lies in its folded part.
 func noteFolded(e *Evaluator, i, at int) {
 	rec := &e.state.records[i]
 	bits := e.state.bitsOf(rec.cond)
@@ -166,8 +163,8 @@ func (l *sequenceLeaf) truth(e *Evaluator, c condIndex) (holds bool, next int64)
 	return true, membership.Never
 }
 
-// completion returns the newest chain of the i-th record that is complete, if there is
-// one, and when the next absence is.
+// completion returns the newest complete chain of the i-th record, if any, and when the next pending absence
+// completes.
 func (l *sequenceLeaf) completion(e *Evaluator, c condIndex, i int) (done chain, ok bool, pending int64) {
 	if ix := l.indexOf(e, i); ix != nil {
 		return ix.completion(e)
@@ -180,7 +177,7 @@ func (l *sequenceLeaf) completion(e *Evaluator, c condIndex, i int) (done chain,
 	return *newest, true, pending
 }
 
-// findChains fills e.chains from all that the condition remembers.
+// findChains fills e.chains from the condition's occurrences.
 func (l *sequenceLeaf) findChains(e *Evaluator, c condIndex) {
 	var os []occurrence
 	if i, ok := e.state.search(c); ok {
@@ -218,7 +215,7 @@ func (l *sequenceLeaf) inScope(e *Evaluator, ch *chain) bool {
 	return ok && ch.first >= begin
 }
 
-// observed is how many steps are done.
+// observed returns the number of completed steps.
 func (l *sequenceLeaf) observed(e *Evaluator, c condIndex) observation {
 	i, ok := e.state.search(c)
 	if !ok {
@@ -241,13 +238,12 @@ func (l *sequenceLeaf) observed(e *Evaluator, c condIndex) observation {
 	return observation{value: furthest.steps, inexact: e.state.records[i].truncated}
 }
 
-// shortfall says nothing: each step says whether it is done.
+// shortfall is empty because explain reports each step.
 func (l *sequenceLeaf) shortfall(*Evaluator, audience.Condition, any) string { return "" }
 
-// fold keeps, of what lies before an instant that no late event reaches, only
-// what still matters: the newest event that ends each beginning of the
-// sequence. Where steps refer to earlier ones, those are kept that make the
-// newest complete chain. Events that a later one may still continue stay, too.
+// fold reduces the events before an instant that no late event reaches to the newest one that ends each
+// prefix of the sequence. If steps refer to earlier ones, it keeps the end of the newest complete chain.
+// Events that a later one may still continue also stay.
 func (l *sequenceLeaf) fold(e *Evaluator, c condIndex, i int, before int64) {
 	continued := before - l.last
 	if l.session && l.last == 0 {
@@ -390,7 +386,7 @@ func (l *sequenceLeaf) affectedBy(k *lingerCheck, c condIndex, at int64, _ polar
 	return k.hasActivity(c, k.sessionBefore(k.sessionBefore(start))-l.last)
 }
 
-// from returns the first instant of a chain that is true now or may become so.
+// from returns the earliest start of a chain that is true now or may become so.
 func (l *sequenceLeaf) from(e *Evaluator) int64 {
 	switch {
 	case l.lifetime:
@@ -406,8 +402,7 @@ func (l *sequenceLeaf) from(e *Evaluator) int64 {
 	return max(e.state.lastEnd(e.idle, e.now), distantPast) - l.last
 }
 
-// references takes from a comparison the operators that refer to an earlier
-// step, and returns the others.
+// references moves a comparison's operators that refer to an earlier step into step, and returns the others.
 func (c *compiler) references(l *sequenceLeaf, step *sequenceStep, w audience.Comparison, names map[string]int) audience.Comparison {
 	rest, ref := w, earlierValue{}
 	rest.Operators = nil
@@ -432,7 +427,7 @@ func (c *compiler) references(l *sequenceLeaf, step *sequenceStep, w audience.Co
 	return rest
 }
 
-// path returns the place of a path among those whose values are remembered.
+// path returns the index of a path in l.paths, after adding it if necessary.
 func (l *sequenceLeaf) path(set *pathSet, name string) int {
 	i := slices.Index(l.names, name)
 	if i < 0 {
@@ -477,7 +472,7 @@ func (l *sequenceLeaf) explain(e *Evaluator, i condIndex, source audience.Condit
 	x.Missing = "step " + strconv.Itoa(best.steps+1) + " of " + strconv.Itoa(len(cond.Steps))
 }
 
-// referred says with which values of earlier steps the next step compares.
+// referred describes the values of earlier steps with which the next step compares.
 func (l *sequenceLeaf) referred(e *Evaluator, cond *audience.Sequence, i condIndex, ch *chain) string {
 	step := l.absence
 	if ch.steps < len(l.steps) {

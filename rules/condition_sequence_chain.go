@@ -7,23 +7,21 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// chain is an assignment of events to the first steps of a sequence.
+// chain is an assignment of events to a prefix of a sequence's steps.
 type chain struct {
 	steps       int
 	first, prev int64 // when the first and the latest step occurred
-	// took are the events, as places among those remembered; untold for steps
-	// that have been folded.
+	// took holds each step's event as an index among the occurrences, or foldedStep.
 	took [audience.StepsMax]uint16
 }
 
 const foldedStep = ^uint16(0)
 
-// chainsMax bounds the beginnings of a sequence with references that are
-// followed per step: more than one for each event only where several earlier
-// ones fit.
+// chainsMax bounds the prefixes per step that a sequence with references follows. An event has more than one
+// only if several earlier events fit it.
 const chainsMax = 4096
 
-// completed is when the sequence is complete with the chain's last step.
+// completed returns when a chain of all steps completes the sequence.
 func (ch *chain) completed(l *sequenceLeaf) int64 {
 	if l.absence != nil {
 		return ch.prev + l.absence.after
@@ -31,21 +29,20 @@ func (ch *chain) completed(l *sequenceLeaf) int64 {
 	return ch.prev
 }
 
-// chains finds the assignments that satisfy a sequence, in one pass over the
-// events in the order of the list. It is memory that is used again.
+// chains finds the assignments that satisfy a sequence, in one pass over the events by event time. It is
+// reusable scratch memory.
 //
-// Without references, one beginning stands in for another that has as many
-// steps if both its first and its latest step occurred later: it satisfies
-// every bound that the other does. So those of a step that are worth following
-// are a list in which the latest step occurs ever later and the first ever
-// earlier, and for an event the foremost that its bound admits is the best.
+// Without references, a prefix dominates another of the same length if both its first and its latest step are
+// later: it satisfies every bound that the other does. So in each step's list of undominated prefixes the
+// latest step ascends and the first step descends, and the best prefix for an event is the first that its
+// bound admits.
 type chains struct {
 	lists [audience.StepsMax][]chain // by last step
-	heads [audience.StepsMax]int     // those before are out of every bound
-	done  []chain                    // complete and within bounds: the newest; with an absence, all that nothing breaks
+	heads [audience.StepsMax]int     // earlier prefixes in each list are too old to continue
+	done  []chain                    // complete and within bounds: the newest or, with an absence, all unbroken ones
 }
 
-// run looks at events, with the values that are remembered of them.
+// run finds the chains among occurrences, given their retained values.
 func (cs *chains) run(e *Evaluator, l *sequenceLeaf, os []occurrence, values []any) {
 	for j := range l.steps {
 		cs.lists[j], cs.heads[j] = cs.lists[j][:0], 0
@@ -71,7 +68,7 @@ func (cs *chains) run(e *Evaluator, l *sequenceLeaf, os []occurrence, values []a
 	}
 }
 
-// extend takes an event as the j-th step of every beginning that it fits.
+// extend adds the i-th event, as step j, to every prefix that it fits.
 func (cs *chains) extend(e *Evaluator, l *sequenceLeaf, at int64, i, j int, values []any) {
 	next := func(ch chain) {
 		ch.steps, ch.prev, ch.took[j] = j+1, at, uint16(i)
@@ -98,7 +95,7 @@ func (cs *chains) extend(e *Evaluator, l *sequenceLeaf, at int64, i, j int, valu
 	}
 }
 
-// add keeps a beginning, or a complete chain that is within bounds.
+// add keeps a prefix, or a complete chain that is within bounds.
 func (cs *chains) add(l *sequenceLeaf, ch *chain, within bool) {
 	j := ch.steps - 1
 	switch {
@@ -122,13 +119,12 @@ func (cs *chains) add(l *sequenceLeaf, ch *chain, within bool) {
 	}
 }
 
-// value returns what a step had at a path.
+// value returns a retained value of one of the chain's steps.
 func (ch *chain) value(l *sequenceLeaf, of stepValue, values []any) value {
 	return valueOf(values[int(ch.took[of.step])*len(l.paths)+of.path])
 }
 
-// fits compares the i-th event, which occurred at an instant, with what a step
-// refers to.
+// fits reports whether the i-th event, at event time at, satisfies a step's references to a chain.
 func (l *sequenceLeaf) fits(s *sequenceStep, ch *chain, i int, at int64, values []any) bool {
 	for r := range s.refs {
 		ref := &s.refs[r]
@@ -140,8 +136,8 @@ func (l *sequenceLeaf) fits(s *sequenceStep, ch *chain, i int, at int64, values 
 	return true
 }
 
-// completion returns the newest chain that is complete at now, nil if none is,
-// and when the next absence is.
+// completion returns the newest chain that is complete at now, or nil, and when the next pending absence
+// completes.
 func (cs *chains) completion(l *sequenceLeaf, now int64) (done *chain, pending int64) {
 	pending = membership.Never
 	for i := range cs.done {
@@ -154,8 +150,8 @@ func (cs *chains) completion(l *sequenceLeaf, now int64) (done *chain, pending i
 	return done, pending
 }
 
-// ends returns for each event which beginnings of the sequence it ends that
-// nothing newer stands in for, as bits of an occurrence.
+// ends returns, for each event, the bits that mark the prefixes which end at it and which no newer one
+// replaces.
 func (cs *chains) ends(l *sequenceLeaf, os []occurrence) []uint64 {
 	kept := make([]uint64, len(os))
 	mark := func(ch *chain) {
@@ -176,9 +172,8 @@ func (cs *chains) ends(l *sequenceLeaf, os []occurrence) []uint64 {
 	return kept
 }
 
-// furthest returns the beginning that has the most steps of those that an
-// event now could continue, of several the one that waits longest, and how
-// many others there are. Without any it is one without steps.
+// furthest returns the longest prefix that an event could continue now, and how many other such prefixes
+// there are. Of equally long ones it returns the last to expire; without any, an empty chain.
 func (cs *chains) furthest(e *Evaluator, l *sequenceLeaf) (best chain, others int) {
 	alive := 0
 	look := func(list []chain) {
@@ -202,8 +197,8 @@ func (cs *chains) furthest(e *Evaluator, l *sequenceLeaf) (best chain, others in
 	return best, max(alive-1, 0)
 }
 
-// until is from when on the next step of a beginning comes too late; of an
-// absence, when it is complete.
+// until returns the instant from which a prefix's next step is too late or, for an absence, at which it
+// completes.
 func (l *sequenceLeaf) until(e *Evaluator, ch *chain) int64 {
 	if ch.steps == 0 {
 		return membership.Never
@@ -247,7 +242,7 @@ const (
 // sequenceMatch is a complete, unbroken chain.
 type sequenceMatch struct {
 	completed int64
-	events    []int // places among those remembered, from the last step backwards
+	events    []int // indices among the occurrences, from the last step backwards
 }
 
 // shed brings the i-th record below its limit.
@@ -281,8 +276,8 @@ func (l *sequenceLeaf) shed(e *Evaluator, c condIndex, i int) {
 	e.state.records[i].truncated = true
 }
 
-// keepBroken takes the last step from the events that end no match and outlive an event of the
-// absence, which may be all that keeps them from ending one.
+// keepBroken clears the last step's bit of each unmatched event that outlives a later event of the absence.
+// Dropping that event could otherwise turn a broken chain into a match.
 func (l *sequenceLeaf) keepBroken(e *Evaluator, i int, os []occurrence, gone []bool, matches []sequenceMatch) {
 	ends := make([]bool, len(os))
 	for _, m := range matches {
@@ -358,8 +353,9 @@ func (l *sequenceLeaf) matches(e *Evaluator, i int, os []occurrence, values []an
 	return found
 }
 
-// freshIndex indexes the i-th record, unless [chains] is the cheaper way to its matches. Which chain of
-// several steps the state's own index finds depends on its earlier searches, which no snapshot holds.
+// freshIndex builds a new index of the i-th record, or returns nil if [chains] is the cheaper way to its
+// matches. The state's own index would not be deterministic: which chain of several steps it finds depends on
+// its earlier searches, which no snapshot holds.
 func (l *sequenceLeaf) freshIndex(e *Evaluator, i int, os []occurrence, values []any) *sequenceIndex {
 	if !l.refers() || l.plan.deep && !l.plan.keysOnly {
 		return nil
@@ -378,7 +374,7 @@ func (l *sequenceLeaf) freshIndex(e *Evaluator, i int, os []occurrence, values [
 	return ix
 }
 
-// pickedAmong returns the places of the chain that was just found, from its last step backwards.
+// pickedAmong returns the indices in os of the chain that was just found, from its last step backwards.
 func (ix *sequenceIndex) pickedAmong(os []occurrence) (places []int) {
 	for _, x := range slices.Backward(ix.picked[:len(ix.steps)]) {
 		at, _ := slices.BinarySearchFunc(os, x, func(o occurrence, x *stepEvent) int { return compareMoments(&o.moment, &x.moment) })
@@ -389,7 +385,7 @@ func (ix *sequenceIndex) pickedAmong(os []occurrence) (places []int) {
 	return places
 }
 
-// places returns the events of a chain that are remembered, from its last step backwards.
+// indices returns the chain's retained events, from its last step backwards.
 func (ch *chain) places() (places []int) {
 	for j := ch.steps - 1; j >= 0 && ch.took[j] != foldedStep; j-- {
 		places = append(places, int(ch.took[j]))

@@ -7,19 +7,18 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// sequenceIndex is the summary of a sequence. It answers what [chains] does, without a
-// pass over all events.
+// sequenceIndex is the summary of a sequence. It gives the same results as [chains], without a pass over all
+// events.
 //
-// Each event of a step is live or waiting. No chain ends at a waiting event: it lacks a
-// predecessor or, at the last step, the chain is out of scope or its absence is broken.
-// Live events are candidates, which a search verifies (see sequence_search.go). Dropping
-// events and breaking absences only end chains, so they need no bookkeeping. A new chain
-// passes through a new event or lies in a session that has grown, and is found from there.
+// Each event of a step is live or waiting. No chain ends at a waiting event: it lacks a predecessor or, at
+// the last step, the chain is out of scope or its absence is broken. Live events are candidates, which a
+// [search] verifies. Dropping events and breaking absences only end chains, so they need no bookkeeping. A
+// new chain passes through a new event or lies in a session that has grown, and is found from there.
 type sequenceIndex struct {
 	*sequenceLeaf
 	live, waiting []eventSet // by step; the events of an absence are all live
-	sessions      []interval // the sessions that the waiting events were judged by
-	lists         int        // events with several keys, those of an absence aside
+	sessions      []interval // the sessions against which the waiting events were checked
+	lists         int        // number of events with several keys, except those of an absence
 	bounds        []orderBound
 	original      *sequenceIndex // another index of the same events, whose keys it shares
 
@@ -41,7 +40,7 @@ type stepEvent struct {
 	// previous is its predecessor in the chain that was found last. A search tries it first.
 	previous *stepEvent
 	absent   *absenceMemo // of the chain that was tried last
-	// failed and followed are the contexts in which searches have been here.
+	// failed and followed are the last contexts in which the backward and forward searches visited it.
 	failed, followed uint64
 }
 
@@ -195,7 +194,7 @@ func (ix *sequenceIndex) followSessions(e *Evaluator) {
 	}
 }
 
-// completion is [chains.completion]. Of the chain it tells only when its last step occurred.
+// completion is [chains.completion], but fills in only the chain's steps and prev.
 func (ix *sequenceIndex) completion(e *Evaluator) (done chain, ok bool, pending int64) {
 	ends := &ix.live[ix.lastStep()].all
 	at := ends.before(e.now - ix.wait() + 1)
@@ -338,10 +337,10 @@ const searchDepthMax = 3
 type sequencePlan struct {
 	steps  []stepPlan // an absence is the last
 	folded bool       // some key ignores case, so all are looked up folded
-	// keysOnly says that no reference asks for more than an equal key.
+	// keysOnly is set if every reference is an equality of keys.
 	keysOnly bool
-	// monotone says that, without lists, the later of two equal events of a step has the
-	// later first step: every step has the key, or there are no references.
+	// monotone is set if, without lists, the later of two equal events of a step has the later first step:
+	// every step has the key, or there are no references.
 	monotone bool
 	deep     bool // it has more steps to backtrack over than searchDepthMax
 }
@@ -351,7 +350,7 @@ type stepPlan struct {
 	parent   int   // -1 for none
 	paths    []int // those that references compare
 	earliest []int // by reference, the earliest step that it reads
-	// decided is the step from which on all references can be compared, going backwards.
+	// decided is the step at which a backward search has picked all that the references read.
 	decided int
 	timed   bool // a reference depends on when the event occurred
 }

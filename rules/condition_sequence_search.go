@@ -13,20 +13,20 @@ import (
 // goes backwards, to verify that a chain ends at an event. The other goes forwards from
 // a new event, to find the waiting events that it gives a chain.
 //
-// Three things keep them short: only events with the right key are read, of equal events
-// the latest stands for the others, and no event is visited twice in the same context.
+// Three things keep them short: they read only events with the right key, the latest of equal events stands
+// in for the others, and no event is visited twice in the same context.
 type search struct {
 	picked [audience.StepsMax]*stepEvent // the chain being tried, by step
 	top    int                           // its last step
 	whole  bool                          // the absence has to hold, too
 
 	backward, forward [audience.StepsMax]searchContext
-	contexts          uint64       // the latest that was given out
+	contexts          uint64       // the last context id that was issued
 	candidates        []*stepEvent // a stack, of the forward search
 }
 
-// searchContext numbers what references can know of the events picked so far: it stays
-// the same while an event is replaced by an equal one.
+// searchContext identifies the events picked so far, as far as references can distinguish them: it stays the
+// same when an event is replaced by an equal one.
 type searchContext struct {
 	outer, inner uint64
 	by           *stepEvent
@@ -53,7 +53,7 @@ func (ix *sequenceIndex) earliest(x *stepEvent) int64 {
 	return x.at + ix.wait() - ix.last + 1
 }
 
-// stepFloor returns the first instant of the predecessor of a step that occurs at another.
+// stepFloor returns the earliest event time of the predecessor of a step that occurs at at.
 func (ix *sequenceIndex) stepFloor(step int, at, floor int64) int64 {
 	if within := ix.steps[step].within; within > 0 {
 		return max(floor, at-within+1)
@@ -180,11 +180,10 @@ type absenceMemo struct {
 	keys  []string // in order
 }
 
-// recentAbsencesMax bounds the events of an absence by which a memo can catch up.
+// recentAbsencesMax bounds the absence events with which a memo can catch up.
 const recentAbsencesMax = 64
 
-// absentKeys returns at least those keys of an event that an event of the absence has which
-// follows the picked chain.
+// absentKeys returns a superset of the keys that keyed shares with the absence events after the picked chain.
 func (ix *sequenceIndex) absentKeys(keyed *stepEvent) []string {
 	top := ix.picked[ix.top]
 	m := top.absent
@@ -413,8 +412,8 @@ func newOrderBounds(l *sequenceLeaf) (bounds []orderBound) {
 	return bounds
 }
 
-// number returns an event's number. A value that is none gets the most favorable one: it
-// is compared as text, or by its members. A missing value fits nothing.
+// number returns an event's number. Another type of value gets the most favorable number, because it is
+// compared as text or by its members. A missing value fits nothing.
 func (b *orderBound) number(x *stepEvent) float64 {
 	path, favorable := b.own, math.Inf(1)
 	if x.step == b.earlier {

@@ -10,7 +10,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// sessionProperty is one of the closed list of what session: may name.
+// sessionProperty is a property that a session condition can name.
 type sessionProperty uint8
 
 const (
@@ -24,12 +24,12 @@ const (
 	sessionEntry // the entry at sessionEntry + i is the i-th of entryPaths
 )
 
-// entryPath says from where in an event a property of the entry comes: the
-// first of the paths that has a value.
+// entryPath says where an event has a property of the session's entry: at the first of the paths that has a
+// value.
 type entryPath struct {
 	property string
 	paths    []string
-	ofPage   []string // of a page call, before paths
+	ofPage   []string // tried first for a page call
 }
 
 func entryPaths() []entryPath {
@@ -54,13 +54,12 @@ func sessionPropertyOf(name string) (sessionProperty, bool) {
 	return sessionEntry + sessionProperty(i), i >= 0
 }
 
-// sessionLeaf compares a property of the open visit. It remembers nothing: age
-// and idle time change at instants that are known from the visit's beginning
-// and its last activity, for all keys alike.
+// sessionLeaf compares a property of the open session. It has no state of its own: its deadlines for age and
+// idle time are fixed offsets from the session's start and last activity.
 type sessionLeaf struct {
 	property sessionProperty
 	compare  comparison
-	points   []int64 // where a numeric property changes the truth, ascending
+	points   []int64 // ascending values at which a numeric property flips the result
 }
 
 func (c *compiler) draftSession(d *draft, cond *audience.SessionProperty) {
@@ -92,7 +91,7 @@ func newSessionLeaf(property sessionProperty, compare comparison) *sessionLeaf {
 	return l
 }
 
-// at is the truth for a value of a numeric property.
+// at returns the result for a value of a numeric property.
 func (l *sessionLeaf) at(n int64) bool {
 	v := value{kind: numberValue, number: float64(n)}
 	return l.compare.holds(&v, 0)
@@ -100,7 +99,8 @@ func (l *sessionLeaf) at(n int64) bool {
 
 func (l *sessionLeaf) scoped() bool { return true }
 
-// comparison is of what events set; nothing else can be unreadable.
+// comparison returns nil unless it compares a value that events sent: the other properties are always
+// comparable.
 func (l *sessionLeaf) comparison() comparison {
 	if l.property <= sessionIdle {
 		return nil
@@ -108,7 +108,7 @@ func (l *sessionLeaf) comparison() comparison {
 	return l.compare
 }
 
-// truth is false for every operator, exists included, while no visit is open.
+// evaluate is false for every operator, including exists, while no session is open.
 func (l *sessionLeaf) truth(e *Evaluator, _ condIndex) (holds bool, next int64) {
 	v := e.openSession()
 	if v == nil {
@@ -150,7 +150,7 @@ func (l *sessionLeaf) value(e *Evaluator, v *session) value {
 	return value{}
 }
 
-// runsFrom returns from when on a property runs with time.
+// runsFrom returns the instant from which age or idle time is measured, and false for other properties.
 func (l *sessionLeaf) runsFrom(v *session) (int64, bool) {
 	switch l.property {
 	case sessionAge:
@@ -195,7 +195,7 @@ func (l *sessionLeaf) shortfall(e *Evaluator, c audience.Condition, observed any
 	return shortOf(observed, of.Operators, 1)
 }
 
-// lacksSpan says how much longer a session must last, or be idle.
+// durationShortfall says how much longer a session must last, or be idle.
 func (l *sessionLeaf) lacksSpan(e *Evaluator, v *session, ops []audience.Operator) string {
 	x := l.value(e, v)
 	for _, o := range ops {
@@ -231,8 +231,7 @@ func (l *sessionLeaf) affectedBy(k *lingerCheck, _ condIndex, at int64, _ polari
 	return k.hasSession(k.sessionBefore(at))
 }
 
-// sessionIndex finds the session conditions that a change of the open visit
-// can turn.
+// sessionIndex finds the session conditions that a change of the open session can flip.
 type sessionIndex struct {
 	all    []condIndex
 	texts  []condIndex                    // of the id and of the entry
@@ -240,8 +239,7 @@ type sessionIndex struct {
 	points [sessionIdle + 1][]int64       // the distinct points
 }
 
-// sessionStep is a condition and a value of its property from which on its
-// truth is another.
+// sessionStep is a condition and a value of its property at which its result flips.
 type sessionStep struct {
 	point int64
 	cond  condIndex
@@ -271,8 +269,7 @@ func newSessionIndex(conds []condition) *sessionIndex {
 	return ix
 }
 
-// between touches the conditions that a property passes on its way from one
-// value, exclusive, to another, inclusive.
+// between touches the conditions that flip as a property moves through the interval (from, to].
 func (ix *sessionIndex) between(e *Evaluator, p sessionProperty, from, to int64) {
 	steps := ix.steps[p]
 	i, _ := slices.BinarySearchFunc(steps, from+1, func(s sessionStep, n int64) int { return cmp.Compare(s.point, n) })
@@ -281,12 +278,12 @@ func (ix *sessionIndex) between(e *Evaluator, p sessionProperty, from, to int64)
 	}
 }
 
-// deadline is the next instant at which age or idle time pass a point.
+// deadline returns the next instant at which age or idle time reaches a point.
 func (ix *sessionIndex) deadline(v *session, now int64) int64 {
 	return min(nextPoint(ix.points[sessionAge], v.begin, now), nextPoint(ix.points[sessionIdle], v.last, now))
 }
 
-// pass touches what age and idle time turn at this very instant.
+// pass touches the conditions that age or idle time flips at e.now.
 func (ix *sessionIndex) pass(e *Evaluator) {
 	if v := e.openSession(); v != nil {
 		ix.between(e, sessionAge, e.now-v.begin-1, e.now-v.begin)
@@ -294,8 +291,7 @@ func (ix *sessionIndex) pass(e *Evaluator) {
 	}
 }
 
-// updateSessions lets the event at hand take part in the person's visits. It reports
-// whether it began the one that is open.
+// updateSessions adds the current event to the user's sessions, and reports whether it started the open one.
 func (e *Evaluator) updateSessions(ev *Event, active bool) (began bool) {
 	st, ix := e.state, e.set.sessionIndex
 	active = active && !ev.Inactive()
@@ -341,7 +337,7 @@ func (e *Evaluator) updateSessions(ev *Event, active bool) (began bool) {
 	return began
 }
 
-// markBegun marks the audiences whose entry waits for the next visit.
+// markBegun marks the audiences whose entry waits for the next session.
 func (e *Evaluator) markBegun() {
 	for i := range e.state.members {
 		rec := &e.state.members[i]
@@ -351,8 +347,8 @@ func (e *Evaluator) markBegun() {
 	}
 }
 
-// updateEntry offers the event at hand as what a visit came by, and its session id
-// as the visit's.
+// updateEntry makes the current event the session's entry if it outranks the present one, and takes its
+// session id if it is the latest event with one.
 func (e *Evaluator) updateEntry(v *session, ev *Event) {
 	of := newOccurrence(&e.position, 0).moment
 	if ev.SessionID != "" && (v.id == "" || compareMoments(&of, &v.idOf) >= 0) {
@@ -372,7 +368,7 @@ func (e *Evaluator) updateEntry(v *session, ev *Event) {
 	}
 }
 
-// entryNodes is where the event index finds a property of the entry.
+// entryNodes holds the compiled paths of an entryPath.
 type entryNodes struct{ nodes, ofPage []*pathNode }
 
 func newEntryNodes(paths *pathSet) []entryNodes {
@@ -388,7 +384,7 @@ func newEntryNodes(paths *pathSet) []entryNodes {
 	return out
 }
 
-// text returns what the event at hand says of the property.
+// text returns the property's value in the current event.
 func (n *entryNodes) text(e *Evaluator, call audience.CallType) (string, bool) {
 	if call == audience.Page {
 		if text, ok := firstText(e, n.ofPage); ok {

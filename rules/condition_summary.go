@@ -33,7 +33,7 @@ func (e *Evaluator) summaryOf(i int, empty func() summary) summary {
 	return s
 }
 
-// unsummarize takes occurrences that the i-th record is about to drop out of its summary.
+// unsummarize removes the occurrences that the i-th record is about to drop from its summary.
 func (e *Evaluator) unsummarize(i, from, to int) {
 	st := e.state
 	rec := &st.records[i]
@@ -52,10 +52,10 @@ func (e *Evaluator) unsummarize(i, from, to int) {
 	}
 }
 
-// keptValues is the summary of distinct, and of a value that remembers what events sent.
+// keptValues is the summary of distinct, and of a value source that retains the events' values.
 type keptValues struct {
 	byHash map[uint64]moment // the occurrence of each value, for distinct
-	bytes  int               // of the remembered values
+	bytes  int               // size of the retained values
 }
 
 func (e *Evaluator) keptValues(i int) *keptValues {
@@ -80,8 +80,7 @@ func (k *keptValues) removed(o occurrence, values []any) {
 	}
 }
 
-// findDistinct returns the place of a value's hash among the occurrences of the i-th
-// record, -1 if it is not there.
+// findDistinct returns the index of a value's hash among the occurrences of the i-th record, or -1.
 func (e *Evaluator) findDistinct(i int, hash uint64) int {
 	refs, bits := e.state.referencesOf(i), e.state.bitsOf(e.state.records[i].cond)
 	end := len(refs)
@@ -100,8 +99,8 @@ func (e *Evaluator) findDistinct(i int, hash uint64) int {
 	return -1
 }
 
-// hugeFrom is the magnitude below which no sum of remembered numbers needs scaling (see
-// farFrom), so that subtracting a number undoes adding it exactly.
+// hugeFrom is the magnitude below which no sum of retained numbers needs scaling (see farFrom), so that
+// subtracting a number exactly undoes adding it.
 const hugeFrom = 0x1p960
 
 // runningSum is the summary of sum and avg: the exact sum of the occurrences from an

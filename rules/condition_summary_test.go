@@ -96,7 +96,7 @@ func (r dice) sequence(within string) string {
 	return fmt.Sprintf("{sequence: [%s], within: %s%s}", strings.Join(steps, ", "), within, r.word("", ", lasts: 400ms", ", lasts: 15s"))
 }
 
-// step draws what happens at an instant.
+// step draws a random input for an instant.
 func (r dice) step(t *testing.T, set *RuleSet, at, occurred int64, seq uint64) func(*Evaluator) {
 	t.Helper()
 	sku := r.word(`"a"`, `"a"`, `"b"`, `"c"`, `"A"`, `1`, `"1"`, `null`)
@@ -143,7 +143,7 @@ func compileSmall(t *testing.T, text string, r dice) *RuleSet {
 	return set
 }
 
-// subject is the state of one key with its evaluator.
+// subject is one user's state with its evaluator.
 type subject struct {
 	set *RuleSet
 	ev  *Evaluator

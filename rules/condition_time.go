@@ -9,8 +9,8 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// clockLeaf is true at certain hours and weekdays in a time zone. It keeps
-// nothing; a decision over it keeps when to look again.
+// clockLeaf is true at certain hours and weekdays in a time zone. It has no state: each decision that uses it
+// stores a wake-up time.
 type clockLeaf struct {
 	hours comparison
 	days  [7]bool // by time.Weekday
@@ -48,7 +48,7 @@ func (l *clockLeaf) timed() bool { return true }
 
 func (l *clockLeaf) holds(e *Evaluator, _ condIndex) bool { return l.inUserZone(e).at(e.now) }
 
-// inUserZone returns the leaf with the zone of the user at hand.
+// inUserZone returns the leaf with the current user's zone.
 func (l *clockLeaf) inUserZone(e *Evaluator) *clockLeaf {
 	if l.rule == nil {
 		return l
@@ -67,9 +67,8 @@ func (l *clockLeaf) at(now int64) bool {
 	return l.days[t.Weekday()] && l.hours.holds(&hour, 0)
 }
 
-// turns steps from one full hour, or change of the zone's offset, to the
-// next. Within nine days every hour of every weekday has come by; a truth
-// that lasts longer is looked at again then.
+// nextFlip steps through full hours and changes of the zone's offset until the result differs. Nine days
+// contain every hour of every weekday; a result that lasts longer is checked again then.
 func (l *clockLeaf) turns(at int64) int64 {
 	now := l.at(at)
 	for range 9 * 24 {

@@ -8,9 +8,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// TestClockChanges steps through days around changes of the clocks, minute by
-// minute: the truth must not change before the instant told, and unless it is
-// only a look again, must at it.
+// TestClockChanges steps minute by minute through the days around daylight saving changes. The result must
+// not flip before the predicted instant, and must flip at it unless that is only a recheck.
 func TestClockChanges(t *testing.T) {
 	hours := []audience.Operator{{Op: audience.OpGte, Operand: 1.0}, {Op: audience.OpLt, Operand: 3.0}}
 	for _, tc := range []struct {

@@ -7,14 +7,14 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// traitLeaf compares the value at a path of the traits. It keeps nothing: the traits are at hand. Its
-// truth changes with the traits, and by time if it compares with a date.
+// traitLeaf compares the value at a path of the user's traits. It has no state of its own. Its result changes
+// with the traits, and with time if it compares a relative date.
 type traitLeaf struct {
 	path    string
 	name    string   // the top-level trait
-	rest    []string // the way from there
+	rest    []string // the path below that trait
 	compare comparison
-	dated   bool // compare is timed
+	dated   bool // compare depends on the time
 }
 
 func (c *compiler) draftTrait(d *draft, cond *audience.Trait) {
@@ -26,8 +26,7 @@ func newTraitLeaf(path string, compare comparison) *traitLeaf {
 	return &traitLeaf{path: path, name: parts[0], rest: parts[1:], compare: compare, dated: compare.timed()}
 }
 
-// value returns the trait that is named like the whole path, or else what the
-// path leads to step by step.
+// value returns the trait whose name is the whole path or, failing that, the nested value at the path.
 func (l *traitLeaf) value(ts Traits) value {
 	if flat := ts.valueFor(l.path, l.path); flat != nil || len(l.rest) == 0 {
 		return valueOf(flat)
@@ -94,9 +93,9 @@ type traitIndex struct {
 	byName map[string][]*traitPath // by the name of each trait at or above the path
 }
 
-// traitPath is the conditions that read one path.
+// traitPath holds the conditions that read one path.
 type traitPath struct {
-	way *traitLeaf // any of them, for the way to the value
+	way *traitLeaf // any of them, to look up the value
 	valuePath
 	capped []decisionIndex // audiences whose max_entries takes its zone from the path
 }
@@ -129,7 +128,7 @@ func newTraitIndex(conds []condition) *traitIndex {
 	return ix
 }
 
-// changed marks what the change of one top-level trait can flip.
+// changed touches the conditions that a change of one top-level trait can flip.
 func (ix *traitIndex) changed(e *Evaluator, name string, before, after Traits) {
 	for _, p := range ix.byName[name] {
 		flat, nested := p.way.roots(before)

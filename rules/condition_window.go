@@ -7,11 +7,13 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// window is a lower bound on the list: of one kind, or the greatest of
-// several.
+// window is a lower bound on event time: the start of the session, a sliding duration, the later of those
+// two, or the start of a calendar period. The zero window is a lifetime.
+//
+// Embedding it gives a [statefulLeaf] the methods that depend only on the window.
 type window struct {
-	session bool  // not before the open visit's beginning
-	last    int64 // younger than so many milliseconds; 0 is any age
+	session bool  // not before the start of the open session
+	last    int64 // younger than this many milliseconds; 0 is any age
 	// Not before the start of the current period in a zone, if zone is not nil.
 	period audience.Period
 	zone   *zoneRule
@@ -24,7 +26,7 @@ func newWindow(w audience.Window) window {
 	return window{session: w.Session, last: int64(w.Last)}
 }
 
-// from returns the first instant that counts at e.now; Never if none does.
+// from returns the earliest event time that counts at e.now, or Never if none does.
 func (w *window) from(e *Evaluator) int64 {
 	if w.zone != nil {
 		start, _ := w.currentPeriod(e)
@@ -44,8 +46,8 @@ func (w *window) from(e *Evaluator) int64 {
 	return from
 }
 
-// floor returns the first instant that may count now or later, whatever comes
-// late: what lies before need not be remembered.
+// floor returns the earliest event time that may count now or later, even after late events. Earlier
+// occurrences need not be retained.
 func (w *window) floor(e *Evaluator) int64 {
 	if w.zone != nil {
 		return w.periodFloor(e)
@@ -118,11 +120,11 @@ func (w *window) explainEvents(x *membership.Explained, os []occurrence) {
 	}
 }
 
-// nextChange returns when a truth changes as occurrences leave a sliding window, the
-// oldest first. without reports the truth once so many have left; its argument grows.
+// nextChange returns when a result flips as occurrences leave a sliding window, oldest first. without returns
+// the result once gone occurrences have left; it is called with growing arguments.
 //
-// Where only a wake-up time is wanted, it reads few occurrences and returns a lower
-// bound. The evaluation at that time reads them all.
+// If only a wake-up time is needed, nextChange reads a few occurrences and returns a lower bound. The
+// evaluation at that time reads them all.
 func (w *window) nextChange(e *Evaluator, refs []reference, holds bool, without func(gone int) bool) int64 {
 	moments := e.state.moments
 	for i := range refs {
@@ -146,8 +148,8 @@ func (w *window) slides(e *Evaluator, refs []reference) int64 {
 	return e.state.moments[refs[0].moment()].at + w.last
 }
 
-// resets returns when the end of a calendar window may change a result, or Never. refs are
-// the occurrences that count, and differs says that the result is not that of none.
+// resets returns when the end of a calendar window may change a result, or Never. refs are the occurrences in
+// the window, and differs is set if the result is not that of an empty window.
 func (w *window) resets(e *Evaluator, refs []reference, differs bool) int64 {
 	if w.zone == nil || len(refs) == 0 {
 		return membership.Never

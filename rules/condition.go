@@ -45,9 +45,9 @@ type condition struct {
 // leaf is the engine's side of one kind of condition. Each kind is in a file condition_KIND.go
 // and is registered in [compiler.draft]. A kind that retains events is a [statefulLeaf].
 type leaf interface {
-	// truth returns the result at e.now, and a lower bound of the later instants at which time
+	// evaluate returns the result at e.now, and a lower bound of the later instants at which time
 	// alone changes it. The bound ignores the end of the open session.
-	truth(e *Evaluator, c condIndex) (holds bool, next int64)
+	evaluate(e *Evaluator, c condIndex) (holds bool, next int64)
 	// observed returns the compared value, for reasons and explanations.
 	observed(e *Evaluator, c condIndex) observation
 	// shortfall says in a few words how far a false condition is from being true, or returns "".
@@ -260,7 +260,7 @@ func (c *condition) describe(e *Evaluator, i condIndex) {
 		c.scoped = l.scoped()
 	}
 	if !c.onDemand && c.value == nil {
-		c.emptyResult, _ = c.leaf.truth(e, i)
+		c.emptyResult, _ = c.leaf.evaluate(e, i)
 	}
 }
 
@@ -280,7 +280,7 @@ func (e *Evaluator) holds(c condIndex) bool {
 // changes it, including the end of the session.
 func (e *Evaluator) turns(c condIndex) (holds bool, next int64) {
 	cond := &e.set.conds[c]
-	holds, next = cond.leaf.truth(e, c)
+	holds, next = cond.leaf.evaluate(e, c)
 	if cond.scoped && holds != cond.emptyResult && (!e.explaining || !cond.spans.outlastsSession) {
 		next = min(next, e.sessionEnd())
 	}
@@ -300,27 +300,27 @@ func (e *Evaluator) settle() {
 	if e.set.values != nil {
 		e.settleValues()
 	}
-	turned := e.touched[:0]
+	flipped := e.touched[:0]
 	for _, c := range e.touched {
 		e.isTouched[c] = false
 		if e.decideCondition(c) {
-			turned = append(turned, c)
+			flipped = append(flipped, c)
 		}
 	}
-	for _, c := range turned {
+	for _, c := range flipped {
 		e.markDependents(c)
 	}
 	e.touched = e.touched[:0]
 }
 
 // decideCondition evaluates a condition, records its result, and reports whether it flipped.
-func (e *Evaluator) decideCondition(c condIndex) (turned bool) {
+func (e *Evaluator) decideCondition(c condIndex) (flipped bool) {
 	cond := &e.set.conds[c]
 	if cond.onDemand {
 		return true // the previous result was not recorded
 	}
 	e.scheduling = !e.expiring
-	holds, next := cond.leaf.truth(e, c)
+	holds, next := cond.leaf.evaluate(e, c)
 	e.scheduling = false
 	if cond.readsSession {
 		next = membership.Never // the sessionIndex has the deadline
@@ -334,12 +334,12 @@ func (e *Evaluator) decideCondition(c condIndex) (turned bool) {
 		st.insertRecord(i, c, cond.emptyResult)
 	}
 	rec := &st.records[i]
-	turned = rec.holds != holds
+	flipped = rec.holds != holds
 	rec.holds, rec.next = holds, next
 	if rec.n == 0 && holds == cond.emptyResult && next == membership.Never && !rec.truncated {
 		st.records = slices.Delete(st.records, i, i+1)
 	}
-	return turned
+	return flipped
 }
 
 // insertRecord inserts a record without occurrences.

@@ -28,15 +28,15 @@ type aggregateLeaf struct {
 	read     *typedRead
 	compare  comparison
 	window
-	total bool // over a lifetime, without a since
-	keep  int
-	adds  int   // foldFrom; less in tests
-	exact bool  // dropping occurrences beyond keep cannot change the result
-	sides sides // bounds of the comparison, for sum and avg
+	total     bool // over a lifetime, without a since
+	keep      int
+	foldAbove int   // foldFrom; less in tests
+	exact     bool  // dropping occurrences beyond keep cannot change the result
+	sides     sides // bounds of the comparison, for sum and avg
 }
 
 // foldFrom is the number of occurrences above which a lifetime sum folds the oldest into its total.
-const addedFrom = 64
+const foldFrom = 64
 
 func (c *compiler) draftAggregate(d *draft, cond *audience.Aggregate) {
 	switch {
@@ -53,7 +53,7 @@ func (c *compiler) draftAggregate(d *draft, cond *audience.Aggregate) {
 func (c *compiler) aggregate(d *draft, cond *audience.Aggregate) *aggregateLeaf {
 	compare := c.comparison(&audience.Comparison{Place: cond.Place, Path: string(cond.Kind), Operators: cond.Operators, IgnoreCase: cond.IgnoreCase})
 	l := newAggregateLeaf(cond, compare)
-	if l.whole() {
+	if l.storesValue() {
 		d.width = 1
 	}
 	source := c.draftSource(l, cond)
@@ -92,7 +92,7 @@ func (l *aggregateLeaf) source(e *Evaluator) *value {
 func newAggregateLeaf(c *audience.Aggregate, compare comparison) *aggregateLeaf {
 	l := &aggregateLeaf{
 		kind: c.Kind, compare: compare,
-		window: newWindow(c.Within), total: c.Within.Lifetime && c.Since == nil, keep: audience.OccurrencesMax, adds: addedFrom,
+		window: newWindow(c.Within), total: c.Within.Lifetime && c.Since == nil, keep: audience.OccurrencesMax, foldAbove: foldFrom,
 	}
 	switch {
 	case c.Kind == audience.Distinct:
@@ -113,11 +113,13 @@ func (l *aggregateLeaf) summed() bool { return l.kind == audience.Sum || l.kind 
 func (l *aggregateLeaf) folds() bool { return l.summed() || l.kind == audience.First }
 
 // storesValue reports whether the value itself is retained, rather than a number or a hash.
-func (l *aggregateLeaf) whole() bool { return l.kind == audience.First || l.kind == audience.Last }
+func (l *aggregateLeaf) storesValue() bool {
+	return l.kind == audience.First || l.kind == audience.Last
+}
 
 // comparison returns nil unless it compares a value that events sent: a computed number is always comparable.
 func (l *aggregateLeaf) comparison() comparison {
-	if !l.whole() {
+	if !l.storesValue() {
 		return nil
 	}
 	return l.compare
@@ -139,13 +141,13 @@ func (l *aggregateLeaf) live(e *Evaluator, c condIndex) (live liveOccurrences) {
 	refs := e.state.referencesOf(i)
 	from := max(sinces(refs), e.state.before(refs, l.from(e)))
 	live.refs, live.bits = refs[from:], e.state.bitsOf(c)[from:]
-	if l.whole() {
+	if l.storesValue() {
 		live.values = e.state.valuesOf(c)[from:]
 	}
 	return live
 }
 
-func (l *aggregateLeaf) truth(e *Evaluator, c condIndex) (holds bool, next int64) {
+func (l *aggregateLeaf) evaluate(e *Evaluator, c condIndex) (holds bool, next int64) {
 	live := l.live(e, c)
 	switch {
 	case l.last == 0:
@@ -170,7 +172,7 @@ func (l *aggregateLeaf) truth(e *Evaluator, c condIndex) (holds bool, next int64
 	n, blank := len(live.refs), l.blank()
 	e.truths = append(e.truths[:0], make([]bool, n+1)...)
 	e.truths[n] = l.compare.holds(&blank, e.now)
-	l.sumTruths(e, live.bits)
+	l.sumResults(e, live.bits)
 	return e.truths[0], l.nextChange(e, live.refs, e.truths[0], func(gone int) bool { return e.truths[gone] })
 }
 
@@ -242,27 +244,27 @@ func (l *aggregateLeaf) better(a, b float64) float64 {
 
 // sumResults sets e.truths[i] to the result of a sum or an average of numbers[i:], which remain once the
 // earlier ones have left the window. It adds exactly only where the rounded sum is inconclusive.
-func (l *aggregateLeaf) sumTruths(e *Evaluator, numbers []uint64) {
+func (l *aggregateLeaf) sumResults(e *Evaluator, numbers []uint64) {
 	var sum roundedSum
 	e.partials = e.partials[:0]
 	exact := len(numbers) // e.partials is the sum of numbers[exact:]
 	for i := len(numbers) - 1; i >= 0; i-- {
 		sum.add(math.Float64frombits(numbers[i]))
-		truth, settled := l.settles(&sum, sum.n)
+		holds, settled := l.settles(&sum, sum.n)
 		if !settled {
 			for ; exact > i; exact-- {
 				e.partials = addExact(e.partials, math.Float64frombits(numbers[exact-1]))
 			}
 			v := l.mean(e.partials, sum.n)
-			truth = l.compare.holds(&v, e.now)
+			holds = l.compare.holds(&v, e.now)
 		}
-		e.truths[i] = truth
+		e.truths[i] = holds
 	}
 }
 
 // settles compares a rounded sum of n numbers, or its average. settled is false if the rounding error could
 // change the result.
-func (l *aggregateLeaf) settles(sum *roundedSum, n int) (truth, settled bool) {
+func (l *aggregateLeaf) settles(sum *roundedSum, n int) (holds, settled bool) {
 	about, off := sum.value, sum.off()
 	if l.kind == audience.Avg {
 		about, off = about/float64(n), off/float64(n)
@@ -304,8 +306,8 @@ func (l *aggregateLeaf) slidingSum(e *Evaluator, live *liveOccurrences, sum []fl
 			rounded.add(-math.Float64frombits(live.bits[rounded.n-1]))
 		}
 		left := len(live.bits) - gone
-		if truth, settled := l.settles(&rounded, left); settled && left > 0 {
-			return truth
+		if holds, settled := l.settles(&rounded, left); settled && left > 0 {
+			return holds
 		}
 		for ; subtracted < gone; subtracted++ {
 			e.partials = addExact(e.partials, -math.Float64frombits(live.bits[subtracted]))
@@ -355,7 +357,7 @@ func (l *aggregateLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool)
 	if !ok {
 		return true // findSlot may have dropped occurrences
 	}
-	if l.whole() {
+	if l.storesValue() {
 		e.put(i, at, newOccurrence(&e.position, 0), clonePlain(v.plain()))
 	} else {
 		v.each(func(member *value) { l.insert(e, i, member) })
@@ -380,7 +382,7 @@ func (l *aggregateLeaf) insert(e *Evaluator, i int, member *value) {
 
 // join also drops the occurrences that the new one makes irrelevant.
 func (l *aggregateLeaf) join(e *Evaluator, _ condIndex, i int, o occurrence, values []any) {
-	if l.whole() || o.since {
+	if l.storesValue() || o.since {
 		e.insertSorted(i, o, values)
 		return
 	}
@@ -419,7 +421,7 @@ func (l *aggregateLeaf) trim(e *Evaluator, c condIndex, i int) {
 	st := e.state
 	refs := st.referencesOf(i)
 	first := sinces(refs)
-	if l.total && l.folds() && len(refs)-first > l.adds {
+	if l.total && l.folds() && len(refs)-first > l.foldAbove {
 		from := st.before(refs, e.linksKnownFrom)
 		if l.kind == audience.First {
 			from++
@@ -514,15 +516,15 @@ func (c *compiler) draftAggregateValue(d *draft, of *audience.Aggregate) {
 		l.keep, l.exact = audience.OccurrencesMax, false
 	}
 	d.setStateful(l)
-	d.value.numeric = !l.whole() && !l.recent
+	d.value.numeric = !l.storesValue() && !l.recent
 }
 
 func (l *aggregateValue) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
 	floor := l.floor(e)
 	if as&since != 0 {
-		e.state.clearLoss(c, max(floor, e.position.at))
+		e.state.clearTruncated(c, max(floor, e.position.at))
 	} else {
-		e.state.clearLoss(c, floor)
+		e.state.clearTruncated(c, floor)
 	}
 	if as&since != 0 || !l.counts && !l.recent {
 		touched = l.aggregateLeaf.feed(e, c, as)

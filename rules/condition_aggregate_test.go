@@ -73,7 +73,7 @@ func TestMeansAreExact(t *testing.T) {
 
 // TestSumResultsAreExact compares sums and averages with their exact value or an adjacent number, where a
 // rounded sum is inconclusive.
-func TestSumTruthsAreExact(t *testing.T) {
+func TestSumResultsAreExact(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		number := rapid.OneOf(
 			rapid.SampledFrom([]float64{0, 0.1, 0.2, 0.3, 1, -1, 3, 1e16, -1e16, 5e-324, -5e-324, math.MaxFloat64, -math.MaxFloat64}),
@@ -106,7 +106,7 @@ func TestSumTruthsAreExact(t *testing.T) {
 		l := newAggregateLeaf(&audience.Aggregate{Kind: kind, Within: audience.Window{Last: 1}}, compare)
 		got := make([]bool, len(items))
 		e.truths = got
-		l.sumTruths(e, items)
+		l.sumResults(e, items)
 		for i := range items {
 			v := plain.of(e, 0, &liveOccurrences{bits: items[i:]})
 			if want := compare.holds(&v, 0); got[i] != want {

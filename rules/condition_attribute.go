@@ -22,7 +22,7 @@ func (l *attributeLeaf) comparison() comparison { return l.compare }
 
 // evaluate returns the next change of the value, which is cheap. For an explanation it looks ahead to the
 // change that flips the result.
-func (l *attributeLeaf) truth(e *Evaluator, c condIndex) (holds bool, next int64) {
+func (l *attributeLeaf) evaluate(e *Evaluator, c condIndex) (holds bool, next int64) {
 	holds, next = l.current(e, c)
 	if !e.explaining {
 		return holds, next

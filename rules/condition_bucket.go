@@ -31,7 +31,7 @@ func (l *bucketLeaf) timed() bool { return false }
 
 func (l *bucketLeaf) holds(e *Evaluator, _ condIndex) bool { return l.bucket(e.key) < l.limit }
 
-func (l *bucketLeaf) truth(e *Evaluator, c condIndex) (holds bool, next int64) {
+func (l *bucketLeaf) evaluate(e *Evaluator, c condIndex) (holds bool, next int64) {
 	return l.holds(e, c), membership.Never
 }
 

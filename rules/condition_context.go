@@ -41,11 +41,11 @@ func (l *contextLeaf) timed() bool            { return l.dated }
 
 // holds is false for every operator before the first event.
 func (l *contextLeaf) holds(e *Evaluator, c condIndex) bool {
-	holds, _ := l.truth(e, c)
+	holds, _ := l.evaluate(e, c)
 	return holds
 }
 
-func (l *contextLeaf) truth(e *Evaluator, c condIndex) (holds bool, next int64) {
+func (l *contextLeaf) evaluate(e *Evaluator, c condIndex) (holds bool, next int64) {
 	switch {
 	case e.state.latest == (position{}):
 		return false, membership.Never

@@ -12,7 +12,7 @@ import (
 type threshold struct {
 	settled int
 	table   uint64   // bit n is the result for count n, if settled < 64
-	turns   []uint32 // ascending counts n whose result differs from that of n+1
+	flips   []uint32 // ascending counts n whose result differs from that of n+1
 	ops     comparison
 }
 
@@ -26,11 +26,11 @@ func newThreshold(ops comparison) threshold {
 		}
 		for j := range bounds {
 			t.settled = max(t.settled, settledAt(p.op, bounds[j].number))
-			t.turnsNear(bounds[j].number)
+			t.addFlipsNear(bounds[j].number)
 		}
 	}
-	slices.Sort(t.turns)
-	t.turns = slices.Compact(t.turns)
+	slices.Sort(t.flips)
+	t.flips = slices.Compact(t.flips)
 	if t.settled < 64 {
 		for n := range t.settled + 1 {
 			if t.compare(n) {
@@ -42,20 +42,20 @@ func newThreshold(ops comparison) threshold {
 }
 
 // addFlipsNear adds the flips around a bound.
-func (t *threshold) turnsNear(bound float64) {
+func (t *threshold) addFlipsNear(bound float64) {
 	near := int(math.Floor(min(max(bound, 0), audience.CountMax+1)))
 	for n := max(near-1, 0); n <= near; n++ {
 		if t.compare(n) != t.compare(n+1) {
-			t.turns = append(t.turns, uint32(n))
+			t.flips = append(t.flips, uint32(n))
 		}
 	}
 }
 
 // flipsAfter reports whether the counts n and n+1 have different results.
-func (t *threshold) turnsAfter(n int) bool {
-	for _, turn := range t.turns {
-		if int(turn) >= n {
-			return int(turn) == n
+func (t *threshold) flipsAfter(n int) bool {
+	for _, flip := range t.flips {
+		if int(flip) >= n {
+			return int(flip) == n
 		}
 	}
 	return false
@@ -127,7 +127,7 @@ func (l *countLeaf) counted(e *Evaluator, c condIndex) []reference {
 	return refs[e.state.before(refs, l.from(e)):]
 }
 
-func (l *countLeaf) truth(e *Evaluator, c condIndex) (holds bool, next int64) {
+func (l *countLeaf) evaluate(e *Evaluator, c condIndex) (holds bool, next int64) {
 	refs := l.counted(e, c)
 	n := len(refs)
 	holds = l.holds(n)
@@ -162,7 +162,7 @@ func (l *countLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
 	first := sinces(refs)
 	if n := len(refs) - first; n < l.keep {
 		e.put(i, at, newOccurrence(&e.position, 0))
-		return l.mayTurn(e, i, first, n)
+		return l.mayFlip(e, i, first, n)
 	}
 	// The record is full: drop the oldest, which may be this event.
 	if at > first {
@@ -181,12 +181,12 @@ func (l *countLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
 
 // mayFlip reports whether adding an event to the n occurrences of the i-th record, which start at index
 // first, may change the result or its deadline.
-func (l *countLeaf) mayTurn(e *Evaluator, i, first, n int) bool {
+func (l *countLeaf) mayFlip(e *Evaluator, i, first, n int) bool {
 	oldest := e.state.referencesOf(i)[first]
 	if l.last == 0 && e.state.moments[oldest.moment()].at >= l.from(e) {
-		return l.turnsAfter(n) // all are in the window
+		return l.flipsAfter(n) // all are in the window
 	}
-	return len(l.turns) > 0 && n >= int(l.turns[0])
+	return len(l.flips) > 0 && n >= int(l.flips[0])
 }
 
 func (l *countLeaf) join(e *Evaluator, _ condIndex, i int, o occurrence, values []any) {
@@ -211,5 +211,5 @@ func (l *countLeaf) retainsEnoughFor(successor leaf) bool {
 }
 
 func (l *countLeaf) addLookbacks(w *lookbackWalk, c *condition, negated bool) {
-	w.add(c, c.admitsEmpty(negated) || len(l.turns) > 1) // a range is also reached from above
+	w.add(c, c.admitsEmpty(negated) || len(l.flips) > 1) // a range is also reached from above
 }

@@ -22,13 +22,13 @@ import (
 // derived: see [groupIndex].
 type groupLeaf struct {
 	window
-	of      *aggregateLeaf // the source and kind of an aggregate; nil for a count
-	compare comparison
-	need    int  // satisfying groups
-	rising  bool // a group never starts to satisfy the comparison by losing an occurrence
-	enough  int  // occurrences to keep per group; 0 keeps all
-	keep    int  // OccurrencesMax, less in a test
-	ranks   bool // the index keeps the satisfying groups in order
+	of       *aggregateLeaf // the source and kind of an aggregate; nil for a count
+	compare  comparison
+	need     int  // satisfying groups
+	rising   bool // a group never starts to satisfy the comparison by losing an occurrence
+	perGroup int  // occurrences to keep per group; 0 keeps all
+	keep     int  // OccurrencesMax, less in a test
+	ranks    bool // the index keeps the satisfying groups in order
 
 	key  *pathNode  // nil for calendar periods
 	rows *groupRows // set if the key and the aggregated path may lie in one list
@@ -45,7 +45,7 @@ const groupLookahead = 32
 func (c *compiler) draftGroupedCount(d *draft, cond *audience.Count) {
 	l := &groupLeaf{compare: c.comparison(&audience.Comparison{Place: cond.Place, Path: "count", Operators: cond.Count})}
 	t := newThreshold(l.compare)
-	l.enough, l.rising = t.settled+1, t.rising()
+	l.perGroup, l.rising = t.settled+1, t.rising()
 	c.draftGroups(d, l, cond.Per, cond.Within)
 	d.eventKey = eventKeyOf("per "+cond.Per.Key()+" count", &cond.Match, cond.Since)
 	c.draftFeeds(d, &cond.Match, cond.Since)
@@ -79,13 +79,13 @@ func (c *compiler) draftGroups(d *draft, l *groupLeaf, per *audience.Per, within
 		d.setStateful(l)
 		return
 	}
-	l.enough, l.ranks, d.label = 0, true, d.value.def.Of.Label()
+	l.perGroup, l.ranks, d.label = 0, true, d.value.def.Of.Label()
 	d.setStateful(&groupValue{l, d.value.def.Keep})
 }
 
 // rising reports whether the result is false up to some count and true from there on.
 func (t *threshold) rising() bool {
-	return len(t.turns) == 0 || len(t.turns) == 1 && t.holds(t.settled)
+	return len(t.flips) == 0 || len(t.flips) == 1 && t.holds(t.settled)
 }
 
 func (l *groupLeaf) zoneRules() []*zoneRule {
@@ -106,7 +106,7 @@ func (l *groupLeaf) canInherit(old leaf) (useful, total bool) {
 
 func (l *groupLeaf) retainsEnoughFor(successor leaf) bool {
 	next, ok := successor.(groupingLeaf)
-	return ok && (l.enough == 0 || next.grouped().enough > 0 && next.grouped().enough <= l.enough)
+	return ok && (l.perGroup == 0 || next.grouped().perGroup > 0 && next.grouped().perGroup <= l.perGroup)
 }
 
 func (l *groupLeaf) addLookbacks(w *lookbackWalk, c *condition, negated bool) {
@@ -132,7 +132,7 @@ func (l *groupLeaf) live(e *Evaluator, i int) (*groupIndex, []reference) {
 	return ix, refs[e.state.before(refs, from):]
 }
 
-func (l *groupLeaf) truth(e *Evaluator, c condIndex) (holds bool, next int64) {
+func (l *groupLeaf) evaluate(e *Evaluator, c condIndex) (holds bool, next int64) {
 	st := e.state
 	i, ok := st.search(c)
 	if !ok {
@@ -191,7 +191,7 @@ func (l *groupLeaf) shortfall(_ *Evaluator, _ audience.Condition, observed any) 
 func (l *groupLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
 	floor := l.floor(e)
 	if as&since != 0 {
-		e.state.clearLoss(c, max(floor, e.position.at))
+		e.state.clearTruncated(c, max(floor, e.position.at))
 		e.resetSince(c, floor)
 		return true
 	}
@@ -199,7 +199,7 @@ func (l *groupLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
 	if len(samples) == 0 {
 		return false
 	}
-	e.state.clearLoss(c, floor)
+	e.state.clearTruncated(c, floor)
 	i, _, ok := e.findSlot(c, floor)
 	if !ok {
 		return true // older occurrences may have been dropped
@@ -218,7 +218,7 @@ func (l *groupLeaf) feed(e *Evaluator, c condIndex, as marks) (touched bool) {
 
 // clearTruncated makes a condition exact again if its oldest occurrence is before an instant, and so about to
 // be dropped: those dropped at a limit were older still.
-func (s *State) clearLoss(c condIndex, instant int64) {
+func (s *State) clearTruncated(c condIndex, instant int64) {
 	if i, ok := s.search(c); ok && s.records[i].truncated {
 		refs := s.referencesOf(i)
 		s.records[i].truncated = s.before(refs[sinces(refs):], instant) == 0
@@ -272,7 +272,7 @@ func (l *groupLeaf) join(e *Evaluator, _ condIndex, i int, o occurrence, values 
 		e.insertSorted(i, o, values)
 	case l.of != nil || !found:
 		e.put(i, at, o, values...)
-		for more := l.enough > 0; more; {
+		for more := l.perGroup > 0; more; {
 			more = l.dropSurplus(e, i, o.at, key)
 		}
 	}
@@ -283,7 +283,7 @@ func (l *groupLeaf) join(e *Evaluator, _ condIndex, i int, o occurrence, values 
 func (l *groupLeaf) dropSurplus(e *Evaluator, i int, at int64, key string) bool {
 	st := e.state
 	refs := st.referencesOf(i)
-	if len(refs) <= l.enough {
+	if len(refs) <= l.perGroup {
 		return false
 	}
 	oldest, n := 0, 0
@@ -301,10 +301,10 @@ func (l *groupLeaf) dropSurplus(e *Evaluator, i int, at int64, key string) bool 
 			}
 		}
 	}
-	if n > l.enough {
+	if n > l.perGroup {
 		e.drop(i, oldest, oldest+1)
 	}
-	return n > l.enough
+	return n > l.perGroup
 }
 
 // trim drops the oldest occurrences beyond the limits on their number and their keys' size.

@@ -168,7 +168,9 @@ func (ix *groupIndex) removed(o occurrence, values []any) {
 }
 
 // slotted reports whether the index has buckets beside its groups.
-func (ix *groupIndex) slotted() bool { return ix.leaf.zoneVaries && ix.leaf.enough > 0 && ix.used < 0 }
+func (ix *groupIndex) slotted() bool {
+	return ix.leaf.zoneVaries && ix.leaf.perGroup > 0 && ix.used < 0
+}
 
 func (g *group) search(m moment) int {
 	at, _ := slices.BinarySearchFunc(g.moments, m, func(a, b moment) int { return compareMoments(&a, &b) })

@@ -22,7 +22,7 @@ func (l *heldLeaf) timed() bool { return false }
 
 func (l *heldLeaf) holds(e *Evaluator, _ condIndex) bool { return e.isMember(l.decision) }
 
-func (l *heldLeaf) truth(e *Evaluator, _ condIndex) (holds bool, next int64) {
+func (l *heldLeaf) evaluate(e *Evaluator, _ condIndex) (holds bool, next int64) {
 	return e.isMember(l.decision), e.membershipChanges(l.decision)
 }
 

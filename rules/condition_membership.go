@@ -23,7 +23,7 @@ func (l *membershipLeaf) timed() bool { return false }
 
 func (l *membershipLeaf) holds(e *Evaluator, _ condIndex) bool { return e.isMember(l.decision) }
 
-func (l *membershipLeaf) truth(e *Evaluator, _ condIndex) (holds bool, next int64) {
+func (l *membershipLeaf) evaluate(e *Evaluator, _ condIndex) (holds bool, next int64) {
 	return e.isMember(l.decision), e.membershipChanges(l.decision)
 }
 

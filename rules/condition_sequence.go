@@ -21,17 +21,17 @@ import (
 // that ends one, and marks it. It does not fold earlier, because a merge or an import can bring events of any
 // age.
 type sequenceLeaf struct {
-	session  bool  // all steps must lie in one session
-	last     int64 // the longest time from the first step to the last; 0 is any
-	lifetime bool  // neither session nor last bounds it
-	lasts    int64 // how long it holds after completion; 0 leaves that to its window
-	steps    []sequenceStep
-	absence  *sequenceStep // the last step, if that is an absence; not in steps
-	paths    []*pathNode   // the values that are retained of each event
-	names    []string      // the paths as text, in the order in which they were written
-	keep     int           // limit of occurrences: OccurrencesMax, less in tests
-	folds    int           // folding starts above this many; less in tests
-	plan     sequencePlan
+	session   bool  // all steps must lie in one session
+	last      int64 // the longest time from the first step to the last; 0 is any
+	lifetime  bool  // neither session nor last bounds it
+	lasts     int64 // how long it holds after completion; 0 leaves that to its window
+	steps     []sequenceStep
+	absence   *sequenceStep // the last step, if that is an absence; not in steps
+	paths     []*pathNode   // the values that are retained of each event
+	names     []string      // the paths as text, in the order in which they were written
+	keep      int           // limit of occurrences: OccurrencesMax, less in tests
+	foldAbove int           // folding starts above this many; less in tests
+	plan      sequencePlan
 }
 
 // sequenceStep is a compiled step. Its own filters are in the matcher that feeds it.
@@ -138,7 +138,7 @@ func (l *sequenceLeaf) trim(e *Evaluator, c condIndex, i int) { l.trimBefore(e, 
 
 // trimBefore is trim that folds nothing at or after an instant.
 func (l *sequenceLeaf) trimBefore(e *Evaluator, c condIndex, i int, before int64) {
-	if int(e.state.records[i].n) <= l.folds {
+	if int(e.state.records[i].n) <= l.foldAbove {
 		return
 	}
 	// Only the newest chain stays, so it must be complete.
@@ -148,7 +148,7 @@ func (l *sequenceLeaf) trimBefore(e *Evaluator, c condIndex, i int, before int64
 	}
 }
 
-func (l *sequenceLeaf) truth(e *Evaluator, c condIndex) (holds bool, next int64) {
+func (l *sequenceLeaf) evaluate(e *Evaluator, c condIndex) (holds bool, next int64) {
 	i, ok := e.state.search(c)
 	if !ok || e.state.records[i].n == 0 {
 		return false, membership.Never
@@ -228,7 +228,7 @@ func (l *sequenceLeaf) observed(e *Evaluator, c condIndex) observation {
 	if l.absence != nil {
 		all++
 	}
-	if holds, _ := l.truth(e, c); holds {
+	if holds, _ := l.evaluate(e, c); holds {
 		return observation{value: all, inexact: e.state.records[i].truncated}
 	}
 	if ix := l.indexOf(e, i); ix != nil {
@@ -285,7 +285,7 @@ func (l *sequenceLeaf) fold(e *Evaluator, c condIndex, i int, before int64) {
 func (c *compiler) draftSequence(d *draft, cond *audience.Sequence) {
 	l := &sequenceLeaf{
 		session: cond.Within.Session, last: int64(cond.Within.Last), lifetime: cond.Within.Lifetime,
-		lasts: int64(cond.Lasts), keep: audience.OccurrencesMax, folds: audience.OccurrencesMax,
+		lasts: int64(cond.Lasts), keep: audience.OccurrencesMax, foldAbove: audience.OccurrencesMax,
 	}
 	names := make(map[string]int)
 	for i := range cond.Steps {

@@ -345,7 +345,7 @@ func (l *sequenceLeaf) matches(e *Evaluator, i int, os []occurrence, values []an
 		for _, ch := range slices.Backward(e.chains.done) {
 			if end := ch.took[ch.steps-1]; end != previous {
 				previous = end
-				add(ch.places())
+				add(ch.indices())
 			}
 		}
 	}
@@ -386,7 +386,7 @@ func (ix *sequenceIndex) pickedAmong(os []occurrence) (places []int) {
 }
 
 // indices returns the chain's retained events, from its last step backwards.
-func (ch *chain) places() (places []int) {
+func (ch *chain) indices() (places []int) {
 	for j := ch.steps - 1; j >= 0 && ch.took[j] != foldedStep; j-- {
 		places = append(places, int(ch.took[j]))
 	}

@@ -109,7 +109,7 @@ func (l *sessionLeaf) comparison() comparison {
 }
 
 // evaluate is false for every operator, including exists, while no session is open.
-func (l *sessionLeaf) truth(e *Evaluator, _ condIndex) (holds bool, next int64) {
+func (l *sessionLeaf) evaluate(e *Evaluator, _ condIndex) (holds bool, next int64) {
 	v := e.openSession()
 	if v == nil {
 		return false, membership.Never
@@ -190,13 +190,13 @@ func (l *sessionLeaf) shortfall(e *Evaluator, c audience.Condition, observed any
 	case v == nil:
 		return "no session is open"
 	case of.IsDuration():
-		return l.lacksSpan(e, v, of.Operators)
+		return l.durationShortfall(e, v, of.Operators)
 	}
 	return shortOf(observed, of.Operators, 1)
 }
 
 // durationShortfall says how much longer a session must last, or be idle.
-func (l *sessionLeaf) lacksSpan(e *Evaluator, v *session, ops []audience.Operator) string {
+func (l *sessionLeaf) durationShortfall(e *Evaluator, v *session, ops []audience.Operator) string {
 	x := l.value(e, v)
 	for _, o := range ops {
 		bound, ok := o.Operand.(audience.Millis)

@@ -56,9 +56,9 @@ func (l *clockLeaf) inUserZone(e *Evaluator) *clockLeaf {
 	return &clockLeaf{hours: l.hours, days: l.days, zone: l.rule.location(e)}
 }
 
-func (l *clockLeaf) truth(e *Evaluator, _ condIndex) (holds bool, next int64) {
+func (l *clockLeaf) evaluate(e *Evaluator, _ condIndex) (holds bool, next int64) {
 	l = l.inUserZone(e)
-	return l.at(e.now), l.turns(e.now)
+	return l.at(e.now), l.nextFlip(e.now)
 }
 
 func (l *clockLeaf) at(now int64) bool {
@@ -69,7 +69,7 @@ func (l *clockLeaf) at(now int64) bool {
 
 // nextFlip steps through full hours and changes of the zone's offset until the result differs. Nine days
 // contain every hour of every weekday; a result that lasts longer is checked again then.
-func (l *clockLeaf) turns(at int64) int64 {
+func (l *clockLeaf) nextFlip(at int64) int64 {
 	now := l.at(at)
 	for range 9 * 24 {
 		at = l.nextHour(at)

@@ -37,7 +37,7 @@ func TestClockChanges(t *testing.T) {
 		for at := next; at < from.UnixMilli()+5*24*3600_000; at += 60_000 {
 			e.At(at)
 			if at == next {
-				_, next = l.truth(e, 0)
+				_, next = l.evaluate(e, 0)
 				changes++
 			}
 			if at > next {

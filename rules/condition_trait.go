@@ -40,11 +40,11 @@ func (l *traitLeaf) roots(ts Traits) (flat, nested any) {
 }
 
 func (l *traitLeaf) holds(e *Evaluator, c condIndex) bool {
-	holds, _ := l.truth(e, c)
+	holds, _ := l.evaluate(e, c)
 	return holds
 }
 
-func (l *traitLeaf) truth(e *Evaluator, c condIndex) (holds bool, next int64) {
+func (l *traitLeaf) evaluate(e *Evaluator, c condIndex) (holds bool, next int64) {
 	if l.dated {
 		return e.timedTruth(c, l.compare, position{}, func() value { return l.value(e.state.Traits) })
 	}
@@ -95,7 +95,7 @@ type traitIndex struct {
 
 // traitPath holds the conditions that read one path.
 type traitPath struct {
-	way *traitLeaf // any of them, to look up the value
+	reader *traitLeaf // any of them, to look up the value
 	valuePath
 	capped []decisionIndex // audiences whose max_entries takes its zone from the path
 }
@@ -103,11 +103,11 @@ type traitPath struct {
 // pathOf returns the entry of a leaf's path, after adding it.
 func (ix *traitIndex) pathOf(l *traitLeaf) *traitPath {
 	for _, p := range ix.byName[l.path] {
-		if p.way.path == l.path {
+		if p.reader.path == l.path {
 			return p
 		}
 	}
-	p := &traitPath{way: l}
+	p := &traitPath{reader: l}
 	for end := len(l.path); end >= 0; end = strings.LastIndexByte(l.path[:end], '.') {
 		ix.byName[l.path[:end]] = append(ix.byName[l.path[:end]], p)
 	}
@@ -131,11 +131,11 @@ func newTraitIndex(conds []condition) *traitIndex {
 // changed touches the conditions that a change of one top-level trait can flip.
 func (ix *traitIndex) changed(e *Evaluator, name string, before, after Traits) {
 	for _, p := range ix.byName[name] {
-		flat, nested := p.way.roots(before)
-		if nowFlat, nowNested := p.way.roots(after); identical(flat, nowFlat) && identical(nested, nowNested) {
+		flat, nested := p.reader.roots(before)
+		if nowFlat, nowNested := p.reader.roots(after); identical(flat, nowFlat) && identical(nested, nowNested) {
 			continue
 		}
-		old, now := p.way.value(before), p.way.value(after)
+		old, now := p.reader.value(before), p.reader.value(after)
 		p.changed(e, &old, &now)
 		if len(p.capped) > 0 && !old.equal(&now) {
 			e.markAll(p.capped)

@@ -11,7 +11,7 @@ const (
 	ImportedMax = 16_384
 	// SummandsMax is how many live events a condition with [Lookback.AddsUp] remembers before
 	// it adds them up.
-	SummandsMax = addedFrom
+	SummandsMax = foldFrom
 )
 
 // ImportLedger lists the imported events of one key, so that their live copies are recognized.

@@ -136,7 +136,7 @@ func TestThresholdTurns(t *testing.T) {
 			}
 			th := newThreshold(ops)
 			for n := range audience.CountMax + 10 {
-				if got, want := th.turnsAfter(n), th.holds(n) != th.holds(n+1); got != want {
+				if got, want := th.flipsAfter(n), th.holds(n) != th.holds(n+1); got != want {
 					t.Fatalf("%s %v, after %d: got %t, want %t", op.Op, op.Operand, n, got, want)
 				}
 			}

@@ -141,9 +141,9 @@ func (b *bounded) keep(n int) {
 func (b *bounded) fold(n int) {
 	switch l := b.set.conds[0].leaf.(type) {
 	case *aggregateLeaf:
-		l.adds = n
+		l.foldAbove = n
 	case *sequenceLeaf:
-		l.folds = n
+		l.foldAbove = n
 	}
 }
 

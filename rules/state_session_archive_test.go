@@ -222,7 +222,7 @@ func TestFullSequenceKeepsMatches(t *testing.T) {
 func TestFullSequenceRevivesNoMatch(t *testing.T) {
 	t.Parallel()
 	l := newSessionUser(t, EvaluationVersion, "{sequence: [{event: V}, {as: v, event: V}, {absent: O, where: {x: {ref: v.x}}, for: 1h}], lasts: 1ms}")
-	l.set.conds[0].leaf.(*sequenceLeaf).keep, l.set.conds[0].leaf.(*sequenceLeaf).folds = 16, 16
+	l.set.conds[0].leaf.(*sequenceLeaf).keep, l.set.conds[0].leaf.(*sequenceLeaf).foldAbove = 16, 16
 	start := l.now
 	for x := range 4 {
 		l.trackWith(10, "V", fmt.Sprintf(`"x":%d`, x))
@@ -268,7 +268,7 @@ func TestFoldKeepsMatchesAcrossItsEnd(t *testing.T) {
 			l.track(idle/2, "B")
 			l.track(idle, "Other")
 			l.track(idle, "Other")
-			l.set.conds[0].leaf.(*sequenceLeaf).folds = 2
+			l.set.conds[0].leaf.(*sequenceLeaf).foldAbove = 2
 			for _, pause := range []int64{gap, dayMillis} {
 				if got := l.track(pause, "B"); !got.True {
 					t.Fatalf("within %s, %d ms later: got %+v, want true", within, gap, got)

@@ -50,7 +50,7 @@ func TestTimelineAgreesWithDirectEvaluation(t *testing.T) {
 			if now == timelineStart+100 {
 				_ = e.Merge(map[string]any{"list": draw()}, false, now, 2, 0) // as large as the first
 			}
-			holds, next := l.truth(e, 0)
+			holds, next := l.evaluate(e, 0)
 			if got, want := l.observed(e, 0), l.compare.observe(e, l.value(e.state.Traits)); !equalPlain(got.value, want.value) {
 				t.Fatalf("%s at %d: observed %v, want %v", condition, now, got.value, want.value)
 			}

@@ -47,7 +47,7 @@ type expression struct {
 	fingerprint uint64       // equal for expressions that compute the same
 }
 
-// valueUse says who depends on a value source.
+// valueUse records the dependents of a value source.
 type valueUse struct {
 	def      *audience.Value
 	numeric  bool // the value is a number or missing
@@ -129,7 +129,7 @@ func (c *compiler) expression(v *audience.Value) *expression {
 	return x
 }
 
-// linkValues connects value sources to their users, once conditions are numbered.
+// linkValues connects value sources to their readers, once conditions are numbered.
 func (c *compiler) linkValues() {
 	rs, vs := c.rs, c.rs.values
 	if vs == nil {

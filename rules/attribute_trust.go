@@ -13,7 +13,8 @@ import (
 // trusted reports whether the event came from a server or from its user.
 func (ev *Event) trusted() bool { return !ev.Public || ev.Verified }
 
-// variant keeps the texts that identify what is compiled for trusted_only apart from others.
+// variant prefixes an identity while a field with trusted_only is compiled, so that it shares no state with
+// others.
 func (c *compiler) variant(text string) string {
 	if c.trustedOnly {
 		return "trusted " + text
@@ -51,8 +52,8 @@ func (c *compiler) attribute(name string) *attribute {
 	return a.trusted
 }
 
-// Distrust prepares an anonymous history for a merge that a public key asked for. Anybody can
-// name any user in such a call, so fields with trusted_only must read nothing of that history.
+// Distrust prepares an anonymous history for a merge that a public key requested. Such a call can name any
+// user, so fields with trusted_only must read nothing of that history.
 func (rs *RuleSet) Distrust(history *State) {
 	history.Traits = history.Traits.distrusted()
 	history.sums = slices.DeleteFunc(history.sums, func(r sumRecord) bool { return rs.conds[r.cond].trustedOnly })

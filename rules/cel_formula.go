@@ -93,7 +93,7 @@ func (c *celConverter) descends(depth int) bool {
 	return c.left >= 0
 }
 
-// formula compiles the formula of an aggregate. The diagnostics have their place in the source.
+// formula compiles the formula of an aggregate. The diagnostics have source positions.
 func (c *celCompiler) formula(cond *audience.Aggregate) (*celFormula, audience.Diagnostics) {
 	checked, refused := c.check(cond.Formula)
 	if refused == nil {

@@ -29,9 +29,8 @@ type compiler struct {
 	trustedOnly bool // a field with trusted_only is being compiled
 }
 
-// draft is a condition before conditions are numbered. Whether a tree names
-// it is known by its canonical text; pointers to it become indices at the
-// end.
+// draft is a condition before conditions are numbered. Drafts are deduplicated by canonical text, and
+// pointers to them become indices at the end.
 type draft struct {
 	condition
 	fedBy  []draftFeed
@@ -39,13 +38,13 @@ type draft struct {
 	held   *heldDraft
 }
 
-// draftFeed is what feeds a condition, and as what.
+// draftFeed is a matcher that feeds a condition, and the roles of its events.
 type draftFeed struct {
 	by *matcher
 	as marks
 }
 
-// feed has the events of a matcher feed the condition.
+// feed makes a matcher's events feed the condition in the given roles.
 func (d *draft) feed(by *matcher, as marks) {
 	for i := range d.fedBy {
 		if d.fedBy[i].by == by {
@@ -56,7 +55,7 @@ func (d *draft) feed(by *matcher, as marks) {
 	d.fedBy = append(d.fedBy, draftFeed{by, as})
 }
 
-// heldDraft is a held condition: decided like an audience.
+// heldDraft is a held condition, which is decided like an audience.
 type heldDraft struct {
 	name  string
 	tree  *tree
@@ -72,18 +71,16 @@ type tree struct {
 	kids  []*tree
 }
 
-// Compile turns definitions into a rule set. The error is an [audience.Diagnostics]
-// that lists every refused definition with its place. Revision 0 without
-// definitions is legal.
+// Compile turns definitions into a rule set. The error is an [audience.Diagnostics] that lists every rejected
+// definition with its position. Revision 0 without definitions is valid.
 //
-// The time it takes grows with the text of the definitions; the rule set
-// keeps the definitions and must be the only one to.
+// Compile time grows with the size of the definitions. The rule set takes ownership of them.
 func Compile(revision uint64, defs []audience.Versioned) (*RuleSet, error) {
 	return CompileFor(EvaluationVersion, revision, defs)
 }
 
-// CompileFor is [Compile] for what a build of another evaluation has stored: states
-// that it wrote are read under such a rule set, and then given one of this build's.
+// CompileFor is [Compile] for another evaluation version. States that the older build stored are read under
+// such a rule set, and then migrated to one of this build.
 func CompileFor(evaluation int, revision uint64, defs []audience.Versioned) (*RuleSet, error) {
 	defs = slices.Clone(defs)
 	slices.SortFunc(defs, func(a, b audience.Versioned) int { return cmp.Compare(a.Audience, b.Audience) })
@@ -137,15 +134,14 @@ func (c *compiler) refuse(at audience.Place, format string, args ...any) {
 	c.refused = append(c.refused, audience.Diagnostic{Place: at, Message: fmt.Sprintf(format, args...)})
 }
 
-// number gives conditions their numbers, in the order of their ids, and
-// values their slots.
+// number numbers the conditions in id order, and assigns slots to paths.
 func (c *compiler) number() {
 	slices.SortFunc(c.order, func(a, b *draft) int { return cmp.Compare(a.id, b.id) })
 	c.rs.conds = make([]condition, len(c.order))
 	c.rs.bySignature = make(map[uint64][]condIndex)
 	for i, d := range c.order {
 		if i > 0 && c.order[i-1].id == d.id {
-			// One chance in 2^64 for each pair of conditions.
+			// The probability is 2^-64 for each pair of conditions.
 			c.refuse(audience.Place{}, "two conditions have the same id %x: %s and %s", d.id, c.order[i-1].text, d.text)
 		}
 		c.rs.conds[i] = d.condition
@@ -175,7 +171,7 @@ func (c *compiler) finish() {
 	}
 }
 
-// tree compiles a condition and what lies beneath it.
+// tree compiles a condition and its descendants.
 func (c *compiler) tree(cond audience.Condition) *tree {
 	switch cond := cond.(type) {
 	case *audience.Group:
@@ -209,7 +205,7 @@ func (c *compiler) trees(of []audience.Condition) []*tree {
 	return out
 }
 
-// leaf compiles a leaf condition, once for all that say the same.
+// leaf compiles a leaf condition, or returns the existing one with the same identity.
 func (c *compiler) leaf(cond audience.Condition) *tree {
 	text := c.variant(audience.CanonicalCondition(cond))
 	d := c.conds[text]
@@ -230,7 +226,7 @@ func textID(text string) uint64 {
 	return h.Sum64()
 }
 
-// draftFeeds has a condition count what matches, after what since matches.
+// draftFeeds makes a condition count the events of match, and reset at those of after.
 func (c *compiler) draftFeeds(d *draft, match, after *audience.Match) {
 	d.feed(c.matcher(match), counted)
 	if after != nil {
@@ -238,8 +234,8 @@ func (c *compiler) draftFeeds(d *draft, match, after *audience.Match) {
 	}
 }
 
-// eventKeyOf names what a condition remembers: equal names remember the same of
-// the same events, as far as their windows reach.
+// eventKeyOf identifies the events and data that a condition retains. Conditions with equal keys retain the
+// same data, as far as their windows reach.
 func eventKeyOf(what string, match, after *audience.Match) string {
 	text := what + " of " + audience.CanonicalMatch(match)
 	if after != nil {
@@ -256,7 +252,7 @@ func (c *compiler) comparison(from *audience.Comparison) comparison {
 	return out
 }
 
-// matcher compiles a match, once for all that say the same.
+// matcher compiles an event filter, or returns the existing one with the same identity.
 func (c *compiler) matcher(m *audience.Match) *matcher {
 	text := c.variant(audience.CanonicalMatch(m))
 	if known := c.matchers[text]; known != nil {

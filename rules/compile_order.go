@@ -9,10 +9,9 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// orderDecisions puts audiences and held conditions into the order of evaluation:
-// repeatedly the audience with the smallest key whose references have all
-// been evaluated, and before each the held conditions it is the first to
-// need.
+// orderDecisions puts audiences and held conditions into evaluation order. It repeatedly takes the audience
+// with the smallest key whose references are all placed, preceded by the held conditions that it is the first
+// to use.
 func (c *compiler) orderDecisions(defs []audience.Versioned, trees map[membership.AudienceKey]*tree) {
 	waits := make(map[membership.AudienceKey]int)
 	waiting := make(map[membership.AudienceKey][]membership.AudienceKey)
@@ -43,8 +42,8 @@ func (c *compiler) orderDecisions(defs []audience.Versioned, trees map[membershi
 	}
 }
 
-// references collects the audiences that a tree refers to. [audience.CheckSet] has made
-// sure that they exist and that no circle is among them.
+// references collects the audiences that a tree refers to. [audience.CheckSet] has verified that they exist
+// and form no cycle.
 func references(t *tree, refs map[membership.AudienceKey]bool) {
 	if t.draft != nil && t.draft.refers != "" {
 		refs[t.draft.refers] = true
@@ -63,8 +62,7 @@ func (c *compiler) decideAudience(key membership.AudienceKey, maxKey membership.
 	c.decision(decision{name: string(key), fingerprint: fingerprint(d.Definition), audience: d, maxKey: maxKey, measurement: measured}, t)
 }
 
-// decision numbers a decision and ties it to the conditions that can change
-// it.
+// decision compiles a decision's tree, and gives it the next index.
 func (c *compiler) decision(d decision, t *tree) decisionIndex {
 	d.root = c.node(t)
 	d.timed = d.root.timed(c.rs.conds)
@@ -82,7 +80,7 @@ func (c *compiler) decision(d decision, t *tree) decisionIndex {
 	return at
 }
 
-// linkDecisions ties every decision to the conditions that can change it.
+// linkDecisions registers every decision with the conditions and decisions that can change it.
 func (c *compiler) linkDecisions() {
 	uses := make([]int32, len(c.rs.conds))
 	for i := range c.rs.decisions {
@@ -120,8 +118,8 @@ func (c *compiler) target(of, at decisionIndex) {
 	d.targets = appendOnce(d.targets, at)
 }
 
-// appendOnce appends a decision unless it is the last one already: decisions
-// come in order.
+// appendOnce appends a decision unless it is a duplicate. Decisions arrive in order, so only the last can be
+// equal.
 func appendOnce(ds []decisionIndex, d decisionIndex) []decisionIndex {
 	if n := len(ds); n > 0 && ds[n-1] == d {
 		return ds
@@ -129,8 +127,8 @@ func appendOnce(ds []decisionIndex, d decisionIndex) []decisionIndex {
 	return append(ds, d)
 }
 
-// node gives a tree its final form. What it refers to has been decided; a
-// held condition is decided here, at its first use.
+// node converts a tree to its final form. Referenced audiences already have their index; a held condition
+// gets its own here, at its first use.
 func (c *compiler) node(t *tree) node {
 	n := node{kind: t.kind, need: t.need}
 	if t.kind == leafNode {
@@ -157,8 +155,8 @@ func (c *compiler) heldDecision(h *heldDraft) decisionIndex {
 	return c.decision(d, h.tree)
 }
 
-// fingerprint is what an audience decides, as text: two definitions with equal
-// meanings decide the same from the same state.
+// fingerprint returns the parts of a definition that affect evaluation, as text. Definitions with equal
+// fingerprints give the same result from the same state.
 func fingerprint(d *audience.Definition) string {
 	var b strings.Builder
 	b.WriteString(audience.CanonicalCondition(d.When))

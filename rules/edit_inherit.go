@@ -6,20 +6,20 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Conditions that differ only in their window, or in what they compare with,
-// look for the same events. So one that is new begins with what those count that
-// the rule set before had. That follows from the state at hand: no log is read.
+// State migration. Conditions that differ only in their window or comparison retain the same events. So after
+// an edit, a new condition inherits the occurrences of such conditions in the previous rule set. This needs
+// only the user's state, not the log.
 
-// migration is a new condition with those of the rule set before that it takes over.
+// migration is a new condition, and the old conditions whose state it inherits.
 type migration struct {
 	to   condIndex
 	from []condIndex
-	// total says that it has all that the one before was given: a total, to which
-	// nothing can be joined that may be in it already.
+	// total says that it inherits a complete lifetime total. A total cannot deduplicate, so no backfill may
+	// be added to it.
 	total bool
 }
 
-// inheritedState is what one condition leaves another.
+// inheritedState is the state that one old condition passes to a new one.
 type inheritedState struct {
 	migration *migration
 	os        []occurrence
@@ -28,13 +28,13 @@ type inheritedState struct {
 	sum       *sumRecord
 }
 
-// heldMigration is a new held condition with one before that differs in its duration.
+// heldMigration is a new held condition, and the old ones that differ from it only in duration.
 type heldMigration struct {
 	to   decisionIndex
 	from []decisionIndex
 }
 
-// planMigrations finds what new conditions begin with.
+// planMigrations finds the old conditions from which each new one inherits.
 func (diff *ruleDiff) planMigrations() {
 	before := make(map[string][]condIndex)
 	for i := range diff.from.conds {
@@ -53,7 +53,7 @@ func (diff *ruleDiff) planMigrations() {
 				h.from, h.total = append(h.from, from), whole
 			}
 		}
-		if len(h.from) > 0 && (!h.total || len(h.from) == 1) { // several totals: who knows which has more
+		if len(h.from) > 0 && (!h.total || len(h.from) == 1) { // of several totals, the most complete is unknown
 			diff.migrations = append(diff.migrations, h)
 		}
 	}
@@ -74,7 +74,7 @@ func (diff *ruleDiff) planMigrations() {
 	}
 }
 
-// collectInherited collects, under the rule set before, what it leaves to the next.
+// collectInherited copies the state that new conditions inherit. It runs under the old rule set.
 func (e *Evaluator) collectInherited(diff *ruleDiff) (out []inheritedState, held []memberRecord) {
 	for i := range diff.migrations {
 		h := &diff.migrations[i]
@@ -112,8 +112,8 @@ func (e *Evaluator) collectInherited(diff *ruleDiff) (out []inheritedState, held
 	return out, held
 }
 
-// inherit gives new conditions what was left to them, beside what a backfill
-// holds: that the two have the same events does no harm.
+// inherit gives new conditions their inherited state. Events that the backfill also supplied are
+// deduplicated.
 func (e *Evaluator) inherit(from []inheritedState, held []memberRecord) {
 	for i := range from {
 		l := &from[i]
@@ -133,8 +133,7 @@ func (e *Evaluator) inherit(from []inheritedState, held []memberRecord) {
 	}
 }
 
-// inheritsTotal reports whether a condition has all that it begins with from the one
-// before, so that a backfill has nothing for it.
+// inheritsTotal reports whether a condition inherits a total, and so must take nothing from the backfill.
 func (diff *ruleDiff) inheritsTotal(c condIndex) bool {
 	return slices.ContainsFunc(diff.migrations, func(h migration) bool { return h.total && h.to == c })
 }

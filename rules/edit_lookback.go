@@ -28,7 +28,7 @@ type Lookback struct {
 	Label  string
 	Span   audience.Millis // how far back it counts at most; [Everything] for a lifetime
 	Events []Selector
-	// AddsUp reports that it keeps a total and forgets the events in it.
+	// AddsUp reports that it keeps a total instead of the individual events.
 	AddsUp bool
 	// Admits reports that missing events can put a user into the audience.
 	// Only [RuleSet.LookbacksOf] sets it.
@@ -143,12 +143,12 @@ func (w *lookbackWalk) add(c *condition, admits bool) {
 	w.found[i].Admits = w.found[i].Admits || admits
 }
 
-// Origin says where the state of a new condition comes from.
+// Origin describes the source of a new condition's state.
 type Origin struct {
 	ID uint64
 	// Backfill is how much of the log it asks for; 0 if it inherits a total instead.
 	Backfill audience.Millis
-	// Inherits lists the previous conditions that remember all that it needs of their spans.
+	// Inherits lists the previous conditions that retain enough events to cover it for their spans.
 	Inherits []Inherited
 }
 

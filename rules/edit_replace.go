@@ -8,31 +8,27 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// ruleDiff is what changes for every key when one rule set follows another.
+// ruleDiff is the difference between two consecutive rule sets, shared by all keys.
 type ruleDiff struct {
 	from, to  *RuleSet
-	conds     []int32 // by old index: the new index, -1 when it is gone
+	conds     []int32 // by old index: the new index, or -1 if it was removed
 	decisions []int32
 	context   []int32
-	// added are the conditions that the rule set before did not have and whose
-	// truth may be another than that of a key of which nothing is known.
+	// added lists the new conditions whose result may differ from that for a key without history.
 	added []condIndex
-	// reevaluate are the decisions to look at for every key: those whose meaning or
-	// lifecycle is not what it was.
+	// reevaluate lists the decisions to make again for every key, because their rule or lifecycle changed.
 	reevaluate []decisionIndex
-	// shadowed says of audiences whose status changed between active and
-	// shadow what it was.
+	// shadowed holds, for audiences that moved to or from shadow status, whether they were shadows before.
 	shadowed map[decisionIndex]bool
-	// deleted are the exits of the key at hand from deleted audiences, in order.
+	// deleted holds the current key's exits from deleted audiences, in order.
 	deleted    []Change
 	migrations []migration
 	held       []heldMigration
 }
 
-// Replace puts another rule set in force. Conditions that say the same as one
-// before keep what they have counted; others begin with what those counted that
-// looked for the same events, and with what b holds, which may be nil. Everything
-// whose meaning changed is decided anew.
+// Replace activates another rule set for the key. Unchanged conditions keep their state. New ones inherit the
+// state of old conditions that retained the same events, and add the backfill b, which may be nil. Every
+// changed decision is made again.
 func (e *Evaluator) Replace(rs *RuleSet, b *Backfill) {
 	if e.diff == nil || e.diff.from != e.set || e.diff.to != rs {
 		e.diff = newRuleDiff(e.set, rs)
@@ -63,7 +59,7 @@ func (e *Evaluator) Replace(rs *RuleSet, b *Backfill) {
 	for _, c := range diff.added {
 		e.touch(c)
 	}
-	if diff.from.evaluation != rs.evaluation { // whatever was true may not be
+	if diff.from.evaluation != rs.evaluation { // another evaluation version may change any result
 		for c := range rs.conds {
 			if !rs.conds[c].onDemand {
 				e.touch(condIndex(c))
@@ -73,9 +69,8 @@ func (e *Evaluator) Replace(rs *RuleSet, b *Backfill) {
 	e.markAll(diff.reevaluate)
 }
 
-// pruneLifecycles forgets what the lifecycles need no longer, so that it does not
-// depend on when they were last looked at: exits whose cooldown is over, and
-// entries counted per another period.
+// pruneLifecycles drops lifecycle data that is no longer needed, so that the result does not depend on when
+// it was last evaluated: exits whose cooldown is over, and entries counted per another period.
 func (e *Evaluator) pruneLifecycles(diff *ruleDiff) {
 	for i := range e.state.lifecycles {
 		life := &e.state.lifecycles[i]
@@ -94,7 +89,7 @@ func (e *Evaluator) pruneLifecycles(diff *ruleDiff) {
 	}
 }
 
-// collectDeletedExits collects the deleted audiences of which the key is a member.
+// collectDeletedExits collects the key's exits from deleted audiences.
 func (e *Evaluator) collectDeletedExits(diff *ruleDiff) {
 	for _, rec := range e.state.members {
 		dec := &e.set.decisions[rec.decision]
@@ -107,7 +102,7 @@ func (e *Evaluator) collectDeletedExits(diff *ruleDiff) {
 	slices.SortFunc(diff.deleted, func(a, b Change) int { return cmp.Compare(a.Audience.Audience, b.Audience.Audience) })
 }
 
-// emitDeletedExits announces the exits from deleted audiences whose turn it is.
+// emitDeletedExits emits the pending exits from deleted audiences for which due is true.
 func (e *Evaluator) emitDeletedExits(due func(membership.AudienceKey) bool) {
 	for e.replaced != nil && len(e.replaced.deleted) > 0 && due(e.replaced.deleted[0].Audience.Audience) {
 		e.changes = append(e.changes, e.replaced.deleted[0])
@@ -145,8 +140,8 @@ func (e *Evaluator) remapContext(diff *ruleDiff) {
 	})
 }
 
-// remapConditions moves the occurrences along with their records. Conditions
-// are numbered by their ids in every rule set, so the order stays.
+// remapConditions renumbers condition records and moves their occurrences. Every rule set numbers conditions
+// by id, so their order is unchanged.
 func (e *Evaluator) remapConditions(diff *ruleDiff) {
 	st := e.state
 	records, references := st.records[:0], st.references[:0]
@@ -167,7 +162,7 @@ func remap[T any](records []T, kept func(*T) bool) []T {
 			out = append(out, r)
 		}
 	}
-	clear(records[len(out):]) // what a record holds must not be held twice
+	clear(records[len(out):]) // release the references in the unused tail
 	return out
 }
 

@@ -8,14 +8,12 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Replay is what one rule set asks of the recorded log when it follows
-// another: new conditions begin with what a fresh session holds that was stepped
-// by the log's last messages, all of them unless their audience's backfill says
-// how far back. A condition of several audiences has the longest of their spans.
+// Replay is the plan for backfilling new conditions from the log after a rule change. A new condition starts
+// with the state that a fresh user would have after the log's retained messages, or after the span that its
+// audience's backfill sets. A condition shared by several audiences uses the longest span.
 //
-// What is replayed is [Replay.Set], under which such a session begins: the
-// audiences that ask for it and those that they refer to. No others matter to
-// what the conditions hold.
+// The messages are replayed under [Replay.Set], which has the audiences that need a backfill and those that
+// they refer to. Other audiences cannot affect the result.
 type Replay struct {
 	Set   *RuleSet
 	Spans []audience.Millis // distinct, the longest first
@@ -27,13 +25,13 @@ type Replay struct {
 	sessions  replayTarget   // the span whose sessions a new sequence needs
 }
 
-// replayTarget is where what is held under [Replay.Set] belongs.
+// replayTarget maps a part of the replayed state to the new rule set.
 type replayTarget struct {
 	span int // index in Spans, -1 if it is not wanted
-	at   int // index in the rule set that comes into force
+	at   int // index in the new rule set
 }
 
-// NewReplay returns what to asks for when it follows from, nil for nothing.
+// NewReplay returns the plan for a change of rule set, or nil if nothing needs a backfill.
 func NewReplay(from, to *RuleSet) *Replay {
 	w := replayPlanner{from: from, to: to, conds: make(map[condIndex]audience.Millis)}
 	for _, d := range append(to.Definitions(), to.Attributes()...) {
@@ -54,27 +52,24 @@ func NewReplay(from, to *RuleSet) *Replay {
 	return r
 }
 
-// Everything is the span of a condition that no audience limits: all that the log
-// promises to keep.
+// Everything is the span of a condition without a backfill limit: the log's whole retention.
 const Everything = audience.DurationMax
 
-// has reports whether the rule set has the very same definition, all of whose
-// conditions are kept then. It saves a look at each of them. The sources of a field with
-// trusted_only also change with the attributes that it reads.
+// has reports whether the rule set has the identical definition, so that its conditions need no checking. It
+// is false for a field with trusted_only, whose sources also change with the attributes that it reads.
 func (rs *RuleSet) has(key membership.AudienceKey, d audience.Versioned) bool {
 	known, ok := rs.definition(key)
 	return ok && known.Definition == d.Definition && !slices.ContainsFunc(d.Carry, func(f audience.Carried) bool { return f.TrustedOnly })
 }
 
-// replayPlanner collects the conditions that are to be filled.
+// replayPlanner collects the conditions to backfill.
 type replayPlanner struct {
 	from, to  *RuleSet
 	conds     map[condIndex]audience.Millis // in to
 	audiences []membership.AudienceKey
 }
 
-// audience wants what is new among the conditions and values of a definition and keeps
-// anything.
+// audience adds a definition's conditions and values that need a backfill.
 func (w *replayPlanner) audience(d audience.Versioned) {
 	wanted, span := false, cmp.Or(d.Backfill, Everything)
 	want := func(c condIndex) {
@@ -106,9 +101,8 @@ func (w *replayPlanner) leaves(n *node, visit func(condIndex)) {
 	})
 }
 
-// needsBackfill reports whether a condition is new and of a kind that the past can
-// fill: one that counts or remembers, or reads of an event what no rule read
-// before.
+// needsBackfill reports whether a condition is new and has state that the log can supply: it retains events,
+// is a held condition, or reads a context path that no rule read before.
 func (w *replayPlanner) needsBackfill(c condIndex) bool {
 	cond := &w.to.conds[c]
 	if l, ok := cond.leaf.(backfilledLeaf); ok {
@@ -118,8 +112,8 @@ func (w *replayPlanner) needsBackfill(c condIndex) bool {
 	return cond.stateful != nil && !kept
 }
 
-// set is the rule set under which the log is read again. If most audiences want
-// something it is the one that comes into force, which need not be compiled.
+// set returns the rule set for the replay. If most audiences need a backfill it is the new rule set itself,
+// which saves a compilation.
 func (w *replayPlanner) set() *RuleSet {
 	defs := w.definitions()
 	if 2*len(defs) >= len(w.to.keys) {
@@ -132,7 +126,7 @@ func (w *replayPlanner) set() *RuleSet {
 	return set.WithPlaceholders(w.to.placeholders)
 }
 
-// definitions are the audiences that want something, and those they refer to.
+// definitions returns the definitions that need a backfill, and their dependencies.
 func (w *replayPlanner) definitions() []audience.Versioned {
 	var defs []audience.Versioned
 	known := make(map[membership.AudienceKey]bool)
@@ -148,14 +142,14 @@ func (w *replayPlanner) definitions() []audience.Versioned {
 	return defs
 }
 
-// assignTargets tells for everything that a session under Set holds where it belongs.
+// assignTargets maps each part of a state under Set to its span and its index in the new rule set.
 func (r *Replay) assignTargets(w *replayPlanner) {
 	nothing := replayTarget{span: -1}
 	r.sessions = nothing
 	r.conds = slices.Repeat([]replayTarget{nothing}, len(r.Set.conds))
 	r.context = slices.Repeat([]replayTarget{nothing}, len(r.Set.context))
 	r.decisions = slices.Repeat([]replayTarget{nothing}, len(r.Set.decisions))
-	for to, length := range w.conds { // each place is its own; their order does not matter
+	for to, length := range w.conds { // the assignments are independent, so order does not matter
 		span := slices.Index(r.Spans, length)
 		at, _ := r.Set.condition(r.to.conds[to].id)
 		if r.Set.conds[at].spans.session > 0 {
@@ -169,28 +163,27 @@ func (r *Replay) assignTargets(w *replayPlanner) {
 	}
 }
 
-// widen lets the longest span have what several conditions want.
+// widen assigns the longest span to a target that several conditions need.
 func (r *replayTarget) widen(span, at int) {
 	if r.span < 0 || span < r.span {
 		*r = replayTarget{span, at}
 	}
 }
 
-// Reach says how far back new conditions count that a change of rules puts in force.
-// It follows from the message that makes the change, so everybody finds the same.
+// Reach determines how far back a rule change backfills new conditions. It is derived from the log message of
+// the change, so every node computes the same.
 type Reach struct {
-	// Until is when the definitions were stored, or log time at the message where
-	// it comes much later: what new conditions begin with is reckoned from there.
+	// Until is the time from which backfill spans are measured: when the definitions were stored, or the
+	// message's ingestion time if that is much later.
 	Until int64           // Unix milliseconds
-	Keep  audience.Millis // how long the log then promised to keep its messages; 0 is for ever
+	Keep  audience.Millis // the log's retention at that time; 0 is unlimited
 }
 
 // marginMax is the longest [Margin].
 const marginMax audience.Millis = 60 * 60 * 1000
 
-// Margin is how much longer than it promises a log keeps its messages, twice: once
-// because its owner reads it before the message that makes a change, and once because
-// of events that were sent again.
+// Margin returns a safety margin for a log's retention. The log keeps its messages for two margins longer:
+// one because its owner reads them before the change's message, and one to deduplicate retried events.
 func Margin(keep audience.Millis) audience.Millis {
 	if keep <= 0 {
 		return marginMax
@@ -206,6 +199,6 @@ func (r Reach) Since(span audience.Millis) int64 {
 	return r.Until - int64(span)
 }
 
-// Before returns the last instant that is of no interest for a span. What was logged
-// between it and [Reach.Since] does not count, but neither does what repeats it.
+// Before returns the last instant that a replay of a span can skip. Messages between it and [Reach.Since] do
+// not count, but are read so that their duplicates do not count either.
 func (r Reach) Before(span audience.Millis) int64 { return r.Since(span) - int64(Margin(r.Keep)) }

@@ -266,7 +266,7 @@ func (e *Evaluator) feed() {
 	}
 }
 
-// gatherFed lists the conditions that the event at hand feeds.
+// gatherFed lists the conditions that the current event feeds.
 func (e *Evaluator) gatherFed() {
 	e.fed = e.fed[:0]
 	for _, m := range e.matched {

@@ -7,8 +7,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// WaitCause says what began the wait for an entry that hold_for, held, cooldown, max_entries,
-// a time condition or another audience's lifecycle delays. Snapshots store its values.
+// WaitCause is the input that began the wait for an entry that hold_for, held, cooldown, max_entries, a time
+// condition or another audience's lifecycle delays. Snapshots store its values.
 type WaitCause uint8
 
 // The causes of a wait.
@@ -32,7 +32,7 @@ const (
 	outlookTrue
 )
 
-// outlookKey is a decision and the result of it that favors the entry at hand.
+// outlookKey is a decision and the result of it that favors the current entry.
 type outlookKey struct {
 	decision decisionIndex
 	wanted   bool
@@ -46,7 +46,7 @@ type waiting struct {
 
 // waitTracker is the scratch memory for finding the waits that an input begins.
 type waitTracker struct {
-	cause  WaitCause // of the input at hand
+	cause  WaitCause // of the current input
 	direct bool      // see [Evaluator.Direct]
 	bulk   bool      // see [Evaluator.Bulk]
 	before []waiting // sorted by decision; valid unless cause is OwnWait
@@ -74,7 +74,7 @@ func (w *waitTracker) remap(diff *ruleDiff) {
 
 func compareWaiting(a, b waiting) int { return int(a.decision) - int(b.decision) }
 
-// entryCause returns what an entry, decided from a record, is attributed to.
+// entryCause returns the cause of an entry that is decided from a record.
 func (w *waitTracker) entryCause(rec memberRecord) WaitCause {
 	if rec.waitCause != OwnWait {
 		return rec.waitCause

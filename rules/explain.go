@@ -7,10 +7,9 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Explain explains an audience for a key's state as of now, which is not
-// before the last applied input nor at or after the state's next deadline. It
-// changes nothing. It returns false if the rule set does not have the
-// audience.
+// Explain explains a key's membership of an audience as of now, which must not precede the last applied
+// input, and must precede the state's next deadline. It does not change the state. It returns false if the
+// rule set does not have the audience.
 func Explain(st *State, key membership.UserKey, rs *RuleSet, idle audience.Millis, now int64, name membership.AudienceKey, by *Evaluator) (membership.Explanation, bool) {
 	v, ok := rs.defs[name]
 	if !ok {
@@ -54,17 +53,17 @@ func explainedAt(at int64) *int64 {
 // explainer explains the conditions of one audience.
 type explainer struct {
 	*Evaluator
-	// side is on which side the condition at hand helps the whole to be true.
+	// side is the polarity of the current condition.
 	side  polarity
 	shown map[membership.AudienceKey]bool // audiences that are explained already
 }
 
-// polarity is the side on which a condition helps the whole to be true.
+// polarity is the result by which a condition helps its audience to be true.
 type polarity int
 
 const (
 	positive polarity = 1  // by being true
-	negated  polarity = -1 // by being false: an odd number of none and not stand around it
+	negated  polarity = -1 // by being false: it is inside an odd number of none and not
 )
 
 // explain explains one condition.
@@ -100,7 +99,7 @@ func (e *explainer) explain(c audience.Condition) membership.Explained {
 	return e.explainLeaf(c)
 }
 
-// explainNegation explains what is true while none of its members is.
+// explainNegation explains a condition that is true while none of its members is.
 func (e *explainer) explainNegation(kind, needs string, of []audience.Condition) membership.Explained {
 	e.side = -e.side
 	x := e.explainGroup(kind, of, 1)
@@ -109,8 +108,8 @@ func (e *explainer) explainNegation(kind, needs string, of []audience.Condition)
 	return x
 }
 
-// explainGroup explains a group that is true with need true members. It
-// changes by time when the last of those whose turning decides has turned.
+// explainGroup explains a group that requires need true members. Time alone changes it once enough members
+// have changed.
 func (e *explainer) explainGroup(kind string, of []audience.Condition, need int) membership.Explained {
 	x := membership.Explained{Condition: kind, Group: kind, Needs: fmt.Sprintf("%d of %d", need, len(of))}
 	var whenTrue, whenFalse []int64
@@ -137,7 +136,7 @@ func (e *explainer) explainGroup(kind string, of []audience.Condition, need int)
 	return x
 }
 
-// explainMembership explains the other audience, too, unless that was done.
+// explainMembership also explains the referenced audience, at its first occurrence.
 func (e *explainer) explainMembership(c *audience.Membership) membership.Explained {
 	x := e.explainLeaf(c)
 	v, ok := e.set.defs[c.Audience]

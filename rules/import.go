@@ -19,8 +19,8 @@ const (
 	ImportName = "(import)"
 )
 
-// importPartition stands for the partition in the place of an imported event. That place
-// does not depend on the log, so a condition recognizes an event that is imported again.
+// importPartition is the partition in an imported event's position. That position does not depend on the log,
+// so a condition recognizes an event that is imported again.
 const importPartition = math.MaxUint16
 
 // An imported event's sequence is the hash of its name, then its ordinal among the key's
@@ -44,8 +44,8 @@ type Import struct {
 	Ordinal uint64 `json:"ordinal,omitempty"`
 	// More defers the key's evaluation until the next message of the import.
 	More bool `json:"more,omitempty"`
-	// Ingested holds, by index in Events, the ingestion time of an event's live copy, or 0
-	// if it is known to have none. Other events are compared with what a condition remembers.
+	// Ingested holds, by index in Events, the ingestion time of an event's live copy, or 0 if it is known to
+	// have none. Other events are compared with a condition's occurrences.
 	Ingested map[int]int64 `json:"ingested,omitempty"`
 	// Seconds says that the timestamps are truncated to seconds.
 	Seconds bool `json:"seconds,omitempty"`
@@ -178,14 +178,14 @@ func (im *Importer) advance(first bool) {
 	im.mark = importMark{im.event.Timestamp, name<<ordinalBits | im.ordinal%ImportOrdinalsMax}
 }
 
-// importedName returns the hash that stands for an event's call and name in its place.
+// importedName returns the hash of an event's call and name, for its position.
 func importedName(ev *Event) uint64 {
 	h := fnv.New32a()
 	_, _ = h.Write(append([]byte{byte(ev.Call)}, ev.Name...)) // does not fail
 	return uint64(h.Sum32())
 }
 
-// Count feeds the next event to the state at hand.
+// Count feeds the next event to the current state.
 func (im *Importer) Count() {
 	e, ev := im.e, &im.event
 	e.position, im.sums = im.mark.position(), im.sums[:0]
@@ -278,8 +278,7 @@ func (im *Importer) feed(f fed, t *importTarget, copied int64) {
 	}
 }
 
-// liveBefore returns one occurrence of each logged event before an instant that a condition
-// remembers.
+// liveBefore returns one occurrence of each logged event before an instant that a condition retains.
 func (e *Evaluator) liveBefore(c condIndex, before int64) []occurrence {
 	i, ok := e.state.search(c)
 	if !ok {

@@ -5,19 +5,18 @@ import (
 	"slices"
 )
 
-// Limits of what a key knows about single events.
+// Limits on the individual events that a key tracks.
 const (
 	// ImportedMax is how many imported events its ledger lists, the newest.
 	ImportedMax = 16_384
-	// SummandsMax is how many live events a condition with [Lookback.AddsUp] remembers before
-	// it adds them up.
+	// SummandsMax is how many live events a condition with [Lookback.AddsUp] retains before it adds them up.
 	SummandsMax = foldFrom
 )
 
-// ImportLedger lists the imported events of one key, so that their live copies are recognized.
-// It also records which of them each lifetime sum has taken; other conditions remember an
-// event's place for as long as it matters. A merge gives the user a copy of the ledger.
-// A nil ledger is empty, and none is changed once an [Evaluator] or a [Transfer] has it.
+// ImportLedger lists the imported events of one key, so that their live copies are recognized. It also
+// records which of them each lifetime sum has taken; other conditions retain an event's position for as long
+// as it matters. A merge gives the user a copy of the ledger. A nil ledger is empty, and none is changed once
+// an [Evaluator] or a [Transfer] has it.
 type ImportLedger struct {
 	entries []importEntry // by mark
 	// floor is the newest entry that was dropped, if there is one. All others are later.
@@ -53,16 +52,16 @@ func compareMarks(a, b importMark) int {
 // importRange is the events of one name from one mark to another, inclusive.
 type importRange struct{ first, last importMark }
 
-// importedTotal is what the ledger knows of a lifetime sum beyond its entries.
+// importedTotal is the ledger's record of a lifetime sum, beyond its entries.
 type importedTotal struct {
 	id     uint64
 	ranges []importRange // of the dropped entries that it has taken
 	// live are the logged events before a cutoff, which the import makes the sum add up and
-	// forget. They are sorted.
+	// drop. They are sorted.
 	live []importMark
 }
 
-// summands returns how many values a condition remembers or has added up.
+// summands returns how many values a condition retains or has added up.
 func (s *State) summands(c condIndex) (n uint64) {
 	if i, ok := s.search(c); ok {
 		n = uint64(s.records[i].n)
@@ -73,7 +72,7 @@ func (s *State) summands(c condIndex) (n uint64) {
 	return n
 }
 
-// clone returns a ledger that shares only what is never changed in place.
+// clone returns a copy that shares only immutable parts.
 func (l *ImportLedger) clone() *ImportLedger {
 	if l == nil {
 		return &ImportLedger{}
@@ -179,7 +178,7 @@ func (l *ImportLedger) add(added []importEntry) {
 	l.keep(ImportedMax)
 }
 
-// complete adds what another entry of the same event knows.
+// complete fills in the fields that another entry of the same event has.
 func (x *importEntry) complete(other *importEntry) {
 	x.id, x.ingested, x.liveAt = cmp.Or(x.id, other.id), cmp.Or(x.ingested, other.ingested), cmp.Or(x.liveAt, other.liveAt)
 	if len(other.sums) > 0 && !slices.Equal(x.sums, other.sums) {
@@ -245,8 +244,8 @@ func (t *importedTotal) noteLive(live []occurrence) []occurrence {
 	return all
 }
 
-// under returns the ledger for another rule set. Heirs gives the conditions there that inherit
-// a sum; the sum itself stays if the rule set has it.
+// under returns the ledger for another rule set. inheritors returns the conditions there that inherit a sum;
+// the sum itself stays if the rule set has it.
 func (l *ImportLedger) under(rs *RuleSet, inheritors func(sum uint64) []condIndex) *ImportLedger {
 	if l == nil {
 		return nil

@@ -83,7 +83,7 @@ func readMark(r *SnapshotReader, from importMark) importMark {
 	return importMark{from.at + r.Int(), from.seq ^ r.Uint()}
 }
 
-// ReadImportLedger reads what [ImportLedger.Write] wrote.
+// ReadImportLedger decodes the output of [ImportLedger.Write].
 func ReadImportLedger(r *SnapshotReader) *ImportLedger {
 	l := &ImportLedger{}
 	for range r.List() {

@@ -7,16 +7,16 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// A live event that is a copy of an imported one feeds conditions at the imported event's
-// place, so it counts as if that were imported again.
+// A live copy of an imported event feeds conditions at the imported event's position, so it is deduplicated
+// like a repeated import.
 
-// Imported sets the ledger of the key at hand, until the next [Evaluator.Begin].
+// Imported sets the ledger of the current key, until the next [Evaluator.Begin].
 func (e *Evaluator) Imported(l *ImportLedger) { e.ledger = l }
 
-// Ledger returns the ledger of the key at hand, with the changes of this step.
+// Ledger returns the ledger of the current key, with the changes of this step.
 func (e *Evaluator) Ledger() *ImportLedger { return e.ledger }
 
-// liveCopy describes the live event at hand, if it is a copy of an imported one.
+// liveCopy describes the current live event, if it is a copy of an imported one.
 type liveCopy struct {
 	of    importEntry
 	again bool // another copy has arrived before

@@ -37,7 +37,7 @@ func (e *Evaluator) JoinImports(t *Transfer, counted []uint64) *membership.Rejec
 
 func (o occurrence) imported() bool { return o.part == importPartition }
 
-// conditions returns those that remember or have added up something.
+// conditions returns the conditions that have a record or a total.
 func (s *State) conditions() (all []condIndex) {
 	for i := range s.records {
 		all = append(all, s.records[i].cond)
@@ -50,7 +50,7 @@ func (s *State) conditions() (all []condIndex) {
 	return all
 }
 
-// occurrences returns what a condition remembers.
+// occurrences returns a condition's retained occurrences.
 func (s *State) occurrences(c condIndex) []occurrence {
 	if i, ok := s.search(c); ok {
 		return s.appendOccurrences(nil, i)
@@ -58,12 +58,13 @@ func (s *State) occurrences(c condIndex) []occurrence {
 	return nil
 }
 
-// dropBoth drops one condition's copies from the state and from a past. Own is the state's ledger.
+// dropBoth drops one condition's copies from the state and from a transfer's history. own is the state's
+// ledger.
 func (e *Evaluator) dropBoth(c condIndex, own *ImportLedger, t *Transfer) {
 	cond := &e.set.conds[c]
 	here, there := e.state.occurrences(c), t.history.occurrences(c)
 	var repeated []occurrence
-	if cond.sumsLifetime { // it forgets places, so the ledgers have them
+	if cond.sumsLifetime { // it drops positions, so only the ledgers have them
 		taken := func(o occurrence) bool {
 			return o.imported() && slices.Contains(own.entry(importMark{o.at, o.seq}).sums, cond.id)
 		}
@@ -77,7 +78,7 @@ func (e *Evaluator) dropBoth(c condIndex, own *ImportLedger, t *Transfer) {
 	}
 }
 
-// dropCopies makes a condition forget the live copies of imported events that it is about to take.
+// dropCopies drops a condition's live copies of the imported events that it is about to take.
 func (e *Evaluator) dropCopies(c condIndex, others []occurrence) {
 	if e.ledger != nil {
 		e.dropEvents(c, e.copiesAmong(c, e.state.occurrences(c), others))
@@ -118,7 +119,7 @@ func (c *condition) sameRole(a, b occurrence) bool {
 	return a.since == b.since && a.bits&c.markBits == b.bits&c.markBits
 }
 
-// dropEvents makes a condition forget events that it remembers.
+// dropEvents removes events from a condition.
 func (e *Evaluator) dropEvents(c condIndex, os []occurrence) {
 	i, _ := e.state.search(c)
 	for _, o := range os {

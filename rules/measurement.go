@@ -112,7 +112,7 @@ func (e *Evaluator) holdsOut(dec *decision, newEntry bool) bool {
 // revenueMax bounds the numbers that count as revenue, so that sums and squares stay finite.
 const revenueMax = 1e15
 
-// countGoals records the event at hand for each measurement whose goal it is.
+// countGoals records the current event for each measurement whose goal it is.
 func (e *Evaluator) countGoals() {
 	for i, by := range e.matched {
 		if len(by.goals) == 0 || slices.Contains(e.matched[:i], by) { // matched by a name and a pattern

@@ -7,13 +7,12 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// A past may be on its way while definitions change. Where it arrives, a condition that
-// was edited has another id. So a transfer says of each condition what it looks for, and
-// those that look for the same take over what it remembers, as they do from the
-// conditions before them (see heir).
+// Definitions may change while a transfer is in flight, and an edited condition has a new id. So a transfer
+// carries each condition's state signature, and the receiver's conditions with the same signature inherit
+// that state, as after an edit (see edit_inherit.go).
 
-// stateSignature names what a condition remembers, so that another of that name can take it over as
-// it is; 0 if none can.
+// stateSignature identifies a condition's state. A condition with the same signature can inherit it
+// unchanged. It is 0 if the state cannot be inherited.
 func (c *condition) stateSignature() uint64 {
 	if c.eventKey == "" {
 		return 0
@@ -21,8 +20,8 @@ func (c *condition) stateSignature() uint64 {
 	return textID(c.eventKey + c.variant)
 }
 
-// writeSignatures writes the revision, then id and kin of the conditions that a past holds
-// something of, and of those that look for the same.
+// writeSignatures writes the revision, then the id and signature of each condition that has state in s or
+// shares a signature with one.
 func (s *State) writeSignatures(w *SnapshotWriter, rs *RuleSet) {
 	var conds []condIndex
 	if s != nil {
@@ -57,10 +56,10 @@ func (r *SnapshotReader) readSignatures(version uint64) {
 	}
 }
 
-// successorsOf returns the conditions that take over what one in a transfer remembers, which may
-// be in force still: those that look for the same and were not there before. They go on
-// with a total only if there was but one, and the edit is the next (see findHeirs): else
-// they count what the log holds, which may be the same.
+// successorsOf returns the new conditions that inherit the state of a transfer's condition, which may itself
+// still be active. They have its signature, and the sender did not have them. A total is inherited only if it
+// was the only one with that signature and the edit is the next revision (see planMigrations). Otherwise the
+// successors were backfilled from the log, possibly with the same events.
 func (r *SnapshotReader) successorsOf(rs *RuleSet, id uint64) (successors []condIndex) {
 	signature := r.signatures[id]
 	if signature == 0 || rs.revision <= r.revision {
@@ -81,7 +80,7 @@ func (r *SnapshotReader) successorsOf(rs *RuleSet, id uint64) (successors []cond
 	return successors
 }
 
-// inFlightState is what a condition remembers that has heirs in the rule set at hand.
+// inFlightState is the state of a transfer's condition that has successors in the receiver's rule set.
 type inFlightState struct {
 	successors []condIndex
 	truncated  bool
@@ -89,7 +88,7 @@ type inFlightState struct {
 	values     []any
 }
 
-// inFlightStateOf returns what a record holds for the heirs of its condition.
+// inFlightStateOf copies a record that was just read, for its successors.
 func (s *State) inFlightStateOf(successors []condIndex, rec *conditionRecord, bits []uint64, values []any) inFlightState {
 	o := inFlightState{successors: successors, truncated: rec.truncated, values: values}
 	for i, ref := range s.references[rec.from:] {
@@ -102,8 +101,7 @@ func (s *State) inFlightStateOf(successors []condIndex, rec *conditionRecord, bi
 	return o
 }
 
-// inheritInFlight gives conditions that were not there before what others remember that look
-// for the same.
+// inheritInFlight gives each successor the state of one of its predecessors.
 func (s *State) inheritInFlight(rs *RuleSet, from []inFlightState) {
 	type record struct {
 		rec    conditionRecord
@@ -114,7 +112,7 @@ func (s *State) inheritInFlight(rs *RuleSet, from []inFlightState) {
 	for i, rec := range s.records {
 		all = append(all, record{rec, s.appendOccurrences(nil, i), s.valuesOf(rec.cond)})
 	}
-	slices.SortStableFunc(from, func(a, b inFlightState) int { return cmp.Compare(len(b.os), len(a.os)) }) // who has most
+	slices.SortStableFunc(from, func(a, b inFlightState) int { return cmp.Compare(len(b.os), len(a.os)) }) // prefer the one with the most occurrences
 	taken := make(map[condIndex]bool)
 	for i := range from {
 		for _, c := range from[i].successors {

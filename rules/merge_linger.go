@@ -6,13 +6,13 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// A merged id's running linger passes to the user, unless the user's own data bears on the
-// rule: then the rule may never have been true of that person. Until the next decision, such a
-// linger is the turned instant of an audience of which the key is not a member.
+// A merged id's running linger passes to the user, unless the user's own data affects the rule: then the rule
+// may never have been true of that person. Until the next decision, such a linger is stored as flippedAt of
+// an audience of which the key is not a member.
 
-// joinLingers takes over the lingers of a past, and drops those of an earlier past on which
-// this one bears. The traits are joined already, and before were the key's own; sessions and
-// conditions are not.
+// joinLingers takes over the lingers of a history, and drops those of an earlier history that this one
+// affects. The traits are already merged, and before holds the key's own; sessions and conditions are not
+// merged yet.
 func (e *Evaluator) joinLingers(history *State, before Traits) {
 	st := e.state
 	for i := range st.lifecycles {
@@ -51,7 +51,7 @@ func (e *Evaluator) awaitsLinger(d decisionIndex) bool {
 	return ok && e.state.lifecycles[i].flippedAt != membership.Never && !rec.raw && !rec.member
 }
 
-// lingerCheck finds out whether one history bears on a rule that was true of another.
+// lingerCheck determines whether one history affects a rule that was true of another.
 type lingerCheck struct {
 	e             *Evaluator
 	holder, other *State          // the holder lingers
@@ -70,7 +70,7 @@ func (k *lingerCheck) affects(d decisionIndex) bool {
 	return k.tree(&k.e.set.decisions[d].root, k.until, positive)
 }
 
-// tree reports whether the other history bears on a tree, as evaluated at an instant or later.
+// tree reports whether the other history affects a tree, as evaluated at an instant or later.
 func (k *lingerCheck) tree(n *node, at int64, p polarity) bool {
 	switch n.kind {
 	case leafNode:
@@ -109,7 +109,7 @@ func (k *lingerCheck) sessionBefore(at int64) int64 {
 	return at
 }
 
-// hasEvents reports whether a condition remembers an event of the other history from an instant on.
+// hasEvents reports whether a condition retains an event of the other history from an instant on.
 func (k *lingerCheck) hasEvents(c condIndex, from int64) bool {
 	if _, ok := searchSum(k.other.sums, c); ok {
 		return true

@@ -8,9 +8,9 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Cut takes from the state what happened after an instant, 0 for none, and up to another
-// and returns it; nil if nothing did. The key begins anew with what is left: whoever is a
-// member and would not enter now leaves at once.
+// Cut is the sender's half of an identity merge. It removes the history after since (0 for all) and up to at,
+// and returns it, or nil if there is none. The key is re-evaluated on the remainder: it exits at once from
+// every audience that it would not enter now.
 func (e *Evaluator) Cut(since, at int64) *State {
 	if since <= 0 || !e.state.reaches(since) {
 		return e.cut(at)
@@ -26,7 +26,7 @@ func (e *Evaluator) Cut(since, at int64) *State {
 	} else {
 		older.moveLifecycles(e.state)
 	}
-	_ = e.Join(&Transfer{history: older}) // every trait has room: it was here
+	_ = e.Join(&Transfer{history: older}) // all traits fit, since they came from this state
 	return history
 }
 
@@ -59,7 +59,7 @@ func (e *Evaluator) cut(at int64) *State {
 	return history
 }
 
-// reaches reports whether anything is known that happened up to an instant.
+// reaches reports whether the state has any data from at or before an instant.
 func (s *State) reaches(at int64) bool { return s.historyReaches(at) || s.measurementsReach(at) }
 
 // historyReaches is reaches without measurements.
@@ -73,16 +73,16 @@ func (s *State) historyReaches(at int64) bool {
 		slices.ContainsFunc(s.references, func(r reference) bool { return s.moments[r.moment()].at <= at })
 }
 
-// beganBy reports whether what is remembered as a number only, visits and sums of long
-// ago, goes with what happened up to an instant: if some visit that is still known does.
-// So a key that hears very late of a call from before its time gives none of it away.
+// beganBy reports whether data that is only counted (old sessions and totals) belongs to the history up to an
+// instant. It does if a retained session began by then, or if none is retained. So a very late link from
+// before the key's time takes none of that data.
 func (s *State) beganBy(at int64) bool { return len(s.sessions) == 0 || s.sessions[0].begin <= at }
 
-// Nothing reports whether a past has been divided until nothing was left. One of whose
-// conditions none is in force any more still says how far audiences have come.
+// Nothing reports whether [Evaluator.Divide] has left none of the history. A history whose conditions are all
+// deleted is not empty: it still has the progress of its audiences.
 func (t *Transfer) Nothing() bool { return t.empty }
 
-// cutConditions divides what conditions remember.
+// cutConditions moves the occurrences up to an instant to history.
 func (e *Evaluator) cutConditions(history *State, at int64) {
 	st := e.state
 	for i := range st.records {
@@ -102,7 +102,7 @@ func (e *Evaluator) cutConditions(history *State, at int64) {
 	}
 }
 
-// touchAfterMerge has everything look again that another past may turn.
+// touchAfterMerge touches every condition and queues every decision that a changed history can affect.
 func (e *Evaluator) touchAfterMerge(before Traits) {
 	st := e.state
 	for i := range st.records {
@@ -129,10 +129,10 @@ func (e *Evaluator) touchAfterMerge(before Traits) {
 	}
 }
 
-// Join takes in what happened to another key, which is this one's now: its
-// conditions are decided on both together. Who is in an audience there enters
-// it here at once, if it is still true of both or its linger goes on. It returns which
-// traits found no room, nil if all did.
+// Join is the receiver's half of an identity merge. It adds another key's history, so that conditions are
+// evaluated on both together. If the other key was a member of an audience, this one enters at once, provided
+// that the rule is true of the merged history or the other's linger continues. The rejection lists the traits
+// that did not fit; it is nil if all did.
 func (e *Evaluator) Join(t *Transfer) *membership.Rejection {
 	history := t.history
 	st, before := e.state, e.state.Traits
@@ -173,19 +173,19 @@ func (e *Evaluator) Join(t *Transfer) *membership.Rejection {
 		"the user's traits would exceed %d bytes with all of %q's: %d were dropped, %s", TraitsMax, t.From, len(left), strings.Join(left[:min(len(left), 5)], ", "))}
 }
 
-// joinConditions puts in what the conditions of the other remember.
+// joinConditions merges the occurrences of the other key's conditions.
 func (e *Evaluator) joinConditions(t *Transfer) {
 	history := t.history
 	for p := range history.records {
 		rec := &history.records[p]
 		if _, added := searchSum(e.state.sums, rec.cond); added && t.Recalled {
-			continue // it may come twice, and a sum does not know what it has
+			continue // a backfill may arrive twice, and a total cannot deduplicate
 		}
 		e.joinRecord(rec.cond, history.appendOccurrences(nil, p), history.valuesOf(rec.cond), rec.truncated)
 	}
 }
 
-// joinRecord puts occurrences in that a condition may remember already.
+// joinRecord inserts occurrences into a condition, and skips those that it already has.
 func (e *Evaluator) joinRecord(c condIndex, os []occurrence, values []any, lost bool) {
 	cond := &e.set.conds[c]
 	i, ok := e.state.search(c)
@@ -208,16 +208,14 @@ func (e *Evaluator) joinRecord(c condIndex, os []occurrence, values []any, lost 
 	cond.stateful.trim(e, c, i)
 }
 
-// hasEvent reports whether the i-th record has the event of an occurrence, or
-// begins after it.
+// hasEvent reports whether the i-th record has the event of an occurrence, or was reset after it.
 func (e *Evaluator) hasEvent(i int, o *occurrence) bool {
 	refs := e.state.referencesOf(i)
 	at, found := e.state.upTo(refs, &o.moment)
 	return found || at < sinces(refs)
 }
 
-// insertSorted inserts an occurrence where it belongs; one that is a since leaves those
-// after it.
+// insertSorted inserts an occurrence in order. A since drops all earlier occurrences.
 func (e *Evaluator) insertSorted(i int, o occurrence, values []any) {
 	at, _ := e.state.upTo(e.state.referencesOf(i), &o.moment)
 	if o.since {
@@ -227,19 +225,19 @@ func (e *Evaluator) insertSorted(i int, o occurrence, values []any) {
 	e.put(i, at, o, values...)
 }
 
-// Alone returns what the event at hand, or an update of traits, leaves of a key
-// of which nothing else is known: the past of something that came late.
+// Alone runs happen on an empty state, and returns that state. It turns a late event or trait update into a
+// history that can be transferred.
 func (e *Evaluator) Alone(happen func()) *State {
 	return e.withState(&State{known: true, inTransit: true}, happen)
 }
 
-// Divide takes from a past what [Evaluator.Cut] takes from a state, nil for nothing. How
-// far audiences have come stays with what is left, if anything is.
+// Divide is [Evaluator.Cut] for the history of a transfer. It returns the removed part, or nil. The progress
+// of audiences stays with the remainder, if there is one.
 func (e *Evaluator) Divide(t *Transfer, since, at int64) (gone *State) {
 	if t.empty {
 		return nil
 	}
-	if !t.history.reaches(membership.Never) && since <= 0 && at >= t.Link.At { // nothing of it is later
+	if !t.history.reaches(membership.Never) && since <= 0 && at >= t.Link.At { // none of it is later
 		t.empty = true
 		return t.history
 	}
@@ -252,9 +250,9 @@ func (e *Evaluator) Divide(t *Transfer, since, at int64) (gone *State) {
 	return gone
 }
 
-// Halve forgets the older half of what each condition remembers of a past that is larger
-// than [TransferMax], and has them say that they lack something. It reports whether there
-// was any.
+// Halve shrinks a transfer that exceeds [TransferMax]. It drops the older half of its import ledger or, once
+// that is empty, of each condition's occurrences, which makes them inexact. It reports whether it dropped
+// anything.
 func (e *Evaluator) Halve(t *Transfer) (halved bool) {
 	if t.history == nil {
 		return false
@@ -276,8 +274,8 @@ func (e *Evaluator) Halve(t *Transfer) (halved bool) {
 	return halved
 }
 
-// withState lets something happen to another state. Nothing is decided there. If it
-// panics, the evaluator is back at its own, which [Evaluator.Restore] restores.
+// withState runs happen on another state, without making decisions. If happen panics, the evaluator returns
+// to its own state, which [Evaluator.Restore] can then restore.
 func (e *Evaluator) withState(st *State, happen func()) *State {
 	defer func(own *State) { e.state = own }(e.state)
 	e.state = st

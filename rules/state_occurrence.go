@@ -6,17 +6,16 @@ import (
 	"slices"
 )
 
-// position is where something stands in the list of all that is known of a key:
-// by the time at which it happened, then by when and where it first entered a
-// log. It names the message: of two with the same place one is the other.
+// position orders the messages of a key: by event time, then by when and where each first entered a log. It
+// also identifies a message: equal positions mean the same message.
 type position struct {
-	at       int64  // occurrence time, Unix milliseconds
-	ingested int64  // log time; not before at
+	at       int64  // event time, Unix milliseconds
+	ingested int64  // ingestion time; not before at
 	seq      uint64 // in its partition's log
 	part     uint16 // the partition
 }
 
-// before reports whether p stands before q.
+// before reports whether p precedes q.
 func (p *position) before(q *position) bool { return comparePositions(p, q) < 0 }
 
 func comparePositions(p, q *position) int {
@@ -26,27 +25,26 @@ func comparePositions(p, q *position) int {
 	return cmp.Or(cmp.Compare(p.ingested, q.ingested), cmp.Compare(p.part, q.part), cmp.Compare(p.seq, q.seq))
 }
 
-// marks says as what an event feeds a condition: for most as one that counts,
-// or as their since; for a sequence, as which of its steps.
+// marks are the roles in which an event feeds a condition: counted or since for most kinds, and one bit per
+// step for a sequence.
 type marks uint32
 
 // The marks of all conditions but sequences.
 const (
 	counted marks = 1 << iota
-	since         // only what happened after it counts
+	since         // it resets the condition: only later events count
 )
 
-// occurrence is one event that a condition remembers. A state keeps it apart:
-// the moment once for all conditions, and of each condition a reference to it.
+// occurrence is one event that a condition retains. A state stores its moment once for all conditions, and a
+// reference to that for each.
 type occurrence struct {
 	moment
-	bits uint64 // of a number, the hash of a value, or the steps of a sequence
-	// since stands before all others that the condition remembers: only what
-	// happened after it counts.
+	bits uint64 // a number, the hash of a value, or the steps of a sequence
+	// since marks the event that last reset the condition. It precedes all other occurrences.
 	since bool
 }
 
-// lateMax is as far as log times tell events of one instant apart.
+// lateMax is the greatest ingestion delay that still orders events with the same event time.
 const lateMax = math.MaxUint32
 
 func newOccurrence(p *position, bits uint64) occurrence {
@@ -54,15 +52,15 @@ func newOccurrence(p *position, bits uint64) occurrence {
 	return occurrence{moment: moment{at: p.at, seq: p.seq, late: late, part: p.part}, bits: bits}
 }
 
-// moment is the place of an event that conditions remember.
+// moment is the compact form of a retained event's [position].
 type moment struct {
 	at   int64
 	seq  uint64
-	late uint32 // logged - at, at most lateMax
+	late uint32 // ingestion time - at, at most lateMax
 	part uint16
 }
 
-// compareMoments orders moments by their places.
+// compareMoments orders moments like their positions.
 func compareMoments(a, b *moment) int {
 	if a.at != b.at {
 		return cmp.Compare(a.at, b.at)
@@ -70,8 +68,7 @@ func compareMoments(a, b *moment) int {
 	return cmp.Or(cmp.Compare(a.late, b.late), cmp.Compare(a.part, b.part), cmp.Compare(a.seq, b.seq))
 }
 
-// reference is an occurrence as a state keeps it: the index of its moment, times
-// two, and one for a since.
+// reference is the stored form of an occurrence: twice the index of its moment, plus one for a since.
 type reference uint32
 
 func newReference(moment int, since bool) reference {
@@ -85,42 +82,39 @@ func newReference(moment int, since bool) reference {
 func (r reference) moment() int { return int(r >> 1) }
 func (r reference) since() bool { return r&1 != 0 }
 
-// conditionRecord is what a key's state holds of a condition: its truth as
-// last decided, when time alone changes that, and which of State.references
-// are its own. A condition without a record remembers nothing and says what it
-// says of a key of which nothing is known.
+// conditionRecord is a key's state of one condition: its last result, its next deadline, and its range of
+// State.references. A condition without a record has no occurrences, and its result is that for a key without
+// history.
 type conditionRecord struct {
 	cond      condIndex
 	n         uint32 // occurrences
 	from      uint32 // where they begin
 	holds     bool
-	truncated bool // there were more to remember than OccurrencesMax
+	truncated bool // occurrences were dropped at a limit, so the result is inexact
 	next      int64
 }
 
-// bitsRecord is occurrence.bits of the occurrences of a condition that has any.
+// bitsRecord holds occurrence.bits for each occurrence of a condition that uses them.
 type bitsRecord struct {
 	cond condIndex
 	bits []uint64
 }
 
-// valuesRecord is the values that a condition keeps of its occurrences:
-// condition.width of each, in their order. Few kinds keep any.
+// valuesRecord holds condition.width values for each occurrence of a condition, in order. Few kinds have any.
 type valuesRecord struct {
 	cond   condIndex
 	values []any
 }
 
-// sumRecord is what a sum over a lifetime keeps of occurrences that it
-// remembers no longer: how many, and their exact sum (see addExact).
+// sumRecord holds the number and the exact sum (see addExact) of the occurrences that a lifetime sum no
+// longer retains.
 type sumRecord struct {
 	cond     condIndex
 	n        uint32
 	partials []float64
 }
 
-// reserve makes room for what an event brings, at once: most keys never come by
-// more.
+// reserve allocates room for one event's occurrences in a single step. Most keys never need more.
 func (s *State) reserve(n int) {
 	if cap(s.references)-len(s.references) < n {
 		s.references = slices.Grow(s.references, n)
@@ -130,7 +124,7 @@ func (s *State) reserve(n int) {
 	}
 }
 
-// search finds a condition's record, or its place.
+// search returns the index of a condition's record, or its insertion point.
 func (s *State) search(c condIndex) (int, bool) {
 	at, end := 0, len(s.records)
 	for at < end {
@@ -144,14 +138,13 @@ func (s *State) search(c condIndex) (int, bool) {
 	return at, at < len(s.records) && s.records[at].cond == c
 }
 
-// references of the i-th record, in the order of the list.
+// referencesOf returns the references of the i-th record, in position order.
 func (s *State) referencesOf(i int) []reference {
 	r := &s.records[i]
 	return s.references[r.from : r.from+r.n]
 }
 
-// before returns how many of the references are to what happened before an
-// instant.
+// before returns how many of the references precede an instant.
 func (s *State) before(refs []reference, from int64) int {
 	if len(refs) == 0 || s.moments[refs[0].moment()].at >= from {
 		return 0
@@ -167,8 +160,7 @@ func (s *State) before(refs []reference, from int64) int {
 	return at
 }
 
-// appendOccurrences appends the occurrences of the i-th record, in the order of
-// the list.
+// appendOccurrences appends the occurrences of the i-th record, in position order.
 func (s *State) appendOccurrences(to []occurrence, i int) []occurrence {
 	bits := s.bitsOf(s.records[i].cond)
 	for at, r := range s.referencesOf(i) {
@@ -181,16 +173,15 @@ func (s *State) appendOccurrences(to []occurrence, i int) []occurrence {
 	return to
 }
 
-// occurrencesOf returns the occurrences of the i-th record of the state at hand.
-// They are valid until the next step.
+// occurrencesOf returns the occurrences of the current state's i-th record. They are valid until the next
+// step.
 func (e *Evaluator) occurrencesOf(i int) []occurrence {
 	from := len(e.occurrenceBuffer)
 	e.occurrenceBuffer = e.state.appendOccurrences(e.occurrenceBuffer, i)
 	return e.occurrenceBuffer[from:len(e.occurrenceBuffer):len(e.occurrenceBuffer)]
 }
 
-// put inserts an occurrence of the i-th record before its at-th, with the
-// values that the condition keeps of it.
+// put inserts an occurrence and its values into the i-th record, at index at.
 func (e *Evaluator) put(i, at int, o occurrence, values ...any) {
 	st := e.state
 	rec := &st.records[i]
@@ -263,8 +254,8 @@ func deleteRange[T any](s []T, from, to int) []T {
 	return s[to-from:]
 }
 
-// append adds a condition that comes after all that the state has, with what it
-// remembers.
+// append adds a condition's record with its occurrences. The condition must sort after all that the state
+// has.
 func (s *State) append(cond *condition, rec conditionRecord, os []occurrence, values []any) {
 	rec.n, rec.from = uint32(len(os)), uint32(len(s.references))
 	s.records = append(s.records, rec)
@@ -293,7 +284,7 @@ func searchBits(rs []bitsRecord, c condIndex) (int, bool) {
 	return slices.BinarySearchFunc(rs, c, func(r bitsRecord, c condIndex) int { return cmp.Compare(r.cond, c) })
 }
 
-// valuesOf returns what a condition keeps of its occurrences.
+// valuesOf returns the values of a condition's occurrences.
 func (s *State) valuesOf(c condIndex) []any {
 	if i, ok := searchValues(s.values, c); ok {
 		return s.values[i].values
@@ -309,10 +300,10 @@ func searchSum(rs []sumRecord, c condIndex) (int, bool) {
 	return slices.BinarySearchFunc(rs, c, func(r sumRecord, c condIndex) int { return cmp.Compare(r.cond, c) })
 }
 
-// firstInstant is before everything.
+// firstInstant precedes every other instant.
 const firstInstant = math.MinInt64
 
-// after returns those that happened at an instant or later.
+// after returns the occurrences at or after an instant.
 func after(os []occurrence, from int64) []occurrence {
 	if len(os) == 0 || os[0].at >= from {
 		return os
@@ -331,8 +322,7 @@ func after(os []occurrence, from int64) []occurrence {
 	return os[at:]
 }
 
-// sinceLast returns the occurrences without the since that may stand before
-// them.
+// sinceLast returns the occurrences without a leading since.
 func sinceLast(os []occurrence) []occurrence {
 	if len(os) > 0 && os[0].since {
 		return os[1:]
@@ -340,10 +330,9 @@ func sinceLast(os []occurrence) []occurrence {
 	return os
 }
 
-// findSlot finds where the event at hand belongs among what a condition
-// remembers, after dropping what lies before floor: the condition's record and
-// the place in it. It is not ok if the event does not matter there: it lies
-// before floor or before the since, or is remembered already.
+// findSlot drops a condition's occurrences before floor, and returns its record and the index at which the
+// current event belongs. It returns false if the event is irrelevant: it precedes floor or the since, or is a
+// duplicate.
 func (e *Evaluator) findSlot(c condIndex, floor int64) (i, at int, ok bool) {
 	if e.position.at < floor {
 		return 0, 0, false
@@ -364,8 +353,8 @@ func (e *Evaluator) findSlot(c condIndex, floor int64) (i, at int, ok bool) {
 	return i, at, !found && at >= sinces(refs)
 }
 
-// resetSince makes the event at hand the one after which others count. It says
-// whether it is the latest such.
+// resetSince makes the current event the condition's since, and drops earlier occurrences. It reports whether
+// the event is the latest reset.
 func (e *Evaluator) resetSince(c condIndex, floor int64) (i int, ok bool) {
 	i, at, ok := e.findSlot(c, floor)
 	if !ok {

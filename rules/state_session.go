@@ -94,7 +94,7 @@ func (v *session) discount(w *session) {
 	v.pages -= min(v.pages, w.pages)
 }
 
-// holds reports whether an instant lies in the visit.
+// holds reports whether an instant lies in the session.
 func (v *session) holds(at int64, idle audience.Millis) bool {
 	return v.begin <= at && at < later(v.last, idle)
 }
@@ -143,7 +143,7 @@ func (s *State) absorbPassive(v *session, idle audience.Millis) {
 	})
 }
 
-// openSession returns the visit that is open at e.now, nil if none is.
+// openSession returns the session that is open at e.now, nil if none is.
 func (e *Evaluator) openSession() *session { return e.state.open(e.idle, e.now) }
 
 func (s *State) open(idle audience.Millis, now int64) *session {
@@ -156,7 +156,7 @@ func (s *State) open(idle audience.Millis, now int64) *session {
 // sessionCount returns the number of sessions so far.
 func (s *State) sessionCount() int { return int(s.sessionsBefore) + len(s.sessions) }
 
-// latestBegin is when the latest visit began, 0 before the first.
+// latestBegin is when the latest session began, 0 before the first.
 func (s *State) latestBegin() int64 {
 	if n := len(s.sessions); n > 0 {
 		return s.sessions[n-1].begin
@@ -259,7 +259,7 @@ func (v *session) sessionID() string {
 	return strconv.FormatInt(v.begin, 10)
 }
 
-// sessionAt returns the latest visit that begins at an instant or before, nil if
+// sessionAt returns the latest session that begins at an instant or before, nil if
 // there is none.
 func (s *State) sessionAt(at int64) *session {
 	for i := len(s.sessions) - 1; i >= 0; i-- {
@@ -295,7 +295,7 @@ func (s *State) finalSessionEnd(idle audience.Millis, now int64) int64 {
 // Visits returns the key's number of sessions.
 func (s *State) Visits() int { return s.sessionCount() }
 
-// LatestVisit returns the id of the latest visit, empty before the first.
+// LatestVisit returns the id of the latest session, empty before the first.
 func (s *State) LatestVisit() string {
 	if n := len(s.sessions); n > 0 {
 		return s.sessions[n-1].sessionID()
@@ -303,7 +303,7 @@ func (s *State) LatestVisit() string {
 	return ""
 }
 
-// SessionID returns the id of the open visit, empty if none is open.
+// SessionID returns the id of the open session, empty if none is open.
 func (e *Evaluator) SessionID() string {
 	if v := e.openSession(); v != nil {
 		return v.sessionID()

@@ -11,16 +11,16 @@ import (
 
 // A sequence with lasts can be true, or wait for its absence, long after the session in
 // which its steps must lie. So while a rule set has such a sequence, the sessions that leave
-// State.visits go to an archive, for as long as the sequence can ask for them.
+// State.sessions go to an archive, for as long as the sequence can ask for them.
 
-// archiveMax bounds an archive. Sessions without a remembered step go first, then the oldest.
+// archiveMax bounds an archive. Sessions without a retained step are dropped first, then the oldest.
 const archiveMax = audience.OccurrencesMax
 
 // archivedSession is the first and the last activity of a session.
 type archivedSession struct{ begin, last int64 }
 
 // archive holds sessions in order, none of which could join another. After a merge or a
-// backfill they may overlap State.visits. It is replaced, never changed in place.
+// backfill they may overlap State.sessions. It is replaced, never changed in place.
 type archive []archivedSession
 
 // archived returns the state's archive.
@@ -133,7 +133,7 @@ func (e *Evaluator) limitArchive() {
 	e.state.setArchive(a)
 }
 
-// holdsStep reports whether a sequence that needs the archive remembers an event of a session.
+// holdsStep reports whether a sequence that needs the archive retains an event of a session.
 func (e *Evaluator) holdsStep(x archivedSession) bool {
 	st := e.state
 	for i := range st.records {
@@ -165,15 +165,15 @@ func (e *Evaluator) restoreSessions(found archive) {
 	}
 	if found = found[:found.upTo(st.sessions[0].begin-1)]; len(found) > 0 {
 		e.archiveSessions(found)
-		st.summaries = nil // a sequenceIndex follows only State.visits
+		st.summaries = nil // a sequenceIndex follows only State.sessions
 	}
 }
 
 // archiveEvaluation is the first evaluation whose states have an archive.
 const archiveEvaluation = 17
 
-// inferSessions fills the archive of a state from before archiveEvaluation. All that it has of
-// its older sessions are the remembered events, of which those ingested in time were activity.
+// inferSessions fills the archive of a state from before archiveEvaluation. Its only record of older sessions
+// is the retained events, of which those ingested in time were activity.
 func (e *Evaluator) inferSessions() {
 	if e.set.sessionSpan == 0 {
 		return

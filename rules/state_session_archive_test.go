@@ -188,7 +188,7 @@ func TestArchiveFullOfStepsIsInexact(t *testing.T) {
 	}
 }
 
-// TestFullSequenceKeepsMatches follows a match with more events than a sequence remembers.
+// TestFullSequenceKeepsMatches follows a match with more events than a sequence retains.
 func TestFullSequenceKeepsMatches(t *testing.T) {
 	t.Parallel()
 	const plain, refers = "{event: V}, {event: A}, {absent: O, for: 10d}",

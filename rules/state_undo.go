@@ -37,7 +37,7 @@ func (e *Evaluator) save() {
 	*u = undoLog{st, len(st.moments), false, u.edits[:0], u.references[:0], u.bits[:0], u.values[:0]}
 }
 
-// logging reports whether changes to the state at hand have to be logged.
+// logging reports whether changes to the current state have to be logged.
 func (e *Evaluator) logging() bool { return e.undo.state == e.state }
 
 // logEdit logs that the i-th record is about to gain or lose occurrences at an index.

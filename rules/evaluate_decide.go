@@ -114,7 +114,7 @@ func (e *Evaluator) decideHeld(d decisionIndex) {
 	rec := was
 	rec.raw, rec.wake = false, membership.Never
 	if e.state.known {
-		rec.raw, rec.wake = e.truth(dec)
+		rec.raw, rec.wake = e.evaluateRoot(dec)
 	}
 	if rec.raw && !was.raw {
 		rec.since = e.now
@@ -130,8 +130,8 @@ func (e *Evaluator) decideHeld(d decisionIndex) {
 	}
 }
 
-// truth evaluates a decision's root. For a timed decision it also returns the next deadline.
-func (e *Evaluator) truth(dec *decision) (raw bool, wake int64) {
+// evaluateRoot evaluates a decision's root. For a timed decision it also returns the next deadline.
+func (e *Evaluator) evaluateRoot(dec *decision) (raw bool, wake int64) {
 	if dec.timed {
 		return dec.root.turns(e)
 	}
@@ -150,7 +150,7 @@ func (e *Evaluator) decideAudience(d decisionIndex) {
 	rec := was
 	rec.raw, rec.wake = false, membership.Never
 	if !dec.paused() && e.state.known {
-		rec.raw, rec.wake = e.truth(dec)
+		rec.raw, rec.wake = e.evaluateRoot(dec)
 	}
 	if e.waits.direct && rec.raw && !was.raw {
 		rec.waitCause = OwnWait

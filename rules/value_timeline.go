@@ -155,8 +155,8 @@ func (t *timeline) member(c comparison, v *value) flips {
 	return out
 }
 
-// truth returns the result at now and when it may next change.
-func (t *timeline) truth(now int64) (holds bool, next int64) {
+// resultAt returns the result at now and when it may next change.
+func (t *timeline) resultAt(now int64) (holds bool, next int64) {
 	passed, _ := slices.BinarySearch(t.at, now+1)
 	holds = t.first != (passed%2 == 1)
 	switch {
@@ -179,7 +179,7 @@ func (e *Evaluator) timedTruth(c condIndex, compare comparison, event position, 
 	st := e.state
 	if t, ok := st.summaries[c].(*timeline); ok {
 		if t.current(e, event) {
-			return t.truth(e.now)
+			return t.resultAt(e.now)
 		}
 		delete(st.summaries, c)
 	}
@@ -193,7 +193,7 @@ func (e *Evaluator) timedTruth(c condIndex, compare comparison, event position, 
 	if t.dates > e.few {
 		st.cache(c, t)
 	}
-	return t.truth(e.now)
+	return t.resultAt(e.now)
 }
 
 func (s *State) cache(c condIndex, of summary) {
@@ -262,7 +262,7 @@ func (e *Evaluator) timedRows(c condIndex, compare comparison, event position, r
 	var rows []any
 	for i := range t.rows {
 		t.flips = t.matches[i]
-		holds, next := t.truth(e.now)
+		holds, next := t.resultAt(e.now)
 		if y.next = min(y.next, next); holds {
 			rows = append(rows, t.rows[i])
 		}

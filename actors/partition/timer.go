@@ -1,158 +1,105 @@
 package partition
 
 import (
-	"container/heap"
+	"encoding/json"
+	"time"
 
-	"github.com/usher-audiences/usher/actors/internal/keyindex"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// timerIndex knows the next deadline of every key of the partition. A key with an entry has it
-// there, so that an event needs no lookup. All other keys, which may be millions, are in a
-// compact queue. No key is in both.
-type timerIndex struct {
-	active timerHeap
-	idle   keyindex.Queue
+// tickLost is after how long, in milliseconds, a tick that has not come back
+// through the log is given up and appended again.
+const tickLost = 1000
+
+// appendRetry is how long, in milliseconds, after a tick that could not be
+// appended the next is tried, or a checkpoint in doubt that an erasure needs.
+const appendRetry = 100
+
+// onClock takes the wall clock's time. If it was set back, whatever waits for
+// an instant waits as long as it would have: else nothing would be noticed
+// until the clock has come again to where it was.
+func (m *Machine) onClock(now int64) {
+	if back := m.now - now; back > 0 {
+		for _, at := range []*int64{&m.tickSent, &m.tickAfter, &m.placeAfter, &m.erasureAfter, &m.appendAt, &m.dropped.tickAfter} {
+			*at = max(*at-back, 0)
+		}
+		m.lead = nil
+		m.roundAt -= back
+		if m.round != nil {
+			m.round.began -= back
+		}
+	}
+	m.now, m.armed = now, membership.Never
+	m.follow()
 }
 
-// timer is an entry's deadline. One that moves later stays queued where it was, and is moved
-// when it comes up.
-type timer struct {
-	at     int64 // the deadline; membership.Never if there is none
-	queued int64 // <= at; where it stands in the heap
-	slot   int   // index in the heap plus one; 0 if it is not there
+// tick appends a tick to the log when a deadline is due by the wall clock and
+// no message has carried log time there, one at a time; else it has itself
+// woken at the next deadline.
+func (m *Machine) tick() {
+	if m.phase != running || !m.opened || m.replay.blocks() {
+		return
+	}
+	next := m.timers.earliest()
+	if m.lead != nil {
+		next = min(next, m.read.logTime+leadStep)
+	}
+	if next == membership.Never || next <= m.read.logTime && m.paused {
+		return // overdue deadlines wait for capacity, and another tick would fire hardly any
+	}
+	at := max(m.lead.when(next), m.tickAfter)
+	if m.tickSent > 0 {
+		at = max(at, m.tickSent+tickLost)
+	}
+	if at <= m.now {
+		m.tickSent = m.now
+		m.tickAfter = m.now + int64(m.cfg.TickEvery)
+		t := AppendTick{At: next}
+		if m.lead != nil {
+			t.Now = m.lead.at(m.now)
+		}
+		m.emit(t)
+		at = m.now + tickLost
+	}
+	m.arm(at)
 }
 
-func (x *timerIndex) len() int { return len(x.active) + x.idle.Len() }
-
-// attach moves the deadline of a key to its new entry.
-func (x *timerIndex) attach(e *entry) {
-	if at, ok := x.idle.Delete(string(e.key)); ok {
-		x.set(e, at)
+// arm has the machine woken at an instant, or earlier.
+func (m *Machine) arm(at int64) {
+	if at < m.armed {
+		m.armed = at
+		m.emit(Arm{At: at})
 	}
 }
 
-// detach keeps the deadline of an entry that is dropped.
-func (x *timerIndex) detach(e *entry) {
-	if e.timer.slot > 0 {
-		heap.Remove(&x.active, e.timer.slot-1)
-		x.idleAtLatest(e.key, e.timer.at)
-	}
-}
-
-// set gives the entry's next deadline.
-func (x *timerIndex) set(e *entry, at int64) {
-	t := &e.timer
-	t.at = at
+func (m *Machine) onTickAppended(in TickAppended) {
 	switch {
-	case at == membership.Never:
-	case t.slot == 0:
-		t.queued = at
-		heap.Push(&x.active, e)
-	case at < t.queued:
-		t.queued = at
-		heap.Fix(&x.active, t.slot-1)
+	case in.Outcome == Stored:
+	case in.Place != Place{}:
+		m.placeAfter = m.now + appendRetry
+	default:
+		m.tickSent = 0
+		m.tickAfter = m.now + appendRetry
 	}
 }
 
-// atLatest gives the entry a deadline unless an earlier one is known.
-func (x *timerIndex) atLatest(e *entry, at int64) {
-	if e.timer.slot == 0 || at < e.timer.at {
-		x.set(e, at)
-	}
-}
-
-// idleAtLatest is atLatest for a key without an entry.
-func (x *timerIndex) idleAtLatest(key membership.UserKey, at int64) {
-	if at == membership.Never {
+// tickRead takes a tick back from the log. Reading it has advanced log time;
+// one that was stored before its deadline, by another clock, is appended again
+// later by the difference (rule 13).
+func (m *Machine) tickRead(f *flight) {
+	var b tickBody
+	err := json.Unmarshal(f.message.Payload, &b)
+	m.recordRead(b.Erasures, f)
+	if b.Place != (Place{}) {
+		m.placeRead(b.Place, f)
 		return
 	}
-	if known, ok := x.idle.Get(string(key)); !ok || at < known {
-		x.idle.Set(string(key), at)
-	}
-}
-
-// idleIfUnknown gives a key without an entry a deadline unless it has one.
-func (x *timerIndex) idleIfUnknown(key membership.UserKey, at int64) {
-	if at == membership.Never {
+	m.tickSent = 0
+	if err != nil {
+		m.reject(f, &membership.Rejection{Reason: membership.ReasonNotJSON, Detail: "tick: " + err.Error()})
 		return
 	}
-	if _, ok := x.idle.Get(string(key)); !ok {
-		x.idle.Set(string(key), at)
+	if early := b.At - f.message.Time/int64(time.Millisecond); early > 0 && b.At > f.at.logTime {
+		m.tickAfter = max(m.tickAfter, m.now+min(early, tickLost))
 	}
-}
-
-// earliest returns the next deadline of any key, membership.Never if there is none.
-func (x *timerIndex) earliest() int64 { return min(x.earliestActive(), x.earliestIdle()) }
-
-func (x *timerIndex) earliestIdle() int64 {
-	if x.idle.Len() == 0 {
-		return membership.Never
-	}
-	return x.idle.MinValue()
-}
-
-func (x *timerIndex) earliestActive() int64 {
-	for len(x.active) > 0 {
-		switch t := &x.active[0].timer; t.at {
-		case t.queued:
-			return t.at
-		case membership.Never:
-			heap.Pop(&x.active)
-		default:
-			t.queued = t.at
-			heap.Fix(&x.active, 0)
-		}
-	}
-	return membership.Never
-}
-
-// due takes the first key, by deadline and then by name, whose deadline is at or before now.
-// The key has no deadline until it is set again.
-func (x *timerIndex) due(now int64) (membership.UserKey, bool) {
-	active, idle := x.earliestActive(), x.earliestIdle()
-	if min(active, idle) > now {
-		return "", false
-	}
-	if idle <= active {
-		if key := x.idle.MinKey(); idle < active || key < string(x.active[0].key) {
-			x.idle.Delete(key)
-			return membership.UserKey(key), true
-		}
-	}
-	e := x.active[0]
-	e.timer.at = membership.Never
-	return e.key, true
-}
-
-// timerHeap orders entries by (queued, key).
-type timerHeap []*entry
-
-func (h timerHeap) Len() int { return len(h) }
-
-func (h timerHeap) Less(i, j int) bool {
-	if a, b := h[i].timer.queued, h[j].timer.queued; a != b {
-		return a < b
-	}
-	return h[i].key < h[j].key
-}
-
-func (h timerHeap) Swap(i, j int) {
-	h[i], h[j] = h[j], h[i]
-	h[i].timer.slot, h[j].timer.slot = i+1, j+1
-}
-
-func (h *timerHeap) Push(x any) {
-	e := x.(*entry) //nolint:forcetypeassert // container/heap only ever gives back what was pushed
-	*h = append(*h, e)
-	e.timer.slot = len(*h)
-}
-
-func (h *timerHeap) Pop() any {
-	old := *h
-	e := old[len(old)-1]
-	old[len(old)-1] = nil
-	*h = old[:len(old)-1]
-	e.timer.slot = 0
-	return e
 }

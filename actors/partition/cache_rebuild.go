@@ -5,6 +5,20 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
+// rebuilder recovers users whose snapshot cannot be decoded, one at a time (rule 13).
+//
+// It steps an empty state through the user's messages and the rule changes in the retained log, up
+// to the user's first held input. Transitions are published as usual, so stored ones are skipped.
+//
+// Only an owner that no other owner is ahead of may rebuild. Otherwise the snapshot that it saves
+// would be older than the other's checkpoint.
+type rebuilder struct {
+	m *Machine
+
+	current *rebuild // nil if none is running
+	queue   []*entry
+}
+
 // rebuild makes the session of a key anew whose snapshot cannot be used, from
 // the whole recorded log as far as it goes (rule 13): an empty session is
 // stepped by the key's messages and by the changes of rules, in order, until
@@ -42,36 +56,36 @@ const (
 // rebuildAhead is how many recorded messages are delivered at once.
 const rebuildAhead = 256
 
-// rebuildLater queues a key whose snapshot cannot be used.
-func (m *Machine) rebuildLater(e *entry) {
-	if m.cfg.Without&RuleRebuild != 0 {
-		m.activate(e, &Snapshot{Revision: m.blankRevision(e), Next: membership.Never})
+// enqueue queues a key whose snapshot cannot be used.
+func (rb *rebuilder) enqueue(e *entry) {
+	if rb.m.without(RuleRebuild) {
+		rb.m.cache.activate(e, &Snapshot{Revision: rb.m.editor.blankRevision(e), Next: membership.Never})
 		return
 	}
 	e.phase, e.loaded, e.anew = rebuilding, nil, nil
-	m.rebuilds = append(m.rebuilds, e)
+	rb.queue = append(rb.queue, e)
 }
 
-// pumpRebuild goes on with a rebuild as far as it can.
-func (m *Machine) pumpRebuild() {
-	if m.rebuild == nil && len(m.rebuilds) > 0 {
-		m.rebuild = &rebuild{e: m.rebuilds[0], deadline: membership.Never}
-		m.rebuilds = m.rebuilds[1:]
-		m.askCheckpoint(forRebuild)
+// pump goes on with a rebuild as far as it can.
+func (rb *rebuilder) pump() {
+	if rb.current == nil && len(rb.queue) > 0 {
+		rb.current = &rebuild{e: rb.queue[0], deadline: membership.Never}
+		rb.queue = rb.queue[1:]
+		rb.m.checkpoints.read(forRebuild)
 	}
-	if r := m.rebuild; r != nil && r.phase == steppingSession {
-		m.stepRebuilt(r)
+	if r := rb.current; r != nil && r.phase == steppingSession {
+		rb.step(r)
 	}
 }
 
-// rebuildChecked begins to read the log unless another owner is ahead.
-func (m *Machine) rebuildChecked(stored *Checkpoint) {
-	r := m.rebuild
-	if stored != nil && stored.Later(m.mark(m.read)) {
-		m.giveUp()
+// onCheckpointRead begins to read the log unless another owner is ahead.
+func (rb *rebuilder) onCheckpointRead(stored *Checkpoint) {
+	r := rb.current
+	if stored != nil && stored.Later(rb.m.checkpoints.recordAt(rb.m.log.read)) {
+		rb.m.giveUp()
 		return
 	}
-	r.phase, r.below = readingLog, m.read.seq+1
+	r.phase, r.below = readingLog, rb.m.log.read.seq+1
 	for _, h := range r.e.held {
 		if h.ask {
 			continue
@@ -81,25 +95,34 @@ func (m *Machine) rebuildChecked(stored *Checkpoint) {
 		}
 		break
 	}
-	m.readForRebuild(r)
+	rb.readRange(r)
 }
 
-func (m *Machine) readForRebuild(r *rebuild) {
-	m.ranges++
-	r.reading = m.ranges
-	m.emit(ReadRange{Range: m.ranges, After: r.seq, Below: r.below})
+func (rb *rebuilder) readRange(r *rebuild) {
+	r.reading = rb.m.newRangeID()
+	rb.m.emit(ReadRange{Range: r.reading, After: r.seq, Below: r.below})
 }
 
-// rebuildRead keeps what concerns the key.
-func (m *Machine) rebuildRead(in RangeRead) {
-	r := m.rebuild
+// onRangeRead reports whether the batch belongs to the rebuild, and handles it if so.
+func (rb *rebuilder) onRangeRead(in RangeRead) bool {
+	r := rb.current
+	ours := r != nil && r.phase == readingLog && in.Range == r.reading
+	if ours {
+		rb.collect(in)
+	}
+	return ours
+}
+
+// collect keeps what concerns the key.
+func (rb *rebuilder) collect(in RangeRead) {
+	r := rb.current
 	r.first = in.First
 	for _, msg := range in.Messages {
 		r.seq = msg.Seq
 		r.logTime = LogTime(r.logTime, &msg)
 		if msg.Kind != RulesMessage {
 			in := rules.Input{At: r.logTime}
-			if key, ok := m.rebuildInput(m.rules, &msg, &in); !ok || key != r.e.key || r.taken.again(&msg, -1) {
+			if key, ok := rb.decode(rb.m.editor.active, &msg, &in); !ok || key != r.e.key || r.taken.again(&msg, -1) {
 				continue
 			}
 		}
@@ -110,83 +133,46 @@ func (m *Machine) rebuildRead(in RangeRead) {
 		return
 	}
 	if !in.Done {
-		m.readForRebuild(r)
+		rb.readRange(r)
 		return
 	}
 	r.phase = steppingSession
 }
 
-// rebuildInput reads a recorded message, or what another key gave.
-func (m *Machine) rebuildInput(set *rules.RuleSet, msg *Message, in *rules.Input) (key membership.UserKey, ok bool) {
+// decode reads a recorded message, or what another key gave.
+func (rb *rebuilder) decode(set *rules.RuleSet, msg *Message, in *rules.Input) (key membership.UserKey, ok bool) {
 	if msg.Kind != TransferMessage {
-		return m.recordedInput(set, msg, in)
+		return rb.m.backfiller.decode(set, msg, in)
 	}
 	t, err := DecodeTransfer(msg.Payload)
-	if err != nil || m.list.Drops(msg) {
+	if err != nil || rb.m.eraser.list.Drops(msg) {
 		return "", false
 	}
 	in.Kind = rules.TransferInput
-	if in.Transfer, err = t.decode(set); err != nil || m.leadsToNobody(in.Transfer, in.At) {
+	if in.Transfer, err = t.decode(set); err != nil || rb.m.eraser.followsErasedLink(in.Transfer, in.At) {
 		return "", false
 	}
-	return in.Transfer.To, m.routed(in.Transfer.To) == nil
+	return in.Transfer.To, rb.m.routed(in.Transfer.To) == nil
 }
 
-// recordedInput reads a recorded message, which may be of no use. That a key signed
-// in says whose was what it did before.
-func (m *Machine) recordedInput(set *rules.RuleSet, msg *Message, in *rules.Input) (key membership.UserKey, ok bool) {
-	var err error
-	var dropped bool
-	in.Partition = m.cfg.Partition
-	switch msg.Kind {
-	case EventMessage:
-		in.Kind = rules.EventInput
-		if in.Event == nil {
-			in.Event = new(rules.Event)
-		}
-		if err = set.DecodeEventInto(in.Event, msg.Payload, msg.Encoding); err == nil {
-			dropped = m.list.dropsDated(msg, in.Event.Key, in.Event.Timestamp)
-			key, in.Event.Timestamp = in.Event.Key, Occurred(in.Event.Timestamp, in.At, msg)
-		}
-	case TraitsMessage:
-		in.Kind = rules.TraitsInput
-		if in.Traits, err = rules.DecodeTraits(msg.Payload, msg.Encoding); err == nil {
-			dropped = m.list.dropsDated(msg, in.Traits.Key, in.Traits.Timestamp)
-			key, in.Traits.Timestamp = in.Traits.Key, Occurred(in.Traits.Timestamp, in.At, msg)
-		}
-	case TransferMessage:
-		in.Kind = rules.TransferInput
-		if in.Transfer, err = recorded(set, msg.Payload); err == nil {
-			key, dropped = in.Transfer.To, m.list.DropsTransfer(in.Transfer, msg.Seq)
-		}
-	default:
-		return "", false
-	}
-	if err == nil {
-		err = m.routed(key)
-	}
-	return key, err == nil && !dropped
-}
-
-// beginRebuilt starts the empty session under the rules that were in force
+// activate starts the empty session under the rules that were in force
 // where the log begins, once they are there.
-func (m *Machine) beginRebuilt(r *rebuild) bool {
-	revision := m.rebuildFrom(r)
-	set := m.ruleSets[revision]
+func (rb *rebuilder) activate(r *rebuild) bool {
+	revision := rb.firstRevision(r)
+	set := rb.m.ruleSets.need(revision)
 	if set == nil {
-		m.readRuleSet(revision)
 		return false
 	}
 	r.set = set
-	m.emit(Activate{Key: r.e.key, Rules: set})
+	rb.m.emit(Activate{Key: r.e.key, Rules: set})
 	return true
 }
 
-// rebuildFrom is the revision in force before what was read. A log that was
+// firstRevision is the revision in force before what was read. A log that was
 // purged does not say so: revisions are appended one by one, so it is the one
 // before the first change of rules that is left. If they do not lead to the
 // revision in force now, that one stands for all.
-func (m *Machine) rebuildFrom(r *rebuild) uint64 {
+func (rb *rebuilder) firstRevision(r *rebuild) uint64 {
 	if r.first <= 1 {
 		return 0
 	}
@@ -207,100 +193,105 @@ func (m *Machine) rebuildFrom(r *rebuild) uint64 {
 	return r.e.createdUnder
 }
 
-// stepRebuilt delivers what was recorded, some at a time.
-func (m *Machine) stepRebuilt(r *rebuild) {
-	if r.set == nil && !m.beginRebuilt(r) {
+// step delivers what was recorded, some at a time.
+func (rb *rebuilder) step(r *rebuild) {
+	if r.set == nil && !rb.activate(r) {
 		return
 	}
 	for len(r.e.delivered) < rebuildAhead && r.next < len(r.recorded) {
 		f := r.recorded[r.next]
 		in := rules.Input{At: f.at.logTime, Seq: f.at.seq}
 		if f.message.Kind == RulesMessage {
-			if !m.changeRebuilt(r, f, in) {
+			if !rb.applyChange(r, f, in) {
 				return
 			}
-		} else if _, ok := m.rebuildInput(r.set, &f.message, &in); ok && recalledFor(&f.message) <= r.set.Revision() {
-			m.send(r.e, in, f)
+		} else if _, ok := rb.decode(r.set, &f.message, &in); ok && recalledFor(&f.message) <= r.set.Revision() {
+			rb.m.cache.send(r.e, in, f)
 		}
 		r.next++
 	}
 	if r.next == len(r.recorded) && len(r.e.delivered) == 0 {
-		m.rebuilt(r)
+		rb.finish(r)
 	}
 }
 
-// changeRebuilt brings a change of rules to the session. It reports whether
+// applyChange brings a change of rules to the session. It reports whether
 // that is done: it may have to wait for the rule set, or for what new
 // conditions begin with.
-func (m *Machine) changeRebuilt(r *rebuild, f *flight, in rules.Input) bool {
+func (rb *rebuilder) applyChange(r *rebuild, f *flight, in rules.Input) bool {
 	revision, err := DecodeRules(f.message.Payload)
 	if err != nil || revision <= r.set.Revision() {
 		return true
 	}
-	set := m.ruleSets[revision]
+	set := rb.m.ruleSets.need(revision)
 	if set == nil {
-		m.readRuleSet(revision)
 		return false
 	}
-	plan := m.cfg.Plan(r.set, set)
+	plan := rb.m.cfg.Plan(r.set, set)
 	if plan != nil {
-		if m.replaying() {
-			if m.replay.blocks() {
+		if rb.m.backfiller.statesInUse() {
+			if rb.m.backfiller.current.blocks() {
 				return false
 			}
 			// It is ahead of its message, which may not be read before this key is
 			// there again: too much may be held for it. It begins anew then.
-			m.replay = nil
+			rb.m.backfiller.cancel()
 		}
-		m.backfillRebuilt(r, f, plan)
+		rb.startBackfill(r, f, plan)
 		r.set = set
 		return false
 	}
 	r.set = set
 	in.Kind, in.Rules = rules.RulesInput, set
-	m.send(r.e, in, f)
+	rb.m.cache.send(r.e, in, f)
 	return true
 }
 
-// backfillRebuilt steps fresh sessions of the key by what was recorded before
+// startBackfill steps fresh sessions of the key by what was recorded before
 // a change of rules, as a replay does.
-func (m *Machine) backfillRebuilt(r *rebuild, change *flight, plan *rules.Replay) {
-	reach := m.reach(change)
-	m.emit(ReplayBegin{Plan: plan, Reach: reach})
+func (rb *rebuilder) startBackfill(r *rebuild, change *flight, plan *rules.Replay) {
+	reach := rb.m.backfiller.reach(change)
+	rb.m.emit(ReplayBegin{Plan: plan, Reach: reach})
 	for _, f := range r.recorded[:r.next] {
 		if f.at.logTime <= reach.Before(plan.Spans[0]) {
 			continue
 		}
 		in := rules.Input{At: f.at.logTime, Seq: f.at.seq}
 		if f.message.Kind == RulesMessage {
-			m.replayChange(&f.message, f.at.logTime)
-		} else if _, ok := m.recordedInput(plan.Set, &f.message, &in); ok {
-			m.emit(ReplayStep{Key: r.e.key, Input: in})
+			rb.m.backfiller.replayChange(&f.message, f.at.logTime)
+		} else if _, ok := rb.m.backfiller.decode(plan.Set, &f.message, &in); ok {
+			rb.m.emit(ReplayStep{Key: r.e.key, Input: in})
 		}
 	}
-	m.emit(ReplayEnd{At: change.at.logTime, Seq: change.at.seq})
+	rb.m.emit(ReplayEnd{At: change.at.logTime, Seq: change.at.seq})
 	r.phase = readingBackfill
 }
 
-// rebuildBackfilled brings the change of rules that waited to the session.
-func (m *Machine) rebuildBackfilled(in Replayed) {
-	r := m.rebuild
+// onReplayed brings the change of rules that waited to the session.
+func (rb *rebuilder) onReplayed(in Replayed) bool {
+	if !rb.backfilling() {
+		return false
+	}
+	r := rb.current
 	f := r.recorded[r.next]
 	r.next++
 	r.phase = steppingSession
-	m.send(r.e, rules.Input{
+	rb.m.cache.send(r.e, rules.Input{
 		Kind: rules.RulesInput, At: f.at.logTime, Seq: f.at.seq, Rules: r.set, Backfill: in.Backfill.Of(r.e.key),
 	}, f)
+	return true
 }
 
-// replaying reports whether the sessions of a replay are in use.
-func (m *Machine) replaying() bool {
-	return m.replay != nil && m.replay.phase != waitingForSweeps && m.replay.phase != sweepingSlice
+// finish gives the key to what is held for it.
+func (rb *rebuilder) finish(r *rebuild) {
+	rb.current = nil
+	rb.m.checkpoints.markDirty(r.e)
+	rb.m.cache.begin(r.e, r.set.Revision(), r.deadline)
 }
 
-// rebuilt gives the key to what is held for it.
-func (m *Machine) rebuilt(r *rebuild) {
-	m.rebuild = nil
-	m.markDirty(r.e)
-	m.begin(r.e, r.set.Revision(), r.deadline)
+// backfilling reports whether the rebuild is using the driver's backfill states.
+func (rb *rebuilder) backfilling() bool {
+	return rb.current != nil && rb.current.phase == readingBackfill
 }
+
+func (rb *rebuilder) setDeadline(next int64) { rb.current.deadline = next }

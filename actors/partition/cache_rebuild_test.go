@@ -30,11 +30,11 @@ func TestRebuildBesideAnEdit(t *testing.T) {
 		want bool
 	}{{"read ahead", nil, true}, {"its message waits", &flight{}, false}} {
 		m := New(Config{Partitions: 1})
-		m.ruleSets = map[uint64]*rules.RuleSet{1: set}
-		m.replay = &replay{phase: readAhead, f: c.of, set: set}
-		m.rebuild = &rebuild{phase: steppingSession, e: &entry{key: "u"}, set: none, recorded: []*flight{change}}
-		m.pumpRebuild()
-		if got := m.rebuild.phase == readingBackfill; got != c.want {
+		m.ruleSets.byRevision = map[uint64]*rules.RuleSet{1: set}
+		m.backfiller.current = &replay{phase: readAhead, f: c.of, set: set}
+		m.rebuilder.current = &rebuild{phase: steppingSession, e: &entry{key: "u"}, set: none, recorded: []*flight{change}}
+		m.rebuilder.pump()
+		if got := m.rebuilder.current.phase == readingBackfill; got != c.want {
 			t.Errorf("%s: the key goes on: %t, want %t", c.name, got, c.want)
 		}
 	}

@@ -1,5 +1,35 @@
 package partition
 
+// checkpointer advances the checkpoint, from which the next owner replays (rule 6).
+//
+// It works in rounds. A round notes the log's floor, saves every user that is dirty at that moment, and
+// then stores the noted floor. Saves are spread over time, so that events do not queue behind them.
+//
+// Invariants: at most one round runs. Every dirty entry is in dirty or in the running round.
+type checkpointer struct {
+	m *Machine
+
+	stored  Checkpoint // last one known to be stored
+	written Checkpoint // last one sent, which may or may not be stored
+
+	dirty   []*entry // stepped since the last round began
+	evicted *entry   // placeholder in dirty for dropped entries
+
+	round      *round // nil between rounds
+	roundAt    int64  // when the last round began, by the wall clock
+	firstBegun bool   // firstRound has run
+
+	readers []asker // waiting for a read of the stored checkpoint, in order
+}
+
+// start requests the checkpoint that the takeover begins with.
+func (cp *checkpointer) start() {
+	cp.roundAt = cp.m.now
+	cp.m.emit(ReadCheckpoint{})
+}
+
+func (cp *checkpointer) restore(c Checkpoint) { cp.stored = c }
+
 // round is one checkpoint being made: every key that was dirty when it began
 // is saved, then the floor of that time is.
 type round struct {
@@ -22,98 +52,98 @@ const loadWorth = 16
 // would rewrite the same snapshots, and the next owner would load those keys in any case.
 const repeatsMin = 2
 
-// roundDue begins a round if it is worth it. A checkpoint is there to spare whoever
+// onDue begins a round if it is worth it. A checkpoint is there to spare whoever
 // takes over a replay, so it goes by how long that would take: a round costs a write
 // for each session that was touched, and most of those touched lately are touched again.
-func (m *Machine) roundDue() {
-	above := int64(m.floor().seq - m.checkpoint.Seq)
-	keys, worth := int64(len(m.dirty)), int64(m.cfg.RoundWorth)
+func (cp *checkpointer) onDue() {
+	above := int64(cp.m.log.floor().seq - cp.stored.Seq)
+	keys, worth := int64(len(cp.dirty)), int64(cp.m.cfg.RoundWorth)
 	if above >= repeatsMin*keys {
 		worth *= 2
 	}
-	if keys+above/loadWorth >= worth || m.now-m.roundAt >= int64(m.cfg.RoundWait) || m.dropped.first > 0 {
-		m.startRound()
+	if keys+above/loadWorth >= worth || cp.m.now-cp.roundAt >= int64(cp.m.cfg.RoundWait) || cp.m.eraser.dropped.first > 0 {
+		cp.startRound()
 	}
 }
 
 // spread is over how long a round spreads its saves: half of the time between two rounds,
 // so that it is never in a hurry. The first of a log has hardly anything to save.
-func (m *Machine) spread() int64 {
-	least := int64(m.cfg.RoundTime)
-	if least == 0 || m.checkpoint.Seq == 0 {
+func (cp *checkpointer) spread() int64 {
+	least := int64(cp.m.cfg.RoundTime)
+	if least == 0 || cp.stored.Seq == 0 {
 		return 0
 	}
-	return max(least, min(m.now-m.roundAt, int64(m.cfg.RoundWait))/2)
+	return max(least, min(cp.m.now-cp.roundAt, int64(cp.m.cfg.RoundWait))/2)
 }
 
 // firstRound makes the first checkpoint of a log as soon as a message is done, when there is
 // next to nothing to save: it says by which evaluation the log is decided. Who finds none
 // cannot tell what was lost from what another build decided, and raises no alarm. Rounds
 // that do not wait until they are worth it come soon enough.
-func (m *Machine) firstRound() {
-	if !m.firstBegun && m.cfg.RoundWorth > 0 && m.checkpoint.Seq == 0 && m.floor().seq > 0 {
-		m.firstBegun = true
-		m.startRound()
+func (cp *checkpointer) firstRound() {
+	if !cp.firstBegun && cp.m.cfg.RoundWorth > 0 && cp.stored.Seq == 0 && cp.m.log.floor().seq > 0 {
+		cp.firstBegun = true
+		cp.startRound()
 	}
 }
 
 // startRound begins a checkpoint round, unless one is under way or there is
 // nothing to save.
-func (m *Machine) startRound() {
-	if m.round != nil || (m.phase != running && m.phase != draining) {
+func (cp *checkpointer) startRound() {
+	if cp.round != nil || (cp.m.phase != running && cp.m.phase != draining) {
 		return
 	}
-	at := m.floor()
-	if m.cfg.Without&RuleDone != 0 {
-		at = m.read
+	at := cp.m.log.floor()
+	if cp.m.without(RuleDone) {
+		at = cp.m.log.read
 	}
-	if len(m.dirty) == 0 && !m.wanted(at) {
+	if len(cp.dirty) == 0 && !cp.wanted(at) {
 		return
 	}
-	m.round = &round{at: at, began: m.now, spread: m.spread(), count: len(m.dirty), keys: m.dirty}
-	m.roundAt = m.now
-	m.dirty = nil
-	for _, e := range m.round.keys {
+	cp.round = &round{at: at, began: cp.m.now, spread: cp.spread(), count: len(cp.dirty), keys: cp.dirty}
+	cp.roundAt = cp.m.now
+	cp.dirty = nil
+	for _, e := range cp.round.keys {
 		e.queued = false
 	}
 }
 
 // wanted reports whether a checkpoint at a place would say more than the
 // stored one: it lies after it, or differs in what is being erased.
-func (m *Machine) wanted(at mark) bool {
-	if m.mark(at).Later(m.checkpoint) || m.stale() || at.evaluation != m.checkpoint.Evaluation || m.uncompared != m.checkpoint.Uncompared {
+func (cp *checkpointer) wanted(at mark) bool {
+	if cp.recordAt(at).Later(cp.stored) || cp.m.eraser.checkpointStale() || at.evaluation != cp.stored.Evaluation || cp.m.reconciler.uncompared != cp.stored.Uncompared {
 		return true
 	}
-	for _, x := range m.erasures { // the order does not matter
-		if m.ready(x, at) {
+	for _, x := range cp.m.eraser.byKey { // the order does not matter
+		if cp.m.eraser.ready(x, at) {
 			return true
 		}
 	}
 	return false
 }
 
-// mark is the checkpoint at a place of the log, but for what is being erased.
-func (m *Machine) mark(at mark) Checkpoint {
-	return Checkpoint{Seq: at.seq, Time: at.raw, LogTime: at.logTime, Revision: at.revision, Evaluation: at.evaluation, Uncompared: m.uncompared, Transition: m.last, Losses: m.losses, Taken: at.taken, Nobody: m.nobody, Dropped: m.dropped.from(at.seq)}
+// recordAt is the checkpoint at a place of the log, but for what is being erased.
+func (cp *checkpointer) recordAt(at mark) Checkpoint {
+	return Checkpoint{Seq: at.seq, Time: at.raw, LogTime: at.logTime, Revision: at.revision, Evaluation: at.evaluation, Uncompared: cp.m.reconciler.uncompared, Transition: cp.m.publisher.last, Losses: cp.m.publisher.losses, Taken: at.taken, Nobody: cp.m.eraser.unlisted, Dropped: cp.m.eraser.dropped.from(at.seq)}
 }
 
 // markDirty notes that the key's session differs from its snapshot.
-func (m *Machine) markDirty(e *entry) {
+func (cp *checkpointer) markDirty(e *entry) {
 	e.dirty, e.record = true, nil
 	if !e.queued {
-		e.queued, e.queuedAt = true, int32(len(m.dirty))
-		m.dirty = append(m.dirty, e)
+		e.queued, e.queuedAt = true, int32(len(cp.dirty))
+		cp.dirty = append(cp.dirty, e)
 	}
 }
 
-// pumpRound saves some of the round's keys at a time and, when all are, the
+// pump saves some of the round's keys at a time and, when all are, the
 // checkpoint.
-func (m *Machine) pumpRound() {
-	r := m.round
+func (cp *checkpointer) pump() {
+	r := cp.round
 	if r == nil || r.saving {
 		return
 	}
-	for len(r.keys) > 0 && r.left < m.roundMax() && !m.paced(r) {
+	for len(r.keys) > 0 && r.left < cp.roundMax() && !cp.paced(r) {
 		e := r.keys[0]
 		r.keys[0] = nil
 		r.keys = r.keys[1:]
@@ -123,21 +153,21 @@ func (m *Machine) pumpRound() {
 		e.inRound = true
 		e.again = e.save >= giving // what is being saved was captured before
 		r.left++
-		m.requestSave(e)
+		cp.m.cache.requestSave(e)
 	}
 	if len(r.keys) > 0 || r.left > 0 {
 		return
 	}
 	// After a lost tail the place in the log has no sequence until a message
 	// was read. A checkpoint of it would send the next owner to the beginning.
-	if r.at.seq == 0 || !m.wanted(r.at) {
-		m.endRound()
+	if r.at.seq == 0 || !cp.wanted(r.at) {
+		cp.endRound()
 		return
 	}
-	r.saving, r.record = true, m.mark(r.at)
-	m.name(&r.record, r.at)
-	m.written = r.record
-	m.emit(SaveCheckpoint{Checkpoint: r.record})
+	r.saving, r.record = true, cp.recordAt(r.at)
+	cp.m.eraser.addTo(&r.record, r.at)
+	cp.written = r.record
+	cp.m.emit(SaveCheckpoint{Checkpoint: r.record})
 }
 
 // roundStep is the least time between two saves of a round that is spread over time,
@@ -146,15 +176,15 @@ const roundStep = 200
 
 // paced reports whether the round is to wait before its next save, and has itself woken
 // then. One that somebody waits for does not.
-func (m *Machine) paced(r *round) bool {
-	if m.phase != running || m.leaving > 0 || len(m.erasures) > 0 || r == m.savingFirst {
+func (cp *checkpointer) paced(r *round) bool {
+	if cp.m.phase != running || cp.m.drainer.roundsLeft > 0 || len(cp.m.eraser.byKey) > 0 || r == cp.m.reconciler.saveRound {
 		return false
 	}
 	due := r.began + r.spread*int64(r.count-len(r.keys))/int64(r.count)
-	if due <= m.now {
+	if due <= cp.m.now {
 		return false
 	}
-	m.arm(max(due, m.now+roundStep))
+	cp.m.timers.arm(max(due, cp.m.now+roundStep))
 	return true
 }
 
@@ -165,70 +195,117 @@ const lateStep = 250
 // served, all there is room for while none are. A round that has not ended when it was to
 // takes more and more: so much is new that events wait anyway, and what is not saved has
 // to be decided again after a crash.
-func (m *Machine) roundMax() int {
+func (cp *checkpointer) roundMax() int {
 	switch {
-	case m.phase == draining:
-		return m.cfg.SavesMax
-	case m.leaving > 0:
-		return m.cfg.LeaveMax
+	case cp.m.phase == draining:
+		return cp.m.cfg.SavesMax
+	case cp.m.drainer.roundsLeft > 0:
+		return cp.m.cfg.LeaveMax
 	default:
-		late := max(0, m.now-m.round.began-m.round.spread)
-		return int(min(int64(m.cfg.SavesMax), int64(m.cfg.RoundMax)*(1+late/lateStep)))
+		late := max(0, cp.m.now-cp.round.began-cp.round.spread)
+		return int(min(int64(cp.m.cfg.SavesMax), int64(cp.m.cfg.RoundMax)*(1+late/lateStep)))
 	}
 }
 
 // leaveRound tells the round that a key it waited for is saved.
-func (m *Machine) leaveRound(e *entry) {
+func (cp *checkpointer) leaveRound(e *entry) {
 	if e.inRound {
 		e.inRound = false
-		m.round.left--
+		cp.round.left--
 	}
 }
 
-// onCheckpointSaved ends the round. A refusal means that another owner is
+// onSaved ends the round. A refusal means that another owner is
 // further on, who knows nothing of erasures of this one; a doubt is settled by
 // the next round, which comes soon if an erasure waits for it.
-func (m *Machine) onCheckpointSaved(in CheckpointSaved) {
-	r := m.round
+func (cp *checkpointer) onSaved(in CheckpointSaved) {
+	r := cp.round
 	if r == nil || !r.saving {
 		return
 	}
 	switch in.Outcome {
 	case Stored:
-		m.checkpoint = r.record
-		m.forgetRules()
-		m.endNamed()
+		cp.stored = r.record
+		cp.m.editor.dropCheckpointed()
+		cp.m.eraser.onCheckpointStored()
 	case Refused:
 		if len(r.record.Erasing) > 0 {
-			m.giveUp()
+			cp.m.giveUp()
 			return
 		}
-		m.checkpoint.Erasing = nil // what is stored is the other's, and so is what that names
+		cp.stored.Erasing = nil // what is stored is the other's, and so is what that names
 	case Doubt:
-		r.final, m.erasureAfter = false, m.now+appendRetry
+		r.final = false
+		cp.m.eraser.delayRound()
 	}
-	m.endRound()
+	cp.endRound()
 }
 
-func (m *Machine) endRound() {
-	m.drainSaved = m.round.final
-	m.round = nil
+func (cp *checkpointer) endRound() {
+	cp.m.drainer.onRoundEnded(cp.round.final)
+	cp.round = nil
 }
 
-// forgetRules drops the rule sets and changes that every snapshot is past.
-func (m *Machine) forgetRules() {
-	n := 0
-	for n < len(m.changes) && m.changes[n].revision <= m.checkpoint.Revision && m.loading == 0 {
-		n++
+// startFinalRound starts the round that ends a drain. The caller has checked that there is
+// something to save.
+func (cp *checkpointer) startFinalRound() {
+	cp.startRound()
+	cp.round.final = true
+	cp.pump()
+}
+
+// onEntryDropped frees a dropped entry's memory. It still counts toward the next round.
+func (cp *checkpointer) onEntryDropped(e *entry) {
+	if e.queued {
+		cp.dirty[e.queuedAt] = cp.evicted
 	}
-	if n == 0 {
+}
+
+func (cp *checkpointer) rewindClock(back int64) {
+	cp.roundAt -= back
+	if cp.round != nil {
+		cp.round.began -= back
+	}
+}
+
+// asker is what the stored checkpoint is read for.
+type asker uint8
+
+const (
+	forReplay asker = iota
+	forSuspicion
+	forRebuild
+	forSave
+)
+
+// read reads the stored checkpoint. Whoever asks gets one that was
+// read after that.
+func (cp *checkpointer) read(who asker) {
+	cp.readers = append(cp.readers, who)
+	if len(cp.readers) == 1 {
+		cp.m.emit(ReadCheckpoint{})
+	}
+}
+
+// onRead gives the first who asked what is stored, and reads it again
+// for the next.
+func (cp *checkpointer) onRead(stored *Checkpoint) {
+	if len(cp.readers) == 0 {
 		return
 	}
-	m.changes = m.changes[n:]
-	for rev := range m.ruleSets {
-		if rev < m.checkpoint.Revision {
-			delete(m.ruleSets, rev)
-			delete(m.defined, rev)
-		}
+	who := cp.readers[0]
+	if cp.readers = cp.readers[1:]; len(cp.readers) > 0 {
+		cp.m.emit(ReadCheckpoint{})
+	}
+	switch {
+	case who == forRebuild:
+		cp.m.rebuilder.onCheckpointRead(stored)
+	case who == forSave:
+		cp.m.cache.onCheckpointRead(stored)
+	case cp.m.phase != running:
+	case who == forReplay:
+		cp.m.backfiller.onCheckpointRead(stored)
+	case who == forSuspicion:
+		cp.m.log.confirmLoss(stored)
 	}
 }

@@ -74,40 +74,7 @@ func (c Checkpoint) same(d Checkpoint) bool {
 	return lists && reflect.DeepEqual(c, d)
 }
 
-// Register is what is known of one register's last message. The zero
-// Sequence means that the register holds none; N, Kind and Position then
-// still tell the last one known, if there was one.
-type Register struct {
-	Audience membership.AudienceKey
-	Sequence uint64 // in the transitions stream
-	N        uint64
-	Position membership.Position
-	Cause    membership.Cause
-	Shadow   bool
-	Kind     membership.TransitionKind
-}
-
-// Snapshot is one key's record: its session's state with the position it was
-// taken at, and what the key's registers held.
-type Snapshot struct {
-	AppliedAt  int64  // log time of the last input applied, Unix milliseconds
-	AppliedSeq uint64 // its sequence
-	Next       int64  // next deadline, Unix milliseconds; membership.Never if none
-	Silent     int64  // since when the key is silent, log time in Unix milliseconds; membership.Never while something holds it
-	Revision   uint64 // of the rule set the state was encoded under
-	Evaluation int    // by which it was decided, and encoded
-	Losses     uint64 // Checkpoint.Losses then
-	Life       int64  // Start.Now of the machine that took it, Unix milliseconds
-	Registers  []Register
-	State      []byte
-	Trail      []byte // where the key's latest messages lie in the log, for who looks back. The machine only carries it
-}
-
-// Later reports whether s was taken after d, by applied position.
-func (s *Snapshot) Later(d *Snapshot) bool {
-	return s.AppliedAt > d.AppliedAt || s.AppliedAt == d.AppliedAt && s.AppliedSeq > d.AppliedSeq
-}
-
-func (s *Snapshot) applied() membership.Position {
-	return membership.Position{At: s.AppliedAt, Seq: s.AppliedSeq}
+// reaches reports whether the message at a place is done and saved.
+func (c *Checkpoint) reaches(at mark) bool {
+	return c.LogTime > at.logTime || c.LogTime == at.logTime && c.Seq >= at.seq
 }

@@ -8,6 +8,29 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
+// backfiller computes the initial state of new conditions from the retained log (rule 20). The driver
+// steps temporary user states through the messages before the rules message, and each user gets the
+// result with the change.
+//
+// The log is normally read ahead, beside live work, before the rules message is appended (prepare).
+// Otherwise it is read when that message arrives (start), and reading is blocked meanwhile.
+//
+// At most ReplaysMax states exist at once. With more keys, the log is read once per range of key
+// hashes, and each range is swept before the next begins. Reading resumes after the last.
+//
+// Every owner finds the same backfill (rule 21), for three reasons. The rules message determines both
+// ends of the span. The log keeps that span until the message is done ([PurgeBefore]). And the stored
+// checkpoint is read after the log: if it has reached the message, the log may have been purged, so
+// this owner gives up ([Superseded]).
+type backfiller struct {
+	m *Machine
+
+	current *replay // nil if none is running
+
+	recalls  map[uint64]*recalls // not yet stored, by revision
+	outgoing []finding           // those of them that are not yet appended
+}
+
 // replay is what a rules message waits for whose new conditions begin with
 // what the recorded log says: fresh sessions are stepped by the log's messages
 // before it, and what they hold at the end comes with the change to each key.
@@ -81,23 +104,23 @@ func hashOf(key membership.UserKey) uint64 {
 	return uint64(hash)
 }
 
-// startReplay has the blocked rules message wait for the recorded log.
-func (m *Machine) startReplay(plan *rules.Replay, set *rules.RuleSet) {
-	f := m.blocked
-	if m.arrive(f, set) {
+// start has the blocked rules message wait for the recorded log.
+func (bf *backfiller) start(plan *rules.Replay, set *rules.RuleSet) {
+	f := bf.m.editor.blocked
+	if bf.attach(f, set) {
 		return
 	}
-	m.replay = m.newReplay(plan, set, m.reach(f))
-	m.replay.f = f
-	m.recalls[set.Revision()].awaitedBy(f)
+	bf.current = bf.newBackfill(plan, set, bf.reach(f))
+	bf.current.f = f
+	bf.recalls[set.Revision()].awaitedBy(f)
 }
 
-func (m *Machine) newReplay(plan *rules.Replay, set *rules.RuleSet, reach rules.Reach) *replay {
+func (bf *backfiller) newBackfill(plan *rules.Replay, set *rules.RuleSet, reach rules.Reach) *replay {
 	r := &replay{
 		plan: plan, set: set, reach: reach, slice: slice{0, hashes},
 		keys: make(map[membership.UserKey]uint64), erased: make(map[membership.UserKey]mark),
 	}
-	for key, x := range m.erasures { // into a map; the order does not matter
+	for key, x := range bf.m.eraser.byKey { // into a map; the order does not matter
 		r.erased[key] = x.at
 	}
 	for _, span := range plan.Spans {
@@ -109,19 +132,19 @@ func (m *Machine) newReplay(plan *rules.Replay, set *rules.RuleSet, reach rules.
 }
 
 // reach is how far back a rules message at a log time has the log read.
-func (m *Machine) reach(f *flight) rules.Reach {
+func (bf *backfiller) reach(f *flight) rules.Reach {
 	reach := DecodeReach(f.message.Payload, f.at.logTime)
-	if m.cfg.Without&RuleBackfill != 0 {
+	if bf.m.without(RuleBackfill) {
 		reach.Keep = 0
 	}
 	return reach
 }
 
-// pumpReplay begins to read for the next slice once what comes before it has
+// pump begins to read for the next slice once what comes before it has
 // been brought to every key.
-func (m *Machine) pumpReplay() {
-	r := m.replay
-	if !r.blocks() || len(m.sweeps) > 0 || m.rebuild != nil && m.rebuild.phase == readingBackfill {
+func (bf *backfiller) pump() {
+	r := bf.current
+	if !r.blocks() || len(bf.m.sweeper.queue) > 0 || bf.m.rebuilder.backfilling() {
 		return
 	}
 	switch r.phase {
@@ -133,66 +156,61 @@ func (m *Machine) pumpReplay() {
 	}
 	r.phase, r.keys = readingRange, make(map[membership.UserKey]uint64)
 	r.seq, r.logTime, r.taken = 0, 0, nil
-	m.emit(ReplayBegin{Plan: r.plan, Reach: r.reach})
-	m.readRange()
+	bf.m.emit(ReplayBegin{Plan: r.plan, Reach: r.reach})
+	bf.readRange()
 }
 
-func (m *Machine) readRange() {
-	m.ranges++
-	r := m.replay
-	r.reading, r.below = m.ranges, m.read.seq+1
+func (bf *backfiller) readRange() {
+	r := bf.current
+	r.reading, r.below = bf.m.newRangeID(), bf.m.log.read.seq+1
 	if r.recent = nil; r.f != nil {
 		r.below = r.f.at.seq
 	}
-	m.emit(ReadRange{Range: m.ranges, Since: r.reach.Before(r.plan.Spans[0]), After: r.seq, Below: r.below})
+	bf.m.emit(ReadRange{Range: r.reading, Since: r.reach.Before(r.plan.Spans[0]), After: r.seq, Below: r.below})
 }
 
 // onRangeRead steps the slice's sessions by some messages of the log.
-func (m *Machine) onRangeRead(in RangeRead) {
-	if b := m.rebuild; b != nil && b.phase == readingLog && in.Range == b.reading {
-		m.rebuildRead(in)
-		return
-	}
-	r := m.replay
+func (bf *backfiller) onRangeRead(in RangeRead) {
+	r := bf.current
 	if r == nil || r.phase != readingRange || in.Range != r.reading {
 		return
 	}
 	r.first, r.used = in.First, 0
 	for i := range in.Messages {
-		m.replayMessage(&in.Messages[i], in.First)
+		bf.replayMessage(&in.Messages[i], in.First)
 	}
 	switch {
 	case in.More:
 		return
 	case !in.Done, r.f != nil && r.below < r.f.at.seq:
-		m.readRange()
+		bf.readRange()
 		return
 	case r.f == nil:
-		m.readOn()
+		bf.endReadAhead()
 		return
 	}
-	m.endReplay()
+	bf.finish()
 }
 
-// endReplay ends the sessions of a replay that has come to its message.
-func (m *Machine) endReplay() {
-	r := m.replay
+// finish ends the sessions of a replay that has come to its message.
+func (bf *backfiller) finish() {
+	r := bf.current
 	if r.seq == 0 && r.first >= r.f.at.seq && r.first > 1 && r.plan.Spans[0] != rules.Everything {
 		r.short = "the log holds no earlier messages"
 	}
-	m.sayShort()
+	bf.reportIncomplete()
 	r.phase = endingSessions
-	m.emit(ReplayEnd{At: r.f.at.logTime, Seq: r.f.at.seq})
+	bf.m.emit(ReplayEnd{At: r.f.at.logTime, Seq: r.f.at.seq})
 }
 
-// sayShort reports, once, that a backfill holds less than it asks for.
-func (m *Machine) sayShort() {
-	r := m.replay
+// reportIncomplete reports, once, that a backfill holds less than it asks for.
+func (bf *backfiller) reportIncomplete() {
+	r := bf.current
 	if r.short == "" || r.alarmed {
 		return
 	}
 	r.alarmed = true
-	m.emit(Alarm{
+	bf.m.emit(Alarm{
 		Kind: BackfillShort, Seq: r.f.at.seq,
 		Detail: fmt.Sprintf("the backfill of revision %d is incomplete: %s", r.set.Revision(), r.short),
 	})
@@ -201,8 +219,8 @@ func (m *Machine) sayShort() {
 // replayMessage steps the sessions of the message's key, if it is of interest. Log
 // time is the log's own: before the first message that is late enough, it was
 // not.
-func (m *Machine) replayMessage(msg *Message, first uint64) {
-	r, longest := m.replay, m.replay.plan.Spans[0]
+func (bf *backfiller) replayMessage(msg *Message, first uint64) {
+	r, longest := bf.current, bf.current.plan.Spans[0]
 	r.seq = msg.Seq
 	at, since := LogTime(r.logTime, msg), r.reach.Before(longest)
 	if at <= since {
@@ -213,7 +231,7 @@ func (m *Machine) replayMessage(msg *Message, first uint64) {
 	}
 	r.logTime = at
 	if msg.Kind == RulesMessage {
-		m.replayChange(msg, at)
+		bf.replayChange(msg, at)
 		return
 	}
 	if r.taken.again(msg, since) { // a link that comes again would rank above those learned of since
@@ -223,25 +241,25 @@ func (m *Machine) replayMessage(msg *Message, first uint64) {
 	if r.phase == readingRange && msg.Kind == EventMessage {
 		in.Event = r.event()
 	}
-	key, ok := m.recordedInput(r.plan.Set, msg, &in)
-	if !ok || !r.slice.has(key) || m.goneAhead(key, &in) {
+	key, ok := bf.decode(r.plan.Set, msg, &in)
+	if !ok || !r.slice.has(key) || bf.isErased(key, &in) {
 		return
 	}
 	if _, known := r.keys[key]; !known {
-		key = m.own(key)
+		key = bf.m.cache.intern(key)
 		r.keys[key] = msg.Seq
-		m.narrow()
+		bf.narrow()
 		if !r.slice.has(key) {
 			return
 		}
 	}
-	m.emit(ReplayStep{Key: key, Input: in})
+	bf.m.emit(ReplayStep{Key: key, Input: in})
 }
 
 // replayChange tells of a recorded change of rules.
-func (m *Machine) replayChange(msg *Message, at int64) {
+func (bf *backfiller) replayChange(msg *Message, at int64) {
 	if revision, err := DecodeRules(msg.Payload); err == nil {
-		m.emit(ReplayChange{Revision: revision, At: at, Seq: msg.Seq})
+		bf.m.emit(ReplayChange{Revision: revision, At: at, Seq: msg.Seq})
 	}
 }
 
@@ -255,9 +273,9 @@ func (r *replay) event() *rules.Event {
 }
 
 // narrow halves the slice until there is room for the sessions of its keys.
-func (m *Machine) narrow() {
-	r := m.replay
-	for len(r.keys)*len(r.plan.Spans) > m.cfg.ReplaysMax && r.slice.hi-r.slice.lo > 1 {
+func (bf *backfiller) narrow() {
+	r := bf.current
+	for len(r.keys)*len(r.plan.Spans) > bf.m.cfg.ReplaysMax && r.slice.hi-r.slice.lo > 1 {
 		r.slice.hi = r.slice.lo + (r.slice.hi-r.slice.lo)/2
 		var out []membership.UserKey
 		for key := range r.keys { // sorted below
@@ -268,79 +286,193 @@ func (m *Machine) narrow() {
 		slices.Sort(out)
 		for _, key := range out {
 			delete(r.keys, key)
-			m.emit(ReplayDrop{Key: key})
+			bf.m.emit(ReplayDrop{Key: key})
 		}
 	}
 }
 
 // onReplayed has the checkpoint compared before what was read is used.
-func (m *Machine) onReplayed(in Replayed) {
-	if b := m.rebuild; b != nil && b.phase == readingBackfill {
-		m.rebuildBackfilled(in)
-		return
-	}
-	if r := m.replay; r != nil && r.phase == endingSessions {
+func (bf *backfiller) onReplayed(in Replayed) {
+	if r := bf.current; r != nil && r.phase == endingSessions {
 		r.backfill, r.keys = in.Backfill, nil
 		r.phase = comparingCheckpoint
-		m.askCheckpoint(forReplay)
+		bf.m.checkpoints.read(forReplay)
 	}
 }
 
-// compareCheckpoint gives up if another owner is done with the rules message,
+// onCheckpointRead gives up if another owner is done with the rules message,
 // and uses what was read if none is.
-func (m *Machine) compareCheckpoint(stored *Checkpoint) {
-	r := m.replay
-	if stored == nil || !stored.reaches(r.f.at) || m.cfg.Without&RuleBackfill != 0 {
-		m.enforceSlice()
+func (bf *backfiller) onCheckpointRead(stored *Checkpoint) {
+	r := bf.current
+	if r == nil || r.phase != comparingCheckpoint {
 		return
 	}
-	m.giveUp()
+	if stored == nil || !stored.reaches(r.f.at) || bf.m.without(RuleBackfill) {
+		bf.applyRange()
+		return
+	}
+	bf.m.giveUp()
 }
 
-// reaches reports whether the message at a place is done and saved.
-func (c *Checkpoint) reaches(at mark) bool {
-	return c.LogTime > at.logTime || c.LogTime == at.logTime && c.Seq >= at.seq
-}
-
-// enforceSlice puts the rule set in force for the keys of the slice, and, if
+// applyRange puts the rule set in force for the keys of the slice, and, if
 // it is the last one, reads on.
-func (m *Machine) enforceSlice() {
-	r := m.replay
+func (bf *backfiller) applyRange() {
+	r := bf.current
 	if r.change == nil {
-		r.change = m.newChange(r.f, r.set)
+		r.change = bf.m.editor.newChange(r.f, r.set)
 	}
 	c := r.change
 	c.backfill, r.backfill = r.backfill, nil
 	if r.slice.hi < hashes {
 		r.phase = sweepingSlice
-		m.bring(c, r.slice)
+		bf.m.sweeper.start(c, r.slice)
 		return
 	}
-	m.replay = nil
-	m.enforce(c, r.slice)
+	bf.current = nil
+	bf.m.editor.activate(c, r.slice)
 }
 
-// revisionFor is the revision in force for a key.
-func (m *Machine) revisionFor(key membership.UserKey) uint64 {
-	if r := m.replay; r.blocks() {
-		done := r.slice.lo
-		if r.phase == sweepingSlice {
-			done = r.slice.hi
-		}
-		if hashOf(key) < done {
-			return r.set.Revision()
-		}
+// cancel drops the current backfill, if there is one.
+func (bf *backfiller) cancel() { bf.current = nil }
+
+func (bf *backfiller) onRested() {
+	if bf.current != nil {
+		bf.current.resting = false
 	}
-	return m.rules.Revision()
 }
 
-// blankRevision is the revision under which a key begins of which there is no
-// snapshot: the one before a change that has something for it.
-func (m *Machine) blankRevision(e *entry) uint64 {
-	for _, c := range m.changes {
-		if c.revision <= e.createdUnder && c.begins(e.key) != nil {
-			return c.before
+// decode reads a recorded message, which may be of no use. That a key signed
+// in says whose was what it did before.
+func (bf *backfiller) decode(set *rules.RuleSet, msg *Message, in *rules.Input) (key membership.UserKey, ok bool) {
+	var err error
+	var dropped bool
+	in.Partition = bf.m.cfg.Partition
+	switch msg.Kind {
+	case EventMessage:
+		in.Kind = rules.EventInput
+		if in.Event == nil {
+			in.Event = new(rules.Event)
 		}
+		if err = set.DecodeEventInto(in.Event, msg.Payload, msg.Encoding); err == nil {
+			dropped = bf.m.eraser.list.dropsDated(msg, in.Event.Key, in.Event.Timestamp)
+			key, in.Event.Timestamp = in.Event.Key, Occurred(in.Event.Timestamp, in.At, msg)
+		}
+	case TraitsMessage:
+		in.Kind = rules.TraitsInput
+		if in.Traits, err = rules.DecodeTraits(msg.Payload, msg.Encoding); err == nil {
+			dropped = bf.m.eraser.list.dropsDated(msg, in.Traits.Key, in.Traits.Timestamp)
+			key, in.Traits.Timestamp = in.Traits.Key, Occurred(in.Traits.Timestamp, in.At, msg)
+		}
+	case TransferMessage:
+		in.Kind = rules.TransferInput
+		if in.Transfer, err = recorded(set, msg.Payload); err == nil {
+			key, dropped = in.Transfer.To, bf.m.eraser.list.DropsTransfer(in.Transfer, msg.Seq)
+		}
+	default:
+		return "", false
 	}
-	return e.createdUnder
+	if err == nil {
+		err = bf.m.routed(key)
+	}
+	return key, err == nil && !dropped
+}
+
+// statesInUse reports whether the sessions of a replay are in use.
+func (bf *backfiller) statesInUse() bool {
+	return bf.current != nil && bf.current.phase != waitingForSweeps && bf.current.phase != sweepingSlice
+}
+
+// prepare reads the log for the next revision before that is appended, so that it need
+// not be read while messages wait. It reports whether there is nothing to wait for.
+func (bf *backfiller) prepare(revision uint64) (ready bool) {
+	if r := bf.current; r != nil {
+		return r.phase == readAhead && !r.resting && bf.recalls[revision] == nil
+	}
+	if bf.m.log.read.seq == 0 || bf.m.now-bf.m.ruleSets.defined[revision] > int64(rules.Margin(bf.m.cfg.Keep))/2 && bf.m.ruleSets.byRevision[revision] != nil {
+		return true
+	}
+	if len(bf.m.sweeper.queue) > 0 || bf.m.rebuilder.current != nil {
+		return false
+	}
+	set := bf.m.ruleSets.need(revision)
+	if set == nil {
+		return false
+	}
+	plan := bf.m.cfg.Plan(bf.m.editor.active, set)
+	if plan == nil {
+		return true
+	}
+	r := bf.newBackfill(plan, set, rules.Reach{Until: bf.m.ruleSets.defined[revision], Keep: bf.m.cfg.Keep})
+	r.phase = readingRange
+	bf.current = r
+	bf.m.emit(ReplayBegin{Plan: plan, Reach: r.reach})
+	bf.readRange()
+	return false
+}
+
+// blocks reports whether a rules message waits for the replay.
+func (r *replay) blocks() bool { return r != nil && r.f != nil }
+
+// attach has a rules message wait for what was read ahead of it, if that is what it
+// asks for.
+func (bf *backfiller) attach(f *flight, set *rules.RuleSet) bool {
+	r := bf.current
+	if r == nil || r.set.Revision() != set.Revision() || r.reach != DecodeReach(f.message.Payload, f.at.logTime) {
+		return false
+	}
+	r.f = f
+	bf.recalls[set.Revision()].awaitedBy(f)
+	if r.phase == readAhead {
+		bf.finish()
+	}
+	return true
+}
+
+// follow has a replay that is ahead of its message go on with the log's messages as they
+// come, so that nothing is left to be read while others wait.
+func (bf *backfiller) follow(msg *Message) {
+	r := bf.current
+	switch {
+	case r == nil || r.f != nil || msg.Kind == RulesMessage || bf.m.without(RuleFollow):
+	case r.phase == readAhead:
+		bf.replayMessage(msg, 0)
+	default:
+		r.recent = append(r.recent, *msg)
+	}
+}
+
+// endReadAhead has read all that there was when it began. What the sessions recall of the last of it
+// comes before a rest is over.
+func (bf *backfiller) endReadAhead() {
+	r := bf.current
+	for i := range r.recent {
+		bf.replayMessage(&r.recent[i], 0)
+	}
+	r.phase, r.recent, r.events, r.resting = readAhead, nil, nil, true
+	bf.m.emit(Rest{})
+}
+
+// onErasure forgets what was read of a key before the place of its erasure. A resumed
+// erasure may find a key that has only later messages, which stay.
+func (bf *backfiller) onErasure(x *erasure) {
+	r := bf.current
+	if r == nil {
+		return
+	}
+	r.erased[x.key] = x.at
+	if first, read := r.keys[x.key]; read && first < x.at.seq {
+		delete(r.keys, x.key)
+		bf.m.emit(ReplayDrop{Key: x.key})
+	}
+}
+
+// isErased reports whether a recorded input goes with its key's erasure, which may still be
+// under way, or comes by a link from before it (rule 19).
+func (bf *backfiller) isErased(key membership.UserKey, in *rules.Input) bool {
+	place, erasing := bf.current.erased[key]
+	_, listed := bf.m.eraser.erasedSince(key, membership.Position{At: in.At, Seq: in.Seq}, bf.m.log.read.seq)
+	if listed || in.Seq < place.seq {
+		return true
+	}
+	return in.Kind == rules.TransferInput && (erasing && in.Transfer.Link.At <= place.logTime || bf.m.eraser.followsErasedLink(in.Transfer, in.At))
 }

@@ -56,21 +56,21 @@ type recalls struct {
 	f    *flight // the change in this log, which is not done before they are stored
 }
 
-func (m *Machine) onRecalled(in Recalled) {
-	r := m.replay
+func (bf *backfiller) onRecalled(in Recalled) {
+	r := bf.current
 	token, err := subject.Encode(string(in.To))
-	if err != nil || r == nil || r.set.Revision() != in.Revision || m.cfg.Without&RuleRecall != 0 {
+	if err != nil || r == nil || r.set.Revision() != in.Revision || bf.m.without(RuleRecall) {
 		return
 	}
-	of := m.recalls[in.Revision]
+	of := bf.recalls[in.Revision]
 	if of == nil {
 		of = &recalls{}
-		m.recalls[in.Revision] = of
+		bf.recalls[in.Revision] = of
 	}
 	of.left++
 	of.awaitedBy(r.f)
-	m.findings = append(m.findings, finding{in.Seq, AppendTransfer{To: subject.Partition(token, m.cfg.Partitions), Keep: m.cfg.Keep, Transfer: Transfer{
-		Sender: m.cfg.Partition, Position: RecallPosition(in.Revision, in.Span), Payload: in.Payload,
+	bf.outgoing = append(bf.outgoing, finding{in.Seq, AppendTransfer{To: subject.Partition(token, bf.m.cfg.Partitions), Keep: bf.m.cfg.Keep, Transfer: Transfer{
+		Sender: bf.m.cfg.Partition, Position: RecallPosition(in.Revision, in.Span), Payload: in.Payload,
 	}}})
 }
 
@@ -81,22 +81,22 @@ type finding struct {
 }
 
 // pumpRecalls appends what was recalled, none ahead of what the same log was given before.
-func (m *Machine) pumpRecalls() {
-	for len(m.findings) > 0 && !m.overtakes(&m.findings[0]) {
-		m.emit(m.findings[0].append)
-		m.findings = m.findings[1:]
+func (bf *backfiller) pumpRecalls() {
+	for len(bf.outgoing) > 0 && !bf.overtakes(&bf.outgoing[0]) {
+		bf.m.emit(bf.outgoing[0].append)
+		bf.outgoing = bf.outgoing[1:]
 	}
 }
 
 // overtakes reports whether a message at or before that of a finding has given its log
 // something that is not stored there, or still may.
-func (m *Machine) overtakes(x *finding) bool {
-	for f := m.undone.first; f != nil && f.at.seq <= x.seq; f = f.next {
+func (bf *backfiller) overtakes(x *finding) bool {
+	for f := bf.m.log.inFlight.first; f != nil && f.at.seq <= x.seq; f = f.next {
 		if f.gives > 0 {
 			return true
 		}
 	}
-	s := m.senders[x.append.To]
+	s := bf.m.merger.outboxes[x.append.To]
 	return s != nil && len(s.queue) > 0 && s.queue[0].f.at.seq <= x.seq
 }
 
@@ -108,14 +108,14 @@ func (r *recalls) awaitedBy(f *flight) {
 	}
 }
 
-func (m *Machine) recallStored(revision uint64) {
-	of := m.recalls[revision]
+func (bf *backfiller) onRecallStored(revision uint64) {
+	of := bf.recalls[revision]
 	if of == nil {
 		return
 	}
 	if of.left--; of.left == 0 {
-		delete(m.recalls, revision)
-		m.release(of.f)
+		delete(bf.recalls, revision)
+		bf.m.log.release(of.f)
 	}
 }
 

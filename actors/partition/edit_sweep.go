@@ -6,33 +6,22 @@ import (
 	"slices"
 
 	"github.com/usher-audiences/usher/actors/internal/keyindex"
-	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// change is a rule set put in force by the log since the checkpoint.
-type change struct {
-	revision uint64
-	before   uint64 // the revision it follows
-	at       mark
-	rules    *rules.RuleSet
-	f        *flight
-	// backfill is what new conditions begin with, until the change has been
-	// brought to every key. It is nil if they begin with nothing.
-	backfill rules.Backfills
-}
+// sweeper brings each rule change to every user, including those who get no message.
+//
+// Busy entries get the change at once, in order with their other inputs. Idle active users are marked
+// as behind, and catch up before their next input or a few at a time. Stored users are found by a scan
+// and loaded while the cache has spare capacity; see [editor.sendMissed].
+//
+// Invariant: sweeps run one at a time in log order, and each holds its rules message in flight.
+type sweeper struct {
+	m *Machine
 
-// begins is what new conditions of a key begin with, nil for nothing.
-func (c *change) begins(key membership.UserKey) *rules.Backfill {
-	if c.backfill == nil {
-		return nil
-	}
-	return c.backfill.Of(key)
-}
-
-// input is the change as one key sees it.
-func (c *change) input(key membership.UserKey) rules.Input {
-	return rules.Input{Kind: rules.RulesInput, At: c.at.logTime, Seq: c.at.seq, Rules: c.rules, Backfill: c.begins(key)}
+	queue    []*sweep // the first is running
+	revision uint64   // of the last finished sweep
+	finished int      // number of finished sweeps
 }
 
 // sweep brings every key of the partition to a revision, also those that are
@@ -52,68 +41,9 @@ type sweep struct {
 	unseen map[membership.UserKey]struct{}
 }
 
-// rulesRead takes a rules message: reading stops until its rule set is there.
-// A revision that is not newer is ignored (rule 12).
-func (m *Machine) rulesRead(f *flight) {
-	rev, err := DecodeRules(f.message.Payload)
-	if err != nil {
-		m.reject(f, err)
-		return
-	}
-	if rev <= m.rules.Revision() && m.cfg.Without&RuleRevision == 0 {
-		return
-	}
-	f.hold()
-	m.blocked = f
-	if set := m.ruleSets[rev]; set != nil {
-		m.applyRules(set)
-		return
-	}
-	m.readRuleSet(rev)
-}
-
-func (m *Machine) rulesWanted(f *flight) uint64 {
-	rev, err := DecodeRules(f.message.Payload)
-	if err != nil {
-		panic("partition: a rules message that was decoded cannot be decoded")
-	}
-	return rev
-}
-
-// applyRules puts a rule set in force at the blocked message's position, at
-// once or after a replay.
-func (m *Machine) applyRules(set *rules.RuleSet) {
-	if m.blocked.at.seq > 1 { // else nothing is recorded
-		if plan := m.cfg.Plan(m.rules, set); plan != nil {
-			m.startReplay(plan, set)
-			return
-		}
-	}
-	m.replay = nil // of another revision
-	m.enforce(m.newChange(m.blocked, set), slice{0, hashes})
-}
-
-func (m *Machine) newChange(f *flight, set *rules.RuleSet) *change {
-	c := &change{revision: set.Revision(), before: m.rules.Revision(), at: f.at, rules: set, f: f}
-	c.at.revision = set.Revision()
-	m.changes = append(m.changes, c)
-	return c
-}
-
-// enforce puts a change in force for the last slice of the keys, which mostly
-// is all of them, and reads on.
-func (m *Machine) enforce(c *change, of slice) {
-	m.blocked = nil
-	m.rules = c.rules
-	m.read.revision, c.f.at.revision = c.revision, c.revision
-	m.bring(c, of)
-	m.release(c.f)
-	m.readBacklog()
-}
-
-// bring delivers a change to the keys in hand, and begins a sweep over all
+// start delivers a change to the keys in hand, and begins a sweep over all
 // others.
-func (m *Machine) bring(c *change, of slice) {
+func (sw *sweeper) start(c *change, of slice) {
 	s := &sweep{change: c, slice: of}
 	if c.backfill != nil {
 		s.unseen = make(map[membership.UserKey]struct{})
@@ -122,7 +52,7 @@ func (m *Machine) bring(c *change, of slice) {
 		}
 	}
 	var busy []*entry
-	for _, e := range m.keys { // sorted below
+	for _, e := range sw.m.cache.entries { // sorted below
 		if !of.has(e.key) {
 			continue
 		}
@@ -133,48 +63,30 @@ func (m *Machine) bring(c *change, of slice) {
 	}
 	slices.SortFunc(busy, func(a, b *entry) int { return cmp.Compare(a.key, b.key) })
 	for _, e := range busy {
-		m.deliver(e.key, c.input(e.key), c.f)
+		sw.m.cache.deliver(e.key, c.input(e.key), c.f)
 	}
-	for e := m.recent.first; e != nil; e = e.next {
+	for e := sw.m.cache.lru.first; e != nil; e = e.next {
 		if of.has(e.key) && e.rests() {
 			e.behind = append(e.behind, c)
 			s.behind = append(s.behind, e)
 		}
 	}
 	c.f.hold()
-	m.sweeps = append(m.sweeps, s)
+	sw.queue = append(sw.queue, s)
 }
 
-// readBacklog takes the messages that came while reading was blocked.
-func (m *Machine) readBacklog() {
-	messages := m.backlog.messages
-	m.backlog = backlog{}
-	for i, msg := range messages {
-		if m.waits() {
-			m.backlog.add(messages[i:]...)
-			return
-		}
-		m.onMessage(msg)
-	}
-}
-
-// entries returns all entries in the order of their keys.
-func (m *Machine) entries() []*entry {
-	return slices.SortedFunc(maps.Values(m.keys), func(a, b *entry) int { return cmp.Compare(a.key, b.key) })
-}
-
-// sweepHeads takes what the scan of the first sweep found. A key that another
+// onScanned takes what the scan of the first sweep found. A key that another
 // owner has brought to the revision may have a deadline that only it knew.
-func (m *Machine) sweepHeads(in SnapshotsScanned) {
-	s := m.sweeps[0]
+func (sw *sweeper) onScanned(in SnapshotsScanned) {
+	s := sw.queue[0]
 	for _, h := range in.Heads {
-		m.stored.add(h.Key)
+		sw.m.scanner.saved.add(h.Key)
 		switch {
-		case h.Unusable && m.cfg.Without&RuleRebuild != 0:
+		case h.Unusable && sw.m.without(RuleRebuild):
 		case h.Revision < s.change.revision && s.slice.has(h.Key):
 			s.keys.Push(string(h.Key))
-		case !h.Unusable && m.keys[h.Key] == nil:
-			m.timers.idleAtLatest(h.Key, h.Next)
+		case !h.Unusable && sw.m.cache.entries[h.Key] == nil:
+			sw.m.timers.idleAtLatest(h.Key, h.Next)
 		}
 		delete(s.unseen, h.Key)
 	}
@@ -188,35 +100,34 @@ func (m *Machine) sweepHeads(in SnapshotsScanned) {
 	}
 }
 
-// pumpSweep goes on with the first sweep, some keys at a time.
-func (m *Machine) pumpSweep() {
-	if len(m.sweeps) == 0 {
+// pump goes on with the first sweep, some keys at a time.
+func (sw *sweeper) pump() {
+	if len(sw.queue) == 0 {
 		return
 	}
-	s := m.sweeps[0]
+	s := sw.queue[0]
 	if s.scan == 0 {
-		m.scans++
-		s.scan = m.scans
-		m.emit(ScanSnapshots{Scan: s.scan})
+		s.scan = sw.m.newScanID()
+		sw.m.emit(ScanSnapshots{Scan: s.scan})
 	}
 	if len(s.behind) > 0 && !s.resting {
 		s.resting = true
-		m.emit(Rest{})
+		sw.m.emit(Rest{})
 	}
-	for s.keys.Len() > 0 && m.spares() {
+	for s.keys.Len() > 0 && sw.m.cache.hasSpareCapacity() {
 		key := membership.UserKey(s.keys.Pop())
-		e := m.keys[key]
+		e := sw.m.cache.entries[key]
 		if e == nil { // else it is given the change when its turn comes
-			e = m.entry(key)
+			e = sw.m.cache.entry(key)
 		}
 		s.await(e)
 	}
 	if s.scanned && s.keys.Len() == 0 && s.loading == 0 && len(s.behind) == 0 {
-		m.sweeps = m.sweeps[1:]
+		sw.queue = sw.queue[1:]
 		s.change.backfill = nil // every key of the slice has been given its own
-		m.swept = s.change.revision
-		m.sweepsDone++
-		m.release(s.change.f)
+		sw.revision = s.change.revision
+		sw.finished++
+		sw.m.log.release(s.change.f)
 	}
 }
 
@@ -228,13 +139,6 @@ func (s *sweep) await(e *entry) {
 	}
 }
 
-// spares reports whether one more key may be loaded that nobody waits for. What it comes to,
-// transitions and a snapshot, stands before the next events' in the server's queues.
-func (m *Machine) spares() bool {
-	most := 4 * m.cfg.LoadsMax
-	return m.loading < m.cfg.LoadsMax && m.evicting < most && m.unacked < most
-}
-
 // behindMax is how many active keys are given a change at a time. Of very many audiences there are
 // fewer keys, at least one: events wait while behindAudiencesMax are decided, some milliseconds.
 const (
@@ -244,19 +148,16 @@ const (
 
 // onRested gives a change to some of the active keys that nobody has touched since, and has a
 // replay that is ahead know all that was recalled.
-func (m *Machine) onRested() {
-	if m.replay != nil {
-		m.replay.resting = false
-	}
-	if len(m.sweeps) == 0 || !m.sweeps[0].resting {
+func (sw *sweeper) onRested() {
+	if len(sw.queue) == 0 || !sw.queue[0].resting {
 		return
 	}
-	s := m.sweeps[0]
+	s := sw.queue[0]
 	s.resting = false
 	most := min(behindMax, behindAudiencesMax/(len(s.change.rules.Audiences())+1))
 	n := min(len(s.behind), max(1, most))
 	for _, e := range s.behind[:n] {
-		m.catchUp(e)
+		sw.catchUp(e)
 	}
 	s.behind = s.behind[n:]
 }
@@ -264,37 +165,44 @@ func (m *Machine) onRested() {
 // catchUp gives an active key the changes that it is behind of. Whatever else comes to
 // it, or asks what it holds, comes after them: so they take effect at one place of the
 // log for every key, though not all are stepped there.
-func (m *Machine) catchUp(e *entry) {
+func (sw *sweeper) catchUp(e *entry) {
 	behind := e.behind
 	e.behind = nil
 	for _, c := range behind {
-		m.deliver(e.key, c.input(e.key), c.f)
+		sw.m.cache.deliver(e.key, c.input(e.key), c.f)
 	}
 }
 
-// rulesLost is after how long, in milliseconds, a revision that has not come back through
-// the log is appended again. One that comes twice is ignored.
-const rulesLost = 10_000
+// abandon drops all sweeps and returns their rules messages.
+func (sw *sweeper) abandon() map[*flight]struct{} {
+	flights := make(map[*flight]struct{})
+	for _, s := range sw.queue {
+		flights[s.change.f] = struct{}{}
+		for _, e := range s.behind {
+			e.behind = nil
+		}
+	}
+	sw.queue = nil
+	return flights
+}
 
-// appendRules appends the next revision that the definitions have and the log lacks (rule
-// 12), when the one before has come back through the log: none can be read ahead of before.
-func (m *Machine) appendRules() {
-	next := m.rules.Revision() + 1
-	if m.phase != running || m.leaving > 0 || !m.caught || m.appending || m.blocked != nil || next > m.head {
-		return
-	}
-	if next <= m.appended && m.now < m.appendAt+rulesLost {
-		return
-	}
-	if m.ahead(next) {
-		m.appending = true
-		m.emit(AppendRules{Revision: next, Keep: m.cfg.Keep, Together: m.cfg.Without&RuleTogether == 0})
+// scanning reports whether a scan belongs to the current sweep.
+func (sw *sweeper) scanning(scan int) bool { return len(sw.queue) > 0 && scan == sw.queue[0].scan }
+
+// onLoading makes the current sweep wait for a user that is loading from an older revision. The
+// scan may not report that user, if another owner has saved a newer snapshot since.
+func (sw *sweeper) onLoading(e *entry, revision uint64) {
+	if len(sw.queue) > 0 && revision < sw.queue[0].change.revision {
+		sw.queue[0].await(e)
 	}
 }
 
-func (m *Machine) onRulesAppended(in RulesAppended) {
-	m.appending = false
-	if in.Outcome == Stored {
-		m.appended, m.appendAt = in.Revision, m.now
+// onActive ends the sweep's wait for a user.
+func (sw *sweeper) onActive(e *entry) {
+	if e.swept {
+		e.swept = false
+		if len(sw.queue) > 0 { // a drain abandons sweeps
+			sw.queue[0].loading--
+		}
 	}
 }

@@ -6,6 +6,24 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
+// upgrader moves the partition to this build's evaluation version. If the checkpoint names another
+// version, every user's memberships are re-evaluated at one position, right after the checkpoint's
+// message. Later messages are evaluated by the new version only.
+//
+// Reading does not wait: a user with a message is re-evaluated before it, and the others are loaded a
+// few at a time, as in a sweep.
+//
+// The upgrade holds a flight at its position, so checkpoints name the new version only once all users
+// are done. An owner that takes over midway starts again, and skips the users whose snapshots are current.
+//
+// If the earlier owners crashed, they also evaluated messages after their checkpoint, and membership
+// records may disagree with the new state. So a reconciliation follows the catch-up (rule 25).
+type upgrader struct {
+	m *Machine
+
+	current *upgrade // nil if none is running
+}
+
 // upgrade brings the partition to this build's evaluation. The checkpoint says by
 // which the owners before decided; if that is another, the session of every key
 // decides all of its memberships anew, at one place: right after the message at the
@@ -32,114 +50,68 @@ type upgrade struct {
 // is after all those of the message at the place.
 const anewOrder = 1 << 20
 
-// formerSet names a rule set that was compiled for another evaluation.
-type formerSet struct {
-	revision   uint64
-	evaluation int
+func (up *upgrader) start() {
+	up.current = &upgrade{f: up.m.log.setEvaluation()}
+	up.m.reconciler.markUncompared()
 }
 
-// ruleSetOf is one of those, nil before it is read, with the keys that wait for it.
-type ruleSetOf struct {
-	set     *rules.RuleSet
-	waiting []*entry
-}
-
-func (m *Machine) beginUpgrade() {
-	f := &flight{before: m.read, pending: 1}
-	m.read.evaluation = m.cfg.Evaluation
-	f.at = m.read
-	m.undone.push(f)
-	m.upgrade, m.uncompared = &upgrade{f: f}, true
-}
-
-// decideLater has a key decided anew. Owners that never came to a checkpoint may have
+// enqueue has a key decided anew. Owners that never came to a checkpoint may have
 // left some, too.
-func (m *Machine) decideLater(key membership.UserKey) {
-	if m.upgrade == nil {
-		m.entry(key)
+func (up *upgrader) enqueue(key membership.UserKey) {
+	if up.current == nil {
+		up.m.cache.entry(key)
 		return
 	}
-	m.upgrade.keys.Push(string(key))
-	m.upgrade.found++
+	up.current.keys.Push(string(key))
+	up.current.found++
 }
 
-// pumpUpgrade loads some keys at a time, as few as a sweep does.
-func (m *Machine) pumpUpgrade() {
-	u := m.upgrade
+// pump loads some keys at a time, as few as a sweep does.
+func (up *upgrader) pump() {
+	u := up.current
 	if u == nil {
 		return
 	}
-	for u.keys.Len() > 0 && m.spares() {
-		m.entry(membership.UserKey(u.keys.Pop()))
+	for u.keys.Len() > 0 && up.m.cache.hasSpareCapacity() {
+		up.m.cache.entry(membership.UserKey(u.keys.Pop()))
 	}
-	if m.deadlines == 0 && u.keys.Len() == 0 && !u.scanned {
+	if up.m.scanner.takeoverScan == 0 && u.keys.Len() == 0 && !u.scanned {
 		u.scanned = true
-		m.release(u.f)
+		up.m.log.release(u.f)
 	}
 	if !u.f.listed {
-		m.upgrade = nil
+		up.current = nil
 	}
 }
 
-// awaitAnew has an upgrade wait for a key that begins to load, and endAnew no longer:
+// onLoading has an upgrade wait for a key that begins to load, and endAnew no longer:
 // its session has been given what it has to decide anew.
-func (m *Machine) awaitAnew(e *entry) {
-	if m.upgrade != nil && m.upgrade.f.listed && !e.upgrades {
+func (up *upgrader) onLoading(e *entry) {
+	if up.current != nil && up.current.f.listed && !e.upgrades {
 		e.upgrades = true
-		m.upgrade.f.hold()
+		up.current.f.hold()
 	}
 }
 
-func (m *Machine) endAnew(e *entry) {
+func (up *upgrader) onActive(e *entry) {
 	if e.upgrades {
 		e.upgrades = false
-		m.release(m.upgrade.f)
+		up.m.log.release(up.current.f)
 	}
 }
 
-// formerSet returns the rule set under which a snapshot of another evaluation was
-// taken. The entry waits for it if it is not there.
-func (m *Machine) formerSet(e *entry, s *Snapshot) *rules.RuleSet {
-	id := formerSet{s.Revision, s.Evaluation}
-	of := m.former[id]
-	if of == nil {
-		of = &ruleSetOf{}
-		m.former[id] = of
-		m.emit(ReadRuleSet{Revision: id.revision, Evaluation: id.evaluation})
-	}
-	if of.set == nil {
-		e.loaded = s
-		of.waiting = append(of.waiting, e)
-	}
-	return of.set
-}
-
-func (m *Machine) formerRead(set *rules.RuleSet) {
-	of := m.former[formerSet{set.Revision(), set.Evaluation()}]
-	if of == nil {
-		return
-	}
-	waiting := of.waiting
-	of.set, of.waiting = set, nil
-	for _, e := range waiting {
-		if e.phase == loading && e.loaded != nil {
-			m.activate(e, e.loaded)
-		}
-	}
-}
-
-// decideAnew has a session that was decided by another evaluation decide by this one.
-func (m *Machine) decideAnew(e *entry) {
+// reevaluate has a session that was decided by another evaluation decide by this one.
+func (up *upgrader) reevaluate(e *entry) {
 	if e.anew == nil {
 		return
 	}
 	in := rules.Input{Kind: rules.RulesInput, Rules: e.anew, Follows: true, Order: anewOrder}
 	e.anew = nil
 	var f *flight
-	if m.upgrade != nil {
-		f = m.upgrade.f
+	if up.current != nil {
+		f = up.current.f
 		in.At, in.Seq = f.at.logTime, f.at.seq
 		f.hold()
 	}
-	m.send(e, in, f)
+	up.m.cache.send(e, in, f)
 }

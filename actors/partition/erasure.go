@@ -7,6 +7,35 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
+// eraser erases users (rule 11).
+//
+//  1. onForget registers the request, and appendMarker appends a tick to the log. That marker is the
+//     erasure's position: earlier data is deleted, and later input is held and then starts an empty state.
+//  2. Once everything before the marker is done, a checkpoint at or after it names the erasure (addTo).
+//  3. When that checkpoint is stored, the user's actor is stopped without saving, and the driver deletes
+//     the data ([Erase]).
+//  4. onErased answers the request and releases the held input.
+//
+// Invariant: nothing is deleted before step 3. So no owner starts at or before a deleted message and
+// takes it for lost, and an owner that takes over midway finishes the erasure.
+type eraser struct {
+	m *Machine
+
+	byKey     map[membership.UserKey]*erasure // in progress
+	inherited map[string]mark                 // by hash: positions of other owners' erasures whose keys have not been seen
+	blocking  int                             // entries that block reading; see blockLog
+
+	markers     uint64 // number of markers appended
+	markerAfter int64  // no marker before this wall-clock time
+	roundAfter  int64  // no round for erasures before this wall-clock time
+
+	list     *ErasureList // nil without Config.ErasureList
+	unlisted []Nobody     // see Checkpoint.Nobody; shared with checkpoints, so never changed in place
+	storing  []*flight    // waiting for TombstonesStored
+	edited   uint64       // see ErasuresRead.Edited
+	dropped  dropped
+}
+
 // erasure is one key on its way out (rule 11). It has a place in the log, a
 // tick that this machine appended after it was asked for: what lies before the
 // place goes, what comes after it the key begins anew with, and is held until
@@ -38,235 +67,224 @@ func (x *erasure) erase() Erase {
 }
 
 // onForget erases a key once nothing is under way for it.
-func (m *Machine) onForget(in Forget) {
-	if m.phase != running {
-		m.emit(Forgotten{ID: in.ID, Unavailable: true})
+func (er *eraser) onForget(in Forget) {
+	if er.m.phase != running {
+		er.m.emit(Forgotten{ID: in.ID, Unavailable: true})
 		return
 	}
-	switch x := m.erasures[in.Key]; {
+	switch x := er.byKey[in.Key]; {
 	case x == nil:
-		m.erasures[in.Key] = &erasure{key: in.Key, ids: []uint64{in.ID}, number: m.places + 1}
-	case x.number > m.places:
+		er.byKey[in.Key] = &erasure{key: in.Key, ids: []uint64{in.ID}, number: er.markers + 1}
+	case x.number > er.markers:
 		x.ids = append(x.ids, in.ID)
 	default:
 		x.later = append(x.later, in.ID)
 	}
 }
 
-// pumpErasures goes on with the erasures as far as it can.
-func (m *Machine) pumpErasures() {
-	m.askPlace()
-	if m.round != nil || len(m.erasures) == 0 && !m.stale() {
+// pump goes on with the erasures as far as it can.
+func (er *eraser) pump() {
+	er.appendMarker()
+	if er.m.checkpoints.round != nil || len(er.byKey) == 0 && !er.checkpointStale() {
 		return
 	}
-	if m.erasureAfter > m.now {
-		m.arm(m.erasureAfter)
+	if er.roundAfter > er.m.now {
+		er.m.timers.arm(er.roundAfter)
 		return
 	}
-	for _, x := range m.sortedErasures() {
-		if !m.ready(x, m.floor()) {
+	for _, x := range er.sorted() {
+		if !er.ready(x, er.m.log.floor()) {
 			continue
 		}
-		if m.cfg.Without&RuleForget == 0 {
-			m.startRound()
+		if !er.m.without(RuleForget) {
+			er.m.checkpoints.startRound()
 			return
 		}
-		m.end(x)
+		er.startDeletion(x)
 	}
-	if m.stale() {
-		m.startRound()
+	if er.checkpointStale() {
+		er.m.checkpoints.startRound()
 	}
 }
 
-func (m *Machine) sortedErasures() []*erasure {
-	if len(m.erasures) == 0 {
+func (er *eraser) sorted() []*erasure {
+	if len(er.byKey) == 0 {
 		return nil
 	}
-	out := make([]*erasure, 0, len(m.erasures))
-	for _, x := range m.erasures { // sorted below
+	out := make([]*erasure, 0, len(er.byKey))
+	for _, x := range er.byKey { // sorted below
 		out = append(out, x)
 	}
 	slices.SortFunc(out, func(a, b *erasure) int { return cmp.Compare(a.key, b.key) })
 	return out
 }
 
-// askPlace appends a tick that gives erasures their place, one at a time.
-func (m *Machine) askPlace() {
-	if m.phase != running || !m.opened || m.blocked != nil || m.suspicion != nil || m.paused {
+// appendMarker appends a tick that gives erasures their place, one at a time.
+func (er *eraser) appendMarker() {
+	if er.m.phase != running || !er.m.log.opened || er.m.editor.blocked != nil || er.m.log.suspected != nil || er.m.log.paused {
 		return
 	}
 	waiting := false
-	for _, x := range m.erasures { // the order does not matter
+	for _, x := range er.byKey { // the order does not matter
 		waiting = waiting || x.at.seq == 0
 	}
-	waiting = waiting || m.reconciliation.placeWanted()
+	waiting = waiting || er.m.reconciler.current.placeWanted()
 	if !waiting {
 		return
 	}
-	if m.placeAfter <= m.now {
-		m.places++
-		m.placeAfter = m.now + tickLost
-		m.emit(AppendTick{Place: Place{Life: m.life, Number: m.places}, Erasures: m.record()})
+	if er.markerAfter <= er.m.now {
+		er.markers++
+		er.markerAfter = er.m.now + tickLost
+		er.m.emit(AppendTick{Place: Place{Life: er.m.life, Number: er.markers}, Erasures: er.record()})
 	}
-	m.arm(m.placeAfter)
+	er.m.timers.arm(er.markerAfter)
 }
 
-// placeRead gives those erasures their place that waited for it.
-func (m *Machine) placeRead(p Place, f *flight) {
-	if p.Life != m.life {
+// onMarker gives those erasures their place that waited for it.
+func (er *eraser) onMarker(p Place, f *flight) {
+	if p.Life != er.m.life {
 		return // another owner's
 	}
-	m.placeAfter = 0
-	if r := m.reconciliation; r.placeWanted() && r.place <= p.Number {
-		r.f = f
-	}
-	for _, x := range m.sortedErasures() {
+	er.markerAfter = 0
+	er.m.reconciler.onMarker(p, f)
+	for _, x := range er.sorted() {
 		if x.at.seq > 0 || x.number > p.Number {
 			continue
 		}
 		x.at = f.at
-		m.place(m.entry(x.key), x)
+		er.attach(er.m.cache.entry(x.key), x)
 	}
 }
 
-// place holds the entry's inputs from the erasure's place on.
-func (m *Machine) place(e *entry, x *erasure) {
-	m.replay.erasedAhead(m, x)
+// attach holds the entry's inputs from the erasure's place on.
+func (er *eraser) attach(e *entry, x *erasure) {
+	er.m.backfiller.onErasure(x)
 	e.erasure = x
 	if e.phase == active {
-		m.claim(e)
+		er.m.cache.pin(e)
 	}
-}
-
-// claim keeps an active session from being passivated.
-func (m *Machine) claim(e *entry) {
-	if e.evicting {
-		e.evicting = false
-		m.evicting--
-	}
-	m.recent.remove(e)
 }
 
 // ready reports whether a checkpoint at a place may name the erasure: all that
 // lies before its own place is done.
-func (m *Machine) ready(x *erasure, at mark) bool {
-	e := m.keys[x.key]
+func (er *eraser) ready(x *erasure, at mark) bool {
+	e := er.m.cache.entries[x.key]
 	if x.at.seq == 0 || x.phase == ending || e.phase != active || e.save != notSaving {
 		return false
 	}
-	if m.cfg.Without&RuleForget != 0 {
+	if er.m.without(RuleForget) {
 		return len(e.delivered) == 0
 	}
-	c := m.mark(at)
+	c := er.m.checkpoints.recordAt(at)
 	return e.quiet() && c.reaches(x.at)
 }
 
-// name adds to a checkpoint which erasures are under way. It may not name a
+// addTo adds to a checkpoint which erasures are under way. It may not name a
 // transition that one of them erases.
-func (m *Machine) name(c *Checkpoint, at mark) {
+func (er *eraser) addTo(c *Checkpoint, at mark) {
 	c.Erasing = nil
-	for _, x := range m.sortedErasures() {
-		if m.ready(x, at) {
+	for _, x := range er.sorted() {
+		if er.ready(x, at) {
 			x.phase = named
 		}
 		if x.phase == unnamed {
 			continue
 		}
-		if m.last.Register.Key == x.key {
-			m.last = StoredTransition{}
-		}
+		er.m.publisher.forgetLast(x.key)
 		c.Erasing = append(c.Erasing, x.erase())
 	}
-	c.Transition = m.last
+	c.Transition = er.m.publisher.last
 }
 
-// endNamed ends the sessions of those keys that a checkpoint just stored
+// onCheckpointStored ends the sessions of those keys that a checkpoint just stored
 // names.
-func (m *Machine) endNamed() {
-	for _, x := range m.sortedErasures() {
+func (er *eraser) onCheckpointStored() {
+	for _, x := range er.sorted() {
 		if x.phase == named {
-			m.end(x)
+			er.startDeletion(x)
 		}
 	}
 }
 
-// end ends the key's session without saving it. What is erased next is erased
+// startDeletion ends the key's session without saving it. What is erased next is erased
 // as well.
-func (m *Machine) end(x *erasure) {
+func (er *eraser) startDeletion(x *erasure) {
 	x.phase = ending
-	e := m.keys[x.key]
+	e := er.m.cache.entries[x.key]
 	e.phase, e.dirty = forgetting, false
-	m.proceed(e)
+	er.m.cache.proceed(e)
 }
 
-// stale reports whether the stored checkpoint names an erasure that is over.
-func (m *Machine) stale() bool {
-	for _, e := range m.checkpoint.Erasing {
-		if x := m.erasures[e.Key]; x == nil || x.phase == unnamed {
+// checkpointStale reports whether the stored checkpoint names an erasure that is over.
+func (er *eraser) checkpointStale() bool {
+	for _, e := range er.m.checkpoints.stored.Erasing {
+		if x := er.byKey[e.Key]; x == nil || x.phase == unnamed {
 			return true
 		}
 	}
 	return false
 }
 
-// goOnErasing takes the erasures over that the checkpoint names. All there was
+// restore takes the erasures over that the checkpoint names. All there was
 // of their keys' sessions goes.
-func (m *Machine) goOnErasing() {
-	for _, e := range m.checkpoint.Erasing {
+func (er *eraser) restore(c *Checkpoint) {
+	er.unlisted = c.Nobody
+	if er.m.cfg.ErasureList && c.Dropped > 0 {
+		er.dropped = dropped{first: c.Dropped, last: c.Seq}
+	}
+	for _, e := range c.Erasing {
 		x := &erasure{key: e.Key, phase: ending}
-		x.at = mark{seq: e.Before.Seq, logTime: e.Before.At, revision: m.checkpoint.Revision}
-		m.erasures[e.Key] = x
-		m.keys[e.Key] = &entry{key: e.Key, phase: erasing, erasure: x}
-		m.emit(e)
+		x.at = mark{seq: e.Before.Seq, logTime: e.Before.At, revision: c.Revision}
+		er.byKey[e.Key] = x
+		er.m.cache.addErasing(x)
+		er.m.emit(e)
 	}
 }
 
 // onErased lets the key begin anew with what came after its place.
-func (m *Machine) onErased(in Erased) {
-	e := m.keys[in.Key]
+func (er *eraser) onErased(in Erased) {
+	e := er.m.cache.entries[in.Key]
 	if e == nil || e.phase != erasing {
 		return
 	}
 	x := e.erasure
-	delete(m.erasures, e.key)
+	delete(er.byKey, e.key)
 	if len(x.later) > 0 {
-		m.erasures[e.key] = &erasure{key: e.key, ids: x.later, number: m.places + 1}
-		if m.phase == draining { // it gets no place any more, and the drain would wait for it
-			m.dropErasures(unplaced)
+		er.byKey[e.key] = &erasure{key: e.key, ids: x.later, number: er.markers + 1}
+		if er.m.phase == draining { // it gets no place any more, and the drain would wait for it
+			er.abandon(unplaced)
 		}
 	}
-	m.timers.set(e, membership.Never)
-	if m.forgotten != nil {
-		m.forgotten[e.key] = struct{}{}
-	}
-	m.left(e)
+	er.m.timers.set(e, membership.Never)
+	er.m.scanner.onErased(e.key)
+	er.m.publisher.reportErased(e)
 	e.erasure, e.registers, e.stored, e.createdUnder = nil, nil, 0, x.at.revision
-	m.leadToNobody(e, x)
+	er.cutLinks(e, x)
 	if len(e.held) > 0 {
-		m.load(e)
+		er.m.cache.load(e)
 	} else {
-		m.drop(e)
+		er.m.cache.drop(e)
 	}
 	for _, id := range x.ids {
-		m.emit(Forgotten{ID: id, Found: in.Found})
+		er.m.emit(Forgotten{ID: id, Found: in.Found})
 	}
 	if e.bars {
 		e.bars = false
-		m.barring--
-		m.readBacklog()
+		er.blocking--
+		er.m.log.readBacklog()
 	}
 }
 
-// dropErasures tells who asked for erasures that have come to nothing here.
+// abandon tells who asked for erasures that have come to nothing here.
 // The next owner goes on with those that a checkpoint names.
-func (m *Machine) dropErasures(which func(*erasure) bool) {
-	for _, x := range m.sortedErasures() {
+func (er *eraser) abandon(which func(*erasure) bool) {
+	for _, x := range er.sorted() {
 		if !which(x) {
 			continue
 		}
-		delete(m.erasures, x.key)
+		delete(er.byKey, x.key)
 		for _, id := range append(x.ids, x.later...) {
-			m.emit(Forgotten{ID: id, Unavailable: true})
+			er.m.emit(Forgotten{ID: id, Unavailable: true})
 		}
 	}
 }
@@ -275,16 +293,21 @@ func unplaced(x *erasure) bool { return x.at.seq == 0 }
 
 func every(*erasure) bool { return true }
 
-// giveUp ends a machine that cannot go on from where it is: another owner is ahead, or the
-// log has lost what reading waits for.
-func (m *Machine) giveUp() {
-	m.dropErasures(every)
-	m.leaveUnreconciled()
-	ended := m.leaving > 0 || m.phase == draining
-	m.phase = drained
-	if ended {
-		m.emit(Drained{})
-		return
+// blockLog stops reading until the entry is erased, because it holds an input that may cause a
+// transfer (rule 15).
+func (er *eraser) blockLog(e *entry) {
+	if !e.bars {
+		e.bars = true
+		er.blocking++
 	}
-	m.emit(Superseded{})
+}
+
+// retryMarker schedules another marker after an append in doubt.
+func (er *eraser) retryMarker() { er.markerAfter = er.m.now + appendRetry }
+
+// delayRound postpones the next round for erasures after a checkpoint in doubt.
+func (er *eraser) delayRound() { er.roundAfter = er.m.now + appendRetry }
+
+func (er *eraser) rewindClock(back int64) {
+	rewind(back, &er.markerAfter, &er.roundAfter, &er.dropped.tickAfter)
 }

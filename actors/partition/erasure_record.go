@@ -59,34 +59,19 @@ func (StoreTombstones) isEffect() {}
 func (ErasuresRead) isInput()     {}
 func (TombstonesStored) isInput() {}
 
-// applyErasureList takes the inputs that concern the erasure list, and reports whether
-// this is one.
-func (m *Machine) applyErasureList(in Input) bool {
-	switch in := in.(type) {
-	case ErasuresRead:
-		if m.phase == readingErasures {
-			m.list, m.edited = NewErasureList(in.Secrets, in.Tombstones), in.Edited
-			m.checkTransitions()
-		}
-	case TombstonesStored:
-		m.onTombstonesStored(in)
-	case DroppedDeleted:
-		m.dropped.deleted(in.Below)
-	default:
-		return false
-	}
-	return true
+func (er *eraser) restoreList(in ErasuresRead) {
+	er.list, er.edited = NewErasureList(in.Secrets, in.Tombstones), in.Edited
 }
 
 // record returns the record of the erasures that wait for their place, nil if there is none.
-func (m *Machine) record() *ErasureRecord {
-	if m.list == nil {
+func (er *eraser) record() *ErasureRecord {
+	if er.list == nil {
 		return nil
 	}
 	var r ErasureRecord
-	for _, x := range m.sortedErasures() {
+	for _, x := range er.sorted() {
 		if unplaced(x) {
-			r.Erase = append(r.Erase, RecordedErasure{m.list.hash(x.key), Place{m.life, x.number}})
+			r.Erase = append(r.Erase, RecordedErasure{er.list.hash(x.key), Place{er.m.life, x.number}})
 		}
 	}
 	if len(r.Erase) == 0 {
@@ -95,59 +80,59 @@ func (m *Machine) record() *ErasureRecord {
 	return &r
 }
 
-// recordRead applies a record, whichever owner appended it.
-func (m *Machine) recordRead(r *ErasureRecord, f *flight) {
-	if r == nil || m.list == nil {
+// onRecord applies a record, whichever owner appended it.
+func (er *eraser) onRecord(r *ErasureRecord, f *flight) {
+	if r == nil || er.list == nil {
 		return
 	}
 	var added []Tombstone
 	for _, e := range r.Erase {
 		repeated := func(t Tombstone) bool { return t.Request == e.Request && t.Seq < f.at.seq }
-		if !slices.ContainsFunc(m.list.byHash[e.Hash], repeated) {
+		if !slices.ContainsFunc(er.list.byHash[e.Hash], repeated) {
 			added = append(added, Tombstone{Hash: e.Hash, Seq: f.at.seq, Time: f.at.raw / int64(time.Millisecond), LogTime: f.at.logTime, Request: e.Request})
 		}
 	}
 	for _, hash := range r.Lift {
-		if t, erased := m.list.ByHash(hash, f.at.seq); erased && !t.Open {
+		if t, erased := er.list.ByHash(hash, f.at.seq); erased && !t.Open {
 			t.Seq, t.Open = f.at.seq, true
 			added = append(added, t)
 		}
 	}
-	m.inherit(added, f)
-	m.addTombstones(added, f)
+	er.inherit(added, f)
+	er.addTombstones(added, f)
 }
 
 // admits reports whether an event counts. The first activity after an erasure ends the
 // block on the key's trait updates.
-func (m *Machine) admits(ev *rules.Event, f *flight) bool {
-	t, erased := m.list.Find(ev.Key, f.at.seq)
+func (er *eraser) admits(ev *rules.Event, f *flight) bool {
+	t, erased := er.list.Find(ev.Key, f.at.seq)
 	if !erased {
 		return true
 	}
 	if t.drops(EventMessage, ev.Timestamp) {
 		return false
 	}
-	if !t.Open && !rules.Names(m.cfg.NoActivity).Has(ev.Name) {
+	if !t.Open && !rules.Names(er.m.cfg.NoActivity).Has(ev.Name) {
 		t.Seq, t.Open = f.at.seq, true
-		m.addTombstones([]Tombstone{t}, f)
+		er.addTombstones([]Tombstone{t}, f)
 	}
 	return true
 }
 
 // addTombstones applies tombstones at once; the flight waits until they are stored.
-func (m *Machine) addTombstones(all []Tombstone, f *flight) {
-	all = slices.DeleteFunc(all, func(t Tombstone) bool { return !m.list.add(t) })
-	if len(all) == 0 || m.cfg.Without&RuleTombstones != 0 {
+func (er *eraser) addTombstones(all []Tombstone, f *flight) {
+	all = slices.DeleteFunc(all, func(t Tombstone) bool { return !er.list.add(t) })
+	if len(all) == 0 || er.m.without(RuleTombstones) {
 		return
 	}
 	f.hold()
-	m.storing = append(m.storing, f)
-	m.emit(StoreTombstones{Seq: f.at.seq, Tombstones: all})
+	er.storing = append(er.storing, f)
+	er.m.emit(StoreTombstones{Seq: f.at.seq, Tombstones: all})
 }
 
-func (m *Machine) onTombstonesStored(in TombstonesStored) {
-	if i := slices.IndexFunc(m.storing, func(f *flight) bool { return f.at.seq == in.Seq }); i >= 0 {
-		m.release(m.storing[i])
-		m.storing = slices.Delete(m.storing, i, i+1)
+func (er *eraser) onTombstonesStored(in TombstonesStored) {
+	if i := slices.IndexFunc(er.storing, func(f *flight) bool { return f.at.seq == in.Seq }); i >= 0 {
+		er.m.log.release(er.storing[i])
+		er.storing = slices.Delete(er.storing, i, i+1)
 	}
 }

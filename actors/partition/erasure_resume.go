@@ -16,104 +16,110 @@ import (
 
 // inherit takes over the erasures that another owner recorded at the flight. Keys without an
 // entry wait in Machine.inherited for their next message or a scan.
-func (m *Machine) inherit(added []Tombstone, f *flight) {
-	before := len(m.inherited)
+func (er *eraser) inherit(added []Tombstone, f *flight) {
+	before := len(er.inherited)
 	for _, t := range added {
-		if !t.Open && t.Request.Life != m.life && m.cfg.Without&RuleResume == 0 {
-			m.inherited[t.Hash] = f.at
+		if !t.Open && t.Request.Life != er.m.life && !er.m.without(RuleResume) {
+			er.inherited[t.Hash] = f.at
 		}
 	}
-	if len(m.inherited) == before {
+	if len(er.inherited) == before {
 		return
 	}
-	if m.replay != nil {
-		for _, key := range slices.Sorted(maps.Keys(m.replay.keys)) {
-			if at, ok := m.inherited[m.list.hash(key)]; ok {
-				m.replay.erasedAhead(m, &erasure{key: key, at: at})
+	if er.m.backfiller.current != nil {
+		for _, key := range slices.Sorted(maps.Keys(er.m.backfiller.current.keys)) {
+			if at, ok := er.inherited[er.list.hash(key)]; ok {
+				er.m.backfiller.onErasure(&erasure{key: key, at: at})
 			}
 		}
 	}
-	for _, e := range m.entries() {
-		m.resumeInherited(e)
+	for _, e := range er.m.cache.sorted() {
+		er.resumeInherited(e)
 	}
 }
 
 // resumeInherited starts the entry's inherited erasure, if it has one.
-func (m *Machine) resumeInherited(e *entry) {
-	if len(m.inherited) == 0 {
+func (er *eraser) resumeInherited(e *entry) {
+	if len(er.inherited) == 0 {
 		return
 	}
-	hash := m.list.hash(e.key)
-	if at, ok := m.inherited[hash]; ok {
-		delete(m.inherited, hash)
-		at.revision = max(at.revision, e.createdUnder) // a new entry holds no earlier change of rules
-		m.resume(e, &erasure{key: e.key, at: at})
+	hash := er.list.hash(e.key)
+	if at, ok := er.inherited[hash]; ok {
+		delete(er.inherited, hash)
+		at.revision = max(at.revision, e.createdUnder) // a new entry holds no earlier rule change
+		er.resume(e, &erasure{key: e.key, at: at})
 	}
 }
 
 // resume starts an erasure that already has its place, unless another one of the key is under way.
-func (m *Machine) resume(e *entry, x *erasure) {
-	if m.erasures[e.key] == nil {
-		m.erasures[e.key] = x
-		m.place(e, x)
+func (er *eraser) resume(e *entry, x *erasure) {
+	if er.byKey[e.key] == nil {
+		er.byKey[e.key] = x
+		er.attach(e, x)
 	}
 }
 
 // loadIfErased loads the key of a scanned snapshot that an erasure covers, which resumes the
 // erasure. It reports whether it did.
-func (m *Machine) loadIfErased(h *SnapshotHead) bool {
-	if m.list.empty() || m.keys[h.Key] != nil || m.phase != running {
+func (er *eraser) loadIfErased(h *SnapshotHead) bool {
+	if er.list.empty() || er.m.cache.entries[h.Key] != nil || er.m.phase != running {
 		return false
 	}
-	_, erased := m.erasedSince(h.Key, h.Applied, m.read.seq)
-	if !erased && len(m.inherited) > 0 {
-		_, erased = m.inherited[m.list.hash(h.Key)]
+	_, erased := er.erasedSince(h.Key, h.Applied, er.m.log.read.seq)
+	if !erased && len(er.inherited) > 0 {
+		_, erased = er.inherited[er.list.hash(h.Key)]
 	}
 	if erased && !h.Unusable {
-		m.entry(h.Key)
+		er.m.cache.entry(h.Key)
 	}
 	return erased && !h.Unusable
 }
 
-func (m *Machine) erasedSince(key membership.UserKey, at membership.Position, seq uint64) (Erase, bool) {
-	if m.cfg.Without&RuleResume != 0 {
+func (er *eraser) erasedSince(key membership.UserKey, at membership.Position, seq uint64) (Erase, bool) {
+	if er.m.without(RuleResume) {
 		return Erase{}, false
 	}
-	return m.list.ErasedSince(key, at, seq)
+	return er.list.ErasedSince(key, at, seq)
 }
 
 // unlessErased returns the snapshot that an entry starts from: an empty one if the stored one
 // is older than an erasure that precedes the entry's next input.
-func (m *Machine) unlessErased(e *entry, s *Snapshot) *Snapshot {
-	seq := m.read.seq
+func (er *eraser) unlessErased(e *entry, s *Snapshot) *Snapshot {
+	seq := er.m.log.read.seq
 	if i := slices.IndexFunc(e.held, func(h held) bool { return !h.ask }); i >= 0 {
 		seq = e.held[i].input.Seq
 	}
-	erase, erased := m.erasedSince(e.key, s.applied(), seq)
+	erase, erased := er.erasedSince(e.key, s.applied(), seq)
 	if !erased || s.AppliedAt == 0 {
 		return s
 	}
 	for _, r := range s.Registers {
 		r.Kind = membership.NoTransition
-		m.moved(e.key, &r, false)
+		er.m.publisher.reportMove(e.key, &r, false)
 	}
 	e.record = nil
-	if at := (mark{seq: erase.Before.Seq, logTime: erase.Before.At, revision: e.createdUnder}); m.checkpoint.reaches(at) {
-		m.resume(e, &erasure{key: e.key, at: at, passed: true})
+	if at := (mark{seq: erase.Before.Seq, logTime: erase.Before.At, revision: e.createdUnder}); er.m.checkpoints.stored.reaches(at) {
+		er.resume(e, &erasure{key: e.key, at: at, passed: true})
 	}
 	return &Snapshot{Revision: e.createdUnder, Next: membership.Never}
 }
 
 // erasedRecord reports whether the last message of a membership record is older than an erasure
 // that the entry's state has seen.
-func (m *Machine) erasedRecord(e *entry, r *register, last Register) bool {
+func (er *eraser) erasedRecord(e *entry, r *register, last Register) bool {
 	if last.Sequence == 0 {
 		return false
 	}
-	erase, erased := m.erasedSince(e.key, last.Position, m.read.seq)
+	erase, erased := er.erasedSince(e.key, last.Position, er.m.log.read.seq)
 	oldest := r.first.transition.Position
 	if r.Kind != membership.NoTransition {
 		oldest = r.Position
 	}
 	return erased && oldest.Compare(erase.Before) >= 0
+}
+
+// dropInherited drops the inherited erasures up to a sequence. A complete scan has found no
+// snapshot of their keys.
+func (er *eraser) dropInherited(seq uint64) {
+	maps.DeleteFunc(er.inherited, func(_ string, at mark) bool { return at.seq <= seq })
 }

@@ -18,26 +18,26 @@ func TestResumedErasureKeepsLaterBackfill(t *testing.T) {
 	}
 	place := mark{seq: 5, logTime: 5000}
 	for name, resume := range map[string]func(*Machine){
-		"another owner's erasure": func(m *Machine) { m.entry(key) },
+		"another owner's erasure": func(m *Machine) { m.cache.entry(key) },
 		"an old snapshot is back": func(m *Machine) {
-			clear(m.inherited)
-			m.checkpoint = Checkpoint{Seq: place.seq, LogTime: place.logTime}
-			m.unlessErased(m.entry(key), &Snapshot{AppliedAt: 3000, AppliedSeq: 3})
+			clear(m.eraser.inherited)
+			m.checkpoints.stored = Checkpoint{Seq: place.seq, LogTime: place.logTime}
+			m.eraser.unlessErased(m.cache.entry(key), &Snapshot{AppliedAt: 3000, AppliedSeq: 3})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := New(Config{Partitions: 1})
-			m.rules, m.list = set, NewErasureList([][]byte{[]byte("secret")}, nil)
-			m.replay = m.newReplay(&rules.Replay{Set: set, Spans: []audience.Millis{rules.Everything}}, set, rules.Reach{Until: 9000})
+			m.editor.active, m.eraser.list = set, NewErasureList([][]byte{[]byte("secret")}, nil)
+			m.backfiller.current = m.backfiller.newBackfill(&rules.Replay{Set: set, Spans: []audience.Millis{rules.Everything}}, set, rules.Reach{Until: 9000})
 			event := func(seq uint64, at int64) {
-				m.read = mark{seq: seq, logTime: at}
-				m.replayMessage(&Message{Seq: seq, Time: at * 1e6, Kind: EventMessage, Payload: []byte(`{"type":"track","event":"E","userId":"u"}`)}, 1)
+				m.log.read = mark{seq: seq, logTime: at}
+				m.backfiller.replayMessage(&Message{Seq: seq, Time: at * 1e6, Kind: EventMessage, Payload: []byte(`{"type":"track","event":"E","userId":"u"}`)}, 1)
 			}
 			event(3, 3000)
-			m.recordRead(&ErasureRecord{Erase: []RecordedErasure{{m.list.hash(key), Place{m.life + 1, 1}}}}, &flight{at: place})
+			m.eraser.onRecord(&ErasureRecord{Erase: []RecordedErasure{{m.eraser.list.hash(key), Place{m.life + 1, 1}}}}, &flight{at: place})
 			event(7, 7000)
 			resume(m)
-			if m.erasures[key] == nil {
+			if m.eraser.byKey[key] == nil {
 				t.Fatal("the erasure was not resumed")
 			}
 			var got []uint64
@@ -65,15 +65,15 @@ func TestInheritedErasureKeepsLaterRules(t *testing.T) {
 		t.Fatal(err)
 	}
 	m := New(Config{Partitions: 1})
-	m.list = NewErasureList([][]byte{[]byte("secret")}, nil)
-	record := &ErasureRecord{Erase: []RecordedErasure{{m.list.hash(key), Place{m.life + 1, 1}}}}
-	m.recordRead(record, &flight{at: mark{seq: 5, logTime: 5000, revision: 1}})
-	m.rules, m.ruleSets[2] = set, set
-	m.deliver(key, rules.Input{Kind: rules.EventInput, At: 7000, Seq: 7}, &flight{})
-	m.keys[key].phase = erasing
-	m.onErased(Erased{Key: key})
+	m.eraser.list = NewErasureList([][]byte{[]byte("secret")}, nil)
+	record := &ErasureRecord{Erase: []RecordedErasure{{m.eraser.list.hash(key), Place{m.life + 1, 1}}}}
+	m.eraser.onRecord(record, &flight{at: mark{seq: 5, logTime: 5000, revision: 1}})
+	m.editor.active, m.ruleSets.byRevision[2] = set, set
+	m.cache.deliver(key, rules.Input{Kind: rules.EventInput, At: 7000, Seq: 7}, &flight{})
+	m.cache.entries[key].phase = erasing
+	m.eraser.onErased(Erased{Key: key})
 	m.out = nil
-	m.onSnapshotRead(SnapshotRead{Key: key})
+	m.cache.onSnapshotRead(SnapshotRead{Key: key})
 	if !slices.ContainsFunc(m.out, func(e Effect) bool { a, ok := e.(Activate); return ok && a.Rules == set }) {
 		t.Errorf("got %+v, want an activation under revision 2", m.out)
 	}

@@ -1,178 +1,207 @@
 package partition
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
 
-	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/rules"
-	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// onMessage takes the next message of the log.
-func (m *Machine) onMessage(msg Message) {
-	if msg.Reading != m.reading || m.phase != running {
-		return
-	}
-	if m.waits() {
-		m.backlog.add(msg)
-		return
-	}
-	if msg.Seq <= m.read.seq {
-		return // delivered again
-	}
-	if m.gap(msg) {
-		return
-	}
-	f := m.advance(msg)
-	m.replay.follow(m, &msg)
-	m.fireDue(f)
-	switch msg.Kind {
-	case EventMessage:
-		m.event(f)
-	case TraitsMessage:
-		m.traits(f)
-	case TickMessage:
-		m.tickRead(f)
-	case RulesMessage:
-		m.rulesRead(f)
-	case TransferMessage:
-		m.transferRead(f)
-	default:
-		m.reject(f, &membership.Rejection{Reason: membership.ReasonUnknownType, Detail: fmt.Sprintf("message kind %q", msg.Kind)})
-	}
-	m.release(f)
+// logReader consumes the partition's log and tracks which messages are done.
+//
+// A message goes through these stages:
+//
+//  1. onMessage gives it a [flight] and advances ingestion time. Deadlines up to that time fire
+//     first, as far as capacity allows.
+//  2. The message is decoded and handed to [userCache.deliver], which loads the user if needed
+//     and holds the input until the user's actor can take it.
+//  3. The actor steps it ([Stepped]). The user is now dirty, and the resulting transitions and
+//     transfers go to the [publisher] and the [merger].
+//  4. Once those are stored, the message is done. The floor passes it when all earlier messages
+//     are done too.
+//  5. The [checkpointer] saves the dirty users and then the floor. The next owner starts there.
+//
+// An invalid message is done when its rejection is stored, and a rules message when its sweep ends.
+//
+// Invariant: inFlight is in log order and holds every message at or before read that is not done.
+type logReader struct {
+	m *Machine
+
+	reading  int  // ID of the current Read
+	read     mark // last message read
+	inFlight flightList
+	rejects  map[uint64]rejection // by sequence, until RejectStored
+	backlog  backlog              // delivered while reading was blocked
+	paused   bool
+
+	opened   bool   // LogOpened has arrived
+	goal     uint64 // the log's last sequence at that time
+	caughtUp bool   // every message up to goal is done
+
+	started   bool       // a message was read, so later gaps are deletions and not losses
+	rewound   bool       // the log lost its tail, so the next message may have any sequence
+	suspected *suspicion // nil unless a loss is being confirmed
+
+	spareEvents []*rules.Event // for reuse
 }
 
-// waits reports whether no message can be taken now: a change of rules is being
+// mark is a place in the log with what the checkpoint must know of it.
+type mark struct {
+	seq      uint64
+	raw      int64 // the message's own timestamp, Unix nanoseconds
+	logTime  int64 // Unix milliseconds
+	revision uint64
+	taken    taken // transfers, at and before it
+	// evaluation is by which every key has been decided there.
+	evaluation int
+}
+
+// restore positions the reader at the checkpoint.
+func (lr *logReader) restore(c *Checkpoint) {
+	lr.read = mark{seq: c.Seq, raw: c.Time, logTime: c.LogTime, revision: c.Revision, taken: c.Taken, evaluation: c.Evaluation}
+}
+
+func (lr *logReader) open() {
+	lr.reading++
+	lr.m.emit(Read{Reading: lr.reading, After: Cursor{Seq: lr.read.seq, Time: lr.read.raw}})
+}
+
+// stop ends reading for a drain. The next owner reads the backlog again.
+func (lr *logReader) stop() {
+	lr.backlog, lr.suspected = backlog{}, nil
+	lr.m.emit(Pause{})
+}
+
+// onMessage takes the next message of the log.
+func (lr *logReader) onMessage(msg Message) {
+	if msg.Reading != lr.reading || lr.m.phase != running {
+		return
+	}
+	if lr.blocked() {
+		lr.backlog.add(msg)
+		return
+	}
+	if msg.Seq <= lr.read.seq {
+		return // delivered again
+	}
+	if lr.gap(msg) {
+		return
+	}
+	f := lr.advance(msg)
+	lr.m.backfiller.follow(&msg)
+	lr.m.timers.fireDue(f)
+	switch msg.Kind {
+	case EventMessage:
+		lr.onEvent(f)
+	case TraitsMessage:
+		lr.onTraits(f)
+	case TickMessage:
+		lr.m.timers.onTick(f)
+	case RulesMessage:
+		lr.m.editor.onRulesMessage(f)
+	case TransferMessage:
+		lr.m.merger.receive(f)
+	default:
+		lr.reject(f, &membership.Rejection{Reason: membership.ReasonUnknownType, Detail: fmt.Sprintf("message kind %q", msg.Kind)})
+	}
+	lr.release(f)
+}
+
+// blocked reports whether no message can be taken now: a change of rules is being
 // put in force, something is missing from the log, or a key that is being erased
 // holds a message that may give something. What comes behind that one could give
 // nothing before it (rule 15), and no key that does be saved (rule 16), as the
 // erasure has to have them.
-func (m *Machine) waits() bool { return m.blocked != nil || m.suspicion != nil || m.barring > 0 }
+func (lr *logReader) blocked() bool {
+	return lr.m.editor.blocked != nil || lr.suspected != nil || lr.m.eraser.blocking > 0
+}
 
 // advance moves the reading place over msg and lists its flight, held once by
 // the caller.
-func (m *Machine) advance(msg Message) *flight {
-	f := &flight{before: m.read, message: msg, pending: 1}
+func (lr *logReader) advance(msg Message) *flight {
+	f := &flight{before: lr.read, message: msg, pending: 1}
 	ms := msg.Time / int64(time.Millisecond)
-	if m.cfg.Without&RuleLogTime == 0 {
-		ms = LogTime(m.read.logTime, &msg)
+	if !lr.m.without(RuleLogTime) {
+		ms = LogTime(lr.read.logTime, &msg)
 	}
-	m.read.seq, m.read.raw, m.read.logTime = msg.Seq, msg.Time, ms
-	f.at = m.read
-	m.undone.push(f)
+	lr.read.seq, lr.read.raw, lr.read.logTime = msg.Seq, msg.Time, ms
+	f.at = lr.read
+	lr.inFlight.push(f)
 	return f
 }
 
-// fireDue delivers a tick to the keys that have a deadline at or before the
-// flight's log time, earliest first, within the budget. It carries the sequence below
-// the message's own, so that what the message itself brings to the key comes after.
-func (m *Machine) fireDue(f *flight) {
-	for range m.deadlineBudget() {
-		key, ok := m.timers.due(f.at.logTime)
-		if !ok {
-			return
-		}
-		in := rules.Input{Kind: rules.TickInput, At: f.at.logTime, Seq: f.at.seq - 1}
-		m.deliver(key, in, f)
-	}
-}
-
-func (m *Machine) event(f *flight) {
-	ev := m.newEvent()
-	err := m.rules.DecodeEventInto(ev, f.message.Payload, f.message.Encoding)
+func (lr *logReader) onEvent(f *flight) {
+	ev := lr.newEvent()
+	err := lr.m.editor.active.DecodeEventInto(ev, f.message.Payload, f.message.Encoding)
 	if err == nil {
-		err = m.routed(ev.Key)
+		err = lr.m.routed(ev.Key)
 	}
 	if err != nil {
-		m.spareEvent(ev)
-		m.refuse(f, err)
+		lr.spareEvent(ev)
+		lr.rejectInvalid(f, err)
 		return
 	}
-	if !m.admits(ev, f) {
-		m.spareEvent(ev)
-		m.discard(f)
+	if !lr.m.eraser.admits(ev, f) {
+		lr.spareEvent(ev)
+		lr.m.eraser.discard(f)
 		return
 	}
 	ev.Timestamp = Occurred(ev.Timestamp, f.at.logTime, &f.message)
-	m.deliver(ev.Key, rules.Input{Kind: rules.EventInput, At: f.at.logTime, Seq: f.at.seq, Partition: m.cfg.Partition, Event: ev}, f)
+	lr.m.cache.deliver(ev.Key, rules.Input{Kind: rules.EventInput, At: f.at.logTime, Seq: f.at.seq, Partition: lr.m.cfg.Partition, Event: ev}, f)
 }
 
 // sparedMax is how many events are kept to be used again. Each keeps a message alive.
 const sparedMax = 4
 
-func (m *Machine) newEvent() *rules.Event {
-	n := len(m.events)
+func (lr *logReader) newEvent() *rules.Event {
+	n := len(lr.spareEvents)
 	if n == 0 {
 		return new(rules.Event)
 	}
-	ev := m.events[n-1]
-	m.events = m.events[:n-1]
+	ev := lr.spareEvents[n-1]
+	lr.spareEvents = lr.spareEvents[:n-1]
 	return ev
 }
 
 // spareEvent keeps an event, if it is one, that nobody needs any more: a session
 // keeps nothing of what it was stepped by.
-func (m *Machine) spareEvent(ev *rules.Event) {
-	if ev != nil && len(m.events) < sparedMax {
-		m.events = append(m.events, ev)
+func (lr *logReader) spareEvent(ev *rules.Event) {
+	if ev != nil && len(lr.spareEvents) < sparedMax {
+		lr.spareEvents = append(lr.spareEvents, ev)
 	}
 }
 
-func (m *Machine) traits(f *flight) {
+func (lr *logReader) onTraits(f *flight) {
 	tr, err := rules.DecodeTraits(f.message.Payload, f.message.Encoding)
 	if err == nil {
-		err = m.routed(tr.Key)
+		err = lr.m.routed(tr.Key)
 	}
 	if err != nil {
-		m.refuse(f, err)
+		lr.rejectInvalid(f, err)
 		return
 	}
-	if m.list.dropsDated(&f.message, tr.Key, tr.Timestamp) {
-		m.discard(f)
+	if lr.m.eraser.list.dropsDated(&f.message, tr.Key, tr.Timestamp) {
+		lr.m.eraser.discard(f)
 		return
 	}
 	tr.Timestamp = Occurred(tr.Timestamp, f.at.logTime, &f.message)
-	m.deliver(tr.Key, rules.Input{Kind: rules.TraitsInput, At: f.at.logTime, Seq: f.at.seq, Partition: m.cfg.Partition, Traits: tr}, f)
-}
-
-func (m *Machine) routed(key membership.UserKey) error {
-	return Routed(key, m.cfg.Partition, m.cfg.Partitions)
-}
-
-// Routed reports whether key belongs to a partition of so many. The error is a
-// *[membership.Rejection].
-func Routed(key membership.UserKey, partition, partitions int) error {
-	token, err := subject.Encode(string(key))
-	if err != nil {
-		return &membership.Rejection{Reason: membership.ReasonNoKey, Detail: err.Error()}
-	}
-	if p := subject.Partition(token, partitions); p != partition {
-		return &membership.Rejection{
-			Reason: membership.ReasonMisrouted,
-			Detail: fmt.Sprintf("key %q belongs to partition %d, the message is in %d: publish it on %s",
-				key, p, partition, subject.Events(token)),
-		}
-	}
-	return nil
+	lr.m.cache.deliver(tr.Key, rules.Input{Kind: rules.TraitsInput, At: f.at.logTime, Seq: f.at.seq, Partition: lr.m.cfg.Partition, Traits: tr}, f)
 }
 
 // reject stores the flight's message as unusable; the flight waits for it.
-func (m *Machine) reject(f *flight, err error) {
+func (lr *logReader) reject(f *flight, err error) {
 	var r *membership.Rejection
 	if !errors.As(err, &r) {
 		r = &membership.Rejection{Reason: membership.ReasonNotJSON, Detail: err.Error()}
 	}
-	if _, again := m.rejects[f.at.seq]; again {
+	if _, again := lr.rejects[f.at.seq]; again {
 		return
 	}
 	f.hold()
-	m.rejects[f.at.seq] = rejection{f: f}
-	m.emit(Reject{Seq: f.at.seq, Kind: f.message.Kind, Reason: r.Reason, Detail: r.Detail, Payload: f.message.Payload})
+	lr.rejects[f.at.seq] = rejection{f: f}
+	lr.m.emit(Reject{Seq: f.at.seq, Kind: f.message.Kind, Reason: r.Reason, Detail: r.Detail, Payload: f.message.Payload})
 }
 
 // rejection is a message being stored as unusable.
@@ -181,58 +210,75 @@ type rejection struct {
 	e *entry // whose step of it panicked; nil if it was never delivered
 }
 
-func (m *Machine) onRejectStored(in RejectStored) {
-	f, e := m.rejects[in.Seq].f, m.rejects[in.Seq].e
-	delete(m.rejects, in.Seq)
+func (lr *logReader) onRejectStored(in RejectStored) {
+	f, e := lr.rejects[in.Seq].f, lr.rejects[in.Seq].e
+	delete(lr.rejects, in.Seq)
 	if e != nil {
-		e.unacked--
-		m.unacked--
-		m.proceed(e)
+		lr.m.publisher.ack(e)
+		lr.m.cache.proceed(e)
 	}
-	m.release(f)
+	lr.release(f)
 }
 
-// tickBody is the payload of a tick message.
-type tickBody struct {
-	At    int64 `json:"at"` // the deadline it was appended for, Unix milliseconds
-	Place Place `json:"place,omitzero"`
-	Now   int64 `json:"now,omitempty"`
-
-	Erasures *ErasureRecord `json:"erasures,omitempty"`
+// setRevision records that a revision is active from the rules message f on.
+func (lr *logReader) setRevision(f *flight, revision uint64) {
+	lr.read.revision, f.at.revision = revision, revision
 }
 
-// EncodeTick writes the payload of a tick message.
-func EncodeTick(t AppendTick) []byte {
-	b, _ := json.Marshal(tickBody(t)) // cannot fail: numbers and strings
-	return b
+// setAccepted records that the transfer in f was accepted (rule 14).
+func (lr *logReader) setAccepted(f *flight, t *Transfer) {
+	lr.read.taken = lr.read.taken.with(t)
+	f.at.taken = lr.read.taken
 }
 
-// rulesBody is the payload of a rules message.
-type rulesBody struct {
-	Revision uint64          `json:"revision"`
-	Digest   string          `json:"digest,omitempty"`
-	Keep     audience.Millis `json:"keep,omitempty"`
-	Defined  int64           `json:"defined,omitempty"`
+// setEvaluation records that this build's evaluation version applies from the current position
+// on. Checkpoints name the old version until the returned flight is released.
+func (lr *logReader) setEvaluation() *flight {
+	f := &flight{before: lr.read, pending: 1}
+	lr.read.evaluation = lr.m.cfg.Evaluation
+	f.at = lr.read
+	lr.inFlight.push(f)
+	return f
 }
 
-// EncodeRules writes the payload of a rules message: the revision, and the
-// digest of its manifest.
-func EncodeRules(revision uint64, digest string) []byte {
-	return EncodeAppendRules(AppendRules{Revision: revision}, digest)
+// rejectStepped rejects a message, or what is left of it, that its key's session has
+// stepped. The session is not saved before that is stored: one that a later message
+// brought past it would skip it on replay, and nobody would reject it.
+func (lr *logReader) rejectStepped(e *entry, f *flight, r *membership.Rejection) {
+	lr.reject(f, r)
+	lr.rejects[f.at.seq] = rejection{f: f, e: e}
+	lr.m.publisher.expectAck(e)
 }
 
-// EncodeAppendRules is EncodeRules with how long the log keeps its messages, and when
-// the definitions were stored.
-func EncodeAppendRules(r AppendRules, digest string) []byte {
-	b, _ := json.Marshal(rulesBody{r.Revision, digest, r.Keep, r.Defined}) // cannot fail: numbers and a string
-	return b
-}
-
-// DecodeRules reads the revision that a rules message puts in force.
-func DecodeRules(payload []byte) (revision uint64, err error) {
-	var b rulesBody
-	if err := json.Unmarshal(payload, &b); err != nil {
-		return 0, &membership.Rejection{Reason: membership.ReasonNotJSON, Detail: "rules message: " + err.Error()}
+// rejectInvalid rejects an invalid event or trait update, unless it is an erased key's.
+func (lr *logReader) rejectInvalid(f *flight, err error) {
+	if lr.m.eraser.list.Drops(&f.message) {
+		lr.m.eraser.discard(f)
+		return
 	}
-	return b.Revision, nil
+	lr.reject(f, err)
+}
+
+// readBacklog takes the messages that came while reading was blocked.
+func (lr *logReader) readBacklog() {
+	messages := lr.backlog.messages
+	lr.backlog = backlog{}
+	for i, msg := range messages {
+		if lr.blocked() {
+			lr.backlog.add(messages[i:]...)
+			return
+		}
+		lr.onMessage(msg)
+	}
+}
+
+// noteCaughtUp emits [Caught] once the messages that the log held at the takeover are done.
+func (lr *logReader) noteCaughtUp() {
+	if !lr.caughtUp && lr.opened && lr.m.upgrader.current == nil && lr.doneUpTo(lr.goal) {
+		lr.caughtUp = true
+		if lr.m.cfg.Reconcile || lr.m.reconciler.uncompared {
+			lr.m.reconciler.request(false)
+		}
+		lr.m.emit(Caught{})
+	}
 }

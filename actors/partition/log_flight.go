@@ -70,22 +70,22 @@ func (b *backlog) add(messages ...Message) {
 }
 
 // floor is the last place in the log at and below which everything is done.
-func (m *Machine) floor() mark {
-	if m.undone.first != nil {
-		return m.undone.first.before
+func (lr *logReader) floor() mark {
+	if lr.inFlight.first != nil {
+		return lr.inFlight.first.before
 	}
-	return m.read
+	return lr.read
 }
 
-// caughtUp reports whether everything up to a place in the log is done but for transfers,
+// doneUpTo reports whether everything up to a place in the log is done but for transfers,
 // which may wait for another partition's log however long.
-func (m *Machine) caughtUp(goal uint64) bool {
-	for f := m.undone.first; f != nil && f.before.seq < goal; f = f.next {
+func (lr *logReader) doneUpTo(goal uint64) bool {
+	for f := lr.inFlight.first; f != nil && f.before.seq < goal; f = f.next {
 		if f.pending > f.given {
 			return false
 		}
 	}
-	return m.read.seq >= goal
+	return lr.read.seq >= goal
 }
 
 // hold counts one more thing that f waits for. A nil flight, or one that is
@@ -97,12 +97,77 @@ func (f *flight) hold() {
 }
 
 // release counts one thing less, and takes f out once it is done.
-func (m *Machine) release(f *flight) {
+func (lr *logReader) release(f *flight) {
 	if f == nil || !f.listed {
 		return
 	}
 	f.pending--
 	if f.pending == 0 {
-		m.undone.remove(f)
+		lr.inFlight.remove(f)
+	}
+}
+
+// steppedUpTo returns the last message at and before which none waits to be stepped
+// that can give something.
+func (lr *logReader) steppedUpTo() uint64 {
+	for f := lr.inFlight.first; f != nil; f = f.next {
+		if f.gives > 0 {
+			return f.before.seq
+		}
+	}
+	return lr.read.seq
+}
+
+// undoneBytesMax bounds the size of the messages that are read and not done, as UndoneMax
+// bounds their number: one may be as large as the server accepts.
+const undoneBytesMax = 64 << 20
+
+// The bounds of the default for UndoneMax, which is a quarter of SessionsMax.
+const (
+	undoneDefaultMin = 512
+	undoneDefaultMax = 8192
+)
+
+// deadlinesMin is how many deadlines a message fires even without capacity, so that a
+// backlog of events delays deadlines but cannot starve them.
+const deadlinesMin = 2
+
+// pendingMax is the amount of pending work at which reading pauses.
+func (lr *logReader) pendingMax() int {
+	if lr.m.cfg.UndoneMax > 0 {
+		return lr.m.cfg.UndoneMax
+	}
+	return min(max(lr.m.cfg.SessionsMax/4, undoneDefaultMin), undoneDefaultMax)
+}
+
+// pending counts the work that occupies memory beyond SessionsMax: unfinished messages and
+// inputs, unacknowledged transitions, and sessions that wait for their turn to be evicted.
+// The last do not count while evictions may all be waiting for another partition's log.
+func (lr *logReader) pending() int {
+	n := lr.inFlight.len + lr.m.cache.held + len(lr.backlog.messages) + lr.m.unacknowledged()
+	if lr.m.merger.unstored < lr.m.cfg.SavesMax {
+		n += max(0, lr.m.cache.lru.len-lr.m.cfg.SessionsMax)
+	}
+	return n
+}
+
+// deadlineBudget is how many deadlines the current message may fire. The rest stay due, and
+// later messages fire them (rule 1).
+func (lr *logReader) deadlineBudget() int { return max(lr.pendingMax()-lr.pending(), deadlinesMin) }
+
+// throttle pauses reading while too much is pending, and resumes it.
+func (lr *logReader) throttle() {
+	if lr.m.phase != running {
+		return
+	}
+	load, most := lr.pending(), lr.pendingMax()
+	size := lr.inFlight.bytes + lr.backlog.bytes
+	switch {
+	case !lr.paused && (load >= most || size >= undoneBytesMax):
+		lr.paused = true
+		lr.m.emit(Pause{})
+	case lr.paused && load <= most/2 && size <= undoneBytesMax/2:
+		lr.paused = false
+		lr.m.emit(Resume{})
 	}
 }

@@ -17,114 +17,77 @@ type suspicion struct {
 	untaken bool
 }
 
-// asker is what the stored checkpoint is read for.
-type asker uint8
-
-const (
-	forReplay asker = iota
-	forSuspicion
-	forRebuild
-	forSave
-)
-
-// askCheckpoint reads the stored checkpoint. Whoever asks gets one that was
-// read after that.
-func (m *Machine) askCheckpoint(who asker) {
-	m.asking = append(m.asking, who)
-	if len(m.asking) == 1 {
-		m.emit(ReadCheckpoint{})
+func (lr *logReader) suspect(a Alarm) {
+	if lr.suspected == nil {
+		lr.m.checkpoints.read(forSuspicion)
 	}
+	lr.suspected = &suspicion{alarm: a, untaken: lr.m.editor.blocked != nil || len(lr.backlog.messages) > 0}
 }
 
-// checkpointAsked gives the first who asked what is stored, and reads it again
-// for the next.
-func (m *Machine) checkpointAsked(stored *Checkpoint) {
-	if len(m.asking) == 0 {
+// confirmLoss reports the loss, unless another owner is ahead.
+func (lr *logReader) confirmLoss(stored *Checkpoint) {
+	if lr.suspected == nil {
 		return
 	}
-	who := m.asking[0]
-	if m.asking = m.asking[1:]; len(m.asking) > 0 {
-		m.emit(ReadCheckpoint{})
-	}
-	switch r := m.replay; {
-	case who == forRebuild:
-		m.rebuildChecked(stored)
-	case who == forSave:
-		m.firstOrNot(stored)
-	case m.phase != running:
-	case who == forReplay && r != nil && r.phase == comparingCheckpoint:
-		m.compareCheckpoint(stored)
-	case who == forSuspicion && m.suspicion != nil:
-		m.settleSuspicion(stored)
-	}
-}
-
-func (m *Machine) suspect(a Alarm) {
-	if m.suspicion == nil {
-		m.askCheckpoint(forSuspicion)
-	}
-	m.suspicion = &suspicion{alarm: a, untaken: m.blocked != nil || len(m.backlog.messages) > 0}
-}
-
-// settleSuspicion reports the loss, unless another owner is ahead.
-func (m *Machine) settleSuspicion(stored *Checkpoint) {
-	a, untaken := m.suspicion.alarm, m.suspicion.untaken
-	m.suspicion = nil
-	if stored != nil && stored.Later(m.mark(m.read)) {
-		m.giveUp()
+	a, untaken := lr.suspected.alarm, lr.suspected.untaken
+	lr.suspected = nil
+	if stored != nil && stored.Later(lr.m.checkpoints.recordAt(lr.read)) {
+		lr.m.giveUp()
 		return
 	}
-	m.emit(a)
+	lr.m.emit(a)
 	if a.Kind == LogTailLost && untaken { // what came since may have their sequences
-		m.emit(LossNoticed{}) // who begins anew need not see that there was one
-		m.giveUp()
+		lr.m.emit(LossNoticed{}) // who begins anew need not see that there was one
+		lr.m.giveUp()
 		return
 	}
-	m.started = true
+	lr.started = true
 	if a.Kind == LogTailLost {
-		m.unreconciled = true
-		m.opened = true
-		m.read.seq = 0
-		m.goal = 0
-		m.appended = 0
-		m.replay = nil
-		m.rewound = true
+		lr.m.reconciler.request(false)
+		lr.opened = true
+		lr.read.seq = 0
+		lr.goal = 0
+		lr.m.editor.onTailLost()
+		lr.m.backfiller.cancel()
+		lr.rewound = true
 	}
-	m.readBacklog()
+	lr.readBacklog()
 }
 
-// onLogOpened compares where reading begins with the cursor. After a lost tail
+// onOpened compares where reading begins with the cursor. After a lost tail
 // whatever sequence comes next is taken.
-func (m *Machine) onLogOpened(in LogOpened) {
-	if in.Reading != m.reading {
+func (lr *logReader) onOpened(in LogOpened) {
+	if in.Reading != lr.reading {
 		return
 	}
-	if in.Intact || m.read.seq <= m.edited || m.cfg.Without&RuleCursor != 0 {
-		if !m.opened {
-			m.goal = in.Last
-			m.uncompared = m.uncompared || m.read.seq == 0 && in.Last > 0 // who knows by whom it was read before
+	if in.Intact || lr.read.seq <= lr.m.eraser.edited || lr.m.without(RuleCursor) {
+		if !lr.opened {
+			lr.goal = in.Last
+			if lr.read.seq == 0 && in.Last > 0 { // without a checkpoint, another evaluation version may have read it
+				lr.m.reconciler.markUncompared()
+			}
 		}
-		m.opened = true
+		lr.opened = true
 		return
 	}
-	m.suspect(Alarm{
-		Kind: LogTailLost, Seq: m.read.seq,
+	lr.suspect(Alarm{
+		Kind: LogTailLost, Seq: lr.read.seq,
 		Detail: fmt.Sprintf("the message at sequence %d is missing or different; resuming by time after %s",
-			m.read.seq, membership.FormatTime(m.read.raw/1e6)),
+			lr.read.seq, membership.FormatTime(lr.read.raw/1e6)),
 	})
 }
 
 // gap reports whether messages between the last one read and the first one
 // that came are missing, which is looked into before it is read.
-func (m *Machine) gap(msg Message) bool {
-	if m.rewound || m.started || msg.Seq <= max(m.read.seq, m.edited)+1 || m.cfg.Without&RuleCursor != 0 {
-		m.rewound, m.started = false, true
+func (lr *logReader) gap(msg Message) bool {
+	if lr.rewound || lr.started || msg.Seq <= max(lr.read.seq, lr.m.eraser.edited)+1 || lr.m.without(RuleCursor) {
+		lr.rewound, lr.started = false, true
 		return false
 	}
-	m.backlog.add(msg)
-	m.suspect(Alarm{
+	lr.backlog.add(msg)
+	lr.suspect(Alarm{
 		Kind: LogGap, Seq: msg.Seq,
-		Detail: fmt.Sprintf("messages %d to %d are missing from the log", m.read.seq+1, msg.Seq-1),
+		Detail: fmt.Sprintf("messages %d to %d are missing from the log", lr.read.seq+1, msg.Seq-1),
 	})
 	return true
 }

@@ -3,156 +3,49 @@ package partition
 import (
 	"fmt"
 
-	"github.com/usher-audiences/usher/actors/internal/keyindex"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Machine is one partition as its owner runs it. It is not safe for
-// concurrent use.
+// Machine is the state machine of one partition's owner. It is not safe for concurrent use.
 //
-// A message's way, from arrival to done:
+// Machine only coordinates. It routes each input to the job that waits for it, and then lets
+// every job start the work that has become possible. The package comment lists the jobs.
 //
-//  1. It is read ([Message]): a flight in undone, and log time moves on to it.
-//     Keys whose deadline lies at or before that are given a tick first, as far as
-//     there is capacity.
-//  2. Its key's entry is found, or made and loaded from the key's snapshot.
-//     While the entry's session cannot take it, the message waits there as
-//     held; else it is delivered ([Deliver]).
-//  3. The session has stepped it ([Stepped]). The entry is dirty from then on,
-//     the next deadline is in timers, and each transition waits in its
-//     register until it is published and acknowledged ([Published]).
-//  4. Nothing is left that the flight waits for: the message is done. When all
-//     before it are as well, floor lies beyond it.
-//  5. A round saves the dirty entries, then the checkpoint at floor
-//     ([CheckpointSaved]). Whoever takes over from now on begins after it.
+// Invariants at the end of every Step:
 //
-// A message that cannot be used is done when it is stored as rejected, a change
-// of rules when a sweep has brought it to every key. What has become possible
-// by an answer or by time is begun in settle, after each input.
-//
-// Invariants, at the end of every Step:
-//
-//	checkpoint <= floor <= read          in log order
-//	floor = the message before the first that is not done, else the last read
-//	saved(key) only if unacknowledged(key) = 0
-//	an entry is dropped only if it is clean, idle and holds nothing
+//	checkpoint <= floor <= read, in log order
+//	floor is the message before the first one in flight, or else the last one read
+//	a user is saved only if none of their transitions is unacknowledged
+//	an entry is dropped only if it is saved, idle and holds no input
 type Machine struct {
 	cfg   Config
-	phase phase
-	now   int64 // wall clock, Unix milliseconds, as last told
-	out   []Effect
-	// Memory that is used again: of effects, and of events that were stepped.
-	delivers []Deliver
-	events   []*rules.Event
+	phase phase // advanced by the takeover and the drain
+	now   int64 // wall clock as last told, Unix milliseconds
+	life  int64 // Start.Now, which tells this owner from earlier ones
 
-	// The log.
-	reading int  // of the Read in force
-	read    mark // last message read
-	undone  flightList
-	rejects map[uint64]rejection // by sequence, waiting for RejectStored
-	blocked *flight              // the rules message whose rule set is being read
-	backlog backlog              // read while blocked
-	paused  bool
-	opened  bool   // LogOpened has come
-	rewound bool   // the log lost its tail: the next sequence may be any
-	started bool   // a message has been read
-	goal    uint64 // the log's last sequence when it was opened
-	caught  bool
+	out      []Effect  // of the current Step
+	delivers []Deliver // backs the *Deliver effects in out
+	scans    int       // last scan ID
+	ranges   int       // last ReadRange ID
 
-	// Rules.
-	rules     *rules.RuleSet
-	ruleSets  map[uint64]*rules.RuleSet // those that a snapshot or a replay may need
-	defined   map[uint64]int64          // when they were stored, Unix milliseconds
-	changes   []*change                 // since the checkpoint taken over, by revision
-	waiting   map[uint64][]*entry       // for a rule set to be read
-	head      uint64                    // newest revision available
-	appended  uint64                    // last revision appended by this machine
-	appendAt  int64                     // wall clock: when that was
-	appending bool
-	sweeps    []*sweep // the first is under way
-	scans     int
-	replay    *replay // of the blocked rules message
-	ranges    int
-	recalls   map[uint64]*recalls             // by revision
-	findings  []finding                       // of them, what is not appended yet
-	deadlines int                             // the scan for deadlines, 0 once it is done
-	forgotten map[membership.UserKey]struct{} // keys erased since it began
-	known     keyindex.Map                    // keys loaded since it began
-	nobody    []Nobody                        // Checkpoint.Nobody, never changed in place
-	barring   int                             // keys that bar the log: see waits
-
-	upgrade    *upgrade                 // from another evaluation, until every key has been decided anew
-	uncompared bool                     // Checkpoint.Uncompared
-	former     map[formerSet]*ruleSetOf // rule sets of others
-
-	// Keys.
-	keys       map[membership.UserKey]*entry
-	recent     entryList // active entries, least recently used first
-	held       int       // inputs held by entries
-	loading    int       // entries being loaded
-	new        []*entry  // of them, those that nothing is read for
-	packed     packed    // snapshots of keys without an entry
-	swept      uint64    // the last change of rules that was brought to every key
-	sweepsDone int       // how many sweeps have ended
-	stored     savedKeys // who else may have a snapshot
-	evicting   int       // entries being saved to be passivated
-
-	// Registers.
-	unacked  int // publications not acknowledged
-	attempts uint64
-	last     StoredTransition
-	losses   uint64          // Checkpoint.Losses, and those noticed since
-	life     int64           // Start.Now
-	senders  map[int]*sender // transfers on their way, by partition
-	giving   int             // how many
-	verified uint64          // up to here the transitions stream was whole at the takeover
-
-	reconciliation *reconciliation // under way
-	unreconciled   bool            // another is to begin
-	saveFirst      bool            // after a round that is still to begin
-	savingFirst    *round          // after this one
-	reconcileIDs   []uint64        // requests that it answers
-
-	// Time.
-	timers    timerIndex
-	armed     int64 // what the driver was last asked for
-	tickSent  int64 // wall clock of the tick under way, 0 if none
-	tickAfter int64 // no tick before this wall-clock time
-	lead      *lead // nil unless log time is ahead of the clock
-
-	// Checkpoints.
-	dirty      []*entry
-	evicted    *entry // stands in dirty for each entry that has been dropped
-	round      *round
-	roundAt    int64      // wall clock: when the last one began
-	firstBegun bool       // the round of a log's first checkpoint
-	checkpoint Checkpoint // last saved
-	written    Checkpoint // last one that was given to be saved, which may be stored or not
-	leaving    int        // rounds to make before reading stops, 0 unless a drain was asked for
-	stuck      int        // rules messages whose sweep the drain gave up: undone for the next owner
-	drainSaved bool       // the checkpoint of the drain is saved, or another owner's is later
-
-	// Erasures.
-	erasures     map[membership.UserKey]*erasure
-	places       uint64 // ticks appended to give erasures their place
-	placeAfter   int64  // no other before this wall-clock time
-	erasureAfter int64  // no round for them before this wall-clock time: the last one is in doubt
-
-	inherited map[string]mark // by hash: the places of other owners' erasures whose keys have not been met
-
-	list    *ErasureList // nil without Config.ErasureList
-	edited  uint64       // ErasuresRead.Edited
-	storing []*flight    // waiting for TombstonesStored
-	dropped dropped
-
-	rebuild  *rebuild
-	rebuilds []*entry // waiting for theirs
-
-	unsure [][]*entry // whose snapshot waits for the checkpoint, by who reads it together
-
-	suspicion *suspicion
-	asking    []asker // for the stored checkpoint, in order
+	// The jobs. Each writes only its own fields, and changes another job through its methods.
+	log         logReader
+	cache       userCache
+	rebuilder   rebuilder
+	publisher   publisher
+	reconciler  reconciler
+	merger      merger
+	ruleSets    ruleSetCache
+	editor      editor
+	sweeper     sweeper
+	backfiller  backfiller
+	upgrader    upgrader
+	timers      timers
+	scanner     scanner
+	checkpoints checkpointer
+	eraser      eraser
+	drainer     drainer
 }
 
 // phase is how far the takeover has come.
@@ -169,34 +62,26 @@ const (
 	drained
 )
 
-// mark is a place in the log with what the checkpoint must know of it.
-type mark struct {
-	seq      uint64
-	raw      int64 // the message's own timestamp, Unix nanoseconds
-	logTime  int64 // Unix milliseconds
-	revision uint64
-	taken    taken // transfers, at and before it
-	// evaluation is by which every key has been decided there.
-	evaluation int
-}
-
 // New returns the machine of one partition. Its first input is [Start].
 func New(cfg Config) *Machine {
-	return &Machine{
-		cfg:       cfg.validate(),
-		rejects:   make(map[uint64]rejection),
-		ruleSets:  make(map[uint64]*rules.RuleSet),
-		defined:   make(map[uint64]int64),
-		waiting:   make(map[uint64][]*entry),
-		keys:      make(map[membership.UserKey]*entry),
-		senders:   make(map[int]*sender),
-		former:    make(map[formerSet]*ruleSetOf),
-		recalls:   make(map[uint64]*recalls),
-		erasures:  make(map[membership.UserKey]*erasure),
-		inherited: make(map[string]mark),
-		evicted:   &entry{phase: gone},
-		armed:     membership.Never,
-	}
+	m := &Machine{cfg: cfg.validate()}
+	m.log = logReader{m: m, rejects: make(map[uint64]rejection)}
+	m.cache = userCache{m: m, entries: make(map[membership.UserKey]*entry)}
+	m.rebuilder = rebuilder{m: m}
+	m.publisher = publisher{m: m}
+	m.reconciler = reconciler{m: m}
+	m.merger = merger{m: m, outboxes: make(map[int]*sender)}
+	m.ruleSets = newRuleSetCache(m)
+	m.editor = editor{m: m}
+	m.sweeper = sweeper{m: m}
+	m.backfiller = backfiller{m: m, recalls: make(map[uint64]*recalls)}
+	m.upgrader = upgrader{m: m}
+	m.timers = timers{m: m, armed: membership.Never}
+	m.scanner = scanner{m: m}
+	m.checkpoints = checkpointer{m: m, evicted: &entry{phase: gone}}
+	m.eraser = eraser{m: m, byKey: make(map[membership.UserKey]*erasure), inherited: make(map[string]mark)}
+	m.drainer = drainer{m: m}
+	return m
 }
 
 // Step takes one input and returns what to do, in order. The slice is valid
@@ -209,9 +94,9 @@ func (m *Machine) Step(in Input) []Effect {
 	}
 	m.apply(in)
 	for {
-		m.beginNew()
+		m.cache.activateFresh()
 		m.settle()
-		if len(m.new) == 0 {
+		if len(m.cache.fresh) == 0 {
 			return m.out
 		}
 	}
@@ -222,35 +107,35 @@ func (m *Machine) emit(e Effect) { m.out = append(m.out, e) }
 func (m *Machine) apply(in Input) {
 	switch in := in.(type) {
 	case *Message:
-		m.onMessage(*in)
+		m.log.onMessage(*in)
 	case *Stepped:
-		m.onStepped(in)
+		m.cache.onStepped(in)
 	case Published:
-		m.onPublished(in)
+		m.publisher.onPublished(in)
 	case RegisterRead:
-		m.onRegisterRead(in)
+		m.publisher.onRegisterRead(in)
 	case SnapshotRead:
-		m.onSnapshotRead(in)
+		m.cache.onSnapshotRead(in)
 	case Captured:
-		m.onCaptured(in)
+		m.cache.onCaptured(in)
 	case SnapshotSaved:
-		m.onSnapshotSaved(in)
+		m.cache.onSnapshotSaved(in)
 	case Passivated:
-		m.onPassivated(in)
+		m.cache.onPassivated(in)
 	case RejectStored:
-		m.onRejectStored(in)
+		m.log.onRejectStored(in)
 	case Clock:
 		m.onClock(in.Now)
 	case TransferStored:
-		m.onTransferStored(in)
+		m.merger.onStored(in)
 	case TickAppended:
-		m.onTickAppended(in)
+		m.timers.onTickAppended(in)
 	case CheckpointDue:
-		m.noteStuck()
-		m.roundDue()
-		m.rescanIfDue()
+		m.merger.noteStuck()
+		m.checkpoints.onDue()
+		m.scanner.rescanIfDue()
 	case CheckpointSaved:
-		m.onCheckpointSaved(in)
+		m.checkpoints.onSaved(in)
 	default:
 		m.applyRare(in)
 	}
@@ -270,39 +155,48 @@ func (m *Machine) applyRare(in Input) {
 	case SnapshotsScanned:
 		m.onSnapshotsScanned(in)
 	case LogOpened:
-		m.onLogOpened(in)
+		m.log.onOpened(in)
 	case RangeRead:
-		m.onRangeRead(in)
+		if !m.rebuilder.onRangeRead(in) {
+			m.backfiller.onRangeRead(in)
+		}
 	case Replayed:
-		m.onReplayed(in)
+		if !m.rebuilder.onReplayed(in) {
+			m.backfiller.onReplayed(in)
+		}
 	case Recalled:
-		m.onRecalled(in)
+		m.backfiller.onRecalled(in)
 	case Activated:
-		m.onActivated(in)
+		m.cache.onActivated(in)
 	case Rested:
-		m.onRested()
+		m.backfiller.onRested()
+		m.sweeper.onRested()
 	case RevisionAvailable:
-		m.head = max(m.head, in.Revision)
+		m.editor.onRevisionAvailable(in)
 	case RulesAppended:
-		m.onRulesAppended(in)
+		m.editor.onAppended(in)
 	case Query:
-		m.onQuery(in)
+		m.cache.onQuery(in)
 	case Forget:
-		m.onForget(in)
+		m.eraser.onForget(in)
 	case Erased:
-		m.onErased(in)
+		m.eraser.onErased(in)
+	case ErasuresRead:
+		m.onErasuresRead(in)
+	case TombstonesStored:
+		m.eraser.onTombstonesStored(in)
+	case DroppedDeleted:
+		m.eraser.dropped.deleted(in.Below)
 	case Reconcile:
-		m.onReconcile(in)
+		m.reconciler.onReconcile(in)
 	case RegistersCompared:
-		m.onRegistersCompared(in)
+		m.reconciler.onRegistersCompared(in)
 	case Drain:
-		m.onDrain()
+		m.drainer.onDrain()
 	case Resize:
 		m.cfg.SessionsMax = max(1, in.SessionsMax)
 	default:
-		if !m.applyErasureList(in) {
-			panic(fmt.Sprintf("partition: unknown input %T", in))
-		}
+		panic(fmt.Sprintf("partition: unknown input %T", in))
 	}
 }
 
@@ -311,33 +205,116 @@ func (m *Machine) settle() {
 	if m.phase != running && m.phase != draining {
 		return
 	}
-	m.evict()
-	m.pumpUpgrade()
-	m.pumpSweep()
-	m.pumpReplay()
-	m.pumpRebuild()
-	m.pumpErasures()
-	m.pumpDropped()
-	m.pumpReconciliation()
-	m.firstRound()
-	m.pumpRound()
-	m.pumpTransfers()
-	m.pumpRecalls()
-	m.throttle()
-	m.tick()
-	m.leave()
-	m.finish()
-	m.appendRules()
+	m.cache.evict()
+	m.upgrader.pump()
+	m.sweeper.pump()
+	m.backfiller.pump()
+	m.rebuilder.pump()
+	m.eraser.pump()
+	m.eraser.pumpDropped()
+	m.reconciler.pump()
+	m.checkpoints.firstRound()
+	m.checkpoints.pump()
+	m.merger.pump()
+	m.backfiller.pumpRecalls()
+	m.log.throttle()
+	m.timers.pump()
+	m.drainer.saveAhead()
+	m.log.noteCaughtUp()
+	m.drainer.finish()
+	m.editor.appendNext()
 }
 
-// finish tells that the log has been caught up with, and ends a drain.
-func (m *Machine) finish() {
-	if !m.caught && m.opened && m.upgrade == nil && m.caughtUp(m.goal) {
-		m.caught = true
-		m.unreconciled = m.unreconciled || m.cfg.Reconcile || m.uncompared
-		m.emit(Caught{})
+// emitDeliver emits a [Deliver] without allocating one per message.
+func (m *Machine) emitDeliver(key membership.UserKey, in rules.Input) {
+	m.delivers = append(m.delivers, Deliver{Key: key, Input: in})
+	m.emit(&m.delivers[len(m.delivers)-1])
+}
+
+// without reports whether the simulation has disabled a protocol rule.
+func (m *Machine) without(r Rule) bool { return m.cfg.Without&r != 0 }
+
+// steady reports whether the partition has caught up and no drain was requested. Background
+// work starts only then.
+func (m *Machine) steady() bool {
+	return m.phase == running && m.log.caughtUp && m.drainer.roundsLeft == 0
+}
+
+// unacknowledged counts the transitions, rejections and transfers that steps have produced
+// and that are not yet stored.
+func (m *Machine) unacknowledged() int { return m.publisher.unacked + m.merger.unstored }
+
+// newScanID returns an ID that matches a scan's responses to its request.
+func (m *Machine) newScanID() int {
+	m.scans++
+	return m.scans
+}
+
+// newRangeID is newScanID for a [ReadRange].
+func (m *Machine) newRangeID() int {
+	m.ranges++
+	return m.ranges
+}
+
+// onClock sets the wall clock. If it went back, pending waits keep their remaining duration;
+// otherwise they would stall until the clock reached its old value.
+func (m *Machine) onClock(now int64) {
+	if back := m.now - now; back > 0 {
+		m.timers.rewindClock(back)
+		m.eraser.rewindClock(back)
+		m.editor.rewindClock(back)
+		m.checkpoints.rewindClock(back)
 	}
-	if m.phase == draining {
-		m.drain()
+	m.now = now
+	m.timers.onClock()
+}
+
+// rewind moves wall-clock instants back by some milliseconds. Zero means unset and stays zero.
+func rewind(back int64, instants ...*int64) {
+	for _, at := range instants {
+		*at = max(*at-back, 0)
+	}
+}
+
+// giveUp ends a machine that cannot go on from where it is: another owner is ahead, or the
+// log has lost what reading waits for.
+func (m *Machine) giveUp() {
+	m.eraser.abandon(every)
+	m.reconciler.abandon()
+	ended := m.drainer.roundsLeft > 0 || m.phase == draining
+	m.phase = drained
+	if ended {
+		m.emit(Drained{})
+		return
+	}
+	m.emit(Superseded{})
+}
+
+func (m *Machine) routed(key membership.UserKey) error {
+	return Routed(key, m.cfg.Partition, m.cfg.Partitions)
+}
+
+func (m *Machine) onRuleSetRead(in RuleSetRead) {
+	if in.Rules.Evaluation() != m.cfg.Evaluation {
+		m.ruleSets.onFormerRead(in.Rules)
+		return
+	}
+	rev := in.Rules.Revision()
+	entries := m.ruleSets.add(in)
+	if m.phase == readingRules && rev == m.checkpoints.stored.Revision {
+		m.run(in.Rules)
+	}
+	m.cache.resumeLoads(entries)
+	m.editor.onRuleSetRead(in.Rules)
+}
+
+func (m *Machine) onSnapshotsScanned(in SnapshotsScanned) {
+	switch {
+	case in.Scan == m.scanner.takeoverScan:
+		m.scanner.onScanned(in)
+	case m.sweeper.scanning(in.Scan):
+		m.sweeper.onScanned(in)
+	case in.Scan == m.scanner.saved.rescan:
+		m.scanner.onRescanned(in)
 	}
 }

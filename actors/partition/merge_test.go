@@ -12,7 +12,7 @@ import (
 // intervals: it is told once, and again after it went on.
 func TestStuckTransfersRaiseAnAlarm(t *testing.T) {
 	m := New(Config{Partitions: 2})
-	m.senders[1] = &sender{underWay: true, queue: []outgoing{{f: &flight{}, e: &entry{}}, {f: &flight{}, e: &entry{}}}}
+	m.merger.outboxes[1] = &sender{underWay: true, queue: []outgoing{{f: &flight{}, e: &entry{}}, {f: &flight{}, e: &entry{}}}}
 	alarms := func(intervals int) (n int) {
 		for range intervals {
 			for _, e := range m.Step(CheckpointDue{}) {
@@ -30,7 +30,7 @@ func TestStuckTransfersRaiseAnAlarm(t *testing.T) {
 		t.Errorf("got %d alarms, want 1", got)
 	}
 	m.Step(TransferStored{To: 1})
-	m.senders[1].underWay = true // as the next one is
+	m.merger.outboxes[1].underWay = true // as the next one is
 	if got := alarms(10); got != 1 {
 		t.Errorf("stuck again: got %d alarms, want 1", got)
 	}
@@ -51,11 +51,11 @@ func TestRebuildTakesWhatWasTaken(t *testing.T) {
 		want int
 	}{{erased + keep - 1, 0}, {erased + keep, 1}} {
 		m := New(Config{Partitions: 1, Keep: keep})
-		m.rules, m.nobody = set, []Nobody{{nobodyOf(key), erased}}
-		m.rebuild = &rebuild{e: &entry{key: key}, phase: readingLog}
+		m.editor.active, m.eraser.unlisted = set, []Nobody{{nobodyOf(key), erased}}
+		m.rebuilder.current = &rebuild{e: &entry{key: key}, phase: readingLog}
 		message.Time = c.at * 1_000_000
-		m.rebuildRead(RangeRead{Messages: []Message{message}, Done: true})
-		if got := len(m.rebuild.recorded); got != c.want {
+		m.rebuilder.collect(RangeRead{Messages: []Message{message}, Done: true})
+		if got := len(m.rebuilder.current.recorded); got != c.want {
 			t.Errorf("at %d: got %d messages of the key, want %d", c.at, got, c.want)
 		}
 	}
@@ -70,8 +70,8 @@ func TestChangeReadsNoLinkFromBeforeErasure(t *testing.T) {
 		t.Fatal(err)
 	}
 	place := mark{seq: 5, logTime: erased}
-	over := func(m *Machine) { m.nobody = []Nobody{{nobodyOf(key), erased}} }
-	underWay := func(m *Machine) { m.replay.erasedAhead(m, &erasure{key: key, at: place}) }
+	over := func(m *Machine) { m.eraser.unlisted = []Nobody{{nobodyOf(key), erased}} }
+	underWay := func(m *Machine) { m.backfiller.onErasure(&erasure{key: key, at: place}) }
 	for _, c := range []struct {
 		name   string
 		erase  func(*Machine)
@@ -83,14 +83,14 @@ func TestChangeReadsNoLinkFromBeforeErasure(t *testing.T) {
 		{"never erased", func(*Machine) {}, erased, 1},
 	} {
 		m := New(Config{Partitions: 1})
-		m.replay = m.newReplay(&rules.Replay{Set: set, Spans: []audience.Millis{rules.Everything}}, set, rules.Reach{Until: 2 * erased})
+		m.backfiller.current = m.backfiller.newBackfill(&rules.Replay{Set: set, Spans: []audience.Millis{rules.Everything}}, set, rules.Reach{Until: 2 * erased})
 		c.erase(m)
 		link := rules.Transfer{Kind: rules.LinkTransfer, To: key, From: "v", Link: rules.Link{User: "v", At: c.linked}}
-		m.replayMessage(&Message{
+		m.backfiller.replayMessage(&Message{
 			Seq: 7, Time: 2 * erased * 1_000_000, Kind: TransferMessage,
 			Payload: EncodeTransfer(&Transfer{Payload: set.AppendTransfer(nil, &link)}),
 		}, 1)
-		if got := len(m.replay.keys); got != c.want {
+		if got := len(m.backfiller.current.keys); got != c.want {
 			t.Errorf("%s: got %d keys that are stepped, want %d", c.name, got, c.want)
 		}
 	}
@@ -108,12 +108,12 @@ func TestChangePassesOverOldTransfers(t *testing.T) {
 	link := rules.Transfer{Kind: rules.LinkTransfer, To: key, From: "v", Link: rules.Link{User: "v", At: 1}}
 	for given, want := range map[int64]int{reach.Before(span): 0, reach.Before(span) + 1: 1} {
 		m := New(Config{Partitions: 1})
-		m.replay = m.newReplay(&rules.Replay{Set: set, Spans: []audience.Millis{span}}, set, reach)
-		m.replayMessage(&Message{
+		m.backfiller.current = m.backfiller.newBackfill(&rules.Replay{Set: set, Spans: []audience.Millis{span}}, set, reach)
+		m.backfiller.replayMessage(&Message{
 			Seq: 7, Time: now * 1_000_000, Kind: TransferMessage,
 			Payload: EncodeTransfer(&Transfer{Position: membership.Position{At: given}, Payload: set.AppendTransfer(nil, &link)}),
 		}, 1)
-		if got := len(m.replay.keys); got != want {
+		if got := len(m.backfiller.current.keys); got != want {
 			t.Errorf("given at %d: got %d keys that are stepped, want %d", given, got, want)
 		}
 	}
@@ -128,9 +128,9 @@ func TestCaughtUpWithTransfers(t *testing.T) {
 		want           bool
 	}{{"a transfer", 1, 1, true}, {"a transfer and a transition", 2, 1, false}, {"a step", 1, 0, false}} {
 		m := New(Config{Partitions: 2})
-		m.read.seq = 9
-		m.undone.push(&flight{before: mark{seq: 4}, at: mark{seq: 5}, pending: c.pending, given: c.given})
-		if got := m.caughtUp(9); got != c.want {
+		m.log.read.seq = 9
+		m.log.inFlight.push(&flight{before: mark{seq: 4}, at: mark{seq: 5}, pending: c.pending, given: c.given})
+		if got := m.log.doneUpTo(9); got != c.want {
 			t.Errorf("%s: got %t, want %t", c.name, got, c.want)
 		}
 	}

@@ -11,6 +11,13 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
+// Disagreement is a key whose snapshot and registers tell of different
+// memberships, with the registers that say it is a member.
+type Disagreement struct {
+	Key       membership.UserKey
+	Registers []RegisterKey
+}
+
 // Comparison finds the keys whose snapshots tell of other memberships than
 // their registers do, for one who reads first all registers of a partition and
 // then all snapshots. It holds only what the registers say to be open: each key once, and

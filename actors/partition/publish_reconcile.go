@@ -9,6 +9,28 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
+// reconciler repairs membership records that disagree with user state (rule 25). After a power loss,
+// the log may lack messages whose transitions are stored, and TRANSITIONS may lack transitions that
+// no replay derives again. No later message need ever touch such a record.
+//
+//  1. Dirty users are saved, because a user with neither snapshot nor record would not be found.
+//  2. The bus lists the keys whose snapshot and records disagree. Some are merely being saved.
+//  3. A marker tick gives the reconciliation a log position, and each listed user is stepped up to it.
+//  4. Once the user has nothing unacknowledged, the records must match the state, unless another
+//     owner is ahead. A record that differs gets one transition, at the state's position.
+type reconciler struct {
+	m *Machine
+
+	current *reconciliation // nil if none is running
+
+	requested bool     // another one is to start
+	ids       []uint64 // the requests that it will answer
+	saveFirst bool     // it waits for a checkpoint round that has not started
+	saveRound *round   // it waits for this round
+
+	uncompared bool // see Checkpoint.Uncompared
+}
+
 // reconciliation compares the registers with the sessions (rule 25). After a
 // loss of power the log may have lost messages whose transitions are stored,
 // and the transitions stream some that no session decides again. Nobody's next
@@ -42,75 +64,74 @@ const (
 )
 
 // onReconcile begins, or has the one answer that has not begun to look.
-func (m *Machine) onReconcile(in Reconcile) {
-	if m.phase != running || !m.caught || m.leaving > 0 {
-		m.emit(Reconciled{ID: in.ID, Unavailable: true})
+func (rc *reconciler) onReconcile(in Reconcile) {
+	if !rc.m.steady() {
+		rc.m.emit(Reconciled{ID: in.ID, Unavailable: true})
 		return
 	}
-	m.reconcileIDs = append(m.reconcileIDs, in.ID)
-	m.unreconciled, m.saveFirst = true, true
+	rc.ids = append(rc.ids, in.ID)
+	rc.request(true)
 }
 
 // savedFirst reports whether the snapshots have all that sessions held when a
 // reconciliation was asked for, and has them saved.
-func (m *Machine) savedFirst() bool {
-	if m.saveFirst && m.round == nil { // one that is under way began before
-		m.startRound()
-		m.saveFirst, m.savingFirst = false, m.round
+func (rc *reconciler) savedFirst() bool {
+	if rc.saveFirst && rc.m.checkpoints.round == nil { // one that is under way began before
+		rc.m.checkpoints.startRound()
+		rc.saveFirst, rc.saveRound = false, rc.m.checkpoints.round
 	}
-	return !m.saveFirst && (m.round == nil || m.round != m.savingFirst)
+	return !rc.saveFirst && (rc.m.checkpoints.round == nil || rc.m.checkpoints.round != rc.saveRound)
 }
 
-// pumpReconciliation goes on with it as far as it can.
-func (m *Machine) pumpReconciliation() {
-	if m.phase != running || !m.caught || m.leaving > 0 || m.cfg.Without&RuleReconcile != 0 {
+// pump goes on with it as far as it can.
+func (rc *reconciler) pump() {
+	if !rc.m.steady() || rc.m.without(RuleReconcile) {
 		return
 	}
-	r := m.reconciliation
+	r := rc.current
 	if r == nil {
-		if !m.unreconciled || !m.savedFirst() {
+		if !rc.requested || !rc.savedFirst() {
 			return
 		}
-		m.scans++
-		m.reconciliation = &reconciliation{ids: m.reconcileIDs, scan: m.scans}
-		m.reconcileIDs, m.unreconciled = nil, false
-		m.emit(CompareRegisters{Scan: m.scans})
+		rc.current = &reconciliation{ids: rc.ids, scan: rc.m.newScanID()}
+		rc.ids, rc.requested = nil, false
+		rc.m.emit(CompareRegisters{Scan: rc.current.scan})
 		return
 	}
-	for r.f != nil && len(r.found) > 0 && m.loading < m.cfg.LoadsMax && r.left < m.cfg.SavesMax {
-		m.recall(r, &r.found[0])
+	for r.f != nil && len(r.found) > 0 && rc.m.cache.loading < rc.m.cfg.LoadsMax && r.left < rc.m.cfg.SavesMax {
+		rc.startUser(r, &r.found[0])
 		r.found = r.found[1:]
 	}
 	if r.place > 0 && len(r.found) == 0 && r.left == 0 {
-		m.endReconciliation(false)
+		rc.finish(false)
 	}
 }
 
-func (m *Machine) endReconciliation(unavailable bool) {
-	r := m.reconciliation
-	m.reconciliation = nil
-	m.uncompared = m.uncompared && unavailable
+func (rc *reconciler) finish(unavailable bool) {
+	r := rc.current
+	rc.current = nil
+	rc.uncompared = rc.uncompared && unavailable
 	for _, id := range r.ids {
-		m.emit(Reconciled{ID: id, Ended: r.ended, Unavailable: unavailable})
+		rc.m.emit(Reconciled{ID: id, Ended: r.ended, Unavailable: unavailable})
 	}
 }
 
-// leaveUnreconciled tells who asked that this owner does not go on. What it has
+// abandon tells who asked that this owner does not go on. What it has
 // begun it ends.
-func (m *Machine) leaveUnreconciled() {
-	for _, id := range m.reconcileIDs {
-		m.emit(Reconciled{ID: id, Unavailable: true})
+func (rc *reconciler) abandon() {
+	for _, id := range rc.ids {
+		rc.m.emit(Reconciled{ID: id, Unavailable: true})
 	}
-	m.reconcileIDs, m.unreconciled = nil, false
-	if m.reconciliation != nil {
-		m.endReconciliation(true)
+	rc.ids, rc.requested = nil, false
+	if rc.current != nil {
+		rc.finish(true)
 	}
 }
 
 // onRegistersCompared takes what was found. A session in hand may know better
 // than its snapshot that a register is ahead of it.
-func (m *Machine) onRegistersCompared(in RegistersCompared) {
-	r := m.reconciliation
+func (rc *reconciler) onRegistersCompared(in RegistersCompared) {
+	r := rc.current
 	if r == nil || r.scan != in.Scan || r.place > 0 {
 		return
 	}
@@ -118,12 +139,12 @@ func (m *Machine) onRegistersCompared(in RegistersCompared) {
 	if !in.Done {
 		return
 	}
-	for _, e := range m.entries() {
+	for _, e := range rc.m.cache.sorted() {
 		if slices.ContainsFunc(e.registers, func(r register) bool { return r.ahead() }) {
 			r.found = append(r.found, Disagreement{Key: e.key})
 		}
 	}
-	r.place = m.places + 1
+	r.place = rc.m.eraser.markers + 1
 }
 
 // placeWanted reports whether a reconciliation waits for its place.
@@ -131,17 +152,17 @@ func (r *reconciliation) placeWanted() bool {
 	return r != nil && r.place > 0 && r.f == nil && len(r.found) > 0
 }
 
-// recall has a key's session step up to the place, and then tell what it holds. One
+// startUser has a key's session step up to the place, and then tell what it holds. One
 // that is being erased takes nothing from there any more, and its registers go as well.
-func (m *Machine) recall(r *reconciliation, d *Disagreement) {
-	if e := m.keys[d.Key]; e != nil && e.erasure != nil {
+func (rc *reconciler) startUser(r *reconciliation, d *Disagreement) {
+	if e := rc.m.cache.entries[d.Key]; e != nil && e.erasure != nil {
 		return
 	}
-	if t, erased := m.list.Find(d.Key, m.read.seq); erased && !t.Open && m.keys[d.Key] == nil && m.stored.lacks(d.Key) {
+	if t, erased := rc.m.eraser.list.Find(d.Key, rc.m.log.read.seq); erased && !t.Open && rc.m.cache.entries[d.Key] == nil && rc.m.scanner.saved.lacks(d.Key) {
 		return // a tick would give the erased key a snapshot
 	}
-	m.deliver(d.Key, rules.Input{Kind: rules.TickInput, At: r.f.at.logTime, Seq: r.f.at.seq}, r.f)
-	e := m.keys[d.Key]
+	rc.m.cache.deliver(d.Key, rules.Input{Kind: rules.TickInput, At: r.f.at.logTime, Seq: r.f.at.seq}, r.f)
+	e := rc.m.cache.entries[d.Key]
 	if e.reconcile != notReconciling {
 		return // found twice
 	}
@@ -149,23 +170,23 @@ func (m *Machine) recall(r *reconciliation, d *Disagreement) {
 	r.left++
 }
 
-// reconcileNext takes an entry's next step once something under way has ended.
-func (m *Machine) reconcileNext(e *entry) {
+// proceed takes an entry's next step once something under way has ended.
+func (rc *reconciler) proceed(e *entry) {
 	switch {
 	case e.reconcile == recalling:
-		m.requestSave(e)
+		rc.m.cache.requestSave(e)
 	case e.reconcile == mending && e.unacked == 0:
 		e.reconcile = notReconciling
-		if m.reconciliation != nil {
-			m.reconciliation.left--
+		if rc.current != nil {
+			rc.current.left--
 		}
 	}
 }
 
-// recalled has each register of a key read, and say what the session holds. The
+// onCaptured has each register of a key read, and say what the session holds. The
 // session is quiet, and has stepped all up to its place: whatever it decided is
 // at or before that in its registers, and whatever comes is after.
-func (m *Machine) recalled(e *entry, in *Captured) {
+func (rc *reconciler) onCaptured(e *entry, in *Captured) {
 	if e.reconcile != recalling || in.Memberships == nil {
 		return
 	}
@@ -184,16 +205,15 @@ func (m *Machine) recalled(e *entry, in *Captured) {
 			t = &in.Memberships[held]
 		}
 		t.Position = membership.Position{At: in.AppliedAt, Seq: in.AppliedSeq}
-		if t.Cause = membership.CauseReconciled; m.uncompared {
+		if t.Cause = membership.CauseReconciled; rc.uncompared {
 			t.Cause = membership.CauseRuleChanged
 		}
 		r.mustRead = true
-		e.unacked++
-		m.unacked++
+		rc.m.publisher.expectAck(e)
 		r.queue(&publication{transition: t, mends: true})
-		m.publishNext(e, r)
+		rc.m.publisher.publishNext(e, r)
 	}
-	m.markDirty(e)
+	rc.m.checkpoints.markDirty(e)
 }
 
 func compareMembership(t membership.Transition, r Register) int {
@@ -206,23 +226,43 @@ func compareMembership(t membership.Transition, r Register) int {
 	return -1
 }
 
-// Disagreement is a key whose snapshot and registers tell of different
-// memberships, with the registers that say it is a member.
-type Disagreement struct {
-	Key       membership.UserKey
-	Registers []RegisterKey
-}
-
 // noteDifference counts a register that is given what it lacks.
-func (m *Machine) noteDifference(e *entry, r *register) {
-	if m.reconciliation != nil {
-		m.reconciliation.ended++
+func (rc *reconciler) noteDifference(e *entry, r *register) {
+	if rc.current != nil {
+		rc.current.ended++
 	}
-	if m.uncompared { // owners of another evaluation went on from its checkpoint
+	if rc.uncompared { // owners of another evaluation went on from its checkpoint
 		return
 	}
-	m.emit(Alarm{
+	rc.m.emit(Alarm{
 		Kind: RegisterDiffered, Key: e.key, Seq: r.Sequence,
 		Detail: fmt.Sprintf("audience %s: after data loss the stored membership was %s, but the user state was %s", r.Audience, r.last(), r.decided),
 	})
+}
+
+// request schedules a reconciliation. With saveFirst, it starts after a checkpoint round.
+func (rc *reconciler) request(saveFirst bool) {
+	rc.requested, rc.saveFirst = true, rc.saveFirst || saveFirst
+}
+
+// markUncompared records that another evaluation version may have written membership records.
+func (rc *reconciler) markUncompared() { rc.uncompared = true }
+
+// repeatsLoss notes that a membership record lost data, and reports whether the current
+// reconciliation had already seen such a record. It finds them all, so one alarm is enough.
+func (rc *reconciler) repeatsLoss() bool {
+	r := rc.current
+	if r == nil {
+		return false
+	}
+	seen := r.losses
+	r.losses = true
+	return seen
+}
+
+// onMarker gives the reconciliation its log position, if it waits for this marker.
+func (rc *reconciler) onMarker(p Place, f *flight) {
+	if r := rc.current; r.placeWanted() && r.place <= p.Number {
+		r.f = f
+	}
 }

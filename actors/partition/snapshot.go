@@ -7,8 +7,62 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
+	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
+
+// Snapshot is one key's record: its session's state with the position it was
+// taken at, and what the key's registers held.
+type Snapshot struct {
+	AppliedAt  int64  // log time of the last input applied, Unix milliseconds
+	AppliedSeq uint64 // its sequence
+	Next       int64  // next deadline, Unix milliseconds; membership.Never if none
+	Silent     int64  // since when the key is silent, log time in Unix milliseconds; membership.Never while something holds it
+	Revision   uint64 // of the rule set the state was encoded under
+	Evaluation int    // by which it was decided, and encoded
+	Losses     uint64 // Checkpoint.Losses then
+	Life       int64  // Start.Now of the machine that took it, Unix milliseconds
+	Registers  []Register
+	State      []byte
+	Trail      []byte // where the key's latest messages lie in the log, for who looks back. The machine only carries it
+}
+
+// Later reports whether s was taken after d, by applied position.
+func (s *Snapshot) Later(d *Snapshot) bool {
+	return s.AppliedAt > d.AppliedAt || s.AppliedAt == d.AppliedAt && s.AppliedSeq > d.AppliedSeq
+}
+
+func (s *Snapshot) applied() membership.Position {
+	return membership.Position{At: s.AppliedAt, Seq: s.AppliedSeq}
+}
+
+// Register is what is known of one register's last message. The zero
+// Sequence means that the register holds none; N, Kind and Position then
+// still tell the last one known, if there was one.
+type Register struct {
+	Audience membership.AudienceKey
+	Sequence uint64 // in the transitions stream
+	N        uint64
+	Position membership.Position
+	Cause    membership.Cause
+	Shadow   bool
+	Kind     membership.TransitionKind
+}
+
+// Forgettable reports whether a stored snapshot may be removed (rule 11): at the
+// stored checkpoint, which was read before the snapshot, the key had been silent
+// for so long.
+//
+// The removal needs no place in the log, and the machine need not know of it.
+// What the key sent up to the checkpoint is in the snapshot; and whatever comes
+// to the key after the checkpoint finds it silent for long enough to be
+// forgotten by its session, whoever runs that, with the snapshot or without. A
+// snapshot that has replaced this one must stay: it is removed by revision.
+func Forgettable(snapshot []byte, stored *Checkpoint, silent audience.Millis) bool {
+	d := decoder{Decoder: msgpack.NewDecoder(bytes.NewReader(snapshot))}
+	s := d.head()
+	return d.err == nil && s.Silent <= stored.LogTime-int64(silent)
+}
 
 // ErrSnapshot is returned when a snapshot record cannot be decoded.
 var ErrSnapshot = errors.New("snapshot record cannot be decoded")
@@ -239,4 +293,18 @@ func (d *decoder) bytes(limit int) []byte {
 	b := make([]byte, n)
 	d.fail(d.ReadFull(b))
 	return b
+}
+
+// DecodeSnapshotState returns the session's state in a record, without copying it. If data is
+// only the start of a record, so is the state. The error wraps [ErrSnapshot].
+func DecodeSnapshotState(data []byte) ([]byte, error) {
+	rest := bytes.NewReader(data)
+	d := decoder{Decoder: msgpack.NewDecoder(rest)}
+	d.untilState(len(data))
+	n, err := d.DecodeBytesLen()
+	if d.fail(err); d.err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrSnapshot, d.err)
+	}
+	state := data[len(data)-rest.Len():]
+	return state[:min(max(n, 0), len(state))], nil
 }

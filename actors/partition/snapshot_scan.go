@@ -1,11 +1,86 @@
 package partition
 
 import (
-	"maps"
-
 	"github.com/usher-audiences/usher/actors/internal/keyindex"
 	"github.com/usher-audiences/usher/rules/membership"
 )
+
+// scanner learns about stored users from snapshot scans. The takeover scan finds their deadlines and
+// memberships (rule 7). It also fills the index of saved keys, which rescans keep small.
+//
+// Scans run beside live work, so a result is ignored if the key was loaded or erased meanwhile.
+type scanner struct {
+	m *Machine
+
+	takeoverScan int                             // its ID; 0 once it has finished
+	erased       map[membership.UserKey]struct{} // keys erased while it runs
+	loaded       keyindex.Map                    // keys loaded while it runs
+
+	saved savedKeys
+}
+
+// start begins the takeover scan.
+func (sc *scanner) start() {
+	if !sc.m.without(RuleTakeover) {
+		sc.takeoverScan = sc.m.newScanID()
+		sc.erased = make(map[membership.UserKey]struct{})
+		sc.m.emit(ScanSnapshots{Scan: sc.takeoverScan})
+	}
+}
+
+// onScanned takes the deadlines of keys that nothing later is known of.
+// One of a key that was stepped and has none any more may come back by it: it
+// costs a tick in vain.
+func (sc *scanner) onScanned(in SnapshotsScanned) {
+	for i := range in.Heads {
+		h := &in.Heads[i]
+		sc.saved.add(h.Key)
+		_, gone := sc.erased[h.Key]
+		switch {
+		case gone || sc.m.cache.entries[h.Key] != nil || sc.m.eraser.loadIfErased(h):
+		case h.Unusable && !sc.m.without(RuleRebuild):
+			sc.m.cache.entry(h.Key) // rebuilt, it tells its deadline
+		case !h.Unusable && h.Evaluation != sc.m.cfg.Evaluation:
+			sc.m.upgrader.enqueue(h.Key)
+		case !h.Unusable:
+			sc.reportMembers(h)
+			sc.m.timers.idleIfUnknown(h.Key, h.Next)
+		}
+	}
+	if in.Done {
+		sc.saved.all = in.All
+		sc.saved.scanEnded(sc.m.now)
+		sc.takeoverScan, sc.erased, sc.loaded = 0, nil, keyindex.Map{}
+	}
+}
+
+// reportMembers tells the memberships of a key that nothing later is known of.
+func (sc *scanner) reportMembers(h *SnapshotHead) {
+	if _, known := sc.loaded.Get(string(h.Key)); known || sc.m.cfg.Moved == nil {
+		return
+	}
+	for _, s := range h.Members {
+		sc.m.cfg.Moved(Move{Audience: s.Audience, Shadow: s.Shadow, Key: h.Key, Member: true, Since: s.Since})
+	}
+}
+
+// onLoaded tells what a snapshot says of its key's registers. Whatever the scan
+// for deadlines finds of the key later is older.
+func (sc *scanner) onLoaded(key membership.UserKey, registers []Register) {
+	if sc.takeoverScan != 0 {
+		sc.loaded.Set(string(key), 0)
+	}
+	for i := range registers {
+		sc.m.publisher.reportMove(key, &registers[i], false)
+	}
+}
+
+// onErased makes the takeover scan ignore the snapshot of a key that was erased while it ran.
+func (sc *scanner) onErased(key membership.UserKey) {
+	if sc.erased != nil {
+		sc.erased[key] = struct{}{}
+	}
+}
 
 // savedKeys knows which keys may have a snapshot, so that none is read for those that are
 // new: by a hash of each that the scan for deadlines has found, or that this machine has
@@ -50,31 +125,30 @@ func (s *savedKeys) scanEnded(now int64) { s.scannedAt, s.scannedLen = now, s.ha
 
 // rescanIfDue begins a rescan once the index has grown by a quarter since the last scan, or
 // to find the keys of inherited erasures.
-func (m *Machine) rescanIfDue() {
-	s := &m.stored
-	grown := m.cfg.RescanAfter > 0 && m.now-s.scannedAt >= int64(m.cfg.RescanAfter) && 4*s.hashes.Len() > 5*s.scannedLen
-	if !grown && len(m.inherited) == 0 {
+func (sc *scanner) rescanIfDue() {
+	s := &sc.saved
+	grown := sc.m.cfg.RescanAfter > 0 && sc.m.now-s.scannedAt >= int64(sc.m.cfg.RescanAfter) && 4*s.hashes.Len() > 5*s.scannedLen
+	if !grown && len(sc.m.eraser.inherited) == 0 {
 		return
 	}
-	if m.phase != running || !m.caught || m.leaving > 0 || m.deadlines != 0 || len(m.sweeps) > 0 || s.rescan != 0 {
+	if !sc.m.steady() || sc.takeoverScan != 0 || len(sc.m.sweeper.queue) > 0 || s.rescan != 0 {
 		return
 	}
-	m.scans++
-	s.rescan, s.rescanSeq = m.scans, m.read.seq
-	for _, e := range m.entries() {
+	s.rescan, s.rescanSeq = sc.m.newScanID(), sc.m.log.read.seq
+	for _, e := range sc.m.cache.sorted() {
 		s.fresh.Add(shortHash(e.key))
 	}
-	m.emit(ScanSnapshots{Scan: s.rescan})
+	sc.m.emit(ScanSnapshots{Scan: s.rescan})
 }
 
 // onRescanned resumes the erasures whose keys a rescan finds. Other inherited ones have no snapshot.
-func (m *Machine) onRescanned(in SnapshotsScanned) {
-	m.stored.rescanned(in, m.now)
+func (sc *scanner) onRescanned(in SnapshotsScanned) {
+	sc.saved.rescanned(in, sc.m.now)
 	for i := range in.Heads {
-		m.loadIfErased(&in.Heads[i])
+		sc.m.eraser.loadIfErased(&in.Heads[i])
 	}
 	if in.All {
-		maps.DeleteFunc(m.inherited, func(_ string, at mark) bool { return at.seq <= m.stored.rescanSeq })
+		sc.m.eraser.dropInherited(sc.saved.rescanSeq)
 	}
 }
 
@@ -92,20 +166,4 @@ func (s *savedKeys) rescanned(in SnapshotsScanned, now int64) {
 		s.scanEnded(now)
 	}
 	s.rescan, s.fresh = 0, keyindex.HashSet{}
-}
-
-// beginNew begins the sessions of keys that have no snapshot, or whose snapshot was in
-// memory. Whoever made their entries has given them by now what they begin with.
-func (m *Machine) beginNew() {
-	for i := 0; i < len(m.new); i++ {
-		e := m.new[i]
-		m.new[i] = nil
-		if s := e.loaded; s != nil {
-			e.loaded = nil
-			m.activate(e, s)
-			continue
-		}
-		m.onSnapshotRead(SnapshotRead{Key: e.key})
-	}
-	m.new = m.new[:0]
 }

@@ -1,6 +1,11 @@
 package partition
 
-import "github.com/usher-audiences/usher/rules"
+import (
+	"slices"
+
+	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/membership"
+)
 
 // Status is a machine at one instant.
 type Status struct {
@@ -52,35 +57,97 @@ type ReplayStatus struct {
 }
 
 // Rules is the rule set in force, nil before there is one.
-func (m *Machine) Rules() *rules.RuleSet { return m.rules }
+func (m *Machine) Rules() *rules.RuleSet { return m.editor.active }
 
 // Status tells where the machine stands. It costs nothing to ask.
 func (m *Machine) Status() Status {
 	s := Status{
-		Running: m.phase == running, Caught: m.caught, Counted: m.phase >= running && m.caught && m.deadlines == 0,
-		Draining: m.leaving > 0 || m.phase == draining || m.phase == drained, Paused: m.paused,
-		Seq: m.read.seq, Goal: m.goal, LogTime: m.read.logTime,
-		Checkpoint: m.checkpoint,
-		Undone:     m.undone.len, Held: m.held, Sessions: len(m.keys), Packed: m.packed.len,
-		Saved: m.stored.hashes.Len(), Dirty: len(m.dirty), Unacknowledged: m.unacked,
-		Giving: m.giving, Deadlines: m.timers.len(), Sweeps: len(m.sweeps),
+		Running: m.phase == running, Caught: m.log.caughtUp, Counted: m.phase >= running && m.log.caughtUp && m.scanner.takeoverScan == 0,
+		Draining: m.drainer.roundsLeft > 0 || m.phase == draining || m.phase == drained, Paused: m.log.paused,
+		Seq: m.log.read.seq, Goal: m.log.goal, LogTime: m.log.read.logTime,
+		Checkpoint: m.checkpoints.stored,
+		Undone:     m.log.inFlight.len, Held: m.cache.held, Sessions: len(m.cache.entries), Packed: m.cache.packed.len,
+		Saved: m.scanner.saved.hashes.Len(), Dirty: len(m.checkpoints.dirty), Unacknowledged: m.unacknowledged(),
+		Giving: m.merger.unstored, Deadlines: m.timers.len(), Sweeps: len(m.sweeper.queue),
 	}
-	if u := m.upgrade; u != nil {
+	if u := m.upgrader.current; u != nil {
 		s.Upgrade = UpgradeStatus{UnderWay: true, Keys: u.found, Left: u.keys.Len()}
 	}
-	if r := m.replay; r != nil {
+	if r := m.backfiller.current; r != nil {
 		s.Replay = ReplayStatus{Revision: r.set.Revision(), Seq: r.seq, Below: r.below, Ahead: r.f == nil, Keys: float64(r.slice.lo) / hashes}
 	}
-	if m.rules != nil {
-		s.Revision = m.rules.Revision()
+	if m.editor.active != nil {
+		s.Revision = m.editor.active.Revision()
 	}
-	if done := m.floor().revision; done < s.Revision {
+	if done := m.log.floor().revision; done < s.Revision {
 		s.Applying = done + 1
 	}
 	for to := range m.cfg.Partitions {
-		if m.giving > 0 && m.senders[to].stuck() {
+		if m.merger.unstored > 0 && m.merger.outboxes[to].stuck() {
 			s.Stuck = append(s.Stuck, to)
 		}
 	}
 	return s
+}
+
+// HasRead reports whether the partition has caught up after its takeover, and has passed
+// every message up to seq to its user.
+func (m *Machine) HasRead(seq uint64) bool {
+	return m.phase == running && m.log.caughtUp && m.editor.blocked == nil && m.log.read.seq >= seq
+}
+
+// HasTransferred reports whether the transfers that the messages up to seq cause are
+// stored in their logs.
+func (m *Machine) HasTransferred(seq uint64) bool {
+	for f := m.log.inFlight.first; f != nil && f.before.seq < seq; f = f.next {
+		if f.gives > 0 || f.given > 0 {
+			return false
+		}
+	}
+	return m.HasRead(seq)
+}
+
+// Busy reports whether a user has an input that is not stepped, or a transition that is
+// not stored.
+func (m *Machine) Busy(key membership.UserKey) bool {
+	e := m.cache.entries[key]
+	return e != nil && !e.still()
+}
+
+// unsavedMax bounds the hashes of an [Unsaved], so that its JSON fits into a message.
+const unsavedMax = 80_000
+
+// Unsaved is the set of a partition's keys whose stored snapshot may lack something that
+// the partition has read. It may also contain other keys.
+type Unsaved struct {
+	Hashes []uint32 `json:"hashes,omitempty"` // sorted
+	All    bool     `json:"all,omitempty"`    // there are too many to list
+}
+
+// Contains reports whether key's stored snapshot may be out of date.
+func (u *Unsaved) Contains(key membership.UserKey) bool {
+	_, found := slices.BinarySearch(u.Hashes, shortHash(key))
+	return found || u.All
+}
+
+func shortHash(key membership.UserKey) uint32 { return uint32(hashOf(key)) }
+
+// Unsaved returns the keys whose state is ahead of their snapshot, or nil until the
+// partition has caught up with its log. It changes nothing.
+func (m *Machine) Unsaved() *Unsaved {
+	if m.phase != running || !m.log.caughtUp {
+		return nil
+	}
+	u := new(Unsaved)
+	for key, e := range m.cache.entries {
+		if e.phase == active && !e.dirty && e.save == notSaving && e.quiet() && len(e.held) == 0 && e.erasure == nil {
+			continue
+		}
+		if len(u.Hashes) == unsavedMax {
+			return &Unsaved{All: true}
+		}
+		u.Hashes = append(u.Hashes, shortHash(key))
+	}
+	slices.Sort(u.Hashes)
+	return u
 }

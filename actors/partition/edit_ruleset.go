@@ -1,0 +1,103 @@
+package partition
+
+import "github.com/usher-audiences/usher/rules"
+
+// ruleSetCache holds the compiled rule sets that snapshots and backfills may need. It requests each
+// one once, and remembers the loading entries that wait for it.
+type ruleSetCache struct {
+	m *Machine
+
+	byRevision map[uint64]*rules.RuleSet
+	defined    map[uint64]int64         // when each revision was stored, Unix milliseconds
+	waiting    map[uint64][]*entry      // has a key for each revision being read
+	former     map[formerSet]*ruleSetOf // compiled for other evaluation versions
+}
+
+func newRuleSetCache(m *Machine) ruleSetCache {
+	return ruleSetCache{
+		m:          m,
+		byRevision: make(map[uint64]*rules.RuleSet),
+		defined:    make(map[uint64]int64),
+		waiting:    make(map[uint64][]*entry),
+		former:     make(map[formerSet]*ruleSetOf),
+	}
+}
+
+// need returns the rule set of a revision. If it is missing, need requests it and returns nil.
+func (rs *ruleSetCache) need(revision uint64) *rules.RuleSet {
+	set := rs.byRevision[revision]
+	if set == nil {
+		rs.request(revision)
+	}
+	return set
+}
+
+// request asks for a revision unless it is there or asked for.
+func (rs *ruleSetCache) request(revision uint64) {
+	if _, asked := rs.waiting[revision]; !asked {
+		rs.waiting[revision] = nil
+		rs.m.emit(ReadRuleSet{Revision: revision, Evaluation: rs.m.cfg.Evaluation})
+	}
+}
+
+// await queues a loading entry until the rule set of a revision is read.
+func (rs *ruleSetCache) await(e *entry, revision uint64) {
+	rs.waiting[revision] = append(rs.waiting[revision], e)
+}
+
+// add stores a rule set and returns the entries that waited for it.
+func (rs *ruleSetCache) add(in RuleSetRead) []*entry {
+	rev := in.Rules.Revision()
+	rs.byRevision[rev], rs.defined[rev] = in.Rules, in.Defined
+	entries := rs.waiting[rev]
+	delete(rs.waiting, rev)
+	return entries
+}
+
+func (rs *ruleSetCache) dropBefore(revision uint64) {
+	for rev := range rs.byRevision {
+		if rev < revision {
+			delete(rs.byRevision, rev)
+			delete(rs.defined, rev)
+		}
+	}
+}
+
+// formerSet names a rule set that was compiled for another evaluation.
+type formerSet struct {
+	revision   uint64
+	evaluation int
+}
+
+// ruleSetOf is one of those, nil before it is read, with the keys that wait for it.
+type ruleSetOf struct {
+	set     *rules.RuleSet
+	waiting []*entry
+}
+
+// needFormer returns the rule set under which a snapshot of another evaluation was
+// taken. The entry waits for it if it is not there.
+func (rs *ruleSetCache) needFormer(e *entry, s *Snapshot) *rules.RuleSet {
+	id := formerSet{s.Revision, s.Evaluation}
+	of := rs.former[id]
+	if of == nil {
+		of = &ruleSetOf{}
+		rs.former[id] = of
+		rs.m.emit(ReadRuleSet{Revision: id.revision, Evaluation: id.evaluation})
+	}
+	if of.set == nil {
+		e.loaded = s
+		of.waiting = append(of.waiting, e)
+	}
+	return of.set
+}
+
+func (rs *ruleSetCache) onFormerRead(set *rules.RuleSet) {
+	of := rs.former[formerSet{set.Revision(), set.Evaluation()}]
+	if of == nil {
+		return
+	}
+	waiting := of.waiting
+	of.set, of.waiting = set, nil
+	rs.m.cache.resumeLoads(waiting)
+}

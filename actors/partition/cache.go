@@ -24,7 +24,7 @@ type userCache struct {
 
 	entries map[membership.UserKey]*entry
 	lru     entryList
-	packed  packed
+	packed  packedSnapshots
 
 	held     int // inputs and queries held by all entries
 	loading  int // entries that are not yet active
@@ -72,7 +72,7 @@ func (uc *userCache) load(e *entry) {
 	e.phase = loading
 	uc.loading++
 	uc.m.upgrader.onLoading(e)
-	e.asked = uc.m.sweeper.finished
+	e.sweepsAtRead = uc.m.sweeper.finished
 	if uc.unpack(e) || uc.m.scanner.saved.lacks(e.key) {
 		uc.fresh = append(uc.fresh, e)
 		return
@@ -106,11 +106,11 @@ func (uc *userCache) onSnapshotRead(in SnapshotRead) {
 	case e == nil:
 	case e.save == comparing:
 		uc.compare(e, in)
-	case e.phase == loading && e.loaded == nil && e.asked < uc.m.sweeper.finished:
-		e.asked = uc.m.sweeper.finished
+	case e.phase == loading && e.loaded == nil && e.sweepsAtRead < uc.m.sweeper.finished:
+		e.sweepsAtRead = uc.m.sweeper.finished
 		uc.m.emit(ReadSnapshot{Key: e.key})
 	case e.phase == loading && e.loaded == nil:
-		e.stored = in.Revision
+		e.storedRevision = in.Revision
 		if in.Data == nil {
 			uc.activate(e, &Snapshot{Revision: uc.m.editor.blankRevision(e), Next: membership.Never})
 			return
@@ -158,7 +158,7 @@ func (uc *userCache) activate(e *entry, s *Snapshot) {
 		return
 	}
 	if s.State != nil && s.Evaluation != uc.m.cfg.Evaluation {
-		e.anew = set
+		e.upgradeTo = set
 		if set = uc.m.ruleSets.needFormer(e, s); set == nil {
 			return
 		}
@@ -217,7 +217,7 @@ func (uc *userCache) begin(e *entry, revision uint64, next int64) {
 // step under way is about to tell it.
 func (uc *userCache) afterActivation(e *entry, next int64) {
 	uc.m.sweeper.onActive(e)
-	if e.quiet() {
+	if e.idle() {
 		uc.m.timers.set(e, next)
 	}
 	switch {
@@ -226,7 +226,7 @@ func (uc *userCache) afterActivation(e *entry, next int64) {
 		if e.erasure.passed { // a round may be waiting for what the entry holds
 			uc.m.eraser.startDeletion(e.erasure)
 		}
-	case e.quiet():
+	case e.idle():
 		uc.startEviction(e)
 	}
 }
@@ -234,26 +234,26 @@ func (uc *userCache) afterActivation(e *entry, next int64) {
 // deliver gives one input to a key, now or when it can take it.
 func (uc *userCache) deliver(key membership.UserKey, in rules.Input, f *flight) {
 	f.hold()
-	if gives(in.Kind) {
-		f.gives++
+	if mayTransfer(in.Kind) {
+		f.mayTransfer++
 	}
 	e := uc.entry(key)
 	if e.evicting && e.erasure == nil {
 		uc.cancelEviction(e)
 	}
-	if e.takes() && e.erasure == nil {
+	if e.accepts() && e.erasure == nil {
 		uc.send(e, in, f)
 		return
 	}
-	e.held = append(e.held, held{input: in, f: f})
+	e.held = append(e.held, heldInput{input: in, f: f})
 	uc.held++
-	if e.erasure != nil && gives(in.Kind) {
+	if e.erasure != nil && mayTransfer(in.Kind) {
 		uc.m.eraser.blockLog(e)
 	}
 }
 
 func (uc *userCache) send(e *entry, in rules.Input, f *flight) {
-	if e.listed {
+	if e.inLRU {
 		uc.lru.touch(e)
 		e.used = uc.m.now
 	}
@@ -264,20 +264,20 @@ func (uc *userCache) send(e *entry, in rules.Input, f *flight) {
 // sendHeld delivers what was held, as far as the session takes it: to a key that
 // is to be erased, what comes before its place.
 func (uc *userCache) sendHeld(e *entry) {
-	if !e.takes() {
+	if !e.accepts() {
 		return
 	}
 	for len(e.held) > 0 {
 		h := e.held[0]
-		if !h.ask && e.erasure != nil && h.input.Seq >= e.erasure.at.seq {
+		if !h.isQuery && e.erasure != nil && h.input.Seq >= e.erasure.at.seq {
 			return
 		}
-		if h.ask {
+		if h.isQuery {
 			uc.m.emit(uc.inspect(e, h.query))
 		} else {
 			uc.send(e, h.input, h.f)
 		}
-		e.held[0] = held{}
+		e.held[0] = heldInput{}
 		e.held = e.held[1:]
 		uc.held--
 	}
@@ -286,12 +286,12 @@ func (uc *userCache) sendHeld(e *entry) {
 
 // dropHeldTransfers discards the entry's held transfers for which drop returns true.
 func (uc *userCache) dropHeldTransfers(e *entry, drop func(t *rules.Transfer, at int64) bool) {
-	e.held = slices.DeleteFunc(e.held, func(h held) bool {
-		if h.ask || h.input.Kind != rules.TransferInput || !drop(h.input.Transfer, h.input.At) {
+	e.held = slices.DeleteFunc(e.held, func(h heldInput) bool {
+		if h.isQuery || h.input.Kind != rules.TransferInput || !drop(h.input.Transfer, h.input.At) {
 			return false
 		}
 		uc.held--
-		h.f.gives--
+		h.f.mayTransfer--
 		uc.m.log.release(h.f)
 		return true
 	})
@@ -307,8 +307,8 @@ func (uc *userCache) onStepped(in *Stepped) {
 	if e.delivered = e.delivered[1:]; len(e.delivered) == 0 {
 		e.delivered = nil
 	}
-	if gives(d.kind) {
-		d.f.gives--
+	if mayTransfer(d.kind) {
+		d.f.mayTransfer--
 	}
 	uc.m.log.spareEvent(d.event)
 	if in.Rejection != nil {
@@ -347,7 +347,7 @@ func (uc *userCache) stepFailed(e *entry, d delivery, r *membership.Rejection, n
 	if d.kind != rules.TickInput {
 		uc.m.timers.set(e, next)
 	}
-	if gives(d.kind) {
+	if mayTransfer(d.kind) {
 		uc.m.log.rejectStepped(e, d.f, r)
 	}
 }
@@ -355,12 +355,12 @@ func (uc *userCache) stepFailed(e *entry, d delivery, r *membership.Rejection, n
 // proceed takes the entry's next step once something under way has ended.
 func (uc *userCache) proceed(e *entry) {
 	switch {
-	case e.save == quieting:
+	case e.save == awaitingAcks:
 		uc.capture(e)
-	case e.save == giving && e.gives == 0:
+	case e.save == awaitingTransfers && e.transfers == 0:
 		uc.writeCaptured(e)
 	}
-	if e.phase == forgetting && e.save == notSaving {
+	if e.phase == stopping && e.save == notSaving {
 		uc.m.emit(Passivate{Key: e.key})
 	}
 	uc.m.reconciler.proceed(e)
@@ -381,11 +381,11 @@ func (uc *userCache) onQuery(in Query) {
 		return
 	}
 	e := uc.entry(in.Key)
-	if e.takes() && e.erasure == nil {
+	if e.accepts() && e.erasure == nil {
 		uc.m.emit(uc.inspect(e, in.ID))
 		return
 	}
-	e.held = append(e.held, held{ask: true, query: in.ID})
+	e.held = append(e.held, heldInput{isQuery: true, query: in.ID})
 	uc.held++
 }
 
@@ -394,8 +394,8 @@ func (uc *userCache) inspect(e *entry, id uint64) Inspect {
 	if t, erased := uc.m.eraser.list.Find(e.key, uc.m.log.read.seq); erased {
 		in.Erased, in.Blocked = max(in.Erased, t.LogTime), !t.Open
 	}
-	for i := range e.registers {
-		in.Registers = append(in.Registers, e.registers[i].Register)
+	for i := range e.records {
+		in.Registers = append(in.Registers, e.records[i].Register)
 	}
 	return in
 }

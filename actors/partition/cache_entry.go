@@ -29,37 +29,37 @@ type entry struct {
 
 	reconcile reconcilePhase
 
-	evicting bool     // passivate as soon as it is saved
-	dirty    bool     // stepped since the last capture
-	queued   bool     // stands in Machine.dirty
-	inRound  bool     // the checkpoint round waits for it
-	again    bool     // the save under way was captured before the round began
-	swept    bool     // the sweep waits for it to be loaded
-	bars     bool     // nothing is read before it is erased
-	upgrades bool     // the upgrade waits for it to be loaded
-	listed   bool     // in Machine.recent
-	queuedAt int32    // its index in Machine.dirty, while it is queued
-	erasure  *erasure // that has a place: what comes after it is held
+	evicting  bool     // passivate as soon as it is saved
+	dirty     bool     // stepped since the last capture
+	queued    bool     // stands in Machine.dirty
+	inRound   bool     // the checkpoint round waits for it
+	saveAgain bool     // the save under way was captured before the round began
+	inSweep   bool     // the sweep waits for it to be loaded
+	blocksLog bool     // nothing is read before it is erased
+	inUpgrade bool     // the upgrade waits for it to be loaded
+	inLRU     bool     // in Machine.recent
+	queuedAt  int32    // its index in Machine.dirty, while it is queued
+	erasure   *erasure // that has a place: what comes after it is held
 
 	timer timer
 
-	open []RegisterKey // that say the key is a member, for a reconciliation
+	entered []RegisterKey // that say the key is a member, for a reconciliation
 
-	createdUnder uint64         // revision in force when the entry was made, or its session last passivated
-	stored       uint64         // revision of the snapshot record, as known
-	asked        int            // Machine.sweepsDone when the snapshot was asked for
-	loaded       *Snapshot      // read, waiting for its rule set
-	anew         *rules.RuleSet // of this evaluation, which the session has yet to be given
-	writing      *Snapshot      // captured, being written
-	record       []byte         // the snapshot as it is stored, if the session is still like it and it may be packed
-	used         int64          // wall clock: when something came last
+	createdUnder   uint64         // revision in force when the entry was made, or its session last passivated
+	storedRevision uint64         // revision of the snapshot record, as known
+	sweepsAtRead   int            // Machine.sweepsDone when the snapshot was asked for
+	loaded         *Snapshot      // read, waiting for its rule set
+	upgradeTo      *rules.RuleSet // of this evaluation, which the session has yet to be given
+	writing        *Snapshot      // captured, being written
+	encoded        []byte         // the snapshot as it is stored, if the session is still like it and it may be packed
+	used           int64          // wall clock: when something came last
 
-	behind    []*change  // that the session has not been given, before all that is held
-	held      []held     // inputs that cannot be delivered yet, in log order
-	delivered []delivery // and not stepped, in order
-	unacked   int32      // publications, and rejections of a panic, not acknowledged
-	gives     int32      // transfers not stored
-	registers []register
+	behind    []*change   // that the session has not been given, before all that is held
+	held      []heldInput // inputs that cannot be delivered yet, in log order
+	delivered []delivery  // and not stepped, in order
+	unacked   int32       // publications, and rejections of a panic, not acknowledged
+	transfers int32       // transfers not stored
+	records   []memberRecord
 
 	prev, next *entry // in Machine.recent, while active and not evicting
 }
@@ -72,7 +72,7 @@ const (
 	rebuilding            // from the recorded log
 	active
 	passivating
-	forgetting // being passivated, then erased
+	stopping // being passivated, then erased
 	erasing
 	gone
 )
@@ -80,10 +80,10 @@ const (
 type savePhase uint8
 
 const (
-	notSaving savePhase = iota
-	quieting            // waits until nothing is delivered or unacknowledged
+	notSaving    savePhase = iota
+	awaitingAcks           // waits until nothing is delivered or unacknowledged
 	capturing
-	giving // captured, and what it gave others is not stored yet
+	awaitingTransfers // captured, and what it gave others is not stored yet
 	writing
 	comparing // refused or in doubt: the stored record is being read
 )
@@ -95,36 +95,36 @@ type delivery struct {
 	event *rules.Event // nil for another kind
 }
 
-// held is one input that waits until its key's session can take it, in its
+// heldInput is one input that waits until its key's session can take it, in its
 // place between the others; or a query, which is answered there.
-type held struct {
-	input rules.Input
-	f     *flight // the message that is not done before the input is stepped
-	query uint64  // of a query: which
-	ask   bool    // it is a query: input and f are not set
+type heldInput struct {
+	input   rules.Input
+	f       *flight // the message that is not done before the input is stepped
+	query   uint64  // of a query: which
+	isQuery bool    // it is a query: input and f are not set
 }
 
-// takes reports whether the entry's session can be given inputs now.
-func (e *entry) takes() bool {
-	return e.phase == active && e.save != quieting && e.save != capturing
+// accepts reports whether the entry's session can be given inputs now.
+func (e *entry) accepts() bool {
+	return e.phase == active && e.save != awaitingAcks && e.save != capturing
 }
 
-// rests reports whether the entry's session can wait for a change of rules: it is
+// canDefer reports whether the entry's session can wait for a change of rules: it is
 // active, and nothing is to come of it that must follow the change.
-func (e *entry) rests() bool {
-	return e.listed && e.takes() && e.erasure == nil && e.reconcile == notReconciling && len(e.held) == 0
+func (e *entry) canDefer() bool {
+	return e.inLRU && e.accepts() && e.erasure == nil && e.reconcile == notReconciling && len(e.held) == 0
 }
 
-// begins reports whether the entry's session has yet to be given what stands
+// starting reports whether the entry's session has yet to be given what stands
 // between its snapshot and now.
-func (e *entry) begins() bool {
+func (e *entry) starting() bool {
 	return e.phase == loading || e.phase == activating || e.phase == rebuilding
 }
 
-// still reports whether what its registers say is what the entry's session holds, and
+// acked reports whether what its registers say is what the entry's session holds, and
 // quiet whether nothing at all is under way for it.
-func (e *entry) still() bool { return len(e.delivered) == 0 && e.unacked == 0 }
-func (e *entry) quiet() bool { return e.still() && e.gives == 0 }
+func (e *entry) acked() bool { return len(e.delivered) == 0 && e.unacked == 0 }
+func (e *entry) idle() bool  { return e.acked() && e.transfers == 0 }
 
 // entryList is a list of entries by time of use, least recent first.
 type entryList struct {
@@ -133,7 +133,7 @@ type entryList struct {
 }
 
 func (l *entryList) push(e *entry) {
-	e.prev, e.next, e.listed = l.last, nil, true
+	e.prev, e.next, e.inLRU = l.last, nil, true
 	if l.last == nil {
 		l.first = e
 	} else {
@@ -144,7 +144,7 @@ func (l *entryList) push(e *entry) {
 }
 
 func (l *entryList) remove(e *entry) {
-	if !e.listed {
+	if !e.inLRU {
 		return
 	}
 	if e.prev == nil {
@@ -157,7 +157,7 @@ func (l *entryList) remove(e *entry) {
 	} else {
 		e.next.prev = e.prev
 	}
-	e.prev, e.next, e.listed = nil, nil, false
+	e.prev, e.next, e.inLRU = nil, nil, false
 	l.len--
 }
 

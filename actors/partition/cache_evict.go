@@ -18,9 +18,9 @@ func (uc *userCache) evict() {
 	uc.evictIdle()
 }
 
-// restsMax is how many sessions that nothing comes to are passivated at a time, so that
+// idleEvictionsMax is how many sessions that nothing comes to are passivated at a time, so that
 // events need not wait for it.
-const restsMax = 8
+const idleEvictionsMax = 8
 
 // evictIdle passivates saved sessions that nothing has come to for a while. Their snapshots
 // stay in memory.
@@ -28,9 +28,9 @@ func (uc *userCache) evictIdle() {
 	if uc.m.cfg.RestAfter == 0 || uc.m.phase != running || uc.m.drainer.roundsLeft > 0 {
 		return
 	}
-	for uc.lru.len > uc.m.cfg.RestMin && uc.evicting < restsMax {
+	for uc.lru.len > uc.m.cfg.RestMin && uc.evicting < idleEvictionsMax {
 		e := uc.lru.first
-		if e.dirty || e.save != notSaving || !e.quiet() || len(e.behind) > 0 || uc.m.now-e.used < int64(uc.m.cfg.RestAfter) {
+		if e.dirty || e.save != notSaving || !e.idle() || len(e.behind) > 0 || uc.m.now-e.used < int64(uc.m.cfg.RestAfter) {
 			return
 		}
 		uc.startEviction(e)
@@ -68,7 +68,7 @@ func (uc *userCache) pin(e *entry) {
 func (uc *userCache) passivate(e *entry) {
 	switch {
 	case !e.evicting || e.phase != active || e.save != notSaving:
-	case e.dirty || !e.quiet() || e.reconcile != notReconciling:
+	case e.dirty || !e.idle() || e.reconcile != notReconciling:
 		uc.requestSave(e)
 	default:
 		// What comes now is held, changes of rules too, and is for the entry
@@ -86,15 +86,15 @@ func (uc *userCache) onPassivated(in Passivated) {
 		return
 	}
 	switch e.phase {
-	case forgetting:
-		e.phase, e.record = erasing, nil // whoever comes next has none of it
+	case stopping:
+		e.phase, e.encoded = erasing, nil // whoever comes next has none of it
 		uc.m.emit(e.erasure.erase())
 	case passivating:
 		if e.evicting {
 			e.evicting = false
 			uc.evicting--
 		}
-		e.registers = nil
+		e.records = nil
 		switch {
 		case len(e.held) > 0 || e.erasure != nil:
 			uc.load(e)
@@ -115,10 +115,10 @@ func (uc *userCache) drop(e *entry) {
 
 // pack keeps the snapshot of a key that is being passivated, if there is room.
 func (uc *userCache) pack(e *entry) {
-	if room := uc.m.cfg.SessionsMax - uc.lru.len; e.record != nil && room > 0 {
-		uc.packed.add(e.key, e.record, e.stored, room)
+	if room := uc.m.cfg.SessionsMax - uc.lru.len; e.encoded != nil && room > 0 {
+		uc.packed.add(e.key, e.encoded, e.storedRevision, room)
 	}
-	e.record = nil
+	e.encoded = nil
 }
 
 // unpack loads a key from the snapshot that was kept of it, and reports whether there is
@@ -133,11 +133,11 @@ func (uc *userCache) unpack(e *entry) bool {
 	if err != nil || s.Revision < uc.m.sweeper.revision {
 		return false
 	}
-	e.loaded, e.record, e.stored = s, data, revision
+	e.loaded, e.encoded, e.storedRevision = s, data, revision
 	return true
 }
 
-// packed is the snapshots of passivated keys that stay in memory: none need be read when
+// packedSnapshots is the snapshots of passivated keys that stay in memory: none need be read when
 // something comes to them again, and a session takes several times as much.
 //
 // Each is the one that this machine has saved last, or read. If another owner has saved a
@@ -146,7 +146,7 @@ func (uc *userCache) unpack(e *entry) bool {
 //
 // They are in generations, the youngest first. When that has its part of the room, the
 // oldest goes: so those that nothing came to for long go first, and no order is kept.
-type packed struct {
+type packedSnapshots struct {
 	generations [4]generation
 	len         int
 	scratch     []byte
@@ -165,7 +165,7 @@ type generation struct {
 const dictSize = 16 << 10
 
 // add keeps a snapshot that is stored under a revision, where there is room for so many.
-func (p *packed) add(key membership.UserKey, data []byte, revision uint64, room int) {
+func (p *packedSnapshots) add(key membership.UserKey, data []byte, revision uint64, room int) {
 	if len(p.generations[0].records) >= max(1, room/len(p.generations)) {
 		p.age()
 	}
@@ -188,7 +188,7 @@ func (p *packed) add(key membership.UserKey, data []byte, revision uint64, room 
 
 // take returns a key's snapshot with its revision and keeps it no longer; nil if there is
 // none.
-func (p *packed) take(key membership.UserKey) (data []byte, revision uint64) {
+func (p *packedSnapshots) take(key membership.UserKey) (data []byte, revision uint64) {
 	for i := range p.generations {
 		g := &p.generations[i]
 		record, ok := g.records[key]
@@ -209,13 +209,13 @@ func (p *packed) take(key membership.UserKey) (data []byte, revision uint64) {
 }
 
 // fit lets the oldest go until there is room for the rest.
-func (p *packed) fit(room int) {
+func (p *packedSnapshots) fit(room int) {
 	for p.len > 0 && p.len > room {
 		p.age()
 	}
 }
 
-func (p *packed) age() {
+func (p *packedSnapshots) age() {
 	last := len(p.generations) - 1
 	p.len -= len(p.generations[last].records)
 	copy(p.generations[1:], p.generations[:last])

@@ -37,9 +37,9 @@ type rebuild struct {
 	seq     uint64 // of the last message read
 	logTime int64  // there
 
-	taken    taken     // transfers
-	recorded []*flight // of the key, and the changes of rules
-	next     int       // of them to be delivered
+	accepted acceptedSet // transfers
+	recorded []*flight   // of the key, and the changes of rules
+	next     int         // of them to be delivered
 	set      *rules.RuleSet
 	deadline int64 // the session's next
 }
@@ -49,7 +49,7 @@ type rebuildPhase uint8
 const (
 	checkingOwners rebuildPhase = iota
 	readingLog
-	steppingSession
+	steppingState
 	readingBackfill // a change of rules waits for it
 )
 
@@ -62,7 +62,7 @@ func (rb *rebuilder) enqueue(e *entry) {
 		rb.m.cache.activate(e, &Snapshot{Revision: rb.m.editor.blankRevision(e), Next: membership.Never})
 		return
 	}
-	e.phase, e.loaded, e.anew = rebuilding, nil, nil
+	e.phase, e.loaded, e.upgradeTo = rebuilding, nil, nil
 	rb.queue = append(rb.queue, e)
 }
 
@@ -73,7 +73,7 @@ func (rb *rebuilder) pump() {
 		rb.queue = rb.queue[1:]
 		rb.m.checkpoints.read(forRebuild)
 	}
-	if r := rb.current; r != nil && r.phase == steppingSession {
+	if r := rb.current; r != nil && r.phase == steppingState {
 		rb.step(r)
 	}
 }
@@ -87,7 +87,7 @@ func (rb *rebuilder) onCheckpointRead(stored *Checkpoint) {
 	}
 	r.phase, r.below = readingLog, rb.m.log.read.seq+1
 	for _, h := range r.e.held {
-		if h.ask {
+		if h.isQuery {
 			continue
 		}
 		if r.below = h.input.Seq; h.input.Kind == rules.TickInput {
@@ -122,11 +122,11 @@ func (rb *rebuilder) collect(in RangeRead) {
 		r.logTime = LogTime(r.logTime, &msg)
 		if msg.Kind != RulesMessage {
 			in := rules.Input{At: r.logTime}
-			if key, ok := rb.decode(rb.m.editor.active, &msg, &in); !ok || key != r.e.key || r.taken.again(&msg, -1) {
+			if key, ok := rb.decode(rb.m.editor.active, &msg, &in); !ok || key != r.e.key || r.accepted.duplicate(&msg, -1) {
 				continue
 			}
 		}
-		at := mark{seq: msg.Seq, raw: msg.Time, logTime: r.logTime}
+		at := logPos{seq: msg.Seq, timestamp: msg.Time, logTime: r.logTime}
 		r.recorded = append(r.recorded, &flight{at: at, message: msg})
 	}
 	if in.More {
@@ -136,7 +136,7 @@ func (rb *rebuilder) collect(in RangeRead) {
 		rb.readRange(r)
 		return
 	}
-	r.phase = steppingSession
+	r.phase = steppingState
 }
 
 // decode reads a recorded message, or what another key gave.
@@ -275,7 +275,7 @@ func (rb *rebuilder) onReplayed(in Replayed) bool {
 	r := rb.current
 	f := r.recorded[r.next]
 	r.next++
-	r.phase = steppingSession
+	r.phase = steppingState
 	rb.m.cache.send(r.e, rules.Input{
 		Kind: rules.RulesInput, At: f.at.logTime, Seq: f.at.seq, Rules: r.set, Backfill: in.Backfill.Of(r.e.key),
 	}, f)

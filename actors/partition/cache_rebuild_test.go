@@ -31,8 +31,8 @@ func TestRebuildBesideAnEdit(t *testing.T) {
 	}{{"read ahead", nil, true}, {"its message waits", &flight{}, false}} {
 		m := New(Config{Partitions: 1})
 		m.ruleSets.byRevision = map[uint64]*rules.RuleSet{1: set}
-		m.backfiller.current = &replay{phase: readAhead, f: c.of, set: set}
-		m.rebuilder.current = &rebuild{phase: steppingSession, e: &entry{key: "u"}, set: none, recorded: []*flight{change}}
+		m.backfiller.current = &backfill{phase: readAhead, f: c.of, set: set}
+		m.rebuilder.current = &rebuild{phase: steppingState, e: &entry{key: "u"}, set: none, recorded: []*flight{change}}
 		m.rebuilder.pump()
 		if got := m.rebuilder.current.phase == readingBackfill; got != c.want {
 			t.Errorf("%s: the key goes on: %t, want %t", c.name, got, c.want)

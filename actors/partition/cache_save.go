@@ -13,18 +13,18 @@ func (uc *userCache) requestSave(e *entry) {
 		return
 	}
 	uc.m.sweeper.catchUp(e)
-	e.save = quieting
+	e.save = awaitingAcks
 	uc.capture(e)
 }
 
 // capture asks for the session's state once none of its transitions is
 // unacknowledged (rule 4). Nobody waits for another partition's log here.
 func (uc *userCache) capture(e *entry) {
-	if !e.still() && (!uc.m.without(RuleQuiet) || len(e.delivered) > 0) {
+	if !e.acked() && (!uc.m.without(RuleQuiet) || len(e.delivered) > 0) {
 		return
 	}
 	e.save = capturing
-	uc.m.emit(Capture{Key: e.key, Memberships: e.reconcile == recalling})
+	uc.m.emit(Capture{Key: e.key, Memberships: e.reconcile == awaitingState})
 }
 
 // onCaptured writes the snapshot and gives the session its inputs again.
@@ -40,16 +40,16 @@ func (uc *userCache) onCaptured(in Captured) {
 	if uc.m.without(RuleSilent) && s.Next == membership.Never {
 		s.Silent = min(s.Silent, s.AppliedAt)
 	}
-	for i := range e.registers {
-		r := e.registers[i].Register
-		if e.registers[i].ahead() { // a snapshot tells what the session holds
-			r.Kind, r.Sequence = e.registers[i].decided, 0 // so that whoever loads it reads the register
+	for i := range e.records {
+		r := e.records[i].Register
+		if e.records[i].ahead() { // a snapshot tells what the session holds
+			r.Kind, r.Sequence = e.records[i].decided, 0 // so that whoever loads it reads the register
 		}
 		s.Registers = append(s.Registers, r)
 	}
 	e.dirty, e.writing = false, s
 	uc.m.reconciler.onCaptured(e, &in)
-	if e.save = giving; e.gives == 0 {
+	if e.save = awaitingTransfers; e.transfers == 0 {
 		uc.writeCaptured(e)
 	}
 	uc.sendHeld(e)
@@ -58,10 +58,10 @@ func (uc *userCache) onCaptured(in Captured) {
 // writeCaptured writes a snapshot when all that the session gave others is stored
 // (rule 16).
 func (uc *userCache) writeCaptured(e *entry) {
-	if e.stored == 0 { // nothing was there: the key is new, or was erased
+	if e.storedRevision == 0 { // nothing was there: the key is new, or was erased
 		uc.writeGuarded(e, 0)
 	} else {
-		uc.write(e, e.stored)
+		uc.write(e, e.storedRevision)
 	}
 }
 
@@ -71,7 +71,7 @@ func (uc *userCache) onSnapshotSaved(in SnapshotSaved) {
 		return
 	}
 	if in.Outcome == Stored {
-		e.stored = in.Revision
+		e.storedRevision = in.Revision
 		uc.saved(e)
 		return
 	}
@@ -94,7 +94,7 @@ func (uc *userCache) compare(e *entry, in SnapshotRead) {
 		uc.writeGuarded(e, in.Revision)
 	case !uc.m.without(RuleLater) && !e.writing.Later(stored):
 		uc.m.timers.atLatest(e, stored.Next) // of another owner, who may not be there to notice it
-		e.record = nil
+		e.encoded = nil
 		uc.saved(e)
 	default:
 		uc.write(e, in.Revision)
@@ -114,14 +114,14 @@ func (uc *userCache) write(e *entry, over uint64) {
 // keepEncoded remembers a session's snapshot as it is stored, for as long as it is like it.
 func (uc *userCache) keepEncoded(e *entry, data []byte) {
 	if uc.m.cfg.RestAfter > 0 {
-		e.record = data
+		e.encoded = data
 	}
 }
 
 // writeGuarded has a save wait until it is known that no other owner is ahead. One
 // reading of the checkpoint serves all that wait when it is asked for.
 func (uc *userCache) writeGuarded(e *entry, over uint64) {
-	e.save, e.stored = comparing, over
+	e.save, e.storedRevision = comparing, over
 	if len(uc.m.checkpoints.readers) > 1 && slices.Contains(uc.m.checkpoints.readers[1:], forSave) {
 		last := &uc.guarded[len(uc.guarded)-1]
 		*last = append(*last, e)
@@ -143,15 +143,15 @@ func (uc *userCache) onCheckpointRead(stored *Checkpoint) {
 		return
 	}
 	for _, e := range waited {
-		uc.write(e, e.stored)
+		uc.write(e, e.storedRevision)
 	}
 }
 
 // saved ends a save.
 func (uc *userCache) saved(e *entry) {
 	e.save, e.writing = notSaving, nil
-	if e.phase == active && e.dirty && (e.again || e.evicting) {
-		e.again = false
+	if e.phase == active && e.dirty && (e.saveAgain || e.evicting) {
+		e.saveAgain = false
 		uc.requestSave(e)
 		return
 	}

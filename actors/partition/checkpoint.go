@@ -19,7 +19,7 @@ type checkpointer struct {
 	roundAt    int64  // when the last round began, by the wall clock
 	firstBegun bool   // firstRound has run
 
-	readers []asker // waiting for a read of the stored checkpoint, in order
+	readers []readPurpose // waiting for a read of the stored checkpoint, in order
 }
 
 // start requests the checkpoint that the takeover begins with.
@@ -33,7 +33,7 @@ func (cp *checkpointer) restore(c Checkpoint) { cp.stored = c }
 // round is one checkpoint being made: every key that was dirty when it began
 // is saved, then the floor of that time is.
 type round struct {
-	at     mark
+	at     logPos
 	began  int64      // wall clock
 	spread int64      // over how long its saves are
 	count  int        // of keys
@@ -44,8 +44,8 @@ type round struct {
 	final  bool       // begun by a drain, after everything was done
 }
 
-// loadWorth is how many messages a replay steps in the time in which it loads a session.
-const loadWorth = 16
+// messagesPerLoad is how many messages a replay steps in the time in which it loads a session.
+const messagesPerLoad = 16
 
 // repeatsMin is the number of messages per dirty key from which a round waits for a replay of
 // twice the length. Most messages then go to keys that are dirty already, so an early round
@@ -61,7 +61,7 @@ func (cp *checkpointer) onDue() {
 	if above >= repeatsMin*keys {
 		worth *= 2
 	}
-	if keys+above/loadWorth >= worth || cp.m.now-cp.roundAt >= int64(cp.m.cfg.RoundWait) || cp.m.eraser.dropped.first > 0 {
+	if keys+above/messagesPerLoad >= worth || cp.m.now-cp.roundAt >= int64(cp.m.cfg.RoundWait) || cp.m.eraser.dropped.first > 0 {
 		cp.startRound()
 	}
 }
@@ -110,7 +110,7 @@ func (cp *checkpointer) startRound() {
 
 // wanted reports whether a checkpoint at a place would say more than the
 // stored one: it lies after it, or differs in what is being erased.
-func (cp *checkpointer) wanted(at mark) bool {
+func (cp *checkpointer) wanted(at logPos) bool {
 	if cp.recordAt(at).Later(cp.stored) || cp.m.eraser.checkpointStale() || at.evaluation != cp.stored.Evaluation || cp.m.reconciler.uncompared != cp.stored.Uncompared {
 		return true
 	}
@@ -123,13 +123,13 @@ func (cp *checkpointer) wanted(at mark) bool {
 }
 
 // recordAt is the checkpoint at a place of the log, but for what is being erased.
-func (cp *checkpointer) recordAt(at mark) Checkpoint {
-	return Checkpoint{Seq: at.seq, Time: at.raw, LogTime: at.logTime, Revision: at.revision, Evaluation: at.evaluation, Uncompared: cp.m.reconciler.uncompared, Transition: cp.m.publisher.last, Losses: cp.m.publisher.losses, Taken: at.taken, Nobody: cp.m.eraser.unlisted, Dropped: cp.m.eraser.dropped.from(at.seq)}
+func (cp *checkpointer) recordAt(at logPos) Checkpoint {
+	return Checkpoint{Seq: at.seq, Time: at.timestamp, LogTime: at.logTime, Revision: at.revision, Evaluation: at.evaluation, Uncompared: cp.m.reconciler.uncompared, Transition: cp.m.publisher.last, Losses: cp.m.publisher.losses, Taken: at.accepted, Nobody: cp.m.eraser.unlisted, Dropped: cp.m.eraser.dropped.from(at.seq)}
 }
 
 // markDirty notes that the key's session differs from its snapshot.
 func (cp *checkpointer) markDirty(e *entry) {
-	e.dirty, e.record = true, nil
+	e.dirty, e.encoded = true, nil
 	if !e.queued {
 		e.queued, e.queuedAt = true, int32(len(cp.dirty))
 		cp.dirty = append(cp.dirty, e)
@@ -151,7 +151,7 @@ func (cp *checkpointer) pump() {
 			continue
 		}
 		e.inRound = true
-		e.again = e.save >= giving // what is being saved was captured before
+		e.saveAgain = e.save >= awaitingTransfers // what is being saved was captured before
 		r.left++
 		cp.m.cache.requestSave(e)
 	}
@@ -268,19 +268,19 @@ func (cp *checkpointer) rewindClock(back int64) {
 	}
 }
 
-// asker is what the stored checkpoint is read for.
-type asker uint8
+// readPurpose is what the stored checkpoint is read for.
+type readPurpose uint8
 
 const (
-	forReplay asker = iota
-	forSuspicion
+	forBackfill readPurpose = iota
+	forLoss
 	forRebuild
 	forSave
 )
 
 // read reads the stored checkpoint. Whoever asks gets one that was
 // read after that.
-func (cp *checkpointer) read(who asker) {
+func (cp *checkpointer) read(who readPurpose) {
 	cp.readers = append(cp.readers, who)
 	if len(cp.readers) == 1 {
 		cp.m.emit(ReadCheckpoint{})
@@ -303,9 +303,9 @@ func (cp *checkpointer) onRead(stored *Checkpoint) {
 	case who == forSave:
 		cp.m.cache.onCheckpointRead(stored)
 	case cp.m.phase != running:
-	case who == forReplay:
+	case who == forBackfill:
 		cp.m.backfiller.onCheckpointRead(stored)
-	case who == forSuspicion:
+	case who == forLoss:
 		cp.m.log.confirmLoss(stored)
 	}
 }

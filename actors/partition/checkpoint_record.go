@@ -63,7 +63,7 @@ func (c Checkpoint) Later(d Checkpoint) bool {
 // owner needs what the erasure deletes.
 func (c Checkpoint) Passed(e Erase) bool {
 	named := slices.ContainsFunc(c.Erasing, func(x Erase) bool { return x.Key == e.Key })
-	return !named && c.reaches(mark{seq: e.Before.Seq, logTime: e.Before.At})
+	return !named && c.reaches(logPos{seq: e.Before.Seq, logTime: e.Before.At})
 }
 
 // same reports whether c says what d does. Of the same place another owner may tell of other
@@ -75,6 +75,6 @@ func (c Checkpoint) same(d Checkpoint) bool {
 }
 
 // reaches reports whether the message at a place is done and saved.
-func (c *Checkpoint) reaches(at mark) bool {
+func (c *Checkpoint) reaches(at logPos) bool {
 	return c.LogTime > at.logTime || c.LogTime == at.logTime && c.Seq >= at.seq
 }

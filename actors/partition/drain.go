@@ -11,10 +11,10 @@ type drainer struct {
 	saved      bool // the final checkpoint is stored, or another owner's is later
 }
 
-// leaveRoundsMax bounds the checkpoint rounds that a drain makes before it
+// drainRoundsMax bounds the checkpoint rounds that a drain makes before it
 // stops reading: each leaves less to be saved after it, but events may come as
 // fast as sessions are saved.
-const leaveRoundsMax = 4
+const drainRoundsMax = 4
 
 // onDrain begins to hand the partition over. Users wait from when reading
 // stops until the next owner reads on, so what can be saved before is. While
@@ -26,7 +26,7 @@ func (dr *drainer) onDrain() {
 		dr.m.phase = drained
 		dr.m.emit(Drained{})
 	case dr.m.log.caughtUp:
-		dr.roundsLeft = leaveRoundsMax
+		dr.roundsLeft = drainRoundsMax
 	default:
 		dr.stopReading()
 	}

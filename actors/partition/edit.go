@@ -39,7 +39,7 @@ type editor struct {
 type change struct {
 	revision uint64
 	before   uint64 // the revision it follows
-	at       mark
+	at       logPos
 	rules    *rules.RuleSet
 	f        *flight
 	// backfill is what new conditions begin with, until the change has been
@@ -47,8 +47,8 @@ type change struct {
 	backfill rules.Backfills
 }
 
-// begins is what new conditions of a key begin with, nil for nothing.
-func (c *change) begins(key membership.UserKey) *rules.Backfill {
+// backfillOf is what new conditions of a key begin with, nil for nothing.
+func (c *change) backfillOf(key membership.UserKey) *rules.Backfill {
 	if c.backfill == nil {
 		return nil
 	}
@@ -57,7 +57,7 @@ func (c *change) begins(key membership.UserKey) *rules.Backfill {
 
 // input is the change as one key sees it.
 func (c *change) input(key membership.UserKey) rules.Input {
-	return rules.Input{Kind: rules.RulesInput, At: c.at.logTime, Seq: c.at.seq, Rules: c.rules, Backfill: c.begins(key)}
+	return rules.Input{Kind: rules.RulesInput, At: c.at.logTime, Seq: c.at.seq, Rules: c.rules, Backfill: c.backfillOf(key)}
 }
 
 // restore sets the rule set that is active at the checkpoint.
@@ -65,9 +65,9 @@ func (ed *editor) restore(set *rules.RuleSet) { ed.active = set }
 
 func (ed *editor) onRevisionAvailable(in RevisionAvailable) { ed.newest = max(ed.newest, in.Revision) }
 
-// rulesLost is after how long, in milliseconds, a revision that has not come back through
+// appendTimeout is after how long, in milliseconds, a revision that has not come back through
 // the log is appended again. One that comes twice is ignored.
-const rulesLost = 10_000
+const appendTimeout = 10_000
 
 // appendNext appends the next revision that the definitions have and the log lacks (rule
 // 12), when the one before has come back through the log: none can be read ahead of before.
@@ -76,7 +76,7 @@ func (ed *editor) appendNext() {
 	if !ed.m.steady() || ed.appending || ed.blocked != nil || next > ed.newest {
 		return
 	}
-	if next <= ed.appended && ed.m.now < ed.appendAt+rulesLost {
+	if next <= ed.appended && ed.m.now < ed.appendAt+appendTimeout {
 		return
 	}
 	if ed.m.backfiller.prepare(next) {
@@ -135,7 +135,7 @@ func (ed *editor) apply(set *rules.RuleSet) {
 		}
 	}
 	ed.m.backfiller.cancel() // of another revision
-	ed.activate(ed.newChange(ed.blocked, set), slice{0, hashes})
+	ed.activate(ed.newChange(ed.blocked, set), hashRange{0, hashCount})
 }
 
 func (ed *editor) newChange(f *flight, set *rules.RuleSet) *change {
@@ -147,7 +147,7 @@ func (ed *editor) newChange(f *flight, set *rules.RuleSet) *change {
 
 // activate puts a change in force for the last slice of the keys, which mostly
 // is all of them, and reads on.
-func (ed *editor) activate(c *change, of slice) {
+func (ed *editor) activate(c *change, of hashRange) {
 	ed.blocked = nil
 	ed.active = c.rules
 	ed.m.log.setRevision(c.f, c.revision)
@@ -170,9 +170,9 @@ func (ed *editor) sendMissed(e *entry, revision uint64) {
 // revisionFor is the revision in force for a key.
 func (ed *editor) revisionFor(key membership.UserKey) uint64 {
 	if r := ed.m.backfiller.current; r.blocks() {
-		done := r.slice.lo
-		if r.phase == sweepingSlice {
-			done = r.slice.hi
+		done := r.keyRange.lo
+		if r.phase == sweepingRange {
+			done = r.keyRange.hi
 		}
 		if hashOf(key) < done {
 			return r.set.Revision()
@@ -185,7 +185,7 @@ func (ed *editor) revisionFor(key membership.UserKey) uint64 {
 // snapshot: the one before a change that has something for it.
 func (ed *editor) blankRevision(e *entry) uint64 {
 	for _, c := range ed.changes {
-		if c.revision <= e.createdUnder && c.begins(e.key) != nil {
+		if c.revision <= e.createdUnder && c.backfillOf(e.key) != nil {
 			return c.before
 		}
 	}

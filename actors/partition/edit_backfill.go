@@ -25,13 +25,13 @@ import (
 type backfiller struct {
 	m *Machine
 
-	current *replay // nil if none is running
+	current *backfill // nil if none is running
 
-	recalls  map[uint64]*recalls // not yet stored, by revision
-	outgoing []finding           // those of them that are not yet appended
+	recalls  map[uint64]*recallWait // not yet stored, by revision
+	outgoing []pendingRecall        // those of them that are not yet appended
 }
 
-// replay is what a rules message waits for whose new conditions begin with
+// backfill is what a rules message waits for whose new conditions begin with
 // what the recorded log says: fresh sessions are stepped by the log's messages
 // before it, and what they hold at the end comes with the change to each key.
 // Reading waits meanwhile, since nothing after the message can be applied.
@@ -47,50 +47,50 @@ type backfiller struct {
 // And the stored checkpoint is read after the log: if it has come to the
 // message, another owner is done with it, the log may have been purged, and
 // this one is behind and gives up ([Superseded]).
-type replay struct {
+type backfill struct {
 	f     *flight // the rules message; nil while it is read ahead
 	plan  *rules.Replay
 	set   *rules.RuleSet
 	reach rules.Reach
-	phase replayPhase
+	phase backfillPhase
 
-	slice    slice
-	keys     map[membership.UserKey]uint64 // of the slice, with the sequence of the first message stepped
-	reading  int                           // of the ReadRange under way
-	below    uint64                        // its end
-	recent   []Message                     // ahead: what has come since that began
-	resting  bool                          // ahead: a [Rest] is under way
-	first    uint64                        // of the log
-	seq      uint64                        // of the last message read
-	logTime  int64                         // there; 0 before the first that is of interest
-	taken    taken                         // transfers, since then
-	events   []*rules.Event                // to be used again, the first used of them by this step
-	used     int
-	backfill rules.Backfills
-	change   *change
-	erased   map[membership.UserKey]mark // the places of erasures: what there is of the key before goes
-	short    string                      // what is missing of what was asked for
-	alarmed  bool
+	keyRange   hashRange
+	keys       map[membership.UserKey]uint64 // of the slice, with the sequence of the first message stepped
+	reading    int                           // of the ReadRange under way
+	below      uint64                        // its end
+	recent     []Message                     // ahead: what has come since that began
+	resting    bool                          // ahead: a [Rest] is under way
+	first      uint64                        // of the log
+	seq        uint64                        // of the last message read
+	logTime    int64                         // there; 0 before the first that is of interest
+	accepted   acceptedSet                   // transfers, since then
+	events     []*rules.Event                // to be used again, the first used of them by this step
+	used       int
+	result     rules.Backfills
+	change     *change
+	erased     map[membership.UserKey]logPos // the places of erasures: what there is of the key before goes
+	incomplete string                        // what is missing of what was asked for
+	alarmed    bool
 }
 
-type replayPhase uint8
+type backfillPhase uint8
 
 const (
-	waitingForSweeps replayPhase = iota
+	waitingForSweeps backfillPhase = iota
 	readingRange
 	readAhead // as far as the log went
-	endingSessions
+	collectingResult
 	comparingCheckpoint
-	sweepingSlice
+	sweepingRange
 )
 
-// slice is the keys whose hash is at or after lo and before hi.
-type slice struct{ lo, hi uint64 }
+// hashRange is the keys whose hash is at or after lo and before hi.
+type hashRange struct{ lo, hi uint64 }
 
-// hashes is how many hashes there are.
-const hashes = 1 << 32
+// hashCount is how many hashes there are.
+const hashCount = 1 << 32
 
-func (s slice) has(key membership.UserKey) bool {
+func (s hashRange) has(key membership.UserKey) bool {
 	h := hashOf(key)
 	return s.lo <= h && h < s.hi
 }
@@ -115,17 +115,17 @@ func (bf *backfiller) start(plan *rules.Replay, set *rules.RuleSet) {
 	bf.recalls[set.Revision()].awaitedBy(f)
 }
 
-func (bf *backfiller) newBackfill(plan *rules.Replay, set *rules.RuleSet, reach rules.Reach) *replay {
-	r := &replay{
-		plan: plan, set: set, reach: reach, slice: slice{0, hashes},
-		keys: make(map[membership.UserKey]uint64), erased: make(map[membership.UserKey]mark),
+func (bf *backfiller) newBackfill(plan *rules.Replay, set *rules.RuleSet, reach rules.Reach) *backfill {
+	r := &backfill{
+		plan: plan, set: set, reach: reach, keyRange: hashRange{0, hashCount},
+		keys: make(map[membership.UserKey]uint64), erased: make(map[membership.UserKey]logPos),
 	}
 	for key, x := range bf.m.eraser.byKey { // into a map; the order does not matter
 		r.erased[key] = x.at
 	}
 	for _, span := range plan.Spans {
 		if reach.Keep > 0 && span > reach.Keep && span != rules.Everything {
-			r.short = fmt.Sprintf("it requests %s of the log, but the retention is %s", span, reach.Keep)
+			r.incomplete = fmt.Sprintf("it requests %s of the log, but the retention is %s", span, reach.Keep)
 		}
 	}
 	return r
@@ -149,13 +149,13 @@ func (bf *backfiller) pump() {
 	}
 	switch r.phase {
 	case waitingForSweeps:
-	case sweepingSlice:
-		r.slice = slice{r.slice.hi, hashes}
+	case sweepingRange:
+		r.keyRange = hashRange{r.keyRange.hi, hashCount}
 	default:
 		return
 	}
 	r.phase, r.keys = readingRange, make(map[membership.UserKey]uint64)
-	r.seq, r.logTime, r.taken = 0, 0, nil
+	r.seq, r.logTime, r.accepted = 0, 0, nil
 	bf.m.emit(ReplayBegin{Plan: r.plan, Reach: r.reach})
 	bf.readRange()
 }
@@ -196,23 +196,23 @@ func (bf *backfiller) onRangeRead(in RangeRead) {
 func (bf *backfiller) finish() {
 	r := bf.current
 	if r.seq == 0 && r.first >= r.f.at.seq && r.first > 1 && r.plan.Spans[0] != rules.Everything {
-		r.short = "the log holds no earlier messages"
+		r.incomplete = "the log holds no earlier messages"
 	}
 	bf.reportIncomplete()
-	r.phase = endingSessions
+	r.phase = collectingResult
 	bf.m.emit(ReplayEnd{At: r.f.at.logTime, Seq: r.f.at.seq})
 }
 
 // reportIncomplete reports, once, that a backfill holds less than it asks for.
 func (bf *backfiller) reportIncomplete() {
 	r := bf.current
-	if r.short == "" || r.alarmed {
+	if r.incomplete == "" || r.alarmed {
 		return
 	}
 	r.alarmed = true
 	bf.m.emit(Alarm{
 		Kind: BackfillShort, Seq: r.f.at.seq,
-		Detail: fmt.Sprintf("the backfill of revision %d is incomplete: %s", r.set.Revision(), r.short),
+		Detail: fmt.Sprintf("the backfill of revision %d is incomplete: %s", r.set.Revision(), r.incomplete),
 	})
 }
 
@@ -226,15 +226,15 @@ func (bf *backfiller) replayMessage(msg *Message, first uint64) {
 	if at <= since {
 		return
 	}
-	if msg.Seq == first && first > 1 && at > r.reach.Since(longest) && r.short == "" && longest != rules.Everything {
-		r.short = "the log starts at " + membership.FormatTime(at)
+	if msg.Seq == first && first > 1 && at > r.reach.Since(longest) && r.incomplete == "" && longest != rules.Everything {
+		r.incomplete = "the log starts at " + membership.FormatTime(at)
 	}
 	r.logTime = at
 	if msg.Kind == RulesMessage {
 		bf.replayChange(msg, at)
 		return
 	}
-	if r.taken.again(msg, since) { // a link that comes again would rank above those learned of since
+	if r.accepted.duplicate(msg, since) { // a link that comes again would rank above those learned of since
 		return
 	}
 	in := rules.Input{At: at, Seq: msg.Seq}
@@ -242,14 +242,14 @@ func (bf *backfiller) replayMessage(msg *Message, first uint64) {
 		in.Event = r.event()
 	}
 	key, ok := bf.decode(r.plan.Set, msg, &in)
-	if !ok || !r.slice.has(key) || bf.isErased(key, &in) {
+	if !ok || !r.keyRange.has(key) || bf.isErased(key, &in) {
 		return
 	}
 	if _, known := r.keys[key]; !known {
 		key = bf.m.cache.intern(key)
 		r.keys[key] = msg.Seq
 		bf.narrow()
-		if !r.slice.has(key) {
+		if !r.keyRange.has(key) {
 			return
 		}
 	}
@@ -264,7 +264,7 @@ func (bf *backfiller) replayChange(msg *Message, at int64) {
 }
 
 // event returns memory for one that was read before, whose step is done.
-func (r *replay) event() *rules.Event {
+func (r *backfill) event() *rules.Event {
 	if r.used == len(r.events) {
 		r.events = append(r.events, new(rules.Event))
 	}
@@ -275,11 +275,11 @@ func (r *replay) event() *rules.Event {
 // narrow halves the slice until there is room for the sessions of its keys.
 func (bf *backfiller) narrow() {
 	r := bf.current
-	for len(r.keys)*len(r.plan.Spans) > bf.m.cfg.ReplaysMax && r.slice.hi-r.slice.lo > 1 {
-		r.slice.hi = r.slice.lo + (r.slice.hi-r.slice.lo)/2
+	for len(r.keys)*len(r.plan.Spans) > bf.m.cfg.ReplaysMax && r.keyRange.hi-r.keyRange.lo > 1 {
+		r.keyRange.hi = r.keyRange.lo + (r.keyRange.hi-r.keyRange.lo)/2
 		var out []membership.UserKey
 		for key := range r.keys { // sorted below
-			if !r.slice.has(key) {
+			if !r.keyRange.has(key) {
 				out = append(out, key)
 			}
 		}
@@ -293,10 +293,10 @@ func (bf *backfiller) narrow() {
 
 // onReplayed has the checkpoint compared before what was read is used.
 func (bf *backfiller) onReplayed(in Replayed) {
-	if r := bf.current; r != nil && r.phase == endingSessions {
-		r.backfill, r.keys = in.Backfill, nil
+	if r := bf.current; r != nil && r.phase == collectingResult {
+		r.result, r.keys = in.Backfill, nil
 		r.phase = comparingCheckpoint
-		bf.m.checkpoints.read(forReplay)
+		bf.m.checkpoints.read(forBackfill)
 	}
 }
 
@@ -322,14 +322,14 @@ func (bf *backfiller) applyRange() {
 		r.change = bf.m.editor.newChange(r.f, r.set)
 	}
 	c := r.change
-	c.backfill, r.backfill = r.backfill, nil
-	if r.slice.hi < hashes {
-		r.phase = sweepingSlice
-		bf.m.sweeper.start(c, r.slice)
+	c.backfill, r.result = r.result, nil
+	if r.keyRange.hi < hashCount {
+		r.phase = sweepingRange
+		bf.m.sweeper.start(c, r.keyRange)
 		return
 	}
 	bf.current = nil
-	bf.m.editor.activate(c, r.slice)
+	bf.m.editor.activate(c, r.keyRange)
 }
 
 // cancel drops the current backfill, if there is one.
@@ -365,7 +365,7 @@ func (bf *backfiller) decode(set *rules.RuleSet, msg *Message, in *rules.Input) 
 		}
 	case TransferMessage:
 		in.Kind = rules.TransferInput
-		if in.Transfer, err = recorded(set, msg.Payload); err == nil {
+		if in.Transfer, err = decodeRecorded(set, msg.Payload); err == nil {
 			key, dropped = in.Transfer.To, bf.m.eraser.list.DropsTransfer(in.Transfer, msg.Seq)
 		}
 	default:
@@ -379,7 +379,7 @@ func (bf *backfiller) decode(set *rules.RuleSet, msg *Message, in *rules.Input) 
 
 // statesInUse reports whether the sessions of a replay are in use.
 func (bf *backfiller) statesInUse() bool {
-	return bf.current != nil && bf.current.phase != waitingForSweeps && bf.current.phase != sweepingSlice
+	return bf.current != nil && bf.current.phase != waitingForSweeps && bf.current.phase != sweepingRange
 }
 
 // prepare reads the log for the next revision before that is appended, so that it need
@@ -411,7 +411,7 @@ func (bf *backfiller) prepare(revision uint64) (ready bool) {
 }
 
 // blocks reports whether a rules message waits for the replay.
-func (r *replay) blocks() bool { return r != nil && r.f != nil }
+func (r *backfill) blocks() bool { return r != nil && r.f != nil }
 
 // attach has a rules message wait for what was read ahead of it, if that is what it
 // asks for.

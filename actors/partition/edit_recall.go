@@ -50,8 +50,8 @@ func recalledFor(msg *Message) (revision uint64) {
 	return t.Recalled()
 }
 
-// recalls are on their way into logs, for one change of rules.
-type recalls struct {
+// recallWait are on their way into logs, for one change of rules.
+type recallWait struct {
 	left int
 	f    *flight // the change in this log, which is not done before they are stored
 }
@@ -64,18 +64,18 @@ func (bf *backfiller) onRecalled(in Recalled) {
 	}
 	of := bf.recalls[in.Revision]
 	if of == nil {
-		of = &recalls{}
+		of = &recallWait{}
 		bf.recalls[in.Revision] = of
 	}
 	of.left++
 	of.awaitedBy(r.f)
-	bf.outgoing = append(bf.outgoing, finding{in.Seq, AppendTransfer{To: subject.Partition(token, bf.m.cfg.Partitions), Keep: bf.m.cfg.Keep, Transfer: Transfer{
+	bf.outgoing = append(bf.outgoing, pendingRecall{in.Seq, AppendTransfer{To: subject.Partition(token, bf.m.cfg.Partitions), Keep: bf.m.cfg.Keep, Transfer: Transfer{
 		Sender: bf.m.cfg.Partition, Position: RecallPosition(in.Revision, in.Span), Payload: in.Payload,
 	}}})
 }
 
-// finding is a transfer that was recalled, with the message from which it follows.
-type finding struct {
+// pendingRecall is a transfer that was recalled, with the message from which it follows.
+type pendingRecall struct {
 	seq    uint64
 	append AppendTransfer
 }
@@ -90,9 +90,9 @@ func (bf *backfiller) pumpRecalls() {
 
 // overtakes reports whether a message at or before that of a finding has given its log
 // something that is not stored there, or still may.
-func (bf *backfiller) overtakes(x *finding) bool {
+func (bf *backfiller) overtakes(x *pendingRecall) bool {
 	for f := bf.m.log.inFlight.first; f != nil && f.at.seq <= x.seq; f = f.next {
-		if f.gives > 0 {
+		if f.mayTransfer > 0 {
 			return true
 		}
 	}
@@ -101,7 +101,7 @@ func (bf *backfiller) overtakes(x *finding) bool {
 }
 
 // awaitedBy has a change of rules wait for what is on its way.
-func (r *recalls) awaitedBy(f *flight) {
+func (r *recallWait) awaitedBy(f *flight) {
 	if r != nil && r.f == nil && f != nil {
 		r.f = f
 		f.hold()
@@ -119,8 +119,8 @@ func (bf *backfiller) onRecallStored(revision uint64) {
 	}
 }
 
-// recorded reads what a transfer tells a replay under a rule set.
-func recorded(set *rules.RuleSet, payload []byte) (*rules.Transfer, error) {
+// decodeRecorded reads what a transfer tells a replay under a rule set.
+func decodeRecorded(set *rules.RuleSet, payload []byte) (*rules.Transfer, error) {
 	t, err := DecodeTransfer(payload)
 	if err != nil {
 		return nil, err

@@ -8,9 +8,9 @@ type ruleSetCache struct {
 	m *Machine
 
 	byRevision map[uint64]*rules.RuleSet
-	defined    map[uint64]int64         // when each revision was stored, Unix milliseconds
-	waiting    map[uint64][]*entry      // has a key for each revision being read
-	former     map[formerSet]*ruleSetOf // compiled for other evaluation versions
+	defined    map[uint64]int64            // when each revision was stored, Unix milliseconds
+	waiting    map[uint64][]*entry         // has a key for each revision being read
+	former     map[formerID]*formerRuleSet // compiled for other evaluation versions
 }
 
 func newRuleSetCache(m *Machine) ruleSetCache {
@@ -19,7 +19,7 @@ func newRuleSetCache(m *Machine) ruleSetCache {
 		byRevision: make(map[uint64]*rules.RuleSet),
 		defined:    make(map[uint64]int64),
 		waiting:    make(map[uint64][]*entry),
-		former:     make(map[formerSet]*ruleSetOf),
+		former:     make(map[formerID]*formerRuleSet),
 	}
 }
 
@@ -63,14 +63,14 @@ func (rs *ruleSetCache) dropBefore(revision uint64) {
 	}
 }
 
-// formerSet names a rule set that was compiled for another evaluation.
-type formerSet struct {
+// formerID names a rule set that was compiled for another evaluation.
+type formerID struct {
 	revision   uint64
 	evaluation int
 }
 
-// ruleSetOf is one of those, nil before it is read, with the keys that wait for it.
-type ruleSetOf struct {
+// formerRuleSet is one of those, nil before it is read, with the keys that wait for it.
+type formerRuleSet struct {
 	set     *rules.RuleSet
 	waiting []*entry
 }
@@ -78,10 +78,10 @@ type ruleSetOf struct {
 // needFormer returns the rule set under which a snapshot of another evaluation was
 // taken. The entry waits for it if it is not there.
 func (rs *ruleSetCache) needFormer(e *entry, s *Snapshot) *rules.RuleSet {
-	id := formerSet{s.Revision, s.Evaluation}
+	id := formerID{s.Revision, s.Evaluation}
 	of := rs.former[id]
 	if of == nil {
-		of = &ruleSetOf{}
+		of = &formerRuleSet{}
 		rs.former[id] = of
 		rs.m.emit(ReadRuleSet{Revision: id.revision, Evaluation: id.evaluation})
 	}
@@ -93,7 +93,7 @@ func (rs *ruleSetCache) needFormer(e *entry, s *Snapshot) *rules.RuleSet {
 }
 
 func (rs *ruleSetCache) onFormerRead(set *rules.RuleSet) {
-	of := rs.former[formerSet{set.Revision(), set.Evaluation()}]
+	of := rs.former[formerID{set.Revision(), set.Evaluation()}]
 	if of == nil {
 		return
 	}

@@ -28,14 +28,14 @@ type sweeper struct {
 // not active: each has its snapshot loaded, stepped and saved. The rules
 // message is not done before its sweep is.
 type sweep struct {
-	change  *change
-	slice   slice
-	scan    int // 0 until it is its turn
-	scanned bool
-	keys    keyindex.List // found and not yet asked for
-	loading int           // asked for and not yet active
-	behind  []*entry      // active, and not given the change yet
-	resting bool          // a [Rest] is under way
+	change   *change
+	keyRange hashRange
+	scan     int // 0 until it is its turn
+	scanned  bool
+	keys     keyindex.List // found and not yet asked for
+	loading  int           // asked for and not yet active
+	behind   []*entry      // active, and not given the change yet
+	resting  bool          // a [Rest] is under way
 	// unseen are the keys of the backfill that have no snapshot, as far as the
 	// scan has come.
 	unseen map[membership.UserKey]struct{}
@@ -43,8 +43,8 @@ type sweep struct {
 
 // start delivers a change to the keys in hand, and begins a sweep over all
 // others.
-func (sw *sweeper) start(c *change, of slice) {
-	s := &sweep{change: c, slice: of}
+func (sw *sweeper) start(c *change, of hashRange) {
+	s := &sweep{change: c, keyRange: of}
 	if c.backfill != nil {
 		s.unseen = make(map[membership.UserKey]struct{})
 		for key := range c.backfill.Keys() { // a set; the order does not matter
@@ -57,7 +57,7 @@ func (sw *sweeper) start(c *change, of slice) {
 			continue
 		}
 		delete(s.unseen, e.key)
-		if !e.rests() {
+		if !e.canDefer() {
 			busy = append(busy, e)
 		}
 	}
@@ -66,7 +66,7 @@ func (sw *sweeper) start(c *change, of slice) {
 		sw.m.cache.deliver(e.key, c.input(e.key), c.f)
 	}
 	for e := sw.m.cache.lru.first; e != nil; e = e.next {
-		if of.has(e.key) && e.rests() {
+		if of.has(e.key) && e.canDefer() {
 			e.behind = append(e.behind, c)
 			s.behind = append(s.behind, e)
 		}
@@ -83,7 +83,7 @@ func (sw *sweeper) onScanned(in SnapshotsScanned) {
 		sw.m.scanner.saved.add(h.Key)
 		switch {
 		case h.Unusable && sw.m.without(RuleRebuild):
-		case h.Revision < s.change.revision && s.slice.has(h.Key):
+		case h.Revision < s.change.revision && s.keyRange.has(h.Key):
 			s.keys.Push(string(h.Key))
 		case !h.Unusable && sw.m.cache.entries[h.Key] == nil:
 			sw.m.timers.idleAtLatest(h.Key, h.Next)
@@ -92,7 +92,7 @@ func (sw *sweeper) onScanned(in SnapshotsScanned) {
 	}
 	if s.scanned = in.Done; s.scanned {
 		for _, key := range slices.Sorted(maps.Keys(s.unseen)) {
-			if s.change.begins(key) != nil {
+			if s.change.backfillOf(key) != nil {
 				s.keys.Push(string(key))
 			}
 		}
@@ -133,8 +133,8 @@ func (sw *sweeper) pump() {
 
 // await has the sweep go on until a key is active that is not yet.
 func (s *sweep) await(e *entry) {
-	if e.begins() && !e.swept {
-		e.swept = true
+	if e.starting() && !e.inSweep {
+		e.inSweep = true
 		s.loading++
 	}
 }
@@ -199,8 +199,8 @@ func (sw *sweeper) onLoading(e *entry, revision uint64) {
 
 // onActive ends the sweep's wait for a user.
 func (sw *sweeper) onActive(e *entry) {
-	if e.swept {
-		e.swept = false
+	if e.inSweep {
+		e.inSweep = false
 		if len(sw.queue) > 0 { // a drain abandons sweeps
 			sw.queue[0].loading--
 		}

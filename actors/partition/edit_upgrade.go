@@ -46,9 +46,9 @@ type upgrade struct {
 	scanned bool
 }
 
-// anewOrder is the order of the first transition by which a key is decided anew. It
+// upgradeOrder is the order of the first transition by which a key is decided anew. It
 // is after all those of the message at the place.
-const anewOrder = 1 << 20
+const upgradeOrder = 1 << 20
 
 func (up *upgrader) start() {
 	up.current = &upgrade{f: up.m.log.setEvaluation()}
@@ -79,7 +79,7 @@ func (up *upgrader) pump() {
 		u.scanned = true
 		up.m.log.release(u.f)
 	}
-	if !u.f.listed {
+	if !u.f.inFlight {
 		up.current = nil
 	}
 }
@@ -87,26 +87,26 @@ func (up *upgrader) pump() {
 // onLoading has an upgrade wait for a key that begins to load, and endAnew no longer:
 // its session has been given what it has to decide anew.
 func (up *upgrader) onLoading(e *entry) {
-	if up.current != nil && up.current.f.listed && !e.upgrades {
-		e.upgrades = true
+	if up.current != nil && up.current.f.inFlight && !e.inUpgrade {
+		e.inUpgrade = true
 		up.current.f.hold()
 	}
 }
 
 func (up *upgrader) onActive(e *entry) {
-	if e.upgrades {
-		e.upgrades = false
+	if e.inUpgrade {
+		e.inUpgrade = false
 		up.m.log.release(up.current.f)
 	}
 }
 
 // reevaluate has a session that was decided by another evaluation decide by this one.
 func (up *upgrader) reevaluate(e *entry) {
-	if e.anew == nil {
+	if e.upgradeTo == nil {
 		return
 	}
-	in := rules.Input{Kind: rules.RulesInput, Rules: e.anew, Follows: true, Order: anewOrder}
-	e.anew = nil
+	in := rules.Input{Kind: rules.RulesInput, Rules: e.upgradeTo, Follows: true, Order: upgradeOrder}
+	e.upgradeTo = nil
 	var f *flight
 	if up.current != nil {
 		f = up.current.f

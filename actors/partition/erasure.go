@@ -22,7 +22,7 @@ type eraser struct {
 	m *Machine
 
 	byKey     map[membership.UserKey]*erasure // in progress
-	inherited map[string]mark                 // by hash: positions of other owners' erasures whose keys have not been seen
+	inherited map[string]logPos               // by hash: positions of other owners' erasures whose keys have not been seen
 	blocking  int                             // entries that block reading; see blockLog
 
 	markers     uint64 // number of markers appended
@@ -33,7 +33,7 @@ type eraser struct {
 	unlisted []Nobody     // see Checkpoint.Nobody; shared with checkpoints, so never changed in place
 	storing  []*flight    // waiting for TombstonesStored
 	edited   uint64       // see ErasuresRead.Edited
-	dropped  dropped
+	dropped  droppedRange
 }
 
 // erasure is one key on its way out (rule 11). It has a place in the log, a
@@ -44,21 +44,21 @@ type eraser struct {
 // before one, and misses it for lost; and who takes over in the midst of it
 // ends it.
 type erasure struct {
-	key    membership.UserKey
-	ids    []uint64 // requests that it answers
-	later  []uint64 // requests that came when its place was asked for: they need another
-	number uint64   // the first Place that may be its
-	at     mark     // zero until its place is read
-	phase  erasurePhase
-	passed bool // the stored checkpoint lies beyond its place, so none has to name it
+	key         membership.UserKey
+	ids         []uint64 // requests that it answers
+	later       []uint64 // requests that came when its place was asked for: they need another
+	firstMarker uint64   // the first Place that may be its
+	at          logPos   // zero until its place is read
+	phase       erasurePhase
+	passed      bool // the stored checkpoint lies beyond its place, so none has to name it
 }
 
 type erasurePhase uint8
 
 const (
-	unnamed erasurePhase = iota
-	named                // by a checkpoint that was sent
-	ending               // that one is stored: the session ends, then all is erased
+	unnamed  erasurePhase = iota
+	named                 // by a checkpoint that was sent
+	deleting              // that one is stored: the session ends, then all is erased
 )
 
 // erase is what goes.
@@ -74,8 +74,8 @@ func (er *eraser) onForget(in Forget) {
 	}
 	switch x := er.byKey[in.Key]; {
 	case x == nil:
-		er.byKey[in.Key] = &erasure{key: in.Key, ids: []uint64{in.ID}, number: er.markers + 1}
-	case x.number > er.markers:
+		er.byKey[in.Key] = &erasure{key: in.Key, ids: []uint64{in.ID}, firstMarker: er.markers + 1}
+	case x.firstMarker > er.markers:
 		x.ids = append(x.ids, in.ID)
 	default:
 		x.later = append(x.later, in.ID)
@@ -128,13 +128,13 @@ func (er *eraser) appendMarker() {
 	for _, x := range er.byKey { // the order does not matter
 		waiting = waiting || x.at.seq == 0
 	}
-	waiting = waiting || er.m.reconciler.current.placeWanted()
+	waiting = waiting || er.m.reconciler.current.needsMarker()
 	if !waiting {
 		return
 	}
 	if er.markerAfter <= er.m.now {
 		er.markers++
-		er.markerAfter = er.m.now + tickLost
+		er.markerAfter = er.m.now + tickTimeout
 		er.m.emit(AppendTick{Place: Place{Life: er.m.life, Number: er.markers}, Erasures: er.record()})
 	}
 	er.m.timers.arm(er.markerAfter)
@@ -148,7 +148,7 @@ func (er *eraser) onMarker(p Place, f *flight) {
 	er.markerAfter = 0
 	er.m.reconciler.onMarker(p, f)
 	for _, x := range er.sorted() {
-		if x.at.seq > 0 || x.number > p.Number {
+		if x.at.seq > 0 || x.firstMarker > p.Number {
 			continue
 		}
 		x.at = f.at
@@ -167,21 +167,21 @@ func (er *eraser) attach(e *entry, x *erasure) {
 
 // ready reports whether a checkpoint at a place may name the erasure: all that
 // lies before its own place is done.
-func (er *eraser) ready(x *erasure, at mark) bool {
+func (er *eraser) ready(x *erasure, at logPos) bool {
 	e := er.m.cache.entries[x.key]
-	if x.at.seq == 0 || x.phase == ending || e.phase != active || e.save != notSaving {
+	if x.at.seq == 0 || x.phase == deleting || e.phase != active || e.save != notSaving {
 		return false
 	}
 	if er.m.without(RuleForget) {
 		return len(e.delivered) == 0
 	}
 	c := er.m.checkpoints.recordAt(at)
-	return e.quiet() && c.reaches(x.at)
+	return e.idle() && c.reaches(x.at)
 }
 
 // addTo adds to a checkpoint which erasures are under way. It may not name a
 // transition that one of them erases.
-func (er *eraser) addTo(c *Checkpoint, at mark) {
+func (er *eraser) addTo(c *Checkpoint, at logPos) {
 	c.Erasing = nil
 	for _, x := range er.sorted() {
 		if er.ready(x, at) {
@@ -209,9 +209,9 @@ func (er *eraser) onCheckpointStored() {
 // startDeletion ends the key's session without saving it. What is erased next is erased
 // as well.
 func (er *eraser) startDeletion(x *erasure) {
-	x.phase = ending
+	x.phase = deleting
 	e := er.m.cache.entries[x.key]
-	e.phase, e.dirty = forgetting, false
+	e.phase, e.dirty = stopping, false
 	er.m.cache.proceed(e)
 }
 
@@ -230,11 +230,11 @@ func (er *eraser) checkpointStale() bool {
 func (er *eraser) restore(c *Checkpoint) {
 	er.unlisted = c.Nobody
 	if er.m.cfg.ErasureList && c.Dropped > 0 {
-		er.dropped = dropped{first: c.Dropped, last: c.Seq}
+		er.dropped = droppedRange{first: c.Dropped, last: c.Seq}
 	}
 	for _, e := range c.Erasing {
-		x := &erasure{key: e.Key, phase: ending}
-		x.at = mark{seq: e.Before.Seq, logTime: e.Before.At, revision: c.Revision}
+		x := &erasure{key: e.Key, phase: deleting}
+		x.at = logPos{seq: e.Before.Seq, logTime: e.Before.At, revision: c.Revision}
 		er.byKey[e.Key] = x
 		er.m.cache.addErasing(x)
 		er.m.emit(e)
@@ -250,7 +250,7 @@ func (er *eraser) onErased(in Erased) {
 	x := e.erasure
 	delete(er.byKey, e.key)
 	if len(x.later) > 0 {
-		er.byKey[e.key] = &erasure{key: e.key, ids: x.later, number: er.markers + 1}
+		er.byKey[e.key] = &erasure{key: e.key, ids: x.later, firstMarker: er.markers + 1}
 		if er.m.phase == draining { // it gets no place any more, and the drain would wait for it
 			er.abandon(unplaced)
 		}
@@ -258,7 +258,7 @@ func (er *eraser) onErased(in Erased) {
 	er.m.timers.set(e, membership.Never)
 	er.m.scanner.onErased(e.key)
 	er.m.publisher.reportErased(e)
-	e.erasure, e.registers, e.stored, e.createdUnder = nil, nil, 0, x.at.revision
+	e.erasure, e.records, e.storedRevision, e.createdUnder = nil, nil, 0, x.at.revision
 	er.cutLinks(e, x)
 	if len(e.held) > 0 {
 		er.m.cache.load(e)
@@ -268,8 +268,8 @@ func (er *eraser) onErased(in Erased) {
 	for _, id := range x.ids {
 		er.m.emit(Forgotten{ID: id, Found: in.Found})
 	}
-	if e.bars {
-		e.bars = false
+	if e.blocksLog {
+		e.blocksLog = false
 		er.blocking--
 		er.m.log.readBacklog()
 	}
@@ -296,8 +296,8 @@ func every(*erasure) bool { return true }
 // blockLog stops reading until the entry is erased, because it holds an input that may cause a
 // transfer (rule 15).
 func (er *eraser) blockLog(e *entry) {
-	if !e.bars {
-		e.bars = true
+	if !e.blocksLog {
+		e.blocksLog = true
 		er.blocking++
 	}
 }

@@ -29,21 +29,21 @@ func (Dropped) isEffect()       {}
 func (DeleteDropped) isEffect() {}
 func (DroppedDeleted) isInput() {}
 
-// dropped is the range of the log that may still hold dropped messages.
-type dropped struct {
+// droppedRange is the range of the log that may still hold dropped messages.
+type droppedRange struct {
 	first, last uint64 // sequences; 0 if there are none
 	deleting    bool
 	tickAfter   int64 // wall clock: no tick for them before
 }
 
-func (d *dropped) deleted(below uint64) {
+func (d *droppedRange) deleted(below uint64) {
 	if d.first, d.deleting = below, false; d.last < below {
 		d.first, d.last = 0, 0
 	}
 }
 
 // from is [Checkpoint.Dropped] of a checkpoint at a sequence.
-func (d *dropped) from(seq uint64) uint64 {
+func (d *droppedRange) from(seq uint64) uint64 {
 	if d.first > seq {
 		return 0
 	}
@@ -76,7 +76,7 @@ func (er *eraser) pumpDropped() {
 		return
 	}
 	if d.tickAfter <= er.m.now {
-		d.tickAfter = er.m.now + tickLost
+		d.tickAfter = er.m.now + tickTimeout
 		er.m.emit(AppendTick{})
 	}
 	er.m.timers.arm(d.tickAfter)
@@ -89,7 +89,7 @@ type Nobody struct {
 	At   int64  // log time of the erasure's place, Unix milliseconds
 }
 
-func nobodyOf(key membership.UserKey) uint64 {
+func unlistedHash(key membership.UserKey) uint64 {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(key)) // does not fail
 	return h.Sum64()
@@ -101,7 +101,7 @@ func (er *eraser) cutLinks(e *entry, x *erasure) {
 	if er.m.without(RuleNobody) {
 		return
 	}
-	n := Nobody{nobodyOf(e.key), x.at.logTime}
+	n := Nobody{unlistedHash(e.key), x.at.logTime}
 	er.unlisted = slices.DeleteFunc(slices.Clone(er.unlisted), func(old Nobody) bool {
 		return old.Hash == n.Hash || er.m.cfg.Keep > 0 && old.At <= er.m.log.read.logTime-int64(er.m.cfg.Keep)
 	})
@@ -124,7 +124,7 @@ func ErasedAt(erased []Nobody, key membership.UserKey) int64 {
 	if len(erased) == 0 {
 		return 0
 	}
-	hash := nobodyOf(key)
+	hash := unlistedHash(key)
 	if i := slices.IndexFunc(erased, func(n Nobody) bool { return n.Hash == hash }); i >= 0 {
 		return erased[i].At
 	}

@@ -71,7 +71,7 @@ func (er *eraser) record() *ErasureRecord {
 	var r ErasureRecord
 	for _, x := range er.sorted() {
 		if unplaced(x) {
-			r.Erase = append(r.Erase, RecordedErasure{er.list.hash(x.key), Place{er.m.life, x.number}})
+			r.Erase = append(r.Erase, RecordedErasure{er.list.hash(x.key), Place{er.m.life, x.firstMarker}})
 		}
 	}
 	if len(r.Erase) == 0 {
@@ -89,7 +89,7 @@ func (er *eraser) onRecord(r *ErasureRecord, f *flight) {
 	for _, e := range r.Erase {
 		repeated := func(t Tombstone) bool { return t.Request == e.Request && t.Seq < f.at.seq }
 		if !slices.ContainsFunc(er.list.byHash[e.Hash], repeated) {
-			added = append(added, Tombstone{Hash: e.Hash, Seq: f.at.seq, Time: f.at.raw / int64(time.Millisecond), LogTime: f.at.logTime, Request: e.Request})
+			added = append(added, Tombstone{Hash: e.Hash, Seq: f.at.seq, Time: f.at.timestamp / int64(time.Millisecond), LogTime: f.at.logTime, Request: e.Request})
 		}
 	}
 	for _, hash := range r.Lift {

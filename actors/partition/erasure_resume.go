@@ -86,7 +86,7 @@ func (er *eraser) erasedSince(key membership.UserKey, at membership.Position, se
 // is older than an erasure that precedes the entry's next input.
 func (er *eraser) unlessErased(e *entry, s *Snapshot) *Snapshot {
 	seq := er.m.log.read.seq
-	if i := slices.IndexFunc(e.held, func(h held) bool { return !h.ask }); i >= 0 {
+	if i := slices.IndexFunc(e.held, func(h heldInput) bool { return !h.isQuery }); i >= 0 {
 		seq = e.held[i].input.Seq
 	}
 	erase, erased := er.erasedSince(e.key, s.applied(), seq)
@@ -97,8 +97,8 @@ func (er *eraser) unlessErased(e *entry, s *Snapshot) *Snapshot {
 		r.Kind = membership.NoTransition
 		er.m.publisher.reportMove(e.key, &r, false)
 	}
-	e.record = nil
-	if at := (mark{seq: erase.Before.Seq, logTime: erase.Before.At, revision: e.createdUnder}); er.m.checkpoints.stored.reaches(at) {
+	e.encoded = nil
+	if at := (logPos{seq: erase.Before.Seq, logTime: erase.Before.At, revision: e.createdUnder}); er.m.checkpoints.stored.reaches(at) {
 		er.resume(e, &erasure{key: e.key, at: at, passed: true})
 	}
 	return &Snapshot{Revision: e.createdUnder, Next: membership.Never}
@@ -106,7 +106,7 @@ func (er *eraser) unlessErased(e *entry, s *Snapshot) *Snapshot {
 
 // erasedRecord reports whether the last message of a membership record is older than an erasure
 // that the entry's state has seen.
-func (er *eraser) erasedRecord(e *entry, r *register, last Register) bool {
+func (er *eraser) erasedRecord(e *entry, r *memberRecord, last Register) bool {
 	if last.Sequence == 0 {
 		return false
 	}
@@ -121,5 +121,5 @@ func (er *eraser) erasedRecord(e *entry, r *register, last Register) bool {
 // dropInherited drops the inherited erasures up to a sequence. A complete scan has found no
 // snapshot of their keys.
 func (er *eraser) dropInherited(seq uint64) {
-	maps.DeleteFunc(er.inherited, func(_ string, at mark) bool { return at.seq <= seq })
+	maps.DeleteFunc(er.inherited, func(_ string, at logPos) bool { return at.seq <= seq })
 }

@@ -16,7 +16,7 @@ func TestResumedErasureKeepsLaterBackfill(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	place := mark{seq: 5, logTime: 5000}
+	place := logPos{seq: 5, logTime: 5000}
 	for name, resume := range map[string]func(*Machine){
 		"another owner's erasure": func(m *Machine) { m.cache.entry(key) },
 		"an old snapshot is back": func(m *Machine) {
@@ -30,7 +30,7 @@ func TestResumedErasureKeepsLaterBackfill(t *testing.T) {
 			m.editor.active, m.eraser.list = set, NewErasureList([][]byte{[]byte("secret")}, nil)
 			m.backfiller.current = m.backfiller.newBackfill(&rules.Replay{Set: set, Spans: []audience.Millis{rules.Everything}}, set, rules.Reach{Until: 9000})
 			event := func(seq uint64, at int64) {
-				m.log.read = mark{seq: seq, logTime: at}
+				m.log.read = logPos{seq: seq, logTime: at}
 				m.backfiller.replayMessage(&Message{Seq: seq, Time: at * 1e6, Kind: EventMessage, Payload: []byte(`{"type":"track","event":"E","userId":"u"}`)}, 1)
 			}
 			event(3, 3000)
@@ -56,7 +56,7 @@ func TestResumedErasureKeepsLaterBackfill(t *testing.T) {
 	}
 }
 
-// TestInheritedErasureKeepsLaterRules meets a key after a change of rules that followed another
+// TestInheritedErasureKeepsLaterRules meets a key after a rule change that followed another
 // owner's erasure of it. The key restarts under the changed rules.
 func TestInheritedErasureKeepsLaterRules(t *testing.T) {
 	const key = "u"
@@ -67,7 +67,7 @@ func TestInheritedErasureKeepsLaterRules(t *testing.T) {
 	m := New(Config{Partitions: 1})
 	m.eraser.list = NewErasureList([][]byte{[]byte("secret")}, nil)
 	record := &ErasureRecord{Erase: []RecordedErasure{{m.eraser.list.hash(key), Place{m.life + 1, 1}}}}
-	m.eraser.onRecord(record, &flight{at: mark{seq: 5, logTime: 5000, revision: 1}})
+	m.eraser.onRecord(record, &flight{at: logPos{seq: 5, logTime: 5000, revision: 1}})
 	m.editor.active, m.ruleSets.byRevision[2] = set, set
 	m.cache.deliver(key, rules.Input{Kind: rules.EventInput, At: 7000, Seq: 7}, &flight{})
 	m.cache.entries[key].phase = erasing

@@ -29,8 +29,8 @@ import (
 type logReader struct {
 	m *Machine
 
-	reading  int  // ID of the current Read
-	read     mark // last message read
+	reading  int    // ID of the current Read
+	read     logPos // last message read
 	inFlight flightList
 	rejects  map[uint64]rejection // by sequence, until RejectStored
 	backlog  backlog              // delivered while reading was blocked
@@ -40,32 +40,32 @@ type logReader struct {
 	goal     uint64 // the log's last sequence at that time
 	caughtUp bool   // every message up to goal is done
 
-	started   bool       // a message was read, so later gaps are deletions and not losses
-	rewound   bool       // the log lost its tail, so the next message may have any sequence
-	suspected *suspicion // nil unless a loss is being confirmed
+	started   bool           // a message was read, so later gaps are deletions and not losses
+	rewound   bool           // the log lost its tail, so the next message may have any sequence
+	suspected *suspectedLoss // nil unless a loss is being confirmed
 
 	spareEvents []*rules.Event // for reuse
 }
 
-// mark is a place in the log with what the checkpoint must know of it.
-type mark struct {
-	seq      uint64
-	raw      int64 // the message's own timestamp, Unix nanoseconds
-	logTime  int64 // Unix milliseconds
-	revision uint64
-	taken    taken // transfers, at and before it
+// logPos is a place in the log with what the checkpoint must know of it.
+type logPos struct {
+	seq       uint64
+	timestamp int64 // the message's own timestamp, Unix nanoseconds
+	logTime   int64 // Unix milliseconds
+	revision  uint64
+	accepted  acceptedSet // transfers, at and before it
 	// evaluation is by which every key has been decided there.
 	evaluation int
 }
 
 // restore positions the reader at the checkpoint.
 func (lr *logReader) restore(c *Checkpoint) {
-	lr.read = mark{seq: c.Seq, raw: c.Time, logTime: c.LogTime, revision: c.Revision, taken: c.Taken, evaluation: c.Evaluation}
+	lr.read = logPos{seq: c.Seq, timestamp: c.Time, logTime: c.LogTime, revision: c.Revision, accepted: c.Taken, evaluation: c.Evaluation}
 }
 
 func (lr *logReader) open() {
 	lr.reading++
-	lr.m.emit(Read{Reading: lr.reading, After: Cursor{Seq: lr.read.seq, Time: lr.read.raw}})
+	lr.m.emit(Read{Reading: lr.reading, After: Cursor{Seq: lr.read.seq, Time: lr.read.timestamp}})
 }
 
 // stop ends reading for a drain. The next owner reads the backlog again.
@@ -126,7 +126,7 @@ func (lr *logReader) advance(msg Message) *flight {
 	if !lr.m.without(RuleLogTime) {
 		ms = LogTime(lr.read.logTime, &msg)
 	}
-	lr.read.seq, lr.read.raw, lr.read.logTime = msg.Seq, msg.Time, ms
+	lr.read.seq, lr.read.timestamp, lr.read.logTime = msg.Seq, msg.Time, ms
 	f.at = lr.read
 	lr.inFlight.push(f)
 	return f
@@ -152,8 +152,8 @@ func (lr *logReader) onEvent(f *flight) {
 	lr.m.cache.deliver(ev.Key, rules.Input{Kind: rules.EventInput, At: f.at.logTime, Seq: f.at.seq, Partition: lr.m.cfg.Partition, Event: ev}, f)
 }
 
-// sparedMax is how many events are kept to be used again. Each keeps a message alive.
-const sparedMax = 4
+// spareEventsMax is how many events are kept to be used again. Each keeps a message alive.
+const spareEventsMax = 4
 
 func (lr *logReader) newEvent() *rules.Event {
 	n := len(lr.spareEvents)
@@ -168,7 +168,7 @@ func (lr *logReader) newEvent() *rules.Event {
 // spareEvent keeps an event, if it is one, that nobody needs any more: a session
 // keeps nothing of what it was stepped by.
 func (lr *logReader) spareEvent(ev *rules.Event) {
-	if ev != nil && len(lr.spareEvents) < sparedMax {
+	if ev != nil && len(lr.spareEvents) < spareEventsMax {
 		lr.spareEvents = append(lr.spareEvents, ev)
 	}
 }
@@ -227,8 +227,8 @@ func (lr *logReader) setRevision(f *flight, revision uint64) {
 
 // setAccepted records that the transfer in f was accepted (rule 14).
 func (lr *logReader) setAccepted(f *flight, t *Transfer) {
-	lr.read.taken = lr.read.taken.with(t)
-	f.at.taken = lr.read.taken
+	lr.read.accepted = lr.read.accepted.with(t)
+	f.at.accepted = lr.read.accepted
 }
 
 // setEvaluation records that this build's evaluation version applies from the current position

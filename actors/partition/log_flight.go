@@ -10,13 +10,13 @@ package partition
 // At 0 it leaves the list. The first of those left says how far everything is
 // done: its before is the floor, and so the next checkpoint.
 type flight struct {
-	before  mark // the place in the log before this message
-	at      mark // its own
-	pending int  // what it waits for
-	given   int  // of it, transfers that are not yet stored
-	gives   int  // inputs not yet stepped that may give something to other keys
-	listed  bool // it is not done
-	message Message
+	before      logPos // the place in the log before this message
+	at          logPos // its own
+	pending     int    // what it waits for
+	transfers   int    // of it, transfers that are not yet stored
+	mayTransfer int    // inputs not yet stepped that may give something to other keys
+	inFlight    bool   // it is not done
+	message     Message
 
 	prev, next *flight
 }
@@ -29,7 +29,7 @@ type flightList struct {
 }
 
 func (l *flightList) push(f *flight) {
-	f.prev, f.listed = l.last, true
+	f.prev, f.inFlight = l.last, true
 	if l.last == nil {
 		l.first = f
 	} else {
@@ -51,7 +51,7 @@ func (l *flightList) remove(f *flight) {
 	} else {
 		f.next.prev = f.prev
 	}
-	f.prev, f.next, f.listed = nil, nil, false
+	f.prev, f.next, f.inFlight = nil, nil, false
 	l.len--
 	l.bytes -= len(f.message.Payload)
 }
@@ -70,7 +70,7 @@ func (b *backlog) add(messages ...Message) {
 }
 
 // floor is the last place in the log at and below which everything is done.
-func (lr *logReader) floor() mark {
+func (lr *logReader) floor() logPos {
 	if lr.inFlight.first != nil {
 		return lr.inFlight.first.before
 	}
@@ -81,7 +81,7 @@ func (lr *logReader) floor() mark {
 // which may wait for another partition's log however long.
 func (lr *logReader) doneUpTo(goal uint64) bool {
 	for f := lr.inFlight.first; f != nil && f.before.seq < goal; f = f.next {
-		if f.pending > f.given {
+		if f.pending > f.transfers {
 			return false
 		}
 	}
@@ -91,14 +91,14 @@ func (lr *logReader) doneUpTo(goal uint64) bool {
 // hold counts one more thing that f waits for. A nil flight, or one that is
 // done, waits for nothing.
 func (f *flight) hold() {
-	if f != nil && f.listed {
+	if f != nil && f.inFlight {
 		f.pending++
 	}
 }
 
 // release counts one thing less, and takes f out once it is done.
 func (lr *logReader) release(f *flight) {
-	if f == nil || !f.listed {
+	if f == nil || !f.inFlight {
 		return
 	}
 	f.pending--
@@ -111,21 +111,21 @@ func (lr *logReader) release(f *flight) {
 // that can give something.
 func (lr *logReader) steppedUpTo() uint64 {
 	for f := lr.inFlight.first; f != nil; f = f.next {
-		if f.gives > 0 {
+		if f.mayTransfer > 0 {
 			return f.before.seq
 		}
 	}
 	return lr.read.seq
 }
 
-// undoneBytesMax bounds the size of the messages that are read and not done, as UndoneMax
+// pendingBytesMax bounds the size of the messages that are read and not done, as UndoneMax
 // bounds their number: one may be as large as the server accepts.
-const undoneBytesMax = 64 << 20
+const pendingBytesMax = 64 << 20
 
 // The bounds of the default for UndoneMax, which is a quarter of SessionsMax.
 const (
-	undoneDefaultMin = 512
-	undoneDefaultMax = 8192
+	pendingDefaultMin = 512
+	pendingDefaultMax = 8192
 )
 
 // deadlinesMin is how many deadlines a message fires even without capacity, so that a
@@ -137,7 +137,7 @@ func (lr *logReader) pendingMax() int {
 	if lr.m.cfg.UndoneMax > 0 {
 		return lr.m.cfg.UndoneMax
 	}
-	return min(max(lr.m.cfg.SessionsMax/4, undoneDefaultMin), undoneDefaultMax)
+	return min(max(lr.m.cfg.SessionsMax/4, pendingDefaultMin), pendingDefaultMax)
 }
 
 // pending counts the work that occupies memory beyond SessionsMax: unfinished messages and
@@ -163,10 +163,10 @@ func (lr *logReader) throttle() {
 	load, most := lr.pending(), lr.pendingMax()
 	size := lr.inFlight.bytes + lr.backlog.bytes
 	switch {
-	case !lr.paused && (load >= most || size >= undoneBytesMax):
+	case !lr.paused && (load >= most || size >= pendingBytesMax):
 		lr.paused = true
 		lr.m.emit(Pause{})
-	case lr.paused && load <= most/2 && size <= undoneBytesMax/2:
+	case lr.paused && load <= most/2 && size <= pendingBytesMax/2:
 		lr.paused = false
 		lr.m.emit(Resume{})
 	}

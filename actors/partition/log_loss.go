@@ -6,22 +6,22 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// suspicion is that the log has lost something (rule 9). It is an alarm only
+// suspectedLoss is that the log has lost something (rule 9). It is an alarm only
 // once the stored checkpoint was read after it: if another owner has come
 // further, what is missing may have been purged or erased since, and this one
 // must begin anew from there in any case. Reading waits meanwhile.
-type suspicion struct {
+type suspectedLoss struct {
 	alarm Alarm
-	// untaken tells that messages from before had been read and not taken: of a log
+	// unprocessed tells that messages from before had been read and not taken: of a log
 	// that has lost its tail, nobody knows which of them it still has.
-	untaken bool
+	unprocessed bool
 }
 
 func (lr *logReader) suspect(a Alarm) {
 	if lr.suspected == nil {
-		lr.m.checkpoints.read(forSuspicion)
+		lr.m.checkpoints.read(forLoss)
 	}
-	lr.suspected = &suspicion{alarm: a, untaken: lr.m.editor.blocked != nil || len(lr.backlog.messages) > 0}
+	lr.suspected = &suspectedLoss{alarm: a, unprocessed: lr.m.editor.blocked != nil || len(lr.backlog.messages) > 0}
 }
 
 // confirmLoss reports the loss, unless another owner is ahead.
@@ -29,7 +29,7 @@ func (lr *logReader) confirmLoss(stored *Checkpoint) {
 	if lr.suspected == nil {
 		return
 	}
-	a, untaken := lr.suspected.alarm, lr.suspected.untaken
+	a, untaken := lr.suspected.alarm, lr.suspected.unprocessed
 	lr.suspected = nil
 	if stored != nil && stored.Later(lr.m.checkpoints.recordAt(lr.read)) {
 		lr.m.giveUp()
@@ -73,7 +73,7 @@ func (lr *logReader) onOpened(in LogOpened) {
 	lr.suspect(Alarm{
 		Kind: LogTailLost, Seq: lr.read.seq,
 		Detail: fmt.Sprintf("the message at sequence %d is missing or different; resuming by time after %s",
-			lr.read.seq, membership.FormatTime(lr.read.raw/1e6)),
+			lr.read.seq, membership.FormatTime(lr.read.timestamp/1e6)),
 	})
 }
 

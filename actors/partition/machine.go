@@ -52,7 +52,7 @@ type Machine struct {
 type phase uint8
 
 const (
-	idle phase = iota
+	notStarted phase = iota
 	readingCheckpoint
 	readingErasures
 	checkingTransitions
@@ -70,16 +70,16 @@ func New(cfg Config) *Machine {
 	m.rebuilder = rebuilder{m: m}
 	m.publisher = publisher{m: m}
 	m.reconciler = reconciler{m: m}
-	m.merger = merger{m: m, outboxes: make(map[int]*sender)}
+	m.merger = merger{m: m, outboxes: make(map[int]*outbox)}
 	m.ruleSets = newRuleSetCache(m)
 	m.editor = editor{m: m}
 	m.sweeper = sweeper{m: m}
-	m.backfiller = backfiller{m: m, recalls: make(map[uint64]*recalls)}
+	m.backfiller = backfiller{m: m, recalls: make(map[uint64]*recallWait)}
 	m.upgrader = upgrader{m: m}
 	m.timers = timers{m: m, armed: membership.Never}
 	m.scanner = scanner{m: m}
 	m.checkpoints = checkpointer{m: m, evicted: &entry{phase: gone}}
-	m.eraser = eraser{m: m, byKey: make(map[membership.UserKey]*erasure), inherited: make(map[string]mark)}
+	m.eraser = eraser{m: m, byKey: make(map[membership.UserKey]*erasure), inherited: make(map[string]logPos)}
 	m.drainer = drainer{m: m}
 	return m
 }

@@ -27,7 +27,7 @@ import (
 type merger struct {
 	m *Machine
 
-	outboxes map[int]*sender // by recipient partition
+	outboxes map[int]*outbox // by recipient partition
 	unstored int             // transfers in all outboxes
 }
 
@@ -39,11 +39,11 @@ type outgoing struct {
 	f        *flight
 }
 
-// sender is what waits for one partition's log, in the order of positions.
-type sender struct {
-	queue    []outgoing
-	underWay bool // the first
-	rounds   int  // checkpoint intervals for which it has been
+// outbox is what waits for one partition's log, in the order of positions.
+type outbox struct {
+	queue     []outgoing
+	appending bool // the first
+	rounds    int  // checkpoint intervals for which it has been
 }
 
 // enqueue queues what a key gives others. A key that is being rebuilt gave it when
@@ -60,7 +60,7 @@ func (mg *merger) enqueue(e *entry, f *flight, ts []rules.EncodedTransfer) {
 		to := subject.Partition(token, mg.m.cfg.Partitions)
 		s := mg.outboxes[to]
 		if s == nil {
-			s = &sender{}
+			s = &outbox{}
 			mg.outboxes[to] = s
 		}
 		out := outgoing{
@@ -73,10 +73,10 @@ func (mg *merger) enqueue(e *entry, f *flight, ts []rules.EncodedTransfer) {
 		}
 		s.queue = slices.Insert(s.queue, at, out)
 		f.hold()
-		f.given++
+		f.transfers++
 		mg.unstored++
 		if !mg.m.without(RuleStoredFirst) {
-			e.gives++
+			e.transfers++
 		}
 	}
 }
@@ -90,14 +90,14 @@ func (mg *merger) pump() {
 	stepped := mg.m.log.steppedUpTo()
 	for to := range mg.m.cfg.Partitions {
 		s := mg.outboxes[to]
-		if s == nil || s.underWay || len(s.queue) == 0 {
+		if s == nil || s.appending || len(s.queue) == 0 {
 			continue
 		}
 		out := &s.queue[0]
 		if out.f.at.seq > stepped && !mg.m.without(RuleInOrder) {
 			continue
 		}
-		s.underWay = true
+		s.appending = true
 		if mg.m.without(RuleRulesFirst) {
 			out.revision = 0
 		}
@@ -111,16 +111,16 @@ func (mg *merger) onStored(in TransferStored) {
 		return
 	}
 	s := mg.outboxes[in.To]
-	if s == nil || !s.underWay || s.queue[0].transfer.Position != in.Position {
+	if s == nil || !s.appending || s.queue[0].transfer.Position != in.Position {
 		return
 	}
 	out := s.queue[0]
 	s.queue[0] = outgoing{}
-	s.queue, s.underWay, s.rounds = s.queue[1:], false, 0
+	s.queue, s.appending, s.rounds = s.queue[1:], false, 0
 	mg.unstored--
-	out.f.given--
+	out.f.transfers--
 	if !mg.m.without(RuleStoredFirst) {
-		out.e.gives--
+		out.e.transfers--
 	}
 	mg.m.log.release(out.f)
 	mg.m.cache.proceed(out.e)
@@ -141,7 +141,7 @@ func (mg *merger) receive(f *flight) {
 	case t.Recalled() > mg.m.editor.active.Revision():
 		return // the change reads it
 	case t.Recalled() > 0:
-	case mg.m.log.read.taken.has(t) && !mg.m.without(RuleTakenOnce):
+	case mg.m.log.read.accepted.has(t) && !mg.m.without(RuleTakenOnce):
 		return
 	default:
 		mg.m.log.setAccepted(f, t)
@@ -160,8 +160,8 @@ func (mg *merger) receive(f *flight) {
 	mg.m.cache.deliver(given.To, rules.Input{Kind: rules.TransferInput, At: f.at.logTime, Seq: f.at.seq, Transfer: given}, f)
 }
 
-// gives reports whether an input may make its key give something.
-func gives(kind rules.InputKind) bool {
+// mayTransfer reports whether an input may make its key give something.
+func mayTransfer(kind rules.InputKind) bool {
 	return kind == rules.EventInput || kind == rules.TraitsInput || kind == rules.TransferInput
 }
 
@@ -169,7 +169,7 @@ func gives(kind rules.InputKind) bool {
 // before an alarm says so.
 const stuckRounds = 3
 
-func (s *sender) stuck() bool { return s != nil && s.underWay && s.rounds >= stuckRounds }
+func (s *outbox) stuck() bool { return s != nil && s.appending && s.rounds >= stuckRounds }
 
 // noteStuck tells of logs that take no transfers. Who has one for them can save
 // neither its key nor a checkpoint beyond it, and stops reading when too many
@@ -177,7 +177,7 @@ func (s *sender) stuck() bool { return s != nil && s.underWay && s.rounds >= stu
 func (mg *merger) noteStuck() {
 	for to := range mg.m.cfg.Partitions {
 		s := mg.outboxes[to]
-		if s == nil || !s.underWay {
+		if s == nil || !s.appending {
 			continue
 		}
 		if s.rounds++; s.rounds == stuckRounds {

@@ -12,7 +12,7 @@ import (
 // intervals: it is told once, and again after it went on.
 func TestStuckTransfersRaiseAnAlarm(t *testing.T) {
 	m := New(Config{Partitions: 2})
-	m.merger.outboxes[1] = &sender{underWay: true, queue: []outgoing{{f: &flight{}, e: &entry{}}, {f: &flight{}, e: &entry{}}}}
+	m.merger.outboxes[1] = &outbox{appending: true, queue: []outgoing{{f: &flight{}, e: &entry{}}, {f: &flight{}, e: &entry{}}}}
 	alarms := func(intervals int) (n int) {
 		for range intervals {
 			for _, e := range m.Step(CheckpointDue{}) {
@@ -30,7 +30,7 @@ func TestStuckTransfersRaiseAnAlarm(t *testing.T) {
 		t.Errorf("got %d alarms, want 1", got)
 	}
 	m.Step(TransferStored{To: 1})
-	m.merger.outboxes[1].underWay = true // as the next one is
+	m.merger.outboxes[1].appending = true // as the next one is
 	if got := alarms(10); got != 1 {
 		t.Errorf("stuck again: got %d alarms, want 1", got)
 	}
@@ -51,7 +51,7 @@ func TestRebuildTakesWhatWasTaken(t *testing.T) {
 		want int
 	}{{erased + keep - 1, 0}, {erased + keep, 1}} {
 		m := New(Config{Partitions: 1, Keep: keep})
-		m.editor.active, m.eraser.unlisted = set, []Nobody{{nobodyOf(key), erased}}
+		m.editor.active, m.eraser.unlisted = set, []Nobody{{unlistedHash(key), erased}}
 		m.rebuilder.current = &rebuild{e: &entry{key: key}, phase: readingLog}
 		message.Time = c.at * 1_000_000
 		m.rebuilder.collect(RangeRead{Messages: []Message{message}, Done: true})
@@ -69,8 +69,8 @@ func TestChangeReadsNoLinkFromBeforeErasure(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	place := mark{seq: 5, logTime: erased}
-	over := func(m *Machine) { m.eraser.unlisted = []Nobody{{nobodyOf(key), erased}} }
+	place := logPos{seq: 5, logTime: erased}
+	over := func(m *Machine) { m.eraser.unlisted = []Nobody{{unlistedHash(key), erased}} }
 	underWay := func(m *Machine) { m.backfiller.onErasure(&erasure{key: key, at: place}) }
 	for _, c := range []struct {
 		name   string
@@ -129,7 +129,7 @@ func TestCaughtUpWithTransfers(t *testing.T) {
 	}{{"a transfer", 1, 1, true}, {"a transfer and a transition", 2, 1, false}, {"a step", 1, 0, false}} {
 		m := New(Config{Partitions: 2})
 		m.log.read.seq = 9
-		m.log.inFlight.push(&flight{before: mark{seq: 4}, at: mark{seq: 5}, pending: c.pending, given: c.given})
+		m.log.inFlight.push(&flight{before: logPos{seq: 4}, at: logPos{seq: 5}, pending: c.pending, transfers: c.given})
 		if got := m.log.doneUpTo(9); got != c.want {
 			t.Errorf("%s: got %t, want %t", c.name, got, c.want)
 		}

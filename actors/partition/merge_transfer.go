@@ -99,23 +99,23 @@ type Taken struct {
 	Position membership.Position
 }
 
-// taken holds one for each sender, in their order. It is never changed in place,
+// acceptedSet holds one for each sender, in their order. It is never changed in place,
 // since every place in the log has its own.
-type taken []Taken
+type acceptedSet []Taken
 
-func (ts taken) search(sender int) (int, bool) {
+func (ts acceptedSet) search(sender int) (int, bool) {
 	return slices.BinarySearchFunc(ts, sender, func(t Taken, sender int) int { return t.Sender - sender })
 }
 
 // has reports whether a transfer was taken before.
-func (ts taken) has(t *Transfer) bool {
+func (ts acceptedSet) has(t *Transfer) bool {
 	i, ok := ts.search(t.Sender)
 	return ok && t.Position.Compare(ts[i].Position) <= 0
 }
 
-func (ts taken) with(t *Transfer) taken {
+func (ts acceptedSet) with(t *Transfer) acceptedSet {
 	i, ok := ts.search(t.Sender)
-	out := make(taken, 0, len(ts)+1)
+	out := make(acceptedSet, 0, len(ts)+1)
 	out = append(append(out, ts[:i]...), Taken{t.Sender, t.Position})
 	if ok {
 		i++
@@ -123,11 +123,11 @@ func (ts taken) with(t *Transfer) taken {
 	return append(out, ts[i:]...)
 }
 
-// again reports whether a recorded message is a transfer that was taken before, and else
+// duplicate reports whether a recorded message is a transfer that was taken before, and else
 // takes it, in place: who reads the log again has taken of its own. One that was given at or
 // before since, an instant before which nothing is read, was taken there, or is of no
 // interest. What was recalled may come twice.
-func (ts *taken) again(msg *Message, since int64) bool {
+func (ts *acceptedSet) duplicate(msg *Message, since int64) bool {
 	if msg.Kind != TransferMessage {
 		return false
 	}

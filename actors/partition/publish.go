@@ -45,7 +45,7 @@ func (pb *publisher) publish(e *entry, f *flight, t *membership.Transition) {
 	}
 	f.hold()
 	pb.expectAck(e)
-	r := e.register(t.Audience, t.Shadow)
+	r := e.recordFor(t.Audience, t.Shadow)
 	if e.phase == rebuilding && r.Kind == membership.NoTransition && r.first == nil {
 		r.mustRead = true // most of it is there
 	}
@@ -58,7 +58,7 @@ func (pb *publisher) publish(e *entry, f *flight, t *membership.Transition) {
 // publishNext settles the head of the queue by what is known of the register
 // (rule 2): at or before the register's position it is already published; of
 // the register's own kind it is no change; else it is published as n + 1.
-func (pb *publisher) publishNext(e *entry, r *register) {
+func (pb *publisher) publishNext(e *entry, r *memberRecord) {
 	for r.first != nil {
 		p := r.first
 		t := p.transition
@@ -71,8 +71,8 @@ func (pb *publisher) publishNext(e *entry, r *register) {
 			pb.dequeue(e, r)
 			continue
 		}
-		if p.mends {
-			p.mends = false
+		if p.repairs {
+			p.repairs = false
 			pb.m.reconciler.noteDifference(e, r)
 		}
 		pb.attempts++
@@ -115,7 +115,7 @@ func (pb *publisher) onPublished(in Published) {
 }
 
 // readRecord reads a register before its first publication goes on.
-func (pb *publisher) readRecord(e *entry, r *register) {
+func (pb *publisher) readRecord(e *entry, r *memberRecord) {
 	pb.attempts++
 	r.first.attempt = pb.attempts
 	pb.m.emit(ReadRegister{Register: r.key(e), Attempt: pb.attempts})
@@ -148,20 +148,20 @@ func (pb *publisher) onRegisterRead(in RegisterRead) {
 }
 
 // findAttempt returns the register that attempt is under way for.
-func (pb *publisher) findAttempt(key RegisterKey, attempt uint64) (*entry, *register) {
+func (pb *publisher) findAttempt(key RegisterKey, attempt uint64) (*entry, *memberRecord) {
 	e := pb.m.cache.entries[key.Key]
 	if e == nil || attempt == 0 {
 		return nil, nil
 	}
-	i, ok := slices.BinarySearchFunc(e.registers, Register{Audience: key.Audience, Shadow: key.Shadow}, compareRegister)
-	if !ok || !e.registers[i].busy() || e.registers[i].first.attempt != attempt {
+	i, ok := slices.BinarySearchFunc(e.records, Register{Audience: key.Audience, Shadow: key.Shadow}, compareRecord)
+	if !ok || !e.records[i].busy() || e.records[i].first.attempt != attempt {
 		return nil, nil
 	}
-	return e, &e.registers[i]
+	return e, &e.records[i]
 }
 
 // dequeue takes the head of the queue out: it is stored, or need not be.
-func (pb *publisher) dequeue(e *entry, r *register) {
+func (pb *publisher) dequeue(e *entry, r *memberRecord) {
 	p := r.first
 	r.first = p.next
 	pb.ack(e)
@@ -183,16 +183,16 @@ func (pb *publisher) ack(e *entry) {
 // restoreRecords gives a user that was just loaded the membership records of its snapshot.
 func (pb *publisher) restoreRecords(e *entry, s *Snapshot) {
 	if len(s.Registers) > 0 {
-		e.registers = make([]register, 0, len(s.Registers))
+		e.records = make([]memberRecord, 0, len(s.Registers))
 	}
 	for _, r := range s.Registers {
 		if a, ok := pb.m.editor.active.Definition(r.Audience); ok {
 			r.Audience = a.Audience // all users share one string
 		}
 		unread := r.Sequence == 0 && r.Kind != membership.NoTransition
-		known := restored(r)
+		known := restoredRecord(r)
 		known.mustRead = unread || pb.mayBeLost(s, r.Sequence)
-		e.registers = append(e.registers, known)
+		e.records = append(e.records, known)
 	}
 }
 
@@ -239,8 +239,8 @@ func (pb *publisher) reportMove(key membership.UserKey, r *Register, stored bool
 
 // reportErased tells that an erased key is in no audience.
 func (pb *publisher) reportErased(e *entry) {
-	for i := range e.registers {
-		r := e.registers[i].Register
+	for i := range e.records {
+		r := e.records[i].Register
 		r.Kind = membership.NoTransition
 		pb.reportMove(e.key, &r, false)
 	}

@@ -84,7 +84,7 @@ func (c *Comparison) registers(key membership.UserKey, first int64) (open []Regi
 // state. One that cannot be decoded disagrees.
 func (c *Comparison) Snapshot(key membership.UserKey, data []byte) {
 	d := decoder{Decoder: msgpack.NewDecoder(bytes.NewReader(data))}
-	s := d.untilState(len(data))
+	s := d.upToState(len(data))
 	first, _ := c.open.Delete(string(key))
 	open := c.registers(key, first)
 	if d.err == nil {

@@ -25,7 +25,7 @@ func (pb *publisher) onTailChecked(in TransitionChecked) {
 // detectLoss reports whether the register holds less than is known to have
 // been stored in it. An owner that took over after the loss was noticed, and
 // after a checkpoint that no longer shows it, finds out here (rule 10).
-func (pb *publisher) detectLoss(e *entry, r *register, last Register) bool {
+func (pb *publisher) detectLoss(e *entry, r *memberRecord, last Register) bool {
 	behind := last.Position.Compare(r.Position) < 0
 	if last.Sequence == 0 {
 		behind = r.Kind == membership.Entered // exits are forgotten, entries never
@@ -65,8 +65,8 @@ func (pb *publisher) noteLoss() {
 	pb.losses++
 	pb.m.reconciler.request(pb.m.log.caughtUp)
 	for _, e := range pb.m.cache.entries { // marks only; their order does not matter
-		for i := range e.registers {
-			if r := &e.registers[i]; !r.busy() {
+		for i := range e.records {
+			if r := &e.records[i]; !r.busy() {
 				r.mustRead = true
 			}
 		}
@@ -76,7 +76,7 @@ func (pb *publisher) noteLoss() {
 // adoptAfterLoss adopts a register of a stream that lost its tail (rule 10). If its
 // kind is not the one the session last published, that transition is
 // published again, once.
-func (pb *publisher) adoptAfterLoss(e *entry, r *register, last Register) {
+func (pb *publisher) adoptAfterLoss(e *entry, r *memberRecord, last Register) {
 	known := r.Register
 	if last.Sequence == 0 && known.N > 0 {
 		last.N = known.N - 1
@@ -95,5 +95,5 @@ func (pb *publisher) adoptAfterLoss(e *entry, r *register, last Register) {
 		Position: known.Position, Cause: known.Cause, ExpiresAt: membership.Never,
 	}
 	pb.expectAck(e)
-	r.first = &publication{transition: again, mends: true, next: r.first}
+	r.first = &publication{transition: again, repairs: true, next: r.first}
 }

@@ -44,14 +44,14 @@ type reconciler struct {
 // what its registers have to say, unless another owner is ahead. A register that
 // says otherwise gets one transition, at the session's place.
 type reconciliation struct {
-	ids    []uint64 // requests that it answers
-	scan   int      // of the CompareRegisters under way
-	found  []Disagreement
-	place  uint64  // the first Place that may be its own; 0 until all is found
-	f      *flight // at the place
-	left   int     // keys begun and not ended
-	ended  int     // differences
-	losses bool    // that registers hold less than was stored was noted
+	ids         []uint64 // requests that it answers
+	scan        int      // of the CompareRegisters under way
+	found       []Disagreement
+	firstMarker uint64  // the first Place that may be its own; 0 until all is found
+	f           *flight // at the place
+	left        int     // keys begun and not ended
+	repaired    int     // differences
+	sawLoss     bool    // that registers hold less than was stored was noted
 }
 
 // reconcilePhase is how far an entry has come.
@@ -59,8 +59,8 @@ type reconcilePhase uint8
 
 const (
 	notReconciling reconcilePhase = iota
-	recalling                     // until the session tells what it holds
-	mending                       // until that is in the registers
+	awaitingState                 // until the session tells what it holds
+	repairing                     // until that is in the registers
 )
 
 // onReconcile begins, or has the one answer that has not begun to look.
@@ -102,7 +102,7 @@ func (rc *reconciler) pump() {
 		rc.startUser(r, &r.found[0])
 		r.found = r.found[1:]
 	}
-	if r.place > 0 && len(r.found) == 0 && r.left == 0 {
+	if r.firstMarker > 0 && len(r.found) == 0 && r.left == 0 {
 		rc.finish(false)
 	}
 }
@@ -112,7 +112,7 @@ func (rc *reconciler) finish(unavailable bool) {
 	rc.current = nil
 	rc.uncompared = rc.uncompared && unavailable
 	for _, id := range r.ids {
-		rc.m.emit(Reconciled{ID: id, Ended: r.ended, Unavailable: unavailable})
+		rc.m.emit(Reconciled{ID: id, Ended: r.repaired, Unavailable: unavailable})
 	}
 }
 
@@ -132,7 +132,7 @@ func (rc *reconciler) abandon() {
 // than its snapshot that a register is ahead of it.
 func (rc *reconciler) onRegistersCompared(in RegistersCompared) {
 	r := rc.current
-	if r == nil || r.scan != in.Scan || r.place > 0 {
+	if r == nil || r.scan != in.Scan || r.firstMarker > 0 {
 		return
 	}
 	r.found = append(r.found, in.Found...)
@@ -140,16 +140,16 @@ func (rc *reconciler) onRegistersCompared(in RegistersCompared) {
 		return
 	}
 	for _, e := range rc.m.cache.sorted() {
-		if slices.ContainsFunc(e.registers, func(r register) bool { return r.ahead() }) {
+		if slices.ContainsFunc(e.records, func(r memberRecord) bool { return r.ahead() }) {
 			r.found = append(r.found, Disagreement{Key: e.key})
 		}
 	}
-	r.place = rc.m.eraser.markers + 1
+	r.firstMarker = rc.m.eraser.markers + 1
 }
 
-// placeWanted reports whether a reconciliation waits for its place.
-func (r *reconciliation) placeWanted() bool {
-	return r != nil && r.place > 0 && r.f == nil && len(r.found) > 0
+// needsMarker reports whether a reconciliation waits for its place.
+func (r *reconciliation) needsMarker() bool {
+	return r != nil && r.firstMarker > 0 && r.f == nil && len(r.found) > 0
 }
 
 // startUser has a key's session step up to the place, and then tell what it holds. One
@@ -166,16 +166,16 @@ func (rc *reconciler) startUser(r *reconciliation, d *Disagreement) {
 	if e.reconcile != notReconciling {
 		return // found twice
 	}
-	e.reconcile, e.open = recalling, d.Registers
+	e.reconcile, e.entered = awaitingState, d.Registers
 	r.left++
 }
 
 // proceed takes an entry's next step once something under way has ended.
 func (rc *reconciler) proceed(e *entry) {
 	switch {
-	case e.reconcile == recalling:
+	case e.reconcile == awaitingState:
 		rc.m.cache.requestSave(e)
-	case e.reconcile == mending && e.unacked == 0:
+	case e.reconcile == repairing && e.unacked == 0:
 		e.reconcile = notReconciling
 		if rc.current != nil {
 			rc.current.left--
@@ -187,19 +187,19 @@ func (rc *reconciler) proceed(e *entry) {
 // session is quiet, and has stepped all up to its place: whatever it decided is
 // at or before that in its registers, and whatever comes is after.
 func (rc *reconciler) onCaptured(e *entry, in *Captured) {
-	if e.reconcile != recalling || in.Memberships == nil {
+	if e.reconcile != awaitingState || in.Memberships == nil {
 		return
 	}
-	e.reconcile = mending
-	for _, key := range e.open {
-		e.register(key.Audience, key.Shadow)
+	e.reconcile = repairing
+	for _, key := range e.entered {
+		e.recordFor(key.Audience, key.Shadow)
 	}
-	e.open = nil
+	e.entered = nil
 	for i := range in.Memberships {
-		e.register(in.Memberships[i].Audience, in.Memberships[i].Shadow)
+		e.recordFor(in.Memberships[i].Audience, in.Memberships[i].Shadow)
 	}
-	for i := range e.registers {
-		r := &e.registers[i]
+	for i := range e.records {
+		r := &e.records[i]
 		t := &membership.Transition{Kind: membership.Exited, Audience: r.Audience, Shadow: r.Shadow, Key: e.key, ExpiresAt: membership.Never}
 		if held, ok := slices.BinarySearchFunc(in.Memberships, r.Register, compareMembership); ok {
 			t = &in.Memberships[held]
@@ -210,7 +210,7 @@ func (rc *reconciler) onCaptured(e *entry, in *Captured) {
 		}
 		r.mustRead = true
 		rc.m.publisher.expectAck(e)
-		r.queue(&publication{transition: t, mends: true})
+		r.queue(&publication{transition: t, repairs: true})
 		rc.m.publisher.publishNext(e, r)
 	}
 	rc.m.checkpoints.markDirty(e)
@@ -227,9 +227,9 @@ func compareMembership(t membership.Transition, r Register) int {
 }
 
 // noteDifference counts a register that is given what it lacks.
-func (rc *reconciler) noteDifference(e *entry, r *register) {
+func (rc *reconciler) noteDifference(e *entry, r *memberRecord) {
 	if rc.current != nil {
-		rc.current.ended++
+		rc.current.repaired++
 	}
 	if rc.uncompared { // owners of another evaluation went on from its checkpoint
 		return
@@ -255,14 +255,14 @@ func (rc *reconciler) repeatsLoss() bool {
 	if r == nil {
 		return false
 	}
-	seen := r.losses
-	r.losses = true
+	seen := r.sawLoss
+	r.sawLoss = true
 	return seen
 }
 
 // onMarker gives the reconciliation its log position, if it waits for this marker.
 func (rc *reconciler) onMarker(p Place, f *flight) {
-	if r := rc.current; r.placeWanted() && r.place <= p.Number {
+	if r := rc.current; r.needsMarker() && r.firstMarker <= p.Number {
 		r.f = f
 	}
 }

@@ -7,11 +7,11 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// register is one of an active key's registers: what is known of its last
+// memberRecord is one of an active key's registers: what is known of its last
 // message, and the publications waiting for their turn. At most one is under
 // way, so that a session waits only before a second transition of the same
 // register. There is one for each user and audience, so it is kept small.
-type register struct {
+type memberRecord struct {
 	Register
 	mustRead bool                      // read before the first publish (rule 10)
 	decided  membership.TransitionKind // by the session last, as far as this owner saw
@@ -24,13 +24,13 @@ type publication struct {
 	f          *flight
 	attempt    uint64       // of its publish, or of the read before it, that is under way; 0 if none
 	next       *publication // of the same register
-	mends      bool         // a register that differs from its session; noted once it is published
+	repairs    bool         // a register that differs from its session; noted once it is published
 }
 
-// restored is a register as a snapshot has it. Of one that was ahead of its session that says
+// restoredRecord is a register as a snapshot has it. Of one that was ahead of its session that says
 // what the session held (see onCaptured); n tells the register's own kind.
-func restored(r Register) register {
-	known := register{Register: r}
+func restoredRecord(r Register) memberRecord {
+	known := memberRecord{Register: r}
 	switch {
 	case r.N == 0:
 	case r.N%2 == 1:
@@ -45,7 +45,7 @@ func restored(r Register) register {
 }
 
 // queue has a publication wait for those before it.
-func (r *register) queue(p *publication) {
+func (r *memberRecord) queue(p *publication) {
 	last := &r.first
 	for *last != nil {
 		last = &(*last).next
@@ -54,7 +54,7 @@ func (r *register) queue(p *publication) {
 }
 
 // busy reports whether something is under way for the register.
-func (r *register) busy() bool { return r.first != nil && r.first.attempt != 0 }
+func (r *memberRecord) busy() bool { return r.first != nil && r.first.attempt != 0 }
 
 // effect completes an effect by what is known of the message behind it. The
 // message that only made a deadline noticed is not the one.
@@ -65,20 +65,20 @@ func (p *publication) effect(e Publish) Publish {
 	return e
 }
 
-// register returns the entry's register, adding an unknown one. The pointer
+// recordFor returns the entry's register, adding an unknown one. The pointer
 // is valid until the next call.
-func (e *entry) register(audience membership.AudienceKey, shadow bool) *register {
-	i, ok := slices.BinarySearchFunc(e.registers, Register{Audience: audience, Shadow: shadow}, compareRegister)
+func (e *entry) recordFor(audience membership.AudienceKey, shadow bool) *memberRecord {
+	i, ok := slices.BinarySearchFunc(e.records, Register{Audience: audience, Shadow: shadow}, compareRecord)
 	if !ok {
-		if n := len(e.registers); n == cap(e.registers) { // few more will come
-			e.registers = append(make([]register, 0, n+1+n/8), e.registers...)
+		if n := len(e.records); n == cap(e.records) { // few more will come
+			e.records = append(make([]memberRecord, 0, n+1+n/8), e.records...)
 		}
-		e.registers = slices.Insert(e.registers, i, register{Register: Register{Audience: audience, Shadow: shadow}})
+		e.records = slices.Insert(e.records, i, memberRecord{Register: Register{Audience: audience, Shadow: shadow}})
 	}
-	return &e.registers[i]
+	return &e.records[i]
 }
 
-func compareRegister(r register, q Register) int {
+func compareRecord(r memberRecord, q Register) int {
 	if c := cmp.Compare(r.Audience, q.Audience); c != 0 || r.Shadow == q.Shadow {
 		return c
 	}
@@ -88,18 +88,18 @@ func compareRegister(r register, q Register) int {
 	return -1
 }
 
-func (r *register) key(e *entry) RegisterKey {
+func (r *memberRecord) key(e *entry) RegisterKey {
 	return RegisterKey{Audience: r.Audience, Key: e.key, Shadow: r.Shadow}
 }
 
 // published reports whether a transition at p is in the register already.
-func (r *register) published(p membership.Position) bool {
+func (r *memberRecord) published(p membership.Position) bool {
 	return r.Kind != membership.NoTransition && p.Compare(r.Position) <= 0
 }
 
 // last is the kind of the register's last message. An empty one stands like
 // one that was exited.
-func (r *register) last() membership.TransitionKind {
+func (r *memberRecord) last() membership.TransitionKind {
 	if r.Kind == membership.NoTransition {
 		return membership.Exited
 	}
@@ -109,11 +109,13 @@ func (r *register) last() membership.TransitionKind {
 // ahead reports whether the register's last message is not what the session
 // decided last: it was published by an owner that is ahead, or by one whose log
 // has lost its tail since.
-func (r *register) ahead() bool { return r.decided != membership.NoTransition && r.decided != r.last() }
+func (r *memberRecord) ahead() bool {
+	return r.decided != membership.NoTransition && r.decided != r.last()
+}
 
 // adopt takes over what the register holds. An empty one was purged after an
 // exit: it goes on with its n.
-func (r *register) adopt(last Register) {
+func (r *memberRecord) adopt(last Register) {
 	if last.Sequence == 0 {
 		r.Sequence = 0
 		return

@@ -136,7 +136,7 @@ func must(err error) {
 func DecodeSnapshot(data []byte) (*Snapshot, error) {
 	rest := bytes.NewReader(data)
 	d := decoder{Decoder: msgpack.NewDecoder(rest)}
-	s := d.untilState(len(data))
+	s := d.upToState(len(data))
 	s.State = d.bytes(len(data))
 	if d.err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrSnapshot, d.err)
@@ -149,8 +149,8 @@ func DecodeSnapshot(data []byte) (*Snapshot, error) {
 	return s, nil
 }
 
-// untilState reads all of a record of so many bytes but the session's state.
-func (d *decoder) untilState(size int) *Snapshot {
+// upToState reads all of a record of so many bytes but the session's state.
+func (d *decoder) upToState(size int) *Snapshot {
 	s := d.head()
 	s.AppliedAt, s.AppliedSeq, s.Losses, s.Life = d.int(), d.uint(), d.uint(), d.int()
 	if n := d.arrayLen(); n > registersMax || n > size/registerFields {
@@ -300,7 +300,7 @@ func (d *decoder) bytes(limit int) []byte {
 func DecodeSnapshotState(data []byte) ([]byte, error) {
 	rest := bytes.NewReader(data)
 	d := decoder{Decoder: msgpack.NewDecoder(rest)}
-	d.untilState(len(data))
+	d.upToState(len(data))
 	n, err := d.DecodeBytesLen()
 	if d.fail(err); d.err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrSnapshot, d.err)

@@ -48,7 +48,7 @@ func (sc *scanner) onScanned(in SnapshotsScanned) {
 		}
 	}
 	if in.Done {
-		sc.saved.all = in.All
+		sc.saved.complete = in.All
 		sc.saved.scanEnded(sc.m.now)
 		sc.takeoverScan, sc.erased, sc.loaded = 0, nil, keyindex.Map{}
 	}
@@ -97,8 +97,8 @@ func (sc *scanner) onErased(key membership.UserKey) {
 // now and then. The argument above holds for it too, because it begins with the keys that have
 // an entry: their snapshots may still be on their way.
 type savedKeys struct {
-	hashes keyindex.HashSet
-	all    bool // a scan has told every key
+	hashes   keyindex.HashSet
+	complete bool // a scan has told every key
 
 	scannedAt  int64 // wall clock at the end of the last scan
 	scannedLen int   // hashes then
@@ -118,7 +118,7 @@ func (s *savedKeys) add(key membership.UserKey) {
 
 // lacks reports whether key surely has no snapshot that matters.
 func (s *savedKeys) lacks(key membership.UserKey) bool {
-	return s.all && !s.hashes.Contains(shortHash(key))
+	return s.complete && !s.hashes.Contains(shortHash(key))
 }
 
 func (s *savedKeys) scanEnded(now int64) { s.scannedAt, s.scannedLen = now, s.hashes.Len() }
@@ -162,7 +162,7 @@ func (s *savedKeys) rescanned(in SnapshotsScanned, now int64) {
 	}
 	s.scannedAt = now
 	if in.All {
-		s.hashes, s.all = s.fresh, true
+		s.hashes, s.complete = s.fresh, true
 		s.scanEnded(now)
 	}
 	s.rescan, s.fresh = 0, keyindex.HashSet{}

@@ -74,7 +74,7 @@ func (m *Machine) Status() Status {
 		s.Upgrade = UpgradeStatus{UnderWay: true, Keys: u.found, Left: u.keys.Len()}
 	}
 	if r := m.backfiller.current; r != nil {
-		s.Replay = ReplayStatus{Revision: r.set.Revision(), Seq: r.seq, Below: r.below, Ahead: r.f == nil, Keys: float64(r.slice.lo) / hashes}
+		s.Replay = ReplayStatus{Revision: r.set.Revision(), Seq: r.seq, Below: r.below, Ahead: r.f == nil, Keys: float64(r.keyRange.lo) / hashCount}
 	}
 	if m.editor.active != nil {
 		s.Revision = m.editor.active.Revision()
@@ -100,7 +100,7 @@ func (m *Machine) HasRead(seq uint64) bool {
 // stored in their logs.
 func (m *Machine) HasTransferred(seq uint64) bool {
 	for f := m.log.inFlight.first; f != nil && f.before.seq < seq; f = f.next {
-		if f.gives > 0 || f.given > 0 {
+		if f.mayTransfer > 0 || f.transfers > 0 {
 			return false
 		}
 	}
@@ -111,7 +111,7 @@ func (m *Machine) HasTransferred(seq uint64) bool {
 // not stored.
 func (m *Machine) Busy(key membership.UserKey) bool {
 	e := m.cache.entries[key]
-	return e != nil && !e.still()
+	return e != nil && !e.acked()
 }
 
 // unsavedMax bounds the hashes of an [Unsaved], so that its JSON fits into a message.
@@ -140,7 +140,7 @@ func (m *Machine) Unsaved() *Unsaved {
 	}
 	u := new(Unsaved)
 	for key, e := range m.cache.entries {
-		if e.phase == active && !e.dirty && e.save == notSaving && e.quiet() && len(e.held) == 0 && e.erasure == nil {
+		if e.phase == active && !e.dirty && e.save == notSaving && e.idle() && len(e.held) == 0 && e.erasure == nil {
 			continue
 		}
 		if len(u.Hashes) == unsavedMax {

@@ -11,7 +11,7 @@ import "github.com/usher-audiences/usher/rules"
 // the next one finds the same deadlines there.
 
 func (m *Machine) onStart(in Start) {
-	if m.phase != idle {
+	if m.phase != notStarted {
 		return
 	}
 	m.now, m.life = in.Now, in.Now

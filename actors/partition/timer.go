@@ -18,10 +18,10 @@ type timers struct {
 	m *Machine
 	timerIndex
 
-	armed     int64 // the earliest Arm since the last Clock; membership.Never if none
-	tickSent  int64 // when the outstanding tick was appended, by the wall clock; 0 if none
-	tickAfter int64 // no tick before this wall-clock time
-	lead      *lead // nil unless ingestion time is ahead of the clock
+	armed     int64      // the earliest Arm since the last Clock; membership.Never if none
+	tickSent  int64      // when the outstanding tick was appended, by the wall clock; 0 if none
+	tickAfter int64      // no tick before this wall-clock time
+	lead      *clockLead // nil unless ingestion time is ahead of the clock
 }
 
 // fireDue delivers a tick to the keys that have a deadline at or before the
@@ -38,9 +38,9 @@ func (tm *timers) fireDue(f *flight) {
 	}
 }
 
-// tickLost is after how long, in milliseconds, a tick that has not come back
+// tickTimeout is after how long, in milliseconds, a tick that has not come back
 // through the log is given up and appended again.
-const tickLost = 1000
+const tickTimeout = 1000
 
 // appendRetry is how long, in milliseconds, after a tick that could not be
 // appended the next is tried, or a checkpoint in doubt that an erasure needs.
@@ -73,7 +73,7 @@ func (tm *timers) pump() {
 	}
 	at := max(tm.lead.when(next), tm.tickAfter)
 	if tm.tickSent > 0 {
-		at = max(at, tm.tickSent+tickLost)
+		at = max(at, tm.tickSent+tickTimeout)
 	}
 	if at <= tm.m.now {
 		tm.tickSent = tm.m.now
@@ -83,7 +83,7 @@ func (tm *timers) pump() {
 			t.Now = tm.lead.at(tm.m.now)
 		}
 		tm.m.emit(t)
-		at = tm.m.now + tickLost
+		at = tm.m.now + tickTimeout
 	}
 	tm.arm(at)
 }
@@ -124,7 +124,7 @@ func (tm *timers) onTick(f *flight) {
 		return
 	}
 	if early := b.At - f.message.Time/int64(time.Millisecond); early > 0 && b.At > f.at.logTime {
-		tm.tickAfter = max(tm.tickAfter, tm.m.now+min(early, tickLost))
+		tm.tickAfter = max(tm.tickAfter, tm.m.now+min(early, tickTimeout))
 	}
 }
 
@@ -165,8 +165,8 @@ func Occurred(timestamp, logTime int64, m *Message) int64 {
 // by ticks: so much too early are exits of who comes just before one.
 const leadStep = 1000
 
-// lead is where log time, being ahead, began to go on by itself.
-type lead struct {
+// clockLead is where log time, being ahead, began to go on by itself.
+type clockLead struct {
 	wall    int64 // by the clock
 	logTime int64 // then
 }
@@ -177,15 +177,15 @@ func (tm *timers) trackLead() {
 	case tm.m.log.read.logTime-tm.m.now <= LeadMax:
 		tm.lead = nil
 	case tm.lead == nil || tm.m.log.read.logTime > tm.lead.at(tm.m.now):
-		tm.lead = &lead{wall: tm.m.now, logTime: tm.m.log.read.logTime}
+		tm.lead = &clockLead{wall: tm.m.now, logTime: tm.m.log.read.logTime}
 	}
 }
 
 // at is log time by the clock's.
-func (l *lead) at(wall int64) int64 { return l.logTime + (wall-l.wall)*9/10 }
+func (l *clockLead) at(wall int64) int64 { return l.logTime + (wall-l.wall)*9/10 }
 
 // when is when log time comes to an instant, by the clock.
-func (l *lead) when(logTime int64) int64 {
+func (l *clockLead) when(logTime int64) int64 {
 	if l == nil || logTime == membership.Never {
 		return logTime
 	}

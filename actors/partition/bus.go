@@ -1,24 +1,21 @@
 package partition
 
-// Bus carries out the effects on storage. Every method starts its work and
-// returns without waiting; the answer is given to the function once, from any
-// goroutine, or never after the context that the bus was opened with has
-// ended. A bus retries what has no [Outcome] until it succeeds. The
-// implementations, package bus for NATS and bus/memory without a server, are
-// held to one conformance suite, bus/bustest.
+// Bus carries out the storage effects. Every method starts its work and returns at once. It calls its
+// callback once, from any goroutine, or never if the bus's context has ended. Operations without an [Outcome]
+// are retried until they succeed. Packages bus (NATS) and bus/memory implement it, and both pass the
+// conformance suite in bus/bustest.
 type Bus interface {
-	// Read delivers the answers LogOpened and Message in order, until the
-	// reader is stopped. While deliver has not returned, no more is read. A
-	// message comes as a pointer, which is valid until then.
+	// Read delivers LogOpened and then each Message in order, until the reader is stopped. Reading waits
+	// while deliver runs. A *Message is valid only during that call.
 	Read(p int, r Read, deliver func(Input)) Reader
-	// ReadRange reads a batch of what is stored.
+	// ReadRange reads one batch of stored messages.
 	ReadRange(p int, r ReadRange, done func(RangeRead))
 	AppendTick(p int, t AppendTick, done func(TickAppended))
 	AppendRules(p int, r AppendRules, done func(RulesAppended))
 	AppendTransfer(t AppendTransfer, done func(TransferStored))
 	Reject(p int, r Reject, done func(RejectStored))
 
-	// The registers are read from the leader of the transitions stream.
+	// Membership records are read from the leader of the transitions stream.
 	Publish(p Publish, done func(Published))
 	ReadRegister(r ReadRegister, done func(RegisterRead))
 	CheckTransition(c CheckTransition, done func(TransitionChecked))
@@ -32,22 +29,20 @@ type Bus interface {
 	SaveCheckpoint(p int, s SaveCheckpoint, done func(CheckpointSaved))
 
 	ReadRuleSet(r ReadRuleSet, done func(RuleSetRead))
-	// Watch tells the newest revision of the definitions, now and at every
-	// change, until stop is called.
+	// Watch reports the newest revision of the definitions, now and at every change, until stop is called.
 	Watch(each func(RevisionAvailable)) (stop func())
 
-	// Erase removes a key from log, registers and snapshots.
+	// Erase deletes a key's log messages, membership records and snapshots.
 	Erase(p int, e Erase, done func(Erased))
 }
 
-// Reader is one reading of a log.
+// Reader controls one consumer of a log.
 type Reader interface {
 	// Pause stops the delivery until Resume; some messages may still come.
 	Pause()
 	Resume()
-	// Stop ends the reading. Messages already on their way may still be
-	// delivered.
+	// Stop ends the consumer. Messages in transit may still be delivered.
 	Stop()
-	// End is the log's last sequence, as far as it is known.
+	// End returns the log's last known sequence.
 	End() uint64
 }

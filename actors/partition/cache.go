@@ -17,8 +17,8 @@ import (
 // snapshot. Every input goes through deliver, which creates the entry on demand and holds the input
 // while the actor cannot take it, so one slow user delays no other.
 //
-// Invariants: no key is in both entries and packed. lru lists the active entries that are being
-// neither evicted nor erased.
+// Invariants: a key with an entry is in packed only while it is passivating. lru lists the active
+// entries that are being neither evicted nor erased.
 type userCache struct {
 	m *Machine
 
@@ -34,8 +34,8 @@ type userCache struct {
 	guarded [][]*entry // saves that wait for the stored checkpoint, grouped by the read they share
 }
 
-// entry returns key's entry; it makes one and begins to load it if there is
-// none.
+// entry returns the key's entry, after delivering any rule changes that it is behind on. If there is none, it
+// creates one and starts to load it.
 func (uc *userCache) entry(key membership.UserKey) *entry {
 	if e := uc.entries[key]; e != nil {
 		uc.m.sweeper.catchUp(e)
@@ -49,8 +49,7 @@ func (uc *userCache) entry(key membership.UserKey) *entry {
 	return e
 }
 
-// intern returns a key that keeps nothing else alive, as one does that was read from a
-// message.
+// intern returns a copy of key that does not keep a message's payload alive.
 func (uc *userCache) intern(key membership.UserKey) membership.UserKey {
 	if e := uc.entries[key]; e != nil {
 		return e.key
@@ -80,8 +79,8 @@ func (uc *userCache) load(e *entry) {
 	uc.m.emit(ReadSnapshot{Key: e.key})
 }
 
-// activateFresh begins the sessions of keys that have no snapshot, or whose snapshot was in
-// memory. Whoever made their entries has given them by now what they begin with.
+// activateFresh activates the users that have no snapshot, or a packed one. It runs after the code that
+// created their entries, so that their first inputs are already held.
 func (uc *userCache) activateFresh() {
 	for i := 0; i < len(uc.fresh); i++ {
 		e := uc.fresh[i]
@@ -96,10 +95,9 @@ func (uc *userCache) activateFresh() {
 	uc.fresh = uc.fresh[:0]
 }
 
-// onSnapshotRead begins the key's session, or compares after a refused save. What was asked
-// for before a change had come to every key is read again: another owner may have saved the
-// key since, so that the sweep passed over it, and nobody else has what its new conditions
-// begin with.
+// onSnapshotRead activates the user, or resolves a refused save. A read that overlapped the end of a sweep is
+// repeated (rule 7). The sweep skips a user whom another owner has saved with the change, and only that newer
+// snapshot has the user's backfill.
 func (uc *userCache) onSnapshotRead(in SnapshotRead) {
 	e := uc.entries[in.Key]
 	switch {
@@ -118,7 +116,7 @@ func (uc *userCache) onSnapshotRead(in SnapshotRead) {
 		uc.m.scanner.saved.add(e.key)
 		s, err := DecodeSnapshot(in.Data)
 		if err != nil {
-			if h, unusable := DecodeSnapshotHead(in.Data); unusable == nil { // an erased one that lacks its parts
+			if h, unusable := DecodeSnapshotHead(in.Data); unusable == nil { // perhaps an erased snapshot whose parts are deleted
 				head := &Snapshot{AppliedAt: h.Applied.At, AppliedSeq: h.Applied.Seq}
 				if s := uc.m.eraser.unlessErased(e, head); s != head {
 					uc.activate(e, s)
@@ -134,7 +132,7 @@ func (uc *userCache) onSnapshotRead(in SnapshotRead) {
 	}
 }
 
-// setAside keeps a snapshot that cannot be used among the rejected messages.
+// setAside raises an alarm for an undecodable snapshot and stores it with the rejected messages.
 func (uc *userCache) setAside(key membership.UserKey, data []byte, err error) {
 	if uc.m.without(RuleBounds) {
 		return
@@ -146,8 +144,7 @@ func (uc *userCache) setAside(key membership.UserKey, data []byte, err error) {
 // snapshotKind is the kind of a rejected snapshot.
 const snapshotKind MessageKind = "snapshot"
 
-// activate starts the session from s, once its rule set is there. A sweep waits for it if it
-// is behind, also where the stored snapshot is not, since another owner has saved that.
+// activate starts the user's actor from s, or waits for the rule set of s.
 func (uc *userCache) activate(e *entry, s *Snapshot) {
 	s = uc.m.eraser.unlessErased(e, s)
 	uc.m.sweeper.onLoading(e, s.Revision)
@@ -165,7 +162,7 @@ func (uc *userCache) activate(e *entry, s *Snapshot) {
 	}
 	uc.m.emit(Activate{Key: e.key, State: s.State, Trail: s.Trail, Rules: set})
 	e.phase, e.loaded = activating, s
-	if s.State == nil { // no answer comes
+	if s.State == nil { // Activate has no response then
 		uc.onActivated(Activated{Key: e.key})
 	}
 }
@@ -179,8 +176,7 @@ func (uc *userCache) resumeLoads(entries []*entry) {
 	}
 }
 
-// onActivated goes on with a session, or rebuilds it if its state could not be
-// decoded.
+// onActivated finishes a load, or starts a rebuild if the state was undecodable.
 func (uc *userCache) onActivated(in Activated) {
 	e := uc.entries[in.Key]
 	if e == nil || e.phase != activating {
@@ -198,8 +194,8 @@ func (uc *userCache) onActivated(in Activated) {
 	uc.begin(e, s.Revision, s.Next)
 }
 
-// begin brings a session up to the revision in force when the entry was made,
-// and delivers what was held.
+// begin makes the entry active. In log order, it sends a pending upgrade, the rule changes since the given
+// revision, and the held inputs.
 func (uc *userCache) begin(e *entry, revision uint64, next int64) {
 	uc.loading--
 	e.phase = active
@@ -212,9 +208,8 @@ func (uc *userCache) begin(e *entry, revision uint64, next int64) {
 	uc.afterActivation(e, next)
 }
 
-// afterActivation settles what waited for the session to be there. One that was
-// only asked about goes again. Its next deadline is the snapshot's, unless a
-// step under way is about to tell it.
+// afterActivation ends the waits for a load. It sets the snapshot's deadline, unless a step in progress will
+// report a newer one. A user with no work, such as one loaded for a query, is evicted again.
 func (uc *userCache) afterActivation(e *entry, next int64) {
 	uc.m.sweeper.onActive(e)
 	if e.idle() {
@@ -223,7 +218,7 @@ func (uc *userCache) afterActivation(e *entry, next int64) {
 	switch {
 	case e.erasure != nil:
 		uc.pin(e)
-		if e.erasure.passed { // a round may be waiting for what the entry holds
+		if e.erasure.passed { // no round has to name it, and one may be waiting for the held inputs
 			uc.m.eraser.startDeletion(e.erasure)
 		}
 	case e.idle():
@@ -231,7 +226,8 @@ func (uc *userCache) afterActivation(e *entry, next int64) {
 	}
 }
 
-// deliver gives one input to a key, now or when it can take it.
+// deliver sends an input to a user's actor, or holds it until the actor can take it. The input holds f until
+// it is stepped.
 func (uc *userCache) deliver(key membership.UserKey, in rules.Input, f *flight) {
 	f.hold()
 	if mayTransfer(in.Kind) {
@@ -261,8 +257,8 @@ func (uc *userCache) send(e *entry, in rules.Input, f *flight) {
 	uc.m.emitDeliver(e.key, in)
 }
 
-// sendHeld delivers what was held, as far as the session takes it: to a key that
-// is to be erased, what comes before its place.
+// sendHeld sends the held inputs if the actor accepts input. For a user being erased, it stops at the
+// erasure's position.
 func (uc *userCache) sendHeld(e *entry) {
 	if !e.accepts() {
 		return
@@ -297,7 +293,7 @@ func (uc *userCache) dropHeldTransfers(e *entry, drop func(t *rules.Transfer, at
 	})
 }
 
-// onStepped takes what the oldest delivered input of a key decided.
+// onStepped handles the result of the user's oldest delivered input.
 func (uc *userCache) onStepped(in *Stepped) {
 	e := uc.entries[in.Key]
 	if e == nil || len(e.delivered) == 0 {
@@ -333,13 +329,12 @@ func (uc *userCache) onStepped(in *Stepped) {
 	uc.proceed(e)
 }
 
-// stepFailed rejects the message whose step panicked, or found no room for it. The key's
-// next deadline is as before, which nobody may have told yet: the session may just have
-// been loaded. A deadline's panic rejects nothing: the message that noticed it is
-// another's. It is tried again with the key's next message.
+// stepFailed rejects the message whose step panicked or exceeded a limit. The user's deadline is unchanged,
+// but is set anyway because the user may just have been loaded. A failed deadline rejects nothing, since the
+// message that fired it is another user's; it is retried at this user's next message.
 func (uc *userCache) stepFailed(e *entry, d delivery, r *membership.Rejection, next int64) {
 	if e.phase == rebuilding {
-		return // it was rejected when it was stepped first
+		return // the original step already rejected it
 	}
 	if r.Reason == membership.ReasonPanic {
 		uc.m.emit(Alarm{Kind: StepPanicked, Key: e.key, Seq: d.f.at.seq, Detail: r.Detail})
@@ -352,7 +347,7 @@ func (uc *userCache) stepFailed(e *entry, d delivery, r *membership.Rejection, n
 	}
 }
 
-// proceed takes the entry's next step once something under way has ended.
+// proceed continues the entry's save, erasure or reconciliation after a step or write has finished.
 func (uc *userCache) proceed(e *entry) {
 	switch {
 	case e.save == awaitingAcks:
@@ -366,15 +361,15 @@ func (uc *userCache) proceed(e *entry) {
 	uc.m.reconciler.proceed(e)
 }
 
-// hasSpareCapacity reports whether one more key may be loaded that nobody waits for. What it comes to,
-// transitions and a snapshot, stands before the next events' in the server's queues.
+// hasSpareCapacity reports whether background work may load one more user. That user's transitions and
+// snapshot would precede those of live events in the server's queues.
 func (uc *userCache) hasSpareCapacity() bool {
 	most := 4 * uc.m.cfg.LoadsMax
 	return uc.loading < uc.m.cfg.LoadsMax && uc.evicting < most && uc.m.unacknowledged() < most
 }
 
-// onQuery has the key's session asked, after what was read before. Until the log
-// has been caught up with, the session is as it was at some earlier time.
+// onQuery inspects a user after the messages read so far. It refuses until the log is caught up, because the
+// state would be stale.
 func (uc *userCache) onQuery(in Query) {
 	if uc.m.phase != running || !uc.m.log.caughtUp {
 		uc.m.emit(Inspect{ID: in.ID, Unavailable: true})

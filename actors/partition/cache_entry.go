@@ -5,23 +5,20 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// entry is one key that the machine has in hand: being loaded, active, or
-// being passivated. Keys without an entry are known by their snapshot and
-// their timer only.
+// entry is a user in memory. Users without an entry have only a snapshot and a timer.
 //
-// Its life, by phase: loading (the snapshot is read), activating (the session
-// is made of it), active, passivating, gone. A key whose snapshot cannot be
-// used is rebuilding instead of activating; one that is erased goes from active
-// through forgetting and erasing. An active one is saved now and then, by save:
-// quieting (given nothing more, until what it was given is stepped and
-// acknowledged), capturing (its state is asked for), giving (captured, while what it
-// gave others is not stored yet), writing, and comparing if the write is refused or
-// in doubt.
+// Its phase follows one of these paths:
 //
-// Inputs go from held to delivered, and leave that when they are stepped.
-// What comes of them is counted in unacked until it is stored. A session is
-// given inputs only while it is active and neither quieting nor capturing: see
-// takes.
+//	loading → activating → active → passivating → gone
+//	loading → rebuilding → active       (undecodable snapshot)
+//	active → stopping → erasing → gone  (erasure)
+//
+// A passivated or erased entry that holds inputs loads again. While active, each save goes through
+// awaitingAcks, capturing, awaitingTransfers and writing, and through comparing if the write is refused or in
+// doubt.
+//
+// An input moves from held to delivered, and leaves that when it is stepped. Its results count in unacked and
+// transfers until they are stored.
 type entry struct {
 	key   membership.UserKey
 	phase entryPhase
@@ -31,48 +28,48 @@ type entry struct {
 
 	evicting  bool     // passivate as soon as it is saved
 	dirty     bool     // stepped since the last capture
-	queued    bool     // stands in Machine.dirty
+	queued    bool     // in checkpointer.dirty
 	inRound   bool     // the checkpoint round waits for it
-	saveAgain bool     // the save under way was captured before the round began
+	saveAgain bool     // the current save was captured before the round began
 	inSweep   bool     // the sweep waits for it to be loaded
-	blocksLog bool     // nothing is read before it is erased
+	blocksLog bool     // reading is blocked until it is erased
 	inUpgrade bool     // the upgrade waits for it to be loaded
-	inLRU     bool     // in Machine.recent
-	queuedAt  int32    // its index in Machine.dirty, while it is queued
-	erasure   *erasure // that has a place: what comes after it is held
+	inLRU     bool     // in userCache.lru
+	queuedAt  int32    // its index in checkpointer.dirty, while queued
+	erasure   *erasure // set once the erasure has a position; later inputs are held
 
 	timer timer
 
-	entered []RegisterKey // that say the key is a member, for a reconciliation
+	entered []RegisterKey // records that the reconciliation found to say "member"
 
-	createdUnder   uint64         // revision in force when the entry was made, or its session last passivated
-	storedRevision uint64         // revision of the snapshot record, as known
-	sweepsAtRead   int            // Machine.sweepsDone when the snapshot was asked for
-	loaded         *Snapshot      // read, waiting for its rule set
-	upgradeTo      *rules.RuleSet // of this evaluation, which the session has yet to be given
+	createdUnder   uint64         // active revision when the entry was created or last passivated
+	storedRevision uint64         // last known storage revision of the snapshot; 0 if there is none
+	sweepsAtRead   int            // sweeper.finished when the snapshot was requested
+	loaded         *Snapshot      // read, and waiting for its rule set or activation
+	upgradeTo      *rules.RuleSet // rule set of this evaluation version, until it is sent to the actor
 	writing        *Snapshot      // captured, being written
-	encoded        []byte         // the snapshot as it is stored, if the session is still like it and it may be packed
-	used           int64          // wall clock: when something came last
+	encoded        []byte         // the stored snapshot, for packing; nil once the state differs
+	used           int64          // wall clock at the last input
 
-	behind    []*change   // that the session has not been given, before all that is held
+	behind    []*change   // deferred rule changes, which precede all held inputs
 	held      []heldInput // inputs that cannot be delivered yet, in log order
-	delivered []delivery  // and not stepped, in order
-	unacked   int32       // publications, and rejections of a panic, not acknowledged
+	delivered []delivery  // sent and not yet stepped, in order
+	unacked   int32       // transitions and rejections not yet stored
 	transfers int32       // transfers not stored
 	records   []memberRecord
 
-	prev, next *entry // in Machine.recent, while active and not evicting
+	prev, next *entry // in userCache.lru
 }
 
 type entryPhase uint8
 
 const (
 	loading    entryPhase = iota
-	activating            // the session is being decoded
+	activating            // the actor is decoding the state
 	rebuilding            // from the recorded log
 	active
 	passivating
-	stopping // being passivated, then erased
+	stopping // the actor is being stopped for an erasure
 	erasing
 	gone
 )
@@ -81,48 +78,46 @@ type savePhase uint8
 
 const (
 	notSaving    savePhase = iota
-	awaitingAcks           // waits until nothing is delivered or unacknowledged
+	awaitingAcks           // inputs are held until all sent ones are stepped and acknowledged
 	capturing
-	awaitingTransfers // captured, and what it gave others is not stored yet
+	awaitingTransfers // captured; its transfers are not stored yet
 	writing
-	comparing // refused or in doubt: the stored record is being read
+	comparing // the stored snapshot or checkpoint is being read to decide whether to write
 )
 
-// delivery is one input that the session has been given and has not stepped.
+// delivery is an input that was sent to the actor and is not yet stepped.
 type delivery struct {
 	f     *flight // the message that it comes from
 	kind  rules.InputKind
 	event *rules.Event // nil for another kind
 }
 
-// heldInput is one input that waits until its key's session can take it, in its
-// place between the others; or a query, which is answered there.
+// heldInput is an input or query that waits, in order, until the user's actor can take it.
 type heldInput struct {
 	input   rules.Input
-	f       *flight // the message that is not done before the input is stepped
-	query   uint64  // of a query: which
-	isQuery bool    // it is a query: input and f are not set
+	f       *flight // stays in flight until the input is stepped
+	query   uint64  // the query's ID
+	isQuery bool    // if set, input and f are unset
 }
 
-// accepts reports whether the entry's session can be given inputs now.
+// accepts reports whether the actor can be sent inputs now.
 func (e *entry) accepts() bool {
 	return e.phase == active && e.save != awaitingAcks && e.save != capturing
 }
 
-// canDefer reports whether the entry's session can wait for a change of rules: it is
-// active, and nothing is to come of it that must follow the change.
+// canDefer reports whether a rule change may be deferred for this user: the actor is active, and has no
+// pending work that must follow the change.
 func (e *entry) canDefer() bool {
 	return e.inLRU && e.accepts() && e.erasure == nil && e.reconcile == notReconciling && len(e.held) == 0
 }
 
-// starting reports whether the entry's session has yet to be given what stands
-// between its snapshot and now.
+// starting reports whether the user is still being loaded or rebuilt.
 func (e *entry) starting() bool {
 	return e.phase == loading || e.phase == activating || e.phase == rebuilding
 }
 
-// acked reports whether what its registers say is what the entry's session holds, and
-// quiet whether nothing at all is under way for it.
+// acked reports whether every sent input is stepped and its transitions are stored. idle also requires that
+// its transfers are stored.
 func (e *entry) acked() bool { return len(e.delivered) == 0 && e.unacked == 0 }
 func (e *entry) idle() bool  { return e.acked() && e.transfers == 0 }
 

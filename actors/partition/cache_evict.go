@@ -8,8 +8,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// evict passivates the least recently used sessions beyond SessionsMax. Packed ones go
-// before.
+// evict keeps the cache within SessionsMax. It drops packed snapshots first, then the least recently used
+// actors.
 func (uc *userCache) evict() {
 	uc.packed.fit(uc.m.cfg.SessionsMax - uc.lru.len)
 	for uc.lru.len > uc.m.cfg.SessionsMax && uc.evicting < uc.m.cfg.SavesMax {
@@ -18,12 +18,11 @@ func (uc *userCache) evict() {
 	uc.evictIdle()
 }
 
-// idleEvictionsMax is how many sessions that nothing comes to are passivated at a time, so that
-// events need not wait for it.
+// idleEvictionsMax bounds concurrent evictions of idle users, so that events do not wait for them.
 const idleEvictionsMax = 8
 
-// evictIdle passivates saved sessions that nothing has come to for a while. Their snapshots
-// stay in memory.
+// evictIdle passivates saved users that have had no input for RestAfter. Their snapshots stay in memory,
+// packed.
 func (uc *userCache) evictIdle() {
 	if uc.m.cfg.RestAfter == 0 || uc.m.phase != running || uc.m.drainer.roundsLeft > 0 {
 		return
@@ -37,7 +36,7 @@ func (uc *userCache) evictIdle() {
 	}
 }
 
-// startEviction takes a session out of use, to be saved and passivated.
+// startEviction takes a user off the LRU list, to be saved and passivated.
 func (uc *userCache) startEviction(e *entry) {
 	uc.m.sweeper.catchUp(e)
 	uc.lru.remove(e)
@@ -46,7 +45,7 @@ func (uc *userCache) startEviction(e *entry) {
 	uc.passivate(e)
 }
 
-// cancelEviction calls off a passivation that has not begun.
+// cancelEviction keeps a user active, unless the actor is already being stopped.
 func (uc *userCache) cancelEviction(e *entry) {
 	if e.phase == active {
 		e.evicting = false
@@ -55,7 +54,7 @@ func (uc *userCache) cancelEviction(e *entry) {
 	}
 }
 
-// pin keeps an active session from being passivated.
+// pin protects an active user from eviction during an erasure.
 func (uc *userCache) pin(e *entry) {
 	if e.evicting {
 		e.evicting = false
@@ -64,22 +63,22 @@ func (uc *userCache) pin(e *entry) {
 	uc.lru.remove(e)
 }
 
-// passivate ends an evicted session as soon as it is saved and quiet.
+// passivate stops an evicted user's actor as soon as the user is saved and idle.
 func (uc *userCache) passivate(e *entry) {
 	switch {
 	case !e.evicting || e.phase != active || e.save != notSaving:
 	case e.dirty || !e.idle() || e.reconcile != notReconciling:
 		uc.requestSave(e)
 	default:
-		// What comes now is held, changes of rules too, and is for the entry
-		// that follows: its snapshot may be gone by then.
+		// Inputs from here on, including rule changes, are held for the next load. The snapshot may have
+		// expired by then, and the empty state must start at this revision.
 		e.phase, e.createdUnder = passivating, uc.m.editor.revisionFor(e.key)
 		uc.pack(e)
 		uc.m.emit(Passivate{Key: e.key})
 	}
 }
 
-// onPassivated drops the entry, or loads it again for what came meanwhile.
+// onPassivated continues an erasure, reloads the user if inputs arrived meanwhile, or drops the entry.
 func (uc *userCache) onPassivated(in Passivated) {
 	e := uc.entries[in.Key]
 	if e == nil {
@@ -87,7 +86,7 @@ func (uc *userCache) onPassivated(in Passivated) {
 	}
 	switch e.phase {
 	case stopping:
-		e.phase, e.encoded = erasing, nil // whoever comes next has none of it
+		e.phase, e.encoded = erasing, nil // the erased state must not be packed
 		uc.m.emit(e.erasure.erase())
 	case passivating:
 		if e.evicting {
@@ -121,9 +120,9 @@ func (uc *userCache) pack(e *entry) {
 	e.encoded = nil
 }
 
-// unpack loads a key from the snapshot that was kept of it, and reports whether there is
-// one. It is of no use if a change of rules has been brought to every key meanwhile, but
-// not to this: another owner had brought it to the stored one, or that is gone.
+// unpack loads a user from a packed snapshot, and reports whether it did. One that is older than the last
+// finished sweep is discarded: the sweep skipped this user, so another owner has updated the stored snapshot,
+// or that has expired.
 func (uc *userCache) unpack(e *entry) bool {
 	data, revision := uc.packed.take(e.key)
 	if data == nil {
@@ -137,34 +136,33 @@ func (uc *userCache) unpack(e *entry) bool {
 	return true
 }
 
-// packedSnapshots is the snapshots of passivated keys that stay in memory: none need be read when
-// something comes to them again, and a session takes several times as much.
+// packedSnapshots holds the compressed snapshots of passivated users. They need no read when the user
+// returns, and take a fraction of an actor's memory.
 //
-// Each is the one that this machine has saved last, or read. If another owner has saved a
-// later one since, it is as if the session had gone on here: that shows when it is saved
-// (rule 5).
+// Each is the snapshot that this machine last saved or read. If another owner has saved a later one, the
+// effect is the same as if the actor had stayed active: the next save detects it (rule 5).
 //
-// They are in generations, the youngest first. When that has its part of the room, the
-// oldest goes: so those that nothing came to for long go first, and no order is kept.
+// Snapshots are kept in generations, youngest first. When the youngest has filled its share, the oldest is
+// dropped. That approximates LRU without a list.
 type packedSnapshots struct {
 	generations [4]generation
 	len         int
 	scratch     []byte
 }
 
-// generation is what was packed at about one time.
+// generation holds the snapshots that were packed at about the same time.
 type generation struct {
 	records map[membership.UserKey]string
-	// dict is the first of the snapshots. Those of one partition have most of their bytes
-	// in common: names of audiences, conditions, the beginnings of instants.
+	// dict is built from the generation's first snapshots. A partition's snapshots share most of their bytes:
+	// audience names, conditions and the high bytes of times.
 	dict *s2.Dict
-	seen []byte // what dict is made of, while there is none
+	seen []byte // input for dict, until it is built
 }
 
-// dictSize is how many bytes of snapshots are seen before there is a dictionary.
+// dictSize is the number of snapshot bytes from which a dictionary is built.
 const dictSize = 16 << 10
 
-// add keeps a snapshot that is stored under a revision, where there is room for so many.
+// add packs a snapshot with its storage revision. room is the total number of snapshots allowed.
 func (p *packedSnapshots) add(key membership.UserKey, data []byte, revision uint64, room int) {
 	if len(p.generations[0].records) >= max(1, room/len(p.generations)) {
 		p.age()
@@ -186,8 +184,7 @@ func (p *packedSnapshots) add(key membership.UserKey, data []byte, revision uint
 	p.len++
 }
 
-// take returns a key's snapshot with its revision and keeps it no longer; nil if there is
-// none.
+// take removes and returns a key's snapshot and storage revision, or nil.
 func (p *packedSnapshots) take(key membership.UserKey) (data []byte, revision uint64) {
 	for i := range p.generations {
 		g := &p.generations[i]
@@ -201,14 +198,14 @@ func (p *packedSnapshots) take(key membership.UserKey) (data []byte, revision ui
 		head, n := binary.Uvarint(data)
 		data = data[n:]
 		if head&1 != 0 {
-			data, _ = g.dict.Decode(nil, data) // nil is as good as none
+			data, _ = g.dict.Decode(nil, data) // on failure, the snapshot is read from storage
 		}
 		return data, head >> 1
 	}
 	return nil, 0
 }
 
-// fit lets the oldest go until there is room for the rest.
+// fit drops the oldest generations until at most room snapshots remain.
 func (p *packedSnapshots) fit(room int) {
 	for p.len > 0 && p.len > room {
 		p.age()

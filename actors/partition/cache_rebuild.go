@@ -19,29 +19,21 @@ type rebuilder struct {
 	queue   []*entry
 }
 
-// rebuild makes the session of a key anew whose snapshot cannot be used, from
-// the whole recorded log as far as it goes (rule 13): an empty session is
-// stepped by the key's messages and by the changes of rules, in order, until
-// what is held for the key comes next. Its transitions go the way of all
-// others, and those that are in their registers already are skipped there. One
-// key is rebuilt at a time.
-//
-// It is done by an owner that nobody is ahead of: the snapshot that it saves
-// is behind another's checkpoint else.
+// rebuild is the progress of one user's rebuild.
 type rebuild struct {
 	e       *entry
 	phase   rebuildPhase
-	below   uint64 // the sequence that what is held begins at
-	reading int    // of the ReadRange under way
-	first   uint64 // of the log
+	below   uint64 // sequence of the first held input
+	reading int    // ID of the current ReadRange
+	first   uint64 // the log's first sequence
 	seq     uint64 // of the last message read
-	logTime int64  // there
+	logTime int64  // ingestion time at seq
 
-	accepted acceptedSet // transfers
-	recorded []*flight   // of the key, and the changes of rules
-	next     int         // of them to be delivered
+	accepted acceptedSet // transfers seen, to skip duplicates
+	recorded []*flight   // the user's messages and all rules messages
+	next     int         // index in recorded of the next one to send
 	set      *rules.RuleSet
-	deadline int64 // the session's next
+	deadline int64 // the state's next deadline
 }
 
 type rebuildPhase uint8
@@ -50,13 +42,13 @@ const (
 	checkingOwners rebuildPhase = iota
 	readingLog
 	steppingState
-	readingBackfill // a change of rules waits for it
+	readingBackfill // a rule change waits for its backfill
 )
 
-// rebuildAhead is how many recorded messages are delivered at once.
+// rebuildAhead bounds the recorded messages that are sent and not yet stepped.
 const rebuildAhead = 256
 
-// enqueue queues a key whose snapshot cannot be used.
+// enqueue schedules the rebuild of a user whose snapshot is undecodable.
 func (rb *rebuilder) enqueue(e *entry) {
 	if rb.m.without(RuleRebuild) {
 		rb.m.cache.activate(e, &Snapshot{Revision: rb.m.editor.blankRevision(e), Next: membership.Never})
@@ -66,7 +58,7 @@ func (rb *rebuilder) enqueue(e *entry) {
 	rb.queue = append(rb.queue, e)
 }
 
-// pump goes on with a rebuild as far as it can.
+// pump starts the next rebuild, or continues the current one.
 func (rb *rebuilder) pump() {
 	if rb.current == nil && len(rb.queue) > 0 {
 		rb.current = &rebuild{e: rb.queue[0], deadline: membership.Never}
@@ -91,7 +83,7 @@ func (rb *rebuilder) onCheckpointRead(stored *Checkpoint) {
 			continue
 		}
 		if r.below = h.input.Seq; h.input.Kind == rules.TickInput {
-			r.below++ // it carries the sequence below its message's
+			r.below++ // a tick carries its message's sequence minus one
 		}
 		break
 	}
@@ -113,7 +105,7 @@ func (rb *rebuilder) onRangeRead(in RangeRead) bool {
 	return ours
 }
 
-// collect keeps what concerns the key.
+// collect keeps a batch's rules messages and those of the user.
 func (rb *rebuilder) collect(in RangeRead) {
 	r := rb.current
 	r.first = in.First
@@ -139,7 +131,7 @@ func (rb *rebuilder) collect(in RangeRead) {
 	r.phase = steppingState
 }
 
-// decode reads a recorded message, or what another key gave.
+// decode is [backfiller.decode], except that transfers are decoded as for a live user.
 func (rb *rebuilder) decode(set *rules.RuleSet, msg *Message, in *rules.Input) (key membership.UserKey, ok bool) {
 	if msg.Kind != TransferMessage {
 		return rb.m.backfiller.decode(set, msg, in)
@@ -155,8 +147,8 @@ func (rb *rebuilder) decode(set *rules.RuleSet, msg *Message, in *rules.Input) (
 	return in.Transfer.To, rb.m.routed(in.Transfer.To) == nil
 }
 
-// activate starts the empty session under the rules that were in force
-// where the log begins, once they are there.
+// activate starts an empty actor under the rule set of the log's start. It returns false while that rule set
+// is being read.
 func (rb *rebuilder) activate(r *rebuild) bool {
 	revision := rb.firstRevision(r)
 	set := rb.m.ruleSets.need(revision)
@@ -168,10 +160,9 @@ func (rb *rebuilder) activate(r *rebuild) bool {
 	return true
 }
 
-// firstRevision is the revision in force before what was read. A log that was
-// purged does not say so: revisions are appended one by one, so it is the one
-// before the first change of rules that is left. If they do not lead to the
-// revision in force now, that one stands for all.
+// firstRevision returns the revision that was active before the first retained message. A purged log does not
+// record it, but revisions are appended one by one, so it precedes the first retained change. If the retained
+// changes do not reach the entry's revision, that revision is used throughout.
 func (rb *rebuilder) firstRevision(r *rebuild) uint64 {
 	if r.first <= 1 {
 		return 0
@@ -193,7 +184,7 @@ func (rb *rebuilder) firstRevision(r *rebuild) uint64 {
 	return r.e.createdUnder
 }
 
-// step delivers what was recorded, some at a time.
+// step sends the next recorded messages to the actor.
 func (rb *rebuilder) step(r *rebuild) {
 	if r.set == nil && !rb.activate(r) {
 		return
@@ -215,9 +206,8 @@ func (rb *rebuilder) step(r *rebuild) {
 	}
 }
 
-// applyChange brings a change of rules to the session. It reports whether
-// that is done: it may have to wait for the rule set, or for what new
-// conditions begin with.
+// applyChange sends a recorded rule change to the actor. It returns false if it must wait for the rule set or
+// a backfill.
 func (rb *rebuilder) applyChange(r *rebuild, f *flight, in rules.Input) bool {
 	revision, err := DecodeRules(f.message.Payload)
 	if err != nil || revision <= r.set.Revision() {
@@ -233,8 +223,8 @@ func (rb *rebuilder) applyChange(r *rebuild, f *flight, in rules.Input) bool {
 			if rb.m.backfiller.current.blocks() {
 				return false
 			}
-			// It is ahead of its message, which may not be read before this key is
-			// there again: too much may be held for it. It begins anew then.
+			// The backfill is reading ahead, and its message may never be read while this user's held inputs
+			// pause the log. It restarts after the rebuild.
 			rb.m.backfiller.cancel()
 		}
 		rb.startBackfill(r, f, plan)
@@ -247,8 +237,7 @@ func (rb *rebuilder) applyChange(r *rebuild, f *flight, in rules.Input) bool {
 	return true
 }
 
-// startBackfill steps fresh sessions of the key by what was recorded before
-// a change of rules, as a replay does.
+// startBackfill computes the user's backfill for a recorded rule change, from the messages before it.
 func (rb *rebuilder) startBackfill(r *rebuild, change *flight, plan *rules.Replay) {
 	reach := rb.m.backfiller.reach(change)
 	rb.m.emit(ReplayBegin{Plan: plan, Reach: reach})
@@ -267,7 +256,8 @@ func (rb *rebuilder) startBackfill(r *rebuild, change *flight, plan *rules.Repla
 	r.phase = readingBackfill
 }
 
-// onReplayed brings the change of rules that waited to the session.
+// onReplayed sends the waiting rule change with its backfill. It reports whether the input belongs to the
+// rebuild.
 func (rb *rebuilder) onReplayed(in Replayed) bool {
 	if !rb.backfilling() {
 		return false
@@ -282,7 +272,7 @@ func (rb *rebuilder) onReplayed(in Replayed) bool {
 	return true
 }
 
-// finish gives the key to what is held for it.
+// finish makes the rebuilt user active.
 func (rb *rebuilder) finish(r *rebuild) {
 	rb.current = nil
 	rb.m.checkpoints.markDirty(r.e)

@@ -7,9 +7,9 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// TestRebuildBesideAnEdit: a key whose snapshot was lost needs the sessions that a change of
-// rules uses which is read ahead of its message. That message may not be read before the key
-// is there again, since too much is held for it: so the change gives way, and begins anew.
+// TestRebuildBesideAnEdit checks that a backfill that is reading ahead yields the temporary states to a
+// rebuild. Otherwise they could deadlock: the user's held inputs may pause the log before the rules message
+// is read.
 func TestRebuildBesideAnEdit(t *testing.T) {
 	none, err := rules.Compile(0, nil)
 	if err != nil {
@@ -26,7 +26,7 @@ func TestRebuildBesideAnEdit(t *testing.T) {
 	change := &flight{message: Message{Seq: 1, Kind: RulesMessage, Payload: EncodeRules(1, "")}}
 	for _, c := range []struct {
 		name string
-		of   *flight // that the replay is for
+		of   *flight // the backfill's rules message
 		want bool
 	}{{"read ahead", nil, true}, {"its message waits", &flight{}, false}} {
 		m := New(Config{Partitions: 1})

@@ -6,8 +6,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// requestSave begins to save a key, unless that is under way: its session is
-// given nothing more until it is quiet and captured.
+// requestSave starts to save an active user, unless a save is in progress. Inputs are held until the state is
+// captured.
 func (uc *userCache) requestSave(e *entry) {
 	if e.save != notSaving || e.phase != active {
 		return
@@ -17,8 +17,8 @@ func (uc *userCache) requestSave(e *entry) {
 	uc.capture(e)
 }
 
-// capture asks for the session's state once none of its transitions is
-// unacknowledged (rule 4). Nobody waits for another partition's log here.
+// capture asks for the user's state once none of their transitions is unacknowledged (rule 4). It does not
+// wait for transfers, so another partition's log cannot block the user.
 func (uc *userCache) capture(e *entry) {
 	if !e.acked() && (!uc.m.without(RuleQuiet) || len(e.delivered) > 0) {
 		return
@@ -27,7 +27,7 @@ func (uc *userCache) capture(e *entry) {
 	uc.m.emit(Capture{Key: e.key, Memberships: e.reconcile == awaitingState})
 }
 
-// onCaptured writes the snapshot and gives the session its inputs again.
+// onCaptured builds the snapshot and resumes the user's inputs. The write waits for the user's transfers.
 func (uc *userCache) onCaptured(in Captured) {
 	e := uc.entries[in.Key]
 	if e == nil || e.save != capturing {
@@ -42,8 +42,8 @@ func (uc *userCache) onCaptured(in Captured) {
 	}
 	for i := range e.records {
 		r := e.records[i].Register
-		if e.records[i].ahead() { // a snapshot tells what the session holds
-			r.Kind, r.Sequence = e.records[i].decided, 0 // so that whoever loads it reads the register
+		if e.records[i].ahead() { // a snapshot must agree with the state
+			r.Kind, r.Sequence = e.records[i].decided, 0 // sequence 0 makes the next load read the record
 		}
 		s.Registers = append(s.Registers, r)
 	}
@@ -55,10 +55,9 @@ func (uc *userCache) onCaptured(in Captured) {
 	uc.sendHeld(e)
 }
 
-// writeCaptured writes a snapshot when all that the session gave others is stored
-// (rule 16).
+// writeCaptured writes the captured snapshot. The user's transfers must be stored (rule 16).
 func (uc *userCache) writeCaptured(e *entry) {
-	if e.storedRevision == 0 { // nothing was there: the key is new, or was erased
+	if e.storedRevision == 0 { // the key is new, or was erased
 		uc.writeGuarded(e, 0)
 	} else {
 		uc.write(e, e.storedRevision)
@@ -79,12 +78,11 @@ func (uc *userCache) onSnapshotSaved(in SnapshotSaved) {
 	uc.m.emit(ReadSnapshot{Key: e.key})
 }
 
-// compare settles a save that was refused or is in doubt (rule 5): a stored
-// record at or after ours counts as saved, and its revision is not adopted;
-// an earlier one is replaced. One that cannot be used, or is gone, does not tell which
-// it is.
+// compare resolves a save that was refused or is in doubt (rule 5). A stored snapshot at or after ours counts
+// as saved, without adopting its revision. An earlier one is replaced. If it is missing or undecodable, the
+// stored checkpoint decides.
 func (uc *userCache) compare(e *entry, in SnapshotRead) {
-	if in.Data == nil { // it was there, and may have been erased
+	if in.Data == nil { // it may have been erased
 		uc.writeGuarded(e, in.Revision)
 		return
 	}
@@ -93,7 +91,7 @@ func (uc *userCache) compare(e *entry, in SnapshotRead) {
 		uc.setAside(e.key, in.Data, err)
 		uc.writeGuarded(e, in.Revision)
 	case !uc.m.without(RuleLater) && !e.writing.Later(stored):
-		uc.m.timers.atLatest(e, stored.Next) // of another owner, who may not be there to notice it
+		uc.m.timers.atLatest(e, stored.Next) // the owner that saved it may be gone before this deadline
 		e.encoded = nil
 		uc.saved(e)
 	default:
@@ -111,15 +109,15 @@ func (uc *userCache) write(e *entry, over uint64) {
 	uc.m.emit(SaveSnapshot{Key: e.key, Data: data, Revision: over})
 }
 
-// keepEncoded remembers a session's snapshot as it is stored, for as long as it is like it.
+// keepEncoded retains the stored snapshot for packing.
 func (uc *userCache) keepEncoded(e *entry, data []byte) {
 	if uc.m.cfg.RestAfter > 0 {
 		e.encoded = data
 	}
 }
 
-// writeGuarded has a save wait until it is known that no other owner is ahead. One
-// reading of the checkpoint serves all that wait when it is asked for.
+// writeGuarded delays a write until the stored checkpoint shows that no other owner is ahead. Writes share a
+// read of the checkpoint that is queued but not yet sent.
 func (uc *userCache) writeGuarded(e *entry, over uint64) {
 	e.save, e.storedRevision = comparing, over
 	if len(uc.m.checkpoints.readers) > 1 && slices.Contains(uc.m.checkpoints.readers[1:], forSave) {
@@ -131,10 +129,9 @@ func (uc *userCache) writeGuarded(e *entry, over uint64) {
 	uc.m.checkpoints.read(forSave)
 }
 
-// onCheckpointRead writes over records that cannot be used, and where none are. If another
-// owner has saved a checkpoint since this one did, a record may have held what that
-// relies on, and ours lacks, or the key was erased: then this owner gives up, and
-// whoever needs the key rebuilds it.
+// onCheckpointRead performs the oldest group of guarded writes. If another owner has saved a later
+// checkpoint, this owner gives up instead: the key may have been erased, or that checkpoint may rely on a
+// newer snapshot than ours. The owner that needs the key then rebuilds it.
 func (uc *userCache) onCheckpointRead(stored *Checkpoint) {
 	waited := uc.guarded[0]
 	uc.guarded = uc.guarded[1:]
@@ -147,7 +144,7 @@ func (uc *userCache) onCheckpointRead(stored *Checkpoint) {
 	}
 }
 
-// saved ends a save.
+// saved finishes a save. It saves again if the round or the eviction needs a newer state.
 func (uc *userCache) saved(e *entry) {
 	e.save, e.writing = notSaving, nil
 	if e.phase == active && e.dirty && (e.saveAgain || e.evicting) {

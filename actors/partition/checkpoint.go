@@ -30,21 +30,20 @@ func (cp *checkpointer) start() {
 
 func (cp *checkpointer) restore(c Checkpoint) { cp.stored = c }
 
-// round is one checkpoint being made: every key that was dirty when it began
-// is saved, then the floor of that time is.
+// round is one checkpoint in progress.
 type round struct {
 	at     logPos
 	began  int64      // wall clock
-	spread int64      // over how long its saves are
-	count  int        // of keys
+	spread int64      // duration over which its saves are spread
+	count  int        // initial length of keys
 	keys   []*entry   // not yet begun
-	left   int        // begun and not saved
+	left   int        // saves in progress
 	saving bool       // the checkpoint is being written
-	record Checkpoint // it
-	final  bool       // begun by a drain, after everything was done
+	record Checkpoint // the checkpoint being written
+	final  bool       // the last round of a drain
 }
 
-// messagesPerLoad is how many messages a replay steps in the time in which it loads a session.
+// messagesPerLoad is the number of messages that a replay steps in the time of one snapshot load.
 const messagesPerLoad = 16
 
 // repeatsMin is the number of messages per dirty key from which a round waits for a replay of
@@ -52,9 +51,8 @@ const messagesPerLoad = 16
 // would rewrite the same snapshots, and the next owner would load those keys in any case.
 const repeatsMin = 2
 
-// onDue begins a round if it is worth it. A checkpoint is there to spare whoever
-// takes over a replay, so it goes by how long that would take: a round costs a write
-// for each session that was touched, and most of those touched lately are touched again.
+// onDue starts a round if the next owner's replay would be expensive enough, or RoundWait has passed. A round
+// costs a write per dirty user, and most recently active users become dirty again.
 func (cp *checkpointer) onDue() {
 	above := int64(cp.m.log.floor().seq - cp.stored.Seq)
 	keys, worth := int64(len(cp.dirty)), int64(cp.m.cfg.RoundWorth)
@@ -66,8 +64,8 @@ func (cp *checkpointer) onDue() {
 	}
 }
 
-// spread is over how long a round spreads its saves: half of the time between two rounds,
-// so that it is never in a hurry. The first of a log has hardly anything to save.
+// spread returns the duration of a round's saves: half the time since the last round, so that it need not
+// hurry. A log's first round has little to save and is not spread.
 func (cp *checkpointer) spread() int64 {
 	least := int64(cp.m.cfg.RoundTime)
 	if least == 0 || cp.stored.Seq == 0 {
@@ -76,10 +74,9 @@ func (cp *checkpointer) spread() int64 {
 	return max(least, min(cp.m.now-cp.roundAt, int64(cp.m.cfg.RoundWait))/2)
 }
 
-// firstRound makes the first checkpoint of a log as soon as a message is done, when there is
-// next to nothing to save: it says by which evaluation the log is decided. Who finds none
-// cannot tell what was lost from what another build decided, and raises no alarm. Rounds
-// that do not wait until they are worth it come soon enough.
+// firstRound stores a log's first checkpoint as soon as a message is done, to record the evaluation version.
+// Without a checkpoint, the next owner cannot tell data loss from another version's results, and raises no
+// alarm. If RoundWorth is 0, regular rounds come soon enough.
 func (cp *checkpointer) firstRound() {
 	if !cp.firstBegun && cp.m.cfg.RoundWorth > 0 && cp.stored.Seq == 0 && cp.m.log.floor().seq > 0 {
 		cp.firstBegun = true
@@ -87,8 +84,7 @@ func (cp *checkpointer) firstRound() {
 	}
 }
 
-// startRound begins a checkpoint round, unless one is under way or there is
-// nothing to save.
+// startRound starts a checkpoint round, unless one is running or there is nothing to save.
 func (cp *checkpointer) startRound() {
 	if cp.round != nil || (cp.m.phase != running && cp.m.phase != draining) {
 		return
@@ -108,8 +104,8 @@ func (cp *checkpointer) startRound() {
 	}
 }
 
-// wanted reports whether a checkpoint at a place would say more than the
-// stored one: it lies after it, or differs in what is being erased.
+// wanted reports whether a checkpoint at a position would add to the stored one: it is later, or differs in
+// its erasures or evaluation status.
 func (cp *checkpointer) wanted(at logPos) bool {
 	if cp.recordAt(at).Later(cp.stored) || cp.m.eraser.checkpointStale() || at.evaluation != cp.stored.Evaluation || cp.m.reconciler.uncompared != cp.stored.Uncompared {
 		return true
@@ -122,12 +118,12 @@ func (cp *checkpointer) wanted(at logPos) bool {
 	return false
 }
 
-// recordAt is the checkpoint at a place of the log, but for what is being erased.
+// recordAt returns the checkpoint for a position, without Erasing.
 func (cp *checkpointer) recordAt(at logPos) Checkpoint {
 	return Checkpoint{Seq: at.seq, Time: at.timestamp, LogTime: at.logTime, Revision: at.revision, Evaluation: at.evaluation, Uncompared: cp.m.reconciler.uncompared, Transition: cp.m.publisher.last, Losses: cp.m.publisher.losses, Taken: at.accepted, Nobody: cp.m.eraser.unlisted, Dropped: cp.m.eraser.dropped.from(at.seq)}
 }
 
-// markDirty notes that the key's session differs from its snapshot.
+// markDirty notes that the user's state differs from their snapshot.
 func (cp *checkpointer) markDirty(e *entry) {
 	e.dirty, e.encoded = true, nil
 	if !e.queued {
@@ -136,8 +132,7 @@ func (cp *checkpointer) markDirty(e *entry) {
 	}
 }
 
-// pump saves some of the round's keys at a time and, when all are, the
-// checkpoint.
+// pump starts the round's next saves and, once all have finished, writes the checkpoint.
 func (cp *checkpointer) pump() {
 	r := cp.round
 	if r == nil || r.saving {
@@ -151,15 +146,15 @@ func (cp *checkpointer) pump() {
 			continue
 		}
 		e.inRound = true
-		e.saveAgain = e.save >= awaitingTransfers // what is being saved was captured before
+		e.saveAgain = e.save >= awaitingTransfers // the current save has an older state
 		r.left++
 		cp.m.cache.requestSave(e)
 	}
 	if len(r.keys) > 0 || r.left > 0 {
 		return
 	}
-	// After a lost tail the place in the log has no sequence until a message
-	// was read. A checkpoint of it would send the next owner to the beginning.
+	// After a lost tail, the position has no sequence until a message is read. Such a checkpoint would send
+	// the next owner to the start of the log.
 	if r.at.seq == 0 || !cp.wanted(r.at) {
 		cp.endRound()
 		return
@@ -170,12 +165,12 @@ func (cp *checkpointer) pump() {
 	cp.m.emit(SaveCheckpoint{Checkpoint: r.record})
 }
 
-// roundStep is the least time between two saves of a round that is spread over time,
-// but for those that are due at once: together they take less than each by itself.
+// roundStep is the minimum interval, in milliseconds, between a paced round's batches of saves. Saves are
+// cheaper in batches.
 const roundStep = 200
 
-// paced reports whether the round is to wait before its next save, and has itself woken
-// then. One that somebody waits for does not.
+// paced reports whether the round must wait before its next save, and arms the timer if so. A round that a
+// drain, erasure or reconciliation waits for is not paced.
 func (cp *checkpointer) paced(r *round) bool {
 	if cp.m.phase != running || cp.m.drainer.roundsLeft > 0 || len(cp.m.eraser.byKey) > 0 || r == cp.m.reconciler.saveRound {
 		return false
@@ -188,13 +183,12 @@ func (cp *checkpointer) paced(r *round) bool {
 	return true
 }
 
-// lateStep is after how many milliseconds more a late round has RoundMax more saves under way.
+// lateStep is the delay, in milliseconds, that allows an overdue round another RoundMax concurrent saves.
 const lateStep = 250
 
-// roundMax is how many sessions may be saved at once: few while events are
-// served, all there is room for while none are. A round that has not ended when it was to
-// takes more and more: so much is new that events wait anyway, and what is not saved has
-// to be decided again after a crash.
+// roundMax returns the limit on concurrent saves: low while events are served, and SavesMax once reading has
+// stopped. The limit of an overdue round grows, because under such load events wait anyway, and unsaved work
+// must be replayed after a crash.
 func (cp *checkpointer) roundMax() int {
 	switch {
 	case cp.m.phase == draining:
@@ -207,7 +201,7 @@ func (cp *checkpointer) roundMax() int {
 	}
 }
 
-// leaveRound tells the round that a key it waited for is saved.
+// leaveRound ends the round's wait for a user.
 func (cp *checkpointer) leaveRound(e *entry) {
 	if e.inRound {
 		e.inRound = false
@@ -215,9 +209,8 @@ func (cp *checkpointer) leaveRound(e *entry) {
 	}
 }
 
-// onSaved ends the round. A refusal means that another owner is
-// further on, who knows nothing of erasures of this one; a doubt is settled by
-// the next round, which comes soon if an erasure waits for it.
+// onSaved ends the round. A refusal means that another owner is ahead, which does not know of this owner's
+// erasures. A write in doubt is resolved by the next round, which comes early if an erasure waits.
 func (cp *checkpointer) onSaved(in CheckpointSaved) {
 	r := cp.round
 	if r == nil || !r.saving {
@@ -233,7 +226,7 @@ func (cp *checkpointer) onSaved(in CheckpointSaved) {
 			cp.m.giveUp()
 			return
 		}
-		cp.stored.Erasing = nil // what is stored is the other's, and so is what that names
+		cp.stored.Erasing = nil // the stored checkpoint and its erasures are now the other owner's
 	case Doubt:
 		r.final = false
 		cp.m.eraser.delayRound()
@@ -268,7 +261,7 @@ func (cp *checkpointer) rewindClock(back int64) {
 	}
 }
 
-// readPurpose is what the stored checkpoint is read for.
+// readPurpose identifies the job that waits for a read of the stored checkpoint.
 type readPurpose uint8
 
 const (
@@ -278,8 +271,8 @@ const (
 	forSave
 )
 
-// read reads the stored checkpoint. Whoever asks gets one that was
-// read after that.
+// read queues a read of the stored checkpoint. Reads run one at a time, so each caller's result was read
+// after its call.
 func (cp *checkpointer) read(who readPurpose) {
 	cp.readers = append(cp.readers, who)
 	if len(cp.readers) == 1 {
@@ -287,8 +280,7 @@ func (cp *checkpointer) read(who readPurpose) {
 	}
 }
 
-// onRead gives the first who asked what is stored, and reads it again
-// for the next.
+// onRead passes the stored checkpoint to the first waiting job, and starts the next read.
 func (cp *checkpointer) onRead(stored *Checkpoint) {
 	if len(cp.readers) == 0 {
 		return

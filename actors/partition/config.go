@@ -7,59 +7,56 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// Config says which partition a [Machine] owns and bounds what it holds. Zero
-// values mean the defaults.
+// Config names the partition that a [Machine] owns and bounds its resources. Zero values select the defaults.
 type Config struct {
 	Partition  int
 	Partitions int // of the installation
 
-	SessionsMax int             // active sessions, and snapshots in memory; beyond it the least recently used are passivated. Default 100,000
-	RestAfter   audience.Millis // after how long a saved session that nothing comes to is passivated though there is room. Snapshots of passivated sessions stay in memory then, as far as there is. Default 0: neither
-	RestMin     int             // sessions that stay active all the same. Default 2,048
+	SessionsMax int             // users in memory, active or packed; the least recently used beyond it are evicted. Default 100,000
+	RestAfter   audience.Millis // idle time after which a saved user is passivated and its snapshot packed in memory, space permitting. Default 0: neither happens
+	RestMin     int             // users that stay active despite RestAfter. Default 2,048
 	UndoneMax   int             // pending messages, inputs, transitions and evictions at which reading pauses. Default: a quarter of SessionsMax, within 512 to 8,192
-	SavesMax    int             // sessions being saved to be passivated at once. Default 512
-	RoundMax    int             // sessions being saved at once by a checkpoint round, so that events do not queue behind it. Default 64
-	RoundWorth  int             // sessions that a replay would load, each 16 messages of it counting as one more, from which on a round is made when it is due. Default 0: always
-	RoundWait   audience.Millis // after how long a round is made however few there are
-	RoundTime   audience.Millis // over how long a round spreads its saves at least, so that events meet few of them. Default 0: it hurries
-	LeaveMax    int             // as RoundMax, by a round before a drain, which is not to take long. Default 32
-	LoadsMax    int             // snapshots being loaded at once for a change of rules, so that users who come do not queue behind them. Default 4
-	ReplaysMax  int             // sessions stepped at once by a replay of the log. Default 100,000
-	TickEvery   audience.Millis // least time between two ticks. Default 5 ms
+	SavesMax    int             // concurrent saves for eviction. Default 512
+	RoundMax    int             // concurrent saves of a checkpoint round, limited so that events do not queue behind them. Default 64
+	RoundWorth  int             // replay cost, in users to load (16 messages count as one), from which a due round starts. Default 0: always
+	RoundWait   audience.Millis // time after which a due round starts whatever the replay cost
+	RoundTime   audience.Millis // minimum time over which a round spreads its saves, so that they delay few events. Default 0: no spreading
+	LeaveMax    int             // RoundMax for the rounds before a drain, which must be short. Default 32
+	LoadsMax    int             // concurrent snapshot loads for a rule change, limited so that live users do not queue behind them. Default 4
+	ReplaysMax  int             // temporary user states that a backfill holds at once. Default 100,000
+	TickEvery   audience.Millis // minimum interval between ticks. Default 5 ms
 
-	// RescanAfter is the least time between two scans that drop keys whose snapshots have been
-	// purged from the index of saved keys. Default 0: the index only grows.
+	// RescanAfter is the minimum interval between the scans that remove purged snapshots from the index of
+	// saved keys. Default 0: the index only grows.
 	RescanAfter audience.Millis
 
-	// Keep is how long the log promises to keep its messages; 0 is for ever. A
-	// rules message appended carries it, so that a backfill never depends on
-	// what was purged since.
+	// Keep is the log's promised retention; 0 is forever. Each rules message records it, so that a backfill
+	// never depends on later purges.
 	Keep audience.Millis
 
-	// Evaluation is by which this owner decides; [rules.EvaluationVersion] unless a
-	// test has owners of two builds.
+	// Evaluation is this owner's evaluation version. Default: [rules.EvaluationVersion]. Tests set it to
+	// simulate two builds.
 	Evaluation int
 
-	// Plan is [rules.NewReplay], or returns what that has returned for another partition:
-	// of very many audiences it takes long. Default: rules.NewReplay.
+	// Plan plans a backfill. Default: [rules.NewReplay]. That is slow with many audiences, so a driver may
+	// cache its result across partitions.
 	Plan func(from, to *rules.RuleSet) *rules.Replay
 
-	// Moved is told who is in which audience, during Step. Nil: nobody asks.
+	// Moved, if not nil, is called during Step with each membership that is stored or found.
 	Moved func(Move)
 
-	// Reconcile has registers and sessions compared once the log has been caught
-	// up with, as if [Reconcile] had come. After a loss that was noticed they are
-	// in any case.
+	// Reconcile runs a reconciliation once the log is caught up, like the input [Reconcile]. One always runs
+	// after a detected loss.
 	Reconcile bool
 
-	// ErasureList records each erasure in the log and drops what arrives for the key
-	// afterwards: see [ErasureList]. The driver must then be an [ErasureBus].
+	// ErasureList records each erasure in the log and drops the key's late messages: see [ErasureList]. The
+	// driver must then be an [ErasureBus].
 	ErasureList bool
 	// NoActivity names the events that do not end an erasure's block on trait updates.
 	NoActivity []string
 
-	// Without takes rules of docs/protocol.md out. Only the simulation sets it, to
-	// see that each of them matters.
+	// Without disables rules of docs/protocol.md. Only the simulation sets it, to confirm that each rule
+	// matters.
 	Without Rule
 }
 
@@ -98,21 +95,19 @@ func (c Config) validate() Config {
 // Rule is a set of the rules of docs/protocol.md.
 type Rule uint32
 
-// The rules that a machine can be run without, by their numbers there. Each
-// says what a machine without it does instead.
+// The rules that can be disabled, with their numbers. Each comment says what a machine does without the rule.
 const (
 	// RulePosition (1): a deadline is stamped with the message that noticed it.
 	RulePosition Rule = 1 << iota
-	// RuleRegister (2): a refused publish counts as done and the register is
-	// adopted.
+	// RuleRegister (2): a refused publish counts as done, and the membership record is adopted.
 	RuleRegister
 	// RuleReread (3): a publish in doubt counts as stored.
 	RuleReread
-	// RuleQuiet (4): a session is saved while transitions are unacknowledged.
+	// RuleQuiet (4): a user is saved while transitions are unacknowledged.
 	RuleQuiet
 	// RuleLater (5): a refused snapshot overwrites the stored one.
 	RuleLater
-	// RuleDone (6): the checkpoint holds what was read, not what is done.
+	// RuleDone (6): the checkpoint names the last message read instead of the floor.
 	RuleDone
 	// RuleTakeover (7): snapshots are not scanned for deadlines.
 	RuleTakeover
@@ -122,39 +117,35 @@ const (
 	RuleCursor
 	// RuleTransitionsTail (10): a lost tail of the transitions is not noticed.
 	RuleTransitionsTail
-	// RuleRevision (12): any revision read from the log is put in force.
+	// RuleRevision (12): any revision read from the log becomes active.
 	RuleRevision
-	// RuleBackfill (21): a backfill holds what happens to be in the log.
+	// RuleBackfill (21): a backfill uses whichever messages the log still holds.
 	RuleBackfill
-	// RuleForget (11): a key is erased while something is under way for it,
-	// and before a checkpoint says so.
+	// RuleForget (11): a key is erased while it has work in progress, and before a checkpoint names the
+	// erasure.
 	RuleForget
-	// RuleSilent (11): a silent key loses its snapshot though it is a member of
-	// an audience.
+	// RuleSilent (11): an inactive key's snapshot expires although the key is a member of an audience.
 	RuleSilent
-	// RuleRebuild (13): a key whose snapshot cannot be used goes on from what
-	// is read next.
+	// RuleRebuild (13): a key with an undecodable snapshot restarts empty at its next message.
 	RuleRebuild
-	// RuleBounds (13): a snapshot that cannot be decoded counts as none, and
-	// nobody is told.
+	// RuleBounds (13): an undecodable snapshot counts as missing, without an alarm.
 	RuleBounds
-	// RuleTakenOnce (14): a transfer that is written again is taken again.
+	// RuleTakenOnce (14): a duplicate transfer is accepted again.
 	RuleTakenOnce
-	// RuleInOrder (15): transfers leave as soon as they are decided.
+	// RuleInOrder (15): transfers are sent as soon as a step returns them.
 	RuleInOrder
-	// RuleStoredFirst (16): a session is saved before its transfers are stored.
+	// RuleStoredFirst (16): a user is saved before their transfers are stored.
 	RuleStoredFirst
 	// RuleRulesFirst (22): a transfer does not wait for the definitions that its
 	// sender has.
 	RuleRulesFirst
-	// RuleNobody (19): a key that was erased is given what is still under way to it.
+	// RuleNobody (19): transfers in transit are delivered to an erased key.
 	RuleNobody
-	// RuleReconcile (25): registers are not compared with sessions.
+	// RuleReconcile (25): membership records are not compared with user state.
 	RuleReconcile
-	// RuleFollow (20): what comes while the log is read ahead of a change is left out.
+	// RuleFollow (20): a backfill omits the messages that arrive while it reads ahead.
 	RuleFollow
-	// RuleRecall (21): what somebody did before signing in is not recorded in the user's
-	// log ahead of a change.
+	// RuleRecall (21): anonymous history is not copied to the user's log before a change.
 	RuleRecall
 	// RuleTogether (23): a log gets a change of rules when its own owner is ready.
 	RuleTogether

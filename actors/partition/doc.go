@@ -1,20 +1,48 @@
-// Package partition is one partition's state machine: what its owner does
-// with the partition's log, as inputs and effects.
+// Package partition is the state machine of one partition's owner.
 //
-// A [Machine] takes over a partition from its checkpoint, reads its log,
-// loads and passivates the keys' sessions, holds a key's messages while its
-// session cannot take them, publishes transitions to their registers by
-// compare-and-set, fires deadlines, saves snapshots and advances the
-// checkpoint. It decides; the adapter that drives it carries out each
-// [Effect] and answers with the [Input] that the effect names. Answers may
-// come in any order and late; an answer that belongs to something given up
-// is ignored.
+// A [Machine] reads the partition's log, feeds each user's actor, stores the resulting
+// transitions, and saves snapshots and checkpoints. It only decides. Its driver carries out each
+// [Effect] and responds with the [Input] that the effect names. Responses may be late and in any
+// order; one for abandoned work is ignored.
 //
-// The package is pure: one Machine is driven by one caller at a time, reads
-// no clock (the caller tells it, [Clock]) and starts nothing. The same inputs
-// give the same effects, so a seed gives the same trace.
+// The package is pure: it has no I/O, goroutines or clock (see [Clock]), and the same inputs give
+// the same effects. "Rule N" refers to docs/protocol.md. The simulation can disable a [Rule] to
+// confirm that seeds then fail.
 //
-// What it promises, and why, is docs/protocol.md. The rules
-// are named there by number and in this package as [Rule] values, so that the
-// simulation can take one out and see seeds break.
+// # Where to look
+//
+// Each job is a type, whose comment explains it. Files with the same prefix continue the topic.
+//
+//	machine.go            Machine       routes inputs (input.go) and collects effects (effect.go)
+//	takeover.go                         how an owner starts from the checkpoint
+//	log.go                logReader     a message's path; backpressure; lost messages
+//	cache.go              userCache     loading, stepping, saving and evicting users
+//	cache_rebuild.go      rebuilder     recovery from an undecodable snapshot
+//	publish.go            publisher     how a transition is stored exactly once
+//	publish_reconcile.go  reconciler    repair of membership records after data loss
+//	merge.go              merger        how an identity merge crosses partitions
+//	edit.go               editor        how a change of definitions reaches a stored user
+//	edit_ruleset.go       ruleSetCache  compiled revisions
+//	edit_sweep.go         sweeper       the pass over all users after a change
+//	edit_backfill.go      backfiller    history for new conditions
+//	edit_upgrade.go       upgrader      a new evaluation version
+//	timer.go              timers        deadlines, ticks and ingestion time
+//	checkpoint.go         checkpointer  checkpoint rounds
+//	snapshot.go                         the stored format of a user
+//	snapshot_scan.go      scanner       deadlines and keys of stored users
+//	erasure.go            eraser        erasure and tombstones
+//	drain.go              drainer       handing the partition over
+//
+// A job's onX methods handle an input, or a notice from another job. Its pump method runs after
+// every input and starts whatever work has become possible.
+//
+// # Terms in exported names
+//
+//	Session       a user's state, or the actor that holds it
+//	Register      a membership record: one user's subject for one audience in TRANSITIONS
+//	LogTime       ingestion time: the log's timestamps, made monotonic
+//	Replay        a backfill
+//	Recall        a backfill's copy of anonymous history into the user's log
+//	Place         the ID of a marker: a tick that gives an erasure or reconciliation a log position
+//	Life          an owner's start time, which identifies it
 package partition

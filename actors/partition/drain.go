@@ -11,18 +11,16 @@ type drainer struct {
 	saved      bool // the final checkpoint is stored, or another owner's is later
 }
 
-// drainRoundsMax bounds the checkpoint rounds that a drain makes before it
-// stops reading: each leaves less to be saved after it, but events may come as
-// fast as sessions are saved.
+// drainRoundsMax bounds the checkpoint rounds before reading stops. Each should leave fewer dirty users, but
+// events may arrive as fast as users are saved.
 const drainRoundsMax = 4
 
-// onDrain begins to hand the partition over. Users wait from when reading
-// stops until the next owner reads on, so what can be saved before is. While
-// the log is still being caught up with nobody is served, and it is not.
+// onDrain starts the handover. A partition that is still catching up serves no users, so it stops reading at
+// once.
 func (dr *drainer) onDrain() {
 	switch {
 	case dr.roundsLeft > 0 || dr.m.phase == draining:
-	case dr.m.phase != running || dr.m.upgrader.current != nil: // the next owner goes on with what is not saved
+	case dr.m.phase != running || dr.m.upgrader.current != nil: // the next owner repeats the unsaved work
 		dr.m.phase = drained
 		dr.m.emit(Drained{})
 	case dr.m.log.caughtUp:
@@ -32,7 +30,7 @@ func (dr *drainer) onDrain() {
 	}
 }
 
-// saveAhead makes rounds until little enough is dirty to be saved at once.
+// saveAhead runs rounds until the remaining dirty users can be saved at once.
 func (dr *drainer) saveAhead() {
 	if dr.roundsLeft == 0 || dr.m.checkpoints.round != nil || dr.m.phase != running {
 		return
@@ -46,10 +44,8 @@ func (dr *drainer) saveAhead() {
 	dr.m.checkpoints.pump()
 }
 
-// stopReading begins the drain proper: what was read is finished, everything
-// is saved. Only rule changes that have not been brought to every key are left
-// to the next owner, who reads their messages again: bringing them takes as
-// long as there are keys.
+// stopReading starts the drain's last stage. Unfinished rule changes take time in proportion to the number of
+// users, so they are left to the next owner, which reads their messages again.
 func (dr *drainer) stopReading() {
 	dr.m.phase, dr.roundsLeft = draining, 0
 	dr.abandoned = dr.m.editor.abandon()
@@ -60,15 +56,15 @@ func (dr *drainer) stopReading() {
 		return
 	}
 	for _, x := range dr.m.eraser.byKey { // the order does not matter
-		if x.phase == unnamed { // and may never be named: as if this owner had died
+		if x.phase == unnamed { // no checkpoint can pass an abandoned message to name it, so act as if crashed
 			dr.m.giveUp()
 			return
 		}
 	}
 }
 
-// finish goes on with a drain: everything done, saved, the checkpoint saved.
-// Sessions end with the machine's driver: all of them are as their snapshots.
+// finish waits for the messages in flight, runs the final round and emits [Drained]. The actors then equal
+// their snapshots, and stop with the driver.
 func (dr *drainer) finish() {
 	switch {
 	case dr.m.phase != draining || dr.m.log.inFlight.len > dr.abandoned || dr.m.cache.held > 0 || dr.m.unacknowledged() > 0 || dr.m.checkpoints.round != nil:

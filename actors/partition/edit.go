@@ -35,19 +35,19 @@ type editor struct {
 	appending bool   // an AppendRules is unanswered
 }
 
-// change is a rule set put in force by the log since the checkpoint.
+// change is a revision that the log has activated since the checkpoint.
 type change struct {
 	revision uint64
 	before   uint64 // the revision it follows
 	at       logPos
 	rules    *rules.RuleSet
 	f        *flight
-	// backfill is what new conditions begin with, until the change has been
-	// brought to every key. It is nil if they begin with nothing.
+	// backfill is the initial state of new conditions, by key. It is nil if there is none, and after the
+	// sweep.
 	backfill rules.Backfills
 }
 
-// backfillOf is what new conditions of a key begin with, nil for nothing.
+// backfillOf returns the key's backfill, or nil.
 func (c *change) backfillOf(key membership.UserKey) *rules.Backfill {
 	if c.backfill == nil {
 		return nil
@@ -55,7 +55,7 @@ func (c *change) backfillOf(key membership.UserKey) *rules.Backfill {
 	return c.backfill.Of(key)
 }
 
-// input is the change as one key sees it.
+// input returns the change as an input for one key.
 func (c *change) input(key membership.UserKey) rules.Input {
 	return rules.Input{Kind: rules.RulesInput, At: c.at.logTime, Seq: c.at.seq, Rules: c.rules, Backfill: c.backfillOf(key)}
 }
@@ -65,12 +65,12 @@ func (ed *editor) restore(set *rules.RuleSet) { ed.active = set }
 
 func (ed *editor) onRevisionAvailable(in RevisionAvailable) { ed.newest = max(ed.newest, in.Revision) }
 
-// appendTimeout is after how long, in milliseconds, a revision that has not come back through
-// the log is appended again. One that comes twice is ignored.
+// appendTimeout is the time, in milliseconds, after which a revision that has not come back through the log
+// is appended again. Duplicates are ignored.
 const appendTimeout = 10_000
 
-// appendNext appends the next revision that the definitions have and the log lacks (rule
-// 12), when the one before has come back through the log: none can be read ahead of before.
+// appendNext appends the next revision that the log lacks (rule 12). It waits until the previous one is
+// active, because the backfill cannot be read ahead before then.
 func (ed *editor) appendNext() {
 	next := ed.active.Revision() + 1
 	if !ed.m.steady() || ed.appending || ed.blocked != nil || next > ed.newest {
@@ -92,8 +92,8 @@ func (ed *editor) onAppended(in RulesAppended) {
 	}
 }
 
-// onRulesMessage takes a rules message: reading stops until its rule set is there.
-// A revision that is not newer is ignored (rule 12).
+// onRulesMessage blocks reading until the message's rule set is active. A revision that is not newer is
+// ignored (rule 12).
 func (ed *editor) onRulesMessage(f *flight) {
 	rev, err := DecodeRules(f.message.Payload)
 	if err != nil {
@@ -125,16 +125,15 @@ func (ed *editor) onRuleSetRead(set *rules.RuleSet) {
 	}
 }
 
-// apply puts a rule set in force at the blocked message's position, at
-// once or after a replay.
+// apply activates a rule set at the blocked message's position, at once or after its backfill.
 func (ed *editor) apply(set *rules.RuleSet) {
-	if ed.blocked.at.seq > 1 { // else nothing is recorded
+	if ed.blocked.at.seq > 1 { // otherwise the log has no history
 		if plan := ed.m.cfg.Plan(ed.active, set); plan != nil {
 			ed.m.backfiller.start(plan, set)
 			return
 		}
 	}
-	ed.m.backfiller.cancel() // of another revision
+	ed.m.backfiller.cancel() // any backfill read ahead was for another revision
 	ed.activate(ed.newChange(ed.blocked, set), hashRange{0, hashCount})
 }
 
@@ -145,8 +144,8 @@ func (ed *editor) newChange(f *flight, set *rules.RuleSet) *change {
 	return c
 }
 
-// activate puts a change in force for the last slice of the keys, which mostly
-// is all of them, and reads on.
+// activate makes a change active, starts the sweep of its last key range, which is normally all keys, and
+// resumes reading.
 func (ed *editor) activate(c *change, of hashRange) {
 	ed.blocked = nil
 	ed.active = c.rules
@@ -167,7 +166,8 @@ func (ed *editor) sendMissed(e *entry, revision uint64) {
 	}
 }
 
-// revisionFor is the revision in force for a key.
+// revisionFor returns the key's active revision. During a backfill by key ranges, finished ranges already
+// have the new one.
 func (ed *editor) revisionFor(key membership.UserKey) uint64 {
 	if r := ed.m.backfiller.current; r.blocks() {
 		done := r.keyRange.lo
@@ -181,8 +181,8 @@ func (ed *editor) revisionFor(key membership.UserKey) uint64 {
 	return ed.active.Revision()
 }
 
-// blankRevision is the revision under which a key begins of which there is no
-// snapshot: the one before a change that has something for it.
+// blankRevision returns the revision at which a user without a snapshot starts. If a change has a backfill
+// for the user, that is the revision before it, so that sendMissed delivers the change.
 func (ed *editor) blankRevision(e *entry) uint64 {
 	for _, c := range ed.changes {
 		if c.revision <= e.createdUnder && c.backfillOf(e.key) != nil {
@@ -192,7 +192,8 @@ func (ed *editor) blankRevision(e *entry) uint64 {
 	return e.createdUnder
 }
 
-// dropCheckpointed drops the rule sets and changes that every snapshot is past.
+// dropCheckpointed drops the changes and rule sets that the checkpoint has passed, unless a user is loading
+// and may need them.
 func (ed *editor) dropCheckpointed() {
 	n := 0
 	for n < len(ed.changes) && ed.changes[n].revision <= ed.m.checkpoints.stored.Revision && ed.m.cache.loading == 0 {

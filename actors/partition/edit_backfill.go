@@ -31,45 +31,30 @@ type backfiller struct {
 	outgoing []pendingRecall        // those of them that are not yet appended
 }
 
-// backfill is what a rules message waits for whose new conditions begin with
-// what the recorded log says: fresh sessions are stepped by the log's messages
-// before it, and what they hold at the end comes with the change to each key.
-// Reading waits meanwhile, since nothing after the message can be applied.
-//
-// At most ReplaysMax sessions are stepped at once: if there are more, the keys
-// are taken a slice of their hashes at a time, and the log is read once for
-// each slice. A slice that is done has been brought to all of its keys before
-// the next begins; after the last one reading goes on.
-//
-// That another attempt gives the same rests on three things. What is read ends
-// before the rules message and begins at an instant that follows from it. The
-// log promises to keep what is read until the message is done ([Purgeable]).
-// And the stored checkpoint is read after the log: if it has come to the
-// message, another owner is done with it, the log may have been purged, and
-// this one is behind and gives up ([Superseded]).
+// backfill is the progress of one revision's backfill.
 type backfill struct {
-	f     *flight // the rules message; nil while it is read ahead
+	f     *flight // the rules message; nil while reading ahead
 	plan  *rules.Replay
 	set   *rules.RuleSet
 	reach rules.Reach
 	phase backfillPhase
 
 	keyRange   hashRange
-	keys       map[membership.UserKey]uint64 // of the slice, with the sequence of the first message stepped
-	reading    int                           // of the ReadRange under way
+	keys       map[membership.UserKey]uint64 // keys in keyRange, with the sequence of their first stepped message
+	reading    int                           // ID of the current ReadRange
 	below      uint64                        // its end
-	recent     []Message                     // ahead: what has come since that began
-	resting    bool                          // ahead: a [Rest] is under way
-	first      uint64                        // of the log
+	recent     []Message                     // while reading ahead: live messages since that ReadRange began
+	resting    bool                          // while reading ahead: a [Rest] is unanswered
+	first      uint64                        // the log's first sequence
 	seq        uint64                        // of the last message read
-	logTime    int64                         // there; 0 before the first that is of interest
-	accepted   acceptedSet                   // transfers, since then
-	events     []*rules.Event                // to be used again, the first used of them by this step
+	logTime    int64                         // ingestion time at seq; 0 before the span
+	accepted   acceptedSet                   // transfers seen, to skip duplicates
+	events     []*rules.Event                // reused for each batch; the first used of them are taken
 	used       int
 	result     rules.Backfills
 	change     *change
-	erased     map[membership.UserKey]logPos // the places of erasures: what there is of the key before goes
-	incomplete string                        // what is missing of what was asked for
+	erased     map[membership.UserKey]logPos // erasure positions; a key's earlier messages are skipped
+	incomplete string                        // why the log does not cover the span; empty if it does
 	alarmed    bool
 }
 
@@ -78,16 +63,16 @@ type backfillPhase uint8
 const (
 	waitingForSweeps backfillPhase = iota
 	readingRange
-	readAhead // as far as the log went
+	readAhead // has reached the log's end and follows live messages
 	collectingResult
 	comparingCheckpoint
 	sweepingRange
 )
 
-// hashRange is the keys whose hash is at or after lo and before hi.
+// hashRange is the set of keys whose hash is in [lo, hi).
 type hashRange struct{ lo, hi uint64 }
 
-// hashCount is how many hashes there are.
+// hashCount is the number of distinct key hashes.
 const hashCount = 1 << 32
 
 func (s hashRange) has(key membership.UserKey) bool {
@@ -104,7 +89,7 @@ func hashOf(key membership.UserKey) uint64 {
 	return uint64(hash)
 }
 
-// start has the blocked rules message wait for the recorded log.
+// start makes the blocked rules message wait for its backfill, reusing one that was read ahead if possible.
 func (bf *backfiller) start(plan *rules.Replay, set *rules.RuleSet) {
 	f := bf.m.editor.blocked
 	if bf.attach(f, set) {
@@ -131,7 +116,7 @@ func (bf *backfiller) newBackfill(plan *rules.Replay, set *rules.RuleSet, reach 
 	return r
 }
 
-// reach is how far back a rules message at a log time has the log read.
+// reach returns the bounds of a rules message's backfill.
 func (bf *backfiller) reach(f *flight) rules.Reach {
 	reach := DecodeReach(f.message.Payload, f.at.logTime)
 	if bf.m.without(RuleBackfill) {
@@ -140,8 +125,7 @@ func (bf *backfiller) reach(f *flight) rules.Reach {
 	return reach
 }
 
-// pump begins to read for the next slice once what comes before it has
-// been brought to every key.
+// pump starts reading for the next key range once all earlier sweeps have finished.
 func (bf *backfiller) pump() {
 	r := bf.current
 	if !r.blocks() || len(bf.m.sweeper.queue) > 0 || bf.m.rebuilder.backfilling() {
@@ -169,7 +153,7 @@ func (bf *backfiller) readRange() {
 	bf.m.emit(ReadRange{Range: r.reading, Since: r.reach.Before(r.plan.Spans[0]), After: r.seq, Below: r.below})
 }
 
-// onRangeRead steps the slice's sessions by some messages of the log.
+// onRangeRead steps the temporary states through a batch of the log.
 func (bf *backfiller) onRangeRead(in RangeRead) {
 	r := bf.current
 	if r == nil || r.phase != readingRange || in.Range != r.reading {
@@ -192,7 +176,7 @@ func (bf *backfiller) onRangeRead(in RangeRead) {
 	bf.finish()
 }
 
-// finish ends the sessions of a replay that has come to its message.
+// finish requests the result of a backfill that has reached its rules message.
 func (bf *backfiller) finish() {
 	r := bf.current
 	if r.seq == 0 && r.first >= r.f.at.seq && r.first > 1 && r.plan.Spans[0] != rules.Everything {
@@ -203,7 +187,7 @@ func (bf *backfiller) finish() {
 	bf.m.emit(ReplayEnd{At: r.f.at.logTime, Seq: r.f.at.seq})
 }
 
-// reportIncomplete reports, once, that a backfill holds less than it asks for.
+// reportIncomplete raises one alarm if the log does not cover the backfill's span.
 func (bf *backfiller) reportIncomplete() {
 	r := bf.current
 	if r.incomplete == "" || r.alarmed {
@@ -216,9 +200,8 @@ func (bf *backfiller) reportIncomplete() {
 	})
 }
 
-// replayMessage steps the sessions of the message's key, if it is of interest. Log
-// time is the log's own: before the first message that is late enough, it was
-// not.
+// replayMessage steps the temporary states of the message's key, if the message is in the span and the key in
+// the range. Ingestion time is computed from the span's messages alone: earlier ones are too old to raise it.
 func (bf *backfiller) replayMessage(msg *Message, first uint64) {
 	r, longest := bf.current, bf.current.plan.Spans[0]
 	r.seq = msg.Seq
@@ -234,7 +217,7 @@ func (bf *backfiller) replayMessage(msg *Message, first uint64) {
 		bf.replayChange(msg, at)
 		return
 	}
-	if r.accepted.duplicate(msg, since) { // a link that comes again would rank above those learned of since
+	if r.accepted.duplicate(msg, since) { // a duplicate link would outrank newer links
 		return
 	}
 	in := rules.Input{At: at, Seq: msg.Seq}
@@ -256,14 +239,14 @@ func (bf *backfiller) replayMessage(msg *Message, first uint64) {
 	bf.m.emit(ReplayStep{Key: key, Input: in})
 }
 
-// replayChange tells of a recorded change of rules.
+// replayChange passes a recorded rule change to the temporary states.
 func (bf *backfiller) replayChange(msg *Message, at int64) {
 	if revision, err := DecodeRules(msg.Payload); err == nil {
 		bf.m.emit(ReplayChange{Revision: revision, At: at, Seq: msg.Seq})
 	}
 }
 
-// event returns memory for one that was read before, whose step is done.
+// event returns a reusable event. Those of earlier batches have been stepped.
 func (r *backfill) event() *rules.Event {
 	if r.used == len(r.events) {
 		r.events = append(r.events, new(rules.Event))
@@ -272,7 +255,7 @@ func (r *backfill) event() *rules.Event {
 	return r.events[r.used-1]
 }
 
-// narrow halves the slice until there is room for the sessions of its keys.
+// narrow halves the key range until its states fit into ReplaysMax.
 func (bf *backfiller) narrow() {
 	r := bf.current
 	for len(r.keys)*len(r.plan.Spans) > bf.m.cfg.ReplaysMax && r.keyRange.hi-r.keyRange.lo > 1 {
@@ -291,7 +274,7 @@ func (bf *backfiller) narrow() {
 	}
 }
 
-// onReplayed has the checkpoint compared before what was read is used.
+// onReplayed keeps the result until the stored checkpoint has been checked.
 func (bf *backfiller) onReplayed(in Replayed) {
 	if r := bf.current; r != nil && r.phase == collectingResult {
 		r.result, r.keys = in.Backfill, nil
@@ -300,8 +283,7 @@ func (bf *backfiller) onReplayed(in Replayed) {
 	}
 }
 
-// onCheckpointRead gives up if another owner is done with the rules message,
-// and uses what was read if none is.
+// onCheckpointRead applies the result, or gives up if another owner has passed the rules message.
 func (bf *backfiller) onCheckpointRead(stored *Checkpoint) {
 	r := bf.current
 	if r == nil || r.phase != comparingCheckpoint {
@@ -314,8 +296,7 @@ func (bf *backfiller) onCheckpointRead(stored *Checkpoint) {
 	bf.m.giveUp()
 }
 
-// applyRange puts the rule set in force for the keys of the slice, and, if
-// it is the last one, reads on.
+// applyRange starts the sweep of the current key range. For the last range, it also activates the change.
 func (bf *backfiller) applyRange() {
 	r := bf.current
 	if r.change == nil {
@@ -341,8 +322,8 @@ func (bf *backfiller) onRested() {
 	}
 }
 
-// decode reads a recorded message, which may be of no use. That a key signed
-// in says whose was what it did before.
+// decode decodes a recorded message into in. It returns false for a message that is invalid, dropped or not a
+// user's. Transfers are included because links determine whose history the earlier events are.
 func (bf *backfiller) decode(set *rules.RuleSet, msg *Message, in *rules.Input) (key membership.UserKey, ok bool) {
 	var err error
 	var dropped bool
@@ -377,13 +358,13 @@ func (bf *backfiller) decode(set *rules.RuleSet, msg *Message, in *rules.Input) 
 	return key, err == nil && !dropped
 }
 
-// statesInUse reports whether the sessions of a replay are in use.
+// statesInUse reports whether the backfill is using the driver's temporary states.
 func (bf *backfiller) statesInUse() bool {
 	return bf.current != nil && bf.current.phase != waitingForSweeps && bf.current.phase != sweepingRange
 }
 
-// prepare reads the log for the next revision before that is appended, so that it need
-// not be read while messages wait. It reports whether there is nothing to wait for.
+// prepare reads a revision's backfill ahead of its rules message, so that live messages need not wait for it.
+// It reports whether the revision can be appended.
 func (bf *backfiller) prepare(revision uint64) (ready bool) {
 	if r := bf.current; r != nil {
 		return r.phase == readAhead && !r.resting && bf.recalls[revision] == nil
@@ -410,11 +391,11 @@ func (bf *backfiller) prepare(revision uint64) (ready bool) {
 	return false
 }
 
-// blocks reports whether a rules message waits for the replay.
+// blocks reports whether a rules message waits for the backfill.
 func (r *backfill) blocks() bool { return r != nil && r.f != nil }
 
-// attach has a rules message wait for what was read ahead of it, if that is what it
-// asks for.
+// attach connects a rules message to the backfill that was read ahead. It returns false if their revisions or
+// bounds differ.
 func (bf *backfiller) attach(f *flight, set *rules.RuleSet) bool {
 	r := bf.current
 	if r == nil || r.set.Revision() != set.Revision() || r.reach != DecodeReach(f.message.Payload, f.at.logTime) {
@@ -428,8 +409,8 @@ func (bf *backfiller) attach(f *flight, set *rules.RuleSet) bool {
 	return true
 }
 
-// follow has a replay that is ahead of its message go on with the log's messages as they
-// come, so that nothing is left to be read while others wait.
+// follow feeds a live message to a backfill that is reading ahead, so that nothing is left to read when its
+// rules message arrives.
 func (bf *backfiller) follow(msg *Message) {
 	r := bf.current
 	switch {
@@ -441,8 +422,8 @@ func (bf *backfiller) follow(msg *Message) {
 	}
 }
 
-// endReadAhead has read all that there was when it began. What the sessions recall of the last of it
-// comes before a rest is over.
+// endReadAhead steps the live messages that arrived during the last read. It then rests, so that their
+// recalls are reported before the revision is appended.
 func (bf *backfiller) endReadAhead() {
 	r := bf.current
 	for i := range r.recent {
@@ -452,8 +433,8 @@ func (bf *backfiller) endReadAhead() {
 	bf.m.emit(Rest{})
 }
 
-// onErasure forgets what was read of a key before the place of its erasure. A resumed
-// erasure may find a key that has only later messages, which stay.
+// onErasure drops a key's temporary states if they include messages before its erasure. A resumed erasure may
+// find a key that has only later messages, which stay.
 func (bf *backfiller) onErasure(x *erasure) {
 	r := bf.current
 	if r == nil {
@@ -466,8 +447,8 @@ func (bf *backfiller) onErasure(x *erasure) {
 	}
 }
 
-// isErased reports whether a recorded input goes with its key's erasure, which may still be
-// under way, or comes by a link from before it (rule 19).
+// isErased reports whether a recorded input precedes its key's erasure, which may still be in progress, or
+// follows a link from before it (rule 19).
 func (bf *backfiller) isErased(key membership.UserKey, in *rules.Input) bool {
 	place, erasing := bf.current.erased[key]
 	_, listed := bf.m.eraser.erasedSince(key, membership.Position{At: in.At, Seq: in.Seq}, bf.m.log.read.seq)

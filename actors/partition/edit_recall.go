@@ -6,25 +6,23 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// What somebody did before signing in stands in the log of that id, and so does not reach
-// the new conditions of the user by reading the user's. Whoever reads the id's log ahead of
-// a change of rules finds it there, and recalls it: it goes into the user's log as a
-// transfer of its own kind. There it is read for that change like all that was recorded, so
-// whoever reads it finds the same, whatever was purged from the other log since.
+// A user's anonymous history is in the anonymous key's log, so a backfill of the user's log misses it. The
+// owner that reads the anonymous key's log ahead of a change therefore copies that history into the user's
+// log, as a recall transfer. Backfills read it there like any message, so every owner finds the same result,
+// whatever the other log has purged since (rule 21).
 //
-// No log is given the change before all of them have been read and what was recalled is
-// stored (see [AppendRules]). What comes later all the same, of somebody who signs in at that
-// very moment, is given to the user's session, whose new conditions join it. But it goes no
-// further there: what happened before the user was last renamed is lost.
+// No log gets the change until all logs are read and their recalls stored (rule 23). A recall that still
+// arrives later, from a merge at that very moment, is delivered to the user, whose new conditions merge it.
+// It is not forwarded from there, so history from before the user's last rename is lost.
 //
-// It comes after what the sign-in itself gave, so that no call that renames the user leads
-// the two apart, and it may come twice: of an occurrence each key has but one. So it holds no
-// totals; and nothing from before the reading, since the key may have been somebody else's then.
+// A recall is stored after the merge's own history, so that a rename cannot send the two to different users.
+// It may arrive twice, which is harmless for occurrences because a key keeps each only once. So it holds no
+// totals. Nor does it hold anything from before the span, when the key may have belonged to another user.
 
-// recallMark stands in a recalled transfer's position where others have their log time.
+// recallMark replaces the ingestion time in a recall's position.
 const recallMark = -1
 
-// Recalled tells for which change of rules a transfer was recalled, 0 for others.
+// Recalled returns the revision for whose backfill the transfer is a recall, or 0 if it is not one.
 func (t *Transfer) Recalled() (revision uint64) {
 	if t.Position.At != recallMark {
 		return 0
@@ -32,13 +30,12 @@ func (t *Transfer) Recalled() (revision uint64) {
 	return t.Position.Seq
 }
 
-// RecallPosition is what stands in a transfer that was recalled for a change of rules, for
-// the sessions of a span.
+// RecallPosition returns the position of a recall for one span of a revision's backfill.
 func RecallPosition(revision uint64, span int) membership.Position {
 	return membership.Position{At: recallMark, Seq: revision, Order: span}
 }
 
-// recalledFor tells for which change of rules a message was recalled, 0 for others.
+// recalledFor is [Transfer.Recalled] for any log message.
 func recalledFor(msg *Message) (revision uint64) {
 	if msg.Kind != TransferMessage {
 		return 0
@@ -50,10 +47,10 @@ func recalledFor(msg *Message) (revision uint64) {
 	return t.Recalled()
 }
 
-// recallWait are on their way into logs, for one change of rules.
+// recallWait counts one revision's recalls that are not yet stored.
 type recallWait struct {
 	left int
-	f    *flight // the change in this log, which is not done before they are stored
+	f    *flight // this log's rules message, which stays in flight until they are
 }
 
 func (bf *backfiller) onRecalled(in Recalled) {
@@ -74,13 +71,13 @@ func (bf *backfiller) onRecalled(in Recalled) {
 	}}})
 }
 
-// pendingRecall is a transfer that was recalled, with the message from which it follows.
+// pendingRecall is a recall to append, with the sequence of the message that caused it.
 type pendingRecall struct {
 	seq    uint64
 	append AppendTransfer
 }
 
-// pumpRecalls appends what was recalled, none ahead of what the same log was given before.
+// pumpRecalls appends recalls in order, each after the earlier transfers to the same log.
 func (bf *backfiller) pumpRecalls() {
 	for len(bf.outgoing) > 0 && !bf.overtakes(&bf.outgoing[0]) {
 		bf.m.emit(bf.outgoing[0].append)
@@ -88,8 +85,8 @@ func (bf *backfiller) pumpRecalls() {
 	}
 }
 
-// overtakes reports whether a message at or before that of a finding has given its log
-// something that is not stored there, or still may.
+// overtakes reports whether a message up to the recall's own has an unstored transfer to the same log, or may
+// still cause one.
 func (bf *backfiller) overtakes(x *pendingRecall) bool {
 	for f := bf.m.log.inFlight.first; f != nil && f.at.seq <= x.seq; f = f.next {
 		if f.mayTransfer > 0 {
@@ -100,7 +97,7 @@ func (bf *backfiller) overtakes(x *pendingRecall) bool {
 	return s != nil && len(s.queue) > 0 && s.queue[0].f.at.seq <= x.seq
 }
 
-// awaitedBy has a change of rules wait for what is on its way.
+// awaitedBy holds a rules message in flight until the recalls are stored.
 func (r *recallWait) awaitedBy(f *flight) {
 	if r != nil && r.f == nil && f != nil {
 		r.f = f
@@ -119,7 +116,7 @@ func (bf *backfiller) onRecallStored(revision uint64) {
 	}
 }
 
-// decodeRecorded reads what a transfer tells a replay under a rule set.
+// decodeRecorded decodes a transfer for a backfill under a rule set.
 func decodeRecorded(set *rules.RuleSet, payload []byte) (*rules.Transfer, error) {
 	t, err := DecodeTransfer(payload)
 	if err != nil {

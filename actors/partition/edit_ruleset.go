@@ -32,7 +32,7 @@ func (rs *ruleSetCache) need(revision uint64) *rules.RuleSet {
 	return set
 }
 
-// request asks for a revision unless it is there or asked for.
+// request emits a [ReadRuleSet], unless one for the revision is unanswered.
 func (rs *ruleSetCache) request(revision uint64) {
 	if _, asked := rs.waiting[revision]; !asked {
 		rs.waiting[revision] = nil
@@ -63,20 +63,20 @@ func (rs *ruleSetCache) dropBefore(revision uint64) {
 	}
 }
 
-// formerID names a rule set that was compiled for another evaluation.
+// formerID names a rule set compiled for another evaluation version.
 type formerID struct {
 	revision   uint64
 	evaluation int
 }
 
-// formerRuleSet is one of those, nil before it is read, with the keys that wait for it.
+// formerRuleSet is such a rule set, nil until it is read, and the entries that wait for it.
 type formerRuleSet struct {
 	set     *rules.RuleSet
 	waiting []*entry
 }
 
-// needFormer returns the rule set under which a snapshot of another evaluation was
-// taken. The entry waits for it if it is not there.
+// needFormer returns the rule set that decodes a snapshot of another evaluation version. If it is missing,
+// needFormer queues the entry and returns nil.
 func (rs *ruleSetCache) needFormer(e *entry, s *Snapshot) *rules.RuleSet {
 	id := formerID{s.Revision, s.Evaluation}
 	of := rs.former[id]

@@ -24,25 +24,22 @@ type sweeper struct {
 	finished int      // number of finished sweeps
 }
 
-// sweep brings every key of the partition to a revision, also those that are
-// not active: each has its snapshot loaded, stepped and saved. The rules
-// message is not done before its sweep is.
+// sweep is the progress of one change through a range of keys.
 type sweep struct {
 	change   *change
 	keyRange hashRange
-	scan     int // 0 until it is its turn
+	scan     int // ID of its scan; 0 until the sweep runs
 	scanned  bool
-	keys     keyindex.List // found and not yet asked for
-	loading  int           // asked for and not yet active
-	behind   []*entry      // active, and not given the change yet
-	resting  bool          // a [Rest] is under way
-	// unseen are the keys of the backfill that have no snapshot, as far as the
-	// scan has come.
+	keys     keyindex.List // found by the scan and not yet loaded
+	loading  int           // entries that it waits for
+	behind   []*entry      // active users whose change is deferred
+	resting  bool          // a [Rest] is unanswered
+	// unseen holds the backfill's keys that the scan has not found yet. Those left at its end have no
+	// snapshot, but still need the change.
 	unseen map[membership.UserKey]struct{}
 }
 
-// start delivers a change to the keys in hand, and begins a sweep over all
-// others.
+// start delivers or defers a change for the users in memory, and queues a sweep for the others.
 func (sw *sweeper) start(c *change, of hashRange) {
 	s := &sweep{change: c, keyRange: of}
 	if c.backfill != nil {
@@ -75,8 +72,8 @@ func (sw *sweeper) start(c *change, of hashRange) {
 	sw.queue = append(sw.queue, s)
 }
 
-// onScanned takes what the scan of the first sweep found. A key that another
-// owner has brought to the revision may have a deadline that only it knew.
+// onScanned queues the scanned users whose revision is older. For a user that another owner has already
+// updated, it takes the deadline, which the change may have moved.
 func (sw *sweeper) onScanned(in SnapshotsScanned) {
 	s := sw.queue[0]
 	for _, h := range in.Heads {
@@ -100,7 +97,7 @@ func (sw *sweeper) onScanned(in SnapshotsScanned) {
 	}
 }
 
-// pump goes on with the first sweep, some keys at a time.
+// pump loads the current sweep's next users, and ends the sweep when all have the change.
 func (sw *sweeper) pump() {
 	if len(sw.queue) == 0 {
 		return
@@ -117,21 +114,21 @@ func (sw *sweeper) pump() {
 	for s.keys.Len() > 0 && sw.m.cache.hasSpareCapacity() {
 		key := membership.UserKey(s.keys.Pop())
 		e := sw.m.cache.entries[key]
-		if e == nil { // else it is given the change when its turn comes
+		if e == nil { // an existing entry already gets the change
 			e = sw.m.cache.entry(key)
 		}
 		s.await(e)
 	}
 	if s.scanned && s.keys.Len() == 0 && s.loading == 0 && len(s.behind) == 0 {
 		sw.queue = sw.queue[1:]
-		s.change.backfill = nil // every key of the slice has been given its own
+		s.change.backfill = nil // every key in the range has received its backfill
 		sw.revision = s.change.revision
 		sw.finished++
 		sw.m.log.release(s.change.f)
 	}
 }
 
-// await has the sweep go on until a key is active that is not yet.
+// await makes the sweep wait until a loading user is active.
 func (s *sweep) await(e *entry) {
 	if e.starting() && !e.inSweep {
 		e.inSweep = true
@@ -139,15 +136,15 @@ func (s *sweep) await(e *entry) {
 	}
 }
 
-// behindMax is how many active keys are given a change at a time. Of very many audiences there are
-// fewer keys, at least one: events wait while behindAudiencesMax are decided, some milliseconds.
+// behindMax is the number of deferred users that catch up between two rests. With many audiences it is lower,
+// but at least one: events wait while behindAudiencesMax audiences are evaluated, which takes a few
+// milliseconds.
 const (
 	behindMax          = 8
 	behindAudiencesMax = 10_000
 )
 
-// onRested gives a change to some of the active keys that nobody has touched since, and has a
-// replay that is ahead know all that was recalled.
+// onRested delivers the change to the next few deferred users.
 func (sw *sweeper) onRested() {
 	if len(sw.queue) == 0 || !sw.queue[0].resting {
 		return
@@ -162,9 +159,8 @@ func (sw *sweeper) onRested() {
 	s.behind = s.behind[n:]
 }
 
-// catchUp gives an active key the changes that it is behind of. Whatever else comes to
-// it, or asks what it holds, comes after them: so they take effect at one place of the
-// log for every key, though not all are stepped there.
+// catchUp delivers a user's deferred changes. It must precede any other input, query or save of the user, so
+// that a change takes effect at the same log position for everyone, however late it is stepped.
 func (sw *sweeper) catchUp(e *entry) {
 	behind := e.behind
 	e.behind = nil

@@ -24,30 +24,16 @@ type upgrader struct {
 	current *upgrade // nil if none is running
 }
 
-// upgrade brings the partition to this build's evaluation. The checkpoint says by
-// which the owners before decided; if that is another, the session of every key
-// decides all of its memberships anew, at one place: right after the message at the
-// checkpoint. What waits in the log is decided by the new evaluation alone.
-//
-// Nobody waits for all keys: a key that has a message is decided anew before it, and
-// the others one after the other meanwhile, as a sweep brings a change of rules.
-//
-// Its flight stands at that place, so that the checkpoint says the new evaluation
-// only when every key has been decided by it. Whoever takes over in the midst of it
-// begins again, and finds the keys that are done by their snapshots.
-//
-// If the owners before did not end in peace they have decided what lies after their
-// checkpoint, too, and the registers may say what no session does. So these are
-// compared when the log has been caught up with (rule 25).
+// upgrade is the progress of the re-evaluation.
 type upgrade struct {
 	f       *flight
-	keys    keyindex.List // found, and not yet asked for
+	keys    keyindex.List // found by the takeover scan and not yet loaded
 	found   int
 	scanned bool
 }
 
-// upgradeOrder is the order of the first transition by which a key is decided anew. It
-// is after all those of the message at the place.
+// upgradeOrder is the order of a re-evaluation's first transition. It sorts after all transitions of the
+// message at the same position.
 const upgradeOrder = 1 << 20
 
 func (up *upgrader) start() {
@@ -55,8 +41,8 @@ func (up *upgrader) start() {
 	up.m.reconciler.markUncompared()
 }
 
-// enqueue has a key decided anew. Owners that never came to a checkpoint may have
-// left some, too.
+// enqueue schedules a user's re-evaluation. This can be needed without an upgrade, if an owner of another
+// version saved users but no checkpoint.
 func (up *upgrader) enqueue(key membership.UserKey) {
 	if up.current == nil {
 		up.m.cache.entry(key)
@@ -84,8 +70,7 @@ func (up *upgrader) pump() {
 	}
 }
 
-// onLoading has an upgrade wait for a key that begins to load, and endAnew no longer:
-// its session has been given what it has to decide anew.
+// onLoading makes the upgrade wait for a user until onActive, by when the re-evaluation has been sent.
 func (up *upgrader) onLoading(e *entry) {
 	if up.current != nil && up.current.f.inFlight && !e.inUpgrade {
 		e.inUpgrade = true
@@ -100,7 +85,7 @@ func (up *upgrader) onActive(e *entry) {
 	}
 }
 
-// reevaluate has a session that was decided by another evaluation decide by this one.
+// reevaluate sends this version's rule set to a user whose snapshot is of another evaluation version.
 func (up *upgrader) reevaluate(e *entry) {
 	if e.upgradeTo == nil {
 		return

@@ -6,12 +6,10 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Effect is something a [Machine] asks its driver to do. Storage effects are
-// carried out without waiting and retried by the driver until they are
-// answered, unless the answer has an [Outcome]: those are tried once. Effects
-// on one session ([Activate], [Deliver], [Capture], [Inspect], [Passivate])
-// are carried out in the order they were asked for, and those that have an
-// answer are answered in that order.
+// Effect is a request from a [Machine] to its driver. The driver starts a storage effect without waiting and
+// retries it until it has a response, unless the response has an [Outcome]: those are tried once. Effects on
+// one user's actor ([Activate], [Deliver], [Capture], [Inspect], [Passivate]) are carried out, and responded
+// to, in order.
 type Effect interface{ isEffect() }
 
 // ReadCheckpoint asks for the partition's checkpoint: [CheckpointRead].
@@ -21,8 +19,8 @@ type ReadCheckpoint struct{}
 // transition at its sequence: [TransitionChecked].
 type CheckTransition struct{ Transition StoredTransition }
 
-// ReadRuleSet asks for a revision, compiled for an evaluation: [RuleSetRead].
-// Revision 0 is the empty rule set.
+// ReadRuleSet asks for a revision, compiled for an evaluation version: [RuleSetRead]. Revision 0 is the empty
+// rule set.
 type ReadRuleSet struct {
 	Revision   uint64
 	Evaluation int
@@ -32,19 +30,16 @@ type ReadRuleSet struct {
 // [SnapshotsScanned].
 type ScanSnapshots struct{ Scan int }
 
-// Read asks for the log's messages after the cursor: [LogOpened], then
-// [Message]. If the message at the cursor is missing or has another timestamp
-// reading starts by time after it. A reset of the consumer compares the same
-// way before it goes on; when it cannot go on after the last message
-// delivered, it tells so by another LogOpened. A zero cursor is the log's
-// beginning.
+// Read asks for the log's messages after the cursor: [LogOpened], then each [Message]. If the cursor's
+// message is missing or has another timestamp, reading starts after the cursor's time. A consumer that is
+// reset makes the same check, and sends another LogOpened if it cannot continue after the last message
+// delivered. A zero cursor is the start of the log.
 type Read struct {
 	Reading int
 	After   Cursor
 }
 
-// Cursor is a place in the log: a sequence and that message's own timestamp,
-// Unix nanoseconds.
+// Cursor is a position in the log: a sequence and that message's raw timestamp, in Unix nanoseconds.
 type Cursor struct {
 	Seq  uint64
 	Time int64
@@ -59,8 +54,8 @@ type Resume struct{}
 // ReadSnapshot asks for the stored snapshot of a key: [SnapshotRead].
 type ReadSnapshot struct{ Key membership.UserKey }
 
-// Activate starts a key's session: from State under Rules, which is answered
-// by [Activated], or new if State is nil, which is not.
+// Activate starts a user's actor from State under Rules: [Activated]. If State is nil, the actor starts empty
+// and there is no response.
 type Activate struct {
 	Key   membership.UserKey
 	State []byte
@@ -68,20 +63,19 @@ type Activate struct {
 	Rules *rules.RuleSet
 }
 
-// Deliver steps a key's session: [Stepped]. It comes as a pointer.
+// Deliver steps a user's state: [Stepped]. It is emitted as a pointer.
 type Deliver struct {
 	Key   membership.UserKey
 	Input rules.Input
 }
 
-// Capture asks for a key's session, encoded, and if wanted for its
-// memberships: [Captured].
+// Capture asks for a user's encoded state and, optionally, memberships: [Captured].
 type Capture struct {
 	Key         membership.UserKey
 	Memberships bool
 }
 
-// Passivate ends a key's session: [Passivated].
+// Passivate stops a user's actor: [Passivated].
 type Passivate struct{ Key membership.UserKey }
 
 // SaveSnapshot replaces a stored snapshot if its revision in the bucket is
@@ -92,36 +86,34 @@ type SaveSnapshot struct {
 	Revision uint64
 }
 
-// RegisterKey names a register: one audience's for one key. A shadow
-// audience's registers are apart.
+// RegisterKey names a membership record: that of one user in one audience. A shadow audience has separate
+// records.
 type RegisterKey struct {
 	Audience membership.AudienceKey
 	Key      membership.UserKey
 	Shadow   bool
 }
 
-// Publish stores a transition if the register's last sequence is still
-// Expected: [Published]. Attempt tells answers to earlier attempts apart.
-// Stored and Trace are those of the message that brought the transition
-// about: 0 and nil if time did, and when a lost one is published again.
+// Publish stores a transition if its membership record's last sequence is still Expected: [Published].
+// Attempt matches the response to this request. Stored and Trace come from the message that caused the
+// transition. They are zero if a deadline caused it, or if a lost transition is published again.
 type Publish struct {
 	Register   RegisterKey
 	Attempt    uint64
 	Expected   uint64
 	N          uint64
 	Transition *membership.Transition
-	Stored     int64 // when the log stored it, Unix nanoseconds
+	Stored     int64 // the message's timestamp in the log, Unix nanoseconds
 	Trace      *Trace
 }
 
-// ReadRegister asks for a register's last message: [RegisterRead].
+// ReadRegister asks for a membership record's last message: [RegisterRead].
 type ReadRegister struct {
 	Register RegisterKey
 	Attempt  uint64
 }
 
-// Reject stores a message that cannot be used, with its reason:
-// [RejectStored]. Storing the same Seq twice is one rejection.
+// Reject stores an invalid message with the reason: [RejectStored]. It is idempotent by Seq.
 type Reject struct {
 	Seq     uint64
 	Kind    MessageKind
@@ -130,72 +122,71 @@ type Reject struct {
 	Payload []byte
 }
 
-// AppendTick appends a tick to the log, for the deadline At (Unix
-// milliseconds), or to have a place in it: [TickAppended].
+// AppendTick appends a tick to the log, for the deadline At (Unix milliseconds) or as a marker:
+// [TickAppended].
 type AppendTick struct {
 	At    int64
-	Place Place // zero unless a place is wanted
-	Now   int64 // what log time is to be at least; 0 to leave that to when it is stored
+	Place Place // zero unless the tick is a marker
+	Now   int64 // lower bound for ingestion time; 0 to use the tick's timestamp alone
 
 	Erasures *ErasureRecord // nil unless the tick changes the erasure list
 }
 
-// Place tells a tick from others: the number that its machine gave it.
+// Place identifies a marker tick by the owner that appended it and that owner's counter.
 type Place struct {
 	Life   int64  `json:"life"` // Start.Now of the machine
 	Number uint64 `json:"number"`
 }
 
-// AppendRules appends a revision to the log, with how long the log keeps its
-// messages: [RulesAppended]. Together says not to do it before the owners of all
-// partitions have asked for it: until then all decide by the revision before.
+// AppendRules appends a revision and the log's retention to the log: [RulesAppended]. With Together, the
+// driver waits until the owners of all partitions have asked for it (rule 23); the previous revision stays
+// active meanwhile.
 type AppendRules struct {
 	Together bool
 	Revision uint64
-	Keep     audience.Millis // 0: for ever
-	Defined  int64           // when the definitions were stored, Unix milliseconds; the driver knows
+	Keep     audience.Millis // 0: forever
+	Defined  int64           // when the definitions were stored, Unix milliseconds; set by the driver
 }
 
-// ReadRange asks for the log's messages after one sequence and below another,
-// in order, as many as fit in a batch: [RangeRead]. With After 0 they begin
-// with the first that was stored later than Since (Unix milliseconds), or with
-// some before it.
+// ReadRange asks for one batch of the log's messages between After and Below, both exclusive, in order:
+// [RangeRead]. If After is 0, the batch starts at or shortly before the first message stored later than Since
+// (Unix milliseconds).
 type ReadRange struct {
 	Range        int
 	Since        int64
 	After, Below uint64
-	Max          int // in a batch, if others are not to wait behind a large one; the driver knows
+	Max          int // batch size, limited so that other work does not wait; set by the driver
 }
 
-// Rest asks to be told when others have had their turn: [Rested]. What can wait is done
-// a little at a time in between.
+// Rest yields to other inputs: [Rested] follows once they have had their turn. Background work proceeds in
+// small steps between rests.
 type Rest struct{}
 
-// ReplayBegin makes fresh sessions to be stepped by recorded messages, apart
-// from the keys' own. Those of a replay before are dropped.
+// ReplayBegin starts a backfill with empty temporary states, which are separate from the users' actors. It
+// drops those of an earlier backfill.
 type ReplayBegin struct {
 	Plan  *rules.Replay
 	Reach rules.Reach
 }
 
-// ReplayStep steps a key's sessions, those for which the input counts. What they
-// decide is of no interest, what they give others is: [Recalled].
+// ReplayStep steps those temporary states of a key whose span covers the input. Their transitions are
+// ignored; their transfers are reported by [Recalled].
 type ReplayStep struct {
 	Key   membership.UserKey
 	Input rules.Input
 }
 
-// ReplayChange tells the sessions that the log has a change of rules there.
+// ReplayChange tells the temporary states of a rule change in the log.
 type ReplayChange struct {
 	Revision uint64
 	At       int64
 	Seq      uint64
 }
 
-// ReplayDrop drops a key's sessions.
+// ReplayDrop drops a key's temporary states.
 type ReplayDrop struct{ Key membership.UserKey }
 
-// ReplayEnd asks for what the sessions hold at a position: [Replayed].
+// ReplayEnd asks for the backfill's result at a position: [Replayed].
 type ReplayEnd struct {
 	At  int64
 	Seq uint64
@@ -209,10 +200,9 @@ type Arm struct{ At int64 }
 // [CheckpointSaved].
 type SaveCheckpoint struct{ Checkpoint Checkpoint }
 
-// Inspect asks the driver to answer the query ID from the key's session.
-// Registers are the key's as last known, and Erased is when it was erased last, in Unix
-// milliseconds, 0 for never. Unavailable means that the partition is not serving: still
-// taking over or catching up, or draining.
+// Inspect asks the driver to respond to the query ID from the user's state. Registers are the user's
+// membership records as last known. Erased is the time of the last erasure in Unix milliseconds, or 0.
+// Unavailable means that the partition is taking over, catching up or draining.
 type Inspect struct {
 	Key         membership.UserKey
 	ID          uint64
@@ -222,16 +212,15 @@ type Inspect struct {
 	Unavailable bool
 }
 
-// Erase removes what there is of a key before a position from log, rejected
-// messages, registers and snapshots: [Erased]. What lies at or after it stays,
-// so that one that is late does no harm.
+// Erase deletes a key's log messages, rejected messages, membership records and snapshots before a position:
+// [Erased]. Later data stays, so a delayed Erase is harmless.
 type Erase struct {
 	Key    membership.UserKey
 	Before membership.Position
 }
 
-// Takes reports whether a stored snapshot of the key goes: it was taken before
-// the position, or nobody can tell when.
+// Takes reports whether the erasure deletes a stored snapshot of its key: one that is older than the
+// position, or undecodable.
 func (e Erase) Takes(snapshot []byte) bool {
 	h, err := DecodeSnapshotHead(snapshot)
 	return err != nil || h.Applied.Compare(e.Before) < 0
@@ -244,53 +233,52 @@ type Forgotten struct {
 	Found       bool
 }
 
-// CompareRegisters asks for the keys of which the stored snapshot tells other
-// memberships than the registers do: [RegistersCompared]. Those that somebody
-// is just changing may be among them, and those whose snapshot cannot be read.
+// CompareRegisters asks for the keys whose stored snapshot and membership records disagree:
+// [RegistersCompared]. The result may include keys that are being written, and keys with an undecodable
+// snapshot.
 type CompareRegisters struct{ Scan int }
 
-// Reconciled answers [Reconcile]: Ended is how many registers differed and were
-// given a transition. Unavailable is as in [Inspect].
+// Reconciled answers [Reconcile]. Ended is the number of membership records that a transition repaired.
+// Unavailable is as in [Inspect].
 type Reconciled struct {
 	ID          uint64
 	Ended       int
 	Unavailable bool
 }
 
-// Caught tells that everything that was in the log when reading began has
-// been read and done.
+// Caught reports that the partition has caught up: every message that the log held when reading began is
+// done.
 type Caught struct{}
 
-// Drained answers [Drain]. Nothing is asked for after it; sessions that are
-// still active are saved, and of no use any more.
+// Drained answers [Drain] and is the last effect. Actors that still run are saved, and the driver may stop
+// them.
 type Drained struct{}
 
-// LossNoticed tells that something stored is gone while the partition is served: the
-// registers of all partitions are to be compared with the sessions.
+// LossNoticed reports data loss while the partition is being served. The driver should reconcile all
+// partitions.
 type LossNoticed struct{}
 
-// Superseded tells that this owner must begin anew, from the stored checkpoint:
-// another has left it so far behind, or the log has lost what it waits for.
-// Nothing is asked for after it.
+// Superseded reports that this owner must restart from the stored checkpoint, because another owner is too
+// far ahead or the log has lost messages that it waits for. It is the last effect.
 type Superseded struct{}
 
-// AlarmKind says what an [Alarm] is about.
+// AlarmKind classifies an [Alarm].
 type AlarmKind string
 
 // The alarms. Each is logged at error level and counted.
 const (
 	LogGap           AlarmKind = "log_gap"           // messages between cursor and first are missing
-	LogTailLost      AlarmKind = "log_tail_lost"     // the cursor's message is missing or another
+	LogTailLost      AlarmKind = "log_tail_lost"     // the cursor's message is missing or different
 	TransitionsLost  AlarmKind = "transitions_lost"  // the transitions stream lost its tail
-	SnapshotUnusable AlarmKind = "snapshot_unusable" // set aside; the key is rebuilt from the whole recorded log
+	SnapshotUnusable AlarmKind = "snapshot_unusable" // the snapshot is set aside, and the user is rebuilt from the log
 	StepPanicked     AlarmKind = "step_panicked"     // the message was rejected, the state kept
-	TransfersStuck   AlarmKind = "transfers_stuck"   // another partition's log does not take what is given to its keys
-	BackfillShort    AlarmKind = "backfill_short"    // the log no longer reaches back as far as a backfill asks for
-	RegisterDiffered AlarmKind = "register_differed" // from its session, after a loss; one transition ends it
-	LogAhead         AlarmKind = "log_ahead"         // log time is ahead of the clock; the partition's driver tells
+	TransfersStuck   AlarmKind = "transfers_stuck"   // another partition's log does not accept transfers
+	BackfillShort    AlarmKind = "backfill_short"    // the log no longer covers a backfill's span
+	RegisterDiffered AlarmKind = "register_differed" // a membership record disagreed with user state after a loss, and is repaired
+	LogAhead         AlarmKind = "log_ahead"         // ingestion time is ahead of the clock; raised by the driver
 )
 
-// Alarm reports what should not happen and was survived.
+// Alarm reports a fault that the machine survived.
 type Alarm struct {
 	Kind   AlarmKind
 	Key    membership.UserKey

@@ -36,21 +36,15 @@ type eraser struct {
 	dropped  droppedRange
 }
 
-// erasure is one key on its way out (rule 11). It has a place in the log, a
-// tick that this machine appended after it was asked for: what lies before the
-// place goes, what comes after it the key begins anew with, and is held until
-// then. Nothing goes before a checkpoint at or after the place is stored which
-// names the erasure. So no owner ever begins at a message that was erased or
-// before one, and misses it for lost; and who takes over in the midst of it
-// ends it.
+// erasure is the progress of one key's erasure.
 type erasure struct {
 	key         membership.UserKey
 	ids         []uint64 // requests that it answers
-	later       []uint64 // requests that came when its place was asked for: they need another
-	firstMarker uint64   // the first Place that may be its
-	at          logPos   // zero until its place is read
+	later       []uint64 // requests that came after its marker was appended, and need another erasure
+	firstMarker uint64   // lowest marker number that it may use
+	at          logPos   // its position; zero until the marker is read
 	phase       erasurePhase
-	passed      bool // the stored checkpoint lies beyond its place, so none has to name it
+	passed      bool // the stored checkpoint is already past it, so no checkpoint has to name it
 }
 
 type erasurePhase uint8
@@ -58,15 +52,16 @@ type erasurePhase uint8
 const (
 	unnamed  erasurePhase = iota
 	named                 // by a checkpoint that was sent
-	deleting              // that one is stored: the session ends, then all is erased
+	deleting              // that checkpoint is stored: the actor stops, then the data is deleted
 )
 
-// erase is what goes.
+// erase returns the effect that deletes the key's data.
 func (x *erasure) erase() Erase {
 	return Erase{Key: x.key, Before: membership.Position{At: x.at.logTime, Seq: x.at.seq}}
 }
 
-// onForget erases a key once nothing is under way for it.
+// onForget registers a request. It joins the key's pending erasure only if that one's marker is still to be
+// appended.
 func (er *eraser) onForget(in Forget) {
 	if er.m.phase != running {
 		er.m.emit(Forgotten{ID: in.ID, Unavailable: true})
@@ -82,7 +77,7 @@ func (er *eraser) onForget(in Forget) {
 	}
 }
 
-// pump goes on with the erasures as far as it can.
+// pump appends markers, and starts a round when a checkpoint can name an erasure or drop a finished one.
 func (er *eraser) pump() {
 	er.appendMarker()
 	if er.m.checkpoints.round != nil || len(er.byKey) == 0 && !er.checkpointStale() {
@@ -119,7 +114,8 @@ func (er *eraser) sorted() []*erasure {
 	return out
 }
 
-// appendMarker appends a tick that gives erasures their place, one at a time.
+// appendMarker appends one marker for all erasures, and any reconciliation, that need a position. It repeats
+// the marker after tickTimeout.
 func (er *eraser) appendMarker() {
 	if er.m.phase != running || !er.m.log.opened || er.m.editor.blocked != nil || er.m.log.suspected != nil || er.m.log.paused {
 		return
@@ -140,7 +136,7 @@ func (er *eraser) appendMarker() {
 	er.m.timers.arm(er.markerAfter)
 }
 
-// onMarker gives those erasures their place that waited for it.
+// onMarker gives the marker's position to the erasures that waited for it.
 func (er *eraser) onMarker(p Place, f *flight) {
 	if p.Life != er.m.life {
 		return // another owner's
@@ -156,7 +152,7 @@ func (er *eraser) onMarker(p Place, f *flight) {
 	}
 }
 
-// attach holds the entry's inputs from the erasure's place on.
+// attach makes the entry hold its inputs from the erasure's position on.
 func (er *eraser) attach(e *entry, x *erasure) {
 	er.m.backfiller.onErasure(x)
 	e.erasure = x
@@ -165,8 +161,7 @@ func (er *eraser) attach(e *entry, x *erasure) {
 	}
 }
 
-// ready reports whether a checkpoint at a place may name the erasure: all that
-// lies before its own place is done.
+// ready reports whether a checkpoint at a position may name the erasure: all work before the erasure is done.
 func (er *eraser) ready(x *erasure, at logPos) bool {
 	e := er.m.cache.entries[x.key]
 	if x.at.seq == 0 || x.phase == deleting || e.phase != active || e.save != notSaving {
@@ -179,8 +174,8 @@ func (er *eraser) ready(x *erasure, at logPos) bool {
 	return e.idle() && c.reaches(x.at)
 }
 
-// addTo adds to a checkpoint which erasures are under way. It may not name a
-// transition that one of them erases.
+// addTo lists the erasures in progress in a checkpoint, and removes its last transition if one of them will
+// delete it.
 func (er *eraser) addTo(c *Checkpoint, at logPos) {
 	c.Erasing = nil
 	for _, x := range er.sorted() {
@@ -196,8 +191,7 @@ func (er *eraser) addTo(c *Checkpoint, at logPos) {
 	c.Transition = er.m.publisher.last
 }
 
-// onCheckpointStored ends the sessions of those keys that a checkpoint just stored
-// names.
+// onCheckpointStored starts the deletions that the stored checkpoint names.
 func (er *eraser) onCheckpointStored() {
 	for _, x := range er.sorted() {
 		if x.phase == named {
@@ -206,8 +200,7 @@ func (er *eraser) onCheckpointStored() {
 	}
 }
 
-// startDeletion ends the key's session without saving it. What is erased next is erased
-// as well.
+// startDeletion stops the user's actor without saving. [userCache.onPassivated] then emits the [Erase].
 func (er *eraser) startDeletion(x *erasure) {
 	x.phase = deleting
 	e := er.m.cache.entries[x.key]
@@ -215,7 +208,7 @@ func (er *eraser) startDeletion(x *erasure) {
 	er.m.cache.proceed(e)
 }
 
-// checkpointStale reports whether the stored checkpoint names an erasure that is over.
+// checkpointStale reports whether the stored checkpoint names a finished erasure.
 func (er *eraser) checkpointStale() bool {
 	for _, e := range er.m.checkpoints.stored.Erasing {
 		if x := er.byKey[e.Key]; x == nil || x.phase == unnamed {
@@ -225,8 +218,7 @@ func (er *eraser) checkpointStale() bool {
 	return false
 }
 
-// restore takes the erasures over that the checkpoint names. All there was
-// of their keys' sessions goes.
+// restore continues from a checkpoint, and repeats the deletions that it names without loading their users.
 func (er *eraser) restore(c *Checkpoint) {
 	er.unlisted = c.Nobody
 	if er.m.cfg.ErasureList && c.Dropped > 0 {
@@ -241,7 +233,7 @@ func (er *eraser) restore(c *Checkpoint) {
 	}
 }
 
-// onErased lets the key begin anew with what came after its place.
+// onErased answers the requests, and restarts the key empty with the inputs after the erasure.
 func (er *eraser) onErased(in Erased) {
 	e := er.m.cache.entries[in.Key]
 	if e == nil || e.phase != erasing {
@@ -251,7 +243,7 @@ func (er *eraser) onErased(in Erased) {
 	delete(er.byKey, e.key)
 	if len(x.later) > 0 {
 		er.byKey[e.key] = &erasure{key: e.key, ids: x.later, firstMarker: er.markers + 1}
-		if er.m.phase == draining { // it gets no place any more, and the drain would wait for it
+		if er.m.phase == draining { // it would get no marker, and the drain would wait for it
 			er.abandon(unplaced)
 		}
 	}
@@ -275,8 +267,8 @@ func (er *eraser) onErased(in Erased) {
 	}
 }
 
-// abandon tells who asked for erasures that have come to nothing here.
-// The next owner goes on with those that a checkpoint names.
+// abandon drops the selected erasures and answers their requests as unavailable. The next owner finishes
+// those that a checkpoint names.
 func (er *eraser) abandon(which func(*erasure) bool) {
 	for _, x := range er.sorted() {
 		if !which(x) {

@@ -8,9 +8,9 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// A message that the erasure list drops is deleted from the log once the stored
-// checkpoint lies beyond it, so that no owner misses it (rule 9). Until then the
-// checkpoint says where such messages begin, and the next owner deletes them.
+// A message that the erasure list drops is deleted from the log only once the stored checkpoint is past it,
+// so that no owner takes it for lost (rule 9). Until then the checkpoint records where such messages begin,
+// so that the next owner can delete them.
 
 // Dropped reports a message that the erasure list dropped. It has no answer.
 type Dropped struct {
@@ -33,7 +33,7 @@ func (DroppedDeleted) isInput() {}
 type droppedRange struct {
 	first, last uint64 // sequences; 0 if there are none
 	deleting    bool
-	tickAfter   int64 // wall clock: no tick for them before
+	tickAfter   int64 // no tick for them before this wall-clock time
 }
 
 func (d *droppedRange) deleted(below uint64) {
@@ -59,9 +59,8 @@ func (er *eraser) discard(f *flight) {
 	er.m.emit(Dropped{Seq: f.at.seq, Kind: f.message.Kind})
 }
 
-// pumpDropped deletes the dropped messages below the checkpoint. If the log ends with
-// one, or with what an import has edited, it appends a tick, at which a checkpoint can lie
-// beyond that.
+// pumpDropped deletes the dropped messages below the checkpoint. If the log ends with a dropped message, or
+// in the part that an import has edited, it appends a tick so that a checkpoint can pass that point.
 func (er *eraser) pumpDropped() {
 	d := &er.dropped
 	if d.first == 0 && er.edited == 0 || er.m.phase != running || !er.m.log.opened {
@@ -82,11 +81,11 @@ func (er *eraser) pumpDropped() {
 	er.m.timers.arm(d.tickAfter)
 }
 
-// Nobody is a key that was erased: what it did until then, or was given of that
-// time, is nobody's. The key itself is not kept.
+// Nobody records an erasure made without an erasure list, so that transfers along the key's earlier links are
+// dropped (rule 19). The key itself is not stored.
 type Nobody struct {
 	Hash uint64 // FNV-1a of the key
-	At   int64  // log time of the erasure's place, Unix milliseconds
+	At   int64  // ingestion time of the erasure, Unix milliseconds
 }
 
 func unlistedHash(key membership.UserKey) uint64 {
@@ -95,8 +94,8 @@ func unlistedHash(key membership.UserKey) uint64 {
 	return h.Sum64()
 }
 
-// cutLinks drops what is held for a key that was erased, and what will still
-// come, of links from before (rule 19).
+// cutLinks drops the held and future transfers that reach an erased key along a link from before the erasure
+// (rule 19).
 func (er *eraser) cutLinks(e *entry, x *erasure) {
 	if er.m.without(RuleNobody) {
 		return
@@ -112,14 +111,13 @@ func (er *eraser) cutLinks(e *entry, x *erasure) {
 	er.m.cache.dropHeldTransfers(e, er.followsErasedLink)
 }
 
-// followsErasedLink reports whether a transfer goes by a link from before its key was
-// erased.
+// followsErasedLink reports whether a transfer follows a link from before its recipient's unlisted erasure.
 func (er *eraser) followsErasedLink(t *rules.Transfer, now int64) bool {
 	at := ErasedAt(er.unlisted, t.To)
 	return at > 0 && t.Link.At <= at && (er.m.cfg.Keep == 0 || at > now-int64(er.m.cfg.Keep))
 }
 
-// ErasedAt returns when a key was erased last, in Unix milliseconds; 0 for never.
+// ErasedAt returns the time of a key's last erasure in Unix milliseconds, or 0.
 func ErasedAt(erased []Nobody, key membership.UserKey) int64 {
 	if len(erased) == 0 {
 		return 0

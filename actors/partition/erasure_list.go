@@ -21,7 +21,7 @@ type Tombstone struct {
 	Hash    string `json:"hash"`    // keyed hash of the key
 	Seq     uint64 `json:"seq"`     // first log message that it applies to
 	Time    int64  `json:"time"`    // when the log stored the erasure, Unix milliseconds
-	LogTime int64  `json:"logTime"` // log time there
+	LogTime int64  `json:"logTime"` // ingestion time of the erasure
 	// Open reports that trait updates are accepted again, after new activity or a lift.
 	Open bool `json:"open,omitempty"`
 	// Request identifies the erasure, whose record may be in the log more than once.
@@ -118,8 +118,8 @@ func (l *ErasureList) Find(key membership.UserKey, seq uint64) (latest Tombstone
 	return latest, found
 }
 
-// ErasedSince returns the key's last erasure up to a log sequence, if it lies after a position.
-// What was stored for the key at that position must then not be used.
+// ErasedSince returns the key's last erasure up to a log sequence, if it lies after a position. The key's
+// data from that position must then not be used.
 func (l *ErasureList) ErasedSince(key membership.UserKey, at membership.Position, seq uint64) (Erase, bool) {
 	t, erased := l.Find(key, seq)
 	if !erased {
@@ -168,9 +168,9 @@ func (l *ErasureList) dropsDated(msg *Message, key membership.UserKey, timestamp
 	return erased && t.drops(msg.Kind, timestamp)
 }
 
-// DropsTransfer reports whether a transfer at a log sequence follows a link from before
-// its recipient was erased, or brings a history to a blocked one. A new sign-in ends the
-// block first; what a renamed id forwards does not.
+// DropsTransfer reports whether a transfer at a log sequence follows a link from before its recipient was
+// erased, or brings a history to a blocked one. A new identity merge ends the block first; history forwarded
+// by a renamed id does not.
 func (l *ErasureList) DropsTransfer(given *rules.Transfer, seq uint64) bool {
 	t, erased := l.Find(given.To, seq)
 	return erased && (given.Link.At <= t.LogTime || given.Kind == rules.PastTransfer && !t.Open)

@@ -7,10 +7,9 @@ import (
 	"github.com/usher-audiences/usher/rules"
 )
 
-// An erasure is a record in the log: the tick that gives it its place carries the keyed
-// hash of its key (rule 11). Every owner that reads the record derives the same
-// [Tombstone], and stores it before the message is done. So the stored tombstones are
-// complete up to the checkpoint, and outlive the log.
+// An erasure is recorded in the log: its marker carries the keyed hash of its key (rule 11). Every owner that
+// reads the record derives the same [Tombstone], and stores it before the message is done. So the stored
+// tombstones are complete up to the checkpoint, and outlive the log.
 
 // ErasureRecord is the part of a tick that changes the erasure list.
 type ErasureRecord struct {
@@ -44,8 +43,8 @@ type ErasuresRead struct {
 	Edited uint64
 }
 
-// StoreTombstones stores what the log message at Seq adds to the erasure list:
-// [TombstonesStored]. It is idempotent.
+// StoreTombstones stores the tombstones that the log message at Seq adds: [TombstonesStored]. It is
+// idempotent.
 type StoreTombstones struct {
 	Seq        uint64
 	Tombstones []Tombstone
@@ -63,7 +62,7 @@ func (er *eraser) restoreList(in ErasuresRead) {
 	er.list, er.edited = NewErasureList(in.Secrets, in.Tombstones), in.Edited
 }
 
-// record returns the record of the erasures that wait for their place, nil if there is none.
+// record returns the record of the erasures that wait for a marker, or nil.
 func (er *eraser) record() *ErasureRecord {
 	if er.list == nil {
 		return nil

@@ -14,8 +14,8 @@ import (
 //
 // A tombstone does not name its key, so the machine resumes the erasure when it meets the key.
 
-// inherit takes over the erasures that another owner recorded at the flight. Keys without an
-// entry wait in Machine.inherited for their next message or a scan.
+// inherit takes over the erasures that another owner recorded at the flight. Keys without an entry wait in
+// eraser.inherited for their next message or a scan.
 func (er *eraser) inherit(added []Tombstone, f *flight) {
 	before := len(er.inherited)
 	for _, t := range added {
@@ -51,7 +51,7 @@ func (er *eraser) resumeInherited(e *entry) {
 	}
 }
 
-// resume starts an erasure that already has its place, unless another one of the key is under way.
+// resume starts an erasure that already has a position, unless the key has another in progress.
 func (er *eraser) resume(e *entry, x *erasure) {
 	if er.byKey[e.key] == nil {
 		er.byKey[e.key] = x

@@ -8,8 +8,8 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// TestResumedErasureKeepsLaterBackfill resumes an erasure while a change of rules reads the
-// log. The backfill loses the key's events before the erasure, and keeps those after it.
+// TestResumedErasureKeepsLaterBackfill resumes an erasure during a backfill. The backfill loses the key's
+// events before the erasure, and keeps those after it.
 func TestResumedErasureKeepsLaterBackfill(t *testing.T) {
 	const key = "u"
 	set, err := rules.Compile(1, nil)

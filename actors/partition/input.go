@@ -6,31 +6,30 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Input is what a [Machine] is told. Each type says which effect it answers,
-// if it answers one.
+// Input is an event that the driver passes to [Machine.Step]. Each type's comment names the effect that it
+// answers, if any.
 type Input interface{ isInput() }
 
 // Start begins the takeover. It is the first input.
 type Start struct{ Now int64 }
 
-// Clock tells the wall-clock time in Unix milliseconds. It answers [Arm], and
-// may come at any time. It has to come when the clock was set back.
+// Clock reports the wall-clock time in Unix milliseconds. It answers [Arm] and may also come at any time. The
+// driver must send it when the clock is set back.
 type Clock struct{ Now int64 }
 
 // CheckpointDue asks for a checkpoint round now. The caller sends it at its
 // checkpoint interval.
 type CheckpointDue struct{}
 
-// Drain asks the machine to finish what it has read, save every session and
-// the checkpoint, and answer with [Drained]. Most is saved while the partition
-// is still being served.
+// Drain asks the machine to finish the messages in flight, save every user and the checkpoint, and emit
+// [Drained]. Most users are saved while the partition is still being served.
 type Drain struct{}
 
-// Resize changes how many sessions may be active.
+// Resize changes [Config.SessionsMax].
 type Resize struct{ SessionsMax int }
 
-// RevisionAvailable tells the newest revision in the definitions bucket. The
-// machine appends to its log those that the log lacks, in order.
+// RevisionAvailable reports the newest revision in the definitions bucket. The machine appends the missing
+// revisions to its log, in order.
 type RevisionAvailable struct{ Revision uint64 }
 
 // CheckpointRead answers [ReadCheckpoint]. A nil Checkpoint means there is
@@ -40,9 +39,8 @@ type CheckpointRead struct{ Checkpoint *Checkpoint }
 // TransitionChecked answers [CheckTransition].
 type TransitionChecked struct {
 	Intact bool
-	// Removed tells that nothing stands at the sequence, though the stream
-	// has come as far: an exit that was forgotten, a register of more messages
-	// than are kept, an erased key. A tail that was lost, written over and
+	// Removed reports that the stream has passed the sequence but holds no message there: an exit expired,
+	// the limit per subject removed it, or its key was erased. A tail that was lost, overwritten and then
 	// removed looks the same.
 	Removed bool
 }
@@ -53,9 +51,8 @@ type RuleSetRead struct {
 	Defined int64 // when the definitions were stored, Unix milliseconds
 }
 
-// SnapshotsScanned answers [ScanSnapshots], in any number of batches; Done
-// ends them. All says then that every key was told that has a snapshot, but
-// for those that were first saved since the scan began.
+// SnapshotsScanned answers [ScanSnapshots] in any number of batches; the last has Done set. All then reports
+// that the scan found every key with a snapshot, except those first saved after it began.
 type SnapshotsScanned struct {
 	Scan  int // of the effect it answers
 	Heads []SnapshotHead
@@ -63,23 +60,22 @@ type SnapshotsScanned struct {
 	All   bool
 }
 
-// SnapshotHead is what a scan tells of one stored snapshot.
+// SnapshotHead is the part of a stored snapshot that a scan reads.
 type SnapshotHead struct {
 	Key      membership.UserKey
 	Next     int64  // next deadline, Unix milliseconds; membership.Never if none
 	Revision uint64 // of the rule set it was taken under
-	// Evaluation is by which the key was decided last.
+	// Evaluation is the version that last evaluated the key.
 	Evaluation int
 	Applied    membership.Position // of the last input
 	Members    []Membership
-	Unusable   bool // the record cannot be read; nothing else is told of it
+	Unusable   bool // the snapshot is undecodable, and only Key is set
 }
 
-// LogOpened answers [Read], before the first message: Last is the log's last
-// sequence at that time, 0 if it is empty. Intact tells whether the message at
-// the cursor is still there with its recorded timestamp; if it is not, the
-// messages begin by time after it. First and Last are sequences of messages
-// that exist: one that was deleted at the log's end does not count.
+// LogOpened answers [Read], before the first message. Last is the log's last sequence, or 0 if it is empty.
+// Intact reports whether the cursor's message still exists with its recorded timestamp; if not, reading
+// starts after that time. First and Last name existing messages, so one deleted at the log's end does not
+// count.
 type LogOpened struct {
 	Reading     int // of the effect it answers
 	First, Last uint64
@@ -109,9 +105,8 @@ type Message struct {
 	Trace    *Trace // nil unless the message is traced
 }
 
-// Trace is what an adapter wants to find again in the [Publish] of a
-// transition that a [Message] brought about: the headers of W3C Trace Context.
-// The machine carries it and never looks at it.
+// Trace holds a [Message]'s W3C Trace Context headers. The machine copies it, unread, to the [Publish] of
+// each transition that the message causes.
 type Trace struct {
 	Parent string // traceparent
 	State  string // tracestate
@@ -125,9 +120,8 @@ type SnapshotRead struct {
 	Revision uint64
 }
 
-// Stepped answers [Deliver]. Err is a *membership.Rejection when the step failed
-// and left the session as it was. Left is what could not be applied of an input whose
-// rest was.
+// Stepped answers [Deliver]. Rejection is set if the step failed and left the state unchanged. Left is set if
+// only part of the input could be applied, and describes the rest.
 type Stepped struct {
 	Key         membership.UserKey
 	Skipped     bool
@@ -138,16 +132,14 @@ type Stepped struct {
 	Left        *membership.Rejection
 }
 
-// Activated answers [Activate]. With an Err its State could not be decoded,
-// and no session was started.
+// Activated answers [Activate]. If Err is set, the state was undecodable and no actor was started.
 type Activated struct {
 	Key membership.UserKey
 	Err error
 }
 
-// Captured answers [Capture]: the session's encoded state after everything
-// delivered before, its applied position, its next deadline, since when the key
-// is silent (as in [Snapshot]) and the revision of its rule set.
+// Captured answers [Capture] with the user's encoded state after all earlier deliveries. Its other fields are
+// as in [Snapshot].
 type Captured struct {
 	Key        membership.UserKey
 	State      []byte
@@ -157,22 +149,20 @@ type Captured struct {
 	Silent     int64
 	Revision   uint64
 	Trail      []byte // as in [Snapshot]
-	// Memberships are those of the key, if they were asked for: each as an entry
-	// without a position, in the order of audiences, those that are no shadow
-	// first. They are the machine's from here on, and not nil.
+	// Memberships is not nil if it was requested. It holds an entry transition without a position for each
+	// membership, sorted by (audience, shadow). The machine takes ownership of it.
 	Memberships []membership.Transition
 }
 
-// Recalled tells what a key that was stepped by [ReplayStep] gives another, which it
-// became by signing in.
+// Recalled reports anonymous history that a [ReplayStep] produced for the user into whom the key was merged.
 type Recalled struct {
-	Revision uint64 // that the replay is for
-	Seq      uint64 // of the message that it stepped
+	Revision uint64 // that the backfill is for
+	Seq      uint64 // of the message that was stepped
 	Span     int    // see [rules.Transfer]
 	rules.EncodedTransfer
 }
 
-// Passivated answers [Passivate]: the session is gone.
+// Passivated answers [Passivate]: the actor has stopped.
 type Passivated struct{ Key membership.UserKey }
 
 // Outcome is how a conditional write ended.
@@ -206,8 +196,8 @@ type Published struct {
 	Seq      uint64
 }
 
-// RegisterRead answers [ReadRegister], from the stream's leader. A zero
-// Sequence means that the register holds no message.
+// RegisterRead answers [ReadRegister], from the stream's leader. A zero Last.Sequence means that the
+// membership record is empty.
 type RegisterRead struct {
 	Register RegisterKey
 	Attempt  uint64
@@ -230,49 +220,47 @@ type RulesAppended struct {
 	Outcome  Outcome
 }
 
-// RangeRead answers [ReadRange]. First is the log's first sequence, or the
-// next one's if it holds nothing. Done says that there are no more messages;
-// without it there is at least one.
+// RangeRead answers [ReadRange]. First is the log's first sequence, or its next one if the log is empty. Done
+// reports the end of the range; without it there is at least one message.
 type RangeRead struct {
 	Range    int
 	First    uint64
 	Messages []Message
 	Done     bool
-	// More says that the rest of the batch comes without being asked for: who reads
-	// beside live work takes a little at a time.
+	// More reports that the rest of the batch follows without another request. Small parts keep live work
+	// from waiting.
 	More bool
 }
 
 // Rested answers [Rest].
 type Rested struct{}
 
-// Replayed answers [ReplayEnd]: what each stepped key's new conditions begin
-// with.
+// Replayed answers [ReplayEnd] with the initial state of each stepped key's new conditions.
 type Replayed struct {
 	Backfill rules.Backfills
 }
 
-// Query asks for the session's state, after every message read before it.
-// The answer is the effect [Inspect] with the same ID.
+// Query asks for a user's state after every message read so far. The response is the effect [Inspect] with
+// the same ID.
 type Query struct {
 	Key membership.UserKey
 	ID  uint64
 }
 
-// Forget erases a key. The answer, when all is erased, is [Forgotten].
+// Forget erases a key. [Forgotten] follows when the erasure is complete.
 type Forget struct {
 	Key membership.UserKey
 	ID  uint64
 }
 
-// Erased answers [Erase]. Found reports that something was stored of the key.
+// Erased answers [Erase]. Found reports that the key had stored data.
 type Erased struct {
 	Key   membership.UserKey
 	Found bool
 }
 
-// Reconcile has the registers compared with the sessions, and what differs
-// ended. The answer is [Reconciled].
+// Reconcile compares membership records with user state and repairs the differences. The response is
+// [Reconciled].
 type Reconcile struct{ ID uint64 }
 
 // RegistersCompared answers [CompareRegisters], in any number of batches; Done

@@ -40,21 +40,21 @@ type logReader struct {
 	goal     uint64 // the log's last sequence at that time
 	caughtUp bool   // every message up to goal is done
 
-	started   bool           // a message was read, so later gaps are deletions and not losses
+	started   bool           // a message was read; only the first is checked for a gap
 	rewound   bool           // the log lost its tail, so the next message may have any sequence
 	suspected *suspectedLoss // nil unless a loss is being confirmed
 
 	spareEvents []*rules.Event // for reuse
 }
 
-// logPos is a place in the log with what the checkpoint must know of it.
+// logPos is a position in the log, with the fields that a checkpoint there needs.
 type logPos struct {
 	seq       uint64
-	timestamp int64 // the message's own timestamp, Unix nanoseconds
-	logTime   int64 // Unix milliseconds
+	timestamp int64 // the message's raw timestamp, Unix nanoseconds
+	logTime   int64 // ingestion time, Unix milliseconds
 	revision  uint64
-	accepted  acceptedSet // transfers, at and before it
-	// evaluation is by which every key has been decided there.
+	accepted  acceptedSet // transfers accepted up to here
+	// evaluation is the version that has evaluated every key at this position.
 	evaluation int
 }
 
@@ -74,7 +74,7 @@ func (lr *logReader) stop() {
 	lr.m.emit(Pause{})
 }
 
-// onMessage takes the next message of the log.
+// onMessage handles the log's next message.
 func (lr *logReader) onMessage(msg Message) {
 	if msg.Reading != lr.reading || lr.m.phase != running {
 		return
@@ -109,17 +109,15 @@ func (lr *logReader) onMessage(msg Message) {
 	lr.release(f)
 }
 
-// blocked reports whether no message can be taken now: a change of rules is being
-// put in force, something is missing from the log, or a key that is being erased
-// holds a message that may give something. What comes behind that one could give
-// nothing before it (rule 15), and no key that does be saved (rule 16), as the
-// erasure has to have them.
+// blocked reports whether messages must wait in the backlog: a rule change is being activated, a loss is
+// being confirmed, or a key being erased holds an input that may cause a transfer. In the last case, later
+// messages could not send their transfers (rule 15), so their users could not be saved (rule 16), and the
+// erasure's checkpoint would deadlock.
 func (lr *logReader) blocked() bool {
 	return lr.m.editor.blocked != nil || lr.suspected != nil || lr.m.eraser.blocking > 0
 }
 
-// advance moves the reading place over msg and lists its flight, held once by
-// the caller.
+// advance moves the read position to msg and returns its flight, which the caller must release.
 func (lr *logReader) advance(msg Message) *flight {
 	f := &flight{before: lr.read, message: msg, pending: 1}
 	ms := msg.Time / int64(time.Millisecond)
@@ -152,7 +150,7 @@ func (lr *logReader) onEvent(f *flight) {
 	lr.m.cache.deliver(ev.Key, rules.Input{Kind: rules.EventInput, At: f.at.logTime, Seq: f.at.seq, Partition: lr.m.cfg.Partition, Event: ev}, f)
 }
 
-// spareEventsMax is how many events are kept to be used again. Each keeps a message alive.
+// spareEventsMax bounds the events kept for reuse. Each keeps a message's payload alive.
 const spareEventsMax = 4
 
 func (lr *logReader) newEvent() *rules.Event {
@@ -165,8 +163,8 @@ func (lr *logReader) newEvent() *rules.Event {
 	return ev
 }
 
-// spareEvent keeps an event, if it is one, that nobody needs any more: a session
-// keeps nothing of what it was stepped by.
+// spareEvent keeps ev, which may be nil, for reuse. That is safe once it is stepped, because user state
+// retains no part of an event.
 func (lr *logReader) spareEvent(ev *rules.Event) {
 	if ev != nil && len(lr.spareEvents) < spareEventsMax {
 		lr.spareEvents = append(lr.spareEvents, ev)
@@ -190,7 +188,7 @@ func (lr *logReader) onTraits(f *flight) {
 	lr.m.cache.deliver(tr.Key, rules.Input{Kind: rules.TraitsInput, At: f.at.logTime, Seq: f.at.seq, Partition: lr.m.cfg.Partition, Traits: tr}, f)
 }
 
-// reject stores the flight's message as unusable; the flight waits for it.
+// reject stores the flight's message as rejected, and holds the flight until then.
 func (lr *logReader) reject(f *flight, err error) {
 	var r *membership.Rejection
 	if !errors.As(err, &r) {
@@ -204,10 +202,10 @@ func (lr *logReader) reject(f *flight, err error) {
 	lr.m.emit(Reject{Seq: f.at.seq, Kind: f.message.Kind, Reason: r.Reason, Detail: r.Detail, Payload: f.message.Payload})
 }
 
-// rejection is a message being stored as unusable.
+// rejection is a rejected message that is being stored.
 type rejection struct {
 	f *flight
-	e *entry // whose step of it panicked; nil if it was never delivered
+	e *entry // the user whose step rejected it; nil if it was never delivered
 }
 
 func (lr *logReader) onRejectStored(in RejectStored) {
@@ -241,9 +239,8 @@ func (lr *logReader) setEvaluation() *flight {
 	return f
 }
 
-// rejectStepped rejects a message, or what is left of it, that its key's session has
-// stepped. The session is not saved before that is stored: one that a later message
-// brought past it would skip it on replay, and nobody would reject it.
+// rejectStepped rejects all or part of a message that a user has stepped. The user is not saved until the
+// rejection is stored (rule 4), because a replay would skip the message and lose the rejection.
 func (lr *logReader) rejectStepped(e *entry, f *flight, r *membership.Rejection) {
 	lr.reject(f, r)
 	lr.rejects[f.at.seq] = rejection{f: f, e: e}
@@ -259,7 +256,7 @@ func (lr *logReader) rejectInvalid(f *flight, err error) {
 	lr.reject(f, err)
 }
 
-// readBacklog takes the messages that came while reading was blocked.
+// readBacklog handles the messages that arrived while reading was blocked.
 func (lr *logReader) readBacklog() {
 	messages := lr.backlog.messages
 	lr.backlog = backlog{}

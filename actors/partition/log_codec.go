@@ -41,14 +41,13 @@ func EncodeRules(revision uint64, digest string) []byte {
 	return EncodeAppendRules(AppendRules{Revision: revision}, digest)
 }
 
-// EncodeAppendRules is EncodeRules with how long the log keeps its messages, and when
-// the definitions were stored.
+// EncodeAppendRules is [EncodeRules] with the log's retention and the time when the definitions were stored.
 func EncodeAppendRules(r AppendRules, digest string) []byte {
 	b, _ := json.Marshal(rulesBody{r.Revision, digest, r.Keep, r.Defined}) // cannot fail: numbers and a string
 	return b
 }
 
-// DecodeRules reads the revision that a rules message puts in force.
+// DecodeRules returns the revision that a rules message activates.
 func DecodeRules(payload []byte) (revision uint64, err error) {
 	var b rulesBody
 	if err := json.Unmarshal(payload, &b); err != nil {
@@ -57,7 +56,7 @@ func DecodeRules(payload []byte) (revision uint64, err error) {
 	return b.Revision, nil
 }
 
-// DecodeReach reads the reach of a rules message that was read at a log time.
+// DecodeReach returns the bounds of a rules message's backfill. at is the message's ingestion time.
 func DecodeReach(payload []byte, at int64) rules.Reach {
 	var b rulesBody
 	if json.Unmarshal(payload, &b) != nil {
@@ -70,12 +69,10 @@ func DecodeReach(payload []byte, at int64) rules.Reach {
 	return r
 }
 
-// PurgeBefore is the instant, Unix nanoseconds, before which messages of a log
-// may be purged that are no longer wanted when they were stored before an
-// instant. Pending are the rules messages after the stored checkpoint, which
-// was read before them: each may still read what the log promised to keep
-// when it was appended. One appended later can read nothing older than what
-// its log keeps at that time.
+// PurgeBefore returns the time, in Unix nanoseconds, before which a log may be purged. unwanted is the
+// retention's cutoff. pending holds the rules messages after the stored checkpoint, which must be read first;
+// their backfills may still need the retention that they recorded. A rules message appended later reads
+// nothing older than the retention at that time.
 func PurgeBefore(unwanted int64, pending []Message) int64 {
 	for i := range pending {
 		reach := DecodeReach(pending[i].Payload, pending[i].Time/int64(time.Millisecond))
@@ -87,8 +84,7 @@ func PurgeBefore(unwanted int64, pending []Message) int64 {
 	return unwanted
 }
 
-// Routed reports whether key belongs to a partition of so many. The error is a
-// *[membership.Rejection].
+// Routed checks that key belongs to the given partition. The error is a *[membership.Rejection].
 func Routed(key membership.UserKey, partition, partitions int) error {
 	token, err := subject.Encode(string(key))
 	if err != nil {

@@ -1,21 +1,18 @@
 package partition
 
-// flight is one message that was read and is not done: some session has not
-// stepped it yet, or a transition, a rejection or a sweep that it caused is
-// not acknowledged.
+// flight is a message that was read and is not done: one of its inputs is not stepped, or a transition,
+// transfer, rejection or sweep that it caused is unfinished.
 //
-// It counts what it waits for. Whoever begins something for the message holds
-// the flight (hold), and releases it when that is stepped or acknowledged
-// (release); the reader itself holds it until all of that has begun.
-// At 0 it leaves the list. The first of those left says how far everything is
-// done: its before is the floor, and so the next checkpoint.
+// It is reference-counted. A job that starts work for the message calls hold, and [logReader.release] when
+// that work has finished. The reader holds it until all such work has started. At zero the flight leaves the
+// list. The position before the first remaining flight is the floor, which the next checkpoint stores.
 type flight struct {
-	before      logPos // the place in the log before this message
-	at          logPos // its own
-	pending     int    // what it waits for
-	transfers   int    // of it, transfers that are not yet stored
-	mayTransfer int    // inputs not yet stepped that may give something to other keys
-	inFlight    bool   // it is not done
+	before      logPos // position before this message
+	at          logPos // position of this message
+	pending     int    // reference count
+	transfers   int    // references that are transfers not yet stored
+	mayTransfer int    // unstepped inputs that may cause a transfer
+	inFlight    bool   // not yet done
 	message     Message
 
 	prev, next *flight
@@ -25,7 +22,7 @@ type flight struct {
 type flightList struct {
 	first, last *flight
 	len         int
-	bytes       int // of their messages
+	bytes       int // total payload size
 }
 
 func (l *flightList) push(f *flight) {
@@ -56,10 +53,10 @@ func (l *flightList) remove(f *flight) {
 	l.bytes -= len(f.message.Payload)
 }
 
-// backlog is messages that were read and cannot be taken yet.
+// backlog holds the messages that arrived while reading was blocked.
 type backlog struct {
 	messages []Message
-	bytes    int // of them
+	bytes    int // total payload size
 }
 
 func (b *backlog) add(messages ...Message) {
@@ -69,7 +66,7 @@ func (b *backlog) add(messages ...Message) {
 	}
 }
 
-// floor is the last place in the log at and below which everything is done.
+// floor returns the last position up to which every message is done.
 func (lr *logReader) floor() logPos {
 	if lr.inFlight.first != nil {
 		return lr.inFlight.first.before
@@ -77,8 +74,8 @@ func (lr *logReader) floor() logPos {
 	return lr.read
 }
 
-// doneUpTo reports whether everything up to a place in the log is done but for transfers,
-// which may wait for another partition's log however long.
+// doneUpTo reports whether every message up to goal is done, apart from its transfers, which may wait
+// indefinitely for another partition's log.
 func (lr *logReader) doneUpTo(goal uint64) bool {
 	for f := lr.inFlight.first; f != nil && f.before.seq < goal; f = f.next {
 		if f.pending > f.transfers {
@@ -88,15 +85,14 @@ func (lr *logReader) doneUpTo(goal uint64) bool {
 	return lr.read.seq >= goal
 }
 
-// hold counts one more thing that f waits for. A nil flight, or one that is
-// done, waits for nothing.
+// hold adds a reference. It does nothing if f is nil or done.
 func (f *flight) hold() {
 	if f != nil && f.inFlight {
 		f.pending++
 	}
 }
 
-// release counts one thing less, and takes f out once it is done.
+// release drops a reference, and removes f from the list when none is left.
 func (lr *logReader) release(f *flight) {
 	if f == nil || !f.inFlight {
 		return
@@ -107,8 +103,7 @@ func (lr *logReader) release(f *flight) {
 	}
 }
 
-// steppedUpTo returns the last message at and before which none waits to be stepped
-// that can give something.
+// steppedUpTo returns the last sequence up to which no message can cause another transfer.
 func (lr *logReader) steppedUpTo() uint64 {
 	for f := lr.inFlight.first; f != nil; f = f.next {
 		if f.mayTransfer > 0 {
@@ -141,7 +136,7 @@ func (lr *logReader) pendingMax() int {
 }
 
 // pending counts the work that occupies memory beyond SessionsMax: unfinished messages and
-// inputs, unacknowledged transitions, and sessions that wait for their turn to be evicted.
+// inputs, unacknowledged transitions, and users that wait for their turn to be evicted.
 // The last do not count while evictions may all be waiting for another partition's log.
 func (lr *logReader) pending() int {
 	n := lr.inFlight.len + lr.m.cache.held + len(lr.backlog.messages) + lr.m.unacknowledged()

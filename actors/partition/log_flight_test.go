@@ -8,8 +8,8 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 )
 
-// TestLargeMessagesPauseReading: what is read and not done is held in memory,
-// also what is of no use and as large as the server takes.
+// TestLargeMessagesPauseReading checks that pending messages are bounded by size, including invalid ones as
+// large as the server accepts.
 func TestLargeMessagesPauseReading(t *testing.T) {
 	const size, most = 1 << 20, 128 << 20
 	for name, blocked := range map[string]bool{"being rejected": false, "behind a change of rules": true} {

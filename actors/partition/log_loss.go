@@ -6,14 +6,13 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// suspectedLoss is that the log has lost something (rule 9). It is an alarm only
-// once the stored checkpoint was read after it: if another owner has come
-// further, what is missing may have been purged or erased since, and this one
-// must begin anew from there in any case. Reading waits meanwhile.
+// suspectedLoss is an apparent loss of log messages (rule 9). Reading is blocked until the stored checkpoint
+// has been read. If that shows another owner ahead, the messages may just have been purged or erased, and
+// this owner restarts from there without an alarm.
 type suspectedLoss struct {
 	alarm Alarm
-	// unprocessed tells that messages from before had been read and not taken: of a log
-	// that has lost its tail, nobody knows which of them it still has.
+	// unprocessed reports that earlier messages were still waiting. After a lost tail, it is unknown which of
+	// them the log still holds.
 	unprocessed bool
 }
 
@@ -36,8 +35,8 @@ func (lr *logReader) confirmLoss(stored *Checkpoint) {
 		return
 	}
 	lr.m.emit(a)
-	if a.Kind == LogTailLost && untaken { // what came since may have their sequences
-		lr.m.emit(LossNoticed{}) // who begins anew need not see that there was one
+	if a.Kind == LogTailLost && untaken { // newer messages may have reused their sequences
+		lr.m.emit(LossNoticed{}) // the next owner may not detect the loss
 		lr.m.giveUp()
 		return
 	}
@@ -54,8 +53,8 @@ func (lr *logReader) confirmLoss(stored *Checkpoint) {
 	lr.readBacklog()
 }
 
-// onOpened compares where reading begins with the cursor. After a lost tail
-// whatever sequence comes next is taken.
+// onOpened checks that the cursor's message is intact. After a lost tail, the next message is accepted
+// whatever its sequence.
 func (lr *logReader) onOpened(in LogOpened) {
 	if in.Reading != lr.reading {
 		return
@@ -77,8 +76,8 @@ func (lr *logReader) onOpened(in LogOpened) {
 	})
 }
 
-// gap reports whether messages between the last one read and the first one
-// that came are missing, which is looked into before it is read.
+// gap reports whether messages are missing between the checkpoint and the first message delivered. If so, it
+// puts msg in the backlog until the loss is confirmed.
 func (lr *logReader) gap(msg Message) bool {
 	if lr.rewound || lr.started || msg.Seq <= max(lr.read.seq, lr.m.eraser.edited)+1 || lr.m.without(RuleCursor) {
 		lr.rewound, lr.started = false, true

@@ -29,7 +29,8 @@ type Machine struct {
 	scans    int       // last scan ID
 	ranges   int       // last ReadRange ID
 
-	// The jobs. Each writes only its own fields, and changes another job through its methods.
+	// The jobs. Each writes only its own fields, and changes another job through that job's methods.
+	// They share two kinds of record: a user's [entry] and a message's [flight].
 	log         logReader
 	cache       userCache
 	rebuilder   rebuilder
@@ -48,7 +49,7 @@ type Machine struct {
 	drainer     drainer
 }
 
-// phase is how far the takeover has come.
+// phase is the stage of the machine's life: the steps of the takeover, then running and the drain.
 type phase uint8
 
 const (
@@ -84,9 +85,8 @@ func New(cfg Config) *Machine {
 	return m
 }
 
-// Step takes one input and returns what to do, in order. The slice is valid
-// until the next Step, and so is what a pointer in it leads to. An input that is
-// given by a pointer is not kept.
+// Step handles one input and returns the effects to carry out, in order. The slice, and any effect that it
+// points to, is valid until the next Step. An input passed by pointer is not retained.
 func (m *Machine) Step(in Input) []Effect {
 	m.out, m.delivers = m.out[:0], m.delivers[:0]
 	if m.phase == drained {
@@ -141,7 +141,7 @@ func (m *Machine) apply(in Input) {
 	}
 }
 
-// applyRare takes the inputs of takeover, rule changes and requests.
+// applyRare routes the inputs of the takeover, rule changes and requests.
 func (m *Machine) applyRare(in Input) {
 	switch in := in.(type) {
 	case Start:
@@ -200,7 +200,7 @@ func (m *Machine) applyRare(in Input) {
 	}
 }
 
-// settle does what any input may have made possible.
+// settle lets each job start the work that an input has made possible. Earlier jobs get spare capacity first.
 func (m *Machine) settle() {
 	if m.phase != running && m.phase != draining {
 		return
@@ -276,8 +276,8 @@ func rewind(back int64, instants ...*int64) {
 	}
 }
 
-// giveUp ends a machine that cannot go on from where it is: another owner is ahead, or the
-// log has lost what reading waits for.
+// giveUp stops a machine that cannot continue, because another owner is ahead or the log has lost messages
+// that it waits for.
 func (m *Machine) giveUp() {
 	m.eraser.abandon(every)
 	m.reconciler.abandon()

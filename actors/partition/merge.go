@@ -31,7 +31,7 @@ type merger struct {
 	unstored int             // transfers in all outboxes
 }
 
-// outgoing is a transfer on its way into a log.
+// outgoing is a transfer that is not yet stored, with the user and message that caused it.
 type outgoing struct {
 	transfer Transfer
 	revision uint64
@@ -39,15 +39,15 @@ type outgoing struct {
 	f        *flight
 }
 
-// outbox is what waits for one partition's log, in the order of positions.
+// outbox holds the transfers to one partition, in position order.
 type outbox struct {
 	queue     []outgoing
-	appending bool // the first
-	rounds    int  // checkpoint intervals for which it has been
+	appending bool // the first is being appended
+	rounds    int  // checkpoint intervals since that append began
 }
 
-// enqueue queues what a key gives others. A key that is being rebuilt gave it when
-// it was stepped first.
+// enqueue queues the transfers of one step. A rebuild's transfers are skipped, because the original steps
+// sent them.
 func (mg *merger) enqueue(e *entry, f *flight, ts []rules.EncodedTransfer) {
 	if e.phase == rebuilding {
 		return
@@ -55,7 +55,7 @@ func (mg *merger) enqueue(e *entry, f *flight, ts []rules.EncodedTransfer) {
 	for i := range ts {
 		token, err := subject.Encode(string(ts[i].To))
 		if err != nil {
-			continue // no such key can have a log
+			continue // an invalid key has no log
 		}
 		to := subject.Partition(token, mg.m.cfg.Partitions)
 		s := mg.outboxes[to]
@@ -81,8 +81,8 @@ func (mg *merger) enqueue(e *entry, f *flight, ts []rules.EncodedTransfer) {
 	}
 }
 
-// pump writes the next transfer into each log (rule 15): after the one
-// before it is stored, and when no message ahead of it can give another.
+// pump appends each outbox's next transfer, once the previous one is stored and no earlier message can cause
+// another (rule 15).
 func (mg *merger) pump() {
 	if mg.unstored == 0 {
 		return
@@ -126,7 +126,8 @@ func (mg *merger) onStored(in TransferStored) {
 	mg.m.cache.proceed(out.e)
 }
 
-// receive takes a transfer once, whoever writes it how often (rule 14).
+// receive delivers a transfer from the log to its recipient, unless it is a duplicate (rule 14) or the
+// recipient was erased (rule 19).
 func (mg *merger) receive(f *flight) {
 	t, err := DecodeTransfer(f.message.Payload)
 	if err != nil {
@@ -139,7 +140,7 @@ func (mg *merger) receive(f *flight) {
 	}
 	switch {
 	case t.Recalled() > mg.m.editor.active.Revision():
-		return // the change reads it
+		return // that revision's backfill will read it
 	case t.Recalled() > 0:
 	case mg.m.log.read.accepted.has(t) && !mg.m.without(RuleTakenOnce):
 		return
@@ -160,20 +161,18 @@ func (mg *merger) receive(f *flight) {
 	mg.m.cache.deliver(given.To, rules.Input{Kind: rules.TransferInput, At: f.at.logTime, Seq: f.at.seq, Transfer: given}, f)
 }
 
-// mayTransfer reports whether an input may make its key give something.
+// mayTransfer reports whether stepping an input of this kind can cause a transfer.
 func mayTransfer(kind rules.InputKind) bool {
 	return kind == rules.EventInput || kind == rules.TraitsInput || kind == rules.TransferInput
 }
 
-// stuckRounds is for how many checkpoint intervals a log may take no transfer
-// before an alarm says so.
+// stuckRounds is the number of checkpoint intervals that an append may take before it raises an alarm.
 const stuckRounds = 3
 
 func (s *outbox) stuck() bool { return s != nil && s.appending && s.rounds >= stuckRounds }
 
-// noteStuck tells of logs that take no transfers. Who has one for them can save
-// neither its key nor a checkpoint beyond it, and stops reading when too many
-// wait.
+// noteStuck raises an alarm for each log that accepts no transfers. A waiting transfer blocks its user's save
+// and the checkpoint, and too many pause reading.
 func (mg *merger) noteStuck() {
 	for to := range mg.m.cfg.Partitions {
 		s := mg.outboxes[to]

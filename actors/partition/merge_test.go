@@ -8,8 +8,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// TestStuckTransfersRaiseAnAlarm lets a log take nothing for some checkpoint
-// intervals: it is told once, and again after it went on.
+// TestStuckTransfersRaiseAnAlarm blocks a log for several checkpoint intervals. That raises one alarm, and
+// another if it is blocked again later.
 func TestStuckTransfersRaiseAnAlarm(t *testing.T) {
 	m := New(Config{Partitions: 2})
 	m.merger.outboxes[1] = &outbox{appending: true, queue: []outgoing{{f: &flight{}, e: &entry{}}, {f: &flight{}, e: &entry{}}}}
@@ -30,14 +30,14 @@ func TestStuckTransfersRaiseAnAlarm(t *testing.T) {
 		t.Errorf("got %d alarms, want 1", got)
 	}
 	m.Step(TransferStored{To: 1})
-	m.merger.outboxes[1].appending = true // as the next one is
+	m.merger.outboxes[1].appending = true // the next append has started
 	if got := alarms(10); got != 1 {
 		t.Errorf("stuck again: got %d alarms, want 1", got)
 	}
 }
 
-// TestRebuildTakesWhatWasTaken reads a transfer from a log again that came after
-// the link to an erased key had been forgotten, so that the key got it.
+// TestRebuildTakesWhatWasTaken checks that a rebuild, like the live run, accepts a transfer that arrived
+// after the record of its recipient's erasure had expired.
 func TestRebuildTakesWhatWasTaken(t *testing.T) {
 	const key, erased, keep = "u", 1000, 5000
 	set, err := rules.Compile(1, nil)
@@ -61,8 +61,8 @@ func TestRebuildTakesWhatWasTaken(t *testing.T) {
 	}
 }
 
-// TestChangeReadsNoLinkFromBeforeErasure has a change of rules read the log of a key that was
-// erased, or is being. By a link from before it, what the key did since would be another's.
+// TestChangeReadsNoLinkFromBeforeErasure backfills a key whose erasure is finished or in progress. A link
+// from before the erasure must be skipped, or the key's later events would go to another user.
 func TestChangeReadsNoLinkFromBeforeErasure(t *testing.T) {
 	const key, erased = "u", 1000
 	set, err := rules.Compile(1, nil)
@@ -75,7 +75,7 @@ func TestChangeReadsNoLinkFromBeforeErasure(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		erase  func(*Machine)
-		linked int64 // when the key signed in
+		linked int64 // time of the identity merge
 		want   int
 	}{
 		{"before one that is over", over, erased, 0}, {"after it", over, erased + 1, 1},
@@ -96,8 +96,8 @@ func TestChangeReadsNoLinkFromBeforeErasure(t *testing.T) {
 	}
 }
 
-// TestChangePassesOverOldTransfers has a change of rules meet a transfer in the log. One that
-// was given before all that is read has come a second time: its link is older than it seems.
+// TestChangePassesOverOldTransfers checks that a backfill skips a transfer that was caused before its span.
+// That is a duplicate, whose link is older than its place in the log suggests.
 func TestChangePassesOverOldTransfers(t *testing.T) {
 	const key, now, span = "u", 10_000_000, 1000
 	set, err := rules.Compile(1, nil)
@@ -119,8 +119,8 @@ func TestChangePassesOverOldTransfers(t *testing.T) {
 	}
 }
 
-// TestCaughtUpWithTransfers: what waits for another partition's log keeps nobody who
-// takes over from being ready, and what is not yet stepped does.
+// TestCaughtUpWithTransfers checks that an unstepped input keeps a new owner from being ready, and that a
+// transfer waiting for another log does not.
 func TestCaughtUpWithTransfers(t *testing.T) {
 	for _, c := range []struct {
 		name           string

@@ -12,18 +12,18 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Transfer is a message in a partition's log by which a key of this or of
-// another partition gives a key something. Sender and position name it: whoever
-// steps the message from which it follows again writes the same.
+// Transfer is a log message that carries a link or history from one key to another, in the same or another
+// partition. Sender and Position identify it, so every owner that steps the causing message writes the same
+// transfer.
 type Transfer struct {
 	Sender   int // the partition whose owner wrote it
 	Position membership.Position
 	Payload  []byte // see [rules.RuleSet.DecodeTransfer]
 }
 
-// AppendTransfer appends a transfer to the log of the partition To, until it is
-// stored there: [TransferStored]. Before it that log has every revision that
-// the sender's has, with how long its messages are kept.
+// AppendTransfer appends a transfer to the log of partition To, retrying until it is stored:
+// [TransferStored]. The driver first appends any revisions up to Revision that the log lacks, with the
+// retention Keep (rule 22).
 type AppendTransfer struct {
 	To       int
 	Transfer Transfer
@@ -70,7 +70,7 @@ func DecodeTransfer(payload []byte) (*Transfer, error) {
 	return t, nil
 }
 
-// decode reads what is given, for a session under a rule set.
+// decode decodes the payload for a user under a rule set.
 func (t *Transfer) decode(set *rules.RuleSet) (*rules.Transfer, error) {
 	given, err := set.DecodeTransfer(t.Payload)
 	if err == nil {
@@ -79,8 +79,7 @@ func (t *Transfer) decode(set *rules.RuleSet) (*rules.Transfer, error) {
 	return given, err
 }
 
-// GivenTo returns to whom the payload of a transfer message gives something,
-// empty if it cannot be read.
+// GivenTo returns the recipient of a transfer message, or "" if the payload is undecodable.
 func GivenTo(payload []byte) membership.UserKey {
 	t, err := DecodeTransfer(payload)
 	if err != nil {
@@ -93,21 +92,21 @@ func GivenTo(payload []byte) membership.UserKey {
 	return given.To
 }
 
-// Taken is the last transfer that a partition took from a sender.
+// Taken is the position of the last transfer accepted from a sender.
 type Taken struct {
 	Sender   int
 	Position membership.Position
 }
 
-// acceptedSet holds one for each sender, in their order. It is never changed in place,
-// since every place in the log has its own.
+// acceptedSet holds one [Taken] per sender, sorted. Log positions share it, so the reader's set is never
+// changed in place.
 type acceptedSet []Taken
 
 func (ts acceptedSet) search(sender int) (int, bool) {
 	return slices.BinarySearchFunc(ts, sender, func(t Taken, sender int) int { return t.Sender - sender })
 }
 
-// has reports whether a transfer was taken before.
+// has reports whether a transfer was already accepted.
 func (ts acceptedSet) has(t *Transfer) bool {
 	i, ok := ts.search(t.Sender)
 	return ok && t.Position.Compare(ts[i].Position) <= 0
@@ -123,10 +122,9 @@ func (ts acceptedSet) with(t *Transfer) acceptedSet {
 	return append(out, ts[i:]...)
 }
 
-// duplicate reports whether a recorded message is a transfer that was taken before, and else
-// takes it, in place: who reads the log again has taken of its own. One that was given at or
-// before since, an instant before which nothing is read, was taken there, or is of no
-// interest. What was recalled may come twice.
+// duplicate reports whether a backfill or rebuild must skip a recorded transfer. Otherwise it adds the
+// transfer in place, so the caller needs a set of its own. A transfer caused at or before since, where
+// reading began, is a duplicate or irrelevant. Recalls may repeat and are never skipped.
 func (ts *acceptedSet) duplicate(msg *Message, since int64) bool {
 	if msg.Kind != TransferMessage {
 		return false

@@ -38,7 +38,7 @@ type publisher struct {
 // restore continues from the checkpoint's last transition and loss count.
 func (pb *publisher) restore(c *Checkpoint) { pb.last, pb.losses = c.Transition, c.Losses }
 
-// publish queues a transition for its register.
+// publish queues a transition on its membership record. The transition holds f until it is stored or skipped.
 func (pb *publisher) publish(e *entry, f *flight, t *membership.Transition) {
 	if pb.m.without(RulePosition) && f != nil {
 		t.Position.At, t.Position.Seq = f.at.logTime, f.at.seq
@@ -47,7 +47,7 @@ func (pb *publisher) publish(e *entry, f *flight, t *membership.Transition) {
 	pb.expectAck(e)
 	r := e.recordFor(t.Audience, t.Shadow)
 	if e.phase == rebuilding && r.Kind == membership.NoTransition && r.first == nil {
-		r.mustRead = true // most of it is there
+		r.mustRead = true // most of a rebuild's transitions are already stored
 	}
 	r.queue(&publication{transition: t, f: f})
 	if !r.busy() {
@@ -55,9 +55,8 @@ func (pb *publisher) publish(e *entry, f *flight, t *membership.Transition) {
 	}
 }
 
-// publishNext settles the head of the queue by what is known of the register
-// (rule 2): at or before the register's position it is already published; of
-// the register's own kind it is no change; else it is published as n + 1.
+// publishNext skips queued transitions that the record already covers (rule 2), and publishes the first other
+// one as n + 1.
 func (pb *publisher) publishNext(e *entry, r *memberRecord) {
 	for r.first != nil {
 		p := r.first
@@ -85,8 +84,8 @@ func (pb *publisher) publishNext(e *entry, r *memberRecord) {
 	}
 }
 
-// onPublished takes an acknowledgement. A refusal or a doubt is settled by
-// reading the register and deciding again (rule 3).
+// onPublished handles the result of a publish. After a refusal or doubt, it reads the record to decide again
+// (rule 3).
 func (pb *publisher) onPublished(in Published) {
 	e, r := pb.findAttempt(in.Register, in.Attempt)
 	if r == nil {
@@ -114,14 +113,14 @@ func (pb *publisher) onPublished(in Published) {
 	pb.m.cache.proceed(e)
 }
 
-// readRecord reads a register before its first publication goes on.
+// readRecord reads a membership record on behalf of its first queued transition.
 func (pb *publisher) readRecord(e *entry, r *memberRecord) {
 	pb.attempts++
 	r.first.attempt = pb.attempts
 	pb.m.emit(ReadRegister{Register: r.key(e), Attempt: pb.attempts})
 }
 
-// onRegisterRead adopts what the register holds and decides again.
+// onRegisterRead adopts the record's last message and decides again.
 func (pb *publisher) onRegisterRead(in RegisterRead) {
 	e, r := pb.findAttempt(in.Register, in.Attempt)
 	if r == nil {
@@ -141,13 +140,13 @@ func (pb *publisher) onRegisterRead(in RegisterRead) {
 			pb.dequeue(e, r)
 		}
 	}
-	r.Sequence = sequence // which a publish must expect, even of an erased message
+	r.Sequence = sequence // a publish must expect it, even if that message is erased
 	pb.reportMove(e.key, &r.Register, false)
 	pb.publishNext(e, r)
 	pb.m.cache.proceed(e)
 }
 
-// findAttempt returns the register that attempt is under way for.
+// findAttempt returns the record that waits for an attempt, or nil if the response is stale.
 func (pb *publisher) findAttempt(key RegisterKey, attempt uint64) (*entry, *memberRecord) {
 	e := pb.m.cache.entries[key.Key]
 	if e == nil || attempt == 0 {
@@ -160,7 +159,7 @@ func (pb *publisher) findAttempt(key RegisterKey, attempt uint64) (*entry, *memb
 	return e, &e.records[i]
 }
 
-// dequeue takes the head of the queue out: it is stored, or need not be.
+// dequeue removes the record's first transition, which is stored or skipped.
 func (pb *publisher) dequeue(e *entry, r *memberRecord) {
 	p := r.first
 	r.first = p.next
@@ -204,19 +203,17 @@ func (pb *publisher) forgetLast(key membership.UserKey) {
 	}
 }
 
-// Move tells that a key is, or is not, a member of an audience, by what its
-// register holds. Who applies all of them knows the members of the partition,
-// once [Status.Counted] is set: a move may come more than once, and the last one
-// counts. So nothing about them is stored, and what crashes, replays or hands
-// over cannot make the number wrong.
+// Move reports whether a key is a member of an audience, according to its membership record. Once
+// [Status.Counted] is set, applying all moves gives the partition's members. Moves may repeat, and the last
+// one counts. So member counts need no storage, and crashes, replays and rebalances cannot skew them.
 type Move struct {
 	Audience membership.AudienceKey
-	Shadow   bool // of a shadow, which only those hear of who ask for shadows
+	Shadow   bool // the audience is a shadow, which only subscribers to shadows see
 	Key      membership.UserKey
 	Member   bool
 	Since    int64 // of a member: when it entered, Unix milliseconds
-	Stored   bool  // the transition has just been stored; else it was found
-	ByTime   bool  // time alone brought it about
+	Stored   bool  // the transition was just stored, rather than found in a snapshot or record
+	ByTime   bool  // a deadline caused it
 }
 
 // Membership is an audience that a key is in.
@@ -226,7 +223,7 @@ type Membership struct {
 	Since    int64 // Unix milliseconds
 }
 
-// reportMove tells what a key's register holds.
+// reportMove passes a record's membership to [Config.Moved].
 func (pb *publisher) reportMove(key membership.UserKey, r *Register, stored bool) {
 	if pb.m.cfg.Moved == nil {
 		return
@@ -237,7 +234,7 @@ func (pb *publisher) reportMove(key membership.UserKey, r *Register, stored bool
 	})
 }
 
-// reportErased tells that an erased key is in no audience.
+// reportErased reports that an erased key has left all audiences.
 func (pb *publisher) reportErased(e *entry) {
 	for i := range e.records {
 		r := e.records[i].Register

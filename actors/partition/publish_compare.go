@@ -11,17 +11,16 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Disagreement is a key whose snapshot and registers tell of different
-// memberships, with the registers that say it is a member.
+// Disagreement is a key whose snapshot and membership records disagree. Registers lists the records that say
+// it is a member.
 type Disagreement struct {
 	Key       membership.UserKey
 	Registers []RegisterKey
 }
 
-// Comparison finds the keys whose snapshots tell of other memberships than
-// their registers do, for one who reads first all registers of a partition and
-// then all snapshots. It holds only what the registers say to be open: each key once, and
-// 8 bytes for each membership.
+// Comparison finds the keys whose snapshots disagree with their membership records. The caller passes all
+// records of a partition, then all snapshots. It keeps only open records, those that end with an entry: each
+// key once, and 8 bytes per membership.
 type Comparison struct {
 	open      keyindex.Map  // the first of each key's links
 	links     []openLink    // the first is unused, so that 0 ends a list
@@ -30,18 +29,19 @@ type Comparison struct {
 	found     []Disagreement
 }
 
-// openLink is one of a key's open registers.
+// openLink is a node in the list of a key's open records.
 type openLink struct {
-	audience uint32 // index in Comparison.audiences; 0 once the register is no longer open
+	audience uint32 // index in Comparison.audiences; 0 once the record is no longer open
 	next     uint32 // index in Comparison.links
 }
 
-// NewComparison returns one that has seen nothing.
+// NewComparison returns an empty comparison.
 func NewComparison() *Comparison {
 	return &Comparison{links: make([]openLink, 1), audiences: make([]RegisterKey, 1), numbers: make(map[RegisterKey]uint32)}
 }
 
-// Register takes the kind of a register's last message. It may come again.
+// Register notes the kind of a membership record's last message. A later call for the same record replaces
+// it.
 func (c *Comparison) Register(r RegisterKey, last membership.TransitionKind) {
 	key, audience := string(r.Key), c.number(r)
 	first, _ := c.open.Get(key)
@@ -58,7 +58,7 @@ func (c *Comparison) Register(r RegisterKey, last membership.TransitionKind) {
 	}
 }
 
-// number returns the index of the register's audience, which it adds if necessary.
+// number returns the index of the record's audience, which it adds if necessary.
 func (c *Comparison) number(r RegisterKey) uint32 {
 	r.Key = ""
 	n, ok := c.numbers[r]
@@ -69,7 +69,7 @@ func (c *Comparison) number(r RegisterKey) uint32 {
 	return n
 }
 
-// registers returns a key's open registers in the order in which they came.
+// registers returns a key's open records in the order in which they were added.
 func (c *Comparison) registers(key membership.UserKey, first int64) (open []RegisterKey) {
 	for i := first; i != 0; i = int64(c.links[i].next) {
 		if n := c.links[i].audience; n != 0 {
@@ -80,8 +80,8 @@ func (c *Comparison) registers(key membership.UserKey, first int64) (open []Regi
 	return open
 }
 
-// Snapshot takes a key's stored snapshot, or its beginning without the session's
-// state. One that cannot be decoded disagrees.
+// Snapshot compares a key's stored snapshot, which may be truncated before the state. An undecodable one
+// disagrees.
 func (c *Comparison) Snapshot(key membership.UserKey, data []byte) {
 	d := decoder{Decoder: msgpack.NewDecoder(bytes.NewReader(data))}
 	s := d.upToState(len(data))

@@ -11,7 +11,7 @@ import (
 func (pb *publisher) onTailChecked(in TransitionChecked) {
 	if !in.Intact {
 		pb.noteLoss()
-		if !in.Removed { // else a register that holds less than it should tells of the loss
+		if !in.Removed { // otherwise detectLoss raises the alarm, if a record does lack data
 			pb.m.emit(Alarm{
 				Kind: TransitionsLost, Seq: pb.last.Sequence,
 				Detail: "TRANSITIONS no longer holds the last acknowledged transition; rereading membership records",
@@ -22,13 +22,12 @@ func (pb *publisher) onTailChecked(in TransitionChecked) {
 	pb.verified = pb.last.Sequence
 }
 
-// detectLoss reports whether the register holds less than is known to have
-// been stored in it. An owner that took over after the loss was noticed, and
-// after a checkpoint that no longer shows it, finds out here (rule 10).
+// detectLoss reports whether a record holds less than is known to have been stored in it. This is how an
+// owner finds a loss that its starting checkpoint no longer shows (rule 10).
 func (pb *publisher) detectLoss(e *entry, r *memberRecord, last Register) bool {
 	behind := last.Position.Compare(r.Position) < 0
 	if last.Sequence == 0 {
-		behind = r.Kind == membership.Entered // exits are forgotten, entries never
+		behind = r.Kind == membership.Entered // exits expire, entries never do
 	}
 	if !behind || r.Kind == membership.NoTransition || pb.m.without(RuleTransitionsTail) {
 		return false
@@ -47,10 +46,9 @@ func (pb *publisher) detectLoss(e *entry, r *memberRecord, last Register) bool {
 	return true
 }
 
-// mayBeLost reports whether the stream may hold something else at a sequence
-// that a snapshot names: the snapshot is older than the last loss that was
-// noticed, or an earlier life took it after the last checkpoint, so that what
-// it saw acknowledged may be lost unnoticed.
+// mayBeLost reports whether a sequence that a snapshot names may have been lost or reused. That is so if the
+// snapshot predates the last detected loss, or if an earlier owner saw the sequence acknowledged after its
+// last checkpoint, which the takeover could not verify.
 func (pb *publisher) mayBeLost(s *Snapshot, sequence uint64) bool {
 	if pb.m.without(RuleTransitionsTail) {
 		return false
@@ -58,9 +56,8 @@ func (pb *publisher) mayBeLost(s *Snapshot, sequence uint64) bool {
 	return s.Losses < pb.losses || s.Life != pb.m.life && sequence > pb.verified
 }
 
-// noteLoss has every register read again before its next publish: the sequence
-// it is known by may hold another transition now. What is still to be replayed is
-// decided again in any case.
+// noteLoss requests a reconciliation, and marks every record to be read before its next publish, because its
+// sequence may have been reused. Messages still to be replayed derive their transitions again anyway.
 func (pb *publisher) noteLoss() {
 	pb.losses++
 	pb.m.reconciler.request(pb.m.log.caughtUp)
@@ -73,9 +70,8 @@ func (pb *publisher) noteLoss() {
 	}
 }
 
-// adoptAfterLoss adopts a register of a stream that lost its tail (rule 10). If its
-// kind is not the one the session last published, that transition is
-// published again, once.
+// adoptAfterLoss adopts a record from a stream that may have lost its tail (rule 10). If the record lacks the
+// user's last published transition and is of the other kind, that transition is published again, once.
 func (pb *publisher) adoptAfterLoss(e *entry, r *memberRecord, last Register) {
 	known := r.Register
 	if last.Sequence == 0 && known.N > 0 {

@@ -31,39 +31,29 @@ type reconciler struct {
 	uncompared bool // see Checkpoint.Uncompared
 }
 
-// reconciliation compares the registers with the sessions (rule 25). After a
-// loss of power the log may have lost messages whose transitions are stored,
-// and the transitions stream some that no session decides again. Nobody's next
-// message need ever touch such a register.
-//
-// What only sessions in memory know is saved first: who is in neither snapshots nor
-// registers would not be found. Then the bus finds the keys of which these two tell
-// different memberships; that may be because somebody is just saving them. So each
-// of them is given a place in the log, a tick, up to which its session has stepped
-// all there is. What the session holds when nothing of it is unacknowledged is then
-// what its registers have to say, unless another owner is ahead. A register that
-// says otherwise gets one transition, at the session's place.
+// reconciliation is the progress of one run.
 type reconciliation struct {
 	ids         []uint64 // requests that it answers
-	scan        int      // of the CompareRegisters under way
+	scan        int      // ID of its CompareRegisters
 	found       []Disagreement
-	firstMarker uint64  // the first Place that may be its own; 0 until all is found
-	f           *flight // at the place
-	left        int     // keys begun and not ended
-	repaired    int     // differences
-	sawLoss     bool    // that registers hold less than was stored was noted
+	firstMarker uint64  // lowest marker number that it may use; 0 until the comparison is complete
+	f           *flight // its marker
+	left        int     // users in progress
+	repaired    int     // records repaired
+	sawLoss     bool    // a record that lost data has raised an alarm
 }
 
-// reconcilePhase is how far an entry has come.
+// reconcilePhase is an entry's stage in a reconciliation.
 type reconcilePhase uint8
 
 const (
 	notReconciling reconcilePhase = iota
-	awaitingState                 // until the session tells what it holds
-	repairing                     // until that is in the registers
+	awaitingState                 // until its memberships are captured
+	repairing                     // until its records match them
 )
 
-// onReconcile begins, or has the one answer that has not begun to look.
+// onReconcile adds the request to the next reconciliation. A running one may already have missed the
+// difference.
 func (rc *reconciler) onReconcile(in Reconcile) {
 	if !rc.m.steady() {
 		rc.m.emit(Reconciled{ID: in.ID, Unavailable: true})
@@ -73,17 +63,17 @@ func (rc *reconciler) onReconcile(in Reconcile) {
 	rc.request(true)
 }
 
-// savedFirst reports whether the snapshots have all that sessions held when a
-// reconciliation was asked for, and has them saved.
+// savedFirst starts the checkpoint round that must precede a reconciliation, and reports whether it has
+// finished.
 func (rc *reconciler) savedFirst() bool {
-	if rc.saveFirst && rc.m.checkpoints.round == nil { // one that is under way began before
+	if rc.saveFirst && rc.m.checkpoints.round == nil { // a running round began before the request
 		rc.m.checkpoints.startRound()
 		rc.saveFirst, rc.saveRound = false, rc.m.checkpoints.round
 	}
 	return !rc.saveFirst && (rc.m.checkpoints.round == nil || rc.m.checkpoints.round != rc.saveRound)
 }
 
-// pump goes on with it as far as it can.
+// pump starts a requested reconciliation, or continues the current one.
 func (rc *reconciler) pump() {
 	if !rc.m.steady() || rc.m.without(RuleReconcile) {
 		return
@@ -116,8 +106,7 @@ func (rc *reconciler) finish(unavailable bool) {
 	}
 }
 
-// abandon tells who asked that this owner does not go on. What it has
-// begun it ends.
+// abandon answers all requests as unavailable. Repairs that have begun are still finished.
 func (rc *reconciler) abandon() {
 	for _, id := range rc.ids {
 		rc.m.emit(Reconciled{ID: id, Unavailable: true})
@@ -128,8 +117,8 @@ func (rc *reconciler) abandon() {
 	}
 }
 
-// onRegistersCompared takes what was found. A session in hand may know better
-// than its snapshot that a register is ahead of it.
+// onRegistersCompared collects the disagreements. At the end it adds the users in memory with a record that
+// is ahead of their state, which their snapshots may not show.
 func (rc *reconciler) onRegistersCompared(in RegistersCompared) {
 	r := rc.current
 	if r == nil || r.scan != in.Scan || r.firstMarker > 0 {
@@ -147,13 +136,13 @@ func (rc *reconciler) onRegistersCompared(in RegistersCompared) {
 	r.firstMarker = rc.m.eraser.markers + 1
 }
 
-// needsMarker reports whether a reconciliation waits for its place.
+// needsMarker reports whether the reconciliation waits for its marker.
 func (r *reconciliation) needsMarker() bool {
 	return r != nil && r.firstMarker > 0 && r.f == nil && len(r.found) > 0
 }
 
-// startUser has a key's session step up to the place, and then tell what it holds. One
-// that is being erased takes nothing from there any more, and its registers go as well.
+// startUser steps a user up to the marker, after which proceed captures their memberships. A user being
+// erased is skipped: their input is held, and their records will be deleted.
 func (rc *reconciler) startUser(r *reconciliation, d *Disagreement) {
 	if e := rc.m.cache.entries[d.Key]; e != nil && e.erasure != nil {
 		return
@@ -170,7 +159,7 @@ func (rc *reconciler) startUser(r *reconciliation, d *Disagreement) {
 	r.left++
 }
 
-// proceed takes an entry's next step once something under way has ended.
+// proceed advances an entry's reconciliation after a step or write has finished.
 func (rc *reconciler) proceed(e *entry) {
 	switch {
 	case e.reconcile == awaitingState:
@@ -183,9 +172,9 @@ func (rc *reconciler) proceed(e *entry) {
 	}
 }
 
-// onCaptured has each register of a key read, and say what the session holds. The
-// session is quiet, and has stepped all up to its place: whatever it decided is
-// at or before that in its registers, and whatever comes is after.
+// onCaptured queues the user's actual membership on each of their records, to be published if a fresh read
+// differs. The user has nothing unacknowledged, so all earlier transitions are at or before the captured
+// position and all later ones after it.
 func (rc *reconciler) onCaptured(e *entry, in *Captured) {
 	if e.reconcile != awaitingState || in.Memberships == nil {
 		return
@@ -226,12 +215,12 @@ func compareMembership(t membership.Transition, r Register) int {
 	return -1
 }
 
-// noteDifference counts a register that is given what it lacks.
+// noteDifference counts a repaired record and raises an alarm.
 func (rc *reconciler) noteDifference(e *entry, r *memberRecord) {
 	if rc.current != nil {
 		rc.current.repaired++
 	}
-	if rc.uncompared { // owners of another evaluation went on from its checkpoint
+	if rc.uncompared { // expected if owners of another evaluation version ran past their checkpoint
 		return
 	}
 	rc.m.emit(Alarm{

@@ -7,28 +7,27 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// memberRecord is one of an active key's registers: what is known of its last
-// message, and the publications waiting for their turn. At most one is under
-// way, so that a session waits only before a second transition of the same
-// register. There is one for each user and audience, so it is kept small.
+// memberRecord is an active user's membership record for one audience: its last known message and the
+// transitions that wait for it. One is in progress at a time, so a transition waits only for earlier ones of
+// the same record. There is one per user and audience, so the struct is kept small.
 type memberRecord struct {
 	Register
 	mustRead bool                      // read before the first publish (rule 10)
-	decided  membership.TransitionKind // by the session last, as far as this owner saw
+	decided  membership.TransitionKind // the state's last transition, as far as this owner has seen
 	first    *publication              // nil if none waits
 }
 
-// publication is a decided transition on its way into its register.
+// publication is a transition in a record's queue.
 type publication struct {
 	transition *membership.Transition
 	f          *flight
-	attempt    uint64       // of its publish, or of the read before it, that is under way; 0 if none
-	next       *publication // of the same register
-	repairs    bool         // a register that differs from its session; noted once it is published
+	attempt    uint64       // ID of its unanswered Publish or ReadRegister; 0 if none
+	next       *publication // in the same record's queue
+	repairs    bool         // if published, it counts as a repair
 }
 
-// restoredRecord is a register as a snapshot has it. Of one that was ahead of its session that says
-// what the session held (see onCaptured); n tells the register's own kind.
+// restoredRecord converts a snapshot's record. If the record was ahead of the state, the snapshot has the
+// state's kind (see [userCache.onCaptured]), and the parity of N gives the record's own.
 func restoredRecord(r Register) memberRecord {
 	known := memberRecord{Register: r}
 	switch {
@@ -44,7 +43,7 @@ func restoredRecord(r Register) memberRecord {
 	return known
 }
 
-// queue has a publication wait for those before it.
+// queue appends a publication to the record's queue.
 func (r *memberRecord) queue(p *publication) {
 	last := &r.first
 	for *last != nil {
@@ -53,11 +52,11 @@ func (r *memberRecord) queue(p *publication) {
 	*last = p
 }
 
-// busy reports whether something is under way for the register.
+// busy reports whether a publish or read of the record is unanswered.
 func (r *memberRecord) busy() bool { return r.first != nil && r.first.attempt != 0 }
 
-// effect completes an effect by what is known of the message behind it. The
-// message that only made a deadline noticed is not the one.
+// effect adds the causing message's timestamp and trace to e. A message that merely fired a deadline is not
+// the cause.
 func (p *publication) effect(e Publish) Publish {
 	if p.f != nil && p.f.message.Seq == p.transition.Position.Seq {
 		e.Stored, e.Trace = p.f.message.Time, p.f.message.Trace
@@ -65,12 +64,12 @@ func (p *publication) effect(e Publish) Publish {
 	return e
 }
 
-// recordFor returns the entry's register, adding an unknown one. The pointer
-// is valid until the next call.
+// recordFor returns the entry's record for an audience, adding it if necessary. The pointer is valid until
+// the next call.
 func (e *entry) recordFor(audience membership.AudienceKey, shadow bool) *memberRecord {
 	i, ok := slices.BinarySearchFunc(e.records, Register{Audience: audience, Shadow: shadow}, compareRecord)
 	if !ok {
-		if n := len(e.records); n == cap(e.records) { // few more will come
+		if n := len(e.records); n == cap(e.records) { // grow slowly: a user gains few records
 			e.records = append(make([]memberRecord, 0, n+1+n/8), e.records...)
 		}
 		e.records = slices.Insert(e.records, i, memberRecord{Register: Register{Audience: audience, Shadow: shadow}})
@@ -92,13 +91,12 @@ func (r *memberRecord) key(e *entry) RegisterKey {
 	return RegisterKey{Audience: r.Audience, Key: e.key, Shadow: r.Shadow}
 }
 
-// published reports whether a transition at p is in the register already.
+// published reports whether the record already covers position p.
 func (r *memberRecord) published(p membership.Position) bool {
 	return r.Kind != membership.NoTransition && p.Compare(r.Position) <= 0
 }
 
-// last is the kind of the register's last message. An empty one stands like
-// one that was exited.
+// last returns the kind of the record's last message. An empty record counts as exited.
 func (r *memberRecord) last() membership.TransitionKind {
 	if r.Kind == membership.NoTransition {
 		return membership.Exited
@@ -106,15 +104,14 @@ func (r *memberRecord) last() membership.TransitionKind {
 	return r.Kind
 }
 
-// ahead reports whether the register's last message is not what the session
-// decided last: it was published by an owner that is ahead, or by one whose log
-// has lost its tail since.
+// ahead reports whether the record's last message differs from the state's last transition. It was then
+// published by an owner that is ahead, or by one whose log has since lost its tail.
 func (r *memberRecord) ahead() bool {
 	return r.decided != membership.NoTransition && r.decided != r.last()
 }
 
-// adopt takes over what the register holds. An empty one was purged after an
-// exit: it goes on with its n.
+// adopt takes over the record's stored last message. An empty record has expired after an exit, and keeps its
+// N.
 func (r *memberRecord) adopt(last Register) {
 	if last.Sequence == 0 {
 		r.Sequence = 0

@@ -197,7 +197,7 @@ func (s *script) input(t *testing.T, word string, a args) partition.Input {
 	return request(t, word, key, a)
 }
 
-// request is what somebody asks for.
+// request parses the inputs that are clients' requests.
 func request(t *testing.T, word string, key membership.UserKey, a args) partition.Input {
 	t.Helper()
 	switch word {
@@ -212,7 +212,7 @@ func request(t *testing.T, word string, key membership.UserKey, a args) partitio
 	return nil
 }
 
-// compared has found nothing, or one key with an open register, and maybe more.
+// compared builds a comparison batch that is empty, or has one key with an open record.
 func compared(register partition.RegisterKey, a args) partition.Input {
 	in := partition.RegistersCompared{Scan: int(a.int("scan", 0)), Done: a["more"] == ""}
 	if register.Key != "" {
@@ -221,7 +221,7 @@ func compared(register partition.RegisterKey, a args) partition.Input {
 	return in
 }
 
-// captured tells a membership only if one is named, or none is said to be held.
+// captured builds a [partition.Captured], with memberships only if the line specifies them.
 func captured(key membership.UserKey, a args) partition.Input {
 	in := partition.Captured{
 		Key: key, State: []byte("state"), AppliedAt: a.int("at", 0), AppliedSeq: a.uint("seq"),
@@ -259,7 +259,7 @@ func checkpointRead(a args) partition.Input {
 	return partition.CheckpointRead{Checkpoint: c}
 }
 
-// evaluation is this build's unless another is named.
+// evaluation returns the line's evaluation version, by default this build's.
 func evaluation(a args) int { return int(a.int("evaluation", rules.EvaluationVersion)) }
 
 func ruleSetRead(t *testing.T, a args) partition.Input {
@@ -345,8 +345,7 @@ func (s *script) message(word string, a args) *partition.Message {
 	return m
 }
 
-// stored gives back what the machine saved last for the key, or a record
-// taken at another position.
+// stored returns the key's last saved snapshot, or one at another position.
 func (s *script) stored(a args) []byte {
 	switch a["data"] {
 	case "none":
@@ -389,7 +388,7 @@ func stepped(key membership.UserKey, a args) partition.Input {
 	return in
 }
 
-// position is that of a transfer, as it is printed.
+// position parses a transfer's position as scripts print it.
 func position(a args) membership.Position {
 	p, err := membership.ParsePosition(a["position"])
 	if err != nil {
@@ -398,7 +397,7 @@ func position(a args) membership.Position {
 	return p
 }
 
-// link is a transfer to key: it was somebody's until an instant.
+// link encodes a link transfer to key with the given time.
 func link(key string, until int64) []byte {
 	set, err := rules.Compile(0, nil)
 	if err != nil {

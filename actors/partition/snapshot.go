@@ -11,20 +11,20 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Snapshot is one key's record: its session's state with the position it was
-// taken at, and what the key's registers held.
+// Snapshot is one user's stored record: their state, the position of that state, and their membership
+// records.
 type Snapshot struct {
-	AppliedAt  int64  // log time of the last input applied, Unix milliseconds
+	AppliedAt  int64  // ingestion time of the last input applied, Unix milliseconds
 	AppliedSeq uint64 // its sequence
 	Next       int64  // next deadline, Unix milliseconds; membership.Never if none
-	Silent     int64  // since when the key is silent, log time in Unix milliseconds; membership.Never while something holds it
+	Silent     int64  // ingestion time from which the key counts as inactive, Unix milliseconds; membership.Never while it must not expire
 	Revision   uint64 // of the rule set the state was encoded under
-	Evaluation int    // by which it was decided, and encoded
-	Losses     uint64 // Checkpoint.Losses then
+	Evaluation int    // the version that evaluated and encoded it
+	Losses     uint64 // Checkpoint.Losses at the capture
 	Life       int64  // Start.Now of the machine that took it, Unix milliseconds
 	Registers  []Register
 	State      []byte
-	Trail      []byte // where the key's latest messages lie in the log, for who looks back. The machine only carries it
+	Trail      []byte // log positions of the key's latest messages, for explanations; opaque to the machine
 }
 
 // Later reports whether s was taken after d, by applied position.
@@ -36,9 +36,8 @@ func (s *Snapshot) applied() membership.Position {
 	return membership.Position{At: s.AppliedAt, Seq: s.AppliedSeq}
 }
 
-// Register is what is known of one register's last message. The zero
-// Sequence means that the register holds none; N, Kind and Position then
-// still tell the last one known, if there was one.
+// Register is the last known message of a membership record. Sequence is 0 if the record is empty; N, Kind
+// and Position then still describe its last known message, if any.
 type Register struct {
 	Audience membership.AudienceKey
 	Sequence uint64 // in the transitions stream
@@ -49,15 +48,12 @@ type Register struct {
 	Kind     membership.TransitionKind
 }
 
-// Forgettable reports whether a stored snapshot may be removed (rule 11): at the
-// stored checkpoint, which was read before the snapshot, the key had been silent
-// for so long.
+// Forgettable reports whether a stored snapshot has expired (rule 11): at the stored checkpoint, which must
+// be read before the snapshot, the key had been inactive for the given time.
 //
-// The removal needs no place in the log, and the machine need not know of it.
-// What the key sent up to the checkpoint is in the snapshot; and whatever comes
-// to the key after the checkpoint finds it silent for long enough to be
-// forgotten by its session, whoever runs that, with the snapshot or without. A
-// snapshot that has replaced this one must stay: it is removed by revision.
+// Deleting it needs no log position and no notice to the machine. The snapshot covers the key's messages up
+// to the checkpoint. Any later message finds the state expired and resets it, on any owner, with or without
+// the snapshot. The caller must delete by revision, so that a newer snapshot stays.
 func Forgettable(snapshot []byte, stored *Checkpoint, silent audience.Millis) bool {
 	d := decoder{Decoder: msgpack.NewDecoder(bytes.NewReader(snapshot))}
 	s := d.head()
@@ -71,15 +67,14 @@ var ErrSnapshot = errors.New("snapshot record cannot be decoded")
 // versions it does not know.
 const snapshotVersion = 2
 
-// registersMax bounds what a record may say its registers count, so that a
-// damaged one cannot make the reader allocate without limit.
+// registersMax bounds a snapshot's count of membership records, so that a damaged one cannot cause an
+// unbounded allocation.
 const registersMax = 200_000
 
-// The record is a MessagePack array: version, evaluation, next deadline, revision,
-// silent since, applied time, applied sequence, losses, life, registers, state. What
-// a scan tells comes first, so that [DecodeSnapshotHead] need not read the state.
-// Behind the array may follow the trail, as a byte string: builds that do not know it
-// do not read on, and nothing is decided by it.
+// A snapshot is a MessagePack array: version, evaluation, next deadline, revision, inactive since, applied
+// time, applied sequence, losses, life, membership records, state. The state is last so that
+// [DecodeSnapshotHead] can skip it. The trail may follow the array as a byte string; older builds ignore it,
+// and it affects no decision.
 const (
 	snapshotFields = 11
 	registerFields = 9
@@ -125,7 +120,7 @@ func encodeRegister(e *msgpack.Encoder, r *Register) {
 	must(e.EncodeString(string(r.Cause)))
 }
 
-// must holds that writing to a bytes.Buffer does not fail.
+// must asserts that a write to a bytes.Buffer succeeded.
 func must(err error) {
 	if err != nil {
 		panic(fmt.Sprintf("partition: encoding a snapshot to memory: %v", err))
@@ -143,13 +138,13 @@ func DecodeSnapshot(data []byte) (*Snapshot, error) {
 	}
 	if rest.Len() > 0 {
 		if s.Trail = d.bytes(rest.Len()); d.err != nil {
-			s.Trail = nil // what cannot be read is as good as none
+			s.Trail = nil // an undecodable trail counts as missing
 		}
 	}
 	return s, nil
 }
 
-// upToState reads all of a record of so many bytes but the session's state.
+// upToState reads the fields before the state. size is the record's length.
 func (d *decoder) upToState(size int) *Snapshot {
 	s := d.head()
 	s.AppliedAt, s.AppliedSeq, s.Losses, s.Life = d.int(), d.uint(), d.uint(), d.int()
@@ -164,8 +159,7 @@ func (d *decoder) upToState(size int) *Snapshot {
 	return s
 }
 
-// DecodeSnapshotHead reads what a scan tells of a record, but for its key. The
-// error wraps [ErrSnapshot].
+// DecodeSnapshotHead reads a record's [SnapshotHead], without Key. The error wraps [ErrSnapshot].
 func DecodeSnapshotHead(data []byte) (SnapshotHead, error) {
 	d := decoder{Decoder: msgpack.NewDecoder(bytes.NewReader(data))}
 	s := d.head()
@@ -220,7 +214,7 @@ func (d *decoder) register() Register {
 	return r
 }
 
-// cause reads a cause, as the text that all registers share.
+// cause reads a cause and interns the known ones.
 func (d *decoder) cause() membership.Cause {
 	read := membership.Cause(d.string())
 	for _, known := range [...]membership.Cause{
@@ -295,8 +289,8 @@ func (d *decoder) bytes(limit int) []byte {
 	return b
 }
 
-// DecodeSnapshotState returns the session's state in a record, without copying it. If data is
-// only the start of a record, so is the state. The error wraps [ErrSnapshot].
+// DecodeSnapshotState returns the user state in a record, without copying it. If data is truncated, so is the
+// state. The error wraps [ErrSnapshot].
 func DecodeSnapshotState(data []byte) ([]byte, error) {
 	rest := bytes.NewReader(data)
 	d := decoder{Decoder: msgpack.NewDecoder(rest)}

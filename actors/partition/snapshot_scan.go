@@ -28,9 +28,9 @@ func (sc *scanner) start() {
 	}
 }
 
-// onScanned takes the deadlines of keys that nothing later is known of.
-// One of a key that was stepped and has none any more may come back by it: it
-// costs a tick in vain.
+// onScanned takes deadlines and memberships from a batch of the takeover scan, unless newer ones are known.
+// It may restore the obsolete deadline of a user who was stepped and evicted meanwhile, which only costs a
+// tick.
 func (sc *scanner) onScanned(in SnapshotsScanned) {
 	for i := range in.Heads {
 		h := &in.Heads[i]
@@ -39,7 +39,7 @@ func (sc *scanner) onScanned(in SnapshotsScanned) {
 		switch {
 		case gone || sc.m.cache.entries[h.Key] != nil || sc.m.eraser.loadIfErased(h):
 		case h.Unusable && !sc.m.without(RuleRebuild):
-			sc.m.cache.entry(h.Key) // rebuilt, it tells its deadline
+			sc.m.cache.entry(h.Key) // the rebuild finds its deadline
 		case !h.Unusable && h.Evaluation != sc.m.cfg.Evaluation:
 			sc.m.upgrader.enqueue(h.Key)
 		case !h.Unusable:
@@ -54,7 +54,7 @@ func (sc *scanner) onScanned(in SnapshotsScanned) {
 	}
 }
 
-// reportMembers tells the memberships of a key that nothing later is known of.
+// reportMembers reports a scanned key's memberships, unless the key was loaded meanwhile.
 func (sc *scanner) reportMembers(h *SnapshotHead) {
 	if _, known := sc.loaded.Get(string(h.Key)); known || sc.m.cfg.Moved == nil {
 		return
@@ -64,8 +64,8 @@ func (sc *scanner) reportMembers(h *SnapshotHead) {
 	}
 }
 
-// onLoaded tells what a snapshot says of its key's registers. Whatever the scan
-// for deadlines finds of the key later is older.
+// onLoaded reports the memberships in a loaded snapshot. They supersede the takeover scan's result for the
+// key.
 func (sc *scanner) onLoaded(key membership.UserKey, registers []Register) {
 	if sc.takeoverScan != 0 {
 		sc.loaded.Set(string(key), 0)
@@ -82,30 +82,28 @@ func (sc *scanner) onErased(key membership.UserKey) {
 	}
 }
 
-// savedKeys knows which keys may have a snapshot, so that none is read for those that are
-// new: by a hash of each that the scan for deadlines has found, or that this machine has
-// saved or loaded since.
+// savedKeys is the set of keys that may have a snapshot, so that a new key costs no read. It holds a hash of
+// each key that the takeover scan found, or that this machine has saved or loaded since.
 //
-// What another owner saved since then is not among them, and need not be. All that it
-// can know of such a key lies after the checkpoint that this machine began at, so it
-// comes to the key's session here as well: as if its snapshot had been read in vain at
-// the time of the scan. Once this machine has loaded it, what it holds comes no more. Nor
-// does what new conditions begin with, if another owner has brought a change of rules to the
-// key: so the scan for that adds what it finds.
+// It may lack keys that another owner saved later. That is safe: their messages all follow this machine's
+// starting checkpoint, so it steps them too, as if it had read no snapshot at the time of the scan. There are
+// two exceptions. Messages covered by a snapshot that this machine has loaded are not stepped again, so loads
+// add their key. And only the snapshot has the backfill of a change that another owner applied, so sweeps add
+// the keys that they find.
 //
-// Expired snapshots are purged without the machine's knowledge, so a rescan replaces the hashes
-// now and then. The argument above holds for it too, because it begins with the keys that have
-// an entry: their snapshots may still be on their way.
+// Expired snapshots are purged without notice to the machine, so a rescan periodically replaces the set. The
+// same argument holds for it, because it starts with the keys that have an entry, whose snapshots may still
+// be in transit.
 type savedKeys struct {
 	hashes   keyindex.HashSet
-	complete bool // a scan has told every key
+	complete bool // a scan has reported every key
 
 	scannedAt  int64 // wall clock at the end of the last scan
-	scannedLen int   // hashes then
+	scannedLen int   // number of hashes then
 
-	rescan    int              // the scan under way, 0 if there is none
+	rescan    int              // ID of the current rescan; 0 if none
 	rescanSeq uint64           // the last message read when it began
-	fresh     keyindex.HashSet // what it has found, and what was added meanwhile
+	fresh     keyindex.HashSet // keys that it found, and keys added meanwhile
 }
 
 func (s *savedKeys) add(key membership.UserKey) {
@@ -116,7 +114,7 @@ func (s *savedKeys) add(key membership.UserKey) {
 	}
 }
 
-// lacks reports whether key surely has no snapshot that matters.
+// lacks reports whether the key's snapshot need not be read.
 func (s *savedKeys) lacks(key membership.UserKey) bool {
 	return s.complete && !s.hashes.Contains(shortHash(key))
 }

@@ -7,10 +7,10 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Status is a machine at one instant.
+// Status describes a machine at one instant.
 type Status struct {
 	Running  bool // the log is being read
-	Caught   bool // what was in the log when reading began is done
+	Caught   bool // every message that the log held when reading began is done
 	Counted  bool // [Config.Moved] has been told of every member
 	Draining bool
 	Paused   bool
@@ -18,48 +18,47 @@ type Status struct {
 	Seq        uint64 // last message read
 	Goal       uint64 // the log's last message when reading began
 	LogTime    int64  // Unix milliseconds
-	Revision   uint64 // of the rule set in force
+	Revision   uint64 // of the active rule set
 	Applying   uint64 // the oldest active revision whose transitions are not all stored; 0 if none
 	Checkpoint Checkpoint
 
 	Undone         int   // messages read and not done
-	Held           int   // inputs waiting for their session
-	Sessions       int   // keys in hand: being loaded, active or being passivated
-	Packed         int   // keys that are not, with their snapshot in memory
+	Held           int   // inputs waiting for their user's actor
+	Sessions       int   // users that are loading, active or being passivated
+	Packed         int   // passivated users whose snapshot is in memory
 	Saved          int   // keys that may have a snapshot
-	Dirty          int   // keys stepped since they were saved, at most
-	Unacknowledged int   // transitions on their way
-	Giving         int   // transfers on their way into logs
-	Stuck          []int // partitions whose logs have taken none of them for long
+	Dirty          int   // upper bound of the users stepped since they were saved
+	Unacknowledged int   // transitions, rejections and transfers not yet stored
+	Giving         int   // transfers not yet stored
+	Stuck          []int // partitions whose logs have accepted no transfer for several checkpoint intervals
 	Deadlines      int   // keys with a deadline, active or not
-	Sweeps         int   // rule changes not yet brought to every key
+	Sweeps         int   // rule changes that have not reached every user
 
 	Upgrade UpgradeStatus
 	Replay  ReplayStatus
 }
 
-// UpgradeStatus is how far this evaluation has come with deciding everybody anew.
+// UpgradeStatus is the progress of re-evaluating all users under a new evaluation version.
 type UpgradeStatus struct {
 	UnderWay bool
-	Keys     int // found so far that another evaluation had decided
-	Left     int // of them, not begun
+	Keys     int // users of another version found so far
+	Left     int // those of them not yet loaded
 }
 
-// ReplayStatus is how far the log has been read again for a change of rules. The
-// keys are taken some at a time if there are very many, and the log is read once for
-// each time, while nothing new is read.
+// ReplayStatus is the progress of a backfill. With very many keys, the log is read once per range of keys,
+// and live messages wait.
 type ReplayStatus struct {
-	Revision uint64  // that waits for it; 0 if none does
-	Seq      uint64  // last message read again, this time
-	Below    uint64  // the message that puts the revision in force: the end
-	Ahead    bool    // the revision is not in the log yet, and nothing waits
-	Keys     float64 // for how much of the keys all of it is done, 0 to 1
+	Revision uint64  // that the backfill is for; 0 if none is running
+	Seq      uint64  // last message read in this pass
+	Below    uint64  // end of the range: the rules message
+	Ahead    bool    // the revision is not in the log yet, so live messages do not wait
+	Keys     float64 // fraction of the keys that is finished, 0 to 1
 }
 
-// Rules is the rule set in force, nil before there is one.
+// Rules returns the active rule set, or nil early in the takeover.
 func (m *Machine) Rules() *rules.RuleSet { return m.editor.active }
 
-// Status tells where the machine stands. It costs nothing to ask.
+// Status returns the machine's status. It is cheap to call.
 func (m *Machine) Status() Status {
 	s := Status{
 		Running: m.phase == running, Caught: m.log.caughtUp, Counted: m.phase >= running && m.log.caughtUp && m.scanner.takeoverScan == 0,
@@ -117,8 +116,8 @@ func (m *Machine) Busy(key membership.UserKey) bool {
 // unsavedMax bounds the hashes of an [Unsaved], so that its JSON fits into a message.
 const unsavedMax = 80_000
 
-// Unsaved is the set of a partition's keys whose stored snapshot may lack something that
-// the partition has read. It may also contain other keys.
+// Unsaved is the set of a partition's keys whose stored snapshot may lack a message that the partition has
+// read. It may also contain other keys.
 type Unsaved struct {
 	Hashes []uint32 `json:"hashes,omitempty"` // sorted
 	All    bool     `json:"all,omitempty"`    // there are too many to list

@@ -8,8 +8,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 )
 
-// TestReplayStatus follows how far a log is read again, with room for one
-// session at a time.
+// TestReplayStatus follows the progress of a backfill that has room for one temporary state.
 func TestReplayStatus(t *testing.T) {
 	s := &script{snapshots: map[string][]byte{}}
 	for _, step := range []struct {
@@ -38,7 +37,7 @@ func TestReplayStatus(t *testing.T) {
 	}
 }
 
-// TestReplayStatusKeys follows a replay that takes the keys some at a time.
+// TestReplayStatusKeys follows a backfill that is split into key ranges.
 func TestReplayStatusKeys(t *testing.T) {
 	text, err := os.ReadFile("testdata/backfill_slices.txt")
 	if err != nil {

@@ -2,13 +2,13 @@ package partition
 
 import "github.com/usher-audiences/usher/rules"
 
-// The takeover goes in the order of rule 7: the checkpoint, whether the
-// transitions stream still has its tail, the rule set in force there, and then
-// the log. The deadlines of all snapshots are read meanwhile: a session fires
-// its own before it takes a message, at their exact instants, and the index of
-// deadlines only serves to notice those of sessions that take none. A machine
-// that ends before it has all of them leaves the snapshots as they are, and
-// the next one finds the same deadlines there.
+// The takeover follows rule 7. It reads the checkpoint, then the erasure list, checks the tail of the
+// transitions stream, loads the checkpoint's rule set, and starts reading the log.
+//
+// The scan for deadlines runs beside the reading. That is safe because a user's state fires its own due
+// deadlines, at their exact times, before it takes a message; the timer index matters only for users without
+// messages. If the machine stops before the scan ends, the next owner finds the same deadlines in the
+// snapshots.
 
 func (m *Machine) onStart(in Start) {
 	if m.phase != notStarted {

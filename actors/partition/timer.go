@@ -24,9 +24,9 @@ type timers struct {
 	lead      *clockLead // nil unless ingestion time is ahead of the clock
 }
 
-// fireDue delivers a tick to the keys that have a deadline at or before the
-// flight's log time, earliest first, within the budget. It carries the sequence below
-// the message's own, so that what the message itself brings to the key comes after.
+// fireDue delivers a tick to each user with a deadline up to the flight's ingestion time, earliest first and
+// within the budget. The tick carries the message's sequence minus one, so that it precedes the message's own
+// input.
 func (tm *timers) fireDue(f *flight) {
 	for range tm.m.log.deadlineBudget() {
 		key, ok := tm.due(f.at.logTime)
@@ -38,12 +38,12 @@ func (tm *timers) fireDue(f *flight) {
 	}
 }
 
-// tickTimeout is after how long, in milliseconds, a tick that has not come back
-// through the log is given up and appended again.
+// tickTimeout is the time, in milliseconds, after which a tick that has not come back through the log is
+// appended again.
 const tickTimeout = 1000
 
-// appendRetry is how long, in milliseconds, after a tick that could not be
-// appended the next is tried, or a checkpoint in doubt that an erasure needs.
+// appendRetry is the delay, in milliseconds, before retrying a tick, or an erasure's checkpoint, whose write
+// is in doubt.
 const appendRetry = 100
 
 func (tm *timers) rewindClock(back int64) {
@@ -57,9 +57,7 @@ func (tm *timers) onClock() {
 	tm.trackLead()
 }
 
-// pump appends a tick to the log when a deadline is due by the wall clock and
-// no message has carried log time there, one at a time; else it has itself
-// woken at the next deadline.
+// pump appends a tick if a deadline is due by the wall clock, and arms the timer for the next one.
 func (tm *timers) pump() {
 	if tm.m.phase != running || !tm.m.log.opened || tm.m.backfiller.current.blocks() {
 		return
@@ -88,7 +86,7 @@ func (tm *timers) pump() {
 	tm.arm(at)
 }
 
-// arm has the machine woken at an instant, or earlier.
+// arm requests a [Clock] at or before an instant.
 func (tm *timers) arm(at int64) {
 	if at < tm.armed {
 		tm.armed = at
@@ -107,9 +105,8 @@ func (tm *timers) onTickAppended(in TickAppended) {
 	}
 }
 
-// onTick takes a tick back from the log. Reading it has advanced log time;
-// one that was stored before its deadline, by another clock, is appended again
-// later by the difference (rule 13).
+// onTick handles a tick from the log; reading it has already advanced ingestion time. If the server's clock
+// stamped it before its deadline, the next tick is delayed by the difference (rule 13).
 func (tm *timers) onTick(f *flight) {
 	var b tickBody
 	err := json.Unmarshal(f.message.Payload, &b)
@@ -128,17 +125,16 @@ func (tm *timers) onTick(f *flight) {
 	}
 }
 
-// A clock that is ahead for a moment takes log time along, which never goes back. It
-// would stand still until the clock has come there. So an owner that finds it ahead has
-// it go on by ticks that say how late it is, at nine tenths of the clock's speed, until
-// the clock has caught up. What happens meanwhile counts by how old it was when it was
-// stored ([Occurred]). All of that is in the log, so that a replay finds the same.
+// Ingestion time never goes back, so after a server's clock was briefly ahead it would stand still until the
+// clock caught up. Instead, the owner appends ticks that carry a time, which advances at 90% of the clock's
+// speed until the two meet. Events keep the age that they had when they were stored ([Occurred]). All of this
+// is in the log, so a replay gives the same result.
 
-// LeadMax is how far, in milliseconds, log time may be ahead of the clock that stamps
-// the messages before anything is done about it: so far it stands still.
+// LeadMax is the largest lead, in milliseconds, of ingestion time over the server's clock for which ingestion
+// time simply stands still.
 const LeadMax = 5000
 
-// LogTime is log time at a message, by what it was before, in Unix milliseconds.
+// LogTime returns the ingestion time at a message, given that of the previous one, in Unix milliseconds.
 func LogTime(before int64, m *Message) int64 {
 	at := max(before, m.Time/int64(time.Millisecond))
 	if m.Kind != TickMessage || !bytes.Contains(m.Payload, []byte(`"now"`)) {
@@ -151,8 +147,8 @@ func LogTime(before int64, m *Message) int64 {
 	return max(at, b.Now)
 }
 
-// Occurred is when something happened that a message has a timestamp of, in log time:
-// that is as old as it was when the message was stored.
+// Occurred returns the event time for a message's timestamp. While ingestion time leads by more than
+// [LeadMax], it adds the lead, so that the event keeps its age.
 func Occurred(timestamp, logTime int64, m *Message) int64 {
 	lead := logTime - m.Time/int64(time.Millisecond)
 	if timestamp == membership.Never || lead <= LeadMax {
@@ -161,17 +157,17 @@ func Occurred(timestamp, logTime int64, m *Message) int64 {
 	return timestamp + lead
 }
 
-// leadStep is how far, in milliseconds, log time may fall behind itself while it goes on
-// by ticks: so much too early are exits of who comes just before one.
+// leadStep is the interval, in milliseconds, of the ticks that advance a leading ingestion time. An event
+// just before such a tick can have its exit this much too early.
 const leadStep = 1000
 
-// clockLead is where log time, being ahead, began to go on by itself.
+// clockLead is the point from which ticks advance a leading ingestion time.
 type clockLead struct {
-	wall    int64 // by the clock
-	logTime int64 // then
+	wall    int64 // wall clock
+	logTime int64 // ingestion time at that instant
 }
 
-// trackLead notices that log time is ahead, or is no more. The clock was just told.
+// trackLead starts or ends a lead after the wall clock was updated.
 func (tm *timers) trackLead() {
 	switch {
 	case tm.m.log.read.logTime-tm.m.now <= LeadMax:
@@ -181,10 +177,10 @@ func (tm *timers) trackLead() {
 	}
 }
 
-// at is log time by the clock's.
+// at converts wall-clock time to ingestion time.
 func (l *clockLead) at(wall int64) int64 { return l.logTime + (wall-l.wall)*9/10 }
 
-// when is when log time comes to an instant, by the clock.
+// when converts ingestion time to wall-clock time. Without a lead they are equal.
 func (l *clockLead) when(logTime int64) int64 {
 	if l == nil || logTime == membership.Never {
 		return logTime

@@ -7,19 +7,17 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// timerIndex knows the next deadline of every key of the partition. A key with an entry has it
-// there, so that an event needs no lookup. All other keys, which may be millions, are in a
-// compact queue. No key is in both.
+// timerIndex holds the next deadline of every key of the partition. A key with an entry has it there, so that
+// an event needs no lookup. All other keys, which may be millions, are in a compact queue. No key is in both.
 type timerIndex struct {
 	active timerHeap
 	idle   keyindex.Queue
 }
 
-// timer is an entry's deadline. One that moves later stays queued where it was, and is moved
-// when it comes up.
+// timer is an entry's deadline. A postponed deadline keeps its place in the heap until it reaches the top.
 type timer struct {
 	at     int64 // the deadline; membership.Never if there is none
-	queued int64 // <= at; where it stands in the heap
+	queued int64 // the heap's sort key; <= at
 	slot   int   // index in the heap plus one; 0 if it is not there
 }
 

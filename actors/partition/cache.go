@@ -116,7 +116,7 @@ func (uc *userCache) onSnapshotRead(in SnapshotRead) {
 		uc.m.scanner.saved.add(e.key)
 		s, err := DecodeSnapshot(in.Data)
 		if err != nil {
-			if h, unusable := DecodeSnapshotHead(in.Data); unusable == nil { // perhaps an erased snapshot whose parts are deleted
+			if h, headErr := DecodeSnapshotHead(in.Data); headErr == nil { // perhaps an erased snapshot whose parts are deleted
 				head := &Snapshot{AppliedAt: h.Applied.At, AppliedSeq: h.Applied.Seq}
 				if s := uc.m.eraser.unlessErased(e, head); s != head {
 					uc.activate(e, s)

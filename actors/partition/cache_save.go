@@ -35,7 +35,8 @@ func (uc *userCache) onCaptured(in Captured) {
 	}
 	s := &Snapshot{
 		AppliedAt: in.AppliedAt, AppliedSeq: in.AppliedSeq,
-		Next: in.Next, Silent: in.Silent, Revision: in.Revision, Evaluation: uc.m.cfg.Evaluation, State: in.State, Trail: in.Trail, Losses: uc.m.publisher.losses, Life: uc.m.life,
+		Next: in.Next, Silent: in.Silent, Revision: in.Revision, Evaluation: uc.m.cfg.Evaluation,
+		State: in.State, Trail: in.Trail, Losses: uc.m.publisher.losses, Life: uc.m.life,
 	}
 	if uc.m.without(RuleSilent) && s.Next == membership.Never {
 		s.Silent = min(s.Silent, s.AppliedAt)

@@ -107,7 +107,8 @@ func (cp *checkpointer) startRound() {
 // wanted reports whether a checkpoint at a position would add to the stored one: it is later, or differs in
 // its erasures or evaluation status.
 func (cp *checkpointer) wanted(at logPos) bool {
-	if cp.recordAt(at).Later(cp.stored) || cp.m.eraser.checkpointStale() || at.evaluation != cp.stored.Evaluation || cp.m.reconciler.uncompared != cp.stored.Uncompared {
+	if cp.recordAt(at).Later(cp.stored) || cp.m.eraser.checkpointStale() ||
+		at.evaluation != cp.stored.Evaluation || cp.m.reconciler.uncompared != cp.stored.Uncompared {
 		return true
 	}
 	for _, x := range cp.m.eraser.byKey { // the order does not matter
@@ -120,7 +121,12 @@ func (cp *checkpointer) wanted(at logPos) bool {
 
 // recordAt returns the checkpoint for a position, without Erasing.
 func (cp *checkpointer) recordAt(at logPos) Checkpoint {
-	return Checkpoint{Seq: at.seq, Time: at.timestamp, LogTime: at.logTime, Revision: at.revision, Evaluation: at.evaluation, Uncompared: cp.m.reconciler.uncompared, Transition: cp.m.publisher.last, Losses: cp.m.publisher.losses, Taken: at.accepted, Nobody: cp.m.eraser.unlisted, Dropped: cp.m.eraser.dropped.from(at.seq)}
+	return Checkpoint{
+		Seq: at.seq, Time: at.timestamp, LogTime: at.logTime, Revision: at.revision, Taken: at.accepted,
+		Evaluation: at.evaluation, Uncompared: cp.m.reconciler.uncompared,
+		Transition: cp.m.publisher.last, Losses: cp.m.publisher.losses,
+		Nobody: cp.m.eraser.unlisted, Dropped: cp.m.eraser.dropped.from(at.seq),
+	}
 }
 
 // markDirty notes that the user's state differs from their snapshot.
@@ -273,8 +279,8 @@ const (
 
 // read queues a read of the stored checkpoint. Reads run one at a time, so each caller's result was read
 // after its call.
-func (cp *checkpointer) read(who readPurpose) {
-	cp.readers = append(cp.readers, who)
+func (cp *checkpointer) read(purpose readPurpose) {
+	cp.readers = append(cp.readers, purpose)
 	if len(cp.readers) == 1 {
 		cp.m.emit(ReadCheckpoint{})
 	}
@@ -285,19 +291,19 @@ func (cp *checkpointer) onRead(stored *Checkpoint) {
 	if len(cp.readers) == 0 {
 		return
 	}
-	who := cp.readers[0]
+	purpose := cp.readers[0]
 	if cp.readers = cp.readers[1:]; len(cp.readers) > 0 {
 		cp.m.emit(ReadCheckpoint{})
 	}
 	switch {
-	case who == forRebuild:
+	case purpose == forRebuild:
 		cp.m.rebuilder.onCheckpointRead(stored)
-	case who == forSave:
+	case purpose == forSave:
 		cp.m.cache.onCheckpointRead(stored)
 	case cp.m.phase != running:
-	case who == forBackfill:
+	case purpose == forBackfill:
 		cp.m.backfiller.onCheckpointRead(stored)
-	case who == forLoss:
+	case purpose == forLoss:
 		cp.m.log.confirmLoss(stored)
 	}
 }

@@ -67,7 +67,8 @@ func (dr *drainer) stopReading() {
 // their snapshots, and stop with the driver.
 func (dr *drainer) finish() {
 	switch {
-	case dr.m.phase != draining || dr.m.log.inFlight.len > dr.abandoned || dr.m.cache.held > 0 || dr.m.unacknowledged() > 0 || dr.m.checkpoints.round != nil:
+	case dr.m.phase != draining || dr.m.log.inFlight.len > dr.abandoned || dr.m.cache.held > 0 ||
+		dr.m.unacknowledged() > 0 || dr.m.checkpoints.round != nil:
 		return
 	case !dr.saved && (len(dr.m.checkpoints.dirty) > 0 || dr.m.checkpoints.wanted(dr.m.log.floor())):
 		dr.m.checkpoints.startFinalRound()

@@ -146,11 +146,11 @@ func (ed *editor) newChange(f *flight, set *rules.RuleSet) *change {
 
 // activate makes a change active, starts the sweep of its last key range, which is normally all keys, and
 // resumes reading.
-func (ed *editor) activate(c *change, of hashRange) {
+func (ed *editor) activate(c *change, keys hashRange) {
 	ed.blocked = nil
 	ed.active = c.rules
 	ed.m.log.setRevision(c.f, c.revision)
-	ed.m.sweeper.start(c, of)
+	ed.m.sweeper.start(c, keys)
 	ed.m.log.release(c.f)
 	ed.m.log.readBacklog()
 }

@@ -369,7 +369,8 @@ func (bf *backfiller) prepare(revision uint64) (ready bool) {
 	if r := bf.current; r != nil {
 		return r.phase == readAhead && !r.resting && bf.recalls[revision] == nil
 	}
-	if bf.m.log.read.seq == 0 || bf.m.now-bf.m.ruleSets.defined[revision] > int64(rules.Margin(bf.m.cfg.Keep))/2 && bf.m.ruleSets.byRevision[revision] != nil {
+	overdue := bf.m.now-bf.m.ruleSets.defined[revision] > int64(rules.Margin(bf.m.cfg.Keep))/2
+	if bf.m.log.read.seq == 0 || overdue && bf.m.ruleSets.byRevision[revision] != nil {
 		return true
 	}
 	if len(bf.m.sweeper.queue) > 0 || bf.m.rebuilder.current != nil {

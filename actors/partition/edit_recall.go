@@ -59,13 +59,13 @@ func (bf *backfiller) onRecalled(in Recalled) {
 	if err != nil || r == nil || r.set.Revision() != in.Revision || bf.m.without(RuleRecall) {
 		return
 	}
-	of := bf.recalls[in.Revision]
-	if of == nil {
-		of = &recallWait{}
-		bf.recalls[in.Revision] = of
+	wait := bf.recalls[in.Revision]
+	if wait == nil {
+		wait = &recallWait{}
+		bf.recalls[in.Revision] = wait
 	}
-	of.left++
-	of.awaitedBy(r.f)
+	wait.left++
+	wait.awaitedBy(r.f)
 	bf.outgoing = append(bf.outgoing, pendingRecall{in.Seq, AppendTransfer{To: subject.Partition(token, bf.m.cfg.Partitions), Keep: bf.m.cfg.Keep, Transfer: Transfer{
 		Sender: bf.m.cfg.Partition, Position: RecallPosition(in.Revision, in.Span), Payload: in.Payload,
 	}}})
@@ -106,13 +106,13 @@ func (r *recallWait) awaitedBy(f *flight) {
 }
 
 func (bf *backfiller) onRecallStored(revision uint64) {
-	of := bf.recalls[revision]
-	if of == nil {
+	wait := bf.recalls[revision]
+	if wait == nil {
 		return
 	}
-	if of.left--; of.left == 0 {
+	if wait.left--; wait.left == 0 {
 		delete(bf.recalls, revision)
-		bf.m.log.release(of.f)
+		bf.m.log.release(wait.f)
 	}
 }
 

@@ -79,25 +79,25 @@ type formerRuleSet struct {
 // needFormer queues the entry and returns nil.
 func (rs *ruleSetCache) needFormer(e *entry, s *Snapshot) *rules.RuleSet {
 	id := formerID{s.Revision, s.Evaluation}
-	of := rs.former[id]
-	if of == nil {
-		of = &formerRuleSet{}
-		rs.former[id] = of
+	former := rs.former[id]
+	if former == nil {
+		former = &formerRuleSet{}
+		rs.former[id] = former
 		rs.m.emit(ReadRuleSet{Revision: id.revision, Evaluation: id.evaluation})
 	}
-	if of.set == nil {
+	if former.set == nil {
 		e.loaded = s
-		of.waiting = append(of.waiting, e)
+		former.waiting = append(former.waiting, e)
 	}
-	return of.set
+	return former.set
 }
 
 func (rs *ruleSetCache) onFormerRead(set *rules.RuleSet) {
-	of := rs.former[formerID{set.Revision(), set.Evaluation()}]
-	if of == nil {
+	former := rs.former[formerID{set.Revision(), set.Evaluation()}]
+	if former == nil {
 		return
 	}
-	waiting := of.waiting
-	of.set, of.waiting = set, nil
+	waiting := former.waiting
+	former.set, former.waiting = set, nil
 	rs.m.cache.resumeLoads(waiting)
 }

@@ -40,8 +40,8 @@ type sweep struct {
 }
 
 // start delivers or defers a change for the users in memory, and queues a sweep for the others.
-func (sw *sweeper) start(c *change, of hashRange) {
-	s := &sweep{change: c, keyRange: of}
+func (sw *sweeper) start(c *change, keys hashRange) {
+	s := &sweep{change: c, keyRange: keys}
 	if c.backfill != nil {
 		s.unseen = make(map[membership.UserKey]struct{})
 		for key := range c.backfill.Keys() { // a set; the order does not matter
@@ -50,7 +50,7 @@ func (sw *sweeper) start(c *change, of hashRange) {
 	}
 	var busy []*entry
 	for _, e := range sw.m.cache.entries { // sorted below
-		if !of.has(e.key) {
+		if !keys.has(e.key) {
 			continue
 		}
 		delete(s.unseen, e.key)
@@ -63,7 +63,7 @@ func (sw *sweeper) start(c *change, of hashRange) {
 		sw.m.cache.deliver(e.key, c.input(e.key), c.f)
 	}
 	for e := sw.m.cache.lru.first; e != nil; e = e.next {
-		if of.has(e.key) && e.canDefer() {
+		if keys.has(e.key) && e.canDefer() {
 			e.behind = append(e.behind, c)
 			s.behind = append(s.behind, e)
 		}

@@ -28,14 +28,14 @@ func (lr *logReader) confirmLoss(stored *Checkpoint) {
 	if lr.suspected == nil {
 		return
 	}
-	a, untaken := lr.suspected.alarm, lr.suspected.unprocessed
+	a, unprocessed := lr.suspected.alarm, lr.suspected.unprocessed
 	lr.suspected = nil
 	if stored != nil && stored.Later(lr.m.checkpoints.recordAt(lr.read)) {
 		lr.m.giveUp()
 		return
 	}
 	lr.m.emit(a)
-	if a.Kind == LogTailLost && untaken { // newer messages may have reused their sequences
+	if a.Kind == LogTailLost && unprocessed { // newer messages may have reused their sequences
 		lr.m.emit(LossNoticed{}) // the next owner may not detect the loss
 		lr.m.giveUp()
 		return

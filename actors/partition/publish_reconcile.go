@@ -1,7 +1,6 @@
 package partition
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -206,13 +205,7 @@ func (rc *reconciler) onCaptured(e *entry, in *Captured) {
 }
 
 func compareMembership(t membership.Transition, r Register) int {
-	if c := cmp.Compare(t.Audience, r.Audience); c != 0 || t.Shadow == r.Shadow {
-		return c
-	}
-	if t.Shadow {
-		return 1
-	}
-	return -1
+	return compareRecord(memberRecord{Register: Register{Audience: t.Audience, Shadow: t.Shadow}}, r)
 }
 
 // noteDifference counts a repaired record and raises an alarm.

@@ -35,9 +35,9 @@ func (sc *scanner) onScanned(in SnapshotsScanned) {
 	for i := range in.Heads {
 		h := &in.Heads[i]
 		sc.saved.add(h.Key)
-		_, gone := sc.erased[h.Key]
+		_, erased := sc.erased[h.Key]
 		switch {
-		case gone || sc.m.cache.entries[h.Key] != nil || sc.m.eraser.loadIfErased(h):
+		case erased || sc.m.cache.entries[h.Key] != nil || sc.m.eraser.loadIfErased(h):
 		case h.Unusable && !sc.m.without(RuleRebuild):
 			sc.m.cache.entry(h.Key) // the rebuild finds its deadline
 		case !h.Unusable && h.Evaluation != sc.m.cfg.Evaluation:

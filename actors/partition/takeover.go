@@ -56,7 +56,7 @@ func (m *Machine) checkTransitions() {
 		m.emit(CheckTransition{Transition: t})
 		return
 	}
-	m.readRulesInForce()
+	m.readActiveRules()
 }
 
 func (m *Machine) onTransitionChecked(in TransitionChecked) {
@@ -64,10 +64,10 @@ func (m *Machine) onTransitionChecked(in TransitionChecked) {
 		return
 	}
 	m.publisher.onTailChecked(in)
-	m.readRulesInForce()
+	m.readActiveRules()
 }
 
-func (m *Machine) readRulesInForce() {
+func (m *Machine) readActiveRules() {
 	m.phase = readingRules
 	m.ruleSets.request(m.checkpoints.stored.Revision)
 }

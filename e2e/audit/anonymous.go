@@ -15,13 +15,13 @@ import (
 // expiryBounds returns the earliest and the latest instant at which the key expires as an
 // anonymous visitor, not before from. Both are membership.Never if it does not.
 func (k *keyAudit) expiryBounds(from int64) (earliest, latest int64) {
-	retention := int64(k.cfg.ForgetAnonymous[k.force.revision])
-	if retention == 0 || k.heard == 0 || k.backfill || k.forgotten || !k.isAnonymous() {
+	retention := int64(k.cfg.ForgetAnonymous[k.rules.revision])
+	if retention == 0 || k.lastMessageAt == 0 || k.backfill || k.expired || !k.isAnonymous() {
 		return membership.Never, membership.Never
 	}
-	floor, linger := max(k.heard+retention, from), int64(0)
-	earliest, latest = k.heard+k.idle, k.heard+k.idle
-	for key, d := range k.force.defs {
+	floor, linger := max(k.lastMessageAt+retention, from), int64(0)
+	earliest, latest = k.lastMessageAt+k.idle, k.lastMessageAt+k.idle
+	for key, d := range k.rules.defs {
 		a := k.audiences[key]
 		if a.member {
 			linger = max(linger, int64(d.Linger))
@@ -52,14 +52,14 @@ func (k *keyAudit) windowsEnd(c audience.Condition) (sure, possible int64) {
 	if span == 0 {
 		return 0, 0
 	}
-	for _, e := range slices.Concat(k.events, k.repeated, k.pasts[k.force.identity[c]]) {
-		if lookedFor(c, e) {
+	for _, e := range slices.Concat(k.events, k.duplicates, k.backfilled[k.rules.identity[c]]) {
+		if matchesAny(c, e) {
 			possible = max(possible, e.o+span)
 		}
 	}
 	if count, is := c.(*audience.Count); is && count.Since == nil && count.Per == nil && count.Within.This == "" {
 		for _, e := range k.matching(c, &count.Match) {
-			if e.o+span > max(k.heard, k.force.at) { // or it may have been dropped
+			if e.o+span > max(k.lastMessageAt, k.rules.at) { // or it may have been dropped
 				sure = max(sure, e.o+span)
 			}
 		}
@@ -99,16 +99,16 @@ func (k *keyAudit) expiry() int64 {
 // expire ends the key's memberships and its history.
 func (k *keyAudit) expire(at int64) {
 	k.place(at, 0)
-	for _, key := range k.force.order {
+	for _, key := range k.rules.order {
 		if a := k.audiences[key]; a.member {
 			from := len(k.out)
-			k.emit(key, a, membership.Exited, k.force.defs[key].Version, cause{word: membership.CauseExpired}, false)
+			k.emit(key, a, membership.Exited, k.rules.defs[key].Version, cause{word: membership.CauseExpired}, false)
 			for i := from; i < len(k.out); i++ { // none if it is held out
 				k.out[i].Because, k.out[i].TimeAlone = nil, false
 			}
 		}
 	}
-	next := k.anew(k.cfg, k.force, at, 0)
+	next := k.recreate(k.cfg, k.rules, at, 0)
 	next.now, next.position, next.refused = at, k.position, k.refused
 	*k = *next
 }

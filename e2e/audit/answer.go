@@ -15,33 +15,33 @@ func WithAnswers(cfg Config, log iter.Seq[Message]) (Verdict, error) {
 		return Verdict{}, err
 	}
 	logs := []*timeline{tl}
-	var fs []*family
-	byKey := make(map[membership.UserKey]*family)
+	var groups []*identityGroup
+	byKey := make(map[membership.UserKey]*identityGroup)
 	for _, s := range tl.order {
 		var key membership.UserKey
 		if s.source == nil {
 			key = s.body.key
-		} else if h := tl.sources[*s.source]; h.answer {
+		} else if h := tl.sources[*s.source]; h.response {
 			key = h.to
 		} else {
 			continue
 		}
 		if byKey[key] == nil {
-			byKey[key] = &family{logs: logs, keys: make(map[membership.UserKey]*keyAudit), steps: make([][]step, 1), alone: true}
-			fs = append(fs, byKey[key])
+			byKey[key] = &identityGroup{logs: logs, keys: make(map[membership.UserKey]*keyAudit), steps: make([][]step, 1), alone: true}
+			groups = append(groups, byKey[key])
 		}
 		byKey[key].steps[0] = append(byKey[key].steps[0], s)
 	}
-	judgeFamilies(logs, fs, nil)
+	auditGroups(logs, groups, nil)
 	return tl.verdict, nil
 }
 
-// takeAlone applies a message or an answer, and gives nothing to other keys.
-func (f *family) takeAlone(s *step) {
+// applyAlone applies a message or an answer, and gives nothing to other keys.
+func (f *identityGroup) applyAlone(s *step) {
 	if s.source == nil {
 		f.key(s.body.key, 0, s).apply(*s)
 		return
 	}
 	h := f.logs[0].sources[*s.source]
-	f.key(h.to, 0, s).take(gift{from: h.from, to: h.to, at: h.along.at}, s.at, s.message.Seq)
+	f.key(h.to, 0, s).receive(transfer{from: h.from, to: h.to, at: h.along.at}, s.at, s.message.Seq)
 }

@@ -55,7 +55,7 @@ func (vs *values) lower(defs []audience.Versioned) []audience.Versioned {
 		case *audience.AttributeRef:
 		default:
 			key := membership.AudienceKey(fmt.Sprintf("~%s.%s", d.Audience, field))
-			holder := &audience.Definition{Audience: key, When: remembering(v), Status: audience.Paused, Backfill: d.Backfill}
+			holder := &audience.Definition{Audience: key, When: conditionFor(v), Status: audience.Paused, Backfill: d.Backfill}
 			vs.holders[v], vs.sources[holder.When] = holder, v
 			out = append(out, audience.Versioned{Definition: holder})
 		}
@@ -99,8 +99,8 @@ func (vs *values) inputs(v *audience.Value) []string {
 	return slices.DeleteFunc(slices.Compact(words), func(name string) bool { return vs.attributes[name] == nil })
 }
 
-// remembering returns a condition that remembers what a value's source must.
-func remembering(v *audience.Value) audience.Condition {
+// conditionFor returns a condition that remembers what a value's source must.
+func conditionFor(v *audience.Value) audience.Condition {
 	if audience.PerOf(v.Of) != nil {
 		return v.Of
 	}
@@ -148,13 +148,13 @@ func parseFormula(text string) cel.Program {
 
 // attribute computes an attribute at now.
 func (k *keyAudit) attribute(name string) any {
-	return k.yield(k.force.values.attributes[name], readsAll)
+	return k.yield(k.rules.values.attributes[name], readsAll)
 }
 
 // yield computes a value at now.
 func (k *keyAudit) yield(v *audience.Value, reads reading) any {
 	if reads == readsTrusted {
-		v = k.force.values.trusted[v]
+		v = k.rules.values.trusted[v]
 	}
 	if audience.PerOf(v.Of) != nil {
 		return k.yieldGroups(v)
@@ -163,7 +163,7 @@ func (k *keyAudit) yield(v *audience.Value, reads reading) any {
 	case nil:
 		return k.yieldFormula(v, reads)
 	case *audience.AttributeRef:
-		return k.yield(k.force.values.attributes[of.Path], reads)
+		return k.yield(k.rules.values.attributes[of.Path], reads)
 	case *audience.Count:
 		return float64(len(k.eventsOf(v)))
 	case *audience.Aggregate:
@@ -189,7 +189,7 @@ func (k *keyAudit) yield(v *audience.Value, reads reading) any {
 
 // eventsOf returns the events that a count or an aggregate covers now.
 func (k *keyAudit) eventsOf(v *audience.Value) list {
-	c := k.force.values.holders[v].When.(*audience.Aggregate)
+	c := k.rules.values.holders[v].When.(*audience.Aggregate)
 	return k.counted(c, &c.Match, c.Within, c.Since)
 }
 
@@ -223,7 +223,7 @@ func (k *keyAudit) yieldGroups(v *audience.Value) any {
 }
 
 func (k *keyAudit) yieldSession(c *audience.SessionProperty) any {
-	open := k.open(k.now)
+	open := k.openSession(k.now)
 	if open == nil {
 		return missing
 	}
@@ -242,7 +242,7 @@ func (k *keyAudit) yieldSession(c *audience.SessionProperty) any {
 
 func (k *keyAudit) yieldFormula(v *audience.Value, reads reading) any {
 	variables := make(map[string]any)
-	for name, attribute := range k.force.values.attributes {
+	for name, attribute := range k.rules.values.attributes {
 		variables[name] = func() any { // computed when it is read
 			seen, err := each(k.yield(attribute, reads), double)
 			if err != nil {
@@ -251,7 +251,7 @@ func (k *keyAudit) yieldFormula(v *audience.Value, reads reading) any {
 			return seen
 		}
 	}
-	out, _, err := k.force.values.formulas[v].Eval(variables)
+	out, _, err := k.rules.values.formulas[v].Eval(variables)
 	if err != nil {
 		return missing
 	}
@@ -259,23 +259,23 @@ func (k *keyAudit) yieldFormula(v *audience.Value, reads reading) any {
 	return result
 }
 
-// uncertain reports whether a value depends on what may be lacking.
-func (k *keyAudit) uncertain(v *audience.Value) bool { return k.uncertainAs(v, readsAll) }
+// valueUncertain reports whether a value depends on what may be lacking.
+func (k *keyAudit) valueUncertain(v *audience.Value) bool { return k.valueUncertainAs(v, readsAll) }
 
-func (k *keyAudit) uncertainAs(v *audience.Value, reads reading) bool {
-	vs := &k.force.values
+func (k *keyAudit) valueUncertainAs(v *audience.Value, reads reading) bool {
+	vs := &k.rules.values
 	if reads == readsTrusted {
 		v = vs.trusted[v]
 	}
 	if holder := vs.holders[v]; holder != nil {
-		return k.depends(holder)
+		return k.dependsOnInexact(holder)
 	}
-	return slices.ContainsFunc(vs.inputs(v), func(name string) bool { return k.uncertainAs(vs.attributes[name], reads) })
+	return slices.ContainsFunc(vs.inputs(v), func(name string) bool { return k.valueUncertainAs(vs.attributes[name], reads) })
 }
 
 // carry fills in the data of a transition. A deleted audience carries nothing.
 func (k *keyAudit) carry(t *Expected) {
-	d, defined := k.force.defs[t.Audience]
+	d, defined := k.rules.defs[t.Audience]
 	if !defined {
 		return
 	}
@@ -289,7 +289,7 @@ func (k *keyAudit) carry(t *Expected) {
 		} else if field.TrustedOnly {
 			reads = readsTrusted
 		}
-		if k.uncertainAs(field.Value, reads) {
+		if k.valueUncertainAs(field.Value, reads) {
 			t.anyData = append(t.anyData, field.Name)
 		}
 		if v := k.yield(field.Value, reads); v != missing {

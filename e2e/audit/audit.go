@@ -62,9 +62,9 @@ type Expected struct {
 	membership.Published
 	// TimeAlone tells that no message was applied to the key since the
 	// register's transition before this one.
-	TimeAlone bool
-	anyVisit  bool     // which visit it is, and where that begins and ends, may not be certain
-	anyData   []string // fields that are not certain
+	TimeAlone  bool
+	anySession bool     // which visit it is, and where that begins and ends, may not be certain
+	anyData    []string // fields that are not certain
 }
 
 // Rejected is a message that must be set aside.
@@ -81,13 +81,13 @@ type Verdict struct {
 	// all logs that were judged together, in the first one's verdict.
 	Transfers []Difference
 	// Enrollments are those at the end of the log, and HeldOut the transitions that are not stored.
-	Enrollments []Enrollment
-	HeldOut     []HeldOut
-	Judged      []membership.UserKey // every key that had a message or a transfer, in any order
-	Keys        int
-	Messages    int
-	LogTime     int64 // at the end of the log
-	doubts      map[membership.UserKey]map[membership.AudienceKey][]doubt
+	Enrollments   []Enrollment
+	HeldOut       []HeldOut
+	Judged        []membership.UserKey // every key that had a message or a transfer, in any order
+	Keys          int
+	Messages      int
+	LogTime       int64 // at the end of the log
+	uncertainties map[membership.UserKey]map[membership.AudienceKey][]uncertainty
 }
 
 // step is one usable message in one key's history, or a transfer to it.
@@ -99,9 +99,9 @@ type step struct {
 	lost    bool    // a transfer whose step panicked
 }
 
-// found is where something stands that was recalled for a change of rules, and by which link
+// lateBackfill is where something stands that was recalled for a change of rules, and by which link
 // it came.
-type found struct {
+type lateBackfill struct {
 	seq   uint64
 	at    int64
 	along link
@@ -109,18 +109,18 @@ type found struct {
 
 // timeline is a partition's log, sorted by key.
 type timeline struct {
-	cfg       *Config
-	keys      []membership.UserKey
-	steps     map[membership.UserKey][]step
-	order     []step     // all of them, and the transfers
-	forces    []*inForce // the first is in force from the beginning
-	revisions map[uint64][]audience.Versioned
-	upgrades  []Upgrade                                // that are yet to come
-	sources   map[source]head                          // of the transfers, and whose they are
-	recalled  map[uint64]map[membership.UserKey][]link // see recalledFor
-	late      map[membership.UserKey][]found           // what was recalled, and came after the change
-	exprs     expressions
-	verdict   Verdict
+	cfg         *Config
+	keys        []membership.UserKey
+	steps       map[membership.UserKey][]step
+	order       []step     // all of them, and the transfers
+	ruleSets    []*ruleSet // the first is in force from the beginning
+	revisions   map[uint64][]audience.Versioned
+	upgrades    []Upgrade                                // that are yet to come
+	sources     map[source]head                          // of the transfers, and whose they are
+	remoteLinks map[uint64]map[membership.UserKey][]link // see recalledFor
+	late        map[membership.UserKey][]lateBackfill    // what was recalled, and came after the change
+	exprs       expressions
+	verdict     Verdict
 }
 
 // Partition computes what a log that stands alone must have led to. What
@@ -131,7 +131,7 @@ func Partition(cfg Config, log iter.Seq[Message]) (Verdict, error) {
 	if err != nil {
 		return Verdict{}, err
 	}
-	judge([]*timeline{tl}, false)
+	auditLogs([]*timeline{tl}, false)
 	return tl.verdict, nil
 }
 
@@ -146,7 +146,7 @@ func Installation(cfgs []Config, logs []iter.Seq[Message]) ([]Verdict, error) {
 		}
 		tls[p] = tl
 	}
-	judge(tls, true)
+	auditLogs(tls, true)
 	out := make([]Verdict, len(tls))
 	for p := range tls {
 		out[p] = tls[p].verdict
@@ -160,9 +160,9 @@ func read(cfg *Config, log iter.Seq[Message]) (*timeline, error) {
 	if err != nil {
 		return nil, err
 	}
-	tl := &timeline{cfg: cfg, steps: make(map[membership.UserKey][]step), sources: make(map[source]head), recalled: make(map[uint64]map[membership.UserKey][]link), late: make(map[membership.UserKey][]found), exprs: exprs, revisions: cfg.Revisions, upgrades: cfg.Upgrades}
-	tl.verdict.doubts = make(map[membership.UserKey]map[membership.AudienceKey][]doubt)
-	tl.forces = []*inForce{enforce(nil, 0, 0, 0, cfg.Revisions[0])}
+	tl := &timeline{cfg: cfg, steps: make(map[membership.UserKey][]step), sources: make(map[source]head), remoteLinks: make(map[uint64]map[membership.UserKey][]link), late: make(map[membership.UserKey][]lateBackfill), exprs: exprs, revisions: cfg.Revisions, upgrades: cfg.Upgrades}
+	tl.verdict.uncertainties = make(map[membership.UserKey]map[membership.AudienceKey][]uncertainty)
+	tl.ruleSets = []*ruleSet{newRuleSet(nil, 0, 0, 0, cfg.Revisions[0])}
 	for m := range log {
 		if err := tl.add(&m); err != nil {
 			return nil, err
@@ -190,18 +190,18 @@ func (tl *timeline) add(m *Message) error {
 	}
 	b, err := decode(m, tl.cfg.Partition, tl.cfg.Partitions)
 	if err == nil && tl.panicked(m.Seq) {
-		err = unusable(membership.ReasonPanic)
+		err = rejection(membership.ReasonPanic)
 	}
 	if err == nil {
 		err = tl.admit(b)
 	}
-	var reason unusable
+	var reason rejection
 	if errors.As(err, &reason) {
 		v.Rejected = append(v.Rejected, Rejected{Seq: m.Seq, Reason: string(reason)})
 		return nil
 	}
 	if b.exprs = tl.exprs; b.imports != nil {
-		b.imports.of = enforce(nil, b.imports.Revision, 0, 0, tl.revisions[b.imports.Revision])
+		b.imports.of = newRuleSet(nil, b.imports.Revision, 0, 0, tl.revisions[b.imports.Revision])
 	}
 	if _, known := tl.steps[b.key]; !known {
 		tl.keys = append(tl.keys, b.key)
@@ -215,11 +215,11 @@ func (tl *timeline) add(m *Message) error {
 // upgrade takes the changes of evaluation before a place in the log.
 func (tl *timeline) upgrade(seq uint64) {
 	for len(tl.upgrades) > 0 && tl.upgrades[0].After < seq {
-		last := tl.forces[len(tl.forces)-1]
+		last := tl.ruleSets[len(tl.ruleSets)-1]
 		tl.revisions = tl.upgrades[0].Revisions
-		force := enforce(last, last.revision, tl.upgrades[0].After, tl.verdict.LogTime, tl.revisions[last.revision])
-		force.order0, force.knew = upgradeOrder, tl.upgrades[0].Knew
-		tl.forces, tl.upgrades = append(tl.forces, force), tl.upgrades[1:]
+		rules := newRuleSet(last, last.revision, tl.upgrades[0].After, tl.verdict.LogTime, tl.revisions[last.revision])
+		rules.firstOrder, rules.knew = upgradeOrder, tl.upgrades[0].Knew
+		tl.ruleSets, tl.upgrades = append(tl.ruleSets, rules), tl.upgrades[1:]
 	}
 }
 
@@ -230,11 +230,11 @@ func (tl *timeline) addTransfer(s step) error {
 	from, h, err := sourceOf(s.message)
 	to, along := h.to, h.along
 	if err == nil && from.position.At < 0 {
-		if from.position.Seq <= tl.forces[len(tl.forces)-1].revision {
-			tl.late[to] = append(tl.late[to], found{s.message.Seq, s.at, along})
+		if from.position.Seq <= tl.ruleSets[len(tl.ruleSets)-1].revision {
+			tl.late[to] = append(tl.late[to], lateBackfill{s.message.Seq, s.at, along})
 			along = link{} // too late to be read for it
 		}
-		of := tl.recalledFor(from.position.Seq)
+		of := tl.remoteLinksFor(from.position.Seq)
 		of[to] = append(of[to], along)
 		return nil
 	}
@@ -250,15 +250,15 @@ func (tl *timeline) addTransfer(s step) error {
 	return nil
 }
 
-// recalledFor are those of whom something that they did before signing in was found in
+// remoteLinksFor are those of whom something that they did before signing in was found in
 // another log for a change of rules. It may come before the rest of what they did there: from
 // when on it counts is not certain. Of each it has the links by which that came, as far as it
 // was there before the change.
-func (tl *timeline) recalledFor(revision uint64) map[membership.UserKey][]link {
-	if tl.recalled[revision] == nil {
-		tl.recalled[revision] = make(map[membership.UserKey][]link)
+func (tl *timeline) remoteLinksFor(revision uint64) map[membership.UserKey][]link {
+	if tl.remoteLinks[revision] == nil {
+		tl.remoteLinks[revision] = make(map[membership.UserKey][]link)
 	}
-	return tl.recalled[revision]
+	return tl.remoteLinks[revision]
 }
 
 // addRules puts a revision in force, unless one as high already is.
@@ -267,7 +267,7 @@ func (tl *timeline) addRules(m *Message) error {
 	if err != nil {
 		return err
 	}
-	last := tl.forces[len(tl.forces)-1]
+	last := tl.ruleSets[len(tl.ruleSets)-1]
 	if revision <= last.revision {
 		return nil
 	}
@@ -275,12 +275,12 @@ func (tl *timeline) addRules(m *Message) error {
 	if !known {
 		return fmt.Errorf("message %d puts revision %d in force, which is not given", m.Seq, revision)
 	}
-	force := enforce(last, revision, m.Seq, tl.verdict.LogTime, defs)
-	force.recalled = tl.recalledFor(revision)
-	force.wish(last, keep, defs)
-	if late := force.at - defined; defined > 0 && late >= 0 && late <= margin(keep) {
-		force.wishes.until = defined
+	rules := newRuleSet(last, revision, m.Seq, tl.verdict.LogTime, defs)
+	rules.remoteLinks = tl.remoteLinksFor(revision)
+	rules.planBackfill(last, keep, defs)
+	if late := rules.at - defined; defined > 0 && late >= 0 && late <= margin(keep) {
+		rules.plan.until = defined
 	}
-	tl.forces = append(tl.forces, force)
+	tl.ruleSets = append(tl.ruleSets, rules)
 	return nil
 }

@@ -7,23 +7,23 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// wishes is what a change of rules wants from the recorded log: how far back,
+// backfillPlan is what a change of rules wants from the recorded log: how far back,
 // in milliseconds, for each condition by its identity, and for each path of
 // the context.
-type wishes struct {
+type backfillPlan struct {
 	conditions map[string]int64
 	context    map[string]int64
 	until      int64 // from when the spans are reckoned
 	margin     int64 // see margin
 	longest    int64 // span of what the log is read for
 	// fresh is the rule set as an installation has it that begins with it.
-	fresh *inForce
+	fresh *ruleSet
 }
 
-// wish collects what new conditions want: all that the log promised to keep, which
+// planBackfill collects what new conditions want: all that the log promised to keep, which
 // is 0 if it promised to keep it for ever, or what their audience's backfill says.
-func (f *inForce) wish(previous *inForce, keep int64, defs []audience.Versioned) {
-	w := wishes{conditions: make(map[string]int64), context: make(map[string]int64)}
+func (f *ruleSet) planBackfill(previous *ruleSet, keep int64, defs []audience.Versioned) {
+	w := backfillPlan{conditions: make(map[string]int64), context: make(map[string]int64)}
 	for _, d := range f.defs {
 		span := int64(cmp.Or(d.Backfill, audience.DurationMax))
 		if keep > 0 {
@@ -47,14 +47,14 @@ func (f *inForce) wish(previous *inForce, keep int64, defs []audience.Versioned)
 	}
 	w.until, w.margin = f.at, margin(keep)
 	if len(w.conditions)+len(w.context) > 0 {
-		w.fresh = enforce(nil, f.revision, 0, 0, defs)
-		f.wishes = w
+		w.fresh = newRuleSet(nil, f.revision, 0, 0, defs)
+		f.plan = w
 	}
 }
 
-// begin gives the new conditions what the change of rules wants for them. It
+// backfillConditions gives the new conditions what the change of rules wants for them. It
 // comes before the evaluation under the new rules.
-func (k *keyAudit) begin(cfg *Config, f *inForce, steps []step) {
+func (k *keyAudit) backfillConditions(cfg *Config, f *ruleSet, steps []step) {
 	replays := make(map[int64]*keyAudit)
 	replay := func(span int64) *keyAudit {
 		if replays[span] == nil {
@@ -62,60 +62,60 @@ func (k *keyAudit) begin(cfg *Config, f *inForce, steps []step) {
 		}
 		return replays[span]
 	}
-	for id, span := range f.wishes.conditions {
+	for id, span := range f.plan.conditions {
 		r := replay(span)
-		k.pasts[id] = slices.DeleteFunc(slices.Clone(r.events), func(e *entry) bool { return k.owner(e.o, nil) != nil || k.firsts.replaces(e) })
+		k.backfilled[id] = slices.DeleteFunc(slices.Clone(r.events), func(e *entry) bool { return k.owner(e.o, nil) != nil || k.firsts.replaces(e) })
 		if since, known := r.heldSince[id]; known {
 			k.heldSince[id] = since
 		}
-		k.recall(f, id, f.wishes.until-span)
+		k.backfillMerged(f, id, f.plan.until-span)
 	}
-	k.doubt()
-	for path, span := range f.wishes.context {
+	k.markDependents()
+	for path, span := range f.plan.context {
 		if r := replay(span); len(r.events) > 0 {
 			k.replayed[path] = r.events[len(r.events)-1]
 		}
 	}
 }
 
-// recall gives a new condition what is in the logs of others: what they did before they
+// backfillMerged gives a new condition what is in the logs of others: what they did before they
 // signed in as this key, and what it did itself and has been given back. How much of it
 // sessions remembered there is not known here, as in [keyAudit.overtook].
-func (k *keyAudit) recall(f *inForce, id string, since int64) {
+func (k *keyAudit) backfillMerged(f *ruleSet, id string, since int64) {
 	looks := f.distinct[id]
 	for _, e := range k.events {
-		own := len(k.pasts[id])
-		if e.at > since && e.o > since && lookedFor(looks, e) {
-			k.pasts[id] = k.pasts[id].with(e)
+		own := len(k.backfilled[id])
+		if e.at > since && e.o > since && matchesAny(looks, e) {
+			k.backfilled[id] = k.backfilled[id].with(e)
 		}
-		if len(k.pasts[id]) == own {
+		if len(k.backfilled[id]) == own {
 			continue
 		}
-		k.lack(map[string]bool{id: true})
+		k.markInexact(map[string]bool{id: true})
 	}
 	_, held := looks.(*audience.Held) // it may have been true there for longer, whatever it looks for
-	elsewhere := func(e *entry) bool { return e.key != k.key && e.at > since && (held || lookedFor(looks, e)) }
-	if _, found := f.recalled[k.key]; found || k.mistaken(f, since) || held && slices.ContainsFunc(k.list, elsewhere) || slices.ContainsFunc(k.repeated, elsewhere) {
-		k.lack(map[string]bool{id: true})
+	elsewhere := func(e *entry) bool { return e.key != k.key && e.at > since && (held || matchesAny(looks, e)) }
+	if _, found := f.remoteLinks[k.key]; found || k.replaysRefusedLink(f, since) || held && slices.ContainsFunc(k.list, elsewhere) || slices.ContainsFunc(k.duplicates, elsewhere) {
+		k.markInexact(map[string]bool{id: true})
 	}
 }
 
-// refusal is a page's word that a user signed in as somebody else, which does not hold:
+// refusedLink is a page's word that a user signed in as somebody else, which does not hold:
 // what the log has of it, and when a message last named the user as one.
-type refusal struct{ logged, named int64 }
+type refusedLink struct{ logged, named int64 }
 
-// mistaken reports whether what is read for a change of rules has such a word and not
+// replaysRefusedLink reports whether what is read for a change of rules has such a word and not
 // that there was a user, so that it holds there, for any of those who signed in as each
 // other.
-func (k *keyAudit) mistaken(f *inForce, since int64) bool {
-	return slices.ContainsFunc(*k.refused, func(r refusal) bool { return r.logged > since && r.named <= f.wishes.read() })
+func (k *keyAudit) replaysRefusedLink(f *ruleSet, since int64) bool {
+	return slices.ContainsFunc(*k.refused, func(r refusedLink) bool { return r.logged > since && r.named <= f.plan.readAfter() })
 }
 
-// read is the last instant that is not read.
-func (w *wishes) read() int64 { return w.until - w.longest - w.margin }
+// readAfter is the last instant that is not read.
+func (w *backfillPlan) readAfter() int64 { return w.until - w.longest - w.margin }
 
-// lookedFor reports whether a condition, or one within it, looks for an event.
-func lookedFor(c audience.Condition, e *entry) (found bool) {
+// matchesAny reports whether a condition, or one within it, looks for an event.
+func matchesAny(c audience.Condition, e *entry) (found bool) {
 	walk(c, func(c audience.Condition) {
 		found = found || slices.ContainsFunc(matchesOf(c), func(m *audience.Match) bool { return matches(e, m) })
 	})
@@ -133,44 +133,44 @@ func margin(keep int64) int64 {
 	return keep / 5
 }
 
-// signedIn is the news of a sign-in, where it stood in the log.
-type signedIn struct {
+// loggedLink is the news of a sign-in, where it stood in the log.
+type loggedLink struct {
 	link
 	logged   int64
 	seq      uint64
-	given    int64 // log time of the message that it follows from, if it is repeated
+	sentAt   int64 // log time of the message that it follows from, if it is repeated
 	repeated bool  // the renamed key wrote it itself
 }
 
 // replay is the key as an installation knows it that began with the messages
 // of a span before the change of rules, and under the new rules. What others gave
 // it is not known there.
-func (k *keyAudit) replay(cfg *Config, f *inForce, steps []step, span int64) *keyAudit {
-	r := newKeyAudit(k.key, cfg, f.wishes.fresh)
+func (k *keyAudit) replay(cfg *Config, f *ruleSet, steps []step, span int64) *keyAudit {
+	r := newKeyAudit(k.key, cfg, f.plan.fresh)
 	r.backfill = true
-	news := k.news
+	news := k.loggedLinks
 	hear := func(below uint64) {
 		for ; len(news) > 0 && news[0].seq < below; news = news[1:] {
-			if n := news[0]; n.logged > f.wishes.until-span && (!n.repeated || n.given > f.wishes.read()) {
-				r.passTo(n.logged)
+			if n := news[0]; n.logged > f.plan.until-span && (!n.repeated || n.sentAt > f.plan.readAfter()) {
+				r.advanceTo(n.logged)
 				r.place(n.logged, n.seq)
-				r.rehear(n)
+				r.replayLink(n)
 			}
 		}
 	}
 	for _, s := range steps {
-		if s.at <= f.wishes.until-span && s.at > f.wishes.until-span-f.wishes.margin {
+		if s.at <= f.plan.until-span && s.at > f.plan.until-span-f.plan.margin {
 			r.seen(s.body.messageID)
 		}
-		if s.at <= f.wishes.until-span && s.at > f.wishes.read() {
+		if s.at <= f.plan.until-span && s.at > f.plan.readAfter() {
 			r.userID = cmp.Or(s.body.userID, r.userID)
 		}
-		if s.at > f.wishes.until-span && s.message.Seq < f.seq {
+		if s.at > f.plan.until-span && s.message.Seq < f.seq {
 			hear(s.message.Seq)
 			r.apply(s)
 		}
 	}
 	hear(f.seq)
-	r.passTo(f.at)
+	r.advanceTo(f.at)
 	return r
 }

@@ -201,12 +201,12 @@ func namesZoneTrait(c *audience.Comparison) bool {
 
 // periodPassed reports whether the log that a past comes from is in a later period of a
 // calendar window than this log, so that it may have dropped what still counts here.
-func (k *keyAudit) periodPassed(c audience.Condition, p *past) bool {
+func (k *keyAudit) periodPassed(c audience.Condition, p *linkedHistory) bool {
 	w := windowOf(c)
 	return w.This != "" && periodAfter(w.This, k.now, k.location(w.Zone)) <= p.at
 }
 
-// modifierMeaning writes the modifiers of an operator.
-func modifierMeaning(op audience.Operator) string {
+// canonicalModifiers writes the modifiers of an operator.
+func canonicalModifiers(op audience.Operator) string {
 	return fmt.Sprint(op.Version, op.Yearly, op.Zone.Trait, fixedZone(op.Zone.Name))
 }

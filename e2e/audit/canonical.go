@@ -12,48 +12,48 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// meaning writes a condition so that two conditions of the same meaning are
+// canonical writes a condition so that two conditions of the same meaning are
 // written the same, wherever they stand: places are left out, and what has no
 // order is sorted. SPEC.md, "When definitions change", says what may differ.
-func meaning(c audience.Condition) string {
+func canonical(c audience.Condition) string {
 	switch c := c.(type) {
 	case *audience.Group:
-		return groupMeaning(c)
+		return canonicalGroup(c)
 	case *audience.Not:
-		return opposite(meaning(c.Of))
+		return opposite(canonical(c.Of))
 	case *audience.AtLeast:
-		return text("at_least", c.N, meanings(c.Of))
+		return text("at_least", c.N, canonicalAll(c.Of))
 	case *audience.Count:
-		return text("count", matchMeaning(&c.Match, nil), operatorMeanings(c.Count, nil), c.Within, optional(c.Since), groupsMeaning(c.Per))
+		return text("count", canonicalMatch(&c.Match, nil), canonicalOperators(c.Count, nil), c.Within, optional(c.Since), canonicalGroups(c.Per))
 	case *audience.Aggregate:
-		return text("aggregate", c.Kind, c.Property, c.Formula, matchMeaning(&c.Match, nil), operatorMeanings(c.Operators, nil), c.Within, optional(c.Since), c.IgnoreCase, groupsMeaning(c.Per))
+		return text("aggregate", c.Kind, c.Property, c.Formula, canonicalMatch(&c.Match, nil), canonicalOperators(c.Operators, nil), c.Within, optional(c.Since), c.IgnoreCase, canonicalGroups(c.Per))
 	case *audience.Sequence:
-		return sequenceMeaning(c)
+		return canonicalSequence(c)
 	case *audience.Trait:
-		return text("trait", comparisonMeaning(&c.Comparison, nil))
+		return text("trait", canonicalComparison(&c.Comparison, nil))
 	case *audience.SessionProperty:
-		return text("session", comparisonMeaning(&c.Comparison, nil))
+		return text("session", canonicalComparison(&c.Comparison, nil))
 	case *audience.ContextProperty:
-		return text("context", comparisonMeaning(&c.Comparison, nil))
+		return text("context", canonicalComparison(&c.Comparison, nil))
 	case *audience.AttributeRef:
-		return text("attribute", comparisonMeaning(&c.Comparison, nil))
+		return text("attribute", canonicalComparison(&c.Comparison, nil))
 	case *audience.Membership:
 		return text("audience", c.Audience, c.NotMember)
 	case *audience.Held:
-		return text("held", meaning(c.Of), c.For)
+		return text("held", canonical(c.Of), c.For)
 	case *audience.TimeOfDay:
 		days := slices.Clone(c.Weekdays)
 		slices.Sort(days)
-		return text("time", operatorMeanings(c.Hour, nil), slices.Compact(days), cmp.Or(c.Zone, "UTC"), c.ZoneTrait)
+		return text("time", canonicalOperators(c.Hour, nil), slices.Compact(days), cmp.Or(c.Zone, "UTC"), c.ZoneTrait)
 	case *audience.Bucket:
 		return text("bucket", math.Round(c.Percent*100), c.Salt)
 	}
 	panic(fmt.Sprintf("audit: unknown condition %T", c))
 }
 
-// groupMeaning leaves out members that repeat, and a group of one.
-func groupMeaning(c *audience.Group) string {
-	members := slices.Compact(meanings(c.Of))
+// canonicalGroup leaves out members that repeat, and a group of one.
+func canonicalGroup(c *audience.Group) string {
+	members := slices.Compact(canonicalAll(c.Of))
 	switch {
 	case len(members) > 1:
 		return text("group", c.Kind, members)
@@ -73,13 +73,13 @@ func opposite(meaning string) string {
 	return notPrefix + meaning
 }
 
-// sequenceMeaning calls steps by their number.
-func sequenceMeaning(c *audience.Sequence) string {
+// canonicalSequence calls steps by their number.
+func canonicalSequence(c *audience.Sequence) string {
 	names := make(map[string]int)
 	steps := make([]string, len(c.Steps))
 	for i := range c.Steps {
 		s := &c.Steps[i]
-		steps[i] = text(matchMeaning(&s.Match, names), s.Within, s.Absent, s.For)
+		steps[i] = text(canonicalMatch(&s.Match, names), s.Within, s.Absent, s.For)
 		if s.As != "" {
 			names[s.As] = i
 		}
@@ -95,10 +95,10 @@ func text(parts ...any) string {
 	return string(b)
 }
 
-func meanings(cs []audience.Condition) []string {
+func canonicalAll(cs []audience.Condition) []string {
 	out := make([]string, len(cs))
 	for i, c := range cs {
-		out[i] = meaning(c)
+		out[i] = canonical(c)
 	}
 	slices.Sort(out)
 	return out
@@ -108,20 +108,20 @@ func optional(m *audience.Match) string {
 	if m == nil {
 		return ""
 	}
-	return matchMeaning(m, nil)
+	return canonicalMatch(m, nil)
 }
 
-func matchMeaning(m *audience.Match, steps map[string]int) string {
+func canonicalMatch(m *audience.Match, steps map[string]int) string {
 	where := make([]string, len(m.Where))
 	for i := range m.Where {
-		where[i] = comparisonMeaning(&m.Where[i], steps)
+		where[i] = canonicalComparison(&m.Where[i], steps)
 	}
 	slices.Sort(where)
-	return text("match", m.Call, namesMeaning(m.Names), where, m.CEL)
+	return text("match", m.Call, canonicalNames(m.Names), where, m.CEL)
 }
 
-// namesMeaning leaves out the names that a pattern among them stands for.
-func namesMeaning(names []string) []string {
+// canonicalNames leaves out the names that a pattern among them stands for.
+func canonicalNames(names []string) []string {
 	var out []string
 	for _, name := range names {
 		if !slices.ContainsFunc(names, func(p string) bool {
@@ -134,24 +134,24 @@ func namesMeaning(names []string) []string {
 	return slices.Compact(out)
 }
 
-func comparisonMeaning(c *audience.Comparison, steps map[string]int) string {
-	return text(c.Path, operatorMeanings(c.Operators, steps), c.IgnoreCase)
+func canonicalComparison(c *audience.Comparison, steps map[string]int) string {
+	return text(c.Path, canonicalOperators(c.Operators, steps), c.IgnoreCase)
 }
 
-func operatorMeanings(ops []audience.Operator, steps map[string]int) []string {
+func canonicalOperators(ops []audience.Operator, steps map[string]int) []string {
 	out := make([]string, len(ops))
 	for i, op := range ops {
 		name, path, _ := strings.Cut(op.Ref, ".")
-		out[i] = text(operatorMeaning(op.Op, members(op.Operand)), operandMeaning(op), steps[name], path, modifierMeaning(op))
+		out[i] = text(canonicalOperator(op.Op, members(op.Operand)), canonicalOperand(op), steps[name], path, canonicalModifiers(op))
 	}
 	slices.Sort(out)
 	return slices.Compact(out)
 }
 
-// operatorMeaning is an operator as it would be over a single value, if the
+// canonicalOperator is an operator as it would be over a single value, if the
 // list that it has says one value only. Includes and eq are one, as are
 // includes_any and in.
-func operatorMeaning(op audience.Op, values []any) audience.Op {
+func canonicalOperator(op audience.Op, values []any) audience.Op {
 	one := len(values) > 0 && !slices.ContainsFunc(values, func(v any) bool { return text(v) != text(values[0]) })
 	switch op {
 	case audience.OpIncludes:
@@ -173,11 +173,11 @@ func operatorMeaning(op audience.Op, values []any) audience.Op {
 	return op
 }
 
-// operandMeaning sorts the values of a list, writes one of one value as the
+// canonicalOperand sorts the values of a list, writes one of one value as the
 // value, and an instant in UTC.
-func operandMeaning(op audience.Operator) any {
+func canonicalOperand(op audience.Operator) any {
 	if rows, isSome := op.Operand.(*audience.Rows); isSome {
-		return rowsMeaning(rows)
+		return canonicalRows(rows)
 	}
 	switch op.Op {
 	case audience.OpIn, audience.OpNotIn, audience.OpIncludesAny, audience.OpIncludesAll:

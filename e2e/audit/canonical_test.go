@@ -14,10 +14,10 @@ func TestMeaningOfEmptyLists(t *testing.T) {
 	seen := make(map[string]audience.Op)
 	for _, op := range []audience.Op{audience.OpIn, audience.OpNotIn, audience.OpIncludesAll} {
 		trait := &audience.Trait{Comparison: audience.Comparison{Path: "x", Operators: []audience.Operator{{Op: op, Operand: []any{}}}}}
-		if other, twice := seen[meaning(trait)]; twice {
+		if other, twice := seen[canonical(trait)]; twice {
 			t.Errorf("%s and %s of an empty list mean the same", op, other)
 		}
-		seen[meaning(trait)] = op
+		seen[canonical(trait)] = op
 	}
 }
 
@@ -36,7 +36,7 @@ func TestMeaningIsThatOfTheLanguage(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		m, text := meaning(defs[0].When), audience.CanonicalCondition(defs[0].When)
+		m, text := canonical(defs[0].When), audience.CanonicalCondition(defs[0].When)
 		if other, known := byMeaning[m]; known && other != text {
 			t.Errorf("%s: means %s, which another text has, %s", when, m, other)
 		}

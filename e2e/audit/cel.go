@@ -74,9 +74,9 @@ func selections(c audience.Condition) []*audience.Match {
 	return out
 }
 
-// says whether an expression is true of an event; it is asked once.
-func (b *body) says(text string) bool {
-	known, asked := b.said[text]
+// evalCEL whether an expression is true of an event; it is asked once.
+func (b *body) evalCEL(text string) bool {
+	known, asked := b.celResults[text]
 	if asked {
 		return known
 	}
@@ -87,11 +87,11 @@ func (b *body) says(text string) bool {
 		panic(fmt.Sprintf("audit: %v", err))
 	}
 	out, _, err := b.exprs[text].Eval(seen)
-	if b.said == nil {
-		b.said = make(map[string]bool)
+	if b.celResults == nil {
+		b.celResults = make(map[string]bool)
 	}
-	b.said[text] = err == nil && out == types.True
-	return b.said[text]
+	b.celResults[text] = err == nil && out == types.True
+	return b.celResults[text]
 }
 
 // double gives a number to an expression, which knows no others.

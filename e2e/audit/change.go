@@ -14,12 +14,12 @@ import (
 func (k *keyAudit) followChanges() (after func()) {
 	before, written := make(map[membership.AudienceKey]membership.Values), len(k.out)
 	for key, a := range k.audiences {
-		if d, defined := k.force.defs[key]; defined && a.isMember() && slices.ContainsFunc(d.Carry, func(f audience.Carried) bool { return f.OnChange }) {
+		if d, defined := k.rules.defs[key]; defined && a.isMember() && slices.ContainsFunc(d.Carry, func(f audience.Carried) bool { return f.OnChange }) {
 			before[key] = k.onChange(key)
 		}
 	}
 	return func() {
-		for _, key := range k.force.order {
+		for _, key := range k.rules.order {
 			old, followed := before[key]
 			a := k.audiences[key]
 			if !followed || !a.isMember() || slices.ContainsFunc(k.out[written:], func(t Expected) bool { return t.Audience == key }) {
@@ -28,7 +28,7 @@ func (k *keyAudit) followChanges() (after func()) {
 			if text(old) == text(k.onChange(key)) {
 				continue
 			}
-			d, why := k.force.defs[key], cause{word: membership.CauseChanged}
+			d, why := k.rules.defs[key], cause{word: membership.CauseChanged}
 			k.emit(key, a, membership.Exited, d.Version, why, false)
 			exit := &k.out[len(k.out)-1]
 			maps.DeleteFunc(exit.Data, func(name string, _ any) bool {
@@ -49,12 +49,12 @@ func (k *keyAudit) onChange(key membership.AudienceKey) membership.Values {
 	entry.Audience, entry.Kind = key, membership.Entered
 	k.carry(&entry)
 	values := membership.Values{}
-	for _, f := range k.force.defs[key].Carry {
+	for _, f := range k.rules.defs[key].Carry {
 		if v, has := entry.Data[f.Name]; has && f.OnChange {
 			values[f.Name] = v
 		}
 		if f.OnChange && slices.Contains(entry.anyData, f.Name) {
-			k.doubtOf(key)
+			k.markUncertain(key)
 		}
 	}
 	return values

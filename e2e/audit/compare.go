@@ -31,8 +31,8 @@ func (d Difference) String() string {
 	return fmt.Sprintf("%s %s: %s", d.Kind, d.Register, d.Detail)
 }
 
-// registerName names a transition's register.
-func registerName(t *membership.Transition) string {
+// recordName names a transition's register.
+func recordName(t *membership.Transition) string {
 	name := string(t.Audience) + " " + string(t.Key)
 	if t.Shadow {
 		return "shadow " + name
@@ -48,14 +48,14 @@ func Compare(expected []Expected, actual []membership.Published) []Difference {
 	stored := make(map[string][]membership.Published)
 	var names []string
 	for _, t := range expected {
-		name := registerName(&t.Transition)
+		name := recordName(&t.Transition)
 		if wanted[name] == nil {
 			names = append(names, name)
 		}
 		wanted[name] = append(wanted[name], t)
 	}
 	for _, t := range actual {
-		name := registerName(&t.Transition)
+		name := recordName(&t.Transition)
 		if wanted[name] == nil && stored[name] == nil {
 			names = append(names, name)
 		}
@@ -64,14 +64,14 @@ func Compare(expected []Expected, actual []membership.Published) []Difference {
 	slices.Sort(names)
 	var out []Difference
 	for _, name := range names {
-		out = append(out, compareRegister(name, wanted[name], stored[name])...)
+		out = append(out, compareRecord(name, wanted[name], stored[name])...)
 	}
 	return out
 }
 
-// compareRegister pairs transitions by position, so that one that is missing
+// compareRecord pairs transitions by position, so that one that is missing
 // does not make all after it look wrong.
-func compareRegister(name string, wanted []Expected, stored []membership.Published) []Difference {
+func compareRecord(name string, wanted []Expected, stored []membership.Published) []Difference {
 	var out []Difference
 	differ := func(kind DifferenceKind, format string, args ...any) {
 		out = append(out, Difference{Kind: kind, Register: name, Detail: fmt.Sprintf(format, args...)})
@@ -97,9 +97,9 @@ func compareRegister(name string, wanted []Expected, stored []membership.Publish
 		}
 		found[place], reached = true, max(reached, place)
 		want := wanted[place].Published
-		if wanted[place].anyVisit {
+		if wanted[place].anySession {
 			want.SessionID = got.SessionID
-			if tellsOfVisit(want.Cause, got.Cause) {
+			if differBySession(want.Cause, got.Cause) {
 				want.Cause = got.Cause
 			}
 		}
@@ -118,9 +118,9 @@ func compareRegister(name string, wanted []Expected, stored []membership.Publish
 	return out
 }
 
-// tellsOfVisit reports whether two causes differ in nothing but whether a visit began, or ended,
+// differBySession reports whether two causes differ in nothing but whether a visit began, or ended,
 // at that instant.
-func tellsOfVisit(one, other membership.Cause) bool {
+func differBySession(one, other membership.Cause) bool {
 	has := func(c membership.Cause) bool { return one == c || other == c }
 	return has(membership.CauseSessionStart) && has(membership.CauseEvent) ||
 		has(membership.CauseSessionEnd) && (has(membership.CauseWindow) || has(membership.CauseDeadline))
@@ -196,7 +196,7 @@ func CheckRegisters(actual []membership.Published) []Difference {
 	last := make(map[string]*membership.Published)
 	for i := range actual {
 		t := &actual[i]
-		name := registerName(&t.Transition)
+		name := recordName(&t.Transition)
 		want, before := t.N, last[name]
 		if before != nil {
 			want = before.N + 1

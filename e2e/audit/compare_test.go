@@ -182,7 +182,7 @@ func TestCertainKeepsPlaces(t *testing.T) {
 	for i, order := range []int{1, 2, 0} {
 		found[i].Position = message(order)
 	}
-	v := Verdict{Transitions: both, doubts: map[membership.UserKey]map[membership.AudienceKey][]doubt{
+	v := Verdict{Transitions: both, uncertainties: map[membership.UserKey]map[membership.AudienceKey][]uncertainty{
 		"ada": {"vip": {{from: message(0)}}},
 	}}
 	if diffs := Compare(v.Certain(found)); len(diffs) > 0 {

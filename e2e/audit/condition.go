@@ -22,7 +22,7 @@ func (k *keyAudit) truth(c audience.Condition) bool {
 	case *audience.Not:
 		return !k.truth(c.Of)
 	case *audience.AtLeast:
-		return k.trueOnes(c.Of) >= c.N
+		return k.countTrue(c.Of) >= c.N
 	case *audience.Count:
 		n := len(k.counted(c, &c.Match, c.Within, c.Since))
 		return holds(float64(n), &audience.Comparison{Operators: c.Count}, k.now)
@@ -34,7 +34,7 @@ func (k *keyAudit) truth(c audience.Condition) bool {
 	case *audience.Trait:
 		return holds(k.trait(c.Path), k.zoned(&c.Comparison), k.now)
 	case *audience.SessionProperty:
-		open := k.open(k.now)
+		open := k.openSession(k.now)
 		return open != nil && holds(k.property(open, c.Path, k.now), &c.Comparison, k.now)
 	case *audience.ContextProperty:
 		return len(k.events) > 0 && holds(k.latestContext(c), k.zoned(&c.Comparison), k.now)
@@ -52,9 +52,9 @@ func (k *keyAudit) truth(c audience.Condition) bool {
 	panic(fmt.Sprintf("audit: unknown condition %T", c))
 }
 
-// trueOnes evaluates every member, so that none misses an evaluation: held
+// countTrue evaluates every member, so that none misses an evaluation: held
 // counts from the evaluation that found the truth.
-func (k *keyAudit) trueOnes(cs []audience.Condition) int {
+func (k *keyAudit) countTrue(cs []audience.Condition) int {
 	n := 0
 	for _, c := range cs {
 		if k.truth(c) {
@@ -65,7 +65,7 @@ func (k *keyAudit) trueOnes(cs []audience.Condition) int {
 }
 
 func (k *keyAudit) group(g *audience.Group) bool {
-	n := k.trueOnes(g.Of)
+	n := k.countTrue(g.Of)
 	switch g.Kind {
 	case audience.All:
 		return n == len(g.Of)
@@ -78,7 +78,7 @@ func (k *keyAudit) group(g *audience.Group) bool {
 
 // held follows its member from evaluation to evaluation.
 func (k *keyAudit) held(c *audience.Held) bool {
-	id := k.force.identity[c]
+	id := k.rules.identity[c]
 	if !k.truth(c.Of) {
 		delete(k.heldSince, id)
 		return false
@@ -96,7 +96,7 @@ func (k *keyAudit) held(c *audience.Held) bool {
 func (k *keyAudit) latestContext(c *audience.ContextProperty) any {
 	latest := k.events[len(k.events)-1]
 	replayed := k.replayed[c.Path]
-	if latest.revision >= k.force.read[c.Path] || replayed != nil && replayed.compare(latest) == 0 {
+	if latest.revision >= k.rules.read[c.Path] || replayed != nil && replayed.compare(latest) == 0 {
 		return at(latest.context, c.Path)
 	}
 	return missing

@@ -37,9 +37,9 @@ func (k *keyAudit) joinFirsts(others firsts) {
 		k.firsts[id] = slices.MinFunc(both, func(a, b *entry) int {
 			return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.partition, b.partition), cmp.Compare(a.seq, b.seq))
 		})
-		for identity, c := range k.force.distinct {
-			if lookedFor(c, both[0]) || lookedFor(c, both[1]) {
-				k.lack(map[string]bool{identity: true})
+		for identity, c := range k.rules.distinct {
+			if matchesAny(c, both[0]) || matchesAny(c, both[1]) {
+				k.markInexact(map[string]bool{identity: true})
 			}
 		}
 		k.manyGoals = true

@@ -15,59 +15,59 @@ import (
 // set again, where a visit was when it is divided. The auditor has the whole list,
 // and says from where on the two may differ, and in which registers.
 
-// visitsMax is how many sessions a state surely remembers in full, the newest. No result of the
+// sessionsMax is how many sessions a state surely remembers in full, the newest. No result of the
 // auditor depends on it, only which results of a merge are certain.
-const visitsMax = 8
+const sessionsMax = 8
 
 // What may be lacking is named by the identity of a condition or by one of these.
 const (
-	lacksVisits  = "visits"
-	lacksTraits  = "traits"
-	lacksContext = "context"
-	lacksNumber  = "number" // of the session
-	lacksLinger  = "linger" // the events by which a merge keeps or ends one
+	inexactSessions = "visits"
+	inexactTraits   = "traits"
+	inexactContext  = "context"
+	inexactNumber   = "number" // of the session
+	inexactLinger   = "linger" // the events by which a merge keeps or ends one
 )
 
 // markCounted marks the activity of the sessions that a state may reduce to a count now. The
 // marks stay when later sessions are joined or transferred, because a state cannot undo that.
 func (k *keyAudit) markCounted() {
-	for _, v := range k.visits[:max(0, len(k.visits)-visitsMax)] {
+	for _, v := range k.sessions[:max(0, len(k.sessions)-sessionsMax)] {
 		for _, e := range v.activity {
-			e.counted = e.counted || v.last <= k.now-joinedIdles*k.idle
+			e.countOnly = e.countOnly || v.last <= k.now-joinedIdles*k.idle
 		}
 	}
 }
 
 // onlyCounted reports whether a state may know the session with an index only as a count.
 func (h *history) onlyCounted(i int) bool {
-	return i < len(h.visits)-visitsMax || slices.ContainsFunc(h.visits[i].activity, func(e *entry) bool { return e.counted })
+	return i < len(h.sessions)-sessionsMax || slices.ContainsFunc(h.sessions[i].activity, func(e *entry) bool { return e.countOnly })
 }
 
 // mayOnlyCount reports whether a state may not know the bounds of its latest session before an instant.
 func (k *keyAudit) mayOnlyCount(at int64) bool {
-	i := len(k.visits) - 1
-	for i > 0 && k.visits[i].begin >= at {
+	i := len(k.sessions) - 1
+	for i > 0 && k.sessions[i].begin >= at {
 		i--
 	}
-	return k.lacks[lacksVisits] || i >= 0 && k.onlyCounted(i)
+	return k.inexact[inexactSessions] || i >= 0 && k.onlyCounted(i)
 }
 
 // joinedWith is somebody who has the key's history and a past.
-func (k *keyAudit) joinedWith(p *past) *keyAudit {
+func (k *keyAudit) joinedWith(p *linkedHistory) *keyAudit {
 	all := slices.Clone(k.list)
 	for _, e := range p.entries {
 		all = all.with(e)
 	}
-	return k.whoKnows(all, nil)
+	return k.withHistory(all, nil)
 }
 
-// doubtNumber notes, before a past is taken in, whether it joins sessions that are only counted.
-func (k *keyAudit) doubtNumber(p *past) {
-	theirs := k.whoKnows(p.entries, nil)
+// checkSessionNumber notes, before a past is taken in, whether it joins sessions that are only counted.
+func (k *keyAudit) checkSessionNumber(p *linkedHistory) {
+	theirs := k.withHistory(p.entries, nil)
 	for _, pair := range [][2]*keyAudit{{k, theirs}, {theirs, k}} {
-		for i, v := range pair[0].visits {
-			if pair[0].onlyCounted(i) && slices.ContainsFunc(pair[1].visits, func(w visit) bool { return w.begin < v.last+k.idle && v.begin < w.last+k.idle }) {
-				k.lack(map[string]bool{lacksNumber: true})
+		for i, v := range pair[0].sessions {
+			if pair[0].onlyCounted(i) && slices.ContainsFunc(pair[1].sessions, func(w session) bool { return w.begin < v.last+k.idle && v.begin < w.last+k.idle }) {
+				k.markInexact(map[string]bool{inexactNumber: true})
 			}
 		}
 	}
@@ -76,9 +76,9 @@ func (k *keyAudit) doubtNumber(p *past) {
 // AtMergeLimit reports whether a merge has reached a limit that the specification names, beyond
 // which only what [Verdict.Certain] leaves is binding.
 func (v *Verdict) AtMergeLimit() bool {
-	for _, registers := range v.doubts {
+	for _, registers := range v.uncertainties {
 		for _, ds := range registers {
-			if slices.ContainsFunc(ds, func(d doubt) bool { return d.atLimit }) {
+			if slices.ContainsFunc(ds, func(d uncertainty) bool { return d.atLimit }) {
 				return true
 			}
 		}
@@ -90,25 +90,25 @@ func (v *Verdict) AtMergeLimit() bool {
 // signing in may join.
 const joinedIdles = 48
 
-// fade forgets, for all that looks at visits, what lies before the newest two and longer
+// expireActivity forgets, for all that looks at visits, what lies before the newest two and longer
 // ago than signing in joins visits.
-func (k *keyAudit) fade() {
-	if n := len(k.visits); n > 0 {
-		k.faded = max(k.faded, min(k.now-joinedIdles*k.idle+1, k.visits[max(n-2, 0)].begin))
+func (k *keyAudit) expireActivity() {
+	if n := len(k.sessions); n > 0 {
+		k.expiredBefore = max(k.expiredBefore, min(k.now-joinedIdles*k.idle+1, k.sessions[max(n-2, 0)].begin))
 	}
 }
 
 // reachesBack reports whether a visit that is made of two keys' reaches back to what one
 // of them had forgotten.
 func (k *keyAudit) reachesBack(events list, faded int64) bool {
-	n := len(k.visits)
+	n := len(k.sessions)
 	return n > 0 && slices.ContainsFunc(events, func(e *entry) bool {
-		return !e.update && k.visits[max(n-2, 0)].begin <= e.o && e.o < faded
+		return !e.update && k.sessions[max(n-2, 0)].begin <= e.o && e.o < faded
 	})
 }
 
-// torn names what is not whole when entries go different ways: which one says part.
-func (k *keyAudit) torn(entries list, part func(*entry) int) map[string]bool {
+// splitState names what is not whole when entries go different ways: which one says part.
+func (k *keyAudit) splitState(entries list, part func(*entry) int) map[string]bool {
 	out := make(map[string]bool)
 	first := make(map[string]int) // the part in which something is found first
 	in := func(what string, e *entry) bool {
@@ -120,24 +120,24 @@ func (k *keyAudit) torn(entries list, part func(*entry) int) map[string]bool {
 	var visit *entry
 	for _, e := range entries {
 		for name := range (list{e}).traits() {
-			out[lacksTraits] = in("trait "+name, e) || out[lacksTraits]
+			out[inexactTraits] = in("trait "+name, e) || out[inexactTraits]
 		}
 		if e.update {
 			continue
 		}
-		out[lacksContext] = in("event", e) || out[lacksContext]
-		active := k.active(e)
+		out[inexactContext] = in("event", e) || out[inexactContext]
+		active := k.isActivity(e)
 		if visit != nil && e.o < visit.o+k.idle && part(e) != part(visit) {
 			// What an id did itself without naming a user can be taken out of a visit that goes.
-			out[lacksVisits] = out[lacksVisits] || active || e.userID != "" || e.key != k.key
+			out[inexactSessions] = out[inexactSessions] || active || e.userID != "" || e.key != k.key
 		}
 		if active {
 			visit = e
 		}
-		for _, d := range k.force.defs {
+		for _, d := range k.rules.defs {
 			walk(d.When, func(c audience.Condition) {
 				if slices.ContainsFunc(matchesOf(c), func(m *audience.Match) bool { return matches(e, m) }) {
-					id := k.force.identity[c]
+					id := k.rules.identity[c]
 					out[id] = in("condition "+id, e) || out[id]
 				}
 			})
@@ -175,116 +175,116 @@ func matchesOf(c audience.Condition) []*audience.Match {
 	return slices.DeleteFunc(out, func(m *audience.Match) bool { return m == nil })
 }
 
-// doubt notes from which position on registers may be others than expected.
-func (k *keyAudit) doubt() {
-	if len(k.lacks) == 0 {
+// markDependents notes from which position on registers may be others than expected.
+func (k *keyAudit) markDependents() {
+	if len(k.inexact) == 0 {
 		return
 	}
-	for _, key := range k.force.order {
-		if k.depends(k.force.defs[key].Definition) {
-			k.doubtOf(key)
+	for _, key := range k.rules.order {
+		if k.dependsOnInexact(k.rules.defs[key].Definition) {
+			k.markUncertain(key)
 		}
 	}
 }
 
-// doubtAll notes that every register may be another than expected from now on.
-func (k *keyAudit) doubtAll() {
-	for _, key := range k.force.order {
-		k.doubtOf(key)
+// markAllUncertain notes that every register may be another than expected from now on.
+func (k *keyAudit) markAllUncertain() {
+	for _, key := range k.rules.order {
+		k.markUncertain(key)
 	}
 }
 
-// doubtOf notes that a register may be another than expected from now on. So may that
+// markUncertain notes that a register may be another than expected from now on. So may that
 // of whoever is given what the lifecycle remembers, also by another definition.
-func (k *keyAudit) doubtOf(key membership.AudienceKey) {
-	k.audiences[key].doubtful = true
-	if !k.doubtful(key) {
-		k.doubts[key] = append(k.doubts[key], doubt{from: membership.Position{At: k.position.At, Seq: k.position.Seq}})
+func (k *keyAudit) markUncertain(key membership.AudienceKey) {
+	k.audiences[key].uncertain = true
+	if !k.isUncertain(key) {
+		k.uncertainties[key] = append(k.uncertainties[key], uncertainty{from: membership.Position{At: k.position.At, Seq: k.position.Seq}})
 	}
-	if k.lacks[lacksNumber] || k.lacks[lacksLinger] {
-		k.doubts[key][len(k.doubts[key])-1].atLimit = true
+	if k.inexact[inexactNumber] || k.inexact[inexactLinger] {
+		k.uncertainties[key][len(k.uncertainties[key])-1].atLimit = true
 	}
 }
 
-// doubt is a stretch of a register in which it may be another than expected.
-type doubt struct {
+// uncertainty is a stretch of a register in which it may be another than expected.
+type uncertainty struct {
 	from  membership.Position
 	until *membership.Position // nil while it goes on
 	// atLimit says that it may follow from lacksNumber or lacksLinger.
 	atLimit bool
 }
 
-func (d *doubt) covers(p membership.Position) bool {
+func (d *uncertainty) covers(p membership.Position) bool {
 	return p.Compare(d.from) >= 0 && (d.until == nil || p.Compare(*d.until) < 0)
 }
 
-// doubtful reports whether a register may be another than expected now.
-func (k *keyAudit) doubtful(key membership.AudienceKey) bool {
-	ds := k.doubts[key]
+// isUncertain reports whether a register may be another than expected now.
+func (k *keyAudit) isUncertain(key membership.AudienceKey) bool {
+	ds := k.uncertainties[key]
 	return len(ds) > 0 && ds[len(ds)-1].until == nil
 }
 
-// crossed notes what is not certain of a past on whose way the definitions changed. A
+// checkRuleChange notes what is not certain of a past on whose way the definitions changed. A
 // condition that went and came back meanwhile still finds there what it had counted. And
 // if a part of it goes on, and all that this one holds is of conditions that went, the
 // memberships may go with the other.
-func (k *keyAudit) crossed(p *past, entries list, divided bool) {
-	if p.under == nil || p.under.revision == k.force.revision {
+func (k *keyAudit) checkRuleChange(p *linkedHistory, entries list, divided bool) {
+	if p.rules == nil || p.rules.revision == k.rules.revision {
 		return
 	}
-	for id, since := range p.under.origin {
-		if now, there := k.force.origin[id]; there && now != since {
-			k.lack(map[string]bool{id: true})
+	for id, since := range p.rules.origin {
+		if now, there := k.rules.origin[id]; there && now != since {
+			k.markInexact(map[string]bool{id: true})
 		}
 	}
-	k.lack(k.overtook(p))
-	if !divided || k.whoKnows(entries, p.lacks).matters(entries) {
+	k.markInexact(k.inheritedInTransit(p))
+	if !divided || k.withHistory(entries, p.inexact).surelyRetained(entries) {
 		return
 	}
-	k.doubtAll()
+	k.markAllUncertain()
 }
 
-// redefined has the lifecycles of a past go on by the definitions that are in force now. One
+// migrateLifecycles has the lifecycles of a past go on by the definitions that are in force now. One
 // of an audience that is deleted ends here, and does not go on to where it is defined again. A
 // truth that did not have to wait before begins to wait where the past stays.
-func (k *keyAudit) redefined(p *past) {
-	if p.under == nil || p.under.revision == k.force.revision {
+func (k *keyAudit) migrateLifecycles(p *linkedHistory) {
+	if p.rules == nil || p.rules.revision == k.rules.revision {
 		return
 	}
 	p.lifecycles, p.heldSince = maps.Clone(p.lifecycles), maps.Clone(p.heldSince)
-	maps.DeleteFunc(p.lifecycles, func(key membership.AudienceKey, _ *lifecycle) bool { _, kept := k.force.defs[key]; return !kept })
-	maps.DeleteFunc(p.heldSince, func(id string, _ int64) bool { _, kept := k.force.origin[id]; return !kept })
+	maps.DeleteFunc(p.lifecycles, func(key membership.AudienceKey, _ *lifecycle) bool { _, kept := k.rules.defs[key]; return !kept })
+	maps.DeleteFunc(p.heldSince, func(id string, _ int64) bool { _, kept := k.rules.origin[id]; return !kept })
 	for key, a := range p.lifecycles {
-		if d, was := p.under.defs[key]; was && d.HoldFor == 0 {
+		if d, was := p.rules.defs[key]; was && d.HoldFor == 0 {
 			a.trueSince = membership.Never
 		}
 	}
 }
 
-// overtook lists the conditions that take over what a past holds of others that looked
+// inheritedInTransit lists the conditions that take over what a past holds of others that looked
 // for the same before an edit. How much of it those remembered is not known here; that
 // nothing is lost or counted twice the simulation's ledger demands.
-func (k *keyAudit) overtook(p *past) map[string]bool {
+func (k *keyAudit) inheritedInTransit(p *linkedHistory) map[string]bool {
 	out := make(map[string]bool)
-	if p.under == nil || p.under.revision == k.force.revision {
+	if p.rules == nil || p.rules.revision == k.rules.revision {
 		return out
 	}
-	for id := range k.force.heirs(p.under) {
-		if _, held := k.force.distinct[id].(*audience.Held); !held {
+	for id := range k.rules.inheritances(p.rules) {
+		if _, held := k.rules.distinct[id].(*audience.Held); !held {
 			out[id] = true
 		}
 	}
 	return out
 }
 
-// letGo lists the conditions for which something of a past is too old by the log that it
+// expiredAtSender lists the conditions for which something of a past is too old by the log that it
 // comes from, where nobody remembers it any more, and not by this one, which is behind.
-func (k *keyAudit) letGo(p *past) map[string]bool {
+func (k *keyAudit) expiredAtSender(p *linkedHistory) map[string]bool {
 	out := make(map[string]bool)
-	for id, c := range k.force.distinct {
+	for id, c := range k.rules.distinct {
 		window := int64(windowOf(c).Last)
 		if k.periodPassed(c, p) || window > 0 && slices.ContainsFunc(p.entries, func(e *entry) bool {
-			return k.now < e.o+window && e.o+window <= p.at && lookedFor(c, e)
+			return k.now < e.o+window && e.o+window <= p.at && matchesAny(c, e)
 		}) {
 			out[id] = true
 		}
@@ -292,61 +292,61 @@ func (k *keyAudit) letGo(p *past) map[string]bool {
 	return out
 }
 
-// depends reports whether an audience depends on what may be lacking.
-func (k *keyAudit) depends(d *audience.Definition) bool {
-	out := k.lacks[lacksVisits] && (d.OnSessionEnd == audience.ExitOnSessionEnd || d.MaxEntries != nil && d.MaxEntries.Per == audience.PerSession)
-	out = out || k.lacks[lacksTraits] && d.MaxEntries != nil && d.MaxEntries.Zone.Trait != ""
+// dependsOnInexact reports whether an audience depends on what may be lacking.
+func (k *keyAudit) dependsOnInexact(d *audience.Definition) bool {
+	out := k.inexact[inexactSessions] && (d.OnSessionEnd == audience.ExitOnSessionEnd || d.MaxEntries != nil && d.MaxEntries.Per == audience.PerSession)
+	out = out || k.inexact[inexactTraits] && d.MaxEntries != nil && d.MaxEntries.Zone.Trait != ""
 	walk(d.When, func(c audience.Condition) {
-		out = out || k.lacks[k.force.identity[c]] || k.lacks[lacksTraits] && readsZoneTrait(c)
+		out = out || k.inexact[k.rules.identity[c]] || k.inexact[inexactTraits] && readsZoneTrait(c)
 		switch c := c.(type) {
 		case *audience.Trait:
-			out = out || k.lacks[lacksTraits]
+			out = out || k.inexact[inexactTraits]
 		case *audience.ContextProperty:
-			out = out || k.lacks[lacksContext]
+			out = out || k.inexact[inexactContext]
 		case *audience.SessionProperty:
-			out = out || k.lacks[lacksVisits] || c.Path == "number" && k.lacks[lacksNumber]
+			out = out || k.inexact[inexactSessions] || c.Path == "number" && k.inexact[inexactNumber]
 		case *audience.Count:
-			out = out || c.Within.Session && k.lacks[lacksVisits]
+			out = out || c.Within.Session && k.inexact[inexactSessions]
 		case *audience.Aggregate:
-			out = out || c.Within.Session && k.lacks[lacksVisits]
+			out = out || c.Within.Session && k.inexact[inexactSessions]
 		case *audience.Sequence:
-			out = out || (c.Lasts == 0 || c.Within.Session) && k.lacks[lacksVisits]
+			out = out || (c.Lasts == 0 || c.Within.Session) && k.inexact[inexactSessions]
 		case *audience.AttributeRef:
-			out = out || k.uncertain(k.force.values.attributes[c.Path]) || k.lacks[lacksTraits] && namesZoneTrait(&c.Comparison)
+			out = out || k.valueUncertain(k.rules.values.attributes[c.Path]) || k.inexact[inexactTraits] && namesZoneTrait(&c.Comparison)
 		case *audience.Membership:
-			out = out || k.doubtful(c.Audience)
+			out = out || k.isUncertain(c.Audience)
 		}
 	})
 	return out
 }
 
-// whoKnows is somebody of whom no more is known than what a key is given and passes on.
-func (k *keyAudit) whoKnows(l list, lacks map[string]bool) *keyAudit {
+// withHistory is somebody of whom no more is known than what a key is given and passes on.
+func (k *keyAudit) withHistory(l list, lacks map[string]bool) *keyAudit {
 	who := &keyAudit{
-		history: history{idle: k.idle, noActivity: k.noActivity}, force: k.force,
-		lacks: lacks, selected: make(map[*audience.Match]list),
+		history: history{idle: k.idle, noActivity: k.noActivity}, rules: k.rules,
+		inexact: lacks, selected: make(map[*audience.Match]list),
 	}
-	who.know(l)
+	who.reset(l)
 	return who
 }
 
-// matters reports whether something is surely remembered of a list: a visit, a trait,
+// surelyRetained reports whether something is surely remembered of a list: a visit, a trait,
 // or what a condition looks for. Of what is older than all that it is only a log that
 // tells; and of a visit that several have parts of, its beginning and its end are known.
-func (k *keyAudit) matters(l list) bool {
+func (k *keyAudit) surelyRetained(l list) bool {
 	return slices.ContainsFunc(l, func(e *entry) bool {
-		return !k.lacks[lacksTraits] && k.lastSet(e) || !k.lacks[lacksVisits] && k.bounds(e) || !e.update && k.sought(e)
+		return !k.inexact[inexactTraits] && k.setsTrait(e) || !k.inexact[inexactSessions] && k.isSessionBound(e) || !e.update && k.isLatestMatch(e)
 	})
 }
 
-// bounds reports whether a session that is surely remembered begins or ends with an entry.
-func (k *keyAudit) bounds(e *entry) bool {
-	i := slices.IndexFunc(k.visits, func(v visit) bool { return v.begin == e.o || v.last == e.o })
-	return k.active(e) && i >= 0 && !k.onlyCounted(i)
+// isSessionBound reports whether a session that is surely remembered begins or ends with an entry.
+func (k *keyAudit) isSessionBound(e *entry) bool {
+	i := slices.IndexFunc(k.sessions, func(v session) bool { return v.begin == e.o || v.last == e.o })
+	return k.isActivity(e) && i >= 0 && !k.onlyCounted(i)
 }
 
-// lastSet reports whether some trait is from an entry.
-func (k *keyAudit) lastSet(e *entry) bool {
+// setsTrait reports whether some trait is from an entry.
+func (k *keyAudit) setsTrait(e *entry) bool {
 	for _, setter := range k.list.setters() {
 		if setter == e {
 			return true
@@ -355,14 +355,14 @@ func (k *keyAudit) lastSet(e *entry) bool {
 	return false
 }
 
-// sought reports whether a condition looks for an event whatever its age, and for none
+// isLatestMatch reports whether a condition looks for an event whatever its age, and for none
 // that came later.
-func (k *keyAudit) sought(e *entry) bool {
+func (k *keyAudit) isLatestMatch(e *entry) bool {
 	found := false
-	for _, d := range k.force.defs {
+	for _, d := range k.rules.defs {
 		walk(d.When, func(c audience.Condition) {
 			count, is := c.(*audience.Count)
-			if !is || !count.Within.Lifetime || count.Since != nil || count.Per != nil || k.lacks[k.force.identity[c]] {
+			if !is || !count.Within.Lifetime || count.Since != nil || count.Per != nil || k.inexact[k.rules.identity[c]] {
 				return
 			}
 			events := k.matching(c, &count.Match)
@@ -405,7 +405,7 @@ func messageOf(t *membership.Published) membership.Position {
 
 // shifts notes the message of a transition that is left out.
 func (v *Verdict) shifts(t *membership.Published, shifted map[membership.Position]bool) {
-	for _, d := range v.doubts[t.Key][t.Audience] {
+	for _, d := range v.uncertainties[t.Key][t.Audience] {
 		if d.covers(t.Position) {
 			shifted[messageOf(t)] = true
 		}
@@ -413,7 +413,7 @@ func (v *Verdict) shifts(t *membership.Published, shifted map[membership.Positio
 }
 
 func (v *Verdict) certain(t *membership.Published, shifted map[membership.Position]bool, counted byMessage) bool {
-	for _, d := range v.doubts[t.Key][t.Audience] {
+	for _, d := range v.uncertainties[t.Key][t.Audience] {
 		if d.covers(t.Position) {
 			return false
 		}
@@ -433,7 +433,7 @@ type byMessage map[string][]int
 // place is which of its register's transitions at its message one is, from 0. One that is
 // stored again has the same place.
 func (b byMessage) place(t *membership.Published) int {
-	at := fmt.Sprintf("%s %d %d", registerName(&t.Transition), t.Position.At, t.Position.Seq)
+	at := fmt.Sprintf("%s %d %d", recordName(&t.Transition), t.Position.At, t.Position.Seq)
 	i := slices.Index(b[at], t.Position.Order)
 	if i < 0 {
 		i, b[at] = len(b[at]), append(b[at], t.Position.Order)
@@ -441,10 +441,10 @@ func (b byMessage) place(t *membership.Published) int {
 	return i
 }
 
-// lack takes over what may be lacking.
-func (k *keyAudit) lack(what map[string]bool) {
+// markInexact takes over what may be lacking.
+func (k *keyAudit) markInexact(what map[string]bool) {
 	if len(what) > 0 {
-		maps.Copy(k.lacks, what)
-		k.lackedAt = k.now
+		maps.Copy(k.inexact, what)
+		k.inexactAt = k.now
 	}
 }

@@ -14,7 +14,7 @@ func TestCountedSessionAfterBridging(t *testing.T) {
 		"within a day": {2 * hour, false},
 		"after a day":  {30 * hour, true},
 	} {
-		k := newKeyAudit("browser", &Config{}, enforce(nil, 0, 0, 0, nil))
+		k := newKeyAudit("browser", &Config{}, newRuleSet(nil, 0, 0, 0, nil))
 		var seq uint64
 		send := func(o, at int64) {
 			seq++
@@ -22,23 +22,23 @@ func TestCountedSessionAfterBridging(t *testing.T) {
 		}
 		send(hour, hour)
 		var last int64
-		for i := range int64(visitsMax) {
+		for i := range int64(sessionsMax) {
 			last = c.second + i*40*minute
 			send(last, last)
 		}
 		send(last-20*minute, last+minute)
-		if len(k.visits) != visitsMax {
-			t.Fatalf("%s: %d sessions, want %d", name, len(k.visits), visitsMax)
+		if len(k.sessions) != sessionsMax {
+			t.Fatalf("%s: %d sessions, want %d", name, len(k.sessions), sessionsMax)
 		}
 		if got := k.mayOnlyCount(hour + 1); got != c.counted || k.mayOnlyCount(c.second+1) {
 			t.Errorf("%s: the first session may be only counted: %t, the second: %t", name, got, k.mayOnlyCount(c.second+1))
 		}
-		k.doubtNumber(&past{entries: list{{body: &body{}, o: hour + minute, at: hour + minute}}})
-		if k.lacks[lacksNumber] != c.counted {
+		k.checkSessionNumber(&linkedHistory{entries: list{{body: &body{}, o: hour + minute, at: hour + minute}}})
+		if k.inexact[inexactNumber] != c.counted {
 			t.Errorf("%s: an overlap with the first session makes the number uncertain: %t", name, !c.counted)
 		}
-		if gifts := k.signIn(link{to: "ada", at: hour}, true); (len(gifts) == 0) != c.counted {
-			t.Errorf("%s: %d histories are demanded", name, len(gifts))
+		if sent := k.applyLink(link{to: "ada", at: hour}, true); (len(sent) == 0) != c.counted {
+			t.Errorf("%s: %d histories are demanded", name, len(sent))
 		}
 	}
 }

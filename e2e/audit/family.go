@@ -12,46 +12,46 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// family is the keys that sign in as each other. They are judged together, in
+// identityGroup is the keys that sign in as each other. They are judged together, in
 // an order in which nothing is taken before it was given.
-type family struct {
+type identityGroup struct {
 	logs  []*timeline
 	keys  map[membership.UserKey]*keyAudit
 	steps [][]step // still to be taken, by log
-	// given is what was given and lies in another key's log. Without transfers
+	// inFlight is what was given and lies in another key's log. Without transfers
 	// it is nil, and everything is taken at once.
-	given   map[source]gift
-	found   []Difference
-	refused []refusal
-	alone   bool // see [WithAnswers]
+	inFlight    map[source]transfer
+	differences []Difference
+	refused     []refusedLink
+	alone       bool // see [WithAnswers]
 }
 
-// judge finds the families and judges each.
-func judge(logs []*timeline, transfers bool) {
-	fs, stray := families(logs)
-	for _, f := range fs {
+// auditLogs finds the families and judges each.
+func auditLogs(logs []*timeline, transfers bool) {
+	groups, stray := identityGroups(logs)
+	for _, f := range groups {
 		if transfers {
-			f.given = make(map[source]gift)
+			f.inFlight = make(map[source]transfer)
 		}
 	}
-	judgeFamilies(logs, fs, stray)
+	auditGroups(logs, groups, stray)
 }
 
-// judgeFamilies judges on all processors and writes the verdicts.
-func judgeFamilies(logs []*timeline, fs []*family, stray []Difference) {
-	results := make(chan *family)
+// auditGroups judges on all processors and writes the verdicts.
+func auditGroups(logs []*timeline, groups []*identityGroup, stray []Difference) {
+	results := make(chan *identityGroup)
 	var workers sync.WaitGroup
-	next := make(chan *family)
+	next := make(chan *identityGroup)
 	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
 			for f := range next {
-				f.judge()
+				f.run()
 				results <- f
 			}
 		})
 	}
 	go func() {
-		for _, f := range fs {
+		for _, f := range groups {
 			next <- f
 		}
 		close(next)
@@ -61,16 +61,16 @@ func judgeFamilies(logs []*timeline, fs []*family, stray []Difference) {
 	first := &logs[0].verdict
 	first.Transfers = stray
 	for f := range results {
-		first.Transfers = append(first.Transfers, f.found...)
+		first.Transfers = append(first.Transfers, f.differences...)
 		manyGoals := slices.ContainsFunc(slices.Collect(maps.Values(f.keys)), func(k *keyAudit) bool { return k.manyGoals })
 		for _, k := range f.keys {
 			tl := logs[f.home(k.key)]
 			v := &tl.verdict
-			v.Enrollments = append(v.Enrollments, k.enrollments(tl.forces[k.current], manyGoals)...)
+			v.Enrollments = append(v.Enrollments, k.enrollments(tl.ruleSets[k.current], manyGoals)...)
 			v.HeldOut, v.Judged = append(v.HeldOut, k.heldOut...), append(v.Judged, k.key)
 			v.Transitions = append(v.Transitions, k.out...)
-			if len(k.doubts) > 0 {
-				v.doubts[k.key] = k.doubts
+			if len(k.uncertainties) > 0 {
+				v.uncertainties[k.key] = k.uncertainties
 			}
 		}
 	}
@@ -80,8 +80,8 @@ func judgeFamilies(logs []*timeline, fs []*family, stray []Difference) {
 	}
 }
 
-// families divides the steps of all logs among those that belong together.
-func families(logs []*timeline) (fs []*family, stray []Difference) {
+// identityGroups divides the steps of all logs among those that belong together.
+func identityGroups(logs []*timeline) (groups []*identityGroup, stray []Difference) {
 	parent := make(map[membership.UserKey]membership.UserKey)
 	root := func(key membership.UserKey) membership.UserKey {
 		for parent[key] != "" {
@@ -101,14 +101,14 @@ func families(logs []*timeline) (fs []*family, stray []Difference) {
 			if s.body == nil {
 				continue
 			}
-			for _, other := range s.body.signsIn(tl.cfg.LinkCalls) {
+			for _, other := range s.body.linkedKeys(tl.cfg.LinkCalls) {
 				if one, other := root(s.body.key), root(other); one != other {
 					parent[other] = one
 				}
 			}
 		}
 	}
-	byRoot := make(map[membership.UserKey]*family)
+	byRoot := make(map[membership.UserKey]*identityGroup)
 	for i, tl := range logs {
 		for _, s := range tl.order {
 			from := &s
@@ -122,14 +122,14 @@ func families(logs []*timeline) (fs []*family, stray []Difference) {
 			key := root(from.body.key)
 			f := byRoot[key]
 			if f == nil {
-				f = &family{logs: logs, keys: make(map[membership.UserKey]*keyAudit), steps: make([][]step, len(logs))}
+				f = &identityGroup{logs: logs, keys: make(map[membership.UserKey]*keyAudit), steps: make([][]step, len(logs))}
 				byRoot[key] = f
-				fs = append(fs, f)
+				groups = append(groups, f)
 			}
 			f.steps[i] = append(f.steps[i], s)
 		}
 	}
-	return fs, stray
+	return groups, stray
 }
 
 func strayTransfer(log int, s *step) Difference {
@@ -137,38 +137,38 @@ func strayTransfer(log int, s *step) Difference {
 		s.message.Seq, log, s.source.position, s.source.partition)}
 }
 
-// judge takes every step, and lets time run on to the end.
-func (f *family) judge() {
+// run takes every step, and lets time run on to the end.
+func (f *identityGroup) run() {
 	for more := true; more; {
-		more = f.advance() || f.pass()
+		more = f.advance() || f.skipStray()
 	}
-	for from, g := range f.given {
-		f.found = append(f.found, Difference{Kind: Lost, Detail: fmt.Sprintf("what %q gives %q at %s of partition %d is in no log",
+	for from, g := range f.inFlight {
+		f.differences = append(f.differences, Difference{Kind: Lost, Detail: fmt.Sprintf("what %q gives %q at %s of partition %d is in no log",
 			g.from, g.to, from.position, from.partition)})
 	}
 	for _, k := range f.keys {
 		tl := f.logs[f.home(k.key)]
-		k.follow(tl, math.MaxUint64)
-		k.passTo(max(tl.verdict.LogTime, tl.cfg.Until))
+		k.followRules(tl, math.MaxUint64)
+		k.advanceTo(max(tl.verdict.LogTime, tl.cfg.Until))
 	}
 }
 
 // advance takes steps of each log until the next one was not given yet, and
 // reports whether there were any.
-func (f *family) advance() (moved bool) {
+func (f *identityGroup) advance() (moved bool) {
 	for i := range f.steps {
-		for len(f.steps[i]) > 0 && f.take(i, &f.steps[i][0]) {
+		for len(f.steps[i]) > 0 && f.apply(i, &f.steps[i][0]) {
 			f.steps[i], moved = f.steps[i][1:], true
 		}
 	}
 	return moved
 }
 
-// pass leaves out a transfer that nothing gives.
-func (f *family) pass() bool {
+// skipStray leaves out a transfer that nothing gives.
+func (f *identityGroup) skipStray() bool {
 	for i, steps := range f.steps {
 		if len(steps) > 0 {
-			f.found = append(f.found, strayTransfer(i, &steps[0]))
+			f.differences = append(f.differences, strayTransfer(i, &steps[0]))
 			f.steps[i] = steps[1:]
 			return true
 		}
@@ -176,56 +176,56 @@ func (f *family) pass() bool {
 	return false
 }
 
-// take applies a step and hands on what follows from it. It reports whether
+// apply applies a step and hands on what follows from it. It reports whether
 // that could be done now.
-func (f *family) take(log int, s *step) bool {
+func (f *identityGroup) apply(log int, s *step) bool {
 	if f.alone {
-		f.takeAlone(s)
+		f.applyAlone(s)
 		return true
 	}
 	if s.source == nil {
 		k := f.key(s.body.key, log, s)
-		f.hand(log, s, k.apply(*s))
+		f.send(log, s, k.apply(*s))
 		return true
 	}
-	g, given := f.given[*s.source]
+	g, given := f.inFlight[*s.source]
 	if !given {
 		return false
 	}
-	delete(f.given, *s.source)
+	delete(f.inFlight, *s.source)
 	if g.link != nil {
-		along := &gift{to: g.link.to, at: g.link.at, past: &past{}}
+		along := &transfer{to: g.link.to, at: g.link.at, history: &linkedHistory{}}
 		first := source{partition: log, position: membership.Position{At: s.at, Seq: s.message.Seq}}
 		second := first // behind the link that a renamed user id sends itself
 		second.position.Order++
-		g.unstored = !f.stored(along, first) && !f.stored(along, second)
+		g.unlogged = !f.stored(along, first) && !f.stored(along, second)
 	}
 	if !s.lost {
-		f.hand(log, s, f.key(g.to, log, s).take(g, s.at, s.message.Seq))
+		f.send(log, s, f.key(g.to, log, s).receive(g, s.at, s.message.Seq))
 	}
 	return true
 }
 
-// hand gives what a step gives: into other logs or, if they hold no transfers,
+// send gives what a step gives: into other logs or, if they hold no transfers,
 // at once, with all that follows.
-func (f *family) hand(log int, s *step, gifts []gift) {
-	if f.given != nil {
+func (f *identityGroup) send(log int, s *step, sent []transfer) {
+	if f.inFlight != nil {
 		from := source{partition: log, position: membership.Position{At: s.at, Seq: s.message.Seq}}
-		for i, g := range gifts {
-			if g.slight && (!f.stored(&g, from) || !f.room(from, gifts[i+1:])) {
+		for i, g := range sent {
+			if g.optional && (!f.stored(&g, from) || !f.hasRoom(from, sent[i+1:])) {
 				continue
 			}
-			f.given[from] = g
+			f.inFlight[from] = g
 			from.position.Order++
 		}
 		return
 	}
-	for order := f.keys[s.body.key].position.Order; len(gifts) > 0; {
-		g := gifts[0]
+	for order := f.keys[s.body.key].position.Order; len(sent) > 0; {
+		g := sent[0]
 		k := f.key(g.to, log, s)
-		k.passTo(s.at)
+		k.advanceTo(s.at)
 		k.position = membership.Position{At: s.at, Seq: s.message.Seq, Order: order}
-		gifts = append(gifts[1:], k.take(g, s.at, s.message.Seq)...)
+		sent = append(sent[1:], k.receive(g, s.at, s.message.Seq)...)
 		order = k.position.Order
 	}
 }
@@ -233,16 +233,16 @@ func (f *family) hand(log int, s *step, gifts []gift) {
 // stored reports whether the log of its recipient has a transfer like a gift. One of that source may
 // be somebody else's: what is not given has no place among those that follow from a
 // message.
-func (f *family) stored(g *gift, from source) bool {
+func (f *identityGroup) stored(g *transfer, from source) bool {
 	h, known := f.logs[f.home(g.to)].sources[from]
-	return known && h.to == g.to && h.along.at == g.at && h.answer == g.isAnswer()
+	return known && h.to == g.to && h.along.at == g.at && h.response == g.isResponse()
 }
 
-// room reports whether the logs have so many transfers that something may stand at a
+// hasRoom reports whether the logs have so many transfers that something may stand at a
 // place, and behind it all that is surely given after it.
-func (f *family) room(at source, rest []gift) bool {
+func (f *identityGroup) hasRoom(at source, rest []transfer) bool {
 	for _, g := range rest {
-		if !g.slight {
+		if !g.optional {
 			at.position.Order++
 		}
 	}
@@ -250,7 +250,7 @@ func (f *family) room(at source, rest []gift) bool {
 }
 
 // home is the log of a key.
-func (f *family) home(key membership.UserKey) int {
+func (f *identityGroup) home(key membership.UserKey) int {
 	if len(f.logs) == 1 {
 		return 0
 	}
@@ -259,33 +259,33 @@ func (f *family) home(key membership.UserKey) int {
 
 // key is a key as it is when a step comes: under the definitions in force, and
 // anew if it was forgotten.
-func (f *family) key(key membership.UserKey, log int, s *step) *keyAudit {
+func (f *identityGroup) key(key membership.UserKey, log int, s *step) *keyAudit {
 	tl := f.logs[log]
 	k := f.keys[key]
 	if k == nil {
 		current := 0
-		for current+1 < len(tl.forces) && tl.forces[current+1].seq < s.message.Seq {
+		for current+1 < len(tl.ruleSets) && tl.ruleSets[current+1].seq < s.message.Seq {
 			current++
 		}
-		k = newKeyAudit(key, tl.cfg, tl.forces[current])
+		k = newKeyAudit(key, tl.cfg, tl.ruleSets[current])
 		k.current = current
 	}
 	k.refused = &f.refused
-	k.follow(tl, s.message.Seq)
-	if k.forgets(tl.cfg, s.at, s.message.Seq) {
-		k = k.anew(tl.cfg, tl.forces[k.current], s.at, s.message.Seq)
+	k.followRules(tl, s.message.Seq)
+	if k.checkExpired(tl.cfg, s.at, s.message.Seq) {
+		k = k.recreate(tl.cfg, tl.ruleSets[k.current], s.at, s.message.Seq)
 		k.refused = &f.refused
 	}
-	k.heard = s.at
+	k.lastMessageAt = s.at
 	f.keys[key] = k
 	return k
 }
 
-// follow takes the changes of rules before a place in the log, and what came too late for them.
-func (k *keyAudit) follow(tl *timeline, seq uint64) {
-	for k.current+1 < len(tl.forces) && tl.forces[k.current+1].seq < seq {
+// followRules takes the changes of rules before a place in the log, and what came too late for them.
+func (k *keyAudit) followRules(tl *timeline, seq uint64) {
+	for k.current+1 < len(tl.ruleSets) && tl.ruleSets[k.current+1].seq < seq {
 		k.current++
-		k.change(tl.cfg, tl.forces[k.current], tl.steps[k.key])
+		k.change(tl.cfg, tl.ruleSets[k.current], tl.steps[k.key])
 	}
 	for late := tl.late[k.key]; k.late < len(late) && late[k.late].seq < seq; k.late++ {
 		// Nobody takes it, nor who may have forgotten that it had come.

@@ -8,38 +8,38 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// bequest is what new conditions begin with, by identity: what those counted that
+// inheritedState is what new conditions begin with, by identity: what those counted that
 // looked for the same events and are not in force any more, or still are.
-type bequest struct {
+type inheritedState struct {
 	events    map[string]list
-	whole     map[string]bool // there is nothing else for it
+	exclusive map[string]bool // there is nothing else for it
 	heldSince map[string]int64
 }
 
-// heir is a condition that was not there before, with those that it goes on from.
-type heir struct {
-	from  []string // by identity
-	whole bool     // there is nothing else for it: a total, to which nothing is joined that may be in it
+// inheritance is a condition that was not there before, with those that it goes on from.
+type inheritance struct {
+	from      []string // by identity
+	exclusive bool     // there is nothing else for it: a total, to which nothing is joined that may be in it
 }
 
-// heirs finds them among the conditions that come after others.
-func (f *inForce) heirs(before *inForce) map[string]heir {
-	if f.follow != nil && f.previous == before {
-		return f.follow
+// inheritances finds them among the conditions that come after others.
+func (f *ruleSet) inheritances(before *ruleSet) map[string]inheritance {
+	if f.inherited != nil && f.previous == before {
+		return f.inherited
 	}
 	looks := make(map[string][]string)
 	for id, c := range before.distinct {
-		looks[looksFor(c)] = append(looks[looksFor(c)], id)
+		looks[stateSignature(c)] = append(looks[stateSignature(c)], id)
 	}
-	out := make(map[string]heir)
+	out := make(map[string]inheritance)
 	for id, c := range f.distinct {
-		if _, kept := before.distinct[id]; kept || looksFor(c) == "" {
+		if _, kept := before.distinct[id]; kept || stateSignature(c) == "" {
 			continue
 		}
-		var h heir
-		for _, other := range looks[looksFor(c)] {
-			if takes, whole := takesOver(c, before.distinct[other]); takes {
-				h.from, h.whole = append(h.from, other), whole
+		var h inheritance
+		for _, other := range looks[stateSignature(c)] {
+			if takes, whole := canInherit(c, before.distinct[other]); takes {
+				h.from, h.exclusive = append(h.from, other), whole
 			}
 		}
 		if len(h.from) > 0 {
@@ -49,32 +49,32 @@ func (f *inForce) heirs(before *inForce) map[string]heir {
 	return out
 }
 
-// bequeath collects what the rules in force leave to the next ones.
-func (k *keyAudit) bequeath(next *inForce) bequest {
-	b := bequest{events: make(map[string]list), whole: make(map[string]bool), heldSince: make(map[string]int64)}
-	for id, h := range next.heirs(k.force) {
-		if h.whole && len(h.from) > 1 {
+// collectInherited collects what the rules in force leave to the next ones.
+func (k *keyAudit) collectInherited(next *ruleSet) inheritedState {
+	b := inheritedState{events: make(map[string]list), exclusive: make(map[string]bool), heldSince: make(map[string]int64)}
+	for id, h := range next.inheritances(k.rules) {
+		if h.exclusive && len(h.from) > 1 {
 			continue // which of the totals has more is not known
 		}
 		for _, other := range h.from {
-			c := k.force.distinct[other]
+			c := k.rules.distinct[other]
 			if _, held := c.(*audience.Held); held {
-				k.bequeathHeld(&b, id, other)
+				k.collectHeld(&b, id, other)
 				continue
 			}
-			for _, e := range k.counting(c) {
+			for _, e := range k.inheritedEvents(c) {
 				b.events[id] = b.events[id].with(e)
 			}
-			b.whole[id] = h.whole
-			if k.lacks[other] || k.passesPartly(c) || k.lacks[lacksVisits] && readsSessions(c) || k.lacks[lacksTraits] && readsZoneTrait(c) {
-				k.lacks[id] = true
+			b.exclusive[id] = h.exclusive
+			if k.inexact[other] || k.passesPartly(c) || k.inexact[inexactSessions] && readsSessions(c) || k.inexact[inexactTraits] && readsZoneTrait(c) {
+				k.inexact[id] = true
 			}
 		}
 	}
 	return b
 }
 
-func (k *keyAudit) bequeathHeld(b *bequest, id, other string) {
+func (k *keyAudit) collectHeld(b *inheritedState, id, other string) {
 	since, holds := k.heldSince[other]
 	if least, known := b.heldSince[id]; holds && (!known || since < least) {
 		b.heldSince[id] = since
@@ -82,40 +82,40 @@ func (k *keyAudit) bequeathHeld(b *bequest, id, other string) {
 }
 
 // inherit adds what was left to what a backfill has found.
-func (k *keyAudit) inherit(b bequest) {
+func (k *keyAudit) inherit(b inheritedState) {
 	for id, events := range b.events {
-		if b.whole[id] {
-			k.pasts[id] = nil
+		if b.exclusive[id] {
+			k.backfilled[id] = nil
 		}
 		for _, e := range events {
-			k.pasts[id] = k.pasts[id].with(e)
+			k.backfilled[id] = k.backfilled[id].with(e)
 		}
 	}
 	maps.Copy(k.heldSince, b.heldSince)
 }
 
-// looksFor says what a condition counts, or is true of; empty if it remembers nothing.
-func looksFor(c audience.Condition) string {
+// stateSignature says what a condition counts, or is true of; empty if it remembers nothing.
+func stateSignature(c audience.Condition) string {
 	switch c := c.(type) {
 	case *audience.Count:
-		return text("count", matchMeaning(&c.Match, nil), optional(c.Since), perMeaning(c.Per))
+		return text("count", canonicalMatch(&c.Match, nil), optional(c.Since), canonicalPer(c.Per))
 	case *audience.Aggregate:
-		return text("aggregate", c.Kind, c.Property, c.Formula, matchMeaning(&c.Match, nil), optional(c.Since), perMeaning(c.Per))
+		return text("aggregate", c.Kind, c.Property, c.Formula, canonicalMatch(&c.Match, nil), optional(c.Since), canonicalPer(c.Per))
 	case *audience.Sequence:
 		same := audience.Sequence{Within: c.Within, Steps: slices.Clone(c.Steps)}
 		if c.Within.Last == 0 {
 			same.Steps[len(same.Steps)-1].For = 0
 		}
-		return meaning(&same)
+		return canonical(&same)
 	case *audience.Held:
-		return text("held", meaning(c.Of))
+		return text("held", canonical(c.Of))
 	}
 	return ""
 }
 
-// takesOver reports whether a condition begins with what another has that looks for the
+// canInherit reports whether a condition begins with what another has that looks for the
 // same, and whether that is all.
-func takesOver(c, old audience.Condition) (takes, whole bool) {
+func canInherit(c, old audience.Condition) (takes, whole bool) {
 	a, is := c.(*audience.Aggregate)
 	if !is || a.Per != nil {
 		return true, false
@@ -123,7 +123,7 @@ func takesOver(c, old audience.Condition) (takes, whole bool) {
 	other := old.(*audience.Aggregate)
 	switch a.Kind {
 	case audience.Distinct, recentKind:
-		return toldApart(a.Operators) <= toldApart(other.Operators), false
+		return saturation(a.Operators) <= saturation(other.Operators), false
 	case audience.Sum, audience.Avg, audience.First:
 		total := a.Within.Lifetime && a.Since == nil
 		return a.Within.Lifetime == other.Within.Lifetime || a.Since != nil, total
@@ -149,15 +149,15 @@ func windowOf(c audience.Condition) audience.Window {
 	return audience.Window{}
 }
 
-// counting is what a condition counts now, of a count as many as its comparison can
+// inheritedEvents is what a condition counts now, of a count as many as its comparison can
 // tell apart and one more, with the latest event after which they count.
-func (k *keyAudit) counting(c audience.Condition) list {
+func (k *keyAudit) inheritedEvents(c audience.Condition) list {
 	var out, begins list
 	switch c := c.(type) {
 	case *audience.Count:
 		out = k.counted(c, &c.Match, c.Within, c.Since)
-		out = out[max(0, len(out)-toldApart(c.Count)-1):]
-		if k.force.values.sources[c] != nil { // a value with per keeps all
+		out = out[max(0, len(out)-saturation(c.Count)-1):]
+		if k.rules.values.sources[c] != nil { // a value with per keeps all
 			out = k.counted(c, &c.Match, c.Within, c.Since)
 		} else if c.Per != nil {
 			out, _ = k.newestOfGroups(c)
@@ -184,9 +184,9 @@ func (k *keyAudit) counting(c audience.Condition) list {
 	return out
 }
 
-// toldApart is the number from which on a comparison does not tell numbers apart
+// saturation is the number from which on a comparison does not tell numbers apart
 // any more.
-func toldApart(ops []audience.Operator) int {
+func saturation(ops []audience.Operator) int {
 	most := 0.0
 	for _, op := range ops {
 		for _, operand := range members(op.Operand) {

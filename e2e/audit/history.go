@@ -16,13 +16,13 @@ const messageIDsMax = 1024
 // place that it had in the log at first, whoever's list it comes to stand in.
 type entry struct {
 	*body
-	o         int64 // occurrence time
-	at        int64 // log time
-	partition int
-	seq       uint64
-	revision  uint64 // of the definitions in force there
-	borrowed  bool   // a merge by a public key brought it
-	counted   bool   // a state may have reduced its session to a count
+	o              int64 // occurrence time
+	at             int64 // log time
+	partition      int
+	seq            uint64
+	revision       uint64 // of the definitions in force there
+	untrustedMerge bool   // a merge by a public key brought it
+	countOnly      bool   // a state may have reduced its session to a count
 }
 
 // compare orders entries by occurrence time, then by their place in the log.
@@ -58,8 +58,8 @@ func (l list) after(e *entry) list {
 	return l[i:]
 }
 
-// visit is a run of activity without a gap of idle.
-type visit struct {
+// session is a run of activity without a gap of idle.
+type session struct {
 	begin, last int64
 	activity    list
 }
@@ -73,7 +73,7 @@ type history struct {
 
 	list       list // of everything
 	events     list // of it
-	visits     []visit
+	sessions   []session
 	traits     map[string]any
 	messageIDs []string
 	firsts     firsts
@@ -95,27 +95,27 @@ func (h *history) seen(id string) bool {
 	return false
 }
 
-// learn puts an entry into the list.
-func (h *history) learn(e *entry) {
+// insert puts an entry into the list.
+func (h *history) insert(e *entry) {
 	h.list = h.list.with(e)
 	if !e.update {
 		h.events = h.events.with(e)
-		h.visits = h.runs()
+		h.sessions = h.findSessions()
 	}
 	if e.update || e.call == audience.Identify {
 		h.readTraits()
 	}
 }
 
-// know makes a list all that is known.
-func (h *history) know(l list) {
+// reset makes a list all that is known.
+func (h *history) reset(l list) {
 	h.list, h.events = l, nil
 	for _, e := range l {
 		if !e.update {
 			h.events = append(h.events, e)
 		}
 	}
-	h.visits = h.runs()
+	h.sessions = h.findSessions()
 	h.readTraits()
 }
 
@@ -145,23 +145,23 @@ func (l list) setters() map[string]*entry {
 	return out
 }
 
-// active reports whether an event is an activity, that visits are made of.
-func (h *history) active(e *entry) bool {
+// isActivity reports whether an event is an activity, that visits are made of.
+func (h *history) isActivity(e *entry) bool {
 	if e.update || e.at-e.o >= h.idle || e.context["active"] == false || e.context["active"] == "false" {
 		return false
 	}
 	return e.call != audience.Track || len(h.noActivity) == 0 || !named(e.name, h.noActivity)
 }
 
-// runs finds the visits.
-func (h *history) runs() []visit {
-	var out []visit
+// findSessions finds the visits.
+func (h *history) findSessions() []session {
+	var out []session
 	for _, e := range h.events {
-		if !h.active(e) {
+		if !h.isActivity(e) {
 			continue
 		}
 		if n := len(out); n == 0 || e.o-out[n-1].last >= h.idle {
-			out = append(out, visit{begin: e.o})
+			out = append(out, session{begin: e.o})
 		}
 		v := &out[len(out)-1]
 		v.last, v.activity = e.o, append(v.activity, e)
@@ -169,16 +169,16 @@ func (h *history) runs() []visit {
 	return out
 }
 
-// open is the visit that is open at now, nil if none is.
-func (h *history) open(now int64) *visit {
-	if n := len(h.visits); n > 0 && now < h.visits[n-1].last+h.idle {
-		return &h.visits[n-1]
+// openSession is the visit that is open at now, nil if none is.
+func (h *history) openSession(now int64) *session {
+	if n := len(h.sessions); n > 0 && now < h.sessions[n-1].last+h.idle {
+		return &h.sessions[n-1]
 	}
 	return nil
 }
 
 // property is what a session: condition calls path; the visit is the open one.
-func (h *history) property(v *visit, path string, now int64) any {
+func (h *history) property(v *session, path string, now int64) any {
 	switch path {
 	case "events":
 		return float64(len(h.events.from(v.begin)))
@@ -191,7 +191,7 @@ func (h *history) property(v *visit, path string, now int64) any {
 		}
 		return float64(pages)
 	case "number":
-		return float64(len(h.visits))
+		return float64(len(h.sessions))
 	case "duration":
 		return float64(v.last - v.begin)
 	case "age":
@@ -211,7 +211,7 @@ func (h *history) property(v *visit, path string, now int64) any {
 }
 
 // id is the visit's latest, empty if no event gave it one.
-func (v *visit) id() string {
+func (v *session) id() string {
 	for _, e := range slices.Backward(v.activity) {
 		if e.sessionID != "" {
 			return e.sessionID
@@ -221,7 +221,7 @@ func (v *visit) id() string {
 }
 
 // entry is the first activity that names a page, or else the first.
-func (v *visit) entry() *entry {
+func (v *session) entry() *entry {
 	for _, e := range v.activity {
 		if e.page("page") != missing {
 			return e

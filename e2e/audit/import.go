@@ -24,7 +24,7 @@ type importBody struct {
 	More     bool
 
 	events []*body
-	of     *inForce // the revision
+	of     *ruleSet // the revision
 }
 
 // readImport reads the member "import" of a message.
@@ -34,7 +34,7 @@ func (b *body) readImport(member any) error {
 		err = json.Unmarshal(text, &b.imports)
 	}
 	if err != nil || b.imports == nil || b.public {
-		return unusable(membership.ReasonUnknownType)
+		return rejection(membership.ReasonUnknownType)
 	}
 	for _, members := range b.imports.Events {
 		members["userId"] = json.RawMessage(`"-"`)
@@ -54,7 +54,7 @@ func (b *body) readImport(member any) error {
 // importEvents gives each of a message's conditions the events that it has not counted live.
 func (k *keyAudit) importEvents(s step) {
 	m := s.body.imports
-	if k.named(s.body.userID); k.backfill {
+	if k.noteUserID(s.body.userID); k.backfill {
 		return
 	}
 	k.applied++
@@ -66,16 +66,16 @@ func (k *keyAudit) importEvents(s step) {
 	if s.body.userID != "" {
 		k.userID = s.body.userID
 	}
-	k.learn(&entry{body: &body{key: k.key, update: true}, o: s.at, at: s.at, seq: s.message.Seq}) // the key is known now
+	k.insert(&entry{body: &body{key: k.key, update: true}, o: s.at, at: s.at, seq: s.message.Seq}) // the key is known now
 	for i, event := range m.events {
 		event.exprs = s.body.exprs
 		lacking := event.timestamp < min(m.Cutoffs[0].Before, k.now)
 		if ingested := m.Ingested[strconv.Itoa(i)]; ingested > 0 {
 			lacking = ingested < m.Cutoffs[0].Live && event.timestamp <= k.now
 		}
-		for id, c := range k.force.distinct {
+		for id, c := range k.rules.distinct {
 			if _, listed := m.of.distinct[id]; lacking && listed && outlastsSessions(c) {
-				k.pasts[id] = k.pasts[id].with(&entry{body: event, o: event.timestamp, at: event.timestamp, partition: math.MaxInt})
+				k.backfilled[id] = k.backfilled[id].with(&entry{body: event, o: event.timestamp, at: event.timestamp, partition: math.MaxInt})
 			}
 		}
 	}
@@ -84,7 +84,7 @@ func (k *keyAudit) importEvents(s step) {
 		k.wait.until = k.now + mergeTimeout
 	}
 	if k.evaluate(cause{word: membership.CauseImport}); !m.More {
-		k.answered("", 0)
+		k.takeResponse("", 0)
 	}
 }
 

@@ -20,10 +20,10 @@ func (k *keyAudit) next() int64 {
 			least = min(least, instant)
 		}
 	}
-	if open := k.open(k.now); open != nil {
+	if open := k.openSession(k.now); open != nil {
 		consider(open.last + k.idle)
 	}
-	for key, d := range k.force.defs {
+	for key, d := range k.rules.defs {
 		a := k.audiences[key]
 		consider(a.trueSince + int64(d.HoldFor))
 		consider(a.falseSince + int64(d.Linger))
@@ -55,7 +55,7 @@ func (k *keyAudit) instants(c audience.Condition, consider func(int64)) {
 			k.dateInstants(k.latestContext(c), &c.Comparison, consider)
 		}
 	case *audience.SessionProperty:
-		if open := k.open(k.now); open != nil {
+		if open := k.openSession(k.now); open != nil {
 			for _, span := range spans(c.Operators) {
 				for _, origin := range []int64{open.begin, open.last} {
 					consider(origin + span)
@@ -64,7 +64,7 @@ func (k *keyAudit) instants(c audience.Condition, consider func(int64)) {
 			}
 		}
 	case *audience.Held:
-		if since, known := k.heldSince[k.force.identity[c]]; known {
+		if since, known := k.heldSince[k.rules.identity[c]]; known {
 			consider(since + int64(c.For))
 		}
 	case *audience.TimeOfDay:

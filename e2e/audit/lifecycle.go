@@ -18,7 +18,7 @@ type lifecycle struct {
 	lastExit   int64
 	exited     bool    // lastExit is set
 	entries    []int64 // when, the newest that max_entries may need
-	doubtful   bool    // it rests on something that may be lacking
+	uncertain  bool    // it rests on something that may be lacking
 	offered    bool    // a merged id was a member; cleared by the next evaluation
 	lingers    bool    // while offered: that id's linger goes on from falseSince
 	// waitCause began the wait for the next entry; empty for the user or time.
@@ -64,7 +64,7 @@ func (a *lifecycle) decide(d *audience.Definition, k *keyAudit, ended bool) bool
 	case !a.truth,
 		k.now < a.trueSince+int64(d.HoldFor),
 		a.exited && k.now < a.lastExit+int64(d.Cooldown),
-		mustLeave && k.open(k.now) == nil:
+		mustLeave && k.openSession(k.now) == nil:
 		return false
 	}
 	return d.MaxEntries == nil || a.entriesSince(k.periodBegin(d.MaxEntries)) < d.MaxEntries.Count
@@ -73,8 +73,8 @@ func (a *lifecycle) decide(d *audience.Definition, k *keyAudit, ended bool) bool
 // periodBegin is since when entries count for max_entries.
 func (k *keyAudit) periodBegin(limit *audience.MaxEntries) int64 {
 	switch {
-	case limit.Per == audience.PerSession && len(k.visits) > 0:
-		return k.visits[len(k.visits)-1].begin
+	case limit.Per == audience.PerSession && len(k.sessions) > 0:
+		return k.sessions[len(k.sessions)-1].begin
 	case limit.Per == audience.PerDay:
 		return periodOf(audience.PeriodDay, k.now, k.location(limit.Zone))
 	}

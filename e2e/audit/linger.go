@@ -11,27 +11,27 @@ import (
 
 // joinLingers decides, before a past is taken in, which lingers of merged ids the key keeps:
 // those on whose rule the rest of the joined history does not bear.
-func (k *keyAudit) joinLingers(p *past) {
+func (k *keyAudit) joinLingers(p *linkedHistory) {
 	var theirs, joined *keyAudit
 	bears := func(key membership.AudienceKey, until int64, ours bool) bool {
 		if theirs == nil {
-			theirs, joined = k.whoKnows(p.entries, p.lacks), k.joinedWith(p)
-			theirs.repeated, joined.key, joined.now = p.repeated, k.key, k.now
+			theirs, joined = k.withHistory(p.entries, p.inexact), k.joinedWith(p)
+			theirs.duplicates, joined.key, joined.now = p.duplicates, k.key, k.now
 		}
-		b := bearing{holder: theirs, other: k, joined: joined, until: until}
+		b := influence{holder: theirs, other: k, joined: joined, until: until}
 		if ours {
 			b.holder, b.other = k, theirs
 		}
-		b.condition(k.force.defs[key].When, until, 1)
+		b.condition(k.rules.defs[key].When, until, 1)
 		if b.possible && !b.sure || b.unknown {
-			k.lack(map[string]bool{lacksLinger: true})
-			k.doubtOf(key)
+			k.markInexact(map[string]bool{inexactLinger: true})
+			k.markUncertain(key)
 		}
 		return b.possible || b.sure
 	}
-	for _, key := range k.force.order {
+	for _, key := range k.rules.order {
 		a, other := k.audiences[key], p.lifecycles[key]
-		if !k.force.active(key) {
+		if !k.rules.active(key) {
 			continue
 		}
 		if a.lingers && (!a.offered || other != nil && other.truth || bears(key, a.falseSince, true)) {
@@ -46,8 +46,8 @@ func (k *keyAudit) joinLingers(p *past) {
 	}
 }
 
-// bearing collects how one history bears on a rule that was true of another until an instant.
-type bearing struct {
+// influence collects how one history bears on a rule that was true of another until an instant.
+type influence struct {
 	holder, other, joined *keyAudit
 	until                 int64
 
@@ -58,7 +58,7 @@ type bearing struct {
 
 // condition looks at a condition as evaluated at an instant or later. sign is 1 if the rule
 // needs it true, -1 if false, and 0 if that is not known.
-func (b *bearing) condition(c audience.Condition, at int64, sign int) {
+func (b *influence) condition(c audience.Condition, at int64, sign int) {
 	helps := func() bool { return sign != 0 && b.joined.truth(c) == (sign > 0) }
 	b.sure = b.sure || slices.ContainsFunc(zoneTraitsOf(c), b.changes)
 	switch c := c.(type) {
@@ -67,9 +67,9 @@ func (b *bearing) condition(c audience.Condition, at int64, sign int) {
 	case *audience.Bucket:
 		b.sure = b.sure || !helps()
 	case *audience.Membership:
-		b.condition(b.joined.force.defs[c.Audience].When, 0, 0)
+		b.condition(b.joined.rules.defs[c.Audience].When, 0, 0)
 	case *audience.AttributeRef:
-		b.value(b.joined.force.values.attributes[c.Path], at)
+		b.value(b.joined.rules.values.attributes[c.Path], at)
 	case *audience.Held:
 		at -= int64(c.For)
 	case *audience.Not:
@@ -86,23 +86,23 @@ func (b *bearing) condition(c audience.Condition, at int64, sign int) {
 	}
 }
 
-func (b *bearing) value(v *audience.Value, at int64) {
+func (b *influence) value(v *audience.Value, at int64) {
 	if v.Of != nil {
 		b.condition(v.Of, at, 0)
 	}
 	for _, name := range regexp.MustCompile(`\w+`).FindAllString(v.Formula, -1) {
-		if input := b.joined.force.values.attributes[name]; input != nil {
+		if input := b.joined.rules.values.attributes[name]; input != nil {
 			b.value(input, at)
 		}
 	}
 }
 
-func (b *bearing) changes(path string) bool {
+func (b *influence) changes(path string) bool {
 	return !reflect.DeepEqual(b.holder.trait(path), b.joined.trait(path))
 }
 
 // history looks for the events and sessions of the other history that a condition depends on.
-func (b *bearing) history(c audience.Condition, at int64) {
+func (b *influence) history(c audience.Condition, at int64) {
 	window, from := windowOf(c), at-spanOf(c)
 	sessions := window.Session
 	switch c := c.(type) {
@@ -123,29 +123,29 @@ func (b *bearing) history(c audience.Condition, at int64) {
 	}
 	if sessions {
 		b.unknown = b.unknown || b.other.mayOnlyCount(b.until)
-		b.sure = b.sure || slices.ContainsFunc(b.other.visits, func(v visit) bool { return v.begin < b.until && from < v.last+b.other.idle })
+		b.sure = b.sure || slices.ContainsFunc(b.other.sessions, func(v session) bool { return v.begin < b.until && from < v.last+b.other.idle })
 	}
 	for _, e := range b.other.events.from(from) {
-		if lookedFor(c, e) {
-			b.possible, b.sure = true, b.sure || b.remembered(c, window, e)
+		if matchesAny(c, e) {
+			b.possible, b.sure = true, b.sure || b.retained(c, window, e)
 		}
 	}
-	b.unknown = b.unknown || slices.ContainsFunc(b.other.repeated.from(from), func(e *entry) bool { return lookedFor(c, e) })
+	b.unknown = b.unknown || slices.ContainsFunc(b.other.duplicates.from(from), func(e *entry) bool { return matchesAny(c, e) })
 }
 
-// remembered reports whether a condition must remember an event, or a later one.
-func (b *bearing) remembered(c audience.Condition, w audience.Window, e *entry) bool {
+// retained reports whether a condition must remember an event, or a later one.
+func (b *influence) retained(c audience.Condition, w audience.Window, e *entry) bool {
 	_, aggregate := c.(*audience.Aggregate)
-	since, known := b.joined.force.from[c]
+	since, known := b.joined.rules.from[c]
 	return known && e.revision >= since && !aggregate && audience.PerOf(c) == nil && w.This == "" &&
 		e.at-e.o < b.joined.idle && (w.Last == 0 || e.at-e.o < int64(w.Last))
 }
 
 // sessionBefore is the start of the holder's latest session that began before an instant, or
 // the instant.
-func (b *bearing) sessionBefore(at int64) int64 {
+func (b *influence) sessionBefore(at int64) int64 {
 	b.unknown = b.unknown || b.holder.mayOnlyCount(at)
-	for _, v := range slices.Backward(b.holder.visits) {
+	for _, v := range slices.Backward(b.holder.sessions) {
 		if v.begin < at {
 			return v.begin
 		}

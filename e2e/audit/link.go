@@ -23,45 +23,45 @@ type link struct {
 	rename bool // the key was the previousId of a server's alias call
 }
 
-// gift is what the step of one key gives another: the news that it signed in,
+// transfer is what the step of one key gives another: the news that it signed in,
 // what was done before that, or the answer that nothing more follows.
-type gift struct {
+type transfer struct {
 	from, to membership.UserKey
 	link     *link // the news, without a rank
-	unstored bool  // the log of the user has nothing that follows from the news
-	slight   bool  // it may be that nothing is remembered of what is given, and it is not
-	past     *past
+	unlogged bool  // the log of the user has nothing that follows from the news
+	optional bool  // it may be that nothing is remembered of what is given, and it is not
+	history  *linkedHistory
 	at       int64 // of the link that a past or an answer belongs to
-	given    int64 // log time at which a renamed key sent itself the link
+	sentAt   int64 // log time at which a renamed key sent itself the link
 	partial  bool  // an answer follows the past
 }
 
-// past is what somebody did before signing in.
-type past struct {
+// linkedHistory is what somebody did before signing in.
+type linkedHistory struct {
 	linkedAt int64 // the instant of the link by which it came last
 	public   bool  // a public key made that link
 
-	rank       int64                // of the link by which it comes
-	givers     []membership.UserKey // who gave it along links of that rank, in turn
-	entries    list
-	messageIDs []string
-	firsts     firsts
-	backfilled map[string]list   // by identity
-	replayed   map[string]*entry // by path
-	repeated   list
-	heldSince  map[string]int64
-	lifecycles map[membership.AudienceKey]*lifecycle
-	goals      goals
-	late       *entry // that came after the link, alone
-	lacks      map[string]bool
-	faded      int64    // see keyAudit
-	under      *inForce // where it was given
-	at         int64    // the latest log time there
+	rank          int64                // of the link by which it comes
+	senders       []membership.UserKey // who gave it along links of that rank, in turn
+	entries       list
+	messageIDs    []string
+	firsts        firsts
+	backfilled    map[string]list   // by identity
+	replayed      map[string]*entry // by path
+	duplicates    list
+	heldSince     map[string]int64
+	lifecycles    map[membership.AudienceKey]*lifecycle
+	goals         goals
+	late          *entry // that came after the link, alone
+	inexact       map[string]bool
+	expiredBefore int64    // see keyAudit
+	rules         *ruleSet // where it was given
+	at            int64    // the latest log time there
 }
 
-// signsIn lists the keys that a message signs in as its own; all is whether any
+// linkedKeys lists the keys that a message signs in as its own; all is whether any
 // event does that has a userId and an anonymousId.
-func (b *body) signsIn(all bool) []membership.UserKey {
+func (b *body) linkedKeys(all bool) []membership.UserKey {
 	if b.update || b.userID == "" || !all && b.call != audience.Identify && b.call != audience.Alias {
 		return nil
 	}
@@ -77,21 +77,21 @@ func (b *body) signsIn(all bool) []membership.UserKey {
 
 // owner is the link along which something travels on that happened at o and came
 // with a past, nil for none; nil if it stays.
-func (k *keyAudit) owner(o int64, came *past) *link {
-	if k.forgot(o) {
+func (k *keyAudit) owner(o int64, came *linkedHistory) *link {
+	if k.ownerUnknown(o) {
 		return nil
 	}
 	for i := range k.links {
-		if l := &k.links[i]; o <= l.at && (came == nil || l.rank > came.rank || l.rank == came.rank && !k.rests(came, l.to)) {
+		if l := &k.links[i]; o <= l.at && (came == nil || l.rank > came.rank || l.rank == came.rank && !k.endsCycle(came, l.to)) {
 			return l
 		}
 	}
 	return nil
 }
 
-// given is what came late as it goes along the link. Of an update that sets nothing no more
+// lateEntry is what came late as it goes along the link. Of an update that sets nothing no more
 // is known from there on than the link, as if it had happened then.
-func (l *link) given(late *entry) *entry {
+func (l *link) lateEntry(late *entry) *entry {
 	if !late.update || len(late.traits) > 0 {
 		return late
 	}
@@ -100,50 +100,50 @@ func (l *link) given(late *entry) *entry {
 	return &then
 }
 
-// forgot reports whether it is not known any more whose the key was at an instant.
-func (k *keyAudit) forgot(o int64) bool { return o <= k.since }
+// ownerUnknown reports whether it is not known any more whose the key was at an instant.
+func (k *keyAudit) ownerUnknown(o int64) bool { return o <= k.linksFrom }
 
-// rests reports whether something stays here that would go on to somebody by another link
+// endsCycle reports whether something stays here that would go on to somebody by another link
 // of the rank by which it came: if that closes a circle of which this key has the first name.
-func (k *keyAudit) rests(came *past, to membership.UserKey) bool {
-	if len(came.givers) > linksMax {
+func (k *keyAudit) endsCycle(came *linkedHistory, to membership.UserKey) bool {
+	if len(came.senders) > linksMax {
 		return true
 	}
-	for i, giver := range came.givers {
+	for i, giver := range came.senders {
 		if giver == to {
-			return !slices.ContainsFunc(came.givers[i:], func(other membership.UserKey) bool { return other < k.key })
+			return !slices.ContainsFunc(came.senders[i:], func(other membership.UserKey) bool { return other < k.key })
 		}
 	}
 	return false
 }
 
-// giversAlong are those of what came with a past, nil for none, and goes on along a link.
-func (k *keyAudit) giversAlong(l *link, came *past) []membership.UserKey {
+// sendersAlong are those of what came with a past, nil for none, and goes on along a link.
+func (k *keyAudit) sendersAlong(l *link, came *linkedHistory) []membership.UserKey {
 	if came == nil || came.rank != l.rank {
 		return []membership.UserKey{k.key}
 	}
-	return append(slices.Clone(came.givers), k.key)
+	return append(slices.Clone(came.senders), k.key)
 }
 
-// named hears a userId, by which the key is a user's: what pages said of its being
+// noteUserID hears a userId, by which the key is a user's: what pages said of its being
 // somebody else's does not hold.
-func (k *keyAudit) named(userID string) {
+func (k *keyAudit) noteUserID(userID string) {
 	public := func(l link) bool { return l.public }
 	if userID != "" && slices.ContainsFunc(k.links, public) {
-		k.links, k.since = slices.DeleteFunc(k.links, public), -1
+		k.links, k.linksFrom = slices.DeleteFunc(k.links, public), -1
 	}
 }
 
-// signIn learns that what was done here until the link's instant is another's. The
+// applyLink learns that what was done here until the link's instant is another's. The
 // key begins anew with what is left, but for its links and the messageIds that
 // it has counted.
-func (k *keyAudit) signIn(l link, unstored bool) []gift {
-	k.news = append(k.news, signedIn{link: l, logged: k.now, seq: k.position.Seq})
+func (k *keyAudit) applyLink(l link, unstored bool) []transfer {
+	k.loggedLinks = append(k.loggedLinks, loggedLink{link: l, logged: k.now, seq: k.position.Seq})
 	if l.public && k.userID != "" {
-		*k.refused = append(*k.refused, refusal{k.now, k.namedAt})
+		*k.refused = append(*k.refused, refusedLink{k.now, k.namedAt})
 		return nil
 	}
-	if k.forgot(l.at) {
+	if k.ownerUnknown(l.at) {
 		return nil
 	}
 	return k.handOver(l, k.rename(l), unstored)
@@ -151,9 +151,9 @@ func (k *keyAudit) signIn(l link, unstored bool) []gift {
 
 // handOver gives what was done here until a link along it. A user id that the link renames
 // forwards the rest.
-func (k *keyAudit) handOver(l link, renamed, unstored bool) (out []gift) {
-	since, at := k.since, l.at // what stayed here of before that is nobody's to give
-	l.rank = k.remember(l)
+func (k *keyAudit) handOver(l link, renamed, unstored bool) (out []transfer) {
+	since, at := k.linksFrom, l.at // what stayed here of before that is nobody's to give
+	l.rank = k.addLink(l)
 	says := slices.DeleteFunc(slices.Clone(k.list), func(e *entry) bool { return e.update && len(e.traits) == 0 })
 	gone, left := says.split(since, at)
 	if renamed {
@@ -161,32 +161,32 @@ func (k *keyAudit) handOver(l link, renamed, unstored bool) (out []gift) {
 	}
 	goalsGone, goalsLeft := k.goals.split(since, at)
 	measured := len(goalsGone) > 0 && !k.manyGoals || len(says) == 0 && firstEnrollment(k.audiences) <= at
-	if !measured && (unstored && !k.matters(gone) || len(gone) == 0 && !k.repeats(since, at)) {
+	if !measured && (unstored && !k.surelyRetained(gone) || len(gone) == 0 && !k.hasBackfilled(since, at)) {
 		return out
 	}
-	torn := k.torn(k.list, func(e *entry) int {
+	torn := k.splitState(k.list, func(e *entry) int {
 		if since < e.o && e.o <= at {
 			return 0
 		}
 		return 1
 	})
 	if k.mayOnlyCount(at + 1) {
-		torn[lacksVisits] = true
+		torn[inexactSessions] = true
 	}
-	maps.Copy(torn, k.lacks)
-	k.fade()
-	p := &past{
-		faded: k.faded, under: k.force, at: k.now, lacks: torn, public: l.public, rank: l.rank, givers: k.giversAlong(&l, nil),
+	maps.Copy(torn, k.inexact)
+	k.expireActivity()
+	p := &linkedHistory{
+		expiredBefore: k.expiredBefore, rules: k.rules, at: k.now, inexact: torn, public: l.public, rank: l.rank, senders: k.sendersAlong(&l, nil),
 		entries: gone, messageIDs: slices.Clone(k.messageIDs), firsts: maps.Clone(k.firsts), heldSince: k.heldSince, lifecycles: k.audiences,
-		backfilled: make(map[string]list), replayed: make(map[string]*entry), repeated: slices.Clone(k.repeated),
+		backfilled: make(map[string]list), replayed: make(map[string]*entry), duplicates: slices.Clone(k.duplicates),
 	}
 	p.goals, k.goals = goalsGone, goalsLeft
-	for id, events := range k.pasts {
-		p.backfilled[id], k.pasts[id] = events.split(since, at)
-		if len(left) == 0 && len(k.pasts[id]) > 0 {
+	for id, events := range k.backfilled {
+		p.backfilled[id], k.backfilled[id] = events.split(since, at)
+		if len(left) == 0 && len(k.backfilled[id]) > 0 {
 			// A message that the key had counted came again, and the log has but that.
 			k.remnant = true
-			k.doubtAll()
+			k.markAllUncertain()
 		}
 	}
 	for path, e := range k.replayed {
@@ -195,20 +195,20 @@ func (k *keyAudit) handOver(l link, renamed, unstored bool) (out []gift) {
 			delete(k.replayed, path)
 		}
 	}
-	if torn[lacksVisits] {
-		k.lack(map[string]bool{lacksVisits: true})
+	if torn[inexactSessions] {
+		k.markInexact(map[string]bool{inexactSessions: true})
 	}
 	if overruled(left, gone) {
-		k.lack(map[string]bool{lacksTraits: true})
+		k.markInexact(map[string]bool{inexactTraits: true})
 	}
-	k.know(left)
-	k.beginAnew(l.to)
-	return append(out, gift{from: k.key, to: l.to, at: l.at, past: p})
+	k.reset(left)
+	k.restart(l.to)
+	return append(out, transfer{from: k.key, to: l.to, at: l.at, history: p})
 }
 
-// remember takes in a link and returns its rank. Of too many the later of two that follow each other to one user
+// addLink takes in a link and returns its rank. Of too many the later of two that follow each other to one user
 // stands for both, or else the oldest is forgotten.
-func (k *keyAudit) remember(l link) (rank int64) {
+func (k *keyAudit) addLink(l link) (rank int64) {
 	if l.rank = l.at; l.at < k.rank {
 		l.rank = k.rank + 1
 	}
@@ -224,14 +224,14 @@ func (k *keyAudit) remember(l link) (rank int64) {
 			return l.rank
 		}
 	}
-	k.since, k.links = k.links[0].at, k.links[1:]
+	k.linksFrom, k.links = k.links[0].at, k.links[1:]
 	return l.rank
 }
 
-// repeats reports whether a condition began with an event after an instant and until another
+// hasBackfilled reports whether a condition began with an event after an instant and until another
 // of which the log has but a repetition, that the key had not counted.
-func (k *keyAudit) repeats(since, at int64) bool {
-	for _, events := range k.pasts {
+func (k *keyAudit) hasBackfilled(since, at int64) bool {
+	for _, events := range k.backfilled {
 		if until, _ := events.split(since, at); len(until) > 0 {
 			return true
 		}
@@ -245,20 +245,20 @@ func (l list) split(since, at int64) (taken, left list) {
 	return slices.Clone(l[len(before) : len(l)-len(after)]), slices.Concat(before, after)
 }
 
-// beginAnew evaluates what is left of a key as if it were just heard of. Who
+// restart evaluates what is left of a key as if it were just heard of. Who
 // would enter at once, and was in, stays, unless the key is waiting.
-func (k *keyAudit) beginAnew(user membership.UserKey) {
+func (k *keyAudit) restart(user membership.UserKey) {
 	before := k.audiences
 	k.audiences, k.heldSince = make(map[membership.AudienceKey]*lifecycle), make(map[string]int64)
-	k.adopt(k.force)
+	k.adopt(k.rules)
 	why := cause{word: membership.CauseMerge, with: user}
 	if k.wait != nil {
 		k.wait.note(why)
 	}
-	for _, key := range k.force.order {
-		a, d := k.audiences[key], k.force.defs[key]
+	for _, key := range k.rules.order {
+		a, d := k.audiences[key], k.rules.defs[key]
 		truth := len(k.list) > 0 && k.wait == nil && k.truth(d.When)
-		if !k.force.active(key) {
+		if !k.rules.active(key) {
 			continue
 		}
 		a.flip(truth, k.now)
@@ -283,21 +283,21 @@ func (k *keyAudit) beginAnew(user membership.UserKey) {
 
 // join takes what somebody did before signing in as this key, and passes on
 // what is no longer this key's.
-func (k *keyAudit) join(from membership.UserKey, p *past) []gift {
+func (k *keyAudit) join(from membership.UserKey, p *linkedHistory) []transfer {
 	k.rank = max(k.rank, p.rank)
-	if k.heardOf(p.messageIDs); p.public {
-		p.borrow()
+	if k.mergeMessageIDs(p.messageIDs); p.public {
+		p.markUntrusted()
 	}
 	if p.late != nil {
 		return k.joinLate(from, p)
 	}
-	k.redefined(p)
-	var out []gift
+	k.migrateLifecycles(p)
+	var out []transfer
 	var along []*link // of each
 	stays := *p
 	stays.entries, stays.backfilled, stays.replayed = nil, make(map[string]list), make(map[string]*entry)
 	stays.goals = make(goals)
-	whose := func(e *entry) *past {
+	whose := func(e *entry) *linkedHistory {
 		l := k.owner(e.o, p)
 		if l == nil {
 			return &stays
@@ -305,46 +305,46 @@ func (k *keyAudit) join(from membership.UserKey, p *past) []gift {
 		i := slices.Index(along, l)
 		if i < 0 {
 			i, along = len(out), append(along, l)
-			out = append(out, gift{from: k.key, to: l.to, at: l.at, past: &past{
-				public: l.public, rank: l.rank, givers: k.giversAlong(l, p), messageIDs: p.messageIDs, firsts: p.firsts, lacks: p.lacks, faded: p.faded, under: k.force, at: max(p.at, k.now),
-				backfilled: make(map[string]list), replayed: make(map[string]*entry), repeated: p.repeated, goals: make(goals),
+			out = append(out, transfer{from: k.key, to: l.to, at: l.at, history: &linkedHistory{
+				public: l.public, rank: l.rank, senders: k.sendersAlong(l, p), messageIDs: p.messageIDs, firsts: p.firsts, inexact: p.inexact, expiredBefore: p.expiredBefore, rules: k.rules, at: max(p.at, k.now),
+				backfilled: make(map[string]list), replayed: make(map[string]*entry), duplicates: p.duplicates, goals: make(goals),
 			}})
 		}
-		return out[i].past
+		return out[i].history
 	}
 	p.divide(whose)
 	if len(out) > 0 {
-		lacks := k.torn(p.entries, func(e *entry) int { return slices.Index(along, k.owner(e.o, p)) })
-		maps.Copy(lacks, p.lacks)
-		maps.Copy(lacks, k.overtook(p))
-		stays.lacks = lacks
-		given := k.whoKnows(p.entries, p.lacks)
-		var parts []*past
+		lacks := k.splitState(p.entries, func(e *entry) int { return slices.Index(along, k.owner(e.o, p)) })
+		maps.Copy(lacks, p.inexact)
+		maps.Copy(lacks, k.inheritedInTransit(p))
+		stays.inexact = lacks
+		given := k.withHistory(p.entries, p.inexact)
+		var parts []*linkedHistory
 		for i := range out {
-			out[i].past.lacks, out[i].slight = lacks, !given.matters(out[i].past.entries)
-			parts = append(parts, out[i].past)
+			out[i].history.inexact, out[i].optional = lacks, !given.surelyRetained(out[i].history.entries)
+			parts = append(parts, out[i].history)
 		}
 		if len(stays.entries)+len(stays.goals) > 0 {
 			parts = append(parts, &stays)
 		}
-		p.goAlong(parts, given)
+		p.assignLifecycles(parts, given)
 		if len(stays.entries)+len(stays.goals) == 0 {
 			return out
 		}
 	}
-	k.crossed(p, stays.entries, len(out) > 0)
+	k.checkRuleChange(p, stays.entries, len(out) > 0)
 	if k.now-p.linkedAt > importedAfter {
 		k.noteInput(oldEvent)
 	}
 	k.joinLingers(&stays)
-	k.doubtNumber(&stays)
-	k.takeIn(&stays)
+	k.checkSessionNumber(&stays)
+	k.mergeState(&stays)
 	k.merge(from, p.linkedAt, stays.lifecycles)
 	return out
 }
 
 // divide gives each thing that a past holds to the part that whose names.
-func (p *past) divide(whose func(*entry) *past) {
+func (p *linkedHistory) divide(whose func(*entry) *linkedHistory) {
 	for _, e := range p.entries {
 		of := whose(e)
 		of.entries = append(of.entries, e)
@@ -369,8 +369,8 @@ func (p *past) divide(whose func(*entry) *past) {
 	}
 }
 
-// heardOf takes over which messageIds another has counted.
-func (k *keyAudit) heardOf(ids []string) {
+// mergeMessageIDs takes over which messageIds another has counted.
+func (k *keyAudit) mergeMessageIDs(ids []string) {
 	for _, id := range ids {
 		if !slices.Contains(k.messageIDs, id) {
 			k.messageIDs = append(k.messageIDs, id)
@@ -378,24 +378,24 @@ func (k *keyAudit) heardOf(ids []string) {
 	}
 }
 
-// goAlong gives how far the audiences have come to the last part of a past of which
+// assignLifecycles gives how far the audiences have come to the last part of a past of which
 // anything is remembered. Which that is may not be certain.
-func (p *past) goAlong(parts []*past, given *keyAudit) {
-	doubted := make(map[membership.AudienceKey]*lifecycle)
+func (p *linkedHistory) assignLifecycles(parts []*linkedHistory, given *keyAudit) {
+	uncertain := make(map[membership.AudienceKey]*lifecycle)
 	for key, a := range p.lifecycles {
 		if a.truth || a.member || a.offered || a.waitCause != "" || a.exited || len(a.entries) > 0 || a.enrollment != nil {
 			doubt := *a
-			doubt.doubtful = true
-			doubted[key] = &doubt
+			doubt.uncertain = true
+			uncertain[key] = &doubt
 		}
 	}
 	for i, part := range slices.Backward(parts) {
-		sure := given.matters(part.entries)
+		sure := given.surelyRetained(part.entries)
 		part.heldSince, part.lifecycles = p.heldSince, p.lifecycles
 		if !sure || i < len(parts)-1 {
-			part.lifecycles, part.lacks = doubted, maps.Clone(part.lacks)
+			part.lifecycles, part.inexact = uncertain, maps.Clone(part.inexact)
 			for id := range p.heldSince {
-				part.lacks[id] = true
+				part.inexact[id] = true
 			}
 		}
 		if sure {
@@ -404,26 +404,26 @@ func (p *past) goAlong(parts []*past, given *keyAudit) {
 	}
 }
 
-// takeIn joins what is remembered of two.
-func (k *keyAudit) takeIn(p *past) {
-	k.fade()
+// mergeState joins what is remembered of two.
+func (k *keyAudit) mergeState(p *linkedHistory) {
+	k.expireActivity()
 	k.joinFirsts(p.firsts)
 	all := k.list
 	for _, e := range p.entries {
 		all = all.with(e)
 	}
 	own := k.events
-	k.know(all)
+	k.reset(all)
 	k.markCounted()
-	if k.reachesBack(own, k.faded) || k.reachesBack(p.entries, p.faded) {
-		k.lack(map[string]bool{lacksVisits: true})
+	if k.reachesBack(own, k.expiredBefore) || k.reachesBack(p.entries, p.expiredBefore) {
+		k.markInexact(map[string]bool{inexactSessions: true})
 	}
-	for _, e := range p.repeated {
-		k.repeated = k.repeated.with(e)
+	for _, e := range p.duplicates {
+		k.duplicates = k.duplicates.with(e)
 	}
 	for id, events := range p.backfilled {
 		for _, e := range events {
-			k.pasts[id] = k.pasts[id].with(e)
+			k.backfilled[id] = k.backfilled[id].with(e)
 		}
 	}
 	for path, e := range p.replayed {
@@ -437,23 +437,23 @@ func (k *keyAudit) takeIn(p *past) {
 		}
 	}
 	k.addGoals(p.goals)
-	k.lack(maps.Clone(p.lacks))
-	k.lack(k.letGo(p))
-	k.adopt(k.force)
+	k.markInexact(maps.Clone(p.inexact))
+	k.markInexact(k.expiredAtSender(p))
+	k.adopt(k.rules)
 }
 
 // joinLate takes an event that happened before somebody signed in and came after
 // it.
-func (k *keyAudit) joinLate(from membership.UserKey, p *past) []gift {
+func (k *keyAudit) joinLate(from membership.UserKey, p *linkedHistory) []transfer {
 	if l := k.owner(p.late.o, p); l != nil {
-		given, lacks := k.whoKnows(list{p.late}, nil), k.overtook(p)
-		maps.Copy(lacks, p.lacks)
-		return []gift{{from: k.key, to: l.to, at: l.at, slight: !given.matters(list{p.late}), past: &past{
-			public: l.public, rank: l.rank, givers: k.giversAlong(l, p), late: l.given(p.late), goals: p.goals, messageIDs: p.messageIDs, firsts: p.firsts, under: k.force, at: max(p.at, k.now), lacks: lacks,
+		given, lacks := k.withHistory(list{p.late}, nil), k.inheritedInTransit(p)
+		maps.Copy(lacks, p.inexact)
+		return []transfer{{from: k.key, to: l.to, at: l.at, optional: !given.surelyRetained(list{p.late}), history: &linkedHistory{
+			public: l.public, rank: l.rank, senders: k.sendersAlong(l, p), late: l.lateEntry(p.late), goals: p.goals, messageIDs: p.messageIDs, firsts: p.firsts, rules: k.rules, at: max(p.at, k.now), inexact: lacks,
 		}}}
 	}
-	k.crossed(p, list{p.late}, false)
-	k.takeIn(&past{firsts: p.firsts, entries: list{p.late}, goals: p.goals, lacks: p.lacks, at: p.at})
+	k.checkRuleChange(p, list{p.late}, false)
+	k.mergeState(&linkedHistory{firsts: p.firsts, entries: list{p.late}, goals: p.goals, inexact: p.inexact, at: p.at})
 	k.evaluate(cause{word: membership.CauseEvent, with: from})
 	return nil
 }

@@ -19,15 +19,15 @@ func TestPassedOnInPart(t *testing.T) {
 		slight bool
 	}{
 		"whole":      {nil, false},
-		"set again":  {map[string]bool{lacksTraits: true}, true},
-		"lacks else": {map[string]bool{lacksContext: true}, false},
+		"set again":  {map[string]bool{inexactTraits: true}, true},
+		"lacks else": {map[string]bool{inexactContext: true}, false},
 	} {
-		k := newKeyAudit("guest", &Config{}, enforce(nil, 0, 0, 0, nil))
+		k := newKeyAudit("guest", &Config{}, newRuleSet(nil, 0, 0, 0, nil))
 		k.links = []link{{to: "ada", at: 10, rank: 2}, {to: "bob", at: 20, rank: 3}}
 		event := &entry{body: &body{}, o: 15, at: 15}
-		gifts := k.join("browser", &past{rank: 1, entries: list{update(5), event}, lacks: c.lacks})
-		if len(gifts) != 2 || gifts[0].to != "ada" || gifts[0].slight != c.slight || gifts[1].slight {
-			t.Errorf("%s: got %+v, want something for ada, slight %t, and for bob", name, gifts, c.slight)
+		sent := k.join("browser", &linkedHistory{rank: 1, entries: list{update(5), event}, inexact: c.lacks})
+		if len(sent) != 2 || sent[0].to != "ada" || sent[0].optional != c.slight || sent[1].optional {
+			t.Errorf("%s: got %+v, want something for ada, slight %t, and for bob", name, sent, c.slight)
 		}
 	}
 }
@@ -37,15 +37,15 @@ func TestPassedOnInPart(t *testing.T) {
 // was when the guest signed in.
 func TestLateUpdateOfNothing(t *testing.T) {
 	for want, traits := range map[membership.UserKey]map[string]any{"bob": {"plan": "pro"}, "cai": {}} {
-		guest, ada := newKeyAudit("guest", &Config{}, enforce(nil, 0, 0, 0, nil)), newKeyAudit("ada", &Config{}, enforce(nil, 0, 0, 0, nil))
+		guest, ada := newKeyAudit("guest", &Config{}, newRuleSet(nil, 0, 0, 0, nil)), newKeyAudit("ada", &Config{}, newRuleSet(nil, 0, 0, 0, nil))
 		guest.links = []link{{to: "ada", at: 20, rank: 20}}
 		ada.links = []link{{to: "bob", at: 10, rank: 21}, {to: "cai", at: 20, rank: 22}}
-		gifts := guest.apply(step{message: &Message{Seq: 1}, at: 30, body: &body{key: "guest", update: true, traits: traits, timestamp: 5}})
-		if len(gifts) != 1 || gifts[0].to != "ada" {
-			t.Fatalf("guest gives %+v, want the update for ada", gifts)
+		sent := guest.apply(step{message: &Message{Seq: 1}, at: 30, body: &body{key: "guest", update: true, traits: traits, timestamp: 5}})
+		if len(sent) != 1 || sent[0].to != "ada" {
+			t.Fatalf("guest gives %+v, want the update for ada", sent)
 		}
-		if gifts = ada.join("guest", gifts[0].past); len(gifts) != 1 || gifts[0].to != want {
-			t.Errorf("of %v ada gives %+v, want it for %q", traits, gifts, want)
+		if sent = ada.join("guest", sent[0].history); len(sent) != 1 || sent[0].to != want {
+			t.Errorf("of %v ada gives %+v, want it for %q", traits, sent, want)
 		}
 	}
 }
@@ -53,8 +53,8 @@ func TestLateUpdateOfNothing(t *testing.T) {
 // TestStoredForSomebodyElse asks for a transfer in whose place another one stands.
 func TestStoredForSomebodyElse(t *testing.T) {
 	from := source{position: membership.Position{At: 1, Seq: 1}}
-	f := family{logs: []*timeline{{sources: map[source]head{from: {to: "bob", answer: true}}}}}
-	if f.stored(&gift{to: "ada"}, from) || !f.stored(&gift{to: "bob"}, from) {
+	f := identityGroup{logs: []*timeline{{sources: map[source]head{from: {to: "bob", response: true}}}}}
+	if f.stored(&transfer{to: "ada"}, from) || !f.stored(&transfer{to: "bob"}, from) {
 		t.Error("what is bob's is not told from what is ada's")
 	}
 }
@@ -64,15 +64,15 @@ func TestStoredForSomebodyElse(t *testing.T) {
 func TestSlightBeforeSure(t *testing.T) {
 	from := source{position: membership.Position{At: 1, Seq: 1}}
 	for stored, want := range map[int]bool{1: false, 2: true} {
-		f := family{given: make(map[source]gift), logs: []*timeline{{sources: make(map[source]head)}}}
+		f := identityGroup{inFlight: make(map[source]transfer), logs: []*timeline{{sources: make(map[source]head)}}}
 		for order := range stored {
 			at := from
 			at.position.Order = order
-			f.logs[0].sources[at] = head{to: "bob", answer: true}
+			f.logs[0].sources[at] = head{to: "bob", response: true}
 		}
-		f.hand(0, &step{at: 1, message: &Message{Seq: 1}}, []gift{{to: "bob", slight: true}, {to: "bob"}})
-		if len(f.given) != stored || f.given[from].slight != want {
-			t.Errorf("%d are stored: got %+v", stored, f.given)
+		f.send(0, &step{at: 1, message: &Message{Seq: 1}}, []transfer{{to: "bob", optional: true}, {to: "bob"}})
+		if len(f.inFlight) != stored || f.inFlight[from].optional != want {
+			t.Errorf("%d are stored: got %+v", stored, f.inFlight)
 		}
 	}
 }
@@ -81,16 +81,16 @@ func TestSlightBeforeSure(t *testing.T) {
 // away: it goes to the next who signs in.
 func TestRepetitionGiven(t *testing.T) {
 	again := &entry{body: &body{}, o: 5, at: 5}
-	k := newKeyAudit("browser", &Config{}, enforce(nil, 0, 0, 0, nil))
-	k.pasts["cart"] = list{again}
-	if gifts := k.signIn(link{to: "ada", at: 4}, false); len(gifts) != 0 {
-		t.Errorf("got %+v until 4, want nothing", gifts)
+	k := newKeyAudit("browser", &Config{}, newRuleSet(nil, 0, 0, 0, nil))
+	k.backfilled["cart"] = list{again}
+	if sent := k.applyLink(link{to: "ada", at: 4}, false); len(sent) != 0 {
+		t.Errorf("got %+v until 4, want nothing", sent)
 	}
-	gifts := k.signIn(link{to: "bob", at: 5}, false)
-	if len(gifts) != 1 || len(gifts[0].past.backfilled["cart"]) != 1 {
-		t.Fatalf("got %+v until 5, want the repetition", gifts)
+	sent := k.applyLink(link{to: "bob", at: 5}, false)
+	if len(sent) != 1 || len(sent[0].history.backfilled["cart"]) != 1 {
+		t.Fatalf("got %+v until 5, want the repetition", sent)
 	}
-	if on := newKeyAudit("bob", &Config{}, k.force).join("browser", gifts[0].past); len(on) != 0 {
+	if on := newKeyAudit("bob", &Config{}, k.rules).join("browser", sent[0].history); len(on) != 0 {
 		t.Errorf("bob gives %+v on", on)
 	}
 }
@@ -104,12 +104,12 @@ func TestGivenAcrossAChange(t *testing.T) {
 	silent := &entry{body: &body{}, o: 1, at: 3_600_001} // too late for a visit
 	earlier := &entry{body: &body{}, o: 0, at: 3_600_000}
 	for revision, want := range map[uint64]bool{1: true, 2: false} {
-		for _, p := range []*past{{entries: list{silent}}, {late: silent}, {entries: list{earlier, silent}}} {
-			k := newKeyAudit("ada", &Config{}, enforce(nil, 2, 0, 0, defs))
+		for _, p := range []*linkedHistory{{entries: list{silent}}, {late: silent}, {entries: list{earlier, silent}}} {
+			k := newKeyAudit("ada", &Config{}, newRuleSet(nil, 2, 0, 0, defs))
 			k.links = []link{{to: "bob", at: 0, rank: 2}}
-			p.rank, p.under = 1, &inForce{revision: revision}
+			p.rank, p.rules = 1, &ruleSet{revision: revision}
 			k.join("browser", p)
-			if got := k.doubtful("all"); got != (want && len(p.entries) > 1) {
+			if got := k.isUncertain("all"); got != (want && len(p.entries) > 1) {
 				t.Errorf("%d entries given under revision %d: doubt %t", len(p.entries), revision, got)
 			}
 		}
@@ -125,22 +125,22 @@ func TestLateAcrossAnEdit(t *testing.T) {
 			Match: audience.Match{Call: audience.Track}, Within: audience.Window{Last: last}, Count: []audience.Operator{{Op: audience.OpGte, Operand: 1.0}},
 		}}}}
 	}
-	before := enforce(nil, 1, 0, 0, within(1000))
-	after := enforce(before, 2, 0, 0, within(2000))
-	for _, under := range []*inForce{before, after} {
-		p := &past{rank: 1, late: &entry{body: &body{call: audience.Track}, o: 1, at: 1, revision: under.revision}, under: under}
+	before := newRuleSet(nil, 1, 0, 0, within(1000))
+	after := newRuleSet(before, 2, 0, 0, within(2000))
+	for _, under := range []*ruleSet{before, after} {
+		p := &linkedHistory{rank: 1, late: &entry{body: &body{call: audience.Track}, o: 1, at: 1, revision: under.revision}, rules: under}
 		for i, key := range []membership.UserKey{"browser", "ada"} {
 			k := newKeyAudit(key, &Config{}, after)
 			k.links = []link{{to: "next", at: 10, rank: int64(i) + 2}}
-			gifts := k.join("somebody", p)
-			if len(gifts) != 1 {
-				t.Fatalf("%s gives %+v on, want the event", key, gifts)
+			sent := k.join("somebody", p)
+			if len(sent) != 1 {
+				t.Fatalf("%s gives %+v on, want the event", key, sent)
 			}
-			p = gifts[0].past
+			p = sent[0].history
 		}
 		last := newKeyAudit("ada.l", &Config{}, after)
 		last.join("ada", p)
-		if got, want := last.doubtful("buyer"), under == before; got != want {
+		if got, want := last.isUncertain("buyer"), under == before; got != want {
 			t.Errorf("it came under revision %d: doubt %t, want %t", under.revision, got, want)
 		}
 	}
@@ -152,12 +152,12 @@ func TestCameBackOnTheWay(t *testing.T) {
 	bucket := &audience.Bucket{Percent: 100}
 	defs := []audience.Versioned{{Version: 1, Definition: &audience.Definition{Audience: "all", When: bucket}}}
 	for since, want := range map[uint64]bool{1: true, 3: false} {
-		k := newKeyAudit("ada", &Config{}, enforce(nil, 3, 0, 0, defs))
-		k.join("browser", &past{
+		k := newKeyAudit("ada", &Config{}, newRuleSet(nil, 3, 0, 0, defs))
+		k.join("browser", &linkedHistory{
 			rank: 1, entries: list{{body: &body{}, o: 1, at: 1}},
-			under: &inForce{revision: 2, origin: map[string]uint64{k.force.identity[bucket]: since}},
+			rules: &ruleSet{revision: 2, origin: map[string]uint64{k.rules.identity[bucket]: since}},
 		})
-		if got := k.doubtful("all"); got != want {
+		if got := k.isUncertain("all"); got != want {
 			t.Errorf("in force since revision %d: doubt %t, want %t", since, got, want)
 		}
 	}
@@ -168,17 +168,17 @@ func TestCameBackOnTheWay(t *testing.T) {
 func TestWhoseMemberships(t *testing.T) {
 	const minute = 60_000
 	for late, want := range map[int64]bool{0: false, 60 * minute: true} { // too late for a visit
-		k := newKeyAudit("browser", &Config{}, enforce(nil, 0, 0, 0, nil))
+		k := newKeyAudit("browser", &Config{}, newRuleSet(nil, 0, 0, 0, nil))
 		k.links = []link{{to: "ada", at: 10, rank: 2}}
-		p := &past{
+		p := &linkedHistory{
 			rank: 1, entries: list{{body: &body{}, o: 5, at: 5}, {body: &body{}, o: 15, at: 15 + late}},
 			lifecycles: map[membership.AudienceKey]*lifecycle{"cart": {member: true}},
 		}
-		gifts := k.join("phone", p)
-		if len(gifts) != 1 {
-			t.Fatalf("got %+v, want something for ada", gifts)
+		sent := k.join("phone", p)
+		if len(sent) != 1 {
+			t.Fatalf("got %+v, want something for ada", sent)
 		}
-		if a := gifts[0].past.lifecycles["cart"]; (a != nil) != want || want && !a.doubtful {
+		if a := sent[0].history.lifecycles["cart"]; (a != nil) != want || want && !a.uncertain {
 			t.Errorf("late by %d: ada is given %+v, want a doubtful membership: %t", late, a, want)
 		}
 	}
@@ -191,28 +191,28 @@ func TestHoldForIsNew(t *testing.T) {
 	for held, want := range map[audience.Millis]bool{0: false, 1: true} {
 		before := *everyone
 		before.HoldFor = held
-		force := enforce(nil, 2, 0, 0, []audience.Versioned{{Version: 2, Definition: everyone}})
-		given := func() *past {
-			return &past{
+		rules := newRuleSet(nil, 2, 0, 0, []audience.Versioned{{Version: 2, Definition: everyone}})
+		given := func() *linkedHistory {
+			return &linkedHistory{
 				rank: 1, entries: list{{body: &body{}, o: 1, at: 1}},
-				under:      enforce(nil, 1, 0, 0, []audience.Versioned{{Version: 1, Definition: &before}}),
+				rules:      newRuleSet(nil, 1, 0, 0, []audience.Versioned{{Version: 1, Definition: &before}}),
 				lifecycles: map[membership.AudienceKey]*lifecycle{"all": {truth: true, trueSince: 1}},
 			}
 		}
-		ada, guest := newKeyAudit("ada", &Config{}, force), newKeyAudit("guest", &Config{}, force)
+		ada, guest := newKeyAudit("ada", &Config{}, rules), newKeyAudit("guest", &Config{}, rules)
 		ada.now, guest.now = 200_000, 100_000
 		ada.join("browser", given())
 		if got := ada.audiences["all"].member; got != want {
 			t.Errorf("held for %d before: member %t, want %t", held, got, want)
 		}
 		guest.links = []link{{to: "bob", at: 10, rank: 2}}
-		gifts := guest.join("browser", given())
-		if len(gifts) != 1 {
-			t.Fatalf("got %+v, want something for bob", gifts)
+		sent := guest.join("browser", given())
+		if len(sent) != 1 {
+			t.Fatalf("got %+v, want something for bob", sent)
 		}
-		bob := newKeyAudit("bob", &Config{}, force)
+		bob := newKeyAudit("bob", &Config{}, rules)
 		bob.now = 200_000
-		bob.join("guest", gifts[0].past)
+		bob.join("guest", sent[0].history)
 		if got := bob.audiences["all"].member; got != want {
 			t.Errorf("held for %d before, and passed on: member %t, want %t", held, got, want)
 		}
@@ -229,20 +229,20 @@ func TestDeletedOnTheWay(t *testing.T) {
 		{Version: 1, Definition: &audience.Definition{Audience: "waits", When: &audience.Bucket{Percent: 100}, HoldFor: minute}},
 	}
 	for _, between := range [][]audience.Versioned{defs, nil} {
-		first := enforce(nil, 1, 0, 0, defs)
-		second := enforce(first, 2, 0, 0, between)
-		guest, ada := newKeyAudit("guest", &Config{}, second), newKeyAudit("ada", &Config{}, enforce(second, 3, 0, 0, defs))
+		first := newRuleSet(nil, 1, 0, 0, defs)
+		second := newRuleSet(first, 2, 0, 0, between)
+		guest, ada := newKeyAudit("guest", &Config{}, second), newKeyAudit("ada", &Config{}, newRuleSet(second, 3, 0, 0, defs))
 		guest.now, ada.now = 2*minute, 2*minute
 		guest.links = []link{{to: "ada", at: 10, rank: 2}}
-		gifts := guest.join("browser", &past{
-			rank: 1, entries: list{{body: &body{}, o: 1, at: 1}}, under: first,
+		sent := guest.join("browser", &linkedHistory{
+			rank: 1, entries: list{{body: &body{}, o: 1, at: 1}}, rules: first,
 			heldSince:  map[string]int64{first.identity[held]: 1},
 			lifecycles: map[membership.AudienceKey]*lifecycle{"waits": {member: true, truth: true, trueSince: 1}},
 		})
-		if len(gifts) != 1 {
-			t.Fatalf("got %+v, want something for ada", gifts)
+		if len(sent) != 1 {
+			t.Fatalf("got %+v, want something for ada", sent)
 		}
-		ada.join("guest", gifts[0].past)
+		ada.join("guest", sent[0].history)
 		for key, a := range ada.audiences {
 			if want := between != nil; a.member != want {
 				t.Errorf("%s, kept %t: member %t", key, want, a.member)
@@ -256,15 +256,15 @@ func TestDeletedOnTheWay(t *testing.T) {
 func TestDoubtfulMembership(t *testing.T) {
 	cart := &audience.Definition{Audience: "cart", When: &audience.Bucket{Percent: 100}}
 	for _, doubtful := range []bool{false, true} {
-		k := newKeyAudit("ada", &Config{}, enforce(nil, 0, 0, 0, []audience.Versioned{{Version: 1, Definition: cart}}))
-		k.join("browser", &past{
+		k := newKeyAudit("ada", &Config{}, newRuleSet(nil, 0, 0, 0, []audience.Versioned{{Version: 1, Definition: cart}}))
+		k.join("browser", &linkedHistory{
 			rank: 1, entries: list{{body: &body{}, o: 1, at: 1}},
-			lifecycles: map[membership.AudienceKey]*lifecycle{"cart": {member: true, doubtful: doubtful}},
+			lifecycles: map[membership.AudienceKey]*lifecycle{"cart": {member: true, uncertain: doubtful}},
 		})
-		if got := k.doubtful("cart"); got != doubtful {
+		if got := k.isUncertain("cart"); got != doubtful {
 			t.Errorf("got doubt %t, want %t", got, doubtful)
 		}
-		if k.free(k.now) != doubtful {
+		if k.expirable(k.now) != doubtful {
 			t.Errorf("a member holds the key, unless it may be none (%t)", doubtful)
 		}
 	}
@@ -274,21 +274,21 @@ func TestDoubtfulMembership(t *testing.T) {
 // what lies in none: it may hold what was forgotten.
 func TestVisitReachesBack(t *testing.T) {
 	const minute, late = 60_000, 1600
-	k := newKeyAudit("ada", &Config{}, enforce(nil, 0, 0, 0, nil))
-	k.learn(&entry{body: &body{}, o: 100 * minute, at: 155 * minute}) // too late for a visit
-	k.learn(&entry{body: &body{}, o: late * minute, at: late * minute})
+	k := newKeyAudit("ada", &Config{}, newRuleSet(nil, 0, 0, 0, nil))
+	k.insert(&entry{body: &body{}, o: 100 * minute, at: 155 * minute}) // too late for a visit
+	k.insert(&entry{body: &body{}, o: late * minute, at: late * minute})
 	k.now = late * minute
-	given := func(from int64) *past {
-		p := &past{rank: 1}
+	given := func(from int64) *linkedHistory {
+		p := &linkedHistory{rank: 1}
 		for at := from; at < late; at += 25 {
 			p.entries = append(p.entries, &entry{body: &body{}, o: at * minute, at: at * minute})
 		}
 		return p
 	}
-	if k.join("browser", given(200)); k.lacks[lacksVisits] {
+	if k.join("browser", given(200)); k.inexact[inexactSessions] {
 		t.Error("nothing that was forgotten lies in a visit from 3:20")
 	}
-	if k.join("phone", given(99)); !k.lacks[lacksVisits] {
+	if k.join("phone", given(99)); !k.inexact[inexactSessions] {
 		t.Error("an event of 1:40, forgotten by then, lies in a visit from 1:39")
 	}
 }
@@ -296,16 +296,16 @@ func TestVisitReachesBack(t *testing.T) {
 // TestVisitInThreeParts has a key pass a visit on to three others. Of the one in the
 // middle nothing is left for certain: a visit is remembered by its beginning and end.
 func TestVisitInThreeParts(t *testing.T) {
-	k := newKeyAudit("guest", &Config{}, enforce(nil, 0, 0, 0, nil))
+	k := newKeyAudit("guest", &Config{}, newRuleSet(nil, 0, 0, 0, nil))
 	var visit list
 	for i, user := range []membership.UserKey{"ada", "bob", "cai"} {
 		at := int64(10 * (i + 1))
 		k.links = append(k.links, link{to: user, at: at, rank: at})
 		visit = append(visit, &entry{body: &body{}, o: at, at: at})
 	}
-	gifts := k.join("browser", &past{rank: 1, entries: visit})
-	if len(gifts) != 3 || gifts[0].slight || !gifts[1].slight || gifts[2].slight {
-		t.Errorf("got %+v, want that only bob's part may be missing", gifts)
+	sent := k.join("browser", &linkedHistory{rank: 1, entries: visit})
+	if len(sent) != 3 || sent[0].optional || !sent[1].optional || sent[2].optional {
+		t.Errorf("got %+v, want that only bob's part may be missing", sent)
 	}
 }
 
@@ -326,9 +326,9 @@ func TestSequenceNeedsItsVisit(t *testing.T) {
 		d := &audience.Definition{Audience: "bought", When: &audience.Sequence{
 			Steps: []audience.Step{{Match: audience.Match{Call: audience.Track}}}, Within: c.within, Lasts: c.lasts,
 		}}
-		k := newKeyAudit("ada", &Config{}, enforce(nil, 1, 0, 0, []audience.Versioned{{Version: 1, Definition: d}}))
-		k.lack(map[string]bool{lacksVisits: true})
-		if k.depends(d) == c.sure {
+		k := newKeyAudit("ada", &Config{}, newRuleSet(nil, 1, 0, 0, []audience.Versioned{{Version: 1, Definition: d}}))
+		k.markInexact(map[string]bool{inexactSessions: true})
+		if k.dependsOnInexact(d) == c.sure {
 			t.Errorf("%s: certain %t, want %t", c.name, !c.sure, c.sure)
 		}
 	}
@@ -355,12 +355,12 @@ func TestLogThatIsBehind(t *testing.T) {
 		d := &audience.Definition{Audience: "all", Cooldown: c.cooldown, When: &audience.Count{
 			Match: audience.Match{Call: audience.Track}, Within: c.within, Count: []audience.Operator{{Op: audience.OpGte, Operand: 1.0}},
 		}}
-		k := newKeyAudit("ada", &Config{}, enforce(nil, 1, 0, 0, []audience.Versioned{{Version: 1, Definition: d}}))
+		k := newKeyAudit("ada", &Config{}, newRuleSet(nil, 1, 0, 0, []audience.Versioned{{Version: 1, Definition: d}}))
 		k.now = now
 		left := &lifecycle{member: true}
 		left.leave(d, c.ahead)
-		k.join("browser", &past{rank: 1, entries: list{event}, at: c.ahead, lifecycles: map[membership.AudienceKey]*lifecycle{"all": left}})
-		if member, sure := k.audiences["all"].member, !k.doubtful("all"); member != c.member || sure != c.sure {
+		k.join("browser", &linkedHistory{rank: 1, entries: list{event}, at: c.ahead, lifecycles: map[membership.AudienceKey]*lifecycle{"all": left}})
+		if member, sure := k.audiences["all"].member, !k.isUncertain("all"); member != c.member || sure != c.sure {
 			t.Errorf("%s: member %t, certain %t", c.name, member, sure)
 		}
 	}

@@ -18,7 +18,7 @@ func matches(e *entry, m *audience.Match) bool {
 			return false
 		}
 	}
-	return m.CEL == "" || e.says(m.CEL)
+	return m.CEL == "" || e.evalCEL(m.CEL)
 }
 
 // named reports whether a name is one of these, or begins as one of them that
@@ -52,11 +52,11 @@ func (k *keyAudit) matching(c audience.Condition, m *audience.Match) list {
 		events = selected(k.events, m)
 		k.selected[m] = events
 	}
-	from := k.force.from[c]
+	from := k.rules.from[c]
 	if old := func(e *entry) bool { return e.revision < from }; slices.ContainsFunc(events, old) {
 		events = slices.DeleteFunc(slices.Clone(events), old)
 	}
-	if past := selected(k.pasts[k.force.identity[c]], m); len(past) > 0 {
+	if past := selected(k.backfilled[k.rules.identity[c]], m); len(past) > 0 {
 		events = slices.Clone(events)
 		for _, e := range past {
 			events = events.with(e)
@@ -85,7 +85,7 @@ func (k *keyAudit) counted(c audience.Condition, m *audience.Match, within audie
 		}
 	}
 	if within.Session {
-		open := k.open(k.now)
+		open := k.openSession(k.now)
 		if open == nil {
 			return nil
 		}

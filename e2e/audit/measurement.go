@@ -52,7 +52,7 @@ func (c cause) triggers() bool { return c.word != membership.CauseRuleChanged &&
 
 // move has a member leave and enter again if its register or its group has changed.
 func (k *keyAudit) move(key membership.AudienceKey, why cause, flipped bool) {
-	a, d := k.audiences[key], k.force.defs[key]
+	a, d := k.audiences[key], k.rules.defs[key]
 	shadow, withheld := d.Status == audience.Shadow, a.withheld
 	if k.wait == nil || a.shadow && !shadow {
 		withheld = k.withholds(a, d.Definition, false)
@@ -83,7 +83,7 @@ func (a *lifecycle) addEnrollment(other *enrollment, d *audience.Definition) {
 // goalsOf returns a message as the goal event of the active measurements that it is one of.
 func (k *keyAudit) goalsOf(e *entry) goals {
 	out := make(goals)
-	for _, d := range k.force.defs {
+	for _, d := range k.rules.defs {
 		if d.Goal != nil && !e.update && matches(e, &d.Goal.Match) {
 			out[d.Measurement()] = list{e}
 		}
@@ -94,7 +94,7 @@ func (k *keyAudit) goalsOf(e *entry) goals {
 // addGoals takes in the goal events of active measurements.
 func (k *keyAudit) addGoals(more goals) {
 	for measurement, events := range more {
-		if k.force.measures(measurement) {
+		if k.rules.measures(measurement) {
 			k.goals[measurement] = slices.Concat(k.goals[measurement], events)
 			k.manyGoals = k.manyGoals || len(k.goals[measurement]) > goalsMax
 		}
@@ -116,7 +116,7 @@ func (g goals) split(since, at int64) (taken, left goals) {
 	return taken, left
 }
 
-func (f *inForce) measures(measurement string) bool {
+func (f *ruleSet) measures(measurement string) bool {
 	for _, d := range f.defs {
 		if d.Measurement() == measurement {
 			return true
@@ -126,10 +126,10 @@ func (f *inForce) measures(measurement string) bool {
 }
 
 // endMeasurements forgets the measurements that a rule set does not continue.
-func (k *keyAudit) endMeasurements(force *inForce) {
-	maps.DeleteFunc(k.goals, func(measurement string, _ list) bool { return !force.measures(measurement) })
+func (k *keyAudit) endMeasurements(rules *ruleSet) {
+	maps.DeleteFunc(k.goals, func(measurement string, _ list) bool { return !rules.measures(measurement) })
 	for _, a := range k.audiences {
-		if a.enrollment != nil && !force.measures(a.enrollment.measurement) {
+		if a.enrollment != nil && !rules.measures(a.enrollment.measurement) {
 			a.enrollment = nil
 		}
 	}
@@ -154,23 +154,23 @@ func (k *keyAudit) conversions(d *audience.Definition) list {
 	})
 }
 
-// outlive gives the key's enrollments and conversions to what it is after it has expired.
+// keepMeasurements gives the key's enrollments and conversions to what it is after it has expired.
 // It returns the audiences that remain in doubt.
-func (k *keyAudit) outlive(next *keyAudit) (doubted []membership.AudienceKey) {
+func (k *keyAudit) keepMeasurements(next *keyAudit) (uncertain []membership.AudienceKey) {
 	next.heldOut, next.manyGoals = k.heldOut, k.manyGoals
 	for key, a := range k.audiences {
-		d := next.force.defs[key]
+		d := next.rules.defs[key]
 		if d.Definition == nil || !d.Measured() {
 			continue
 		}
 		if next.audiences[key].enrollment = a.enrollment; a.enrollment != nil {
 			next.addGoals(goals{a.enrollment.measurement: k.conversions(d.Definition)})
 		}
-		if k.doubtful(key) || a.doubtful { // so is the enrollment
-			doubted = append(doubted, key)
+		if k.isUncertain(key) || a.uncertain { // so is the enrollment
+			uncertain = append(uncertain, key)
 		}
 	}
-	return doubted
+	return uncertain
 }
 
 // Enrollment is one key's result in a measurement.
@@ -194,9 +194,9 @@ type HeldOut struct {
 }
 
 // enrollments returns the key's results at the end of its log.
-func (k *keyAudit) enrollments(force *inForce, anyResult bool) (out []Enrollment) {
+func (k *keyAudit) enrollments(rules *ruleSet, anyResult bool) (out []Enrollment) {
 	for key, a := range k.audiences {
-		en, d := a.enrollment, force.defs[key]
+		en, d := a.enrollment, rules.defs[key]
 		if en == nil {
 			continue
 		}
@@ -228,7 +228,7 @@ func (v *Verdict) CompareEnrollments(found []Enrollment) []Difference {
 	type pair struct{ want, got Enrollment }
 	pairs := make(map[string]pair)
 	for i, e := range slices.Concat(v.Enrollments, found) {
-		if len(v.doubts[e.Key][e.Audience]) > 0 {
+		if len(v.uncertainties[e.Key][e.Audience]) > 0 {
 			continue
 		}
 		name := string(e.Audience) + " " + string(e.Key)
@@ -260,7 +260,7 @@ func (v *Verdict) CompareEnrollments(found []Enrollment) []Difference {
 // exception. Those of one key and audience must be in order.
 func (v *Verdict) CompareHeldOut(found []HeldOut) []Difference {
 	certain := func(all []HeldOut) []HeldOut {
-		all = slices.DeleteFunc(slices.Clone(all), func(t HeldOut) bool { return len(v.doubts[t.Key][t.Audience]) > 0 })
+		all = slices.DeleteFunc(slices.Clone(all), func(t HeldOut) bool { return len(v.uncertainties[t.Key][t.Audience]) > 0 })
 		slices.SortStableFunc(all, func(a, b HeldOut) int { return cmp.Or(cmp.Compare(a.Key, b.Key), cmp.Compare(a.Audience, b.Audience)) })
 		return all
 	}

@@ -10,23 +10,23 @@ import (
 
 // merge takes over another id's lifecycles and evaluates every audience once on the joined list.
 func (k *keyAudit) merge(from membership.UserKey, at int64, others map[membership.AudienceKey]*lifecycle) {
-	for _, key := range k.force.order {
-		a, d, other := k.audiences[key], k.force.defs[key], others[key]
+	for _, key := range k.rules.order {
+		a, d, other := k.audiences[key], k.rules.defs[key], others[key]
 		if other == nil {
 			continue
 		}
 		a.addLimits(other, d.Definition)
 		a.addEnrollment(other.enrollment, d.Definition)
-		if other.doubtful {
-			k.doubtOf(key)
+		if other.uncertain {
+			k.markUncertain(key)
 		}
-		if !k.force.active(key) {
+		if !k.rules.active(key) {
 			continue
 		}
-		if !a.member && (d.OnSessionEnd != audience.ExitOnSessionEnd || k.open(k.now) != nil) {
+		if !a.member && (d.OnSessionEnd != audience.ExitOnSessionEnd || k.openSession(k.now) != nil) {
 			a.offered = a.offered || other.member || other.offered
 		}
-		a.unite(other, k.now)
+		a.mergeHoldFor(other, k.now)
 		a.waitCause = cmp.Or(a.waitCause, other.waitCause)
 	}
 	k.evaluate(cause{word: membership.CauseMerge, with: from, old: k.now-at > importedAfter})
@@ -44,8 +44,8 @@ func (a *lifecycle) addLimits(b *lifecycle, d *audience.Definition) {
 	}
 }
 
-// unite joins the clocks of hold_for. The key's own linger runs on unchanged.
-func (a *lifecycle) unite(b *lifecycle, now int64) {
+// mergeHoldFor joins the clocks of hold_for. The key's own linger runs on unchanged.
+func (a *lifecycle) mergeHoldFor(b *lifecycle, now int64) {
 	since := b.trueSince
 	if since != membership.Never {
 		since = min(since, now)

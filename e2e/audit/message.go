@@ -42,9 +42,9 @@ func logTime(before int64, m *Message) int64 {
 	return max(before, m.Time/1_000_000, tick.Now)
 }
 
-// occurrence is when something happened by log time. Where a clock that was wrong has
+// eventTime is when something happened by log time. Where a clock that was wrong has
 // taken that along it is as old as it was when it was stored.
-func occurrence(timestamp, at, stored int64) int64 {
+func eventTime(timestamp, at, stored int64) int64 {
 	if timestamp >= at {
 		return at
 	}
@@ -82,20 +82,20 @@ type body struct {
 	verified    bool        // an event with a valid visitor token
 	imports     *importBody // of an import message, which is no event
 
-	exprs expressions     // of all definitions
-	said  map[string]bool // what those that were asked say of it, by text
+	exprs      expressions     // of all definitions
+	celResults map[string]bool // what those that were asked say of it, by text
 }
 
-// unusable is the error of a message that cannot be used: the reason that
+// rejection is the error of a message that cannot be used: the reason that
 // must stand in the rejected stream.
-type unusable string
+type rejection string
 
-func (u unusable) Error() string { return string(u) }
+func (u rejection) Error() string { return string(u) }
 
 // decode reads an events or traits message.
 func decode(m *Message, partition, partitions int) (*body, error) {
 	if len(m.Payload) > payloadMax {
-		return nil, unusable(membership.ReasonTooLarge)
+		return nil, rejection(membership.ReasonTooLarge)
 	}
 	doc, err := document(m)
 	if err != nil {
@@ -109,7 +109,7 @@ func decode(m *Message, partition, partitions int) (*body, error) {
 	var isMap bool
 	b.traits, isMap = doc["traits"].(map[string]any)
 	if b.update = m.Kind == subject.KindTraits; b.update && !isMap {
-		return nil, unusable(membership.ReasonNotJSON)
+		return nil, rejection(membership.ReasonNotJSON)
 	}
 	if !b.update {
 		if err := b.event(doc); err != nil {
@@ -117,14 +117,14 @@ func decode(m *Message, partition, partitions int) (*body, error) {
 		}
 	}
 	if stamp := doc["timestamp"]; stamp != nil && stamp != "" {
-		at, isInstant := occurred(stamp)
+		at, isInstant := parseTimestamp(stamp)
 		if !isInstant || at.UnixMilli() < 0 || at.Year() > 9999 {
-			return nil, unusable(membership.ReasonBadTimestamp)
+			return nil, rejection(membership.ReasonBadTimestamp)
 		}
 		b.timestamp = at.UnixMilli()
 	}
 	if partitionOf(b.key, partitions) != partition {
-		return nil, unusable(membership.ReasonMisrouted)
+		return nil, rejection(membership.ReasonMisrouted)
 	}
 	return b, nil
 }
@@ -133,14 +133,14 @@ func decode(m *Message, partition, partitions int) (*body, error) {
 func (b *body) identify(doc map[string]any) error {
 	switch doc["userId"].(type) {
 	case bool, []any, map[string]any:
-		return unusable(membership.ReasonNoKey)
+		return rejection(membership.ReasonNoKey)
 	}
 	b.key = membership.UserKey(b.userID)
 	if b.key == "" {
 		b.key = membership.UserKey(b.anonymousID)
 	}
 	if b.key == "" || len(b.key) > userKeyMax {
-		return unusable(membership.ReasonNoKey)
+		return rejection(membership.ReasonNoKey)
 	}
 	return nil
 }
@@ -161,7 +161,7 @@ func (b *body) event(doc map[string]any) error {
 	}
 	call, known := calls[word]
 	if !known {
-		return unusable(membership.ReasonUnknownType)
+		return rejection(membership.ReasonUnknownType)
 	}
 	b.call = call
 	switch call {
@@ -187,8 +187,8 @@ func (b *body) event(doc map[string]any) error {
 	return nil
 }
 
-// occurred reads a timestamp, in RFC 3339 or in the forms that are as plain.
-func occurred(stamp any) (time.Time, bool) {
+// parseTimestamp reads a timestamp, in RFC 3339 or in the forms that are as plain.
+func parseTimestamp(stamp any) (time.Time, bool) {
 	text, _ := textOf(stamp)
 	if unix := unixTime.FindStringSubmatch(text); unix != nil {
 		seconds, _ := strconv.ParseInt(unix[1], 10, 64)
@@ -237,23 +237,23 @@ func document(m *Message) (map[string]any, error) {
 	}
 	fields, isMap := doc.(map[string]any)
 	if !isMap {
-		return nil, unusable(membership.ReasonNotJSON)
+		return nil, rejection(membership.ReasonNotJSON)
 	}
 	if depth(fields) > depthMax {
-		return nil, unusable(membership.ReasonTooDeep)
+		return nil, rejection(membership.ReasonTooDeep)
 	}
 	return fields, nil
 }
 
 func fromJSON(payload []byte) (any, error) {
 	if !json.Valid(payload) {
-		return nil, unusable(membership.ReasonNotJSON)
+		return nil, rejection(membership.ReasonNotJSON)
 	}
 	d := json.NewDecoder(bytes.NewReader(payload))
 	d.UseNumber()
 	var doc any
 	if err := d.Decode(&doc); err != nil {
-		return nil, unusable(membership.ReasonNotJSON)
+		return nil, rejection(membership.ReasonNotJSON)
 	}
 	return doc, nil
 }
@@ -264,10 +264,10 @@ func fromMessagePack(payload []byte) (any, error) {
 	d.UseLooseInterfaceDecoding(true)
 	doc, err := d.DecodeInterface()
 	if err != nil {
-		return nil, unusable(membership.ReasonNotJSON)
+		return nil, rejection(membership.ReasonNotJSON)
 	}
 	if _, err := r.ReadByte(); !errors.Is(err, io.EOF) {
-		return nil, unusable(membership.ReasonNotJSON)
+		return nil, rejection(membership.ReasonNotJSON)
 	}
 	return doc, nil
 }
@@ -279,7 +279,7 @@ func plain(v any) (any, error) {
 		case json.Number:
 			f, err := v.Float64()
 			if err != nil {
-				return nil, unusable(membership.ReasonBadNumber)
+				return nil, rejection(membership.ReasonBadNumber)
 			}
 			if strings.ContainsAny(v.String(), ".eE") {
 				return f, nil
@@ -289,13 +289,13 @@ func plain(v any) (any, error) {
 			return json.Number(fmt.Sprint(v)), nil
 		case float64:
 			if math.IsNaN(v) || math.IsInf(v, 0) {
-				return nil, unusable(membership.ReasonBadNumber)
+				return nil, rejection(membership.ReasonBadNumber)
 			}
 			return v, nil
 		case nil, bool, string:
 			return v, nil
 		}
-		return nil, unusable(membership.ReasonNotJSON)
+		return nil, rejection(membership.ReasonNotJSON)
 	})
 }
 

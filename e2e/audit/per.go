@@ -103,20 +103,20 @@ func (k *keyAudit) groups(c audience.Condition) []grouped {
 	return out
 }
 
-// perMeaning is what a condition groups by; empty if it does not.
-func perMeaning(per *audience.Per) string {
+// canonicalPer is what a condition groups by; empty if it does not.
+func canonicalPer(per *audience.Per) string {
 	if per == nil {
 		return ""
 	}
 	return text(per.Path, per.Calendar, per.Zone.Trait, cmp.Or(per.Zone.Name, "UTC"))
 }
 
-// groupsMeaning adds how many groups must satisfy the comparison.
-func groupsMeaning(per *audience.Per) string {
+// canonicalGroups adds how many groups must satisfy the comparison.
+func canonicalGroups(per *audience.Per) string {
 	if per == nil {
 		return ""
 	}
-	return text(perMeaning(per), per.Groups)
+	return text(canonicalPer(per), per.Groups)
 }
 
 // newestOfGroups returns the events that a count with per passes on in an edit: of each
@@ -131,7 +131,7 @@ func (k *keyAudit) newestOfGroups(c *audience.Count) (kept list, partial bool) {
 			keys = []string{fmt.Sprint(e.o / (15 * 60 * 1000))}
 		}
 		for _, key := range keys {
-			if newer[key]++; newer[key] <= toldApart(c.Count)+1 {
+			if newer[key]++; newer[key] <= saturation(c.Count)+1 {
 				n++
 			}
 		}

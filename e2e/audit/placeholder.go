@@ -9,7 +9,7 @@ import (
 
 // admit applies the placeholder ids of the active revision to a message.
 func (tl *timeline) admit(b *body) error {
-	list, changed := tl.cfg.Placeholders[tl.forces[len(tl.forces)-1].revision]
+	list, changed := tl.cfg.Placeholders[tl.ruleSets[len(tl.ruleSets)-1].revision]
 	if !changed {
 		list = membership.Placeholders{}.IDs() // data, not evaluation
 	}
@@ -17,7 +17,7 @@ func (tl *timeline) admit(b *body) error {
 		return slices.ContainsFunc(list, func(entry string) bool { return strings.EqualFold(entry, strings.TrimSpace(id)) })
 	}
 	if listed(string(b.key)) {
-		return unusable(membership.ReasonPlaceholder)
+		return rejection(membership.ReasonPlaceholder)
 	}
 	for _, id := range []*string{&b.anonymousID, &b.previousID} {
 		if listed(*id) {

@@ -17,7 +17,7 @@ func (k *keyAudit) reasons(when audience.Condition) []membership.Reason {
 	known := make(map[string]bool)
 	var visit func(c audience.Condition)
 	visit = func(c audience.Condition) {
-		id, reason := k.force.identity[c], membership.Reason{}
+		id, reason := k.rules.identity[c], membership.Reason{}
 		switch c := c.(type) {
 		case *audience.Group, *audience.AtLeast, *audience.Not:
 			for _, member := range membersOf(c) {

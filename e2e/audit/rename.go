@@ -31,30 +31,30 @@ func (k *keyAudit) linkedUntil() int64 {
 
 // forward has a renamed key send itself a link until an instant, because something that
 // happened at o reaches it as a user and no link, known or on its way, covers that.
-func (k *keyAudit) forward(o, until int64) []gift {
-	covers := func(g gift) bool { return g.from == k.key && g.at >= o }
+func (k *keyAudit) forward(o, until int64) []transfer {
+	covers := func(g transfer) bool { return g.from == k.key && g.at >= o }
 	if k.renamedTo == "" || k.backfill || o <= k.linkedUntil() || k.wait != nil && slices.ContainsFunc(k.wait.awaited, covers) {
 		return nil
 	}
 	k.await(k.key, until)
-	return []gift{{from: k.key, to: k.key, link: &link{to: k.renamedTo, at: until}, given: k.now}}
+	return []transfer{{from: k.key, to: k.key, link: &link{to: k.renamedTo, at: until}, sentAt: k.now}}
 }
 
 // forwarded takes a link that the key sent itself.
-func (k *keyAudit) forwarded(g gift) (out []gift) {
+func (k *keyAudit) forwarded(g transfer) (out []transfer) {
 	k.arrived(k.key, g.link.at)
 	if g.link.at > k.linkedUntil() {
-		out = k.withhold(k.handOver(*g.link, false, g.unstored))
+		out = k.withhold(k.handOver(*g.link, false, g.unlogged))
 		k.applied++ // what follows is caused by the link too, not by time
 	}
-	return append(out, k.answered(k.key, g.link.at)...)
+	return append(out, k.takeResponse(k.key, g.link.at)...)
 }
 
-// rehear has a backfill take a link that stood in the key's log.
-func (k *keyAudit) rehear(n signedIn) {
+// replayLink has a backfill take a link that stood in the key's log.
+func (k *keyAudit) replayLink(n loggedLink) {
 	switch {
 	case !n.repeated:
-		k.signIn(n.link, false)
+		k.applyLink(n.link, false)
 	case n.at > k.linkedUntil():
 		k.handOver(n.link, false, false)
 	}

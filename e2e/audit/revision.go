@@ -7,16 +7,16 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// inForce is one rule set that the log put in force, with what its conditions
+// ruleSet is one rule set that the log put in force, with what its conditions
 // keep from those before.
-type inForce struct {
-	revision uint64
-	seq      uint64 // of the message that put it in force; 0 for the first
-	at       int64
-	order0   int                           // of the first transition by it
-	knew     func(membership.UserKey) bool // Upgrade.Knew
-	defs     map[membership.AudienceKey]audience.Versioned
-	order    []membership.AudienceKey // of evaluation
+type ruleSet struct {
+	revision   uint64
+	seq        uint64 // of the message that put it in force; 0 for the first
+	at         int64
+	firstOrder int                           // of the first transition by it
+	knew       func(membership.UserKey) bool // Upgrade.Knew
+	defs       map[membership.AudienceKey]audience.Versioned
+	order      []membership.AudienceKey // of evaluation
 
 	// from is the revision from which on a condition counts, in every log;
 	// identity names it by its meaning.
@@ -26,22 +26,22 @@ type inForce struct {
 	distinct map[string]audience.Condition // by identity
 
 	// follow are those that go on from what was in force before.
-	previous *inForce
-	follow   map[string]heir
+	previous  *ruleSet
+	inherited map[string]inheritance
 
 	// read is, by path of the context, the revision from which on some
 	// definition reads it.
 	read map[string]uint64
 
 	values values
-	wishes wishes // of a backfill
-	// recalled are those who may be given more by it, or later: see recalledFor
-	recalled map[membership.UserKey][]link
+	plan   backfillPlan // of a backfill
+	// remoteLinks are those who may be given more by it, or later: see recalledFor
+	remoteLinks map[membership.UserKey][]link
 }
 
-// enforce returns the rule set that comes after previous, nil for the first.
-func enforce(previous *inForce, revision, seq uint64, at int64, defs []audience.Versioned) *inForce {
-	f := &inForce{
+// newRuleSet returns the rule set that comes after previous, nil for the first.
+func newRuleSet(previous *ruleSet, revision, seq uint64, at int64, defs []audience.Versioned) *ruleSet {
+	f := &ruleSet{
 		revision: revision, seq: seq, at: at,
 		defs:     make(map[membership.AudienceKey]audience.Versioned, len(defs)),
 		from:     make(map[audience.Condition]uint64),
@@ -56,14 +56,14 @@ func enforce(previous *inForce, revision, seq uint64, at int64, defs []audience.
 	}
 	f.order = evaluationOrder(f.defs)
 	if f.previous = previous; previous != nil {
-		f.follow = f.heirs(previous)
+		f.inherited = f.inheritances(previous)
 	}
 	return f
 }
 
 // adopt gives a condition the start that its meaning had, or now.
-func (f *inForce) adopt(c audience.Condition, previous *inForce) {
-	id := meaning(c) + f.values.identitySuffix(c)
+func (f *ruleSet) adopt(c audience.Condition, previous *ruleSet) {
+	id := canonical(c) + f.values.identitySuffix(c)
 	start := f.revision
 	if previous != nil {
 		if kept, known := previous.origin[id]; known {
@@ -83,7 +83,7 @@ func (f *inForce) adopt(c audience.Condition, previous *inForce) {
 }
 
 // active reports whether an audience is evaluated.
-func (f *inForce) active(key membership.AudienceKey) bool {
+func (f *ruleSet) active(key membership.AudienceKey) bool {
 	d, known := f.defs[key]
 	return known && d.Status != audience.Paused
 }

@@ -72,7 +72,7 @@ func someHolds(v any, rows *audience.Rows, now int64) bool {
 	return holds(float64(n), &audience.Comparison{Operators: rows.Count}, now)
 }
 
-// rowsMeaning writes the operand of some without its order.
-func rowsMeaning(rows *audience.Rows) string {
-	return text(matchMeaning(&audience.Match{Where: rows.Where}, nil), operatorMeanings(rows.CountOperators(), nil))
+// canonicalRows writes the operand of some without its order.
+func canonicalRows(rows *audience.Rows) string {
+	return text(canonicalMatch(&audience.Match{Where: rows.Where}, nil), canonicalOperators(rows.CountOperators(), nil))
 }

@@ -19,10 +19,10 @@ func (k *keyAudit) sequence(c *audience.Sequence) bool {
 		return k.assign(c, candidates, nil, 0, membership.Never)
 	}
 	if c.Lasts == 0 {
-		open := k.open(k.now)
+		open := k.openSession(k.now)
 		return open != nil && k.assign(c, candidates, nil, open.begin, membership.Never)
 	}
-	return slices.ContainsFunc(k.visits, func(v visit) bool {
+	return slices.ContainsFunc(k.sessions, func(v session) bool {
 		return k.assign(c, candidates, nil, v.begin, v.last+k.idle)
 	})
 }
@@ -101,7 +101,7 @@ func (k *keyAudit) lasting(c *audience.Sequence, complete int64) bool {
 	case c.Within.Lifetime, c.Within.Session:
 		return true
 	}
-	return !slices.ContainsFunc(k.visits, func(v visit) bool {
+	return !slices.ContainsFunc(k.sessions, func(v session) bool {
 		end := v.last + k.idle
 		return complete < end && end <= k.now
 	})
@@ -114,13 +114,13 @@ func (k *keyAudit) sequenceStart(c *audience.Sequence) int64 {
 	case c.Within.Lifetime:
 		return 0
 	case c.Within.Session && c.Lasts == 0:
-		if open := k.open(k.now); open != nil {
+		if open := k.openSession(k.now); open != nil {
 			return open.begin
 		}
 		return membership.Never
 	case c.Within.Session:
 		start -= int64(c.Steps[len(c.Steps)-1].For)
-		for _, v := range k.visits {
+		for _, v := range k.sessions {
 			if v.begin <= start && start < v.last+k.idle {
 				return v.begin
 			}
@@ -128,7 +128,7 @@ func (k *keyAudit) sequenceStart(c *audience.Sequence) int64 {
 		return start
 	case c.Lasts == 0:
 		start = 0
-		for _, v := range k.visits {
+		for _, v := range k.sessions {
 			if end := v.last + k.idle; end <= k.now {
 				start = end
 			}

@@ -21,11 +21,11 @@ type source struct {
 type head struct {
 	to, from membership.UserKey
 	along    link
-	answer   bool
+	response bool
 }
 
-// answerKind is the second field of a transfer that is an answer.
-const answerKind = 3
+// responseKind is the second field of a transfer that is an answer.
+const responseKind = 3
 
 // sourceOf reads from a transfer message where it came from, whose it is, and the link by
 // which it came. What is in it the auditor finds out by itself.
@@ -49,16 +49,16 @@ func sourceOf(m *Message) (from source, h head, err error) {
 		}
 	}
 	payload, _ := fields[4].(string) // read loosely
-	h, err = givenTo(payload)
+	h, err = decodeHead(payload)
 	return source{
 		partition: int(numbers[0]),
 		position:  membership.Position{At: numbers[1], Seq: uint64(numbers[2]), Order: int(numbers[3])},
 	}, h, err
 }
 
-// givenTo reads the kind, the recipient, the giver, and instant and rank of the link:
+// decodeHead reads the kind, the recipient, the giver, and instant and rank of the link:
 // fields 2 to 4, 6 and 7.
-func givenTo(payload string) (h head, err error) {
+func decodeHead(payload string) (h head, err error) {
 	d := msgpack.NewDecoder(strings.NewReader(payload))
 	_, err = d.DecodeArrayLen()
 	var name, giver string
@@ -83,5 +83,5 @@ func givenTo(payload string) (h head, err error) {
 	if err != nil {
 		return head{}, fmt.Errorf("whose transfer it is: %w", err)
 	}
-	return head{membership.UserKey(name), membership.UserKey(giver), along, kind == answerKind}, nil
+	return head{membership.UserKey(name), membership.UserKey(giver), along, kind == responseKind}, nil
 }

@@ -49,7 +49,7 @@ func trustedValue(v *audience.Value) *audience.Value {
 	return &out
 }
 
-func (e *entry) trusted() bool { return (!e.public || e.verified) && !e.borrowed }
+func (e *entry) trusted() bool { return (!e.public || e.verified) && !e.untrustedMerge }
 
 // carriedTrait is the trait at a path for a field without from_pages.
 func (h *history) carriedTrait(path string, trustedOnly bool) any {
@@ -58,11 +58,11 @@ func (h *history) carriedTrait(path string, trustedOnly bool) any {
 	return read.trait(path)
 }
 
-// borrow marks all of a past as brought by a public key's merge.
-func (p *past) borrow() {
+// markUntrusted marks all of a past as brought by a public key's merge.
+func (p *linkedHistory) markUntrusted() {
 	one := func(e *entry) *entry {
 		marked := *e
-		marked.borrowed = true
+		marked.untrustedMerge = true
 		return &marked
 	}
 	all := func(l list) (out list) {

@@ -229,7 +229,7 @@ func date(v any) (time.Time, bool) {
 			return t, true
 		}
 	}
-	if t, isDate := occurred(v); isDate {
+	if t, isDate := parseTimestamp(v); isDate {
 		return t, true
 	}
 	return earlyUnixTime(v)

@@ -13,8 +13,8 @@ const mergeTimeout = 10_000
 // audience is evaluated meanwhile.
 type wait struct {
 	until   int64
-	awaited []gift // the answers, by from and at
-	owed    []gift // answers that follow those
+	awaited []transfer // the answers, by from and at
+	owed    []transfer // answers that follow those
 	why     cause
 }
 
@@ -34,26 +34,26 @@ func (k *keyAudit) await(from membership.UserKey, at int64) {
 	if k.wait == nil {
 		k.wait = &wait{until: k.now + mergeTimeout}
 	}
-	if answer := (gift{from: from, at: at}); !slices.Contains(k.wait.awaited, answer) {
+	if answer := (transfer{from: from, at: at}); !slices.Contains(k.wait.awaited, answer) {
 		k.wait.awaited = append(k.wait.awaited[max(0, len(k.wait.awaited)+1-linksMax):], answer)
 	}
 }
 
 // withhold postpones the answers among gifts while the key waits, and marks its pasts as
 // partial. Neither applies to a recipient that the key waits for.
-func (k *keyAudit) withhold(gifts []gift) (now []gift) {
-	for _, g := range gifts {
+func (k *keyAudit) withhold(sent []transfer) (now []transfer) {
+	for _, g := range sent {
 		w := k.wait
-		if w == nil || len(w.awaited) == 0 || g.link != nil || slices.ContainsFunc(w.awaited, func(a gift) bool { return a.from == g.to }) {
+		if w == nil || len(w.awaited) == 0 || g.link != nil || slices.ContainsFunc(w.awaited, func(a transfer) bool { return a.from == g.to }) {
 			now = append(now, g)
 			continue
 		}
-		if i := slices.IndexFunc(w.owed, func(o gift) bool { return o.to == g.to && o.at == g.at }); i >= 0 {
-			w.owed[i].slight = w.owed[i].slight && g.slight
+		if i := slices.IndexFunc(w.owed, func(o transfer) bool { return o.to == g.to && o.at == g.at }); i >= 0 {
+			w.owed[i].optional = w.owed[i].optional && g.optional
 		} else {
-			w.owed = append(w.owed[max(0, len(w.owed)+1-linksMax):], gift{from: k.key, to: g.to, at: g.at, slight: g.slight})
+			w.owed = append(w.owed[max(0, len(w.owed)+1-linksMax):], transfer{from: k.key, to: g.to, at: g.at, optional: g.optional})
 		}
-		if g.partial = true; g.past != nil {
+		if g.partial = true; g.history != nil {
 			now = append(now, g)
 		}
 	}
@@ -63,12 +63,12 @@ func (k *keyAudit) withhold(gifts []gift) (now []gift) {
 // arrived stops waiting for an answer.
 func (k *keyAudit) arrived(from membership.UserKey, at int64) {
 	if w := k.wait; w != nil {
-		w.awaited = slices.DeleteFunc(w.awaited, func(a gift) bool { return a.from == from && a.at == at })
+		w.awaited = slices.DeleteFunc(w.awaited, func(a transfer) bool { return a.from == from && a.at == at })
 	}
 }
 
-// answered takes an answer. After the last it evaluates, and returns the answers owed.
-func (k *keyAudit) answered(from membership.UserKey, at int64) []gift {
+// takeResponse takes an answer. After the last it evaluates, and returns the answers owed.
+func (k *keyAudit) takeResponse(from membership.UserKey, at int64) []transfer {
 	k.arrived(from, at)
 	w := k.wait
 	if w == nil || len(w.awaited) > 0 {
@@ -81,7 +81,7 @@ func (k *keyAudit) answered(from membership.UserKey, at int64) []gift {
 // resume ends the wait with one evaluation.
 func (k *keyAudit) resume(why cause) {
 	deferred := k.wait.why
-	deferred.old, deferred.ended, deferred.noVisit = why.old, why.ended, k.open(k.now) == nil
+	deferred.old, deferred.ended, deferred.noSession = why.old, why.ended, k.openSession(k.now) == nil
 	if k.wait = nil; len(k.list) > 0 {
 		k.evaluate(deferred)
 	}
@@ -95,12 +95,12 @@ func (w *wait) note(why cause) {
 	}
 }
 
-// moveRegister moves a waiting member whose audience became a shadow, or ceased to be one.
-func (k *keyAudit) moveRegister(key membership.AudienceKey, why cause) {
+// moveRecord moves a waiting member whose audience became a shadow, or ceased to be one.
+func (k *keyAudit) moveRecord(key membership.AudienceKey, why cause) {
 	if k.audiences[key].member {
 		k.move(key, why, false)
 	}
 }
 
-// isAnswer reports whether a gift only says that nothing more is on its way.
-func (g *gift) isAnswer() bool { return g.link == nil && g.past == nil }
+// isResponse reports whether a gift only says that nothing more is on its way.
+func (g *transfer) isResponse() bool { return g.link == nil && g.history == nil }

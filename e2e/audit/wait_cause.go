@@ -26,7 +26,7 @@ type attribution struct {
 // noteInput notes how close each entry is before an input is applied.
 func (k *keyAudit) noteInput(cause membership.Cause) {
 	k.input = attribution{cause, make(map[membership.AudienceKey]int)}
-	for _, key := range k.force.order {
+	for _, key := range k.rules.order {
 		k.input.before[key] = k.closeness(key)
 	}
 }
@@ -34,7 +34,7 @@ func (k *keyAudit) noteInput(cause membership.Cause) {
 // trackWaits ends an evaluation: a wait that is over loses its cause, and one that the input
 // began gets the input's.
 func (k *keyAudit) trackWaits() {
-	for _, key := range k.force.order {
+	for _, key := range k.rules.order {
 		a := k.audiences[key]
 		if a.waitCause == "" && k.input.cause == "" {
 			continue
@@ -62,7 +62,7 @@ func (k *keyAudit) noteEntry(key membership.AudienceKey, a *lifecycle) {
 }
 
 func (k *keyAudit) dependsOnTime(key membership.AudienceKey) (found bool) {
-	d, defined := k.force.defs[key]
+	d, defined := k.rules.defs[key]
 	if !defined {
 		return false
 	}
@@ -89,12 +89,12 @@ func (k *keyAudit) closeness(key membership.AudienceKey) int {
 // prospect is the result of an audience's condition, unless something other than a wait keeps the key out.
 func (k *keyAudit) prospect(key membership.AudienceKey, negated bool) int {
 	a := k.audiences[key]
-	if a == nil || len(k.list) == 0 || !k.force.active(key) {
+	if a == nil || len(k.list) == 0 || !k.rules.active(key) {
 		return no
 	}
-	d := k.force.defs[key]
+	d := k.rules.defs[key]
 	spent := d.MaxEntries != nil && d.MaxEntries.Per == audience.PerLifetime && len(a.entries) >= d.MaxEntries.Count
-	away := d.OnSessionEnd == audience.ExitOnSessionEnd && k.open(k.now) == nil
+	away := d.OnSessionEnd == audience.ExitOnSessionEnd && k.openSession(k.now) == nil
 	if !a.member && (spent || away) {
 		return no
 	}
@@ -118,7 +118,7 @@ func (k *keyAudit) threeValued(c audience.Condition, negated bool) int {
 	case *audience.Not:
 		return yes - k.threeValued(c.Of, !negated)
 	case *audience.Held:
-		if since, began := k.heldSince[k.force.identity[c]]; !began || k.now-since < int64(c.For) {
+		if since, began := k.heldSince[k.rules.identity[c]]; !began || k.now-since < int64(c.For) {
 			return min(k.threeValued(c.Of, negated), unknown)
 		}
 		return k.threeValued(c.Of, negated)

@@ -14,7 +14,7 @@ import (
 // aggregate computes sum, avg, min, max, distinct, first or last of a
 // property over events.
 func aggregate(c *audience.Aggregate, events list) any {
-	var values []any // that are there
+	var values []any // without the missing ones
 	for _, e := range events {
 		if v := e.source(c); v != missing {
 			values = append(values, v)
@@ -54,7 +54,7 @@ func aggregateOf(kind audience.AggregateKind, values []any) any {
 	return slices.Max(numbers)
 }
 
-// exactSum adds exactly, divides and rounds once; what is not whole, to 15 digits.
+// exactSum adds exactly, divides, and rounds once. A fractional result is rounded to 15 digits.
 func exactSum(values []float64, by int) float64 {
 	sum := new(big.Rat)
 	for _, v := range values {
@@ -71,7 +71,7 @@ func exactSum(values []float64, by int) float64 {
 	return out
 }
 
-// distinct counts the texts of values; what has none counts by its JSON.
+// distinct counts distinct values by their text. An object or a nested list counts by its JSON.
 func distinct(values []any) int {
 	known := make(map[string]bool)
 	for _, v := range values {

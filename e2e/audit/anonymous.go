@@ -7,10 +7,10 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// When an anonymous visitor expires depends on which events their conditions still remember.
-// The auditor has all events, so it finds two bounds: the earliest instant, by the events that
-// a plain count must remember, and the latest, by all events that any condition looks for.
-// Where they differ, it accepts the instant between them that the sessions report.
+// An anonymous visitor's expiry depends on the events that their conditions still retain. The auditor has all
+// events, so it derives two bounds: the earliest, from the events that a plain count must retain, and the
+// latest, from all events that any condition matches. Between the bounds, it accepts the instant that the
+// engine reports.
 
 // expiryBounds returns the earliest and the latest instant at which the key expires as an
 // anonymous visitor, not before from. Both are membership.Never if it does not.
@@ -46,7 +46,7 @@ func (k *keyAudit) isAnonymous() bool {
 	return k.userID == "" && len(k.links) == 0 && k.wait == nil
 }
 
-// windowsEnd returns until when a condition surely postpones the expiry, and until when it may.
+// windowsEnd returns the instants until which a condition surely postpones the expiry, and may postpone it.
 func (k *keyAudit) windowsEnd(c audience.Condition) (sure, possible int64) {
 	span := spanOf(c)
 	if span == 0 {

@@ -6,9 +6,9 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// WithAnswers is [Partition] for the log of one partition among several, in which no id
-// that signs in has a history. A user still waits until the answer to the link stands in
-// the log; the answers are believed, and other transfers are ignored.
+// WithAnswers is [Partition] for the log of one partition among several, in which no merged id has a history.
+// A user still waits until the log has the response to their link. Responses are trusted, and other transfers
+// are ignored.
 func WithAnswers(cfg Config, log iter.Seq[Message]) (Verdict, error) {
 	tl, err := read(&cfg, log)
 	if err != nil {
@@ -36,7 +36,7 @@ func WithAnswers(cfg Config, log iter.Seq[Message]) (Verdict, error) {
 	return tl.verdict, nil
 }
 
-// applyAlone applies a message or an answer, and gives nothing to other keys.
+// applyAlone applies a message or a response, and sends no transfers.
 func (f *identityGroup) applyAlone(s *step) {
 	if s.source == nil {
 		f.key(s.body.key, 0, s).apply(*s)

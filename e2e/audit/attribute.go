@@ -15,11 +15,11 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// A value keeps, inherits and backfills events as a condition does, and so do the conditions
-// of a paused audience. So the auditor turns the source of each value into a paused audience.
-// It does not model the limits of size.
+// A value retains, inherits and backfills events as a condition does, and so do the conditions of a paused
+// audience. So the auditor turns the source of each value into a paused audience. It does not model the size
+// limits.
 
-// recentKind stands for last with keep, which is remembered like distinct.
+// recentKind stands for last with keep, whose state is retained like that of distinct.
 const recentKind audience.AggregateKind = "recent"
 
 // values is the attributes and carried fields of one rule set.
@@ -99,7 +99,7 @@ func (vs *values) inputs(v *audience.Value) []string {
 	return slices.DeleteFunc(slices.Compact(words), func(name string) bool { return vs.attributes[name] == nil })
 }
 
-// conditionFor returns a condition that remembers what a value's source must.
+// conditionFor returns a condition that retains the events that a value's source needs.
 func conditionFor(v *audience.Value) audience.Condition {
 	if audience.PerOf(v.Of) != nil {
 		return v.Of
@@ -259,7 +259,7 @@ func (k *keyAudit) yieldFormula(v *audience.Value, reads reading) any {
 	return result
 }
 
-// valueUncertain reports whether a value depends on what may be lacking.
+// valueUncertain reports whether a value depends on inexact state.
 func (k *keyAudit) valueUncertain(v *audience.Value) bool { return k.valueUncertainAs(v, readsAll) }
 
 func (k *keyAudit) valueUncertainAs(v *audience.Value, reads reading) bool {
@@ -301,7 +301,7 @@ func (k *keyAudit) carry(t *Expected) {
 	}
 }
 
-// wrongData says which field of a transition's data is wrong; nothing if none is.
+// wrongData describes the first wrong field of a transition's data, or returns "".
 func wrongData(want *Expected, got *membership.Published) string {
 	wanted, stored := asJSON(want.Data), asJSON(got.Data)
 	names := slices.Concat(slices.Collect(maps.Keys(wanted)), slices.Collect(maps.Keys(stored)))

@@ -11,74 +11,73 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Config says what the log was judged under.
+// Config holds the settings and definitions under which a log was processed.
 type Config struct {
 	Partition  int
 	Partitions int
 	Idle       audience.Millis // default 30 minutes
-	// Revisions are the definitions that each revision named in the log has.
-	// Revision 0, in force before the first, is empty unless it is given.
+	// Revisions holds the definitions of each revision that the log names. Revision 0, which is active before
+	// the first, is empty unless it is given.
 	Revisions map[uint64][]audience.Versioned
-	// Upgrades are the changes of evaluation, in order.
+	// Upgrades are the changes of evaluation version, in order.
 	Upgrades []Upgrade
-	// Panicked tells the messages whose step was made to panic; nil for none.
+	// Panicked reports whether a panic was injected into a message's step. It may be nil.
 	Panicked func(seq uint64) bool
-	// NoActivity names the events that keep no visit open; one that ends in a
-	// star, those that begin so.
+	// NoActivity names the events that do not keep a session open. A trailing star matches by prefix.
 	NoActivity []string
-	// Forget is how long a key must have been silent to be forgotten; 0 is for
-	// ever. Knew tells whether the state that a key had before a message, or
-	// before a change of rules, was still there. Where it was not, the key must
-	// have been silent for that long and a member of no audience; else it goes on
-	// here as if it were.
+	// Forget is the idle time after which a key's state expires; 0 means never. Knew reports whether the
+	// engine still had a key's state before a message or a rule change. The auditor follows a false only if
+	// the key was idle that long and in no audience. Otherwise it keeps the state, so that an early expiry
+	// shows as a difference.
 	Forget audience.Millis
 	Knew   func(key membership.UserKey, seq uint64) bool
-	// ForgetAnonymous is the retention of anonymous visitors by revision. Expired has the instants
-	// at which sessions expired them; it matters only where the specification leaves room.
+	// ForgetAnonymous is the retention of anonymous visitors, by revision. Expired holds the instants at
+	// which the engine expired them; it matters only where the specification leaves room.
 	ForgetAnonymous map[uint64]audience.Millis
 	Expired         map[membership.UserKey][]int64
-	// LinkCalls has every call with a userId and an anonymousId sign the latter in.
+	// LinkCalls makes every call with both a userId and an anonymousId merge the two.
 	LinkCalls bool
 	// Placeholders are the placeholder ids of the revisions that do not have the default list.
 	Placeholders map[uint64][]string
-	// Until lets time run on to this instant after the last message; Unix
-	// milliseconds, 0 for not at all.
+	// Until advances time to this instant after the last message, in Unix milliseconds. 0 does not advance
+	// it.
 	Until int64
 }
 
-// Upgrade is a change of evaluation: right after a message everything is decided anew,
-// and from there on the revisions mean something else.
+// Upgrade is a change of evaluation version. Right after message After, every user is evaluated again, and
+// from then on Revisions gives the meaning of each revision.
 type Upgrade struct {
 	After     uint64
 	Revisions map[uint64][]audience.Versioned
-	Knew      func(membership.UserKey) bool // as Config.Knew, before it; needed with Config.Forget
+	Knew      func(membership.UserKey) bool // like Config.Knew, before the upgrade; required with Config.Forget
 }
 
-// upgradeOrder is that of the first transition by an upgrade, behind those of the message.
+// upgradeOrder is the order of an upgrade's first transition. It follows those of the message at that
+// position.
 const upgradeOrder = 1 << 20
 
 // Expected is a transition that must be stored.
 type Expected struct {
 	membership.Published
-	// TimeAlone tells that no message was applied to the key since the
-	// register's transition before this one.
+	// TimeAlone reports that no message was applied to the key since the previous transition of this
+	// membership record.
 	TimeAlone  bool
-	anySession bool     // which visit it is, and where that begins and ends, may not be certain
+	anySession bool     // the session's id and bounds are uncertain
 	anyData    []string // fields that are not certain
 }
 
-// Rejected is a message that must be set aside.
+// Rejected is a message that must be in the rejected stream.
 type Rejected struct {
 	Seq    uint64
 	Reason string
 }
 
-// Verdict is what a partition's log must have led to.
+// Verdict holds the expected results of a partition's log.
 type Verdict struct {
 	Transitions []Expected // by key, audience, n
 	Rejected    []Rejected // by sequence
-	// Transfers are those that the logs lack, and those that nothing gives; of
-	// all logs that were judged together, in the first one's verdict.
+	// Transfers lists the missing and the unexpected transfers. When logs are audited together, the first
+	// verdict has those of all logs.
 	Transfers []Difference
 	// Enrollments are those at the end of the log, and HeldOut the transitions that are not stored.
 	Enrollments   []Enrollment
@@ -99,33 +98,32 @@ type step struct {
 	lost    bool    // a transfer whose step panicked
 }
 
-// lateBackfill is where something stands that was recalled for a change of rules, and by which link
-// it came.
+// lateBackfill locates backfilled anonymous history that arrived after its rule change, and has the link that
+// brought it.
 type lateBackfill struct {
 	seq   uint64
 	at    int64
 	along link
 }
 
-// timeline is a partition's log, sorted by key.
+// timeline is a partition's decoded log, indexed by key.
 type timeline struct {
 	cfg         *Config
 	keys        []membership.UserKey
 	steps       map[membership.UserKey][]step
-	order       []step     // all of them, and the transfers
-	ruleSets    []*ruleSet // the first is in force from the beginning
+	order       []step     // all steps and transfers, in log order
+	ruleSets    []*ruleSet // the first is active from the start
 	revisions   map[uint64][]audience.Versioned
-	upgrades    []Upgrade                                // that are yet to come
-	sources     map[source]head                          // of the transfers, and whose they are
-	remoteLinks map[uint64]map[membership.UserKey][]link // see recalledFor
+	upgrades    []Upgrade                                // still to come
+	sources     map[source]head                          // the transfers in this log
+	remoteLinks map[uint64]map[membership.UserKey][]link // by revision; see remoteLinksFor
 	late        map[membership.UserKey][]lateBackfill    // what was recalled, and came after the change
 	exprs       expressions
 	verdict     Verdict
 }
 
-// Partition computes what a log that stands alone must have led to. What
-// somebody did before signing in follows right after the call, as in a log of
-// everybody that holds no transfers.
+// Partition computes the expected results of a standalone log. An identity merge takes effect right after its
+// call, as in a single log of all users without transfer messages.
 func Partition(cfg Config, log iter.Seq[Message]) (Verdict, error) {
 	tl, err := read(&cfg, log)
 	if err != nil {
@@ -135,8 +133,8 @@ func Partition(cfg Config, log iter.Seq[Message]) (Verdict, error) {
 	return tl.verdict, nil
 }
 
-// Installation computes what the logs of all partitions, which write to each
-// other, must have led to. Each has its Config.
+// Installation computes the expected results of all partitions' logs, which send transfers to each other.
+// Each log has its own Config.
 func Installation(cfgs []Config, logs []iter.Seq[Message]) ([]Verdict, error) {
 	tls := make([]*timeline, len(logs))
 	for p := range logs {
@@ -154,7 +152,7 @@ func Installation(cfgs []Config, logs []iter.Seq[Message]) ([]Verdict, error) {
 	return out, nil
 }
 
-// read sorts a log.
+// read decodes a log into a timeline.
 func read(cfg *Config, log iter.Seq[Message]) (*timeline, error) {
 	exprs, err := compileExpressions(cfg.Revisions)
 	if err != nil {
@@ -173,7 +171,7 @@ func read(cfg *Config, log iter.Seq[Message]) (*timeline, error) {
 	return tl, nil
 }
 
-// add takes the next message of the log.
+// add appends the log's next message.
 func (tl *timeline) add(m *Message) error {
 	tl.upgrade(m.Seq)
 	v := &tl.verdict
@@ -212,7 +210,7 @@ func (tl *timeline) add(m *Message) error {
 	return nil
 }
 
-// upgrade takes the changes of evaluation before a place in the log.
+// upgrade applies the upgrades that precede a sequence.
 func (tl *timeline) upgrade(seq uint64) {
 	for len(tl.upgrades) > 0 && tl.upgrades[0].After < seq {
 		last := tl.ruleSets[len(tl.ruleSets)-1]
@@ -225,14 +223,14 @@ func (tl *timeline) upgrade(seq uint64) {
 
 func (tl *timeline) panicked(seq uint64) bool { return tl.cfg.Panicked != nil && tl.cfg.Panicked(seq) }
 
-// addTransfer takes a transfer, unless it was there before.
+// addTransfer appends a transfer, unless it is a duplicate.
 func (tl *timeline) addTransfer(s step) error {
 	from, h, err := sourceOf(s.message)
 	to, along := h.to, h.along
 	if err == nil && from.position.At < 0 {
 		if from.position.Seq <= tl.ruleSets[len(tl.ruleSets)-1].revision {
 			tl.late[to] = append(tl.late[to], lateBackfill{s.message.Seq, s.at, along})
-			along = link{} // too late to be read for it
+			along = link{} // the rule change has already read the log
 		}
 		of := tl.remoteLinksFor(from.position.Seq)
 		of[to] = append(of[to], along)
@@ -250,10 +248,9 @@ func (tl *timeline) addTransfer(s step) error {
 	return nil
 }
 
-// remoteLinksFor are those of whom something that they did before signing in was found in
-// another log for a change of rules. It may come before the rest of what they did there: from
-// when on it counts is not certain. Of each it has the links by which that came, as far as it
-// was there before the change.
+// remoteLinksFor returns the users for whom a revision's backfill found anonymous history in another log.
+// That history can arrive before the rest of the merge, so it is uncertain from when it counts. Each user has
+// the links that brought it, or a zero link if it arrived after the rule change.
 func (tl *timeline) remoteLinksFor(revision uint64) map[membership.UserKey][]link {
 	if tl.remoteLinks[revision] == nil {
 		tl.remoteLinks[revision] = make(map[membership.UserKey][]link)
@@ -261,7 +258,7 @@ func (tl *timeline) remoteLinksFor(revision uint64) map[membership.UserKey][]lin
 	return tl.remoteLinks[revision]
 }
 
-// addRules puts a revision in force, unless one as high already is.
+// addRules activates a revision, unless it or a later one is already active.
 func (tl *timeline) addRules(m *Message) error {
 	revision, keep, defined, err := revisionOf(m)
 	if err != nil {

@@ -7,21 +7,20 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// backfillPlan is what a change of rules wants from the recorded log: how far back,
-// in milliseconds, for each condition by its identity, and for each path of
-// the context.
+// backfillPlan says how far back a rule change reads the log, in milliseconds: for each condition, by its
+// identity, and for each context path.
 type backfillPlan struct {
 	conditions map[string]int64
 	context    map[string]int64
-	until      int64 // from when the spans are reckoned
+	until      int64 // the spans end here
 	margin     int64 // see margin
-	longest    int64 // span of what the log is read for
-	// fresh is the rule set as an installation has it that begins with it.
+	longest    int64 // the longest span for which the log is read
+	// fresh is the rule set as a new installation would have it, without predecessors.
 	fresh *ruleSet
 }
 
-// planBackfill collects what new conditions want: all that the log promised to keep, which
-// is 0 if it promised to keep it for ever, or what their audience's backfill says.
+// planBackfill gives each new condition a span: its audience's backfill, limited by the log's retention. A
+// keep of 0 means unlimited retention.
 func (f *ruleSet) planBackfill(previous *ruleSet, keep int64, defs []audience.Versioned) {
 	w := backfillPlan{conditions: make(map[string]int64), context: make(map[string]int64)}
 	for _, d := range f.defs {
@@ -52,8 +51,8 @@ func (f *ruleSet) planBackfill(previous *ruleSet, keep int64, defs []audience.Ve
 	}
 }
 
-// backfillConditions gives the new conditions what the change of rules wants for them. It
-// comes before the evaluation under the new rules.
+// backfillConditions gives the new conditions their backfilled events. It runs before the evaluation under
+// the new rules.
 func (k *keyAudit) backfillConditions(cfg *Config, f *ruleSet, steps []step) {
 	replays := make(map[int64]*keyAudit)
 	replay := func(span int64) *keyAudit {
@@ -78,9 +77,9 @@ func (k *keyAudit) backfillConditions(cfg *Config, f *ruleSet, steps []step) {
 	}
 }
 
-// backfillMerged gives a new condition what is in the logs of others: what they did before they
-// signed in as this key, and what it did itself and has been given back. How much of it
-// sessions remembered there is not known here, as in [keyAudit.overtook].
+// backfillMerged gives a new condition the events that are in other logs: those of ids that were merged into
+// this key, and its own that were transferred back. The auditor cannot know how many of them the engine
+// retained, as in [keyAudit.inheritedInTransit].
 func (k *keyAudit) backfillMerged(f *ruleSet, id string, since int64) {
 	looks := f.distinct[id]
 	for _, e := range k.events {
@@ -93,28 +92,27 @@ func (k *keyAudit) backfillMerged(f *ruleSet, id string, since int64) {
 		}
 		k.markInexact(map[string]bool{id: true})
 	}
-	_, held := looks.(*audience.Held) // it may have been true there for longer, whatever it looks for
+	_, held := looks.(*audience.Held) // it may have been true in the other log for longer, whichever events it matches
 	elsewhere := func(e *entry) bool { return e.key != k.key && e.at > since && (held || matchesAny(looks, e)) }
 	if _, found := f.remoteLinks[k.key]; found || k.replaysRefusedLink(f, since) || held && slices.ContainsFunc(k.list, elsewhere) || slices.ContainsFunc(k.duplicates, elsewhere) {
 		k.markInexact(map[string]bool{id: true})
 	}
 }
 
-// refusedLink is a page's word that a user signed in as somebody else, which does not hold:
-// what the log has of it, and when a message last named the user as one.
+// refusedLink is a public key's attempt to merge a known user into another id. It has the attempt's log time,
+// and that of the last message with the key as its userId.
 type refusedLink struct{ logged, named int64 }
 
-// replaysRefusedLink reports whether what is read for a change of rules has such a word and not
-// that there was a user, so that it holds there, for any of those who signed in as each
-// other.
+// replaysRefusedLink reports whether a backfill reads a refused link of the key's identity group, but not the
+// message that made the id a known user. The backfill then accepts the link.
 func (k *keyAudit) replaysRefusedLink(f *ruleSet, since int64) bool {
 	return slices.ContainsFunc(*k.refused, func(r refusedLink) bool { return r.logged > since && r.named <= f.plan.readAfter() })
 }
 
-// readAfter is the last instant that is not read.
+// readAfter returns the last instant that the backfill does not read.
 func (w *backfillPlan) readAfter() int64 { return w.until - w.longest - w.margin }
 
-// matchesAny reports whether a condition, or one within it, looks for an event.
+// matchesAny reports whether a condition, or one nested in it, matches an event.
 func matchesAny(c audience.Condition, e *entry) (found bool) {
 	walk(c, func(c audience.Condition) {
 		found = found || slices.ContainsFunc(matchesOf(c), func(m *audience.Match) bool { return matches(e, m) })
@@ -122,10 +120,9 @@ func matchesAny(c audience.Condition, e *entry) (found bool) {
 	return found
 }
 
-// margin is by how many milliseconds a change of rules may come after its
-// definitions were stored and be reckoned from then, and for how long before the
-// messages of a span those are known that may be repeated: an hour, or a fifth of how
-// long the log promised to keep them if that is less.
+// margin returns an hour, or a fifth of the log's retention if that is less, in milliseconds. A rule change
+// that is logged within the margin after its definitions were stored counts its spans from their storage. A
+// backfill also deduplicates against the messages within the margin before a span.
 func margin(keep int64) int64 {
 	if keep <= 0 || keep/5 > 3600*1000 {
 		return 3600 * 1000
@@ -133,18 +130,17 @@ func margin(keep int64) int64 {
 	return keep / 5
 }
 
-// loggedLink is the news of a sign-in, where it stood in the log.
+// loggedLink is a link with its position in the key's log.
 type loggedLink struct {
 	link
 	logged   int64
 	seq      uint64
-	sentAt   int64 // log time of the message that it follows from, if it is repeated
-	repeated bool  // the renamed key wrote it itself
+	sentAt   int64 // log time of the message that caused it, if it is repeated
+	repeated bool  // the renamed key sent it to itself
 }
 
-// replay is the key as an installation knows it that began with the messages
-// of a span before the change of rules, and under the new rules. What others gave
-// it is not known there.
+// replay returns the key as it would be in an installation that started a span before the rule change, under
+// the new rules. Histories transferred from other keys are not included.
 func (k *keyAudit) replay(cfg *Config, f *ruleSet, steps []step, span int64) *keyAudit {
 	r := newKeyAudit(k.key, cfg, f.plan.fresh)
 	r.backfill = true

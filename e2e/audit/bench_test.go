@@ -11,8 +11,7 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// BenchmarkPartition judges a partition of 1,000 keys with 20 messages each,
-// under 100 audiences.
+// BenchmarkPartition audits a partition of 1,000 keys with 20 messages each, under 100 audiences.
 func BenchmarkPartition(b *testing.B) {
 	const start, messages, users = 1_790_000_000_000, 20_000, 1_000
 	revision, defs := generate.New(1, 1).Audiences(generate.FirstLight, start).Grow(100)

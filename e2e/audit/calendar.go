@@ -19,7 +19,7 @@ func (k *keyAudit) location(z audience.TimeZone) *time.Location {
 	return fixedZone(z.Name)
 }
 
-// The results of fixedZone and firstOf, which are slow, by their arguments.
+// Caches of fixedZone and firstOf, which are slow.
 var knownZones, knownStarts sync.Map
 
 // fixedZone is the zone with a name, UTC for none, and nil for an unknown one.
@@ -108,8 +108,8 @@ func datesOf(v any, op audience.Operator, now int64) []int64 {
 
 var localDate = regexp.MustCompile(`^\d{4}-\d\d-\d\d([Tt ][\d:.]+)?$`)
 
-// firstShowing returns the first instant at which a zone's clock shows at least what that of UTC
-// shows at clock. Offsets change at a quarter of an hour, so it tries each.
+// firstShowing returns the first instant at which a zone's local time is at least clock, read as UTC. Offsets
+// change on quarter hours, so it tries each.
 func firstShowing(clock int64, where *time.Location) int64 {
 	const quarter = 15 * 60 * 1000
 	for from := clock - clock%quarter - dayMillis; ; from += quarter {
@@ -199,14 +199,14 @@ func namesZoneTrait(c *audience.Comparison) bool {
 	})
 }
 
-// periodPassed reports whether the log that a past comes from is in a later period of a
-// calendar window than this log, so that it may have dropped what still counts here.
+// periodPassed reports whether the sender of a history is in a later period of a calendar window than this
+// log. The sender may then have dropped events that still count here.
 func (k *keyAudit) periodPassed(c audience.Condition, p *linkedHistory) bool {
 	w := windowOf(c)
 	return w.This != "" && periodAfter(w.This, k.now, k.location(w.Zone)) <= p.at
 }
 
-// canonicalModifiers writes the modifiers of an operator.
+// canonicalModifiers returns the canonical form of an operator's modifiers.
 func canonicalModifiers(op audience.Operator) string {
 	return fmt.Sprint(op.Version, op.Yearly, op.Zone.Trait, fixedZone(op.Zone.Name))
 }

@@ -12,9 +12,8 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// canonical writes a condition so that two conditions of the same meaning are
-// written the same, wherever they stand: places are left out, and what has no
-// order is sorted. SPEC.md, "When definitions change", says what may differ.
+// canonical returns the same text for equivalent conditions: it omits source positions and sorts unordered
+// parts. SPEC.md, "When definitions change", lists the differences that do not matter.
 func canonical(c audience.Condition) string {
 	switch c := c.(type) {
 	case *audience.Group:
@@ -51,7 +50,7 @@ func canonical(c audience.Condition) string {
 	panic(fmt.Sprintf("audit: unknown condition %T", c))
 }
 
-// canonicalGroup leaves out members that repeat, and a group of one.
+// canonicalGroup drops duplicate members and unwraps a group of one.
 func canonicalGroup(c *audience.Group) string {
 	members := slices.Compact(canonicalAll(c.Of))
 	switch {
@@ -63,7 +62,7 @@ func canonicalGroup(c *audience.Group) string {
 	return members[0]
 }
 
-// notPrefix begins the meaning of a condition that is denied.
+// notPrefix starts the canonical form of a negated condition.
 const notPrefix = "not "
 
 func opposite(meaning string) string {
@@ -73,7 +72,7 @@ func opposite(meaning string) string {
 	return notPrefix + meaning
 }
 
-// canonicalSequence calls steps by their number.
+// canonicalSequence refers to steps by number instead of by name.
 func canonicalSequence(c *audience.Sequence) string {
 	names := make(map[string]int)
 	steps := make([]string, len(c.Steps))
@@ -120,7 +119,7 @@ func canonicalMatch(m *audience.Match, steps map[string]int) string {
 	return text("match", m.Call, canonicalNames(m.Names), where, m.CEL)
 }
 
-// canonicalNames leaves out the names that a pattern among them stands for.
+// canonicalNames drops the names that a pattern in the list covers.
 func canonicalNames(names []string) []string {
 	var out []string
 	for _, name := range names {
@@ -148,9 +147,8 @@ func canonicalOperators(ops []audience.Operator, steps map[string]int) []string 
 	return slices.Compact(out)
 }
 
-// canonicalOperator is an operator as it would be over a single value, if the
-// list that it has says one value only. Includes and eq are one, as are
-// includes_any and in.
+// canonicalOperator replaces a list operator by its scalar form if the list has one distinct value. It also
+// maps includes to eq, and includes_any to in.
 func canonicalOperator(op audience.Op, values []any) audience.Op {
 	one := len(values) > 0 && !slices.ContainsFunc(values, func(v any) bool { return text(v) != text(values[0]) })
 	switch op {
@@ -173,8 +171,7 @@ func canonicalOperator(op audience.Op, values []any) audience.Op {
 	return op
 }
 
-// canonicalOperand sorts the values of a list, writes one of one value as the
-// value, and an instant in UTC.
+// canonicalOperand sorts a list, unwraps a list of one value, and converts an instant to UTC.
 func canonicalOperand(op audience.Operator) any {
 	if rows, isSome := op.Operand.(*audience.Rows); isSome {
 		return canonicalRows(rows)

@@ -8,8 +8,8 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// TestMeaningOfEmptyLists wants operators over an empty list told apart: they
-// say different things, though over one value some of them say the same.
+// TestMeaningOfEmptyLists checks that operators on an empty list have different canonical forms, although
+// some of them are equivalent for one value.
 func TestMeaningOfEmptyLists(t *testing.T) {
 	seen := make(map[string]audience.Op)
 	for _, op := range []audience.Op{audience.OpIn, audience.OpNotIn, audience.OpIncludesAll} {
@@ -21,8 +21,8 @@ func TestMeaningOfEmptyLists(t *testing.T) {
 	}
 }
 
-// TestMeaningIsThatOfTheLanguage compares what two readings take for one
-// meaning, since conditions of one meaning go on with what they remember.
+// TestMeaningIsThatOfTheLanguage checks that the auditor and package audience agree on which conditions are
+// equivalent, because equivalent conditions keep their state in an edit.
 func TestMeaningIsThatOfTheLanguage(t *testing.T) {
 	byMeaning, byText := make(map[string]string), make(map[string]string)
 	for _, when := range []string{
@@ -47,8 +47,7 @@ func TestMeaningIsThatOfTheLanguage(t *testing.T) {
 	}
 }
 
-// TestEveryKind judges conditions of every kind: it tells what was forgotten
-// when the language has a new one.
+// TestEveryKind audits a condition of every kind, so that it fails when the auditor lacks a new one.
 func TestEveryKind(t *testing.T) {
 	for _, when := range audience.Examples() {
 		defs, err := audience.Parse("f", []byte("audience: a\nwhen: "+when+"\n---\naudience: buyers\nwhen: {event: Order Completed}\n---\nattribute: views\nvalue: {event: Product Viewed}\n"))

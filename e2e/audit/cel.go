@@ -10,9 +10,8 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// expressions are the CEL programs that the definitions name, by text. What
-// CEL means is left to its library, which is not what is judged; when one is
-// asked, and of what, is found out here.
+// expressions holds the definitions' CEL programs, by source. The auditor shares the CEL library with the
+// engine, but decides independently when to evaluate a program, and on which input.
 type expressions map[string]cel.Program
 
 func compileExpressions(revisions map[uint64][]audience.Versioned) (expressions, error) {
@@ -74,7 +73,7 @@ func selections(c audience.Condition) []*audience.Match {
 	return out
 }
 
-// evalCEL whether an expression is true of an event; it is asked once.
+// evalCEL reports whether an expression is true for an event, and caches the result.
 func (b *body) evalCEL(text string) bool {
 	known, asked := b.celResults[text]
 	if asked {
@@ -94,7 +93,7 @@ func (b *body) evalCEL(text string) bool {
 	return b.celResults[text]
 }
 
-// double gives a number to an expression, which knows no others.
+// double converts a number to a float64, the only numeric type that expressions receive.
 func double(v any) (any, error) {
 	if n, isWhole := v.(json.Number); isWhole {
 		return n.Float64()

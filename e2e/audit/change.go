@@ -42,8 +42,8 @@ func (k *keyAudit) followChanges() (after func()) {
 	}
 }
 
-// onChange returns the values of an audience's fields with on_change. If one is uncertain, so is
-// the membership record.
+// onChange returns the values of an audience's fields with on_change. If one is uncertain, so is the
+// membership record.
 func (k *keyAudit) onChange(key membership.AudienceKey) membership.Values {
 	var entry Expected
 	entry.Audience, entry.Kind = key, membership.Entered

@@ -8,14 +8,14 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Difference is one way in which what is stored is not what must be.
+// Difference is one mismatch between the stored and the expected results.
 type Difference struct {
 	Kind     DifferenceKind
-	Register string // shadow., audience and key; empty for a rejected message
+	Register string // the membership record, as "[shadow ]audience key"; empty for a rejected message
 	Detail   string
 }
 
-// DifferenceKind says what sort of difference it is.
+// DifferenceKind classifies a Difference.
 type DifferenceKind string
 
 // The kinds of difference.
@@ -23,15 +23,15 @@ const (
 	Lost       DifferenceKind = "lost"       // expected, not stored
 	Doubled    DifferenceKind = "doubled"    // stored again at the same position
 	Unexpected DifferenceKind = "unexpected" // stored, not expected
-	Wrong      DifferenceKind = "wrong"      // stored in its place, with something else in it
+	Wrong      DifferenceKind = "wrong"      // stored at the expected position, with other content
 )
 
-// String is one line for a person.
+// String returns the difference on one line.
 func (d Difference) String() string {
 	return fmt.Sprintf("%s %s: %s", d.Kind, d.Register, d.Detail)
 }
 
-// recordName names a transition's register.
+// recordName names a transition's membership record.
 func recordName(t *membership.Transition) string {
 	name := string(t.Audience) + " " + string(t.Key)
 	if t.Shadow {
@@ -40,9 +40,8 @@ func recordName(t *membership.Transition) string {
 	return name
 }
 
-// Compare demands that every register's stored transitions, in the order in
-// which they are stored, equal the expected ones. Differences come by
-// register.
+// Compare checks that each membership record's stored transitions, in stream order, equal the expected ones.
+// The differences are sorted by record.
 func Compare(expected []Expected, actual []membership.Published) []Difference {
 	wanted := make(map[string][]Expected)
 	stored := make(map[string][]membership.Published)
@@ -69,8 +68,7 @@ func Compare(expected []Expected, actual []membership.Published) []Difference {
 	return out
 }
 
-// compareRecord pairs transitions by position, so that one that is missing
-// does not make all after it look wrong.
+// compareRecord pairs transitions by position, so that a missing one does not make all later ones look wrong.
 func compareRecord(name string, wanted []Expected, stored []membership.Published) []Difference {
 	var out []Difference
 	differ := func(kind DifferenceKind, format string, args ...any) {
@@ -118,8 +116,8 @@ func compareRecord(name string, wanted []Expected, stored []membership.Published
 	return out
 }
 
-// differBySession reports whether two causes differ in nothing but whether a visit began, or ended,
-// at that instant.
+// differBySession reports whether two causes differ only in whether a session started or ended at that
+// instant.
 func differBySession(one, other membership.Cause) bool {
 	has := func(c membership.Cause) bool { return one == c || other == c }
 	return has(membership.CauseSessionStart) && has(membership.CauseEvent) ||
@@ -161,8 +159,8 @@ func describe(t *membership.Published) string {
 	return fmt.Sprintf("%s n %d at %s (%s) by %s", t.Kind, t.N, t.Position, membership.FormatTime(t.Position.At), t.Cause)
 }
 
-// CompareRejected demands that every message that cannot be used is set aside
-// at least once, with its reason, and no other.
+// CompareRejected checks that every invalid message was rejected at least once, with the right reason, and
+// that no other message was.
 func CompareRejected(expected, actual []Rejected) []Difference {
 	wanted := make(map[uint64]string)
 	for _, r := range expected {
@@ -188,9 +186,9 @@ func CompareRejected(expected, actual []Rejected) []Difference {
 	return out
 }
 
-// CheckRegisters demands what holds of every register whatever was lost: n
-// counts without a gap, odd n is entered and even n exited, positions grow. A
-// register that lost all it held goes on with its n.
+// CheckRegisters checks the invariants of membership records that survive any data loss: n has no gaps, an
+// odd n is an entry and an even n an exit, and positions increase. A record that lost all its transitions
+// continues its n.
 func CheckRegisters(actual []membership.Published) []Difference {
 	var out []Difference
 	last := make(map[string]*membership.Published)

@@ -8,8 +8,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// sample is what must be stored in two registers: five transitions in the
-// first, the second and fourth by time alone, and two in the other.
+// sample returns the expected transitions of two membership records: five in the first, of which time alone
+// causes the second and fourth, and two in the other.
 func sample() []Expected {
 	transition := func(audience membership.AudienceKey, n uint64, at int64, seq uint64, alone bool) Expected {
 		t := Expected{TimeAlone: alone}
@@ -45,7 +45,7 @@ func TestCompareEqual(t *testing.T) {
 	if diffs := Compare(sample(), stored()); len(diffs) > 0 {
 		t.Errorf("got %v, want no difference", diffs)
 	}
-	// Registers may lie between each other in the stream.
+	// Records may be interleaved in the stream.
 	mixed := stored()
 	mixed[1], mixed[5] = mixed[5], mixed[1]
 	mixed[4], mixed[6] = mixed[6], mixed[4]
@@ -55,8 +55,8 @@ func TestCompareEqual(t *testing.T) {
 	}
 }
 
-// TestComparePlanted plants one fault at a time, at every place, and demands
-// that it is seen for what it is.
+// TestComparePlanted injects one fault at a time, at every position, and checks the kind of the reported
+// difference.
 func TestComparePlanted(t *testing.T) {
 	for name, fault := range map[string]struct {
 		plant func(ts []membership.Published, i int) []membership.Published
@@ -170,8 +170,8 @@ func TestCheckRegisters(t *testing.T) {
 	}
 }
 
-// TestCertainKeepsPlaces has somebody enter and leave at one message, of which another
-// audience's transition is not certain, and stands elsewhere: these two are still told apart.
+// TestCertainKeepsPlaces has one message cause an entry and an exit, and an uncertain transition of another
+// audience that shifts their order. Certain must still tell the two apart.
 func TestCertainKeepsPlaces(t *testing.T) {
 	message := func(order int) membership.Position { return membership.Position{At: 100, Seq: 1, Order: order} }
 	both := []Expected{sample()[0], sample()[1], sample()[5]}

@@ -11,7 +11,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// truth computes a condition at now from the person's whole list.
+// truth evaluates a condition at now, from the user's whole history.
 func (k *keyAudit) truth(c audience.Condition) bool {
 	if per := audience.PerOf(c); per != nil {
 		return len(k.groups(c)) >= per.Groups
@@ -52,8 +52,8 @@ func (k *keyAudit) truth(c audience.Condition) bool {
 	panic(fmt.Sprintf("audit: unknown condition %T", c))
 }
 
-// countTrue evaluates every member, so that none misses an evaluation: held
-// counts from the evaluation that found the truth.
+// countTrue evaluates every member, without short-circuiting, because held counts from the evaluation that
+// first found its condition true.
 func (k *keyAudit) countTrue(cs []audience.Condition) int {
 	n := 0
 	for _, c := range cs {
@@ -76,7 +76,7 @@ func (k *keyAudit) group(g *audience.Group) bool {
 	}
 }
 
-// held follows its member from evaluation to evaluation.
+// held tracks since when its condition is true, from evaluation to evaluation.
 func (k *keyAudit) held(c *audience.Held) bool {
 	id := k.rules.identity[c]
 	if !k.truth(c.Of) {
@@ -91,8 +91,8 @@ func (k *keyAudit) held(c *audience.Held) bool {
 	return k.now-since >= int64(c.For)
 }
 
-// latestContext is a value in the context of the latest event. It is not known
-// of one that came when no definition asked for it.
+// latestContext returns a value from the latest event's context. It is missing if the event arrived when no
+// definition read that path, and no backfill has read it since.
 func (k *keyAudit) latestContext(c *audience.ContextProperty) any {
 	latest := k.events[len(k.events)-1]
 	replayed := k.replayed[c.Path]

@@ -1,13 +1,16 @@
-// Package audit says what the stored transitions of a partition must be,
-// given its stored log and the definitions, and compares.
+// Package audit derives the transitions that a partition must have stored from its log and definitions, and
+// compares them with the stored ones.
 //
-// It is the second reading of SPEC.md: an evaluator that is simple and slow
-// on purpose and shares nothing with the one it judges but the parsed
-// documents, the time zone database, and CEL's library. It keeps the whole history of a key and computes every condition
-// from that history, at every message of the key and at every instant at
-// which time alone could change something. It keeps no counters, no queues
-// and no index, so it cannot share their mistakes.
+// It is a second, independent implementation of SPEC.md, simple and slow on purpose. It shares only the
+// parsed documents, the time zone database and the CEL library with the engine. It keeps a key's whole
+// history and recomputes every condition from it, at each of the key's messages and at each instant at which
+// time alone could change a result. It has no counters, queues or indexes, so it cannot share their bugs.
 //
-// A log is judged key by key, so memory is bounded by one partition's
-// messages and the work by the square of one key's.
+// The engine retains less than the whole history, so some identity merges have no single right result. The
+// auditor marks the affected membership records as uncertain; see [Verdict.Certain].
+//
+// Memory is bounded by one partition's messages, and the work by the square of one key's.
+//
+// The files are named by topic: log_ decodes the input, user_ holds one key's state, condition_ and value_
+// evaluate, edit_ applies rule changes, merge_ applies identity merges, and compare_ compares the results.
 package audit

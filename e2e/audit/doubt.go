@@ -9,23 +9,22 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Sessions remember no more than their conditions can ask for. When somebody
-// signs in who has gone on meanwhile, what newer things have taken the place of
-// cannot be given away any more: the last three of five events, a trait that was
-// set again, where a visit was when it is divided. The auditor has the whole list,
-// and says from where on the two may differ, and in which registers.
+// The engine retains only the state that its conditions need. If an id stays active after the instant of its
+// merge, newer data may have displaced older data that the merge should transfer: the last three of five
+// events, a trait that was set again, or the bounds of a session that the link splits. The auditor has the
+// whole history, so it records from which position, and in which membership records, the engine may differ.
 
 // sessionsMax is how many sessions a state surely remembers in full, the newest. No result of the
 // auditor depends on it, only which results of a merge are certain.
 const sessionsMax = 8
 
-// What may be lacking is named by the identity of a condition or by one of these.
+// The keys of keyAudit.inexact are identities of conditions, or one of these.
 const (
 	inexactSessions = "visits"
 	inexactTraits   = "traits"
 	inexactContext  = "context"
 	inexactNumber   = "number" // of the session
-	inexactLinger   = "linger" // the events by which a merge keeps or ends one
+	inexactLinger   = "linger" // the events that decide whether a merge keeps a linger
 )
 
 // markCounted marks the activity of the sessions that a state may reduce to a count now. The
@@ -52,7 +51,7 @@ func (k *keyAudit) mayOnlyCount(at int64) bool {
 	return k.inexact[inexactSessions] || i >= 0 && k.onlyCounted(i)
 }
 
-// joinedWith is somebody who has the key's history and a past.
+// joinedWith returns a scratch user with both the key's history and a transferred one.
 func (k *keyAudit) joinedWith(p *linkedHistory) *keyAudit {
 	all := slices.Clone(k.list)
 	for _, e := range p.entries {
@@ -61,7 +60,8 @@ func (k *keyAudit) joinedWith(p *linkedHistory) *keyAudit {
 	return k.withHistory(all, nil)
 }
 
-// checkSessionNumber notes, before a past is taken in, whether it joins sessions that are only counted.
+// checkSessionNumber marks the session number as inexact if a merge joins sessions that are only counted. It
+// runs before the merge.
 func (k *keyAudit) checkSessionNumber(p *linkedHistory) {
 	theirs := k.withHistory(p.entries, nil)
 	for _, pair := range [][2]*keyAudit{{k, theirs}, {theirs, k}} {
@@ -73,8 +73,8 @@ func (k *keyAudit) checkSessionNumber(p *linkedHistory) {
 	}
 }
 
-// AtMergeLimit reports whether a merge has reached a limit that the specification names, beyond
-// which only what [Verdict.Certain] leaves is binding.
+// AtMergeLimit reports whether a merge reached one of the specification's limits. Only the transitions that
+// [Verdict.Certain] returns are then binding.
 func (v *Verdict) AtMergeLimit() bool {
 	for _, registers := range v.uncertainties {
 		for _, ds := range registers {
@@ -86,20 +86,19 @@ func (v *Verdict) AtMergeLimit() bool {
 	return false
 }
 
-// joinedIdles is how long, in idle times, a key remembers what it did for visits that
-// signing in may join.
+// joinedIdles is for how many idle timeouts a state retains activity that a merge may join into sessions.
 const joinedIdles = 48
 
-// expireActivity forgets, for all that looks at visits, what lies before the newest two and longer
-// ago than signing in joins visits.
+// expireActivity advances expiredBefore. Conditions on sessions retain only the newest two sessions, and
+// activity that is recent enough for a merge to join.
 func (k *keyAudit) expireActivity() {
 	if n := len(k.sessions); n > 0 {
 		k.expiredBefore = max(k.expiredBefore, min(k.now-joinedIdles*k.idle+1, k.sessions[max(n-2, 0)].begin))
 	}
 }
 
-// reachesBack reports whether a visit that is made of two keys' reaches back to what one
-// of them had forgotten.
+// reachesBack reports whether a session joined from two keys includes events that one of them had already
+// dropped.
 func (k *keyAudit) reachesBack(events list, faded int64) bool {
 	n := len(k.sessions)
 	return n > 0 && slices.ContainsFunc(events, func(e *entry) bool {
@@ -107,10 +106,11 @@ func (k *keyAudit) reachesBack(events list, faded int64) bool {
 	})
 }
 
-// splitState names what is not whole when entries go different ways: which one says part.
+// splitState returns the state that becomes inexact when entries go to different keys. part returns an
+// entry's destination.
 func (k *keyAudit) splitState(entries list, part func(*entry) int) map[string]bool {
 	out := make(map[string]bool)
-	first := make(map[string]int) // the part in which something is found first
+	first := make(map[string]int) // the first part that has each piece of state
 	in := func(what string, e *entry) bool {
 		if _, found := first[what]; !found {
 			first[what] = part(e)
@@ -128,7 +128,7 @@ func (k *keyAudit) splitState(entries list, part func(*entry) int) map[string]bo
 		out[inexactContext] = in("event", e) || out[inexactContext]
 		active := k.isActivity(e)
 		if visit != nil && e.o < visit.o+k.idle && part(e) != part(visit) {
-			// What an id did itself without naming a user can be taken out of a visit that goes.
+			// The id's own anonymous events that are no activity can be separated from a transferred session.
 			out[inexactSessions] = out[inexactSessions] || active || e.userID != "" || e.key != k.key
 		}
 		if active {
@@ -147,8 +147,8 @@ func (k *keyAudit) splitState(entries list, part func(*entry) int) map[string]bo
 	return out
 }
 
-// overruled reports whether something that pages said is not remembered, because of
-// what a server said that is gone.
+// overruled reports whether a remaining public trait was overridden by a transferred server trait, so that
+// the engine has not retained it.
 func overruled(left, gone list) bool {
 	by := gone.setters()
 	for name, e := range left.setters() {
@@ -159,7 +159,7 @@ func overruled(left, gone list) bool {
 	return false
 }
 
-// matchesOf lists what a condition looks for.
+// matchesOf lists a condition's event matches.
 func matchesOf(c audience.Condition) []*audience.Match {
 	var out []*audience.Match
 	switch c := c.(type) {
@@ -175,7 +175,7 @@ func matchesOf(c audience.Condition) []*audience.Match {
 	return slices.DeleteFunc(out, func(m *audience.Match) bool { return m == nil })
 }
 
-// markDependents notes from which position on registers may be others than expected.
+// markDependents marks the records of the audiences that depend on inexact state as uncertain.
 func (k *keyAudit) markDependents() {
 	if len(k.inexact) == 0 {
 		return
@@ -187,15 +187,15 @@ func (k *keyAudit) markDependents() {
 	}
 }
 
-// markAllUncertain notes that every register may be another than expected from now on.
+// markAllUncertain marks every membership record of the key as uncertain from now on.
 func (k *keyAudit) markAllUncertain() {
 	for _, key := range k.rules.order {
 		k.markUncertain(key)
 	}
 }
 
-// markUncertain notes that a register may be another than expected from now on. So may that
-// of whoever is given what the lifecycle remembers, also by another definition.
+// markUncertain marks a membership record as uncertain from now on. The lifecycle carries the mark to any key
+// that it is merged into, even under another definition.
 func (k *keyAudit) markUncertain(key membership.AudienceKey) {
 	k.audiences[key].uncertain = true
 	if !k.isUncertain(key) {
@@ -206,11 +206,11 @@ func (k *keyAudit) markUncertain(key membership.AudienceKey) {
 	}
 }
 
-// uncertainty is a stretch of a register in which it may be another than expected.
+// uncertainty is a range of positions in which a membership record may differ from the expected one.
 type uncertainty struct {
 	from  membership.Position
-	until *membership.Position // nil while it goes on
-	// atLimit says that it may follow from lacksNumber or lacksLinger.
+	until *membership.Position // nil while it is open
+	// atLimit says that it may follow from inexactNumber or inexactLinger.
 	atLimit bool
 }
 
@@ -218,16 +218,16 @@ func (d *uncertainty) covers(p membership.Position) bool {
 	return p.Compare(d.from) >= 0 && (d.until == nil || p.Compare(*d.until) < 0)
 }
 
-// isUncertain reports whether a register may be another than expected now.
+// isUncertain reports whether a membership record is uncertain now.
 func (k *keyAudit) isUncertain(key membership.AudienceKey) bool {
 	ds := k.uncertainties[key]
 	return len(ds) > 0 && ds[len(ds)-1].until == nil
 }
 
-// checkRuleChange notes what is not certain of a past on whose way the definitions changed. A
-// condition that went and came back meanwhile still finds there what it had counted. And
-// if a part of it goes on, and all that this one holds is of conditions that went, the
-// memberships may go with the other.
+// checkRuleChange marks the state that is inexact because the definitions changed while a history was in
+// transit. A condition that was deleted and restored meanwhile still finds its old state in the transfer. And
+// if the history is divided, and the part that stays has only state of deleted conditions, the memberships
+// may go with the other part.
 func (k *keyAudit) checkRuleChange(p *linkedHistory, entries list, divided bool) {
 	if p.rules == nil || p.rules.revision == k.rules.revision {
 		return
@@ -244,9 +244,9 @@ func (k *keyAudit) checkRuleChange(p *linkedHistory, entries list, divided bool)
 	k.markAllUncertain()
 }
 
-// migrateLifecycles has the lifecycles of a past go on by the definitions that are in force now. One
-// of an audience that is deleted ends here, and does not go on to where it is defined again. A
-// truth that did not have to wait before begins to wait where the past stays.
+// migrateLifecycles adapts a transferred history's lifecycles to the active definitions. The lifecycle of a
+// deleted audience ends here, even if a later recipient has the audience again. A new hold_for starts
+// counting at the history's final recipient.
 func (k *keyAudit) migrateLifecycles(p *linkedHistory) {
 	if p.rules == nil || p.rules.revision == k.rules.revision {
 		return
@@ -261,9 +261,9 @@ func (k *keyAudit) migrateLifecycles(p *linkedHistory) {
 	}
 }
 
-// inheritedInTransit lists the conditions that take over what a past holds of others that looked
-// for the same before an edit. How much of it those remembered is not known here; that
-// nothing is lost or counted twice the simulation's ledger demands.
+// inheritedInTransit lists the conditions that inherit a transferred history's state, because of an edit
+// while it was in transit. The auditor cannot know how much their predecessors retained. The simulation's
+// ledger checks that no event is lost or counted twice.
 func (k *keyAudit) inheritedInTransit(p *linkedHistory) map[string]bool {
 	out := make(map[string]bool)
 	if p.rules == nil || p.rules.revision == k.rules.revision {
@@ -277,8 +277,8 @@ func (k *keyAudit) inheritedInTransit(p *linkedHistory) map[string]bool {
 	return out
 }
 
-// expiredAtSender lists the conditions for which something of a past is too old by the log that it
-// comes from, where nobody remembers it any more, and not by this one, which is behind.
+// expiredAtSender lists the conditions for which a transferred event had left the window by the sender's log
+// time, and was dropped, but not by this log's, which is behind.
 func (k *keyAudit) expiredAtSender(p *linkedHistory) map[string]bool {
 	out := make(map[string]bool)
 	for id, c := range k.rules.distinct {
@@ -292,7 +292,7 @@ func (k *keyAudit) expiredAtSender(p *linkedHistory) map[string]bool {
 	return out
 }
 
-// dependsOnInexact reports whether an audience depends on what may be lacking.
+// dependsOnInexact reports whether an audience depends on inexact state.
 func (k *keyAudit) dependsOnInexact(d *audience.Definition) bool {
 	out := k.inexact[inexactSessions] && (d.OnSessionEnd == audience.ExitOnSessionEnd || d.MaxEntries != nil && d.MaxEntries.Per == audience.PerSession)
 	out = out || k.inexact[inexactTraits] && d.MaxEntries != nil && d.MaxEntries.Zone.Trait != ""
@@ -320,7 +320,7 @@ func (k *keyAudit) dependsOnInexact(d *audience.Definition) bool {
 	return out
 }
 
-// withHistory is somebody of whom no more is known than what a key is given and passes on.
+// withHistory returns a scratch user that has only the given entries.
 func (k *keyAudit) withHistory(l list, lacks map[string]bool) *keyAudit {
 	who := &keyAudit{
 		history: history{idle: k.idle, noActivity: k.noActivity}, rules: k.rules,
@@ -330,22 +330,22 @@ func (k *keyAudit) withHistory(l list, lacks map[string]bool) *keyAudit {
 	return who
 }
 
-// surelyRetained reports whether something is surely remembered of a list: a visit, a trait,
-// or what a condition looks for. Of what is older than all that it is only a log that
-// tells; and of a visit that several have parts of, its beginning and its end are known.
+// surelyRetained reports whether the engine surely retains something of a list: a session bound, a trait, or
+// an event that a condition matches. Anything older is only in the log, and of a session that is split among
+// keys only the start and end are known.
 func (k *keyAudit) surelyRetained(l list) bool {
 	return slices.ContainsFunc(l, func(e *entry) bool {
 		return !k.inexact[inexactTraits] && k.setsTrait(e) || !k.inexact[inexactSessions] && k.isSessionBound(e) || !e.update && k.isLatestMatch(e)
 	})
 }
 
-// isSessionBound reports whether a session that is surely remembered begins or ends with an entry.
+// isSessionBound reports whether an entry starts or ends a session that is surely retained.
 func (k *keyAudit) isSessionBound(e *entry) bool {
 	i := slices.IndexFunc(k.sessions, func(v session) bool { return v.begin == e.o || v.last == e.o })
 	return k.isActivity(e) && i >= 0 && !k.onlyCounted(i)
 }
 
-// setsTrait reports whether some trait is from an entry.
+// setsTrait reports whether an entry set the current value of a trait.
 func (k *keyAudit) setsTrait(e *entry) bool {
 	for _, setter := range k.list.setters() {
 		if setter == e {
@@ -355,8 +355,8 @@ func (k *keyAudit) setsTrait(e *entry) bool {
 	return false
 }
 
-// isLatestMatch reports whether a condition looks for an event whatever its age, and for none
-// that came later.
+// isLatestMatch reports whether an event is the latest match of a lifetime count, which retains it at any
+// age.
 func (k *keyAudit) isLatestMatch(e *entry) bool {
 	found := false
 	for _, d := range k.rules.defs {
@@ -372,11 +372,11 @@ func (k *keyAudit) isLatestMatch(e *entry) bool {
 	return found
 }
 
-// Certain leaves out of what is expected of a partition's registers, and of what
-// is stored, what follows a loss that cannot be avoided. Where something is left out of
-// what a message led to, the others are counted by register, of whatever key: their order
-// counts on through all that follows from it. And how many a register has had is not
-// certain any more.
+// Certain removes the transitions in uncertain ranges from both the expected and the stored ones.
+//
+// A position's order counts all transitions that a message causes, for any key. So where one is removed, the
+// message's other transitions are renumbered per membership record. After an uncertain range, a record's n is
+// unknown and set to 0.
 func (v *Verdict) Certain(stored []membership.Published) (expected []Expected, kept []membership.Published) {
 	shifted := make(map[membership.Position]bool) // messages
 	for i := range v.Transitions {
@@ -403,7 +403,7 @@ func messageOf(t *membership.Published) membership.Position {
 	return membership.Position{At: t.Position.At, Seq: t.Position.Seq}
 }
 
-// shifts notes the message of a transition that is left out.
+// shifts records the message of a transition that is removed.
 func (v *Verdict) shifts(t *membership.Published, shifted map[membership.Position]bool) {
 	for _, d := range v.uncertainties[t.Key][t.Audience] {
 		if d.covers(t.Position) {
@@ -427,11 +427,10 @@ func (v *Verdict) certain(t *membership.Published, shifted map[membership.Positi
 	return true
 }
 
-// byMessage has the orders of a register's transitions at each message.
+// byMessage holds the orders of each membership record's transitions at each message.
 type byMessage map[string][]int
 
-// place is which of its register's transitions at its message one is, from 0. One that is
-// stored again has the same place.
+// place returns a transition's index among those of its record and message. A duplicate gets the same index.
 func (b byMessage) place(t *membership.Published) int {
 	at := fmt.Sprintf("%s %d %d", recordName(&t.Transition), t.Position.At, t.Position.Seq)
 	i := slices.Index(b[at], t.Position.Order)
@@ -441,7 +440,7 @@ func (b byMessage) place(t *membership.Published) int {
 	return i
 }
 
-// markInexact takes over what may be lacking.
+// markInexact adds to the inexact state.
 func (k *keyAudit) markInexact(what map[string]bool) {
 	if len(what) > 0 {
 		maps.Copy(k.inexact, what)

@@ -12,21 +12,21 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// identityGroup is the keys that sign in as each other. They are judged together, in
-// an order in which nothing is taken before it was given.
+// identityGroup is the keys that identity merges connect. They are audited together, in an order in which no
+// transfer is received before it is sent.
 type identityGroup struct {
 	logs  []*timeline
 	keys  map[membership.UserKey]*keyAudit
-	steps [][]step // still to be taken, by log
-	// inFlight is what was given and lies in another key's log. Without transfers
-	// it is nil, and everything is taken at once.
+	steps [][]step // still to apply, by log
+	// inFlight holds the transfers that were sent and not yet received. It is nil if the logs have no
+	// transfer messages; transfers are then received at once.
 	inFlight    map[source]transfer
 	differences []Difference
 	refused     []refusedLink
 	alone       bool // see [WithAnswers]
 }
 
-// auditLogs finds the families and judges each.
+// auditLogs divides the logs into identity groups and audits each.
 func auditLogs(logs []*timeline, transfers bool) {
 	groups, stray := identityGroups(logs)
 	for _, f := range groups {
@@ -37,7 +37,7 @@ func auditLogs(logs []*timeline, transfers bool) {
 	auditGroups(logs, groups, stray)
 }
 
-// auditGroups judges on all processors and writes the verdicts.
+// auditGroups audits the groups in parallel and fills in the verdicts.
 func auditGroups(logs []*timeline, groups []*identityGroup, stray []Difference) {
 	results := make(chan *identityGroup)
 	var workers sync.WaitGroup
@@ -80,7 +80,8 @@ func auditGroups(logs []*timeline, groups []*identityGroup, stray []Difference) 
 	}
 }
 
-// identityGroups divides the steps of all logs among those that belong together.
+// identityGroups divides the steps of all logs among the groups of merged keys. stray lists the transfers
+// without a source message.
 func identityGroups(logs []*timeline) (groups []*identityGroup, stray []Difference) {
 	parent := make(map[membership.UserKey]membership.UserKey)
 	root := func(key membership.UserKey) membership.UserKey {
@@ -137,7 +138,7 @@ func strayTransfer(log int, s *step) Difference {
 		s.message.Seq, log, s.source.position, s.source.partition)}
 }
 
-// run takes every step, and lets time run on to the end.
+// run applies every step, and advances time to the end of the logs.
 func (f *identityGroup) run() {
 	for more := true; more; {
 		more = f.advance() || f.skipStray()
@@ -153,8 +154,8 @@ func (f *identityGroup) run() {
 	}
 }
 
-// advance takes steps of each log until the next one was not given yet, and
-// reports whether there were any.
+// advance applies each log's steps up to the first transfer that has not been sent yet. It reports whether it
+// applied any.
 func (f *identityGroup) advance() (moved bool) {
 	for i := range f.steps {
 		for len(f.steps[i]) > 0 && f.apply(i, &f.steps[i][0]) {
@@ -164,7 +165,7 @@ func (f *identityGroup) advance() (moved bool) {
 	return moved
 }
 
-// skipStray leaves out a transfer that nothing gives.
+// skipStray reports and skips a transfer that no key has sent.
 func (f *identityGroup) skipStray() bool {
 	for i, steps := range f.steps {
 		if len(steps) > 0 {
@@ -176,8 +177,8 @@ func (f *identityGroup) skipStray() bool {
 	return false
 }
 
-// apply applies a step and hands on what follows from it. It reports whether
-// that could be done now.
+// apply applies a step and sends the transfers that it causes. It returns false for a transfer that has not
+// been sent yet.
 func (f *identityGroup) apply(log int, s *step) bool {
 	if f.alone {
 		f.applyAlone(s)
@@ -206,8 +207,8 @@ func (f *identityGroup) apply(log int, s *step) bool {
 	return true
 }
 
-// send gives what a step gives: into other logs or, if they hold no transfers,
-// at once, with all that follows.
+// send puts a step's transfers in flight. If the logs have no transfer messages, it delivers them at once,
+// with those that they cause.
 func (f *identityGroup) send(log int, s *step, sent []transfer) {
 	if f.inFlight != nil {
 		from := source{partition: log, position: membership.Position{At: s.at, Seq: s.message.Seq}}
@@ -230,16 +231,15 @@ func (f *identityGroup) send(log int, s *step, sent []transfer) {
 	}
 }
 
-// stored reports whether the log of its recipient has a transfer like a gift. One of that source may
-// be somebody else's: what is not given has no place among those that follow from a
-// message.
+// stored reports whether the recipient's log has a matching transfer. The source alone is not enough: an
+// optional transfer that was not sent takes no position, so the one at that source may be for another key.
 func (f *identityGroup) stored(g *transfer, from source) bool {
 	h, known := f.logs[f.home(g.to)].sources[from]
 	return known && h.to == g.to && h.along.at == g.at && h.response == g.isResponse()
 }
 
-// hasRoom reports whether the logs have so many transfers that something may stand at a
-// place, and behind it all that is surely given after it.
+// hasRoom reports whether the logs have enough transfers from a message for an optional one at a position,
+// followed by all required ones in rest.
 func (f *identityGroup) hasRoom(at source, rest []transfer) bool {
 	for _, g := range rest {
 		if !g.optional {
@@ -249,7 +249,7 @@ func (f *identityGroup) hasRoom(at source, rest []transfer) bool {
 	return slices.ContainsFunc(f.logs, func(tl *timeline) bool { _, known := tl.sources[at]; return known })
 }
 
-// home is the log of a key.
+// home returns the index of a key's log.
 func (f *identityGroup) home(key membership.UserKey) int {
 	if len(f.logs) == 1 {
 		return 0
@@ -257,8 +257,7 @@ func (f *identityGroup) home(key membership.UserKey) int {
 	return partitionOf(key, len(f.logs))
 }
 
-// key is a key as it is when a step comes: under the definitions in force, and
-// anew if it was forgotten.
+// key returns a key's state at a step: under the active definitions, and recreated if it has expired.
 func (f *identityGroup) key(key membership.UserKey, log int, s *step) *keyAudit {
 	tl := f.logs[log]
 	k := f.keys[key]
@@ -281,14 +280,14 @@ func (f *identityGroup) key(key membership.UserKey, log int, s *step) *keyAudit 
 	return k
 }
 
-// followRules takes the changes of rules before a place in the log, and what came too late for them.
+// followRules applies the rule changes before a sequence, and the backfills that arrived too late for them.
 func (k *keyAudit) followRules(tl *timeline, seq uint64) {
 	for k.current+1 < len(tl.ruleSets) && tl.ruleSets[k.current+1].seq < seq {
 		k.current++
 		k.change(tl.cfg, tl.ruleSets[k.current], tl.steps[k.key])
 	}
 	for late := tl.late[k.key]; k.late < len(late) && late[k.late].seq < seq; k.late++ {
-		// Nobody takes it, nor who may have forgotten that it had come.
+		// A key without a history ignores it, and so does one that may have expired since the link.
 		if l := late[k.late]; len(k.list) > 0 && (tl.cfg.Forget == 0 || l.at-l.along.at < int64(tl.cfg.Forget)) {
 			k.rank = max(k.rank, l.along.rank)
 		}

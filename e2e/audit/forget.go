@@ -6,8 +6,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// checkExpired reports whether the key is forgotten when a message, or a change of
-// rules, comes. What time alone would have done until then was to be done.
+// checkExpired reports whether the key's state has expired when a message or a rule change arrives. It first
+// fires the deadlines that are due.
 func (k *keyAudit) checkExpired(cfg *Config, at int64, seq uint64) bool {
 	if k.expired {
 		return true
@@ -20,7 +20,7 @@ func (k *keyAudit) checkExpired(cfg *Config, at int64, seq uint64) bool {
 	return k.expired
 }
 
-// expirable reports whether no audience holds the key for certain, as a member or by a cooldown.
+// expirable reports whether no audience surely keeps the key's state alive, by a membership or a cooldown.
 func (k *keyAudit) expirable(now int64) bool {
 	for key, a := range k.audiences {
 		if d, there := k.rules.defs[key]; !a.uncertain && (a.member || there && a.exited && now < a.lastExit+int64(d.Cooldown)) {
@@ -30,8 +30,8 @@ func (k *keyAudit) expirable(now int64) bool {
 	return true
 }
 
-// recreate is the key with nothing known of it but its enrollments. Its registers go on, and what was not
-// certain of it is certain again.
+// recreate returns the key with an empty state, except for its enrollments. Its membership records continue,
+// and their uncertain ranges end.
 func (k *keyAudit) recreate(cfg *Config, rules *ruleSet, at int64, seq uint64) *keyAudit {
 	next := newKeyAudit(k.key, cfg, rules)
 	next.current, next.late, next.loggedLinks = k.current, k.late, k.loggedLinks

@@ -12,8 +12,8 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// source is what an aggregate takes from an event: the value at its path, or the result of
-// its formula. The auditor does not model the size limit of a result.
+// source returns an aggregate's input from an event: the value at its path, or the result of its formula. The
+// auditor does not model the size limit of a result.
 func (e *entry) source(c *audience.Aggregate) any {
 	if c.Formula == "" {
 		return e.field(c.Property)

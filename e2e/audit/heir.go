@@ -8,21 +8,21 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// inheritedState is what new conditions begin with, by identity: what those counted that
-// looked for the same events and are not in force any more, or still are.
+// inheritedState is the initial state of new conditions, by identity. It comes from the previous rule set's
+// conditions with the same signature, whether or not they remain active.
 type inheritedState struct {
 	events    map[string]list
-	exclusive map[string]bool // there is nothing else for it
+	exclusive map[string]bool // see inheritance
 	heldSince map[string]int64
 }
 
-// inheritance is a condition that was not there before, with those that it goes on from.
+// inheritance names the predecessors of a new condition.
 type inheritance struct {
 	from      []string // by identity
-	exclusive bool     // there is nothing else for it: a total, to which nothing is joined that may be in it
+	exclusive bool     // the state is a total that replaces the backfill, whose events it may already include
 }
 
-// inheritances finds them among the conditions that come after others.
+// inheritances finds the new conditions that inherit state from an earlier rule set.
 func (f *ruleSet) inheritances(before *ruleSet) map[string]inheritance {
 	if f.inherited != nil && f.previous == before {
 		return f.inherited
@@ -49,12 +49,12 @@ func (f *ruleSet) inheritances(before *ruleSet) map[string]inheritance {
 	return out
 }
 
-// collectInherited collects what the rules in force leave to the next ones.
+// collectInherited collects the state that the active rule set passes to the next.
 func (k *keyAudit) collectInherited(next *ruleSet) inheritedState {
 	b := inheritedState{events: make(map[string]list), exclusive: make(map[string]bool), heldSince: make(map[string]int64)}
 	for id, h := range next.inheritances(k.rules) {
 		if h.exclusive && len(h.from) > 1 {
-			continue // which of the totals has more is not known
+			continue // it is unknown which total is the most complete
 		}
 		for _, other := range h.from {
 			c := k.rules.distinct[other]
@@ -81,7 +81,7 @@ func (k *keyAudit) collectHeld(b *inheritedState, id, other string) {
 	}
 }
 
-// inherit adds what was left to what a backfill has found.
+// inherit adds the inherited state to the backfilled events.
 func (k *keyAudit) inherit(b inheritedState) {
 	for id, events := range b.events {
 		if b.exclusive[id] {
@@ -94,7 +94,8 @@ func (k *keyAudit) inherit(b inheritedState) {
 	maps.Copy(k.heldSince, b.heldSince)
 }
 
-// stateSignature says what a condition counts, or is true of; empty if it remembers nothing.
+// stateSignature identifies a condition's state, which one with the same signature can inherit. It is empty
+// for a stateless condition.
 func stateSignature(c audience.Condition) string {
 	switch c := c.(type) {
 	case *audience.Count:
@@ -113,8 +114,8 @@ func stateSignature(c audience.Condition) string {
 	return ""
 }
 
-// canInherit reports whether a condition begins with what another has that looks for the
-// same, and whether that is all.
+// canInherit reports whether a condition inherits the state of one with the same signature, and whether that
+// state replaces its backfill.
 func canInherit(c, old audience.Condition) (takes, whole bool) {
 	a, is := c.(*audience.Aggregate)
 	if !is || a.Per != nil {
@@ -149,8 +150,8 @@ func windowOf(c audience.Condition) audience.Window {
 	return audience.Window{}
 }
 
-// inheritedEvents is what a condition counts now, of a count as many as its comparison can
-// tell apart and one more, with the latest event after which they count.
+// inheritedEvents returns the events that a condition passes on in an edit, with the latest since event. A
+// count passes on as many as its comparison can distinguish, plus one.
 func (k *keyAudit) inheritedEvents(c audience.Condition) list {
 	var out, begins list
 	switch c := c.(type) {
@@ -184,8 +185,7 @@ func (k *keyAudit) inheritedEvents(c audience.Condition) list {
 	return out
 }
 
-// saturation is the number from which on a comparison does not tell numbers apart
-// any more.
+// saturation returns the number from which on a comparison gives the same result for all numbers.
 func saturation(ops []audience.Operator) int {
 	most := 0.0
 	for _, op := range ops {

@@ -12,29 +12,29 @@ import (
 // messageIDsMax is how many messageIds of a key are remembered.
 const messageIDsMax = 1024
 
-// entry is one event or trait update in the list of a person. It keeps the
-// place that it had in the log at first, whoever's list it comes to stand in.
+// entry is one event or trait update in a user's history. It keeps its original log position when a merge
+// moves it to another key.
 type entry struct {
 	*body
-	o              int64 // occurrence time
+	o              int64 // event time
 	at             int64 // log time
 	partition      int
 	seq            uint64
-	revision       uint64 // of the definitions in force there
+	revision       uint64 // of the definitions that were active in its log
 	untrustedMerge bool   // a merge by a public key brought it
 	countOnly      bool   // a state may have reduced its session to a count
 }
 
-// compare orders entries by occurrence time, then by their place in the log.
+// compare orders entries by event time, then by log position.
 func (e *entry) compare(other *entry) int {
 	return cmp.Or(cmp.Compare(e.o, other.o), cmp.Compare(e.at, other.at),
 		cmp.Compare(e.partition, other.partition), cmp.Compare(e.seq, other.seq))
 }
 
-// list is entries in order, each once.
+// list is sorted entries without duplicates.
 type list []*entry
 
-// with is the list with an entry in its place.
+// with returns the list with an entry inserted in order.
 func (l list) with(e *entry) list {
 	i, there := slices.BinarySearchFunc(l, e, (*entry).compare)
 	if there {
@@ -43,13 +43,13 @@ func (l list) with(e *entry) list {
 	return slices.Insert(l, i, e)
 }
 
-// from is what occurred at or after an instant.
+// from returns the entries whose event time is at or after an instant.
 func (l list) from(o int64) list {
 	i, _ := slices.BinarySearchFunc(l, o, func(e *entry, o int64) int { return cmp.Compare(e.o, o) })
 	return l[i:]
 }
 
-// after is what stands behind an entry.
+// after returns the entries that sort after an entry.
 func (l list) after(e *entry) list {
 	i, there := slices.BinarySearchFunc(l, e, (*entry).compare)
 	if there {
@@ -58,32 +58,31 @@ func (l list) after(e *entry) list {
 	return l[i:]
 }
 
-// session is a run of activity without a gap of idle.
+// session is a run of activity without a gap of the idle timeout.
 type session struct {
 	begin, last int64
 	activity    list
 }
 
-// history is everything that is known of a person: one list, and what follows
-// from it at any time.
+// history is all of a user's entries, and the sessions and traits derived from them.
 type history struct {
 	key        membership.UserKey
 	idle       int64
 	noActivity []string
 
-	list       list // of everything
-	events     list // of it
+	list       list // events and trait updates
+	events     list // the events in list
 	sessions   []session
 	traits     map[string]any
 	messageIDs []string
 	firsts     firsts
 
-	serverTraits map[string]any // those of traits that no page has set
+	serverTraits map[string]any // the traits that no public key has set
 
 	userID, anonymousID string // the latest that a message carried
 }
 
-// seen reports whether the messageId was counted lately, and remembers it.
+// seen reports whether a messageId is a recent duplicate, and records it.
 func (h *history) seen(id string) bool {
 	if id == "" {
 		return false
@@ -95,7 +94,7 @@ func (h *history) seen(id string) bool {
 	return false
 }
 
-// insert puts an entry into the list.
+// insert adds an entry.
 func (h *history) insert(e *entry) {
 	h.list = h.list.with(e)
 	if !e.update {
@@ -107,7 +106,7 @@ func (h *history) insert(e *entry) {
 	}
 }
 
-// reset makes a list all that is known.
+// reset replaces all entries.
 func (h *history) reset(l list) {
 	h.list, h.events = l, nil
 	for _, e := range l {
@@ -119,7 +118,7 @@ func (h *history) reset(l list) {
 	h.readTraits()
 }
 
-// traits are, name by name, what was set last.
+// traits returns the latest value of each trait.
 func (l list) traits() map[string]any {
 	out := make(map[string]any)
 	for name, e := range l.setters() {
@@ -128,8 +127,8 @@ func (l list) traits() map[string]any {
 	return out
 }
 
-// setters are the entries that the traits are from. Pages are believed only where
-// no server has said anything, at any time.
+// setters returns the entry that set each trait. A public key's value counts only if no server has ever set
+// that trait.
 func (l list) setters() map[string]*entry {
 	out := make(map[string]*entry)
 	for _, public := range []bool{true, false} {
@@ -145,7 +144,7 @@ func (l list) setters() map[string]*entry {
 	return out
 }
 
-// isActivity reports whether an event is an activity, that visits are made of.
+// isActivity reports whether an event starts or extends a session.
 func (h *history) isActivity(e *entry) bool {
 	if e.update || e.at-e.o >= h.idle || e.context["active"] == false || e.context["active"] == "false" {
 		return false
@@ -153,7 +152,7 @@ func (h *history) isActivity(e *entry) bool {
 	return e.call != audience.Track || len(h.noActivity) == 0 || !named(e.name, h.noActivity)
 }
 
-// findSessions finds the visits.
+// findSessions divides the activity into sessions.
 func (h *history) findSessions() []session {
 	var out []session
 	for _, e := range h.events {
@@ -169,7 +168,7 @@ func (h *history) findSessions() []session {
 	return out
 }
 
-// openSession is the visit that is open at now, nil if none is.
+// openSession returns the session that is open at now, or nil.
 func (h *history) openSession(now int64) *session {
 	if n := len(h.sessions); n > 0 && now < h.sessions[n-1].last+h.idle {
 		return &h.sessions[n-1]
@@ -177,7 +176,7 @@ func (h *history) openSession(now int64) *session {
 	return nil
 }
 
-// property is what a session: condition calls path; the visit is the open one.
+// property returns the open session's value at the path of a session: condition.
 func (h *history) property(v *session, path string, now int64) any {
 	switch path {
 	case "events":
@@ -210,7 +209,7 @@ func (h *history) property(v *session, path string, now int64) any {
 	return at(v.entry().context, path) // campaign.*, device.type
 }
 
-// id is the visit's latest, empty if no event gave it one.
+// id returns the latest sessionId of the session's events, or "".
 func (v *session) id() string {
 	for _, e := range slices.Backward(v.activity) {
 		if e.sessionID != "" {

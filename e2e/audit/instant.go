@@ -7,13 +7,12 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// next returns the earliest instant after now at which time alone could change
-// something. It may well name instants at which nothing changes: it is
-// generous, so that it need not be clever.
+// next returns the earliest instant after now at which time alone could change a result. It errs towards
+// instants at which nothing changes, which keeps it simple.
 func (k *keyAudit) next() int64 {
 	least := membership.Never
 	if len(k.list) == 0 {
-		return least // nobody yet
+		return least // no history yet
 	}
 	consider := func(instant int64) {
 		if instant > k.now {
@@ -36,8 +35,7 @@ func (k *keyAudit) next() int64 {
 	return least
 }
 
-// instants offers every instant at which a condition could change by time
-// alone, but for the end of the visit.
+// instants offers every instant at which time alone could change a condition, except the end of the session.
 func (k *keyAudit) instants(c audience.Condition, consider func(int64)) {
 	switch c := c.(type) {
 	case *audience.Count:

@@ -10,21 +10,21 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// keyAudit walks one key through its history.
+// keyAudit is the auditor's state of one key.
 type keyAudit struct {
 	history
 	cfg       *Config
 	partition int
 	linkCalls bool
 	rules     *ruleSet
-	current   int // the place of force among the partition's
-	late      int // how much has come of what was recalled too late for a change
+	current   int // index of rules in timeline.ruleSets
+	late      int // how many of the key's late backfills have been applied
 
 	links         []link       // by at
-	linksFrom     int64        // of the latest that was forgotten, -1 for none: whose it was until then is not known
-	rank          int64        // the highest met
-	expiredBefore int64        // what happened before may be forgotten by what looks at visits
-	loggedLinks   []loggedLink // all links, in the order of the log
+	linksFrom     int64        // instant of the latest dropped link, or -1: the key's owner until then is unknown
+	rank          int64        // the highest link rank seen
+	expiredBefore int64        // conditions on sessions may have dropped the events before this instant
+	loggedLinks   []loggedLink // all links, in log order
 	wait          *wait        // nil unless the key waits for another id's history
 	input         attribution
 	backfill      bool // it is a replay for a change of rules, which never waits
@@ -32,22 +32,22 @@ type keyAudit struct {
 	// named it; aliasAt is when that happened.
 	renamedTo membership.UserKey
 	aliasAt   int64
-	// namedAt is the log time at which the key was last named as a user; refused has
-	// what pages said of users, for all of a family.
+	// namedAt is the log time of the last message with the key as its userId. refused is shared by the key's
+	// identity group.
 	namedAt int64
 	refused *[]refusedLink
 
-	inexact       map[string]bool // what sessions cannot have been given whole
+	inexact       map[string]bool // state that a merge or an edit cannot have passed on in full
 	inexactAt     int64
 	uncertainties map[membership.AudienceKey][]uncertainty
 
 	audiences  map[membership.AudienceKey]*lifecycle
 	heldSince  map[string]int64
-	backfilled map[string]list          // by identity, what conditions with a backfill began with
-	replayed   map[string]*entry        // by path, the latest event of which a replay knew the context
-	duplicates list                     // what had been counted before; an edit may count it
-	remnant    bool                     // such a thing is all that was left when the key signed in
-	selected   map[*audience.Match]list // of the events
+	backfilled map[string]list          // the initial events of new conditions, by identity
+	replayed   map[string]*entry        // by path, the latest event whose context a backfill has read
+	duplicates list                     // deduplicated events, which a backfill may count
+	remnant    bool                     // only such a duplicate remained after the key was merged
+	selected   map[*audience.Match]list // cache of the events that each match selects
 
 	goals     goals
 	manyGoals bool // it has had more than goalsMax
@@ -58,26 +58,26 @@ type keyAudit struct {
 	expired       bool                // until the next message
 	position      membership.Position // of the next transition
 	counts        map[recordKey]uint64
-	lastSeen      map[recordKey]int // messages applied when the register last changed
+	lastSeen      map[recordKey]int // the value of applied at each record's last transition
 	applied       int               // messages applied
 	out           []Expected
 }
 
-// recordKey names one audience's register; the key is given.
+// recordKey names one of the key's membership records.
 type recordKey struct {
 	audience membership.AudienceKey
 	shadow   bool
 }
 
-// cause is what an evaluation comes from.
+// cause describes the input that triggers an evaluation.
 type cause struct {
 	word      membership.Cause // empty for time alone
 	event     *entry
-	ended     *session           // that ended at this evaluation
-	with      membership.UserKey // of a merge, the other
-	old       bool               // its event or sign-in is dated more than importedAfter ago
+	ended     *session           // the session that ends at this evaluation
+	with      membership.UserKey // the other key of a merge
+	old       bool               // its event or link is dated more than importedAfter ago
 	direct    bool               // it is for the user's own, current message
-	noSession bool               // a wait ends while no visit is open
+	noSession bool               // a wait ends while no session is open
 }
 
 func newKeyAudit(key membership.UserKey, cfg *Config, rules *ruleSet) *keyAudit {
@@ -102,7 +102,7 @@ func newKeyAudit(key membership.UserKey, cfg *Config, rules *ruleSet) *keyAudit 
 	return k
 }
 
-// adopt puts a rule set in force, before the evaluation that follows.
+// adopt activates a rule set, without evaluating it.
 func (k *keyAudit) adopt(rules *ruleSet) {
 	k.rules = rules
 	k.selected = make(map[*audience.Match]list)
@@ -141,8 +141,8 @@ func (k *keyAudit) advanceTo(t int64) {
 	k.now = max(k.now, t)
 }
 
-// place sets the position of the transitions that come next. Evaluations at
-// one place go on counting.
+// place sets the position of the next transitions. The order keeps counting through evaluations at one
+// position.
 func (k *keyAudit) place(at int64, seq uint64) {
 	k.now = at
 	if k.position.At != at || k.position.Seq != seq {
@@ -150,8 +150,8 @@ func (k *keyAudit) place(at int64, seq uint64) {
 	}
 }
 
-// apply applies a message of the key. What happened before the key signed in is
-// not its own.
+// apply applies one of the key's messages. An event from before one of the key's links is transferred along
+// that link instead.
 func (k *keyAudit) apply(s step) []transfer {
 	k.advanceTo(s.at)
 	defer k.followChanges()()
@@ -198,7 +198,7 @@ func (k *keyAudit) apply(s step) []transfer {
 	return k.withhold(out)
 }
 
-// receive applies what another key gives this one, at a place in the log.
+// receive applies a transfer at a log position, and returns the transfers that it causes.
 func (k *keyAudit) receive(g transfer, at int64, seq uint64) []transfer {
 	k.advanceTo(at)
 	defer k.followChanges()()
@@ -229,7 +229,7 @@ func (k *keyAudit) receive(g transfer, at int64, seq uint64) []transfer {
 	return append(out, k.takeResponse(g.from, g.at)...)
 }
 
-// record evaluates the key with another event or trait update.
+// record adds an event or a trait update to the history, and evaluates the key.
 func (k *keyAudit) record(e *entry) {
 	why := cause{word: membership.CauseTraits}
 	switch {
@@ -258,7 +258,7 @@ func (k *keyAudit) record(e *entry) {
 	k.evaluate(why)
 }
 
-// change puts another rule set in force. The steps are the key's.
+// change applies a rule change. steps are the key's messages, for the backfill.
 func (k *keyAudit) change(cfg *Config, rules *ruleSet, steps []step) {
 	if rules.knew != nil {
 		own := *cfg
@@ -287,7 +287,7 @@ func (k *keyAudit) change(cfg *Config, rules *ruleSet, steps []step) {
 			k.markAllUncertain()
 		}
 		k.trackWaits()
-		return // nobody
+		return // no history
 	}
 	k.backfillConditions(cfg, rules, steps)
 	k.inherit(left)
@@ -303,8 +303,8 @@ func (k *keyAudit) change(cfg *Config, rules *ruleSet, steps []step) {
 	k.trackWaits()
 }
 
-// revise evaluates every audience under the new rules, among them those that
-// are there no longer: they take their place in the order by their key.
+// revise evaluates every audience under the new rules. Deleted audiences are included, and take their place
+// in the order by key.
 func (k *keyAudit) revise(before *ruleSet) {
 	all := maps.Clone(k.rules.defs)
 	for key, d := range before.defs {
@@ -325,8 +325,7 @@ func (k *keyAudit) revise(before *ruleSet) {
 	}
 }
 
-// deactivate ends the membership of an audience that is deleted or paused. A
-// paused one keeps what its lifecycle remembers.
+// deactivate ends the membership of a deleted or paused audience. A paused one keeps its lifecycle state.
 func (k *keyAudit) deactivate(key membership.AudienceKey, version uint64) {
 	a := k.audiences[key]
 	if a == nil {
@@ -361,9 +360,8 @@ func (k *keyAudit) evaluate(why cause) {
 	}
 }
 
-// evaluateOne computes one audience and writes down its transition. A paused
-// one is evaluated for nothing but what its conditions remember: it is right
-// from the moment it resumes.
+// evaluateOne computes one audience and records its transition. A paused one is evaluated only to update its
+// conditions' state, so that it is correct when it resumes.
 func (k *keyAudit) evaluateOne(key membership.AudienceKey, why cause) {
 	if k.wait != nil {
 		k.moveRecord(key, why)
@@ -399,7 +397,7 @@ func (k *keyAudit) evaluateOne(key membership.AudienceKey, why cause) {
 	}
 }
 
-// emit writes a transition down at the next position.
+// emit records a transition at the next position.
 func (k *keyAudit) emit(key membership.AudienceKey, a *lifecycle, kind membership.TransitionKind, version uint64, why cause, flipped bool) {
 	if kind == membership.Entered {
 		k.noteEntry(key, a)
@@ -432,7 +430,7 @@ func (k *keyAudit) emit(key membership.AudienceKey, a *lifecycle, kind membershi
 	k.out = append(k.out, t)
 }
 
-// name is the cause's word.
+// name returns the cause that a transition reports.
 func (c cause) name(flipped bool) membership.Cause {
 	switch {
 	case c.word != "":
@@ -445,7 +443,7 @@ func (c cause) name(flipped bool) membership.Cause {
 	return membership.CauseDeadline
 }
 
-// sortExpected orders by register, then n.
+// sortExpected orders by membership record, then by n.
 func sortExpected(ts []Expected) {
 	slices.SortFunc(ts, func(a, b Expected) int {
 		return cmp.Or(cmp.Compare(a.Key, b.Key), cmp.Compare(a.Audience, b.Audience), shadowOrder(a.Shadow, b.Shadow), cmp.Compare(a.N, b.N))

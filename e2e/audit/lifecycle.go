@@ -7,18 +7,17 @@ import (
 
 const dayMillis = 24 * 60 * 60 * 1000
 
-// lifecycle is one audience's lifecycle for the key, followed from evaluation
-// to evaluation.
+// lifecycle is the key's state in one audience between evaluations.
 type lifecycle struct {
 	truth      bool
 	trueSince  int64
 	falseSince int64
 	member     bool
-	shadow     bool // the register that the membership stands in
+	shadow     bool // the membership is in the shadow record
 	lastExit   int64
 	exited     bool    // lastExit is set
-	entries    []int64 // when, the newest that max_entries may need
-	uncertain  bool    // it rests on something that may be lacking
+	entries    []int64 // times of the latest entries, for max_entries
+	uncertain  bool    // it depends on inexact state
 	offered    bool    // a merged id was a member; cleared by the next evaluation
 	lingers    bool    // while offered: that id's linger goes on from falseSince
 	// waitCause began the wait for the next entry; empty for the user or time.
@@ -35,7 +34,7 @@ func (a *lifecycle) carried() bool { return a.offered && (a.truth || a.lingers) 
 
 // flip notes the raw truth found at now, and reports whether it changed.
 func (a *lifecycle) flip(truth bool, now int64) (changed bool) {
-	if a.trueSince == membership.Never { // nothing counted from it until now
+	if a.trueSince == membership.Never { // hold_for starts counting now
 		a.trueSince = now
 	}
 	if truth == a.truth {
@@ -50,8 +49,7 @@ func (a *lifecycle) flip(truth bool, now int64) (changed bool) {
 	return true
 }
 
-// decide passes the raw truth through the lifecycle: should the key be a
-// member now?
+// decide applies the lifecycle settings to the raw truth, and reports whether the key should be a member now.
 func (a *lifecycle) decide(d *audience.Definition, k *keyAudit, ended bool) bool {
 	mustLeave := d.OnSessionEnd == audience.ExitOnSessionEnd
 	if a.member || a.carried() {
@@ -100,17 +98,16 @@ func (a *lifecycle) enter(d *audience.Definition, now int64) {
 	}
 }
 
-// leave remembers the exit for the cooldown, if there is one: the log of whoever is given
-// it may be behind.
+// leave ends a membership. It records the exit only for a cooldown, because the recipient of a merge may have
+// an earlier log time.
 func (a *lifecycle) leave(d *audience.Definition, now int64) {
 	if a.member, a.withheld = false, false; d.Cooldown > 0 {
 		a.exited, a.lastExit = true, now
 	}
 }
 
-// carry says what the lifecycle keeps when the definition changes at now. A
-// limit that was not there before counts from now; an exit whose cooldown is
-// over is forgotten.
+// carry adapts the lifecycle to a definition that changes at now. A new limit counts from now, and an exit
+// whose cooldown is over is dropped.
 func (a *lifecycle) carry(before, after *audience.Definition, now int64) {
 	if before == nil {
 		return

@@ -9,8 +9,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// joinLingers decides, before a past is taken in, which lingers of merged ids the key keeps:
-// those on whose rule the rest of the joined history does not bear.
+// joinLingers decides which lingers of merged ids the key keeps: those whose rule the rest of the joined
+// history does not influence. It runs before the merge.
 func (k *keyAudit) joinLingers(p *linkedHistory) {
 	var theirs, joined *keyAudit
 	bears := func(key membership.AudienceKey, until int64, ours bool) bool {
@@ -46,7 +46,7 @@ func (k *keyAudit) joinLingers(p *linkedHistory) {
 	}
 }
 
-// influence collects how one history bears on a rule that was true of another until an instant.
+// influence collects how one history affects a rule that was true for another until an instant.
 type influence struct {
 	holder, other, joined *keyAudit
 	until                 int64
@@ -133,7 +133,7 @@ func (b *influence) history(c audience.Condition, at int64) {
 	b.unknown = b.unknown || slices.ContainsFunc(b.other.duplicates.from(from), func(e *entry) bool { return matchesAny(c, e) })
 }
 
-// retained reports whether a condition must remember an event, or a later one.
+// retained reports whether a condition must retain an event, or a later one.
 func (b *influence) retained(c audience.Condition, w audience.Window, e *entry) bool {
 	_, aggregate := c.(*audience.Aggregate)
 	since, known := b.joined.rules.from[c]

@@ -12,37 +12,37 @@ import (
 // linksMax is how many links of a key are remembered.
 const linksMax = 32
 
-// link says that what a key did up to an instant is somebody else's. Rank
-// orders the links by which things travel, so that none travels in a circle.
+// link assigns a key's history up to an instant to another key. A history follows links in order of rank,
+// which prevents cycles.
 type link struct {
 	to   membership.UserKey
 	at   int64
 	rank int64
-	// public: a page said so, who may say nothing of users
+	// public marks a link made with a public key, which may not merge a known user into another.
 	public bool
 	rename bool // the key was the previousId of a server's alias call
 }
 
-// transfer is what the step of one key gives another: the news that it signed in,
-// what was done before that, or the answer that nothing more follows.
+// transfer is a message from one key to another: a link, the history that the link covers, or the response
+// that nothing more follows.
 type transfer struct {
 	from, to membership.UserKey
-	link     *link // the news, without a rank
-	unlogged bool  // the log of the user has nothing that follows from the news
-	optional bool  // it may be that nothing is remembered of what is given, and it is not
+	link     *link // without a rank
+	unlogged bool  // the user's log has no history for this link
+	optional bool  // the engine may retain nothing of the history, and then does not send it
 	history  *linkedHistory
-	at       int64 // of the link that a past or an answer belongs to
+	at       int64 // instant of the link that a history or a response belongs to
 	sentAt   int64 // log time at which a renamed key sent itself the link
-	partial  bool  // an answer follows the past
+	partial  bool  // a response follows the history
 }
 
-// linkedHistory is what somebody did before signing in.
+// linkedHistory is the state that a merge transfers: an id's history up to a link.
 type linkedHistory struct {
-	linkedAt int64 // the instant of the link by which it came last
+	linkedAt int64 // instant of the last link that it followed
 	public   bool  // a public key made that link
 
-	rank          int64                // of the link by which it comes
-	senders       []membership.UserKey // who gave it along links of that rank, in turn
+	rank          int64                // of that link
+	senders       []membership.UserKey // the keys that sent it along links of that rank, in order
 	entries       list
 	messageIDs    []string
 	firsts        firsts
@@ -52,15 +52,15 @@ type linkedHistory struct {
 	heldSince     map[string]int64
 	lifecycles    map[membership.AudienceKey]*lifecycle
 	goals         goals
-	late          *entry // that came after the link, alone
+	late          *entry // a single event that arrived after the link
 	inexact       map[string]bool
 	expiredBefore int64    // see keyAudit
-	rules         *ruleSet // where it was given
-	at            int64    // the latest log time there
+	rules         *ruleSet // the sender's active rule set
+	at            int64    // the latest log time of its senders
 }
 
-// linkedKeys lists the keys that a message signs in as its own; all is whether any
-// event does that has a userId and an anonymousId.
+// linkedKeys lists the keys that a message merges into its own. With all, any event with a userId and an
+// anonymousId merges them.
 func (b *body) linkedKeys(all bool) []membership.UserKey {
 	if b.update || b.userID == "" || !all && b.call != audience.Identify && b.call != audience.Alias {
 		return nil
@@ -75,8 +75,8 @@ func (b *body) linkedKeys(all bool) []membership.UserKey {
 	return out
 }
 
-// owner is the link along which something travels on that happened at o and came
-// with a past, nil for none; nil if it stays.
+// owner returns the link that data of event time o must follow, or nil if it stays with the key. came is the
+// history that brought the data, or nil.
 func (k *keyAudit) owner(o int64, came *linkedHistory) *link {
 	if k.ownerUnknown(o) {
 		return nil
@@ -89,8 +89,8 @@ func (k *keyAudit) owner(o int64, came *linkedHistory) *link {
 	return nil
 }
 
-// lateEntry is what came late as it goes along the link. Of an update that sets nothing no more
-// is known from there on than the link, as if it had happened then.
+// lateEntry returns a late entry as it is sent along the link. An update that sets no trait keeps no time of
+// its own, and takes the link's instant.
 func (l *link) lateEntry(late *entry) *entry {
 	if !late.update || len(late.traits) > 0 {
 		return late
@@ -100,11 +100,11 @@ func (l *link) lateEntry(late *entry) *entry {
 	return &then
 }
 
-// ownerUnknown reports whether it is not known any more whose the key was at an instant.
+// ownerUnknown reports whether the key has dropped the link that covered an instant.
 func (k *keyAudit) ownerUnknown(o int64) bool { return o <= k.linksFrom }
 
-// endsCycle reports whether something stays here that would go on to somebody by another link
-// of the rank by which it came: if that closes a circle of which this key has the first name.
+// endsCycle reports whether a history stays here instead of following another link of the same rank. It stays
+// if that link closes a cycle in which this key sorts first.
 func (k *keyAudit) endsCycle(came *linkedHistory, to membership.UserKey) bool {
 	if len(came.senders) > linksMax {
 		return true
@@ -117,7 +117,8 @@ func (k *keyAudit) endsCycle(came *linkedHistory, to membership.UserKey) bool {
 	return false
 }
 
-// sendersAlong are those of what came with a past, nil for none, and goes on along a link.
+// sendersAlong returns the senders of data that continues along a link. came is the history that brought it,
+// or nil.
 func (k *keyAudit) sendersAlong(l *link, came *linkedHistory) []membership.UserKey {
 	if came == nil || came.rank != l.rank {
 		return []membership.UserKey{k.key}
@@ -125,8 +126,7 @@ func (k *keyAudit) sendersAlong(l *link, came *linkedHistory) []membership.UserK
 	return append(slices.Clone(came.senders), k.key)
 }
 
-// noteUserID hears a userId, by which the key is a user's: what pages said of its being
-// somebody else's does not hold.
+// noteUserID drops the key's public links once a message shows that it is a user id.
 func (k *keyAudit) noteUserID(userID string) {
 	public := func(l link) bool { return l.public }
 	if userID != "" && slices.ContainsFunc(k.links, public) {
@@ -134,9 +134,8 @@ func (k *keyAudit) noteUserID(userID string) {
 	}
 }
 
-// applyLink learns that what was done here until the link's instant is another's. The
-// key begins anew with what is left, but for its links and the messageIds that
-// it has counted.
+// applyLink assigns the key's history up to the link's instant to another key. The key restarts with the
+// remaining entries, and keeps its links and messageIds.
 func (k *keyAudit) applyLink(l link, unstored bool) []transfer {
 	k.loggedLinks = append(k.loggedLinks, loggedLink{link: l, logged: k.now, seq: k.position.Seq})
 	if l.public && k.userID != "" {
@@ -149,10 +148,10 @@ func (k *keyAudit) applyLink(l link, unstored bool) []transfer {
 	return k.handOver(l, k.rename(l), unstored)
 }
 
-// handOver gives what was done here until a link along it. A user id that the link renames
-// forwards the rest.
+// handOver sends the history up to a link's instant along the link. A user id that the link renames forwards
+// the rest.
 func (k *keyAudit) handOver(l link, renamed, unstored bool) (out []transfer) {
-	since, at := k.linksFrom, l.at // what stayed here of before that is nobody's to give
+	since, at := k.linksFrom, l.at // entries up to since have no known owner, and stay
 	l.rank = k.addLink(l)
 	says := slices.DeleteFunc(slices.Clone(k.list), func(e *entry) bool { return e.update && len(e.traits) == 0 })
 	gone, left := says.split(since, at)
@@ -184,7 +183,7 @@ func (k *keyAudit) handOver(l link, renamed, unstored bool) (out []transfer) {
 	for id, events := range k.backfilled {
 		p.backfilled[id], k.backfilled[id] = events.split(since, at)
 		if len(left) == 0 && len(k.backfilled[id]) > 0 {
-			// A message that the key had counted came again, and the log has but that.
+			// Only a duplicate of a transferred message remains, and the backfill has counted it.
 			k.remnant = true
 			k.markAllUncertain()
 		}
@@ -206,8 +205,8 @@ func (k *keyAudit) handOver(l link, renamed, unstored bool) (out []transfer) {
 	return append(out, transfer{from: k.key, to: l.to, at: l.at, history: p})
 }
 
-// addLink takes in a link and returns its rank. Of too many the later of two that follow each other to one user
-// stands for both, or else the oldest is forgotten.
+// addLink stores a link and returns its rank. Beyond linksMax, two consecutive links to one user collapse
+// into the later one; failing that, the oldest link is dropped.
 func (k *keyAudit) addLink(l link) (rank int64) {
 	if l.rank = l.at; l.at < k.rank {
 		l.rank = k.rank + 1
@@ -228,8 +227,8 @@ func (k *keyAudit) addLink(l link) (rank int64) {
 	return l.rank
 }
 
-// hasBackfilled reports whether a condition began with an event after an instant and until another
-// of which the log has but a repetition, that the key had not counted.
+// hasBackfilled reports whether a condition has a backfilled event in (since, at]. It can be a duplicate that
+// is not in the key's own history.
 func (k *keyAudit) hasBackfilled(since, at int64) bool {
 	for _, events := range k.backfilled {
 		if until, _ := events.split(since, at); len(until) > 0 {
@@ -239,14 +238,14 @@ func (k *keyAudit) hasBackfilled(since, at int64) bool {
 	return false
 }
 
-// split takes from a list what occurred after an instant and until another.
+// split divides a list into the entries in (since, at] and the rest.
 func (l list) split(since, at int64) (taken, left list) {
 	before, after := l[:len(l)-len(l.from(since+1))], l.from(at+1)
 	return slices.Clone(l[len(before) : len(l)-len(after)]), slices.Concat(before, after)
 }
 
-// restart evaluates what is left of a key as if it were just heard of. Who
-// would enter at once, and was in, stays, unless the key is waiting.
+// restart evaluates a key's remaining history with new lifecycles. A member who would enter again at once
+// stays a member, unless the key is waiting.
 func (k *keyAudit) restart(user membership.UserKey) {
 	before := k.audiences
 	k.audiences, k.heldSince = make(map[membership.AudienceKey]*lifecycle), make(map[string]int64)
@@ -277,12 +276,12 @@ func (k *keyAudit) restart(user membership.UserKey) {
 		}
 	}
 	if len(k.list) == 0 {
-		clear(k.heldSince) // of nobody
+		clear(k.heldSince) // no history
 	}
 }
 
-// join takes what somebody did before signing in as this key, and passes on
-// what is no longer this key's.
+// join merges a transferred history into the key, and forwards the parts that the key's own links assign to
+// others.
 func (k *keyAudit) join(from membership.UserKey, p *linkedHistory) []transfer {
 	k.rank = max(k.rank, p.rank)
 	if k.mergeMessageIDs(p.messageIDs); p.public {
@@ -293,7 +292,7 @@ func (k *keyAudit) join(from membership.UserKey, p *linkedHistory) []transfer {
 	}
 	k.migrateLifecycles(p)
 	var out []transfer
-	var along []*link // of each
+	var along []*link // the link of each transfer in out
 	stays := *p
 	stays.entries, stays.backfilled, stays.replayed = nil, make(map[string]list), make(map[string]*entry)
 	stays.goals = make(goals)
@@ -343,7 +342,7 @@ func (k *keyAudit) join(from membership.UserKey, p *linkedHistory) []transfer {
 	return out
 }
 
-// divide gives each thing that a past holds to the part that whose names.
+// divide moves each item of a history into the part that whose returns.
 func (p *linkedHistory) divide(whose func(*entry) *linkedHistory) {
 	for _, e := range p.entries {
 		of := whose(e)
@@ -369,7 +368,7 @@ func (p *linkedHistory) divide(whose func(*entry) *linkedHistory) {
 	}
 }
 
-// mergeMessageIDs takes over which messageIds another has counted.
+// mergeMessageIDs adds another key's messageIds.
 func (k *keyAudit) mergeMessageIDs(ids []string) {
 	for _, id := range ids {
 		if !slices.Contains(k.messageIDs, id) {
@@ -378,8 +377,8 @@ func (k *keyAudit) mergeMessageIDs(ids []string) {
 	}
 }
 
-// assignLifecycles gives how far the audiences have come to the last part of a past of which
-// anything is remembered. Which that is may not be certain.
+// assignLifecycles gives the lifecycles to the last part of a divided history of which the engine retains
+// anything. Where that part is unknown, each candidate gets uncertain ones.
 func (p *linkedHistory) assignLifecycles(parts []*linkedHistory, given *keyAudit) {
 	uncertain := make(map[membership.AudienceKey]*lifecycle)
 	for key, a := range p.lifecycles {
@@ -404,7 +403,7 @@ func (p *linkedHistory) assignLifecycles(parts []*linkedHistory, given *keyAudit
 	}
 }
 
-// mergeState joins what is remembered of two.
+// mergeState joins a transferred history with the key's own.
 func (k *keyAudit) mergeState(p *linkedHistory) {
 	k.expireActivity()
 	k.joinFirsts(p.firsts)
@@ -442,8 +441,7 @@ func (k *keyAudit) mergeState(p *linkedHistory) {
 	k.adopt(k.rules)
 }
 
-// joinLate takes an event that happened before somebody signed in and came after
-// it.
+// joinLate receives an event that happened before a link and arrived after it.
 func (k *keyAudit) joinLate(from membership.UserKey, p *linkedHistory) []transfer {
 	if l := k.owner(p.late.o, p); l != nil {
 		given, lacks := k.withHistory(list{p.late}, nil), k.inheritedInTransit(p)

@@ -7,9 +7,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// TestPassedOnInPart has a key pass a past on to two others. Of the first one's part
-// nothing is left for certain: the trait that it set had been set again before the
-// past was given.
+// TestPassedOnInPart has a key forward a history to two others. The first part is optional, because its trait
+// was set again before the history was sent.
 func TestPassedOnInPart(t *testing.T) {
 	update := func(o int64) *entry {
 		return &entry{body: &body{update: true, traits: map[string]any{"plan": "pro"}}, o: o, at: o}
@@ -32,9 +31,8 @@ func TestPassedOnInPart(t *testing.T) {
 	}
 }
 
-// TestLateUpdateOfNothing has an update of traits come late of a guest who became ada, who was
-// renamed twice. It belongs to whom she was when it happened; if it sets nothing, to whom she
-// was when the guest signed in.
+// TestLateUpdateOfNothing sends a late trait update of a guest who became ada, who was then renamed twice. It
+// belongs to ada's owner at its event time or, if it sets no trait, at the time of the guest's merge.
 func TestLateUpdateOfNothing(t *testing.T) {
 	for want, traits := range map[membership.UserKey]map[string]any{"bob": {"plan": "pro"}, "cai": {}} {
 		guest, ada := newKeyAudit("guest", &Config{}, newRuleSet(nil, 0, 0, 0, nil)), newKeyAudit("ada", &Config{}, newRuleSet(nil, 0, 0, 0, nil))
@@ -50,7 +48,7 @@ func TestLateUpdateOfNothing(t *testing.T) {
 	}
 }
 
-// TestStoredForSomebodyElse asks for a transfer in whose place another one stands.
+// TestStoredForSomebodyElse looks up a transfer whose position holds one for another key.
 func TestStoredForSomebodyElse(t *testing.T) {
 	from := source{position: membership.Position{At: 1, Seq: 1}}
 	f := identityGroup{logs: []*timeline{{sources: map[source]head{from: {to: "bob", response: true}}}}}
@@ -59,8 +57,8 @@ func TestStoredForSomebodyElse(t *testing.T) {
 	}
 }
 
-// TestSlightBeforeSure has somebody given two things, of which the first need not be
-// there: what is stored is the second.
+// TestSlightBeforeSure sends an optional transfer and then a required one. If only one is stored, it is the
+// second.
 func TestSlightBeforeSure(t *testing.T) {
 	from := source{position: membership.Position{At: 1, Seq: 1}}
 	for stored, want := range map[int]bool{1: false, 2: true} {
@@ -77,8 +75,8 @@ func TestSlightBeforeSure(t *testing.T) {
 	}
 }
 
-// TestRepetitionGiven has a condition begin with a repetition of what had been given
-// away: it goes to the next who signs in.
+// TestRepetitionGiven backfills a condition with a duplicate of a transferred event. The duplicate follows
+// the next link.
 func TestRepetitionGiven(t *testing.T) {
 	again := &entry{body: &body{}, o: 5, at: 5}
 	k := newKeyAudit("browser", &Config{}, newRuleSet(nil, 0, 0, 0, nil))
@@ -95,13 +93,12 @@ func TestRepetitionGiven(t *testing.T) {
 	}
 }
 
-// TestGivenAcrossAChange has the definitions change while a past is on its way of which
-// no condition remembers anything any more: who has the memberships is certain unless a
-// part of it goes on.
+// TestGivenAcrossAChange changes the definitions while a history is in transit, so that no condition retains
+// any of it. The memberships are certain unless a part of it is forwarded.
 func TestGivenAcrossAChange(t *testing.T) {
 	everyone := &audience.Definition{Audience: "all", When: &audience.Bucket{Percent: 100}}
 	defs := []audience.Versioned{{Version: 1, Definition: everyone}}
-	silent := &entry{body: &body{}, o: 1, at: 3_600_001} // too late for a visit
+	silent := &entry{body: &body{}, o: 1, at: 3_600_001} // too late for a session
 	earlier := &entry{body: &body{}, o: 0, at: 3_600_000}
 	for revision, want := range map[uint64]bool{1: true, 2: false} {
 		for _, p := range []*linkedHistory{{entries: list{silent}}, {late: silent}, {entries: list{earlier, silent}}} {
@@ -116,9 +113,8 @@ func TestGivenAcrossAChange(t *testing.T) {
 	}
 }
 
-// TestLateAcrossAnEdit has an event come late of somebody who has been renamed more than once.
-// Where a condition that looks for it was edited on its way, how much of it the last one is
-// given is not certain.
+// TestLateAcrossAnEdit sends a late event of an id that was renamed more than once. If a matching condition
+// was edited in transit, the last recipient's state is uncertain.
 func TestLateAcrossAnEdit(t *testing.T) {
 	within := func(last audience.Millis) []audience.Versioned {
 		return []audience.Versioned{{Version: 1, Definition: &audience.Definition{Audience: "buyer", When: &audience.Count{
@@ -146,8 +142,7 @@ func TestLateAcrossAnEdit(t *testing.T) {
 	}
 }
 
-// TestCameBackOnTheWay has a condition go and come back while a past is on its way that
-// was given under it.
+// TestCameBackOnTheWay deletes and restores a condition while a history with its state is in transit.
 func TestCameBackOnTheWay(t *testing.T) {
 	bucket := &audience.Bucket{Percent: 100}
 	defs := []audience.Versioned{{Version: 1, Definition: &audience.Definition{Audience: "all", When: bucket}}}
@@ -163,11 +158,11 @@ func TestCameBackOnTheWay(t *testing.T) {
 	}
 }
 
-// TestWhoseMemberships divides a past between ada and the key itself: of what stays here
-// it may be that nothing is remembered, and then the memberships are ada's.
+// TestWhoseMemberships divides a history between ada and the key itself. The engine may retain nothing of the
+// part that stays, and ada then gets the memberships.
 func TestWhoseMemberships(t *testing.T) {
 	const minute = 60_000
-	for late, want := range map[int64]bool{0: false, 60 * minute: true} { // too late for a visit
+	for late, want := range map[int64]bool{0: false, 60 * minute: true} { // too late for a session
 		k := newKeyAudit("browser", &Config{}, newRuleSet(nil, 0, 0, 0, nil))
 		k.links = []link{{to: "ada", at: 10, rank: 2}}
 		p := &linkedHistory{
@@ -184,8 +179,8 @@ func TestWhoseMemberships(t *testing.T) {
 	}
 }
 
-// TestHoldForIsNew has an audience ask for `hold_for` while a past is on its way of which
-// its condition was true: that was not remembered since when, nor by who passes it on.
+// TestHoldForIsNew adds hold_for to an audience while a history is in transit for which its condition was
+// true. Neither the sender nor a forwarder has stored since when.
 func TestHoldForIsNew(t *testing.T) {
 	everyone := &audience.Definition{Audience: "all", When: &audience.Bucket{Percent: 100}, HoldFor: 60_000}
 	for held, want := range map[audience.Millis]bool{0: false, 1: true} {
@@ -219,8 +214,8 @@ func TestHoldForIsNew(t *testing.T) {
 	}
 }
 
-// TestDeletedOnTheWay has a past pass by somebody while two audiences are deleted, and come
-// to rest where they are defined again: how far they had come counts only if they were kept.
+// TestDeletedOnTheWay forwards a history through a key for which two audiences are deleted, to one for which
+// they exist again. Their progress counts only if they were never deleted.
 func TestDeletedOnTheWay(t *testing.T) {
 	const minute = 60_000
 	held := &audience.Held{Of: &audience.Bucket{Percent: 100}, For: minute}
@@ -251,8 +246,7 @@ func TestDeletedOnTheWay(t *testing.T) {
 	}
 }
 
-// TestDoubtfulMembership gives somebody a past whose key may have been in an audience
-// or not: so may whoever has it then.
+// TestDoubtfulMembership transfers an uncertain membership, which makes the recipient's uncertain.
 func TestDoubtfulMembership(t *testing.T) {
 	cart := &audience.Definition{Audience: "cart", When: &audience.Bucket{Percent: 100}}
 	for _, doubtful := range []bool{false, true} {
@@ -270,12 +264,12 @@ func TestDoubtfulMembership(t *testing.T) {
 	}
 }
 
-// TestVisitReachesBack joins two people's visits to one that is longer than a key remembers
-// what lies in none: it may hold what was forgotten.
+// TestVisitReachesBack joins two keys' sessions into one that is longer than events outside sessions are
+// retained, so that it may include dropped events.
 func TestVisitReachesBack(t *testing.T) {
 	const minute, late = 60_000, 1600
 	k := newKeyAudit("ada", &Config{}, newRuleSet(nil, 0, 0, 0, nil))
-	k.insert(&entry{body: &body{}, o: 100 * minute, at: 155 * minute}) // too late for a visit
+	k.insert(&entry{body: &body{}, o: 100 * minute, at: 155 * minute}) // too late for a session
 	k.insert(&entry{body: &body{}, o: late * minute, at: late * minute})
 	k.now = late * minute
 	given := func(from int64) *linkedHistory {
@@ -293,8 +287,8 @@ func TestVisitReachesBack(t *testing.T) {
 	}
 }
 
-// TestVisitInThreeParts has a key pass a visit on to three others. Of the one in the
-// middle nothing is left for certain: a visit is remembered by its beginning and end.
+// TestVisitInThreeParts has a key forward one session to three others. The middle part is optional, because
+// the engine retains only a session's start and end.
 func TestVisitInThreeParts(t *testing.T) {
 	k := newKeyAudit("guest", &Config{}, newRuleSet(nil, 0, 0, 0, nil))
 	var visit list
@@ -309,8 +303,8 @@ func TestVisitInThreeParts(t *testing.T) {
 	}
 }
 
-// TestSequenceNeedsItsVisit: where a visit began is not certain once it was divided, and so
-// neither is a sequence whose steps lie in one visit or that ends with one.
+// TestSequenceNeedsItsVisit checks that dividing a session, which makes its start uncertain, also makes a
+// sequence uncertain that lies within a session or ends with one.
 func TestSequenceNeedsItsVisit(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -334,8 +328,8 @@ func TestSequenceNeedsItsVisit(t *testing.T) {
 	}
 }
 
-// TestLogThatIsBehind gives somebody a past from a log whose clock is ahead. An exit there
-// keeps out only by a cooldown; and what is too old there and not here may count or not.
+// TestLogThatIsBehind transfers a history from a log whose clock is ahead. An exit there blocks an entry only
+// through a cooldown, and an event that has expired there but not here is uncertain.
 func TestLogThatIsBehind(t *testing.T) {
 	const now, ahead, window = 100, 200, 150
 	event := &entry{body: &body{call: audience.Track}, o: 40, at: 40, revision: 1}

@@ -7,8 +7,7 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// matches says whether an event is one that a condition looks for, but for
-// what refers to other events.
+// matches reports whether a match selects an event. It ignores references to other steps.
 func matches(e *entry, m *audience.Match) bool {
 	if e.call != m.Call && !requires(m, anyCall) || requires(m, isTrusted) && !e.trusted() || !named(e.name, m.Names) {
 		return false
@@ -21,8 +20,7 @@ func matches(e *entry, m *audience.Match) bool {
 	return m.CEL == "" || e.evalCEL(m.CEL)
 }
 
-// named reports whether a name is one of these, or begins as one of them that
-// ends in a star.
+// named reports whether a name is in a list, in which a trailing star matches by prefix.
 func named(name string, names []string) bool {
 	return len(names) == 0 || slices.ContainsFunc(names, func(n string) bool {
 		begin, isPattern := strings.CutSuffix(n, "*")

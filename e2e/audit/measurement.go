@@ -13,8 +13,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// goalsMax is how many goal events a user remembers per measurement. The auditor keeps all,
-// and does not judge the conversions of a family in which somebody had more.
+// goalsMax is how many goal events a user retains per measurement. The auditor keeps all, and does not check
+// the conversions of an identity group in which a key had more.
 const goalsMax = 64
 
 // enrollment is a key's place in one measurement. It is part of the lifecycle, and goes
@@ -50,7 +50,7 @@ func (k *keyAudit) withholds(a *lifecycle, d *audience.Definition, sent bool) bo
 // triggers reports whether a trigger sends an entry with this cause.
 func (c cause) triggers() bool { return c.word != membership.CauseRuleChanged && !c.marksImported() }
 
-// move has a member leave and enter again if its register or its group has changed.
+// move has a member exit and re-enter if its membership record or its holdout group has changed.
 func (k *keyAudit) move(key membership.AudienceKey, why cause, flipped bool) {
 	a, d := k.audiences[key], k.rules.defs[key]
 	shadow, withheld := d.Status == audience.Shadow, a.withheld
@@ -154,8 +154,8 @@ func (k *keyAudit) conversions(d *audience.Definition) list {
 	})
 }
 
-// keepMeasurements gives the key's enrollments and conversions to what it is after it has expired.
-// It returns the audiences that remain in doubt.
+// keepMeasurements copies the key's enrollments and conversions to its state after an expiry. It returns the
+// audiences that remain uncertain.
 func (k *keyAudit) keepMeasurements(next *keyAudit) (uncertain []membership.AudienceKey) {
 	next.heldOut, next.manyGoals = k.heldOut, k.manyGoals
 	for key, a := range k.audiences {
@@ -222,8 +222,8 @@ func revenue(e *entry, g *audience.Goal) (total float64) {
 	return total
 }
 
-// CompareEnrollments compares what sessions hold at the end with the enrollments of the
-// verdict, except for the audiences of a key that were ever in doubt.
+// CompareEnrollments compares the users' final enrollments with the verdict's, except in membership records
+// that were ever uncertain.
 func (v *Verdict) CompareEnrollments(found []Enrollment) []Difference {
 	type pair struct{ want, got Enrollment }
 	pairs := make(map[string]pair)

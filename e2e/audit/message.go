@@ -29,21 +29,21 @@ type Message struct {
 	Payload  []byte
 }
 
-// leadMax is how far log time may be ahead of a message, in milliseconds, before the
-// clock was wrong.
+// leadMax is how far log time may be ahead of a message's timestamp, in milliseconds. A larger lead means
+// that a clock was wrong.
 const leadMax = 5000
 
-// logTime is log time at a message. A tick may say what it is.
+// logTime returns the log time at a message. A tick may advance it explicitly.
 func logTime(before int64, m *Message) int64 {
 	var tick struct{ Now int64 }
 	if m.Kind == subject.KindTick && json.Unmarshal(m.Payload, &tick) != nil {
-		tick.Now = 0 // it says nothing
+		tick.Now = 0 // the tick has no time
 	}
 	return max(before, m.Time/1_000_000, tick.Now)
 }
 
-// eventTime is when something happened by log time. Where a clock that was wrong has
-// taken that along it is as old as it was when it was stored.
+// eventTime converts a message's timestamp to log time. If a wrong clock has pushed log time ahead, the event
+// keeps the age that it had when it was stored.
 func eventTime(timestamp, at, stored int64) int64 {
 	if timestamp >= at {
 		return at
@@ -61,7 +61,7 @@ const (
 	depthMax   = 32
 )
 
-// body is a message that can be used.
+// body is a valid, decoded message.
 type body struct {
 	key         membership.UserKey
 	userID      string
@@ -78,16 +78,15 @@ type body struct {
 	context     map[string]any
 	traits      map[string]any
 	loaded      bool        // a trait update that says it is imported
-	public      bool        // from a web page: anybody may say so
+	public      bool        // sent with a public key, and so untrusted
 	verified    bool        // an event with a valid visitor token
 	imports     *importBody // of an import message, which is no event
 
 	exprs      expressions     // of all definitions
-	celResults map[string]bool // what those that were asked say of it, by text
+	celResults map[string]bool // cached results of exprs, by source
 }
 
-// rejection is the error of a message that cannot be used: the reason that
-// must stand in the rejected stream.
+// rejection is the error of an invalid message: the reason that the rejected stream must have.
 type rejection string
 
 func (u rejection) Error() string { return string(u) }
@@ -129,7 +128,7 @@ func decode(m *Message, partition, partitions int) (*body, error) {
 	return b, nil
 }
 
-// identify reads whose message it is.
+// identify reads the message's key.
 func (b *body) identify(doc map[string]any) error {
 	switch doc["userId"].(type) {
 	case bool, []any, map[string]any:
@@ -145,7 +144,7 @@ func (b *body) identify(doc map[string]any) error {
 	return nil
 }
 
-// event reads what only an event has.
+// event reads the fields that only an event has.
 func (b *body) event(doc map[string]any) error {
 	word, _ := doc["type"].(string)
 	word = strings.ToLower(word)
@@ -187,7 +186,7 @@ func (b *body) event(doc map[string]any) error {
 	return nil
 }
 
-// parseTimestamp reads a timestamp, in RFC 3339 or in the forms that are as plain.
+// parseTimestamp reads RFC 3339, its unambiguous variants, and Unix time.
 func parseTimestamp(stamp any) (time.Time, bool) {
 	text, _ := textOf(stamp)
 	if unix := unixTime.FindStringSubmatch(text); unix != nil {
@@ -272,7 +271,7 @@ func fromMessagePack(payload []byte) (any, error) {
 	return doc, nil
 }
 
-// plain gives every number of a document its form.
+// plain normalizes every number of a document.
 func plain(v any) (any, error) {
 	return each(v, func(v any) (any, error) {
 		switch v := v.(type) {
@@ -299,8 +298,7 @@ func plain(v any) (any, error) {
 	})
 }
 
-// each is a document with every value that is no list and no object given to a
-// function.
+// each returns a copy of a document with f applied to every scalar.
 func each(v any, f func(any) (any, error)) (any, error) {
 	var err error
 	switch v := v.(type) {
@@ -342,9 +340,8 @@ func depth(v any) int {
 	return deepest + 1
 }
 
-// revisionOf reads the body of a rules message: which revision it puts in
-// force, for how many milliseconds the log then kept its messages, 0 for ever, and
-// when the definitions were stored.
+// revisionOf decodes a rules message: the revision that it activates, the log's retention in milliseconds (0
+// for unlimited), and when the definitions were stored.
 func revisionOf(m *Message) (revision uint64, keep, defined int64, err error) {
 	var doc struct {
 		Revision uint64 `json:"revision"`

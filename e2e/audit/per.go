@@ -103,7 +103,7 @@ func (k *keyAudit) groups(c audience.Condition) []grouped {
 	return out
 }
 
-// canonicalPer is what a condition groups by; empty if it does not.
+// canonicalPer returns the canonical form of a condition's grouping, or "" without per.
 func canonicalPer(per *audience.Per) string {
 	if per == nil {
 		return ""

@@ -9,9 +9,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// reasons says of every condition of an audience that is no group, in the
-// order in which they were written and each once, whether it is true now; of a
-// count also how many events counted.
+// reasons returns the result of each distinct leaf condition of an audience, in source order. That of a count
+// includes the number of events.
 func (k *keyAudit) reasons(when audience.Condition) []membership.Reason {
 	var out []membership.Reason
 	known := make(map[string]bool)
@@ -44,8 +43,8 @@ func (k *keyAudit) reasons(when audience.Condition) []membership.Reason {
 	return out
 }
 
-// wrongReason says which of a transition's reasons is wrong, nothing if none
-// is. What is expected may be nothing: then no reason is judged.
+// wrongReason describes the first wrong reason of a transition, or returns "". A nil want accepts any
+// reasons.
 func wrongReason(want, got []membership.Reason) string {
 	if want == nil {
 		return ""
@@ -65,8 +64,8 @@ func wrongReason(want, got []membership.Reason) string {
 	return ""
 }
 
-// observes reports whether what was observed says n: n, or, where more would
-// not matter, a lower bound such as 3+.
+// observes reports whether an observed value agrees with n. It may be a lower bound, such as 3+, where a
+// higher count would not matter.
 func observes(observed any, n int) bool {
 	text := fmt.Sprint(observed)
 	least, isBound := strings.CutSuffix(text, "+")

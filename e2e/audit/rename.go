@@ -7,7 +7,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// renames reports whether a message renames a key that it signs in.
+// renames reports whether a message renames a key that it merges.
 func (b *body) renames(key membership.UserKey) bool {
 	return b.call == audience.Alias && !b.public && b.previousID == string(key)
 }
@@ -29,8 +29,8 @@ func (k *keyAudit) linkedUntil() int64 {
 	return k.links[len(k.links)-1].at
 }
 
-// forward has a renamed key send itself a link until an instant, because something that
-// happened at o reaches it as a user and no link, known or on its way, covers that.
+// forward has a renamed key send itself a link until an instant. It does so when data of event time o reaches
+// it as a user, and no link covers o, whether stored or in transit.
 func (k *keyAudit) forward(o, until int64) []transfer {
 	covers := func(g transfer) bool { return g.from == k.key && g.at >= o }
 	if k.renamedTo == "" || k.backfill || o <= k.linkedUntil() || k.wait != nil && slices.ContainsFunc(k.wait.awaited, covers) {
@@ -45,12 +45,12 @@ func (k *keyAudit) forwarded(g transfer) (out []transfer) {
 	k.arrived(k.key, g.link.at)
 	if g.link.at > k.linkedUntil() {
 		out = k.withhold(k.handOver(*g.link, false, g.unlogged))
-		k.applied++ // what follows is caused by the link too, not by time
+		k.applied++ // the next transitions are also caused by the link, not by time
 	}
 	return append(out, k.takeResponse(k.key, g.link.at)...)
 }
 
-// replayLink has a backfill take a link that stood in the key's log.
+// replayLink applies a logged link during a backfill.
 func (k *keyAudit) replayLink(n loggedLink) {
 	switch {
 	case !n.repeated:

@@ -7,39 +7,37 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// ruleSet is one rule set that the log put in force, with what its conditions
-// keep from those before.
+// ruleSet is one revision's definitions as a log activated them, with the history of their conditions.
 type ruleSet struct {
 	revision   uint64
-	seq        uint64 // of the message that put it in force; 0 for the first
+	seq        uint64 // of the message that activated it; 0 for the first
 	at         int64
-	firstOrder int                           // of the first transition by it
+	firstOrder int                           // order of the first transition that it causes
 	knew       func(membership.UserKey) bool // Upgrade.Knew
 	defs       map[membership.AudienceKey]audience.Versioned
 	order      []membership.AudienceKey // of evaluation
 
-	// from is the revision from which on a condition counts, in every log;
-	// identity names it by its meaning.
+	// from is the revision since which a condition counts events, in every log. identity is its canonical
+	// form.
 	from     map[audience.Condition]uint64
 	identity map[audience.Condition]string
 	origin   map[string]uint64             // by identity
 	distinct map[string]audience.Condition // by identity
 
-	// follow are those that go on from what was in force before.
+	// inherited lists the conditions that inherit state from previous.
 	previous  *ruleSet
 	inherited map[string]inheritance
 
-	// read is, by path of the context, the revision from which on some
-	// definition reads it.
+	// read is the revision since which some definition reads each context path.
 	read map[string]uint64
 
 	values values
-	plan   backfillPlan // of a backfill
-	// remoteLinks are those who may be given more by it, or later: see recalledFor
+	plan   backfillPlan // of its backfill
+	// remoteLinks has the users whose backfill includes other logs; see remoteLinksFor.
 	remoteLinks map[membership.UserKey][]link
 }
 
-// newRuleSet returns the rule set that comes after previous, nil for the first.
+// newRuleSet returns the rule set that follows previous, which is nil for the first.
 func newRuleSet(previous *ruleSet, revision, seq uint64, at int64, defs []audience.Versioned) *ruleSet {
 	f := &ruleSet{
 		revision: revision, seq: seq, at: at,
@@ -61,7 +59,7 @@ func newRuleSet(previous *ruleSet, revision, seq uint64, at int64, defs []audien
 	return f
 }
 
-// adopt gives a condition the start that its meaning had, or now.
+// adopt gives a condition the first revision of an equivalent one in previous, or else this revision.
 func (f *ruleSet) adopt(c audience.Condition, previous *ruleSet) {
 	id := canonical(c) + f.values.identitySuffix(c)
 	start := f.revision
@@ -121,8 +119,8 @@ func references(c audience.Condition) []membership.AudienceKey {
 	return out
 }
 
-// evaluationOrder is repeatedly the smallest key whose references have all
-// been evaluated.
+// evaluationOrder sorts audiences topologically, always taking the smallest key whose references are
+// evaluated.
 func evaluationOrder(defs map[membership.AudienceKey]audience.Versioned) []membership.AudienceKey {
 	var waiting, order []membership.AudienceKey
 	for key := range defs {

@@ -11,8 +11,7 @@ import (
 // userKeyMax is the greatest length of a key, in bytes.
 const userKeyMax = 256
 
-// partitionOf is the partition that a key belongs to: 32-bit FNV-1a of the key
-// as it stands in a subject.
+// partitionOf returns a key's partition: the 32-bit FNV-1a hash of its subject token, modulo the count.
 func partitionOf(key membership.UserKey, partitions int) int {
 	hash := uint32(2166136261)
 	for _, b := range []byte(tokenOf(string(key))) {
@@ -21,8 +20,8 @@ func partitionOf(key membership.UserKey, partitions int) int {
 	return int(hash % uint32(partitions))
 }
 
-// tokenOf writes a key as a subject token: a character that a token cannot
-// hold, the percent sign, and what is no UTF-8, byte by byte in hexadecimal.
+// tokenOf encodes a key as a subject token. It percent-encodes characters that a token cannot hold, the
+// percent sign and invalid UTF-8.
 func tokenOf(key string) string {
 	var b strings.Builder
 	for key != "" {

@@ -2,8 +2,8 @@ package audit
 
 import "github.com/usher-audiences/usher/rules/audience"
 
-// descend follows names through objects. In a list it follows them in every row, and what
-// it finds makes one list.
+// descend follows a path through objects. In a list it follows the path in every row, and flattens the
+// results.
 func descend(v any, names []string) any {
 	if len(names) == 0 {
 		return v
@@ -72,7 +72,7 @@ func someHolds(v any, rows *audience.Rows, now int64) bool {
 	return holds(float64(n), &audience.Comparison{Operators: rows.Count}, now)
 }
 
-// canonicalRows writes the operand of some without its order.
+// canonicalRows returns the canonical form of the operand of some.
 func canonicalRows(rows *audience.Rows) string {
 	return text(canonicalMatch(&audience.Match{Where: rows.Where}, nil), canonicalOperators(rows.CountOperators(), nil))
 }

@@ -58,8 +58,7 @@ func inTime(c *audience.Sequence, chosen list, step *audience.Step, o int64) boo
 		(c.Within.Last == 0 || o-chosen[0].o < int64(c.Within.Last))
 }
 
-// fitsRefs says whether an event has what a step asks for by reference to the
-// steps before it.
+// fitsRefs reports whether an event satisfies a step's references to earlier steps.
 func fitsRefs(c *audience.Sequence, chosen list, m *audience.Match, e *entry) bool {
 	for _, w := range m.Where {
 		if !refers(&w) {
@@ -91,7 +90,7 @@ func (k *keyAudit) absence(c *audience.Sequence, chosen list, step *audience.Ste
 	})
 }
 
-// lasting asks whether what was complete at an instant is satisfied now.
+// lasting reports whether a match that completed at an instant still satisfies the sequence.
 func (k *keyAudit) lasting(c *audience.Sequence, complete int64) bool {
 	switch {
 	case k.now < complete:
@@ -137,8 +136,8 @@ func (k *keyAudit) sequenceStart(c *audience.Sequence) int64 {
 	return start - int64(c.Within.Last)
 }
 
-// sequenceInstants offers when time alone could complete the sequence or end
-// it, but for the end of a visit.
+// sequenceInstants offers the instants at which time alone could complete or end the sequence, except the end
+// of a session.
 func (k *keyAudit) sequenceInstants(c *audience.Sequence, consider func(int64)) {
 	last, wait := &c.Steps[len(c.Steps)-1], int64(0)
 	if last.Absent {

@@ -2,8 +2,7 @@ package audit
 
 import "strings"
 
-// trait is the value of the traits at a path. Pages are not believed at or below a
-// name that a server has set.
+// trait returns the trait at a path. Public values are ignored at or below a name that a server has set.
 func (h *history) trait(path string) any {
 	for name := range h.serverTraits {
 		if strings.HasPrefix(path+".", name+".") {

@@ -10,25 +10,23 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// source names the message from which a transfer follows, and which of those
-// that follow from it this one is.
+// source identifies a transfer: the message that caused it, and its order among that message's transfers.
 type source struct {
 	partition int
 	position  membership.Position
 }
 
-// head is what a transfer says of itself.
+// head is a transfer's header.
 type head struct {
 	to, from membership.UserKey
 	along    link
 	response bool
 }
 
-// responseKind is the second field of a transfer that is an answer.
+// responseKind is the second field of a transfer that is a response.
 const responseKind = 3
 
-// sourceOf reads from a transfer message where it came from, whose it is, and the link by
-// which it came. What is in it the auditor finds out by itself.
+// sourceOf decodes a transfer message's source and header. The auditor derives the content independently.
 func sourceOf(m *Message) (from source, h head, err error) {
 	d := msgpack.NewDecoder(bytes.NewReader(m.Payload))
 	d.UseLooseInterfaceDecoding(true)
@@ -56,8 +54,8 @@ func sourceOf(m *Message) (from source, h head, err error) {
 	}, h, err
 }
 
-// decodeHead reads the kind, the recipient, the giver, and instant and rank of the link:
-// fields 2 to 4, 6 and 7.
+// decodeHead reads the kind, the recipient, the sender, and the link's instant and rank: fields 2 to 4, 6 and
+// 7.
 func decodeHead(payload string) (h head, err error) {
 	d := msgpack.NewDecoder(strings.NewReader(payload))
 	_, err = d.DecodeArrayLen()

@@ -58,7 +58,7 @@ func (h *history) carriedTrait(path string, trustedOnly bool) any {
 	return read.trait(path)
 }
 
-// markUntrusted marks all of a past as brought by a public key's merge.
+// markUntrusted marks all entries of a history as brought by a public key's merge.
 func (p *linkedHistory) markUntrusted() {
 	one := func(e *entry) *entry {
 		marked := *e

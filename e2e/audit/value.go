@@ -36,9 +36,8 @@ func members(v any) []any {
 	return []any{v}
 }
 
-// holds says whether a value satisfies every operator of a comparison, at
-// now. One member must fit all that ask for something; what denies is the
-// opposite of its positive, over all members.
+// holds reports whether a value satisfies every operator of a comparison at now. One member must satisfy all
+// positive operators. A negative operator negates its positive form over all members.
 func holds(v any, c *audience.Comparison, now int64) bool {
 	var positive []audience.Operator
 	for _, op := range c.Operators {
@@ -76,8 +75,7 @@ func holds(v any, c *audience.Comparison, now int64) bool {
 	return len(positive) == 0 || someFits(v, positive, c.IgnoreCase, now)
 }
 
-// someFits says whether one member of a value fits all operators. Those that
-// are lists or objects fit nothing.
+// someFits reports whether one member of a value satisfies all operators. Lists and objects satisfy none.
 func someFits(v any, ops []audience.Operator, ci bool, now int64) bool {
 	return slices.ContainsFunc(members(v), func(member any) bool {
 		if _, isText := textOf(member); !isText {
@@ -92,8 +90,8 @@ func someFits(v any, ops []audience.Operator, ci bool, now int64) bool {
 	})
 }
 
-// fits is one positive operator on one value. The operand is what was written,
-// or the value referred to, of which the text counts.
+// fits applies one positive operator to one value. The operand is a literal, or a referenced value, which
+// counts as its text.
 func fits(v any, op audience.Operator, ci bool, now int64) bool {
 	if op.Version {
 		return fitsVersion(v, op)
@@ -145,7 +143,7 @@ func equal(v, operand any, ci bool) bool {
 	return isNumber && n == wanted
 }
 
-// ordered compares as numbers with what reads as a number, else as texts.
+// ordered compares numerically if the operand reads as a number, and else as text.
 func ordered(v any, op audience.Op, operand any, ci bool) bool {
 	limit, isNumber := number(operand)
 	if !isNumber {
@@ -272,12 +270,11 @@ func instant(s string) (time.Time, bool) {
 	return t.Add(time.Second), err == nil && utc.Hour() == 23 && utc.Minute() == 59
 }
 
-// rfc3339 is what an instant looks like once in upper case: [time.Parse] also
-// takes a one-digit hour, a comma before the fraction and an offset of a day.
+// rfc3339 matches an upper-cased instant. It is stricter than [time.Parse], which also accepts a one-digit
+// hour, a comma before the fraction and an offset of a day.
 var rfc3339 = regexp.MustCompile(`^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]([01]\d|2[0-3]):[0-5]\d)$`)
 
-// textOf is how a value is written; lists, objects and what is missing are
-// not.
+// textOf returns the text of a scalar. Lists, objects and missing values have none.
 func textOf(v any) (text string, isText bool) {
 	switch v := v.(type) {
 	case string:

@@ -9,12 +9,12 @@ import (
 // mergeTimeout is how long a key waits for the history of another id, in milliseconds.
 const mergeTimeout = 10_000
 
-// wait lasts from a sign-in until every link is answered, or until a deadline. No
-// audience is evaluated meanwhile.
+// wait lasts from a merge call until every link has its response, or until a deadline. No audience is
+// evaluated meanwhile.
 type wait struct {
 	until   int64
-	awaited []transfer // the answers, by from and at
-	owed    []transfer // answers that follow those
+	awaited []transfer // the responses, by from and at
+	owed    []transfer // responses to send once those have arrived
 	why     cause
 }
 
@@ -26,7 +26,7 @@ func (k *keyAudit) nextInstant() int64 {
 	return min(k.next(), k.wait.until)
 }
 
-// await has the key wait for the answer of another to the link of an instant.
+// await has the key wait for another's response to the link of an instant.
 func (k *keyAudit) await(from membership.UserKey, at int64) {
 	if k.backfill {
 		return
@@ -39,7 +39,7 @@ func (k *keyAudit) await(from membership.UserKey, at int64) {
 	}
 }
 
-// withhold postpones the answers among gifts while the key waits, and marks its pasts as
+// withhold postpones the responses among the transfers while the key waits, and marks its histories as
 // partial. Neither applies to a recipient that the key waits for.
 func (k *keyAudit) withhold(sent []transfer) (now []transfer) {
 	for _, g := range sent {
@@ -60,14 +60,14 @@ func (k *keyAudit) withhold(sent []transfer) (now []transfer) {
 	return now
 }
 
-// arrived stops waiting for an answer.
+// arrived stops waiting for a response.
 func (k *keyAudit) arrived(from membership.UserKey, at int64) {
 	if w := k.wait; w != nil {
 		w.awaited = slices.DeleteFunc(w.awaited, func(a transfer) bool { return a.from == from && a.at == at })
 	}
 }
 
-// takeResponse takes an answer. After the last it evaluates, and returns the answers owed.
+// takeResponse receives a response. After the last it evaluates, and returns the responses owed.
 func (k *keyAudit) takeResponse(from membership.UserKey, at int64) []transfer {
 	k.arrived(from, at)
 	w := k.wait
@@ -102,5 +102,5 @@ func (k *keyAudit) moveRecord(key membership.AudienceKey, why cause) {
 	}
 }
 
-// isResponse reports whether a gift only says that nothing more is on its way.
+// isResponse reports whether a transfer only says that nothing more follows.
 func (g *transfer) isResponse() bool { return g.link == nil && g.history == nil }

@@ -14,7 +14,7 @@ const (
 	yes
 )
 
-// oldEvent is the cause of a wait that an old event or sign-in began. No transition reports it.
+// oldEvent is the cause of a wait that an old event or merge began. No transition reports it.
 const oldEvent membership.Cause = "old"
 
 // attribution is an input that is not the user's own, until its evaluation has ended.

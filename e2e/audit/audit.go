@@ -117,7 +117,7 @@ type timeline struct {
 	upgrades    []Upgrade                                // still to come
 	sources     map[source]head                          // the transfers in this log
 	remoteLinks map[uint64]map[membership.UserKey][]link // by revision; see remoteLinksFor
-	late        map[membership.UserKey][]lateBackfill    // what was recalled, and came after the change
+	late        map[membership.UserKey][]lateBackfill    // backfills that arrived after their rule change
 	exprs       expressions
 	verdict     Verdict
 }

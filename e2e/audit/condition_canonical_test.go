@@ -8,9 +8,9 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// TestMeaningOfEmptyLists checks that operators on an empty list have different canonical forms, although
+// TestCanonicalEmptyLists checks that operators on an empty list have different canonical forms, although
 // some of them are equivalent for one value.
-func TestMeaningOfEmptyLists(t *testing.T) {
+func TestCanonicalEmptyLists(t *testing.T) {
 	seen := make(map[string]audience.Op)
 	for _, op := range []audience.Op{audience.OpIn, audience.OpNotIn, audience.OpIncludesAll} {
 		trait := &audience.Trait{Comparison: audience.Comparison{Path: "x", Operators: []audience.Operator{{Op: op, Operand: []any{}}}}}
@@ -21,9 +21,9 @@ func TestMeaningOfEmptyLists(t *testing.T) {
 	}
 }
 
-// TestMeaningIsThatOfTheLanguage checks that the auditor and package audience agree on which conditions are
+// TestCanonicalAgreesWithParser checks that the auditor and package audience agree on which conditions are
 // equivalent, because equivalent conditions keep their state in an edit.
-func TestMeaningIsThatOfTheLanguage(t *testing.T) {
+func TestCanonicalAgreesWithParser(t *testing.T) {
 	byMeaning, byText := make(map[string]string), make(map[string]string)
 	for _, when := range []string{
 		"{trait: p, eq: a}", "{trait: p, in: [a]}", "{trait: p, includes: a}", "{trait: p, includes_any: [a]}", "{trait: p, includes_all: [a]}",

@@ -30,7 +30,7 @@ func compileExpressions(revisions map[uint64][]audience.Versioned) (expressions,
 						err = fmt.Errorf("audience %s: %q: %w", d.Audience, a.Formula, failed)
 					}
 				}
-				for _, m := range selections(c) {
+				for _, m := range matchesOf(c) {
 					if failed := all.compile(env, m.CEL); failed != nil {
 						err = fmt.Errorf("audience %s: %q: %w", d.Audience, m.CEL, failed)
 					}
@@ -52,25 +52,6 @@ func (x expressions) compile(env *cel.Env, text string) error {
 	program, err := env.Program(checked, cel.CostLimit(audience.CELCostMax))
 	x[text] = program
 	return err
-}
-
-// selections are the matches of one condition.
-func selections(c audience.Condition) []*audience.Match {
-	var out []*audience.Match
-	switch c := c.(type) {
-	case *audience.Count:
-		out = append(out, &c.Match, c.Since)
-	case *audience.Aggregate:
-		out = append(out, &c.Match, c.Since)
-	case *audience.Sequence:
-		for i := range c.Steps {
-			out = append(out, &c.Steps[i].Match)
-		}
-	}
-	if n := len(out); n > 0 && out[n-1] == nil { // without since
-		out = out[:n-1]
-	}
-	return out
 }
 
 // evalCEL reports whether an expression is true for an event, and caches the result.

@@ -9,9 +9,11 @@ import (
 	"io"
 	"math"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/vmihailenco/msgpack/v5"
 
@@ -352,4 +354,73 @@ func revisionOf(m *Message) (revision uint64, keep, defined int64, err error) {
 		return 0, 0, 0, fmt.Errorf("rules message %d: %w", m.Seq, err)
 	}
 	return doc.Revision, doc.Keep, doc.Defined, nil
+}
+
+// urlPath captures the path of a relative URL, or that of an absolute one
+// without its first slash.
+var urlPath = regexp.MustCompile(`^(?:/([^?#]*)|[^?#]*?://[^/?#]*/?([^?#]*))`)
+
+// pagePath returns the first path that one of the objects has, in its path or in
+// its url. It is the name of a page call without one.
+func pagePath(objects ...any) string {
+	for _, object := range objects {
+		page, _ := object.(map[string]any)
+		if path, _ := page["path"].(string); strings.HasPrefix(path, "/") {
+			return path
+		}
+		url, _ := page["url"].(string)
+		if m := urlPath.FindStringSubmatch(url); m != nil {
+			return "/" + m[1] + m[2]
+		}
+	}
+	return ""
+}
+
+// userKeyMax is the greatest length of a key, in bytes.
+const userKeyMax = 256
+
+// partitionOf returns a key's partition: the 32-bit FNV-1a hash of its subject token, modulo the count.
+func partitionOf(key membership.UserKey, partitions int) int {
+	hash := uint32(2166136261)
+	for _, b := range []byte(tokenOf(string(key))) {
+		hash = (hash ^ uint32(b)) * 16777619
+	}
+	return int(hash % uint32(partitions))
+}
+
+// tokenOf encodes a key as a subject token. It percent-encodes characters that a token cannot hold, the
+// percent sign and invalid UTF-8.
+func tokenOf(key string) string {
+	var b strings.Builder
+	for key != "" {
+		r, size := utf8.DecodeRuneInString(key)
+		invalid := r == utf8.RuneError && size == 1
+		if invalid || r < ' ' || r == 0x7f || strings.ContainsRune(" .*>%", r) {
+			fmt.Fprintf(&b, "%%%02X", key[0])
+		} else {
+			b.WriteString(key[:size])
+		}
+		key = key[size:]
+	}
+	return b.String()
+}
+
+// admit applies the placeholder ids of the active revision to a message.
+func (tl *timeline) admit(b *body) error {
+	list, changed := tl.cfg.Placeholders[tl.ruleSets[len(tl.ruleSets)-1].revision]
+	if !changed {
+		list = membership.Placeholders{}.IDs() // data, not evaluation
+	}
+	listed := func(id string) bool {
+		return slices.ContainsFunc(list, func(entry string) bool { return strings.EqualFold(entry, strings.TrimSpace(id)) })
+	}
+	if listed(string(b.key)) {
+		return rejection(membership.ReasonPlaceholder)
+	}
+	for _, id := range []*string{&b.anonymousID, &b.previousID} {
+		if listed(*id) {
+			*id = ""
+		}
+	}
+	return nil
 }

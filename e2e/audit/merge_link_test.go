@@ -7,9 +7,9 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// TestPassedOnInPart has a key forward a history to two others. The first part is optional, because its trait
+// TestForwardedInParts has a key forward a history to two others. The first part is optional, because its trait
 // was set again before the history was sent.
-func TestPassedOnInPart(t *testing.T) {
+func TestForwardedInParts(t *testing.T) {
 	update := func(o int64) *entry {
 		return &entry{body: &body{update: true, traits: map[string]any{"plan": "pro"}}, o: o, at: o}
 	}
@@ -31,9 +31,9 @@ func TestPassedOnInPart(t *testing.T) {
 	}
 }
 
-// TestLateUpdateOfNothing sends a late trait update of a guest who became ada, who was then renamed twice. It
+// TestLateEmptyUpdate sends a late trait update of a guest who became ada, who was then renamed twice. It
 // belongs to ada's owner at its event time or, if it sets no trait, at the time of the guest's merge.
-func TestLateUpdateOfNothing(t *testing.T) {
+func TestLateEmptyUpdate(t *testing.T) {
 	for want, traits := range map[membership.UserKey]map[string]any{"bob": {"plan": "pro"}, "cai": {}} {
 		guest, ada := newKeyAudit("guest", &Config{}, newRuleSet(nil, 0, 0, 0, nil)), newKeyAudit("ada", &Config{}, newRuleSet(nil, 0, 0, 0, nil))
 		guest.links = []link{{to: "ada", at: 20, rank: 20}}
@@ -48,8 +48,8 @@ func TestLateUpdateOfNothing(t *testing.T) {
 	}
 }
 
-// TestStoredForSomebodyElse looks up a transfer whose position holds one for another key.
-func TestStoredForSomebodyElse(t *testing.T) {
+// TestStoredForAnotherKey looks up a transfer whose position holds one for another key.
+func TestStoredForAnotherKey(t *testing.T) {
 	from := source{position: membership.Position{At: 1, Seq: 1}}
 	f := identityGroup{logs: []*timeline{{sources: map[source]head{from: {to: "bob", response: true}}}}}
 	if f.stored(&transfer{to: "ada"}, from) || !f.stored(&transfer{to: "bob"}, from) {
@@ -57,9 +57,9 @@ func TestStoredForSomebodyElse(t *testing.T) {
 	}
 }
 
-// TestSlightBeforeSure sends an optional transfer and then a required one. If only one is stored, it is the
+// TestOptionalBeforeRequired sends an optional transfer and then a required one. If only one is stored, it is the
 // second.
-func TestSlightBeforeSure(t *testing.T) {
+func TestOptionalBeforeRequired(t *testing.T) {
 	from := source{position: membership.Position{At: 1, Seq: 1}}
 	for stored, want := range map[int]bool{1: false, 2: true} {
 		f := identityGroup{inFlight: make(map[source]transfer), logs: []*timeline{{sources: make(map[source]head)}}}
@@ -75,9 +75,9 @@ func TestSlightBeforeSure(t *testing.T) {
 	}
 }
 
-// TestRepetitionGiven backfills a condition with a duplicate of a transferred event. The duplicate follows
+// TestDuplicateTransferred backfills a condition with a duplicate of a transferred event. The duplicate follows
 // the next link.
-func TestRepetitionGiven(t *testing.T) {
+func TestDuplicateTransferred(t *testing.T) {
 	again := &entry{body: &body{}, o: 5, at: 5}
 	k := newKeyAudit("browser", &Config{}, newRuleSet(nil, 0, 0, 0, nil))
 	k.backfilled["cart"] = list{again}
@@ -93,9 +93,9 @@ func TestRepetitionGiven(t *testing.T) {
 	}
 }
 
-// TestGivenAcrossAChange changes the definitions while a history is in transit, so that no condition retains
+// TestRuleChangeInTransit changes the definitions while a history is in transit, so that no condition retains
 // any of it. The memberships are certain unless a part of it is forwarded.
-func TestGivenAcrossAChange(t *testing.T) {
+func TestRuleChangeInTransit(t *testing.T) {
 	everyone := &audience.Definition{Audience: "all", When: &audience.Bucket{Percent: 100}}
 	defs := []audience.Versioned{{Version: 1, Definition: everyone}}
 	silent := &entry{body: &body{}, o: 1, at: 3_600_001} // too late for a session
@@ -142,8 +142,8 @@ func TestLateAcrossAnEdit(t *testing.T) {
 	}
 }
 
-// TestCameBackOnTheWay deletes and restores a condition while a history with its state is in transit.
-func TestCameBackOnTheWay(t *testing.T) {
+// TestRestoredInTransit deletes and restores a condition while a history with its state is in transit.
+func TestRestoredInTransit(t *testing.T) {
 	bucket := &audience.Bucket{Percent: 100}
 	defs := []audience.Versioned{{Version: 1, Definition: &audience.Definition{Audience: "all", When: bucket}}}
 	for since, want := range map[uint64]bool{1: true, 3: false} {
@@ -214,9 +214,9 @@ func TestHoldForIsNew(t *testing.T) {
 	}
 }
 
-// TestDeletedOnTheWay forwards a history through a key for which two audiences are deleted, to one for which
+// TestDeletedInTransit forwards a history through a key for which two audiences are deleted, to one for which
 // they exist again. Their progress counts only if they were never deleted.
-func TestDeletedOnTheWay(t *testing.T) {
+func TestDeletedInTransit(t *testing.T) {
 	const minute = 60_000
 	held := &audience.Held{Of: &audience.Bucket{Percent: 100}, For: minute}
 	defs := []audience.Versioned{
@@ -246,8 +246,8 @@ func TestDeletedOnTheWay(t *testing.T) {
 	}
 }
 
-// TestDoubtfulMembership transfers an uncertain membership, which makes the recipient's uncertain.
-func TestDoubtfulMembership(t *testing.T) {
+// TestUncertainMembership transfers an uncertain membership, which makes the recipient's uncertain.
+func TestUncertainMembership(t *testing.T) {
 	cart := &audience.Definition{Audience: "cart", When: &audience.Bucket{Percent: 100}}
 	for _, doubtful := range []bool{false, true} {
 		k := newKeyAudit("ada", &Config{}, newRuleSet(nil, 0, 0, 0, []audience.Versioned{{Version: 1, Definition: cart}}))
@@ -264,9 +264,9 @@ func TestDoubtfulMembership(t *testing.T) {
 	}
 }
 
-// TestVisitReachesBack joins two keys' sessions into one that is longer than events outside sessions are
+// TestSessionReachesBack joins two keys' sessions into one that is longer than events outside sessions are
 // retained, so that it may include dropped events.
-func TestVisitReachesBack(t *testing.T) {
+func TestSessionReachesBack(t *testing.T) {
 	const minute, late = 60_000, 1600
 	k := newKeyAudit("ada", &Config{}, newRuleSet(nil, 0, 0, 0, nil))
 	k.insert(&entry{body: &body{}, o: 100 * minute, at: 155 * minute}) // too late for a session
@@ -287,9 +287,9 @@ func TestVisitReachesBack(t *testing.T) {
 	}
 }
 
-// TestVisitInThreeParts has a key forward one session to three others. The middle part is optional, because
+// TestSessionInThreeParts has a key forward one session to three others. The middle part is optional, because
 // the engine retains only a session's start and end.
-func TestVisitInThreeParts(t *testing.T) {
+func TestSessionInThreeParts(t *testing.T) {
 	k := newKeyAudit("guest", &Config{}, newRuleSet(nil, 0, 0, 0, nil))
 	var visit list
 	for i, user := range []membership.UserKey{"ada", "bob", "cai"} {
@@ -303,9 +303,9 @@ func TestVisitInThreeParts(t *testing.T) {
 	}
 }
 
-// TestSequenceNeedsItsVisit checks that dividing a session, which makes its start uncertain, also makes a
+// TestSequenceNeedsItsSession checks that dividing a session, which makes its start uncertain, also makes a
 // sequence uncertain that lies within a session or ends with one.
-func TestSequenceNeedsItsVisit(t *testing.T) {
+func TestSequenceNeedsItsSession(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		within audience.Window

@@ -14,19 +14,19 @@ import (
 	"github.com/usher-audiences/usher/rules"
 )
 
-// apart has the keys of a case live in several partitions. What they give each
+// partitioned has the keys of a case live in several partitions. What they give each
 // other takes a while, as many messages as a draw from where it comes from says.
-type apart struct {
+type partitioned struct {
 	seed  uint64
 	logs  [partitions][]audit.Message
-	reads [partitions]*direct
-	ways  [partitions][partitions][]given // from, to
-	gave  [partitions]int                 // how much of direct.gave is on its way
-	next  int                             // the message of the case that comes next
+	reads [partitions]*driver
+	ways  [partitions][partitions][]inTransit // from, to
+	gave  [partitions]int                     // how much of direct.gave is on its way
+	next  int                                 // the message of the case that comes next
 }
 
-// given is a transfer under way.
-type given struct {
+// inTransit is a transfer under way.
+type inTransit struct {
 	payload []byte
 	before  int // the message of the case before which it arrives
 }
@@ -44,7 +44,7 @@ func TestTwinApart(t *testing.T) {
 	judged, certain, failed := 0, 0, 0
 	for seed := first; seed < last && failed < 5; seed++ {
 		c := drawTwin(uint64(seed), drawn())
-		v, err := c.judgeApart(uint64(seed))
+		v, err := c.comparePartitioned(uint64(seed))
 		judged, certain = judged+v.stored, certain+v.certain
 		if err == nil && len(v.diffs) == 0 {
 			continue
@@ -53,10 +53,10 @@ func TestTwinApart(t *testing.T) {
 		t.Errorf("case %d: %v\n%s", seed, err, lines(v.diffs))
 		if testing.Verbose() && *caseFlag >= 0 {
 			small := c.shrunk(func(c *twinCase) bool {
-				v, err := c.judgeApart(uint64(seed))
+				v, err := c.comparePartitioned(uint64(seed))
 				return err == nil && len(v.diffs) > 0
 			})
-			v, _ := small.judgeApart(uint64(seed))
+			v, _ := small.comparePartitioned(uint64(seed))
 			t.Logf("and as little of it as still differs:\n%s%s", small, lines(v.diffs))
 		}
 	}
@@ -66,33 +66,33 @@ func TestTwinApart(t *testing.T) {
 	}
 }
 
-// apartVerdict is how a case ended.
-type apartVerdict struct {
+// partitionedResult is how a case ended.
+type partitionedResult struct {
 	diffs           []audit.Difference
 	stored, certain int // transitions
 }
 
-// judgeApart is judge with the keys in several partitions.
-func (c *twinCase) judgeApart(seed uint64) (apartVerdict, error) {
-	a := &apart{seed: seed}
+// comparePartitioned is judge with the keys in several partitions.
+func (c *twinCase) comparePartitioned(seed uint64) (partitionedResult, error) {
+	a := &partitioned{seed: seed}
 	for p := range partitions {
-		d, err := newDirect(nil, session.Config{NoActivity: generate.NoActivity()}, c.revisions)
+		d, err := newDriver(nil, session.Config{NoActivity: generate.NoActivity()}, c.revisions)
 		if err != nil {
-			return apartVerdict{}, err
+			return partitionedResult{}, err
 		}
 		d.partition, d.logged = p, true
 		a.reads[p] = d
 	}
 	for i := range c.log {
 		if err := a.add(&c.log[i], c.applied[c.log[i].Seq]); err != nil {
-			return apartVerdict{}, err
+			return partitionedResult{}, err
 		}
 	}
 	return a.compare(c)
 }
 
 // add appends a message to the log of its key, or to all.
-func (a *apart) add(m *audit.Message, revision uint64) error {
+func (a *partitioned) add(m *audit.Message, revision uint64) error {
 	a.next++
 	if err := a.arrive(m.Time); err != nil {
 		return err
@@ -120,35 +120,35 @@ func (a *apart) add(m *audit.Message, revision uint64) error {
 
 // recall puts into the logs what keys did before they signed in, for the change of rules
 // that comes next.
-func (a *apart) recall(m *audit.Message, revision uint64) {
+func (a *partitioned) recall(m *audit.Message, revision uint64) {
 	for p, d := range a.reads {
-		if d.recalled = nil; revision <= d.revision {
+		if d.remote = nil; revision <= d.revision {
 			continue
 		}
 		d.backfills(rules.Input{Kind: rules.RulesInput, At: max(d.at, m.Time/millisecond), Seq: m.Seq}, d.sets[revision])
-		for _, g := range d.recalled {
+		for _, g := range d.remote {
 			x := &partition.Transfer{Sender: p, Position: partition.RecallPosition(revision, g.Span), Payload: g.Payload}
 			q := partitionOf(string(g.To))
 			own := a.append(q, audit.Message{Time: m.Time, Kind: subject.KindTransfers, Payload: partition.EncodeTransfer(x)})
 			to := a.reads[q]
 			to.at = max(to.at, own.Time/millisecond)
 			in := rules.Input{Kind: rules.TransferInput, At: to.at, Seq: own.Seq}
-			to.past = append(to.past, pastInput{key: g.To, input: in, recalled: x})
+			to.inputs = append(to.inputs, loggedInput{key: g.To, input: in, remote: x})
 		}
 	}
 }
 
-func (a *apart) append(p int, m audit.Message) *audit.Message {
+func (a *partitioned) append(p int, m audit.Message) *audit.Message {
 	m.Seq = uint64(len(a.logs[p]) + 1)
 	a.logs[p] = append(a.logs[p], m)
 	return &a.logs[p][m.Seq-1]
 }
 
 // depart sends off what keys of p gave others.
-func (a *apart) depart(p int) {
+func (a *partitioned) depart(p int) {
 	d := a.reads[p]
-	for ; a.gave[p] < len(d.gave); a.gave[p]++ {
-		g := d.gave[a.gave[p]]
+	for ; a.gave[p] < len(d.sent); a.gave[p]++ {
+		g := d.sent[a.gave[p]]
 		q := partitionOf(string(g.to))
 		way := &a.ways[p][q]
 		before := a.next + 1 + generate.New(a.seed, g.position.Seq).IntN(arrivalMax)
@@ -156,12 +156,12 @@ func (a *apart) depart(p int) {
 			before = max(before, (*way)[n-1].before)
 		}
 		payload := partition.EncodeTransfer(&partition.Transfer{Sender: p, Position: g.position, Payload: g.payload})
-		*way = append(*way, given{payload, before})
+		*way = append(*way, inTransit{payload, before})
 	}
 }
 
 // arrive stores the transfers whose time has come.
-func (a *apart) arrive(now int64) error {
+func (a *partitioned) arrive(now int64) error {
 	for again := true; again; {
 		again = false
 		for p := range partitions {
@@ -181,7 +181,7 @@ func (a *apart) arrive(now int64) error {
 	return nil
 }
 
-func (a *apart) take(p int, m *audit.Message) error {
+func (a *partitioned) take(p int, m *audit.Message) error {
 	d := a.reads[p]
 	d.at = max(d.at, m.Time/millisecond)
 	x, err := partition.DecodeTransfer(m.Payload)
@@ -198,12 +198,12 @@ func (a *apart) take(p int, m *audit.Message) error {
 }
 
 // compare has the auditor judge all logs.
-func (a *apart) compare(c *twinCase) (apartVerdict, error) {
+func (a *partitioned) compare(c *twinCase) (partitionedResult, error) {
 	last := c.log[len(c.log)-1].Time
 	for range 20 {
 		a.next += arrivalMax
 		if err := a.arrive(last); err != nil {
-			return apartVerdict{}, err
+			return partitionedResult{}, err
 		}
 	}
 	cfgs, logs := make([]audit.Config, partitions), make([]iter.Seq[audit.Message], partitions)
@@ -213,9 +213,9 @@ func (a *apart) compare(c *twinCase) (apartVerdict, error) {
 	}
 	verdicts, err := audit.Installation(cfgs, logs)
 	if err != nil {
-		return apartVerdict{}, err
+		return partitionedResult{}, err
 	}
-	v := apartVerdict{diffs: verdicts[0].Transfers}
+	v := partitionedResult{diffs: verdicts[0].Transfers}
 	for p := range partitions {
 		certain, kept := verdicts[p].Certain(a.reads[p].transitions)
 		v.diffs = append(v.diffs, audit.Compare(certain, kept)...)

@@ -12,17 +12,17 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// auditing is what the auditor is told of a partition.
-func (w *world) auditing(p int, log []partition.Message) audit.Config {
+// auditConfig is what the auditor is told of a partition.
+func (w *world) auditConfig(p int, log []partition.Message) audit.Config {
 	panicked := make(map[uint64]bool)
 	for i := range log {
 		panicked[log[i].Seq] = bytes.Contains(log[i].Payload, []byte(generate.PanicPrefix))
 	}
 	return audit.Config{
 		Partition: p, Partitions: partitions, Revisions: w.bus.Definitions(), Upgrades: w.upgrades(p),
-		Forget: w.sessions().Forget, NoActivity: w.sessions().NoActivity,
+		Forget: w.userConfig().Forget, NoActivity: w.userConfig().NoActivity,
 		ForgetAnonymous: w.retentions(), Expired: w.expired,
-		Knew:     func(key membership.UserKey, seq uint64) bool { return w.knew[stepped{logPlace{p, seq}, key}] },
+		Knew:     func(key membership.UserKey, seq uint64) bool { return w.hadState[stepID{logPlace{p, seq}, key}] },
 		Panicked: func(seq uint64) bool { return panicked[seq] },
 	}
 }
@@ -37,8 +37,8 @@ func (w *world) audited() bool { return w.cfg.SignIns && w.cfg.Seed%2 == 1 }
 func (w *world) auditAll(stored [][]membership.Published) ([]audit.Difference, error) {
 	cfgs, logs := make([]audit.Config, partitions), make([]iter.Seq[audit.Message], partitions)
 	for p := range partitions {
-		log := w.whole(p)
-		cfgs[p], logs[p] = w.auditing(p, log), read(log)
+		log := w.fullLog(p)
+		cfgs[p], logs[p] = w.auditConfig(p, log), read(log)
 	}
 	verdicts, err := audit.Installation(cfgs, logs)
 	if err != nil {
@@ -61,7 +61,7 @@ func (w *world) takenOnce(p int, log []partition.Message) []partition.Message {
 	out := slices.Clone(log)
 	last := make(map[int]membership.Position)
 	for i := range out {
-		original, erased := w.gone[logPlace{p, out[i].Seq}]
+		original, erased := w.removed[logPlace{p, out[i].Seq}]
 		if !erased {
 			original = out[i]
 		}

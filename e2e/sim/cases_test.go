@@ -37,10 +37,10 @@ func TestCases(t *testing.T) {
 			}
 			var got []string
 			for _, e := range verdict.Transitions {
-				got = append(got, said(&e.Published))
+				got = append(got, summary(&e.Published))
 			}
-			demandLines(t, "the auditor", got, want)
-			d, err := newDirect(nil, session.Config{}, c.revisions)
+			checkLines(t, "the auditor", got, want)
+			d, err := newDriver(nil, session.Config{}, c.revisions)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -51,18 +51,18 @@ func TestCases(t *testing.T) {
 			}
 			got = nil
 			for i := range d.transitions {
-				got = append(got, said(&d.transitions[i]))
+				got = append(got, summary(&d.transitions[i]))
 			}
-			demandLines(t, "the sessions", got, want)
+			checkLines(t, "the sessions", got, want)
 		})
 	}
 }
 
-func said(p *membership.Published) string {
+func summary(p *membership.Published) string {
 	return fmt.Sprintf("%s %s %d %s %s", p.Key, p.Audience, p.N, p.Kind, membership.FormatTime(p.Position.At))
 }
 
-func demandLines(t *testing.T, who string, got, want []string) {
+func checkLines(t *testing.T, who string, got, want []string) {
 	t.Helper()
 	slices.Sort(got)
 	if !slices.Equal(got, want) {

@@ -52,11 +52,11 @@ const (
 // milliseconds.
 const start int64 = 1_789_896_600_000
 
-// keep is how long the logs promise to keep their messages: longer than most
+// logRetention is how long the logs promise to keep their messages: longer than most
 // backfills ask for, and shorter than some.
-const keep audience.Millis = 25 * 60 * 1000
+const logRetention audience.Millis = 25 * 60 * 1000
 
-// forget is how long a key may be silent before it is forgotten.
-const forget audience.Millis = 2 * 60 * 60 * 1000
+// idleRetention is how long a key may be silent before it is forgotten.
+const idleRetention audience.Millis = 2 * 60 * 60 * 1000
 
 const millisecond = 1_000_000 // in nanoseconds

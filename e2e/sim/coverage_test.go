@@ -47,15 +47,15 @@ func (v *coverage) add(c *twinCase, expected []audit.Expected) {
 
 func (v *coverage) table() string { return table(v.kinds) }
 
-// demand fails a run that left something out. A short one is asked only for
+// check fails a run that left something out. A short one is asked only for
 // enough transitions.
-func (v *coverage) demand(t *testing.T, cases int) {
+func (v *coverage) check(t *testing.T, cases int) {
 	t.Helper()
 	if v.transitions < cases || v.byTime < cases/4 {
 		t.Errorf("%d transitions, %d of them by time: too few to tell anything", v.transitions, v.byTime)
 	}
 	if cases >= coverageMin {
-		demand(t, "case with a transition", v.kinds, twinKinds())
+		checkCovered(t, "case with a transition", v.kinds, twinKinds())
 	}
 }
 

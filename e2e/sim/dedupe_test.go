@@ -31,7 +31,7 @@ func TestMessageIDsRemembered(t *testing.T) {
 		}
 		defs := []audience.Versioned{{Definition: &audience.Definition{Audience: "fans", When: enough}, Version: 1}}
 		c := twinCase{revisions: map[uint64][]audience.Versioned{1: defs}, log: log, applied: map[uint64]uint64{1: 1}}
-		diffs, verdict, err := c.judge(1)
+		diffs, verdict, err := c.compare(1)
 		if err != nil || len(diffs) > 0 {
 			t.Errorf("after %d others: %v\n%s", others, err, lines(diffs))
 		}

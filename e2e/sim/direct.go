@@ -14,40 +14,40 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// gift is a transfer: from one key to another.
-type gift struct {
+// sentTransfer is a transfer: from one key to another.
+type sentTransfer struct {
 	from, to membership.UserKey
 	position membership.Position
 	payload  []byte
 }
 
-// direct feeds a log to sessions without anything between: no machine, no
+// driver feeds a log to sessions without anything between: no machine, no
 // bus. It is what the sessions alone make of the log.
-type direct struct {
-	source   *generate.Source
-	cfg      session.Config
-	sets     map[uint64]*rules.RuleSet
-	current  *rules.RuleSet
-	revision uint64
-	at       int64
-	scratch  *rules.Evaluator
-	sessions map[membership.UserKey]*session.Session
-	keys     []membership.UserKey
-	past     []pastInput // all events and trait updates, for a backfill
-	counts   map[string]uint64
-	replays  int // changes of rules that replayed something
-	heard    []delivery
+type driver struct {
+	source     *generate.Source
+	cfg        session.Config
+	sets       map[uint64]*rules.RuleSet
+	current    *rules.RuleSet
+	revision   uint64
+	at         int64
+	scratch    *rules.Evaluator
+	sessions   map[membership.UserKey]*session.Session
+	keys       []membership.UserKey
+	inputs     []loggedInput // all events and trait updates, for a backfill
+	counts     map[string]uint64
+	replays    int // changes of rules that replayed something
+	deliveries []delivery
 	// transfers says that what follows from a message stands behind it in the log.
 	transfers bool
 	// logged says that the log has the transfers themselves: what keys give is
 	// written down in gave.
 	logged    bool
-	givenAt   int64 // log time at which the transfer at hand was given, there
-	gave      []gift
-	recalled  []recalled // by changes of rules, for the logs of others
+	sentAt    int64 // log time at which the transfer at hand was given, there
+	sent      []sentTransfer
+	remote    []remoteBackfill // by changes of rules, for the logs of others
 	partition int
 	rules     []byte                  // the message that changes them, nil if nothing limits how far back the log is read
-	given     []rules.EncodedTransfer // that no key has taken yet
+	pending   []rules.EncodedTransfer // that no key has taken yet
 	order     int                     // of the next transition that follows from the message at hand
 
 	transitions []membership.Published
@@ -62,21 +62,21 @@ type delivery struct {
 	transitions []membership.Transition
 }
 
-// newDirect returns one with the revisions compiled. Source decides when a
+// newDriver returns one with the revisions compiled. Source decides when a
 // session is encoded and decoded again, and when it gets a tick first; without
 // one it never is.
-func newDirect(source *generate.Source, cfg session.Config, revisions map[uint64][]audience.Versioned) (*direct, error) {
+func newDriver(source *generate.Source, cfg session.Config, revisions map[uint64][]audience.Versioned) (*driver, error) {
 	sets, err := compileAll(revisions)
 	if err != nil {
 		return nil, err
 	}
-	return newDirectOf(source, cfg, sets), nil
+	return newDriverOf(source, cfg, sets), nil
 }
 
-// newDirectOf is newDirect with what [compileAll] returned, which may serve
+// newDriverOf is newDirect with what [compileAll] returned, which may serve
 // several.
-func newDirectOf(source *generate.Source, cfg session.Config, sets map[uint64]*rules.RuleSet) *direct {
-	return &direct{
+func newDriverOf(source *generate.Source, cfg session.Config, sets map[uint64]*rules.RuleSet) *driver {
+	return &driver{
 		source: source, cfg: cfg, sets: sets, current: sets[0], scratch: rules.NewEvaluator(),
 		sessions: make(map[membership.UserKey]*session.Session), counts: make(map[string]uint64),
 	}
@@ -96,14 +96,14 @@ func compileAll(revisions map[uint64][]audience.Versioned) (map[uint64]*rules.Ru
 }
 
 // read applies one message of the log, and what follows from it.
-func (d *direct) read(m *audit.Message, revision uint64) error {
+func (d *driver) read(m *audit.Message, revision uint64) error {
 	if err := d.apply(m, revision); err != nil {
 		return err
 	}
-	return d.hand(m)
+	return d.deliverPending(m)
 }
 
-func (d *direct) apply(m *audit.Message, revision uint64) error {
+func (d *driver) apply(m *audit.Message, revision uint64) error {
 	stored := partition.Message{Kind: m.Kind, Time: m.Time, Payload: m.Payload}
 	d.at = partition.LogTime(d.at, &stored)
 	in := rules.Input{At: d.at, Seq: m.Seq, Partition: d.partition}
@@ -119,7 +119,7 @@ func (d *direct) apply(m *audit.Message, revision uint64) error {
 		}
 		u.Timestamp = partition.Occurred(u.Timestamp, d.at, &stored)
 		in.Kind, in.Traits = rules.TraitsInput, u
-		d.past = append(d.past, pastInput{key: u.Key, input: in})
+		d.inputs = append(d.inputs, loggedInput{key: u.Key, input: in})
 		return d.step(u.Key, in)
 	default:
 		e, err := d.current.DecodeEvent(m.Payload, m.Encoding)
@@ -128,22 +128,22 @@ func (d *direct) apply(m *audit.Message, revision uint64) error {
 		}
 		e.Timestamp = partition.Occurred(e.Timestamp, d.at, &stored)
 		in.Kind, in.Event = rules.EventInput, e
-		if planted(in) {
+		if panicInjected(in) {
 			in.Event = nil
 		}
-		d.past = append(d.past, pastInput{key: e.Key, input: in})
+		d.inputs = append(d.inputs, loggedInput{key: e.Key, input: in})
 		return d.step(e.Key, in)
 	}
 }
 
-func (d *direct) change(in rules.Input, revision uint64) error {
-	read := pastInput{input: in, change: revision}
+func (d *driver) change(in rules.Input, revision uint64) error {
+	read := loggedInput{input: in, change: revision}
 	if revision <= d.revision {
-		d.past = append(d.past, read)
+		d.inputs = append(d.inputs, read)
 		return nil
 	}
 	backfills := d.backfills(in, d.sets[revision])
-	d.past = append(d.past, read)
+	d.inputs = append(d.inputs, read)
 	d.revision, d.current = revision, d.sets[revision]
 	in.Kind, in.Rules = rules.RulesInput, d.current
 	for _, key := range d.keys {
@@ -158,7 +158,7 @@ func (d *direct) change(in rules.Input, revision uint64) error {
 }
 
 // tick lets time pass for every key that has a deadline.
-func (d *direct) tick(seq uint64) error {
+func (d *driver) tick(seq uint64) error {
 	for _, key := range d.keys {
 		if d.sessions[key].Next() > d.at {
 			continue
@@ -170,7 +170,7 @@ func (d *direct) tick(seq uint64) error {
 	return nil
 }
 
-func (d *direct) reject(seq uint64, err error) error {
+func (d *driver) reject(seq uint64, err error) error {
 	var r *membership.Rejection
 	if !errors.As(err, &r) {
 		return fmt.Errorf("message %d: %w", seq, err)
@@ -181,7 +181,7 @@ func (d *direct) reject(seq uint64, err error) error {
 
 // step applies an input to a key's session, which is now and then stored and
 // loaded again before it.
-func (d *direct) step(key membership.UserKey, in rules.Input) error {
+func (d *driver) step(key membership.UserKey, in rules.Input) error {
 	if in.Kind == rules.TransferInput && !in.Transfer.Recalled && (d.logged || in.Transfer.Kind == rules.LinkTransfer) {
 		head, err := rules.DecodeHead(d.current.AppendTransfer(nil, in.Transfer))
 		if err != nil {
@@ -189,7 +189,7 @@ func (d *direct) step(key membership.UserKey, in rules.Input) error {
 		}
 		came := in
 		came.Transfer = head
-		d.past = append(d.past, pastInput{key: key, input: came, given: d.givenAt})
+		d.inputs = append(d.inputs, loggedInput{key: key, input: came, sentAt: d.sentAt})
 	}
 	s := d.sessions[key]
 	if s == nil {
@@ -204,14 +204,14 @@ func (d *direct) step(key membership.UserKey, in rules.Input) error {
 		s, d.sessions[key] = loaded, loaded
 	}
 	if d.source != nil && in.Kind != rules.TickInput && s.Next() <= in.At && d.source.IntN(2) == 0 {
-		if err := d.give(s, rules.Input{Kind: rules.TickInput, At: in.At, Seq: in.Seq - 1}); err != nil {
+		if err := d.deliver(s, rules.Input{Kind: rules.TickInput, At: in.At, Seq: in.Seq - 1}); err != nil {
 			return err
 		}
 	}
-	return d.give(s, in)
+	return d.deliver(s, in)
 }
 
-func (d *direct) give(s *session.Session, in rules.Input) error {
+func (d *driver) deliver(s *session.Session, in rules.Input) error {
 	out, err := s.Step(d.scratch, in)
 	if r := (*membership.Rejection)(nil); errors.As(err, &r) && r.Reason == membership.ReasonPlaceholder {
 		return d.reject(in.Seq, err)
@@ -234,29 +234,29 @@ func (d *direct) give(s *session.Session, in rules.Input) error {
 	for _, t := range out.HeldOut {
 		d.heldOut = append(d.heldOut, audit.HeldOut{Key: t.Key, Audience: t.Audience, Kind: t.Kind, At: t.Position.At})
 	}
-	d.heard = append(d.heard, heard)
+	d.deliveries = append(d.deliveries, heard)
 	if !d.logged {
-		d.given, d.order = append(d.given, out.Transfers...), out.Order
+		d.pending, d.order = append(d.pending, out.Transfers...), out.Order
 		return nil
 	}
 	if out.Left != nil {
 		d.rejected = append(d.rejected, audit.Rejected{Seq: in.Seq, Reason: out.Left.Reason})
 	}
 	for i, t := range out.Transfers {
-		d.gave = append(d.gave, gift{s.Key(), t.To, membership.Position{At: in.At, Seq: in.Seq, Order: i}, t.Payload})
+		d.sent = append(d.sent, sentTransfer{s.Key(), t.To, membership.Position{At: in.At, Seq: in.Seq, Order: i}, t.Payload})
 	}
 	return nil
 }
 
-// hand gives keys what others gave them with this message, and what follows
+// deliverPending gives keys what others gave them with this message, and what follows
 // from that.
-func (d *direct) hand(m *audit.Message) error {
-	for seq := m.Seq; len(d.given) > 0; {
-		t, err := d.current.DecodeTransfer(d.given[0].Payload)
+func (d *driver) deliverPending(m *audit.Message) error {
+	for seq := m.Seq; len(d.pending) > 0; {
+		t, err := d.current.DecodeTransfer(d.pending[0].Payload)
 		if err != nil {
 			return fmt.Errorf("message %d: %w", m.Seq, err)
 		}
-		d.given = d.given[1:]
+		d.pending = d.pending[1:]
 		in := rules.Input{Kind: rules.TransferInput, At: d.at, Seq: seq, Transfer: t, Follows: true, Order: d.order}
 		if d.transfers {
 			seq++

@@ -41,7 +41,7 @@ func TestDividedVisit(t *testing.T) {
 		c.now = start + m.at*minute
 		c.add(source, audit.Message{Kind: subject.KindEvents, Payload: []byte("{" + m.body + "}")})
 	}
-	diffs, verdict, err := c.judge(0)
+	diffs, verdict, err := c.compare(0)
 	if err != nil || len(diffs) > 0 {
 		t.Errorf("%v\n%s", err, lines(diffs))
 	}

@@ -52,7 +52,7 @@ func (w *world) afterErasure() {
 		w.bus.AppendTick(p, partition.AppendTick{Erasures: &partition.ErasureRecord{Lift: []string{w.hashOf(key)}}}, func(partition.TickAppended) {})
 		return
 	}
-	old := slices.DeleteFunc(w.everything(p), func(m partition.Message) bool { return w.keyAt[logPlace{p, m.Seq}] != key })
+	old := slices.DeleteFunc(w.allMessages(p), func(m partition.Message) bool { return w.keyAt[logPlace{p, m.Seq}] != key })
 	if len(old) > 0 {
 		m := old[w.source.IntN(len(old))]
 		seq := w.bus.Append(p, m.Kind, m.Encoding, m.Payload)
@@ -61,10 +61,10 @@ func (w *world) afterErasure() {
 	}
 }
 
-// everything returns every message that a log has ever held.
-func (w *world) everything(p int) []partition.Message {
-	all := w.whole(p)
-	for at, m := range w.gone { // sorted below
+// allMessages returns every message that a log has ever held.
+func (w *world) allMessages(p int) []partition.Message {
+	all := w.fullLog(p)
+	for at, m := range w.removed { // sorted below
 		if at.p == p {
 			all = append(all, m)
 		}
@@ -92,7 +92,7 @@ func (w *world) deleteDropped(p int, e partition.DeleteDropped, done func(partit
 
 // blank has the judges read a tick in the place of a message.
 func (w *world) blank(p int, m partition.Message) {
-	w.gone[logPlace{p, m.Seq}] = m
+	w.removed[logPlace{p, m.Seq}] = m
 	w.erased[p] = append(w.erased[p], partition.Message{Seq: m.Seq, Time: m.Time, Kind: partition.TickMessage, Payload: []byte("{}")})
 }
 
@@ -107,7 +107,7 @@ func (w *world) checkDropped(p int) (out []audit.Difference) {
 		l.keys[w.hashOf(key)] = key
 	}
 	dropped := make(map[uint64]bool)
-	for _, m := range w.everything(p) {
+	for _, m := range w.allMessages(p) {
 		if dropped[m.Seq] = l.drops(&m); dropped[m.Seq] {
 			w.faults["dropped after an erasure: "+string(m.Kind)]++
 		} else if w.deleted[logPlace{p, m.Seq}] {
@@ -171,7 +171,7 @@ func (l *listModel) dropsOwn(m *partition.Message, e *erasedKey) bool {
 	if err != nil {
 		return e.blocked
 	}
-	if e.blocked && ev.Timestamp > e.time && !rules.Names(l.w.sessions().NoActivity).Has(ev.Name) {
+	if e.blocked && ev.Timestamp > e.time && !rules.Names(l.w.userConfig().NoActivity).Has(ev.Name) {
 		e.blocked = false
 		l.w.faults["erased key came back"]++
 	}

@@ -4,8 +4,8 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 )
 
-// breakSomething is one fault of the nodes, the clocks or the rules.
-func (w *world) breakSomething() {
+// injectFault is one fault of the nodes, the clocks or the rules.
+func (w *world) injectFault() {
 	w.losePurges()
 	w.afterErasure()
 	switch w.source.IntN(17) {
@@ -14,9 +14,9 @@ func (w *world) breakSomething() {
 	case 2:
 		w.freeze()
 	case 3, 4:
-		w.another()
+		w.addOwner()
 	case 5:
-		w.repeat()
+		w.resendOld()
 		_, defs := w.audiences.Change()
 		w.faults["change of rules"]++
 		w.define(defs)
@@ -31,9 +31,9 @@ func (w *world) breakSomething() {
 		n.offset = int64(w.source.IntN(8_000)-4_000) * millisecond
 		w.fault("a node's clock steps")
 	case 8, 9:
-		w.retain()
+		w.purgeLogs()
 	case 10, 11:
-		w.forget()
+		w.requestErasure()
 	case 12, 13:
 		w.query()
 	case 14:
@@ -56,7 +56,7 @@ func (w *world) crash() {
 		if o.node != n {
 			continue
 		}
-		if !o.caught {
+		if !o.caughtUp {
 			w.fault("crash during recovery")
 			if o.machine.Status().Upgrade.UnderWay {
 				w.fault("crash during an upgrade")
@@ -68,7 +68,7 @@ func (w *world) crash() {
 
 // freeze pauses a node for long; what it has sent still arrives.
 func (w *world) freeze() {
-	n := w.awake()
+	n := w.unfrozenNode()
 	frozen := 0
 	for _, other := range w.nodes {
 		if w.frozen(other) {
@@ -82,13 +82,13 @@ func (w *world) freeze() {
 	n.frozen = w.turn + 200 + w.source.IntN(6000)
 }
 
-// another gives a partition that has an owner one more.
-func (w *world) another() {
+// addOwner gives a partition that has an owner one more.
+func (w *world) addOwner() {
 	p := w.source.IntN(partitions)
 	if n := len(w.ownersOf(p)); n == 0 || n >= ownersMax {
 		return
 	}
-	w.begin(w.awake(), p)
+	w.startOwner(w.unfrozenNode(), p)
 	if len(w.ownersOf(p)) == 2 {
 		w.fault("two owners")
 	} else {
@@ -103,8 +103,8 @@ func (w *world) reconcile() {
 		return
 	}
 	if o := w.owners[w.source.IntN(len(w.owners))]; !w.frozen(o.node) {
-		w.asked++
-		o.step(partition.Reconcile{ID: w.asked})
+		w.queryID++
+		o.step(partition.Reconcile{ID: w.queryID})
 	}
 }
 

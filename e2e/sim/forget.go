@@ -36,15 +36,15 @@ func (w *world) someKey() (*owner, membership.UserKey) {
 	o := w.owners[w.source.IntN(len(w.owners))]
 	users := w.traffic.Users()
 	key := users[w.source.IntN(len(users))]
-	if !o.caught || w.frozen(o.node) || partitionOf(key) != o.p {
+	if !o.caughtUp || w.frozen(o.node) || partitionOf(key) != o.p {
 		return nil, ""
 	}
 	return o, membership.UserKey(key)
 }
 
-// forget has a key erased: some key, or the one of the message that a new
+// requestErasure has a key erased: some key, or the one of the message that a new
 // owner would begin at or after, which is where a loss would show.
-func (w *world) forget() {
+func (w *world) requestErasure() {
 	if w.audited() {
 		return
 	}
@@ -58,9 +58,9 @@ func (w *world) forget() {
 	if at := w.keyAtCheckpoint(o.p); at != "" && w.chance(50) {
 		key = at
 	}
-	w.asked++
-	o.forgets, w.requested = append(o.forgets, key), append(w.requested, key)
-	o.step(partition.Forget{Key: key, ID: w.asked})
+	w.queryID++
+	o.toErase, w.requested = append(o.toErase, key), append(w.requested, key)
+	o.step(partition.Forget{Key: key, ID: w.queryID})
 }
 
 // keyAtCheckpoint is whose message stands at a partition's checkpoint, or
@@ -80,8 +80,8 @@ func (w *world) keyAtCheckpoint(p int) (key membership.UserKey) {
 // query asks for a key's registers.
 func (w *world) query() {
 	if o, key := w.someKey(); o != nil {
-		w.asked++
-		o.step(partition.Query{Key: key, ID: w.asked})
+		w.queryID++
+		o.step(partition.Query{Key: key, ID: w.queryID})
 	}
 }
 
@@ -100,7 +100,7 @@ func (w *world) damage() {
 		}
 		w.fault("snapshot damaged")
 		if s, err := partition.DecodeSnapshot(in.Data); err == nil {
-			w.before[key] = s
+			w.beforeDamage[key] = s
 		}
 		w.bus.Damage(o.p, key)
 		w.damaged[key] = true
@@ -111,7 +111,7 @@ func (w *world) damage() {
 // two owners had saved a key before its snapshot was damaged, and the other, who was behind,
 // has made it anew. docs/architecture.md does not cover that.
 func (w *world) overwritten(p int) {
-	for key, before := range w.before { // marks only; their order does not matter
+	for key, before := range w.beforeDamage { // marks only; their order does not matter
 		if partitionOf(string(key)) != p {
 			continue
 		}
@@ -119,17 +119,17 @@ func (w *world) overwritten(p int) {
 			switch s, err := partition.DecodeSnapshot(in.Data); {
 			case in.Data == nil || err != nil:
 			case before.Later(s):
-				w.loose[key] = true
+				w.unverifiable[key] = true
 			default:
-				delete(w.before, key)
+				delete(w.beforeDamage, key)
 			}
 		})
 	}
 }
 
-// unnoticed reports the damaged snapshots that were replaced though nobody was
+// checkDamageReported reports the damaged snapshots that were replaced though nobody was
 // told of them.
-func (w *world) unnoticed(p int) []audit.Difference {
+func (w *world) checkDamageReported(p int) []audit.Difference {
 	var out []audit.Difference
 	for _, user := range w.traffic.Users() {
 		key := membership.UserKey(user)
@@ -151,15 +151,15 @@ func (o *owner) rebuilt(key membership.UserKey) {
 	switch {
 	case !o.rebuilding[key]:
 	case len(o.w.purged[o.p])+len(o.w.erased[o.p]) > 0 || o.w.evaluation != 0: // all of the log is decided by the later one
-		o.w.loose[key] = true
+		o.w.unverifiable[key] = true
 	default:
 		o.w.faults["rebuilt from a whole log"]++
 	}
 	delete(o.rebuilding, key)
 }
 
-// answered counts what a machine answers to what it was asked.
-func (o *owner) answered(e partition.Effect) {
+// countResponse counts what a machine answers to what it was asked.
+func (o *owner) countResponse(e partition.Effect) {
 	switch e := e.(type) {
 	case partition.Inspect:
 		if !e.Unavailable {
@@ -175,14 +175,14 @@ func (o *owner) answered(e partition.Effect) {
 // erase notes whether anything could bring back what is erased now.
 func (w *world) erase(p int, e partition.Erase) {
 	delete(w.damaged, e.Key)
-	delete(w.met, e.Key)
-	if len(w.ownersOf(p)) > 1 || w.strangers(p, e) {
-		w.loose[e.Key], w.erasedFrom[p] = true, true
+	delete(w.firstSeen, e.Key)
+	if len(w.ownersOf(p)) > 1 || w.hasUnawareOwner(p, e) {
+		w.unverifiable[e.Key], w.erasedFrom[p] = true, true
 	}
-	if w.underWay(e.Key) {
-		w.loose[e.Key] = true
+	if w.hasDelayedWrite(e.Key) {
+		w.unverifiable[e.Key] = true
 	}
-	if !w.loose[e.Key] {
+	if !w.unverifiable[e.Key] {
 		w.faults["key erased for good"]++
 	}
 	w.bus.ReadSnapshot(p, partition.ReadSnapshot{Key: e.Key}, func(in partition.SnapshotRead) {
@@ -204,7 +204,7 @@ func (w *world) erase(p int, e partition.Erase) {
 	if !slices.Contains(w.erasures[e.Key], e) {
 		w.erasures[e.Key] = append(w.erasures[e.Key], e)
 	}
-	for _, m := range w.whole(p) {
+	for _, m := range w.fullLog(p) {
 		if goes(m) {
 			w.blank(p, m)
 		}
@@ -224,17 +224,17 @@ func (w *world) losePurges() {
 	}
 }
 
-// timed is a log with a tick for everything that was erased from it.
-func (w *world) timed(p int, log []partition.Message) []partition.Message {
+// withErasedTicks is a log with a tick for everything that was erased from it.
+func (w *world) withErasedTicks(p int, log []partition.Message) []partition.Message {
 	out := slices.Concat(log, w.erased[p])
 	slices.SortStableFunc(out, func(a, b partition.Message) int { return cmp.Compare(a.Seq, b.Seq) })
 	return out
 }
 
-// strangers reports whether an owner that knew nothing of the erasure had come
+// hasUnawareOwner reports whether an owner that knew nothing of the erasure had come
 // past its place, and so may have stored something for the key at later
 // positions, or may still come there.
-func (w *world) strangers(p int, e partition.Erase) bool {
+func (w *world) hasUnawareOwner(p int, e partition.Erase) bool {
 	for _, o := range w.ended[p] {
 		if !o.erasing[e] && o.machine.Status().Seq >= e.Before.Seq {
 			return true
@@ -248,10 +248,10 @@ func (w *world) strangers(p int, e partition.Erase) bool {
 	return false
 }
 
-// underWay reports whether something that is to be stored for the key comes
+// hasDelayedWrite reports whether something that is to be stored for the key comes
 // late.
-func (w *world) underWay(key membership.UserKey) bool {
-	for _, r := range w.zombie {
+func (w *world) hasDelayedWrite(key membership.UserKey) bool {
+	for _, r := range w.delayed {
 		switch e := r.effect.(type) {
 		case partition.Publish:
 			if e.Register.Key == key {
@@ -266,18 +266,18 @@ func (w *world) underWay(key membership.UserKey) bool {
 	return false
 }
 
-// leaveLoose leaves out what cannot be demanded of loose keys, and of messages
+// excludeUnverifiable leaves out what cannot be demanded of loose keys, and of messages
 // that are erased, and adds what can.
-func (w *world) leaveLoose(p int, log []partition.Message, verdict *audit.Verdict, stored []membership.Published, rejected []audit.Rejected) ([]membership.Published, []audit.Rejected, []audit.Difference) {
+func (w *world) excludeUnverifiable(p int, log []partition.Message, verdict *audit.Verdict, stored []membership.Published, rejected []audit.Rejected) ([]membership.Published, []audit.Rejected, []audit.Difference) {
 	var loose []membership.Published
 	for _, t := range stored {
 		// What a late owner stored from before an erasure is no part of the record.
 		erased := slices.ContainsFunc(w.erasures[t.Key], func(e partition.Erase) bool { return t.Position.Compare(e.Before) < 0 })
-		if w.loose[t.Key] && !erased {
+		if w.unverifiable[t.Key] && !erased {
 			loose = append(loose, t)
 		}
 	}
-	verdict.Transitions, stored = leaveOut(verdict.Transitions, stored, func(t *membership.Transition) bool { return w.loose[t.Key] })
+	verdict.Transitions, stored = leaveOut(verdict.Transitions, stored, func(t *membership.Transition) bool { return w.unverifiable[t.Key] })
 	there := make(map[uint64]*partition.Message)
 	for i := range log {
 		there[log[i].Seq] = &log[i]
@@ -285,12 +285,12 @@ func (w *world) leaveLoose(p int, log []partition.Message, verdict *audit.Verdic
 	// Whether a page signed a user in depends on whether the key was known to be one.
 	uncertain := func(r audit.Rejected) bool {
 		m := there[r.Seq]
-		return r.Reason == membership.ReasonSignIn && (m == nil || w.loose[partition.GivenTo(m.Payload)])
+		return r.Reason == membership.ReasonSignIn && (m == nil || w.unverifiable[partition.GivenTo(m.Payload)])
 	}
 	verdict.Rejected = slices.DeleteFunc(verdict.Rejected, uncertain)
 	rejected = slices.DeleteFunc(slices.Clone(rejected), func(r audit.Rejected) bool {
 		erased := there[r.Seq] == nil && w.keyAt[logPlace{p, r.Seq}] != ""
 		return r.Reason == string(partition.SnapshotUnusable) || erased || uncertain(r)
 	})
-	return stored, rejected, append(audit.CheckRegisters(loose), w.unnoticed(p)...)
+	return stored, rejected, append(audit.CheckRegisters(loose), w.checkDamageReported(p)...)
 }

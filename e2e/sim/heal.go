@@ -14,18 +14,18 @@ func (w *world) heal() error {
 	w.trace.line(w.turn, "healing")
 	for _, m := range w.retries {
 		seq := w.bus.Append(partitionOf(m.Key), m.Kind, m.Encoding, m.Payload)
-		w.noteMark(partitionOf(m.Key), &m)
+		w.noteMarker(partitionOf(m.Key), &m)
 		w.trace.line(w.turn, "p%d %d retried %q", partitionOf(m.Key), seq, m.Payload)
 	}
 	w.setClocks()
 	for range 3 {
-		if err := w.rest(); err != nil {
+		if err := w.settle(); err != nil {
 			return err
 		}
 		for _, o := range w.owners {
 			if w.cfg.Loss != LoseNothing {
-				w.asked++
-				o.step(partition.Reconcile{ID: w.asked})
+				w.queryID++
+				o.step(partition.Reconcile{ID: w.queryID})
 			}
 			o.step(partition.CheckpointDue{})
 		}
@@ -34,7 +34,7 @@ func (w *world) heal() error {
 	w.server = 0
 	w.now += 60_000 * millisecond
 	w.setClocks()
-	return w.rest()
+	return w.settle()
 }
 
 // setClocks has the nodes go by the server's clock. Where one that is behind never
@@ -52,35 +52,35 @@ func (w *world) setClocks() {
 // the whole log, so an owner that retries forever would take hours to reach turnsMax.
 const changesMax = 400
 
-// rest goes on until nothing is left to do at this time, except to wait.
-func (w *world) rest() error {
+// settle goes on until nothing is left to do at this time, except to wait.
+func (w *world) settle() error {
 	for changes := w.changes; ; {
 		for p := range partitions {
 			if len(w.ownersOf(p)) == 0 {
-				w.begin(w.nodes[p%nodes], p)
+				w.startOwner(w.nodes[p%nodes], p)
 			}
 		}
-		busy := len(w.zombie) > 0
-		w.sendZombie()
+		busy := len(w.delayed) > 0
+		w.sendDelayed()
 		for _, o := range append([]*owner(nil), w.owners...) {
 			for kind := range 5 {
 				busy = !o.gone && o.move(kind) || busy
 			}
-			busy = busy || len(o.requests)+len(o.answers)+len(o.inbox)+len(o.mailed) > 0
+			busy = busy || len(o.requests)+len(o.responses)+len(o.inbox)+len(o.mailed) > 0
 		}
 		w.turn++
-		if !busy && w.patience() {
+		if !busy && w.advanceToTimer() {
 			return nil
 		}
-		if w.turn > 2*turnsMax || w.given > givenMax || w.changes-changes > changesMax {
-			return fmt.Errorf("not at rest after %d turns, %d transfers and %d rule changes: %s", w.turn, w.given, w.changes, w.busy())
+		if w.turn > 2*turnsMax || w.transfers > transfersMax || w.changes-changes > changesMax {
+			return fmt.Errorf("not at rest after %d turns, %d transfers and %d rule changes: %s", w.turn, w.transfers, w.changes, w.busy())
 		}
 	}
 }
 
-// patience lets the next seconds pass if an owner waits for them, and reports
+// advanceToTimer lets the next seconds pass if an owner waits for them, and reports
 // whether none does.
-func (w *world) patience() bool {
+func (w *world) advanceToTimer() bool {
 	for _, o := range w.owners {
 		if wait := o.armed - w.clock(o.node); wait < 20_000 {
 			w.now += max(wait, 1) * millisecond
@@ -92,10 +92,10 @@ func (w *world) patience() bool {
 
 // busy says what keeps the world from resting.
 func (w *world) busy() string {
-	out := fmt.Sprintf("%d zombies", len(w.zombie))
+	out := fmt.Sprintf("%d zombies", len(w.delayed))
 	for _, o := range w.owners {
 		out += fmt.Sprintf("; %s: %d requests %d answers %d messages %d sessions armed %d at %d",
-			o, len(o.requests), len(o.answers), len(o.inbox), len(o.mailed), o.armed, w.clock(o.node))
+			o, len(o.requests), len(o.responses), len(o.inbox), len(o.mailed), o.armed, w.clock(o.node))
 	}
 	return out
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// checkHeld demands that every register says in the end what its session does,
+// checkMemberships demands that every register says in the end what its session does,
 // whatever was lost: else somebody is a member for ever, or never again.
-func (w *world) checkHeld() []audit.Difference {
+func (w *world) checkMemberships() []audit.Difference {
 	registers := make(map[partition.RegisterKey]bool) // whether a member
 	for _, t := range w.bus.Transitions() {
 		registers[partition.RegisterKey{Audience: t.Audience, Key: t.Key, Shadow: t.Shadow}] = t.Kind == membership.Entered
@@ -24,7 +24,7 @@ func (w *world) checkHeld() []audit.Difference {
 			if partitionOf(key) != o.p {
 				continue
 			}
-			for _, m := range w.held(o, membership.UserKey(key)) {
+			for _, m := range w.memberships(o, membership.UserKey(key)) {
 				held[partition.RegisterKey{Audience: m.Audience, Key: m.Key, Shadow: m.Shadow}] = true
 			}
 		}
@@ -36,7 +36,7 @@ func (w *world) checkHeld() []audit.Difference {
 		}
 	}
 	for key, member := range registers { // sorted below
-		if member != held[key] && !w.loose[key.Key] && !w.unusable(key.Key) {
+		if member != held[key] && !w.unverifiable[key.Key] && !w.isDamaged(key.Key) {
 			out = append(out, audit.Difference{
 				Kind: audit.Wrong, Register: string(key.Audience) + " " + string(key.Key),
 				Detail: fmt.Sprintf("the register says member: %t, the session: %t", member, held[key]),
@@ -47,9 +47,9 @@ func (w *world) checkHeld() []audit.Difference {
 	return out
 }
 
-// unusable reports whether a key's snapshot is damaged: nobody has needed it since, or
+// isDamaged reports whether a key's snapshot is damaged: nobody has needed it since, or
 // only an owner that gave up, since another was ahead.
-func (w *world) unusable(key membership.UserKey) (damaged bool) {
+func (w *world) isDamaged(key membership.UserKey) (damaged bool) {
 	w.bus.ReadSnapshot(partitionOf(string(key)), partition.ReadSnapshot{Key: key}, func(in partition.SnapshotRead) {
 		_, err := partition.DecodeSnapshot(in.Data)
 		damaged = in.Data != nil && err != nil
@@ -57,16 +57,16 @@ func (w *world) unusable(key membership.UserKey) (damaged bool) {
 	return damaged
 }
 
-// held is what a key is a member of by its session, active or not.
-func (w *world) held(o *owner, key membership.UserKey) []membership.Transition {
-	if s := w.latest(o, key); s != nil {
+// memberships is what a key is a member of by its session, active or not.
+func (w *world) memberships(o *owner, key membership.UserKey) []membership.Transition {
+	if s := w.userState(o, key); s != nil {
 		return s.Memberships()
 	}
 	return nil
 }
 
-// latest returns a key's session, active or not, or nil if it has none.
-func (w *world) latest(o *owner, key membership.UserKey) (s *session.Session) {
+// userState returns a key's session, active or not, or nil if it has none.
+func (w *world) userState(o *owner, key membership.UserKey) (s *session.Session) {
 	if active := o.sessions[key]; active != nil {
 		return active
 	}
@@ -79,7 +79,7 @@ func (w *world) latest(o *owner, key membership.UserKey) (s *session.Session) {
 			return // a lost purge has restored it, and no owner may load it
 		}
 		w.bus.ReadRuleSet(partition.ReadRuleSet{Revision: snapshot.Revision, Evaluation: snapshot.Evaluation}, func(set partition.RuleSetRead) {
-			s, _ = session.Decode(key, snapshot.State, set.Rules, w.sessions()) // nil if it is damaged
+			s, _ = session.Decode(key, snapshot.State, set.Rules, w.userConfig()) // nil if it is damaged
 		})
 	})
 	return s

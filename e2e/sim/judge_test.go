@@ -34,7 +34,7 @@ func TestJudgeIsRight(t *testing.T) {
 		for _, v := range c.revisions[1] {
 			judgeable(v.When, add)
 		}
-		for _, tr := range allOf(c.told(t)) {
+		for _, tr := range allOf(c.deliveries(t)) {
 			said := says[tr.Audience]
 			never := strings.Contains(said, "never true")
 			if said != "" && (never || tr.Kind == membership.Exited && tr.Cause != membership.CauseMerge) {

@@ -59,7 +59,7 @@ func evaluators() map[string]func(*twinCase) ([]membership.Published, error) {
 				sets, err = compileAll(c.revisions)
 				compiled = c.revisions
 			}
-			d := newDirectOf(nil, session.Config{NoActivity: generate.NoActivity()}, sets)
+			d := newDriverOf(nil, session.Config{NoActivity: generate.NoActivity()}, sets)
 			for i := 0; err == nil && i < len(c.log); i++ {
 				err = d.read(&c.log[i], c.applied[c.log[i].Seq])
 			}
@@ -71,8 +71,8 @@ func evaluators() map[string]func(*twinCase) ([]membership.Published, error) {
 	}
 }
 
-// demandLaw draws a case from each seed, with another that must say the same.
-func demandLaw(t *testing.T, draw func(seed uint64) (one, other *twinCase), say func(c *twinCase, ts []membership.Published) []string) {
+// checkLaw draws a case from each seed, with another that must say the same.
+func checkLaw(t *testing.T, draw func(seed uint64) (one, other *twinCase), say func(c *twinCase, ts []membership.Published) []string) {
 	for name, evaluate := range evaluators() {
 		t.Run(name, func(t *testing.T) {
 			said, failed := 0, 0
@@ -87,7 +87,7 @@ func demandLaw(t *testing.T, draw func(seed uint64) (one, other *twinCase), say 
 					t.Fatalf("case %d: %v", seed, err)
 				}
 				said += len(want)
-				if diff := unlike(say(other, got), say(one, want)); diff != "" {
+				if diff := firstDifference(say(other, got), say(one, want)); diff != "" {
 					if *lawCaseFlag >= 0 {
 						diff += "\n" + one.String() + "\nand\n" + other.String()
 					}
@@ -104,8 +104,8 @@ func demandLaw(t *testing.T, draw func(seed uint64) (one, other *twinCase), say 
 	}
 }
 
-// unlike is the first line in which two texts differ, nothing if none does.
-func unlike(got, want []string) string {
+// firstDifference is the first line in which two texts differ, nothing if none does.
+func firstDifference(got, want []string) string {
 	slices.Sort(got)
 	slices.Sort(want)
 	for i := range max(len(got), len(want)) {
@@ -119,12 +119,12 @@ func unlike(got, want []string) string {
 	return ""
 }
 
-// whole writes what transitions say, but for where in the log they stand.
-func whole(_ *twinCase, ts []membership.Published) []string {
+// summaries writes what transitions say, but for where in the log they stand.
+func summaries(_ *twinCase, ts []membership.Published) []string {
 	out := make([]string, len(ts))
 	for i := range ts {
 		p := &ts[i]
-		out[i] = fmt.Sprintf("%s by %s, session %q, message %q %q", said(p), p.Cause, p.SessionID, p.MessageID, p.EventName)
+		out[i] = fmt.Sprintf("%s by %s, session %q, message %q %q", summary(p), p.Cause, p.SessionID, p.MessageID, p.EventName)
 	}
 	return out
 }
@@ -159,15 +159,15 @@ func (c *twinCase) delayed(source *generate.Source) *twinCase {
 	other := *c
 	other.log = slices.Clone(c.log)
 	for i := range other.log[1:] {
-		if m := &other.log[i+1]; source.IntN(3) > 0 && !signsSomebodyIn(m) {
+		if m := &other.log[i+1]; source.IntN(3) > 0 && !hasTwoIDs(m) {
 			m.Time += int64(source.IntN(delayMax - 1_000_000))
 		}
 	}
 	return other.renumbered()
 }
 
-// steady gives every message its log time, which never goes back.
-func (c *twinCase) steady() *twinCase {
+// monotonic gives every message its log time, which never goes back.
+func (c *twinCase) monotonic() *twinCase {
 	for i := range c.log[1:] {
 		c.log[i+1].Time = max(c.log[i].Time, c.log[i+1].Time)
 	}
@@ -188,8 +188,8 @@ func (c *twinCase) renumbered() *twinCase {
 	return c
 }
 
-// ends lets both cases run on to one instant after their last message.
-func ends(one, other *twinCase, after int64) {
+// endBoth lets both cases run on to one instant after their last message.
+func endBoth(one, other *twinCase, after int64) {
 	for _, c := range []*twinCase{one, other} {
 		c.now = after
 		c.log = append(c.log, audit.Message{Seq: uint64(len(c.log) + 1), Time: after * 1_000_000, Kind: subject.KindTick, Payload: []byte("{}")})
@@ -200,14 +200,14 @@ func ends(one, other *twinCase, after int64) {
 // once all are there, and what time makes of it, is the same. An audience here
 // is its condition and has no lifecycle.
 func TestLawOrderOfArrival(t *testing.T) {
-	demandLaw(t, func(seed uint64) (one, other *twinCase) {
+	checkLaw(t, func(seed uint64) (one, other *twinCase) {
 		one, source := newLawCase(seed, func(d *audience.Definition) {
 			*d = audience.Definition{Audience: d.Audience, When: rewritten(d.When, withoutHeld), Everyone: true}
 		})
 		one.punctual(source)
 		other = one.delayed(source)
-		ends(one, other, other.log[len(other.log)-1].Time/1_000_000)
-		ends(one, other, one.now+24*60*60*1000)
+		endBoth(one, other, other.log[len(other.log)-1].Time/1_000_000)
+		endBoth(one, other, one.now+24*60*60*1000)
 		return one, other
 	}, func(c *twinCase, ts []membership.Published) []string {
 		there := c.log[len(c.log)-2].Time / 1_000_000
@@ -249,14 +249,14 @@ func membersAt(ts []membership.Published, at int64) []string {
 // every lifecycle has run out, the memberships are the same.
 func TestLawOrderAndLifecycle(t *testing.T) {
 	const settled = 10 * 24 * 60 * 60 * 1000
-	demandLaw(t, func(seed uint64) (one, other *twinCase) {
+	checkLaw(t, func(seed uint64) (one, other *twinCase) {
 		one, source := newLawCase(seed, func(d *audience.Definition) {
 			d.MaxEntries = nil
 			d.When = rewritten(d.When, withoutClock)
 		})
 		one.punctual(source)
 		other = one.delayed(source)
-		ends(one, other, one.now+settled)
+		endBoth(one, other, one.now+settled)
 		return one, other
 	}, func(c *twinCase, ts []membership.Published) []string { return membersAt(ts, c.now) })
 }
@@ -273,8 +273,8 @@ func withoutClock(c audience.Condition) audience.Condition {
 // later: nothing changes. There is no backfill, to which a message whose first
 // copy it does not read is new.
 func TestLawTwiceIsOnce(t *testing.T) {
-	demandLaw(t, func(seed uint64) (one, other *twinCase) {
-		one = drawTwin(seed, generate.Whole).steady().rewrite(func(d *audience.Definition) { d.Backfill = 0 })
+	checkLaw(t, func(seed uint64) (one, other *twinCase) {
+		one = drawTwin(seed, generate.Whole).monotonic().rewrite(func(d *audience.Definition) { d.Backfill = 0 })
 		source := generate.New(seed, 23)
 		again := *one
 		again.log = slices.Clone(one.log)
@@ -287,15 +287,15 @@ func TestLawTwiceIsOnce(t *testing.T) {
 			}
 		}
 		return one, again.renumbered()
-	}, whole)
+	}, summaries)
 }
 
 // TestLawNoDeadlineIsMissing has everything evaluated at more instants, by trait
 // updates without a trait and by changes of rules that change nothing: what is
 // said and when is the same.
 func TestLawNoDeadlineIsMissing(t *testing.T) {
-	demandLaw(t, func(seed uint64) (one, other *twinCase) {
-		one = drawTwin(seed, generate.Whole).unchanged().steady()
+	checkLaw(t, func(seed uint64) (one, other *twinCase) {
+		one = drawTwin(seed, generate.Whole).unchanged().monotonic()
 		source := generate.New(seed, 24)
 		more := one.rewrite(func(*audience.Definition) {})
 		more.log, more.applied = slices.Clone(one.log), map[uint64]uint64{1: 1}
@@ -314,7 +314,7 @@ func TestLawNoDeadlineIsMissing(t *testing.T) {
 			more.log = append(more.log, m)
 		}
 		return one, more.renumbered()
-	}, whole)
+	}, summaries)
 }
 
 // TestLawOpposites asks for a value and for its opposite: one of the two is true.

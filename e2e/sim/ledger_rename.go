@@ -9,16 +9,16 @@ import (
 // forwarded tells whether a key was renamed before an instant, and so forwards what reaches
 // it then. The recipient is empty if it depends on the order in which links arrive: the key
 // or its new id signed in again, the key became a current id again, or it was forgotten.
-func (b *book) forwarded(key membership.UserKey, at int64) (to membership.UserKey, renamed bool) {
-	i := slices.IndexFunc(b.calls, func(c call) bool { return c.renames && c.key == key && c.at < at })
+func (b *linkModel) forwarded(key membership.UserKey, at int64) (to membership.UserKey, renamed bool) {
+	i := slices.IndexFunc(b.calls, func(c linkCall) bool { return c.renames && c.key == key && c.at < at })
 	if i < 0 {
 		return "", false
 	}
 	rename := b.calls[i]
-	interferes := func(c call) bool {
+	interferes := func(c linkCall) bool {
 		return c != rename && (c.key == key || c.key == rename.user || c.renames && c.user == key && c.at > rename.at)
 	}
-	if b.forgot[key] > rename.at || slices.ContainsFunc(b.calls, interferes) {
+	if b.expiredAt[key] > rename.at || slices.ContainsFunc(b.calls, interferes) {
 		return "", true
 	}
 	return rename.user, true

@@ -13,10 +13,10 @@ import (
 func TestOvertakenByRank(t *testing.T) {
 	for rank, want := range map[int64]bool{10: true, 30: false} {
 		w := newWorld(Config{SignIns: true, Seed: 1})
-		w.book.calls = []call{{key: "browser", user: "ada", at: 20}}
-		w.book.arrived(&rules.Transfer{To: "browser", Link: rules.Link{User: "browser", At: 10, Rank: rank}})
-		w.book.arrived(&rules.Transfer{To: "browser", Link: rules.Link{User: "ada", At: 20}})
-		if way, sure := w.book.follow("browser", 5); len(way) != 2 || sure != want {
+		w.links.calls = []linkCall{{key: "browser", user: "ada", at: 20}}
+		w.links.arrived(&rules.Transfer{To: "browser", Link: rules.Link{User: "browser", At: 10, Rank: rank}})
+		w.links.arrived(&rules.Transfer{To: "browser", Link: rules.Link{User: "ada", At: 20}})
+		if way, sure := w.links.route("browser", 5); len(way) != 2 || sure != want {
 			t.Errorf("rank %d: way %q, sure %t, want %t", rank, way, sure, want)
 		}
 	}
@@ -28,16 +28,16 @@ func TestCalledAgain(t *testing.T) {
 	for forgotten, want := range map[uint64]int{0: 1, 1: 1, 2: 2, 3: 2, 4: 1} {
 		w := newWorld(Config{SignIns: true})
 		if forgotten > 0 {
-			w.book.anew["ada"] = []uint64{forgotten}
+			w.links.recreatedBy["ada"] = []uint64{forgotten}
 		}
-		log, err := w.thread(0)
+		log, err := w.newReference(0)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, seq := range []uint64{1, 3} {
 			log.noteCall(&partition.Message{Seq: seq, Kind: partition.EventMessage, Payload: []byte(`{"type":"identify","userId":"ada","anonymousId":"browser","messageId":"in"}`)})
 		}
-		if got := len(w.book.calls); got != want {
+		if got := len(w.links.calls); got != want {
 			t.Errorf("forgotten before message %d: %d calls count, want %d", forgotten, got, want)
 		}
 	}
@@ -47,7 +47,7 @@ func TestCalledAgain(t *testing.T) {
 // retry only beyond the margin, and then for the owner at the retry's event time.
 func TestRetryAfterSignIn(t *testing.T) {
 	const first = 1_789_934_400_000 // 2026-09-20T20:00:00Z
-	margin := int64(rules.Margin(keep))
+	margin := int64(rules.Margin(logRetention))
 	for name, c := range map[string]struct {
 		timestamp string
 		delay     int64
@@ -58,9 +58,9 @@ func TestRetryAfterSignIn(t *testing.T) {
 		"with a timestamp":    {timestamp: `,"timestamp":"2026-09-20T20:00:00Z"`, delay: margin + 1, want: "ada"},
 	} {
 		w := newWorld(Config{SignIns: true})
-		w.marks = []mark{{key: "old"}}
-		w.book.calls = []call{{key: "old", user: "ada", at: first + 1}}
-		log, err := w.thread(0)
+		w.markers = []marker{{key: "old"}}
+		w.links.calls = []linkCall{{key: "old", user: "ada", at: first + 1}}
+		log, err := w.newReference(0)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -68,7 +68,7 @@ func TestRetryAfterSignIn(t *testing.T) {
 		log.noteCall(&partition.Message{Seq: 1, Time: first * millisecond, Kind: partition.EventMessage, Payload: payload})
 		log.noteCall(&partition.Message{Seq: 2, Time: (first + c.delay) * millisecond, Kind: partition.EventMessage, Payload: payload})
 		for _, holder := range []membership.UserKey{"old", "ada", "stranger"} {
-			if got := w.book.retriesExplain(&w.marks[0], []membership.UserKey{holder}); got != (holder == c.want) {
+			if got := w.links.retriesExplain(&w.markers[0], []membership.UserKey{holder}); got != (holder == c.want) {
 				t.Errorf("%s: the retry explains the holder %q: %t, want %t", name, holder, got, !got)
 			}
 		}

@@ -57,17 +57,17 @@ func (c *twinCase) publish(source *generate.Source, messages ...generate.Message
 	}
 }
 
-// judgeLife returns the differences of a life and how many transitions were compared. Every
+// compareLife returns the differences of a life and how many transitions were compared. Every
 // fourth has its keys in several partitions, and every eighth has attributes and carried fields.
-func (c *twinCase) judgeLife(seed uint64) (diffs []audit.Difference, transitions int, err error) {
+func (c *twinCase) compareLife(seed uint64) (diffs []audit.Difference, transitions int, err error) {
 	if seed%4 == 3 {
-		v, err := c.judgeApart(seed)
+		v, err := c.comparePartitioned(seed)
 		return v.diffs, v.certain, err
 	}
 	if seed%8 == 1 {
 		c = c.withValues(seed)
 	}
-	diffs, verdict, err := c.judge(seed)
+	diffs, verdict, err := c.compare(seed)
 	return diffs, len(verdict.Transitions), err
 }
 
@@ -82,7 +82,7 @@ func TestTwinLongLives(t *testing.T) {
 	var failed, transitions, sessions, days int64
 	for seed := uint64(first); seed < uint64(last) && failed < 5; seed++ {
 		c, n := drawLife(seed)
-		diffs, compared, err := c.judgeLife(seed)
+		diffs, compared, err := c.compareLife(seed)
 		transitions, sessions, days = transitions+int64(compared), sessions+int64(n), days+(c.now-c.log[0].Time/millisecond)/dayMillis
 		if err == nil && len(diffs) == 0 {
 			continue
@@ -91,10 +91,10 @@ func TestTwinLongLives(t *testing.T) {
 		t.Errorf("case %d: %v\n%s", seed, err, lines(diffs))
 		if testing.Verbose() && *caseFlag >= 0 {
 			small := c.shrunk(func(c *twinCase) bool {
-				diffs, _, err := c.judgeLife(seed)
+				diffs, _, err := c.compareLife(seed)
 				return err == nil && len(diffs) > 0
 			})
-			diffs, _, _ := small.judgeLife(seed)
+			diffs, _, _ := small.compareLife(seed)
 			t.Logf("the smallest case that still differs:\n%s%s", small, lines(diffs))
 		}
 	}
@@ -109,7 +109,7 @@ func TestTwinLongLives(t *testing.T) {
 // that is complete or waits for its absence may notice them, unless it ends with any session.
 func TestLawUnrelatedSessions(t *testing.T) {
 	t.Parallel()
-	demandLaw(t, func(seed uint64) (one, other *twinCase) {
+	checkLaw(t, func(seed uint64) (one, other *twinCase) {
 		one = &twinCase{revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64), now: start}
 		source := generate.New(seed, 28)
 		var defs []audience.Versioned
@@ -139,11 +139,11 @@ func TestLawUnrelatedSessions(t *testing.T) {
 			}
 			one.now = busy.now + idleMillis
 		}
-		ends(one, &busy, one.now+200*dayMillis)
+		endBoth(one, &busy, one.now+200*dayMillis)
 		return one, &busy
 	}, func(_ *twinCase, ts []membership.Published) (out []string) {
 		for i := range ts {
-			out = append(out, said(&ts[i]))
+			out = append(out, summary(&ts[i]))
 		}
 		return out
 	})

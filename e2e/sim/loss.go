@@ -72,7 +72,7 @@ func (w *world) loseLog(p, n int) {
 		keys[w.keyAt[logPlace{p, m.Seq}]] = true
 	}
 	w.fault("log tail lost")
-	w.zombie = nil
+	w.delayed = nil
 	w.loss = loss{done: true, p: p, keys: keys, after: log[len(log)-n-1].Seq, at: w.milli()}
 	if w.chance(50) {
 		w.powerFails()
@@ -106,7 +106,7 @@ func (w *world) powerFails() {
 		w.owners[0].requests = nil
 		w.owners[0].end()
 	}
-	w.zombie = nil
+	w.delayed = nil
 }
 
 // logPlace is one message's place.
@@ -115,9 +115,9 @@ type logPlace struct {
 	seq uint64
 }
 
-// weaken leaves out of a partition's comparison what cannot be demanded after
+// allowForLoss leaves out of a partition's comparison what cannot be demanded after
 // a loss, and adds what can.
-func (w *world) weaken(p int, verdict *audit.Verdict, stored []membership.Published, rejected []audit.Rejected) ([]membership.Published, []audit.Rejected, []audit.Difference) {
+func (w *world) allowForLoss(p int, verdict *audit.Verdict, stored []membership.Published, rejected []audit.Rejected) ([]membership.Published, []audit.Rejected, []audit.Difference) {
 	if !w.loss.done {
 		return stored, rejected, nil
 	}

@@ -25,7 +25,7 @@ func (w *world) checkEnrollments(p int, verdict *audit.Verdict) (out []audit.Dif
 	for _, o := range w.ownersOf(p) {
 		var found []audit.Enrollment
 		for _, key := range verdict.Judged {
-			found = append(found, enrollmentsOf(w.latest(o, key))...)
+			found = append(found, enrollmentsOf(w.userState(o, key))...)
 		}
 		w.faults["enrollment judged by the auditor"] += len(found)
 		out = append(out, verdict.CompareEnrollments(found)...)
@@ -34,7 +34,7 @@ func (w *world) checkEnrollments(p int, verdict *audit.Verdict) (out []audit.Dif
 }
 
 // compareMeasurements compares the enrollments and held-out transitions of a run with a verdict.
-func (d *direct) compareMeasurements(verdict *audit.Verdict) []audit.Difference {
+func (d *driver) compareMeasurements(verdict *audit.Verdict) []audit.Difference {
 	var found []audit.Enrollment
 	for _, key := range d.keys {
 		found = append(found, enrollmentsOf(d.sessions[key])...)

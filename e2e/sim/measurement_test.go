@@ -23,10 +23,10 @@ func TestTwinMeasurements(t *testing.T) {
 	seen, failed := make(map[string]int), 0
 	for seed := uint64(first); seed < uint64(last) && failed < 5; seed++ {
 		c := drawTwin(seed, generate.Whole).withMeasurements(seed)
-		diffs, verdict, err := c.judge(seed)
+		diffs, verdict, err := c.compare(seed)
 		if err == nil && len(diffs) == 0 {
-			var apart apartVerdict
-			apart, err = c.judgeApart(seed)
+			var apart partitionedResult
+			apart, err = c.comparePartitioned(seed)
 			diffs = apart.diffs
 		}
 		if err != nil || len(diffs) > 0 {

@@ -13,9 +13,9 @@ import (
 // The laws of this file look only at the transitions, so they also reject a fault that
 // the sessions and the auditor share.
 
-// demandInvariant evaluates random cases with the sessions and with the auditor. check
+// checkInvariant evaluates random cases with the sessions and with the auditor. check
 // returns the violations and how many transitions it examined.
-func demandInvariant(t *testing.T, draw func(seed uint64) *twinCase, check func([]membership.Published) (violations []string, examined int)) {
+func checkInvariant(t *testing.T, draw func(seed uint64) *twinCase, check func([]membership.Published) (violations []string, examined int)) {
 	t.Helper()
 	for name, evaluate := range evaluators() {
 		total := 0
@@ -29,7 +29,7 @@ func demandInvariant(t *testing.T, draw func(seed uint64) *twinCase, check func(
 			if total += examined; len(violations) > 0 {
 				t.Errorf("%s, case %d: %s", name, seed, violations[0])
 				if *lawCaseFlag >= 0 {
-					t.Log(c, strings.Join(whole(c, ts), "\n"))
+					t.Log(c, strings.Join(summaries(c, ts), "\n"))
 				}
 			}
 		}
@@ -43,8 +43,8 @@ func demandInvariant(t *testing.T, draw func(seed uint64) *twinCase, check func(
 // most once. With TestLawSigningIn, which fixes the result, it rules out false entries.
 func TestLawEvaluatedOnce(t *testing.T) {
 	t.Parallel()
-	draw := func(seed uint64) *twinCase { return signsIn(seed, func(*audience.Definition) {}).other }
-	demandInvariant(t, draw, func(ts []membership.Published) (violations []string, examined int) {
+	draw := func(seed uint64) *twinCase { return drawMerges(seed, func(*audience.Definition) {}).other }
+	checkInvariant(t, draw, func(ts []membership.Published) (violations []string, examined int) {
 		seen := make(map[string]bool)
 		for i := range ts {
 			p := &ts[i]
@@ -70,17 +70,17 @@ func TestLawLingerFollowsTruth(t *testing.T) {
 	t.Parallel()
 	const linger, bare = 7 * 60 * 1000, "-bare"
 	draw := func(seed uint64) *twinCase {
-		ls := signsIn(seed, func(*audience.Definition) {})
+		ls := drawMerges(seed, func(*audience.Definition) {})
 		c := ls.other
 		for _, v := range slices.Clone(c.revisions[1]) {
 			*v.Definition = audience.Definition{Audience: v.Audience, When: v.When, Everyone: true, Linger: linger}
 			twin := audience.Definition{Audience: v.Audience + bare, When: v.When, Everyone: true}
 			c.revisions[1] = append(c.revisions[1], audience.Versioned{Definition: &twin, Version: 1})
 		}
-		ends(ls.one, c, ls.one.now+linger)
+		endBoth(ls.one, c, ls.one.now+linger)
 		return c
 	}
-	demandInvariant(t, draw, func(ts []membership.Published) (violations []string, examined int) {
+	checkInvariant(t, draw, func(ts []membership.Published) (violations []string, examined int) {
 		for i := range ts {
 			p := &ts[i]
 			if p.Key != ada || strings.HasSuffix(string(p.Audience), bare) {
@@ -111,7 +111,7 @@ func TestLawLingerFollowsTruth(t *testing.T) {
 				return p.Cause == membership.CauseMerge && twin.Position.At <= at && at < twin.Position.At+linger
 			}
 			if !slices.ContainsFunc(ts, explains) && !slices.ContainsFunc(ts, inherited) {
-				violations = append(violations, said(p)+": the rule did not change for the user at "+membership.FormatTime(at))
+				violations = append(violations, summary(p)+": the rule did not change for the user at "+membership.FormatTime(at))
 			}
 		}
 		return violations, examined

@@ -24,10 +24,10 @@ const metamorphicCases = 150
 // that hold transfers.
 const places = 100
 
-// told is what the sessions say to a case.
-func (c *twinCase) told(t *testing.T) []delivery {
+// deliveries is what the sessions say to a case.
+func (c *twinCase) deliveries(t *testing.T) []delivery {
 	t.Helper()
-	d, err := newDirect(nil, session.Config{}, c.revisions)
+	d, err := newDriver(nil, session.Config{}, c.revisions)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,7 +39,7 @@ func (c *twinCase) told(t *testing.T) []delivery {
 			t.Fatal(err)
 		}
 	}
-	return d.heard
+	return d.deliveries
 }
 
 // allOf are the transitions of deliveries by key, in order: when a key's
@@ -53,18 +53,18 @@ func allOf(told []delivery) []membership.Transition {
 	return out
 }
 
-// sessionsOf are the sessions of deliveries as they go.
-type sessionsOf struct {
-	t        *testing.T
-	told     []delivery
-	set      map[membership.UserKey]*rules.RuleSet // before the key's first
-	sessions map[membership.UserKey]*session.Session
-	ev       *rules.Evaluator
+// userStates are the sessions of deliveries as they go.
+type userStates struct {
+	t          *testing.T
+	deliveries []delivery
+	set        map[membership.UserKey]*rules.RuleSet // before the key's first
+	sessions   map[membership.UserKey]*session.Session
+	ev         *rules.Evaluator
 }
 
-func newSessionsOf(t *testing.T, c *twinCase, told []delivery) *sessionsOf {
-	s := &sessionsOf{
-		t: t, told: told, ev: rules.NewEvaluator(),
+func newUserStates(t *testing.T, c *twinCase, told []delivery) *userStates {
+	s := &userStates{
+		t: t, deliveries: told, ev: rules.NewEvaluator(),
 		set: make(map[membership.UserKey]*rules.RuleSet), sessions: make(map[membership.UserKey]*session.Session),
 	}
 	for _, d := range told {
@@ -91,10 +91,10 @@ func (c *twinCase) setAt(t *testing.T, seq uint64) *rules.RuleSet {
 	return set
 }
 
-// give gives a session the delivery at i again.
-func (s *sessionsOf) give(i int) session.Output {
+// deliver gives a session the delivery at i again.
+func (s *userStates) deliver(i int) session.Output {
 	s.t.Helper()
-	d := s.told[i]
+	d := s.deliveries[i]
 	if s.sessions[d.key] == nil {
 		s.sessions[d.key] = session.New(d.key, s.set[d.key], session.Config{})
 	}
@@ -107,7 +107,7 @@ func (s *sessionsOf) give(i int) session.Output {
 }
 
 // saved encodes every session.
-func (s *sessionsOf) saved() map[membership.UserKey][]byte {
+func (s *userStates) saved() map[membership.UserKey][]byte {
 	out := make(map[membership.UserKey][]byte)
 	for key, one := range s.sessions {
 		out[key] = one.Encode(nil)
@@ -116,7 +116,7 @@ func (s *sessionsOf) saved() map[membership.UserKey][]byte {
 }
 
 // loaded makes others of what was saved.
-func (s *sessionsOf) loaded(saved map[membership.UserKey][]byte) *sessionsOf {
+func (s *userStates) loaded(saved map[membership.UserKey][]byte) *userStates {
 	s.t.Helper()
 	other := *s
 	other.sessions = make(map[membership.UserKey]*session.Session)
@@ -136,14 +136,14 @@ func TestAnySplit(t *testing.T) {
 	transitions := 0
 	for seed := range uint64(metamorphicCases) {
 		c := drawTwin(seed, generate.Whole)
-		told := c.told(t)
-		straight := newSessionsOf(t, c, told)
+		told := c.deliveries(t)
+		straight := newUserStates(t, c, told)
 		for i := range told {
 			other := straight.loaded(straight.saved())
 			for j := i; j < len(told); j++ {
-				demandSame(t, seed, fmt.Sprintf("split before %d, at %d", i, j), other.give(j).Transitions, told[j].transitions)
+				checkSame(t, seed, fmt.Sprintf("split before %d, at %d", i, j), other.deliver(j).Transitions, told[j].transitions)
 			}
-			straight.give(i)
+			straight.deliver(i)
 			transitions += len(told[i].transitions)
 		}
 	}
@@ -156,17 +156,17 @@ func TestAnyCheckpoint(t *testing.T) {
 	transitions, skipped := 0, 0
 	for seed := range uint64(metamorphicCases) {
 		c, source := drawTwin(seed, generate.Whole), generate.New(seed, 9)
-		told := c.told(t)
-		states, loaded := make([]map[membership.UserKey][]byte, len(told)+1), newSessionsOf(t, c, told)
+		told := c.deliveries(t)
+		states, loaded := make([]map[membership.UserKey][]byte, len(told)+1), newUserStates(t, c, told)
 		sets := make([]map[membership.UserKey]*rules.RuleSet, len(told)+1)
 		for i := range len(told) + 1 {
-			states[i], sets[i] = loaded.saved(), loaded.inForce()
+			states[i], sets[i] = loaded.saved(), loaded.ruleSets()
 			if i < len(told) {
-				loaded.give(i)
+				loaded.deliver(i)
 			}
 		}
 		for from := range told {
-			again, place := newSessionsOf(t, c, told), make(map[membership.UserKey]int)
+			again, place := newUserStates(t, c, told), make(map[membership.UserKey]int)
 			for _, key := range keysOf(told) {
 				at := from + source.IntN(len(told)+1-from)
 				if state := states[at][key]; state != nil {
@@ -178,13 +178,13 @@ func TestAnyCheckpoint(t *testing.T) {
 				}
 			}
 			for i := from; i < len(told); i++ {
-				out, want := again.give(i), told[i].transitions
+				out, want := again.deliver(i), told[i].transitions
 				if i < place[told[i].key] {
 					skipped++
 					want = nil
 				}
 				transitions += len(want)
-				demandSame(t, seed, fmt.Sprintf("from %d, at %d", from, i), out.Transitions, want)
+				checkSame(t, seed, fmt.Sprintf("from %d, at %d", from, i), out.Transitions, want)
 			}
 		}
 	}
@@ -194,7 +194,7 @@ func TestAnyCheckpoint(t *testing.T) {
 	}
 }
 
-func (s *sessionsOf) inForce() map[membership.UserKey]*rules.RuleSet {
+func (s *userStates) ruleSets() map[membership.UserKey]*rules.RuleSet {
 	out := make(map[membership.UserKey]*rules.RuleSet)
 	for key, one := range s.sessions {
 		out[key] = one.Rules()
@@ -212,7 +212,7 @@ func keysOf(told []delivery) []membership.UserKey {
 	return out
 }
 
-func demandSame(t *testing.T, seed uint64, what string, got, want []membership.Transition) {
+func checkSame(t *testing.T, seed uint64, what string, got, want []membership.Transition) {
 	t.Helper()
 	for i := range max(len(got), len(want)) {
 		g, w := "nothing more", "nothing more"

@@ -11,8 +11,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// isPastOf reports whether a request gives what a key did to whom it signed in as.
-func isPastOf(key membership.UserKey, e partition.Effect) bool {
+// isHistoryOf reports whether a request gives what a key did to whom it signed in as.
+func isHistoryOf(key membership.UserKey, e partition.Effect) bool {
 	a, is := e.(partition.AppendTransfer)
 	if !is || a.Transfer.Recalled() > 0 {
 		return false
@@ -21,19 +21,19 @@ func isPastOf(key membership.UserKey, e partition.Effect) bool {
 	return err == nil && head.Kind == rules.PastTransfer && head.From == key
 }
 
-// restWithout lets all come to rest but the past of a key that signed in, and returns that.
-func (w *world) restWithout(t *testing.T, key membership.UserKey) (past []request) {
+// settleWithout lets all come to rest but the past of a key that signed in, and returns that.
+func (w *world) settleWithout(t *testing.T, key membership.UserKey) (past []request) {
 	t.Helper()
-	for busy := true; busy || !w.patience(); w.turn++ {
+	for busy := true; busy || !w.advanceToTimer(); w.turn++ {
 		busy = false
 		for _, o := range w.owners {
 			for kind := range 5 {
 				busy = o.move(kind) || busy
-				if i := slices.IndexFunc(o.requests, func(r request) bool { return isPastOf(key, r.effect) }); i >= 0 {
+				if i := slices.IndexFunc(o.requests, func(r request) bool { return isHistoryOf(key, r.effect) }); i >= 0 {
 					past = append(past, take(&o.requests, i))
 				}
 			}
-			busy = busy || len(o.requests)+len(o.answers)+len(o.inbox)+len(o.mailed) > 0
+			busy = busy || len(o.requests)+len(o.responses)+len(o.inbox)+len(o.mailed) > 0
 		}
 		if w.turn > turnsMax {
 			t.Fatal("not at rest: " + w.busy())
@@ -50,11 +50,11 @@ func TestEditOvertakesSignIn(t *testing.T) {
 	w := newWorld(Config{SignIns: true, Seed: 1})
 	w.healing = true // no faults
 	for p := range partitions {
-		w.begin(w.nodes[p], p)
+		w.startOwner(w.nodes[p], p)
 	}
 	began := w.milli()
 	var past []request
-	rest := func() { past = append(past, w.restWithout(t, browser)...) }
+	rest := func() { past = append(past, w.settleWithout(t, browser)...) }
 	say := func(key, format string, args ...any) {
 		w.bus.Append(partitionOf(key), partition.EventMessage, membership.JSON, fmt.Appendf(nil, format, args...))
 		rest()
@@ -70,7 +70,7 @@ func TestEditOvertakesSignIn(t *testing.T) {
 		t.Fatalf("the browser's past was given %d times, want once", len(past))
 	}
 	past[0].owner.requests = append(past[0].owner.requests, past[0])
-	if err := w.rest(); err != nil {
+	if err := w.settle(); err != nil {
 		t.Fatal(err)
 	}
 	members := make(map[membership.UserKey]bool)

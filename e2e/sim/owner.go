@@ -21,7 +21,7 @@ type owner struct {
 	scratch *rules.Evaluator
 
 	inbox      []partition.Input   // of the log, in order
-	answers    [][]partition.Input // each in order within itself, not among each other
+	responses  [][]partition.Input // each in order within itself, not among each other
 	requests   []request           // on their way to the bus
 	sessions   map[membership.UserKey]*session.Session
 	mail       map[membership.UserKey][]partition.Effect
@@ -32,16 +32,16 @@ type owner struct {
 	armed      int64
 	reader     partition.Reader
 	unwatch    func()
-	caught     bool
+	caughtUp   bool
 	gone       bool
 	checkedAt  int                      // turn of the last checkpoint asked for
 	erasing    map[partition.Erase]bool // what it has asked for, or named in a checkpoint
 	rebuilding map[membership.UserKey]bool
-	forgets    []membership.UserKey // that it was to erase
+	toErase    []membership.UserKey // that it was to erase
 }
 
-// begin starts a machine for p on a node.
-func (w *world) begin(n *node, p int) *owner {
+// startOwner starts a machine for p on a node.
+func (w *world) startOwner(n *node, p int) *owner {
 	replays := 20
 	if w.cfg.SignIns { // so that what others did is mostly found ahead of a change
 		replays = 200
@@ -50,11 +50,11 @@ func (w *world) begin(n *node, p int) *owner {
 		Partition: p, Partitions: partitions, Without: w.cfg.Without,
 		SessionsMax: 2 + w.source.IntN(8), UndoneMax: 8 + w.source.IntN(60),
 		SavesMax: 1 + w.source.IntN(6), LoadsMax: 1 + w.source.IntN(6), LeaveMax: 1 + w.source.IntN(4),
-		ReplaysMax: 1 + w.source.IntN(replays), Keep: keep, Reconcile: w.chance(40), Evaluation: w.evaluation,
+		ReplaysMax: 1 + w.source.IntN(replays), Keep: logRetention, Reconcile: w.chance(40), Evaluation: w.evaluation,
 		RoundTime:  audience.Millis(w.source.IntN(2) * w.source.IntN(5000)),
 		RoundWorth: w.turn / 2 % 2 * 5, RoundWait: 30_000,
 		RestAfter: audience.Millis(w.turn % 2 * 1000), RestMin: 1, RescanAfter: audience.Millis(w.turn % 3 * 1000),
-		ErasureList: true, NoActivity: w.sessions().NoActivity,
+		ErasureList: true, NoActivity: w.userConfig().NoActivity,
 	}
 	o := &owner{
 		w: w, node: n, p: p, number: len(w.owners), machine: partition.New(cfg), scratch: rules.NewEvaluator(),
@@ -67,7 +67,7 @@ func (w *world) begin(n *node, p int) *owner {
 	w.owners = append(w.owners, o)
 	w.trace.line(w.turn, "node %d begins %s", n.id, o)
 	o.step(partition.Start{Now: w.clock(n)})
-	o.unwatch = w.bus.Watch(func(in partition.RevisionAvailable) { o.answer(in) })
+	o.unwatch = w.bus.Watch(func(in partition.RevisionAvailable) { o.respond(in) })
 	return o
 }
 
@@ -83,17 +83,17 @@ func (o *owner) end() {
 	o.unwatch()
 	for _, r := range o.requests {
 		if o.w.chance(50) {
-			o.w.zombie = append(o.w.zombie, r)
+			o.w.delayed = append(o.w.delayed, r)
 		}
 	}
 	o.w.owners = without(o.w.owners, o)
 	o.w.ended[o.p] = append(o.w.ended[o.p], o)
 }
 
-// answer queues what the bus answers.
-func (o *owner) answer(ins ...partition.Input) {
+// respond queues what the bus answers.
+func (o *owner) respond(ins ...partition.Input) {
 	if !o.gone {
-		o.answers = append(o.answers, ins)
+		o.responses = append(o.responses, ins)
 	}
 }
 
@@ -118,11 +118,11 @@ func (o *owner) step(in partition.Input) {
 			o.w.faults["session unpacked"]++
 		}
 		o.w.trace.effect(o, e)
-		o.carryOut(e)
+		o.execute(e)
 	}
 }
 
-func (o *owner) carryOut(e partition.Effect) {
+func (o *owner) execute(e partition.Effect) {
 	switch e := e.(type) {
 	case partition.Activate:
 		o.rebuilt(e.Key)
@@ -143,7 +143,7 @@ func (o *owner) carryOut(e partition.Effect) {
 	case partition.Read:
 		o.reader = o.w.bus.Read(o.p, e, o.read)
 	case partition.Caught:
-		o.caught = true
+		o.caughtUp = true
 	case partition.Alarm:
 		o.w.alarm(o, e)
 	case partition.Drained:
@@ -152,7 +152,7 @@ func (o *owner) carryOut(e partition.Effect) {
 		o.w.fault("superseded")
 		o.end()
 	case partition.Rest:
-		o.answer(partition.Rested{})
+		o.respond(partition.Rested{})
 	case partition.ReplayBegin, partition.ReplayStep, partition.ReplayChange, partition.ReplayDrop, partition.ReplayEnd:
 		o.replayed(e)
 	case partition.Dropped: // judged by what is stored
@@ -163,7 +163,7 @@ func (o *owner) carryOut(e partition.Effect) {
 			w.faults["registers compared"]++
 		}
 	case partition.Inspect, partition.Forgotten:
-		o.answered(e)
+		o.countResponse(e)
 	case partition.SaveCheckpoint:
 		for _, x := range e.Checkpoint.Erasing {
 			o.erasing[x] = true
@@ -205,7 +205,7 @@ func (o *owner) work(i int) {
 		delete(o.mail, key)
 		take(&o.mailed, i)
 	}
-	if in := o.session(e); in != nil {
+	if in := o.runUser(e); in != nil {
 		o.step(in)
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// recalled is what a change of rules found of somebody who has signed in since.
-type recalled struct {
+// remoteBackfill is what a change of rules found of somebody who has signed in since.
+type remoteBackfill struct {
 	session.Recalled
 	revision uint64
 	by       uint64 // the message of its log by which it is the user's
@@ -25,8 +25,8 @@ type preparation struct {
 	revision uint64
 }
 
-// from is who gives a past.
-func from(payload []byte) membership.UserKey {
+// senderOf is who gives a past.
+func senderOf(payload []byte) membership.UserKey {
 	t, err := rules.DecodeHead(payload)
 	if err != nil {
 		panic(fmt.Sprintf("sim: %v", err))
@@ -47,7 +47,7 @@ func (w *world) notePrepared(o *owner, e partition.AppendRules) {
 	}
 	of := preparation{o.p, e.Revision}
 	w.prepared[of] = max(w.prepared[of], s.Seq)
-	w.passed[of] = append(w.passed[of], o.forgets...)
+	w.skippedKeys[of] = append(w.skippedKeys[of], o.toErase...)
 }
 
 // changing reports whether some owner has not come to the newest definitions yet.
@@ -56,16 +56,16 @@ func (w *world) changing() bool {
 	return slices.ContainsFunc(w.owners, func(o *owner) bool { return o.machine.Status().Revision < newest })
 }
 
-// checkRecalled demands that what a change of rules finds of somebody who has signed in
+// checkRemoteBackfills demands that what a change of rules finds of somebody who has signed in
 // since is recorded in the user's log, and before the change if it was there to be found
 // when the owners said that they were ready. A change that comes much later than the
 // definitions has the log read anew, and finds something else there (rule 21). Of a key that
 // is to be erased nothing is read, though its owner may crash before it has begun to.
-func (w *world) checkRecalled(threads []*thread) []audit.Difference {
+func (w *world) checkRemoteBackfills(threads []*reference) []audit.Difference {
 	var out []audit.Difference
 	for _, t := range threads {
-		for _, g := range t.recalled {
-			if w.loose[g.To] || slices.Contains(w.listed, g.To) {
+		for _, g := range t.remote {
+			if w.unverifiable[g.To] || slices.Contains(w.listed, g.To) {
 				continue
 			}
 			before, found := threads[partitionOf(string(g.To))].found[string(g.Payload)]
@@ -73,7 +73,7 @@ func (w *world) checkRecalled(threads []*thread) []audit.Difference {
 				w.faults["recalled ahead of a change"]++
 			}
 			of := preparation{t.p, g.revision}
-			if !found || !before && !g.late && g.by <= w.prepared[of] && !slices.Contains(w.passed[of], from(g.Payload)) {
+			if !found || !before && !g.late && g.by <= w.prepared[of] && !slices.Contains(w.skippedKeys[of], senderOf(g.Payload)) {
 				out = append(out, audit.Difference{Kind: audit.Lost, Register: "recalled " + string(g.To), Detail: fmt.Sprintf(
 					"from message %d of partition %d for revision %d: recorded %t, before the change %t", g.by, t.p, g.revision, found, before)})
 			}

@@ -18,11 +18,11 @@ func (o *owner) replayed(e partition.Effect) {
 		if o.replay != nil {
 			o.w.faults["log replayed for another slice"]++
 		}
-		o.replay, o.ahead = session.NewReplay(e.Plan, e.Reach, o.w.sessions()), o.machine.Status().Replay.Ahead
+		o.replay, o.ahead = session.NewReplay(e.Plan, e.Reach, o.w.userConfig()), o.machine.Status().Replay.Ahead
 		o.narrowed = false
 	case partition.ReplayStep:
 		in := e.Input
-		if planted(in) {
+		if panicInjected(in) {
 			in.Event = nil
 		}
 		for _, given := range o.replay.Step(e.Key, in) {
@@ -39,12 +39,12 @@ func (o *owner) replayed(e partition.Effect) {
 		if o.ahead {
 			o.w.faults["log replayed ahead of a change"]++
 		}
-		o.answer(partition.Replayed{Backfill: o.replay.End(e.At, e.Seq)})
+		o.respond(partition.Replayed{Backfill: o.replay.End(e.At, e.Seq)})
 	}
 }
 
-// planted reports whether the step of an event is to panic.
-func planted(in rules.Input) bool {
+// panicInjected reports whether the step of an event is to panic.
+func panicInjected(in rules.Input) bool {
 	return in.Kind == rules.EventInput && strings.HasPrefix(in.Event.MessageID, generate.PanicPrefix)
 }
 
@@ -52,15 +52,15 @@ func planted(in rules.Input) bool {
 // logs promise to keep stays that much longer.
 const clockStepMax = 30_000
 
-// kept is for how long messages stay, in milliseconds.
-var kept = int64(keep+2*rules.Margin(keep)) + clockStepMax
+// purgeAfter is for how long messages stay, in milliseconds.
+var purgeAfter = int64(logRetention+2*rules.Margin(logRetention)) + clockStepMax
 
-// retain purges the logs of what is older than they promise to keep. The
+// purgeLogs purges the logs of what is older than they promise to keep. The
 // auditor is shown it all the same: what a backfill holds must not depend on
 // when that happens. No owner is ever so far behind that what it is about to
 // read is purged, which docs/architecture.md rules out, but what it has read
 // may be. Snapshots are stored anew now and then, as after an erasure.
-func (w *world) retain() {
+func (w *world) purgeLogs() {
 	if w.cfg.Loss == LoseLogTail {
 		return
 	}
@@ -69,7 +69,7 @@ func (w *world) retain() {
 			continue
 		}
 		before := w.bus.Log(p)
-		w.bus.Retain(p, w.now+w.server-kept*millisecond)
+		w.bus.Retain(p, w.now+w.server-purgeAfter*millisecond)
 		if n := len(before) - len(w.bus.Log(p)); n > 0 {
 			w.fault("log purged")
 			w.purged[p] = append(w.purged[p], before[:n]...)
@@ -86,7 +86,7 @@ func (w *world) retain() {
 // wouldMiss reports whether an owner of p has yet to read a message that is
 // older than what its log promises to keep, or may begin to.
 func (w *world) wouldMiss(p int) bool {
-	old := w.now + w.server - kept*millisecond
+	old := w.now + w.server - purgeAfter*millisecond
 	for _, o := range w.ownersOf(p) {
 		s := o.machine.Status()
 		if !s.Running && !s.Draining {
@@ -101,25 +101,25 @@ func (w *world) wouldMiss(p int) bool {
 	return false
 }
 
-// whole is a log with what was purged from it.
-func (w *world) whole(p int) []partition.Message {
+// fullLog is a log with what was purged from it.
+func (w *world) fullLog(p int) []partition.Message {
 	return append(w.purged[p][:len(w.purged[p]):len(w.purged[p])], w.bus.Log(p)...)
 }
 
-// repeat has producers send again what lies shortly before that which a change of
+// resendOld has producers send again what lies shortly before that which a change of
 // rules reads of the logs: of such an event they hold but the repetition there.
-func (w *world) repeat() {
-	since := w.now + w.server - int64(keep)*millisecond
+func (w *world) resendOld() {
+	since := w.now + w.server - int64(logRetention)*millisecond
 	for p := range partitions {
 		for _, m := range w.bus.Log(p) {
 			key, known := w.keyAt[logPlace{p, m.Seq}]
-			if !known || m.Kind != partition.EventMessage || m.Time > since || m.Time <= since-int64(rules.Margin(keep))*millisecond || w.chance(50) {
+			if !known || m.Kind != partition.EventMessage || m.Time > since || m.Time <= since-int64(rules.Margin(logRetention))*millisecond || w.chance(50) {
 				continue
 			}
 			w.faults["repeated before a change of rules"]++
 			seq := w.bus.Append(p, m.Kind, m.Encoding, m.Payload)
 			w.keyAt[logPlace{p, seq}] = key
-			w.noteMark(p, &generate.Message{Key: string(key), Payload: m.Payload})
+			w.noteMarker(p, &generate.Message{Key: string(key), Payload: m.Payload})
 			w.trace.line(w.turn, "p%d %d repeats %d", p, seq, m.Seq)
 		}
 	}

@@ -34,15 +34,15 @@ func Run(cfg Config) *Report {
 	}
 	r := &Report{Err: err, Faults: w.faults, Kinds: w.kinds}
 	if err == nil {
-		r.Err = w.judge(r)
+		r.Err = w.verify(r)
 	}
 	r.Trace = w.trace.text.String()
 	return r
 }
 
-// judge compares every partition's stored transitions with what its log must
+// verify compares every partition's stored transitions with what its log must
 // have led to.
-func (w *world) judge(r *Report) error {
+func (w *world) verify(r *Report) error {
 	r.Differences = w.alarms
 	stored := make([][]membership.Published, partitions)
 	for _, t := range w.bus.Transitions() {
@@ -65,9 +65,9 @@ func (w *world) judge(r *Report) error {
 	for p := range partitions {
 		r.Differences = append(r.Differences, w.checkDropped(p)...)
 	}
-	var threads []*thread
+	var threads []*reference
 	for p := range partitions {
-		log := w.whole(p)
+		log := w.fullLog(p)
 		r.Messages += len(log)
 		verdict, t, err := w.verdict(p, log)
 		threads = append(threads, t)
@@ -77,16 +77,16 @@ func (w *world) judge(r *Report) error {
 		if w.cfg.Upgrade == UpgradeKilled {
 			continue
 		}
-		kept, rejected, weak := w.weaken(p, &verdict, stored[p], w.rejected(p))
+		kept, rejected, weak := w.allowForLoss(p, &verdict, stored[p], w.rejected(p))
 		r.Differences = append(r.Differences, weak...)
-		kept, rejected, weak = w.leaveLoose(p, log, &verdict, kept, rejected)
+		kept, rejected, weak = w.excludeUnverifiable(p, log, &verdict, kept, rejected)
 		r.Differences = append(r.Differences, weak...)
 		r.Differences = append(r.Differences, audit.Compare(verdict.Transitions, kept)...)
 		r.Differences = append(r.Differences, audit.CompareRejected(verdict.Rejected, rejected)...)
 	}
-	r.Differences = append(r.Differences, w.checkHeld()...)
+	r.Differences = append(r.Differences, w.checkMemberships()...)
 	if w.cfg.SignIns {
-		r.Differences = slices.Concat(r.Differences, w.checkTransfers(threads), w.checkRecalled(threads), w.checkLedger())
+		r.Differences = slices.Concat(r.Differences, w.checkTransfers(threads), w.checkRemoteBackfills(threads), w.checkLedger())
 	}
 	if !w.audited() {
 		return nil
@@ -98,16 +98,16 @@ func (w *world) judge(r *Report) error {
 
 // verdict is what a partition's log must have led to: the auditor's or, where
 // keys sign in, a thread's.
-func (w *world) verdict(p int, log []partition.Message) (audit.Verdict, *thread, error) {
+func (w *world) verdict(p int, log []partition.Message) (audit.Verdict, *reference, error) {
 	if w.cfg.SignIns {
-		t, err := w.thread(p)
+		t, err := w.newReference(p)
 		if err != nil {
 			return audit.Verdict{}, nil, err
 		}
-		verdict, err := t.follow(w.timed(p, log))
+		verdict, err := t.readLog(w.withErasedTicks(p, log))
 		return verdict, t, err
 	}
-	verdict, err := audit.WithAnswers(w.auditing(p, log), read(w.takenOnce(p, w.timed(p, log))))
+	verdict, err := audit.WithAnswers(w.auditConfig(p, log), read(w.takenOnce(p, w.withErasedTicks(p, log))))
 	return verdict, nil, err
 }
 
@@ -134,7 +134,7 @@ func (w *world) alarm(o *owner, a partition.Alarm) {
 			o.rebuilding[a.Key] = true
 			return
 		}
-		if w.loose[a.Key] || a.Kind == partition.TransitionsLost && w.erasedFrom[o.p] {
+		if w.unverifiable[a.Key] || a.Kind == partition.TransitionsLost && w.erasedFrom[o.p] {
 			return // erased under another owner's hands, or damaged
 		}
 		w.noticed[o.p] = w.noticed[o.p] || a.Kind != partition.RegisterDiffered

@@ -9,11 +9,11 @@ import (
 // request is one effect on its way to the bus. One without an owner, or whose
 // owner is gone, is carried out and not answered.
 type request struct {
-	owner  *owner
-	p      int
-	effect partition.Effect
-	notYet int             // until this turn
-	answer partition.Input // of one that was carried out, and is answered then
+	owner    *owner
+	p        int
+	effect   partition.Effect
+	notYet   int             // until this turn
+	response partition.Input // of one that was carried out, and is answered then
 }
 
 // fate is what happens to a write.
@@ -43,14 +43,14 @@ func (w *world) send(r request) {
 		w.execute(r.p, r.effect, func(partition.Input) {})
 		return
 	}
-	if r.answer != nil {
-		o.answer(r.answer)
+	if r.response != nil {
+		o.respond(r.response)
 		return
 	}
 	doubt := inDoubt(r.effect)
 	if doubt == nil {
 		w.execute(r.p, r.effect, o.collect())
-		w.rewritten(r)
+		w.duplicateTransfer(r)
 		return
 	}
 	switch fate := w.fate(); fate {
@@ -59,21 +59,21 @@ func (w *world) send(r request) {
 	case refused:
 		if no := refusal(r.effect); no != nil {
 			w.fault("write refused")
-			o.answer(no)
+			o.respond(no)
 			return
 		}
 		w.execute(r.p, r.effect, o.collect())
 	case storedInDoubt:
 		w.fault("acknowledgement lost, stored")
 		w.execute(r.p, r.effect, func(partition.Input) {})
-		o.answer(doubt)
+		o.respond(doubt)
 	case lostInDoubt:
 		w.fault("acknowledgement lost, not stored")
-		o.answer(doubt)
+		o.respond(doubt)
 	case lateInDoubt:
 		w.fault("write delayed")
-		w.zombie = append(w.zombie, request{p: r.p, effect: r.effect, notYet: w.turn + w.source.IntN(2000)})
-		o.answer(doubt)
+		w.delayed = append(w.delayed, request{p: r.p, effect: r.effect, notYet: w.turn + w.source.IntN(2000)})
+		o.respond(doubt)
 	}
 }
 
@@ -83,11 +83,11 @@ func (o *owner) collect() func(partition.Input) {
 	at := -1
 	return func(in partition.Input) {
 		if at < 0 {
-			at = len(o.answers)
-			o.answer(in)
+			at = len(o.responses)
+			o.respond(in)
 			return
 		}
-		o.answers[at] = append(o.answers[at], in)
+		o.responses[at] = append(o.responses[at], in)
 	}
 }
 
@@ -149,7 +149,7 @@ func (w *world) execute(p int, e partition.Effect, done func(partition.Input)) {
 	case partition.AppendTick:
 		b.AppendTick(p, e, func(in partition.TickAppended) { done(in) })
 	case partition.AppendTransfer:
-		w.given++
+		w.transfers++
 		b.AppendTransfer(e, func(in partition.TransferStored) { done(in) })
 	case partition.AppendRules:
 		w.changes++

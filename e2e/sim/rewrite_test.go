@@ -81,7 +81,7 @@ func TestEquivalentConditions(t *testing.T) {
 			transitions, changed := 0, 0
 			for seed := range uint64(metamorphicCases) {
 				c := drawTwin(seed, generate.Whole)
-				want := outcomes(allOf(c.told(t)))
+				want := outcomes(allOf(c.deliveries(t)))
 				other := c.rewrite(func(d *audience.Definition) {
 					d.Everyone = true
 					d.When = rewritten(d.When, func(c audience.Condition) audience.Condition {
@@ -92,7 +92,7 @@ func TestEquivalentConditions(t *testing.T) {
 						return to
 					})
 				})
-				demandSame(t, seed, name, withoutExpiry(outcomes(allOf(other.told(t)))), withoutExpiry(want))
+				checkSame(t, seed, name, withoutExpiry(outcomes(allOf(other.deliveries(t)))), withoutExpiry(want))
 				transitions += len(want)
 			}
 			enough(t, transitions)
@@ -245,12 +245,12 @@ func TestOrderOfFiles(t *testing.T) {
 	transitions := 0
 	for seed := range uint64(metamorphicCases) {
 		c, source := drawTwin(seed, generate.Whole), generate.New(seed, 9)
-		want := allOf(c.told(t))
+		want := allOf(c.deliveries(t))
 		other := c.rewrite(func(*audience.Definition) {})
 		for _, defs := range other.revisions {
 			source.Shuffle(len(defs), func(i, j int) { defs[i], defs[j] = defs[j], defs[i] })
 		}
-		demandSame(t, seed, "shuffled", allOf(other.told(t)), want)
+		checkSame(t, seed, "shuffled", allOf(other.deliveries(t)), want)
 		transitions += len(want)
 	}
 	enough(t, transitions)
@@ -272,7 +272,7 @@ func TestNamesOfAudiences(t *testing.T) {
 			return names[key]
 		}
 		var want []membership.Transition
-		for _, tr := range allOf(c.told(t)) {
+		for _, tr := range allOf(c.deliveries(t)) {
 			tr.Audience = named(tr.Audience)
 			want = append(want, tr)
 		}
@@ -285,7 +285,7 @@ func TestNamesOfAudiences(t *testing.T) {
 				return c
 			})
 		})
-		demandSame(t, seed, "renamed", outcomes(allOf(other.told(t))), outcomes(want))
+		checkSame(t, seed, "renamed", outcomes(allOf(other.deliveries(t))), outcomes(want))
 		transitions += len(want)
 	}
 	enough(t, transitions)
@@ -298,19 +298,19 @@ func TestUnrelatedAudience(t *testing.T) {
 	transitions := 0
 	for seed := range uint64(metamorphicCases) {
 		c := drawTwin(seed, generate.Whole).unchanged()
-		want := outcomes(allOf(c.told(t)))
+		want := outcomes(allOf(c.deliveries(t)))
 		_, more := generate.New(seed, 10).Audiences(generate.Whole, start).Grow(1)
 		added := *more[0].Definition
 		added.Audience, added.Everyone = "unrelated", true
 		other := c.rewrite(func(*audience.Definition) {})
 		other.revisions[1] = append(other.revisions[1], audience.Versioned{Definition: &added, Version: 1})
 		var got []membership.Transition
-		for _, tr := range allOf(other.told(t)) {
+		for _, tr := range allOf(other.deliveries(t)) {
 			if tr.Audience != "unrelated" {
 				got = append(got, tr)
 			}
 		}
-		demandSame(t, seed, "with another", outcomes(got), want)
+		checkSame(t, seed, "with another", outcomes(got), want)
 		transitions += len(want)
 	}
 	enough(t, transitions)
@@ -337,14 +337,14 @@ func TestAnotherTime(t *testing.T) {
 		}
 		cases++
 		const later = 1234 * 24 * 60 * 60 * 1000
-		want := outcomes(allOf(c.told(t)))
+		want := outcomes(allOf(c.deliveries(t)))
 		for i := range want {
 			want[i].Position.At += later
 			if want[i].ExpiresAt != membership.Never {
 				want[i].ExpiresAt += later
 			}
 		}
-		demandSame(t, seed, "later", withoutSession(outcomes(allOf(drawTwinLater(seed, generate.Whole, later).told(t)))), withoutSession(want))
+		checkSame(t, seed, "later", withoutSession(outcomes(allOf(drawTwinLater(seed, generate.Whole, later).deliveries(t)))), withoutSession(want))
 		transitions += len(want)
 	}
 	enough(t, transitions)

@@ -10,8 +10,8 @@ import (
 // turnsMax bounds a run; one that does not come to rest is a failure.
 const turnsMax = 400_000
 
-// givenMax is more transfers than any run has in which none goes round for ever.
-const givenMax = 5_000
+// transfersMax is more transfers than any run has in which none goes round for ever.
+const transfersMax = 5_000
 
 // run lets things happen in random order until enough was produced and
 // enough went wrong.
@@ -29,19 +29,19 @@ func (w *world) run() {
 		case n < 60:
 			w.passTime()
 		case n < 62:
-			w.breakSomething()
+			w.injectFault()
 			w.lose()
 		case n < 75:
-			w.staff()
+			w.assignOwner()
 		case n < 80:
-			w.demandCheckpoint()
-			w.forgetSilent()
+			w.requestCheckpoint()
+			w.purgeIdleKeys()
 		case n < 200:
-			w.sendZombie()
+			w.sendDelayed()
 		default:
 			w.serve()
 		}
-		if w.turn > turnsMax || w.given > givenMax {
+		if w.turn > turnsMax || w.transfers > transfersMax {
 			return
 		}
 	}
@@ -86,7 +86,7 @@ func (w *world) produce() {
 	}
 	seq := w.bus.Append(p, kind, m.Encoding, m.Payload)
 	w.keyAt[logPlace{p, seq}] = membership.UserKey(m.Key)
-	w.noteMark(p, &m)
+	w.noteMarker(p, &m)
 	w.trace.line(w.turn, "p%d %d %s %s %q", p, seq, membership.FormatTime((w.now+w.server)/millisecond), kind, m.Payload)
 }
 
@@ -113,17 +113,17 @@ func (w *world) passTime() {
 	w.trace.line(w.turn, "it is %s", membership.FormatTime(w.milli()))
 }
 
-// staff gives a partition that has no owner one, and wakes those whose time
+// assignOwner gives a partition that has no owner one, and wakes those whose time
 // has come.
-func (w *world) staff() {
+func (w *world) assignOwner() {
 	p := w.source.IntN(partitions)
 	if len(w.ownersOf(p)) == 0 {
-		w.begin(w.awake(), p)
+		w.startOwner(w.unfrozenNode(), p)
 	}
 }
 
-// awake draws a node that is not frozen.
-func (w *world) awake() *node {
+// unfrozenNode draws a node that is not frozen.
+func (w *world) unfrozenNode() *node {
 	n := w.nodes[w.source.IntN(nodes)]
 	for w.frozen(n) {
 		n = w.nodes[(n.id+1)%nodes]
@@ -143,7 +143,7 @@ func (w *world) ownersOf(p int) []*owner {
 	return out
 }
 
-func (w *world) demandCheckpoint() {
+func (w *world) requestCheckpoint() {
 	if len(w.owners) == 0 {
 		return
 	}
@@ -153,16 +153,16 @@ func (w *world) demandCheckpoint() {
 	}
 }
 
-// sendZombie carries out a request that is late, or whose owner is gone.
-func (w *world) sendZombie() {
-	if len(w.zombie) == 0 {
+// sendDelayed carries out a request that is late, or whose owner is gone.
+func (w *world) sendDelayed() {
+	if len(w.delayed) == 0 {
 		return
 	}
-	i := w.source.IntN(len(w.zombie))
-	if w.zombie[i].notYet > w.turn && !w.healing {
+	i := w.source.IntN(len(w.delayed))
+	if w.delayed[i].notYet > w.turn && !w.healing {
 		return
 	}
-	w.send(take(&w.zombie, i))
+	w.send(take(&w.delayed, i))
 }
 
 // serve lets one owner get on with one thing. It reports whether there was
@@ -191,7 +191,7 @@ func (o *owner) move(kind int) bool {
 	}
 	switch kind {
 	case 1:
-		return o.answerOne()
+		return o.deliverResponse()
 	case 2:
 		if len(o.inbox) == 0 {
 			return false
@@ -224,11 +224,11 @@ func (o *owner) sendOne() bool {
 			o.w.fault("slow load")
 			r.notYet = o.w.turn + o.w.source.IntN(1500)
 			if r.notYet%2 == 0 { // on its way back: it does not tell what others save meanwhile
-				o.w.execute(r.p, r.effect, func(in partition.Input) { r.answer = in })
+				o.w.execute(r.p, r.effect, func(in partition.Input) { r.response = in })
 			}
 			return true
 		}
-		if r.notYet == 0 && o.w.slowGiver(r.effect) {
+		if r.notYet == 0 && o.w.delaysTransfer(r.effect) {
 			o.w.fault("transfer delayed")
 			r.notYet = o.w.turn + o.w.source.IntN(8000)
 			return true
@@ -238,21 +238,21 @@ func (o *owner) sendOne() bool {
 	return true
 }
 
-// slowGiver draws whether what a key gives another takes long, in every fourth run in which
+// delaysTransfer draws whether what a key gives another takes long, in every fourth run in which
 // keys sign in: changes of rules and later calls may overtake it.
-func (w *world) slowGiver(e partition.Effect) bool {
+func (w *world) delaysTransfer(e partition.Effect) bool {
 	t, gives := e.(partition.AppendTransfer)
 	return gives && t.Transfer.Recalled() == 0 && w.cfg.SignIns && w.cfg.Seed%4 == 1 && w.chance(50)
 }
 
-func (o *owner) answerOne() bool {
-	if len(o.answers) == 0 {
+func (o *owner) deliverResponse() bool {
+	if len(o.responses) == 0 {
 		return false
 	}
-	i := o.w.source.IntN(len(o.answers))
-	in := o.answers[i][0]
-	if o.answers[i] = o.answers[i][1:]; len(o.answers[i]) == 0 {
-		take(&o.answers, i)
+	i := o.w.source.IntN(len(o.responses))
+	in := o.responses[i][0]
+	if o.responses[i] = o.responses[i][1:]; len(o.responses[i]) == 0 {
+		take(&o.responses, i)
 	}
 	o.step(in)
 	return true

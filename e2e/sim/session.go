@@ -10,9 +10,9 @@ import (
 	"github.com/usher-audiences/usher/rules"
 )
 
-// session does what a machine asks of a session, as the session's actor does.
+// runUser does what a machine asks of a session, as the session's actor does.
 // The answer is nil if there is none.
-func (o *owner) session(e partition.Effect) partition.Input {
+func (o *owner) runUser(e partition.Effect) partition.Input {
 	switch e := e.(type) {
 	case partition.Activate:
 		return o.activate(e)
@@ -41,10 +41,10 @@ func (o *owner) activate(e partition.Activate) partition.Input {
 		panic(fmt.Sprintf("sim: %s: the session %q is active already", o, e.Key))
 	}
 	if e.State == nil {
-		o.sessions[e.Key] = session.New(e.Key, e.Rules, o.w.sessions())
+		o.sessions[e.Key] = session.New(e.Key, e.Rules, o.w.userConfig())
 		return nil
 	}
-	loaded, err := session.Decode(e.Key, e.State, e.Rules, o.w.sessions())
+	loaded, err := session.Decode(e.Key, e.State, e.Rules, o.w.userConfig())
 	if err == nil {
 		o.sessions[e.Key] = loaded
 	}
@@ -56,7 +56,7 @@ func (o *owner) activate(e partition.Activate) partition.Input {
 func (o *owner) deliver(e *partition.Deliver) partition.Input {
 	s := o.sessions[e.Key]
 	in := e.Input
-	if planted(in) {
+	if panicInjected(in) {
 		o.w.fault("panic in a step")
 		in.Event = nil
 	}
@@ -71,7 +71,7 @@ func (o *owner) deliver(e *partition.Deliver) partition.Input {
 			panic(fmt.Sprintf("sim: step of %q: %v", e.Key, err))
 		}
 	}
-	o.w.remember(o.p, e.Key, in, out)
+	o.w.noteStep(o.p, e.Key, in, out)
 	if out.Skipped {
 		o.w.faults["input replayed"]++
 	}

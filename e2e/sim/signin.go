@@ -14,8 +14,8 @@ import (
 // lie in one partition, one be several people's, and several follow each other in
 // chains and circles.
 
-// signIn draws a call by which a key signs in.
-func (w *world) signIn() generate.Message {
+// drawMerge draws a call by which a key signs in.
+func (w *world) drawMerge() generate.Message {
 	users := w.traffic.Users()
 	few := users[:6] // who meet again
 	draw := func() string {
@@ -24,15 +24,15 @@ func (w *world) signIn() generate.Message {
 		}
 		return users[w.source.IntN(len(users))]
 	}
-	w.signedIn++
+	w.merges++
 	user, other := draw(), draw()
-	if n := len(w.marks); n > 0 && w.chance(30) {
-		other = string(w.marks[n-1].key)
+	if n := len(w.markers); n > 0 && w.chance(30) {
+		other = string(w.markers[n-1].key)
 	}
-	doc := map[string]any{"type": "identify", "userId": user, "anonymousId": other, "messageId": fmt.Sprintf("in-%d", w.signedIn)}
+	doc := map[string]any{"type": "identify", "userId": user, "anonymousId": other, "messageId": fmt.Sprintf("in-%d", w.merges)}
 	if w.chance(30) {
 		doc["type"], doc["previousId"] = "alias", draw()
-		if w.signedIn%4 >= 2 {
+		if w.merges%4 >= 2 {
 			doc["type"] = "identify" // which merges the id and does not rename it
 		}
 		if w.chance(50) {
@@ -40,15 +40,15 @@ func (w *world) signIn() generate.Message {
 		}
 	}
 	if w.chance(20) {
-		doc["traits"] = map[string]any{"plan": "pro", "age": w.signedIn}
+		doc["traits"] = map[string]any{"plan": "pro", "age": w.merges}
 	}
-	if w.signedIn%4 == 0 {
+	if w.merges%4 == 0 {
 		doc["origin"] = "public" // who may take visitors along, but no users
 	}
-	if w.stamp(doc); w.chance(25) && w.signedInAt != nil {
-		doc["timestamp"] = w.signedInAt // with the call before
+	if w.stamp(doc); w.chance(25) && w.lastMergeAt != nil {
+		doc["timestamp"] = w.lastMergeAt // with the call before
 	}
-	w.signedInAt = doc["timestamp"]
+	w.lastMergeAt = doc["timestamp"]
 	return message(user, doc)
 }
 
@@ -82,22 +82,22 @@ func (w *world) next() generate.Message {
 	if w.cfg.SignIns {
 		switch n := w.source.IntN(100); {
 		case n < 12:
-			return w.signIn()
-		case n < 25 && len(w.marks) < marksMax:
-			return w.drawMark()
+			return w.drawMerge()
+		case n < 25 && len(w.markers) < markersMax:
+			return w.drawMarker()
 		}
 	}
 	return w.traffic.Next((w.now + w.server) / millisecond)
 }
 
-// rewritten repeats a transfer that was stored, as a bus does whose
+// duplicateTransfer repeats a transfer that was stored, as a bus does whose
 // acknowledgement is lost, and an owner who steps its message again.
-func (w *world) rewritten(r request) {
+func (w *world) duplicateTransfer(r request) {
 	if _, transfer := r.effect.(partition.AppendTransfer); !transfer || w.healing || !w.chance(25) {
 		return
 	}
 	w.fault("transfer stored again")
-	w.zombie = append(w.zombie, request{p: r.p, effect: r.effect, notYet: w.turn + w.source.IntN(4000)})
+	w.delayed = append(w.delayed, request{p: r.p, effect: r.effect, notYet: w.turn + w.source.IntN(4000)})
 }
 
 // transferOf reads a transfer message, nil if it is none.

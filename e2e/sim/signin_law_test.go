@@ -42,8 +42,8 @@ func fields(m generate.Message) (doc map[string]any) {
 	return doc
 }
 
-// by is a message with other ids.
-func by(m generate.Message, as ids) audit.Message {
+// withIDs is a message with other ids.
+func withIDs(m generate.Message, as ids) audit.Message {
 	doc := fields(m)
 	for name, id := range map[string]string{"userId": as.userID, "anonymousId": as.anonymousID, "previousId": as.previousID} {
 		if delete(doc, name); id != "" {
@@ -57,14 +57,14 @@ func by(m generate.Message, as ids) audit.Message {
 	return audit.Message{Kind: m.Kind, Payload: payload}
 }
 
-// signsSomebodyIn reports whether a message carries two ids.
-func signsSomebodyIn(m *audit.Message) bool {
+// hasTwoIDs reports whether a message carries two ids.
+func hasTwoIDs(m *audit.Message) bool {
 	has := func(name string) bool { return bytes.Contains(m.Payload, []byte(name)) }
 	return has("userId") && (has("anonymousId") || has("previousId"))
 }
 
-// signCall is a call of a type that signs somebody in.
-func signCall(word string, traits map[string]any) generate.Message {
+// mergeCall is a call of a type that signs somebody in.
+func mergeCall(word string, traits map[string]any) generate.Message {
 	payload, err := json.Marshal(map[string]any{"type": word, "traits": traits})
 	if err != nil {
 		panic(fmt.Sprintf("sim: %v: %v", traits, err))
@@ -82,7 +82,7 @@ type twoLogs struct {
 	// steady has each id pause for longer than a visit lasts, and all of them together
 	// never: they say few things, again and again.
 	steady bool
-	said   []generate.Message
+	drawn  []generate.Message
 }
 
 func newTwoLogs(seed uint64, change func(d *audience.Definition)) *twoLogs {
@@ -95,11 +95,11 @@ func newTwoLogs(seed uint64, change func(d *audience.Definition)) *twoLogs {
 	return ls
 }
 
-// say adds a message to both logs.
-func (ls *twoLogs) say(m generate.Message, one, other ids) {
+// add adds a message to both logs.
+func (ls *twoLogs) add(m generate.Message, one, other ids) {
 	for c, as := range map[*twinCase]ids{ls.one: one, ls.other: other} {
 		c.now = ls.one.now
-		message := by(m, as)
+		message := withIDs(m, as)
 		message.Seq, message.Time = uint64(len(c.log)+1), c.now*1_000_000
 		c.log = append(c.log, message)
 	}
@@ -108,13 +108,13 @@ func (ls *twoLogs) say(m generate.Message, one, other ids) {
 // next lets time pass and draws a message that says something.
 func (ls *twoLogs) next() generate.Message {
 	ls.pass()
-	if ls.steady && len(ls.said) > 2 {
-		return ls.again(ls.said[ls.source.IntN(len(ls.said))])
+	if ls.steady && len(ls.drawn) > 2 {
+		return ls.again(ls.drawn[ls.source.IntN(len(ls.drawn))])
 	}
 	for {
 		m := ls.traffic.Next(ls.one.now)
-		if m.Kind != subject.KindTraits || !bytes.Contains(by(m, ids{}).Payload, []byte(`"traits":{}`)) {
-			ls.said = append(ls.said, m)
+		if m.Kind != subject.KindTraits || !bytes.Contains(withIDs(m, ids{}).Payload, []byte(`"traits":{}`)) {
+			ls.drawn = append(ls.drawn, m)
 			return m
 		}
 	}
@@ -140,8 +140,8 @@ func (ls *twoLogs) pass() {
 	ls.one.now += 1 + ls.source.Gap()%ls.gapMax
 }
 
-// wholeVisits are audiences that tell whether anything of a long visit is missing.
-const wholeVisits = `[
+// longSessionAudiences are audiences that tell whether anything of a long visit is missing.
+const longSessionAudiences = `[
 {audience: z-3, when: {event: "*", count: {eq: 3}}}, {audience: z-6, when: {event: "*", count: 6}}, {audience: z-9, when: {event: "*", count: 9}},
 {audience: z-sum, when: {sum: price, of: "*", gte: 35}}, {audience: z-first, when: {first: price, of: "*", gte: 10}},
 {audience: z-distinct, when: {distinct: price, of: "*", gte: 2}}, {audience: z-sequence, when: {sequence: [{event: "*"}, {event: "*"}, {event: "*"}, {event: "*"}]}},
@@ -149,17 +149,17 @@ const wholeVisits = `[
 {audience: z-entry, when: {session: entry.page, exists: true}}, {audience: z-source, when: {session: campaign.source, exists: true}}, {audience: z-age, when: {session: age, gte: 3h}}
 ]`
 
-// signsIn draws ada's messages, some from a device on which she is signed in all
+// drawMerges draws ada's messages, some from a device on which she is signed in all
 // along, and others from one on which she is a guest at first or goes by ids of
 // long ago. In the other log she is ada throughout.
-func signsIn(seed uint64, change func(d *audience.Definition)) *twoLogs {
+func drawMerges(seed uint64, change func(d *audience.Definition)) *twoLogs {
 	ls := newTwoLogs(seed, change)
 	always := ids{userID: ada}
 	before := []ids{{anonymousID: browser}, {anonymousID: browser}, {userID: guest}, {anonymousID: guest}, always}[:2+ls.source.IntN(4)]
 	second := ls.source.IntN(3)
 	if ls.steady {
 		second = 1
-		defs, err := audience.Parse("whole", []byte(wholeVisits))
+		defs, err := audience.Parse("whole", []byte(longSessionAudiences))
 		if err != nil {
 			panic(fmt.Sprintf("sim: %v", err))
 		}
@@ -178,7 +178,7 @@ func signsIn(seed uint64, change func(d *audience.Definition)) *twoLogs {
 			if i > 0 && !atOnce {
 				ls.pass()
 			}
-			ls.say(signCall([]string{"alias", "identify"}[ls.source.IntN(2)], nil), always, as)
+			ls.add(mergeCall([]string{"alias", "identify"}[ls.source.IntN(2)], nil), always, as)
 		}
 	}
 	for range 3 + ls.source.IntN(25) {
@@ -186,13 +186,13 @@ func signsIn(seed uint64, change func(d *audience.Definition)) *twoLogs {
 		if ls.source.IntN(3) < second {
 			as = always
 		}
-		if ls.say(ls.next(), always, as); !ls.steady && ls.source.IntN(12) == 0 {
+		if ls.add(ls.next(), always, as); !ls.steady && ls.source.IntN(12) == 0 {
 			link()
 		}
 	}
 	link()
 	for range ls.source.IntN(10) {
-		ls.say(ls.next(), always, always)
+		ls.add(ls.next(), always, always)
 	}
 	return ls
 }
@@ -212,16 +212,16 @@ func ofPeople(lines []string) []string {
 // published in another order: what is true of her, and what time makes of it,
 // is as if she had had one id throughout. An audience here is its condition.
 func TestLawSigningIn(t *testing.T) {
-	demandLaw(t, func(seed uint64) (one, other *twinCase) {
-		ls := signsIn(seed, func(d *audience.Definition) {
+	checkLaw(t, func(seed uint64) (one, other *twinCase) {
+		ls := drawMerges(seed, func(d *audience.Definition) {
 			*d = audience.Definition{Audience: d.Audience, When: rewritten(d.When, withoutHeld), Everyone: true}
 		})
 		one, other = ls.one, ls.other
 		if ls.source.IntN(2) == 0 {
 			other = other.delayed(ls.source)
 		}
-		ends(one, other, other.log[len(other.log)-1].Time/1_000_000)
-		ends(one, other, one.now+24*60*60*1000)
+		endBoth(one, other, other.log[len(other.log)-1].Time/1_000_000)
+		endBoth(one, other, one.now+24*60*60*1000)
 		return one, other
 	}, func(c *twinCase, ts []membership.Published) []string {
 		there := c.log[len(c.log)-2].Time / 1_000_000
@@ -240,12 +240,12 @@ func TestLawSigningIn(t *testing.T) {
 // id throughout.
 func TestLawSigningInAndLifecycle(t *testing.T) {
 	const settled = 10 * 24 * 60 * 60 * 1000
-	demandLaw(t, func(seed uint64) (one, other *twinCase) {
-		ls := signsIn(seed, func(d *audience.Definition) {
+	checkLaw(t, func(seed uint64) (one, other *twinCase) {
+		ls := drawMerges(seed, func(d *audience.Definition) {
 			d.MaxEntries = nil
 			d.When = rewritten(d.When, withoutClock)
 		})
-		ends(ls.one, ls.other, ls.one.now+settled)
+		endBoth(ls.one, ls.other, ls.one.now+settled)
 		return ls.one, ls.other
 	}, func(c *twinCase, ts []membership.Published) []string { return ofPeople(membersAt(ts, c.now)) })
 }
@@ -255,21 +255,21 @@ func TestLawSigningInAndLifecycle(t *testing.T) {
 // had an id of its own.
 func TestLawKiosk(t *testing.T) {
 	const second = "second"
-	demandLaw(t, func(seed uint64) (one, other *twinCase) {
+	checkLaw(t, func(seed uint64) (one, other *twinCase) {
 		ls := newTwoLogs(seed, func(d *audience.Definition) { d.When = rewritten(d.When, withoutBucket) })
 		for _, person := range []struct{ name, device string }{{ada, browser}, {bob, second}} {
 			for range 1 + ls.source.IntN(12) {
 				as := ids{userID: person.name}
 				if ls.source.IntN(3) > 0 {
-					ls.say(ls.next(), ids{anonymousID: person.device}, ids{anonymousID: browser})
+					ls.add(ls.next(), ids{anonymousID: person.device}, ids{anonymousID: browser})
 				} else {
-					ls.say(ls.next(), as, as)
+					ls.add(ls.next(), as, as)
 				}
 			}
 			ls.pass()
-			ls.say(signCall("identify", nil), ids{userID: person.name, anonymousID: person.device}, ids{userID: person.name, anonymousID: browser})
+			ls.add(mergeCall("identify", nil), ids{userID: person.name, anonymousID: person.device}, ids{userID: person.name, anonymousID: browser})
 		}
-		ends(ls.one, ls.other, ls.one.now+24*60*60*1000)
+		endBoth(ls.one, ls.other, ls.one.now+24*60*60*1000)
 		return ls.one, ls.other
 	}, func(_ *twinCase, ts []membership.Published) []string {
 		var out []string
@@ -330,7 +330,7 @@ func TestBusyKiosk(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if diff := unlike(membersAt(ts, c.now), slices.Clone(want)); diff != "" {
+		if diff := firstDifference(membersAt(ts, c.now), slices.Clone(want)); diff != "" {
 			t.Errorf("%s: %s", name, diff)
 		}
 	}

@@ -16,22 +16,22 @@ import (
 // whether time alone might still have changed something. That he is told by
 // what the sessions knew.
 
-// stepped is one key's step of one message, or change of rules.
-type stepped struct {
+// stepID is one key's step of one message, or change of rules.
+type stepID struct {
 	logPlace
 	key membership.UserKey
 }
 
-// sessions is how all sessions are configured.
-func (w *world) sessions() session.Config {
+// userConfig is how all sessions are configured.
+func (w *world) userConfig() session.Config {
 	if w.cfg.Loss != LoseNothing {
 		return session.Config{NoActivity: generate.NoActivity()}
 	}
-	return session.Config{Forget: forget, NoActivity: generate.NoActivity(), Without: w.cfg.WithoutLinks}
+	return session.Config{Forget: idleRetention, NoActivity: generate.NoActivity(), Without: w.cfg.WithoutLinks}
 }
 
-// remember notes whether a step found a key that something was known of.
-func (w *world) remember(p int, key membership.UserKey, in rules.Input, out session.Output) {
+// noteStep notes whether a step found a key that something was known of.
+func (w *world) noteStep(p int, key membership.UserKey, in rules.Input, out session.Output) {
 	if out.Expired != 0 && !slices.Contains(w.expired[key], out.Expired) {
 		w.expired[key] = append(w.expired[key], out.Expired)
 	}
@@ -42,25 +42,25 @@ func (w *world) remember(p int, key membership.UserKey, in rules.Input, out sess
 		in.Seq += upgradePlaces
 	}
 	if !out.Anew {
-		w.knew[stepped{logPlace{p, in.Seq}, key}] = true
+		w.hadState[stepID{logPlace{p, in.Seq}, key}] = true
 		return
 	}
-	if first := w.met[key]; first == 0 {
-		w.met[key] = in.Seq
+	if first := w.firstSeen[key]; first == 0 {
+		w.firstSeen[key] = in.Seq
 	} else if in.Seq > first {
 		w.faults["forgotten key came back"]++
-		w.book.forgot[key] = max(w.book.forgot[key], in.At)
-		w.book.anew[key] = append(w.book.anew[key], in.Seq)
+		w.links.expiredAt[key] = max(w.links.expiredAt[key], in.At)
+		w.links.recreatedBy[key] = append(w.links.recreatedBy[key], in.Seq)
 	}
 }
 
-// forgetSilent removes the snapshots of silent keys, where no owner is so far
+// purgeIdleKeys removes the snapshots of silent keys, where no owner is so far
 // behind that it has yet to read what one of them sent, which
 // docs/architecture.md rules out.
-func (w *world) forgetSilent() {
+func (w *world) purgeIdleKeys() {
 	for p := range partitions {
 		if w.cfg.Loss == LoseNothing && !w.behind(p) {
-			w.faults["snapshot of a silent key removed"] += w.bus.ForgetKeys(p, forget)
+			w.faults["snapshot of a silent key removed"] += w.bus.ForgetKeys(p, idleRetention)
 		}
 	}
 }
@@ -74,7 +74,7 @@ func (w *world) behind(p int) bool {
 			c = *in.Checkpoint
 		}
 	})
-	requests, shortest := w.zombie, forget
+	requests, shortest := w.delayed, idleRetention
 	if w.hasVisitors() {
 		shortest = forgetAnonymousMin
 	}
@@ -93,9 +93,9 @@ func (w *world) behind(p int) bool {
 	return false
 }
 
-// begins is how many audiences a run begins with. Of many, one holds nearly
+// initialAudiences is how many audiences a run begins with. Of many, one holds nearly
 // every key.
-func (w *world) begins() int {
+func (w *world) initialAudiences() int {
 	if w.cfg.Seed%4 == 0 {
 		return 1 + w.source.IntN(3)
 	}

@@ -87,10 +87,10 @@ func TestSimulation(t *testing.T) {
 	t.Log("faults and what they led to:\n" + table(faults))
 	t.Log("conditions:\n" + table(kinds))
 	if *seedFlag < 0 {
-		demand(t, "fault", faults, faultKinds())
+		checkCovered(t, "fault", faults, faultKinds())
 	}
 	if n >= kindsMin {
-		demand(t, "condition", kinds, conditionKinds())
+		checkCovered(t, "condition", kinds, conditionKinds())
 	}
 }
 
@@ -174,7 +174,7 @@ func wholeKinds() []string {
 	return out
 }
 
-func demand(t *testing.T, what string, counts map[string]int, wanted []string) {
+func checkCovered(t *testing.T, what string, counts map[string]int, wanted []string) {
 	t.Helper()
 	for _, kind := range wanted {
 		if counts[kind] == 0 {
@@ -218,7 +218,7 @@ func TestSignIns(t *testing.T) {
 	}
 	t.Logf("%d seeds, %d red\n%s", n, red, table(faults))
 	if *seedFlag < 0 {
-		demand(t, "fault", faults, []string{
+		checkCovered(t, "fault", faults, []string{
 			"transfer", "transfer within a partition", "transfer delayed", "transfer stored again", "mark in the ledger", "mark handed on to the right one", "key erased for good",
 			"signed in amid a change of rules", "recalled ahead of a change", "enrollment judged by the auditor",
 		})

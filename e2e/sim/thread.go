@@ -13,16 +13,16 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// thread reads one partition's log from its beginning to its end, with sessions
+// reference reads one partition's log from its beginning to its end, with sessions
 // and nothing else: what it finds is what the owners must have stored, and what
 // it gives other keys must stand in their logs.
-type thread struct {
-	*direct
-	w     *world
-	p     int
-	marks map[int]membership.Position // of the last transfer taken, by sender
-	taken map[transferPlace]string    // payloads
-	from  map[transferPlace]membership.UserKey
+type reference struct {
+	*driver
+	w         *world
+	p         int
+	lastTaken map[int]membership.Position // of the last transfer taken, by sender
+	taken     map[transferPlace]string    // payloads
+	from      map[transferPlace]membership.UserKey
 	// found are the payloads that changes of rules found elsewhere and recorded here, and
 	// whether that was before the change.
 	found map[string]bool
@@ -34,8 +34,8 @@ type transferPlace struct {
 	position   membership.Position
 }
 
-func (w *world) thread(p int) (*thread, error) {
-	d, err := newDirect(nil, w.sessions(), w.bus.Definitions())
+func (w *world) newReference(p int) (*reference, error) {
+	d, err := newDriver(nil, w.userConfig(), w.bus.Definitions())
 	if err != nil {
 		return nil, err
 	}
@@ -43,15 +43,15 @@ func (w *world) thread(p int) (*thread, error) {
 		d.sets[revision] = w.configure(set)
 	}
 	d.current, d.partition, d.logged = d.sets[0], p, true
-	return &thread{
-		direct: d, w: w, p: p, marks: make(map[int]membership.Position),
+	return &reference{
+		driver: d, w: w, p: p, lastTaken: make(map[int]membership.Position),
 		taken: make(map[transferPlace]string), from: make(map[transferPlace]membership.UserKey),
 		found: make(map[string]bool),
 	}, nil
 }
 
-// follow reads the log and gives what it must have led to.
-func (t *thread) follow(log []partition.Message) (audit.Verdict, error) {
+// readLog reads the log and gives what it must have led to.
+func (t *reference) readLog(log []partition.Message) (audit.Verdict, error) {
 	for i := range log {
 		if err := t.message(&log[i]); err != nil {
 			return audit.Verdict{}, err
@@ -67,8 +67,8 @@ func (t *thread) follow(log []partition.Message) (audit.Verdict, error) {
 	return v, nil
 }
 
-func (t *thread) message(m *partition.Message) error {
-	if gone, erased := t.w.gone[logPlace{t.p, m.Seq}]; erased {
+func (t *reference) message(m *partition.Message) error {
+	if gone, erased := t.w.removed[logPlace{t.p, m.Seq}]; erased {
 		if x := transferOf(&gone); x != nil { // it was taken before it went
 			t.take(x, "")
 		}
@@ -83,19 +83,19 @@ func (t *thread) message(m *partition.Message) error {
 		t.rules = m.Payload
 	case partition.EventMessage, partition.TraitsMessage:
 		if t.misrouted(m) {
-			return t.unusable(m, membership.ReasonMisrouted)
+			return t.rejectMessage(m, membership.ReasonMisrouted)
 		}
 	}
 	t.noteCall(m)
 	err := t.read(&audit.Message{Seq: m.Seq, Time: m.Time, Kind: m.Kind, Encoding: m.Encoding, Payload: m.Payload}, revision)
 	var r *membership.Rejection
 	if errors.As(err, &r) {
-		return t.unusable(m, r.Reason)
+		return t.rejectMessage(m, r.Reason)
 	}
 	return err
 }
 
-func (t *thread) misrouted(m *partition.Message) bool {
+func (t *reference) misrouted(m *partition.Message) bool {
 	_, err := t.current.DecodeEvent(m.Payload, m.Encoding)
 	if m.Kind == partition.TraitsMessage {
 		_, err = rules.DecodeTraits(m.Payload, m.Encoding)
@@ -104,23 +104,23 @@ func (t *thread) misrouted(m *partition.Message) bool {
 	return err == nil && partitionOf(string(key)) != t.p
 }
 
-func (t *thread) unusable(m *partition.Message, reason string) error {
+func (t *reference) rejectMessage(m *partition.Message, reason string) error {
 	t.at = partition.LogTime(t.at, m)
 	t.rejected = append(t.rejected, audit.Rejected{Seq: m.Seq, Reason: reason})
 	return nil
 }
 
 // take notes that a transfer was taken, unless it or a later one had been.
-func (t *thread) take(x *partition.Transfer, payload string) bool {
-	if last, known := t.marks[x.Sender]; known && x.Position.Compare(last) <= 0 {
+func (t *reference) take(x *partition.Transfer, payload string) bool {
+	if last, known := t.lastTaken[x.Sender]; known && x.Position.Compare(last) <= 0 {
 		return false
 	}
-	t.marks[x.Sender] = x.Position
+	t.lastTaken[x.Sender] = x.Position
 	t.taken[transferPlace{x.Sender, t.p, x.Position}] = payload
 	return true
 }
 
-func (t *thread) transfer(m *partition.Message) error {
+func (t *reference) transfer(m *partition.Message) error {
 	t.at = partition.LogTime(t.at, m)
 	x := transferOf(m)
 	recalled := x.Recalled() > 0
@@ -133,37 +133,37 @@ func (t *thread) transfer(m *partition.Message) error {
 	}
 	if !recalled {
 		t.from[transferPlace{x.Sender, t.p, x.Position}] = given.From
-		t.w.book.arrived(given)
+		t.w.links.arrived(given)
 	}
 	if given.Recalled = recalled; recalled {
 		t.found[string(x.Payload)] = t.found[string(x.Payload)] || x.Recalled() > t.revision
-		b := &t.w.book
+		b := &t.w.links
 		b.last[given.To] = max(b.last[given.To], given.Link.Rank)
 	}
 	in := rules.Input{Kind: rules.TransferInput, At: t.at, Seq: m.Seq, Transfer: given}
 	if recalled {
-		t.past = append(t.past, pastInput{key: given.To, input: in, recalled: x})
+		t.inputs = append(t.inputs, loggedInput{key: given.To, input: in, remote: x})
 	}
 	if x.Recalled() > t.revision { // only the change reads it
 		return nil
 	}
-	if recalled && t.at-given.Link.At >= int64(forget) { // its key may have been forgotten since, and takes nothing of it
-		t.w.book.mixed[given.To] = true
+	if recalled && t.at-given.Link.At >= int64(idleRetention) { // its key may have been forgotten since, and takes nothing of it
+		t.w.links.reordered[given.To] = true
 	}
-	t.givenAt = x.Position.At
+	t.sentAt = x.Position.At
 	return t.step(given.To, in)
 }
 
 // checkTransfers demands that each log has taken what the others give, and
 // nothing else. Of keys that were erased nobody can tell what they gave.
-func (w *world) checkTransfers(threads []*thread) []audit.Difference {
+func (w *world) checkTransfers(threads []*reference) []audit.Difference {
 	var out []audit.Difference
 	differ := func(kind audit.DifferenceKind, at transferPlace, format string, args ...any) {
 		out = append(out, audit.Difference{Kind: kind, Register: fmt.Sprintf("transfer from %d to %d at %s", at.sender, at.to, at.position), Detail: fmt.Sprintf(format, args...)})
 	}
 	given := make(map[transferPlace]bool)
 	for _, t := range threads {
-		for _, g := range t.gave {
+		for _, g := range t.sent {
 			at := transferPlace{t.p, partitionOf(string(g.to)), g.position}
 			given[at] = true
 			w.faults["transfer"]++
@@ -172,7 +172,7 @@ func (w *world) checkTransfers(threads []*thread) []audit.Difference {
 			}
 			payload, taken := threads[at.to].taken[at]
 			switch {
-			case w.loose[g.from]:
+			case w.unverifiable[g.from]:
 			case !taken:
 				differ(audit.Lost, at, "%q gives %q something that is not taken", g.from, g.to)
 			case payload != "" && payload != string(g.payload):
@@ -182,7 +182,7 @@ func (w *world) checkTransfers(threads []*thread) []audit.Difference {
 	}
 	for _, t := range threads {
 		for at, from := range t.from {
-			if !given[at] && !w.loose[from] && len(w.erasures[from]) == 0 {
+			if !given[at] && !w.unverifiable[from] && len(w.erasures[from]) == 0 {
 				differ(audit.Unexpected, at, "%q does not give it", from)
 			}
 		}

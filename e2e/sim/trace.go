@@ -53,11 +53,11 @@ func brief(v any) string {
 	switch v := v.(type) {
 	case *partition.Message:
 		if t := transferOf(v); t != nil {
-			return fmt.Sprintf("%s %d from %d at %s: %s", name, v.Seq, t.Sender, t.Position, gives(t.Payload))
+			return fmt.Sprintf("%s %d from %d at %s: %s", name, v.Seq, t.Sender, t.Position, describeTransfer(t.Payload))
 		}
 		return fmt.Sprintf("%s %d %s", name, v.Seq, v.Kind)
 	case partition.AppendTransfer:
-		return fmt.Sprintf("%s to %d at %s: %s", name, v.To, v.Transfer.Position, gives(v.Transfer.Payload))
+		return fmt.Sprintf("%s to %d at %s: %s", name, v.To, v.Transfer.Position, describeTransfer(v.Transfer.Payload))
 	case *partition.Deliver:
 		return fmt.Sprintf("%s %q kind %d at %d seq %d backfill %t", name, v.Key, v.Input.Kind, v.Input.At, v.Input.Seq, v.Input.Backfill != nil)
 	case *partition.Stepped:
@@ -106,8 +106,8 @@ func transitions(ts []membership.Transition) string {
 	return b.String() + " ]"
 }
 
-// gives writes who gives whom what by a transfer, and by which link.
-func gives(payload []byte) string {
+// describeTransfer writes who gives whom what by a transfer, and by which link.
+func describeTransfer(payload []byte) string {
 	t, err := rules.DecodeHead(payload)
 	if err != nil {
 		panic(fmt.Sprintf("sim: %v", err))

@@ -134,9 +134,9 @@ func (c *twinCase) change(source *generate.Source, revision uint64, defs []audie
 	c.applied[uint64(len(c.log))] = revision
 }
 
-// judge runs a case and returns the differences and what was expected.
-func (c *twinCase) judge(seed uint64) ([]audit.Difference, audit.Verdict, error) {
-	d, err := newDirect(generate.New(seed, 3), session.Config{NoActivity: generate.NoActivity()}, c.revisions)
+// compare runs a case and returns the differences and what was expected.
+func (c *twinCase) compare(seed uint64) ([]audit.Difference, audit.Verdict, error) {
+	d, err := newDriver(generate.New(seed, 3), session.Config{NoActivity: generate.NoActivity()}, c.revisions)
 	if err != nil {
 		return nil, audit.Verdict{}, err
 	}
@@ -151,7 +151,7 @@ func (c *twinCase) judge(seed uint64) ([]audit.Difference, audit.Verdict, error)
 		}
 	}
 	diffs := audit.Compare(verdict.Transitions, d.transitions)
-	if len(diffs) > 0 && (len(d.recalled) > 0 || verdict.AtMergeLimit()) { // how much of it was remembered is not certain
+	if len(diffs) > 0 && (len(d.remote) > 0 || verdict.AtMergeLimit()) { // how much of it was remembered is not certain
 		diffs = audit.Compare(verdict.Certain(d.transitions))
 	}
 	diffs = append(diffs, d.compareMeasurements(&verdict)...)
@@ -177,7 +177,7 @@ func TestTwin(t *testing.T) {
 	failed, seen := 0, newCoverage()
 	for seed := first; seed < last; seed++ {
 		c := drawTwin(uint64(seed), language)
-		diffs, verdict, err := c.judge(uint64(seed))
+		diffs, verdict, err := c.compare(uint64(seed))
 		seen.add(c, verdict.Transitions)
 		if err == nil && len(diffs) == 0 {
 			continue
@@ -186,10 +186,10 @@ func TestTwin(t *testing.T) {
 		t.Errorf("case %d: %v\n%s", seed, err, lines(diffs))
 		if testing.Verbose() && *caseFlag >= 0 {
 			small := c.shrunk(func(c *twinCase) bool {
-				diffs, _, err := c.judge(uint64(seed))
+				diffs, _, err := c.compare(uint64(seed))
 				return err == nil && len(diffs) > 0
 			})
-			diffs, _, _ := small.judge(uint64(seed))
+			diffs, _, _ := small.compare(uint64(seed))
 			t.Logf("and as little of it as still differs:\n%s%s", small, lines(diffs))
 		}
 		if failed == 5 {
@@ -198,7 +198,7 @@ func TestTwin(t *testing.T) {
 	}
 	t.Logf("%d cases, %d transitions, %d by time alone\n%s", last-first, seen.transitions, seen.byTime, seen.table())
 	if *caseFlag < 0 {
-		seen.demand(t, int(last-first))
+		seen.check(t, int(last-first))
 	}
 }
 

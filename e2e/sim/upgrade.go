@@ -47,8 +47,8 @@ func (w *world) upgrade() error {
 	for len(w.owners) > 0 {
 		w.owners[0].end()
 	}
-	for len(w.zombie) > 0 { // a process that has ended sends nothing any more
-		w.sendZombie()
+	for len(w.delayed) > 0 { // a process that has ended sends nothing any more
+		w.sendDelayed()
 	}
 	w.healing = false
 	w.evaluation = laterEvaluation
@@ -58,7 +58,7 @@ func (w *world) upgrade() error {
 
 // drainAll lets every owner finish, and end.
 func (w *world) drainAll() error {
-	if err := w.rest(); err != nil {
+	if err := w.settle(); err != nil {
 		return err
 	}
 	for _, o := range append([]*owner(nil), w.owners...) {
@@ -73,7 +73,7 @@ func (w *world) drainAll() error {
 				_ = !o.gone && o.move(kind)
 			}
 		}
-		w.patience()
+		w.advanceToTimer()
 	}
 	return nil
 }
@@ -82,7 +82,7 @@ func (w *world) drainAll() error {
 // of its log.
 func (w *world) saved() bool {
 	for p := range partitions {
-		log := w.whole(p)
+		log := w.fullLog(p)
 		if w.bus.ReadCheckpoint(p, func(in partition.CheckpointRead) {
 			if in.Checkpoint != nil {
 				w.upgraded[p] = in.Checkpoint.Seq
@@ -105,7 +105,7 @@ func (w *world) upgrades(p int) []audit.Upgrade {
 	}
 	after := w.upgraded[p]
 	return []audit.Upgrade{{After: after, Revisions: later, Knew: func(key membership.UserKey) bool {
-		return w.knew[stepped{logPlace{p, after + upgradePlaces}, key}]
+		return w.hadState[stepID{logPlace{p, after + upgradePlaces}, key}]
 	}}}
 }
 

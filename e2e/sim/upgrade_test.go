@@ -33,7 +33,7 @@ func TestUpgrades(t *testing.T) {
 			t.Logf("%d seeds, %d red, %d transitions", n, red, transitions)
 			t.Log("faults and what they led to:\n" + table(faults))
 			if *seedFlag < 0 {
-				demand(t, "fault", faults, []string{"upgrade", "crash during an upgrade", "transition by an upgrade"})
+				checkCovered(t, "fault", faults, []string{"upgrade", "crash during an upgrade", "transition by an upgrade"})
 			}
 		})
 	}

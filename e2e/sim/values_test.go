@@ -40,7 +40,7 @@ func TestTwinValues(t *testing.T) {
 	fields, failed := make(map[membership.Cause]int), 0
 	for seed := uint64(first); seed < uint64(last) && failed < 5; seed++ {
 		c := drawTwin(seed, generate.Whole).withValues(seed)
-		diffs, verdict, err := c.judge(seed)
+		diffs, verdict, err := c.compare(seed)
 		for i := range verdict.Transitions {
 			fields[verdict.Transitions[i].Cause] += len(verdict.Transitions[i].Data)
 		}
@@ -67,7 +67,7 @@ func TestLawProfilesAnnounceChanges(t *testing.T) {
 	changes := 0
 	for _, seed := range lawCases() {
 		c := drawTwin(seed, generate.Whole).withValues(seed)
-		d, err := newDirect(nil, session.Config{NoActivity: generate.NoActivity()}, c.revisions)
+		d, err := newDriver(nil, session.Config{NoActivity: generate.NoActivity()}, c.revisions)
 		for i := 0; err == nil && i < len(c.log); i++ {
 			err = d.read(&c.log[i], c.applied[c.log[i].Seq])
 		}
@@ -85,9 +85,9 @@ func TestLawProfilesAnnounceChanges(t *testing.T) {
 }
 
 // announcedChanges applies the inputs of a run again, and looks at the profile around each.
-func announcedChanges(d *direct) (changes int, wrong string) {
+func announcedChanges(d *driver) (changes int, wrong string) {
 	ev, sessions := rules.NewEvaluator(), make(map[membership.UserKey]*session.Session)
-	for _, h := range d.heard {
+	for _, h := range d.deliveries {
 		s := sessions[h.key]
 		if s == nil {
 			s = session.New(h.key, d.setAt(h.input.Seq), d.cfg)
@@ -111,9 +111,9 @@ func announcedChanges(d *direct) (changes int, wrong string) {
 }
 
 // setAt returns the rule set that was active at a message.
-func (d *direct) setAt(seq uint64) *rules.RuleSet {
+func (d *driver) setAt(seq uint64) *rules.RuleSet {
 	revision := uint64(0)
-	for _, p := range d.past {
+	for _, p := range d.inputs {
 		if p.input.Seq < seq {
 			revision = max(revision, p.change)
 		}
@@ -129,7 +129,7 @@ func TestLawAttributesIgnoreArrival(t *testing.T) {
 		one, source := newLawCase(seed, func(*audience.Definition) {})
 		one.withValues(seed).punctual(source)
 		other := one.delayed(source)
-		ends(one, other, other.log[len(other.log)-1].Time/1_000_000)
+		endBoth(one, other, other.log[len(other.log)-1].Time/1_000_000)
 		if want, got := one.attributes(t), other.attributes(t); !reflect.DeepEqual(got, want) {
 			t.Fatalf("case %d: got\n%v, want\n%v", seed, got, want)
 		}
@@ -140,7 +140,7 @@ func TestLawAttributesIgnoreArrival(t *testing.T) {
 // of an unknown user.
 func (c *twinCase) attributes(t *testing.T) map[membership.UserKey]membership.Values {
 	t.Helper()
-	d, err := newDirect(nil, session.Config{NoActivity: generate.NoActivity()}, c.revisions)
+	d, err := newDriver(nil, session.Config{NoActivity: generate.NoActivity()}, c.revisions)
 	for i := 0; err == nil && i < len(c.log); i++ {
 		err = d.read(&c.log[i], c.applied[c.log[i].Seq])
 	}

@@ -28,7 +28,7 @@ func TestTwinVaried(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		d, err := newDirect(generate.New(seed, 3), session.Config{}, c.revisions)
+		d, err := newDriver(generate.New(seed, 3), session.Config{}, c.revisions)
 		if err != nil {
 			t.Fatal(err)
 		}

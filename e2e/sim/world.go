@@ -22,51 +22,51 @@ type world struct {
 	measurements *generate.Measurements // likewise
 	bus          *memory.Bus
 
-	now    int64 // true time, Unix nanoseconds
-	server int64 // what the server's clock is off, nanoseconds
-	nodes  []*node
-	owners []*owner // in the order of their start
-	zombie []request
-	turn   int
+	now     int64 // true time, Unix nanoseconds
+	server  int64 // what the server's clock is off, nanoseconds
+	nodes   []*node
+	owners  []*owner // in the order of their start
+	delayed []request
+	turn    int
 
 	evaluation int                // of the owners that begin; 0 is this build's
 	upgraded   [partitions]uint64 // the checkpoints that the later one began with
 	failed     error              // the upgrade
 
-	produced int
-	purged   [partitions][]partition.Message // from the beginning of each log
-	keyAt    map[logPlace]membership.UserKey // of what was produced
-	loss     loss
-	noticed  [partitions]bool // the lost tail was reported
-	alarms   []audit.Difference
-	loose    map[membership.UserKey]bool // of which little can be demanded
-	asked    uint64                      // queries and erasures
+	produced     int
+	purged       [partitions][]partition.Message // from the beginning of each log
+	keyAt        map[logPlace]membership.UserKey // of what was produced
+	loss         loss
+	noticed      [partitions]bool // the lost tail was reported
+	alarms       []audit.Difference
+	unverifiable map[membership.UserKey]bool // of which little can be demanded
+	queryID      uint64                      // queries and erasures
 
-	knew       map[stepped]bool                           // the session had been there before
-	expired    map[membership.UserKey][]int64             // when sessions expired anonymous visitors
-	met        map[membership.UserKey]uint64              // the message by which, since it was erased
-	damaged    map[membership.UserKey]bool                // whose stored snapshot cannot be read
-	before     map[membership.UserKey]*partition.Snapshot // what stood there, until there is as much again
-	ended      [partitions][]*owner
-	erased     [partitions][]partition.Message
-	erasedFrom [partitions]bool   // while it had two owners
-	retries    []generate.Message // published and not acknowledged
-	healing    bool
+	hadState     map[stepID]bool                            // the session had been there before
+	expired      map[membership.UserKey][]int64             // when sessions expired anonymous visitors
+	firstSeen    map[membership.UserKey]uint64              // the message by which, since it was erased
+	damaged      map[membership.UserKey]bool                // whose stored snapshot cannot be read
+	beforeDamage map[membership.UserKey]*partition.Snapshot // what stood there, until there is as much again
+	ended        [partitions][]*owner
+	erased       [partitions][]partition.Message
+	erasedFrom   [partitions]bool   // while it had two owners
+	retries      []generate.Message // published and not acknowledged
+	healing      bool
 
-	signedIn        int
-	signedInAt      any // the timestamp of the last call that did, nil for none
-	given           int // transfers appended
+	merges          int
+	lastMergeAt     any // the timestamp of the last call that did, nil for none
+	transfers       int // transfers appended
 	changes         int // attempts to append a rule change
-	marks           []mark
-	book            book
-	gone            map[logPlace]partition.Message           // that were erased
+	markers         []marker
+	links           linkModel
+	removed         map[logPlace]partition.Message           // that were erased
 	erasures        map[membership.UserKey][]partition.Erase // that happened
 	purgedSnapshots map[membership.UserKey][]byte            // by them
 	requested       []membership.UserKey                     // to be erased
 	listed          []membership.UserKey                     // of them, those whose record is in a log: known to the judges only
 	deleted         map[logPlace]bool                        // as dropped by the erasure list
 	prepared        map[preparation]uint64                   // for a change of rules: the last message read
-	passed          map[preparation][]membership.UserKey     // and who was to be erased then, so that nothing was read of them
+	skippedKeys     map[preparation][]membership.UserKey     // and who was to be erased then, so that nothing was read of them
 	faults          map[string]int
 	kinds           map[string]int
 	trace           trace
@@ -84,16 +84,16 @@ func newWorld(cfg Config) *world {
 		cfg: cfg, source: generate.New(cfg.Seed, 1),
 		now:    start * millisecond,
 		faults: make(map[string]int), kinds: make(map[string]int),
-		keyAt: make(map[logPlace]membership.UserKey),
-		knew:  make(map[stepped]bool),
-		met:   make(map[membership.UserKey]uint64),
-		book:  book{heard: make(map[string]uint64), anew: make(map[membership.UserKey][]uint64), last: make(map[membership.UserKey]int64), mixed: make(map[membership.UserKey]bool), forgot: make(map[membership.UserKey]int64)},
-		gone:  make(map[logPlace]partition.Message), erasures: make(map[membership.UserKey][]partition.Erase),
-		loose: make(map[membership.UserKey]bool), damaged: make(map[membership.UserKey]bool),
-		prepared: make(map[preparation]uint64), passed: make(map[preparation][]membership.UserKey),
+		keyAt:     make(map[logPlace]membership.UserKey),
+		hadState:  make(map[stepID]bool),
+		firstSeen: make(map[membership.UserKey]uint64),
+		links:     linkModel{counted: make(map[string]uint64), recreatedBy: make(map[membership.UserKey][]uint64), last: make(map[membership.UserKey]int64), reordered: make(map[membership.UserKey]bool), expiredAt: make(map[membership.UserKey]int64)},
+		removed:   make(map[logPlace]partition.Message), erasures: make(map[membership.UserKey][]partition.Erase),
+		unverifiable: make(map[membership.UserKey]bool), damaged: make(map[membership.UserKey]bool),
+		prepared: make(map[preparation]uint64), skippedKeys: make(map[preparation][]membership.UserKey),
 		deleted: make(map[logPlace]bool), purgedSnapshots: make(map[membership.UserKey][]byte),
-		before: make(map[membership.UserKey]*partition.Snapshot),
-		trace:  trace{on: cfg.Trace},
+		beforeDamage: make(map[membership.UserKey]*partition.Snapshot),
+		trace:        trace{on: cfg.Trace},
 	}
 	w.bus = memory.New(partitions, func() int64 { return w.now + w.server })
 	w.bus.Decide, w.bus.Configure = decide, w.configure
@@ -109,7 +109,7 @@ func newWorld(cfg Config) *world {
 	if cfg.Seed%3 == 1 {
 		w.measurements = generate.New(cfg.Seed, 31).Measurements(start)
 	}
-	_, defs := w.audiences.Grow(w.begins())
+	_, defs := w.audiences.Grow(w.initialAudiences())
 	w.define(defs)
 	for id := range nodes {
 		w.nodes = append(w.nodes, &node{id: id, offset: int64(w.source.IntN(200)-100) * millisecond})
@@ -131,7 +131,7 @@ func (w *world) define(defs []audience.Versioned) {
 		defs = w.measurements.Extend(defs)
 	}
 	if w.cfg.SignIns {
-		defs = slices.Concat(defs, ledger(uint64(len(w.bus.Definitions())+1)))
+		defs = slices.Concat(defs, ledgerAudiences(uint64(len(w.bus.Definitions())+1)))
 	}
 	revision := w.bus.Define(defs)
 	w.trace.line(w.turn, "define revision %d of %d audiences", revision, len(defs))

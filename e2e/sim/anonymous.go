@@ -11,8 +11,8 @@ import (
 const (
 	// visitors is how many of the keys never send a userId in the ordinary traffic.
 	visitors = 8
-	// forgetAnonymousMin is the shortest retention. Like forget, it exceeds keep, and the
-	// ledger needs it to exceed half of forget.
+	// forgetAnonymousMin is the shortest retention. Like idleRetention, it exceeds logRetention, and the
+	// ledger needs it to exceed half of idleRetention.
 	forgetAnonymousMin audience.Millis = 65 * 60 * 1000
 )
 
@@ -32,7 +32,7 @@ func (w *world) configure(set *rules.RuleSet) *rules.RuleSet {
 	return set.WithForgetAnonymous(w.forgetAnonymous(set.Revision()))
 }
 
-// retentions is what the auditor is told of the revisions.
+// retentions returns each revision's retention of anonymous visitors, for the auditor.
 func (w *world) retentions() map[uint64]audience.Millis {
 	all := make(map[uint64]audience.Millis)
 	for revision := range uint64(len(w.bus.Definitions()) + 1) {

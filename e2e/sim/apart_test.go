@@ -14,18 +14,18 @@ import (
 	"github.com/usher-audiences/usher/rules"
 )
 
-// partitioned has the keys of a case live in several partitions. What they give each
-// other takes a while, as many messages as a draw from where it comes from says.
+// partitioned runs a case with its keys in several partitions. Each transfer is delayed by a number of
+// messages that is drawn from its source position.
 type partitioned struct {
 	seed  uint64
 	logs  [partitions][]audit.Message
 	reads [partitions]*driver
 	ways  [partitions][partitions][]inTransit // from, to
-	gave  [partitions]int                     // how much of direct.gave is on its way
-	next  int                                 // the message of the case that comes next
+	gave  [partitions]int                     // how many of driver.sent have departed
+	next  int                                 // index of the case's next message
 }
 
-// inTransit is a transfer under way.
+// inTransit is a transfer that has not arrived yet.
 type inTransit struct {
 	payload []byte
 	before  int // the message of the case before which it arrives
@@ -34,8 +34,7 @@ type inTransit struct {
 // arrivalMax is by how many messages of a case a transfer may be late.
 const arrivalMax = 4
 
-// TestTwinApart compares the sessions alone with the auditor where the keys that sign
-// in lie in several partitions: a third of the cases of TestTwin.
+// TestTwinApart is TestTwin with merged keys in several partitions, on a third as many cases.
 func TestTwinApart(t *testing.T) {
 	first, last := *firstCaseFlag, *firstCaseFlag+int64(*casesFlag)/3
 	if *caseFlag >= 0 {
@@ -66,13 +65,13 @@ func TestTwinApart(t *testing.T) {
 	}
 }
 
-// partitionedResult is how a case ended.
+// partitionedResult is the outcome of a case.
 type partitionedResult struct {
 	diffs           []audit.Difference
 	stored, certain int // transitions
 }
 
-// comparePartitioned is judge with the keys in several partitions.
+// comparePartitioned is compare with the keys in several partitions.
 func (c *twinCase) comparePartitioned(seed uint64) (partitionedResult, error) {
 	a := &partitioned{seed: seed}
 	for p := range partitions {
@@ -118,8 +117,7 @@ func (a *partitioned) add(m *audit.Message, revision uint64) error {
 	return nil
 }
 
-// recall puts into the logs what keys did before they signed in, for the change of rules
-// that comes next.
+// recall appends the anonymous history that the next rule change backfills to its users' logs.
 func (a *partitioned) recall(m *audit.Message, revision uint64) {
 	for p, d := range a.reads {
 		if d.remote = nil; revision <= d.revision {
@@ -144,7 +142,7 @@ func (a *partitioned) append(p int, m audit.Message) *audit.Message {
 	return &a.logs[p][m.Seq-1]
 }
 
-// depart sends off what keys of p gave others.
+// depart puts the new transfers of partition p in transit.
 func (a *partitioned) depart(p int) {
 	d := a.reads[p]
 	for ; a.gave[p] < len(d.sent); a.gave[p]++ {
@@ -160,7 +158,7 @@ func (a *partitioned) depart(p int) {
 	}
 }
 
-// arrive stores the transfers whose time has come.
+// arrive stores the transfers that are due.
 func (a *partitioned) arrive(now int64) error {
 	for again := true; again; {
 		again = false
@@ -197,7 +195,7 @@ func (a *partitioned) take(p int, m *audit.Message) error {
 	return err
 }
 
-// compare has the auditor judge all logs.
+// compare audits all logs together.
 func (a *partitioned) compare(c *twinCase) (partitionedResult, error) {
 	last := c.log[len(c.log)-1].Time
 	for range 20 {

@@ -12,7 +12,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// auditConfig is what the auditor is told of a partition.
+// auditConfig returns the auditor's settings for a partition.
 func (w *world) auditConfig(p int, log []partition.Message) audit.Config {
 	panicked := make(map[uint64]bool)
 	for i := range log {
@@ -27,13 +27,11 @@ func (w *world) auditConfig(p int, log []partition.Message) audit.Config {
 	}
 }
 
-// audited reports whether a run with sign-ins erases no key and damages no snapshot,
-// and has no audience that begins with the recorded log: every other one. The auditor
-// judges all of it.
+// audited reports whether the auditor checks the whole of a run with merges. That is every other seed, which
+// therefore erases no key and damages no snapshot.
 func (w *world) audited() bool { return w.cfg.SignIns && w.cfg.Seed%2 == 1 }
 
-// auditAll has the auditor judge the logs of all partitions together, and what is
-// stored for each.
+// auditAll audits the logs of all partitions together, and compares each one's stored transitions.
 func (w *world) auditAll(stored [][]membership.Published) ([]audit.Difference, error) {
 	cfgs, logs := make([]audit.Config, partitions), make([]iter.Seq[audit.Message], partitions)
 	for p := range partitions {
@@ -55,8 +53,8 @@ func (w *world) auditAll(stored [][]membership.Published) ([]audit.Difference, e
 	return out, nil
 }
 
-// takenOnce replaces by ticks the transfers that no session takes: those for backfills, and
-// those that are not after the last one from their sender (rule 14).
+// takenOnce replaces with ticks the transfers that no user receives: those for backfills, and those that do
+// not follow their sender's previous one (rule 14).
 func (w *world) takenOnce(p int, log []partition.Message) []partition.Message {
 	out := slices.Clone(log)
 	last := make(map[int]membership.Position)
@@ -77,7 +75,7 @@ func (w *world) takenOnce(p int, log []partition.Message) []partition.Message {
 	return out
 }
 
-// read gives a log as the auditor reads it.
+// read converts a log for the auditor.
 func read(log []partition.Message) iter.Seq[audit.Message] {
 	return func(yield func(audit.Message) bool) {
 		for _, m := range log {

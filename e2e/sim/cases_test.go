@@ -20,9 +20,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// TestCases runs the cases of testdata/cases: what somebody who defines an
-// audience would expect of a few events. The auditor and the sessions must both
-// say it.
+// TestCases runs testdata/cases: the transitions that an audience's author would expect from a few events.
+// Both the auditor and the engine must produce them.
 func TestCases(t *testing.T) {
 	dirs, err := filepath.Glob("testdata/cases/*")
 	if err != nil || len(dirs) == 0 {
@@ -70,7 +69,7 @@ func checkLines(t *testing.T, who string, got, want []string) {
 	}
 }
 
-// readCase reads a case, and what is wanted in order.
+// readCase returns a case and its expected transitions, sorted.
 func readCase(t *testing.T, dir string) (*twinCase, []string) {
 	t.Helper()
 	source, err := os.ReadFile(filepath.Join(dir, "audiences.yaml"))

@@ -7,29 +7,29 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// Config is one run.
+// Config describes one run.
 type Config struct {
 	Seed     uint64
 	Language generate.Language
-	// Without takes rules of the machine out, to see that each matters.
+	// Without disables protocol rules in the partition machine, to show that each is needed.
 	Without partition.Rule
-	// WithoutLinks takes rules of signing in out of the sessions.
+	// WithoutLinks disables rules of identity merges in the user state.
 	WithoutLinks session.Rule
-	// SignIns has keys sign in as others. Owners are then held to one thread that
-	// reads the same logs, and to a ledger.
+	// SignIns adds identity merges. The results are then checked against a single-threaded reference that
+	// reads the same logs, and against a ledger.
 	SignIns bool
-	// Imports adds import messages. The auditor cannot judge them together with SignIns.
+	// Imports adds import messages. The auditor cannot check them together with SignIns.
 	Imports bool
-	// Loss lets a stream lose its tail, which is judged more weakly.
+	// Loss makes a stream lose its tail, which weakens the checks.
 	Loss    Loss
 	Upgrade Upgrade
 	Trace   bool
 }
 
-// Loss says what is lost, once in the run.
+// Loss selects the data that a run loses, once.
 type Loss uint8
 
-// What a run may lose.
+// The kinds of loss.
 const (
 	LoseNothing Loss = iota
 	LoseLogTail
@@ -52,11 +52,10 @@ const (
 // milliseconds.
 const start int64 = 1_789_896_600_000
 
-// logRetention is how long the logs promise to keep their messages: longer than most
-// backfills ask for, and shorter than some.
+// logRetention is the logs' retention: longer than most backfills, and shorter than some.
 const logRetention audience.Millis = 25 * 60 * 1000
 
-// idleRetention is how long a key may be silent before it is forgotten.
+// idleRetention is the idle time after which a key's state expires.
 const idleRetention audience.Millis = 2 * 60 * 60 * 1000
 
 const millisecond = 1_000_000 // in nanoseconds

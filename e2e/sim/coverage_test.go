@@ -8,9 +8,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// coverage counts what the cases of TestTwin exercised: of every kind of
-// condition, operator and lifecycle option, the cases in which an audience
-// that has it came to a transition; and the causes of all transitions.
+// coverage counts, for each kind of condition, operator and lifecycle option, the cases of TestTwin in which
+// an audience with it had a transition. It also counts the transitions' causes.
 type coverage struct {
 	kinds       map[string]int
 	transitions int
@@ -47,8 +46,7 @@ func (v *coverage) add(c *twinCase, expected []audit.Expected) {
 
 func (v *coverage) table() string { return table(v.kinds) }
 
-// check fails a run that left something out. A short one is asked only for
-// enough transitions.
+// check fails a run that left a kind uncovered. A short run only needs enough transitions.
 func (v *coverage) check(t *testing.T, cases int) {
 	t.Helper()
 	if v.transitions < cases || v.byTime < cases/4 {

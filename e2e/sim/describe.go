@@ -6,7 +6,7 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// describe writes a definition on one line, for a person.
+// describe formats a definition on one line.
 func describe(v audience.Versioned) string {
 	d := v.Definition
 	text := fmt.Sprintf("%s v%d status %d everyone %t hold_for %s linger %s cooldown %s on_session_end %d",

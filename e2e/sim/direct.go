@@ -14,15 +14,14 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// sentTransfer is a transfer: from one key to another.
+// sentTransfer is a transfer from one key to another.
 type sentTransfer struct {
 	from, to membership.UserKey
 	position membership.Position
 	payload  []byte
 }
 
-// driver feeds a log to sessions without anything between: no machine, no
-// bus. It is what the sessions alone make of the log.
+// driver feeds a log straight to user states, without a partition machine or a bus.
 type driver struct {
 	source     *generate.Source
 	cfg        session.Config
@@ -35,36 +34,34 @@ type driver struct {
 	keys       []membership.UserKey
 	inputs     []loggedInput // all events and trait updates, for a backfill
 	counts     map[string]uint64
-	replays    int // changes of rules that replayed something
+	replays    int // rule changes that needed a backfill
 	deliveries []delivery
-	// transfers says that what follows from a message stands behind it in the log.
+	// transfers gives a message's transfers the sequences after it, as if they were logged.
 	transfers bool
-	// logged says that the log has the transfers themselves: what keys give is
-	// written down in gave.
+	// logged says that the log has the transfer messages. Sent transfers are then only recorded in sent.
 	logged    bool
-	sentAt    int64 // log time at which the transfer at hand was given, there
+	sentAt    int64 // the sender's log time of the current transfer
 	sent      []sentTransfer
-	remote    []remoteBackfill // by changes of rules, for the logs of others
+	remote    []remoteBackfill // found by backfills, for other partitions' logs
 	partition int
-	rules     []byte                  // the message that changes them, nil if nothing limits how far back the log is read
-	pending   []rules.EncodedTransfer // that no key has taken yet
-	order     int                     // of the next transition that follows from the message at hand
+	rules     []byte                  // the latest rules message; nil if backfills may read the whole log
+	pending   []rules.EncodedTransfer // transfers that are not delivered yet
+	order     int                     // of the current message's next transition
 
 	transitions []membership.Published
 	heldOut     []audit.HeldOut
 	rejected    []audit.Rejected
 }
 
-// delivery is what a session was given, and what it said.
+// delivery is one input to a user state, with the transitions that it caused.
 type delivery struct {
 	key         membership.UserKey
 	input       rules.Input
 	transitions []membership.Transition
 }
 
-// newDriver returns one with the revisions compiled. Source decides when a
-// session is encoded and decoded again, and when it gets a tick first; without
-// one it never is.
+// newDriver compiles the revisions and returns a driver. source decides when a user state is encoded and
+// decoded again, and when it gets a tick first; with nil, neither happens.
 func newDriver(source *generate.Source, cfg session.Config, revisions map[uint64][]audience.Versioned) (*driver, error) {
 	sets, err := compileAll(revisions)
 	if err != nil {
@@ -73,8 +70,7 @@ func newDriver(source *generate.Source, cfg session.Config, revisions map[uint64
 	return newDriverOf(source, cfg, sets), nil
 }
 
-// newDriverOf is newDirect with what [compileAll] returned, which may serve
-// several.
+// newDriverOf is newDriver for the result of [compileAll], which drivers may share.
 func newDriverOf(source *generate.Source, cfg session.Config, sets map[uint64]*rules.RuleSet) *driver {
 	return &driver{
 		source: source, cfg: cfg, sets: sets, current: sets[0], scratch: rules.NewEvaluator(),
@@ -82,7 +78,7 @@ func newDriverOf(source *generate.Source, cfg session.Config, sets map[uint64]*r
 	}
 }
 
-// compileAll compiles revisions, and the one before the first.
+// compileAll compiles the revisions, including the empty revision 0.
 func compileAll(revisions map[uint64][]audience.Versioned) (map[uint64]*rules.RuleSet, error) {
 	sets := make(map[uint64]*rules.RuleSet)
 	for revision := range uint64(len(revisions) + 1) {
@@ -95,7 +91,7 @@ func compileAll(revisions map[uint64][]audience.Versioned) (map[uint64]*rules.Ru
 	return sets, nil
 }
 
-// read applies one message of the log, and what follows from it.
+// read applies one message of the log, and the transfers that it causes.
 func (d *driver) read(m *audit.Message, revision uint64) error {
 	if err := d.apply(m, revision); err != nil {
 		return err
@@ -157,7 +153,7 @@ func (d *driver) change(in rules.Input, revision uint64) error {
 	return nil
 }
 
-// tick lets time pass for every key that has a deadline.
+// tick fires the due deadlines of every key.
 func (d *driver) tick(seq uint64) error {
 	for _, key := range d.keys {
 		if d.sessions[key].Next() > d.at {
@@ -179,8 +175,7 @@ func (d *driver) reject(seq uint64, err error) error {
 	return nil
 }
 
-// step applies an input to a key's session, which is now and then stored and
-// loaded again before it.
+// step applies an input to a key's state, which it sometimes encodes and decodes first.
 func (d *driver) step(key membership.UserKey, in rules.Input) error {
 	if in.Kind == rules.TransferInput && !in.Transfer.Recalled && (d.logged || in.Transfer.Kind == rules.LinkTransfer) {
 		head, err := rules.DecodeHead(d.current.AppendTransfer(nil, in.Transfer))
@@ -248,8 +243,7 @@ func (d *driver) deliver(s *session.Session, in rules.Input) error {
 	return nil
 }
 
-// deliverPending gives keys what others gave them with this message, and what follows
-// from that.
+// deliverPending delivers the transfers that a message caused, and those that they cause.
 func (d *driver) deliverPending(m *audit.Message) error {
 	for seq := m.Seq; len(d.pending) > 0; {
 		t, err := d.current.DecodeTransfer(d.pending[0].Payload)

@@ -7,16 +7,16 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// loggedInput is an input that a key has had.
+// loggedInput is an earlier input, kept for backfills.
 type loggedInput struct {
 	key    membership.UserKey
 	input  rules.Input
-	remote *partition.Transfer // for a change of rules; nil for others
-	change uint64              // the revision of a change of rules, which is everybody's
-	sentAt int64               // log time at which another key gave it; 0 for what is its own
+	remote *partition.Transfer // the transfer, if it carries a remote backfill
+	change uint64              // the revision of a rule change, which concerns every key
+	sentAt int64               // the sender's log time of a transfer; 0 for the key's own input
 }
 
-// backfills replays what a change of rules asks for.
+// backfills replays the inputs that a rule change needs.
 func (d *driver) backfills(change rules.Input, to *rules.RuleSet) rules.Backfills {
 	plan := rules.NewReplay(d.current, to)
 	if plan == nil {
@@ -46,7 +46,7 @@ func (d *driver) backfills(change rules.Input, to *rules.RuleSet) rules.Backfill
 	return replay.End(change.At, change.Seq)
 }
 
-// decode reads what the log tells a change of rules of what was recalled, for it or for another.
+// decode decodes a remote backfill for a rule set, which may be later than the one it was made for.
 func (p *loggedInput) decode(set *rules.RuleSet) bool {
 	t, err := set.DecodeRecorded(p.remote.Payload, p.remote.Recalled(), p.remote.Position.Order)
 	p.input.Transfer = t

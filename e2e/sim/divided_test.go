@@ -11,10 +11,9 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// TestDividedVisit renames a user by a call of a while ago, who has gone on since. Of a visit
-// that is divided the session knows but the beginning and the end (rule 17), so for it the part
-// that went was over earlier. The auditor has the whole list, and holds neither that against it
-// nor anything else.
+// TestDividedVisit merges a user by a backdated call that splits their session. The engine knows only the
+// session's start and end (rule 17), so it ends the transferred part earlier than the auditor, which has
+// every event. The auditor must report no difference.
 func TestDividedVisit(t *testing.T) {
 	const minute = 60_000
 	defs, err := audience.Parse("visit", []byte(`[{audience: bought, when: {event: Bought}},

@@ -1,35 +1,36 @@
-// Package sim drives partitions and sessions through faults on one thread,
-// from a seed, and has the stored transitions judged by the auditor.
+// Package sim is a deterministic simulation. It drives the partition machines and user states through faults
+// on one thread, and has the auditor check the stored transitions.
 //
-// A seed gives the audiences, the traffic, the faults and the order in which
-// everything happens, and the same seed gives the same trace byte for byte.
+// A seed determines the audiences, the traffic, the faults and the schedule. The same seed gives the same
+// trace, byte for byte.
 //
 //	go test ./e2e/sim -run TestSimulation -seeds 10000 -timeout 3h
 //	go test ./e2e/sim -run TestSimulation -seed 307 -v     # one seed, traced
-//	go test ./e2e/sim -run TestSignIns -links 5000         # keys that sign in
-//	go test ./e2e/sim -run TestLosses -losses 1000         # lost tails
-//	go test ./e2e/sim -run TestTwin -cases 100000          # sessions alone
-//	go test ./e2e/sim -run TestTwin -case 533 -v           # one case, made small
+//	go test ./e2e/sim -run TestSignIns -links 5000         # identity merges
+//	go test ./e2e/sim -run TestLosses -losses 1000         # lost stream tails
+//	go test ./e2e/sim -run TestTwin -cases 100000          # differential test
+//	go test ./e2e/sim -run TestTwin -case 533 -v           # one case, shrunk
 //	go test ./e2e/sim -run TestLaw -laws 100000 -timeout 12h
 //
-// Laws hold for any audiences and events, and are demanded of the sessions and
-// of the auditor: the order in which messages arrive does not matter, twice is
-// once, no instant is missing at which time changes something, a negation is the
-// opposite, and who signs in is as if she had had one id throughout, also where
-// two people share a device.
+// TestSimulation checks that each membership record's stored transitions equal the auditor's for the stored
+// log, in order, and that every invalid message is rejected.
 //
-// TestSimulation demands equality: each register's stored transitions, in the
-// order in which they are stored, are the auditor's over the stored log, and
-// each message that cannot be used is rejected. TestSignIns has keys hand their
-// past on, within a partition and between them: one thread that reads the same
-// logs must find the same transitions and transfers, and in a ledger each of some
-// events must be one key's, the right one's, and counted once. Of every other seed,
-// in which nothing is erased, the auditor judges the logs of all partitions together,
-// but for registers that depend on what a key could not give away whole (see
-// audit.Verdict.Certain). TestLosses takes the tail of
-// a stream away and demands what is then left to demand. TestEachRuleMatters
-// takes the rules of docs/protocol.md out one at a time and
-// demands that a seed turns red. Of rule 11 (forgetting) that is the erasing
-// of a key and the forgetting of silent ones, not that of old exits, and of rule
-// 13 (bounds) the damaged snapshot, not the length of queues.
+// TestSignIns adds identity merges, within and across partitions. A single-threaded reference that reads the
+// same logs must find the same transitions and transfers, and a ledger checks that each marker event belongs
+// to the right key and counts once. In every other seed no key is erased, and the auditor checks all logs
+// together, except for records that depend on state that a merge could not transfer in full (see
+// audit.Verdict.Certain).
+//
+// TestLosses removes a stream's tail and checks the guarantees that remain. TestEachRuleMatters disables the
+// rules of docs/protocol.md one at a time, and requires a seed to fail. For rule 11 it covers erasure and the
+// expiry of idle keys, but not of old exits; for rule 13, damaged snapshots, but not queue lengths.
+//
+// The TestTwin tests are differential: they compare user states alone with the auditor. The TestLaw tests are
+// property tests of both, for any audiences and events: arrival order does not matter, duplicates count once,
+// no deadline is missing, a negation is the opposite, and a merged user is like one who had a single id
+// throughout, even on a shared device.
+//
+// The files are named by topic: world_ schedules a run, owner_ plays the actors and the bus around a machine,
+// fault_ injects faults, traffic_ draws messages, and check_ verifies the results. driver.go runs user states
+// alone, for the twin_ and law_ tests.
 package sim

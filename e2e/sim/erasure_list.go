@@ -13,10 +13,9 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// The erasure list is judged by a model that reads each log once, with everything that was
-// ever in it. What the model drops counts as a tick for the other judges, so an owner that
-// applies such a message, or drops another, stores the wrong transitions. And exactly those
-// messages must have left the log.
+// A model checks the erasure list. It reads each log once, with every message that the log ever held. The
+// other checks see a message that the model drops as a tick, so an owner that applies such a message, or
+// drops another, stores wrong transitions. Exactly those messages must also have left the log.
 
 // erasedKey is the model's state of a key on the list.
 type erasedKey struct {
@@ -40,8 +39,7 @@ func (w *world) hashOf(key membership.UserKey) (hash string) {
 	return hash
 }
 
-// afterErasure has a key that was to be erased get an old message again or, less often, has
-// an operator lift its block.
+// afterErasure resends an old message of a key whose erasure was requested or, less often, lifts its block.
 func (w *world) afterErasure() {
 	if len(w.requested) == 0 {
 		return
@@ -74,7 +72,7 @@ func (w *world) allMessages(p int) []partition.Message {
 	return slices.CompactFunc(all, func(a, b partition.Message) bool { return a.Seq == b.Seq })
 }
 
-// deleteDropped notes what the bus deletes.
+// deleteDropped deletes dropped messages on the bus, and records which.
 func (w *world) deleteDropped(p int, e partition.DeleteDropped, done func(partition.DroppedDeleted)) {
 	before := w.bus.Log(p)
 	w.bus.DeleteDropped(p, e, done)
@@ -90,13 +88,13 @@ func (w *world) deleteDropped(p int, e partition.DeleteDropped, done func(partit
 	}
 }
 
-// blank has the judges read a tick in the place of a message.
+// blank makes the checks see a tick in place of a message.
 func (w *world) blank(p int, m partition.Message) {
 	w.removed[logPlace{p, m.Seq}] = m
 	w.erased[p] = append(w.erased[p], partition.Message{Seq: m.Seq, Time: m.Time, Kind: partition.TickMessage, Payload: []byte("{}")})
 }
 
-// checkDropped demands that a log has lost the messages that the model drops, and no others.
+// checkDropped checks that a log has lost the messages that the model drops, and no others.
 func (w *world) checkDropped(p int) (out []audit.Difference) {
 	if len(w.requested) == 0 {
 		return nil
@@ -142,7 +140,7 @@ func (w *world) unfinished(p int, key membership.UserKey, e *erasedKey) (out []a
 	return out
 }
 
-// drops takes the next message.
+// drops reads the next message, and reports whether the erasure list drops it.
 func (l *listModel) drops(m *partition.Message) bool {
 	l.logTime = partition.LogTime(l.logTime, m)
 	switch m.Kind {

@@ -4,7 +4,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 )
 
-// injectFault is one fault of the nodes, the clocks or the rules.
+// injectFault injects one fault in the nodes, the clocks or the rules.
 func (w *world) injectFault() {
 	w.losePurges()
 	w.afterErasure()
@@ -45,7 +45,7 @@ func (w *world) injectFault() {
 	}
 }
 
-// crash takes a node away with all it has in memory.
+// crash ends all owners on one node, which lose their memory.
 func (w *world) crash() {
 	if len(w.owners) == 0 {
 		return
@@ -66,7 +66,7 @@ func (w *world) crash() {
 	}
 }
 
-// freeze pauses a node for long; what it has sent still arrives.
+// freeze pauses a node for many turns. Requests that it has sent still arrive.
 func (w *world) freeze() {
 	n := w.unfrozenNode()
 	frozen := 0
@@ -82,7 +82,7 @@ func (w *world) freeze() {
 	n.frozen = w.turn + 200 + w.source.IntN(6000)
 }
 
-// addOwner gives a partition that has an owner one more.
+// addOwner starts another owner of a partition that already has one.
 func (w *world) addOwner() {
 	p := w.source.IntN(partitions)
 	if n := len(w.ownersOf(p)); n == 0 || n >= ownersMax {
@@ -96,8 +96,7 @@ func (w *world) addOwner() {
 	}
 }
 
-// reconcile has an owner compare registers with sessions, which may find
-// nothing unless something was lost.
+// reconcile has an owner compare membership records with user states. They may differ only after a loss.
 func (w *world) reconcile() {
 	if len(w.owners) == 0 {
 		return

@@ -12,23 +12,19 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Keys that are erased, and snapshots that are damaged, are judged by what is
-// then left to demand.
+// Erasures and damaged snapshots weaken the checks.
 //
-// A key that is erased begins anew: its transitions are what the log without
-// its messages leads to, and nothing of before is left. That holds also when
-// owners change in the midst of it, and nobody may then miss what was erased.
-// Only where another owner lives, or a write of one that died is still to come,
-// may that bring something back. Such a key is loose: its registers must be
-// whole, and no more is asked; and a checkpoint of the other owner may name a
-// transition that is gone, which is missed for lost and does no harm. What is
-// erased still tells the auditor what time it was in the log.
+// An erased key starts again: its transitions are those of the log without its earlier messages, and none of
+// its earlier data is left. That also holds if the owner changes during the erasure, and no owner may then
+// report the erased data as lost. Only a second live owner, or a dead one's delayed write, can bring data
+// back. Such a key is unverifiable: only the invariants of its membership records are checked. The other
+// owner's checkpoint may also name an erased transition, which raises a harmless loss alarm. Erased messages
+// still give the auditor their log time.
 //
-// A key whose snapshot was damaged is rebuilt from the recorded log, and must
-// have all its transitions. It is loose only if the log was purged, or a key
-// erased from it.
+// A key whose snapshot was damaged is rebuilt from the log, and must have all its transitions. It is
+// unverifiable only if the log was purged, or a key was erased from it.
 
-// someKey draws an owner that has all it needs, and a key of its partition.
+// someKey draws an owner that has caught up and a key of its partition, or returns nil.
 func (w *world) someKey() (*owner, membership.UserKey) {
 	if len(w.owners) == 0 || w.cfg.Loss != LoseNothing {
 		return nil, ""
@@ -42,8 +38,8 @@ func (w *world) someKey() (*owner, membership.UserKey) {
 	return o, membership.UserKey(key)
 }
 
-// requestErasure has a key erased: some key, or the one of the message that a new
-// owner would begin at or after, which is where a loss would show.
+// requestErasure erases a random key, or the key of the message at or after the checkpoint, where a missing
+// message could be mistaken for a loss.
 func (w *world) requestErasure() {
 	if w.audited() {
 		return
@@ -63,8 +59,7 @@ func (w *world) requestErasure() {
 	o.step(partition.Forget{Key: key, ID: w.queryID})
 }
 
-// keyAtCheckpoint is whose message stands at a partition's checkpoint, or
-// behind it.
+// keyAtCheckpoint returns the key of the message at a partition's checkpoint, or of the next one.
 func (w *world) keyAtCheckpoint(p int) (key membership.UserKey) {
 	w.bus.ReadCheckpoint(p, func(in partition.CheckpointRead) {
 		if c := in.Checkpoint; c != nil {
@@ -77,7 +72,7 @@ func (w *world) keyAtCheckpoint(p int) (key membership.UserKey) {
 	return key
 }
 
-// query asks for a key's registers.
+// query asks for a key's membership records.
 func (w *world) query() {
 	if o, key := w.someKey(); o != nil {
 		w.queryID++
@@ -107,9 +102,9 @@ func (w *world) damage() {
 	})
 }
 
-// overwritten notes which keys a stored checkpoint promises more of than there is: one of
-// two owners had saved a key before its snapshot was damaged, and the other, who was behind,
-// has made it anew. docs/architecture.md does not cover that.
+// overwritten marks the keys whose snapshot is older than a stored checkpoint promises. One of two owners
+// saved the key before its snapshot was damaged, and the other, which was behind, rebuilt it.
+// docs/architecture.md makes no guarantee for that case.
 func (w *world) overwritten(p int) {
 	for key, before := range w.beforeDamage { // marks only; their order does not matter
 		if partitionOf(string(key)) != p {
@@ -127,8 +122,7 @@ func (w *world) overwritten(p int) {
 	}
 }
 
-// checkDamageReported reports the damaged snapshots that were replaced though nobody was
-// told of them.
+// checkDamageReported finds damaged snapshots that were replaced without an alarm.
 func (w *world) checkDamageReported(p int) []audit.Difference {
 	var out []audit.Difference
 	for _, user := range w.traffic.Users() {
@@ -145,12 +139,11 @@ func (w *world) checkDamageReported(p int) []audit.Difference {
 	return out
 }
 
-// rebuilt notes whether a session that begins anew, for its snapshot was
-// damaged, had a whole log to begin from.
+// rebuilt marks a key as unverifiable if its damaged snapshot was rebuilt from an incomplete log.
 func (o *owner) rebuilt(key membership.UserKey) {
 	switch {
 	case !o.rebuilding[key]:
-	case len(o.w.purged[o.p])+len(o.w.erased[o.p]) > 0 || o.w.evaluation != 0: // all of the log is decided by the later one
+	case len(o.w.purged[o.p])+len(o.w.erased[o.p]) > 0 || o.w.evaluation != 0: // the later version evaluates the whole log
 		o.w.unverifiable[key] = true
 	default:
 		o.w.faults["rebuilt from a whole log"]++
@@ -158,7 +151,7 @@ func (o *owner) rebuilt(key membership.UserKey) {
 	delete(o.rebuilding, key)
 }
 
-// countResponse counts what a machine answers to what it was asked.
+// countResponse counts a machine's responses to queries and erasures.
 func (o *owner) countResponse(e partition.Effect) {
 	switch e := e.(type) {
 	case partition.Inspect:
@@ -172,7 +165,7 @@ func (o *owner) countResponse(e partition.Effect) {
 	}
 }
 
-// erase notes whether anything could bring back what is erased now.
+// erase records an erasure, and marks the key as unverifiable if its data could come back.
 func (w *world) erase(p int, e partition.Erase) {
 	delete(w.damaged, e.Key)
 	delete(w.firstSeen, e.Key)
@@ -194,7 +187,7 @@ func (w *world) erase(p int, e partition.Erase) {
 		if m.Kind == partition.TransferMessage {
 			return m.Seq < e.Before.Seq && partition.GivenTo(m.Payload) == e.Key
 		}
-		unreadable := false // which may be anybody's
+		unreadable := false // it may belong to any key
 		if m.Kind == partition.EventMessage || m.Kind == partition.TraitsMessage {
 			_, err := rules.KeyOf(m.Payload, m.Encoding)
 			unreadable = err != nil
@@ -224,16 +217,15 @@ func (w *world) losePurges() {
 	}
 }
 
-// withErasedTicks is a log with a tick for everything that was erased from it.
+// withErasedTicks returns a log with a tick in place of every erased message.
 func (w *world) withErasedTicks(p int, log []partition.Message) []partition.Message {
 	out := slices.Concat(log, w.erased[p])
 	slices.SortStableFunc(out, func(a, b partition.Message) int { return cmp.Compare(a.Seq, b.Seq) })
 	return out
 }
 
-// hasUnawareOwner reports whether an owner that knew nothing of the erasure had come
-// past its place, and so may have stored something for the key at later
-// positions, or may still come there.
+// hasUnawareOwner reports whether an owner that does not know of an erasure has passed its position, or may
+// still pass it. That owner can store the key's data at later positions.
 func (w *world) hasUnawareOwner(p int, e partition.Erase) bool {
 	for _, o := range w.ended[p] {
 		if !o.erasing[e] && o.machine.Status().Seq >= e.Before.Seq {
@@ -248,8 +240,7 @@ func (w *world) hasUnawareOwner(p int, e partition.Erase) bool {
 	return false
 }
 
-// hasDelayedWrite reports whether something that is to be stored for the key comes
-// late.
+// hasDelayedWrite reports whether a transition or a snapshot of the key is still in flight.
 func (w *world) hasDelayedWrite(key membership.UserKey) bool {
 	for _, r := range w.delayed {
 		switch e := r.effect.(type) {
@@ -266,12 +257,12 @@ func (w *world) hasDelayedWrite(key membership.UserKey) bool {
 	return false
 }
 
-// excludeUnverifiable leaves out what cannot be demanded of loose keys, and of messages
-// that are erased, and adds what can.
+// excludeUnverifiable removes unverifiable keys and erased messages from a comparison, and checks the
+// invariants that still hold for them.
 func (w *world) excludeUnverifiable(p int, log []partition.Message, verdict *audit.Verdict, stored []membership.Published, rejected []audit.Rejected) ([]membership.Published, []audit.Rejected, []audit.Difference) {
 	var loose []membership.Published
 	for _, t := range stored {
-		// What a late owner stored from before an erasure is no part of the record.
+		// A stale owner's transitions from before an erasure are not part of the record.
 		erased := slices.ContainsFunc(w.erasures[t.Key], func(e partition.Erase) bool { return t.Position.Compare(e.Before) < 0 })
 		if w.unverifiable[t.Key] && !erased {
 			loose = append(loose, t)
@@ -282,7 +273,7 @@ func (w *world) excludeUnverifiable(p int, log []partition.Message, verdict *aud
 	for i := range log {
 		there[log[i].Seq] = &log[i]
 	}
-	// Whether a page signed a user in depends on whether the key was known to be one.
+	// Whether a public merge is rejected depends on whether the key was known as a user.
 	uncertain := func(r audit.Rejected) bool {
 		m := there[r.Seq]
 		return r.Reason == membership.ReasonSignIn && (m == nil || w.unverifiable[partition.GivenTo(m.Payload)])

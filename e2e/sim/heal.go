@@ -6,9 +6,8 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 )
 
-// heal ends all faults and lets everything come to rest: every delayed write
-// arrives, every partition has an owner, hours pass, and nothing is left to
-// do. The error tells what did not come to rest.
+// heal ends all faults and lets the world settle: every delayed write arrives, every partition has an owner,
+// and hours pass until no work is left. The error describes the work that did not end.
 func (w *world) heal() error {
 	w.healing = true
 	w.trace.line(w.turn, "healing")
@@ -37,8 +36,8 @@ func (w *world) heal() error {
 	return w.settle()
 }
 
-// setClocks has the nodes go by the server's clock. Where one that is behind never
-// learns it, log time is ahead for ever.
+// setClocks sets the nodes' clocks to the server's. Log time would otherwise stay ahead of a slow node
+// forever.
 func (w *world) setClocks() {
 	for _, n := range w.nodes {
 		n.offset = w.server
@@ -48,11 +47,11 @@ func (w *world) setClocks() {
 	}
 }
 
-// changesMax bounds the attempts to append a rule change while the world comes to rest. Each reads
-// the whole log, so an owner that retries forever would take hours to reach turnsMax.
+// changesMax bounds the attempts to append a rule change while the world settles. Each reads the whole log,
+// so an owner that retries forever would take hours to reach turnsMax.
 const changesMax = 400
 
-// settle goes on until nothing is left to do at this time, except to wait.
+// settle runs until no work is left but distant timers.
 func (w *world) settle() error {
 	for changes := w.changes; ; {
 		for p := range partitions {
@@ -78,8 +77,8 @@ func (w *world) settle() error {
 	}
 }
 
-// advanceToTimer lets the next seconds pass if an owner waits for them, and reports
-// whether none does.
+// advanceToTimer advances time to an owner's timer that is due within 20 s. It reports whether there was
+// none.
 func (w *world) advanceToTimer() bool {
 	for _, o := range w.owners {
 		if wait := o.armed - w.clock(o.node); wait < 20_000 {
@@ -90,7 +89,7 @@ func (w *world) advanceToTimer() bool {
 	return true
 }
 
-// busy says what keeps the world from resting.
+// busy describes the work that keeps the world from settling.
 func (w *world) busy() string {
 	out := fmt.Sprintf("%d zombies", len(w.delayed))
 	for _, o := range w.owners {

@@ -11,8 +11,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// checkMemberships demands that every register says in the end what its session does,
-// whatever was lost: else somebody is a member for ever, or never again.
+// checkMemberships checks that every membership record finally agrees with its user state, whichever data was
+// lost. Otherwise a user would stay a member forever, or never enter again.
 func (w *world) checkMemberships() []audit.Difference {
 	registers := make(map[partition.RegisterKey]bool) // whether a member
 	for _, t := range w.bus.Transitions() {
@@ -32,7 +32,7 @@ func (w *world) checkMemberships() []audit.Difference {
 	var out []audit.Difference
 	for key := range held { // a set; the order does not matter
 		if !registers[key] {
-			registers[key] = false // also one that holds nothing
+			registers[key] = false // also for an empty record
 		}
 	}
 	for key, member := range registers { // sorted below
@@ -47,8 +47,8 @@ func (w *world) checkMemberships() []audit.Difference {
 	return out
 }
 
-// isDamaged reports whether a key's snapshot is damaged: nobody has needed it since, or
-// only an owner that gave up, since another was ahead.
+// isDamaged reports whether a key's snapshot is still damaged: no owner has loaded it since, or only one that
+// was then superseded.
 func (w *world) isDamaged(key membership.UserKey) (damaged bool) {
 	w.bus.ReadSnapshot(partitionOf(string(key)), partition.ReadSnapshot{Key: key}, func(in partition.SnapshotRead) {
 		_, err := partition.DecodeSnapshot(in.Data)
@@ -57,7 +57,7 @@ func (w *world) isDamaged(key membership.UserKey) (damaged bool) {
 	return damaged
 }
 
-// memberships is what a key is a member of by its session, active or not.
+// memberships returns a key's memberships according to its state, active or stored.
 func (w *world) memberships(o *owner, key membership.UserKey) []membership.Transition {
 	if s := w.userState(o, key); s != nil {
 		return s.Memberships()
@@ -65,7 +65,7 @@ func (w *world) memberships(o *owner, key membership.UserKey) []membership.Trans
 	return nil
 }
 
-// userState returns a key's session, active or not, or nil if it has none.
+// userState returns a key's state, active or stored, or nil if it has none.
 func (w *world) userState(o *owner, key membership.UserKey) (s *session.Session) {
 	if active := o.sessions[key]; active != nil {
 		return active
@@ -73,7 +73,7 @@ func (w *world) userState(o *owner, key membership.UserKey) (s *session.Session)
 	w.bus.ReadSnapshot(o.p, partition.ReadSnapshot{Key: key}, func(in partition.SnapshotRead) {
 		snapshot, err := partition.DecodeSnapshot(in.Data)
 		if err != nil {
-			return // none, or damaged: nobody has needed it
+			return // none, or damaged and not loaded since
 		}
 		if slices.ContainsFunc(w.erasures[key], func(e partition.Erase) bool { return e.Takes(in.Data) }) {
 			return // a lost purge has restored it, and no owner may load it

@@ -12,9 +12,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// TestJudgeIsRight holds what validate says of conditions against what happens:
-// nobody enters by one that is never true, and nobody leaves by one that always
-// is. Each condition stands alone, and with each other of its kind.
+// TestJudgeIsRight checks the claims of validate against runs: no user enters by a condition that is never
+// true, or exits by one that is always true. Each condition is tried alone, and with each other of its kind.
 func TestJudgeIsRight(t *testing.T) {
 	claims := 0
 	for seed := range uint64(metamorphicCases) {
@@ -48,8 +47,8 @@ func TestJudgeIsRight(t *testing.T) {
 	}
 }
 
-// judgeable calls add with each condition below one that joins no others, and with
-// both joins of any two of a kind; and with what a claim about the whole says.
+// judgeable calls add with each leaf of a condition, and with the all and the any of each pair of one kind.
+// claim is the text by which a finding about that whole condition is recognized.
 func judgeable(when audience.Condition, add func(when audience.Condition, claim string)) {
 	var leaves []audience.Condition
 	audience.Walk(when, func(c audience.Condition) {

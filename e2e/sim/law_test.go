@@ -19,8 +19,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// The laws hold whatever the audiences and the events are. Each is demanded of
-// the sessions and of the auditor.
+// The laws are properties that hold for any audiences and events. Each is checked for the engine and for the
+// auditor.
 
 var (
 	lawsFlag     = flag.Int("laws", 150, "random cases of each law")
@@ -28,7 +28,7 @@ var (
 	lawCaseFlag  = flag.Int64("lawcase", -1, "run only this case of the laws")
 )
 
-// lawCases are the cases that each law is demanded of.
+// lawCases returns the seeds of each law's cases.
 func lawCases() []uint64 {
 	if *lawCaseFlag >= 0 {
 		return []uint64{uint64(*lawCaseFlag)}
@@ -40,7 +40,7 @@ func lawCases() []uint64 {
 	return out
 }
 
-// evaluators say what a case leads to.
+// evaluators returns the auditor and the engine, as functions from a case to its transitions.
 func evaluators() map[string]func(*twinCase) ([]membership.Published, error) {
 	var compiled map[uint64][]audience.Versioned // two cases in a row often have the same
 	var sets map[uint64]*rules.RuleSet
@@ -71,7 +71,7 @@ func evaluators() map[string]func(*twinCase) ([]membership.Published, error) {
 	}
 }
 
-// checkLaw draws a case from each seed, with another that must say the same.
+// checkLaw draws two cases from each seed, and checks that say gives the same lines for both.
 func checkLaw(t *testing.T, draw func(seed uint64) (one, other *twinCase), say func(c *twinCase, ts []membership.Published) []string) {
 	for name, evaluate := range evaluators() {
 		t.Run(name, func(t *testing.T) {
@@ -104,7 +104,7 @@ func checkLaw(t *testing.T, draw func(seed uint64) (one, other *twinCase), say f
 	}
 }
 
-// firstDifference is the first line in which two texts differ, nothing if none does.
+// firstDifference sorts two lists and describes the first line that differs, or returns "".
 func firstDifference(got, want []string) string {
 	slices.Sort(got)
 	slices.Sort(want)
@@ -119,7 +119,7 @@ func firstDifference(got, want []string) string {
 	return ""
 }
 
-// summaries writes what transitions say, but for where in the log they stand.
+// summaries formats transitions without their log positions.
 func summaries(_ *twinCase, ts []membership.Published) []string {
 	out := make([]string, len(ts))
 	for i := range ts {
@@ -138,7 +138,7 @@ func newLawCase(seed uint64, change func(d *audience.Definition)) (*twinCase, *g
 	return c.rewrite(change), source
 }
 
-// punctual draws messages of a few users, each published when it says.
+// punctual draws messages of a few users, each published at its timestamp.
 func (c *twinCase) punctual(source *generate.Source) {
 	traffic := source.Traffic(1 + source.IntN(2))
 	traffic.Spread = generate.Punctual
@@ -150,9 +150,8 @@ func (c *twinCase) punctual(source *generate.Source) {
 	}
 }
 
-// delayed is the case with every message but the first, and but for those that
-// sign somebody in, published later, by less than it takes to end a visit, and so
-// in another order.
+// delayed returns the case with messages published later, by less than the session timeout, and so in another
+// order. The first message and merge calls stay in place.
 func (c *twinCase) delayed(source *generate.Source) *twinCase {
 	const idle = 30 * 60 * 1_000_000_000
 	delayMax := idle >> source.IntN(12)
@@ -188,7 +187,7 @@ func (c *twinCase) renumbered() *twinCase {
 	return c
 }
 
-// endBoth lets both cases run on to one instant after their last message.
+// endBoth appends a tick at one instant to both cases.
 func endBoth(one, other *twinCase, after int64) {
 	for _, c := range []*twinCase{one, other} {
 		c.now = after
@@ -196,9 +195,8 @@ func endBoth(one, other *twinCase, after int64) {
 	}
 }
 
-// TestLawOrderOfArrival publishes the same messages in another order: what is true
-// once all are there, and what time makes of it, is the same. An audience here
-// is its condition and has no lifecycle.
+// TestLawOrderOfArrival publishes the same messages in another order. Once all have arrived, the memberships
+// and all later transitions are the same. The audiences have no lifecycle settings.
 func TestLawOrderOfArrival(t *testing.T) {
 	checkLaw(t, func(seed uint64) (one, other *twinCase) {
 		one, source := newLawCase(seed, func(d *audience.Definition) {
@@ -261,7 +259,7 @@ func TestLawOrderAndLifecycle(t *testing.T) {
 	}, func(c *twinCase, ts []membership.Published) []string { return membersAt(ts, c.now) })
 }
 
-// withoutClock has no condition that time alone turns again and again.
+// withoutClock replaces time conditions, which never stop changing.
 func withoutClock(c audience.Condition) audience.Condition {
 	if _, is := c.(*audience.TimeOfDay); is {
 		return &audience.Bucket{Percent: 50}
@@ -269,9 +267,8 @@ func withoutClock(c audience.Condition) audience.Condition {
 	return c
 }
 
-// TestLawTwiceIsOnce publishes every message that has a messageId again, some time
-// later: nothing changes. There is no backfill, to which a message whose first
-// copy it does not read is new.
+// TestLawTwiceIsOnce publishes every message with a messageId a second time, later, which must change
+// nothing. Backfills are off, because one counts a duplicate whose original it does not read.
 func TestLawTwiceIsOnce(t *testing.T) {
 	checkLaw(t, func(seed uint64) (one, other *twinCase) {
 		one = drawTwin(seed, generate.Whole).monotonic().rewrite(func(d *audience.Definition) { d.Backfill = 0 })
@@ -290,9 +287,8 @@ func TestLawTwiceIsOnce(t *testing.T) {
 	}, summaries)
 }
 
-// TestLawNoDeadlineIsMissing has everything evaluated at more instants, by trait
-// updates without a trait and by changes of rules that change nothing: what is
-// said and when is the same.
+// TestLawNoDeadlineIsMissing forces evaluations at more instants, by rule changes that change nothing. The
+// transitions and their times must stay the same.
 func TestLawNoDeadlineIsMissing(t *testing.T) {
 	checkLaw(t, func(seed uint64) (one, other *twinCase) {
 		one = drawTwin(seed, generate.Whole).unchanged().monotonic()
@@ -317,7 +313,7 @@ func TestLawNoDeadlineIsMissing(t *testing.T) {
 	}, summaries)
 }
 
-// TestLawOpposites asks for a value and for its opposite: one of the two is true.
+// TestLawOpposites checks that exactly one of a comparison and its negation is true.
 func TestLawOpposites(t *testing.T) {
 	draw := func(seed uint64) *twinCase {
 		c, source := &twinCase{revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64), now: start}, generate.New(seed, 26)
@@ -365,8 +361,8 @@ func TestLawOpposites(t *testing.T) {
 	}
 }
 
-// opposed counts the opposites that are asked of users, and says which are not
-// opposite: those over events where the user has as many as they need.
+// opposed counts the pairs of opposites that apply to the users, and describes the first whose results are
+// equal. A pair on events applies to users with exactly as many events as it needs.
 func opposed(members []string) (asked int, wrong string) {
 	in := make(map[string]bool)
 	var users []string

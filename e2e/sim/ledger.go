@@ -12,11 +12,11 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Among the events are marks, each with a name of its own and an audience of all
-// who have it. Wherever keys hand their past on, a mark must be somebody's, one
-// person's and the right one's, and counted once: the registers are the ledger.
+// Some events are markers. Each has a unique name, and an audience of the users who have it. Whichever merges
+// happen, a marker must belong to exactly one user, the right one, and count once. The membership records of
+// those audiences are the ledger.
 
-// markersMax is how many marks a run has.
+// markersMax is how many markers a run has.
 const markersMax = 40
 
 // drawMarker draws the next mark.
@@ -29,29 +29,29 @@ func (w *world) drawMarker() generate.Message {
 	m := message(key, doc)
 	w.markers = append(w.markers, marker{key: membership.UserKey(key), payload: string(m.Payload), drawn: w.now})
 	if w.chance(25) {
-		w.retries = append(w.retries, m) // it comes again, much later maybe
+		w.retries = append(w.retries, m) // it is sent again, possibly much later
 	}
 	return m
 }
 
-// marker is an event that no other is like.
+// marker is an event with a unique name.
 type marker struct {
 	key     membership.UserKey
 	payload string
-	at      int64 // when it happened
+	at      int64 // event time
 	drawn   int64 // Unix nanoseconds
-	stale   bool  // it came when its key may have been forgotten, with its links and messageIds
+	stale   bool  // it arrived when its key may have expired, with its links and messageIds
 	stored  bool
 	first   int64 // when it was stored first, Unix nanoseconds
-	again   bool  // it came again so late that an edit may count it twice, see rules.Margin
-	counts  bool  // its audience was known where it was stored first
+	again   bool  // a duplicate came so late that an edit may count it twice; see rules.Margin
+	counts  bool  // its audience was active in the log where it was first stored
 	logged  int64 // log time of the message by which it counted
 	// retries are the event times of duplicates logged over [rules.Margin] later. Without a
 	// timestamp, that is a duplicate's own log time.
 	retries []int64
 }
 
-// noteMarker notes that a message was stored, if it is a mark.
+// noteMarker records that a message was stored, if it is a marker.
 func (w *world) noteMarker(p int, m *generate.Message) {
 	i := slices.IndexFunc(w.markers, func(k marker) bool { return k.payload == string(m.Payload) })
 	if i < 0 || partitionOf(m.Key) != p {
@@ -75,11 +75,11 @@ func (w *world) noteMarker(p int, m *generate.Message) {
 
 func markerName(n int) string { return fmt.Sprintf("mark-%d", n) }
 
-// knownFrom is the revision with which the audiences of the n-th mark come.
+// knownFrom returns the revision that adds the audiences of the n-th marker.
 func knownFrom(n int) uint64 { return uint64(1 + n%2) }
 
-// ledgerAudiences are the audiences of the marks at a revision: who has one, and who has it
-// twice. Every other window is edited with each revision, and still holds everything.
+// ledgerAudiences returns two audiences per marker: the users with it, and those with it twice. Half of the
+// windows are edited in each revision, and still cover the whole run.
 func ledgerAudiences(revision uint64) []audience.Versioned {
 	var out []audience.Versioned
 	for n := range markersMax {
@@ -105,27 +105,26 @@ func ledgerAudiences(revision uint64) []audience.Versioned {
 	return out
 }
 
-// linkModel is who signed in as whom, by the calls alone.
+// linkModel derives each event's owner from the merge calls alone.
 type linkModel struct {
 	calls     []linkCall
-	counted   map[string]uint64            // the message by which a messageId counted last, by key
-	last      map[membership.UserKey]int64 // instant, or rank, of the last link that a key had to do with
-	reordered map[membership.UserKey]bool  // who had to do with links that overtook each other, or with what was recalled too late
-	// expiredAt is when a key came back last that had been forgotten, with its links, and anew has
-	// the messages by which one did.
+	counted   map[string]uint64            // by key and messageId, the sequence at which it last counted
+	last      map[membership.UserKey]int64 // instant or rank of each key's latest link
+	reordered map[membership.UserKey]bool  // keys that received links out of order, or a remote backfill too late
+	// expiredAt is when each key last came back after it had expired, with its links. recreatedBy has the
+	// sequences of the messages that brought it back.
 	expiredAt   map[membership.UserKey]int64
 	recreatedBy map[membership.UserKey][]uint64
 }
 
-// linkCall is one by which a key signed in.
+// linkCall is a call that merges key into user.
 type linkCall struct {
 	key, user membership.UserKey
-	at        int64 // when it happened
+	at        int64 // event time
 	renames   bool  // the key was the previousId of an alias call
 }
 
-// noteCall writes a call down that signs a key in, when it comes first, or again after its key
-// had been forgotten.
+// noteCall records a merge call. It skips a duplicate, unless the key has expired since the original.
 func (t *reference) noteCall(m *partition.Message) {
 	e, err := t.current.DecodeEvent(m.Payload, m.Encoding)
 	if m.Kind != partition.EventMessage || err != nil || e.MessageID == "" {
@@ -148,11 +147,11 @@ func (t *reference) noteCall(m *partition.Message) {
 	if duplicate {
 		return
 	}
-	if _, erased := t.w.removed[logPlace{t.p, m.Seq}]; !erased { // an erased key forgets its messageIds
+	if _, erased := t.w.removed[logPlace{t.p, m.Seq}]; !erased { // an erasure drops the key's messageIds
 		b.counted[name] = m.Seq
 	}
 	ids := []string{e.AnonymousID, e.PreviousID}
-	if e.UserID == "" || e.Call != audience.Identify && e.Call != audience.Alias || e.Public { // marks are users'
+	if e.UserID == "" || e.Call != audience.Identify && e.Call != audience.Alias || e.Public { // markers have a userId, which a public key cannot merge
 		return
 	}
 	for i, id := range ids {
@@ -162,8 +161,8 @@ func (t *reference) noteCall(m *partition.Message) {
 	}
 }
 
-// arrived notes in which order a key learns of links. One that comes after a higher rank
-// is given a higher one still, as if it had happened then.
+// arrived records the order in which a key receives links. One that follows a higher rank gets a higher rank
+// still, as if it had happened then.
 func (b *linkModel) arrived(t *rules.Transfer) {
 	if t.Kind == rules.AnswerTransfer {
 		return
@@ -175,14 +174,13 @@ func (b *linkModel) arrived(t *rules.Transfer) {
 	b.last[t.To] = max(last, t.Link.At, t.Link.Rank)
 }
 
-// route tells the way of what a key did at an instant to whom it belongs: along
-// the first call after it, and from there along the first that is not before that one.
-// Of a circle of one instant the first key by name has it. It is not sure where links have
-// overtaken each other or two of one instant lead apart, or where a key may have forgotten
-// its link before this came to it.
+// route returns the keys through which a key's event of an instant reaches its owner. It follows the first
+// call after the event, then the first that is not before that call, and so on. In a cycle of one instant,
+// the key that sorts first keeps the event. sure is false if links arrived out of order, if two of one
+// instant diverge, or if a key may have expired with its link before the event reached it.
 func (b *linkModel) route(key membership.UserKey, at int64) (way []membership.UserKey, sure bool) {
 	sure = true
-	instant := 0 // where in the way the calls of the last one's instant begin
+	instant := 0 // index in way where the calls of the latest instant begin
 	for since := int64(-1); ; {
 		way, sure = append(way, key), sure && !b.reordered[key]
 		if to, renamed := b.forwarded(key, max(at, since)); renamed && to != "" {
@@ -196,7 +194,7 @@ func (b *linkModel) route(key membership.UserKey, at int64) (way []membership.Us
 				continue
 			}
 			if c.at == since && closes(way[instant:], c.user) {
-				sure = sure && b.expiredAt[c.user] <= c.at // who forgot its link keeps what comes back
+				sure = sure && b.expiredAt[c.user] <= c.at // a key that expired with its link keeps an event that returns
 				continue
 			}
 			apart = c.at == next.at && (apart || c.user != next.user)
@@ -213,16 +211,15 @@ func (b *linkModel) route(key membership.UserKey, at int64) (way []membership.Us
 	}
 }
 
-// closes reports whether a call leads back to a key on the way, and the last there is the
-// first by name of those between.
+// closes reports whether a call leads back to a key on the route, and the route's last key sorts first in
+// that cycle.
 func closes(way []membership.UserKey, user membership.UserKey) bool {
 	i := slices.Index(way, user)
 	return i >= 0 && slices.Min(way[i:]) == way[len(way)-1]
 }
 
-// checkLedger demands that every mark is one key's, the right one's, and counted
-// once. Of marks that were an erased key's, or might have been, nothing is demanded, nor that a
-// change of rules finds those from before it that the logs did not promise to keep for it.
+// checkLedger checks that every marker belongs to exactly one key, the right one, and counts once. It skips
+// markers that may have belonged to an erased key. A backfill need not find those beyond the log's retention.
 func (w *world) checkLedger() []audit.Difference {
 	holders := make(map[membership.AudienceKey][]membership.UserKey)
 	for _, t := range w.bus.Transitions() {
@@ -237,7 +234,7 @@ func (w *world) checkLedger() []audit.Difference {
 		name := markerName(i + 1)
 		way, sure := w.links.route(m.key, m.at)
 		among := way
-		if !sure { // whose it is depends on which link came first
+		if !sure { // the owner depends on which link arrived first
 			among = w.links.related(m.key)
 		}
 		if m.stale || slices.ContainsFunc(among, func(k membership.UserKey) bool { return w.unverifiable[k] || slices.Contains(w.listed, k) }) {
@@ -250,7 +247,7 @@ func (w *world) checkLedger() []audit.Difference {
 		missable := !m.counts && (!sure || len(way) > 2 || w.links.renamed(right, m.at) || forwarded || !w.retainedForBackfill(i))
 		// A backfill that misses the original still counts a late retry (change.backfill).
 		lacks := missable && !slices.Contains(have, right) && w.links.retriesExplain(&m, have)
-		once := len(have) == 1 || len(have) > 1 && m.again // whoever has the repetition
+		once := len(have) == 1 || len(have) > 1 && m.again // another key may hold the duplicate
 		if !once && !lacks || len(twice) > 0 && !m.again || sure && !lacks && !slices.Contains(have, right) {
 			out = append(out, audit.Difference{Kind: audit.Wrong, Register: name, Detail: fmt.Sprintf("of %q: had by %q, twice by %q, belongs to %q (%t)", m.key, have, twice, right, sure)})
 		}
@@ -264,8 +261,8 @@ func (w *world) checkLedger() []audit.Difference {
 	return out
 }
 
-// retriesExplain reports whether each holder of a mark may own a late retry of it, and the
-// retries suffice for all holders.
+// retriesExplain reports whether each holder of a marker may own a late retry of it, and the retries suffice
+// for all holders.
 func (b *linkModel) retriesExplain(m *marker, holders []membership.UserKey) bool {
 	for _, holder := range holders {
 		owns := func(at int64) bool {
@@ -279,9 +276,8 @@ func (b *linkModel) retriesExplain(m *marker, holders []membership.UserKey) bool
 	return len(holders) <= len(m.retries)
 }
 
-// retainedForBackfill reports whether the logs promised to keep a mark for the change of rules by which
-// its audience came. That finds it then, also if it was somebody's who signed in, but not of
-// who was renamed since.
+// retainedForBackfill reports whether a marker was within the logs' retention at the rule change that added
+// its audience. The backfill must then find it, even after a merge, unless its user was renamed since.
 func (w *world) retainedForBackfill(n int) bool {
 	since := membership.Never
 	for p := range partitions {
@@ -301,13 +297,12 @@ func (w *world) retainedForBackfill(n int) bool {
 	return min(w.markers[n].at, w.markers[n].first/millisecond) > since
 }
 
-// renamed reports whether a key signed in as another at an instant or since.
+// renamed reports whether a key was merged into another at or after an instant.
 func (b *linkModel) renamed(key membership.UserKey, since int64) bool {
 	return slices.ContainsFunc(b.calls, func(c linkCall) bool { return c.key == key && c.at >= since })
 }
 
-// related returns all keys that a key has to do with by sign-ins, itself among
-// them.
+// related returns the keys that merges connect with a key, including itself.
 func (b *linkModel) related(key membership.UserKey) []membership.UserKey {
 	out := []membership.UserKey{key}
 	for i := 0; i < len(out); i++ {

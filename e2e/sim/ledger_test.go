@@ -8,8 +8,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// TestOvertakenByRank has a key learn of a link after it was given something by a higher
-// rank: the link ranks higher still, so whose the key's past is depends on that.
+// TestOvertakenByRank has a key receive a link after a transfer of a higher rank. The link then ranks higher
+// still, so the owner of the key's history depends on that order.
 func TestOvertakenByRank(t *testing.T) {
 	for rank, want := range map[int64]bool{10: true, 30: false} {
 		w := newWorld(Config{SignIns: true, Seed: 1})
@@ -22,8 +22,8 @@ func TestOvertakenByRank(t *testing.T) {
 	}
 }
 
-// TestCalledAgain has a producer send a call again, much later. It counts once, unless its key
-// was forgotten meanwhile, with the messageIds that it had counted.
+// TestCalledAgain resends a call much later. It counts once, unless its key expired meanwhile, with its
+// messageIds.
 func TestCalledAgain(t *testing.T) {
 	for forgotten, want := range map[uint64]int{0: 1, 1: 1, 2: 2, 3: 2, 4: 1} {
 		w := newWorld(Config{SignIns: true})
@@ -43,8 +43,8 @@ func TestCalledAgain(t *testing.T) {
 	}
 }
 
-// TestRetryAfterSignIn retries a mark after its key has signed in. A backfill may count the
-// retry only beyond the margin, and then for the owner at the retry's event time.
+// TestRetryAfterSignIn retries a marker after its key was merged. A backfill may count the retry only beyond
+// the margin, and then for the owner at the retry's event time.
 func TestRetryAfterSignIn(t *testing.T) {
 	const first = 1_789_934_400_000 // 2026-09-20T20:00:00Z
 	margin := int64(rules.Margin(logRetention))

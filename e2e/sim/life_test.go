@@ -57,8 +57,8 @@ func (c *twinCase) publish(source *generate.Source, messages ...generate.Message
 	}
 }
 
-// compareLife returns the differences of a life and how many transitions were compared. Every
-// fourth has its keys in several partitions, and every eighth has attributes and carried fields.
+// compareLife returns the differences of a life and how many transitions were compared. Every fourth has its
+// keys in several partitions, and every eighth has attributes and carried fields.
 func (c *twinCase) compareLife(seed uint64) (diffs []audit.Difference, transitions int, err error) {
 	if seed%4 == 3 {
 		v, err := c.comparePartitioned(seed)
@@ -71,8 +71,8 @@ func (c *twinCase) compareLife(seed uint64) (diffs []audit.Difference, transitio
 	return diffs, len(verdict.Transitions), err
 }
 
-// TestTwinLongLives compares the sessions with the auditor over lives that are longer than
-// anything that a user's state keeps by count.
+// TestTwinLongLives compares the engine with the auditor over lives that are longer than anything that a
+// user's state keeps by count.
 func TestTwinLongLives(t *testing.T) {
 	t.Parallel()
 	first, last := *firstCaseFlag, *firstCaseFlag+*livesFlag

@@ -8,40 +8,36 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// A run that loses the tail of a stream is judged by what is left to demand.
+// loss describes the stream tail that a run has lost. Each kind leaves weaker guarantees to check.
 //
-// LoseLogTail: the last messages of one partition's log are gone, and their
-// sequences are given again. What they did may stand or not. Every key that
-// had none of them must have exactly the transitions that the log as it is
-// now leads to, with the messages that came later among them; the registers
-// of the others must still be whole; and if the checkpoint lay beyond what is
-// left, the loss must be reported. The server's clock goes on in such a run:
-// where it steps back as well (docs/guarantees.md), or stands still,
-// what comes can be taken for what was lost.
+// LoseLogTail: the last messages of one partition's log are gone, and their sequences are reused. Their
+// effects may or may not remain. Every key without a lost message must have exactly the transitions of the
+// log as it is now, including later messages. The other keys' membership records must keep their invariants.
+// If the checkpoint was beyond the remaining log, the owner must report the loss. The server's clock keeps
+// advancing in such a run: if it also steps back (docs/guarantees.md) or stands still, new messages can be
+// mistaken for the lost ones.
 //
-// LoseTransitionsTail: the last transitions are gone, and everything that ran
-// with them. In a partition whose checkpoint names one of them, the owner must
-// say so, and every transition that is due after the loss must be stored; of
-// those before it, the lost ones may be missing. A partition whose checkpoint
-// names none cannot know, and is asked only for whole registers.
+// LoseTransitionsTail: the last transitions are gone, and all owners crash. If a partition's checkpoint names
+// a lost transition, the owner must report the loss and store every transition that is due after it; lost
+// earlier ones may stay missing. Any other partition cannot notice, and only its records' invariants are
+// checked.
 //
-// PurgeTransitions: all transitions are gone while the owners go on. Every
-// transition that is due after it must be stored, and once the registers were
-// compared with the sessions each must say what the log leads to.
+// PurgeTransitions: all transitions are gone while the owners keep running. Every transition that is due
+// afterwards must be stored, and after reconciliation each membership record must agree with the log.
 type loss struct {
 	done     bool
 	p        int
 	keys     map[membership.UserKey]bool // that had a lost message
 	after    uint64                      // log: the last sequence that is left
-	at       int64                       // the moment, Unix milliseconds
+	at       int64                       // when the loss happened, in Unix milliseconds
 	sequence uint64                      // transitions: the last sequence that is left
 	must     [partitions]bool            // the loss must be noticed
 }
 
-// lossMax bounds what is lost.
+// lossMax bounds the number of lost messages.
 const lossMax = 25
 
-// lose lets the stream lose its tail, once, when enough has happened.
+// lose removes the stream's tail once, after a third of the traffic.
 func (w *world) lose() {
 	if w.cfg.Loss == LoseNothing || w.loss.done || w.produced < messagesMin/3 {
 		return
@@ -81,7 +77,7 @@ func (w *world) loseLog(p, n int) {
 		w.loss.must[p] = in.Checkpoint != nil && in.Checkpoint.Seq > w.loss.after
 	})
 	w.bus.LoseLog(p, n)
-	w.now += millisecond // a server that lost something was away for a moment
+	w.now += millisecond // a server that loses data was down for a moment
 }
 
 func (w *world) loseTransitions(n int) {
@@ -100,7 +96,7 @@ func (w *world) loseTransitions(n int) {
 	w.bus.LoseTransitions(n)
 }
 
-// powerFails takes everything away that is not stored.
+// powerFails ends all owners and drops every request in flight.
 func (w *world) powerFails() {
 	for len(w.owners) > 0 {
 		w.owners[0].requests = nil
@@ -109,14 +105,14 @@ func (w *world) powerFails() {
 	w.delayed = nil
 }
 
-// logPlace is one message's place.
+// logPlace identifies one message of a log.
 type logPlace struct {
 	p   int
 	seq uint64
 }
 
-// allowForLoss leaves out of a partition's comparison what cannot be demanded after
-// a loss, and adds what can.
+// allowForLoss removes from a partition's comparison the results that a loss leaves open, and checks the
+// weaker guarantees.
 func (w *world) allowForLoss(p int, verdict *audit.Verdict, stored []membership.Published, rejected []audit.Rejected) ([]membership.Published, []audit.Rejected, []audit.Difference) {
 	if !w.loss.done {
 		return stored, rejected, nil
@@ -151,7 +147,7 @@ func (w *world) allowForLoss(p int, verdict *audit.Verdict, stored []membership.
 	return stored, rejected, diffs
 }
 
-// checkLast demands that the last message of each register says who is a member.
+// checkLast checks that each membership record's last transition gives the right membership.
 func checkLast(expected []audit.Expected, stored []membership.Published) (diffs []audit.Difference) {
 	type register struct {
 		audience membership.AudienceKey
@@ -174,7 +170,7 @@ func checkLast(expected []audit.Expected, stored []membership.Published) (diffs 
 		if kind, ok := want[r]; ok && (kind == membership.Entered) != (last[r] == membership.Entered) {
 			diffs = append(diffs, audit.Difference{Kind: audit.Wrong, Detail: fmt.Sprintf("register %+v says %v after the purge, want %v", r, last[r], kind)})
 		}
-		delete(want, r) // said once
+		delete(want, r) // report it once
 	}
 	return diffs
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 )
 
-// TestLostTailIsBefore demands that log time goes on between what was lost and what comes: by
-// it a session tells the two apart (rule 8), since their sequences are the same.
+// TestLostTailIsBefore checks that log time advances between lost messages and new ones. They share
+// sequences, so a user state tells them apart by time (rule 8).
 func TestLostTailIsBefore(t *testing.T) {
 	w := newWorld(Config{Seed: 1, Loss: LoseLogTail})
 	for range 2 * lossMax {

@@ -5,8 +5,7 @@ import (
 	"github.com/usher-audiences/usher/e2e/audit"
 )
 
-// enrollmentsOf returns a session's enrollments as the auditor compares them, in any order.
-// The session may be nil.
+// enrollmentsOf returns a user's enrollments as the auditor compares them, in any order. s may be nil.
 func enrollmentsOf(s *session.Session) (out []audit.Enrollment) {
 	if s == nil {
 		return nil

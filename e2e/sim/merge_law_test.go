@@ -10,11 +10,11 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// The laws of this file look only at the transitions, so they also reject a fault that
-// the sessions and the auditor share.
+// The laws of this file look only at the transitions, so they also reject a fault that the engine and the
+// auditor share.
 
-// checkInvariant evaluates random cases with the sessions and with the auditor. check
-// returns the violations and how many transitions it examined.
+// checkInvariant evaluates random cases with the engine and with the auditor. check returns the violations
+// and how many transitions it examined.
 func checkInvariant(t *testing.T, draw func(seed uint64) *twinCase, check func([]membership.Published) (violations []string, examined int)) {
 	t.Helper()
 	for name, evaluate := range evaluators() {
@@ -39,8 +39,8 @@ func checkInvariant(t *testing.T, draw func(seed uint64) *twinCase, check func([
 	}
 }
 
-// TestLawEvaluatedOnce demands that a sign-in changes each of the user's memberships at
-// most once. With TestLawSigningIn, which fixes the result, it rules out false entries.
+// TestLawEvaluatedOnce checks that a merge changes each of the user's memberships at most once. With
+// TestLawSigningIn, which fixes the result, it rules out false entries.
 func TestLawEvaluatedOnce(t *testing.T) {
 	t.Parallel()
 	draw := func(seed uint64) *twinCase { return drawMerges(seed, func(*audience.Definition) {}).other }

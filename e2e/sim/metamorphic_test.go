@@ -13,18 +13,17 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// The tests below change a case in a way that must not matter, or must matter
-// in a known way only, and demand the same transitions. They need no auditor.
+// These metamorphic tests transform a case in a way that must have no effect, or a known one, and compare the
+// transitions. They need no auditor.
 
 // metamorphicCases is how many cases each of them takes.
 const metamorphicCases = 150
 
-// places is how many places in the log each message of a case has there, so that
-// what follows from it when somebody signs in has places of its own, as in logs
-// that hold transfers.
+// places is how many log sequences each message of a case occupies, so that its transfers get sequences of
+// their own, as in a real log.
 const places = 100
 
-// deliveries is what the sessions say to a case.
+// deliveries runs a case on the engine, and returns every input with its transitions.
 func (c *twinCase) deliveries(t *testing.T) []delivery {
 	t.Helper()
 	d, err := newDriver(nil, session.Config{}, c.revisions)
@@ -42,8 +41,8 @@ func (c *twinCase) deliveries(t *testing.T) []delivery {
 	return d.deliveries
 }
 
-// allOf are the transitions of deliveries by key, in order: when a key's
-// deadline is noticed does not matter to another.
+// allOf returns the deliveries' transitions sorted by key, because the order of deadlines among keys does not
+// matter.
 func allOf(told []delivery) []membership.Transition {
 	var out []membership.Transition
 	for _, d := range told {
@@ -53,11 +52,11 @@ func allOf(told []delivery) []membership.Transition {
 	return out
 }
 
-// userStates are the sessions of deliveries as they go.
+// userStates replays deliveries on user states.
 type userStates struct {
 	t          *testing.T
 	deliveries []delivery
-	set        map[membership.UserKey]*rules.RuleSet // before the key's first
+	set        map[membership.UserKey]*rules.RuleSet // before the key's first delivery
 	sessions   map[membership.UserKey]*session.Session
 	ev         *rules.Evaluator
 }
@@ -75,7 +74,7 @@ func newUserStates(t *testing.T, c *twinCase, told []delivery) *userStates {
 	return s
 }
 
-// setAt compiles what is in force before a message.
+// setAt compiles the rule set that is active before a message.
 func (c *twinCase) setAt(t *testing.T, seq uint64) *rules.RuleSet {
 	t.Helper()
 	revision := uint64(0)
@@ -91,7 +90,7 @@ func (c *twinCase) setAt(t *testing.T, seq uint64) *rules.RuleSet {
 	return set
 }
 
-// deliver gives a session the delivery at i again.
+// deliver applies the delivery at index i.
 func (s *userStates) deliver(i int) session.Output {
 	s.t.Helper()
 	d := s.deliveries[i]
@@ -106,7 +105,7 @@ func (s *userStates) deliver(i int) session.Output {
 	return out
 }
 
-// saved encodes every session.
+// saved encodes every user state.
 func (s *userStates) saved() map[membership.UserKey][]byte {
 	out := make(map[membership.UserKey][]byte)
 	for key, one := range s.sessions {
@@ -115,7 +114,7 @@ func (s *userStates) saved() map[membership.UserKey][]byte {
 	return out
 }
 
-// loaded makes others of what was saved.
+// loaded returns a copy whose states are decoded from saved.
 func (s *userStates) loaded(saved map[membership.UserKey][]byte) *userStates {
 	s.t.Helper()
 	other := *s
@@ -130,8 +129,8 @@ func (s *userStates) loaded(saved map[membership.UserKey][]byte) *userStates {
 	return &other
 }
 
-// TestAnySplit stops a log at every point, stores the sessions, and lets what
-// is loaded go on.
+// TestAnySplit stops a log at every point, and continues with user states that were encoded and decoded
+// there.
 func TestAnySplit(t *testing.T) {
 	transitions := 0
 	for seed := range uint64(metamorphicCases) {
@@ -150,8 +149,7 @@ func TestAnySplit(t *testing.T) {
 	enough(t, transitions)
 }
 
-// TestAnyCheckpoint reads the log again from every point, with sessions that
-// were stored at later points, each at its own.
+// TestAnyCheckpoint replays the log from every point, with each user state saved at a later point of its own.
 func TestAnyCheckpoint(t *testing.T) {
 	transitions, skipped := 0, 0
 	for seed := range uint64(metamorphicCases) {
@@ -236,7 +234,7 @@ func enough(t *testing.T, transitions int) {
 	}
 }
 
-// hasID reports whether a message can be used and has an id.
+// hasID reports whether a message is a valid event with a messageId.
 func (c *twinCase) hasID(i int) bool {
 	if c.log[i].Kind != subject.KindEvents {
 		return false

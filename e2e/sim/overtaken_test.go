@@ -11,7 +11,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// isHistoryOf reports whether a request gives what a key did to whom it signed in as.
+// isHistoryOf reports whether an effect transfers a key's history in a merge.
 func isHistoryOf(key membership.UserKey, e partition.Effect) bool {
 	a, is := e.(partition.AppendTransfer)
 	if !is || a.Transfer.Recalled() > 0 {
@@ -21,7 +21,7 @@ func isHistoryOf(key membership.UserKey, e partition.Effect) bool {
 	return err == nil && head.Kind == rules.PastTransfer && head.From == key
 }
 
-// settleWithout lets all come to rest but the past of a key that signed in, and returns that.
+// settleWithout lets the world settle, but holds back the transfers of a key's history, and returns them.
 func (w *world) settleWithout(t *testing.T, key membership.UserKey) (past []request) {
 	t.Helper()
 	for busy := true; busy || !w.advanceToTimer(); w.turn++ {
@@ -42,9 +42,9 @@ func (w *world) settleWithout(t *testing.T, key membership.UserKey) (past []requ
 	return past
 }
 
-// TestEditOvertakesSignIn edits an audience while what a browser did is on its way to ada, who
-// signed in there, and renames her by two calls, the later of which is of an earlier time. What
-// the edit finds of the browser must not be ahead: one would have that, and the other the rest.
+// TestEditOvertakesSignIn edits an audience while a browser's history is in transit to ada. Two calls then
+// rename ada, the second with an earlier timestamp. The edit's backfill must not overtake the history: the
+// two would go to different users.
 func TestEditOvertakesSignIn(t *testing.T) {
 	const minute = 60_000
 	w := newWorld(Config{SignIns: true, Seed: 1})
@@ -62,7 +62,7 @@ func TestEditOvertakesSignIn(t *testing.T) {
 	say(browser, `{"event":"mark-1","anonymousId":%q,"timestamp":%d}`, browser, began)
 	w.now += 5 * minute * millisecond
 	say(ada, `{"type":"identify","userId":%q,"anonymousId":%q}`, ada, browser)
-	w.define(nil) // the audiences of marks are edited with each revision
+	w.define(nil) // each revision edits the markers' audiences
 	rest()
 	say(bob, `{"type":"alias","userId":%q,"previousId":%q,"timestamp":%d}`, bob, ada, began+4*minute)
 	say(guest, `{"type":"alias","userId":%q,"previousId":%q,"timestamp":%d}`, guest, ada, began+3*minute)

@@ -10,8 +10,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// owner is one machine of one partition on one node, with what it has asked
-// for and not been answered.
+// owner is one partition machine on one node, with its queued inputs and pending requests.
 type owner struct {
 	w       *world
 	node    *node
@@ -21,29 +20,29 @@ type owner struct {
 	scratch *rules.Evaluator
 
 	inbox      []partition.Input   // of the log, in order
-	responses  [][]partition.Input // each in order within itself, not among each other
-	requests   []request           // on their way to the bus
+	responses  [][]partition.Input // one ordered queue per request
+	requests   []request           // in flight to the bus
 	sessions   map[membership.UserKey]*session.Session
 	mail       map[membership.UserKey][]partition.Effect
-	mailed     []membership.UserKey // that have mail
+	mailed     []membership.UserKey // the keys with mail
 	replay     *session.Replay
-	ahead      bool // it reads the log ahead of a change of rules
-	narrowed   bool // for some of the keys
+	ahead      bool // the replay prepares a rule change that is not logged yet
+	narrowed   bool // the replay has dropped some keys
 	armed      int64
 	reader     partition.Reader
 	unwatch    func()
 	caughtUp   bool
 	gone       bool
 	checkedAt  int                      // turn of the last checkpoint asked for
-	erasing    map[partition.Erase]bool // what it has asked for, or named in a checkpoint
+	erasing    map[partition.Erase]bool // erasures that it has requested, or named in a checkpoint
 	rebuilding map[membership.UserKey]bool
-	toErase    []membership.UserKey // that it was to erase
+	toErase    []membership.UserKey // keys that it was asked to erase
 }
 
 // startOwner starts a machine for p on a node.
 func (w *world) startOwner(n *node, p int) *owner {
 	replays := 20
-	if w.cfg.SignIns { // so that what others did is mostly found ahead of a change
+	if w.cfg.SignIns { // so that most remote backfills are found before the rule change
 		replays = 200
 	}
 	cfg := partition.Config{
@@ -73,8 +72,7 @@ func (w *world) startOwner(n *node, p int) *owner {
 
 func (o *owner) String() string { return fmt.Sprintf("p%d/%d", o.p, o.number) }
 
-// end takes the owner out of the world. What it has on its way to the bus may
-// still arrive there.
+// end removes the owner. Its requests in flight may still reach the bus.
 func (o *owner) end() {
 	o.gone = true
 	if o.reader != nil {
@@ -90,19 +88,18 @@ func (o *owner) end() {
 	o.w.ended[o.p] = append(o.w.ended[o.p], o)
 }
 
-// respond queues what the bus answers.
+// respond queues responses of the bus.
 func (o *owner) respond(ins ...partition.Input) {
 	if !o.gone {
 		o.responses = append(o.responses, ins)
 	}
 }
 
-// step gives the machine one input and carries its effects out.
+// step gives the machine one input and executes its effects.
 func (o *owner) step(in partition.Input) {
 	o.w.trace.input(o, in)
 	packed := o.machine.Status().Packed
-	// They are valid until the next Step, which may come before all is
-	// carried out.
+	// Effects are valid only until the next Step, which may come before all are executed.
 	effects := append([]partition.Effect(nil), o.machine.Step(in)...)
 	for i, e := range effects {
 		if d, ok := e.(*partition.Deliver); ok {
@@ -155,8 +152,8 @@ func (o *owner) execute(e partition.Effect) {
 		o.respond(partition.Rested{})
 	case partition.ReplayBegin, partition.ReplayStep, partition.ReplayChange, partition.ReplayDrop, partition.ReplayEnd:
 		o.replayed(e)
-	case partition.Dropped: // judged by what is stored
-	case partition.LossNoticed: // all are asked to compare when the world has healed
+	case partition.Dropped: // the stored results are checked instead
+	case partition.LossNoticed: // every owner reconciles when the world heals
 	case partition.Reconciled:
 		if !e.Unavailable {
 			w := o.w
@@ -180,7 +177,7 @@ func (o *owner) execute(e partition.Effect) {
 	}
 }
 
-// read queues what the log's reader brings.
+// read queues an input from the log's reader.
 func (o *owner) read(in partition.Input) {
 	if m, ok := in.(*partition.Message); ok { // valid until this returns
 		kept := *m
@@ -189,7 +186,7 @@ func (o *owner) read(in partition.Input) {
 	o.inbox = append(o.inbox, in)
 }
 
-// post queues what a session is to do.
+// post queues an effect for a user.
 func (o *owner) post(key membership.UserKey, e partition.Effect) {
 	if len(o.mail[key]) == 0 {
 		o.mailed = append(o.mailed, key)
@@ -197,7 +194,7 @@ func (o *owner) post(key membership.UserKey, e partition.Effect) {
 	o.mail[key] = append(o.mail[key], e)
 }
 
-// work lets one session do the first thing it was asked.
+// work lets one user process the first effect in their mail.
 func (o *owner) work(i int) {
 	key := o.mailed[i]
 	e := o.mail[key][0]

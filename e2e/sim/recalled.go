@@ -11,21 +11,21 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// remoteBackfill is what a change of rules found of somebody who has signed in since.
+// remoteBackfill is anonymous history that a backfill found for a user in another key's log.
 type remoteBackfill struct {
 	session.Recalled
 	revision uint64
-	by       uint64 // the message of its log by which it is the user's
-	late     bool   // the change came so late that it is reckoned from there, not from where the log was read ahead
+	by       uint64 // sequence of the message that links it to the user
+	late     bool   // the rule change was logged so late that its spans end there, not at the time of its preparation
 }
 
-// preparation is a partition's, for a change of rules.
+// preparation identifies a partition's preparation for a rule change.
 type preparation struct {
 	p        int
 	revision uint64
 }
 
-// senderOf is who gives a past.
+// senderOf returns a transfer's sender.
 func senderOf(payload []byte) membership.UserKey {
 	t, err := rules.DecodeHead(payload)
 	if err != nil {
@@ -34,8 +34,7 @@ func senderOf(payload []byte) membership.UserKey {
 	return t.From
 }
 
-// notePrepared notes how far a log had been read ahead of a change of rules, for all keys,
-// when its owner said that it is ready.
+// notePrepared records how far an owner had read its log for all keys when it became ready for a rule change.
 func (w *world) notePrepared(o *owner, e partition.AppendRules) {
 	s := o.machine.Status()
 	changed := func(m partition.Message) bool {
@@ -50,17 +49,16 @@ func (w *world) notePrepared(o *owner, e partition.AppendRules) {
 	w.skippedKeys[of] = append(w.skippedKeys[of], o.toErase...)
 }
 
-// changing reports whether some owner has not come to the newest definitions yet.
+// changing reports whether some owner has not reached the newest definitions yet.
 func (w *world) changing() bool {
 	newest := uint64(len(w.bus.Definitions()))
 	return slices.ContainsFunc(w.owners, func(o *owner) bool { return o.machine.Status().Revision < newest })
 }
 
-// checkRemoteBackfills demands that what a change of rules finds of somebody who has signed in
-// since is recorded in the user's log, and before the change if it was there to be found
-// when the owners said that they were ready. A change that comes much later than the
-// definitions has the log read anew, and finds something else there (rule 21). Of a key that
-// is to be erased nothing is read, though its owner may crash before it has begun to.
+// checkRemoteBackfills checks that the anonymous history that a backfill finds is recorded in its user's log.
+// It must precede the rule change if it was already linked when the owners became ready. A change that is
+// logged long after its definitions reads the log again, with other results (rule 21). A key that is to be
+// erased is not read, although its owner may crash before the erasure starts.
 func (w *world) checkRemoteBackfills(threads []*reference) []audit.Difference {
 	var out []audit.Difference
 	for _, t := range threads {

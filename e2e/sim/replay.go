@@ -9,8 +9,7 @@ import (
 	"github.com/usher-audiences/usher/rules"
 )
 
-// replayed does what a machine asks of the sessions of a replay, as the
-// partition's actor does.
+// replayed executes a machine's replay effects, as the partition actor does.
 func (o *owner) replayed(e partition.Effect) {
 	switch e := e.(type) {
 	case partition.ReplayBegin:
@@ -27,7 +26,7 @@ func (o *owner) replayed(e partition.Effect) {
 		}
 		for _, given := range o.replay.Step(e.Key, in) {
 			o.w.faults["past recalled"]++
-			// Before the end of the replay, as the partition's actor tells it.
+			// Before the replay ends, as the partition actor does.
 			o.step(partition.Recalled{Revision: o.replay.Revision(), Seq: e.Input.Seq, Span: given.Span, EncodedTransfer: given.EncodedTransfer})
 		}
 	case partition.ReplayChange:
@@ -43,23 +42,22 @@ func (o *owner) replayed(e partition.Effect) {
 	}
 }
 
-// panicInjected reports whether the step of an event is to panic.
+// panicInjected reports whether an event's step must panic.
 func panicInjected(in rules.Input) bool {
 	return in.Kind == rules.EventInput && strings.HasPrefix(in.Event.MessageID, generate.PanicPrefix)
 }
 
-// clockStepMax is more than the server's clock steps, in milliseconds. What the
-// logs promise to keep stays that much longer.
+// clockStepMax exceeds any step of the server's clock, in milliseconds. The logs keep messages that much
+// longer than their retention.
 const clockStepMax = 30_000
 
-// purgeAfter is for how long messages stay, in milliseconds.
+// purgeAfter is the age at which messages are purged, in milliseconds.
 var purgeAfter = int64(logRetention+2*rules.Margin(logRetention)) + clockStepMax
 
-// purgeLogs purges the logs of what is older than they promise to keep. The
-// auditor is shown it all the same: what a backfill holds must not depend on
-// when that happens. No owner is ever so far behind that what it is about to
-// read is purged, which docs/architecture.md rules out, but what it has read
-// may be. Snapshots are stored anew now and then, as after an erasure.
+// purgeLogs purges the messages that are beyond the retention. The auditor still sees them, because a
+// backfill's result must not depend on when a purge happens. Messages that an owner has yet to read are never
+// purged, which docs/architecture.md rules out, but those that it has read may be. Sometimes the snapshots
+// are rewritten too, as after an erasure.
 func (w *world) purgeLogs() {
 	if w.cfg.Loss == LoseLogTail {
 		return
@@ -83,8 +81,8 @@ func (w *world) purgeLogs() {
 	}
 }
 
-// wouldMiss reports whether an owner of p has yet to read a message that is
-// older than what its log promises to keep, or may begin to.
+// wouldMiss reports whether an owner of p has yet to read a message beyond the retention, or is still
+// starting and may have to.
 func (w *world) wouldMiss(p int) bool {
 	old := w.now + w.server - purgeAfter*millisecond
 	for _, o := range w.ownersOf(p) {
@@ -101,13 +99,13 @@ func (w *world) wouldMiss(p int) bool {
 	return false
 }
 
-// fullLog is a log with what was purged from it.
+// fullLog returns a log including its purged messages.
 func (w *world) fullLog(p int) []partition.Message {
 	return append(w.purged[p][:len(w.purged[p]):len(w.purged[p])], w.bus.Log(p)...)
 }
 
-// resendOld has producers send again what lies shortly before that which a change of
-// rules reads of the logs: of such an event they hold but the repetition there.
+// resendOld resends events from just before the range that a backfill reads, so that the range has only the
+// duplicate.
 func (w *world) resendOld() {
 	since := w.now + w.server - int64(logRetention)*millisecond
 	for p := range partitions {

@@ -9,10 +9,10 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Report is how a run ended.
+// Report is the outcome of a run.
 type Report struct {
 	Differences []audit.Difference
-	Err         error // the run did not come to rest, or could not be judged
+	Err         error // the run did not settle, or could not be checked
 	Transitions int   // stored
 	ByTime      int   // of them, by time alone
 	Messages    int   // in the logs
@@ -21,10 +21,10 @@ type Report struct {
 	Trace       string
 }
 
-// Red reports whether anything was wrong.
+// Red reports whether the run failed.
 func (r *Report) Red() bool { return r.Err != nil || len(r.Differences) > 0 }
 
-// Run runs a seed and judges it.
+// Run runs a seed and checks the results.
 func Run(cfg Config) *Report {
 	w := newWorld(cfg)
 	w.run()
@@ -40,8 +40,7 @@ func Run(cfg Config) *Report {
 	return r
 }
 
-// verify compares every partition's stored transitions with what its log must
-// have led to.
+// verify compares every partition's stored results with those expected from its log.
 func (w *world) verify(r *Report) error {
 	r.Differences = w.alarms
 	stored := make([][]membership.Published, partitions)
@@ -96,8 +95,7 @@ func (w *world) verify(r *Report) error {
 	return err
 }
 
-// verdict is what a partition's log must have led to: the auditor's or, where
-// keys sign in, a thread's.
+// verdict returns a partition's expected results: the auditor's or, in a run with merges, the reference's.
 func (w *world) verdict(p int, log []partition.Message) (audit.Verdict, *reference, error) {
 	if w.cfg.SignIns {
 		t, err := w.newReference(p)
@@ -119,10 +117,9 @@ func (w *world) rejected(p int) []audit.Rejected {
 	return out
 }
 
-// alarm counts what a machine reports. Nothing in a run without losses may
-// lead to one, except a panic that was planted, and writes that are refused or
-// delayed for longer than transfers may wait: that they arrive in the end is
-// for the auditor to see.
+// alarm counts a machine's alarms. In a run without losses every alarm is a failure, except those for
+// injected faults: panics, damaged snapshots, short backfills and stuck transfers. The auditor checks that
+// stuck transfers arrive in the end.
 func (w *world) alarm(o *owner, a partition.Alarm) {
 	w.faults["alarm: "+string(a.Kind)]++
 	switch a.Kind {
@@ -135,7 +132,7 @@ func (w *world) alarm(o *owner, a partition.Alarm) {
 			return
 		}
 		if w.unverifiable[a.Key] || a.Kind == partition.TransitionsLost && w.erasedFrom[o.p] {
-			return // erased under another owner's hands, or damaged
+			return // erased while it had another owner, or damaged
 		}
 		w.noticed[o.p] = w.noticed[o.p] || a.Kind != partition.RegisterDiffered
 	}

@@ -6,28 +6,27 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 )
 
-// request is one effect on its way to the bus. One without an owner, or whose
-// owner is gone, is carried out and not answered.
+// request is one effect in flight to the bus. If its owner is nil or gone, it is executed without a response.
 type request struct {
 	owner    *owner
 	p        int
 	effect   partition.Effect
-	notYet   int             // until this turn
-	response partition.Input // of one that was carried out, and is answered then
+	notYet   int             // it is delayed until this turn
+	response partition.Input // set if it was already executed, and only the response is delayed
 }
 
-// fate is what happens to a write.
+// fate is the outcome of a write.
 type fate uint8
 
 const (
 	carriedOut fate = iota
-	refused         // by the server, for no reason of the register's
+	refused         // by the server, for a reason other than a conflict
 	storedInDoubt
 	lostInDoubt
-	lateInDoubt // not carried out now, but much later
+	lateInDoubt // executed much later
 )
 
-// fate draws what happens to a write. Faults are off while the world heals.
+// fate draws the outcome of a write. Faults are off while the world heals.
 func (w *world) fate() fate {
 	if w.healing || !w.chance(12) {
 		return carriedOut
@@ -35,7 +34,7 @@ func (w *world) fate() fate {
 	return []fate{refused, storedInDoubt, lostInDoubt, lateInDoubt}[w.source.IntN(4)]
 }
 
-// send carries a request out, or not.
+// send executes a request, subject to its fate.
 func (w *world) send(r request) {
 	w.trace.request(w.turn, r)
 	o := r.owner
@@ -77,8 +76,7 @@ func (w *world) send(r request) {
 	}
 }
 
-// collect gives a function that queues answers for the owner. Those to one
-// request stay in order.
+// collect returns a function that queues one request's responses for the owner, in order.
 func (o *owner) collect() func(partition.Input) {
 	at := -1
 	return func(in partition.Input) {
@@ -91,8 +89,8 @@ func (o *owner) collect() func(partition.Input) {
 	}
 }
 
-// inDoubt is the answer that tells of doubt, nil for a request that is
-// retried until it is answered.
+// inDoubt returns the response for an unknown outcome, or nil for a request that the bus retries until it
+// succeeds.
 func inDoubt(e partition.Effect) partition.Input {
 	switch e := e.(type) {
 	case partition.Publish:
@@ -109,8 +107,7 @@ func inDoubt(e partition.Effect) partition.Input {
 	return nil
 }
 
-// refusal is the answer that tells of a refusal, nil for what is never
-// refused.
+// refusal returns the response for a refused write, or nil for a request that is never refused.
 func refusal(e partition.Effect) partition.Input {
 	switch e := e.(type) {
 	case partition.Publish:

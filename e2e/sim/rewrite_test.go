@@ -13,8 +13,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// rewritten is a condition with every node below it, and then itself, given
-// to a function.
+// rewritten returns a condition with f applied to every node, bottom up.
 func rewritten(c audience.Condition, f func(audience.Condition) audience.Condition) audience.Condition {
 	members := func(of []audience.Condition) []audience.Condition {
 		out := make([]audience.Condition, len(of))
@@ -36,8 +35,7 @@ func rewritten(c audience.Condition, f func(audience.Condition) audience.Conditi
 	return f(c)
 }
 
-// rewrite is the case with every definition given to a function that changes
-// a copy.
+// rewrite returns the case with f applied to a copy of every definition.
 func (c *twinCase) rewrite(f func(d *audience.Definition)) *twinCase {
 	other := *c
 	other.revisions = make(map[uint64][]audience.Versioned)
@@ -53,14 +51,13 @@ func (c *twinCase) rewrite(f func(d *audience.Definition)) *twinCase {
 	return &other
 }
 
-// outcome is what a transition says, but for its reasons and its order within
-// a position.
+// outcome returns a transition without its reasons and its order within a position.
 func outcome(tr membership.Transition) membership.Transition {
 	tr.Because, tr.Position.Order = nil, 0
 	return tr
 }
 
-// outcomes are those of a case, by register, in order.
+// outcomes returns the transitions' outcomes, sorted by membership record and position.
 func outcomes(ts []membership.Transition) []membership.Transition {
 	var out []membership.Transition
 	for _, tr := range ts {
@@ -72,9 +69,8 @@ func outcomes(ts []membership.Transition) []membership.Transition {
 	return out
 }
 
-// TestEquivalentConditions writes conditions in other words of the same
-// meaning, everywhere at once, chosen by a hash of what they say, so that a
-// condition that stands twice is written the same twice.
+// TestEquivalentConditions rewrites all conditions into equivalent ones. A hash of the condition selects the
+// rewrite, so that equal conditions stay equal.
 func TestEquivalentConditions(t *testing.T) {
 	for name, f := range equivalences() {
 		t.Run(name, func(t *testing.T) {
@@ -103,8 +99,7 @@ func TestEquivalentConditions(t *testing.T) {
 	}
 }
 
-// withoutExpiry leaves out expiresAt, which is a lower bound: it may differ
-// with the words.
+// withoutExpiry clears expiresAt, which is a lower bound and may differ between equivalent conditions.
 func withoutExpiry(ts []membership.Transition) []membership.Transition {
 	for i := range ts {
 		ts[i].ExpiresAt = 0
@@ -122,7 +117,7 @@ func nots(cs []audience.Condition) []audience.Condition {
 	return out
 }
 
-// equivalences are the ways of saying the same.
+// equivalences returns the rewrites that preserve a condition's meaning.
 func equivalences() map[string]func(audience.Condition) audience.Condition {
 	return map[string]func(audience.Condition) audience.Condition{
 		"not not": func(c audience.Condition) audience.Condition { return not(not(c)) },
@@ -203,7 +198,7 @@ func oneValue(c audience.Condition) audience.Condition {
 	return to
 }
 
-// opposite denies what a trait, a count or an aggregate is for what it is not.
+// opposite rewrites a negative operator on a trait, a count or an aggregate as not of the positive one.
 func opposite(from audience.Condition) audience.Condition {
 	c := from
 	var ops *[]audience.Operator
@@ -291,9 +286,8 @@ func TestNamesOfAudiences(t *testing.T) {
 	enough(t, transitions)
 }
 
-// TestUnrelatedAudience adds one that nothing refers to: the others' outcomes
-// do not change. The rules may not change, or what it counted would be kept for
-// others.
+// TestUnrelatedAudience adds an audience that no other refers to, which must not affect the others. The case
+// has no rule changes, in which other audiences could inherit its state.
 func TestUnrelatedAudience(t *testing.T) {
 	transitions := 0
 	for seed := range uint64(metamorphicCases) {
@@ -316,7 +310,7 @@ func TestUnrelatedAudience(t *testing.T) {
 	enough(t, transitions)
 }
 
-// unchanged is the case without its changes of rules but the first.
+// unchanged returns the case with only its first rule change.
 func (c *twinCase) unchanged() *twinCase {
 	other := *c
 	other.log = slices.Clone(c.log)

@@ -7,14 +7,13 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// turnsMax bounds a run; one that does not come to rest is a failure.
+// turnsMax bounds a run. One that does not settle fails.
 const turnsMax = 400_000
 
-// transfersMax is more transfers than any run has in which none goes round for ever.
+// transfersMax exceeds the transfers of any run in which none cycles forever.
 const transfersMax = 5_000
 
-// run lets things happen in random order until enough was produced and
-// enough went wrong.
+// run performs actions in random order until the run has enough messages and faults.
 func (w *world) run() {
 	for w.produced < messagesMin || w.faultCount() < faultsMin {
 		w.turn++
@@ -90,8 +89,7 @@ func (w *world) produce() {
 	w.trace.line(w.turn, "p%d %d %s %s %q", p, seq, membership.FormatTime((w.now+w.server)/millisecond), kind, m.Payload)
 }
 
-// passTime moves the clock, most often to the next instant at which an owner
-// wants to be woken.
+// passTime advances the clock, often to the owners' next timer.
 func (w *world) passTime() {
 	next := membership.Never
 	for _, o := range w.owners {
@@ -100,7 +98,7 @@ func (w *world) passTime() {
 		}
 	}
 	switch {
-	case w.cfg.SignIns && w.chance(90) && w.changing(): // which does not take long
+	case w.cfg.SignIns && w.chance(90) && w.changing(): // a rule change does not take long
 		w.now += int64(w.source.IntN(1000)) * millisecond
 	case next != membership.Never && next > w.now && next < w.now+3_600_000*millisecond && w.chance(50):
 		w.now = next
@@ -113,8 +111,7 @@ func (w *world) passTime() {
 	w.trace.line(w.turn, "it is %s", membership.FormatTime(w.milli()))
 }
 
-// assignOwner gives a partition that has no owner one, and wakes those whose time
-// has come.
+// assignOwner draws a partition, and starts an owner if it has none.
 func (w *world) assignOwner() {
 	p := w.source.IntN(partitions)
 	if len(w.ownersOf(p)) == 0 {
@@ -153,7 +150,7 @@ func (w *world) requestCheckpoint() {
 	}
 }
 
-// sendDelayed carries out a request that is late, or whose owner is gone.
+// sendDelayed executes a request that is delayed, or whose owner is gone.
 func (w *world) sendDelayed() {
 	if len(w.delayed) == 0 {
 		return
@@ -165,8 +162,7 @@ func (w *world) sendDelayed() {
 	w.send(take(&w.delayed, i))
 }
 
-// serve lets one owner get on with one thing. It reports whether there was
-// any.
+// serve lets one owner perform one action, and reports whether it had any.
 func (w *world) serve() bool {
 	if len(w.owners) == 0 {
 		return false
@@ -180,7 +176,7 @@ func (w *world) serve() bool {
 	return false
 }
 
-// move does one thing of a kind, if there is one.
+// move performs one action of a kind, and reports whether there was one.
 func (o *owner) move(kind int) bool {
 	w := o.w
 	if kind == 0 {
@@ -210,7 +206,7 @@ func (o *owner) move(kind int) bool {
 	return true
 }
 
-// sendOne gets one request to the bus. A slow one is passed over.
+// sendOne sends one request to the bus, or delays it.
 func (o *owner) sendOne() bool {
 	if len(o.requests) == 0 {
 		return false
@@ -223,7 +219,7 @@ func (o *owner) sendOne() bool {
 		if _, load := r.effect.(partition.ReadSnapshot); load && r.notYet == 0 && o.w.chance(5) {
 			o.w.fault("slow load")
 			r.notYet = o.w.turn + o.w.source.IntN(1500)
-			if r.notYet%2 == 0 { // on its way back: it does not tell what others save meanwhile
+			if r.notYet%2 == 0 { // the response is delayed, so it misses saves in the meantime
 				o.w.execute(r.p, r.effect, func(in partition.Input) { r.response = in })
 			}
 			return true
@@ -238,8 +234,8 @@ func (o *owner) sendOne() bool {
 	return true
 }
 
-// delaysTransfer draws whether what a key gives another takes long, in every fourth run in which
-// keys sign in: changes of rules and later calls may overtake it.
+// delaysTransfer draws whether a transfer is delayed, in every fourth run with merges. Rule changes and later
+// calls may then overtake it.
 func (w *world) delaysTransfer(e partition.Effect) bool {
 	t, gives := e.(partition.AppendTransfer)
 	return gives && t.Transfer.Recalled() == 0 && w.cfg.SignIns && w.cfg.Seed%4 == 1 && w.chance(50)
@@ -258,7 +254,7 @@ func (o *owner) deliverResponse() bool {
 	return true
 }
 
-// wake tells the machine the time when it asked to be woken.
+// wake fires the machine's timer if it is due.
 func (o *owner) wake() bool {
 	now := o.w.clock(o.node)
 	if o.armed > now {

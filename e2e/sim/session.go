@@ -10,8 +10,8 @@ import (
 	"github.com/usher-audiences/usher/rules"
 )
 
-// runUser does what a machine asks of a session, as the session's actor does.
-// The answer is nil if there is none.
+// runUser executes a machine's effect on a user state, as the user actor does. It returns the response, or
+// nil.
 func (o *owner) runUser(e partition.Effect) partition.Input {
 	switch e := e.(type) {
 	case partition.Activate:
@@ -51,8 +51,7 @@ func (o *owner) activate(e partition.Activate) partition.Input {
 	return partition.Activated{Key: e.Key, Err: err}
 }
 
-// deliver steps a session. The step of a message that is marked for it
-// panics: it lacks its event.
+// deliver steps a user state. It makes the step of a marked message panic by removing its event.
 func (o *owner) deliver(e *partition.Deliver) partition.Input {
 	s := o.sessions[e.Key]
 	in := e.Input

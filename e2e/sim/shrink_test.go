@@ -7,8 +7,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// shrunk leaves out of a case whatever it can while it still fails: messages,
-// audiences, parts of conditions and of the lifecycle.
+// shrunk removes messages, audiences, lifecycle settings and parts of conditions from a case for as long as
+// it still fails.
 func (c *twinCase) shrunk(fails func(*twinCase) bool) *twinCase {
 	for smaller := true; smaller; {
 		smaller = false
@@ -22,7 +22,7 @@ func (c *twinCase) shrunk(fails func(*twinCase) bool) *twinCase {
 	return c
 }
 
-// smaller are the cases that have one thing less.
+// smaller returns the cases that have one element less.
 func (c *twinCase) smaller() []*twinCase {
 	var out []*twinCase
 	for i := range c.log {
@@ -55,7 +55,7 @@ func (c *twinCase) audiences() map[membership.AudienceKey]*audience.Definition {
 	return out
 }
 
-// without is the case without an audience, and true for what refers to it.
+// without returns the case without an audience. References to it become true.
 func (c *twinCase) without(key membership.AudienceKey) *twinCase {
 	other := c.rewrite(func(d *audience.Definition) {
 		d.When = rewritten(d.When, func(c audience.Condition) audience.Condition {
@@ -71,7 +71,7 @@ func (c *twinCase) without(key membership.AudienceKey) *twinCase {
 	return other
 }
 
-// simpler are the ways to make a definition say less.
+// simpler returns the edits that simplify a definition.
 func simpler(d *audience.Definition) []func(*audience.Definition) {
 	out := []func(*audience.Definition){}
 	lighter := func(has bool, change func(*audience.Definition)) {
@@ -92,7 +92,7 @@ func simpler(d *audience.Definition) []func(*audience.Definition) {
 	return out
 }
 
-// less are the conditions that have a part less.
+// less returns the variants of a condition that have one part less.
 func less(c audience.Condition) []audience.Condition {
 	var out []audience.Condition
 	within := func(of []audience.Condition, with func([]audience.Condition) audience.Condition) {
@@ -141,8 +141,8 @@ func less(c audience.Condition) []audience.Condition {
 	return out
 }
 
-// lessEvents are the copies of a condition that asks less of the events that it
-// looks for, or looks for them from the beginning. Parts are both of a copy.
+// lessEvents returns copies of a condition with a simpler match, or without since. parts returns a copy's
+// match and since.
 func lessEvents[C any, P interface {
 	*C
 	audience.Condition

@@ -10,14 +10,13 @@ import (
 	"github.com/usher-audiences/usher/e2e/generate"
 )
 
-// People who sign in: a call names two keys, any two there are, so that both may
-// lie in one partition, one be several people's, and several follow each other in
-// chains and circles.
+// A merge call names any two keys. So both may be in one partition, one may be merged into several users, and
+// merges may form chains and cycles.
 
-// drawMerge draws a call by which a key signs in.
+// drawMerge draws a call that merges a key.
 func (w *world) drawMerge() generate.Message {
 	users := w.traffic.Users()
-	few := users[:6] // who meet again
+	few := users[:6] // these keys meet often
 	draw := func() string {
 		if w.chance(60) {
 			return few[w.source.IntN(len(few))]
@@ -43,16 +42,16 @@ func (w *world) drawMerge() generate.Message {
 		doc["traits"] = map[string]any{"plan": "pro", "age": w.merges}
 	}
 	if w.merges%4 == 0 {
-		doc["origin"] = "public" // who may take visitors along, but no users
+		doc["origin"] = "public" // a public key may merge visitors, but not users
 	}
 	if w.stamp(doc); w.chance(25) && w.lastMergeAt != nil {
-		doc["timestamp"] = w.lastMergeAt // with the call before
+		doc["timestamp"] = w.lastMergeAt // the same instant as the previous call
 	}
 	w.lastMergeAt = doc["timestamp"]
 	return message(user, doc)
 }
 
-// stamp gives a call a timestamp, most often one of a while ago.
+// stamp gives a call a timestamp, most often in the past.
 func (w *world) stamp(doc map[string]any) {
 	at := (w.now + w.server) / millisecond
 	switch w.source.IntN(6) {
@@ -74,7 +73,7 @@ func message(key string, doc map[string]any) generate.Message {
 	return generate.Message{Key: key, Kind: subject.KindEvents, Payload: payload}
 }
 
-// next draws what is published next.
+// next draws the next message to publish.
 func (w *world) next() generate.Message {
 	if w.cfg.Imports && w.chance(10) {
 		return w.drawImport()
@@ -90,8 +89,8 @@ func (w *world) next() generate.Message {
 	return w.traffic.Next((w.now + w.server) / millisecond)
 }
 
-// duplicateTransfer repeats a transfer that was stored, as a bus does whose
-// acknowledgement is lost, and an owner who steps its message again.
+// duplicateTransfer sometimes stores a transfer again, as the bus does after a lost acknowledgement, or an
+// owner that replays its message.
 func (w *world) duplicateTransfer(r request) {
 	if _, transfer := r.effect.(partition.AppendTransfer); !transfer || w.healing || !w.chance(25) {
 		return
@@ -100,7 +99,7 @@ func (w *world) duplicateTransfer(r request) {
 	w.delayed = append(w.delayed, request{p: r.p, effect: r.effect, notYet: w.turn + w.source.IntN(4000)})
 }
 
-// transferOf reads a transfer message, nil if it is none.
+// transferOf decodes a transfer message, or returns nil for another kind.
 func transferOf(m *partition.Message) *partition.Transfer {
 	if m.Kind != partition.TransferMessage {
 		return nil

@@ -17,7 +17,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// The people of these laws, and the ids that they go by before they sign in.
+// The users of these laws, and their ids before a merge.
 const (
 	ada, bob       = "ada", "bob"
 	browser, guest = "browser", "guest"
@@ -26,7 +26,7 @@ const (
 // ids are those that a message carries.
 type ids struct{ userID, anonymousID, previousID string }
 
-// fields are those of a message.
+// fields decodes a message.
 func fields(m generate.Message) (doc map[string]any) {
 	var err error
 	if m.Encoding == membership.MessagePack {
@@ -42,7 +42,7 @@ func fields(m generate.Message) (doc map[string]any) {
 	return doc
 }
 
-// withIDs is a message with other ids.
+// withIDs returns a message with other ids.
 func withIDs(m generate.Message, as ids) audit.Message {
 	doc := fields(m)
 	for name, id := range map[string]string{"userId": as.userID, "anonymousId": as.anonymousID, "previousId": as.previousID} {
@@ -63,7 +63,7 @@ func hasTwoIDs(m *audit.Message) bool {
 	return has("userId") && (has("anonymousId") || has("previousId"))
 }
 
-// mergeCall is a call of a type that signs somebody in.
+// mergeCall returns an identify or alias call, without ids.
 func mergeCall(word string, traits map[string]any) generate.Message {
 	payload, err := json.Marshal(map[string]any{"type": word, "traits": traits})
 	if err != nil {
@@ -72,15 +72,14 @@ func mergeCall(word string, traits map[string]any) generate.Message {
 	return generate.Message{Kind: subject.KindEvents, Payload: payload}
 }
 
-// twoLogs grow together: what one says under some ids, the other says under
-// others.
+// twoLogs builds two logs with the same messages under different ids.
 type twoLogs struct {
 	one, other *twinCase
 	source     *generate.Source
 	traffic    *generate.Traffic
 	gapMax     int64
-	// steady has each id pause for longer than a visit lasts, and all of them together
-	// never: they say few things, again and again.
+	// steady makes each id pause for longer than the session timeout, but never all of them together. They
+	// repeat a few messages.
 	steady bool
 	drawn  []generate.Message
 }
@@ -105,7 +104,7 @@ func (ls *twoLogs) add(m generate.Message, one, other ids) {
 	}
 }
 
-// next lets time pass and draws a message that says something.
+// next advances time and draws a message that is not an empty trait update.
 func (ls *twoLogs) next() generate.Message {
 	ls.pass()
 	if ls.steady && len(ls.drawn) > 2 {
@@ -120,7 +119,7 @@ func (ls *twoLogs) next() generate.Message {
 	}
 }
 
-// again is a message that says the same now.
+// again returns a copy of a message with the current time and no messageId.
 func (ls *twoLogs) again(m generate.Message) generate.Message {
 	doc := fields(m)
 	delete(doc, "messageId")
@@ -140,7 +139,7 @@ func (ls *twoLogs) pass() {
 	ls.one.now += 1 + ls.source.Gap()%ls.gapMax
 }
 
-// longSessionAudiences are audiences that tell whether anything of a long visit is missing.
+// longSessionAudiences are audiences that detect a missing part of a long session.
 const longSessionAudiences = `[
 {audience: z-3, when: {event: "*", count: {eq: 3}}}, {audience: z-6, when: {event: "*", count: 6}}, {audience: z-9, when: {event: "*", count: 9}},
 {audience: z-sum, when: {sum: price, of: "*", gte: 35}}, {audience: z-first, when: {first: price, of: "*", gte: 10}},
@@ -149,9 +148,9 @@ const longSessionAudiences = `[
 {audience: z-entry, when: {session: entry.page, exists: true}}, {audience: z-source, when: {session: campaign.source, exists: true}}, {audience: z-age, when: {session: age, gte: 3h}}
 ]`
 
-// drawMerges draws ada's messages, some from a device on which she is signed in all
-// along, and others from one on which she is a guest at first or goes by ids of
-// long ago. In the other log she is ada throughout.
+// drawMerges draws ada's messages. In one log some come from a device on which she is always identified, and
+// others from one on which she is anonymous at first or has older ids. In the other log she is ada
+// throughout.
 func drawMerges(seed uint64, change func(d *audience.Definition)) *twoLogs {
 	ls := newTwoLogs(seed, change)
 	always := ids{userID: ada}
@@ -197,7 +196,7 @@ func drawMerges(seed uint64, change func(d *audience.Definition)) *twoLogs {
 	return ls
 }
 
-// ofPeople are the lines about those who signed in.
+// ofPeople keeps the lines about ada and bob.
 func ofPeople(lines []string) []string {
 	var out []string
 	for _, line := range lines {
@@ -208,9 +207,9 @@ func ofPeople(lines []string) []string {
 	return out
 }
 
-// TestLawSigningIn signs somebody in at any moment, with what she did before
-// published in another order: what is true of her, and what time makes of it,
-// is as if she had had one id throughout. An audience here is its condition.
+// TestLawSigningIn merges a user at any moment, with her earlier messages published in another order. Her
+// memberships and all later transitions must be as if she had had one id throughout. The audiences have no
+// lifecycle settings.
 func TestLawSigningIn(t *testing.T) {
 	checkLaw(t, func(seed uint64) (one, other *twinCase) {
 		ls := drawMerges(seed, func(d *audience.Definition) {
@@ -235,9 +234,8 @@ func TestLawSigningIn(t *testing.T) {
 	})
 }
 
-// TestLawSigningInAndLifecycle signs somebody in at any moment: when every
-// lifecycle has run out, she is in the audiences in which she would be with one
-// id throughout.
+// TestLawSigningInAndLifecycle merges a user at any moment. Once every lifecycle has run out, her memberships
+// must be as if she had had one id throughout.
 func TestLawSigningInAndLifecycle(t *testing.T) {
 	const settled = 10 * 24 * 60 * 60 * 1000
 	checkLaw(t, func(seed uint64) (one, other *twinCase) {
@@ -250,9 +248,8 @@ func TestLawSigningInAndLifecycle(t *testing.T) {
 	}, func(c *twinCase, ts []membership.Published) []string { return ofPeople(membersAt(ts, c.now)) })
 }
 
-// TestLawKiosk has two people sign in one after the other with one anonymous
-// id. All that is said of them, and of the id after the first, is as if each had
-// had an id of its own.
+// TestLawKiosk merges one anonymous id into two users in turn. Their transitions, and the id's, must be as if
+// each had had an anonymous id of their own.
 func TestLawKiosk(t *testing.T) {
 	const second = "second"
 	checkLaw(t, func(seed uint64) (one, other *twinCase) {
@@ -282,9 +279,9 @@ func TestLawKiosk(t *testing.T) {
 	})
 }
 
-// TestBusyKiosk has more people sign in on one id than it remembers. What comes late is
-// whose it was then, or the id's own where nobody knows any more: nor does it go to the
-// next who signs in, not even where so much happened since that it is only added up.
+// TestBusyKiosk merges one id into more users than it keeps links for. A late event goes to its owner at the
+// event time, or stays with the id if that link was dropped. It never goes to the next user, even after so
+// many events that it survives only in a total.
 func TestBusyKiosk(t *testing.T) {
 	const minute = 60_000
 	defs, err := audience.Parse("kiosk", []byte(`[{audience: cart, when: {event: Added, within: lifetime}},
@@ -319,7 +316,7 @@ func TestBusyKiosk(t *testing.T) {
 	say(2*4+1, `{"event":"Bought","properties":{"price":1000}`)
 	for n := range 100 {
 		if n%20 == 0 {
-			c.now += 60 * minute // another visit
+			c.now += 60 * minute // another session
 		}
 		say((c.now-start)/minute+1, `{"event":"Bought","properties":{"price":1}`)
 	}

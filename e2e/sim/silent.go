@@ -10,19 +10,17 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Keys that were silent for long are forgotten: the next message, or change of
-// rules, finds nothing known of them, whether their snapshots have been removed
-// or not. When that is allowed the auditor judges by itself, but for one thing:
-// whether time alone might still have changed something. That he is told by
-// what the sessions knew.
+// Idle keys expire: their next message or rule change finds an empty state, whether or not their snapshots
+// have been purged. The auditor decides independently when an expiry is allowed, with one exception: whether
+// time alone might still have changed a result. For that it is told whether the engine still had the state.
 
-// stepID is one key's step of one message, or change of rules.
+// stepID identifies one key's step of a message or a rule change.
 type stepID struct {
 	logPlace
 	key membership.UserKey
 }
 
-// userConfig is how all sessions are configured.
+// userConfig returns the configuration of all user states.
 func (w *world) userConfig() session.Config {
 	if w.cfg.Loss != LoseNothing {
 		return session.Config{NoActivity: generate.NoActivity()}
@@ -30,7 +28,7 @@ func (w *world) userConfig() session.Config {
 	return session.Config{Forget: idleRetention, NoActivity: generate.NoActivity(), Without: w.cfg.WithoutLinks}
 }
 
-// noteStep notes whether a step found a key that something was known of.
+// noteStep records whether a step found an existing state, and when a visitor expired.
 func (w *world) noteStep(p int, key membership.UserKey, in rules.Input, out session.Output) {
 	if out.Expired != 0 && !slices.Contains(w.expired[key], out.Expired) {
 		w.expired[key] = append(w.expired[key], out.Expired)
@@ -38,7 +36,7 @@ func (w *world) noteStep(p int, key membership.UserKey, in rules.Input, out sess
 	if in.Kind == rules.TickInput || out.Skipped {
 		return
 	}
-	if in.Kind == rules.RulesInput && in.Follows { // the message at the place is another step
+	if in.Kind == rules.RulesInput && in.Follows { // the message at that position is a separate step
 		in.Seq += upgradePlaces
 	}
 	if !out.Anew {
@@ -54,9 +52,8 @@ func (w *world) noteStep(p int, key membership.UserKey, in rules.Input, out sess
 	}
 }
 
-// purgeIdleKeys removes the snapshots of silent keys, where no owner is so far
-// behind that it has yet to read what one of them sent, which
-// docs/architecture.md rules out.
+// purgeIdleKeys removes the snapshots of idle keys. It skips a partition with an owner so far behind that it
+// has yet to read their messages, which docs/architecture.md rules out.
 func (w *world) purgeIdleKeys() {
 	for p := range partitions {
 		if w.cfg.Loss == LoseNothing && !w.behind(p) {
@@ -65,8 +62,8 @@ func (w *world) purgeIdleKeys() {
 	}
 }
 
-// behind reports whether an owner of p, or a write under way, may be of a time
-// before a silent key fell silent.
+// behind reports whether an owner of p, or a write in flight, may date from before an idle key's last
+// message.
 func (w *world) behind(p int) bool {
 	var c partition.Checkpoint
 	w.bus.ReadCheckpoint(p, func(in partition.CheckpointRead) {
@@ -93,8 +90,8 @@ func (w *world) behind(p int) bool {
 	return false
 }
 
-// initialAudiences is how many audiences a run begins with. Of many, one holds nearly
-// every key.
+// initialAudiences returns how many audiences a run starts with. Some runs have few, because with many nearly
+// every key is a member of one, and never expires.
 func (w *world) initialAudiences() int {
 	if w.cfg.Seed%4 == 0 {
 		return 1 + w.source.IntN(3)

@@ -197,7 +197,7 @@ func table(counts map[string]int) string {
 	return b.String()
 }
 
-// TestSignIns runs seeds in which keys sign in.
+// TestSignIns runs seeds with identity merges.
 func TestSignIns(t *testing.T) {
 	first, n := *firstFlag, uint64(*linksFlag)
 	if *seedFlag >= 0 {
@@ -279,8 +279,8 @@ func common(a, b string) int {
 	return n
 }
 
-// rulesThatMatter are the machine's rules that the simulation must be able to
-// break, with where it does. Seed is tried first; if it no longer breaks, the test searches.
+// rulesThatMatter returns, for each protocol rule, a run that must fail without it. Seed is tried first; if
+// it no longer fails, the test searches.
 func rulesThatMatter() map[string]Config {
 	return map[string]Config{
 		"1 position":           {Without: partition.RulePosition, Seed: 1},
@@ -319,7 +319,7 @@ func rulesThatMatter() map[string]Config {
 	}
 }
 
-// TestEachRuleMatters takes each rule out and demands that a seed turns red.
+// TestEachRuleMatters disables each rule, and requires a seed to fail.
 func TestEachRuleMatters(t *testing.T) {
 	const bound, batch = 400, 4
 	for name, cfg := range rulesThatMatter() {

@@ -13,9 +13,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// reference reads one partition's log from its beginning to its end, with sessions
-// and nothing else: what it finds is what the owners must have stored, and what
-// it gives other keys must stand in their logs.
+// reference reads one partition's whole log on a single thread, with user states only. The owners must have
+// stored its transitions, and its transfers must be in their recipients' logs.
 type reference struct {
 	*driver
 	w         *world
@@ -23,12 +22,12 @@ type reference struct {
 	lastTaken map[int]membership.Position // of the last transfer taken, by sender
 	taken     map[transferPlace]string    // payloads
 	from      map[transferPlace]membership.UserKey
-	// found are the payloads that changes of rules found elsewhere and recorded here, and
-	// whether that was before the change.
+	// found holds the payloads of the remote backfills in this log, and whether each preceded its rule
+	// change.
 	found map[string]bool
 }
 
-// transferPlace names a transfer: from where, and to which partition.
+// transferPlace identifies a transfer by its source and its destination partition.
 type transferPlace struct {
 	sender, to int
 	position   membership.Position
@@ -50,14 +49,14 @@ func (w *world) newReference(p int) (*reference, error) {
 	}, nil
 }
 
-// readLog reads the log and gives what it must have led to.
+// readLog returns the log's expected results.
 func (t *reference) readLog(log []partition.Message) (audit.Verdict, error) {
 	for i := range log {
 		if err := t.message(&log[i]); err != nil {
 			return audit.Verdict{}, err
 		}
 	}
-	if err := t.tick(math.MaxInt64); err != nil { // what is due when the last message comes
+	if err := t.tick(math.MaxInt64); err != nil { // fire the deadlines that are due at the last message
 		return audit.Verdict{}, err
 	}
 	v := audit.Verdict{Rejected: t.rejected}
@@ -69,7 +68,7 @@ func (t *reference) readLog(log []partition.Message) (audit.Verdict, error) {
 
 func (t *reference) message(m *partition.Message) error {
 	if gone, erased := t.w.removed[logPlace{t.p, m.Seq}]; erased {
-		if x := transferOf(&gone); x != nil { // it was taken before it went
+		if x := transferOf(&gone); x != nil { // it was received before it was erased
 			t.take(x, "")
 		}
 		t.noteCall(&gone)
@@ -110,7 +109,7 @@ func (t *reference) rejectMessage(m *partition.Message, reason string) error {
 	return nil
 }
 
-// take notes that a transfer was taken, unless it or a later one had been.
+// take records that a transfer was received. It returns false if that or a later one already was.
 func (t *reference) take(x *partition.Transfer, payload string) bool {
 	if last, known := t.lastTaken[x.Sender]; known && x.Position.Compare(last) <= 0 {
 		return false
@@ -147,15 +146,15 @@ func (t *reference) transfer(m *partition.Message) error {
 	if x.Recalled() > t.revision { // only the change reads it
 		return nil
 	}
-	if recalled && t.at-given.Link.At >= int64(idleRetention) { // its key may have been forgotten since, and takes nothing of it
+	if recalled && t.at-given.Link.At >= int64(idleRetention) { // its key may have expired since, and then ignores it
 		t.w.links.reordered[given.To] = true
 	}
 	t.sentAt = x.Position.At
 	return t.step(given.To, in)
 }
 
-// checkTransfers demands that each log has taken what the others give, and
-// nothing else. Of keys that were erased nobody can tell what they gave.
+// checkTransfers checks that each log received exactly the transfers that were sent to it. Those of erased
+// keys cannot be checked.
 func (w *world) checkTransfers(threads []*reference) []audit.Difference {
 	var out []audit.Difference
 	differ := func(kind audit.DifferenceKind, at transferPlace, format string, args ...any) {

@@ -10,7 +10,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// trace writes down what happens, if it is on.
+// trace records the steps of a run, if it is on.
 type trace struct {
 	on   bool
 	text strings.Builder
@@ -106,7 +106,7 @@ func transitions(ts []membership.Transition) string {
 	return b.String() + " ]"
 }
 
-// describeTransfer writes who gives whom what by a transfer, and by which link.
+// describeTransfer formats a transfer's kind, sender, recipient and link.
 func describeTransfer(payload []byte) string {
 	t, err := rules.DecodeHead(payload)
 	if err != nil {

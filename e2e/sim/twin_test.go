@@ -25,7 +25,7 @@ var (
 	firstLightFlag = flag.Bool("firstlight", false, "draw groups, events, traits and the lifecycle only, in TestTwin and TestSimulation")
 )
 
-// twinCase is random audiences and a random log of a few keys.
+// twinCase is a case of the differential test: random audiences and a random log of a few keys.
 type twinCase struct {
 	revisions map[uint64][]audience.Versioned
 	log       []audit.Message
@@ -127,14 +127,14 @@ func (c *twinCase) add(source *generate.Source, m audit.Message) {
 	c.log = append(c.log, m)
 }
 
-// change appends a message that puts a revision in force.
+// change appends a message that activates a revision.
 func (c *twinCase) change(source *generate.Source, revision uint64, defs []audience.Versioned) {
 	c.revisions[revision] = defs
 	c.add(source, audit.Message{Kind: subject.KindRules, Payload: partition.EncodeRules(revision, "")})
 	c.applied[uint64(len(c.log))] = revision
 }
 
-// compare runs a case and returns the differences and what was expected.
+// compare runs a case on the engine and the auditor, and returns the differences and the verdict.
 func (c *twinCase) compare(seed uint64) ([]audit.Difference, audit.Verdict, error) {
 	d, err := newDriver(generate.New(seed, 3), session.Config{NoActivity: generate.NoActivity()}, c.revisions)
 	if err != nil {
@@ -151,7 +151,7 @@ func (c *twinCase) compare(seed uint64) ([]audit.Difference, audit.Verdict, erro
 		}
 	}
 	diffs := audit.Compare(verdict.Transitions, d.transitions)
-	if len(diffs) > 0 && (len(d.remote) > 0 || verdict.AtMergeLimit()) { // how much of it was remembered is not certain
+	if len(diffs) > 0 && (len(d.remote) > 0 || verdict.AtMergeLimit()) { // it is uncertain how much the engine retained
 		diffs = audit.Compare(verdict.Certain(d.transitions))
 	}
 	diffs = append(diffs, d.compareMeasurements(&verdict)...)
@@ -166,7 +166,7 @@ func drawn() generate.Language {
 	return generate.Whole
 }
 
-// TestTwin compares the sessions alone with the auditor over random audiences
+// TestTwin is the differential test: it compares user states alone with the auditor, over random audiences
 // and logs.
 func TestTwin(t *testing.T) {
 	language := drawn()
@@ -214,7 +214,7 @@ func lines(diffs []audit.Difference) string {
 	return b.String()
 }
 
-// String writes the case for a person.
+// String formats the case for a failure message.
 func (c *twinCase) String() string {
 	var b strings.Builder
 	for _, revision := range slices.Sorted(maps.Keys(c.revisions)) {

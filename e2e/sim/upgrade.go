@@ -11,23 +11,23 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Upgrade says how a run goes over to another evaluation, once.
+// Upgrade says how a run changes its evaluation version, once.
 type Upgrade uint8
 
-// The ways.
+// The kinds of upgrade.
 const (
 	UpgradeNever Upgrade = iota
 	UpgradeDrained
-	// UpgradeKilled ends all owners as they are. What they decided beyond their
-	// checkpoints the next ones decide otherwise, so less can be demanded.
+	// UpgradeKilled ends all owners without a drain. Their successors evaluate the messages after the
+	// checkpoints differently, so the checks are weaker.
 	UpgradeKilled
 )
 
-// laterEvaluation is the one after this build's. One true member of an `any` is not
-// enough for it, if there are more.
+// laterEvaluation is the version after this build's. In it, an `any` with several members needs two true
+// ones.
 const laterEvaluation = rules.EvaluationVersion + 1
 
-// decide gives what definitions mean to an evaluation.
+// decide returns the definitions as an evaluation version interprets them.
 func decide(evaluation int, defs []audience.Versioned) []audience.Versioned {
 	if evaluation != laterEvaluation {
 		return defs
@@ -35,11 +35,11 @@ func decide(evaluation int, defs []audience.Versioned) []audience.Versioned {
 	return generate.Stricter(defs)
 }
 
-// upgrade ends every owner. Those that begin from now on are of the later evaluation.
+// upgrade ends every owner. New owners have the later evaluation version.
 func (w *world) upgrade() error {
 	w.healing = true
 	w.setClocks()
-	for w.cfg.Upgrade == UpgradeDrained && !w.saved() { // who finds another ahead gives up
+	for w.cfg.Upgrade == UpgradeDrained && !w.saved() { // a superseded owner ends without saving
 		if err := w.drainAll(); err != nil {
 			return fmt.Errorf("before the upgrade: %w", err)
 		}
@@ -78,8 +78,7 @@ func (w *world) drainAll() error {
 	return nil
 }
 
-// saved reports whether nobody has a partition, and each one's checkpoint is at the end
-// of its log.
+// saved reports whether no partition has an owner, and each one's checkpoint is at the end of its log.
 func (w *world) saved() bool {
 	for p := range partitions {
 		log := w.fullLog(p)
@@ -94,7 +93,7 @@ func (w *world) saved() bool {
 	return len(w.owners) == 0
 }
 
-// upgrades is what the auditor is told of it.
+// upgrades describes a partition's upgrade for the auditor.
 func (w *world) upgrades(p int) []audit.Upgrade {
 	if w.evaluation == 0 {
 		return nil
@@ -109,5 +108,5 @@ func (w *world) upgrades(p int) []audit.Upgrade {
 	}}}
 }
 
-// upgradePlaces is beyond all sequences: what steps by an upgrade are known by.
+// upgradePlaces exceeds all sequences. Adding it gives an upgrade's step an id of its own.
 const upgradePlaces = 1 << 32

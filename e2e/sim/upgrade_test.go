@@ -7,8 +7,8 @@ import (
 
 var upgradesFlag = flag.Int("upgrades", 30, "seeds of TestUpgrades, for each way")
 
-// TestUpgrades has owners of a later evaluation take over, in the midst of all other
-// faults. Where those before were drained, the auditor knows each transition.
+// TestUpgrades has owners of a later evaluation version take over, amid all other faults. If their
+// predecessors were drained, the auditor checks each transition.
 func TestUpgrades(t *testing.T) {
 	first, n := *firstFlag, uint64(*upgradesFlag)
 	if *seedFlag >= 0 {

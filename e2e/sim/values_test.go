@@ -60,8 +60,8 @@ func TestTwinValues(t *testing.T) {
 	}
 }
 
-// TestLawProfilesAnnounceChanges checks what subscribers rely on: time changes no attribute
-// before expiresAt, and a message that changes a public one says so.
+// TestLawProfilesAnnounceChanges checks two guarantees to subscribers: time changes no attribute before
+// expiresAt, and a message that changes a public one says so.
 func TestLawProfilesAnnounceChanges(t *testing.T) {
 	t.Parallel()
 	changes := 0

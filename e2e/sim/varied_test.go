@@ -17,8 +17,8 @@ import (
 
 var variedFlag = flag.Uint64("varied", 100, "random cases of TestTwinVaried")
 
-// TestTwinVaried compares sessions with the auditor over logs with placeholder ids and
-// revisions that change their list, nested traits, and events that are no activity.
+// TestTwinVaried compares the engine with the auditor over logs with placeholder ids and revisions that
+// change their list, nested traits, and events that are no activity.
 func TestTwinVaried(t *testing.T) {
 	t.Parallel()
 	rejected, entered := 0, make(map[membership.AudienceKey]int)

@@ -12,10 +12,10 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// world is everything there is in one run.
+// world is the whole state of one run.
 type world struct {
 	cfg          Config
-	source       *generate.Source // of the order of things and of faults
+	source       *generate.Source // draws the schedule and the faults
 	traffic      *generate.Traffic
 	audiences    *generate.Audiences
 	values       *generate.Values       // nil in most runs
@@ -23,50 +23,50 @@ type world struct {
 	bus          *memory.Bus
 
 	now     int64 // true time, Unix nanoseconds
-	server  int64 // what the server's clock is off, nanoseconds
+	server  int64 // offset of the server's clock, in nanoseconds
 	nodes   []*node
 	owners  []*owner // in the order of their start
 	delayed []request
 	turn    int
 
-	evaluation int                // of the owners that begin; 0 is this build's
-	upgraded   [partitions]uint64 // the checkpoints that the later one began with
-	failed     error              // the upgrade
+	evaluation int                // version of new owners; 0 is this build's
+	upgraded   [partitions]uint64 // the checkpoints at which the later version started
+	failed     error              // the upgrade's error
 
 	produced     int
 	purged       [partitions][]partition.Message // from the beginning of each log
-	keyAt        map[logPlace]membership.UserKey // of what was produced
+	keyAt        map[logPlace]membership.UserKey // the key of each produced message
 	loss         loss
 	noticed      [partitions]bool // the lost tail was reported
 	alarms       []audit.Difference
-	unverifiable map[membership.UserKey]bool // of which little can be demanded
-	queryID      uint64                      // queries and erasures
+	unverifiable map[membership.UserKey]bool // keys whose exact transitions cannot be checked
+	queryID      uint64                      // id of the latest query, erasure or reconciliation
 
-	hadState     map[stepID]bool                            // the session had been there before
-	expired      map[membership.UserKey][]int64             // when sessions expired anonymous visitors
-	firstSeen    map[membership.UserKey]uint64              // the message by which, since it was erased
-	damaged      map[membership.UserKey]bool                // whose stored snapshot cannot be read
-	beforeDamage map[membership.UserKey]*partition.Snapshot // what stood there, until there is as much again
+	hadState     map[stepID]bool                            // the step found an existing state
+	expired      map[membership.UserKey][]int64             // when the engine expired anonymous visitors
+	firstSeen    map[membership.UserKey]uint64              // sequence of each key's first message since its last erasure
+	damaged      map[membership.UserKey]bool                // keys whose stored snapshot is unreadable
+	beforeDamage map[membership.UserKey]*partition.Snapshot // the damaged snapshot, until one as recent replaces it
 	ended        [partitions][]*owner
 	erased       [partitions][]partition.Message
-	erasedFrom   [partitions]bool   // while it had two owners
+	erasedFrom   [partitions]bool   // a key was erased while the partition had two owners
 	retries      []generate.Message // published and not acknowledged
 	healing      bool
 
 	merges          int
-	lastMergeAt     any // the timestamp of the last call that did, nil for none
+	lastMergeAt     any // timestamp of the last merge call, or nil
 	transfers       int // transfers appended
 	changes         int // attempts to append a rule change
 	markers         []marker
 	links           linkModel
-	removed         map[logPlace]partition.Message           // that were erased
-	erasures        map[membership.UserKey][]partition.Erase // that happened
-	purgedSnapshots map[membership.UserKey][]byte            // by them
-	requested       []membership.UserKey                     // to be erased
-	listed          []membership.UserKey                     // of them, those whose record is in a log: known to the judges only
-	deleted         map[logPlace]bool                        // as dropped by the erasure list
-	prepared        map[preparation]uint64                   // for a change of rules: the last message read
-	skippedKeys     map[preparation][]membership.UserKey     // and who was to be erased then, so that nothing was read of them
+	removed         map[logPlace]partition.Message           // erased and dropped messages
+	erasures        map[membership.UserKey][]partition.Erase // executed erasures
+	purgedSnapshots map[membership.UserKey][]byte            // the snapshots that they deleted
+	requested       []membership.UserKey                     // keys whose erasure was requested
+	listed          []membership.UserKey                     // those of them whose erasure is recorded in a log; set by the checks
+	deleted         map[logPlace]bool                        // deleted because the erasure list dropped them
+	prepared        map[preparation]uint64                   // the last sequence that each preparation read
+	skippedKeys     map[preparation][]membership.UserKey     // the keys that it skipped, because they were to be erased
 	faults          map[string]int
 	kinds           map[string]int
 	trace           trace
@@ -137,7 +137,7 @@ func (w *world) define(defs []audience.Versioned) {
 	w.trace.line(w.turn, "define revision %d of %d audiences", revision, len(defs))
 }
 
-// partitionOf is where a producer's message goes.
+// partitionOf returns the partition of a key.
 func partitionOf(key string) int {
 	token, err := subject.Encode(key)
 	if err != nil {
@@ -152,7 +152,7 @@ func (w *world) chance(percent int) bool { return w.source.IntN(100) < percent }
 // milli is true time in Unix milliseconds.
 func (w *world) milli() int64 { return w.now / millisecond }
 
-// clock is what a node's clock says, Unix milliseconds.
+// clock returns a node's time in Unix milliseconds.
 func (w *world) clock(n *node) int64 { return (w.now + n.offset) / millisecond }
 
 // fault counts a fault that happened.

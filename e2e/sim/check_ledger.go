@@ -19,7 +19,7 @@ import (
 // markersMax is how many markers a run has.
 const markersMax = 40
 
-// drawMarker draws the next mark.
+// drawMarker draws the next marker.
 func (w *world) drawMarker() generate.Message {
 	users := w.traffic.Users()
 	key := users[w.source.IntN(len(users))]

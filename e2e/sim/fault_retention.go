@@ -1,51 +1,10 @@
 package sim
 
 import (
-	"strings"
-
 	"github.com/usher-audiences/usher/actors/partition"
-	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/e2e/generate"
 	"github.com/usher-audiences/usher/rules"
 )
-
-// replayed executes a machine's replay effects, as the partition actor does.
-func (o *owner) replayed(e partition.Effect) {
-	switch e := e.(type) {
-	case partition.ReplayBegin:
-		o.w.faults["log replayed"]++
-		if o.replay != nil {
-			o.w.faults["log replayed for another slice"]++
-		}
-		o.replay, o.ahead = session.NewReplay(e.Plan, e.Reach, o.w.userConfig()), o.machine.Status().Replay.Ahead
-		o.narrowed = false
-	case partition.ReplayStep:
-		in := e.Input
-		if panicInjected(in) {
-			in.Event = nil
-		}
-		for _, given := range o.replay.Step(e.Key, in) {
-			o.w.faults["past recalled"]++
-			// Before the replay ends, as the partition actor does.
-			o.step(partition.Recalled{Revision: o.replay.Revision(), Seq: e.Input.Seq, Span: given.Span, EncodedTransfer: given.EncodedTransfer})
-		}
-	case partition.ReplayChange:
-		o.replay.Change(e.Revision, e.At, e.Seq)
-	case partition.ReplayDrop:
-		o.replay.Drop(e.Key)
-		o.narrowed = true
-	case partition.ReplayEnd:
-		if o.ahead {
-			o.w.faults["log replayed ahead of a change"]++
-		}
-		o.respond(partition.Replayed{Backfill: o.replay.End(e.At, e.Seq)})
-	}
-}
-
-// panicInjected reports whether an event's step must panic.
-func panicInjected(in rules.Input) bool {
-	return in.Kind == rules.EventInput && strings.HasPrefix(in.Event.MessageID, generate.PanicPrefix)
-}
 
 // clockStepMax exceeds any step of the server's clock, in milliseconds. The logs keep messages that much
 // longer than their retention.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/e2e/generate"
 )
 
 var (
@@ -343,5 +344,75 @@ func TestEachRuleMatters(t *testing.T) {
 			}
 			t.Errorf("none of %d seeds was broken without it", bound)
 		})
+	}
+}
+
+var importsFlag = flag.Int("imports", 8, "seeds of TestImports")
+
+// TestImports is the simulation with overlapping and interrupted imports among the messages.
+func TestImports(t *testing.T) {
+	t.Parallel()
+	first, n := *firstFlag, uint64(*importsFlag)
+	if *seedFlag >= 0 {
+		first, n = uint64(*seedFlag), 1
+	}
+	faults := make(map[string]int)
+	for _, r := range runSeeds(first, n, Config{Language: generate.Whole, Imports: true}) {
+		if add(faults, r.report.Faults); r.report.Red() {
+			t.Errorf("seed %d: %v\n%s", r.seed, r.report.Err, lines(r.report.Differences))
+		}
+	}
+	if faults["imported entry"] == 0 && *seedFlag < 0 {
+		t.Error("no import caused an entry")
+	}
+}
+
+var upgradesFlag = flag.Int("upgrades", 30, "seeds of TestUpgrades, for each way")
+
+// TestUpgrades has owners of a later evaluation version take over, amid all other faults. If their
+// predecessors were drained, the auditor checks each transition.
+func TestUpgrades(t *testing.T) {
+	first, n := *firstFlag, uint64(*upgradesFlag)
+	if *seedFlag >= 0 {
+		first, n = uint64(*seedFlag), 1
+	}
+	for name, way := range map[string]Upgrade{"drained": UpgradeDrained, "killed": UpgradeKilled} {
+		t.Run(name, func(t *testing.T) {
+			faults := make(map[string]int)
+			red, transitions := 0, 0
+			for _, r := range runSeeds(first, n, Config{Language: drawn(), Upgrade: way, Trace: *seedFlag >= 0 && testing.Verbose()}) {
+				add(faults, r.report.Faults)
+				transitions += r.report.Transitions
+				if r.report.Trace != "" {
+					t.Log("\n" + r.report.Trace)
+				}
+				if r.report.Red() {
+					if red++; red <= 10 {
+						t.Errorf("seed %d: %v\n%s", r.seed, r.report.Err, lines(r.report.Differences))
+					}
+				}
+			}
+			t.Logf("%d seeds, %d red, %d transitions", n, red, transitions)
+			t.Log("faults and what they led to:\n" + table(faults))
+			if *seedFlag < 0 {
+				checkCovered(t, "fault", faults, []string{"upgrade", "crash during an upgrade", "transition by an upgrade"})
+			}
+		})
+	}
+}
+
+// TestLostTailIsBefore checks that log time advances between lost messages and new ones. They share
+// sequences, so a user state tells them apart by time (rule 8).
+func TestLostTailIsBefore(t *testing.T) {
+	w := newWorld(Config{Seed: 1, Loss: LoseLogTail})
+	for range 2 * lossMax {
+		w.bus.Append(0, partition.TickMessage, 0, []byte("{}"))
+	}
+	log := w.bus.Log(0)
+	w.loseLog(0, 3)
+	w.bus.Append(0, partition.TickMessage, 0, []byte("{}"))
+	next := w.bus.Log(0)[len(log)-3]
+	if lost := log[len(log)-3]; next.Seq != lost.Seq || next.Time/millisecond <= log[len(log)-1].Time/millisecond {
+		t.Errorf("after the loss message %d came at %d, which had been lost with those until %d", next.Seq, next.Time, log[len(log)-1].Time)
 	}
 }

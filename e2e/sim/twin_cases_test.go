@@ -15,6 +15,7 @@ import (
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/bus/subject"
 	"github.com/usher-audiences/usher/e2e/audit"
+	"github.com/usher-audiences/usher/e2e/generate"
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -121,4 +122,77 @@ func readLines[T any](t *testing.T, file string) []T {
 		out = append(out, v)
 	}
 	return out
+}
+
+// TestMessageIDsRemembered repeats the first messageId after n others. It is
+// ignored while it is among the last 1,024 and counts again after that.
+func TestMessageIDsRemembered(t *testing.T) {
+	for others, want := range map[int]int{0: 0, 1: 0, 1022: 0, 1023: 0, 1024: 1, 1025: 1, 2000: 1} {
+		log := []audit.Message{{Seq: 1, Time: start * millisecond, Kind: subject.KindRules, Payload: partition.EncodeRules(1, "")}}
+		add := func(id int) {
+			at := start + int64(len(log))
+			body := fmt.Sprintf(`{"type":"track","event":"Viewed","userId":"ada","messageId":"m%d"}`, id)
+			log = append(log, audit.Message{Seq: uint64(len(log) + 1), Time: at * millisecond, Kind: subject.KindEvents, Payload: []byte(body)})
+		}
+		for id := range others + 1 {
+			add(id)
+		}
+		add(0)
+		enough := &audience.Count{
+			Match:  audience.Match{Call: audience.Track, Names: []string{"Viewed"}},
+			Count:  []audience.Operator{{Op: audience.OpGte, Operand: float64(others + 2)}},
+			Within: audience.Window{Lifetime: true},
+		}
+		defs := []audience.Versioned{{Definition: &audience.Definition{Audience: "fans", When: enough}, Version: 1}}
+		c := twinCase{revisions: map[uint64][]audience.Versioned{1: defs}, log: log, applied: map[uint64]uint64{1: 1}}
+		diffs, verdict, err := c.compare(1)
+		if err != nil || len(diffs) > 0 {
+			t.Errorf("after %d others: %v\n%s", others, err, lines(diffs))
+		}
+		if got := len(verdict.Transitions); got != want {
+			t.Errorf("after %d others: got %d transitions, want %d", others, got, want)
+		}
+	}
+}
+
+// TestDividedVisit merges a user by a backdated call that splits their session. The engine knows only the
+// session's start and end (rule 17), so it ends the transferred part earlier than the auditor, which has
+// every event. The auditor must report no difference.
+func TestDividedVisit(t *testing.T) {
+	const minute = 60_000
+	defs, err := audience.Parse("visit", []byte(`[{audience: bought, when: {event: Bought}},
+{audience: just, when: {event: Began, within: 30m}}]`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := &twinCase{revisions: make(map[uint64][]audience.Versioned), applied: make(map[uint64]uint64), now: start}
+	var versioned []audience.Versioned
+	for _, d := range defs {
+		versioned = append(versioned, audience.Versioned{Definition: d, Version: 1})
+	}
+	source := generate.New(0, 0)
+	c.change(source, 1, versioned)
+	for _, m := range []struct {
+		at   int64
+		body string
+	}{
+		{0, `"event":"Began","userId":"guest"`},
+		{27, `"type":"identify","userId":"guest","previousId":"ada"`},
+		{28, fmt.Sprintf(`"type":"identify","userId":"ada","previousId":"guest","timestamp":%d`, start+21*minute)},
+		{35, `"event":"Bought","userId":"ada"`},
+	} {
+		c.now = start + m.at*minute
+		c.add(source, audit.Message{Kind: subject.KindEvents, Payload: []byte("{" + m.body + "}")})
+	}
+	diffs, verdict, err := c.compare(0)
+	if err != nil || len(diffs) > 0 {
+		t.Errorf("%v\n%s", err, lines(diffs))
+	}
+	causes := make(map[string]membership.Cause)
+	for _, e := range verdict.Transitions {
+		causes[fmt.Sprintf("%s %s %s", e.Key, e.Kind, e.Audience)] = e.Cause
+	}
+	if causes["ada entered bought"] != membership.CauseEvent || causes["ada exited just"] != membership.CauseWindow {
+		t.Errorf("by the whole list she bought in a visit that had begun, and left the other audience amid it: got %v", causes)
+	}
 }

@@ -10,7 +10,7 @@ import (
 
 // Audiences is a set of definitions as it changes from revision to revision.
 type Audiences struct {
-	drawer
+	generator
 	revision uint64
 	current  []audience.Versioned
 	versions map[membership.AudienceKey]uint64
@@ -18,12 +18,11 @@ type Audiences struct {
 	deleted  []membership.AudienceKey
 }
 
-// Audiences returns a set that is still empty. Start is about when the
-// traffic will begin, Unix milliseconds.
+// Audiences returns an empty set. start is roughly when the traffic begins, in Unix milliseconds.
 func (s *Source) Audiences(language Language, start int64) *Audiences {
 	return &Audiences{
-		drawer:   drawer{Source: s, language: language, start: start},
-		versions: make(map[membership.AudienceKey]uint64),
+		generator: generator{Source: s, language: language, start: start},
+		versions:  make(map[membership.AudienceKey]uint64),
 	}
 }
 
@@ -125,8 +124,7 @@ func (a *Audiences) definition(key membership.AudienceKey) *audience.Definition 
 	return d
 }
 
-// draw draws a condition that refers to smaller keys only, so that there is
-// no circle.
+// draw draws a condition that refers only to smaller keys, so that references have no cycle.
 func (a *Audiences) draw(key membership.AudienceKey) audience.Condition {
 	a.others = nil
 	for _, v := range a.current {
@@ -171,13 +169,13 @@ func referred(c audience.Condition) []membership.AudienceKey {
 	if m, is := c.(*audience.Membership); is {
 		out = append(out, m.Audience)
 	}
-	for _, member := range below(c) {
+	for _, member := range children(c) {
 		out = append(out, referred(member)...)
 	}
 	return out
 }
 
-func below(c audience.Condition) []audience.Condition {
+func children(c audience.Condition) []audience.Condition {
 	switch c := c.(type) {
 	case *audience.Group:
 		return c.Of

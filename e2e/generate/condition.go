@@ -22,27 +22,26 @@ func eventNames() []string {
 }
 func pageNames() []string { return []string{"Home", "Pricing"} }
 
-// NoActivity names the events that keep no visit open in an installation that
-// has this traffic.
+// NoActivity names the events of this traffic that should not keep a session open.
 func NoActivity() []string { return []string{"Heartbeat", "Tab *"} }
 
-// leafs draws conditions, nested up to a depth.
-func (d *drawer) condition(depth int) audience.Condition {
+// condition draws a condition, nested up to a depth.
+func (d *generator) condition(depth int) audience.Condition {
 	if depth > 0 && d.chance(60) {
 		return d.group(depth - 1)
 	}
 	return d.leaf(depth)
 }
 
-// drawer draws one set of audiences.
-type drawer struct {
+// generator draws the conditions of one set of audiences.
+type generator struct {
 	*Source
 	language Language
-	start    int64                    // about when the traffic begins, Unix milliseconds
-	others   []membership.AudienceKey // that may be referred to
+	start    int64                    // roughly when the traffic begins, in Unix milliseconds
+	others   []membership.AudienceKey // the audiences that a condition may refer to
 }
 
-func (d *drawer) members(depth int) []audience.Condition {
+func (d *generator) members(depth int) []audience.Condition {
 	out := make([]audience.Condition, 1+d.IntN(3))
 	for i := range out {
 		out[i] = d.condition(depth)
@@ -50,7 +49,7 @@ func (d *drawer) members(depth int) []audience.Condition {
 	return out
 }
 
-func (d *drawer) group(depth int) audience.Condition {
+func (d *generator) group(depth int) audience.Condition {
 	switch d.IntN(7) {
 	case 0, 1:
 		return &audience.Group{Kind: audience.All, Of: d.members(depth)}
@@ -65,7 +64,7 @@ func (d *drawer) group(depth int) audience.Condition {
 	return &audience.AtLeast{N: 1 + d.IntN(len(of)), Of: of}
 }
 
-func (d *drawer) leaf(depth int) audience.Condition {
+func (d *generator) leaf(depth int) audience.Condition {
 	if d.language == FirstLight {
 		if d.chance(70) {
 			return d.count()
@@ -107,15 +106,15 @@ func (d *drawer) leaf(depth int) audience.Condition {
 	return d.timeOfDay()
 }
 
-func (d *drawer) contextual() audience.Condition {
+func (d *generator) contextual() audience.Condition {
 	return &audience.ContextProperty{Comparison: d.contextComparison()}
 }
 
-func (d *drawer) bucket() audience.Condition {
+func (d *generator) bucket() audience.Condition {
 	return &audience.Bucket{Percent: pick(d.Source, 50, 12.5, 33.335, 80, 100), Salt: pick(d.Source, "a", "b", "")}
 }
 
-func (d *drawer) timeOfDay() audience.Condition {
+func (d *generator) timeOfDay() audience.Condition {
 	c := &audience.TimeOfDay{Zone: pick(d.Source, "", "Europe/London", "Asia/Kolkata", "America/New_York", "Australia/Lord_Howe")}
 	if d.chance(30) {
 		c.ZoneTrait = "timezone"
@@ -134,7 +133,7 @@ func (d *drawer) timeOfDay() audience.Condition {
 }
 
 // match draws which events count.
-func (d *drawer) match() audience.Match {
+func (d *generator) match() audience.Match {
 	var m audience.Match
 	switch d.IntN(10) {
 	case 0:
@@ -166,7 +165,7 @@ func (d *drawer) match() audience.Match {
 	return m
 }
 
-func (d *drawer) window() audience.Window {
+func (d *generator) window() audience.Window {
 	if d.language == Whole && d.chance(15) {
 		return audience.Window{This: d.period(), Zone: d.timeZone()}
 	}
@@ -181,7 +180,7 @@ func (d *drawer) window() audience.Window {
 	return audience.Window{Last: d.duration()}
 }
 
-func (d *drawer) since() *audience.Match {
+func (d *generator) since() *audience.Match {
 	if !d.chance(15) {
 		return nil
 	}
@@ -189,11 +188,11 @@ func (d *drawer) since() *audience.Match {
 	return &m
 }
 
-func (d *drawer) count() audience.Condition {
+func (d *generator) count() audience.Condition {
 	return &audience.Count{Match: d.match(), Count: d.countOperators(), Within: d.window(), Since: d.since(), Per: d.per()}
 }
 
-func (d *drawer) countOperators() []audience.Operator {
+func (d *generator) countOperators() []audience.Operator {
 	switch d.IntN(5) {
 	case 0:
 		return []audience.Operator{{Op: audience.OpGte, Operand: 1.0}, {Op: audience.OpLt, Operand: 2 + float64(d.IntN(3))}}
@@ -207,7 +206,7 @@ func (d *drawer) countOperators() []audience.Operator {
 	return []audience.Operator{{Op: audience.OpGte, Operand: 1 + float64(d.IntN(3))}}
 }
 
-func (d *drawer) aggregate() audience.Condition {
+func (d *generator) aggregate() audience.Condition {
 	c := &audience.Aggregate{
 		Kind:  pick(d.Source, audience.Sum, audience.Avg, audience.Min, audience.Max, audience.Distinct, audience.First, audience.Last),
 		Match: d.match(), Within: d.window(), Since: d.since(),
@@ -217,7 +216,7 @@ func (d *drawer) aggregate() audience.Condition {
 	case audience.Distinct:
 		compared = audience.Comparison{Path: pick(d.Source, "price", "sku", "plan", "tags", "context.device.type", "items.plan"), Operators: d.countOperators()}
 	case audience.First, audience.Last:
-		compared = d.edge()
+		compared = d.firstOrLast()
 	default:
 		compared = audience.Comparison{Path: pick(d.Source, "price", "price", "cart.total", "traits.age", "items.price", "items.parts.price"), Operators: d.numeric()}
 	}
@@ -227,14 +226,14 @@ func (d *drawer) aggregate() audience.Condition {
 	return c
 }
 
-// numeric draws what a sum or another number is compared with.
-func (d *drawer) numeric() []audience.Operator {
+// numeric draws the comparison of a sum or another number.
+func (d *generator) numeric() []audience.Operator {
 	numbers := d.numbers(0.0, 0.1, 9.5, 10.0, 100.0, 110.0, -3.0)
 	return d.operators(numbers, append(numericOps(), audience.OpGte, audience.OpLt, audience.OpExists)...)
 }
 
-// edge draws what the first or last value is compared with.
-func (d *drawer) edge() audience.Comparison {
+// firstOrLast draws the comparison of a first or last value.
+func (d *generator) firstOrLast() audience.Comparison {
 	switch d.IntN(8) {
 	case 7:
 		return d.versionComparison()
@@ -245,12 +244,12 @@ func (d *drawer) edge() audience.Comparison {
 	case 1:
 		return d.listComparison("tags")
 	case 2:
-		return d.comparison("seen", sort{}, audience.OpBefore, audience.OpAfter)
+		return d.comparison("seen", valueKind{}, audience.OpBefore, audience.OpAfter)
 	}
 	return d.textComparison("plan")
 }
 
-func (d *drawer) sessionProperty() audience.Condition {
+func (d *generator) sessionProperty() audience.Condition {
 	var c audience.Comparison
 	switch d.IntN(5) {
 	case 0, 1:
@@ -263,7 +262,7 @@ func (d *drawer) sessionProperty() audience.Condition {
 		c = d.comparison(pick(d.Source, "idle", "age"), d.idles(), append(numericOps(), audience.OpExists)...)
 		c.IgnoreCase = false
 	default:
-		words := sort{
+		words := valueKind{
 			operand: func() any { return pick[any](d.Source, "mail", "/home", "phone", "/p", "u0-desk-1", "Ad", 7.0) },
 			parts:   []any{"m", "/", "ho", "E", "-1"}, patterns: []any{"^/", "a.l", "(?i)PHONE"},
 		}
@@ -273,6 +272,19 @@ func (d *drawer) sessionProperty() audience.Condition {
 	return &audience.SessionProperty{Comparison: c}
 }
 
-func (d *drawer) idles() sort {
-	return sort{operand: func() any { return pick(d.Source, second, 30*second, minute, 10*minute) }}
+func (d *generator) idles() valueKind {
+	return valueKind{operand: func() any { return pick(d.Source, second, 30*second, minute, 10*minute) }}
+}
+
+// formula replaces the path of some aggregates with a formula. On some events each formula
+// fails, or gives text, a list, null or a non-finite number.
+func (d *generator) formula(c *audience.Aggregate) {
+	if !d.chance(20) {
+		return
+	}
+	c.Property, c.Formula = "", pick(d.Source,
+		"properties.price * properties.cart.total", "event == 'Left' ? -properties.price : properties.price", "double(properties.price) * 1.1",
+		"100.0 / properties.price", "size(properties)", "has(properties.flag) ? 10 : -3", "properties.plan", "properties.price",
+		"properties.tags.map(t, t == 1 ? 9.5 : 0.1)", "[properties.price, 1.0 / properties.price]", "properties.sku",
+	)
 }

@@ -1,8 +1,6 @@
-// Package generate draws audiences and traffic at random, from a seed.
+// Package generate draws random audiences and traffic from a seed.
 //
-// What it draws is legal, small and close together on purpose: a handful of
-// event names, values and durations that meet each other often, so that
-// windows end at the very instant of the next event, ids repeat, and a rule
-// change keeps half of what was counted. It knows nothing of how audiences
-// are evaluated.
+// Its vocabulary is small on purpose. A few event names, values and durations collide often, so that windows
+// end at the instant of the next event, ids repeat, and a rule change keeps half of the state. The package
+// does not know how audiences are evaluated.
 package generate

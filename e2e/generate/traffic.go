@@ -21,28 +21,25 @@ type Message struct {
 	Kind     subject.Kind
 	Encoding membership.Encoding
 	Payload  []byte
-	Fault    string // what is unusual about it; empty for nothing
+	Fault    string // how it is unusual; empty for an ordinary message
 }
 
-// PanicPrefix begins the messageId of a message whose step is to be made to
-// panic.
+// PanicPrefix starts the messageId of a message whose step the simulation makes panic.
 const PanicPrefix = "panic-"
 
-// Traffic draws what producers publish about a few users.
+// Traffic draws the messages that producers publish about a few users.
 type Traffic struct {
 	*Source
 	users     []string
 	ids       map[string][]string // messageIds by user
-	sessions  map[string]int      // how many each device had
+	sessions  map[string]int      // how many sessions each device has had
 	published int
 
-	// Malformed and Panics are how many of 1,000 messages cannot be used, and
-	// how many make their step panic.
+	// Malformed and Panics are how many of 1,000 messages are invalid, and how many make their step panic.
 	Malformed, Panics int
-	// Spread says how timestamps lie about log time.
+	// Spread says how timestamps are distributed around log time.
 	Spread Spread
-	// SignIns has devices do something of their own, and users sign in on them
-	// and take other names.
+	// SignIns adds anonymous events of devices, and identity merges of devices and of user ids.
 	SignIns bool
 	// Merged says that the caller adds identity merges of its own, which the auditor judges.
 	Merged bool
@@ -50,12 +47,12 @@ type Traffic struct {
 	Visitors int
 }
 
-// Spread says how timestamps lie about log time.
+// Spread says how timestamps are distributed around log time.
 type Spread uint8
 
-// Scattered timestamps lie anywhere. Aligned ones lie one of few durations
-// before, so that windows of many events end at one instant. Punctual messages
-// all say when they are published, and none has the messageId of another.
+// Scattered timestamps fall anywhere. Aligned ones are one of a few durations in the past, so that the
+// windows of many events end at one instant. Punctual messages have their time of publication as their
+// timestamp, and unique messageIds.
 const (
 	Scattered Spread = iota
 	Aligned
@@ -112,26 +109,25 @@ func (t *Traffic) Next(now int64) Message {
 		}
 	}
 	if t.SignIns && t.chance(20) {
-		t.signIn(user, doc)
+		t.addMerge(user, doc)
 	}
 	if word := fmt.Sprint(doc["type"]); t.SignIns && doc["userId"] != nil && (strings.EqualFold(word, "identify") || strings.EqualFold(word, "alias")) {
-		delete(doc, "timestamp") // what it divides would have to be kept whole
+		delete(doc, "timestamp") // a backdated merge divides state, which the engine does not retain in full
 	}
 	t.number(doc, "userId", "anonymousId", "messageId")
 	m := t.encode(user, subject.KindEvents, doc)
 	m.Fault = fault
 	if t.IntN(1000) < t.Malformed {
-		t.damage(&m, doc)
+		t.invalidate(&m, doc)
 	}
 	return m
 }
 
-// devices are the keys of people who have not signed in.
+// devices returns the anonymous ids.
 func devices() []string { return []string{"device", "kiosk"} }
 
-// signIn makes a call one by which a device, or a user of another name, becomes
-// this user.
-func (t *Traffic) signIn(user string, doc map[string]any) {
+// addMerge turns a call into a merge of a device, or another user id, into this user.
+func (t *Traffic) addMerge(user string, doc map[string]any) {
 	doc["type"], doc["userId"] = pick(t.Source, "identify", "identify", "alias"), user
 	delete(doc, "event")
 	others := append(devices(), t.users...)
@@ -173,7 +169,7 @@ func (t *Traffic) event(user string, doc map[string]any, now int64) (fault strin
 		}
 		doc["properties"], doc["context"] = t.properties(now), context
 	}
-	t.plainly(doc)
+	t.varyType(doc)
 	fault = t.stamp(doc, now)
 	id := fmt.Sprintf(pick(t.Source, "m%d", "m%d", "%d"), t.published)
 	switch known := t.ids[user]; {
@@ -230,8 +226,8 @@ func (t *Traffic) stamp(doc map[string]any, now int64) (fault string) {
 	return fault
 }
 
-// plainly leaves the type of some calls out, or writes it in capitals.
-func (t *Traffic) plainly(doc map[string]any) {
+// varyType omits the type of some calls, or writes it in upper case.
+func (t *Traffic) varyType(doc map[string]any) {
 	switch word, _ := doc["type"].(string); {
 	case t.chance(5) && word == "track":
 		delete(doc, "type")
@@ -356,7 +352,7 @@ func (t *Traffic) traits(now int64) map[string]any {
 	return p
 }
 
-// number makes numbers of some ids that are whole ones.
+// number sends some numeric ids as numbers.
 func (t *Traffic) number(doc map[string]any, ids ...string) {
 	for _, name := range ids {
 		id, _ := doc[name].(string)
@@ -391,8 +387,8 @@ func packed(doc any) ([]byte, error) {
 	return b.Bytes(), err
 }
 
-// damage makes a message unusable.
-func (t *Traffic) damage(m *Message, doc map[string]any) {
+// invalidate makes a message invalid.
+func (t *Traffic) invalidate(m *Message, doc map[string]any) {
 	faults := []string{
 		membership.ReasonNotJSON, membership.ReasonNoKey, membership.ReasonTooLarge, membership.ReasonTooDeep,
 		membership.ReasonBadTimestamp, membership.ReasonBadNumber, membership.ReasonUnknownType,

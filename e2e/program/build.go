@@ -1,6 +1,8 @@
 package program
 
 import (
+	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -10,12 +12,11 @@ import (
 	"strings"
 )
 
-// Build builds a Go program, named by import path or by directory, into a new
-// directory, and returns the binary's path. Whoever builds removes the
-// directory. Flags are those of go build.
+// Build builds a Go program, named by import path or by directory, into a new directory, and returns the
+// binary's path. The caller removes the directory. flags are passed to go build.
 //
-// A binary of the same name in the repository's bin directory is reused if go
-// build finds it up to date, so that the Makefile links usher once for all tests.
+// A binary of the same name in the repository's bin directory is reused if go build finds it up to date, so
+// that the Makefile links usher once for all tests.
 func Build(source string, flags ...string) (string, error) {
 	dir, err := os.MkdirTemp("", "usher-e2e-")
 	if err != nil {
@@ -42,4 +43,50 @@ func seedFromBin(binary string) {
 	if exec.Command("cp", built, binary).Run() != nil {
 		_ = os.Remove(binary)
 	}
+}
+
+// Edit replaces a text that occurs exactly once in a source file.
+type Edit struct{ File, Old, New string }
+
+// BuildEdited is [Build] with edits that apply only to this build. The source files are not changed.
+func BuildEdited(source string, edits ...Edit) (binary string, err error) {
+	dir, err := os.MkdirTemp("", "usher-edited-")
+	if err != nil {
+		return "", err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	texts := make(map[string]string)
+	for _, e := range edits {
+		path, err := filepath.Abs(e.File)
+		if err != nil {
+			return "", err
+		}
+		if texts[path] == "" {
+			text, err := os.ReadFile(path)
+			if err != nil {
+				return "", err
+			}
+			texts[path] = string(text)
+		}
+		if n := strings.Count(texts[path], e.Old); n != 1 {
+			return "", fmt.Errorf("%s has %d times %q, want once", path, n, e.Old)
+		}
+		texts[path] = strings.Replace(texts[path], e.Old, e.New, 1)
+	}
+	replace := make(map[string]string)
+	for path, text := range texts {
+		replace[path] = filepath.Join(dir, fmt.Sprintf("%d_%s", len(replace), filepath.Base(path)))
+		if err := os.WriteFile(replace[path], []byte(text), 0o600); err != nil {
+			return "", err
+		}
+	}
+	overlay, err := json.Marshal(map[string]any{"Replace": replace})
+	if err != nil {
+		return "", err
+	}
+	file := filepath.Join(dir, "overlay.json")
+	if err := os.WriteFile(file, overlay, 0o600); err != nil {
+		return "", err
+	}
+	return Build(source, "-overlay", file)
 }

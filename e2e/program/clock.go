@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// clockSource is what package time is given in a program whose clock can be set: the
-// seconds that it is ahead, in a file that is mapped into memory.
+// clockSource is added to package time in a program with a settable clock. It reads the clock's offset in
+// seconds from a memory-mapped file.
 const clockSource = `
 var clock = func() []byte {
 	path, ok := syscall.Getenv("CLOCK")
@@ -38,9 +38,9 @@ func clockAhead() (seconds int64) {
 
 `
 
-// BuildWithClock is [Build] of a program whose clock is a [Clock]'s if it is started with
-// that. Only what time it is differs: timers and durations go by the machine's. It compiles
-// everything anew, the standard library as well, which takes minutes the first time.
+// BuildWithClock is [Build] for a program whose wall clock a [Clock] can shift. Timers and durations still
+// use the machine's clock. It recompiles everything, including the standard library, which takes minutes the
+// first time.
 func BuildWithClock(source string) (binary string, err error) {
 	root, err := exec.Command("go", "env", "GOROOT").Output()
 	if err != nil {
@@ -53,10 +53,10 @@ func BuildWithClock(source string) (binary string, err error) {
 		Edit{File: filepath.Join(in, "sys_unix.go"), Old: before, New: clockSource + before})
 }
 
-// Clock is what programs take for the time that started with its [Clock.Variable].
+// Clock shifts the wall clock of the programs that are started with its [Clock.Variable].
 type Clock struct{ path string }
 
-// NewClock returns a clock that is right.
+// NewClock returns a clock without an offset.
 func NewClock(t testing.TB) *Clock {
 	t.Helper()
 	c := &Clock{path: filepath.Join(t.TempDir(), "clock")}
@@ -64,11 +64,10 @@ func NewClock(t testing.TB) *Clock {
 	return c
 }
 
-// Variable is for the environment of a program.
+// Variable returns the environment variable that gives a program this clock.
 func (c *Clock) Variable() string { return "CLOCK=" + c.path }
 
-// Set makes the clock so much ahead of the machine's, in whole seconds, or behind it. It is
-// at once.
+// Set sets the clock's offset from the machine's, in whole seconds. It may be negative, and applies at once.
 func (c *Clock) Set(t testing.TB, ahead time.Duration) {
 	t.Helper()
 	f, err := os.OpenFile(c.path, os.O_CREATE|os.O_WRONLY, 0o600)

@@ -4,7 +4,7 @@ package program
 
 import "syscall"
 
-// DieWithParent has no equal outside Linux; the tests' clean-up does it.
+// DieWithParent does nothing outside Linux; the tests' cleanup ends the programs.
 func DieWithParent() *syscall.SysProcAttr { return nil }
 
 // AwaitStopped does not wait outside Linux.

@@ -1,5 +1,5 @@
-// Package program runs real programs for tests: a program ends with its test,
-// also when the test is killed, and a test can wait for what it writes.
+// Package program runs real programs for tests. A program ends with its test, even if the test is killed, and
+// a test can wait for its output.
 package program
 
 import (
@@ -15,8 +15,7 @@ import (
 	"time"
 )
 
-// waitMax bounds every wait for a program. It only passes when something is
-// broken.
+// waitMax is the default timeout of every wait for a program. It expires only when something is broken.
 const waitMax = 60 * time.Second
 
 // Transcript is an output that a test can wait on.
@@ -28,7 +27,7 @@ type Transcript struct {
 
 func newTranscript() *Transcript { return &Transcript{changed: make(chan struct{})} }
 
-// Write takes what a program wrote.
+// Write appends a program's output.
 func (tr *Transcript) Write(p []byte) (int, error) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -37,7 +36,7 @@ func (tr *Transcript) Write(p []byte) (int, error) {
 	return tr.text.Write(p)
 }
 
-// String is all that was written.
+// String returns the output so far.
 func (tr *Transcript) String() string {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -57,11 +56,10 @@ type Program struct {
 	Cmd      *exec.Cmd
 	Out, Err *Transcript
 	Ended    chan struct{} // closed when it has ended
-	Patience time.Duration // bounds every wait for it
+	Patience time.Duration // timeout of every wait for it
 }
 
-// Start starts a program. Nothing of the environment that begins with USHER_
-// reaches it.
+// Start starts a program. It does not inherit the test's USHER_ environment variables.
 func Start(t testing.TB, cmd *exec.Cmd) *Program {
 	t.Helper()
 	p := &Program{Cmd: cmd, Out: newTranscript(), Err: newTranscript(), Ended: make(chan struct{}), Patience: waitMax}
@@ -77,13 +75,13 @@ func Start(t testing.TB, cmd *exec.Cmd) *Program {
 	}
 	go func() {
 		defer close(p.Ended)
-		_ = p.Cmd.Wait() // what came of it is in ProcessState
+		_ = p.Cmd.Wait() // the result is in ProcessState
 	}()
 	t.Cleanup(func() { p.Kill(t) })
 	return p
 }
 
-// Signal sends a signal. A program that has ended is no mistake.
+// Signal sends a signal. It is not an error if the program has ended.
 func (p *Program) Signal(t testing.TB, s os.Signal) {
 	t.Helper()
 	if err := p.Cmd.Process.Signal(s); err != nil && !errors.Is(err, os.ErrProcessDone) {
@@ -91,7 +89,7 @@ func (p *Program) Signal(t testing.TB, s os.Signal) {
 	}
 }
 
-// Kill is SIGKILL, and waits until the program is gone.
+// Kill sends SIGKILL and waits until the program has ended.
 func (p *Program) Kill(t testing.TB) {
 	t.Helper()
 	p.Signal(t, syscall.SIGKILL)

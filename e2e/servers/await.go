@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	// readyMax bounds the waits. It only passes when something is broken.
-	readyMax  = 90 * time.Second
-	readyStep = 50 * time.Millisecond
-	askMax    = 5 * time.Second
+	// readyMax is the timeout of every wait. It expires only when something is broken.
+	readyMax   = 90 * time.Second
+	readyStep  = 50 * time.Millisecond
+	requestMax = 5 * time.Second
 )
 
 // AwaitReady waits until every running server is healthy (it has caught up
@@ -29,10 +29,10 @@ func (c *Cluster) AwaitReady(t testing.TB) {
 	c.await(t, "every running server is healthy", c.healthy)
 	nc := c.Connect(t, "usher")
 	defer nc.Close()
-	c.await(t, "every stream has a leader", func(ctx context.Context) error { return led(ctx, nc) })
+	c.await(t, "every stream has a leader", func(ctx context.Context) error { return allStreamsLed(ctx, nc) })
 }
 
-// await calls check until it has no complaint.
+// await calls check until it succeeds.
 func (c *Cluster) await(t testing.TB, what string, check func(context.Context) error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), readyMax)
@@ -41,9 +41,9 @@ func (c *Cluster) await(t testing.TB, what string, check func(context.Context) e
 	defer tick.Stop()
 	for {
 		if c.running() == 0 {
-			t.Fatalf("no server runs; %s logged:\n%s", c.servers[0].Name, c.servers[0].lastWords())
+			t.Fatalf("no server runs; %s logged:\n%s", c.servers[0].Name, c.servers[0].logTail())
 		}
-		asking, done := context.WithTimeout(ctx, askMax)
+		asking, done := context.WithTimeout(ctx, requestMax)
 		err := check(asking)
 		done()
 		if err == nil {
@@ -57,9 +57,9 @@ func (c *Cluster) await(t testing.TB, what string, check func(context.Context) e
 	}
 }
 
-// overtaken waits until every server that was started listens, and reports
-// whether one ended because something else listens there.
-func (c *Cluster) overtaken(t testing.TB) bool {
+// portTaken waits until every started server listens, and reports whether one ended because its address was
+// in use.
+func (c *Cluster) portTaken(t testing.TB) bool {
 	t.Helper()
 	taken := false
 	c.awaitEach(t, "every server listens", func(s *Server) bool {
@@ -73,7 +73,7 @@ func (c *Cluster) overtaken(t testing.TB) bool {
 	return taken
 }
 
-// listens is what a server logs when it listens on the last of its addresses.
+// listens returns the text that a server logs once it listens on all its addresses.
 func (s *Server) listens() string {
 	if s.cluster.config.Servers == 1 {
 		return "Server is ready"
@@ -81,7 +81,7 @@ func (s *Server) listens() string {
 	return "Listening for route connections"
 }
 
-// awaitEach waits until something is so of every server.
+// awaitEach waits until a condition holds for every server.
 func (c *Cluster) awaitEach(t testing.TB, what string, so func(*Server) bool) {
 	t.Helper()
 	tick := time.NewTicker(readyStep)
@@ -92,13 +92,13 @@ func (c *Cluster) awaitEach(t testing.TB, what string, so func(*Server) bool) {
 			select {
 			case <-tick.C:
 			case <-end:
-				t.Fatalf("waited %v until %s; %s logged:\n%s", readyMax, what, s.Name, s.lastWords())
+				t.Fatalf("waited %v until %s; %s logged:\n%s", readyMax, what, s.Name, s.logTail())
 			}
 		}
 	}
 }
 
-// healthy asks every running server.
+// healthy runs the health check of every running server.
 func (c *Cluster) healthy(ctx context.Context) error {
 	for _, s := range c.servers {
 		if !s.Running() {
@@ -130,7 +130,7 @@ func (s *Server) health(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", s.Name, err)
 	}
-	defer func() { _ = answer.Body.Close() }() // it was read, or says nothing
+	defer func() { _ = answer.Body.Close() }() // only read from
 	if answer.StatusCode == http.StatusOK {
 		return nil
 	}
@@ -141,8 +141,8 @@ func (s *Server) health(ctx context.Context) error {
 	return fmt.Errorf("%s: %s: %s", s.Name, answer.Status, body.Error)
 }
 
-// led asks for every stream's leader.
-func led(ctx context.Context, nc *nats.Conn) error {
+// allStreamsLed returns an error unless every stream has a leader.
+func allStreamsLed(ctx context.Context, nc *nats.Conn) error {
 	js, err := jetstream.New(nc)
 	if err != nil {
 		return err
@@ -171,7 +171,7 @@ func (c *Cluster) StreamLeader(t testing.TB, stream string) int {
 			Leader string `json:"leader"`
 		} `json:"cluster"`
 	}
-	if err := c.ask(t, nc, "$JS.API.STREAM.INFO."+stream, nil, &info); err != nil {
+	if err := c.request(t, nc, "$JS.API.STREAM.INFO."+stream, nil, &info); err != nil {
 		return -1
 	}
 	return c.index(info.Cluster.Leader)
@@ -182,7 +182,7 @@ func (c *Cluster) StreamLeader(t testing.TB, stream string) int {
 func (c *Cluster) MetaLeader(t testing.TB) int {
 	t.Helper()
 	for _, s := range c.servers {
-		ctx, cancel := context.WithTimeout(t.Context(), askMax)
+		ctx, cancel := context.WithTimeout(t.Context(), requestMax)
 		leader, err := s.metaLeader(ctx)
 		cancel()
 		if err == nil && leader != "" {
@@ -202,7 +202,7 @@ func (s *Server) metaLeader(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	defer func() { _ = answer.Body.Close() }() // it was read, or says nothing
+	defer func() { _ = answer.Body.Close() }() // only read from
 	var body struct {
 		Meta struct {
 			Leader string `json:"leader"`
@@ -221,31 +221,30 @@ func (c *Cluster) index(name string) int {
 	return -1
 }
 
-// StepDown makes the leader of a stream give way. Who leads then is known a
-// little later.
+// StepDown makes a stream's leader step down. It does not wait for the election.
 func (c *Cluster) StepDown(t testing.TB, stream string) {
 	t.Helper()
 	nc := c.Connect(t, "usher")
 	defer nc.Close()
 	c.await(t, "the leader of "+stream+" has stepped down", func(context.Context) error {
-		return c.ask(t, nc, "$JS.API.STREAM.LEADER.STEPDOWN."+stream, nil, nil)
+		return c.request(t, nc, "$JS.API.STREAM.LEADER.STEPDOWN."+stream, nil, nil)
 	})
 }
 
-// MetaStepDown makes the leader of the cluster give way.
+// MetaStepDown makes the cluster's meta leader step down.
 func (c *Cluster) MetaStepDown(t testing.TB) {
 	t.Helper()
 	nc := c.Connect(t, "system")
 	defer nc.Close()
 	c.await(t, "the cluster's leader has stepped down", func(context.Context) error {
-		return c.ask(t, nc, "$JS.API.META.LEADER.STEPDOWN", nil, nil)
+		return c.request(t, nc, "$JS.API.META.LEADER.STEPDOWN", nil, nil)
 	})
 }
 
-// ask sends one request to JetStream.
-func (c *Cluster) ask(t testing.TB, nc *nats.Conn, subject string, body []byte, answer any) error {
+// request sends one request to the JetStream API.
+func (c *Cluster) request(t testing.TB, nc *nats.Conn, subject string, body []byte, answer any) error {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), askMax)
+	ctx, cancel := context.WithTimeout(t.Context(), requestMax)
 	defer cancel()
 	m, err := nc.RequestWithContext(ctx, subject, body)
 	if err != nil {

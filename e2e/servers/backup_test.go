@@ -15,16 +15,16 @@ import (
 	"github.com/usher-audiences/usher/e2e/servers"
 )
 
-// TestBackupAsShipped has an operator back a cluster up, and the nodes' user
-// restore it on another and on a single server: every message is there again,
-// with its sequence and its time, and a durable consumer goes on where it was.
+// TestBackupAsShipped backs up a cluster as the operator, and restores it as the nodes' user on another
+// cluster and on a single server. Every message must keep its sequence and time, and a durable consumer its
+// position.
 func TestBackupAsShipped(t *testing.T) {
 	t.Parallel()
 	s := newScene(t, servers.Config{Servers: 3, Partitions: 2})
 	if _, err := s.js.Publish(t.Context(), "transitions.vip.k2", []byte(`{"key": "k2"}`)); err != nil {
 		t.Fatal(err)
 	}
-	for i := range 30 { // as nodes store them; 3 s each, if the backup waited for what comes after one
+	for i := range 30 { // as nodes store them; each would cost 3 s if the backup waited for a message after it
 		if _, err := s.js.Publish(t.Context(), fmt.Sprintf("usher.snapshots.0.%d.=scan", i), nil); err != nil {
 			t.Fatal(err)
 		}
@@ -97,7 +97,7 @@ func connectAs(t *testing.T, s *scene, user string) *bus.Conn {
 	return conn
 }
 
-// contents is every message of a stream, in words.
+// contents returns every message of a stream as text.
 func contents(t *testing.T, js jetstream.JetStream, stream string) []string {
 	t.Helper()
 	s, err := js.Stream(t.Context(), stream)

@@ -12,8 +12,8 @@ import (
 
 const serverModule = "github.com/nats-io/nats-server/v2"
 
-// Binary returns the path of nats-server at the version in go.mod. It is built
-// once a version, into the repository's bin folder.
+// Binary returns the path of nats-server at the version in go.mod. Each version is built once, into the
+// repository's bin folder.
 func Binary() (string, error) { return binaryOnce() }
 
 // binaryOnce keeps parallel tests from building to the same file.
@@ -35,7 +35,7 @@ func buildBinary() (string, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o750); err != nil {
 		return "", err
 	}
-	// Under another name until it is whole: several packages may build at once.
+	// Build under a temporary name, because several packages may build at once.
 	partial := fmt.Sprintf("%s.%d", path, os.Getpid())
 	if _, err := command(root, "go", "build", "-trimpath", "-o", partial, serverModule); err != nil {
 		return "", err

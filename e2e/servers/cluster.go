@@ -31,19 +31,18 @@ func Start(t testing.TB, config Config) *Cluster {
 	return start(t, config, func(*Cluster) {})
 }
 
-// startsMax is how often servers are started, each time at other addresses.
+// startsMax bounds the attempts to start the servers, each on new addresses.
 const startsMax = 5
 
-// start begins anew at other addresses when another process was faster to
-// listen on one: it was free when it was chosen, and nothing keeps it so.
-// Prepare is called before each start.
+// start retries on new addresses if another process took one first, because nothing reserves a free address.
+// prepare is called before each attempt.
 func start(t testing.TB, config Config, prepare func(*Cluster)) *Cluster {
 	t.Helper()
 	for range startsMax {
 		c := New(t, config)
 		prepare(c)
 		c.StartAll()
-		if !c.overtaken(t) {
+		if !c.portTaken(t) {
 			c.AwaitReady(t)
 			return c
 		}
@@ -53,7 +52,7 @@ func start(t testing.TB, config Config, prepare func(*Cluster)) *Cluster {
 	return nil
 }
 
-// New is Start without starting anything, for tests of what finds no server.
+// New is Start without starting the servers, for tests of clients that find none.
 func New(t testing.TB, config Config) *Cluster {
 	t.Helper()
 	if err := config.validate(); err != nil {
@@ -78,14 +77,14 @@ func New(t testing.TB, config Config) *Cluster {
 		c.certificates = c.certify(t, root)
 	}
 	for _, s := range c.servers {
-		s.env = append(clean(), s.environment(c.routesOf(t, s))...)
+		s.env = append(cleanEnv(), s.environment(c.routesOf(t, s))...)
 	}
 	t.Cleanup(func() {
 		for _, s := range c.servers {
 			s.Kill()
 		}
 		for _, s := range c.servers {
-			if words := s.lastWords(); t.Failed() && words != "" {
+			if words := s.logTail(); t.Failed() && words != "" {
 				t.Logf("%s logged, besides information:\n%s", s.Name, words)
 			}
 		}
@@ -107,7 +106,7 @@ func (c *Cluster) certify(t testing.TB, root string) string {
 	return folder
 }
 
-// routesOf is where a server finds each, itself included.
+// routesOf returns a server's routes to all servers, including itself.
 func (c *Cluster) routesOf(t testing.TB, from *Server) []string {
 	t.Helper()
 	var routes []string
@@ -129,14 +128,13 @@ func (c *Cluster) Len() int { return len(c.servers) }
 // Server returns the server of that index, from 0.
 func (c *Cluster) Server(i int) *Server { return c.servers[i] }
 
-// StopAll stops every server in order, all at once.
+// StopAll shuts all servers down gracefully, in parallel.
 func (c *Cluster) StopAll() { c.all((*Server).Stop) }
 
-// KillAll kills every server, all at once: what a power loss is to processes.
+// KillAll kills all servers in parallel, as a power loss would.
 func (c *Cluster) KillAll() { c.all((*Server).Kill) }
 
-// FreezeAll stops every process where it stands (SIGSTOP), for a copy of what
-// they have stored.
+// FreezeAll suspends every server (SIGSTOP), so that a test can copy their files.
 func (c *Cluster) FreezeAll() { c.all((*Server).Freeze) }
 
 // ThawAll ends FreezeAll.
@@ -159,7 +157,7 @@ func (c *Cluster) all(do func(*Server)) {
 	each.Wait()
 }
 
-// URL is where clients connect: all servers, past every proxy.
+// URL returns the client URLs of all servers, bypassing every proxy.
 func (c *Cluster) URL() string {
 	urls := make([]string, len(c.servers))
 	for i, s := range c.servers {
@@ -175,11 +173,10 @@ func (c *Cluster) scheme() string {
 	return "nats://"
 }
 
-// Certificates is what a client of a cluster with TLS needs: paths of PEM
-// files. They are empty without TLS.
+// Certificates holds the paths of a TLS client's PEM files. They are empty without TLS.
 type Certificates struct{ CA, Cert, Key string }
 
-// Certificates returns the client's.
+// Certificates returns the client's certificate files.
 func (c *Cluster) Certificates() Certificates {
 	if c.certificates == "" {
 		return Certificates{}
@@ -188,8 +185,7 @@ func (c *Cluster) Certificates() Certificates {
 	return Certificates{CA: in("ca.pem"), Cert: in("client.pem"), Key: in("client-key.pem")}
 }
 
-// TLSConfig is those certificates in the form that a client library takes; nil
-// without TLS.
+// TLSConfig returns the client's TLS configuration, or nil without TLS.
 func (c *Cluster) TLSConfig(t testing.TB) *tls.Config {
 	t.Helper()
 	files := c.Certificates()
@@ -211,7 +207,7 @@ func (c *Cluster) TLSConfig(t testing.TB) *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: pool, Certificates: []tls.Certificate{pair}}
 }
 
-// Options are those with which a user connects to the cluster.
+// Options returns a user's connection options.
 func (c *Cluster) Options(t testing.TB, user string) []nats.Option {
 	t.Helper()
 	options := []nats.Option{nats.UserInfo(user, user), nats.MaxReconnects(-1), nats.Name("test as " + user)}
@@ -224,7 +220,7 @@ func (c *Cluster) Options(t testing.TB, user string) []nats.Option {
 	return options
 }
 
-// Connect connects as a user, past every proxy, until the test ends.
+// Connect connects as a user, bypassing every proxy, until the test ends.
 func (c *Cluster) Connect(t testing.TB, user string, more ...nats.Option) *nats.Conn {
 	t.Helper()
 	nc, err := nats.Connect(c.URL(), append(c.Options(t, user), more...)...)

@@ -10,8 +10,7 @@ import (
 	"testing"
 )
 
-// Config says which servers to run. The zero value is one server, from
-// deploy/nats/single.conf as it stands.
+// Config says which servers to run. The zero value is one server with the unchanged deploy/nats/single.conf.
 type Config struct {
 	// Servers is 1, or 3 or 5 for a cluster. Default 1.
 	Servers int
@@ -20,11 +19,11 @@ type Config struct {
 	TLS bool
 	// ProxyRoutes puts a proxy between any two servers of a cluster.
 	ProxyRoutes bool
-	// Partitions is the number that the mapping is written for. 0 leaves what
-	// the file says: 16 for one server, 64 for three.
+	// Partitions is the partition count of the subject mapping. 0 keeps the file's: 16 for one server, 64 for
+	// a cluster.
 	Partitions int
-	// Edit, if not nil, may change the text of each file before it is used:
-	// for tests of what is wrong with a configuration.
+	// Edit, if not nil, changes the text of each configuration file before it is used, for tests of
+	// misconfiguration.
 	Edit func(name, text string) string
 	// Binary is the path of nats-server. Default: the version in go.mod.
 	Binary string
@@ -55,8 +54,7 @@ func (c *Config) file() string {
 	}
 }
 
-// folder returns where the files are: those of the repository themselves, or
-// a copy with what the test wants changed.
+// folder returns the directory of the configuration files: the repository's, or an edited copy.
 func (c *Config) folder(t testing.TB, root string) string {
 	t.Helper()
 	original := filepath.Join(root, "deploy", "nats")
@@ -102,7 +100,7 @@ func passwords() []string {
 	return env
 }
 
-// environment is what differs between the servers of a cluster.
+// environment returns a server's environment variables.
 func (s *Server) environment(routes []string) []string {
 	env := append(passwords(),
 		"USHER_NATS_NAME="+s.Name,
@@ -110,8 +108,8 @@ func (s *Server) environment(routes []string) []string {
 		"USHER_NATS_HTTP="+s.monitor,
 		"USHER_NATS_STORE="+strconv.Quote(s.Store),
 		"USHER_NATS_ROUTE_LISTEN="+s.route,
-		// Where nobody listens: a server that hears of another by gossip
-		// would go around the proxies. Each is told of all others anyway.
+		// Advertise a dead address: a server that learned of another by gossip would bypass the proxies. Each
+		// has routes to all others anyway.
 		"USHER_NATS_ROUTE_ADVERTISE=127.0.0.1:1",
 		"USHER_NATS_ROUTES=["+strings.Join(routes, ", ")+"]",
 	)

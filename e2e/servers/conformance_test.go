@@ -211,8 +211,8 @@ func (s *site) fixture() *bustest.Fixture {
 	}
 }
 
-// TestConformance holds the ports to the suite where every stream has three
-// replicas, on the files that operators are given.
+// TestConformance runs the bus conformance suite with three replicas of every stream, on the shipped
+// configuration files.
 func TestConformance(t *testing.T) {
 	t.Parallel()
 	c := servers.Start(t, servers.Config{Servers: 3, Partitions: bustest.Partitions})

@@ -1,7 +1,7 @@
 // Package servers runs real nats-server processes for tests: one, or three as
-// a cluster, from the files in deploy/nats that operators are given, on free
-// ports of loopback. The program is built from the module in go.mod, once a
-// version, into the repository's bin folder.
+// a cluster, with the shipped configuration in deploy/nats, on free loopback
+// ports. Each version of the server in go.mod is built once, into the
+// repository's bin folder.
 //
 //	c := servers.Start(t, servers.Config{Servers: 3, Partitions: 4})
 //	node := exec.Command(usher, "serve", "--nats", c.URL(), "--user", "usher", "--password", "usher", ...)
@@ -10,13 +10,12 @@
 //	c.AwaitReady(t)           // all have caught up, every stream has a leader
 //	c.StepDown(t, "LOG_0")    // another leader
 //
-// Every user's password is its name: "usher", the nodes', "producer",
+// Every user's password is its name: "usher" (the nodes), "producer",
 // "subscriber", "operator" and "system".
 //
-// Faults of the network are made by a [Proxy]. [Cluster.NewLink] puts one
-// before each server for one client's sake, so that one node can be cut off
-// while the others go on, and with [Config].ProxyRoutes there is one between
-// any two servers:
+// A [Proxy] injects network faults. [Cluster.NewLink] puts one between a client
+// and each server, so that one node can be cut off while the others keep
+// running. [Config].ProxyRoutes puts one between any two servers:
 //
 //	link := c.NewLink(t)
 //	... "--nats", link.URL() ...
@@ -27,7 +26,7 @@
 //	c.Isolate(2)                                    // from the other servers
 //	c.Rejoin(2)
 //
-// All processes end with the test, also if it panics, and on Linux if it is
+// All processes end with the test, even if it panics, and on Linux if it is
 // killed. The log of each server is printed when the test fails.
 //
 // A Proxy forwards in order and loses nothing that it is not told to lose. It

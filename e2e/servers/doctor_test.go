@@ -19,7 +19,7 @@ import (
 	"github.com/usher-audiences/usher/rules"
 )
 
-// examination is what an operator finds, or another user.
+// examination is the findings of doctor.
 type examination []bus.Finding
 
 func examine(t *testing.T, c *servers.Cluster, user string) examination {
@@ -27,8 +27,8 @@ func examine(t *testing.T, c *servers.Cluster, user string) examination {
 	return bus.Examine(t.Context(), bus.Config{URL: c.URL(), User: user, Password: user, TLS: c.TLSConfig(t)})
 }
 
-// expect wants a finding of that severity and check whose words begin with
-// these, with a remedy unless it is fine.
+// expect checks for a finding of that severity and check that contains these texts. Every finding must have a
+// remedy unless it is fine.
 func (e examination) expect(t *testing.T, severity bus.Severity, check, about, words string) {
 	t.Helper()
 	if !e.has(severity, check, about, words) {
@@ -47,7 +47,7 @@ func (e examination) has(severity bus.Severity, check, about, words string) bool
 	})
 }
 
-// free wants nothing worse than a warning, besides what is named.
+// free checks that no finding is a failure.
 func (e examination) free(t *testing.T) {
 	t.Helper()
 	for _, f := range e {
@@ -65,8 +65,7 @@ func (e examination) String() string {
 	return b.String()
 }
 
-// install sets up an installation as a node does, whatever it says of the
-// mapping.
+// install sets up an installation as a node does, ignoring a wrong subject mapping.
 func install(t *testing.T, c *servers.Cluster, want bus.Installation) jetstream.JetStream {
 	t.Helper()
 	return installOn(t, bus.Config{URL: c.URL(), User: "usher", Password: "usher", TLS: c.TLSConfig(t)}, want)
@@ -94,7 +93,7 @@ func installOn(t *testing.T, cfg bus.Config, want bus.Installation) jetstream.Je
 	return js
 }
 
-// TestDoctorOnCluster examines a cluster that is well, and then breaks it.
+// TestDoctorOnCluster examines a healthy cluster, and then breaks it.
 func TestDoctorOnCluster(t *testing.T) {
 	t.Parallel()
 	c := servers.Start(t, servers.Config{Servers: 3, Partitions: 2, TLS: true})
@@ -143,7 +142,7 @@ func TestDoctorOnCluster(t *testing.T) {
 		t.Errorf("what is mapped to a log that is gone is called wrong:\n%s", broken)
 	}
 
-	install(t, c, bus.Installation{Recreate: true}) // as a node does at its start, told to
+	install(t, c, bus.Installation{Recreate: true}) // as a node does at startup, when asked to
 	c.AwaitReady(t)
 	awaitWell(t, c)
 
@@ -154,7 +153,7 @@ func TestDoctorOnCluster(t *testing.T) {
 	killed.expect(t, bus.Failure, "replicas", "", "its replica on n2 is on a server that does not respond")
 }
 
-// awaitWell waits until nothing is wrong and every replica has caught up.
+// awaitWell waits until doctor finds no failure and every replica has caught up.
 func awaitWell(t *testing.T, c *servers.Cluster) {
 	t.Helper()
 	tick := time.NewTicker(200 * time.Millisecond)
@@ -170,7 +169,7 @@ func awaitWell(t *testing.T, c *servers.Cluster) {
 	}
 }
 
-// TestDoctorOneReplica: a cluster of three, and everything on one of them.
+// TestDoctorOneReplica examines a cluster of three whose streams have one replica.
 func TestDoctorOneReplica(t *testing.T) {
 	t.Parallel()
 	c := servers.Start(t, servers.Config{Servers: 3, Partitions: 2})
@@ -181,7 +180,7 @@ func TestDoctorOneReplica(t *testing.T) {
 	awaitWell(t, c)
 }
 
-// permit changes one line of what the roles may do.
+// permit changes one line of the roles' permissions.
 func permit(old, replacement string) func(name, text string) string {
 	return func(name, text string) string {
 		if name != "users.conf" {
@@ -191,7 +190,7 @@ func permit(old, replacement string) func(name, text string) string {
 	}
 }
 
-// TestDoctorOnConfiguration breaks the files that operators are given.
+// TestDoctorOnConfiguration breaks the shipped configuration files.
 func TestDoctorOnConfiguration(t *testing.T) {
 	replace := func(old, replacement string) func(name, text string) string {
 		return func(_, text string) string { return strings.ReplaceAll(text, old, replacement) }
@@ -262,7 +261,7 @@ func TestDoctorOnConfiguration(t *testing.T) {
 	}
 }
 
-// TestDoctorOnSharing has somebody in the nodes' account who is no node.
+// TestDoctorOnSharing adds a client that is not a node to the nodes' account.
 func TestDoctorOnSharing(t *testing.T) {
 	t.Parallel()
 	c := servers.Start(t, servers.Config{Edit: func(name, text string) string {
@@ -280,14 +279,14 @@ func TestDoctorOnSharing(t *testing.T) {
 	examine(t, c, "operator").expect(t, bus.Warning, "permissions", "accounts", `script ("test as script")`)
 }
 
-// TestDoctorOnSmallStore: there is no room for what an installation reserves.
+// TestDoctorOnSmallStore examines a server with less storage than an installation reserves.
 func TestDoctorOnSmallStore(t *testing.T) {
 	t.Parallel()
 	c := servers.Start(t, servers.Config{Edit: func(_, text string) string { return strings.ReplaceAll(text, "100GB", "4MB") }})
 	examine(t, c, "operator").expect(t, bus.Failure, "storage", "usher-nats", "4.0 MB, but the stream REJECTED alone reserves 1.0 GB")
 }
 
-// TestDoctorOnNodes has nodes that are not what their records say.
+// TestDoctorOnNodes examines nodes that disagree with their records.
 func TestDoctorOnNodes(t *testing.T) {
 	t.Parallel()
 	c := servers.Start(t, servers.Config{})

@@ -13,8 +13,8 @@ import (
 	"github.com/usher-audiences/usher/e2e/servers"
 )
 
-// TestInstallOnCluster: more replicas than servers are refused, with what to
-// do. Three are fine while one of the three servers is away.
+// TestInstallOnCluster checks that more replicas than servers are refused, with a remedy, and that three are
+// accepted while one of three servers is down.
 func TestInstallOnCluster(t *testing.T) {
 	t.Parallel()
 	c := servers.Start(t, servers.Config{Servers: 3, Partitions: 1})
@@ -34,7 +34,7 @@ func TestInstallOnCluster(t *testing.T) {
 	awaitWell(t, c)
 }
 
-// TestInstallOnOneServer: it says which flag to use.
+// TestInstallOnOneServer checks that the error for too many replicas names the flag to use.
 func TestInstallOnOneServer(t *testing.T) {
 	t.Parallel()
 	c := servers.Start(t, servers.Config{})
@@ -51,8 +51,8 @@ func TestInstallOnOneServer(t *testing.T) {
 	}
 }
 
-// TestConnectWithoutPermission: who may not ask for the account is told so, and
-// not that nobody answered.
+// TestConnectWithoutPermission checks that a user without access to JetStream gets a permission error, not a
+// timeout.
 func TestConnectWithoutPermission(t *testing.T) {
 	t.Parallel()
 	c := servers.Start(t, servers.Config{})
@@ -67,8 +67,8 @@ func TestConnectWithoutPermission(t *testing.T) {
 	}
 }
 
-// TestInstallWithoutRoom: what only another configuration of the servers mends
-// is not waited for, however long it might be.
+// TestInstallWithoutRoom checks that Install does not retry an error that only a new server configuration can
+// fix.
 func TestInstallWithoutRoom(t *testing.T) {
 	t.Parallel()
 	c := servers.Start(t, servers.Config{Edit: func(_, text string) string { return strings.ReplaceAll(text, "100GB", "4MB") }})
@@ -82,7 +82,7 @@ func TestInstallWithoutRoom(t *testing.T) {
 	}
 }
 
-// TestMappingWithoutLeader: a log that nobody leads is no missing mapping.
+// TestMappingWithoutLeader checks that a log without a leader is not reported as a missing mapping.
 func TestMappingWithoutLeader(t *testing.T) {
 	t.Parallel()
 	c := servers.Start(t, servers.Config{Servers: 3, Partitions: 1})

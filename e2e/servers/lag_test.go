@@ -16,9 +16,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// TestReadsPastLaggingReplica reads a log while one of its replicas has yet to
-// catch up. The consumer may live on that one, and then says that it has no
-// more; but all that was acknowledged must be read.
+// TestReadsPastLaggingReplica reads a log while one replica is behind. A consumer on that replica reports no
+// pending messages, but every acknowledged message must be read.
 func TestReadsPastLaggingReplica(t *testing.T) {
 	t.Parallel()
 	const rounds, batch = 10, 100
@@ -58,8 +57,7 @@ func TestReadsPastLaggingReplica(t *testing.T) {
 	}
 }
 
-// follower is a server that leads neither the stream nor the cluster, and is
-// not the first.
+// follower returns a server other than the first that leads neither the stream nor the cluster.
 func follower(t *testing.T, c *servers.Cluster, stream string) int {
 	t.Helper()
 	for {
@@ -74,8 +72,8 @@ func follower(t *testing.T, c *servers.Cluster, stream string) int {
 	}
 }
 
-// TestMembersPastLaggingReplica: whoever was acknowledged to have entered is a
-// member for the next who asks.
+// TestMembersPastLaggingReplica checks that Members includes every acknowledged entry while one replica is
+// behind.
 func TestMembersPastLaggingReplica(t *testing.T) {
 	t.Parallel()
 	const rounds, batch = 10, 100
@@ -126,9 +124,8 @@ func (s *site) enter(audience membership.AudienceKey, key string) {
 	}
 }
 
-// TestSnapshotPastLaggingReplica: a node that has begun when there was one
-// replica reads what was saved last, also when there are three since. Direct
-// requests go to any of them.
+// TestSnapshotPastLaggingReplica checks that a node that started with one replica still reads the latest
+// snapshot after the stream has grown to three. A direct get may go to any of them.
 func TestSnapshotPastLaggingReplica(t *testing.T) {
 	t.Parallel()
 	const (
@@ -157,7 +154,7 @@ func TestSnapshotPastLaggingReplica(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(nc.Close)
-	for c.Isolate(0); !answersDirectly(nc, stream); c.Isolate(0) { // which takes a replica some time
+	for c.Isolate(0); !answersDirectly(nc, stream); c.Isolate(0) { // a replica needs some time before it serves direct gets
 		c.Rejoin(0)
 		c.AwaitReady(t)
 	}
@@ -175,7 +172,7 @@ func TestSnapshotPastLaggingReplica(t *testing.T) {
 	}
 }
 
-// openWith opens an installation on a server, which gets so many replicas.
+// openWith connects to one server, and opens an installation with that many partitions and replicas.
 func openWith(t *testing.T, c *servers.Cluster, server, partitions, replicas int) *bus.Bus {
 	t.Helper()
 	conn, err := bus.Connect(t.Context(), bus.Config{URL: c.Server(server).URL(), User: "usher", Password: "usher"})
@@ -194,8 +191,8 @@ func openWith(t *testing.T, c *servers.Cluster, server, partitions, replicas int
 	return b
 }
 
-// answersDirectly reports whether a server that is cut off from the others
-// answers for a stream's messages by itself. Most requests go to the others.
+// answersDirectly reports whether an isolated server serves a stream's direct gets itself. Most requests go
+// to the other replicas.
 func answersDirectly(nc *nats.Conn, stream string) bool {
 	for range 20 {
 		if _, err := nc.Request("$JS.API.DIRECT.GET."+stream, []byte(`{"seq":1}`), 50*time.Millisecond); err == nil {

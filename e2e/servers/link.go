@@ -5,9 +5,8 @@ import (
 	"testing"
 )
 
-// Link is one client's ways to all servers, each through a proxy of its own.
-// A client that is told only of URL has no other way: the servers tell clients
-// of no further addresses.
+// Link is one client's connections to all servers, each through its own proxy. A client that is given only
+// URL cannot bypass them, because the servers advertise no other addresses.
 type Link struct {
 	cluster *Cluster
 	proxies []*Proxy
@@ -27,7 +26,7 @@ func (c *Cluster) NewLink(t testing.TB) *Link {
 	return l
 }
 
-// URL is what the client is to be told.
+// URL returns the proxies' addresses, for the client.
 func (l *Link) URL() string {
 	urls := make([]string, len(l.proxies))
 	for i, p := range l.proxies {
@@ -36,17 +35,17 @@ func (l *Link) URL() string {
 	return strings.Join(urls, ",")
 }
 
-// Server is the proxy before the server of that index.
+// Server returns the proxy in front of the server with that index.
 func (l *Link) Server(i int) *Proxy { return l.proxies[i] }
 
-// Set replaces the fault of one direction, before every server.
+// Set replaces the fault of one direction, in every proxy.
 func (l *Link) Set(d Direction, f Fault) {
 	for _, p := range l.proxies {
 		p.Set(d, f)
 	}
 }
 
-// Cut cuts the client off from every server; nobody is told.
+// Cut silently cuts the client off from every server.
 func (l *Link) Cut() { l.each((*Proxy).Cut) }
 
 // Reset closes the client's connections; it may connect again at once.

@@ -67,8 +67,8 @@ func (m *Message) IsAck() bool {
 	return m.Op == "MSG" && bytes.HasPrefix(m.Payload, []byte(`{"stream":`)) && bytes.Contains(m.Payload, []byte(`"seq":`))
 }
 
-// Acks loses acknowledgements, each with that probability, for
-// [Fault].Lose downstream.
+// Acks returns a [Fault].Lose for the downstream direction that drops each acknowledgement with a
+// probability.
 func Acks(r *rand.Rand, probability float64) func(*Message) bool {
 	var mu sync.Mutex
 	return func(m *Message) bool {

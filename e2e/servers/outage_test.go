@@ -18,16 +18,14 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// TestBusRidesOut keeps a producer, a reader of its log and the writer of one
-// register going while the cluster is mistreated in turn. After each the three
-// must get on, the reader must have had every stored message once and in
-// order, and the register must have moved one step at a time.
+// TestBusRidesOut runs a producer, a reader of its log and the writer of one membership record through a
+// series of cluster faults. All three must make progress after each. The reader must get every stored message
+// once and in order, and the record must advance one step at a time.
 func TestBusRidesOut(t *testing.T) {
 	t.Parallel()
 	c := servers.New(t, servers.Config{Servers: 3, Partitions: 1})
 	link := c.NewLink(t)
-	// One server of three has JetStream and no leader: there is no
-	// installation to be had until a second one runs.
+	// One server of three has JetStream but no leader, so the installation must wait for a second one.
 	c.Server(0).Start()
 	impatient := &onceLogged{text: "retrying", seen: make(chan struct{})}
 	go func() {
@@ -65,7 +63,7 @@ func TestBusRidesOut(t *testing.T) {
 		w.getsOn(t, fault.name+", and that is over")
 		t.Logf("%s: got on after %v", fault.name, time.Since(begun).Round(time.Millisecond))
 	}
-	// Definitions are written whatever is going on.
+	// Definitions can be written during elections.
 	c.MetaStepDown(t)
 	c.StepDown(t, "KV_usher_definitions")
 	docs, err := rules.Parse("vip.yaml", []byte("audience: vip\nwhen:\n  event: X\n"))
@@ -79,7 +77,7 @@ func TestBusRidesOut(t *testing.T) {
 	w.compare(t)
 }
 
-// onceLogged is a log that tells when a text is first logged.
+// onceLogged is a log handler that signals when a text is first logged.
 type onceLogged struct {
 	slog.Handler
 	text string
@@ -95,7 +93,7 @@ func (o *onceLogged) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-// work is what goes on all the time.
+// work is the load that runs throughout the test.
 type work struct {
 	site     *site
 	cancel   context.CancelFunc
@@ -103,7 +101,7 @@ type work struct {
 	producer jetstream.JetStream
 
 	mu       sync.Mutex
-	moved    chan struct{} // closed at every step of any
+	moved    chan struct{} // closed at each step of any of the three
 	acked    uint64        // messages acknowledged
 	read     []uint64      // sequences delivered
 	register partition.Register
@@ -134,7 +132,7 @@ func (w *work) stop() {
 	w.ended.Wait()
 }
 
-// note applies a change and tells whoever waits for one.
+// note applies a change and wakes the waiters.
 func (w *work) note(change func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -168,8 +166,8 @@ func (w *work) produce(ctx context.Context) {
 	}
 }
 
-// move takes the register one step after the other, as a session does: in
-// doubt it reads where it stands.
+// move advances the membership record step by step, as a partition does. After an unknown outcome it reads
+// the record.
 func (w *work) move(ctx context.Context) {
 	key := partition.RegisterKey{Audience: "vip", Key: "k"}
 	for ctx.Err() == nil {
@@ -198,7 +196,7 @@ func (w *work) move(ctx context.Context) {
 	}
 }
 
-// getsOn waits until each of the three has got further than it is now.
+// getsOn waits until each of the three has made progress.
 func (w *work) getsOn(t *testing.T, what string) {
 	t.Helper()
 	w.mu.Lock()
@@ -235,7 +233,7 @@ func (w *work) awaitDisconnect(t *testing.T) {
 	}
 }
 
-// compare wants every stored message to have been read once, in order.
+// compare checks that every stored message was read once, in order.
 func (w *work) compare(t *testing.T) {
 	t.Helper()
 	state := w.site.stream("LOG_0").CachedInfo().State

@@ -21,15 +21,14 @@ const (
 	Downstream                  // from the server to the client
 )
 
-// Fault is what a Proxy does to the bytes of one direction. The zero value is
-// nothing.
+// Fault describes how a Proxy disturbs one direction. The zero value forwards normally.
 type Fault struct {
-	// Stalled lets nothing through. Nothing is lost: it comes when the fault
-	// is lifted, as over a network that was down.
+	// Stalled holds all bytes back. None are lost: they arrive when the fault is lifted, as after a network
+	// outage.
 	Stalled bool
 	// Delay is added to the time that each byte takes.
 	Delay time.Duration
-	// BytesPerSecond bounds the rate; 0 does not.
+	// BytesPerSecond limits the rate; 0 is unlimited.
 	BytesPerSecond int
 	// Lose drops the messages for which it returns true, and those alone. It
 	// is called in order, on one goroutine per connection, and has no effect
@@ -37,9 +36,8 @@ type Fault struct {
 	Lose func(*Message) bool
 }
 
-// Proxy stands before one server and makes faults. The zero value is of no
-// use; tests get theirs from a [Cluster]. Every method may be called at any
-// time, from any goroutine.
+// Proxy injects network faults in front of one server. Tests get one from a [Cluster]; the zero value is
+// unusable. It is safe for concurrent use.
 type Proxy struct {
 	listener net.Listener
 	target   string
@@ -82,19 +80,19 @@ func (p *Proxy) Set(d Direction, f Fault) {
 	p.change(func() { p.faults[d] = f })
 }
 
-// Cut lets nothing through in either direction, as if the cable were pulled:
-// nobody is told. A new connection is taken, and hears nothing either.
+// Cut silently stalls both directions, as if the cable were pulled. New connections are accepted, and stall
+// too.
 func (p *Proxy) Cut() {
 	p.change(func() { p.faults = [2]Fault{{Stalled: true}, {Stalled: true}} })
 }
 
-// Refuse closes every connection, and new ones at once, as if nobody listened.
+// Refuse closes every connection, and closes new ones at once, as if the server were down.
 func (p *Proxy) Refuse() {
 	p.change(func() { p.refuses = true })
 	p.Reset()
 }
 
-// Reset closes every connection, with what was on its way; new ones are fine.
+// Reset closes every connection, dropping the bytes in flight. New connections work.
 func (p *Proxy) Reset() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -103,7 +101,7 @@ func (p *Proxy) Reset() {
 	}
 }
 
-// Heal ends every fault, also Cut and Refuse. What was held back now comes.
+// Heal ends every fault, including Cut and Refuse. Stalled bytes are then delivered.
 func (p *Proxy) Heal() {
 	p.change(func() { p.faults, p.refuses = [2]Fault{}, false })
 }
@@ -135,23 +133,23 @@ func (p *Proxy) accept() {
 
 // connect carries one connection until either side ends it.
 func (p *Proxy) connect(client net.Conn) {
-	if !p.enter(client) {
+	if !p.track(client) {
 		return
 	}
-	defer p.leave(client)
+	defer p.untrack(client)
 	server, err := net.Dial("tcp", p.target)
-	if err != nil || !p.enter(server) {
+	if err != nil || !p.track(server) {
 		return
 	}
-	defer p.leave(server)
+	defer p.untrack(server)
 	var both sync.WaitGroup
 	both.Go(func() { p.pump(Upstream, client, server) })
 	p.pump(Downstream, server, client)
 	both.Wait()
 }
 
-// enter notes a connection, unless connections are refused.
-func (p *Proxy) enter(c net.Conn) bool {
+// track registers a connection, unless connections are refused.
+func (p *Proxy) track(c net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.refuses || p.ended {
@@ -162,7 +160,7 @@ func (p *Proxy) enter(c net.Conn) bool {
 	return true
 }
 
-func (p *Proxy) leave(c net.Conn) {
+func (p *Proxy) untrack(c net.Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.conns, c)
@@ -184,7 +182,7 @@ const (
 	inFlightMax = 256
 )
 
-// chunk is some bytes of one direction, and when they came.
+// chunk is some bytes of one direction, with their arrival time.
 type chunk struct {
 	data []byte
 	at   time.Time
@@ -224,14 +222,14 @@ func (p *Proxy) pump(d Direction, from, to net.Conn) {
 	reading.Wait()
 }
 
-// reader returns what gives the next bytes of one direction.
+// reader returns a function that reads the next bytes of one direction.
 func (p *Proxy) reader(d Direction, from net.Conn) func() ([]byte, error) {
 	if p.content == opaque {
 		return func() ([]byte, error) {
 			buffer := make([]byte, chunkMax)
 			n, err := from.Read(buffer)
 			if n > 0 {
-				err = nil // it comes again
+				err = nil // the next read returns it again
 			}
 			return buffer[:n], err
 		}
@@ -240,8 +238,7 @@ func (p *Proxy) reader(d Direction, from net.Conn) func() ([]byte, error) {
 	return func() ([]byte, error) { return p.frames(d, frames) }
 }
 
-// frames reads whole messages, as many as there are, without those that the
-// fault loses.
+// frames reads the buffered messages, whole, and omits those that the fault drops.
 func (p *Proxy) frames(d Direction, r *bufio.Reader) ([]byte, error) {
 	var data []byte
 	for {

@@ -19,8 +19,8 @@ import (
 	"github.com/usher-audiences/usher/e2e/servers"
 )
 
-// roles are the users of deploy/nats who are no node and not the servers' own,
-// with what each may have changed in the end.
+// roles returns the users of deploy/nats other than the nodes and the system, with the state that each may
+// change.
 func roles() map[string]map[string]bool {
 	return map[string]map[string]bool{
 		"producer":   logged(),
@@ -30,7 +30,7 @@ func roles() map[string]map[string]bool {
 	}
 }
 
-// logged is what a message in a log changes that a producer may send.
+// logged returns the state that a producer's messages change.
 func logged() map[string]bool {
 	may := make(map[string]bool)
 	for _, log := range []string{"LOG_0", "LOG_1"} {
@@ -41,7 +41,7 @@ func logged() map[string]bool {
 	return may
 }
 
-// evented is what an event changes.
+// evented returns the state that an event changes.
 func evented() map[string]bool {
 	return map[string]bool{"LOG_0": true, "LOG_0 events": true, "LOG_1": true, "LOG_1 events": true}
 }
@@ -54,9 +54,9 @@ func operated() map[string]bool {
 	return may
 }
 
-// TestRolesCannotReachBeyond has every role publish on every subject that
-// stores, changes or deletes something, and name each as the place for the
-// answer to whatever it may ask, and for what a consumer delivers.
+// TestRolesCannotReachBeyond has every role publish on every subject that stores, changes or deletes data.
+// Each role also names those subjects as the reply subject of every request, and as a consumer's delivery
+// subject.
 func TestRolesCannotReachBeyond(t *testing.T) {
 	t.Parallel()
 	for name, begin := range map[string]func(*testing.T) *scene{
@@ -86,8 +86,7 @@ func TestRolesCannotReachBeyond(t *testing.T) {
 	}
 }
 
-// TestRolesDoNotOverhear has every role listen to all it may while the others
-// ask and are answered.
+// TestRolesDoNotOverhear has every role subscribe as widely as it can while the others send requests.
 func TestRolesDoNotOverhear(t *testing.T) {
 	t.Parallel()
 	s := newScene(t, servers.Config{Partitions: 2})
@@ -194,15 +193,14 @@ func (s *scene) consumers(t *testing.T, user string) jetstream.Stream {
 	return stream
 }
 
-// scene is an installation with something in every stream, a durable consumer
-// of somebody else's, and a node that answers whatever it is asked, wherever
-// the answer is to go.
+// scene is an installation with data in every stream, another user's durable consumer, and a node that
+// responds to every request, on any reply subject.
 type scene struct {
 	connect func(t testing.TB, user string, options ...nats.Option) *nats.Conn
 	js      jetstream.JetStream // as a node
 
 	mu    sync.Mutex
-	asked map[string]bool // subjects on which the node was asked
+	asked map[string]bool // subjects on which the node received a request
 }
 
 func newScene(t *testing.T, config servers.Config) *scene {
@@ -214,8 +212,7 @@ func newScene(t *testing.T, config servers.Config) *scene {
 	return s
 }
 
-// newEmbeddedScene has the server that a node has inside, as it is when other
-// machines can reach it.
+// newEmbeddedScene uses a node's embedded server, configured as for access from other machines.
 func newEmbeddedScene(t *testing.T) *scene {
 	t.Helper()
 	server, err := embedded.Start(embedded.Config{
@@ -275,7 +272,7 @@ func (s *scene) answer(m *nats.Msg) {
 	s.mu.Lock()
 	s.asked["asked "+m.Subject] = true
 	s.mu.Unlock()
-	_ = m.Respond([]byte(`{"key": "ada@example.org"}`)) // there may be nobody to answer
+	_ = m.Respond([]byte(`{"key": "ada@example.org"}`)) // there may be no reply subject
 }
 
 // victims are subjects that a stream stores, or on which the server or a node
@@ -294,7 +291,7 @@ func victims() []string {
 	}
 }
 
-// questions are requests that somebody answers, if they are permitted.
+// questions returns requests that get a response if they are permitted.
 func questions() map[string]string {
 	return map[string]string{
 		"events.x": `{"userId": "x"}`, "traits.x": `{"userId": "x"}`, "usher.log.0.events": `{}`,
@@ -319,7 +316,7 @@ func questions() map[string]string {
 	}
 }
 
-// attack does what a role can. The server refuses most of it, beside.
+// attack tries everything that a role could abuse. The server refuses most of it, asynchronously.
 func (s *scene) attack(t *testing.T, role string) {
 	t.Helper()
 	nc := s.connect(t, role, nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
@@ -344,10 +341,10 @@ func (s *scene) attack(t *testing.T, role string) {
 			}
 		}
 	}
-	s.ask(t, role) // what is asked last is answered last
+	s.ask(t, role) // its responses follow those to the earlier messages
 }
 
-// ask asks all that a role may and waits for the answers.
+// ask sends every request as a role, and waits for the responses.
 func (s *scene) ask(t *testing.T, role string) {
 	t.Helper()
 	nc := s.connect(t, role, nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
@@ -363,12 +360,12 @@ func (s *scene) ask(t *testing.T, role string) {
 	}
 }
 
-// refusedAfter is how long an answer is waited for: the server tells beside that
-// a question was not permitted.
+// refusedAfter is the timeout of a request. The server reports a permission error asynchronously, not as a
+// response.
 const refusedAfter = 200 * time.Millisecond
 
-// state is what the streams hold and how they are set, which durable consumer
-// there is, and what nodes were asked that changes something.
+// state returns the streams' contents and settings, the durable consumer, and the destructive requests that
+// the node received.
 func (s *scene) state(t *testing.T) map[string]string {
 	t.Helper()
 	state := make(map[string]string)
@@ -415,8 +412,8 @@ func words(t *testing.T, v any) string {
 	return string(text)
 }
 
-// BenchmarkProduce compares what the server acknowledges to a producer, from
-// another account, with what it acknowledges in the nodes' own.
+// BenchmarkProduce compares the rate of acknowledged publishes from a producer's account with that from the
+// nodes' own.
 func BenchmarkProduce(b *testing.B) {
 	const pendingMax = 4000
 	c := servers.Start(b, servers.Config{Partitions: 1})

@@ -18,17 +18,16 @@ import (
 	"github.com/usher-audiences/usher/e2e/program"
 )
 
-// Server is one nats-server process, or the place of one that was stopped.
-// Its methods fail the test that the cluster was started for.
+// Server is one nats-server, running or stopped. Its methods fail the test that the cluster was started for.
 type Server struct {
 	Name  string // n1, n2, n3
-	Store string // the folder of its JetStream
+	Store string // its JetStream directory
 
 	t       testing.TB
 	cluster *Cluster
 	index   int
 	address string // for clients
-	monitor string // of HTTP
+	monitor string // for HTTP monitoring
 	route   string // for the other servers
 	args    []string
 	env     []string
@@ -39,10 +38,10 @@ type Server struct {
 	ended chan struct{} // closed when cmd has ended
 }
 
-// URL is where clients connect to this server alone, past every proxy.
+// URL returns this server's client URL, bypassing every proxy.
 func (s *Server) URL() string { return s.cluster.scheme() + s.address }
 
-// Address is that as host:port.
+// Address returns its client address as host:port.
 func (s *Server) Address() string { return s.address }
 
 // Running reports whether there is a process, stopped by SIGSTOP or not.
@@ -62,8 +61,8 @@ func (s *Server) Pid() int {
 	return s.cmd.Process.Pid
 }
 
-// Start starts the process, on the same address and files as before. It does
-// not wait until it is of use: see [Cluster.AwaitReady].
+// Start starts the process, on the same addresses and files as before. It does not wait until the server is
+// ready: see [Cluster.AwaitReady].
 func (s *Server) Start() {
 	s.t.Helper()
 	if err := s.start(); err != nil {
@@ -71,14 +70,14 @@ func (s *Server) Start() {
 	}
 }
 
-// Stop asks the server to shut down in order (SIGTERM) and waits.
+// Stop shuts the server down gracefully (SIGTERM) and waits.
 func (s *Server) Stop() { s.end(syscall.SIGTERM) }
 
 // Kill ends the process at once (SIGKILL) and waits until it is gone.
 func (s *Server) Kill() { s.end(syscall.SIGKILL) }
 
-// Freeze stops the process (SIGSTOP): when it returns, its connections stay
-// open and nothing answers.
+// Freeze suspends the process (SIGSTOP). Once it returns, the server's connections stay open but get no
+// response.
 func (s *Server) Freeze() {
 	s.t.Helper()
 	s.signal(syscall.SIGSTOP)
@@ -92,10 +91,10 @@ func (s *Server) Freeze() {
 	}
 }
 
-// Thaw lets a frozen process go on (SIGCONT).
+// Thaw resumes a frozen process (SIGCONT).
 func (s *Server) Thaw() { s.signal(syscall.SIGCONT) }
 
-// Log is everything the server has logged, over all its lives.
+// Log returns everything that the server has logged, across restarts.
 func (s *Server) Log() string {
 	text, err := os.ReadFile(s.logFile)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -155,10 +154,9 @@ func (s *Server) signal(sig syscall.Signal) {
 	}
 }
 
-// lastWords is the end of the log, without what is only information, without
-// the attempts to reach a server that is down, and without the answers to
-// those who ask whether it is healthy yet.
-func (s *Server) lastWords() string {
+// logTail returns the end of the log, without informational lines, failed connections to servers that are
+// down, and failed health checks.
+func (s *Server) logTail() string {
 	const linesMax = 10
 	dull := []string{"[INF]", "connection refused", "Healthcheck failed"}
 	var lines []string
@@ -170,7 +168,7 @@ func (s *Server) lastWords() string {
 	return strings.Join(lines[max(0, len(lines)-linesMax):], "")
 }
 
-// newServer prepares one place. The routes are filled in later.
+// newServer prepares one server. The routes are filled in later.
 func (c *Cluster) newServer(t testing.TB, index int, folder, work string) *Server {
 	t.Helper()
 	name := fmt.Sprintf("n%d", index+1)
@@ -191,9 +189,8 @@ func (c *Cluster) newServer(t testing.TB, index int, folder, work string) *Serve
 	return s
 }
 
-// clean is the environment without what begins with USHER_, which belongs to
-// whoever runs the tests.
-func clean() []string {
+// cleanEnv returns the environment without the developer's own USHER_ variables.
+func cleanEnv() []string {
 	var env []string
 	for _, variable := range os.Environ() {
 		if !bytes.HasPrefix([]byte(variable), []byte("USHER_")) {

@@ -14,8 +14,8 @@ import (
 	"github.com/usher-audiences/usher/e2e/servers"
 )
 
-// waitMax bounds waits for what must come. It is long because it only passes
-// when something is broken: an election takes 4 to 10 s, and may have no winner.
+// waitMax is the timeout of every wait. It is long, because an election takes 4 to 10 s and may have no
+// winner.
 const waitMax = 2 * time.Minute
 
 func limited(t *testing.T) context.Context {
@@ -48,8 +48,7 @@ func store(t *testing.T, js jetstream.JetStream, text string) {
 	})
 }
 
-// persist tries until it is done: a request is lost without an answer when
-// its leader gives way.
+// persist retries until do succeeds, because a request gets no response when its leader steps down.
 func persist(what string, do func(context.Context) error) error {
 	const attempt = 2 * time.Second
 	for end := time.Now().Add(waitMax); ; {
@@ -100,8 +99,7 @@ func leads(t *testing.T, c *servers.Cluster, stream string) int {
 	}
 }
 
-// TestClusterFaults stops servers of a cluster in every way, and wants what
-// was acknowledged to be there afterwards.
+// TestClusterFaults stops a cluster's servers in every way, and checks that no acknowledged message is lost.
 func TestClusterFaults(t *testing.T) {
 	t.Parallel()
 	c := servers.Start(t, servers.Config{Servers: 3, ProxyRoutes: true})
@@ -156,7 +154,7 @@ func TestClusterFaults(t *testing.T) {
 	}
 }
 
-// TestTLS: without the certificate that the authority signed nobody gets in.
+// TestTLS checks that a client needs a certificate signed by the cluster's authority.
 func TestTLS(t *testing.T) {
 	t.Parallel()
 	c := servers.Start(t, servers.Config{Servers: 3, TLS: true, Partitions: 2})
@@ -175,7 +173,7 @@ func TestTLS(t *testing.T) {
 	nc.Close()
 }
 
-// TestLink: one server, one client behind a link, every fault.
+// TestLink applies every fault to one client's link to one server.
 func TestLink(t *testing.T) {
 	t.Parallel()
 	c := servers.Start(t, servers.Config{})

@@ -150,7 +150,7 @@ func unshard(t *testing.T, js jetstream.JetStream, layout subject.SnapshotLayout
 	}
 }
 
-// TestShardsArePrivate tries each role, which may do to a shard what it could do to the bucket.
+// TestShardsArePrivate checks that each role has no more access to a shard than to the unsharded bucket.
 func TestShardsArePrivate(t *testing.T) {
 	t.Parallel()
 	c := servers.Start(t, servers.Config{Partitions: 1})
@@ -162,7 +162,7 @@ func TestShardsArePrivate(t *testing.T) {
 				"subscribe": func() error { _, err := nc.SubscribeSync(subj); return err },
 			}
 			denied := []string{subj, "$JS.API.STREAM.PURGE." + stream}
-			if role != "operator" { // who makes backups
+			if role != "operator" { // operators read the streams for backups
 				denied = append(denied, "$JS.API.STREAM.MSG.GET."+stream, "$JS.API.DIRECT.GET."+stream+"."+subj, "$JS.API.CONSUMER.CREATE."+stream+".mine")
 			}
 			for _, to := range denied {

@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// TestStartElsewhere has another process listen where a server was to, on each
-// of its addresses.
+// TestStartElsewhere occupies each of a server's addresses before it starts.
 func TestStartElsewhere(t *testing.T) {
 	for name, address := range map[string]func(*Cluster) string{
 		"clients":    func(c *Cluster) string { return c.servers[1].address },

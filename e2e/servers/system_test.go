@@ -11,9 +11,8 @@ import (
 	"github.com/usher-audiences/usher/e2e/servers"
 )
 
-// TestSystemAccountTells what deploy/nats imports from the system account:
-// which connection ended, whichever server it was on, and what each server
-// says of itself.
+// TestSystemAccountTells checks the imports of deploy/nats from the system account: disconnect events from
+// any server, and each server's statistics.
 func TestSystemAccountTells(t *testing.T) {
 	t.Parallel()
 	c := servers.Start(t, servers.Config{Servers: 3})

@@ -1,8 +1,6 @@
-// Package stored reads everything that an installation has stored and has the
-// independent auditor say whether it is what must be: each transition that
-// follows from the recorded logs once, and no other.
+// Package stored reads an installation's streams and checks them with the independent auditor: each
+// transition that follows from the logs must be stored once, and no other.
 //
-// It reads the streams by consumers of its own and shares no code with the
-// nodes; only the forms of what is stored come from packages rules and
-// bus/subject.
+// It reads with its own consumers and shares no code with the nodes, except the stored formats of packages
+// rules/membership and bus/subject.
 package stored

@@ -16,11 +16,11 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Installation says what is to be judged.
+// Installation describes the installation to audit.
 type Installation struct {
 	Partitions int
-	Idle       audience.Millis                 // after which sessions end
-	Revisions  map[uint64][]audience.Versioned // every rule set that ever was in force
+	Idle       audience.Millis                 // the session timeout
+	Revisions  map[uint64][]audience.Versioned // every rule set that was ever active
 
 	Upgrades map[int][]audit.Upgrade // by partition
 
@@ -31,25 +31,24 @@ type Installation struct {
 // shownMax bounds the differences that a report spells out.
 const shownMax = 20
 
-// Report is the judgement of an installation.
+// Report is the result of an audit.
 type Report struct {
 	Messages    int // of the logs
 	Transitions int
 	ByTime      int // transitions that no message caused
-	Merged      int // transitions of people who signed in
+	Merged      int // transitions that an identity merge caused
 	Uncertain   int // transitions that the auditor is not certain of (audit.Verdict.Certain)
 	Differences map[audit.DifferenceKind]int
-	Shown       []string // the first differences, for a person
+	Shown       []string // the first differences, as text
 
-	// Delays holds, per transition, the time from the storage of what caused
-	// it, or from its deadline, to its own storage, in ascending order.
+	// Delays holds each transition's latency, in ascending order: from the storage of its cause, or from its
+	// deadline, to its own storage.
 	Delays  []time.Duration
 	Slowest string // the transition of the longest delay
 	longest time.Duration
 }
 
-// Judge reads the installation behind a connection. Nothing may write to it
-// meanwhile.
+// Judge audits the installation behind a connection. Nothing may write to it meanwhile.
 func Judge(ctx context.Context, nc *nats.Conn, in Installation) (*Report, error) {
 	js, err := jetstream.New(nc)
 	if err != nil {
@@ -83,13 +82,13 @@ func Judge(ctx context.Context, nc *nats.Conn, in Installation) (*Report, error)
 	}
 	r := &Report{Differences: map[audit.DifferenceKind]int{}}
 	for p := range verdicts {
-		r.judge(p, &verdicts[p], logs[p], transitions[p], rejected[p])
+		r.addPartition(p, &verdicts[p], logs[p], transitions[p], rejected[p])
 	}
 	slices.Sort(r.Delays)
 	return r, nil
 }
 
-// audit judges all logs together: they write to each other.
+// audit audits all logs together, because they send transfers to each other.
 func (in *Installation) audit(logs [][]audit.Message) ([]audit.Verdict, error) {
 	var cfgs []audit.Config
 	var messages []iter.Seq[audit.Message]
@@ -100,7 +99,7 @@ func (in *Installation) audit(logs [][]audit.Message) ([]audit.Verdict, error) {
 	return audit.Installation(cfgs, messages)
 }
 
-func (r *Report) judge(p int, verdict *audit.Verdict, log []audit.Message, transitions []transition, rejected []audit.Rejected) {
+func (r *Report) addPartition(p int, verdict *audit.Verdict, log []audit.Message, transitions []transition, rejected []audit.Rejected) {
 	published := make([]membership.Published, len(transitions))
 	for i := range transitions {
 		published[i] = transitions[i].Published
@@ -124,7 +123,7 @@ func (r *Report) judge(p int, verdict *audit.Verdict, log []audit.Message, trans
 			r.Merged++
 		}
 	}
-	r.time(log, transitions)
+	r.addDelays(log, transitions)
 }
 
 func byTime(published []membership.Published) int {
@@ -138,8 +137,8 @@ func byTime(published []membership.Published) int {
 	return n
 }
 
-// time notes how long each transition took.
-func (r *Report) time(log []audit.Message, transitions []transition) {
+// addDelays records each transition's latency.
+func (r *Report) addDelays(log []audit.Message, transitions []transition) {
 	stored := make(map[uint64]int64, len(log))
 	for i := range log {
 		stored[log[i].Seq] = log[i].Time
@@ -170,7 +169,7 @@ func (r *Report) Quantile(share float64) time.Duration {
 	return r.Delays[min(int(share*float64(len(r.Delays))), len(r.Delays)-1)]
 }
 
-// String is the judgement in one line.
+// String summarizes the report in one line.
 func (r *Report) String() string {
 	return fmt.Sprintf("lost %d doubled %d wrong %d longest %d ms",
 		r.Differences[audit.Lost], r.Differences[audit.Doubled],

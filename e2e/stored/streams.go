@@ -68,7 +68,7 @@ func (s *streams) log(p int) ([]audit.Message, error) {
 	return log, err
 }
 
-// transitions returns what is stored, by partition, in the order it is stored.
+// transitions returns the stored transitions by partition, in stream order.
 func (s *streams) transitions(partitions int) ([][]transition, error) {
 	stored := make([][]transition, partitions)
 	err := s.each(subject.StreamTransitions, func(m jetstream.Msg, meta *jetstream.MsgMetadata) error {
@@ -87,7 +87,7 @@ func (s *streams) transitions(partitions int) ([][]transition, error) {
 	return stored, err
 }
 
-// rejected returns what was set aside, by partition.
+// rejected returns the rejected messages by partition.
 func (s *streams) rejected() (map[int][]audit.Rejected, error) {
 	rejected := map[int][]audit.Rejected{}
 	err := s.each(subject.StreamRejected, func(m jetstream.Msg, _ *jetstream.MsgMetadata) error {

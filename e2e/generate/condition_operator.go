@@ -6,35 +6,33 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// sort is a sort of values: how an operand is drawn, and of what the
-// operators take a part.
-type sort struct {
+// valueKind says how to draw the operands for one kind of value.
+type valueKind struct {
 	operand  func() any
-	parts    []any // of a text
+	parts    []any // substrings, for contains and its relatives
 	patterns []any
 }
 
-// texts are the plans, which differ from each other in case alone, too, and
-// one that lies between the capitals and the small letters.
-func (d *drawer) texts() sort {
-	return sort{
+// texts draws operands from [plans].
+func (d *generator) texts() valueKind {
+	return valueKind{
 		operand:  func() any { return pick(d.Source, plans()...) },
 		parts:    []any{"r", "R", "Él", "p", "e", "O"},
 		patterns: []any{"^p.o$", "r(o|i)", "[ae]"},
 	}
 }
 
-func (d *drawer) numbers(from ...any) sort {
-	return sort{operand: func() any { return pick(d.Source, from...) }}
+func (d *generator) numbers(from ...any) valueKind {
+	return valueKind{operand: func() any { return pick(d.Source, from...) }}
 }
 
-func (d *drawer) durations() sort {
-	return sort{operand: func() any { return d.duration() }}
+func (d *generator) durations() valueKind {
+	return valueKind{operand: func() any { return d.duration() }}
 }
 
-// counts are what whole numbers are compared with.
-func (d *drawer) counts(below int) sort {
-	return sort{operand: func() any { return float64(d.IntN(below)) }}
+// counts draws whole numbers below a limit.
+func (d *generator) counts(below int) valueKind {
+	return valueKind{operand: func() any { return float64(d.IntN(below)) }}
 }
 
 func numericOps() []audience.Op {
@@ -46,7 +44,7 @@ func textOps() []audience.Op {
 }
 
 // operator draws the operand of an operator.
-func (d *drawer) operator(op audience.Op, s sort) audience.Operator {
+func (d *generator) operator(op audience.Op, s valueKind) audience.Operator {
 	o := audience.Operator{Op: op}
 	switch op {
 	case audience.OpExists:
@@ -80,7 +78,7 @@ func (d *drawer) operator(op audience.Op, s sort) audience.Operator {
 	return o
 }
 
-// bound leaves no number in quotes, which the parser reads as the number there.
+// bound replaces a quoted number, which the parser would read as a number in a bound.
 func bound(operand any) any {
 	if operand == "10" {
 		return "free"
@@ -88,8 +86,8 @@ func bound(operand any) any {
 	return operand
 }
 
-// operators draws one operator of several, now and then two.
-func (d *drawer) operators(s sort, ops ...audience.Op) []audience.Operator {
+// operators draws one of the operators, and sometimes a second.
+func (d *generator) operators(s valueKind, ops ...audience.Op) []audience.Operator {
 	out := []audience.Operator{d.operator(pick(d.Source, ops...), s)}
 	if another := pick(d.Source, ops...); d.chance(15) && another != out[0].Op {
 		out = append(out, d.operator(another, s))
@@ -97,14 +95,14 @@ func (d *drawer) operators(s sort, ops ...audience.Op) []audience.Operator {
 	return out
 }
 
-// comparison draws a comparison of a path with values of a sort.
-func (d *drawer) comparison(path string, s sort, ops ...audience.Op) audience.Comparison {
+// comparison draws a comparison of a path with values of a kind.
+func (d *generator) comparison(path string, s valueKind, ops ...audience.Op) audience.Comparison {
 	c := audience.Comparison{Path: path, Operators: d.operators(s, ops...)}
 	c.IgnoreCase = slices.ContainsFunc(c.Operators, foldable) && d.chance(30)
 	return c
 }
 
-// foldable tells the operators to which ignoring case may make a difference.
+// foldable reports whether ignoring case can affect an operator.
 func foldable(o audience.Operator) bool {
 	switch o.Op {
 	case audience.OpExists, audience.OpBefore, audience.OpAfter, audience.OpWithinLast, audience.OpMoreThanAgo:

@@ -16,7 +16,7 @@ func zoneNames() []string {
 }
 
 // timeZone draws a tz: the default, a fixed zone or the user's.
-func (d *drawer) timeZone() audience.TimeZone {
+func (d *generator) timeZone() audience.TimeZone {
 	z := audience.TimeZone{Trait: pick(d.Source, "", "timezone")}
 	if d.chance(75) {
 		z.Name = pick(d.Source, zoneNames()...)
@@ -24,13 +24,13 @@ func (d *drawer) timeZone() audience.TimeZone {
 	return z
 }
 
-func (d *drawer) period() audience.Period {
+func (d *generator) period() audience.Period {
 	return pick(d.Source, audience.PeriodDay, audience.PeriodDay, audience.PeriodWeek, audience.PeriodMonth)
 }
 
 // calendarComparison draws within_next on a path to dates, or a test in a zone of "born",
 // or its anniversaries, beside it. Only trait and context conditions may take the zone from a trait.
-func (d *drawer) calendarComparison(path string, userZone bool) audience.Comparison {
+func (d *generator) calendarComparison(path string, userZone bool) audience.Comparison {
 	if d.chance(40) {
 		return compare(path, audience.OpWithinNext, d.duration())
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// plans are texts of which some differ in case alone, one lies between the
-// capitals and the small letters, and some are numbers or look like them.
+// plans returns texts of which some differ only in case, one sorts between upper and lower case, and some
+// look like numbers.
 func plans() []any {
 	return []any{"free", "pro", "Pro", "trial", "ÉLAN", "élan", "_", "10", "010", "true"}
 }
@@ -19,7 +19,7 @@ func compare(path string, op audience.Op, operand any) audience.Comparison {
 }
 
 // whereComparison draws a condition on an event's value.
-func (d *drawer) whereComparison() audience.Comparison {
+func (d *generator) whereComparison() audience.Comparison {
 	if d.language == Whole && d.chance(5) {
 		return d.versionComparison()
 	}
@@ -46,12 +46,12 @@ func (d *drawer) whereComparison() audience.Comparison {
 	return compare(pick(d.Source, "plan", "price", "gone", "traits.plan", "context.page.path"), audience.OpExists, d.chance(50))
 }
 
-func (d *drawer) contextWhere() audience.Comparison {
+func (d *generator) contextWhere() audience.Comparison {
 	return compare(pick(d.Source, "context.campaign.source", "context.device.type"), pick(d.Source, audience.OpEq, audience.OpNeq), pick(d.Source, "mail", "phone"))
 }
 
 // contextComparison draws a condition on the latest event's context.
-func (d *drawer) contextComparison() audience.Comparison {
+func (d *generator) contextComparison() audience.Comparison {
 	if d.chance(8) {
 		return d.versionComparison()
 	}
@@ -61,7 +61,7 @@ func (d *drawer) contextComparison() audience.Comparison {
 	if d.chance(10) {
 		return d.calendarComparison("seen", true)
 	}
-	words := sort{
+	words := valueKind{
 		operand: func() any { return pick[any](d.Source, "mail", "ad", "phone", "Phone", "/home") },
 		parts:   []any{"m", "ho", "E", "/"}, patterns: []any{"^m", "(?i)^PH", "o.e$"},
 	}
@@ -76,8 +76,8 @@ func (d *drawer) contextComparison() audience.Comparison {
 	return d.comparison(pick(d.Source, "campaign.source", "device.type", "page.path", "sessionId"), words, textOps()...)
 }
 
-// expression draws a CEL expression over what events carry.
-func (d *drawer) expression() string {
+// expression draws a CEL expression over an event's fields.
+func (d *generator) expression() string {
 	return pick(d.Source,
 		"properties.price >= 10", "properties.price == 10 || properties.plan == 'pro'", "properties.price * 2.0 < 100.0", "properties.price + 1 > 0",
 		"!has(properties.price)", "properties.plan != 'pro'", "properties.plan == null", "properties.plan.startsWith('p')",
@@ -87,7 +87,7 @@ func (d *drawer) expression() string {
 }
 
 // traitComparison draws a condition on a trait.
-func (d *drawer) traitComparison() audience.Comparison {
+func (d *generator) traitComparison() audience.Comparison {
 	if d.language == Whole && d.chance(8) {
 		return d.versionComparison()
 	}
@@ -112,7 +112,7 @@ func (d *drawer) traitComparison() audience.Comparison {
 	return compare(pick(d.Source, "plan", "age", "address", "address.city"), audience.OpExists, d.chance(50))
 }
 
-func (d *drawer) textComparison(path string) audience.Comparison {
+func (d *generator) textComparison(path string) audience.Comparison {
 	if d.chance(30) {
 		return d.comparison(path, d.texts(), audience.OpEq)
 	}
@@ -123,7 +123,7 @@ func (d *drawer) textComparison(path string) audience.Comparison {
 	return c
 }
 
-func (d *drawer) numberComparison(path string) audience.Comparison {
+func (d *generator) numberComparison(path string) audience.Comparison {
 	c := d.comparison(path, d.numbers(0.0, 9.5, 10.0, 100.0, -3.0), append(numericOps(), audience.OpExists)...)
 	c.IgnoreCase = false
 	if members, isList := c.Operators[0].Operand.([]any); isList && c.Operators[0].Op != audience.OpBetween && d.chance(20) {
@@ -132,24 +132,24 @@ func (d *drawer) numberComparison(path string) audience.Comparison {
 	return c
 }
 
-func (d *drawer) listComparison(path string) audience.Comparison {
+func (d *generator) listComparison(path string) audience.Comparison {
 	tags := d.numbers("new", "NEW", "sale", 1.0)
 	return d.comparison(path, tags, audience.OpIncludes, audience.OpIncludesAny, audience.OpIncludesAll, audience.OpIn, audience.OpNotIn, audience.OpNeq)
 }
 
 // dateComparison draws a condition on a date near the traffic's beginning.
-func (d *drawer) dateComparison(path string) audience.Comparison {
+func (d *generator) dateComparison(path string) audience.Comparison {
 	if d.chance(60) {
-		return d.comparison(path, sort{}, audience.OpWithinLast, audience.OpMoreThanAgo)
+		return d.comparison(path, valueKind{}, audience.OpWithinLast, audience.OpMoreThanAgo)
 	}
-	return d.comparison(path, sort{}, audience.OpBefore, audience.OpAfter)
+	return d.comparison(path, valueKind{}, audience.OpBefore, audience.OpAfter)
 }
 
 // date draws an RFC 3339 instant near the traffic's beginning.
-func (d *drawer) date() string { return formatDate(d.Source, d.start) }
+func (d *generator) date() string { return formatDate(d.Source, d.start) }
 
-// anyDate draws a date as somebody's system may have it: text, a day, Unix
-// seconds or milliseconds; or something that is none.
+// anyDate draws a date in one of the formats that producers send: text, a day, Unix seconds or milliseconds.
+// Some results are not dates.
 func anyDate(s *Source, near int64) any {
 	at := near + int64(s.IntN(int(4*hour))) - int64(hour)
 	return pick[any](s, formatDate(s, near), formatDate(s, near), formatDate(s, near), time.UnixMilli(at).UTC().Format(time.DateOnly),
@@ -168,4 +168,25 @@ func formatDate(s *Source, near int64) string {
 		return time.UnixMilli(near - near%int64(second)).UTC().Format(time.RFC3339)
 	}
 	return t.Format("2006-01-02T15:04:05.000Z07:00")
+}
+
+// versions returns versions that sort differently as text. Some are equal.
+func versions() []any {
+	return []any{"1.9.3", "1.10.0", "v1.10", "1.10.0+7", "1.10.0-rc.2", "1.10.0-rc.10", "1.10.0-rc", "1.10.0-1", "1.9", "2", "02.0", "10.0.1", "1.10.0.0", "1.10.0.9", "1.10.0.10"}
+}
+
+// versionComparison draws a comparison of "build" as a version.
+func (d *generator) versionComparison() audience.Comparison {
+	c := audience.Comparison{Path: "build", Operators: d.operators(d.numbers(versions()...), append(numericOps(), audience.OpExists)...)}
+	for i := range c.Operators {
+		c.Operators[i].Version = true
+	}
+	return c
+}
+
+// addVersion adds "build" to some properties, contexts, traits and rows.
+func (t *Traffic) addVersion(to map[string]any) {
+	if t.chance(40) {
+		to["build"] = pick(t.Source, append(versions(), 2, 1.9, "1.2.3.4.5", "1.10.", "1.10.0-", "latest", true, []any{"1.9", "x", "10"}, []any{}, nil)...)
+	}
 }

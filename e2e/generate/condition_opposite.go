@@ -2,8 +2,7 @@ package generate
 
 import "github.com/usher-audiences/usher/rules/audience"
 
-// Opposites draws two conditions that only differ in an operator and its
-// opposite.
+// Opposites is two conditions that differ only in an operator and its negation.
 type Opposites struct{ Is, IsNot audience.Condition }
 
 // OfTraits draws opposites over a trait.
@@ -47,7 +46,7 @@ func (a *Audiences) eventPath() string {
 
 // opposites draws a comparison of a path and its opposite.
 func (a *Audiences) opposites(path string) (is, isNot audience.Comparison) {
-	values := sort{operand: func() any {
+	values := valueKind{operand: func() any {
 		return pick(a.Source, append(plans(), 10.0, 9.5, "9.5", 100.0, "sale", "new", 1.0, true, "phone", "s1")...)
 	}, parts: a.texts().parts}
 	is = a.comparison(path, values, audience.OpEq, audience.OpIn, audience.OpContains)

@@ -59,8 +59,8 @@ func (s *Source) LongSequence() *audience.Sequence {
 	return c
 }
 
-// Unrelated draws the messages of a session that is no step of any sequence: a screen call
-// by most of the keys. None has a userId, which could forward the history of a renamed id.
+// Unrelated draws the messages of a session that is no step of any sequence: a screen call by most of the
+// keys. None has a userId, which could forward the history of a renamed id.
 func (t *Traffic) Unrelated() (messages []Message) {
 	keys := t.users
 	if t.SignIns {

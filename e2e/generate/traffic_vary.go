@@ -29,7 +29,7 @@ func (s *Source) Vary(payload []byte) []byte {
 	for _, id := range []string{"userId", "anonymousId", "previousId"} {
 		if s.chance(6) {
 			doc[id] = pick(s, "undefined", "NULL", " ", "[object Object]")
-			delete(doc, "timestamp") // as in Traffic.Next: the call may now be a sign-in
+			delete(doc, "timestamp") // as in Traffic.Next: the call may now be a merge
 		}
 	}
 	if traits, ok := doc["traits"].(map[string]any); ok {

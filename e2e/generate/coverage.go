@@ -52,7 +52,7 @@ func conditionKinds(c audience.Condition, add func(format string, args ...any)) 
 			add("formula")
 		}
 		matchKinds(&c.Match, add)
-		operatorKinds(aggregateSort(c.Kind), c.Operators, add)
+		operatorKinds(aggregateClass(c.Kind), c.Operators, add)
 		windowKinds(c.Within, c.Since, add)
 	case *audience.Sequence:
 		sequenceKinds(c, add)
@@ -76,12 +76,12 @@ func conditionKinds(c audience.Condition, add func(format string, args ...any)) 
 		add("bucket")
 	}
 	perKinds(c, add)
-	for _, member := range below(c) {
+	for _, member := range children(c) {
 		conditionKinds(member, add)
 	}
 }
 
-func aggregateSort(kind audience.AggregateKind) string {
+func aggregateClass(kind audience.AggregateKind) string {
 	switch kind {
 	case audience.Distinct:
 		return "distinct"

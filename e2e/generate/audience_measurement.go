@@ -9,7 +9,7 @@ import (
 
 // Measurements gives most audiences of each revision a holdout or a goal, and edits some.
 type Measurements struct {
-	drawer
+	generator
 	settings map[membership.AudienceKey]measured
 }
 
@@ -20,7 +20,7 @@ type measured struct {
 
 // Measurements returns a set that is still empty. Start is as for [Source.Audiences].
 func (s *Source) Measurements(start int64) *Measurements {
-	return &Measurements{drawer{Source: s, language: Whole, start: start}, make(map[membership.AudienceKey]measured)}
+	return &Measurements{generator{Source: s, language: Whole, start: start}, make(map[membership.AudienceKey]measured)}
 }
 
 // Extend returns a revision with holdouts and goals.

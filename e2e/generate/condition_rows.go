@@ -4,7 +4,7 @@ import "github.com/usher-audiences/usher/rules/audience"
 
 // rowsComparison draws a comparison of "items": a path through its rows, or some. With
 // userZone, anniversaries may take their zone from a trait.
-func (d *drawer) rowsComparison(userZone bool) audience.Comparison {
+func (d *generator) rowsComparison(userZone bool) audience.Comparison {
 	if d.chance(40) {
 		c := d.rowField(userZone, true, 1)
 		c.Path = "items." + c.Path
@@ -15,7 +15,7 @@ func (d *drawer) rowsComparison(userZone bool) audience.Comparison {
 
 // some draws a test of the rows at a path, nested up to a depth. Only a timed one has
 // relative dates.
-func (d *drawer) some(path string, userZone, timed bool, depth int) audience.Comparison {
+func (d *generator) some(path string, userZone, timed bool, depth int) audience.Comparison {
 	rows := &audience.Rows{}
 	for range pick(d.Source, 0, 1, 1, 1, 2, 2, 3) {
 		rows.Where = append(rows.Where, d.rowField(userZone, timed, depth))
@@ -28,7 +28,7 @@ func (d *drawer) some(path string, userZone, timed bool, depth int) audience.Com
 }
 
 // rowsValue draws a value that is the matching rows of a trait, a context or an event.
-func (d *drawer) rowsValue() *audience.Value {
+func (d *generator) rowsValue() *audience.Value {
 	kind := d.IntN(4)
 	c := d.some("items", true, kind > 0, 1)
 	c.Operators[0].Operand.(*audience.Rows).Count = nil
@@ -41,7 +41,7 @@ func (d *drawer) rowsValue() *audience.Value {
 	return &audience.Value{Of: &audience.Trait{Comparison: c}}
 }
 
-func (d *drawer) rowField(userZone, timed bool, depth int) audience.Comparison {
+func (d *generator) rowField(userZone, timed bool, depth int) audience.Comparison {
 	switch n := d.IntN(10); {
 	case n < 2 && timed:
 		return d.dateComparison("due")

@@ -4,7 +4,7 @@ import "github.com/usher-audiences/usher/rules/audience"
 
 // per draws how a count or an aggregate is grouped; most are not. Among the paths are some
 // to lists, objects, numbers and booleans.
-func (d *drawer) per() *audience.Per {
+func (d *generator) per() *audience.Per {
 	if d.language != Whole || !d.chance(25) {
 		return nil
 	}
@@ -17,10 +17,10 @@ func (d *drawer) per() *audience.Per {
 	return per
 }
 
-func (d *drawer) groupsNeeded() int { return pick(d.Source, 1, 1, 1, 2, 2, 3) }
+func (d *generator) groupsNeeded() int { return pick(d.Source, 1, 1, 1, 2, 2, 3) }
 
 // groupAggregate adds per to some of the aggregates that accept it.
-func (d *drawer) groupAggregate(c *audience.Aggregate) {
+func (d *generator) groupAggregate(c *audience.Aggregate) {
 	if c.Kind != audience.First && c.Kind != audience.Last {
 		c.Per = d.per()
 	}
@@ -31,7 +31,7 @@ func (d *drawer) groupAggregate(c *audience.Aggregate) {
 }
 
 // editPer draws another number of groups for some conditions with per.
-func (d *drawer) editPer(per *audience.Per) *audience.Per {
+func (d *generator) editPer(per *audience.Per) *audience.Per {
 	if per == nil || d.chance(60) {
 		return per
 	}

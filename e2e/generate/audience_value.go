@@ -56,7 +56,7 @@ func (v *Values) editAttributes() {
 			changed.When = v.value(i, false)
 		case 1, 2:
 			if value.Of != nil {
-				value.Of = d.bare(d.edit(value.Of))
+				value.Of = d.withoutComparison(d.edit(value.Of))
 			}
 			if value.Keep > 0 {
 				value.Keep = 1 + d.IntN(4)
@@ -171,7 +171,7 @@ func (v *Values) condition() audience.Condition {
 	c := reference(d.IntN(len(v.attributes)))
 	compared := audience.Comparison{Operators: pick(d.Source, d.countOperators, d.numeric)()}
 	if d.chance(35) {
-		compared = pick(d.Source, d.edge, d.traitComparison)()
+		compared = pick(d.Source, d.firstOrLast, d.traitComparison)()
 	}
 	c.Operators, c.IgnoreCase = compared.Operators, compared.IgnoreCase
 	switch d.IntN(6) {
@@ -214,15 +214,15 @@ func (v *Values) value(attributes int, carried bool) *audience.Value {
 	if c, is := of.(*audience.SessionProperty); is && !carried && (c.Path == "age" || c.Path == "idle") {
 		c.Path = "duration"
 	}
-	value := &audience.Value{Of: d.bare(of)}
+	value := &audience.Value{Of: d.withoutComparison(of)}
 	if audience.PerOf(of) != nil {
 		value.Keep = d.IntN(3)
 	}
 	return value
 }
 
-// bare returns a copy of a condition without its comparison. One with per may keep it.
-func (d *drawer) bare(c audience.Condition) audience.Condition {
+// withoutComparison returns a copy of a condition without its comparison. One with per may keep it.
+func (d *generator) withoutComparison(c audience.Condition) audience.Condition {
 	per := audience.PerOf(c)
 	strip := per == nil || d.chance(50)
 	if per != nil {

@@ -3,7 +3,7 @@ package generate
 import "github.com/usher-audiences/usher/rules/audience"
 
 // sequence draws two to four steps, the last perhaps an absence.
-func (d *drawer) sequence() audience.Condition {
+func (d *generator) sequence() audience.Condition {
 	c := &audience.Sequence{Within: pick(d.Source, audience.Window{Session: true}, audience.Window{Lifetime: true},
 		audience.Window{Last: pick(d.Source, minute, 10*minute, hour)}, audience.Window{Session: true, Last: pick(d.Source, minute, 10*minute, hour)})}
 	n := 2 + d.IntN(2)
@@ -39,7 +39,7 @@ func (d *drawer) sequence() audience.Condition {
 }
 
 // reference compares a value with that of an earlier step.
-func (d *drawer) reference(named []string) audience.Comparison {
+func (d *generator) reference(named []string) audience.Comparison {
 	path := pick(d.Source, "sku", "sku", "plan", "price", "tags", "seen", "context.device.type", "traits.plan", "items.plan")
 	op := pick(d.Source, audience.OpEq, audience.OpEq, audience.OpNeq, audience.OpGt, audience.OpGte, audience.OpLt, audience.OpLte,
 		audience.OpContains, audience.OpNotContains, audience.OpStartsWith, audience.OpEndsWith)

@@ -15,9 +15,9 @@ import (
 	"github.com/usher-audiences/usher/e2e/servers"
 )
 
-// TestBackup writes a backup while people act and sign in, restores it, and lets
-// a node go on from there. The auditor then wants each transition that follows
-// from the restored logs once, and no other.
+// TestBackup writes a backup under a load with identity merges, restores it, and runs a node on the result.
+// The auditor then checks that each transition that follows from the restored logs is stored once, and no
+// other.
 func TestBackup(t *testing.T) {
 	t.Parallel()
 	plan := newKillPlan(20_000, uint64(time.Now().UnixNano()))
@@ -62,9 +62,9 @@ func TestBackup(t *testing.T) {
 	auditKill(t, plan, restored.data)
 }
 
-// TestRestoreOnServers goes from separate servers to others with the users of deploy/nats:
-// an operator backs up, the nodes' user restores, and a node goes on from there. Then the
-// same backup takes the place of what came of it, and in a cluster it says what is missing there.
+// TestRestoreOnServers moves an installation between external servers with the users of deploy/nats: an
+// operator backs up, the nodes' user restores, and a node continues from there. The same backup then replaces
+// the newer installation, and a restore on a cluster names the missing setup.
 func TestRestoreOnServers(t *testing.T) {
 	t.Parallel()
 	as := func(s *servers.Cluster, user string, args ...string) []string {

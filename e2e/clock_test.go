@@ -17,8 +17,8 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// TestClockWasAhead: the clock of the server was a day ahead when it stored one message,
-// and is right again. People enter by what they do now, and leave by time.
+// TestClockWasAhead has the server store one message while its clock is a day ahead. Afterwards, current
+// events must still cause entries, and time exits.
 func TestClockWasAhead(t *testing.T) {
 	t.Parallel()
 	n := serve(t, "--partitions", "1")
@@ -42,8 +42,7 @@ func TestClockWasAhead(t *testing.T) {
 	n.Await(t, n.Err, "alarm=log_ahead")
 }
 
-// storeTomorrow has the log of partition 0 hold a message as a server stores it whose
-// clock is a day ahead.
+// storeTomorrow stores a message in the log of partition 0 with a timestamp a day ahead.
 func storeTomorrow(t *testing.T, data string) {
 	t.Helper()
 	s, err := embedded.Start(embedded.Config{Data: data, Listen: "127.0.0.1:0", Partitions: 1})
@@ -62,7 +61,7 @@ func storeTomorrow(t *testing.T, data string) {
 		t.Fatal(err)
 	}
 	stream := filepath.Join(data, "jetstream", "$G", "streams", subject.LogStream(0), "msgs")
-	if err := os.Remove(filepath.Join(stream, "index.db")); err != nil { // made anew from the messages
+	if err := os.Remove(filepath.Join(stream, "index.db")); err != nil { // the server rebuilds it from the messages
 		t.Fatal(err)
 	}
 	block := filepath.Join(stream, "1.blk")

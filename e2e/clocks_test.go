@@ -36,7 +36,7 @@ func TestClocks(t *testing.T) {
 	t.Run("a node is an hour ahead", func(t *testing.T) { nodeOff(t, path, time.Hour) })
 }
 
-// serveBy starts a node that goes by a clock, and waits until it is ready.
+// serveBy starts a node with a settable clock, and waits until it is ready.
 func serveBy(t *testing.T, clock *program.Clock, path string, args ...string) (p *program.Program, url, http string) {
 	t.Helper()
 	cmd := exec.Command(path, append([]string{"serve", "--http", "127.0.0.1:0", "--audiences", filepath.Dir(write(t, "lately.yaml", latelyText))}, args...)...)
@@ -46,8 +46,7 @@ func serveBy(t *testing.T, clock *program.Clock, path string, args ...string) (p
 	return p, found[1], found[2]
 }
 
-// see has a user enter the audience, by something that happened at an instant, and leave by
-// time.
+// see has a user enter the audience by an event of an instant, and exit by time.
 func see(t *testing.T, c *usher.Client, key string, at time.Time) (exited usher.Transition) {
 	t.Helper()
 	w, err := c.Watch(limited(t), "lately")
@@ -62,8 +61,8 @@ func see(t *testing.T, c *usher.Client, key string, at time.Time) (exited usher.
 	return expect(t, w, usher.Exited, "lately", usher.UserKey(key))
 }
 
-// serverAhead: the clock of the machine, and so of the server in the process, is a day ahead
-// while somebody acts, and is right again. People go on entering, and leaving by time.
+// serverAhead sets the clock of a node and its embedded server a day ahead for one event, and then back.
+// Users must keep entering, and exiting by time.
 func serverAhead(t *testing.T, path string) {
 	clock := program.NewClock(t)
 	p, url, _ := serveBy(t, clock, path, "--listen", "127.0.0.1:0", "--data", t.TempDir())
@@ -76,8 +75,8 @@ func serverAhead(t *testing.T, path string) {
 	p.Await(t, p.Err, "alarm=log_ahead")
 }
 
-// nodeOff: people leave when they would if the node's clock were that of its server, and the
-// node tells of the difference.
+// nodeOff gives a node a clock that differs from its server's. Users must exit by the server's clock, and the
+// node must report the difference.
 func nodeOff(t *testing.T, path string, ahead time.Duration) {
 	s := servers.Start(t, servers.Config{Partitions: 1})
 	clock := program.NewClock(t)

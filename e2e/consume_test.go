@@ -12,8 +12,7 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// TestSubscriberConsumes does with the subscriber's permissions what a service
-// does that must miss nothing.
+// TestSubscriberConsumes runs a durable consumer with the subscriber's permissions.
 func TestSubscriberConsumes(t *testing.T) {
 	t.Parallel()
 	c := startSingleConf(t)

@@ -17,7 +17,7 @@ import (
 	"github.com/usher-audiences/usher/e2e/servers"
 )
 
-// singleConfPartitions is what deploy/nats/single.conf is written for.
+// singleConfPartitions is the partition count of deploy/nats/single.conf.
 const singleConfPartitions = 16
 
 func TestSingleConfMapsToPartitions(t *testing.T) {
@@ -70,8 +70,7 @@ func TestSingleConfStores(t *testing.T) {
 	}
 }
 
-// TestSingleConfStray publishes on the subject of no key, with no node there and
-// with one.
+// TestSingleConfStray publishes on a subject that is no valid key, first without a node and then with one.
 func TestSingleConfStray(t *testing.T) {
 	t.Parallel()
 	c := startSingleConf(t)
@@ -85,7 +84,7 @@ func TestSingleConfStray(t *testing.T) {
 	}
 	producer := c.Connect(t, "producer")
 	const wrong, body = "events.ann@example.com", `{"event":"X","userId":"ann@example.com"}`
-	if err := producer.Publish(wrong, []byte(body)); err != nil { // nobody is there, and nobody waits for an answer
+	if err := producer.Publish(wrong, []byte(body)); err != nil { // no node runs, and the producer expects no response
 		t.Fatal(err)
 	}
 	flush(t, producer)
@@ -115,8 +114,7 @@ func TestSingleConfStray(t *testing.T) {
 	}
 }
 
-// TestSingleConfSubscriber does with the SDK what the subscriber's permissions
-// are there for.
+// TestSingleConfSubscriber uses the SDK with the subscriber's permissions.
 func TestSingleConfSubscriber(t *testing.T) {
 	t.Parallel()
 	c := startSingleConf(t)
@@ -213,11 +211,10 @@ func TestSingleConfRefuses(t *testing.T) {
 	}
 }
 
-// waitMax bounds waits for what must come. It only passes when something is
-// broken.
+// waitMax is the timeout of every wait. It expires only when something is broken.
 const waitMax = time.Minute
 
-// startSingleConf runs the very files, on other ports.
+// startSingleConf runs the unchanged files, on free ports.
 func startSingleConf(t *testing.T) *servers.Cluster {
 	t.Helper()
 	return servers.Start(t, servers.Config{})

@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// TestEmbeddedTLS: the program's own server with TLS, which asks clients for
-// certificates if it is given an authority.
+// TestEmbeddedTLS runs the embedded server with TLS. Given an authority, it requires client certificates.
 func TestEmbeddedTLS(t *testing.T) {
 	dir := t.TempDir()
 	if out, err := exec.Command("bash", "../deploy/nats/certificates.sh", dir, "usher").CombinedOutput(); err != nil {

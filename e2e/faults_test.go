@@ -16,8 +16,7 @@ import (
 	"github.com/usher-audiences/usher/e2e/servers"
 )
 
-// plainServer is a NATS server that knows nothing of Usher, except what it is
-// told to map.
+// plainServer starts a NATS server without Usher's configuration, except for the given mappings.
 func plainServer(t *testing.T, mappings ...subject.Mapping) string {
 	t.Helper()
 	s, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, NoSigs: true, JetStream: true, StoreDir: t.TempDir()})
@@ -45,8 +44,8 @@ func nested(levels int) string {
 	return strings.Repeat(`{"a":`, levels) + "1" + strings.Repeat("}", levels)
 }
 
-// TestBadInput: what cannot be used ends in REJECTED with its reason, and the
-// one partition goes on to the next message.
+// TestBadInput checks that each invalid message ends in REJECTED with its reason, and that the partition
+// continues.
 func TestBadInput(t *testing.T) {
 	t.Parallel()
 	n := serve(t, "--partitions", "1")
@@ -142,8 +141,7 @@ func rejected(t *testing.T, js jetstream.JetStream, payload, reason string) {
 	}
 }
 
-// TestKilledAndStartedAgain: nothing that was acknowledged is lost, nothing
-// comes twice.
+// TestKilledAndStartedAgain checks that a kill loses no acknowledged event and duplicates no transition.
 func TestKilledAndStartedAgain(t *testing.T) {
 	t.Parallel()
 	address, data := testnet.FreeAddress(t), t.TempDir()
@@ -194,8 +192,7 @@ func TestSecondSignal(t *testing.T) {
 	}
 }
 
-// TestConflicts: a port or a directory that is in use is named, with what to
-// do.
+// TestConflicts checks that the error for a port or a directory in use names it, with a remedy.
 func TestConflicts(t *testing.T) {
 	t.Parallel()
 	n := serve(t)
@@ -210,7 +207,7 @@ func TestConflicts(t *testing.T) {
 	}
 }
 
-// TestExternalServer: a node on a server of somebody else's.
+// TestExternalServer runs a node on a server that Usher did not configure.
 func TestExternalServer(t *testing.T) {
 	t.Parallel()
 	url := plainServer(t, subject.Mappings(16)...)
@@ -233,8 +230,8 @@ func TestExternalServer(t *testing.T) {
 	}
 }
 
-// TestExternalServerWithoutMapping: producers' events would reach no log, so
-// the node does not start, and says which lines the server lacks.
+// TestExternalServerWithoutMapping checks that a node refuses to start if events would reach no log, and
+// names the missing lines.
 func TestExternalServerWithoutMapping(t *testing.T) {
 	t.Parallel()
 	code, _, said := run(t, "serve", "--nats", plainServer(t), "--http", "")

@@ -15,8 +15,8 @@ import (
 	"github.com/usher-audiences/usher/e2e/program"
 )
 
-// TestClientsLeaveFilesToTheServer: as many clients as like to come do not take the files
-// that the server needs to store events. It refuses the last ones.
+// TestClientsLeaveFilesToTheServer checks that client connections cannot use up the file descriptors that the
+// server needs to store events. It refuses the last clients.
 func TestClientsLeaveFilesToTheServer(t *testing.T) {
 	t.Parallel()
 	path, err := build()
@@ -30,7 +30,7 @@ func TestClientsLeaveFilesToTheServer(t *testing.T) {
 	ctx, c := limited(t), connect(t, url)
 	for i := 0; ; i++ {
 		idle, err := nats.Connect(url, nats.NoReconnect())
-		if err != nil { // that there are too many; or that the connection was closed while it said who it is
+		if err != nil { // too many connections, or closed during the handshake
 			if i < 100 {
 				t.Errorf("client %d of a server with %s files: %v", i, files, err)
 			}
@@ -45,8 +45,7 @@ func TestClientsLeaveFilesToTheServer(t *testing.T) {
 	}
 }
 
-// TestVisitorsLeaveFilesToTheServer: nor do those who connect to the gateway and say half of
-// what they want.
+// TestVisitorsLeaveFilesToTheServer checks the same for gateway connections with unfinished requests.
 func TestVisitorsLeaveFilesToTheServer(t *testing.T) {
 	t.Parallel()
 	path, err := build()

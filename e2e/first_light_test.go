@@ -83,7 +83,7 @@ func TestSDK(t *testing.T) {
 	}
 	defer live.Stop()
 	added := usher.Event{Event: "Product Added", UserID: "ada lopez*", MessageID: "m1", Properties: map[string]any{"price": 120}}
-	for range 2 { // the second one counts for nothing
+	for range 2 { // the second is a duplicate
 		if err := c.Publish(ctx, added); err != nil {
 			t.Fatal(err)
 		}
@@ -139,7 +139,7 @@ func lookUp(ctx context.Context, t *testing.T, c *usher.Client) {
 	}
 }
 
-// withMembers: those who are in it first, marked, then what happens.
+// withMembers checks that a watch delivers the current members first, marked, and then live transitions.
 func withMembers(ctx context.Context, t *testing.T, c *usher.Client) {
 	t.Helper()
 	w, err := c.Watch(ctx, usher.AllAudiences, usher.WithMembers())
@@ -170,7 +170,7 @@ func expect(t *testing.T, w *usher.Watcher, kind usher.TransitionType, audience 
 	return got
 }
 
-// TestSDKWithoutUsher: a server without an installation, and then none at all.
+// TestSDKWithoutUsher uses the SDK on a server without an installation, and then without a server.
 func TestSDKWithoutUsher(t *testing.T) {
 	t.Parallel()
 	url := plainServer(t)

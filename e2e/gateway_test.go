@@ -12,11 +12,11 @@ import (
 	"time"
 )
 
-// idlers is how many clients connect to a gateway and say nothing, or not enough.
+// idlers is how many clients connect to a gateway and send no complete request.
 const idlers = 10_000
 
-// TestGatewayIsKeptWaiting: clients that say nothing, that stop in the midst of
-// their headers, or whose body trickles, hold up nobody and are ended.
+// TestGatewayIsKeptWaiting checks that clients that send nothing, stop within their headers or trickle their
+// body are disconnected, and delay no other client.
 func TestGatewayIsKeptWaiting(t *testing.T) {
 	t.Parallel()
 	node := start(t, "serve", "--data", t.TempDir(), "--listen", "127.0.0.1:0", "--http", "", "--gateway", "127.0.0.1:0", "--gateway-any-key")
@@ -59,7 +59,7 @@ func TestGatewayIsKeptWaiting(t *testing.T) {
 			case <-answered:
 				return
 			case <-time.After(10 * time.Millisecond):
-				_, _ = fmt.Fprint(trickling, " ") // until it is ended
+				_, _ = fmt.Fprint(trickling, " ") // until the gateway closes it
 			}
 		}
 	})

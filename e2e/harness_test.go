@@ -15,8 +15,7 @@ import (
 	"github.com/usher-audiences/usher/e2e/program"
 )
 
-// waitMax bounds every wait for a program. It only passes when something is
-// broken.
+// waitMax is the timeout of every wait for a program. It expires only when something is broken.
 const waitMax = 60 * time.Second
 
 // build returns the path of the usher binary, built once for all tests.
@@ -33,8 +32,7 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// start runs the binary. Nothing of the environment that begins with USHER_
-// reaches it.
+// start runs the binary, without the test's USHER_ environment variables.
 func start(t *testing.T, args ...string) *program.Program {
 	t.Helper()
 	path, err := build()
@@ -75,7 +73,7 @@ func serve(t *testing.T, args ...string) *node {
 	return serveAt(t, "127.0.0.1:0", t.TempDir(), args...)
 }
 
-// serveAt starts one where it can be started again, and waits until it is
+// serveAt starts a node on a given address and directory, so that it can be restarted, and waits until it is
 // ready.
 func serveAt(t *testing.T, address, data string, args ...string) *node {
 	t.Helper()

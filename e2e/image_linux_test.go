@@ -14,14 +14,14 @@ import (
 	"github.com/usher-audiences/usher/e2e/program"
 )
 
-// image is the file system of the container's image, and what it runs.
+// image is a container image's file system and command.
 type image struct {
 	root       string
 	entrypoint []string
 	cmd        []string
 }
 
-// layOut reads deploy/Dockerfile and does what its last stage does.
+// layOut builds an image's file system by following the last stage of deploy/Dockerfile.
 func layOut(t *testing.T) *image {
 	t.Helper()
 	text, err := os.ReadFile("../deploy/Dockerfile")
@@ -72,7 +72,7 @@ func (i *image) link(t *testing.T, binary string) {
 	}
 }
 
-// copy puts one thing in its place: the program, or a folder that the build made.
+// copy runs one COPY instruction, for the program or a folder of the build stage.
 func (i *image) copy(t *testing.T, from, to, binary string) {
 	t.Helper()
 	place := filepath.Join(i.root, to)
@@ -91,7 +91,7 @@ func (i *image) copy(t *testing.T, from, to, binary string) {
 		if err == nil && os.Geteuid() == 0 {
 			err = os.Chown(place, 65532, 65532)
 		}
-	case "/etc/ssl/certs/ca-certificates.crt": // nobody asks for it here
+	case "/etc/ssl/certs/ca-certificates.crt": // the test does not need it
 	default:
 		t.Fatalf("the Dockerfile copies %s: say here what that is", from)
 	}
@@ -100,7 +100,7 @@ func (i *image) copy(t *testing.T, from, to, binary string) {
 	}
 }
 
-// run runs the image as a container would, but for its network.
+// run runs the image as a container would, but on the host's network.
 func (i *image) run(t *testing.T, args ...string) *program.Program {
 	t.Helper()
 	for folder := i.root; folder != filepath.Clean(os.TempDir()); folder = filepath.Dir(folder) {
@@ -117,13 +117,12 @@ func (i *image) run(t *testing.T, args ...string) *program.Program {
 	return program.Start(t, exec.Command(command[0], command[1:]...))
 }
 
-// TestImage runs the container's image as its first user does: as it is, in a
-// time zone, with a sync and the demo in it.
+// TestImage runs the image as a new user would: unchanged, in a time zone, with a sync and the demo.
 func TestImage(t *testing.T) {
 	t.Parallel()
 	i := layOut(t)
 	args := strings.Join(i.cmd, "\n")
-	for _, port := range []string{"0.0.0.0:4222", "0.0.0.0:8081"} { // others may have them here
+	for _, port := range []string{"0.0.0.0:4222", "0.0.0.0:8081"} { // the default ports may be in use
 		if !strings.Contains(args, port) {
 			t.Fatalf("the image's command does not listen on %s: %q", port, i.cmd)
 		}

@@ -17,7 +17,7 @@ import (
 // An import that is killed resumes from its record of progress, and no order counts twice.
 func TestImportResumesAfterKill(t *testing.T) {
 	t.Parallel()
-	const users, each = 40, 100 // beyond what a lifetime sum remembers
+	const users, each = 40, 100 // more events than a lifetime sum keeps individually
 	n := serve(t, "--partitions", "2")
 	mustRun(t, "apply", "--nats", n.url, write(t, "a.yaml", fmt.Sprintf("audience: exact\nwhen: {sum: total, of: Order, within: lifetime, eq: %d}", each)))
 	rows, now := []byte("user_id,event,timestamp,total\n"), time.Now()

@@ -10,7 +10,7 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// auditKill judges what a node left behind in a data directory.
+// auditKill audits the data directory of a stopped node.
 func auditKill(t *testing.T, plan killPlan, data string) {
 	t.Helper()
 	server, err := embedded.Start(embedded.Config{Data: data, Partitions: plan.partitions})

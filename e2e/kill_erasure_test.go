@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// erasedMark is in the events of users before their erasure, and goneMark begins the ids of
-	// those who do not come back.
+	// erasedMark is in the events of users before their erasure, and goneMark starts the ids of the users
+	// that do not come back.
 	erasedMark = "before-erasure"
 	goneMark   = "erased-user-"
 	// erasedAtOnce is how many users are erased before a kill.
@@ -83,7 +83,7 @@ func (k *killing) eraseAndKill() {
 	k.erased, k.back = k.erased+len(keys), append(k.back, back)
 }
 
-// checkBack wants the users who came back after their erasure to have their new data only.
+// checkBack checks that the users that came back after their erasure have only their new data.
 func (k *killing) checkBack() {
 	c := connect(k.t, k.url())
 	defer c.Close()
@@ -98,7 +98,7 @@ func (k *killing) checkBack() {
 	}
 }
 
-// auditErased wants no stream to hold anything of an erased user.
+// auditErased checks that no stream holds data of an erased user.
 func auditErased(t *testing.T, conn *bus.Conn, partitions int) {
 	t.Helper()
 	returned := 0

@@ -30,10 +30,9 @@ type killEvent struct {
 	payload []byte
 }
 
-// killLoad is the events of a kill test: a base of a few thousand, cloned
-// under fresh keys and ids. The clones are played in blocks, and within a
-// block all clones of one event follow each other: the events of one user lie
-// so far apart that most of them wake a session that was passivated.
+// killLoad is the events of a kill test: a base of a few thousand, cloned under fresh keys and ids. The
+// clones are played in blocks, in which all clones of one event follow each other. So one user's events are
+// far enough apart that most of them activate a passivated user.
 type killLoad struct {
 	events  iter.Seq[killEvent]
 	keys    int
@@ -208,9 +207,8 @@ func recordedShop(t *testing.T, name string) []template {
 	return base
 }
 
-// madeUpShop makes up a base of events: visitors who look at products, and
-// some who buy. A third is anonymous until they sign in, and somebody else may go on
-// at their device.
+// madeUpShop generates a base of events: visitors view products, and some buy. A third are anonymous until
+// they are identified, and another visitor may then use their device.
 func madeUpShop(plan killPlan) []template {
 	random := rand.New(rand.NewPCG(plan.seed, 2))
 	pick := func(words ...string) string { return words[random.IntN(len(words))] }
@@ -252,7 +250,7 @@ func madeUpShop(plan killPlan) []template {
 	return base
 }
 
-// killStatus is what the test reads of a node's status.
+// killStatus is the part of a node's status that the test reads.
 type killStatus struct {
 	Ready      bool
 	Partitions []struct{ End uint64 }

@@ -29,14 +29,14 @@ var (
 	killSeed   = flag.Uint64("kill.seed", 0, "seed of the kill test; 0 is another one each time")
 )
 
-// killPatience bounds every wait of the kill test: a recovery with many
-// thousand events to catch up with takes its time.
+// killPatience is the timeout of every wait in the kill test. It is long, because a recovery may have many
+// thousand events to catch up on.
 const killPatience = 20 * time.Minute
 
 // killIdle ends sessions soon enough for the test to wait for them.
 const killIdle = 6 * time.Second
 
-// killPlan says what a run of a size has to contain.
+// killPlan holds the minimum counts that a run of its size must reach.
 type killPlan struct {
 	seed                uint64
 	events              int
@@ -56,10 +56,9 @@ func newKillPlan(events int, seed uint64) killPlan {
 	return p
 }
 
-// TestKill kills a node at random moments while events are published at full
-// speed, also while it recovers, and then wants every transition that is
-// stored to be what the auditor says of the stored logs: none lost, none
-// doubled, none wrong. Some kills follow an erasure at once: no erased user returns.
+// TestKill kills a node at random moments under full load, also during recovery. The stored transitions must
+// then equal the auditor's for the stored logs: none lost, duplicated or wrong. Some kills directly follow an
+// erasure, and no erased user may return.
 func TestKill(t *testing.T) {
 	t.Parallel()
 	plan := newKillPlan(*killEvents, *killSeed)
@@ -106,7 +105,7 @@ type killing struct {
 	address      string
 	data         string
 	node         *program.Program
-	recovery     time.Duration // how long the last one took
+	recovery     time.Duration // how long the last recovery took
 	kills        int
 	inRecovery   int
 	erased       int
@@ -137,7 +136,7 @@ func killAudiences(t *testing.T) string {
 }
 
 const (
-	startedPattern = `audiences applied` // said right before the partitions start
+	startedPattern = `audiences applied` // logged right before the partitions start
 	readyPattern   = `usher is ready`
 )
 
@@ -153,10 +152,9 @@ func (k *killing) isReady() bool {
 	return found != nil
 }
 
-// killAlong kills once in each of as many stretches of the events as there
-// are to be kills, at a random event of it. The publisher does not begin a
-// stretch before the node has recovered from the kill in the one before, so
-// at every kill it publishes at full speed, and events are unprocessed.
+// killAlong divides the events into one stretch per kill, and kills at a random event of each. The publisher
+// starts a stretch only after the node has recovered from the previous kill. So every kill meets full load
+// and unprocessed events.
 func (k *killing) killAlong(publishing chan error) {
 	stretch := k.plan.events / k.plan.kills
 	for i := range k.plan.kills {
@@ -184,9 +182,8 @@ func (k *killing) killAlong(publishing chan error) {
 	k.load.allow(math.MaxInt64)
 }
 
-// killInRecovery kills the node that was just started, at a random moment of
-// its recovery, until that has been done often enough; at most once or twice
-// after each ordinary kill.
+// killInRecovery kills a node that was just started, at a random moment of its recovery, until the plan's
+// count is reached. It tries at most twice after each ordinary kill.
 func (k *killing) killInRecovery() {
 	for range 2 {
 		due := (k.kills*k.plan.inRecovery + k.plan.kills - 1) / k.plan.kills
@@ -217,15 +214,15 @@ func (k *killing) kill() {
 	k.node.Kill(k.t)
 }
 
-// look notes how many sessions were passivated before a kill.
+// look records how many users were passivated before a kill.
 func (k *killing) look() {
 	if s, err := k.load.status(k.url()); err == nil {
 		k.passivated = s.Total.Passivations
 	}
 }
 
-// awaitQuiet waits until everything is read and no deadline is left: the logs
-// have not grown for longer than any deadline can be away.
+// awaitQuiet waits until the logs are read and no deadline is left: they have not grown for longer than the
+// longest deadline.
 func (k *killing) awaitQuiet() {
 	k.t.Helper()
 	ctx, cancel := context.WithTimeout(k.t.Context(), killPatience)

@@ -31,9 +31,8 @@ func codeBlocks(t *testing.T, page, language string) []string {
 	return blocks
 }
 
-// TestReadme does what the README says, as a new user would: the commands of
-// the terminal blocks, in their order, and then the Go program. What a
-// command is shown to print, it must print.
+// TestReadme follows the README as a new user would: it runs the commands of the terminal blocks in order,
+// and then the Go program. Each command must print the output shown.
 func TestReadme(t *testing.T) {
 	dir, address := t.TempDir(), testnet.FreeAddress(t)
 	definition := codeBlocks(t, "README.md", "yaml")[0]
@@ -90,8 +89,8 @@ func shellWords(command string) []string {
 	return words
 }
 
-// changing finds in a quoted line what is another one each time: dates, times,
-// durations and message ids.
+// changing matches the parts of a quoted line that differ between runs: dates, times, durations and message
+// ids.
 var changing = regexp.MustCompile(`\d{4}-\d\d-\d\dT?|\d\d:\d\d:\d\d(\\\.\d{3}Z?)?|\d+m\d+s|[0-9A-Z]{26}`)
 
 // run runs the step with the test's port and directory in place of the

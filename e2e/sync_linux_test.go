@@ -16,10 +16,8 @@ import (
 	"github.com/usher-audiences/usher"
 )
 
-// TestSyncAlways counts how often the real program tells the disk to keep what
-// it wrote: with --sync always at least once before each acknowledgement. It
-// looks at the program's system calls, because nothing short of a power loss
-// would tell from outside.
+// TestSyncAlways counts the real program's fsync calls: with --sync always, at least one before each
+// acknowledgement. It traces system calls, because only a power loss would otherwise show the difference.
 func TestSyncAlways(t *testing.T) {
 	t.Parallel()
 	const events = 20
@@ -51,7 +49,7 @@ func TestSyncAlways(t *testing.T) {
 	}
 }
 
-// traced is a program whose system calls are looked at.
+// traced is a program whose system calls are traced.
 type traced struct {
 	said  *os.File
 	syncs atomic.Int64 // of fsync and fdatasync, begun
@@ -96,7 +94,7 @@ func traceSyncs(t *testing.T, binary string, args ...string) *traced {
 	return tr
 }
 
-// url waits for where the program says its server is.
+// url waits until the program prints its server's URL.
 func (tr *traced) url(t *testing.T) string {
 	t.Helper()
 	ready := regexp.MustCompile(`(?s)NATS +(\S+)\n.*Ctrl-C`)

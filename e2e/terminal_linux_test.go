@@ -12,9 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestTerminalIsLeftAlone runs a command in a terminal that answers nothing, as
-// those of containers and of continuous integration do: the command writes its
-// line and asks the terminal for nothing that it would have to wait for.
+// TestTerminalIsLeftAlone runs a command in a terminal that never responds, like those of containers and CI.
+// The command must write its line without waiting for a query to the terminal.
 func TestTerminalIsLeftAlone(t *testing.T) {
 	t.Parallel()
 	binary, err := build()
@@ -27,7 +26,7 @@ func TestTerminalIsLeftAlone(t *testing.T) {
 	cmd := exec.CommandContext(ctx, binary, "version")
 	cmd.Env = append(os.Environ(), "TERM=xterm-256color", "CI=")
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = theirs, theirs, theirs
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true} // else it is in the background, and may not ask
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true} // a background process may not query the terminal
 	if err := cmd.Run(); err != nil {
 		t.Fatal(err)
 	}

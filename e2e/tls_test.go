@@ -43,8 +43,8 @@ func TestClusterWithTLS(t *testing.T) {
 		t.Errorf("doctor says:\n%s", out)
 	}
 
-	// Without the authority the server is not believed, and without a
-	// certificate the server lets nobody in.
+	// Without the authority a client distrusts the server, and without a certificate the server refuses the
+	// client.
 	for _, args := range [][]string{
 		{"status", "--nats", c.URL(), "--user", "operator", "--password", "operator"},
 		{"status", "--nats", c.URL(), "--user", "operator", "--password", "operator", "--tls-ca", files.CA},

@@ -43,7 +43,7 @@ func throughput(b *testing.B, defs []*audience.Definition) {
 	}
 }
 
-// processorTime is what this process has used of all processors.
+// processorTime returns this process's CPU time.
 func processorTime(b *testing.B) time.Duration {
 	b.Helper()
 	var u syscall.Rusage
@@ -59,14 +59,13 @@ func publishAll(b *testing.B, nc *nats.Conn, events []workload.Event) {
 	check(b, workload.Publish(b.Context(), p, events))
 }
 
-// done reports whether count events have been read and all that they caused
-// is acknowledged.
+// done reports whether count events have been read and all their transitions are acknowledged.
 func (n *site) done(count int) bool {
 	t := n.Status().Total
 	return t.Messages >= uint64(count) && t.Held == 0 && t.Unacknowledged == 0
 }
 
-// received is what a core subscriber of audiences.> has seen.
+// received collects the transitions of a core subscriber on audiences.>.
 type received struct {
 	mu     sync.Mutex
 	counts map[string]int
@@ -104,7 +103,7 @@ func (r *received) audiences() int {
 	return len(r.counts)
 }
 
-// report tells the quantiles of durations in milliseconds.
+// report reports the p50 and p99 of durations, in milliseconds.
 func report(b *testing.B, took []time.Duration, what string) {
 	b.Helper()
 	if len(took) == 0 {
@@ -116,9 +115,8 @@ func report(b *testing.B, took []time.Duration, what string) {
 	}
 }
 
-// BenchmarkWindowExit lets b.N users enter for two seconds, with nothing else
-// going on, and takes how long after the exact deadline each exit reaches a
-// core subscriber.
+// BenchmarkWindowExit has b.N users enter for two seconds on an otherwise idle node, and measures the delay
+// from each exact deadline until a core subscriber receives the exit.
 func BenchmarkWindowExit(b *testing.B) {
 	defs, err := rules.Parse("window.yaml", []byte("audience: lately\nwhen: {event: Product Viewed, within: 2s}\n"))
 	check(b, err)

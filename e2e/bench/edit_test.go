@@ -21,12 +21,12 @@ var (
 	editRate  = flag.Int("edit.rate", 200, "events a second during BenchmarkEdit")
 )
 
-// lamp turns with every event of it, so that each has a transition to wait for.
+// lamp is an audience that each of its events toggles, so that each has a transition to wait for.
 const lamp = "---\naudience: lamp\nwhen: {last: state, of: Lamp, within: lifetime, eq: on}\n"
 
-// BenchmarkEdit has b.N events recorded and changes what half of the benchmark set
-// looks for, while each of some users turns a lamp now and then. It takes how long the
-// edit took, and how long the lamps' transitions, before and during it.
+// BenchmarkEdit records b.N events and then edits the matches of half of the benchmark's audiences, while
+// some users toggle a lamp. It measures the edit's duration, and the latency of the lamps' transitions before
+// and during it.
 func BenchmarkEdit(b *testing.B) {
 	parse := func(text string) []byte { return []byte(text + lamp) }
 	defs, err := rules.Parse("audiences.yaml", parse(workload.Audiences))
@@ -37,14 +37,14 @@ func BenchmarkEdit(b *testing.B) {
 	load := workload.NewLoad(3, *editUsers)
 	for sent := 0; sent < b.N; {
 		more := min(b.N-sent, 100_000)
-		part := float64(more) / float64(b.N) // people come for a visit or two, and not all at any time
+		part := float64(more) / float64(b.N) // each user is active for a session or two, not throughout
 		load.Visit(float64(sent)/float64(b.N)-part/2, float64(sent)/float64(b.N)+3*part/2)
 		publishAll(b, n.client, load.Draw(more))
 		sent += more
-		n.await(b, func() bool { return n.done(sent) }) // the log does not get ahead of the sessions
+		n.await(b, func() bool { return n.done(sent) }) // so that no backlog builds up
 	}
 	lamps := n.turnLamps(b)
-	lamps.turn(b, 1000) // what the edit is compared with
+	lamps.turn(b, 1000) // the baseline
 	calm := lamps.took()
 	b.ResetTimer()
 	used := processorTime(b)
@@ -57,7 +57,7 @@ func BenchmarkEdit(b *testing.B) {
 	check(b, err)
 	b.ReportMetric(b.Elapsed().Seconds(), "s-edit")
 	b.ReportMetric((processorTime(b) - used).Seconds(), "cpu-s-edit")
-	lamps.turn(b, 600) // users who are not active hear of it meanwhile
+	lamps.turn(b, 600) // inactive users get the edit meanwhile
 	lamps.stop()
 	b.StopTimer()
 	report(b, calm, "calm")
@@ -66,11 +66,11 @@ func BenchmarkEdit(b *testing.B) {
 	b.ReportMetric(float64(during[len(during)-1].Microseconds())/1000, "longest-ms")
 }
 
-// lamps are those that users turn, at a steady rate.
+// lamps toggles users' lamps at a steady rate.
 type lamps struct {
 	site  *site
 	seen  *received
-	times []time.Duration // of the transitions since they were taken last
+	times []time.Duration // latencies since the last call of took
 	over  atomic.Bool
 	ended chan struct{}
 }

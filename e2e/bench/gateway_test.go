@@ -14,10 +14,10 @@ import (
 	"github.com/usher-audiences/usher/internal/ops/workload"
 )
 
-// senders is how many requests are under way at a time.
+// senders is how many requests are in flight at a time.
 const senders = 16
 
-// fetch asks and wants 200.
+// fetch sends a request and expects status 200.
 func fetch(b *testing.B, client *http.Client, method, url string, body []byte) {
 	r, err := http.NewRequestWithContext(b.Context(), method, url, bytes.NewReader(body))
 	if err != nil {
@@ -35,11 +35,10 @@ func fetch(b *testing.B, client *http.Client, method, url string, body []byte) {
 	}
 }
 
-// lookupRate is how many questions a second BenchmarkLookup asks.
+// lookupRate is BenchmarkLookup's requests per second.
 const lookupRate = 1000
 
-// BenchmarkLookup asks b.N times over HTTP whether somebody is in an audience, at a
-// steady rate, of 20,000 people and 100 audiences.
+// BenchmarkLookup checks b.N memberships over HTTP at a steady rate, among 20,000 users and 100 audiences.
 func BenchmarkLookup(b *testing.B) {
 	n := start(b, benchmarkSet(b), 0, 0)
 	known := min(5*users, 10*b.N) // so that a single iteration is quick

@@ -38,7 +38,7 @@ func largeValues() []largeValue {
 	identify := func(traits string) string { return `"type":"identify","traits":{` + traits + `}` }
 	value := func(v string) string { return "- {attribute: x, public: true, value: " + v + "}\n" }
 	var objects, texts []string
-	for i := range 4 { // together they are just within what one value remembers
+	for i := range 4 { // together they are just within one value's size limit
 		objects = append(objects, view("{"+fill(11_000, `"k#":1`, 1000*i)+"}"))
 		texts = append(texts, view(`"`+strings.Repeat(fmt.Sprint(i), 15_000)+`"`))
 	}

@@ -24,8 +24,7 @@ type site struct {
 	client *nats.Conn
 }
 
-// start runs a node with the given audiences in force, until the benchmark
-// ends.
+// start runs a node with the given audiences until the benchmark ends.
 func start(b *testing.B, defs []*audience.Definition, idle audience.Millis, sessionsMax int) *site {
 	b.Helper()
 	return startNode(b, node.Config{Installation: bus.Installation{Partitions: partitions, Idle: idle}, Audiences: defs, SessionsMax: sessionsMax})
@@ -51,7 +50,7 @@ func startNode(b *testing.B, cfg node.Config) *site {
 	return s
 }
 
-// await polls until something is so.
+// await polls until a condition holds.
 func (n *site) await(b *testing.B, so func() bool) {
 	b.Helper()
 	deadline := time.After(5 * time.Minute)

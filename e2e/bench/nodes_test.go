@@ -23,12 +23,10 @@ import (
 // partitions among.
 const nodesMax = 3
 
-// BenchmarkNodes publishes b.N events as fast as the logs take them, to a real
-// server with one, two and three nodes, each a process of its own, and waits
-// until every event is done. All share the machine's processors: what further
-// nodes can show is how little they cost, and that the processor time of each
-// falls with its share. Several nodes are run as they come, each with as many
-// threads as there are processors, and with each held to its share of them.
+// BenchmarkNodes publishes b.N events at full speed to a real server with one, two and three node processes,
+// and waits until all are evaluated. They share the machine's CPUs, so more nodes can show only their
+// overhead, and that each one's CPU time falls with its share. Several nodes run both with the default
+// GOMAXPROCS and limited to their share of the CPUs.
 func BenchmarkNodes(b *testing.B) {
 	binary := buildUsher(b)
 	for nodes := 1; nodes <= nodesMax; nodes++ {
@@ -41,7 +39,7 @@ func BenchmarkNodes(b *testing.B) {
 	}
 }
 
-// benchmarkNodes measures one number of nodes, run with further variables.
+// benchmarkNodes measures one number of nodes, with extra environment variables.
 func benchmarkNodes(b *testing.B, binary string, nodes int, env ...string) {
 	cluster := servers.Start(b, servers.Config{})
 	operator := cluster.Connect(b, "operator")
@@ -51,7 +49,7 @@ func benchmarkNodes(b *testing.B, binary string, nodes int, env ...string) {
 		"--user", "operator", "--password", "operator").CombinedOutput(); err != nil {
 		b.Fatalf("apply: %v\n%s", err, out)
 	}
-	producer := cluster.Connect(b, "usher") // what the way from another account costs the server is no node's
+	producer := cluster.Connect(b, "usher") // avoids the server's cost of crossing accounts, which does not depend on the nodes
 	events := workload.NewLoad(1, users).Draw(b.N)
 	b.ResetTimer()
 	publishAll(b, producer, events)
@@ -61,8 +59,7 @@ func benchmarkNodes(b *testing.B, binary string, nodes int, env ...string) {
 	reportProcessors(b, running)
 }
 
-// reportProcessors stops the nodes and tells the processor time of the one
-// that used most and of the one that used least.
+// reportProcessors stops the nodes and reports the highest and the lowest CPU time.
 func reportProcessors(b *testing.B, running []*program.Program) {
 	b.Helper()
 	var least, most, all time.Duration
@@ -97,14 +94,14 @@ func serveAll(b *testing.B, binary, url string, nodes int, env []string) []*prog
 	return running
 }
 
-// clusterStatus is what is read of the cluster's status.
+// clusterStatus is the part of the cluster's status that the benchmarks read.
 type clusterStatus struct {
 	Members    []struct{}
 	Partitions []struct{ State, Owner string }
 	Total      struct{ Lag, Held, Unacknowledged, Messages, Transitions uint64 }
 }
 
-// shared says why the partitions are not shared among so many nodes, or nil.
+// shared returns an error unless that many nodes serve all partitions.
 func (s *clusterStatus) shared(nodes int) error {
 	owners := map[string]bool{}
 	for _, p := range s.Partitions {

@@ -19,17 +19,15 @@ import (
 )
 
 const (
-	// signInsPerSecond is how often somebody signs in.
+	// signInsPerSecond is the rate of identity merges.
 	signInsPerSecond = 500
-	// cartsAhead is how many others sign in between somebody's filling a cart and
-	// signing in.
+	// cartsAhead is how many other merges happen between a visitor's cart and their own merge.
 	cartsAhead = signInsPerSecond
 )
 
-// BenchmarkSignIn has b.N visitors fill a cart anonymously and sign in a second
-// later, 500 a second, and takes the time from each identify call to a subscriber
-// receiving the user's entry, which needs what the anonymous id did. That goes
-// through the logs of both ids' partitions, and with two nodes often through both.
+// BenchmarkSignIn has b.N anonymous visitors fill a cart and be identified a second later, at 500 a second.
+// It measures the time from each identify call until a subscriber receives the user's entry, which needs the
+// anonymous history. A merge crosses the logs of both ids' partitions and, with two nodes, often both nodes.
 func BenchmarkSignIn(b *testing.B) {
 	binary := buildUsher(b)
 	for nodes := 1; nodes <= 2; nodes++ {

@@ -26,11 +26,10 @@ import (
 //
 //	go test ./e2e/bench -run '^$' -bench Streams -benchtime 10000x
 //
-// B/stream is by how much the gateway's resident memory has grown. ms/all is from
-// the publishing of the first of as many transitions, one for each visitor, until
-// the last browser has its own: what server, gateway and browsers need, each a
-// process of its own, and not what deciding does. cpu-ms is the processor time of
-// the gateway and of the browsers meanwhile, which share the machine.
+// B/stream is the growth of the gateway's resident memory. ms/all is the time from publishing the first of
+// the transitions, one per visitor, until the last browser has its own. It covers the server, the gateway and
+// the browsers, in separate processes, but not evaluation. cpu-ms is the CPU time of the gateway and of the
+// browsers meanwhile, which share the machine.
 func BenchmarkStreams(b *testing.B) {
 	binary := buildUsher(b)
 	node := program.Start(b, exec.Command(binary, "serve", "--data", b.TempDir(), "--listen", "127.0.0.1:0", "--http", ""))
@@ -44,7 +43,7 @@ func BenchmarkStreams(b *testing.B) {
 	gateway := program.Start(b, exec.Command(binary, "gateway", "--nats", server, "--listen", "127.0.0.1:0"))
 	address := strings.TrimPrefix(gateway.Await(b, gateway.Err, `events +(\S+)`)[1], "http://")
 	open := func(n int) *browser { return openStream(b, address, key, site.Secret, visitor(n)) }
-	open(b.N) // what the first one costs is no stream's
+	open(b.N) // excludes one-time costs from the measurement
 	before := resident(b, gateway.Cmd.Process.Pid)
 
 	browsers := make([]*browser, b.N)
@@ -91,7 +90,7 @@ func BenchmarkStreams(b *testing.B) {
 
 func visitor(n int) usher.UserKey { return usher.UserKey("visitor-" + strconv.Itoa(n)) }
 
-// browser is one that listens.
+// browser is one client of the stream.
 type browser struct {
 	connection net.Conn
 	lines      *bufio.Reader
@@ -120,7 +119,7 @@ func openStream(b *testing.B, address, key, secret string, visitor usher.UserKey
 	return w
 }
 
-// await reads until a line begins so.
+// await reads until a line has a prefix.
 func (w *browser) await(b *testing.B, begins string) {
 	for {
 		line, err := w.lines.ReadString('\n')

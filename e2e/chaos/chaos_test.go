@@ -26,8 +26,7 @@ var (
 	perUser   = flag.Int("events", 3, "events that a user sends on the average")
 )
 
-// shortSelection is what runs with the other tests: the whole matrix takes
-// about an hour.
+// shortSelection is the scenarios that run with the other tests. All of them take about an hour.
 const shortSelection = "^(kill-node|freeze-node|step-down)$"
 
 // TestChaos runs each scenario on an installation of its own.
@@ -60,21 +59,21 @@ func TestChaos(t *testing.T) {
 	}
 }
 
-// plan is one scenario: what happens while the load is on.
+// plan is one scenario: the faults that are injected under load.
 type plan struct {
-	// faults is how often by default in a short and in a long run.
+	// short and long are the default numbers of faults in a short and in a long run.
 	short, long int
-	// each makes one fault and returns when what it broke is whole again.
+	// each injects one fault, and returns when the installation has recovered.
 	each func(*installation)
-	// needs is what the installation must be able to do.
+	// needs is the setup that the scenario requires.
 	needs needs
 }
 
-// needs is what a scenario asks of its installation beyond the ordinary.
+// needs is a scenario's requirements beyond the ordinary installation.
 type needs struct {
 	routes    bool // proxies between the servers
 	smallDisk bool // one server on a disk that can be filled
-	retries   bool // producers that double and reorder what they send
+	retries   bool // producers that duplicate and reorder events
 }
 
 // longRun is the number of users from which a run is a long one.
@@ -105,8 +104,8 @@ func runScenario(t *testing.T, p plan, random *rand.Rand) {
 	in.judge(consumer)
 }
 
-// makeFaults makes the faults while the load lasts, at random moments, and
-// sees that the load lasts as long as they need.
+// makeFaults injects the faults at random moments of the load, and holds the load back so that it outlasts
+// them.
 func (in *installation) makeFaults(p plan) {
 	n, total := p.times(), float64(in.producers.total)
 	for i := range n {
@@ -121,7 +120,7 @@ func (in *installation) makeFaults(p plan) {
 	}
 }
 
-// say tells a person what is going on, with the time since the start.
+// say logs progress, with the time since the start.
 func (in *installation) say(format string, args ...any) {
 	in.t.Logf("%7.2fs %s", time.Since(in.began).Seconds(), fmt.Sprintf(format, args...))
 }

@@ -22,7 +22,7 @@ type consumer struct {
 	seen map[uint64]bool // sequences of the transitions stream
 }
 
-// consume starts one. It gets everything that is stored from now on.
+// consume starts a consumer of all transitions that are stored from now on.
 func (in *installation) consume() *consumer {
 	in.t.Helper()
 	js, err := jetstream.New(in.servers.Connect(in.t, "subscriber"))
@@ -37,7 +37,7 @@ func (in *installation) consume() *consumer {
 		in.t.Fatalf("durable consumer: %v", err)
 	}
 	c.reading, err = c.durable.Consume(c.take, jetstream.ConsumeErrHandler(func(jetstream.ConsumeContext, error) {
-		// It goes on by itself: servers are killed here.
+		// The consumer recovers by itself from killed servers.
 	}))
 	if err != nil {
 		in.t.Fatalf("durable consumer: %v", err)
@@ -49,12 +49,12 @@ func (in *installation) consume() *consumer {
 func (c *consumer) take(m jetstream.Msg) {
 	meta, err := m.Metadata()
 	if err != nil {
-		return // it comes again, since nothing acknowledges it
+		return // it is redelivered without an acknowledgement
 	}
 	c.mu.Lock()
 	c.seen[meta.Sequence.Stream] = true
 	c.mu.Unlock()
-	_ = m.Ack() // unacknowledged it comes again
+	_ = m.Ack() // it is redelivered on failure
 }
 
 // finish waits until nothing is left, and returns how many different

@@ -27,9 +27,9 @@ const (
 	nodes = 3
 	// idle ends sessions soon enough for the tests to wait for them.
 	idle = 6 * time.Second
-	// waitMax bounds every wait. It only passes when something is broken.
+	// waitMax is the timeout of every wait. It expires only when something is broken.
 	waitMax = 3 * time.Minute
-	// step is how often a condition is looked at.
+	// step is the polling interval.
 	step = 50 * time.Millisecond
 )
 
@@ -43,8 +43,8 @@ type installation struct {
 	began   time.Time
 	servers *servers.Cluster
 	nodes   []*node
-	nc      *nats.Conn // of an operator, past the proxies
-	conn    *bus.Conn  // of a node's user, past the proxies
+	nc      *nats.Conn // of an operator, bypassing the proxies
+	conn    *bus.Conn  // of a node's user, bypassing the proxies
 	faults  int
 	needs   needs
 
@@ -53,7 +53,7 @@ type installation struct {
 	revisions map[uint64][]audience.Versioned
 }
 
-// node is one usher process, or the place of one that ended.
+// node is one usher process, running or ended.
 type node struct {
 	in   *installation
 	name string
@@ -122,8 +122,7 @@ func (n *node) die() {
 	n.Kill(n.in.t)
 }
 
-// freeze stops the process for a while: it does not know, and goes on where
-// it was.
+// freeze suspends the process for a while, without its noticing.
 func (n *node) freeze(d time.Duration) {
 	n.Signal(n.in.t, syscall.SIGSTOP)
 	n.in.pause(d)
@@ -163,7 +162,7 @@ func (in *installation) anyNode() *node { return in.nodes[in.random.IntN(len(in.
 // anyServer is the index of a random server.
 func (in *installation) anyServer() int { return in.random.IntN(in.servers.Len()) }
 
-// heal ends every fault that may still last, and starts what does not run.
+// heal ends every remaining fault, and starts the processes that are down.
 func (in *installation) heal() {
 	in.t.Helper()
 	for i := range in.servers.Len() {
@@ -184,7 +183,7 @@ func (in *installation) heal() {
 	in.awaitServing()
 }
 
-// status is what these tests read of the cluster's status.
+// status is the part of the cluster's status that these tests read.
 type status struct {
 	Ready      bool
 	Members    []struct{ Name string }
@@ -211,7 +210,7 @@ func (in *installation) status() (*status, error) {
 	return &s, json.Unmarshal(m.Data, &s)
 }
 
-// serving says why not every partition is served now, or nil.
+// serving returns an error unless every partition is served.
 func (in *installation) serving() error {
 	s, err := in.status()
 	if err != nil {
@@ -239,8 +238,7 @@ func (in *installation) serving() error {
 	return nil
 }
 
-// awaitServing waits until every process that runs is a member and every
-// partition is served.
+// awaitServing waits until every running node has joined and every partition is served.
 func (in *installation) awaitServing() {
 	in.t.Helper()
 	in.await("all is served", in.serving)
@@ -277,8 +275,8 @@ func (in *installation) lastWords() string {
 	return text
 }
 
-// awaitQuiet waits until everything is read and no deadline is left: the logs
-// have not grown for longer than any deadline can be away.
+// awaitQuiet waits until the logs are read and no deadline is left: they have not grown for longer than the
+// longest deadline.
 func (in *installation) awaitQuiet() {
 	in.t.Helper()
 	var end uint64
@@ -328,7 +326,7 @@ func (in *installation) apply(definitions []*audience.Definition) {
 	in.revisions[manifest.Revision] = versioned
 }
 
-// judge has the auditor look at all that is stored.
+// judge audits the stored results.
 func (in *installation) judge(c *consumer) {
 	in.t.Helper()
 	p := in.producers

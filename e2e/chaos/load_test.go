@@ -28,8 +28,8 @@ const (
 	attemptMax = 2 * time.Second
 	// againAfter is how long a producer waits before it sends again.
 	againAfter = 50 * time.Millisecond
-	// doubledShare is how many of the events are sent again although they were
-	// acknowledged, where a scenario wants that, and doubledMax how much later.
+	// doubledShare is the share of acknowledged events that a scenario with retries sends again, and
+	// doubledMax the longest delay of such a duplicate.
 	doubledShare = 0.2
 	doubledMax   = 3 * time.Second
 )
@@ -53,7 +53,7 @@ type producers struct {
 	changed chan struct{} // closed when sent or allowed changes
 }
 
-// signInEvery is of how many events one is done before the user signs in.
+// One event in signInEvery is sent anonymously, and followed by an identify call.
 const signInEvery = 5
 
 type event struct {
@@ -61,7 +61,7 @@ type event struct {
 	user   string
 }
 
-// produce starts the load. It does not go further than it is allowed.
+// produce starts the load. It sends only as many events as allow permits.
 func (in *installation) produce() {
 	in.t.Helper()
 	nc := in.servers.Connect(in.t, "producer")
@@ -85,8 +85,8 @@ func (in *installation) produce() {
 	in.producers = p
 }
 
-// pace sends events into their lanes at the speed of the moment. Users come
-// and go: an event is one of the users of a window that moves on.
+// pace sends events into their lanes at the current speed. Each event's user is drawn from a sliding window,
+// so users come and go.
 func (p *producers) pace(ctx context.Context, random *rand.Rand) {
 	defer func() {
 		for _, lane := range p.lanes {
@@ -221,7 +221,7 @@ func (p *producers) store(ctx context.Context, m *nats.Msg) bool {
 	}
 }
 
-// signIn is the call that makes the user's what was done under the anonymous id.
+// signIn returns the call that merges the event's anonymous id into its user.
 func (e event) signIn() *nats.Msg {
 	body := fmt.Sprintf(`{"type":"identify","userId":%q,"anonymousId":%q,"messageId":"in%d","timestamp":%q}`,
 		e.user, "a"+e.user, e.number, membership.FormatTime(time.Now().UnixMilli()))
@@ -254,7 +254,7 @@ func (e event) payload(random *rand.Rand, anonymous bool) []byte {
 	}
 	data, err := json.Marshal(body)
 	if err != nil {
-		panic(err) // it holds nothing that JSON cannot
+		panic(err) // JSON can encode all its values
 	}
 	return data
 }

@@ -139,8 +139,7 @@ func (in *installation) stepDowns() {
 	in.awaitServing()
 }
 
-// loseAcknowledgements drops, for a while, a share of all answers that a node
-// gets: of publishes, of reads, of writes.
+// loseAcknowledgements drops a share of all responses to a node for a while: to publishes, reads and writes.
 func (in *installation) loseAcknowledgements() {
 	n := in.anyNode()
 	d := in.between(3*time.Second, 6*time.Second)
@@ -226,8 +225,7 @@ func (in *installation) burst() {
 // diskSize is that of the disk that can be filled.
 const diskSize = "256m"
 
-// shrinkDisk puts one server on a small disk of its own: a file system in
-// memory. What the server had it gets from the others.
+// shrinkDisk moves one server to a small tmpfs. It recovers its data from the other replicas.
 func (in *installation) shrinkDisk() {
 	in.t.Helper()
 	s := in.servers.Server(0)
@@ -251,8 +249,7 @@ func (in *installation) shrinkDisk() {
 	in.servers.AwaitReady(in.t)
 }
 
-// fillDisk fills the small disk for a while. The server gives up storing, and
-// does so again only after a restart.
+// fillDisk fills the small disk for a while. The server stops storing until it is restarted.
 func (in *installation) fillDisk() {
 	s := in.servers.Server(0)
 	ballast := filepath.Join(s.Store, "ballast")

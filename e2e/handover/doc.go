@@ -1,5 +1,4 @@
-// Package handover measures how long users wait while partitions change hands:
-// by plan, when a node joins or leaves, and when a node is killed. It holds
-// also that every event gives its transition, once. The figures are printed
-// and not judged: they depend on the machine.
+// Package handover measures latency during a rebalance, when a node joins or leaves, and during a failover,
+// when one is killed. It also checks that every event causes its transition exactly once. The figures are
+// printed but not asserted, because they depend on the machine.
 package handover

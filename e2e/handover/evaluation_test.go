@@ -30,8 +30,8 @@ func buildOther(t *testing.T) string {
 	return path
 }
 
-// TestOtherEvaluation has a build that decides differently come to nodes that
-// run: it is refused, and they go on as if it had not come.
+// TestOtherEvaluation starts a build of another evaluation version beside running nodes. It is refused, and
+// they are unaffected.
 func TestOtherEvaluation(t *testing.T) {
 	other := buildOther(t)
 	refused := func(s *site, want string, args ...string) {
@@ -59,7 +59,7 @@ func TestOtherEvaluation(t *testing.T) {
 	l.settle()
 	l.check()
 
-	// Without any revision there are only the members to tell it by.
+	// Without any revision, only the running nodes show the installation's version.
 	s = newSite(t)
 	path, err := usher()
 	if err != nil {

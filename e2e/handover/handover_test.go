@@ -63,8 +63,7 @@ func (s *site) start(name string) *program.Program {
 	return p
 }
 
-// owners tells which node serves each partition, or says why not all are
-// served.
+// owners returns the node that serves each partition, and whether all are served.
 func (s *site) owners() (owners []string, served bool) {
 	m, err := s.nc.Request("usher.status", nil, 2*time.Second)
 	if err != nil || m.Header.Get("Nats-Service-Error-Code") != "" {
@@ -88,7 +87,7 @@ func (s *site) owners() (owners []string, served bool) {
 	return owners, served
 }
 
-// behind says how much of a node's work its checkpoints do not hold yet.
+// behind describes how far a node's checkpoints lag behind its work.
 func (s *site) behind(node string) string {
 	s.t.Helper()
 	m, err := s.nc.Request("usher.status", nil, waitMax)
@@ -116,7 +115,7 @@ func (s *site) behind(node string) string {
 	return fmt.Sprintf("%d messages above its checkpoints, the oldest %v old", messages, time.Duration(age)*time.Millisecond)
 }
 
-// await waits until all is served and, if it is given, a condition holds.
+// await waits until all partitions are served and holds, if not nil, is true.
 func (s *site) await(holds func(owners []string) bool) []string {
 	s.t.Helper()
 	deadline, tick := time.After(waitMax), time.NewTicker(20*time.Millisecond)
@@ -134,7 +133,7 @@ func (s *site) await(holds func(owners []string) bool) []string {
 	}
 }
 
-// moved are the partitions whose owner is another.
+// moved returns the partitions whose owner has changed.
 func moved(before, after []string) map[int]bool {
 	out := map[int]bool{}
 	for p := range before {

@@ -21,8 +21,7 @@ const lamp = `audience: lit
 when: {trait: lamp, eq: true}
 `
 
-// load sends events of users and waits for what becomes of each. A user has
-// one event under way at a time.
+// load sends users' events and waits for the transition of each. A user has one event in flight at a time.
 type load struct {
 	t     *testing.T
 	nc    *nats.Conn
@@ -38,8 +37,8 @@ type load struct {
 type user struct {
 	key       string
 	partition int
-	on        bool      // what was sent last
-	sent      time.Time // of the event under way, else zero
+	on        bool      // the value that was sent last
+	sent      time.Time // of the event in flight, else zero
 	events    int       // that gave their transition
 }
 
@@ -74,7 +73,7 @@ func newLoad(t *testing.T, connect func() *nats.Conn, users int) *load {
 	return l
 }
 
-// send sends a user's next event, unless one is under way.
+// send sends a user's next event, unless one is in flight.
 func (l *load) send(i int) {
 	u := &l.users[i]
 	l.mu.Lock()
@@ -121,7 +120,7 @@ func (l *load) seen(i int) int {
 	return l.users[i].events
 }
 
-// settle waits until nothing is under way.
+// settle waits until no event is in flight.
 func (l *load) settle() {
 	l.t.Helper()
 	deadline := time.After(waitMax)
@@ -140,7 +139,7 @@ func (l *load) settle() {
 	}
 }
 
-// warm has every user send an event, so that all sessions are active.
+// warm sends an event for every user, so that all are active.
 func (l *load) warm() {
 	l.t.Helper()
 	const batch = 2000
@@ -152,7 +151,7 @@ func (l *load) warm() {
 	}
 }
 
-// storm has all of some users send at once.
+// storm sends an event for each of some users at once.
 func (l *load) storm(users []int) {
 	for _, i := range users {
 		l.send(i)
@@ -182,7 +181,7 @@ func (l *load) flow() (stop func()) {
 	}
 }
 
-// take returns the samples so far and begins anew.
+// take returns the samples so far, and clears them.
 func (l *load) take() []sample {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -191,7 +190,7 @@ func (l *load) take() []sample {
 	return s
 }
 
-// spread is the order statistics of how long events took.
+// spread formats the samples' latency percentiles.
 func spread(samples []sample) string {
 	if len(samples) == 0 {
 		return "no events"
@@ -207,8 +206,7 @@ func spread(samples []sample) string {
 	return fmt.Sprintf("%d events: median %v, p99 %v, longest %v", len(took), at(.5), at(.99), at(1))
 }
 
-// check holds that every event gave its transition once. That none is missing
-// was waited for.
+// check fails if a transition was duplicated. settle has already shown that none is missing.
 func (l *load) check() {
 	l.t.Helper()
 	l.mu.Lock()
@@ -227,8 +225,7 @@ func (l *load) others(samples []sample, from, to time.Time, moved map[int]bool) 
 	return l.between(samples, from, to, rest)
 }
 
-// between are the samples of users of some partitions that were sent in a
-// time.
+// between returns the samples of some partitions' users that were sent in a time range.
 func (l *load) between(samples []sample, from, to time.Time, moved map[int]bool) []sample {
 	var out []sample
 	for _, s := range samples {

@@ -19,7 +19,7 @@ import (
 	"github.com/usher-audiences/usher/e2e/program"
 )
 
-// inspection is what these tests read of an answer.
+// inspection is the part of a response that these tests read.
 type inspection struct {
 	Partition   int
 	Key         string
@@ -27,7 +27,7 @@ type inspection struct {
 	Memberships []struct{ Audience string }
 }
 
-// ask asks about a key; code is that of an error.
+// ask sends a query about a key. code is set for an error response.
 func ask(nc *nats.Conn, on, key string) (in inspection, code string, err error) {
 	m, err := nc.Request(on, fmt.Appendf(nil, `{"key":%q,"audience":"lit"}`, key), 20*time.Second)
 	if err != nil {
@@ -42,9 +42,8 @@ func ask(nc *nats.Conn, on, key string) (in inspection, code string, err error) 
 	return in, "", json.Unmarshal(m.Data, &in)
 }
 
-// asking asks about users all the time and holds each answer against what was
-// known before the question: an answer may be newer, and never older. A
-// question that cannot be answered in time is refused, which is not counted.
+// asking queries users continuously, and checks that no response is older than the state known before its
+// query. A query that is refused because of a timeout does not count.
 func (l *load) asking(nc *nats.Conn) (stop func() int) {
 	end := make(chan struct{})
 	var running sync.WaitGroup
@@ -75,7 +74,7 @@ func (l *load) asking(nc *nats.Conn) (stop func() int) {
 	}
 }
 
-// TestQuestions asks about all users through any node, while partitions move.
+// TestQuestions queries all users through any node, while partitions move.
 func TestQuestions(t *testing.T) {
 	s := newSite(t)
 	s.start("a")
@@ -102,7 +101,7 @@ func TestQuestions(t *testing.T) {
 	t.Logf("%d questions while partitions moved", asked)
 }
 
-// TestQuestionsFromAnywhere looks at how answers come about between two nodes.
+// TestQuestionsFromAnywhere checks how two nodes route queries to each other.
 func TestQuestionsFromAnywhere(t *testing.T) {
 	s := newSite(t)
 	s.start("a")
@@ -146,7 +145,7 @@ func TestQuestionsFromAnywhere(t *testing.T) {
 		}
 	}
 	b.Signal(t, syscall.SIGCONT)
-	s.await(func(now []string) bool { return slices.Equal(now, owners) }) // from the same owners it is placed alike
+	s.await(func(now []string) bool { return slices.Equal(now, owners) }) // the same nodes give the same placement
 	if got := s.members()["b"]; got == ids["b"] {
 		t.Errorf("the node that was frozen came back with its old identity %s", got)
 	}
@@ -156,7 +155,7 @@ func TestQuestionsFromAnywhere(t *testing.T) {
 	}
 }
 
-// members are the nodes' identities by name.
+// members returns the nodes' ids by name.
 func (s *site) members() map[string]string {
 	s.t.Helper()
 	m, err := s.nc.Request("usher.status", nil, 10*time.Second)
@@ -174,7 +173,7 @@ func (s *site) members() map[string]string {
 	return ids
 }
 
-// run runs a command to its end and returns what it printed.
+// run runs a command to its end and returns its output.
 func (s *site) run(args ...string) string {
 	s.t.Helper()
 	p := s.command(args...)
@@ -194,7 +193,7 @@ func (s *site) command(args ...string) *program.Program {
 	return program.Start(s.t, exec.Command(path, append(args, "--nats", s.servers.URL(), "--user", "operator", "--password", "operator")...))
 }
 
-// TestEmbedded has a node join one that has the server inside.
+// TestEmbedded has a node join one with an embedded server.
 func TestEmbedded(t *testing.T) {
 	path, err := usher()
 	if err != nil {
@@ -211,8 +210,8 @@ func TestEmbedded(t *testing.T) {
 	second.Await(t, second.Err, "second, one of 2")
 	second.Kill(t)
 
-	// The first ends and comes back at once: whom its server remembers is not
-	// there, and it does not wait for them.
+	// The first node is killed and restarts at once. It does not wait for the nodes that its server still has
+	// records of.
 	first.Signal(t, syscall.SIGKILL)
 	<-first.Ended
 	again := serve("--listen", "127.0.0.1:0", "--data", folder, "--name", "first")

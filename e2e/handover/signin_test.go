@@ -13,9 +13,8 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// TestSignInElsewhere signs people in whose ids are kept by different nodes, by one, or in
-// one partition; and again when one of the nodes has just been killed. What each id did is
-// the user's in the end.
+// TestSignInElsewhere merges ids that are on different nodes, on one node, and in one partition, and again
+// right after a node was killed. Each id's history must reach its user.
 func TestSignInElsewhere(t *testing.T) {
 	s := newSite(t)
 	s.start("a")

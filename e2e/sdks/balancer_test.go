@@ -12,14 +12,14 @@ import (
 
 // gateways are the two behind every balancer.
 type gateways struct {
-	// replace asks to have both replaced; what it is sent is closed when they are.
+	// replace requests a restart of both. The channel sent on it is closed when that is done.
 	replace chan chan struct{}
 
 	mu sync.Mutex
 	at [2]*url.URL // nil while one is being restarted
 }
 
-// set says where a gateway is, "" nowhere.
+// set sets a gateway's address; "" means that it is down.
 func (g *gateways) set(i int, address string) {
 	u, err := url.Parse(address)
 	if err != nil || address == "" {
@@ -30,7 +30,7 @@ func (g *gateways) set(i int, address string) {
 	g.at[i] = u
 }
 
-// pick takes one gateway after the other, and leaves out one that is gone.
+// pick alternates between the gateways, and skips one that is down.
 func (g *gateways) pick(n int64) *url.URL {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -40,8 +40,8 @@ func (g *gateways) pick(n int64) *url.URL {
 	return g.at[1-n%2]
 }
 
-// balancer stands between an SDK and the gateways. Of the first requests with
-// events every other one goes wrong, in one way after the other.
+// balancer is a load balancer between an SDK and the gateways. Every other one of the first requests with
+// events fails, in each way in turn.
 type balancer struct {
 	*gateways
 	turn     atomic.Int64
@@ -58,8 +58,7 @@ const (
 	faults
 
 	rounds = 2 // how often each happens
-	// last is the request after which nothing goes wrong any more. It waits until the
-	// gateways are not those of the requests before.
+	// last is the request after which no more fail. It waits until both gateways have been restarted.
 	last = rounds * faults * 2
 )
 
@@ -69,7 +68,7 @@ func (b *balancer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		p.SetURL(b.pick(b.turn.Add(1)))
 		p.SetXForwarded() // the gateway tells browsers to send to where they asked
 	}}
-	if r.Method != http.MethodPost { // a browser asks first what it may send, and how
+	if r.Method != http.MethodPost { // a CORS preflight
 		// Like every balancer it asks the next one if a gateway has just gone.
 		to.ErrorHandler = func(w http.ResponseWriter, r *http.Request, _ error) { b.ServeHTTP(w, r) }
 		to.ServeHTTP(w, r)
@@ -102,7 +101,7 @@ func (b *balancer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// nobody reads an answer that gets lost.
+// nobody discards a response that is to be lost.
 type nobody struct{}
 
 // Header implements [http.ResponseWriter].

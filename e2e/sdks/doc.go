@@ -1,3 +1,3 @@
-// Package sdks has the event SDKs of others, unmodified, send to a gateway that
-// fails in every way they know. `make event-sdks` installs them and runs it.
+// Package sdks runs unmodified third-party event SDKs against a gateway that fails in every way that they
+// handle. `make event-sdks` installs them and runs it.
 package sdks

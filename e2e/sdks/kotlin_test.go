@@ -21,7 +21,7 @@ import (
 	"github.com/usher-audiences/usher/e2e/program"
 )
 
-// payloads is a log that hands what it is given to the test.
+// payloads is a log that passes its messages to the test.
 type payloads chan []byte
 
 func (p payloads) Ingest(_ context.Context, events []bus.Event) error {

@@ -19,8 +19,8 @@ import (
 	"github.com/usher-audiences/usher/ushertest"
 )
 
-// events is how many each SDK sends, in batches of 5 if it lets itself be told.
-// Rudder's in the browser keeps no more than 100 that are not sent.
+// events is how many each SDK sends, in batches of 5 if that is configurable. RudderStack's browser SDK
+// queues at most 100.
 const events = 80
 
 // sdks are the commands that have each SDK send.
@@ -48,8 +48,7 @@ type installation struct {
 	programs [2]*program.Program
 }
 
-// start starts a gateway, in the place of one that has ended. The first is nothing
-// else, the second is a node, too.
+// start starts or restarts a gateway. The first is only a gateway, and the second is also a node.
 func (i *installation) start(n int) {
 	i.t.Helper()
 	args := [2][]string{
@@ -61,8 +60,8 @@ func (i *installation) start(n int) {
 	i.gateways.set(n, p.Await(i.t, p.Err, `events +(\S+)`)[1])
 }
 
-// replace ends the one gateway as an upgrade does: its balancer knows, and what it
-// has begun it finishes. The other one, and the node that it is, it kills.
+// replace restarts both gateways: the first gracefully, as an upgrade does, after its balancer has dropped
+// it; the second, which is also a node, by a kill.
 func (i *installation) replace() {
 	i.t.Helper()
 	i.gateways.set(0, "")
@@ -76,8 +75,8 @@ func (i *installation) replace() {
 	i.start(1)
 }
 
-// TestSDKs: nothing is lost and nothing counts twice, while requests go wrong, a
-// gateway is restarted and a node is killed.
+// TestSDKs checks that no event is lost or counted twice while requests fail, a gateway restarts and a node
+// is killed.
 func TestSDKs(t *testing.T) {
 	binary, err := program.Build("../../cmd/usher")
 	if err != nil {
@@ -146,7 +145,7 @@ func (i *installation) send(t *testing.T, user string, command []string) {
 	}
 }
 
-// judge wants each event of a user to have counted once.
+// judge checks that each event of a user counted once.
 func (i *installation) judge(user string) {
 	i.t.Helper()
 	i.Await(usher.Entered, "all", usher.UserKey(user))

@@ -97,8 +97,8 @@ when: {event: End}
 	}
 }
 
-// browse runs the site in a browser and returns what its vendor received. The
-// plugin's first request fails.
+// browse runs the site in a browser and returns the events that its vendor received. The plugin's first
+// request fails.
 func browse(t *testing.T, sdk string, g http.Handler, key string) []map[string]any {
 	t.Helper()
 	const calls = 5
@@ -124,7 +124,7 @@ func browse(t *testing.T, sdk string, g http.Handler, key string) []map[string]a
 	return v.events
 }
 
-// TestPluginFlushesOnLeave: what the plugin still holds is sent when the page closes.
+// TestPluginFlushesOnLeave checks that the plugin sends its queued events when the page closes.
 func TestPluginFlushesOnLeave(t *testing.T) {
 	t.Parallel()
 	stored := make(payloads, 10)

@@ -1,4 +1,3 @@
-// Package upgrade has builds of other evaluations take an installation over: the real
-// program, and the same program built from sources that are edited to decide
-// differently.
+// Package upgrade tests changes of the evaluation version, between the real program and a build whose sources
+// are edited to evaluate differently.
 package upgrade

@@ -30,7 +30,7 @@ const (
 	partitions = 4
 	users      = 5000 // so many that none has more transitions of an audience than are kept
 	idle       = 3 * time.Second
-	// definitions have nothing to say of any instant later than this after an event.
+	// windowMax is the longest time after an event for which the definitions set a deadline.
 	windowMax   = 4 * time.Second
 	definitions = `audience: either
 when: {any: [{event: A, within: 2s}, {event: B, within: 4s}]}
@@ -80,8 +80,8 @@ func (c *cluster) serve(build func() (string, error), name string) *program.Prog
 	return c.run(build, "serve", "usher", "--name", name, "--http", "", "--partitions", fmt.Sprint(partitions), "--idle", idle.String(), "--audiences", c.folder)
 }
 
-// produce publishes until it is told to stop, whoever reads it, and returns how much.
-// Await waits for so many more.
+// produce publishes until stop is called, whether or not a node runs. stop returns the number of events, and
+// await waits for n more.
 func (c *cluster) produce() (await func(n int64), stop func() int64) {
 	c.t.Helper()
 	client, err := usher.Connect(c.servers.URL(), usher.WithUser("producer", "producer"))
@@ -149,7 +149,7 @@ func (c *cluster) awaitQuiet() {
 	}
 }
 
-// refused wants a program to end, and to say why.
+// refused checks that a program fails with a message.
 func (c *cluster) refused(p *program.Program, want string) {
 	c.t.Helper()
 	if code := p.End(c.t); code != 1 || !strings.Contains(p.Err.String(), want) {
@@ -157,9 +157,9 @@ func (c *cluster) refused(p *program.Program, want string) {
 	}
 }
 
-// TestUnderLoad has the next build take over while events are published, and kills it
-// again and again as it does. The auditor then knows each transition: those before the
-// place at which the old build ended by the old meaning, those after by the new.
+// TestUnderLoad has the next build take over under load, and kills it repeatedly during the upgrade. The
+// auditor then checks each transition: by the old evaluation up to the position where the old build ended,
+// and by the new one after it.
 func TestUnderLoad(t *testing.T) {
 	c := newCluster(t)
 	old := c.serve(present, "old")
@@ -190,7 +190,7 @@ func TestUnderLoad(t *testing.T) {
 	}
 	p := c.serve(next, "new")
 	p.Await(t, p.Err, "usher is ready")
-	await(1000) // that only the new evaluation knows
+	await(1000) // events that only the new evaluation sees
 	sent := stop()
 	c.awaitQuiet()
 	p.Signal(t, syscall.SIGTERM)
@@ -212,7 +212,7 @@ func TestUnderLoad(t *testing.T) {
 	}
 }
 
-// upgraded tells the auditor from where on the new evaluation decides.
+// upgraded tells the auditor at which positions the new evaluation starts.
 func (c *cluster) upgraded() stored.Installation {
 	c.t.Helper()
 	manifest, all, err := c.conn.Definitions().Current(c.t.Context())

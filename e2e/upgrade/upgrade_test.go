@@ -28,8 +28,8 @@ const (
 	waitMax = time.Minute
 )
 
-// present is the program as it is, and next one of a later evaluation, for which of an
-// `any` with several members two must be true: see [generate.Stricter].
+// present builds the program, and next a later evaluation version, in which an `any` with several members
+// needs two true ones: see [generate.Stricter].
 var (
 	present = sync.OnceValues(func() (string, error) { return program.Build(source) })
 	next    = sync.OnceValues(func() (string, error) {
@@ -52,7 +52,7 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// installation is a data directory with whoever serves it.
+// installation is a data directory that different builds serve.
 type installation struct {
 	t    *testing.T
 	data string
@@ -88,8 +88,8 @@ func connect(t *testing.T, url string) *usher.Client {
 
 var crowd = flag.Int("crowd", 1000, "users of TestRestart besides the two that it looks at; 1,000,000 take minutes")
 
-// publish has every tenth of some users do one of two things, and the others both. It
-// waits until so many are members.
+// publish sends one of two events for every tenth user, and both for the others. It waits until the audience
+// has that many members.
 func publish(ctx context.Context, t *testing.T, client *usher.Client, members int, users iter.Seq2[int, string]) {
 	t.Helper()
 	for n, user := range users {
@@ -197,7 +197,7 @@ func TestRestart(t *testing.T) {
 	end(t, p)
 	drained := time.Now()
 	p = i.start(next, "--listen", strings.TrimPrefix(url, "nats://"))
-	for _, event := range []string{"Viewed", "Bought"} { // as soon as somebody takes it
+	for _, event := range []string{"Viewed", "Bought"} { // as soon as the server accepts it
 		if err := client.Publish(ctx, usher.Event{UserID: "three", Event: event}); err != nil {
 			t.Fatal(err)
 		}

@@ -70,8 +70,10 @@ func BenchmarkVisitors(b *testing.B) {
 	check(b, err)
 	b.ResetTimer()
 	publishAll(b, nc, events)
+	poll := time.NewTicker(100 * time.Millisecond)
+	defer poll.Stop()
 	// The nodes' counter leaves out a transition that was stored after its publish timed out.
-	for want := uint64(3 * b.N); ; {
+	for want := uint64(3 * b.N); ; <-poll.C {
 		info, err := transitions.Info(b.Context())
 		check(b, err)
 		got := info.State.LastSeq
@@ -81,7 +83,6 @@ func BenchmarkVisitors(b *testing.B) {
 		if !node.Running() {
 			b.Fatalf("the node ended after %d of %d transitions\n%s", got, want, node.Err)
 		}
-		<-time.After(100 * time.Millisecond)
 	}
 	b.StopTimer()
 

@@ -166,9 +166,10 @@ func BenchmarkIdle(b *testing.B) {
 		s.must(syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
 		return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 	}
-	before := used()
-	for b.Loop() {
-		<-time.After(time.Second)
+	before, second := used(), time.NewTicker(time.Second)
+	defer second.Stop()
+	for b.Loop() { // an operation is one idle second
+		<-second.C
 	}
 	b.ReportMetric(100*(used()-before).Seconds()/b.Elapsed().Seconds(), "%core")
 }

@@ -116,14 +116,20 @@ func staleTriggers(s *site, random *rand.Rand) func(*call) int {
 		if exited[c.ID] || c.Type != "entered" {
 			s.Errorf("an attempt started after the exit was stored: %+v", c)
 		}
-		status := flaky(random)
+		hasExited := func() bool {
+			var last usher.Transition
+			m, err := stream.GetLastMsgForSubject(s.Context(), "transitions.cart."+c.Key)
+			return err == nil && last.UnmarshalJSON(m.Data) == nil && last.N > c.N
+		}
+		status, deadline := flaky(random), time.Now()
 		if status != http.StatusOK && random.IntN(2) == 0 { // the user pays before the retry
 			_ = s.client.Publish(s.Context(), usher.Event{Event: "Order Completed", UserID: c.Key})
-			<-time.After(5 * time.Millisecond)
+			// The wait is short, because the user's owner may just have been killed.
+			deadline = time.Now().Add(50 * time.Millisecond)
 		}
-		var last usher.Transition
-		if m, err := stream.GetLastMsgForSubject(s.Context(), "transitions.cart."+c.Key); err == nil && last.UnmarshalJSON(m.Data) == nil {
-			exited[c.ID] = last.N > c.N
+		exited[c.ID] = hasExited()
+		for !exited[c.ID] && time.Now().Before(deadline) {
+			exited[c.ID] = hasExited()
 		}
 		return status
 	}

@@ -23,10 +23,13 @@ func BenchmarkLookup(b *testing.B) {
 	took := make([]time.Duration, b.N)
 	var requests sync.WaitGroup
 	b.ResetTimer()
-	began := time.Now()
+	began, pace := time.Now(), time.NewTicker(interval)
+	defer pace.Stop()
 	for i := range b.N {
 		due := began.Add(time.Duration(i) * interval)
-		<-time.After(time.Until(due))
+		for time.Now().Before(due) {
+			<-pace.C
+		}
 		requests.Go(func() {
 			user := i/2%*members + i%2**members
 			var response strings.Builder
@@ -87,8 +90,10 @@ func BenchmarkExport(b *testing.B) {
 func (n *node) awaitIdle() {
 	const interval, busy = 500 * time.Millisecond, 0.15
 	used := statOf(n.Cmd.Process.Pid).CPUTime()
+	sample := time.NewTicker(interval)
+	defer sample.Stop()
 	for deadline := time.Now().Add(n.Patience); time.Now().Before(deadline); {
-		<-time.After(interval)
+		<-sample.C
 		before := used
 		if used = statOf(n.Cmd.Process.Pid).CPUTime(); used-before < busy*interval.Seconds() {
 			return

@@ -2,7 +2,10 @@ package servers_test
 
 import (
 	"bytes"
+	"context"
+	"encoding/json"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -33,6 +36,7 @@ func TestReadsPastLaggingReplica(t *testing.T) {
 		for range batch {
 			last = s.produce(0, partition.EventMessage, membership.JSON, payload)
 		}
+		old := s.consumers(subject.LogStream(0))
 		read := make(chan partition.RangeRead, 1)
 		s.bus.ReadRange(0, partition.ReadRange{After: cursor.Seq, Below: last + 1}, func(in partition.RangeRead) { read <- in })
 		opened := make(chan partition.LogOpened, 1)
@@ -41,7 +45,7 @@ func TestReadsPastLaggingReplica(t *testing.T) {
 				opened <- in
 			}
 		})
-		<-time.After(100 * time.Millisecond) // for both to have asked for their consumers
+		await(t, "both reads have a consumer", func() bool { return s.newConsumers(subject.LogStream(0), old)+len(read) >= 2 })
 		late.Thaw()
 
 		got := <-read
@@ -55,6 +59,37 @@ func TestReadsPastLaggingReplica(t *testing.T) {
 		end := got.Messages[batch-1]
 		cursor = partition.Cursor{Seq: end.Seq, Time: end.Time}
 	}
+}
+
+// await polls until a condition holds.
+func await(t *testing.T, what string, holds func() bool) {
+	t.Helper()
+	tick := time.NewTicker(5 * time.Millisecond)
+	defer tick.Stop()
+	for end := time.Now().Add(waitMax); !holds(); <-tick.C {
+		if time.Now().After(end) {
+			t.Fatalf("timed out waiting until %s", what)
+		}
+	}
+}
+
+// consumers lists the consumers that the meta leader has assigned, including those on a frozen server.
+func (s *site) consumers(stream string) []string {
+	s.t.Helper()
+	var response struct{ Consumers []string }
+	s.persist("list the consumers of "+stream, func(ctx context.Context) error {
+		m, err := s.conn.NATS().RequestWithContext(ctx, "$JS.API.CONSUMER.NAMES."+stream, nil)
+		if err != nil {
+			return err
+		}
+		return json.Unmarshal(m.Data, &response)
+	})
+	return response.Consumers
+}
+
+// newConsumers counts a stream's consumers that are not in old.
+func (s *site) newConsumers(stream string, old []string) int {
+	return len(slices.DeleteFunc(s.consumers(stream), func(name string) bool { return slices.Contains(old, name) }))
 }
 
 // follower returns a server other than the first that leads neither the stream nor the cluster.
@@ -91,6 +126,7 @@ func TestMembersPastLaggingReplica(t *testing.T) {
 		for n := range batch {
 			s.enter("vip", fmt.Sprintf("%d-%d", round, n))
 		}
+		old := s.consumers(subject.StreamTransitions)
 		members := make(chan int, 1)
 		go func() {
 			all, err := client.Members(t.Context(), "vip")
@@ -99,7 +135,7 @@ func TestMembersPastLaggingReplica(t *testing.T) {
 			}
 			members <- len(all)
 		}()
-		<-time.After(100 * time.Millisecond) // for it to have asked for its consumer
+		await(t, "the read has a consumer", func() bool { return s.newConsumers(subject.StreamTransitions, old)+len(members) > 0 })
 		late.Thaw()
 		if got, want := <-members, (round+1)*batch; got != want {
 			t.Errorf("round %d: %d members, want %d", round, got, want)
@@ -159,11 +195,13 @@ func TestSnapshotPastLaggingReplica(t *testing.T) {
 		c.AwaitReady(t)
 	}
 	save("second", revision)
-	got := make(chan partition.SnapshotRead, reads)
+	got, sent := make(chan partition.SnapshotRead, reads), before.NATS().Stats().OutMsgs
 	for range reads {
 		before.ReadSnapshot(0, partition.ReadSnapshot{Key: "u"}, func(in partition.SnapshotRead) { got <- in })
 	}
-	<-time.After(100 * time.Millisecond) // for the server that is behind to answer, if it does
+	await(t, "the reads are sent", func() bool { return before.NATS().Stats().OutMsgs >= sent+reads })
+	// The isolated server serves direct gets in order, so it has then served any among the reads.
+	await(t, "a later direct get is served", func() bool { return answersDirectly(before.NATS(), stream) })
 	c.Rejoin(0)
 	for range reads {
 		if got := <-got; string(got.Data) != "second" {

@@ -17,7 +17,7 @@ import (
 func buildOther(t *testing.T) string {
 	t.Helper()
 	path, err := program.BuildEdited("../../cmd/usher", program.Edit{
-		File: "../../rules/ruleset.go", Old: "const EvaluationVersion = ", New: "const EvaluationVersion = 1000 + ",
+		File: "../../rules/compile_ruleset.go", Old: "const EvaluationVersion = ", New: "const EvaluationVersion = 1000 + ",
 	})
 	if err != nil {
 		t.Fatal(err)

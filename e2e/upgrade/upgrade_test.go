@@ -34,7 +34,7 @@ var (
 	present = sync.OnceValues(func() (string, error) { return program.Build(source) })
 	next    = sync.OnceValues(func() (string, error) {
 		return program.BuildEdited(source,
-			program.Edit{File: "../../rules/ruleset.go", Old: "const EvaluationVersion = ", New: "const EvaluationVersion = 1 + "},
+			program.Edit{File: "../../rules/compile_ruleset.go", Old: "const EvaluationVersion = ", New: "const EvaluationVersion = 1 + "},
 			program.Edit{File: "../../rules/compile.go", Old: "t.need = len(cond.Of)\n", New: "t.need = len(cond.Of)\n\t\tcase audience.Any:\n\t\t\tt.need = min(2, len(cond.Of))\n"})
 	})
 )

@@ -53,7 +53,7 @@ type influence struct {
 	until                 int64
 
 	sure     bool
-	possible bool // by an event that the condition need not remember
+	possible bool // by an event that the condition need not retain
 	unknown  bool // it depends on sessions that may only be counted, or on a duplicate that a backfill may count
 }
 

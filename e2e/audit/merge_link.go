@@ -9,7 +9,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// linksMax is how many links of a key are remembered.
+// linksMax is how many links a key retains.
 const linksMax = 32
 
 // link assigns a key's history up to an instant to another key. A history follows links in order of rank,

@@ -14,7 +14,7 @@ import (
 // events, a trait that was set again, or the bounds of a session that the link splits. The auditor has the
 // whole history, so it records from which position, and in which membership records, the engine may differ.
 
-// sessionsMax is how many sessions a state surely remembers in full, the newest. No result of the
+// sessionsMax is how many sessions a state surely retains in full, the newest. No result of the
 // auditor depends on it, only which results of a merge are certain.
 const sessionsMax = 8
 

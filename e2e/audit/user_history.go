@@ -9,7 +9,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// messageIDsMax is how many messageIds of a key are remembered.
+// messageIDsMax is how many messageIds a key retains.
 const messageIDsMax = 1024
 
 // entry is one event or trait update in a user's history. It keeps its original log position when a merge
@@ -280,7 +280,7 @@ func (f firsts) replaces(e *entry) bool {
 	return first != nil && first.compare(e) != 0
 }
 
-// repeatsID remembers an event's dedupId, and reports whether it was known.
+// repeatsID records an event's dedupId, and reports whether it was known.
 func (h *history) repeatsID(e *entry) bool {
 	if e.dedupID == "" || h.firsts[e.dedupID] != nil {
 		return e.dedupID != ""
@@ -293,7 +293,7 @@ func (h *history) repeatsID(e *entry) bool {
 }
 
 // joinFirsts takes in the dedupIds of a merged id. An event that both have counted is taken
-// back from one of them, which cannot restore what that event had displaced.
+// back from one of them, which cannot restore the events that it had displaced.
 func (k *keyAudit) joinFirsts(others firsts) {
 	for id, theirs := range others {
 		if !k.repeatsID(theirs) || !k.firsts.replaces(theirs) {

@@ -14,7 +14,7 @@ import (
 const importedAfter = 24 * 60 * 60 * 1000
 
 // importBody is an import message. The auditor cannot read the ids of conditions, so it
-// judges only messages with one cutoff for all conditions of a revision, which they name.
+// checks only messages with one cutoff for all conditions of a revision, which they name.
 // Their key must never be merged, and their events need distinct times and known live copies.
 type importBody struct {
 	Revision uint64

@@ -82,7 +82,7 @@ func testRollBackUpgrade(t *testing.T, r *release) {
 	}
 }
 
-// state is what populate stored, as the build that stored it reported it.
+// state is the data that populate stored, as the storing build reported it.
 type state struct {
 	key, revokedKey, password string
 	definitions               any

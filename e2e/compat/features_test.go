@@ -48,7 +48,7 @@ func TestStoredFeatures(t *testing.T) {
 	t.Run("before the first start", func(t *testing.T) { f.verifySnapshots(t, backup) })
 }
 
-// features is an installation's surroundings, and what the release stored and reported.
+// features is an installation's surroundings, and the data that the release stored and reported.
 type features struct {
 	dir      string
 	receiver *receiver
@@ -79,7 +79,7 @@ func (f *features) call(t *testing.T, n *node, method, path, body string) string
 	return string(text)
 }
 
-// wantFields checks that a JSON text contains what is given in YAML.
+// wantFields checks that a JSON text contains the fields given in YAML.
 func wantFields(t *testing.T, what, got, want string) {
 	t.Helper()
 	for _, lost := range missing(what, decode(t, want), decode(t, got)) {
@@ -212,7 +212,7 @@ func export(t *testing.T, n *node) (rows []string) {
 	return rows
 }
 
-// verify starts this build on what populate stored, and continues each feature.
+// verify starts this build on the data that populate stored, and continues each feature.
 func (f *features) verify(t *testing.T, data string, restored bool) {
 	f.receiver.acceptAll()
 	n := f.serve(t, current, data)
@@ -231,7 +231,7 @@ func (f *features) verify(t *testing.T, data string, restored bool) {
 	}
 	f.receiver.verify(t, n, restored)
 
-	// The syncs send only what has changed, and a changed row fires the trigger.
+	// The syncs send only changed rows, and a changed row fires the trigger.
 	writeFile(t, f.path("crm.csv"), "id,plan,email\ns1,free,s1@x\ns2,pro,s2@x\ns3,free,s3@x\n")
 	wantFields(t, "stored sync", n.run(t, "syncs", "run", "crm", "--json"), "{updated: 1, unchanged: 2, removed: 1}")
 	f.receiver.await(t, "refused s2 stuck")

@@ -252,7 +252,7 @@ func (s *site) awaitRevision(t *testing.T) {
 	}
 }
 
-// purgeLogs does what retention does: it removes the messages below the checkpoints.
+// purgeLogs removes the messages below the checkpoints, as retention does.
 func (s *site) purgeLogs(t *testing.T) {
 	t.Helper()
 	for p := range firstPartitions {

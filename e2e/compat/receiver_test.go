@@ -61,7 +61,7 @@ func newReceiver(t *testing.T) *receiver {
 	return r
 }
 
-// acceptAll ends the failures, and forgets what was accepted.
+// acceptAll ends the failures, and clears the accepted deliveries.
 func (r *receiver) acceptAll() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -90,7 +90,7 @@ func awaitStatus(t *testing.T, n *node, fields string) {
 	wantStatus(t, n, fmt.Sprintf("[{name: %s, %s}, {name: %s, %[2]s}]", destinations[0], fields, destinations[1]))
 }
 
-// wantStatus waits until the list of destinations contains what is given in YAML.
+// wantStatus waits until the list of destinations contains the fields given in YAML.
 func wantStatus(t *testing.T, n *node, fields string) {
 	t.Helper()
 	want := decode(t, fields)

@@ -47,7 +47,7 @@ func TestShardMigrationSurvivesKill(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	// A new node waits while the release runs, and what that saves meanwhile is kept.
+	// A new node waits while the release runs, whose saves in the meantime are kept.
 	serveArgs := asNode(c, "serve", "--http", "", "--lease", "10s")
 	killed := start(t, current, serveArgs...)
 	eventually(t, func() error { return wantMessages(t, js, 2, "KV_usher_members") })

@@ -31,7 +31,7 @@ const (
 	modelBacklog   = 30_000 // events between the checkouts and the orders
 )
 
-// person is what the model knows of a customer.
+// person is the model's state of a customer.
 type person struct {
 	business bool // outside the narrow form of the audience
 	checkout bool // has one since the last order
@@ -167,7 +167,7 @@ func (m *model) change(own bool, keys []string, edit func(*person)) {
 	}
 }
 
-// some returns up to n random people of those who fit.
+// some returns up to n random people that fit.
 func (m *model) some(n int, fits func(person) bool) []string {
 	keys := slices.DeleteFunc(slices.Sorted(maps.Keys(m.people)), func(key string) bool { return !fits(m.people[key]) })
 	m.random.Shuffle(len(keys), func(i, j int) { keys[i], keys[j] = keys[j], keys[i] })
@@ -244,7 +244,7 @@ func (m *model) define(c campaign) {
 	m.settle()
 }
 
-// edit ends with a widened audience, so that it always admits somebody.
+// edit ends with a widened audience, so that it always admits a user.
 func (m *model) edit() {
 	held := m.random.IntN(2) == 0
 	if narrow := (campaign{held: held}); narrow != m.campaign() {
@@ -319,7 +319,7 @@ func (m *model) restore() {
 	m.change(false, paid, func(p *person) { p.checkout = true })
 	m.serve()
 	m.awaitMembers()
-	m.order(paid) // the shop resends what the backup lacks
+	m.order(paid) // the shop resends the events that the backup lacks
 	m.awaitMembers()
 	m.run("destinations", "skip", "trigger")
 }

@@ -41,7 +41,7 @@ type Traffic struct {
 	Spread Spread
 	// SignIns adds anonymous events of devices, and identity merges of devices and of user ids.
 	SignIns bool
-	// Merged says that the caller adds identity merges of its own, which the auditor judges.
+	// Merged says that the caller adds identity merges of its own, which the auditor checks.
 	Merged bool
 	// Visitors is how many of the users, the last ones, send no userId. Most of their traits are public.
 	Visitors int

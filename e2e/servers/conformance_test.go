@@ -158,7 +158,7 @@ func (s *site) define(docs ...*audience.Definition) uint64 {
 	return change.Revision
 }
 
-// mark copies what every server has stored while all are frozen, and restores
+// mark copies every server's files while all are frozen, and restores
 // all of it.
 func (s *site) mark() (restore func()) {
 	s.t.Helper()

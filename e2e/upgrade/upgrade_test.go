@@ -139,7 +139,7 @@ func last(t *testing.T, url, user, want string) {
 	}
 }
 
-// listen hears what is published on a subject, also after the server has restarted.
+// listen subscribes to a subject, and reconnects after the server restarts.
 func listen(t *testing.T, url, subject string) *nats.Subscription {
 	t.Helper()
 	nc, err := nats.Connect(url, nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond))

@@ -23,7 +23,7 @@ func TestBench(t *testing.T) {
 		other.Cmd.Path, "bench", "--json", "--partitions", "2", "--users", "100", "--duration", "1s", "--events", "1000")
 	cmd.Dir = dir
 	p := program.Start(t, cmd)
-	p.Patience *= 3
+	p.Timeout *= 3
 	if code := p.End(t); code != 0 {
 		t.Fatalf("exit code %d\n%s", code, p.Err)
 	}

@@ -29,9 +29,9 @@ var (
 	killSeed   = flag.Uint64("kill.seed", 0, "seed of the kill test; 0 is another one each time")
 )
 
-// killPatience is the timeout of every wait in the kill test. It is long, because a recovery may have many
+// killTimeout is the timeout of every wait in the kill test. It is long, because a recovery may have many
 // thousand events to catch up on.
-const killPatience = 20 * time.Minute
+const killTimeout = 20 * time.Minute
 
 // killIdle ends sessions soon enough for the test to wait for them.
 const killIdle = 6 * time.Second
@@ -122,7 +122,7 @@ func (k *killing) start() {
 	k.node = start(k.t, "serve", "--listen", k.address, "--http", "", "--data", k.data,
 		"--partitions", strconv.Itoa(k.plan.partitions), "--idle", killIdle.String(),
 		"--sessions-max", strconv.Itoa(k.sessionsMax()), "--audiences", killAudiences(k.t))
-	k.node.Patience = killPatience
+	k.node.Timeout = killTimeout
 }
 
 // killAudiences returns a directory with the definitions.
@@ -225,7 +225,7 @@ func (k *killing) look() {
 // longest deadline.
 func (k *killing) awaitQuiet() {
 	k.t.Helper()
-	ctx, cancel := context.WithTimeout(k.t.Context(), killPatience)
+	ctx, cancel := context.WithTimeout(k.t.Context(), killTimeout)
 	defer cancel()
 	var end uint64
 	since := time.Now()

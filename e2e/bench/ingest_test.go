@@ -183,7 +183,7 @@ func eventFile(b *testing.B, events []workload.Event) string {
 func (in *installation) replay(b *testing.B, file string) time.Duration {
 	b.Helper()
 	p := program.Start(b, in.command("producer", "replay", file, "--speed", "max", "--strict"))
-	p.Patience = awaitMax
+	p.Timeout = awaitMax
 	if code := p.End(b); code != 0 {
 		b.Fatalf("replay: exit code %d\n%s", code, p.Err)
 	}

@@ -109,7 +109,7 @@ func (p *population) serve(b *testing.B, name string) *program.Program {
 		"--name", name, "--lease", "10s", "--sessions-max", "100000", "--wait", awaitMax.String(), "--audiences", file)
 	cmd.Env = append(os.Environ(), fmt.Sprint("GOMEMLIMIT=", *populationMemory*150_000))
 	node := program.Start(b, cmd)
-	node.Patience = awaitMax
+	node.Timeout = awaitMax
 	node.Await(b, node.Err, "usher is ready")
 	return node
 }

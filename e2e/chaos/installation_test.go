@@ -113,7 +113,7 @@ func (n *node) start() {
 		"--user", "usher", "--password", "usher", "--partitions", strconv.Itoa(*partition), "--replicas", "3",
 		"--idle", idle.String(), "--http", "", "--drain-timeout", drainMax.String(),
 		"--sessions-max", strconv.Itoa(max(100, *users/20))))
-	n.Patience = 2 * drainMax
+	n.Timeout = 2 * drainMax
 }
 
 // die kills the process.

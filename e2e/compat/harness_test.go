@@ -150,7 +150,7 @@ func mustCommand(t *testing.T, dir, name string, args ...string) string {
 func start(t *testing.T, usher artifact, args ...string) *program.Program {
 	t.Helper()
 	p := program.Start(t, exec.Command(usher.path(t), args...))
-	p.Patience = waitMax
+	p.Timeout = waitMax
 	return p
 }
 

@@ -59,7 +59,7 @@ func TestRestorePausesTriggers(t *testing.T) {
 		t.Errorf("skipping for a mirror returned %v", err)
 	}
 	s.must(s.service.Skip(t.Context(), "push"))
-	s.must(s.service.Pause(t.Context(), "push")) // a later switch keeps the skipped range
+	s.must(s.service.Pause(t.Context(), "push")) // pausing and resuming must not undo the skip
 	s.must(s.service.Resume(t.Context(), "push"))
 	_, err := e.Resume(t.Context(), true)
 	s.must(err)

@@ -150,7 +150,7 @@ func TestRedriveSkipsSuperseded(t *testing.T) {
 	}
 }
 
-// TestWebhookContinuesConsumer starts from what earlier releases left: the SDK's
+// TestWebhookContinuesConsumer starts from the state of earlier releases: the SDK's
 // consumer, with a dead letter, an unacknowledged transition and a backlog.
 func TestWebhookContinuesConsumer(t *testing.T) {
 	t.Parallel()

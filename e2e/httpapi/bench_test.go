@@ -50,7 +50,7 @@ func BenchmarkLookup(b *testing.B) {
 // BenchmarkExport exports two traits from a restarted node that is idle. The memory is
 // resident memory: the node's growth, with its NATS server, and all of the command's.
 // Use -benchtime 1x -members 1000000. A node lets garbage grow into free memory; GOGC=10
-// shows what it needs.
+// shows its live heap.
 func BenchmarkExport(b *testing.B) {
 	n := start(b, *members)
 	measure := func(name string, export func(b *testing.B, to *lineCounter)) {
@@ -92,7 +92,7 @@ func (n *node) awaitIdle() {
 	used := statOf(n.Cmd.Process.Pid).CPUTime()
 	sample := time.NewTicker(interval)
 	defer sample.Stop()
-	for deadline := time.Now().Add(n.Patience); time.Now().Before(deadline); {
+	for deadline := time.Now().Add(n.Timeout); time.Now().Before(deadline); {
 		<-sample.C
 		before := used
 		if used = statOf(n.Cmd.Process.Pid).CPUTime(); used-before < busy*interval.Seconds() {

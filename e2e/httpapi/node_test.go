@@ -59,7 +59,7 @@ func (n *node) serve(t testing.TB) {
 	listen, address := testnet.FreeAddress(t), testnet.FreeAddress(t)
 	n.nats, n.http = "nats://"+listen, "http://"+address
 	n.Program = program.Start(t, exec.Command(n.binary, "serve", "--data", n.data, "--listen", listen, "--http", address, "--require-auth"))
-	n.Patience = 10 * time.Minute
+	n.Timeout = 10 * time.Minute
 	n.Await(t, n.Err, "usher is ready")
 }
 
@@ -109,7 +109,7 @@ func (n *node) awaitMembers(t testing.TB, members int) {
 	t.Helper()
 	poll := time.NewTicker(50 * time.Millisecond)
 	defer poll.Stop()
-	for deadline := time.Now().Add(n.Patience); ; <-poll.C {
+	for deadline := time.Now().Add(n.Timeout); ; <-poll.C {
 		var response strings.Builder
 		err := n.get(t, "/v1/audiences/buyers", &response)
 		if err == nil && strings.Contains(response.String(), fmt.Sprintf(`"count":%d}`, members)) {

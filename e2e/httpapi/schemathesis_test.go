@@ -35,7 +35,7 @@ func TestSchemathesis(t *testing.T) {
 	cmd.Dir = t.TempDir()
 	cmd.Env = []string{"SCHEMATHESIS_HOOKS=" + filepath.Join(testdata, "hooks.py"), "PYTHONDONTWRITEBYTECODE=1", "TOKEN_NAME=" + tokenName}
 	p := program.Start(t, cmd)
-	p.Patience = 30 * time.Minute
+	p.Timeout = 30 * time.Minute
 	if code := p.End(t); code != 0 {
 		t.Fatalf("exit code %d:\n%s%s", code, p.Out, p.Err)
 	}

@@ -56,13 +56,13 @@ type Program struct {
 	Cmd      *exec.Cmd
 	Out, Err *Transcript
 	Ended    chan struct{} // closed when it has ended
-	Patience time.Duration // timeout of every wait for it
+	Timeout  time.Duration // of every wait for it
 }
 
 // Start starts a program. It does not inherit the test's USHER_ environment variables.
 func Start(t testing.TB, cmd *exec.Cmd) *Program {
 	t.Helper()
-	p := &Program{Cmd: cmd, Out: newTranscript(), Err: newTranscript(), Ended: make(chan struct{}), Patience: waitMax}
+	p := &Program{Cmd: cmd, Out: newTranscript(), Err: newTranscript(), Ended: make(chan struct{}), Timeout: waitMax}
 	p.Cmd.Stdout, p.Cmd.Stderr = p.Out, p.Err
 	p.Cmd.SysProcAttr = DieWithParent()
 	for _, variable := range os.Environ() {
@@ -103,8 +103,8 @@ func (p *Program) End(t testing.TB) int {
 	select {
 	case <-p.Ended:
 		return p.Cmd.ProcessState.ExitCode()
-	case <-time.After(p.Patience):
-		t.Fatalf("still running after %v; it wrote:\n%s%s", p.Patience, p.Out, p.Err)
+	case <-time.After(p.Timeout):
+		t.Fatalf("still running after %v; it wrote:\n%s%s", p.Timeout, p.Out, p.Err)
 		return -1
 	}
 }
@@ -123,7 +123,7 @@ func (p *Program) Running() bool {
 func (p *Program) Await(t testing.TB, tr *Transcript, pattern string) []string {
 	t.Helper()
 	expression := regexp.MustCompile(pattern)
-	deadline := time.After(p.Patience)
+	deadline := time.After(p.Timeout)
 	for {
 		found, changed := tr.Find(expression)
 		if found != nil {
@@ -137,7 +137,7 @@ func (p *Program) Await(t testing.TB, tr *Transcript, pattern string) []string {
 			}
 			t.Fatalf("ended (%v) without %q; it wrote:\n%s%s", p.Cmd.ProcessState, pattern, p.Out, p.Err)
 		case <-deadline:
-			t.Fatalf("no %q within %v; it wrote:\n%s%s", pattern, p.Patience, p.Out, p.Err)
+			t.Fatalf("no %q within %v; it wrote:\n%s%s", pattern, p.Timeout, p.Out, p.Err)
 		}
 	}
 }

@@ -96,19 +96,19 @@ func (b *balancer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case cut:
 		panic(http.ErrAbortHandler)
 	case unheard:
-		to.ServeHTTP(nobody{}, r)
+		to.ServeHTTP(discard{}, r)
 		panic(http.ErrAbortHandler)
 	}
 }
 
-// nobody discards a response that is to be lost.
-type nobody struct{}
+// discard drops a response that is to be lost.
+type discard struct{}
 
 // Header implements [http.ResponseWriter].
-func (nobody) Header() http.Header { return http.Header{} }
+func (discard) Header() http.Header { return http.Header{} }
 
 // Write implements [http.ResponseWriter].
-func (nobody) Write(p []byte) (int, error) { return len(p), nil }
+func (discard) Write(p []byte) (int, error) { return len(p), nil }
 
 // WriteHeader implements [http.ResponseWriter].
-func (nobody) WriteHeader(int) {}
+func (discard) WriteHeader(int) {}

@@ -131,7 +131,7 @@ func (i *installation) send(t *testing.T, user string, command []string) {
 	cmd := exec.Command(command[0], append(command[1:], server.URL, i.key, user, strconv.Itoa(events))...)
 	cmd.Env = []string{"NODE_PATH=../../bin/events/node_modules"}
 	sdk := program.Start(t, cmd)
-	sdk.Patience = 3 * time.Minute // the one for Java tries again after 15, 33 and 42 s
+	sdk.Timeout = 3 * time.Minute // the one for Java tries again after 15, 33 and 42 s
 	if code := sdk.End(t); code != 0 {
 		t.Errorf("exit code %d, and it says:\n%s%s", code, sdk.Out, sdk.Err)
 	}

@@ -330,3 +330,17 @@ func TestDoctorOnNodes(t *testing.T) {
 	two.expect(t, bus.Failure, "members", "evaluation", fmt.Sprintf("nodes run different evaluation versions: %d (b) and %d (a)", rules.EvaluationVersion, rules.EvaluationVersion+1))
 	two.expect(t, bus.Warning, "members", "", "b does not respond; 3 of 4 partitions are not served: 2 silent b, 1 unowned")
 }
+
+// An empty message ends a server's responses to another account, such as the operator's.
+func TestDoctorReadsPastEmptyMessages(t *testing.T) {
+	t.Parallel()
+	c := servers.Start(t, servers.Config{Partitions: 2})
+	js := install(t, c, bus.Installation{Partitions: 2})
+	const event = `{"userId": "ada", "event": "Login"}`
+	for _, body := range []string{"", event, "", "", event, event, ""} {
+		if _, err := js.Publish(t.Context(), "events.ada", []byte(body)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	examine(t, c, "operator").expect(t, bus.Fine, "identity", "", "latest 3 events")
+}

@@ -72,7 +72,7 @@ func (i *installation) start(build func() (string, error), args ...string) *prog
 		i.t.Fatal(err)
 	}
 	p := program.Start(i.t, exec.Command(path, append([]string{"serve", "--listen", "127.0.0.1:0", "--http", "", "--data", i.data}, args...)...))
-	p.Patience = 10 * waitMax
+	p.Timeout = 10 * waitMax
 	return p
 }
 
@@ -233,7 +233,7 @@ func (i *installation) run(build func() (string, error), args ...string) {
 		i.t.Fatal(err)
 	}
 	p := program.Start(i.t, exec.Command(path, args...))
-	p.Patience = 10 * waitMax
+	p.Timeout = 10 * waitMax
 	if code := p.End(i.t); code != 0 {
 		i.t.Fatalf("usher %s: exit code %d\n%s", args[0], code, p.Err)
 	}

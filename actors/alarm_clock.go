@@ -10,24 +10,22 @@ import (
 )
 
 const (
-	// napMax bounds how long an alarm clock waits without looking at the time:
-	// deadlines are times of the servers' clock, and timers do not notice that
-	// it was set.
+	// napMax bounds how long the deadline timer sleeps before it rereads the clock. Deadlines follow the
+	// servers' clock, and a Go timer does not notice when that is adjusted.
 	napMax = 10 * time.Second
-	// aheadMax is how far log time may be ahead of the servers' clock.
+	// aheadMax is how far ingestion time may be ahead of the servers' clock without an alarm.
 	aheadMax = 5 * time.Second
 )
 
-// alarmClock wakes a partition's actor: at the instant that its machine asked
-// for, and at its checkpoint interval. It has one timer for each, whatever
-// the number of deadlines.
+// alarmClock wakes a partition actor at the instant that its machine requested, and at each checkpoint
+// interval. It has one timer for each, regardless of the number of deadlines.
 type alarmClock struct {
 	wake       *time.Timer
 	checkpoint *time.Timer
-	at         int64 // Unix milliseconds; membership.Never if nothing is asked for
-	told       int64 // what time the machine was told last
+	at         int64 // Unix milliseconds; membership.Never if unarmed
+	told       int64 // the time last reported to the machine
 	now        func() time.Time
-	ahead      int // how often in a row log time was found to be ahead
+	ahead      int // consecutive checks that found ingestion time ahead
 }
 
 func newAlarmClock(root *actor.RootContext, self *actor.PID, now func() time.Time) alarmClock {
@@ -42,7 +40,7 @@ func newAlarmClock(root *actor.RootContext, self *actor.PID, now func() time.Tim
 	return c
 }
 
-// arm sets the clock to at, in place of what it was set to.
+// arm sets the deadline timer to at, replacing the previous setting.
 func (c *alarmClock) arm(at int64) {
 	c.at = at
 	if at == membership.Never {
@@ -52,7 +50,7 @@ func (c *alarmClock) arm(at int64) {
 	c.wake.Reset(min(time.UnixMilli(at).Sub(c.now()), napMax))
 }
 
-// rang tells the machine the time if it has to know, and waits on if not.
+// rang handles the deadline timer. It reports the time to the machine if that is due, and else rearms.
 func (c *alarmClock) rang(ctx actor.Context, a *partitionActor) {
 	now := c.now().UnixMilli()
 	if !c.due(now) {
@@ -63,13 +61,13 @@ func (c *alarmClock) rang(ctx actor.Context, a *partitionActor) {
 	a.feed(ctx, partition.Clock{Now: now})
 }
 
-// due reports whether the instant has come, or the wall clock was set back: the
-// instant was chosen by what it told before.
+// due reports whether the armed instant has come. It is also true if the clock was set back, because the
+// machine chose that instant by the old time.
 func (c *alarmClock) due(now int64) bool { return now >= c.at || now < c.told }
 
-// compare reports, once, that a log's time is ahead of the servers' clock, and
-// stands still until that has come there. It is to be found twice in a row:
-// after a clock was set the difference to it is known a little later.
+// compare returns how far a log's ingestion time is ahead of the servers' clock, and whether to raise an
+// alarm. It reports a lead once, on the second consecutive check, because the offset to a clock that was just
+// adjusted is measured a little later.
 func (c *alarmClock) compare(logTime int64) (lead time.Duration, report bool) {
 	lead = time.UnixMilli(logTime).Sub(c.now())
 	if lead <= aheadMax {
@@ -80,8 +78,8 @@ func (c *alarmClock) compare(logTime int64) (lead time.Duration, report bool) {
 	return lead, c.ahead == 2
 }
 
-// checkpointIn has the next checkpoint made after d. It is called when the
-// one before was begun, so that they never pile up.
+// checkpointIn schedules the next checkpoint. It is called when the previous one starts, so that they never
+// pile up.
 func (c *alarmClock) checkpointIn(d time.Duration) { c.checkpoint.Reset(d) }
 
 func (c *alarmClock) stop() {

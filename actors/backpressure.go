@@ -9,8 +9,8 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 )
 
-// takeLog gives the machine what the log's reader has brought. Messages that were already
-// requested when the machine paused are deferred: they take less memory than their users.
+// takeLog feeds the inbox to the machine. Messages that were already requested when the machine paused are
+// deferred, because they take less memory than their users would.
 func (a *partitionActor) takeLog(ctx actor.Context) {
 	if a.over {
 		return

@@ -11,8 +11,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// answers are the functions given to the bus, made once: an answer costs no
-// closure.
+// answers holds the callbacks for the bus. They are created once, so that a request allocates no closure.
 type answers struct {
 	checkpoint      func(partition.CheckpointRead)
 	transition      func(partition.TransitionChecked)
@@ -49,8 +48,8 @@ func (a *partitionActor) answers() answers {
 	}
 }
 
-// carryOut does what the machine asks for, in order. The storage starts and
-// answers later; a session answers before the next effect is looked at.
+// carryOut executes the machine's effects in order. Storage effects complete asynchronously; a user actor
+// responds before the next effect.
 func (a *partitionActor) carryOut(ctx actor.Context, effects []partition.Effect) {
 	for _, e := range effects {
 		if !a.onSession(ctx, e) && !a.onStorage(e) && !a.onSelf(ctx, e) && !a.onReplay(ctx, e) && !a.onErasureList(e) {
@@ -172,12 +171,12 @@ func (a *partitionActor) caught() {
 	if o := a.node.config.Observer; o != nil {
 		o.TookOver(a.number, took)
 	}
-	if seq := a.machine.Status().Seq; seq > 0 { // else it is new, and there was nothing to take over
+	if seq := a.machine.Status().Seq; seq > 0 { // a new partition has nothing to take over
 		a.node.log.Info("partition taken over", "partition", a.number, "seq", seq, "took", took.String())
 	}
 }
 
-// compareClocks tells of a log whose time is ahead.
+// compareClocks raises an alarm if the log's ingestion time is ahead of the clock.
 func (a *partitionActor) compareClocks() {
 	s := a.machine.Status()
 	if lead, report := a.alarm.compare(s.LogTime); report {
@@ -187,7 +186,7 @@ func (a *partitionActor) compareClocks() {
 	}
 }
 
-// report counts an alarm, and logs the first of its kind and then one a minute: a loss may
+// report counts an alarm. It logs the first ten of a kind and then one a minute, because a data loss may
 // raise one for each membership.
 func (a *partitionActor) report(e partition.Alarm) {
 	n := a.node.alarms.add(e.Kind)

@@ -8,32 +8,27 @@ import (
 	"github.com/usher-audiences/usher/cluster/placement"
 )
 
-// Cluster is this process's membership in the cluster, as package cluster
-// provides it. It decides where partitions belong and finds virtual actors;
-// it knows nothing of what they are.
+// Cluster is this process's membership in the cluster, implemented by package cluster. It assigns partitions
+// and locates virtual actors, without knowing what they do.
 type Cluster interface {
-	// Join makes this process a member that offers virtual actors of a kind.
-	// The address of any of them is the actor called door at the member that
-	// owns the identity's partition. Join returns when this member is known
-	// to the others.
+	// Join adds this process to the cluster as a node that hosts virtual actors of a kind. Each identity
+	// resolves to the actor named supervisor on the node that owns its partition. Join returns once the other
+	// nodes can see this one.
 	Join(ctx context.Context, kind string, props *actor.Props, door string) error
-	// Hold begins to tell the holder which partitions it has. It is called
-	// once, after Join.
+	// Hold starts reporting this node's partition assignments to h. Call it once, after Join.
 	Hold(h placement.Holder)
-	// Retire has the holder hand over every partition, and returns when it
-	// has none. When ctx ends first the error is its cause.
+	// Retire makes the holder hand over every partition, and returns when it has none. If ctx ends first,
+	// Retire returns its cause.
 	Retire(ctx context.Context) error
-	// Leave ends the membership. Nothing of it runs any more when it returns.
+	// Leave leaves the cluster, and returns when all of the membership's goroutines have stopped.
 	Leave()
-	// Leased says whether this member's lease is valid now. What was found
-	// out before is then not older than what another owner knows.
+	// Leased reports whether this node's lease is valid now. If so, no other node has taken over, and
+	// anything read from a partition before the call is current.
 	Leased() bool
-	// System is the actor system. Its address is final once Join has
-	// returned.
+	// System returns the actor system. Its address is final once Join has returned.
 	System() *actor.ActorSystem
-	// Name is this member's name.
+	// Name returns this node's name.
 	Name() string
-	// Locate returns where to send what is meant for an identity's virtual
-	// actor.
+	// Locate returns the address that receives messages for an identity's virtual actor.
 	Locate(kind, identity string) (*actor.PID, error)
 }

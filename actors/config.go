@@ -13,53 +13,53 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Config says what a node serves and within which bounds. Bus, Cluster and
-// Partitions must be set; other zero values mean the defaults.
+// Config configures a [Node]. Bus, Cluster and Partitions are required. The zero value of any other field
+// selects its default.
 type Config struct {
 	Bus        partition.Bus
 	Cluster    Cluster
-	Partitions int // of the installation
+	Partitions int // the installation's partition count
 
-	SessionsMax     int            // sessions of the node in memory, most of them packed; beyond it the least recently used go. Default 500,000
-	MailboxMax      int            // log messages that wait for one partition's actor. Default 1,024
-	Keep            time.Duration  // how long the logs promise to keep their messages; what a backfill may ask for. Default: for ever
-	Session         session.Config // what the installation fixes for all sessions
-	CheckpointEvery time.Duration  // how often a partition is saved at most. Default 5 s
-	CheckpointWorth int            // sessions that a replay of it would load from which on it is, or after six times as long; 16 messages count as one. Default 1,536
+	SessionsMax     int            // users in memory, mostly compressed; beyond it the least recently used are evicted. Default 500,000
+	MailboxMax      int            // log messages queued for one partition actor. Default 1,024
+	Keep            time.Duration  // the logs' retention, which limits backfills. Default: unlimited
+	Session         session.Config // the installation's settings for every user
+	CheckpointEvery time.Duration  // minimum interval between a partition's checkpoints. Default 5 s
+	CheckpointWorth int            // checkpoint once a replay would load this many users (16 messages count as one), or after six intervals. Default 1,536
 
-	// RescanAfter is how often at most the index of saved keys is rebuilt, without the expired ones.
-	// Default 24 hours, the interval at which their snapshots are purged.
+	// RescanAfter is the minimum interval between rebuilds of the key index, which drop expired keys. Default
+	// 24 hours, the interval at which their snapshots are purged.
 	RescanAfter time.Duration
 
-	// Joined, if it is set, is called once this process is a member, before it is
-	// given any partition.
+	// Joined, if set, is called after the node has joined the cluster and before it takes any partition. An
+	// error aborts [Start].
 	Joined func(ctx context.Context) error
 
-	// Now is the time by the clock that stamps the logs' messages, which
-	// deadlines go by. Default: this machine's.
+	// Now returns the time of the clock that timestamps log messages. Deadlines follow it. Default:
+	// [time.Now].
 	Now func() time.Time
 
-	// Reconcile has each partition compare registers with sessions when it has
-	// caught up: where the streams may have been cut short while nobody ran.
+	// Reconcile makes each partition compare its membership records with its users' state once it has caught
+	// up. Set it if the streams may have lost messages while no node ran.
 	Reconcile bool
 
-	// Lost is told when something stored is found to be gone while partitions are served. It is
-	// called from any goroutine and must not wait. Default: nobody is.
+	// Lost, if set, is called when a running partition detects that stored data is missing. It is called from
+	// any goroutine and must not block.
 	Lost func()
 
 	RestartsMax int           // restarts of one partition within RestartsPer before the node fails. Default 3
 	RestartsPer time.Duration // default 10 minutes
 
-	Logger *slog.Logger // default: none
-	Tracer Tracer       // default: nothing is traced
+	Logger *slog.Logger // default: discard
+	Tracer Tracer       // default: no tracing
 
-	Observer Observer // default: nobody
+	Observer Observer // optional
 
-	// PublishAttributes is given a user's public attributes as JSON when a message has changed
-	// them. It is called from any goroutine and must not keep update. Default: no updates.
+	// PublishAttributes receives a user's public attributes as JSON when a message has changed them. It is
+	// called from any goroutine and must not retain update. Default: no updates.
 	PublishAttributes func(key membership.UserKey, update []byte)
-	// PublishHeldOut is given the transitions of held-out users, again after a replay. It is
-	// called from any goroutine and must not keep t. Default: they are dropped.
+	// PublishHeldOut receives the transitions of held-out users; a replay repeats them. It is called from any
+	// goroutine and must not retain t. Default: they are dropped.
 	PublishHeldOut func(t *membership.Transition)
 }
 
@@ -91,7 +91,7 @@ func (c Config) validate() (Config, error) {
 	return c, nil
 }
 
-// orDefault sets a field that is not positive.
+// orDefault sets a field to value unless it is positive.
 func orDefault[T int | time.Duration](field *T, value T) {
 	if *field <= 0 {
 		*field = value

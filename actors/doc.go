@@ -1,34 +1,32 @@
-// Package actors runs partitions and sessions as protoactor-go actors.
+// Package actors runs partitions and users as protoactor-go actors. It is the adapter between the pure state
+// machines (packages partition and session) and the outside world, and makes no membership decisions itself.
 //
-// A [Node] joins the cluster and owns the partitions that belong to it. Their
-// common parent is the door, to which questions about a key come from
-// anywhere and which restarts partitions that fail. A partition is an actor
-// that drives a [partition.Machine]: it carries out the machine's effects
-// through a [partition.Bus], and takes the answers as messages. A session is
-// the virtual actor of kind [SessionKind]: a child of its partition's actor,
-// activated when the machine asks for it and passivated when the machine says
-// so; it owns one [session.Session].
+// A [Node] joins the cluster and runs the partitions assigned to it, with three kinds of actor:
 //
-//	Node.Inspect, Node.Forget -> Cluster.Locate -> door -> partition -> session
-//	Bus                       <-  effects, answers  ->  partition -> session
+//   - The supervisor starts, stops and restarts partitions, and routes each query to the partition of
+//     its user.
+//   - A partition actor drives a [partition.Machine]. It executes the machine's effects through a
+//     [partition.Bus], and receives the results as messages.
+//   - A user actor (virtual actor kind [SessionKind]) is a child of its partition actor, and owns one
+//     user's state, a [session.Session]. The machine decides when it is activated and passivated.
 //
-// A virtual actor is addressed by its key and found by way of its partition;
-// the address is the door's and not the session's own, because whether and
-// when a session is activated is the machine's to decide, and because a
-// session runs on its partition's goroutine.
+// Messages flow as follows:
 //
-// Nothing about sessions is decided here. The package promises:
+//	Node.Inspect, Node.Erase -> Cluster.Locate -> supervisor -> partition actor -> user actor
+//	Bus                      <-      effects, results       ->  partition actor -> user actor
 //
-//   - What the machine asks for is done in the order it asks, and a session
-//     answers before the next effect is looked at.
-//   - Nothing waits: neither a partition's actor nor a session does I/O. Only
-//     the log's reader is made to wait, while its partition's mailbox is full.
-//   - A name is used again only after the session before it has ended and its
-//     parent has taken note.
-//   - A panic in a session's step costs one message, which is rejected. Any
-//     other panic costs its partition a restart from the checkpoint, under
-//     another name, so that no late answer crosses over; several in a row
-//     end the node ([Node.Failed]).
+// A user's key resolves to the address of the supervisor, never to the user actor itself, because only the
+// machine may activate a user actor, and because it runs on its partition's goroutine.
 //
-// protoactor's names appear here and in package cluster only.
+// The package guarantees:
+//
+//   - Effects are executed in the machine's order, and a user actor responds before the next effect.
+//   - Actors never block or wait for I/O. Only the log reader and snapshot scans block, while the
+//     partition's inbox is full.
+//   - An actor name is reused only after the parent has handled the previous actor's termination.
+//   - A panic in a user's step rejects that one message. Any other panic restarts the partition from
+//     its checkpoint, under a new actor name so that late results cannot reach it. Repeated restarts
+//     fail the node ([Node.Failed]).
+//
+// Only this package and package cluster import protoactor-go.
 package actors

@@ -12,46 +12,43 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// doorName is the id of the actor that stands for all partitions of a node.
+// doorName is the supervisor's actor id. It is the same on every node.
 const doorName = "partitions"
 
-// restartAfter is how long a failed partition rests before its first restart.
-// It doubles with each further one.
+// restartAfter is the delay before a failed partition's first restart. It doubles with each further one.
 const restartAfter = 100 * time.Millisecond
 
-// door is the parent of the node's partitions. Questions of keys come in
-// through it, so that an address stays good while a partition's actor comes
-// and goes. It begins and ends partitions as the cluster decides, and restarts
-// those that failed.
+// door is the parent actor of the node's partitions. It starts and stops them as the cluster decides, and
+// restarts those that fail. It also routes each user's queries to the owning partition, so that the address
+// stays valid while partition actors come and go.
 type door struct {
 	node     *Node
 	self     *actor.PID
 	lives    map[int]*life
-	byID     map[string]*life // by actor id, while it lives
-	revision uint64           // newest revision told of
-	closed   bool             // nothing begins any more
+	byID     map[string]*life // by actor id, until the actor terminates
+	revision uint64           // newest announced revision of the definitions
+	closed   bool             // no partition may start any more
 }
 
-// life is what the door knows of one partition that belongs to this node, or
-// did. A partition has one actor at a time, and each has a name of its own;
-// while one still ends, the next waits.
+// life is the supervisor's record of a partition that this node owns or has owned. A partition has at most
+// one actor at a time: a new one, with a new name, starts only after the previous has terminated.
 type life struct {
 	number   int
-	count    int         // lives had, to name them apart
+	count    int         // number of actors started, for unique names
 	pid      *actor.PID  // nil while it has no actor
-	wanted   bool        // the partition belongs to this member
-	ending   bool        // the actor is to end, by a drain or as it is
-	released []func()    // to be called when it is handed over
-	failure  string      // why the actor ends; empty if it did not fail
+	wanted   bool        // the partition is assigned to this node
+	ending   bool        // the actor is draining or stopping
+	released []func()    // called once the partition is handed over
+	failure  string      // why the actor failed; empty if it did not
 	fails    []time.Time // recent failures
-	timer    *time.Timer // of the restart, if one is due
+	timer    *time.Timer // pending restart, or nil
 }
 
 func newDoor(n *Node) *door {
 	return &door{node: n, lives: make(map[int]*life), byID: make(map[string]*life)}
 }
 
-// Receive takes one message. A panic here ends the node.
+// Receive handles one message. A panic here fails the node.
 func (d *door) Receive(ctx actor.Context) {
 	defer d.failed()
 	switch m := ctx.Message().(type) {
@@ -101,8 +98,8 @@ func (d *door) life(number int) *life {
 	return l
 }
 
-// take begins a partition, or lets it go on. One whose last life still ends
-// begins when that has ended.
+// take starts a newly assigned partition. If its previous actor is still stopping, the start is deferred
+// until that has terminated.
 func (d *door) take(ctx actor.Context, l *life) {
 	if d.closed || l.wanted {
 		return
@@ -114,8 +111,8 @@ func (d *door) take(ctx actor.Context, l *life) {
 	}
 }
 
-// handOver has a partition drained. One without an actor has nothing to save:
-// what it failed to do is the next owner's.
+// handOver drains a partition and then calls released. A partition without an actor has nothing to save: the
+// next owner replays its unfinished work.
 func (d *door) handOver(ctx actor.Context, l *life, released func()) {
 	l.leave()
 	l.released = append(l.released, released)
@@ -128,8 +125,7 @@ func (d *door) handOver(ctx actor.Context, l *life, released func()) {
 	}
 }
 
-// drop ends a partition as it is. Stop reaches it before what waits in its
-// mailbox; its sessions go with it.
+// drop stops a partition and its user actors without saving. Stop overtakes the messages in its mailbox.
 func (d *door) drop(ctx actor.Context, l *life) {
 	l.leave()
 	if l.pid == nil {
@@ -140,7 +136,7 @@ func (d *door) drop(ctx actor.Context, l *life) {
 	ctx.Stop(l.pid)
 }
 
-// leave takes note that the partition does not belong here any more.
+// leave marks the partition as no longer assigned here, and cancels a pending restart.
 func (l *life) leave() {
 	l.wanted = false
 	if l.timer != nil {
@@ -149,7 +145,7 @@ func (l *life) leave() {
 	}
 }
 
-// release tells that the partition does nothing any more.
+// release reports to the cluster that the partition has stopped working.
 func (l *life) release() {
 	for _, released := range l.released {
 		released()
@@ -157,14 +153,14 @@ func (l *life) release() {
 	l.released = nil
 }
 
-// gone takes note that a partition that does not belong here has ended.
+// gone cleans up after an unassigned partition that has no actor.
 func (d *door) gone(ctx actor.Context, l *life) {
 	d.node.gauges[l.number].leave()
 	l.release()
 	d.divide(ctx)
 }
 
-// divide gives each partition its share of the node's sessions.
+// divide splits Config.SessionsMax evenly among the node's partitions.
 func (d *door) divide(ctx actor.Context) {
 	n := 0
 	for _, l := range d.lives {
@@ -198,16 +194,16 @@ func (d *door) begin(ctx actor.Context, l *life) {
 	}
 }
 
-// drained lets a partition go that has saved everything. Its actor still has
-// to end, and all of its sessions, but does nothing more.
+// drained releases a partition that has saved everything. Its actors have yet to terminate, but do no more
+// work.
 func (d *door) drained(m partitionDrained) {
 	if l := d.byID[m.id]; l != nil {
 		l.release()
 	}
 }
 
-// end stops a partition that failed, unless that life has ended already: that
-// it has terminated is told sooner than what it sent before.
+// end stops a failed partition's actor. That may have terminated already, because Terminated overtakes the
+// messages that the actor sent before.
 func (d *door) end(ctx actor.Context, m partitionFailed) {
 	if l := d.byID[m.id]; l != nil {
 		l.failure = m.reason
@@ -215,7 +211,7 @@ func (d *door) end(ctx actor.Context, m partitionFailed) {
 	}
 }
 
-// pass hands a question to its key's partition.
+// pass routes a query to the partition of its key.
 func (d *door) pass(ctx actor.Context, q *question) {
 	token, err := subject.Encode(string(q.key))
 	if err != nil {
@@ -225,7 +221,7 @@ func (d *door) pass(ctx actor.Context, q *question) {
 	d.forward(ctx, subject.Partition(token, d.node.config.Partitions))
 }
 
-// forward hands a question to a partition.
+// forward passes the current message to a partition's actor, or responds with unavailable if it has none.
 func (d *door) forward(ctx actor.Context, number int) {
 	l := d.lives[number]
 	if l == nil || l.pid == nil {
@@ -245,9 +241,8 @@ func (d *door) tellRevision(ctx actor.Context, m partition.RevisionAvailable) {
 	}
 }
 
-// terminated takes note that a partition's actor and all of its sessions have
-// ended: handed over, dropped or failed. One that was taken again meanwhile
-// begins again.
+// terminated handles the termination of a partition actor and all its user actors, after a handover, a drop
+// or a failure. A partition that was assigned again meanwhile is started anew.
 func (d *door) terminated(ctx actor.Context, id string) {
 	l := d.byID[id]
 	delete(d.byID, id)
@@ -268,9 +263,8 @@ func (d *door) terminated(ctx actor.Context, id string) {
 	}
 }
 
-// restartLater has a failed partition restarted from its checkpoint, or fails
-// the node if it fails too often: what failed is most likely in the log, and
-// comes again.
+// restartLater schedules a failed partition's restart from its checkpoint. Too many failures fail the node,
+// because their cause is probably a message in the log that every replay meets again.
 func (d *door) restartLater(l *life) {
 	cfg := d.node.config
 	now := time.Now()
@@ -298,7 +292,7 @@ func (d *door) restart(ctx actor.Context, l *life) {
 	d.begin(ctx, l)
 }
 
-// stopAll ends all partitions as they are, for good.
+// stopAll stops all partitions without saving, and prevents further starts.
 func (d *door) stopAll(ctx actor.Context) {
 	d.closed = true
 	for _, l := range d.lives {
@@ -312,7 +306,7 @@ func (d *door) stopAll(ctx actor.Context) {
 	d.ended()
 }
 
-// ended tells the node when no partition is left.
+// ended notifies the node once no partition actor is left.
 func (d *door) ended() {
 	if len(d.byID) == 0 {
 		d.node.endedOnce.Do(func() { close(d.node.ended) })

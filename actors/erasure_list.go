@@ -2,8 +2,8 @@ package actors
 
 import "github.com/usher-audiences/usher/actors/partition"
 
-// onErasureList carries out the effects that concern the erasure list. A machine has
-// them only if the bus is a [partition.ErasureBus].
+// onErasureList executes the effects on the erasure list, and reports whether e is one. A machine emits them
+// only if the bus is a [partition.ErasureBus].
 func (a *partitionActor) onErasureList(e partition.Effect) bool {
 	bus, _ := a.node.config.Bus.(partition.ErasureBus)
 	switch e := e.(type) {

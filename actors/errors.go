@@ -2,30 +2,26 @@ package actors
 
 import "errors"
 
-// ErrUnavailable is returned when a key's partition is not served at the
-// moment: it is being taken over, restarted or drained. The question may be
-// asked again.
+// ErrUnavailable is returned while a key's partition is being taken over, restarted or drained. The query can
+// be retried.
 var ErrUnavailable = errors.New("the key's partition is temporarily unavailable")
 
-// ErrNotDrained is returned when a node was stopped before everything it had
-// read was done and saved. Nothing is lost by it: the next owner replays.
+// ErrNotDrained is returned when a node stopped before it had finished and saved all messages that it had
+// read. No data is lost: the next owner replays them.
 var ErrNotDrained = errors.New("drain timed out")
 
-// ErrRunning is returned when partitions of a node that was stopped did not end.
+// ErrRunning is returned when a stopping node's partitions did not terminate in time.
 var ErrRunning = errors.New("partitions did not stop")
 
-// ErrElsewhere is returned when another member owns the key's partition. That
-// one is to be asked.
+// ErrElsewhere is returned when another node owns the key's partition. Send the query there.
 var ErrElsewhere = errors.New("another node owns the key's partition")
 
-// ErrFenced is returned when a node lost its membership, and others take over
-// its partitions. The process may come back as a new member.
+// ErrFenced is returned when a node has lost its cluster membership, so that others take over its partitions.
+// The process may rejoin as a new node.
 var ErrFenced = errors.New("the node lost its cluster membership")
 
-// ErrPartitionFailed is returned when a partition failed more often than it
-// may be restarted.
+// ErrPartitionFailed is returned when a partition has exceeded Config.RestartsMax.
 var ErrPartitionFailed = errors.New("partition failed")
 
-// ErrAudience is returned when an audience does not exist in the rule set in
-// force.
+// ErrAudience is returned when the active rule set has no such audience.
 var ErrAudience = errors.New("no such audience")

@@ -13,24 +13,22 @@ import (
 type explainQuestion struct {
 	audience membership.AudienceKey
 	at       int64
-	copied   bool // answer with an explained
+	copied   bool // also return a copy of the user's state
 }
 
-// explained is an explanation with a copy of the session that it is about.
+// explained is an explanation with a copy of the user's state.
 type explained struct {
 	explanation *membership.Explanation
 	session     *session.Session
 }
 
-// noAudience answers an explainQuestion about an audience that the rule set
-// in force does not have.
+// noAudience is the response to an explainQuestion about an audience that the active rule set lacks.
 type noAudience struct{}
 
-// Explain explains a membership as of the instant at, Unix milliseconds, after
-// every message that the key's partition has read. An instant outside of the
-// time between the last message and the next deadline counts as the nearest
-// in it. The error wraps [ErrAudience] if the audience does not exist, and is
-// otherwise as for [Node.Inspect].
+// Explain explains a membership as of the instant at, in Unix milliseconds, after every message that the
+// user's partition has read. The instant is clamped to the time between the user's last message and next
+// deadline. The error wraps [ErrAudience] if the audience does not exist; the others are those of
+// [Node.Inspect].
 func (n *Node) Explain(ctx context.Context, key membership.UserKey, audience membership.AudienceKey, at int64) (*membership.Explanation, error) {
 	answer, err := n.ask(ctx, &question{key: key, explain: &explainQuestion{audience: audience, at: at}})
 	if err != nil {
@@ -46,8 +44,8 @@ func (n *Node) Explain(ctx context.Context, key membership.UserKey, audience mem
 	}
 }
 
-// ExplainCopy is [Node.Explain] with a copy of the session, to see what would become
-// of it.
+// ExplainCopy is like [Node.Explain], and also returns a copy of the user's state, which the caller may step
+// to predict transitions.
 func (n *Node) ExplainCopy(ctx context.Context, key membership.UserKey, audience membership.AudienceKey, at int64) (*membership.Explanation, *session.Session, error) {
 	answer, err := n.ask(ctx, &question{key: key, explain: &explainQuestion{audience: audience, at: at, copied: true}})
 	if err != nil {

@@ -2,9 +2,8 @@ package actors
 
 import "fmt"
 
-// holder passes on to the door what the cluster decides. That a partition is
-// taken shows in the node's status at once, so that no node looks ready
-// because it has not begun.
+// holder implements placement.Holder by forwarding the cluster's decisions to the supervisor. Take updates
+// the status at once, so that a node does not look ready before its partition actor has started.
 type holder struct{ node *Node }
 
 func (h holder) tell(message any) {
@@ -26,8 +25,7 @@ func (h holder) Fenced(cause error) {
 	h.node.fail(fmt.Errorf("%w: %w", ErrFenced, cause))
 }
 
-// What the door is told besides questions and revisions: by the cluster, by
-// the node, by partitions and by the clock.
+// The supervisor's control messages, from the cluster, the node, partition actors and restart timers.
 type (
 	take     struct{ number int }
 	handOver struct {
@@ -36,7 +34,7 @@ type (
 	}
 	drop             struct{ number int }
 	stopAll          struct{}
-	partitionDrained struct{ id string } // of the actor
+	partitionDrained struct{ id string } // id is the actor's
 	partitionFailed  struct{ id, reason string }
 	restartDue       struct{ number int }
 )

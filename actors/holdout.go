@@ -2,8 +2,8 @@ package actors
 
 import "github.com/usher-audiences/usher/rules/membership"
 
-// publishHeldOut hands on the transitions of a held-out user. They bypass the partition: no
-// register, checkpoint or destination ever sees them.
+// publishHeldOut publishes the transitions of a held-out user. They bypass the partition, so no membership
+// record, checkpoint or destination sees them.
 func (a *sessionActor) publishHeldOut(transitions []membership.Transition) {
 	if a.home.heldOut == nil {
 		return

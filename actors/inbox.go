@@ -6,22 +6,22 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 )
 
-// inbox is what a log's reader has brought and the partition's actor has not yet taken.
-// The actor is told once and takes all that is there by then: in its mailbox, which also
-// has no bound of its own, each message would cost an allocation and a turn.
+// inbox is the bounded queue between the log reader and the partition actor. The actor is notified once and
+// then takes the whole queue. The actor's mailbox is unbounded, and would cost an allocation and a dispatch
+// per message.
 type inbox struct {
-	most int // messages that wait at most
+	most int // capacity, in messages
 
 	mu      sync.Mutex
-	room    sync.Cond // what waits was taken, or nothing is wanted any more
+	room    sync.Cond // signalled when there is room, or the inbox is closed
 	waiting []arrival
-	spare   []arrival // memory of those that were taken before
-	told    bool      // the actor, that something waits
+	spare   []arrival // the previous batch, whose memory is reused
+	told    bool      // the actor has been notified of the queued messages
 	closed  bool
 	scans   int // batches of snapshot scans in the actor's mailbox
 }
 
-// arrival is a message of the log, or what else its reader tells in between.
+// arrival is a log message or another input from the log reader.
 type arrival struct {
 	message partition.Message
 	other   partition.Input // nil for a message
@@ -33,7 +33,7 @@ func newInbox(most int) *inbox {
 	return b
 }
 
-// put waits for room, and reports whether the actor is to be told.
+// put blocks until there is room, and reports whether the caller must notify the actor.
 func (b *inbox) put(in partition.Input) (tell bool) {
 	next := arrival{other: in}
 	if m, ok := in.(*partition.Message); ok {
@@ -52,8 +52,8 @@ func (b *inbox) put(in partition.Input) (tell bool) {
 	return tell
 }
 
-// take returns all that waits. It is valid until the next take, and to be cleared before:
-// payloads are large.
+// take returns all queued arrivals. The slice is valid until the next call, and the caller must clear it
+// before then, to release the payloads.
 func (b *inbox) take() []arrival {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -81,14 +81,14 @@ func (b *inbox) scanTaken() {
 	b.room.Broadcast()
 }
 
-// ended reports whether nothing is wanted any more.
+// ended reports whether the inbox is closed.
 func (b *inbox) ended() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.closed
 }
 
-// close lets go whoever waits. It may be called more than once.
+// close unblocks all senders. It is idempotent.
 func (b *inbox) close() {
 	b.mu.Lock()
 	defer b.mu.Unlock()

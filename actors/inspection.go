@@ -6,8 +6,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Inspection is what is known of one key: its session and what its registers
-// held last.
+// Inspection is a user's state, with the last message of each of their membership records.
 type Inspection struct {
 	Partition int `json:"partition"`
 	// Node is the name of the node that owns the partition. An older node sets neither it nor Active.
@@ -19,23 +18,21 @@ type Inspection struct {
 	Registers []RegisterView `json:"registers"`
 	// Profile holds the attributes as of the request; it is nil if none are defined.
 	Profile *membership.Attributes `json:"profile,omitempty"`
-	// Recent is where the key's latest messages lie in its partition's log, the latest
-	// last: all of them from the sequence RecentSince on, as far as the log had been read,
-	// up to Read.
+	// Recent lists the log sequences of the user's latest messages, oldest first. It is complete from
+	// RecentSince up to Read, the partition's position.
 	Recent      []uint64 `json:"recent"`
 	RecentSince uint64   `json:"recentSince"`
 	Read        uint64   `json:"read"`
-	// Known is what was known at some places among these, the latest last, where they are
-	// many: only the owner itself is told.
+	// Known holds saved states at some of these positions if there are many, oldest first. It is not
+	// serialized, so only the owning node sees it.
 	Known []Known `json:"-"`
-	// Erased is when the key was erased last, in Unix milliseconds. What there is came
-	// later. TraitsBlocked reports that its trait updates have been dropped since.
+	// Erased is when the user was last erased, in Unix milliseconds; all their data is newer. TraitsBlocked
+	// reports that their trait updates have been dropped since.
 	Erased        int64 `json:"erased,omitempty"`
 	TraitsBlocked bool  `json:"traitsBlocked,omitempty"`
 }
 
-// RegisterView is one register's last message. A zero Sequence means that the
-// register holds none any more.
+// RegisterView is the last message of a membership record. Sequence is 0 if the record no longer holds one.
 type RegisterView struct {
 	Audience membership.AudienceKey `json:"audience"`
 	Shadow   bool                   `json:"shadow,omitempty"`

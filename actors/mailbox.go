@@ -6,33 +6,32 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 )
 
-// mailbox is a session's mailbox: it has the session take a message before
-// the send returns, on the sender's goroutine. That is its partition's actor
-// and nobody else's: strangers are given the address of the node's door, never
-// a session's. So it needs neither lock nor queue, where the library's own,
-// with the synchronized dispatcher, keeps both for 380 bytes.
+// mailbox is a user actor's synchronous mailbox: the actor handles each message on the sender's goroutine,
+// before the send returns. The only sender is the partition actor, because all others are given the
+// supervisor's address. So it needs neither the lock nor the queue on which the library's mailbox spends 380
+// bytes, even with the synchronized dispatcher.
 //
-// A panic goes through it to the sender.
+// A panic propagates to the sender.
 type mailbox struct {
 	invoker actor.MessageInvoker
-	waiting []any // system messages that came while one was being taken
+	waiting []any // system messages that arrived while the actor was busy
 	busy    bool
 }
 
 func newMailbox() actor.Mailbox { return new(mailbox) }
 
-// RegisterHandlers is told whose mailbox it is. There is nothing to dispatch.
+// RegisterHandlers implements [actor.Mailbox]. The dispatcher is not used.
 func (m *mailbox) RegisterHandlers(invoker actor.MessageInvoker, _ actor.Dispatcher) {
 	m.invoker = invoker
 }
 
-// Start has nothing to do.
+// Start implements [actor.Mailbox].
 func (m *mailbox) Start() {}
 
-// UserMessageCount is how many messages wait: none ever does.
+// UserMessageCount returns 0, because user messages are never queued.
 func (m *mailbox) UserMessageCount() int { return 0 }
 
-// PostUserMessage has the session take a message.
+// PostUserMessage invokes the actor at once.
 func (m *mailbox) PostUserMessage(message any) {
 	if m.busy {
 		panic(fmt.Sprintf("a session is sent %T while it takes another message", message))
@@ -43,9 +42,8 @@ func (m *mailbox) PostUserMessage(message any) {
 	m.takeWaiting()
 }
 
-// PostSystemMessage has the session take a message of the library. Those that
-// tell it to stop come from itself, while it takes the one to which it owes
-// its end.
+// PostSystemMessage invokes the actor, or queues the message if the actor is busy. That happens when the
+// actor stops itself while it handles a poison pill.
 func (m *mailbox) PostSystemMessage(message any) {
 	if m.busy {
 		m.waiting = append(m.waiting, message)
@@ -64,5 +62,5 @@ func (m *mailbox) takeWaiting() {
 	m.waiting = nil
 }
 
-// rest is deferred, so that a session that panicked can still be stopped.
+// rest clears the busy flag. It is deferred, so that an actor that panicked can still be stopped.
 func (m *mailbox) rest() { m.busy = false }

@@ -17,14 +17,13 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// restAfter is after how long a session that nothing comes to is packed, in milliseconds.
+// restAfter is the idle time after which a user is passivated and compressed, in milliseconds.
 const restAfter = 10_000
 
-// stopMax bounds how long stopping waits for a partition in the middle of a
-// step.
+// stopMax bounds how long stopping waits for a partition that is in the middle of a step.
 const stopMax = 10 * time.Second
 
-// Node runs the partitions that this process owns, as the cluster decides.
+// Node runs the partitions that the cluster assigns to this process. It is safe for concurrent use.
 type Node struct {
 	pace       pace
 	config     Config
@@ -36,24 +35,23 @@ type Node struct {
 	unwatch    func()
 
 	gauges  []gauge      // by partition
-	share   atomic.Int64 // of one partition in the node's sessions
+	share   atomic.Int64 // each partition's share of Config.SessionsMax
 	alarms  *tally[partition.AlarmKind]
 	logged  sync.Map       // *rate.Sometimes, by kind of alarm
 	rejects *tally[string] // by reason
-	over    atomic.Bool    // fenced, or being drained
+	over    atomic.Bool    // fenced or draining
 
 	lastHandOver atomic.Pointer[HandOver]
 
 	failure   chan error // buffers one
 	failOnce  sync.Once
-	ended     chan struct{} // closed when no partition runs any more
+	ended     chan struct{} // closed when all partitions have stopped
 	endedOnce sync.Once
 	leaveOnce sync.Once
 }
 
-// Start joins the cluster and runs the partitions that belong to this member
-// from then on. It does not wait until they are caught up: see [Node.Ready].
-// The node runs until [Node.Drain] has returned.
+// Start joins the cluster and begins to run the partitions assigned to this node. It does not wait for them
+// to catch up: see [Node.Ready]. The caller must call [Node.Drain] to stop the node.
 func Start(ctx context.Context, c Config) (*Node, error) {
 	c, err := c.validate()
 	if err != nil {
@@ -79,7 +77,7 @@ func newNode(c Config) *Node {
 func (n *Node) start(ctx context.Context) error {
 	c := n.config.Cluster
 	if err := c.Join(ctx, SessionKind, n.props, doorName); err != nil {
-		c.Leave() // what has been started of it
+		c.Leave() // a failed Join may have started goroutines
 		return fmt.Errorf("join the cluster: %w", err)
 	}
 	if n.config.Joined != nil {
@@ -113,7 +111,7 @@ func (n *Node) partitionMachine(number int) stepper {
 	})
 }
 
-// decode makes the session that an Activate asks for.
+// decode returns the user state for an activation: the decoded snapshot, or an empty state.
 func (n *Node) decode(e partition.Activate) (*session.Session, error) {
 	if e.State != nil {
 		return session.Decode(e.Key, e.State, e.Rules, n.config.Session)
@@ -121,9 +119,8 @@ func (n *Node) decode(e partition.Activate) (*session.Session, error) {
 	return session.New(e.Key, e.Rules, n.config.Session), nil
 }
 
-// Failed tells why the node cannot go on, once, if it ever cannot. With
-// [ErrFenced] the process may start another node; else it is to end: another
-// start replays from the checkpoints.
+// Failed returns a channel that delivers at most one fatal error. After [ErrFenced] the process may start a
+// new node. After any other error it should exit; the next start replays from the checkpoints.
 func (n *Node) Failed() <-chan error { return n.failure }
 
 func (n *Node) fail(err error) {
@@ -133,11 +130,11 @@ func (n *Node) fail(err error) {
 	})
 }
 
-// Drain finishes what has been read, saves every session and the checkpoints,
-// hands the partitions over and leaves the cluster. If ctx ends first the
-// partitions are stopped as they are, and the error is [ErrNotDrained]:
-// nothing is lost, the next owner replays more. It may be called again, and
-// after a failure.
+// Drain shuts the node down gracefully. It finishes the messages already read, saves all users and
+// checkpoints, hands the partitions over and leaves the cluster.
+//
+// If ctx ends first, the partitions stop without saving and the error is [ErrNotDrained]. No data is lost:
+// the next owner replays more of the log. Drain may be called repeatedly, and after a failure.
 func (n *Node) Drain(ctx context.Context) error {
 	n.unwatch()
 	var err error
@@ -154,7 +151,7 @@ func (n *Node) Drain(ctx context.Context) error {
 	return err
 }
 
-// handOver has the cluster hand every partition over.
+// handOver asks the cluster to hand over every partition, and waits for that.
 func (n *Node) handOver(ctx context.Context) error {
 	lost := n.which(failed)
 	if err := n.config.Cluster.Retire(ctx); err != nil {
@@ -166,7 +163,7 @@ func (n *Node) handOver(ctx context.Context) error {
 	return nil
 }
 
-// stop ends the partitions that are left as they are.
+// stop stops the remaining partitions without saving.
 func (n *Node) stop() error {
 	n.config.Cluster.System().Root.Send(n.door, stopAll{})
 	select {

@@ -2,22 +2,22 @@ package actors
 
 import "time"
 
-// Observer is told how long partitions take to change hands. It is called
-// from any goroutine and must not wait.
+// Observer receives the durations of partition takeovers and handovers. Its methods are called from any
+// goroutine and must not block.
 type Observer interface {
-	// TookOver says that a partition has caught up with its log, so long after
-	// its life here began.
+	// TookOver reports that a partition has caught up with its log, and how long that took since its actor
+	// started.
 	TookOver(partition int, took time.Duration)
-	// HandedOver says that a partition was saved and let go, so long after
-	// that was asked for. Until stood before the end it was served.
+	// HandedOver reports that a partition was saved and released. took is the time since the request, and
+	// paused the final part of it in which the partition read no messages.
 	HandedOver(partition int, took, stood time.Duration)
 }
 
-// handedOver tells of a partition that is saved and let go.
+// handedOver records and reports a completed handover.
 func (a *partitionActor) handedOver() {
 	now := time.Now()
 	took := now.Sub(a.drainFrom)
-	stood := time.Duration(0) // one that was not read yet was not served either
+	stood := time.Duration(0) // stays 0 if reading had never started
 	if !a.stood.IsZero() {
 		stood = now.Sub(a.stood)
 	}

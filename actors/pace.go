@@ -8,28 +8,28 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 )
 
-// pace has what can wait take no more than a part of the processors, for all partitions
-// of a node together: after each piece of it there is a pause. Where processors have so much
-// to do that pieces begin late, what cannot wait is late as well, and pauses are longer.
+// pace limits the background work of all partitions of a node to a share of the processors, by a pause after
+// each batch. If batches start late, the processors are overloaded and live events are late too, so the
+// pauses grow.
 type pace struct {
 	mu   sync.Mutex
-	next time.Time     // when the next piece may begin
-	late time.Duration // with which pieces began lately, on average
+	next time.Time     // earliest start of the next batch
+	late time.Duration // moving average of the batches' start delay
 }
 
 const (
-	// paceShare is of how many parts of the processors one is for what can wait.
+	// paceShare limits background work to 1/paceShare of the processors.
 	paceShare = 4
-	// lateShare is the same where pieces begin late by lateMuch or more.
+	// lateShare replaces paceShare when batches start late by lateMuch or more. In between, the share is
+	// interpolated.
 	lateShare = 32
 	lateMuch  = 4 * time.Millisecond
 )
 
-// publishCost is what a transition takes of a processor, most of it the server's, after
-// it has been decided.
+// publishCost estimates the CPU time to store one transition, mostly the server's.
 const publishCost = 50 * time.Microsecond
 
-// after books a piece that took so long, and returns for how long to wait with the next.
+// after accounts for a batch of the given cost, and returns the pause before the next.
 func (p *pace) after(took time.Duration) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -42,17 +42,18 @@ func (p *pace) after(took time.Duration) time.Duration {
 	return p.next.Sub(now)
 }
 
-// began books by how much a piece began late.
+// began records how late a batch started.
 func (p *pace) began(late time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.late += (min(late, lateMuch) - p.late) / 8
 }
 
-// later gives the machine an input when others have had their turn.
+// later sends the machine an input after the pause that background work requires.
 func (a *partitionActor) later(in partition.Input) { a.afterPause(0, func() { a.post(in) }) }
 
-// afterPause begins the next piece, which costs somebody else so much as well.
+// afterPause calls begin after the pause for the previous batch. The cost estimates the CPU time that the
+// next batch will cause outside this actor.
 func (a *partitionActor) afterPause(cost time.Duration, begin func()) {
 	wait := a.node.pace.after(a.spent + cost)
 	a.spent = 0

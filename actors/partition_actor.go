@@ -15,7 +15,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// stepper is the machine that a partition's actor drives.
+// stepper is the part of [partition.Machine] that a partition actor uses. Tests substitute it.
 type stepper interface {
 	Step(in partition.Input) []partition.Effect
 	Status() partition.Status
@@ -26,12 +26,11 @@ type stepper interface {
 	Busy(key membership.UserKey) bool
 }
 
-// partitionActor drives the machine of one partition. Its mailbox takes the
-// machine's inputs, questions and the end of its sessions.
+// partitionActor drives the machine of one partition. It receives the machine's inputs, queries, and the
+// terminations of its user actors.
 //
-// One value is one life: after a failure another takes its place, under
-// another name, so that what comes late for the old machine never reaches the
-// new one.
+// After a failure a new partitionActor with a new name replaces it, so that late results for the old machine
+// never reach the new one.
 type partitionActor struct {
 	node    *Node
 	number  int
@@ -44,7 +43,7 @@ type partitionActor struct {
 
 	sessions map[membership.UserKey]*actor.PID
 	leaving  map[string]membership.UserKey // by actor id: poisoned, not yet terminated
-	asked    map[uint64]asked              // who waits for the answer to a question, by its ID
+	asked    map[uint64]asked              // queries that await the machine, by ID
 	asks     uint64
 	reader   partition.Reader
 	inbox    *inbox
@@ -53,26 +52,26 @@ type partitionActor struct {
 	turns    *turns
 	alarm    alarmClock
 	answer   answers
-	stood    time.Time // when reading was paused last
-	over     bool      // drained or failed: what still comes is of no use
+	stood    time.Time // when reading was last paused
+	over     bool      // drained or failed: further messages are ignored
 
 	traced    traced
-	drainFrom time.Time // when the drain was asked for
+	drainFrom time.Time // when the drain was requested
 
-	replay *session.Replay // of a change of rules under way
-	spent  time.Duration   // on the last piece of what can wait
+	replay *session.Replay // the running backfill, or nil
+	spent  time.Duration   // estimated CPU cost of the last batch of background work
 
 	published int // transitions
 
-	// Told to sessions; see sessionActor.
+	// Reusable messages for user actors, which handle them synchronously.
 	step    stepSession
 	capture captureSession
 }
 
-// What a partition's actor is told besides inputs of its machine. drainDue
-// and question come from the node, checkpointDue from its own clock.
+// The partition actor's control messages. drainDue comes from the supervisor, checkpointDue and clockDue from
+// the actor's own timers.
 type (
-	logDue        struct{} // something waits in the inbox
+	logDue        struct{} // the inbox has messages
 	drainDue      struct{}
 	checkpointDue struct{}
 	clockDue      struct{}
@@ -94,8 +93,8 @@ func newPartitionActor(n *Node, number int, t *turns) *partitionActor {
 	}
 }
 
-// Receive takes one message. A panic is a broken invariant: the life ends,
-// and the parent decides about another.
+// Receive handles one message. A panic is a broken invariant: it ends this actor, and the supervisor decides
+// whether to restart the partition.
 func (a *partitionActor) Receive(ctx actor.Context) {
 	defer a.failed(ctx)
 	switch m := ctx.Message().(type) {
@@ -142,14 +141,14 @@ func (a *partitionActor) begin(ctx actor.Context) {
 	a.root, a.self = ctx.ActorSystem().Root, ctx.Self()
 	a.answer = a.answers()
 	a.alarm = newAlarmClock(a.root, a.self, a.node.config.Now)
-	// In turns, so that not all partitions save at once.
+	// Stagger the checkpoints, so that the partitions do not all save at once.
 	turn := a.node.config.CheckpointEvery * time.Duration(a.number+1) / time.Duration(a.node.config.Partitions)
 	a.alarm.checkpointIn(turn)
 	a.gauge.set(starting)
 	a.feed(ctx, partition.Start{Now: a.alarm.told})
 }
 
-// feed gives the machine an input, and tells how it stands then.
+// feed gives the machine an input, and publishes its new status.
 func (a *partitionActor) feed(ctx actor.Context, in partition.Input) {
 	if a.over {
 		return
@@ -158,10 +157,9 @@ func (a *partitionActor) feed(ctx actor.Context, in partition.Input) {
 	a.tellStatus()
 }
 
-// advance gives the machine an input and carries out what it asks for, until
-// neither sessions nor machine have anything more to say. A session answers
-// while an effect on it is carried out; the answer waits in home until all
-// effects of the step are carried out, since they are valid no longer.
+// advance gives the machine an input and executes its effects, until no user actor's response is left. User
+// actors respond synchronously, but their responses are queued until all effects of the step are executed,
+// because the machine's next step invalidates those effects.
 func (a *partitionActor) advance(ctx actor.Context, in partition.Input) {
 	a.gauge.count(in)
 	a.carryOut(ctx, a.machine.Step(in))
@@ -173,21 +171,21 @@ func (a *partitionActor) advance(ctx actor.Context, in partition.Input) {
 	a.home.answers, a.home.stepped.used = a.home.answers[:0], 0
 }
 
-// tellStatus has whoever asks for the partition's status told how it stands now.
+// tellStatus publishes the machine's status for readers on other goroutines.
 func (a *partitionActor) tellStatus() {
 	s := a.machine.Status()
 	a.gauge.tell(s, len(a.sessions))
 	a.gauge.roster.tell(s.Counted, a.machine.Rules())
 }
 
-// piece gives the machine an input that others need not wait for.
+// piece feeds the machine a batch of background work, and records its cost for pacing.
 func (a *partitionActor) piece(ctx actor.Context, in partition.Input) {
 	began, published := time.Now(), a.published
 	a.feed(ctx, in)
 	a.spent = time.Since(began) + time.Duration(a.published-published)*publishCost
 }
 
-// activate starts a key's session, unless its state cannot be decoded.
+// activate starts a user's actor. If the snapshot cannot be decoded, it only reports that to the machine.
 func (a *partitionActor) activate(ctx actor.Context, e partition.Activate) {
 	if pid, ok := a.sessions[e.Key]; ok {
 		panic(fmt.Sprintf("activate %q: it is active as %s", e.Key, pid.Id))
@@ -212,7 +210,7 @@ func (a *partitionActor) activate(ctx actor.Context, e partition.Activate) {
 	a.gauge.activations.Add(1)
 }
 
-// tell has a key's session take a message, here and now.
+// tell sends a message to an active user's actor, which has handled it when tell returns.
 func (a *partitionActor) tell(ctx actor.Context, key membership.UserKey, message any) {
 	pid, ok := a.sessions[key]
 	if !ok {
@@ -221,10 +219,9 @@ func (a *partitionActor) tell(ctx actor.Context, key membership.UserKey, message
 	ctx.Send(pid, message)
 }
 
-// passivate ends a key's session. The machine is told when the session has
-// terminated and this actor has taken note of it: a session of the same name
-// begun earlier would be dropped from the actor's children together with the
-// old one.
+// passivate stops a user's actor. The machine is told only after this actor has handled the termination. If
+// an actor of the same name were spawned earlier, the library would remove it from the children together with
+// the old one.
 func (a *partitionActor) passivate(ctx actor.Context, key membership.UserKey) {
 	pid, ok := a.sessions[key]
 	if !ok {
@@ -244,8 +241,8 @@ func (a *partitionActor) terminated(ctx actor.Context, id string) {
 		panic(fmt.Sprintf("user actor %s stopped unexpectedly", id))
 	}
 	delete(a.leaving, id)
-	// The library's list of children is shorter by one and keeps what stood last, which
-	// leads to a session.
+	// The library shortens its slice of children without clearing the last element, which would keep a user
+	// actor in memory.
 	if left := ctx.Children(); len(left) < cap(left) {
 		clear(left[len(left) : len(left)+1])
 	}
@@ -253,10 +250,10 @@ func (a *partitionActor) terminated(ctx actor.Context, id string) {
 	a.feed(ctx, partition.Passivated{Key: key})
 }
 
-// post gives the machine an answer from any goroutine.
+// post sends the machine an input from any goroutine.
 func (a *partitionActor) post(in partition.Input) { a.root.Send(a.self, in) }
 
-// deliver is given to the log's reader. It waits while the inbox is full.
+// deliver is the log reader's callback. It blocks while the inbox is full.
 func (a *partitionActor) deliver(in partition.Input) {
 	if a.inbox.put(in) {
 		a.turns.read(func() { a.root.Send(a.self, logDue{}) })
@@ -271,8 +268,8 @@ func (a *partitionActor) drain(ctx actor.Context) {
 	a.feed(ctx, partition.Drain{})
 }
 
-// drained ends the life. The parent is told first: that this actor and its
-// sessions have ended takes longer, and nobody needs to wait for it.
+// drained ends this actor after a drain. It notifies the supervisor first, so that the handover need not wait
+// for all user actors to terminate.
 func (a *partitionActor) drained(ctx actor.Context) {
 	a.end()
 	a.handedOver()
@@ -282,8 +279,7 @@ func (a *partitionActor) drained(ctx actor.Context) {
 	ctx.Poison(ctx.Self())
 }
 
-// end stops what would send to this actor, and answers who still asks. It may
-// be called more than once.
+// end stops the reader and the timers, and fails the pending queries. It is idempotent.
 func (a *partitionActor) end() {
 	a.over = true
 	for _, q := range a.asked {
@@ -298,8 +294,8 @@ func (a *partitionActor) end() {
 	}
 }
 
-// failed ends the life after a panic and leaves the rest to the parent, which
-// also ends the sessions: their states are as good as lost.
+// failed recovers from a panic and reports it to the supervisor, which stops this actor and its user actors.
+// Their unsaved state is discarded.
 func (a *partitionActor) failed(ctx actor.Context) {
 	r := recover()
 	if r == nil {

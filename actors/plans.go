@@ -7,16 +7,16 @@ import (
 	"github.com/usher-audiences/usher/rules"
 )
 
-// plans makes what a change of rules asks of the log once for all partitions: of 10,000
-// audiences that takes a tenth of a second, in which a partition decides nothing. It holds
-// on to nothing that they do not use.
+// plans shares the backfill plan of a definition change among the node's partitions. Planning takes a tenth
+// of a second for 10,000 audiences, and blocks the partition meanwhile. The pointers are weak, so the cache
+// keeps nothing alive that the partitions have dropped.
 type plans struct {
 	making   sync.Mutex
 	from, to weak.Pointer[rules.RuleSet]
 	last     weak.Pointer[rules.Replay]
 }
 
-// plan is [rules.NewReplay].
+// plan is a cached [rules.NewReplay].
 func (p *plans) plan(from, to *rules.RuleSet) *rules.Replay {
 	p.making.Lock()
 	defer p.making.Unlock()

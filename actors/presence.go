@@ -2,20 +2,20 @@ package actors
 
 import "sync/atomic"
 
-// presence counts keys by the minute of log time in which they last had an event. The
-// partition's actor moves them, and anybody reads.
+// presence counts recently active users, by the minute of ingestion time of their last event. The partition
+// actor writes it, and any goroutine may read it.
 type presence struct {
 	minutes [presenceMinutes + 1]struct{ minute, keys atomic.Int64 }
 }
 
 const (
-	// presenceMinute is a minute in milliseconds, and presenceMinutes over how many of
-	// them somebody counts as present.
+	// presenceMinute is a minute in milliseconds. A user counts as present for presenceMinutes after an
+	// event.
 	presenceMinute  = 60_000
 	presenceMinutes = 5
 )
 
-// move counts a key in another minute than before; 0 is none.
+// move moves a user from one minute's count to another's. from is 0 for a new user.
 func (p *presence) move(from, to int64) {
 	if before := &p.minutes[from%int64(len(p.minutes))]; from > 0 && before.minute.Load() == from {
 		before.keys.Add(-1)
@@ -28,14 +28,14 @@ func (p *presence) move(from, to int64) {
 	now.keys.Add(1)
 }
 
-// clear forgets all, for a partition that goes to another node.
+// clear resets the counts when a partition leaves the node.
 func (p *presence) clear() {
 	for i := range p.minutes {
 		p.minutes[i].minute.Store(0)
 	}
 }
 
-// count is how many keys had an event in the minutes up to an instant, Unix milliseconds.
+// count returns the number of users present at an instant, in Unix milliseconds.
 func (p *presence) count(at int64) int {
 	last, all := at/presenceMinute, int64(0)
 	for i := range p.minutes {

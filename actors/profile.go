@@ -12,9 +12,8 @@ import (
 // profileQuestion asks for a key's profile.
 type profileQuestion struct{ public bool }
 
-// Profile returns a key's attributes and memberships as of now, after every message that its
-// partition has read. A public profile has only what a browser may see. The errors are those
-// of [Node.Inspect].
+// Profile returns a user's current attributes and memberships, after every message that their partition has
+// read. A public profile has only the data that a browser may see. The errors are those of [Node.Inspect].
 func (n *Node) Profile(ctx context.Context, key membership.UserKey, public bool) (*membership.Profile, error) {
 	answer, err := n.ask(ctx, &question{key: key, profile: &profileQuestion{public}})
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Progress says how far a partition has come with a part of its log.
+// Progress says whether a partition has processed its log up to a given sequence.
 type Progress uint8
 
 // The stages, in order.
@@ -23,7 +23,7 @@ const (
 	CaughtUp
 )
 
-// progressQuestion asks about a log up to a sequence.
+// progressQuestion asks for the [Progress] of a log up to a sequence.
 type progressQuestion struct {
 	partition int // only if no user is named
 	seq       uint64

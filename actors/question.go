@@ -11,34 +11,34 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// reconcile asks a partition to compare its registers with its sessions.
+// reconcile asks a partition to compare its membership records with its users' state.
 type reconcile struct{ partition int }
 
-// reconciled answers it: how many registers differed.
+// reconciled is the response to reconcile, with the number of records that differed.
 type reconciled struct{ ended int }
 
-// question is asked of the virtual actor of a key. It goes to the door of the
-// owner, from there to the key's partition, and, unless it is forget, from
-// there to the key's session, which is activated for it.
+// question is a request about one user. It goes from the owning node's supervisor to the user's partition.
+// Unless it is an erasure, it continues to the user's actor, which is activated if necessary. At most one of
+// the fields after key is set; with none, it is an inspection.
 type question struct {
 	key      membership.UserKey
 	forget   bool
-	explain  *explainQuestion  // nil to inspect, or forget
-	profile  *profileQuestion  // likewise
-	progress *progressQuestion // likewise
+	explain  *explainQuestion
+	profile  *profileQuestion
+	progress *progressQuestion
 }
 
-// unavailable answers a question that cannot be answered now.
+// unavailable is the response of a partition that is not being served.
 type unavailable struct{}
 
-// forgottenKey answers a question that was to forget its key.
+// forgottenKey is the response to an erasure.
 type forgottenKey struct{ found bool }
 
-// Inspect returns what is known of a key, after every message that its
-// partition has read, as its owner knows it: the member's lease is valid when
-// the answer is there. While the partition is not served the error is
-// [ErrUnavailable], and [ErrElsewhere] if another member owns it. Give ctx a
-// deadline: a partition that is stopped meanwhile may not say so.
+// Inspect returns a user's state after every message that their partition has read. The result is current,
+// because the node's lease is checked after the response.
+//
+// The error is [ErrUnavailable] while the partition is not being served, and [ErrElsewhere] if another node
+// owns it. Give ctx a deadline: a partition that is stopped meanwhile may never respond.
 func (n *Node) Inspect(ctx context.Context, key membership.UserKey) (*Inspection, error) {
 	answer, err := n.ask(ctx, &question{key: key})
 	if err != nil {
@@ -51,14 +51,14 @@ func (n *Node) Inspect(ctx context.Context, key membership.UserKey) (*Inspection
 	return in, nil
 }
 
-// Forget erases a key from log, registers and snapshots. It returns when all
-// is erased; [ErrUnavailable] is as for [Node.Inspect].
+// Forget erases a user from the log, the membership records and the snapshots, and returns when that is
+// complete. The errors are those of [Node.Inspect].
 func (n *Node) Forget(ctx context.Context, key membership.UserKey) error {
 	_, err := n.Erase(ctx, key)
 	return err
 }
 
-// Erase is [Node.Forget], and reports whether anything was stored of the key.
+// Erase is like [Node.Forget], and also reports whether any data of the user was stored.
 func (n *Node) Erase(ctx context.Context, key membership.UserKey) (found bool, err error) {
 	answer, err := n.ask(ctx, &question{key: key, forget: true})
 	if err != nil {
@@ -68,9 +68,8 @@ func (n *Node) Erase(ctx context.Context, key membership.UserKey) (found bool, e
 	return forgotten.found, nil
 }
 
-// Reconcile compares the registers of a partition with its sessions, and returns
-// how many differed and were given a transition; [ErrUnavailable] is as for
-// [Node.Inspect].
+// Reconcile compares a partition's membership records with its users' state. It returns the number of records
+// that differed and were repaired by a transition. The errors are those of [Node.Inspect].
 func (n *Node) Reconcile(ctx context.Context, number int) (ended int, err error) {
 	answer, err := n.request(ctx, n.door, &reconcile{number})
 	if err != nil {
@@ -83,7 +82,7 @@ func (n *Node) Reconcile(ctx context.Context, number int) (ended int, err error)
 	return r.ended, nil
 }
 
-// ask asks once. Whoever wants to know may ask again, also of another node.
+// ask sends a query to the user's partition, once. Retrying, also on another node, is up to the caller.
 func (n *Node) ask(ctx context.Context, q *question) (any, error) {
 	if _, err := subject.Encode(string(q.key)); err != nil {
 		return nil, err
@@ -98,7 +97,7 @@ func (n *Node) ask(ctx context.Context, q *question) (any, error) {
 	return n.request(ctx, pid, q)
 }
 
-// request sends a message and waits for its answer.
+// request sends a message and waits for its response, which it returns only if the lease is still valid.
 func (n *Node) request(ctx context.Context, pid *actor.PID, q any) (any, error) {
 	system := n.config.Cluster.System()
 	r := &reply{answer: make(chan any, 1)}
@@ -122,12 +121,11 @@ func (n *Node) request(ctx context.Context, pid *actor.PID, q any) (any, error) 
 	}
 }
 
-// reply is the process that an answer is sent to. The library's futures would
-// do, but they cannot be given up early, and a second message to one is a
-// data race.
+// reply is the process that receives a response. The library's futures cannot be cancelled, and a second
+// message to one is a data race.
 type reply struct{ answer chan any }
 
-// SendUserMessage takes the first message.
+// SendUserMessage keeps the first message and drops any others.
 func (r *reply) SendUserMessage(_ *actor.PID, message any) {
 	_, answer, _ := actor.UnwrapEnvelope(message)
 	select {
@@ -136,14 +134,14 @@ func (r *reply) SendUserMessage(_ *actor.PID, message any) {
 	}
 }
 
-// SendSystemMessage has nothing to do.
+// SendSystemMessage implements [actor.Process].
 func (r *reply) SendSystemMessage(*actor.PID, any) {}
 
-// Stop has nothing to stop.
+// Stop implements [actor.Process].
 func (r *reply) Stop(*actor.PID) {}
 
-// ask passes a question to the machine, which says when and about what the
-// session is to be asked.
+// ask passes a query to the machine, which activates the user and emits an effect when the query can be
+// answered.
 func (a *partitionActor) ask(ctx actor.Context, q *question) {
 	if a.over {
 		ctx.Respond(unavailable{})
@@ -163,7 +161,7 @@ func (a *partitionActor) ask(ctx actor.Context, q *question) {
 	a.feed(ctx, partition.Query{Key: q.key, ID: a.asks})
 }
 
-// inspect has the session answer whoever asked.
+// inspect passes a pending query to the user's actor, which responds to the caller directly.
 func (a *partitionActor) inspect(ctx actor.Context, e partition.Inspect) {
 	q := a.question(e.ID)
 	if e.Unavailable {
@@ -192,7 +190,7 @@ func (a *partitionActor) forgotten(ctx actor.Context, e partition.Forgotten) {
 	ctx.Send(a.question(e.ID).by, forgottenKey{e.Found})
 }
 
-// compare has the machine compare registers with sessions.
+// compare starts a reconciliation.
 func (a *partitionActor) compare(ctx actor.Context) {
 	if a.over {
 		ctx.Respond(unavailable{})
@@ -211,11 +209,11 @@ func (a *partitionActor) compared(ctx actor.Context, e partition.Reconciled) {
 	ctx.Send(a.question(e.ID).by, reconciled{e.Ended})
 }
 
-// asked is a question that the machine has and has not let through.
+// asked is a query that awaits the machine's effect.
 type asked struct {
 	by       *actor.PID
-	question *question // nil to reconcile
-	read     uint64    // sequence of the last message that had been read
+	question *question // nil for a reconciliation
+	read     uint64    // the partition's position when the query arrived
 	active   bool      // the user's actor was running before the query, which may start it
 }
 

@@ -9,9 +9,8 @@ import (
 	"github.com/usher-audiences/usher/actors/session"
 )
 
-// onReplay does what concerns the log read again for a change of rules. The
-// sessions of a replay are no actors: nobody sends to them, and they end with
-// it.
+// onReplay executes the effects of a backfill, and reports whether e is one. A backfill's user states are not
+// actors: they receive no messages, and end with it.
 func (a *partitionActor) onReplay(ctx actor.Context, e partition.Effect) bool {
 	switch e := e.(type) {
 	case partition.ReplayStep:
@@ -41,8 +40,8 @@ func (a *partitionActor) onReplay(ctx actor.Context, e partition.Effect) bool {
 	return true
 }
 
-// superseded ends a life that cannot go on. The next one begins from the stored
-// checkpoint.
+// superseded ends an actor whose machine cannot continue. The supervisor restarts the partition from the
+// stored checkpoint.
 func (a *partitionActor) superseded(ctx actor.Context) {
 	a.node.log.Warn("restarting partition from its checkpoint: another owner is ahead, or the log lost pending messages", "partition", a.number, "seq", a.machine.Status().Seq)
 	a.end()
@@ -51,10 +50,10 @@ func (a *partitionActor) superseded(ctx actor.Context) {
 }
 
 const (
-	// batchMax is how many recorded messages are read at a time while events are
-	// served: those stand in the same connection's queue.
+	// batchMax bounds the messages of one backfill read while live events are served, because those queue
+	// behind it on the same connection.
 	batchMax = 1000
-	// batchCost is about what it costs the server to find them.
+	// batchCost estimates the server's CPU time for such a read.
 	batchCost = 6 * time.Millisecond
 )
 
@@ -68,13 +67,13 @@ func (a *partitionActor) readRange(e partition.ReadRange) {
 	a.afterPause(batchCost, read)
 }
 
-// scanCost is about what it costs to read the head of a snapshot, most of it the server.
+// scanCost estimates the CPU time to read one snapshot's header, mostly the server's.
 const scanCost = 20 * time.Microsecond
 
-// scan reads the heads of all snapshots. Nobody waits for that if it is to bring a change of
-// rules to users who are not active, unless the log is to be read again for the next of them, or
-// to rebuild the index of saved keys: then one partition begins after the other. All at once they
-// would take the processors from everybody, for seconds where there are very many users.
+// scan reads the headers of all snapshots. It starts at once during a takeover, or if the backfill of a later
+// change waits for it. Otherwise it only brings a definition change to inactive users or rebuilds the key
+// index, and is paced so that partitions start one after another. With many users, simultaneous scans would
+// starve live events for seconds.
 func (a *partitionActor) scan(e partition.ScanSnapshots) {
 	s := a.machine.Status()
 	begin := func() { a.scanThrottled(e) }
@@ -89,12 +88,11 @@ func (a *partitionActor) scan(e partition.ScanSnapshots) {
 	})
 }
 
-// rangePart is how many recorded messages are taken at a time. What came meanwhile
-// goes between.
+// rangePart is the number of backfill messages per step. Live messages are handled between the steps.
 const rangePart = 50
 
-// some returns the first of what was read, and keeps the rest for later, or for the next
-// turn if messages wait for it.
+// some returns the first rangePart messages of a read, and requeues the rest: after a pause, or at once if
+// live messages wait for the backfill.
 func (a *partitionActor) some(in partition.RangeRead) partition.RangeRead {
 	if len(in.Messages) <= rangePart {
 		return in

@@ -14,21 +14,21 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Member is a key that is in an audience.
+// Member is a member of an audience, with the time of their entry.
 type Member struct {
 	Key   membership.UserKey `json:"key"`
 	Since int64              `json:"since"` // Unix milliseconds
 }
 
-// AudienceCounts is what can be added up over partitions.
+// AudienceCounts holds an audience's counters, which can be summed over partitions.
 type AudienceCounts struct {
 	Members int    `json:"members"`
 	Entered uint64 `json:"entered"` // since the node started
 	Exited  uint64 `json:"exited"`
-	Timed   uint64 `json:"timed"` // of those who exited: by time alone
+	Timed   uint64 `json:"timed"` // exits caused by time alone
 }
 
-// Add adds what another partition, or another node, counted.
+// Add adds the counts of another partition or node.
 func (c *AudienceCounts) Add(d AudienceCounts) {
 	c.Members += d.Members
 	c.Entered += d.Entered
@@ -36,24 +36,24 @@ func (c *AudienceCounts) Add(d AudienceCounts) {
 	c.Timed += d.Timed
 }
 
-// roster is who is in which audience, of one partition, as its machine tells.
-// Anybody may ask it, without waiting for the partition's actor.
+// roster is one partition's in-memory index of audience members, updated by its machine. Any goroutine may
+// read it without waiting for the partition actor.
 type roster struct {
 	mu       sync.RWMutex
-	complete bool           // all members are known
-	set      *rules.RuleSet // in force; nil before there is one
+	complete bool           // the index has finished loading
+	set      *rules.RuleSet // the active rule set, or nil
 	told     attendance
-	shadows  attendance // apart, as nobody hears of it who does not ask for shadows
-	copying  sync.Mutex // of those who read
+	shadows  attendance // shadow audiences, which only callers that ask for them see
+	copying  sync.Mutex // serializes snapshots, which are taken under the read lock
 }
 
-// attendance is who is in which audience, and how many came and went.
+// attendance holds the members of each audience, and its counts of entries and exits.
 type attendance struct {
 	members map[membership.AudienceKey]*members
 	moves   map[membership.AudienceKey]AudienceCounts // Members is not used
 }
 
-// members are keys, each with the instant at which it entered, in Unix milliseconds.
+// members maps each member's key to the time of their entry, in Unix milliseconds.
 type members = keyindex.Map
 
 func (a *attendance) reset() {
@@ -127,7 +127,7 @@ func (r *roster) move(m partition.Move) {
 	a.moves[m.Audience] = c
 }
 
-// in returns who is in an audience. If it is a shadow those are only known with shadows.
+// in returns an audience's members. A shadow audience has none unless shadows is set.
 func (r *roster) in(audience membership.AudienceKey, shadows bool) *members {
 	if in := r.shadows.members[audience]; in != nil && shadows {
 		return in
@@ -138,7 +138,7 @@ func (r *roster) in(audience membership.AudienceKey, shadows bool) *members {
 	return new(members)
 }
 
-// copied is in for who takes longer: people come and go meanwhile.
+// copied returns a snapshot of an audience's members, which stays valid after the lock is released.
 func (r *roster) copied(audience membership.AudienceKey, shadows bool) *members {
 	r.copying.Lock()
 	defer r.copying.Unlock()
@@ -158,13 +158,13 @@ func common(a, b *members) (n int) {
 	return n
 }
 
-// roster locks the roster of a partition for reading, if this node serves the
-// partition and all is known. An audience that nobody can be in is an error.
+// roster returns a partition's member index, locked for reading; the caller must unlock it. It fails unless
+// this node serves the partition, the index is loaded and all the audiences exist.
 func (n *Node) roster(p int, audiences ...membership.AudienceKey) (*roster, error) {
 	switch {
 	case !n.gauges[p].is(serving) && !n.gauges[p].is(draining):
 		return nil, ErrUnavailable
-	case !n.config.Cluster.Leased(): // it may be another's by now
+	case !n.config.Cluster.Leased(): // another node may own it by now
 		return nil, fmt.Errorf("%w: the lease has expired", ErrUnavailable)
 	}
 	r := &n.gauges[p].roster
@@ -182,8 +182,8 @@ func (n *Node) roster(p int, audiences ...membership.AudienceKey) (*roster, erro
 	return r, nil
 }
 
-// Member tells since when a key is in an audience, in Unix
-// milliseconds, and 0 if it is not. The errors are those of [Node.Explain].
+// Member returns when a user entered an audience, in Unix milliseconds, or 0 for a non-member. The errors are
+// those of [Node.Explain].
 func (n *Node) Member(audience membership.AudienceKey, key membership.UserKey) (since int64, err error) {
 	token, err := subject.Encode(string(key))
 	if err != nil {
@@ -198,15 +198,15 @@ func (n *Node) Member(audience membership.AudienceKey, key membership.UserKey) (
 	return since, nil
 }
 
-// Whom says which keys are asked for.
+// Whom selects the members that [Node.Page] lists.
 type Whom struct {
 	Audience membership.AudienceKey
-	Except   membership.AudienceKey // and who is not in this one; "" if that does not matter
-	Shadows  bool                   // also who is in an audience that is a shadow
+	Except   membership.AudienceKey // excludes the members of this audience; optional
+	Shadows  bool                   // includes shadow audiences
 }
 
-// Page returns, of the partitions given, how many keys there are, and the first of
-// them after a key, in order, at most so many.
+// Page returns the number of selected members in the given partitions, and up to limit of them whose keys
+// sort after the given key, in order.
 func (n *Node) Page(partitions []int, whom Whom, after membership.UserKey, most int) (count int, page []Member, err error) {
 	audiences := []membership.AudienceKey{whom.Audience, whom.Except}
 	if whom.Except == "" {
@@ -225,9 +225,8 @@ func (n *Node) Page(partitions []int, whom Whom, after membership.UserKey, most 
 	return count, page, nil
 }
 
-// Attendance is how many are in each audience that somebody has been in, as far
-// as this node knows, and how many went in and out here since it started. A deleted
-// audience is left out once its members have exited.
+// Attendance returns the counts of each audience that has had members on this node: its current members, and
+// its entries and exits since the node started. A deleted audience is omitted once its members have exited.
 func (n *Node) Attendance() map[membership.AudienceKey]AudienceCounts {
 	counts := make(map[membership.AudienceKey]AudienceCounts)
 	var newest *rules.RuleSet
@@ -259,8 +258,8 @@ func (n *Node) Attendance() map[membership.AudienceKey]AudienceCounts {
 	return counts
 }
 
-// merge adds members after a key to a page, which stays in order, unless they are among others.
-// Those that the page has no room for are not looked at.
+// merge adds the members of in that sort after a key and are not in others to a sorted page. It stops at the
+// first member that cannot fit.
 func merge(page []Member, in, others *members, after membership.UserKey, most int) []Member {
 	full, added := len(page) == most, 0
 	for name, since := range in.From(string(after)) {
@@ -277,8 +276,7 @@ func merge(page []Member, in, others *members, after membership.UserKey, most in
 	return page[:min(len(page), most)]
 }
 
-// Rules returns the rule set in force in a partition of this node, by its revision; nil if
-// none has it.
+// Rules returns the rule set of a revision if it is active in a partition of this node, and else nil.
 func (n *Node) Rules(revision uint64) *rules.RuleSet {
 	for p := range n.gauges {
 		r := &n.gauges[p].roster
@@ -292,8 +290,8 @@ func (n *Node) Rules(revision uint64) *rules.RuleSet {
 	return nil
 }
 
-// Counts returns, of the partitions given, how many are in each audience of the
-// rule set in force, and how many went in and out; with shadows also of those.
+// Counts returns the counts of each active audience, summed over the given partitions. Shadow audiences count
+// only if shadows is set.
 func (n *Node) Counts(partitions []int, shadows bool) (map[membership.AudienceKey]AudienceCounts, error) {
 	counts := make(map[membership.AudienceKey]AudienceCounts)
 	for _, p := range partitions {

@@ -13,10 +13,10 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// SessionKind is the kind of the virtual actor that a session is.
+// SessionKind is the virtual actor kind of user actors.
 const SessionKind = "session"
 
-// sessionProps is shared by all sessions of a node.
+// sessionProps returns the props that all user actors of a node share.
 func sessionProps() *actor.Props {
 	return actor.PropsFromProducer(
 		func() actor.Actor { return new(sessionActor) },
@@ -24,21 +24,20 @@ func sessionProps() *actor.Props {
 	)
 }
 
-// home is what the sessions of one partition share with their parent. Because
-// they run on the parent's goroutine (see mailbox) it needs no lock, and one
-// evaluator is enough for all of them.
+// home is the state that a partition's user actors share with their parent. They run on the parent's
+// goroutine (see mailbox), so it needs no lock, and one evaluator serves them all.
 type home struct {
 	evaluator *rules.Evaluator
 	gauge     *gauge
-	answers   []partition.Input // for the machine, in the order of the questions
-	encoded   []byte            // scratch memory of captures
+	answers   []partition.Input // for the machine, in the order of its effects
+	encoded   []byte            // scratch buffer for snapshots
 	stepped   steppedAnswers
 	updater   updater
 	heldOut   func(*membership.Transition)
 }
 
-// steppedAnswers is the memory of answers that every message has. They are used again
-// once the machine has taken them.
+// steppedAnswers pools the result that every step produces. The values are reused once the machine has
+// consumed them.
 type steppedAnswers struct {
 	all  []*partition.Stepped
 	used int
@@ -52,18 +51,18 @@ func (s *steppedAnswers) next() *partition.Stepped {
 	return s.all[s.used-1]
 }
 
-// sessionActor is a session: the virtual actor of one key. It answers into
-// its home and does nothing else; it starts no I/O and never waits.
+// sessionActor is the virtual actor of one user. It queues its results for the machine, and never blocks or
+// starts I/O.
 type sessionActor struct {
 	home    *home
 	session *session.Session
 	trail   trail
-	minute  int64 // of log time, in which the key was last counted as present
+	minute  int64 // the minute of ingestion time in which the user last counted as present
 	updated lastUpdate
 }
 
-// What a session is told. One value of each type is used again for every
-// send, since a send returns after the session has taken it.
+// The user actor's messages. Their values can be reused, because a send returns only after the actor has
+// handled it.
 type (
 	beginSession struct {
 		home    *home
@@ -76,19 +75,18 @@ type (
 		partition int
 		node      string
 		active    bool
-		read      uint64 // by the partition, when the question came
+		read      uint64 // the partition's position when the query arrived
 		registers []partition.Register
 		erased    int64
 		blocked   bool
-		explain   *explainQuestion // nil to inspect
-		profile   *profileQuestion // likewise
+		explain   *explainQuestion // set for an explanation
+		profile   *profileQuestion // set for a profile; with neither, the query is an inspection
 		now       int64            // by the servers' clock
 	}
 )
 
-// Receive takes one message. A panic inside a step is the session's to
-// survive. Any other is a broken invariant: it comes out where the message was
-// sent, and the whole partition is given up.
+// Receive handles one message. [session.Session.Step] recovers from its own panics. Any other panic is a
+// broken invariant: it propagates to the sender and fails the partition.
 func (a *sessionActor) Receive(ctx actor.Context) {
 	switch m := ctx.Message().(type) {
 	case *stepSession:
@@ -130,7 +128,7 @@ func (a *sessionActor) step(in rules.Input) {
 	}
 	out, err := a.session.Step(a.home.evaluator, in)
 	if in.Kind == rules.RulesInput && !out.Skipped && err == nil && len(a.trail.known) > 0 {
-		a.remember(in.Seq + 1) // new conditions began with what lies further back
+		a.remember(in.Seq + 1) // a backfill may have used messages from before the trail
 	}
 	if !out.Skipped && err == nil {
 		a.publishUpdate(&in)
@@ -153,7 +151,7 @@ func (a *sessionActor) step(in rules.Input) {
 	a.home.answers = append(a.home.answers, answer)
 }
 
-// follow notes where a message of the key lies.
+// follow adds a message's position to the trail.
 func (a *sessionActor) follow(seq uint64) {
 	if a.trail.due(seq) {
 		a.remember(seq)
@@ -161,7 +159,7 @@ func (a *sessionActor) follow(seq uint64) {
 	a.trail.add(seq)
 }
 
-// remember notes what is known of the key before a message.
+// remember stores the user's state before the message at seq in the trail.
 func (a *sessionActor) remember(seq uint64) {
 	a.home.encoded = a.trail.remember(a.session, seq, a.home.encoded)
 }

@@ -10,12 +10,12 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 )
 
-// State is how a node stands to a partition.
+// State is the lifecycle state of a partition on this node.
 type State int32
 
 // The states of a partition.
 const (
-	elsewhere State = iota // another member owns it
+	elsewhere State = iota // another node owns it
 	starting               // being taken over, or catching up
 	serving                // caught up with its log
 	draining               // being drained
@@ -24,32 +24,32 @@ const (
 	failed                 // failed too often
 )
 
-// String returns the word for the state.
+// String returns the state's name.
 func (s State) String() string {
 	return [...]string{"elsewhere", "starting", "serving", "draining", "drained", "broken", "failed"}[s]
 }
 
-// Status is a node at one instant. The counters count since the node started.
+// Status is a snapshot of a node's status. Its counters start at 0 when the node starts.
 type Status struct {
 	Member     string                         `json:"member"`
 	Ready      bool                           `json:"ready"`
 	Partitions []PartitionStatus              `json:"partitions"` // those this node owns
-	Total      PartitionCounts                `json:"total"`      // with what those counted that it owned before
+	Total      PartitionCounts                `json:"total"`      // includes the counters of partitions owned earlier
 	Alarms     map[partition.AlarmKind]uint64 `json:"alarms"`
 	RejectedBy map[string]uint64              `json:"rejectedBy"` // messages, by reason
 
 	LastHandOver *HandOver `json:"lastHandOver,omitempty"`
 }
 
-// HandOver is a partition that was finished, saved and let go.
+// HandOver describes a completed handover of a partition to another node.
 type HandOver struct {
 	Partition int   `json:"partition"`
-	At        int64 `json:"at"`    // when it was let go, Unix milliseconds
-	Took      int64 `json:"took"`  // milliseconds since it was asked for
-	Stood     int64 `json:"stood"` // milliseconds of these in which the partition was not served any more
+	At        int64 `json:"at"`    // when it was released, Unix milliseconds
+	Took      int64 `json:"took"`  // milliseconds since the handover was requested
+	Stood     int64 `json:"stood"` // the part of Took during which reading was paused
 }
 
-// PartitionStatus is one partition that the node owns.
+// PartitionStatus is the status of a partition that the node owns.
 type PartitionStatus struct {
 	Partition     int    `json:"partition"`
 	Owner         string `json:"owner"`
@@ -57,7 +57,7 @@ type PartitionStatus struct {
 	Seq           uint64 `json:"seq"`                // last message read
 	End           uint64 `json:"end"`                // last message of the log, as far as known
 	LogTime       int64  `json:"logTime"`            // Unix milliseconds
-	Revision      uint64 `json:"revision"`           // of the rule set in force
+	Revision      uint64 `json:"revision"`           // of the active rule set
 	Applying      uint64 `json:"applying,omitempty"` // the oldest active revision whose transitions are not all stored
 	CheckpointSeq uint64 `json:"checkpoint"`         // everything up to here is done and saved
 	CheckpointAge int64  `json:"checkpointAge"`      // ms since this node saved it; -1 if it has not
@@ -68,59 +68,58 @@ type PartitionStatus struct {
 	Timers    int `json:"-"`
 	SavedKeys int `json:"-"`
 
-	// Stuck are partitions whose logs take no messages, and so nothing of what
-	// people of this one did before they signed in.
+	// Stuck lists the partitions whose logs reject writes, and so block this partition's identity merges.
 	Stuck []int `json:"stuck,omitempty"`
 	// Stalled is true while the partition's own log rejects writes, for example
 	// because it is full. Timed entries and exits wait until it accepts them again.
 	Stalled bool           `json:"stalled,omitempty"`
 	Upgrade *UpgradeStatus `json:"upgrade,omitempty"` // nil unless one is under way
-	Replay  *ReplayStatus  `json:"replay,omitempty"`  // nil unless the log is being read again
+	Replay  *ReplayStatus  `json:"replay,omitempty"`  // nil unless a backfill is under way
 }
 
-// UpgradeStatus is how many people are yet to be decided anew, after another evaluation
-// has taken over. Who has an event is at once.
+// UpgradeStatus is the progress of re-evaluating all users after a change of the evaluation version. A user
+// who has an event is re-evaluated at once.
 type UpgradeStatus struct {
 	Keys int `json:"keys"` // found so far
 	Left int `json:"left"`
 }
 
-// ReplayStatus is how far the log has been read again for a change of rules.
+// ReplayStatus is the progress of a backfill, which rereads the log for a definition change.
 type ReplayStatus struct {
-	Revision uint64  `json:"revision"` // that waits for it
-	Seq      uint64  `json:"seq"`      // last message read, this time
-	Below    uint64  `json:"below"`    // where it ends
-	Ahead    bool    `json:"ahead"`    // the change is yet to come; else nothing new is read meanwhile
-	Keys     float64 `json:"keys"`     // for how much of the keys it is done, 0 to 1: they are taken some at a time
+	Revision uint64  `json:"revision"` // the revision being backfilled
+	Seq      uint64  `json:"seq"`      // last message reread in this pass
+	Below    uint64  `json:"below"`    // the sequence before which the pass ends
+	Ahead    bool    `json:"ahead"`    // it runs ahead of the change; otherwise live messages wait for it
+	Keys     float64 `json:"keys"`     // fraction of the keys done, 0 to 1; they are read in slices
 }
 
-// PartitionCounts is what can be added up over partitions.
+// PartitionCounts holds the gauges and counters that can be summed over partitions.
 type PartitionCounts struct {
 	Lag            uint64 `json:"lag"`            // messages of the log not read yet
-	Sessions       int    `json:"sessions"`       // in memory: active, or passivated with their snapshot packed
+	Sessions       int    `json:"sessions"`       // users in memory: active, or passivated and compressed
 	Present        int    `json:"present"`        // keys that had an event in the last 5 minutes
-	Held           int    `json:"held"`           // inputs waiting for their session
-	Unacknowledged int    `json:"unacknowledged"` // transitions on their way
-	Giving         int    `json:"giving"`         // transfers on their way into logs, of people who signed in
+	Held           int    `json:"held"`           // inputs waiting for their user's activation
+	Unacknowledged int    `json:"unacknowledged"` // transitions in flight
+	Giving         int    `json:"giving"`         // transfers of identity merges in flight
 	Messages       uint64 `json:"messages"`       // events and trait updates read
 	Transitions    uint64 `json:"transitions"`    // stored
 	Rejected       uint64 `json:"rejected"`       // messages stored as unusable
 	Duplicates     uint64 `json:"duplicates"`     // events dropped because their messageId was counted before
 	ErasedEvents   uint64 `json:"erasedEvents"`   // events dropped because their user was erased
 	ErasedTraits   uint64 `json:"erasedTraits"`   // trait updates dropped for the same reason
-	Refused        uint64 `json:"refused"`        // publishes refused because the register was not as known
-	Doubts         uint64 `json:"doubts"`         // publishes of which it is not known whether they were stored
-	RegisterReads  uint64 `json:"registerReads"`  // registers read again
-	Loads          uint64 `json:"loads"`          // snapshots read, as they were not in memory
+	Refused        uint64 `json:"refused"`        // publishes that failed their compare-and-set
+	Doubts         uint64 `json:"doubts"`         // publishes with an unknown outcome
+	RegisterReads  uint64 `json:"registerReads"`  // membership records reread
+	Loads          uint64 `json:"loads"`          // snapshots read for users that were not in memory
 	Activations    uint64 `json:"activations"`
 	Passivations   uint64 `json:"passivations"`
 	Restarts       uint64 `json:"restarts"`
 	Takeovers      uint64 `json:"takeovers"` // caught up with the log, also after a restart
-	HandOvers      uint64 `json:"handOvers"` // saved and let go
+	HandOvers      uint64 `json:"handOvers"` // saved and released
 }
 
-// gauge is what one partition's actor tells of itself: counters, and how its
-// machine stood after its last step.
+// gauge holds the status that a partition actor publishes for other goroutines: its counters, and the
+// machine's status after its last step. It outlives the actor.
 type gauge struct {
 	state        atomic.Int32
 	messages     atomic.Uint64
@@ -147,7 +146,7 @@ type gauge struct {
 	machine  partition.Status
 	sessions int
 	saved    time.Time     // when a checkpoint was last saved; zero if none was
-	began    time.Time     // when the life began
+	began    time.Time     // when the current actor started
 	took     time.Duration // of the takeover; -1 until it is over
 	reader   partition.Reader
 }
@@ -156,17 +155,17 @@ func (g *gauge) is(s State) bool { return State(g.state.Load()) == s }
 
 func (g *gauge) set(s State) { g.state.Store(int32(s)) }
 
-// take shows that the partition belongs to this node, before its actor does.
+// take marks the partition as starting, before its actor exists.
 func (g *gauge) take() { g.state.CompareAndSwap(int32(elsewhere), int32(starting)) }
 
-// begin shows a new life.
+// begin resets the status for a new actor.
 func (g *gauge) begin() {
 	g.reset()
 	g.set(starting)
 }
 
-// leave forgets what an actor told that has ended. What was counted stays. A
-// partition that failed too often goes on to show it.
+// leave resets the status of a partition that has left this node. The counters remain, and so does the state
+// failed.
 func (g *gauge) leave() {
 	g.reset()
 	if !g.is(failed) {
@@ -184,7 +183,7 @@ func (g *gauge) reset() {
 	g.began, g.took = time.Now(), -1
 }
 
-// caught notes the end of a takeover, and returns how long it took.
+// caught records the end of a takeover, and returns its duration.
 func (g *gauge) caught() time.Duration {
 	g.state.CompareAndSwap(int32(starting), int32(serving))
 	g.takeovers.Add(1)
@@ -194,7 +193,7 @@ func (g *gauge) caught() time.Duration {
 	return g.took
 }
 
-// count counts what an input tells.
+// count updates the counters for one input of the machine.
 func (g *gauge) count(in partition.Input) {
 	switch in := in.(type) {
 	case *partition.Message:
@@ -278,7 +277,7 @@ func (g *gauge) status(number int, owner string) PartitionStatus {
 	return s
 }
 
-// Add adds what another partition, or another node, counted.
+// Add adds the counts of another partition or node.
 func (c *PartitionCounts) Add(d PartitionCounts) {
 	c.Lag += d.Lag
 	c.Sessions += d.Sessions
@@ -303,14 +302,13 @@ func (c *PartitionCounts) Add(d PartitionCounts) {
 	c.HandOvers += d.HandOvers
 }
 
-// Ready reports whether the node is a member, and every partition that it has
-// is caught up with its log, except those it hands over. A member without
-// partitions is ready.
+// Ready reports whether the node is in the cluster and all its partitions have caught up with their logs,
+// except those being handed over. A node without partitions is ready.
 func (n *Node) Ready() bool {
 	return !n.over.Load() && n.which(starting, broken, failed) == nil
 }
 
-// Status tells how the node stands.
+// Status returns the node's current status.
 func (n *Node) Status() Status {
 	s := Status{Member: n.config.Cluster.Name(), Ready: n.Ready(), Alarms: n.alarms.all(), RejectedBy: n.rejects.all()}
 	s.LastHandOver = n.lastHandOver.Load()
@@ -336,7 +334,7 @@ func (n *Node) which(states ...State) []int {
 	return found
 }
 
-// tally counts things by kind.
+// tally is a set of counters by key. It is safe for concurrent use.
 type tally[K comparable] struct {
 	mu     sync.Mutex
 	counts map[K]uint64
@@ -344,7 +342,7 @@ type tally[K comparable] struct {
 
 func newTally[K comparable]() *tally[K] { return &tally[K]{counts: make(map[K]uint64)} }
 
-// add returns how many there are now.
+// add increments a counter and returns its new value.
 func (c *tally[K]) add(k K) uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()

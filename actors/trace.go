@@ -10,12 +10,11 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Tracer makes spans of the steps that sessions take with messages that are
-// traced, of which there are few. It is called from any partition's goroutine
-// and must not wait.
+// Tracer records a span for each step that applies a traced message. Few messages are traced. Step is called
+// from any partition's goroutine and must not block.
 type Tracer interface{ Step(s TracedStep) }
 
-// TracedStep is one step of a session with a traced message.
+// TracedStep describes the application of one traced message to a user's state.
 type TracedStep struct {
 	Partition   int
 	Key         membership.UserKey
@@ -27,12 +26,11 @@ type TracedStep struct {
 	Transitions int
 }
 
-// tracedMax bounds the traced messages of one partition whose steps are
-// awaited. Beyond it the oldest is forgotten: it was rejected, most likely, or
-// waits for its session longer than anybody looks at a trace.
+// tracedMax bounds a partition's traced messages that await their step. Beyond it the oldest is dropped: it
+// was probably rejected, or has waited too long for its trace to be useful.
 const tracedMax = 256
 
-// traced is the traced messages that no session has taken yet, in log order.
+// traced holds the traces of messages that have not reached their user's actor yet, in log order.
 type traced struct{ waiting []tracedMessage }
 
 type tracedMessage struct {
@@ -40,7 +38,7 @@ type tracedMessage struct {
 	trace *partition.Trace
 }
 
-// expect takes note of a message that is traced.
+// expect remembers a message's trace, if it has one.
 func (a *partitionActor) expect(m *partition.Message) {
 	if m.Trace == nil || a.node.config.Tracer == nil {
 		return
@@ -51,7 +49,7 @@ func (a *partitionActor) expect(m *partition.Message) {
 	a.traced.waiting = append(a.traced.waiting, tracedMessage{m.Seq, m.Trace})
 }
 
-// take returns the trace of the message that an input is, once, or nil.
+// take removes and returns the trace of an input's message, or nil if it has none.
 func (t *traced) take(in rules.Input) *partition.Trace {
 	if len(t.waiting) == 0 || in.Event == nil && in.Traits == nil {
 		return nil
@@ -68,7 +66,7 @@ func (t *traced) take(in rules.Input) *partition.Trace {
 	return nil
 }
 
-// tellTraced has a session take a step, and tells the tracer of it.
+// tellTraced sends the pending step to a user's actor, and reports it to the tracer.
 func (a *partitionActor) tellTraced(ctx actor.Context, key membership.UserKey, trace *partition.Trace) {
 	s := TracedStep{Partition: a.number, Key: key, Seq: a.step.input.Seq, Trace: trace, Begin: time.Now()}
 	a.tell(ctx, key, &a.step)

@@ -9,41 +9,40 @@ import (
 	"github.com/usher-audiences/usher/actors/session"
 )
 
-// trail is where a key's latest messages lie in its partition's log, for people who look
-// back: the log has no index of keys. Nothing is decided by it.
+// trail records the log positions of a user's latest messages, so that past instants can be explained
+// although the log has no index by key. It never affects a membership.
 type trail struct {
-	since uint64 // all of the key's messages from this sequence on are in it
+	since uint64 // the trail has all of the user's messages from this sequence on
 	last  uint64 // the latest; 0 if there is none
 	count int
-	steps []byte // uvarints: the first sequence, then how far each lies behind the one before
+	steps []byte // uvarints: the first sequence, then each one's distance from the previous
 	known []Known
 }
 
-// Known is what was known of a key at a place on its trail: who asks about a later instant
-// begins with it, and need not read all that the key ever did.
+// Known is a user's saved state at a position of their trail. An explanation of a later instant starts from
+// it, instead of replaying the user's whole history.
 type Known struct {
-	Seq        uint64 // all messages of the log up to this one are in it
-	At         int64  // log time of the last of them that changed it
+	Seq        uint64 // the state reflects the log up to this sequence
+	At         int64  // ingestion time of the last applied input
 	Revision   uint64 // of the rules
-	Evaluation int    // by which it was decided, and encoded
+	Evaluation int    // the evaluation version that computed and encoded the state
 	State      []byte // as [session.Session.Encode] writes it
 }
 
 const (
-	// trailMax bounds the messages of a trail, of two or three bytes each. Beyond it the
-	// oldest quarter goes.
+	// trailMax bounds a trail's positions, which take two or three bytes each. Beyond it the oldest trailCut
+	// are dropped.
 	trailMax = 1024
 	trailCut = trailMax / 4
-	// knownMax bounds how often a trail remembers what was known: each time that many go,
-	// so that it is there for the instants of the last trailCut messages at least. What is
-	// very much is not remembered.
+	// knownMax bounds a trail's saved states. One is saved every trailCut messages, so at least the last
+	// trailCut messages can be explained. A state larger than knownSizeMax is not saved.
 	knownMax     = 3
 	knownSizeMax = 32 << 10
 )
 
 func (t *trail) add(seq uint64) {
 	if seq <= t.last || seq < t.since {
-		return // it is read again
+		return // a replayed message
 	}
 	if t.count == trailMax {
 		all := t.all()
@@ -57,12 +56,12 @@ func (t *trail) add(seq uint64) {
 	t.last, t.count = seq, t.count+1
 }
 
-// due tells whether it is to be remembered what is known before a message.
+// due reports whether the state should be saved before the message at seq.
 func (t *trail) due(seq uint64) bool {
 	return seq > t.last && (t.count == trailMax-trailCut || t.count == trailMax)
 }
 
-// remember keeps what is known of a session that has had all messages before seq.
+// remember saves a state that reflects all messages before seq. It returns scratch for reuse.
 func (t *trail) remember(s *session.Session, seq uint64, scratch []byte) []byte {
 	scratch = s.Encode(scratch[:0])
 	if len(scratch) > knownSizeMax {
@@ -87,8 +86,8 @@ func (t *trail) all() []uint64 {
 	return all
 }
 
-// encode writes a trail to be stored beside the key's session: what was known follows
-// behind a step of 0, which there is not. A build that does not know of it has no trail.
+// encode encodes the trail for storage beside the user's snapshot. The saved states follow a delta of 0,
+// which cannot otherwise occur. A build that predates them fails to decode it, and starts a new trail.
 func (t *trail) encode() []byte {
 	size := binary.MaxVarintLen64 + len(t.steps)
 	for i := range t.known {
@@ -135,8 +134,8 @@ func decodeTrail(data []byte) (trail, error) {
 	return t, nil
 }
 
-// Trail reads where the latest messages of a key lie in its partition's log, from what is
-// stored beside its session: the latest last, none if that cannot be read.
+// Trail decodes the trail stored beside a user's snapshot, and returns the log sequences of their latest
+// messages, oldest first. It returns nil if the data is malformed.
 func Trail(stored []byte) []uint64 {
 	t, err := decodeTrail(stored)
 	if err != nil {
@@ -145,7 +144,7 @@ func Trail(stored []byte) []uint64 {
 	return t.all()
 }
 
-// decodeKnown returns nil for what cannot be read.
+// decodeKnown decodes a trail's saved states. It returns nil if the data is malformed.
 func decodeKnown(rest []byte) []Known {
 	var all []Known
 	for len(rest) > 0 {
@@ -167,8 +166,8 @@ func decodeKnown(rest []byte) []Known {
 	return all
 }
 
-// trailOf is the trail with which a session begins. One that was stored without, by a
-// build that knows of none, has what follows.
+// trailOf returns the trail for an activation. If the snapshot has no readable trail, as one from an older
+// build, the trail starts after its last applied input.
 func trailOf(e partition.Activate, s *session.Session) trail {
 	if e.State == nil {
 		return trail{}

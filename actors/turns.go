@@ -2,23 +2,22 @@ package actors
 
 import "sync"
 
-// turns is the dispatcher of a partition's actor. A turn that the log's reader begins is
-// taken on the reader's own goroutine, which has nothing else to do: another would have to
-// be woken first, while an event waits. All other turns have one of their own, since who
-// begins them has answers for other partitions as well.
+// turns is a partition actor's dispatcher. A mailbox run that the log reader triggers executes on the
+// reader's own goroutine, which is otherwise idle; waking another would add to the event's latency. Every
+// other run gets a new goroutine, because its sender also serves other partitions.
 type turns struct {
 	mu      sync.Mutex
-	reading bool   // the reader is sending something to the actor
-	begun   func() // a turn that began meanwhile
+	reading bool   // the reader is sending to the actor
+	begun   func() // the run that was scheduled meanwhile
 }
 
-// turnMax is after how many messages a turn lets others have the processor.
+// turnMax is the number of messages after which a mailbox run yields the processor.
 const turnMax = 300
 
-// Throughput implements the library's dispatcher.
+// Throughput implements [actor.Dispatcher].
 func (t *turns) Throughput() int { return turnMax }
 
-// Schedule begins a turn.
+// Schedule implements [actor.Dispatcher].
 func (t *turns) Schedule(turn func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -29,7 +28,7 @@ func (t *turns) Schedule(turn func()) {
 	go turn()
 }
 
-// read has the reader send something, and take the turn that began meanwhile.
+// read calls send, and then executes the mailbox run that it scheduled, if any, on the caller's goroutine.
 func (t *turns) read(send func()) {
 	t.mu.Lock()
 	t.reading = true

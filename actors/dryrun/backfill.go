@@ -6,12 +6,11 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Past reads the messages of the log before a change of rules, and after an
-// instant in Unix milliseconds, or from earlier on, in order.
+// Past reads the log's history for a backfill. It calls each, in order, for the messages after the instant
+// since (Unix milliseconds) and before the definition change. It may start earlier.
 type Past func(since int64, each func(Message)) error
 
-// backfill gives what each key's new conditions begin with when a rule set
-// comes into force at a position.
+// backfill returns each key's initial state for the new conditions of a change.
 func (r *Run) backfill(c Change, past Past) (rules.Backfills, error) {
 	replay, _, err := r.replay(c, past)
 	if err != nil || replay == nil {
@@ -21,15 +20,15 @@ func (r *Run) backfill(c Change, past Past) (rules.Backfills, error) {
 	return replay.End(r.now, c.Seq), nil
 }
 
-// Recall returns what keys of the past, who signed in, give others for a change of rules:
-// messages of those logs, before the change there.
+// Recall returns the backfilled history that merged keys send to their users for a definition change. It
+// belongs in the users' logs, before the change.
 func (r *Run) Recall(c Change, past Past) ([]session.Recalled, error) {
 	r.now = max(r.now, c.At)
 	_, given, err := r.replay(c, past)
 	return given, err
 }
 
-// replay steps fresh sessions by the past; it is nil if nothing is asked of it.
+// replay applies the log's history to empty states. The replay is nil if the change needs no backfill.
 func (r *Run) replay(c Change, past Past) (replay *session.Replay, given []session.Recalled, err error) {
 	if past == nil {
 		return nil, nil, nil

@@ -15,41 +15,39 @@ import (
 // testUser is the user of a test whose timeline names none.
 const testUser = "user"
 
-// Moment is one thing that happened in a test: an input, or a transition of
-// the audience that is tested.
+// Moment is one step of a test's history: an input, or a transition of the audience under test.
 type Moment struct {
 	At         audience.Millis // since the test's 0s
 	Input      *audience.TestInput
 	Transition *membership.Published
 }
 
-// Outcome is how a test block came out.
+// Outcome is the result of a test block.
 type Outcome struct {
-	// Moments is all that happened, in order.
+	// Moments lists the inputs and transitions, in order.
 	Moments []Moment
-	// Expected is what the test expects, in the order of time.
+	// Expected lists the expected transitions, in order of time.
 	Expected []audience.TestExpectation
-	// Matched is how many of them came true before the first difference.
+	// Matched is the number of expectations met before the first difference.
 	Matched int
-	// Missing is the expectation that did not come true, and Surplus the
-	// transition that stands in its place or that nobody expected. Both are
-	// nil if the test passed.
+	// Missing is the first unmet expectation, and Surplus the transition that came in its place or that was
+	// not expected. Both are nil if the test passed.
 	Missing *audience.TestExpectation
 	Surplus *Moment
 	// Wrong is the first attribute or data that differs; nil if none does.
 	Wrong *WrongValue
-	// Messages are what the timeline sent, in order.
+	// Messages are the timeline's messages, in order.
 	Messages []Message
-	// Session is the user's at the end of the test.
+	// Session is the user's state at the end of the test.
 	Session *session.Session
 }
 
-// Passed tells whether there was no difference.
+// Passed reports whether the test met all its expectations.
 func (o *Outcome) Passed() bool { return o.Missing == nil && o.Surplus == nil && o.Wrong == nil }
 
-// Check runs one test block of an audience in virtual time. What it expects
-// is complete up to its last input or the last instant that it names, whichever
-// is later. The error is that of an input which cannot be used.
+// Check runs one test block of an audience in virtual time. The expected transitions must be complete up to
+// the test's last input or expectation, whichever is later. An error means that an input is invalid; a failed
+// expectation is reported in the [Outcome].
 func Check(set *rules.RuleSet, name membership.AudienceKey, test *audience.Test, config session.Config) (*Outcome, error) {
 	c := &check{test: test, audience: name, user: userOf(test), out: &Outcome{}, attributes: sortedByTime(test.Attributes)}
 	c.out.Expected = slices.Clone(test.Expect)
@@ -76,8 +74,8 @@ type check struct {
 	conversions []audience.TestConversion // likewise
 }
 
-// userOf returns the first user that the timeline names: traits at the
-// beginning, and lines that name none, are that user's.
+// userOf returns the first user that the timeline names. The initial traits, and lines that name no user,
+// belong to them.
 func userOf(test *audience.Test) membership.UserKey {
 	for i := range test.Timeline {
 		for _, field := range []string{"userId", "anonymousId"} {
@@ -96,7 +94,7 @@ func (c *check) note(p *membership.Published) {
 	}
 }
 
-// play applies the timeline and lets time run on to the last expectation.
+// play applies the timeline, and advances time to the last expectation.
 func (c *check) play() error {
 	if c.test.Traits != nil {
 		if err := c.apply(rules.TraitsInput, 0, map[string]any{"traits": c.test.Traits}); err != nil {
@@ -109,7 +107,7 @@ func (c *check) play() error {
 			return err
 		}
 		c.compareConversions(in.At)
-		// Time passes first, so that the moments stand in their order.
+		// Advance first, so that the transitions of earlier deadlines precede this input.
 		if err := c.run.Advance(c.test.Start + int64(in.At)); err != nil {
 			return err
 		}
@@ -126,8 +124,7 @@ func (c *check) play() error {
 	return c.run.Advance(c.test.Start + int64(c.until()))
 }
 
-// until is the instant up to which the expectations are complete: nothing that
-// the timeline leads to is left out.
+// until returns the time of the last input or expectation, up to which transitions are compared.
 func (c *check) until() audience.Millis {
 	var last audience.Millis
 	if n := len(c.out.Expected); n > 0 {

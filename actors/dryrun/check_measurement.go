@@ -17,8 +17,8 @@ func withGroups(set *rules.RuleSet, name membership.AudienceKey, test *audience.
 	return set.HoldingOut(name)
 }
 
-// compareConversions checks the conversions that are expected before an instant. Time alone
-// converts nobody, so it need not pass first.
+// compareConversions checks the conversions that are expected before an instant. Time alone causes no
+// conversion, so it need not advance first.
 func (c *check) compareConversions(before audience.Millis) {
 	for ; len(c.conversions) > 0 && c.conversions[0].At < before; c.conversions = c.conversions[1:] {
 		e := &c.conversions[0]

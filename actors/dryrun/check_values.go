@@ -13,7 +13,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// WrongValue is an attribute, or the data of a transition, that is not what a test expects.
+// WrongValue is an attribute, or the data of a transition, that differs from a test's expectation.
 type WrongValue struct {
 	audience.Place // of the expectation
 	At             audience.Millis

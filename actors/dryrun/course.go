@@ -7,32 +7,31 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Course follows one key of a run through one audience: when each condition was
-// true, and what time alone does next.
+// Course records the timeline of one user in one audience: the intervals during which each condition was
+// true.
 type Course struct {
 	run      *Run
 	key      membership.UserKey
 	audience membership.AudienceKey
 	from     int64
 	looks    int
-	spans    map[string][][2]int64 // of each condition, by its place; the last may be open
+	spans    map[string][][2]int64 // by condition path; the last interval may be open
 }
 
-// looksMax bounds how often a course looks between two messages. When time
-// alone changes a condition is known from below only, so that it may take several
-// looks to find out.
+// looksMax bounds the samples between two messages. Only a lower bound is known for when time changes a
+// condition, so finding the change may take several samples.
 const looksMax = 500
 
-// still ends a span that has not ended.
+// still is the end of an open interval.
 const still = membership.Never
 
-// NewCourse follows a key from an instant on; before it nothing is noted. What
-// happens is to be given to the course, not to the run.
+// NewCourse returns a timeline that records from an instant on. From then on, drive the run only through
+// [Course.Do] and [Course.Pass].
 func NewCourse(run *Run, key membership.UserKey, audience membership.AudienceKey, from int64) *Course {
 	return &Course{run: run, key: key, audience: audience, from: from, spans: make(map[string][][2]int64)}
 }
 
-// Do lets time pass up to an instant, and has something happen to the run there.
+// Do advances time to an instant, calls happens to apply an input to the run, and records the result.
 func (c *Course) Do(at int64, happens func() error) error {
 	if err := c.Pass(at); err != nil {
 		return err
@@ -44,7 +43,7 @@ func (c *Course) Do(at int64, happens func() error) error {
 	return err
 }
 
-// Pass lets time pass without a message.
+// Pass advances time without a message, and records the changes on the way.
 func (c *Course) Pass(to int64) error {
 	if to <= c.from {
 		return c.run.Advance(to)
@@ -67,7 +66,7 @@ func (c *Course) Pass(to int64) error {
 	return nil
 }
 
-// look notes what is true now, and returns when that may change by time alone.
+// look records each condition's current result, and returns when time alone may next change one.
 func (c *Course) look() (next int64) {
 	now := c.run.Now()
 	x, ok := c.run.Explain(c.key, now, c.audience)
@@ -103,9 +102,8 @@ func (c *Course) end(at int64) {
 	}
 }
 
-// Tell adds to an explanation of the audience when its conditions were true, up to
-// now. Those of another form of the audience, from before it was changed, are left
-// out as far as they have other words.
+// Tell adds to an explanation of the audience the intervals during which its conditions were true, up to now.
+// Conditions of an earlier version of the audience are omitted if their text or position differs.
 func (c *Course) Tell(x *membership.Explanation) {
 	c.end(c.run.Now())
 	each(&x.When, "", func(place string, x *membership.Explained) {
@@ -113,7 +111,7 @@ func (c *Course) Tell(x *membership.Explanation) {
 	})
 }
 
-// each calls f with every condition and its place: those around it, and its words.
+// each calls f for every condition with its path, which consists of the text of its ancestors and its own.
 func each(x *membership.Explained, above string, f func(place string, x *membership.Explained)) {
 	place := above + "/" + x.Condition
 	f(place, x)
@@ -122,12 +120,10 @@ func each(x *membership.Explained, above string, f func(place string, x *members
 	}
 }
 
-// deadlinesMax bounds the instants at which [Run.Ahead] lets time change
-// something: nothing may come of most of them.
+// deadlinesMax bounds the deadlines that [Run.Ahead] fires, most of which may cause no transition.
 const deadlinesMax = 1000
 
-// Ahead lets time pass without a message until nothing more is to come for a key, or
-// enough has come.
+// Ahead advances time from deadline to deadline of a key, until it has none left or enough returns true.
 func (r *Run) Ahead(key membership.UserKey, enough func() bool) error {
 	s := r.Session(key)
 	for range deadlinesMax {

@@ -7,9 +7,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Decoded is a message as a rule set reads it. To decode touches no run, so that
-// it may be done beside one. Its memory is used again by the next message that is
-// decoded into it.
+// Decoded is a message decoded for a rule set. Decoding does not touch a [Run], so it can run concurrently
+// with one. Decoding another message into the same value reuses its memory.
 type Decoded struct {
 	input rules.Input
 	at    int64 // as in Message
@@ -28,7 +27,7 @@ func (d *Decoded) Decode(set *rules.RuleSet, m Message) {
 		d.input.Event, d.err = set.DecodeEvent(m.Body, m.Encoding)
 	case m.Kind == rules.TraitsInput:
 		d.input.Traits, d.err = rules.DecodeTraits(m.Body, m.Encoding)
-	case m.Recalled > set.Revision(): // only the change of rules reads it
+	case m.Recalled > set.Revision(): // only that revision's backfill reads it
 		d.input.Kind = rules.TickInput
 	case m.Kind == rules.TransferInput:
 		if d.input.Transfer, d.err = set.DecodeTransfer(m.Body); d.err == nil {
@@ -45,8 +44,8 @@ func (d *Decoded) decodeText(set *rules.RuleSet, body string) {
 	d.err = set.DecodeEventText(d.event, body)
 }
 
-// DecodeLine decodes a line of a log as [ReadLine] reads it. The line's number is
-// its place there. One that cannot be used may still say what time it is.
+// DecodeLine decodes a line of a log as [ReadLine] reads it, with the line number as its sequence. An invalid
+// line may still advance time.
 func (d *Decoded) DecodeLine(set *rules.RuleSet, line string, number int) {
 	seq := uint64(number)
 	if isBare(line) {
@@ -65,16 +64,16 @@ func (d *Decoded) DecodeLine(set *rules.RuleSet, line string, number int) {
 	d.Decode(set, m)
 }
 
-// Refuse makes it a message that cannot be used, of an instant or [FromTimestamp].
+// Refuse makes d a rejected message with the given time, which may be [FromTimestamp].
 func (d *Decoded) Refuse(at int64, err error) {
 	d.input, d.at, d.err = rules.Input{Kind: rules.TickInput}, at, err
 }
 
-// Err says why the message cannot be used: a *[membership.Rejection], or nil.
+// Err returns the message's *[membership.Rejection], or nil if it is valid.
 func (d *Decoded) Err() error { return d.err }
 
-// Pass settles the message's log time, given the greatest before it, and returns
-// the greatest with it.
+// Pass fixes the message's ingestion time, given the run's current time, and returns it. It is never before
+// now.
 func (d *Decoded) Pass(now int64) int64 {
 	if d.at == FromTimestamp && d.err == nil {
 		d.at = now
@@ -86,7 +85,7 @@ func (d *Decoded) Pass(now int64) int64 {
 	return d.at
 }
 
-// Key returns whose message it is; empty if it is a tick or cannot be used.
+// Key returns the message's user key, or "" for a tick or an invalid message.
 func (d *Decoded) Key() membership.UserKey {
 	switch {
 	case d.err != nil || d.input.Kind == rules.TickInput:
@@ -100,8 +99,8 @@ func (d *Decoded) Key() membership.UserKey {
 	}
 }
 
-// Event returns the event, nil if the message is none or cannot be used. It is valid
-// until the next one is decoded.
+// Event returns the event, or nil for another kind of message or an invalid one. It is valid until the next
+// message is decoded into d.
 func (d *Decoded) Event() *rules.Event {
 	if d.err != nil {
 		return nil
@@ -109,7 +108,7 @@ func (d *Decoded) Event() *rules.Event {
 	return d.input.Event
 }
 
-// SignsIn returns the other keys that become the message's own by it.
+// SignsIn returns the other ids that the message merges into its key.
 func (d *Decoded) SignsIn(config session.Config) []membership.UserKey {
 	if d.err != nil || d.input.Event == nil {
 		return nil

@@ -1,16 +1,13 @@
-// Package dryrun runs sessions over a recorded log, with nothing around them:
-// the same state machine as a live node's, as fast as it can go.
+// Package dryrun evaluates a recorded log offline. It runs the same user state machine as a live node, in
+// virtual time and without actors or storage.
 //
-// A [Run] takes messages in log order. Before each it lets every key's
-// deadlines up to the message's log time pass, in the order of (deadline,
-// key); then it applies the message. What is decided goes out as transitions
-// with their n, in the order in which it happens: that is the order of their
-// positions, in which a deadline comes before a message of the same instant,
-// then of key, then of evaluation.
+// A [Run] takes messages in log order. Before each, it fires all deadlines up to the message's ingestion
+// time, ordered by deadline and key. Transitions are emitted with their number n, ordered by position (a
+// deadline precedes a message of the same instant), then by key, then by evaluation.
 //
-// [ParseLine] and [AppendTransition] are the text form of both: JSON lines.
+// [ParseLine] and [AppendTransition] convert messages and transitions from and to JSON lines. [Check] runs
+// the test blocks of a definition.
 //
-// The package reads no clock and no file, and publishes nothing. It promises
-// that one log and one rule set always give the same transitions, those that
-// a live installation which had read that log would have stored.
+// The package reads no clock or file, and publishes nothing. The same log and rule set always give the same
+// transitions: those that a live installation would have stored for that log.
 package dryrun

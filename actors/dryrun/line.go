@@ -11,22 +11,19 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// ParseLine reads one line of a recorded log. It is either a bare event of
-// the Segment spec, whose log time is its timestamp or the greatest so far, or
-// an object {"t": TIME, "kind": "event"|"traits"|"tick", "body": {...}}: one
-// with a member kind and none called type. The message's body is a bare event's
-// line itself.
+// ParseLine parses one line of a recorded log. A line with a field kind and no field type is an envelope,
+// {"t": TIME, "kind": "event"|"traits"|"tick", "body": {...}}. Any other line is a bare Segment event, whose
+// body is the line itself and whose time is [FromTimestamp].
 //
-// The error is a [*membership.Rejection] and says what is wrong with the object; a
-// body is judged by [Run.Apply]. A message whose t is good comes with an error,
-// too: the line cannot be used, but time has passed.
+// The error is a [*membership.Rejection] for a malformed envelope; [Run.Apply] validates the body. If t is
+// valid, the message carries that time even with an error, so that the caller can advance time.
 func ParseLine(line []byte) (Message, error) {
 	bare := Message{Kind: rules.EventInput, At: FromTimestamp, Body: line}
 	if isBare(string(line)) {
 		return bare, nil
 	}
 	var e map[string]json.RawMessage
-	_ = json.Unmarshal(line, &e) // what is no object has no members, and is for the decoder of events to judge
+	_ = json.Unmarshal(line, &e) // a non-object leaves e empty, and the event decoder rejects it
 	_, typed := e["type"]
 	switch {
 	case typed || e["kind"] == nil && (e["t"] == nil || e["body"] == nil):
@@ -38,8 +35,8 @@ func ParseLine(line []byte) (Message, error) {
 	}
 }
 
-// ReadLine is [ParseLine] followed by what the gateway does to an event: it fills in
-// the members that SDKs put elsewhere, and treats placeholder ids as missing.
+// ReadLine is [ParseLine] followed by the gateway's normalization: it fills in the fields that SDKs put
+// elsewhere, and treats placeholder ids as missing.
 func ReadLine(line []byte, placeholders membership.Placeholders) (Message, error) {
 	m, err := ParseLine(line)
 	if err != nil || m.Kind == rules.TickInput {
@@ -54,14 +51,14 @@ func ReadLine(line []byte, placeholders membership.Placeholders) (Message, error
 	return m, nil
 }
 
-// isBare reports whether a line is surely no envelope, as most are: finding
-// neither word is much cheaper than to read a line twice.
+// isBare reports whether a line is certainly not an envelope. Most are not, and searching for two words is
+// much cheaper than parsing a line twice.
 func isBare(line string) bool {
 	// Without the opening quote: a search stops at each occurrence of its first byte.
 	return !strings.Contains(line, `kind"`) && !strings.Contains(line, `body"`)
 }
 
-// envelope reads a message from the members around it.
+// envelope builds a message from the fields of an envelope.
 func envelope(t, kind, body json.RawMessage) (Message, error) {
 	m := Message{Kind: rules.TickInput, At: FromTimestamp, Body: body}
 	if t == nil {

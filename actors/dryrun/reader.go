@@ -10,8 +10,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// lineMax bounds a line, with its end. It is far more than a message may have,
-// so that a long one is named as too large and not cut.
+// lineMax bounds a line, including its terminator. It far exceeds the message limit, so that an oversized
+// message is reported as too large rather than truncated.
 const lineMax = 1 << 20
 
 // Lines reads the lines of a log.
@@ -20,16 +20,15 @@ type Lines struct {
 	number int
 }
 
-// NewLines returns the lines of a text.
+// NewLines returns a reader of the lines in r.
 func NewLines(r io.Reader) *Lines { return &Lines{reader: bufio.NewReaderSize(r, lineMax)} }
 
 // Number returns the number of the line read last, counted from 1.
 func (l *Lines) Number() int { return l.number }
 
-// Next returns the next line that is not blank, without its end, io.EOF after
-// the last. It is valid until the next call. The error is a
-// *[membership.Rejection] for a line that is too long, after which reading can
-// go on.
+// Next returns the next non-blank line without surrounding space, or io.EOF after the last. The line is valid
+// until the next call. For a line that is too long, the error is a *[membership.Rejection] and reading can
+// continue.
 func (l *Lines) Next() ([]byte, error) {
 	for {
 		line, err := l.reader.ReadSlice('\n')
@@ -52,7 +51,7 @@ func (l *Lines) Next() ([]byte, error) {
 	}
 }
 
-// skip passes over the rest of a line that is too long.
+// skip discards the rest of a line that is too long, and returns its rejection.
 func (l *Lines) skip() error {
 	for {
 		if _, err := l.reader.ReadSlice('\n'); !errors.Is(err, bufio.ErrBufferFull) {

@@ -10,24 +10,24 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Rules returns the rule set in force.
+// Rules returns the active rule set.
 func (r *Run) Rules() *rules.RuleSet { return r.set }
 
-// Change is a message of the log that puts another rule set in force.
+// Change is a definition change: a log message that activates another rule set.
 type Change struct {
-	At    int64 // log time, Unix milliseconds
+	At    int64 // ingestion time, Unix milliseconds
 	Seq   uint64
 	Rules *rules.RuleSet
-	// Reach tells, of log time at the message, how far back new conditions count. Nil:
-	// all that lies within their spans counts.
+	// Reach returns how far back the backfill may read, given the change's ingestion time. If it is nil, only
+	// the conditions' spans limit that.
 	Reach func(at int64) rules.Reach
 }
 
-// Replace puts another rule set in force for every key, at a message of the
-// log of its own, as a live installation does when definitions change. One that
-// is not of a later revision than the one in force changes nothing. Messages that were
-// decoded for the rule set before can still be applied. New conditions with a
-// backfill begin with what the past says; it may be nil: then with nothing.
+// Replace activates another rule set for every key, as a live installation does when definitions change. It
+// has no effect unless the revision is later than the active one. Messages that were decoded under the
+// previous rule set can still be applied.
+//
+// New conditions are backfilled from past. If that is nil, they start empty.
 func (r *Run) Replace(c Change, past Past) error {
 	r.pass(max(c.At, r.now))
 	if c.Rules.Revision() <= r.set.Revision() {
@@ -40,7 +40,7 @@ func (r *Run) Replace(c Change, past Past) error {
 	if backfill != nil {
 		for _, key := range slices.Sorted(backfill.Keys()) {
 			if backfill.Of(key) != nil {
-				r.user(key) // who only occurs there is known from now on
+				r.user(key) // the backfill can introduce a key
 			}
 		}
 	}
@@ -61,8 +61,8 @@ func (r *Run) Replace(c Change, past Past) error {
 	return failed
 }
 
-// Explain explains, as of now, why a key is or is not a member of an audience,
-// also one that had no message. See [session.Session.Explain].
+// Explain shows why a key is or is not a member of an audience at now. The key need not have had a message.
+// See [session.Session.Explain].
 func (r *Run) Explain(key membership.UserKey, now int64, audience membership.AudienceKey) (membership.Explanation, bool) {
 	s := r.Session(key)
 	if s == nil {

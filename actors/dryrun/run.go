@@ -10,28 +10,29 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// FromTimestamp stands for the log time of an event that came without one: it
-// is the event's own timestamp, or the greatest log time so far.
+// FromTimestamp is the value of Message.At for an event without an ingestion time. The run then uses the
+// event's timestamp or its own current time, whichever is later.
 const FromTimestamp int64 = -1
 
 // Message is one message of a log.
 type Message struct {
 	Kind rules.InputKind // EventInput, TraitsInput, TickInput, or TransferInput of a partition's log
-	// At is log time in Unix milliseconds, or FromTimestamp for an event. Log
-	// time never goes back: an earlier one counts as the greatest so far.
+	// At is the ingestion time in Unix milliseconds, or FromTimestamp for an event. Time never goes back: an
+	// earlier value counts as the run's current time.
 	At       int64
-	Seq      uint64 // its place in the log; it grows from message to message
+	Seq      uint64 // log sequence; it must increase with each message
 	Encoding membership.Encoding
 	Body     []byte // not retained, unless it is a transfer
-	// Recalled is the change of rules that a past was recalled for, 0 of other messages.
-	// Span is then that of [rules.Transfer].
+	// Recalled is the revision for whose backfill a transfer was sent, or 0 for other messages. Span is then
+	// that of [rules.Transfer].
 	Recalled uint64
 	Span     int
-	// Revision is what a change of rules puts in force, whose Kind is TickInput; 0 of others.
+	// Revision is the revision that a definition change activates, or 0 for other messages. The Kind of a
+	// change is TickInput.
 	Revision uint64
 }
 
-// Run is one run over one log. It is not safe for concurrent use.
+// Run evaluates one log. It is not safe for concurrent use.
 type Run struct {
 	set     *rules.RuleSet
 	config  session.Config
@@ -39,11 +40,11 @@ type Run struct {
 	ev      *rules.Evaluator
 	users   map[membership.UserKey]*user
 	timers  timers
-	one     Decoded              // the message at hand
-	now     int64                // the greatest log time so far
-	out     membership.Published // the transition going out, its memory used again for the next
+	one     Decoded              // the message being applied
+	now     int64                // the latest ingestion time so far
+	out     membership.Published // the transition being emitted; reused
 	scratch session.Scratch
-	part    Part // whose log it is; nothing in a log of all keys
+	part    Part // zero if the log holds all keys
 	// failed is the first failure of a deadline since the last message.
 	failed error
 }
@@ -54,27 +55,27 @@ func New(set *rules.RuleSet, config session.Config, emit func(*membership.Publis
 	return &Run{set: set, config: config, emit: emit, ev: rules.NewEvaluator(), users: make(map[membership.UserKey]*user)}
 }
 
-// Give is told what a key gives others when somebody signs in, with the place
-// in the log of what it follows from. The payload is its own.
+// Give receives a transfer of an identity merge, with the position of the message that caused it. It may
+// retain the payload.
 type Give func(at membership.Position, payload []byte)
 
-// Part is one partition among several.
+// Part describes one partition of a partitioned log.
 type Part struct {
 	Number int
 	Give   Give
-	// Routed says why a key does not belong to it, by a *[membership.Rejection].
+	// Routed returns a *[membership.Rejection] for a key of another partition. It is optional.
 	Routed func(membership.UserKey) error
 }
 
-// NewPart returns a run over the log of one partition. What its keys are given
-// are messages there, of kind [rules.TransferInput].
+// NewPart returns a run over the log of one partition. Outgoing transfers go to part.Give; incoming ones must
+// be messages of the log, of kind [rules.TransferInput].
 func NewPart(set *rules.RuleSet, config session.Config, part Part, emit func(*membership.Published)) *Run {
 	r := New(set, config, emit)
 	r.part = part
 	return r
 }
 
-// routed says why a message of a key cannot be used in this log.
+// routed returns an error if a key belongs to another partition.
 func (r *Run) routed(key membership.UserKey) error {
 	if r.part.Routed == nil {
 		return nil
@@ -82,13 +83,13 @@ func (r *Run) routed(key membership.UserKey) error {
 	return r.part.Routed(key)
 }
 
-// Now returns the greatest log time so far, 0 at the beginning.
+// Now returns the run's current time: the latest ingestion time so far, or 0 at the start.
 func (r *Run) Now() int64 { return r.now }
 
 // Keys returns how many keys have had a message.
 func (r *Run) Keys() int { return len(r.users) }
 
-// Session returns the session of a key, nil if it had no message.
+// Session returns a key's state, or nil if it had no message.
 func (r *Run) Session(key membership.UserKey) *session.Session {
 	if u := r.users[key]; u != nil {
 		return &u.session
@@ -96,9 +97,8 @@ func (r *Run) Session(key membership.UserKey) *session.Session {
 	return nil
 }
 
-// Apply applies the next message. The error is a *membership.Rejection if the
-// message cannot be used: then nothing but its log time, if it came with one,
-// has an effect.
+// Apply applies the next message. The error is a *membership.Rejection if the message is invalid. Its only
+// effect is then to advance time, if it has an ingestion time.
 func (r *Run) Apply(m Message) error {
 	r.one.Decode(r.set, m)
 	return r.Take(&r.one)
@@ -120,13 +120,13 @@ func (r *Run) Take(d *Decoded) error {
 	return errors.Join(r.fault(), err)
 }
 
-// Advance lets time pass without a message.
+// Advance advances time without a message, and fires the deadlines that become due.
 func (r *Run) Advance(to int64) error {
 	r.pass(max(to, r.now))
 	return r.fault()
 }
 
-// pass fires the deadlines at or before an instant, which becomes now.
+// pass sets the current time, and fires the deadlines at or before it.
 func (r *Run) pass(to int64) {
 	r.now = to
 	for u := r.timers.next(to); u != nil; u = r.timers.next(to) {
@@ -134,14 +134,14 @@ func (r *Run) pass(to int64) {
 	}
 }
 
-// fire fires the deadline at which a user stands and returns the next one.
+// fire fires a user's due deadline, and returns their next one.
 func (r *Run) fire(u *user, at int64) (next int64) {
 	out, err := u.session.StepIn(&r.scratch, r.ev, rules.Input{Kind: rules.TickInput, At: at})
 	if err == nil && (out.Skipped || out.Next <= at) {
 		panic(fmt.Sprintf("dryrun: the deadline %d of %q did not pass: next is %d", at, u.session.Key(), out.Next))
 	}
 	if err != nil {
-		// It would fail for ever: the user rests until the next message.
+		// The deadline would fail again, so suspend the user's timer until their next message.
 		if r.failed == nil {
 			r.failed = fmt.Errorf("deadline %s of %q: %w", membership.FormatTime(at), u.session.Key(), err)
 		}
@@ -169,8 +169,8 @@ func (r *Run) step(u *user, in rules.Input) error {
 	return errors.Join(err, r.hand(out.Transfers, in))
 }
 
-// hand gives transfers to their keys, and what follows from them: a log of all
-// keys needs no messages for that.
+// hand applies transfers directly to their recipients, and then the transfers that follow from them. A log
+// that holds all keys needs no messages for them.
 func (r *Run) hand(ts []rules.EncodedTransfer, after rules.Input) error {
 	in := rules.Input{Kind: rules.TransferInput, At: after.At, Seq: after.Seq, Partition: after.Partition, Follows: true, Order: after.Order}
 	var left error
@@ -204,7 +204,7 @@ func (r *Run) publish(u *user, ts []membership.Transition) {
 	}
 }
 
-// fault returns the failure of a deadline, once.
+// fault returns and clears the failure of a deadline.
 func (r *Run) fault() error {
 	err := r.failed
 	r.failed = nil

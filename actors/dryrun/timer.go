@@ -6,19 +6,18 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// timers says which user has the next deadline, by (deadline, key). One that
-// moves later stays queued where it was and is moved when it comes up: most are
-// put off by the next event.
+// timers orders users by deadline and key. A postponed deadline stays at its old place in the heap until it
+// reaches the top, because the next event usually postpones it again.
 type timers struct{ queue userHeap }
 
-// wait is how a user stands in the timers.
+// wait is a user's entry in timers.
 type wait struct {
 	due    int64 // the deadline; membership.Never if there is none
-	queued int64 // <= due; where it stands in the heap
+	queued int64 // the heap's sort key; at most due
 	index  int   // in the heap, from 1; 0 if it is not there
 }
 
-// set gives a user's next deadline.
+// set sets a user's next deadline.
 func (ts *timers) set(u *user, due int64) {
 	u.wait.due = due
 	switch {
@@ -32,15 +31,15 @@ func (ts *timers) set(u *user, due int64) {
 	}
 }
 
-// remove takes a user out.
+// remove removes a user from the heap.
 func (ts *timers) remove(u *user) {
 	if u.wait.index > 0 {
 		heap.Remove(&ts.queue, u.wait.index-1)
 	}
 }
 
-// next returns the user who has the first deadline at or before an instant, nil
-// if nobody has. The user has it until another is set.
+// next returns the user with the earliest deadline at or before an instant, or nil. It keeps returning that
+// user until their deadline is set again.
 func (ts *timers) next(to int64) *user {
 	for len(ts.queue) > 0 && ts.queue[0].wait.queued <= to {
 		u := ts.queue[0]

@@ -10,7 +10,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// user is what a run keeps of one key.
+// user is a run's state for one key.
 type user struct {
 	wait      wait
 	registers []register
@@ -38,7 +38,7 @@ func (u *user) next(audience membership.AudienceKey) uint64 {
 func (r *Run) user(key membership.UserKey) *user {
 	u := r.users[key]
 	if u == nil {
-		key = membership.UserKey(strings.Clone(string(key))) // an event's shares memory with the whole event
+		key = membership.UserKey(strings.Clone(string(key))) // an event's key shares memory with the whole event
 		u = &user{wait: wait{due: membership.Never}}
 		u.session.Init(key, r.set, r.config)
 		r.users[key] = u
@@ -51,8 +51,8 @@ func (r *Run) byKey() []*user {
 	return slices.SortedFunc(maps.Values(r.users), func(a, b *user) int { return cmp.Compare(a.session.Key(), b.session.Key()) })
 }
 
-// Adopt takes a key over from another run with the same rules, with all that is
-// known of it. Both must have come to the same instant.
+// Adopt moves a key's state from another run to this one. Both must have the same rules and the same current
+// time.
 func (r *Run) Adopt(key membership.UserKey, from *Run) {
 	u := from.users[key]
 	if u == nil || r == from {
@@ -64,15 +64,15 @@ func (r *Run) Adopt(key membership.UserKey, from *Run) {
 	r.timers.set(u, u.wait.due)
 }
 
-// Restore begins with what is stored of a key. It may have seen messages that the
-// run is still to apply: those it passes over.
+// Restore starts a key from a stored state. Messages that the state already reflects are skipped when they
+// are applied.
 func (r *Run) Restore(s *session.Session) {
 	u := &user{wait: wait{due: membership.Never}, session: *s}
 	r.users[s.Key()] = u
 	r.timers.set(u, s.Next())
 }
 
-// Sessions gives every key's session, in the order of their keys.
+// Sessions calls each with every user's state, in key order.
 func (r *Run) Sessions(each func(*session.Session)) {
 	for _, u := range r.byKey() {
 		each(&u.session)

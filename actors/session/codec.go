@@ -7,12 +7,10 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// snapshotVersion is the first field of a snapshot; another means another
-// layout.
+// snapshotVersion is a snapshot's first field. It changes with the layout.
 const snapshotVersion = 5
 
-// Encode appends the session's snapshot to dst: MessagePack, a function of the
-// session's state alone.
+// Encode appends the user's snapshot to dst. It is MessagePack, and equal states give equal bytes.
 func (s *Session) Encode(dst []byte) []byte {
 	w := rules.NewSnapshotWriter(dst)
 	fields := 11
@@ -40,9 +38,8 @@ func (s *Session) Encode(dst []byte) []byte {
 	return w.Bytes()
 }
 
-// Decode restores a session from what Encode wrote. The rule set must be of
-// the revision the state was encoded under, and hold the conditions it names;
-// anything else is an error that wraps [rules.ErrSnapshot].
+// Decode restores a state from a snapshot. The rule set must be the revision under which it was encoded, and
+// hold the conditions that it names. Otherwise the error wraps [rules.ErrSnapshot].
 func Decode(key membership.UserKey, state []byte, rs *rules.RuleSet, cfg Config) (*Session, error) {
 	s := New(key, rs, cfg)
 	r := rules.NewSnapshotReader(state)
@@ -61,8 +58,8 @@ func Decode(key membership.UserKey, state []byte, rs *rules.RuleSet, cfg Config)
 	return s, nil
 }
 
-// DecodeTraits returns the traits in what Encode wrote, as [View] has them. It needs no
-// rule set, and does not check the rest of the state.
+// DecodeTraits returns a snapshot's traits, in the form of [View]. It needs no rule set, and does not check
+// the rest of the snapshot.
 func DecodeTraits(state []byte) (map[string]any, error) {
 	var s Session
 	r := rules.NewSnapshotReader(state)

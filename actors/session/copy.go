@@ -1,7 +1,6 @@
 package session
 
-// Copy returns a session that is as this one is, and shares nothing with it that
-// changes: to try what would become of it.
+// Copy returns an independent copy of the state, which can be stepped without affecting s.
 func (s *Session) Copy() (*Session, error) {
 	cfg := Config{Idle: s.idle, Forget: s.forget, LinkCalls: s.linkCalls, Without: s.without}
 	if s.passive != nil {

@@ -1,16 +1,18 @@
-// Package session is one key's state machine: Step(Input) Output.
+// Package session is the state machine of one user: Step(Input) Output.
 //
-// A [Session] holds what is known of one user: the open session, traits, the
-// messageIds already counted, what the conditions have counted, and which
-// audiences the user is a member of. Step first fires every deadline that
-// lies at or before the input's log time, in order, each evaluation stamped
-// with the exact deadline; then it applies the input; and it returns the
-// transitions both decided and the next instant at which time alone could
-// decide another.
+// A [Session] is the whole user state, not one visit: the browsing sessions, traits, identity links, recent
+// messageIds, the state of each condition, and the memberships. [Session.Step] first fires every deadline at
+// or before the input's ingestion time, in order, and stamps each evaluation with its exact deadline. It then
+// applies the input, and returns the transitions of both and the next deadline.
 //
-// The package is pure: it does not publish, store, load or wait, and it does
-// not know n, sequences or subjects. It promises that the same inputs from
-// the same state give the same output and the same state, that an input at or
-// before the applied position changes nothing, and that a step which panics
-// leaves the state as it was.
+// An identity merge involves two keys, usually in different partitions, whose states exchange transfers
+// through the logs. The user sends a link to the anonymous id and defers its decisions (merge_wait.go). The
+// anonymous id responds with its history up to the link (merge.go), and the user is then evaluated once.
+//
+// The package is pure: it does no I/O, never blocks, and knows nothing of subjects or of a transition's
+// number n. It guarantees that:
+//
+//   - the same inputs from the same state give the same output and state;
+//   - an input at or before the applied position changes nothing;
+//   - a step that panics leaves the state unchanged.
 package session

@@ -6,8 +6,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// importEvents applies an import message. Like late events, those from before a sign-in follow
-// its link. A backfill takes none: the message was planned for other conditions.
+// importEvents applies an import message. Like late events, those from before an identity merge follow its
+// link. A backfill skips imports, because they were planned for other conditions.
 func (st *step) importEvents(e *rules.Event) *membership.Rejection {
 	s, rest := st.s, linkRef{} // the wait for the import's next message
 	if e.UserID != "" {
@@ -65,8 +65,8 @@ type importedPast struct {
 	first, last int64 // event times
 }
 
-// countSignedIn counts the events up to each of the key's sign-ins apart from its own.
-// Events from before the oldest link that the key remembers are dropped.
+// countSignedIn counts the imported events that each of the key's links covers, separately from the key's
+// own. Events from before the oldest remembered link are dropped.
 func (st *step) countSignedIn(im *rules.Importer) (pasts []importedPast) {
 	ls := st.s.links()
 	for first, ok := im.Next(); ok; first, ok = im.Next() {

@@ -11,8 +11,8 @@ func (s *Session) Enrollments() map[membership.AudienceKey]rules.Enrollment {
 	return s.state.Enrollments(s.set)
 }
 
-// DecodeEnrollment returns the enrollment in a measurement from what Encode wrote. It needs no
-// rule set, and reads only the start of the state.
+// DecodeEnrollment returns a snapshot's enrollment in a measurement. It needs no rule set, and reads only the
+// start of the snapshot.
 func DecodeEnrollment(state []byte, measurement uint64, within audience.Millis) (enrollment rules.Enrollment, enrolled bool, err error) {
 	var s Session
 	r := rules.NewSnapshotReader(state)
@@ -22,8 +22,8 @@ func DecodeEnrollment(state []byte, measurement uint64, within audience.Millis) 
 	return enrollment, enrolled, r.Err()
 }
 
-// withExpiry returns the session's next deadline, given that of its rules. An enrolled user's
-// snapshot is not purged, so a deadline has everything but the enrollments forgotten in time.
+// withExpiry returns the next deadline, given that of the rules. An enrolled user's snapshot is never purged,
+// so a deadline must expire everything but the enrollments.
 func (s *Session) withExpiry(next int64) int64 {
 	if next != membership.Never || !s.state.Enrolled() || s.forget == 0 || s.heard == 0 {
 		return next

@@ -8,9 +8,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Memberships returns what the key is a member of, each as the entry that a
-// register without it lacks: without a position, a cause or reasons. They are in
-// the order of audiences, those that are no shadow first, and never nil.
+// Memberships returns an entry transition for each of the user's memberships, for repairing membership
+// records. The entries have no position, cause or reasons. The result is sorted by audience, and never nil.
 func (s *Session) Memberships() []membership.Transition {
 	held := rules.Memberships(&s.state, s.set)
 	out := make([]membership.Transition, 0, len(held))

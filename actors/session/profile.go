@@ -8,9 +8,9 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Profile returns the key's attributes as of now, and its memberships as last decided. An
-// instant before the last applied input counts as that input's. A public profile has only
-// what a browser may see. The evaluator must not be in the middle of a step.
+// Profile returns the user's attributes as of now, and their memberships as last decided. An instant before
+// the last applied input counts as that input's. A public profile has only the data that a browser may see.
+// The evaluator must not be in the middle of a step.
 func (s *Session) Profile(ev *rules.Evaluator, now int64, public bool) membership.Profile {
 	now = max(now, s.at)
 	state, expired := &s.state, s.expired(now)
@@ -51,7 +51,7 @@ func (s *Session) Position() string { return membership.Position{At: s.at, Seq: 
 // Identified reports whether a message has named the key as a user ID.
 func (s *Session) Identified() bool { return s.userID == string(s.key) }
 
-// expired reports whether an input at now would find the key forgotten.
+// expired reports whether an input at now would find the state expired.
 func (s *Session) expired(now int64) bool {
 	silent := s.Silent()
 	return silent != membership.Never && (s.forget > 0 && now-silent >= int64(s.forget) || s.anonymousExpiry(s.at, now) != membership.Never)

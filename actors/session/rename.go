@@ -8,19 +8,19 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// rename is the latest alias call that concerns a key, by event time. If the key was its
-// previousId, whatever reaches the key as a user id from then on belongs to the new id.
-// What names it only as an anonymous id does not, so shared devices stay separate people.
+// rename is the latest alias call that concerns a key, by event time. If the key was its previousId, later
+// messages with the key as their user id belong to the new id. Messages that use it only as an anonymous id
+// do not, so that users of a shared device stay separate.
 //
-// A renamed key forwards by writing a link with a later instant to its own log, and hands
-// over when it reads that link. A backfill cannot know of a rename before its span, but it
-// reads the same links in the same order, so both give each event to the same user.
+// A renamed key forwards by writing a link with a later instant to its own log, and hands over when it reads
+// that link. A backfill cannot know of a rename before its span, but it reads the same links in the same
+// order, so both give each event to the same user.
 type rename struct {
 	to membership.UserKey // empty if the key was the call's userId: it is a current id
 	at int64
 }
 
-// renames reports whether a call renames one of the keys that it signs in.
+// renames reports whether a call renames key, one of the ids that it merges.
 func renames(e *rules.Event, key membership.UserKey) bool {
 	return e.Call == audience.Alias && !e.Public && string(key) == e.PreviousID
 }
@@ -35,7 +35,7 @@ func (s *Session) noteAlias(e *rules.Event, others []membership.UserKey, o int64
 	}
 }
 
-// renamed takes the link of an alias call, and reports whether it is the key's latest.
+// renamed records the link of an alias call, and reports whether it is the key's latest.
 func (st *step) renamed(l rules.Link) bool {
 	ls := st.s.links()
 	if l.At < ls.rename.at {
@@ -46,9 +46,9 @@ func (st *step) renamed(l rules.Link) bool {
 	return true
 }
 
-// forward has a renamed key link itself to its new id until an instant, unless a link
-// covers the instant at already. A past that arrives is forwarded until its own link's
-// instant, which bounds its path even if renames of one instant form a cycle.
+// forward makes a renamed key link itself to its new id up to the instant until, unless a link already covers
+// the instant at. Arriving history is forwarded only up to its own link's instant, which bounds its path even
+// if renames of one instant form a cycle.
 func (st *step) forward(at, until int64) {
 	s := st.s
 	ls := s.links()
@@ -60,7 +60,7 @@ func (st *step) forward(at, until int64) {
 	st.transfer(&rules.Transfer{Kind: rules.LinkTransfer, To: s.key, From: s.key, Link: rules.Link{User: ls.rename.to, At: until}})
 }
 
-// forwarded takes a link that the key wrote to its own log.
+// forwarded handles a link that the key wrote to its own log.
 func (st *step) forwarded(l rules.Link) {
 	ref := linkRef{st.s.key, l.At}
 	st.arrived(ref)

@@ -10,37 +10,37 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Replay steps fresh sessions by the recorded log, for a change of rules that
-// asks for it: one of each key for each span.
+// Replay computes the backfill for a definition change, by applying the recorded log to empty user states. It
+// keeps one state per key for each of the plan's spans.
 type Replay struct {
 	plan  *rules.Replay
 	reach rules.Reach
 	cfg   Config
 	ev    *rules.Evaluator
-	again *rules.Evaluator // for the shorter spans, whose messages those of the first have
+	again *rules.Evaluator // for the shorter spans, whose messages the first span has already seen
 	keys  map[membership.UserKey]*replayed
 
-	revision uint64       // the highest that the log has put in force so far
-	awaiting []*announced // for changes of rules that are still to come there
+	revision uint64       // the highest revision that the log has activated so far
+	awaiting []*announced // recalls for changes that come later in the log
 
 	at    int64 // of the change
 	seq   uint64
 	ended map[membership.UserKey]*rules.Backfill
 }
 
-// replayed is a key in a replay.
+// replayed is one key's part of a backfill.
 type replayed struct {
-	key      membership.UserKey // which keeps no message alive
+	key      membership.UserKey // a copy, which keeps no message alive
 	sessions []*Session         // by span; nil once they have ended
-	named    int64              // log time at which it was last named as a user, 0 for never
-	rank     int64              // the highest of the links by which a past came
-	recorded bool               // one stood in the log, where the sign-in's own has another place
+	named    int64              // ingestion time at which it was last used as a user id, or 0
+	rank     int64              // the highest rank of the links by which history arrived
+	recorded bool               // history arrived as a log message, at another position than the merge's own
 }
 
-// announced is a past that was recalled for another change of rules.
+// announced is anonymous history that was recalled for another definition change.
 type announced struct {
 	key  membership.UserKey
-	past *rules.Transfer // that it came, and no more
+	past *rules.Transfer // records only that it arrived
 }
 
 // NewReplay returns a replay that has seen no message.
@@ -48,21 +48,21 @@ func NewReplay(plan *rules.Replay, reach rules.Reach, cfg Config) *Replay {
 	return &Replay{plan: plan, reach: reach, cfg: cfg, ev: rules.NewEvaluator(), again: rules.NewEvaluator(), keys: make(map[membership.UserKey]*replayed)}
 }
 
-// Revision returns which change of rules it is for.
+// Revision returns the revision that is being backfilled.
 func (r *Replay) Revision() uint64 { return r.plan.Set.Revision() }
 
-// Recalled is what a key of a replay gives another, because it signed in: for the
-// sessions of the same span there.
+// Recalled is the backfilled history that a merged key sends to its user's state for the same span.
 type Recalled struct {
 	Span int // index in [rules.Replay.Spans]
 	rules.EncodedTransfer
 }
 
-// Step steps a key's sessions. A message that a session cannot use does not count
-// there. One from shortly before what counts for a span leaves its messageId: the key
-// has counted it, so what repeats it does not count either. And whoever was named as a
-// user before a span is one in it. It returns what others are given of what new
-// conditions begin with.
+// Step applies a recorded message to a key's state for each span, and returns the backfilled history that the
+// key sends to other keys.
+//
+// A rejected message does not count. An event shortly before a span leaves only its messageId, so that its
+// duplicates inside the span do not count either. A key that was used as a user id before a span is a user
+// within it.
 func (r *Replay) Step(key membership.UserKey, in rules.Input) (given []Recalled) {
 	past := in.Kind == rules.TransferInput && in.Transfer.Kind == rules.PastTransfer && !in.Transfer.Nothing()
 	k := r.keys[key]
@@ -78,7 +78,7 @@ func (r *Replay) Step(key membership.UserKey, in rules.Input) (given []Recalled)
 	for i, span := range r.plan.Spans {
 		if past {
 			if in.Transfer.Span != i || in.Transfer.Link.At <= r.reach.Since(span) {
-				continue // who recalled it reckoned from an earlier change: all of it is too old
+				continue // for another span, or recalled relative to an earlier change and too old
 			}
 			k.rank, k.recorded = max(k.rank, in.Transfer.Link.Rank), k.recorded || !in.Follows
 		}
@@ -99,30 +99,30 @@ func (r *Replay) Step(key membership.UserKey, in rules.Input) (given []Recalled)
 			if s := sessions[i]; s.at == 0 && k.named > 0 {
 				s.userID, s.heard = string(key), max(s.heard, k.named)
 			}
-			out, _ := sessions[i].Step(ev, in) // refused: the session is as before
+			out, _ := sessions[i].Step(ev, in) // a rejection leaves the state unchanged
 			for _, t := range out.Transfers {
 				if k.recorded && raised(t.Payload) {
-					continue // the key may have what the sign-in itself gave it
+					continue // the key may hold history from the live merge
 				}
-				// What happened before the replay begins may be whose the key was before.
+				// Events from before the span may belong to the key's previous owner.
 				if payload := r.plan.Recall(i, r.reach.Since(span), t.Payload); payload != nil {
 					given = append(given, Recalled{i, rules.EncodedTransfer{To: t.To, Payload: payload}})
 				}
 			}
 		} else if r.cfg.Without&RuleRepeated == 0 {
-			sessions[i].heard = in.At // else it would be silent for long, and forget
+			sessions[i].heard = in.At // otherwise the state would expire, with its messageIds
 			sessions[i].counts(in.Event.MessageID)
 		}
 	}
 	named := in.Event != nil && in.Event.UserID != "" || in.Traits != nil && in.Traits.UserID != ""
-	if named && in.At > r.reach.Before(r.plan.Spans[0]) { // before that nobody has to read
+	if named && in.At > r.reach.Before(r.plan.Spans[0]) { // callers need not read earlier messages
 		k.named = in.At
 	}
 	return given
 }
 
-// Change tells that the log puts a revision in force at a position. By that the keys learned
-// what had been recalled for it, and of no link before.
+// Change reports that the log activates a revision at a position. The history recalled for that revision is
+// applied there, because the keys learned of its links only then.
 func (r *Replay) Change(revision uint64, at int64, seq uint64) {
 	r.revision = max(r.revision, revision)
 	r.awaiting = slices.DeleteFunc(r.awaiting, func(a *announced) bool {
@@ -134,15 +134,15 @@ func (r *Replay) Change(revision uint64, at int64, seq uint64) {
 	})
 }
 
-// raised reports whether a past goes along a link that ranks above its instant, since its key
-// had been given something by a later one.
+// raised reports whether a history's link ranks above its instant, because its key had received history by a
+// later link.
 func raised(payload []byte) bool {
 	t, err := rules.DecodeHead(payload)
 	return err == nil && t.Link.Rank > t.Link.At
 }
 
-// Hand gives what Step returned to the sessions of the same replay, and what follows from
-// it: where one log has all keys.
+// Hand applies the result of Step within the same replay, and then the transfers that follow from it. Use it
+// when one log holds all keys.
 func (r *Replay) Hand(given []Recalled, after rules.Input) {
 	for ; len(given) > 0; given = given[1:] {
 		t, err := r.plan.Set.DecodeTransfer(given[0].Payload)
@@ -161,23 +161,22 @@ func (r *Replay) Drop(key membership.UserKey) {
 	r.awaiting = slices.DeleteFunc(r.awaiting, func(a *announced) bool { return a.key == key })
 }
 
-// End says at which position the rules change. The replay steps nothing more; it has
-// what each key's new conditions begin with.
+// End finishes the replay at the position of the definition change, and returns each key's initial state for
+// the new conditions. Step must not be called afterwards.
 func (r *Replay) End(at int64, seq uint64) rules.Backfills {
 	r.at, r.seq = at, seq
 	r.ended = make(map[membership.UserKey]*rules.Backfill)
 	return r
 }
 
-// Tell tells an evaluator what the log has that could not be compared.
+// Tell passes the replay's record of incomparable values on to an evaluator, for explanations.
 func (r *Replay) Tell(ev *rules.Evaluator) { ev.TakeUnread(r.ev) }
 
 // Keys returns the keys that had a message.
 func (r *Replay) Keys() iter.Seq[membership.UserKey] { return maps.Keys(r.keys) }
 
-// Of lets time pass for a key to the position of the change and gives what its new
-// conditions begin with. That is done when it is first asked for: doing it for all keys
-// at once would take seconds, for which everybody waits.
+// Of advances a key to the position of the change, and returns the initial state of its new conditions. It
+// works lazily, because doing so for all keys at once would block the partition for seconds.
 func (r *Replay) Of(key membership.UserKey) *rules.Backfill {
 	k := r.keys[key]
 	if k == nil || k.sessions == nil {
@@ -187,7 +186,7 @@ func (r *Replay) Of(key membership.UserKey) *rules.Backfill {
 	states, links := make([]*rules.State, len(sessions)), make([][]rules.Link, len(sessions))
 	for i, s := range sessions {
 		if s != nil {
-			_, _ = s.Step(r.ev, rules.Input{Kind: rules.TickInput, At: r.at, Seq: r.seq - 1}) // a panic leaves it as it was
+			_, _ = s.Step(r.ev, rules.Input{Kind: rules.TickInput, At: r.at, Seq: r.seq - 1}) // a panic leaves the state unchanged
 			states[i], links[i] = &s.state, s.links().known
 		}
 	}

@@ -1,16 +1,13 @@
 package session
 
-// countedMax is how many messageIds a session remembers.
+// countedMax is the number of messageIds that are remembered per user.
 const countedMax = 1024
 
-// countedFew is for how many there is room from the first on.
+// countedFew is the ring's initial capacity.
 const countedFew = 4
 
-// ring remembers the last countedMax messageIds that were counted, oldest
-// first from head on. It keeps 64-bit FNV-1a hashes: that two different ids
-// among the remembered ones collide, so that an event is taken for a
-// duplicate, has a chance of 1 in 2^54 per event. Memory grows with use, up to
-// 8 KB.
+// ring deduplicates events by the last countedMax messageIds. It keeps 64-bit FNV-1a hashes, so a collision
+// drops an event with a probability of 1 in 2^54. Memory grows with use, up to 8 KB.
 type ring struct {
 	hashes []uint64
 	head   uint16 // of the oldest, once full
@@ -35,7 +32,7 @@ func (r *ring) has(hash uint64) bool {
 	return false
 }
 
-// add remembers an id and forgets the oldest if that is one too many.
+// add remembers an id. A full ring drops its oldest.
 func (r *ring) add(hash uint64) {
 	if len(r.hashes) < countedMax {
 		if r.hashes == nil {
@@ -56,7 +53,7 @@ func (r *ring) oldest() uint64 {
 	return r.hashes[r.head]
 }
 
-// undo takes back an add that followed before and replaced oldest.
+// undo rolls back at most one add, given the ring and its oldest hash from before.
 func (r *ring) undo(before ring, oldest uint64) {
 	*r = before
 	if len(r.hashes) == countedMax {
@@ -64,7 +61,7 @@ func (r *ring) undo(before ring, oldest uint64) {
 	}
 }
 
-// counts remembers a messageId, and reports whether it is new. The empty one is none.
+// counts remembers a messageId, and reports whether it is new. An empty id is always new.
 func (s *Session) counts(messageID string) bool {
 	if messageID == "" {
 		return true

@@ -10,46 +10,44 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// linksMax is how many links a key remembers, the newest.
+// linksMax is the number of links that a key remembers. The oldest are dropped.
 const linksMax = 32
 
-// Rule is a set of the rules of docs/protocol.md that concern
-// what sessions give each other.
+// Rule is a set of the rules in docs/protocol.md that govern transfers between users.
 type Rule uint8
 
-// The rules that a session can be run without, by their numbers there.
+// The rules that Config.Without can disable, with their numbers. Each comment describes the fault that
+// results.
 const (
-	// RuleRank (17): a past goes along any link of its key, whatever way it came.
+	// RuleRank (17): history follows any link of its key, regardless of the route it came by.
 	RuleRank Rule = 1 << iota
-	// RuleLate (18): what comes late stays with the key that signed in.
+	// RuleLate (18): a late event stays with the merged key.
 	RuleLate
-	// RuleCounted (18): a key forgets with its past which messageIds it counted.
+	// RuleCounted (18): a key forgets its messageIds when it transfers its history.
 	RuleCounted
-	// RuleOvertaken (24): what a past holds of a condition is lost if that was edited
-	// while the past was on its way.
+	// RuleOvertaken (24): a history loses a condition's state if the condition is edited while the history is
+	// in transit.
 	RuleOvertaken
-	// RuleRepeated (20): an edit counts what the key had counted, if the log it reads has
-	// but a repetition of it.
+	// RuleRepeated (20): a backfill counts a duplicate whose original lies before its span.
 	RuleRepeated
-	// RuleHeirs (24): an edited condition begins with what the log holds alone.
+	// RuleHeirs (24): an edited condition inherits no state, and starts from the log alone.
 	RuleHeirs
 )
 
-// links are the sign-ins of a key: whose it was, and until when. They are never
-// changed in place.
+// links is a key's record of identity merges: to which user its events belong, and until when. A stored value
+// is never modified, so that a step can roll back.
 type links struct {
-	known []rules.Link // by At
-	// since is the instant of the latest that had to be forgotten, 0 if none had. Whose
-	// the key was until then is not known any more: what comes late of that time stays.
+	known []rules.Link // sorted by At
+	// since is the instant of the latest link that was dropped at linksMax, or 0. The key's owner until then
+	// is unknown, so late events from that time are not forwarded.
 	since int64
-	rank  int64 // the highest met in links and transfers
-	// givers are the keys whose past this one was given, the newest at the end.
+	rank  int64 // the highest rank seen in links and transfers
+	// givers are the keys whose history was merged into this one, oldest first.
 	givers []membership.UserKey
 	rename rename
 }
 
-// SignedInAs returns the user that the key became last, empty if it never signed
-// in.
+// SignedInAs returns the user into which the key was last merged, or "" if it never was.
 func (s *Session) SignedInAs() membership.UserKey {
 	if ls := s.links().known; len(ls) > 0 {
 		return ls[len(ls)-1].User
@@ -57,17 +55,18 @@ func (s *Session) SignedInAs() membership.UserKey {
 	return ""
 }
 
-// Links returns the sign-ins that the key remembers, by when they happened, and the
-// instant until which there were others, 0 if there were none.
+// Links returns the key's remembered identity links in order of time, and the instant of the latest link that
+// was dropped, or 0.
 func (s *Session) Links() (known []rules.Link, since int64) {
 	ls := s.links()
 	return slices.Clone(ls.known), ls.since
 }
 
-// Holder returns who has what a key did before it signed in: the user that it became,
-// or whom that one became since. It is empty if that is the key itself, which was
-// renamed back, or somebody who has been erased since. Of returns the sign-ins of a key,
-// and the instant until which nothing is known of it.
+// Holder follows a key's last identity merge, and any later merges of that user, and returns the key that now
+// holds the history. It returns "" if that is the key itself, which was renamed back, or a user who has been
+// erased since.
+//
+// The function of returns a key's links, and the instant up to which its data is unknown.
 func Holder(key membership.UserKey, of func(membership.UserKey) ([]rules.Link, int64, error)) (membership.UserKey, error) {
 	known, _, err := of(key)
 	if err != nil || len(known) == 0 {
@@ -88,8 +87,8 @@ func Holder(key membership.UserKey, of func(membership.UserKey) ([]rules.Link, i
 	return holder, nil
 }
 
-// HolderAt returns who has what a key did at an instant, the key itself if that is its own.
-// It is empty if nobody has it any more, or it is not known who. Of is that of [Holder].
+// HolderAt returns the key that holds the events which key had at an instant; that may be key itself. It
+// returns "" if they no longer exist or their holder is unknown. See [Holder] for of.
 func HolderAt(key membership.UserKey, at int64, of func(membership.UserKey) ([]rules.Link, int64, error)) (membership.UserKey, error) {
 	for came, given := (route{}), at; ; {
 		known, nothing, err := of(key)
@@ -104,14 +103,14 @@ func HolderAt(key membership.UserKey, at int64, of func(membership.UserKey) ([]r
 	}
 }
 
-// givenBy returns the links with one more giver.
+// givenBy returns a copy of the links that lists key as the newest merged key.
 func (ls links) givenBy(key membership.UserKey) *links {
 	ls.givers = append(slices.DeleteFunc(slices.Clone(ls.givers), func(k membership.UserKey) bool { return k == key }), key)
 	ls.givers = ls.givers[max(0, len(ls.givers)-linksMax):]
 	return &ls
 }
 
-// meet has the links to come rank above one by which something came.
+// meet records a rank seen in a transfer or backfill, so that no later link ranks below it (rule 17).
 func (s *Session) meet(rank int64) {
 	if ls := s.links(); rank > ls.rank {
 		ls.rank = rank
@@ -119,7 +118,7 @@ func (s *Session) meet(rank int64) {
 	}
 }
 
-// links returns what the key knows of its sign-ins.
+// links returns the key's links, or the zero value if it has none.
 func (s *Session) links() links {
 	if s.linked == nil {
 		return links{}
@@ -127,9 +126,9 @@ func (s *Session) links() links {
 	return *s.linked
 }
 
-// with returns the links with one more. If they are too many, the later of two
-// that follow each other to the same user stands for both, though the user may
-// have been linked onwards between them; else the oldest is forgotten.
+// with returns a copy of the links with l added. Beyond linksMax, two consecutive links to the same user
+// collapse into the later one, although that user may have been merged onwards between them. Without such a
+// pair, the oldest link is dropped.
 func (ls links) with(l rules.Link) *links {
 	at := len(ls.known)
 	for at > 0 && ls.known[at-1].At > l.At {
@@ -150,11 +149,11 @@ func (ls links) with(l rules.Link) *links {
 	return &ls
 }
 
-// forgot reports whether it is not known any more whose the key was at an instant.
+// forgot reports whether the link that covered an instant may have been dropped.
 func (ls links) forgot(at int64) bool { return ls.since > 0 && at <= ls.since }
 
-// along returns the link by which goes on from a key what happened at an instant and came
-// by a route, and its route from there.
+// along returns the link along which key forwards history from an instant that arrived by a route, and the
+// extended route. It reports false if the history stays with key.
 func (ls links) along(key membership.UserKey, at int64, came route) (rules.Link, route, bool) {
 	for _, l := range ls.known {
 		if l.At < at || ls.forgot(at) {
@@ -167,17 +166,17 @@ func (ls links) along(key membership.UserKey, at int64, came route) (rules.Link,
 	return rules.Link{}, route{}, false
 }
 
-// route is how something came to a key: by a link of a rank, and through which keys since
-// the first link of that rank. It is zero for what the key did itself.
+// route is the path by which history reached a key: the rank of its last link, and the keys that it has
+// passed at that rank. It is zero for the key's own events.
 type route struct {
 	rank   int64
 	passed []membership.UserKey
 }
 
-// along returns the route by a link of the key that it came to, and whether it goes there:
-// by any link of a higher rank. Links of the same rank, as those of one instant have, lead
-// through all of a chain, in whatever order they were learned of; in a circle all stays
-// with the first of its keys by name, wherever it came from.
+// along extends the route by a link of key, and reports whether history follows that link. It follows any
+// link of a higher rank. Links of the same rank, such as those of one instant, lead to the end of their
+// chain, in whatever order they arrived. In a cycle the history rests at the first key by name, wherever it
+// entered.
 func (r route) along(key membership.UserKey, l rules.Link) (route, bool) {
 	if l.Rank != r.rank {
 		return route{l.Rank, []membership.UserKey{key}}, l.Rank > r.rank
@@ -187,20 +186,19 @@ func (r route) along(key membership.UserKey, l rules.Link) (route, bool) {
 	return route{l.Rank, append(slices.Clip(r.passed), key)}, !stays
 }
 
-// isUsers has the key be a user's from now on: where only a page said that it signed in,
-// it did not.
+// isUsers marks the key as a user id, by dropping its public links: a browser cannot merge a user away.
 func (s *Session) isUsers() {
 	public := func(l rules.Link) bool { return l.Public }
 	if s.linked == nil || !slices.ContainsFunc(s.linked.known, public) {
 		return
 	}
 	ls := *s.linked
-	ls.known, ls.since = slices.DeleteFunc(slices.Clone(ls.known), public), 0 // those that pages pushed out are lost
+	ls.known, ls.since = slices.DeleteFunc(slices.Clone(ls.known), public), 0 // links that public ones displaced are lost
 	s.linked = &ls
 }
 
-// SignsIn returns the other keys that become the event's own by it, and why one that it
-// names does not, nil if all do.
+// SignsIn returns the other ids that an event merges into its key. The rejection explains why an id that the
+// event names is not merged, and is nil if all are.
 func (c Config) SignsIn(e *rules.Event) ([]membership.UserKey, *membership.Rejection) {
 	if e.Call != audience.Identify && e.Call != audience.Alias && !c.LinkCalls {
 		return nil, nil
@@ -208,7 +206,7 @@ func (c Config) SignsIn(e *rules.Event) ([]membership.UserKey, *membership.Rejec
 	return e.Others()
 }
 
-// expect returns the other ids that a call signs in, and has the key wait for their history.
+// expect returns the other ids that a call merges, and makes the key wait for their history.
 func (st *step) expect(e *rules.Event, o int64) (others []membership.UserKey) {
 	others, st.left = Config{LinkCalls: st.s.linkCalls}.SignsIn(e)
 	for _, key := range others {
@@ -217,7 +215,7 @@ func (st *step) expect(e *rules.Event, o int64) (others []membership.UserKey) {
 	return others
 }
 
-// signsIn gives a link to each other id that the call names.
+// signsIn sends a link to each id that the call merges.
 func (st *step) signsIn(e *rules.Event, others []membership.UserKey, o int64) {
 	l := rules.Link{User: st.s.key, At: o, Public: e.Public}
 	for _, key := range others {
@@ -234,10 +232,9 @@ func (st *step) transfer(t *rules.Transfer) {
 	st.transfers = append(st.transfers, rules.EncodedTransfer{To: t.To, Payload: payload})
 }
 
-// late passes on what happened before the key signed in and is logged after it,
-// and reports whether it did. The key has counted its messageId, empty for none, and
-// so does the user: a producer's retry may name either. Original lists the imported event
-// of which it is a copy.
+// late forwards a message that predates one of the key's links but was logged after it, and reports whether
+// it did. The messageId, if any, then counts for both the key and the user, because a producer's retry may
+// name either. If the message is a copy of an imported event, original lists that.
 func (st *step) late(o int64, messageID string, original *rules.ImportLedger, happen func()) bool {
 	l, way, signedIn := st.s.links().along(st.s.key, o, route{})
 	if !signedIn || st.s.without&RuleLate != 0 {
@@ -251,8 +248,7 @@ func (st *step) late(o int64, messageID string, original *rules.ImportLedger, ha
 	return true
 }
 
-// passOn gives a past to the user to whom a link leads, with the messageIds that
-// were counted in it and its imported events.
+// passOn sends history to a link's user, with its messageIds and its ledger of imported events.
 func (st *step) passOn(past *rules.State, l rules.Link, way route, counted []uint64, imports *rules.ImportLedger, late bool) {
 	if past == nil {
 		return
@@ -289,18 +285,17 @@ func (st *step) take(t *rules.Transfer) {
 	}
 }
 
-// join takes in another key's past, and passes on what is no longer this key's.
+// join merges another key's history into this one, and forwards the parts that this key's own links cover.
 func (st *step) join(t *rules.Transfer) {
 	s := st.s
 	if t.Recalled && (!s.state.Known() || s.forget > 0 && st.in.At-t.Link.At >= int64(s.forget)) {
-		return // it may be here for the second time, and the first forgotten with its links
+		return // it may be a duplicate of history that has expired together with its links
 	}
 	if t = t.For(s.set); s.without&RuleOvertaken != 0 {
 		t = t.Heirless(s.set)
 	}
 	if known := s.links().known; t.Recalled && len(known) > 0 {
-		// What happened before the key was last renamed may be here for the second time, too,
-		// and the first have gone on.
+		// Events from before the key's last rename may also be duplicates, whose originals were forwarded.
 		st.ev.Divide(t, 0, known[len(known)-1].At)
 	}
 	if !t.Recalled {
@@ -321,7 +316,7 @@ func (st *step) join(t *rules.Transfer) {
 			st.passOn(st.ev.Divide(t, ls.since, l.At), l, way, t.Counted, t.Imports.Between(ls.since, l.At), t.Late)
 		}
 	}
-	s.counted.hashes = slices.Clone(s.counted.hashes) // a panic takes back but one
+	s.counted.hashes = slices.Clone(s.counted.hashes) // a rollback can undo only one add in place
 	for _, id := range t.Counted {
 		if !s.counted.has(id) {
 			s.counted.add(id)
@@ -347,13 +342,13 @@ func (st *step) join(t *rules.Transfer) {
 	}
 	on.imported = old
 	if on.other = t.From; t.Recalled && s.wait != nil {
-		on.trigger = trigger{} // the sign-in keeps its own
+		on.trigger = trigger{} // the pending merge keeps its own cause
 	}
 	st.evaluate(on)
 }
 
-// link takes the news that the key signed in, and reports whether it gave the user a past.
-// What a user did stays theirs, whatever a page says.
+// link handles a link from the user into whom this key is merged, and reports whether it sent history. A
+// public key cannot merge one user into another.
 func (st *step) link(t *rules.Transfer) (gave bool) {
 	s, l := st.s, t.Link
 	if l.User == s.key || s.links().forgot(l.At) {
@@ -367,9 +362,8 @@ func (st *step) link(t *rules.Transfer) (gave bool) {
 	return st.handOver(l, t.Rename && st.renamed(l) && s.userID != "")
 }
 
-// handOver gives what the key did up to a link to the link's user, and reports whether
-// there was anything. The key begins anew with what it did since; a user id that the link
-// renames forwards that too.
+// handOver sends the key's history up to a link to the link's user, and reports whether there was any. The
+// key keeps its later events, unless it is a renamed user id, which forwards those too.
 func (st *step) handOver(l rules.Link, renamed bool) (gave bool) {
 	s, since := st.s, st.s.links().since
 	l = s.remember(l)
@@ -390,7 +384,7 @@ func (st *step) handOver(l rules.Link, renamed bool) (gave bool) {
 	return past != nil
 }
 
-// remember ranks a link and adds it to the key's.
+// remember ranks a link (rule 17) and stores it.
 func (s *Session) remember(l rules.Link) rules.Link {
 	ls := s.links()
 	if l.Rank = l.At; l.At < ls.rank {

@@ -11,26 +11,23 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// Step fires the deadlines at or before the input's log time and applies the
-// input. Transitions of a deadline carry the exact deadline and sequence 0,
-// those of the input its log time and sequence.
+// Step fires the deadlines at or before the input's ingestion time, and then applies the input. A deadline's
+// transitions carry the exact deadline and sequence 0; the input's carry its ingestion time and sequence.
 //
-// The error is a *membership.Rejection: the input could not be applied, for its
-// reason, or because the step panicked. The state is then exactly as before
-// the call, deadlines included.
+// The error is a *membership.Rejection, for an invalid input or a panic. The state is then exactly as before
+// the call, including its deadlines.
 func (s *Session) Step(ev *rules.Evaluator, in rules.Input) (Output, error) {
 	return s.StepIn(&Scratch{}, ev, in)
 }
 
-// Scratch is memory for the transitions of a step, used again by the next: for
-// one who keeps none.
+// Scratch is reusable memory for a step's transitions, for callers that do not retain them. The zero value is
+// ready to use.
 type Scratch struct {
 	transitions []membership.Transition
 	reasons     []membership.Reason
 }
 
-// StepIn is [Session.Step] with the memory for the transitions, which are
-// valid until the next step in it.
+// StepIn is like [Session.Step], but allocates the transitions in m. They are valid until m's next use.
 func (s *Session) StepIn(m *Scratch, ev *rules.Evaluator, in rules.Input) (out Output, err error) {
 	if in.Kind == rules.RulesInput && in.Follows && (in.At < s.at || in.At == s.at && in.Seq < s.seq) {
 		in.At, in.Seq = s.at, s.seq
@@ -72,9 +69,8 @@ func (s *Session) StepIn(m *Scratch, ev *rules.Evaluator, in rules.Input) (out O
 	return Output{Transitions: st.out, HeldOut: st.heldOut, Transfers: st.transfers, Left: st.left, Order: st.order, Next: s.next, Duplicate: st.again, Anew: st.anew, Expired: st.expired}, nil
 }
 
-// panicPlace returns file:line of the code that panicked. It is called while
-// the panic is being recovered: the panicking frames are those above the
-// runtime's own.
+// panicPlace returns the file and line that panicked. It must be called during recovery, when the panicking
+// frame is the first after the runtime's own.
 func panicPlace() string {
 	var pcs [32]uintptr
 	frames := runtime.CallersFrames(pcs[:runtime.Callers(2, pcs[:])])
@@ -92,30 +88,29 @@ func panicPlace() string {
 	}
 }
 
-// step is one Step under way.
+// step holds the working state of one call of Step.
 type step struct {
 	s         *Session
 	ev        *rules.Evaluator
 	in        rules.Input
 	out       []membership.Transition
 	heldOut   []membership.Transition
-	reasons   []membership.Reason // of all of them
+	reasons   []membership.Reason // backing array of all the transitions' reasons
 	order     int                 // of the next transition at the message's position
 	transfers []rules.EncodedTransfer
 	left      *membership.Rejection // see Output
-	anew      bool                  // nothing is known of the key before the input
+	anew      bool                  // the state was reset before the input
 	expired   int64                 // see Output
-	again     bool                  // the event was counted before
+	again     bool                  // the event is a duplicate
 	importing bool                  // the input is an import, or a transfer that one caused
 }
 
-// fire lets time pass up to the input's log time: one evaluation at each
-// instant at which a deadline lies.
+// fire advances time to the input's ingestion time, with one evaluation at each deadline.
 func (st *step) fire() {
 	next := st.s.next
 	for fired := st.s.at; ; next = st.deadline() {
-		// A deadline lies after what was applied, unless the installation's
-		// idle time was shortened since: then it is due at once.
+		// A deadline is after the last applied input, unless Config.Idle was shortened since. It is then due
+		// at once.
 		at := max(next, st.s.at+1)
 		if expiry := st.s.anonymousExpiry(fired, min(at, st.in.At)); expiry != membership.Never {
 			st.expire(expiry)
@@ -141,7 +136,7 @@ func (st *step) fire() {
 	}
 }
 
-// forget forgets a key that has been silent for long (see [Session.Silent]).
+// forget resets the state if its retention has ended (see [Session.Silent]).
 func (st *step) forget() {
 	s := st.s
 	if s.forget == 0 || st.in.At-s.heard < int64(s.forget) {
@@ -154,7 +149,7 @@ func (st *step) forget() {
 	st.reset()
 }
 
-// reset discards all that is known of the key, except its enrollments.
+// reset discards the user's state, except their enrollments.
 func (st *step) reset() {
 	s := st.s
 	st.ev.Forget()
@@ -165,7 +160,7 @@ func (st *step) reset() {
 	st.anew = true
 }
 
-// apply applies the input at its log time.
+// apply applies the input at its ingestion time.
 func (st *step) apply() *membership.Rejection {
 	st.ev.At(st.in.At)
 	switch st.in.Kind {
@@ -216,8 +211,8 @@ func (st *step) traits(u *rules.TraitUpdate) *membership.Rejection {
 	return nil
 }
 
-// rules puts a rule set in force, unless a later one already is. Under the
-// same one nothing is new that could be filled.
+// rules activates a rule set, unless a later one is already active. If it is the active one, no condition is
+// new, and the backfill is ignored.
 func (st *step) rules(rs *rules.RuleSet, b *rules.Backfill) {
 	switch {
 	case rs.Revision() < st.s.set.Revision():
@@ -240,7 +235,7 @@ func (st *step) rules(rs *rules.RuleSet, b *rules.Backfill) {
 	st.evaluate(st.onMessage(membership.CauseRuleChanged))
 }
 
-// event applies an event, unless it was counted before.
+// event applies an event, unless it is a duplicate.
 func (st *step) event(e *rules.Event) *membership.Rejection {
 	s := st.s
 	if !s.counts(e.MessageID) || st.ev.Deduplicate(e, st.in.Seq, st.in.Partition) {
@@ -260,7 +255,7 @@ func (st *step) event(e *rules.Event) *membership.Rejection {
 		return refused
 	}
 	if st.late(countsAt, e.MessageID, original, func() { _, refused = st.happen(e, o, active) }) {
-		st.signsIn(e, others, o) // what the other id did goes the same way
+		st.signsIn(e, others, o) // the other id's history is forwarded along the same link
 		return refused
 	}
 	s.see(e.UserID, e.AnonymousID)
@@ -285,8 +280,7 @@ func (st *step) event(e *rules.Event) *membership.Rejection {
 	return nil
 }
 
-// happen lets an event count, and merges its traits. It reports whether it
-// began a visit.
+// happen counts an event and merges its traits. It reports whether the event started a session.
 func (st *step) happen(e *rules.Event, o int64, active bool) (began bool, rejection *membership.Rejection) {
 	began = st.ev.Count(e, st.in.Seq, st.in.Partition, active)
 	if e.Call == audience.Identify {
@@ -299,11 +293,11 @@ func (st *step) merge(update map[string]any, public bool, o int64) *membership.R
 	return st.ev.Merge(update, public, o, st.in.Seq, st.in.Partition)
 }
 
-// evaluation is one evaluation: where it stands and why it takes place.
+// evaluation is the position and cause of one evaluation.
 type evaluation struct {
 	at       int64
 	seq      uint64 // of the message; 0 for a deadline
-	visit    string // the id of the one that just ended: it is the transitions'
+	visit    string // id of the session that just ended, which the transitions report
 	imported bool
 	trigger
 }
@@ -314,10 +308,10 @@ const importedAfter = 24 * 60 * 60 * 1000
 // imported reports whether an event time is that of imported history.
 func (st *step) imported(eventTime int64) bool { return st.in.At-eventTime > importedAfter }
 
-// trigger is what the transitions of an evaluation report as its cause.
+// trigger is the cause that the transitions of an evaluation report.
 type trigger struct {
 	cause                membership.Cause   // empty at a deadline that ends no session
-	other                membership.UserKey // whose past came, or who has the key's own now
+	other                membership.UserKey // the other key of an identity merge
 	messageID, eventName string
 }
 
@@ -325,7 +319,7 @@ func (st *step) onMessage(cause membership.Cause) evaluation {
 	return evaluation{at: st.in.At, seq: st.in.Seq, trigger: trigger{cause: cause}}
 }
 
-// evaluate decides, and appends the transitions.
+// evaluate decides the memberships, and appends the transitions.
 func (st *step) evaluate(e evaluation) {
 	if st.importing {
 		e.cause = membership.CauseImport
@@ -408,8 +402,8 @@ func (e *evaluation) causeOf(c *rules.Change) membership.Cause {
 	return membership.CauseDeadline
 }
 
-// because returns the reasons of a change. They are a part of the step's, so
-// that those of many changes cost one allocation.
+// because returns the reasons of a change. They share the step's backing array, so that many changes cost one
+// allocation.
 func (st *step) because(c *rules.Change) []membership.Reason {
 	from := len(st.reasons)
 	st.reasons = st.ev.AppendBecause(st.reasons, c)

@@ -7,26 +7,25 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// View is what a person may see of a session. Instants are Unix
-// milliseconds.
+// View is a readable form of a user's state, as `usher inspect` shows it. Instants are Unix milliseconds.
 type View struct {
 	Key         membership.UserKey `json:"key"`
 	UserID      string             `json:"userId,omitempty"`
 	AnonymousID string             `json:"anonymousId,omitempty"`
-	// SignedInAs is the user that the key became last, and where others can be asked
-	// its [Holder]. Links are all sign-ins that it remembers; up to LinksSince there were
-	// others. Linked are the keys whose past it was given when they signed in as it.
+	// SignedInAs is the user into which the key was last merged, or its [Holder] if the caller can query
+	// other keys. Links are its remembered identity links; those up to LinksSince were dropped. Linked are
+	// the keys whose history was merged into it.
 	SignedInAs  membership.UserKey   `json:"signedInAs,omitempty"`
 	Links       []rules.Link         `json:"links,omitempty"`
 	LinksSince  int64                `json:"linksSince,omitempty"`
 	Linked      []membership.UserKey `json:"linked,omitempty"`
 	Revision    uint64               `json:"revision"`
-	At          int64                `json:"at"`  // log time of the last applied input
+	At          int64                `json:"at"`  // ingestion time of the last applied input
 	Seq         uint64               `json:"seq"` // its sequence
 	Next        *int64               `json:"next"`
 	Session     *OpenSession         `json:"session"` // null when none is open
 	Sessions    int                  `json:"sessions"`
-	Idle        int64                `json:"idle"` // how long without activity ends one, in milliseconds
+	Idle        int64                `json:"idle"` // session timeout, in milliseconds
 	Traits      map[string]any       `json:"traits"`
 	Memberships []Membership         `json:"memberships"`
 	Conditions  []ConditionCount     `json:"conditions"`
@@ -51,7 +50,7 @@ type Membership struct {
 	Shadow   bool                   `json:"shadow,omitempty"`
 }
 
-// ConditionCount is what one condition has counted.
+// ConditionCount is one condition's observed value and result.
 type ConditionCount struct {
 	Condition string `json:"condition"`
 	Observed  any    `json:"observed"`
@@ -61,8 +60,7 @@ type ConditionCount struct {
 	Changes   *int64 `json:"changes"` // when time alone changes it next
 }
 
-// View returns what a person may see of the session, as of the last applied
-// input.
+// View returns the user's state as of the last applied input.
 func (s *Session) View() View {
 	seen := rules.Inspect(&s.state, s.key, s.set, s.idle, s.at)
 	links, since := s.Links()
@@ -100,7 +98,7 @@ func (s *Session) View() View {
 	return v
 }
 
-// instant is nil for an instant that does not come.
+// instant returns a pointer to at, or nil for membership.Never.
 func instant(at int64) *int64 {
 	if at == membership.Never {
 		return nil
@@ -108,8 +106,8 @@ func instant(at int64) *int64 {
 	return &at
 }
 
-// Check evaluates everything as of the last applied input and reports what
-// was last decided otherwise: nothing, or a broken invariant.
+// Check re-evaluates everything as of the last applied input. An error means that an incremental decision
+// differs, which is a broken invariant.
 func (s *Session) Check() error {
 	if s.wait != nil {
 		return nil // its decisions are deferred

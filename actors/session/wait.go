@@ -9,18 +9,18 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// mergeTimeout is how long a key waits for the history of ids that signed in, in
-// milliseconds of log time. It covers a failover and an election of the NATS servers.
+// mergeTimeout is how long a key waits for the history of merged ids, in milliseconds of ingestion time. It
+// covers a failover and an election of the NATS servers.
 const mergeTimeout = 10_000
 
-// wait is the state of a key between a sign-in and the arrival of the other id's history.
-// Messages count as usual, but nothing is decided: the key is evaluated once, when the last
-// link is answered or at the deadline. A wait is never changed in place.
+// wait is the state of a key between an identity merge and the arrival of the other id's history. Messages
+// count as usual, but nothing is decided: the key is evaluated once, after the last response or at the
+// deadline. A stored value is never modified, so that a step can roll back.
 type wait struct {
 	until   int64     // the deadline, which only an import's next message extends
-	awaited []linkRef // links whose answer is outstanding
-	// owed are links along which more may follow from this key. They are answered when
-	// its own are, so that the end of a chain of ids is also evaluated once.
+	awaited []linkRef // links whose response is outstanding
+	// owed are links along which this key may still forward history. It responds to them when its own wait
+	// ends, so that the last key of a chain is also evaluated once.
 	owed []linkRef
 	// trigger is reported by the transitions that were deferred: the latest import,
 	// else the latest merge, else the latest message.
@@ -42,7 +42,7 @@ func withRef(refs []linkRef, ref linkRef) []linkRef {
 	return append(slices.Clone(refs[max(0, len(refs)-linksMax+1):]), ref)
 }
 
-// deadline returns the next instant at which time alone may change something.
+// deadline returns the next instant at which time alone can change the state.
 func (st *step) deadline() int64 {
 	if w := st.s.wait; w != nil {
 		return min(w.until, st.ev.Deadline())
@@ -50,7 +50,7 @@ func (st *step) deadline() int64 {
 	return st.ev.Deadline()
 }
 
-// await defers the key's decisions until a link is answered.
+// await defers the key's decisions until a link's response arrives.
 func (st *step) await(ref linkRef) {
 	if st.s.replayed {
 		return
@@ -63,8 +63,8 @@ func (st *step) await(ref linkRef) {
 	st.s.wait = &w
 }
 
-// owe postpones the answer to a link while the key waits, and reports whether it did.
-// A key that is itself awaited is answered at once, or each would wait for the other.
+// owe postpones the response to a link while this key waits, and reports whether it did. A user for whom this
+// key is waiting gets the response at once, or the two would deadlock.
 func (st *step) owe(l rules.Link) bool {
 	isUser := func(ref linkRef) bool { return ref.key == l.User }
 	if st.s.wait == nil || len(st.s.wait.awaited) == 0 || slices.ContainsFunc(st.s.wait.awaited, isUser) {
@@ -76,7 +76,7 @@ func (st *step) owe(l rules.Link) bool {
 	return true
 }
 
-// answer tells the user of a link that no further history is on its way.
+// answer notifies a link's user that no further history will follow.
 func (st *step) answer(ref linkRef) {
 	st.transfer(&rules.Transfer{Kind: rules.AnswerTransfer, To: ref.key, From: st.s.key, Link: rules.Link{User: ref.key, At: ref.at}})
 }
@@ -91,8 +91,8 @@ func (st *step) arrived(ref linkRef) {
 	st.s.wait = &w
 }
 
-// answered takes the answer to a link. The last one ends the wait; one that comes after
-// the deadline changes nothing.
+// answered handles the response to a link. The last response ends the wait; one after the deadline has no
+// effect.
 func (st *step) answered(ref linkRef) {
 	st.arrived(ref)
 	w := st.s.wait
@@ -107,8 +107,8 @@ func (st *step) answered(ref linkRef) {
 	}
 }
 
-// resume ends the wait and makes the deferred decisions. At the deadline, owed answers
-// are dropped: only a message can give transfers, and their users have deadlines too.
+// resume ends the wait and makes the deferred decisions. At the deadline, owed responses are dropped: only a
+// message can emit transfers, and the waiting users have deadlines of their own.
 func (st *step) resume(e evaluation) {
 	e.trigger = cmp.Or(st.s.wait.trigger, e.trigger)
 	st.s.wait = nil

@@ -7,8 +7,9 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strconv"
 
-	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
@@ -72,11 +73,34 @@ func (c *check) compareAttributes(before audience.Millis) error {
 	return nil
 }
 
-// Profile returns a key's profile as of [Run.Now].
-func (r *Run) Profile(key membership.UserKey, public bool) membership.Profile {
-	s := r.Session(key)
-	if s == nil {
-		s = session.New(key, r.set, r.config)
+// withGroups returns the rule set under which a test's users are in the group that it names,
+// whatever their keys.
+func withGroups(set *rules.RuleSet, name membership.AudienceKey, test *audience.Test) *rules.RuleSet {
+	if !test.HeldOut {
+		name = ""
 	}
-	return s.Profile(r.ev, r.now, public)
+	return set.HoldingOut(name)
+}
+
+// compareConversions checks the conversions that are expected before an instant. Time alone causes no
+// conversion, so it need not advance first.
+func (c *check) compareConversions(before audience.Millis) {
+	for ; len(c.conversions) > 0 && c.conversions[0].At < before; c.conversions = c.conversions[1:] {
+		e := &c.conversions[0]
+		s := c.run.Session(c.user)
+		if s != nil && s.SignedInAs() != "" {
+			s = c.run.Session(s.SignedInAs())
+		}
+		var got rules.Enrollment
+		if s != nil {
+			got = s.Enrollments()[c.audience]
+		}
+		c.compareValue(&WrongValue{Place: e.Place, At: e.At, What: "converted", Want: strconv.FormatBool(e.Converted), Got: strconv.FormatBool(got.Converted)})
+		if e.Revenue != nil {
+			c.compareValue(&WrongValue{
+				Place: e.Place, At: e.At, What: "revenue",
+				Want: string(membership.AppendValue(nil, *e.Revenue)), Got: string(membership.AppendValue(nil, got.Revenue)),
+			})
+		}
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -77,4 +78,33 @@ func (r *Run) Sessions(each func(*session.Session)) {
 	for _, u := range r.byKey() {
 		each(&u.session)
 	}
+}
+
+// Profile returns a key's profile as of [Run.Now].
+func (r *Run) Profile(key membership.UserKey, public bool) membership.Profile {
+	s := r.Session(key)
+	if s == nil {
+		s = session.New(key, r.set, r.config)
+	}
+	return s.Profile(r.ev, r.now, public)
+}
+
+// Explain shows why a key is or is not a member of an audience at now. The key need not have had a message.
+// See [session.Session.Explain].
+func (r *Run) Explain(key membership.UserKey, now int64, audience membership.AudienceKey) (membership.Explanation, bool) {
+	s := r.Session(key)
+	if s == nil {
+		s = session.New(key, r.set, r.config)
+	}
+	x, ok := s.Explain(now, audience, r.ev)
+	if r.part.Give == nil && x.SignedInAs != "" {
+		x.SignedInAs, _ = session.Holder(key, func(key membership.UserKey) ([]rules.Link, int64, error) {
+			if s := r.Session(key); s != nil {
+				known, since := s.Links()
+				return known, since, nil
+			}
+			return nil, membership.Never, nil
+		})
+	}
+	return x, ok
 }

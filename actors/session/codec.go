@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/usher-audiences/usher/rules"
+	"github.com/usher-audiences/usher/rules/audience"
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
@@ -66,6 +67,17 @@ func DecodeTraits(state []byte) (map[string]any, error) {
 	s.readHead(r)
 	s.state.ReadThroughTraits(r)
 	return s.state.Traits.Map(), r.Err()
+}
+
+// DecodeEnrollment returns a snapshot's enrollment in a measurement. It needs no rule set, and reads only the
+// start of the snapshot.
+func DecodeEnrollment(state []byte, measurement uint64, within audience.Millis) (enrollment rules.Enrollment, enrolled bool, err error) {
+	var s Session
+	r := rules.NewSnapshotReader(state)
+	s.readHead(r)
+	s.state.ReadThroughTrials(r)
+	enrollment, enrolled = s.state.Enrollment(measurement, within)
+	return enrollment, enrolled, r.Err()
 }
 
 // readHead reads the fields before the rules' state, and returns the revision.
@@ -148,4 +160,42 @@ func (s *Session) readLinks(r *rules.SnapshotReader, version uint64) {
 		l.Public = width == 4 && r.Bool()
 		s.linked.known = append(s.linked.known, l)
 	}
+}
+
+func (s *Session) writeWait(w *rules.SnapshotWriter) {
+	if s.wait == nil {
+		w.List(0)
+		return
+	}
+	w.List(7)
+	w.Int(s.wait.until)
+	for _, refs := range [...][]linkRef{s.wait.awaited, s.wait.owed} {
+		w.List(2 * len(refs))
+		for _, ref := range refs {
+			w.Text(string(ref.key))
+			w.Int(ref.at)
+		}
+	}
+	t := &s.wait.trigger
+	for _, text := range [...]string{string(t.cause), string(t.other), t.messageID, t.eventName} {
+		w.Text(text)
+	}
+}
+
+func (s *Session) readWait(r *rules.SnapshotReader) {
+	n := r.List()
+	if n == 0 {
+		return
+	}
+	if n != 7 {
+		r.Fail("a wait of %d fields", n)
+	}
+	w := &wait{until: r.Int()}
+	for _, refs := range [...]*[]linkRef{&w.awaited, &w.owed} {
+		for range r.List() / 2 {
+			*refs = append(*refs, linkRef{membership.UserKey(r.Text()), r.Int()})
+		}
+	}
+	w.trigger = trigger{membership.Cause(r.Text()), membership.UserKey(r.Text()), r.Text(), r.Text()}
+	s.wait = w
 }

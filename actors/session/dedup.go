@@ -1,5 +1,7 @@
 package session
 
+import "slices"
+
 // countedMax is the number of messageIds that are remembered per user.
 const countedMax = 1024
 
@@ -59,6 +61,11 @@ func (r *ring) undo(before ring, oldest uint64) {
 	if len(r.hashes) == countedMax {
 		r.hashes[r.head] = oldest
 	}
+}
+
+// inOrder returns the remembered hashes, the oldest first.
+func (r *ring) inOrder() []uint64 {
+	return slices.Concat(r.hashes[r.head:], r.hashes[:r.head])
 }
 
 // counts remembers a messageId, and reports whether it is new. An empty id is always new.

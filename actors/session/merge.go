@@ -393,8 +393,3 @@ func (s *Session) remember(l rules.Link) rules.Link {
 	s.linked = ls.with(l)
 	return l
 }
-
-// inOrder returns the remembered hashes, the oldest first.
-func (r *ring) inOrder() []uint64 {
-	return slices.Concat(r.hashes[r.head:], r.hashes[:r.head])
-}

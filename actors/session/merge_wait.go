@@ -42,6 +42,9 @@ func withRef(refs []linkRef, ref linkRef) []linkRef {
 	return append(slices.Clone(refs[max(0, len(refs)-linksMax+1):]), ref)
 }
 
+// Waiting reports whether the user's decisions are deferred, as during an identity merge.
+func (s *Session) Waiting() bool { return s.wait != nil }
+
 // deadline returns the next instant at which time alone can change the state.
 func (st *step) deadline() int64 {
 	if w := st.s.wait; w != nil {
@@ -134,42 +137,4 @@ func (st *step) decide(e *evaluation) []rules.Change {
 // precedence orders the causes that deferred transitions may report.
 func precedence(cause membership.Cause) int {
 	return slices.Index([]membership.Cause{membership.CauseMerge, membership.CauseImport}, cause)
-}
-
-func (s *Session) writeWait(w *rules.SnapshotWriter) {
-	if s.wait == nil {
-		w.List(0)
-		return
-	}
-	w.List(7)
-	w.Int(s.wait.until)
-	for _, refs := range [...][]linkRef{s.wait.awaited, s.wait.owed} {
-		w.List(2 * len(refs))
-		for _, ref := range refs {
-			w.Text(string(ref.key))
-			w.Int(ref.at)
-		}
-	}
-	t := &s.wait.trigger
-	for _, text := range [...]string{string(t.cause), string(t.other), t.messageID, t.eventName} {
-		w.Text(text)
-	}
-}
-
-func (s *Session) readWait(r *rules.SnapshotReader) {
-	n := r.List()
-	if n == 0 {
-		return
-	}
-	if n != 7 {
-		r.Fail("a wait of %d fields", n)
-	}
-	w := &wait{until: r.Int()}
-	for _, refs := range [...]*[]linkRef{&w.awaited, &w.owed} {
-		for range r.List() / 2 {
-			*refs = append(*refs, linkRef{membership.UserKey(r.Text()), r.Int()})
-		}
-	}
-	w.trigger = trigger{membership.Cause(r.Text()), membership.UserKey(r.Text()), r.Text(), r.Text()}
-	s.wait = w
 }

@@ -2,6 +2,77 @@ package session
 
 import "github.com/usher-audiences/usher/rules/membership"
 
+// Silent returns the ingestion time from which the user's retention counts: that of their last event or trait
+// update, or the end of a later cooldown. It is membership.Never while the user is a member of an audience,
+// is enrolled in a measurement, or has a deadline.
+//
+// After Config.Forget of silence the state has expired, and the next input of any kind is applied to an empty
+// state. The result is therefore the same whether or not the snapshot still exists, and purging it needs no
+// message in the log.
+//
+// An anonymous visitor counts as silent from Config.Forget before their own expiry.
+func (s *Session) Silent() int64 {
+	if s.state.Enrolled() {
+		return membership.Never
+	}
+	silent := s.silentSince()
+	if expiry := s.anonymousExpiry(s.at, membership.Never); silent != membership.Never && expiry != membership.Never {
+		return min(silent, expiry-int64(s.forget))
+	}
+	return silent
+}
+
+// silentSince is [Session.Silent] regardless of enrollments, which outlive the rest.
+func (s *Session) silentSince() int64 {
+	if s.next != membership.Never {
+		return membership.Never
+	}
+	return max(s.heard, s.state.FreeSince(s.set))
+}
+
+// forget resets the state if its retention has ended (see [Session.Silent]).
+func (st *step) forget() {
+	s := st.s
+	if s.forget == 0 || st.in.At-s.heard < int64(s.forget) {
+		return
+	}
+	s.next = st.deadline()
+	if silent := s.silentSince(); silent == membership.Never || st.in.At-silent < int64(s.forget) {
+		return
+	}
+	st.reset()
+}
+
+// reset discards the user's state, except their enrollments.
+func (st *step) reset() {
+	s := st.s
+	st.ev.Forget()
+	s.userID, s.anonymousID, s.counted, s.linked = "", "", ring{}, nil
+	if s.state.Enrolled() {
+		s.heard = 0 // nothing is left to expire
+	}
+	st.anew = true
+}
+
+// expired reports whether an input at now would find the state expired.
+func (s *Session) expired(now int64) bool {
+	silent := s.Silent()
+	return silent != membership.Never && (s.forget > 0 && now-silent >= int64(s.forget) || s.anonymousExpiry(s.at, now) != membership.Never)
+}
+
+// withExpiry returns the next deadline, given that of the rules. An enrolled user's snapshot is never purged,
+// so a deadline must expire everything but the enrollments.
+func (s *Session) withExpiry(next int64) int64 {
+	if next != membership.Never || !s.state.Enrolled() || s.forget == 0 || s.heard == 0 {
+		return next
+	}
+	free := s.state.FreeSince(s.set)
+	if free == membership.Never {
+		return next
+	}
+	return max(max(s.heard, free)+int64(s.forget), s.at+1)
+}
+
 // An anonymous visitor expires at an instant that follows from their state and the rule set.
 // That instant is a deadline only if something must happen then: an exit, the end of other
 // deadlines, or the reduction of an enrolled visitor's snapshot. Most visitors need no timer.

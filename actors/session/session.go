@@ -116,34 +116,6 @@ func (s *Session) Next() int64 { return s.next }
 // Heard returns the ingestion time of the last event or trait update, or 0 if there was none.
 func (s *Session) Heard() int64 { return s.heard }
 
-// Silent returns the ingestion time from which the user's retention counts: that of their last event or trait
-// update, or the end of a later cooldown. It is membership.Never while the user is a member of an audience,
-// is enrolled in a measurement, or has a deadline.
-//
-// After Config.Forget of silence the state has expired, and the next input of any kind is applied to an empty
-// state. The result is therefore the same whether or not the snapshot still exists, and purging it needs no
-// message in the log.
-//
-// An anonymous visitor counts as silent from Config.Forget before their own expiry.
-func (s *Session) Silent() int64 {
-	if s.state.Enrolled() {
-		return membership.Never
-	}
-	silent := s.silentSince()
-	if expiry := s.anonymousExpiry(s.at, membership.Never); silent != membership.Never && expiry != membership.Never {
-		return min(silent, expiry-int64(s.forget))
-	}
-	return silent
-}
-
-// silentSince is [Session.Silent] regardless of enrollments, which outlive the rest.
-func (s *Session) silentSince() int64 {
-	if s.next != membership.Never {
-		return membership.Never
-	}
-	return max(s.heard, s.state.FreeSince(s.set))
-}
-
 // Rules returns the active rule set.
 func (s *Session) Rules() *rules.RuleSet { return s.set }
 
@@ -166,4 +138,13 @@ func (s *Session) own(id string) string {
 		}
 	}
 	return strings.Clone(id)
+}
+
+// Copy returns an independent copy of the state, which can be stepped without affecting s.
+func (s *Session) Copy() (*Session, error) {
+	cfg := Config{Idle: s.idle, Forget: s.forget, LinkCalls: s.linkCalls, Without: s.without}
+	if s.passive != nil {
+		cfg.NoActivity = *s.passive
+	}
+	return Decode(s.key, s.Encode(nil), s.set, cfg)
 }

@@ -136,28 +136,29 @@ func (st *step) fire() {
 	}
 }
 
-// forget resets the state if its retention has ended (see [Session.Silent]).
-func (st *step) forget() {
-	s := st.s
-	if s.forget == 0 || st.in.At-s.heard < int64(s.forget) {
-		return
+// applyWatching applies the input. If that changes a carried field with on_change and the key
+// stays a member, the key exits with the old value and enters with the new one. Only the
+// membership record sees this: the state, and so every other audience, is as without it.
+func (st *step) applyWatching() *membership.Rejection {
+	if !st.in.ChangesTraits() {
+		return st.apply()
 	}
-	s.next = st.deadline()
-	if silent := s.silentSince(); silent == membership.Never || st.in.At-silent < int64(s.forget) {
-		return
+	watched, before := st.ev.Watch(), len(st.out)
+	if rejection := st.apply(); rejection != nil {
+		return rejection
 	}
-	st.reset()
-}
-
-// reset discards the user's state, except their enrollments.
-func (st *step) reset() {
-	s := st.s
-	st.ev.Forget()
-	s.userID, s.anonymousID, s.counted, s.linked = "", "", ring{}, nil
-	if s.state.Enrolled() {
-		s.heard = 0 // nothing is left to expire
+	for i := range watched {
+		w := &watched[i]
+		moved := slices.ContainsFunc(st.out[before:], func(t membership.Transition) bool { return t.Audience == w.Exit.Audience.Audience })
+		if moved || !st.ev.Changed(w) {
+			continue
+		}
+		entry, on := w.Exit, st.onMessage(membership.CauseChanged)
+		entry.Kind = membership.Entered
+		st.emit(&on, []rules.Change{w.Exit, entry})
+		st.ev.CarryWatched(&st.out[len(st.out)-2], w)
 	}
-	st.anew = true
+	return nil
 }
 
 // apply applies the input at its ingestion time.

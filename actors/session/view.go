@@ -1,7 +1,9 @@
 package session
 
 import (
+	"cmp"
 	"slices"
+	"time"
 
 	"github.com/usher-audiences/usher/rules"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -113,4 +115,87 @@ func (s *Session) Check() error {
 		return nil // its decisions are deferred
 	}
 	return s.state.Check(s.key, s.set, s.idle, s.at)
+}
+
+// Memberships returns an entry transition for each of the user's memberships, for repairing membership
+// records. The entries have no position, cause or reasons. The result is sorted by audience, and never nil.
+func (s *Session) Memberships() []membership.Transition {
+	held := rules.Memberships(&s.state, s.set)
+	out := make([]membership.Transition, 0, len(held))
+	for _, m := range held {
+		out = append(out, membership.Transition{
+			Kind: membership.Entered, Audience: m.Audience, Version: m.Version, Shadow: m.Shadow,
+			Key: s.key, UserID: s.userID, AnonymousID: s.anonymousID, ExpiresAt: membership.Never,
+		})
+	}
+	slices.SortFunc(out, func(a, b membership.Transition) int { return cmp.Compare(a.Audience, b.Audience) })
+	return out
+}
+
+// DelayedEntries returns the audiences that the key is waiting to enter because definitions changed.
+func (s *Session) DelayedEntries() []membership.AudienceKey {
+	return rules.DelayedEntries(&s.state, s.set)
+}
+
+// Explain shows why the user is or is not a member of an audience at now, which is clamped to the time from
+// the last applied input to just before the next deadline. It returns false if the active rule set lacks the
+// audience.
+//
+// by is the evaluator that has stepped the state, and knows which values were incomparable. It may be nil.
+func (s *Session) Explain(now int64, audience membership.AudienceKey, by *rules.Evaluator) (membership.Explanation, bool) {
+	now = max(s.at, min(now, s.next-1))
+	if s.expired(now) {
+		return rules.Explain(&rules.State{}, s.key, s.set, s.idle, now, audience, by)
+	}
+	x, ok := rules.Explain(&s.state, s.key, s.set, s.idle, now, audience, by)
+	x.SignedInAs = s.SignedInAs()
+	return x, ok
+}
+
+// Profile returns the user's attributes as of now, and their memberships as last decided. An instant before
+// the last applied input counts as that input's. A public profile has only the data that a browser may see.
+// The evaluator must not be in the middle of a step.
+func (s *Session) Profile(ev *rules.Evaluator, now int64, public bool) membership.Profile {
+	now = max(now, s.at)
+	state, expired := &s.state, s.expired(now)
+	if expired {
+		state = &rules.State{}
+	}
+	ev.Begin(state, s.key, s.set, s.idle)
+	ev.At(now)
+	p := membership.Profile{Attributes: ev.Attributes(public), Memberships: []membership.AudienceKey{}}
+	p.Position, p.Identified = s.Position(), public && s.Identified()
+	for _, m := range rules.Memberships(state, s.set) {
+		if d, _ := s.set.Definition(m.Audience); !m.Shadow && (!public || d.Public()) {
+			p.Memberships = append(p.Memberships, m.Audience)
+		}
+	}
+	slices.Sort(p.Memberships)
+	if public || expired {
+		return p
+	}
+	p.SignedInAs = s.SignedInAs()
+	if next := time.UnixMilli(max(s.next, now)).UTC(); s.next <= membership.TimeMax && (p.ExpiresAt == nil || next.Before(*p.ExpiresAt)) {
+		p.ExpiresAt = &next
+	}
+	return p
+}
+
+// EmptyFields returns the carried fields that an entry into an audience would lack at now.
+// The evaluator must not be in the middle of a step.
+func (s *Session) EmptyFields(ev *rules.Evaluator, now int64, audience membership.AudienceKey) []rules.EmptyField {
+	ev.Begin(&s.state, s.key, s.set, s.idle)
+	ev.At(max(now, s.at))
+	return ev.EmptyFields(audience)
+}
+
+// Position returns the position of the last applied input, as a profile has it.
+func (s *Session) Position() string { return membership.Position{At: s.at, Seq: s.seq}.String() }
+
+// Identified reports whether a message has named the key as a user ID.
+func (s *Session) Identified() bool { return s.userID == string(s.key) }
+
+// Enrollments returns the user's enrollments by audience, or nil if there are none.
+func (s *Session) Enrollments() map[membership.AudienceKey]rules.Enrollment {
+	return s.state.Enrollments(s.set)
 }

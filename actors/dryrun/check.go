@@ -53,7 +53,7 @@ func Check(set *rules.RuleSet, name membership.AudienceKey, test *audience.Test,
 	c.out.Expected = slices.Clone(test.Expect)
 	slices.SortStableFunc(c.out.Expected, func(a, b audience.TestExpectation) int { return cmp.Compare(a.At, b.At) })
 	c.conversions = slices.SortedStableFunc(slices.Values(test.Conversions), func(a, b audience.TestConversion) int { return cmp.Compare(a.At, b.At) })
-	c.run = New(withGroups(set, name, test), config, c.note)
+	c.run = New(withGroups(set, name, test), config, c.record)
 	if err := c.play(); err != nil {
 		return nil, err
 	}
@@ -87,7 +87,7 @@ func userOf(test *audience.Test) membership.UserKey {
 	return testUser
 }
 
-func (c *check) note(p *membership.Published) {
+func (c *check) record(p *membership.Published) {
 	if p.Audience == c.audience {
 		kept := p.Clone()
 		c.out.Moments = append(c.out.Moments, Moment{At: audience.Millis(p.Position.At - c.test.Start), Transition: &kept})

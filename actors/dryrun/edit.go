@@ -29,9 +29,9 @@ type Change struct {
 //
 // New conditions are backfilled from past. If that is nil, they start empty.
 func (r *Run) Replace(c Change, past Past) error {
-	r.pass(max(c.At, r.now))
+	r.advance(max(c.At, r.now))
 	if c.Rules.Revision() <= r.set.Revision() {
-		return r.fault()
+		return r.takeFailure()
 	}
 	backfill, err := r.backfill(c, past)
 	if err != nil {
@@ -46,7 +46,7 @@ func (r *Run) Replace(c Change, past Past) error {
 	}
 	r.set = c.Rules
 	in := rules.Input{Kind: rules.RulesInput, At: r.now, Seq: c.Seq, Rules: c.Rules}
-	failed := r.fault()
+	failed := r.takeFailure()
 	for _, u := range r.byKey() {
 		if backfill != nil {
 			in.Backfill = backfill.Of(u.session.Key())
@@ -79,12 +79,12 @@ func (r *Run) backfill(c Change, past Past) (rules.Backfills, error) {
 // belongs in the users' logs, before the change.
 func (r *Run) Recall(c Change, past Past) ([]session.Recalled, error) {
 	r.now = max(r.now, c.At)
-	_, given, err := r.replay(c, past)
-	return given, err
+	_, recalls, err := r.replay(c, past)
+	return recalls, err
 }
 
 // replay applies the log's history to empty states. The replay is nil if the change needs no backfill.
-func (r *Run) replay(c Change, past Past) (replay *session.Replay, given []session.Recalled, err error) {
+func (r *Run) replay(c Change, past Past) (replay *session.Replay, recalls []session.Recalled, err error) {
 	if past == nil {
 		return nil, nil, nil
 	}
@@ -127,14 +127,14 @@ func (r *Run) replay(c Change, past Past) (replay *session.Replay, given []sessi
 		default:
 			return
 		}
-		if err == nil && r.routed(key) == nil {
+		if err == nil && r.checkPartition(key) == nil {
 			others := replay.Step(key, in)
 			if r.part.Give == nil { // all keys are in this log
 				replay.Hand(others, in)
 				others = nil
 			}
-			given = append(given, others...)
+			recalls = append(recalls, others...)
 		}
 	})
-	return replay, given, err
+	return replay, recalls, err
 }

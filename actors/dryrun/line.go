@@ -33,7 +33,7 @@ func ParseLine(line []byte) (Message, error) {
 	case typed || e["kind"] == nil && (e["t"] == nil || e["body"] == nil):
 		return bare, nil
 	case e["kind"] == nil:
-		return bare, unusable(membership.ReasonUnknownType, "the line has t and body but no kind: expected event, traits or tick")
+		return bare, rejection(membership.ReasonUnknownType, "the line has t and body but no kind: expected event, traits or tick")
 	default:
 		return envelope(e["t"], e["kind"], e["body"])
 	}
@@ -66,14 +66,14 @@ func isBare(line string) bool {
 func envelope(t, kind, body json.RawMessage) (Message, error) {
 	m := Message{Kind: rules.TickInput, At: FromTimestamp, Body: body}
 	if t == nil {
-		return m, unusable(membership.ReasonBadTimestamp, "the line has a kind but no t")
+		return m, rejection(membership.ReasonBadTimestamp, "the line has a kind but no t")
 	}
-	at, err := membership.ParseTime(cmp.Or(text(t), string(t)))
+	at, err := membership.ParseTime(cmp.Or(jsonString(t), string(t)))
 	if err != nil {
-		return m, unusable(membership.ReasonBadTimestamp, "t must be a time in the years 1970 to 9999, such as 2026-01-31T09:30:00Z: %s", t)
+		return m, rejection(membership.ReasonBadTimestamp, "t must be a time in the years 1970 to 9999, such as 2026-01-31T09:30:00Z: %s", t)
 	}
 	m.At = at
-	switch strings.ToLower(text(kind)) {
+	switch strings.ToLower(jsonString(kind)) {
 	case "event":
 		m.Kind = rules.EventInput
 	case "traits":
@@ -81,21 +81,21 @@ func envelope(t, kind, body json.RawMessage) (Message, error) {
 	case "tick":
 		return m, nil
 	default:
-		return m, unusable(membership.ReasonUnknownType, "unknown kind %s: expected event, traits or tick", kind)
+		return m, rejection(membership.ReasonUnknownType, "unknown kind %s: expected event, traits or tick", kind)
 	}
 	if body == nil {
 		m.Kind = rules.TickInput
-		return m, unusable(membership.ReasonNotJSON, "a line of kind %s needs a body", kind)
+		return m, rejection(membership.ReasonNotJSON, "a line of kind %s needs a body", kind)
 	}
 	return m, nil
 }
 
-func unusable(reason, format string, args ...any) error {
+func rejection(reason, format string, args ...any) error {
 	return &membership.Rejection{Reason: reason, Detail: fmt.Sprintf(format, args...)}
 }
 
-// text reads a JSON string; anything else gives "".
-func text(value json.RawMessage) (s string) {
+// jsonString reads a JSON string; anything else gives "".
+func jsonString(value json.RawMessage) (s string) {
 	_ = json.Unmarshal(value, &s) // stays empty
 	return s
 }
@@ -145,7 +145,7 @@ func (l *Lines) Next() ([]byte, error) {
 func (l *Lines) skip() error {
 	for {
 		if _, err := l.reader.ReadSlice('\n'); !errors.Is(err, bufio.ErrBufferFull) {
-			return unusable(membership.ReasonTooLarge, "longer than %d bytes", lineMax)
+			return rejection(membership.ReasonTooLarge, "longer than %d bytes", lineMax)
 		}
 	}
 }

@@ -40,7 +40,7 @@ type Run struct {
 	ev      *rules.Evaluator
 	users   map[membership.UserKey]*user
 	timers  timers
-	one     Decoded              // the message being applied
+	current Decoded              // the message being applied
 	now     int64                // the latest ingestion time so far
 	out     membership.Published // the transition being emitted; reused
 	scratch session.Scratch
@@ -75,8 +75,8 @@ func NewPart(set *rules.RuleSet, config session.Config, part Part, emit func(*me
 	return r
 }
 
-// routed returns an error if a key belongs to another partition.
-func (r *Run) routed(key membership.UserKey) error {
+// checkPartition returns an error if a key belongs to another partition.
+func (r *Run) checkPartition(key membership.UserKey) error {
 	if r.part.Routed == nil {
 		return nil
 	}
@@ -100,16 +100,16 @@ func (r *Run) Session(key membership.UserKey) *session.Session {
 // Apply applies the next message. The error is a *membership.Rejection if the message is invalid. Its only
 // effect is then to advance time, if it has an ingestion time.
 func (r *Run) Apply(m Message) error {
-	r.one.Decode(r.set, m)
-	return r.Take(&r.one)
+	r.current.Decode(r.set, m)
+	return r.Take(&r.current)
 }
 
 // Take is [Run.Apply] of a decoded message.
 func (r *Run) Take(d *Decoded) error {
-	r.pass(d.Pass(r.now))
+	r.advance(d.Pass(r.now))
 	err := d.err
 	if key := d.Key(); key != "" {
-		if err = r.routed(key); err == nil {
+		if err = r.checkPartition(key); err == nil {
 			d.input.At, d.input.Partition = r.now, r.part.Number
 			err = r.step(r.user(key), d.input)
 		}
@@ -117,20 +117,20 @@ func (r *Run) Take(d *Decoded) error {
 	if r.failed == nil {
 		return err
 	}
-	return errors.Join(r.fault(), err)
+	return errors.Join(r.takeFailure(), err)
 }
 
 // Advance advances time without a message, and fires the deadlines that become due.
 func (r *Run) Advance(to int64) error {
-	r.pass(max(to, r.now))
-	return r.fault()
+	r.advance(max(to, r.now))
+	return r.takeFailure()
 }
 
-// pass sets the current time, and fires the deadlines at or before it.
-func (r *Run) pass(to int64) {
+// advance sets the current time, and fires the deadlines at or before it.
+func (r *Run) advance(to int64) {
 	r.now = to
 	for u := r.timers.next(to); u != nil; u = r.timers.next(to) {
-		r.timers.set(u, r.fire(u, u.wait.due))
+		r.timers.set(u, r.fire(u, u.timer.due))
 	}
 }
 
@@ -166,12 +166,12 @@ func (r *Run) step(u *user, in rules.Input) error {
 		return err
 	}
 	in.Order = out.Order
-	return errors.Join(err, r.hand(out.Transfers, in))
+	return errors.Join(err, r.applyTransfers(out.Transfers, in))
 }
 
-// hand applies transfers directly to their recipients, and then the transfers that follow from them. A log
+// applyTransfers applies transfers directly to their recipients, and then the transfers that follow from them. A log
 // that holds all keys needs no messages for them.
-func (r *Run) hand(ts []rules.EncodedTransfer, after rules.Input) error {
+func (r *Run) applyTransfers(ts []rules.EncodedTransfer, after rules.Input) error {
 	in := rules.Input{Kind: rules.TransferInput, At: after.At, Seq: after.Seq, Partition: after.Partition, Follows: true, Order: after.Order}
 	var left error
 	for len(ts) > 0 {
@@ -199,13 +199,13 @@ func (r *Run) hand(ts []rules.EncodedTransfer, after rules.Input) error {
 
 func (r *Run) publish(u *user, ts []membership.Transition) {
 	for i := range ts {
-		r.out = membership.Published{Transition: ts[i], N: u.next(ts[i].Audience)}
+		r.out = membership.Published{Transition: ts[i], N: u.nextN(ts[i].Audience)}
 		r.emit(&r.out)
 	}
 }
 
-// fault returns and clears the failure of a deadline.
-func (r *Run) fault() error {
+// takeFailure returns and clears the failure of a deadline.
+func (r *Run) takeFailure() error {
 	err := r.failed
 	r.failed = nil
 	return err

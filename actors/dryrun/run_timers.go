@@ -10,8 +10,8 @@ import (
 // reaches the top, because the next event usually postpones it again.
 type timers struct{ queue userHeap }
 
-// wait is a user's entry in timers.
-type wait struct {
+// timerEntry is a user's entry in timers.
+type timerEntry struct {
 	due    int64 // the deadline; membership.Never if there is none
 	queued int64 // the heap's sort key; at most due
 	index  int   // in the heap, from 1; 0 if it is not there
@@ -19,37 +19,37 @@ type wait struct {
 
 // set sets a user's next deadline.
 func (ts *timers) set(u *user, due int64) {
-	u.wait.due = due
+	u.timer.due = due
 	switch {
-	case u.wait.index == 0 && due == membership.Never:
-	case u.wait.index == 0:
-		u.wait.queued = due
+	case u.timer.index == 0 && due == membership.Never:
+	case u.timer.index == 0:
+		u.timer.queued = due
 		heap.Push(&ts.queue, u)
-	case due < u.wait.queued:
-		u.wait.queued = due
-		heap.Fix(&ts.queue, u.wait.index-1)
+	case due < u.timer.queued:
+		u.timer.queued = due
+		heap.Fix(&ts.queue, u.timer.index-1)
 	}
 }
 
 // remove removes a user from the heap.
 func (ts *timers) remove(u *user) {
-	if u.wait.index > 0 {
-		heap.Remove(&ts.queue, u.wait.index-1)
+	if u.timer.index > 0 {
+		heap.Remove(&ts.queue, u.timer.index-1)
 	}
 }
 
 // next returns the user with the earliest deadline at or before an instant, or nil. It keeps returning that
 // user until their deadline is set again.
 func (ts *timers) next(to int64) *user {
-	for len(ts.queue) > 0 && ts.queue[0].wait.queued <= to {
+	for len(ts.queue) > 0 && ts.queue[0].timer.queued <= to {
 		u := ts.queue[0]
-		switch u.wait.due {
-		case u.wait.queued:
+		switch u.timer.due {
+		case u.timer.queued:
 			return u
 		case membership.Never:
 			ts.remove(u)
 		default:
-			u.wait.queued = u.wait.due
+			u.timer.queued = u.timer.due
 			heap.Fix(&ts.queue, 0)
 		}
 	}
@@ -62,21 +62,21 @@ type userHeap []*user
 func (h userHeap) Len() int { return len(h) }
 
 func (h userHeap) Less(i, j int) bool {
-	if h[i].wait.queued != h[j].wait.queued {
-		return h[i].wait.queued < h[j].wait.queued
+	if h[i].timer.queued != h[j].timer.queued {
+		return h[i].timer.queued < h[j].timer.queued
 	}
 	return h[i].session.Key() < h[j].session.Key()
 }
 
 func (h userHeap) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
-	h[i].wait.index, h[j].wait.index = i+1, j+1
+	h[i].timer.index, h[j].timer.index = i+1, j+1
 }
 
 func (h *userHeap) Push(x any) {
 	u := x.(*user) //nolint:forcetypeassert // container/heap only ever gives back what was pushed
 	*h = append(*h, u)
-	u.wait.index = len(*h)
+	u.timer.index = len(*h)
 }
 
 func (h *userHeap) Pop() any {
@@ -84,6 +84,6 @@ func (h *userHeap) Pop() any {
 	u := old[len(old)-1]
 	old[len(old)-1] = nil
 	*h = old[:len(old)-1]
-	u.wait.index = 0
+	u.timer.index = 0
 	return u
 }

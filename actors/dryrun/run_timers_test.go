@@ -23,7 +23,7 @@ func TestTimersEqualSimple(t *testing.T) {
 	deadlines := make(map[*user]int64)
 	var everybody []*user
 	for i := range 40 {
-		u := &user{wait: wait{due: membership.Never}}
+		u := &user{timer: timerEntry{due: membership.Never}}
 		u.session.Init(membership.UserKey(fmt.Sprintf("a-name-of-16-byte%.*d", i%3, i)), set, session.Config{})
 		everybody = append(everybody, u)
 		deadlines[u] = membership.Never

@@ -13,26 +13,26 @@ import (
 
 // user is a run's state for one key.
 type user struct {
-	wait      wait
-	registers []register
-	session   session.Session
+	timer    timerEntry
+	counters []transitionCounter
+	session  session.Session
 }
 
-// register counts one audience's transitions of one key.
-type register struct {
+// transitionCounter counts one audience's transitions of one key.
+type transitionCounter struct {
 	audience membership.AudienceKey
 	n        uint64
 }
 
-// next returns the n of the user's next transition of an audience.
-func (u *user) next(audience membership.AudienceKey) uint64 {
-	i := slices.IndexFunc(u.registers, func(r register) bool { return r.audience == audience })
+// nextN returns the n of the user's next transition of an audience.
+func (u *user) nextN(audience membership.AudienceKey) uint64 {
+	i := slices.IndexFunc(u.counters, func(r transitionCounter) bool { return r.audience == audience })
 	if i < 0 {
-		i = len(u.registers)
-		u.registers = append(u.registers, register{audience: audience})
+		i = len(u.counters)
+		u.counters = append(u.counters, transitionCounter{audience: audience})
 	}
-	u.registers[i].n++
-	return u.registers[i].n
+	u.counters[i].n++
+	return u.counters[i].n
 }
 
 // user returns the user of a key, a new one if there was none.
@@ -40,7 +40,7 @@ func (r *Run) user(key membership.UserKey) *user {
 	u := r.users[key]
 	if u == nil {
 		key = membership.UserKey(strings.Clone(string(key))) // an event's key shares memory with the whole event
-		u = &user{wait: wait{due: membership.Never}}
+		u = &user{timer: timerEntry{due: membership.Never}}
 		u.session.Init(key, r.set, r.config)
 		r.users[key] = u
 	}
@@ -62,13 +62,13 @@ func (r *Run) Adopt(key membership.UserKey, from *Run) {
 	from.timers.remove(u)
 	delete(from.users, key)
 	r.users[key] = u
-	r.timers.set(u, u.wait.due)
+	r.timers.set(u, u.timer.due)
 }
 
 // Restore starts a key from a stored state. Messages that the state already reflects are skipped when they
 // are applied.
 func (r *Run) Restore(s *session.Session) {
-	u := &user{wait: wait{due: membership.Never}, session: *s}
+	u := &user{timer: timerEntry{due: membership.Never}, session: *s}
 	r.users[s.Key()] = u
 	r.timers.set(u, s.Next())
 }

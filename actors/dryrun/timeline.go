@@ -14,16 +14,16 @@ type Course struct {
 	key      membership.UserKey
 	audience membership.AudienceKey
 	from     int64
-	looks    int
+	samples  int
 	spans    map[string][][2]int64 // by condition path; the last interval may be open
 }
 
-// looksMax bounds the samples between two messages. Only a lower bound is known for when time changes a
+// samplesMax bounds the samples between two messages. Only a lower bound is known for when time changes a
 // condition, so finding the change may take several samples.
-const looksMax = 500
+const samplesMax = 500
 
-// still is the end of an open interval.
-const still = membership.Never
+// openEnd is the end of an open interval.
+const openEnd = membership.Never
 
 // NewCourse returns a timeline that records from an instant on. From then on, drive the run only through
 // [Course.Do] and [Course.Pass].
@@ -31,14 +31,14 @@ func NewCourse(run *Run, key membership.UserKey, audience membership.AudienceKey
 	return &Course{run: run, key: key, audience: audience, from: from, spans: make(map[string][][2]int64)}
 }
 
-// Do advances time to an instant, calls happens to apply an input to the run, and records the result.
-func (c *Course) Do(at int64, happens func() error) error {
+// Do advances time to an instant, calls apply to give the run an input, and records the result.
+func (c *Course) Do(at int64, apply func() error) error {
 	if err := c.Pass(at); err != nil {
 		return err
 	}
-	err := happens()
+	err := apply()
 	if c.run.Now() >= c.from {
-		c.look()
+		c.sample()
 	}
 	return err
 }
@@ -53,21 +53,21 @@ func (c *Course) Pass(to int64) error {
 			return err
 		}
 	}
-	for c.looks = 0; c.run.Now() < to; c.looks++ {
-		next := min(to, c.look())
-		if c.looks == looksMax {
+	for c.samples = 0; c.run.Now() < to; c.samples++ {
+		next := min(to, c.sample())
+		if c.samples == samplesMax {
 			next = to
 		}
 		if err := c.run.Advance(next); err != nil {
 			return err
 		}
 	}
-	c.look()
+	c.sample()
 	return nil
 }
 
-// look records each condition's current result, and returns when time alone may next change one.
-func (c *Course) look() (next int64) {
+// sample records each condition's current result, and returns when time alone may next change one.
+func (c *Course) sample() (next int64) {
 	now := c.run.Now()
 	x, ok := c.run.Explain(c.key, now, c.audience)
 	if !ok {
@@ -78,12 +78,12 @@ func (c *Course) look() (next int64) {
 	if s := c.run.Session(c.key); s != nil {
 		next = s.Next()
 	}
-	each(&x.When, "", func(place string, x *membership.Explained) {
-		spans := c.spans[place]
-		open := len(spans) > 0 && spans[len(spans)-1][1] == still
+	walkConditions(&x.When, "", func(path string, x *membership.Explained) {
+		spans := c.spans[path]
+		open := len(spans) > 0 && spans[len(spans)-1][1] == openEnd
 		switch {
 		case x.True && !open:
-			c.spans[place] = append(spans, [2]int64{now, still})
+			c.spans[path] = append(spans, [2]int64{now, openEnd})
 		case !x.True && open:
 			spans[len(spans)-1][1] = now
 		}
@@ -106,17 +106,17 @@ func (c *Course) end(at int64) {
 // Conditions of an earlier version of the audience are omitted if their text or position differs.
 func (c *Course) Tell(x *membership.Explanation) {
 	c.end(c.run.Now())
-	each(&x.When, "", func(place string, x *membership.Explained) {
-		x.Spans = slices.DeleteFunc(c.spans[place], func(s [2]int64) bool { return s[0] == s[1] })
+	walkConditions(&x.When, "", func(path string, x *membership.Explained) {
+		x.Spans = slices.DeleteFunc(c.spans[path], func(s [2]int64) bool { return s[0] == s[1] })
 	})
 }
 
-// each calls f for every condition with its path, which consists of the text of its ancestors and its own.
-func each(x *membership.Explained, above string, f func(place string, x *membership.Explained)) {
-	place := above + "/" + x.Condition
-	f(place, x)
+// walkConditions calls f for every condition with its path, which consists of the text of its ancestors and its own.
+func walkConditions(x *membership.Explained, parent string, f func(path string, x *membership.Explained)) {
+	path := parent + "/" + x.Condition
+	f(path, x)
 	for i := range x.Of {
-		each(&x.Of[i], place+strconv.Itoa(i), f)
+		walkConditions(&x.Of[i], path+strconv.Itoa(i), f)
 	}
 }
 

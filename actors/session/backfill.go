@@ -13,39 +13,39 @@ import (
 // Replay computes the backfill for a definition change, by applying the recorded log to empty user states. It
 // keeps one state per key for each of the plan's spans.
 type Replay struct {
-	plan  *rules.Replay
-	reach rules.Reach
-	cfg   Config
-	ev    *rules.Evaluator
-	again *rules.Evaluator // for the shorter spans, whose messages the first span has already seen
-	keys  map[membership.UserKey]*replayed
+	plan        *rules.Replay
+	reach       rules.Reach
+	cfg         Config
+	ev          *rules.Evaluator
+	shortSpanEv *rules.Evaluator // for the shorter spans, whose messages the first span has already seen
+	keys        map[membership.UserKey]*backfillKey
 
-	revision uint64       // the highest revision that the log has activated so far
-	awaiting []*announced // recalls for changes that come later in the log
+	revision       uint64           // the highest revision that the log has activated so far
+	pendingRecalls []*pendingRecall // recalls for changes that come later in the log
 
 	at    int64 // of the change
 	seq   uint64
 	ended map[membership.UserKey]*rules.Backfill
 }
 
-// replayed is one key's part of a backfill.
-type replayed struct {
+// backfillKey is one key's part of a backfill.
+type backfillKey struct {
 	key      membership.UserKey // a copy, which keeps no message alive
 	sessions []*Session         // by span; nil once they have ended
-	named    int64              // ingestion time at which it was last used as a user id, or 0
+	userIDAt int64              // ingestion time at which it was last used as a user id, or 0
 	rank     int64              // the highest rank of the links by which history arrived
 	recorded bool               // history arrived as a log message, at another position than the merge's own
 }
 
-// announced is anonymous history that was recalled for another definition change.
-type announced struct {
-	key  membership.UserKey
-	past *rules.Transfer // records only that it arrived
+// pendingRecall is anonymous history that was recalled for another definition change.
+type pendingRecall struct {
+	key      membership.UserKey
+	transfer *rules.Transfer // records only that it arrived
 }
 
 // NewReplay returns a replay that has seen no message.
 func NewReplay(plan *rules.Replay, reach rules.Reach, cfg Config) *Replay {
-	return &Replay{plan: plan, reach: reach, cfg: cfg, ev: rules.NewEvaluator(), again: rules.NewEvaluator(), keys: make(map[membership.UserKey]*replayed)}
+	return &Replay{plan: plan, reach: reach, cfg: cfg, ev: rules.NewEvaluator(), shortSpanEv: rules.NewEvaluator(), keys: make(map[membership.UserKey]*backfillKey)}
 }
 
 // Revision returns the revision that is being backfilled.
@@ -63,20 +63,20 @@ type Recalled struct {
 // A rejected message does not count. An event shortly before a span leaves only its messageId, so that its
 // duplicates inside the span do not count either. A key that was used as a user id before a span is a user
 // within it.
-func (r *Replay) Step(key membership.UserKey, in rules.Input) (given []Recalled) {
-	past := in.Kind == rules.TransferInput && in.Transfer.Kind == rules.PastTransfer && !in.Transfer.Nothing()
+func (r *Replay) Step(key membership.UserKey, in rules.Input) (recalls []Recalled) {
+	isHistory := in.Kind == rules.TransferInput && in.Transfer.Kind == rules.PastTransfer && !in.Transfer.Nothing()
 	k := r.keys[key]
 	if k == nil {
-		k = &replayed{key: membership.UserKey(strings.Clone(string(key))), sessions: make([]*Session, len(r.plan.Spans))}
+		k = &backfillKey{key: membership.UserKey(strings.Clone(string(key))), sessions: make([]*Session, len(r.plan.Spans))}
 		r.keys[k.key] = k
 	}
 	key, sessions := k.key, k.sessions
 	if in.Kind == rules.TransferInput && in.Transfer.Change > r.revision {
-		r.awaiting = append(r.awaiting, &announced{key, in.Transfer})
+		r.pendingRecalls = append(r.pendingRecalls, &pendingRecall{key, in.Transfer})
 		return nil
 	}
 	for i, span := range r.plan.Spans {
-		if past {
+		if isHistory {
 			if in.Transfer.Span != i || in.Transfer.Link.At <= r.reach.Since(span) {
 				continue // for another span, or recalled relative to an earlier change and too old
 			}
@@ -88,77 +88,77 @@ func (r *Replay) Step(key membership.UserKey, in rules.Input) (given []Recalled)
 		}
 		if sessions[i] == nil {
 			sessions[i] = New(key, r.plan.Set, r.cfg)
-			sessions[i].replayed = true
+			sessions[i].inBackfill = true
 			r.plan.Begin(&sessions[i].state)
 		}
 		if counts {
 			ev := r.ev
 			if i > 0 {
-				ev = r.again
+				ev = r.shortSpanEv
 			}
-			if s := sessions[i]; s.at == 0 && k.named > 0 {
-				s.userID, s.heard = string(key), max(s.heard, k.named)
+			if s := sessions[i]; s.at == 0 && k.userIDAt > 0 {
+				s.userID, s.lastMessageAt = string(key), max(s.lastMessageAt, k.userIDAt)
 			}
 			out, _ := sessions[i].Step(ev, in) // a rejection leaves the state unchanged
 			for _, t := range out.Transfers {
-				if k.recorded && raised(t.Payload) {
+				if k.recorded && rankRaised(t.Payload) {
 					continue // the key may hold history from the live merge
 				}
 				// Events from before the span may belong to the key's previous owner.
 				if payload := r.plan.Recall(i, r.reach.Since(span), t.Payload); payload != nil {
-					given = append(given, Recalled{i, rules.EncodedTransfer{To: t.To, Payload: payload}})
+					recalls = append(recalls, Recalled{i, rules.EncodedTransfer{To: t.To, Payload: payload}})
 				}
 			}
 		} else if r.cfg.Without&RuleRepeated == 0 {
-			sessions[i].heard = in.At // otherwise the state would expire, with its messageIds
-			sessions[i].counts(in.Event.MessageID)
+			sessions[i].lastMessageAt = in.At // otherwise the state would expire, with its messageIds
+			sessions[i].addMessageID(in.Event.MessageID)
 		}
 	}
 	named := in.Event != nil && in.Event.UserID != "" || in.Traits != nil && in.Traits.UserID != ""
 	if named && in.At > r.reach.Before(r.plan.Spans[0]) { // callers need not read earlier messages
-		k.named = in.At
+		k.userIDAt = in.At
 	}
-	return given
+	return recalls
 }
 
 // Change reports that the log activates a revision at a position. The history recalled for that revision is
 // applied there, because the keys learned of its links only then.
 func (r *Replay) Change(revision uint64, at int64, seq uint64) {
 	r.revision = max(r.revision, revision)
-	r.awaiting = slices.DeleteFunc(r.awaiting, func(a *announced) bool {
-		due := a.past.Change <= r.revision
+	r.pendingRecalls = slices.DeleteFunc(r.pendingRecalls, func(a *pendingRecall) bool {
+		due := a.transfer.Change <= r.revision
 		if due {
-			r.Step(a.key, rules.Input{Kind: rules.TransferInput, At: at, Seq: seq, Follows: true, Transfer: a.past})
+			r.Step(a.key, rules.Input{Kind: rules.TransferInput, At: at, Seq: seq, Follows: true, Transfer: a.transfer})
 		}
 		return due
 	})
 }
 
-// raised reports whether a history's link ranks above its instant, because its key had received history by a
+// rankRaised reports whether a history's link ranks above its instant, because its key had received history by a
 // later link.
-func raised(payload []byte) bool {
+func rankRaised(payload []byte) bool {
 	t, err := rules.DecodeHead(payload)
 	return err == nil && t.Link.Rank > t.Link.At
 }
 
 // Hand applies the result of Step within the same replay, and then the transfers that follow from it. Use it
 // when one log holds all keys.
-func (r *Replay) Hand(given []Recalled, after rules.Input) {
-	for ; len(given) > 0; given = given[1:] {
-		t, err := r.plan.Set.DecodeTransfer(given[0].Payload)
+func (r *Replay) Hand(recalls []Recalled, after rules.Input) {
+	for ; len(recalls) > 0; recalls = recalls[1:] {
+		t, err := r.plan.Set.DecodeTransfer(recalls[0].Payload)
 		if err != nil {
 			continue
 		}
-		t.Span = given[0].Span
+		t.Span = recalls[0].Span
 		in := rules.Input{Kind: rules.TransferInput, At: after.At, Seq: after.Seq, Partition: after.Partition, Follows: true, Transfer: t}
-		given = append(given, r.Step(t.To, in)...)
+		recalls = append(recalls, r.Step(t.To, in)...)
 	}
 }
 
 // Drop forgets a key.
 func (r *Replay) Drop(key membership.UserKey) {
 	delete(r.keys, key)
-	r.awaiting = slices.DeleteFunc(r.awaiting, func(a *announced) bool { return a.key == key })
+	r.pendingRecalls = slices.DeleteFunc(r.pendingRecalls, func(a *pendingRecall) bool { return a.key == key })
 }
 
 // End finishes the replay at the position of the definition change, and returns each key's initial state for

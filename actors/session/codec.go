@@ -23,12 +23,12 @@ func (s *Session) Encode(dst []byte) []byte {
 	w.Uint(s.set.Revision())
 	w.Int(s.at)
 	w.Uint(s.seq)
-	w.Int(s.heard)
+	w.Int(s.lastMessageAt)
 	w.Text(s.userID)
 	w.Text(s.anonymousID)
-	w.List(len(s.counted.hashes))
-	for i := range s.counted.hashes {
-		w.Uint(s.counted.hashes[(int(s.counted.head)+i)%len(s.counted.hashes)])
+	w.List(len(s.messageIDs.hashes))
+	for i := range s.messageIDs.hashes {
+		w.Uint(s.messageIDs.hashes[(int(s.messageIDs.head)+i)%len(s.messageIDs.hashes)])
 	}
 	s.writeLinks(w)
 	s.writeWait(w)
@@ -91,16 +91,16 @@ func (s *Session) readHead(r *rules.SnapshotReader) (revision uint64) {
 		r.Fail("%d fields in version %d", fields, version)
 	}
 	revision = r.Uint()
-	s.at, s.seq, s.heard = r.Int(), r.Uint(), r.Int()
+	s.at, s.seq, s.lastMessageAt = r.Int(), r.Uint(), r.Int()
 	s.userID, s.anonymousID = r.Text(), r.Text()
 	n := r.List()
-	if n > countedMax {
+	if n > messageIDsMax {
 		r.Fail("%d messageIds", n)
 		n = 0
 	}
-	s.counted.hashes = make([]uint64, n)
-	for i := range s.counted.hashes {
-		s.counted.hashes[i] = r.Uint()
+	s.messageIDs.hashes = make([]uint64, n)
+	for i := range s.messageIDs.hashes {
+		s.messageIDs.hashes[i] = r.Uint()
 	}
 	s.readLinks(r, version)
 	if version >= 5 { // since evaluation 16
@@ -120,11 +120,11 @@ func (s *Session) writeLinks(w *rules.SnapshotWriter) {
 	}
 	w.List(5 + 4*len(ls.known))
 	w.Int(ls.rank)
-	w.Int(ls.since)
+	w.Int(ls.droppedUntil)
 	w.Text(string(ls.rename.to))
 	w.Int(ls.rename.at)
-	w.List(len(ls.givers))
-	for _, key := range ls.givers {
+	w.List(len(ls.mergedKeys))
+	for _, key := range ls.mergedKeys {
 		w.Text(string(key))
 	}
 	for _, l := range ls.known {
@@ -143,13 +143,13 @@ func (s *Session) readLinks(r *rules.SnapshotReader, version uint64) {
 	s.linked = &links{rank: r.Int()}
 	head := 2
 	if version >= 4 { // since evaluation 11
-		head, s.linked.since = 3, r.Int()
+		head, s.linked.droppedUntil = 3, r.Int()
 	}
 	if version >= 5 {
 		head, s.linked.rename = 5, rename{membership.UserKey(r.Text()), r.Int()}
 	}
 	for range r.List() {
-		s.linked.givers = append(s.linked.givers, membership.UserKey(r.Text()))
+		s.linked.mergedKeys = append(s.linked.mergedKeys, membership.UserKey(r.Text()))
 	}
 	width := 4
 	if version == 2 { // of evaluation 7: no link says whether it is public
@@ -190,7 +190,7 @@ func (s *Session) readWait(r *rules.SnapshotReader) {
 	if n != 7 {
 		r.Fail("a wait of %d fields", n)
 	}
-	w := &wait{until: r.Int()}
+	w := &mergeWait{until: r.Int()}
 	for _, refs := range [...]*[]linkRef{&w.awaited, &w.owed} {
 		for range r.List() / 2 {
 			*refs = append(*refs, linkRef{membership.UserKey(r.Text()), r.Int()})

@@ -2,15 +2,15 @@ package session
 
 import "slices"
 
-// countedMax is the number of messageIds that are remembered per user.
-const countedMax = 1024
+// messageIDsMax is the number of messageIds that are remembered per user.
+const messageIDsMax = 1024
 
-// countedFew is the ring's initial capacity.
-const countedFew = 4
+// messageIDsInitial is the ring's initial capacity.
+const messageIDsInitial = 4
 
-// ring deduplicates events by the last countedMax messageIds. It keeps 64-bit FNV-1a hashes, so a collision
+// dedupRing deduplicates events by the last messageIDsMax messageIds. It keeps 64-bit FNV-1a hashes, so a collision
 // drops an event with a probability of 1 in 2^54. Memory grows with use, up to 8 KB.
-type ring struct {
+type dedupRing struct {
 	hashes []uint64
 	head   uint16 // of the oldest, once full
 }
@@ -25,7 +25,7 @@ func hashID(id string) uint64 {
 }
 
 // has reports whether the id is remembered.
-func (r *ring) has(hash uint64) bool {
+func (r *dedupRing) has(hash uint64) bool {
 	for _, h := range r.hashes {
 		if h == hash {
 			return true
@@ -35,48 +35,48 @@ func (r *ring) has(hash uint64) bool {
 }
 
 // add remembers an id. A full ring drops its oldest.
-func (r *ring) add(hash uint64) {
-	if len(r.hashes) < countedMax {
+func (r *dedupRing) add(hash uint64) {
+	if len(r.hashes) < messageIDsMax {
 		if r.hashes == nil {
-			r.hashes = make([]uint64, 0, countedFew)
+			r.hashes = make([]uint64, 0, messageIDsInitial)
 		}
 		r.hashes = append(r.hashes, hash)
 		return
 	}
 	r.hashes[r.head] = hash
-	r.head = (r.head + 1) % countedMax
+	r.head = (r.head + 1) % messageIDsMax
 }
 
 // oldest is the hash that the next add replaces, 0 if it replaces none.
-func (r *ring) oldest() uint64 {
-	if len(r.hashes) < countedMax {
+func (r *dedupRing) oldest() uint64 {
+	if len(r.hashes) < messageIDsMax {
 		return 0
 	}
 	return r.hashes[r.head]
 }
 
 // undo rolls back at most one add, given the ring and its oldest hash from before.
-func (r *ring) undo(before ring, oldest uint64) {
+func (r *dedupRing) undo(before dedupRing, oldest uint64) {
 	*r = before
-	if len(r.hashes) == countedMax {
+	if len(r.hashes) == messageIDsMax {
 		r.hashes[r.head] = oldest
 	}
 }
 
 // inOrder returns the remembered hashes, the oldest first.
-func (r *ring) inOrder() []uint64 {
+func (r *dedupRing) inOrder() []uint64 {
 	return slices.Concat(r.hashes[r.head:], r.hashes[:r.head])
 }
 
-// counts remembers a messageId, and reports whether it is new. An empty id is always new.
-func (s *Session) counts(messageID string) bool {
+// addMessageID remembers a messageId, and reports whether it is new. An empty id is always new.
+func (s *Session) addMessageID(messageID string) bool {
 	if messageID == "" {
 		return true
 	}
 	id := hashID(messageID)
-	if s.counted.has(id) {
+	if s.messageIDs.has(id) {
 		return false
 	}
-	s.counted.add(id)
+	s.messageIDs.add(id)
 	return true
 }

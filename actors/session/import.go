@@ -11,10 +11,10 @@ import (
 func (st *step) importEvents(e *rules.Event) *membership.Rejection {
 	s, rest := st.s, linkRef{} // the wait for the import's next message
 	if e.UserID != "" {
-		s.isUsers()
-		s.see(e.UserID, "")
+		s.dropPublicLinks()
+		s.recordIDs(e.UserID, "")
 	}
-	if s.replayed {
+	if s.inBackfill {
 		return nil
 	}
 	st.beginImport()
@@ -22,10 +22,10 @@ func (st *step) importEvents(e *rules.Event) *membership.Rejection {
 		st.await(rest)
 		s.wait.until = st.in.At + mergeTimeout // await has just copied it
 	} else {
-		st.arrived(rest)
+		st.stopAwaiting(rest)
 	}
 	im := st.ev.Import(e.Import)
-	pasts := st.countSignedIn(im)
+	histories := st.countLinked(im)
 	newest, own := im.Next()
 	for at, ok := im.Next(); ok; at, ok = im.Next() {
 		newest = at
@@ -34,19 +34,19 @@ func (st *step) importEvents(e *rules.Event) *membership.Rejection {
 	if rejection := im.End(); rejection != nil {
 		return rejection
 	}
-	for _, p := range pasts {
-		st.passOn(p.state, p.link, p.way, nil, st.ev.Ledger().Between(p.first-1, p.last), true)
+	for _, p := range histories {
+		st.sendHistory(p.state, p.link, p.route, nil, st.ev.Ledger().Between(p.first-1, p.last), true)
 	}
 	if own {
 		if e.UserID != "" {
-			st.forward(newest, st.in.At)
+			st.forwardRenamed(newest, st.in.At)
 		}
-		s.see(e.UserID, e.AnonymousID)
+		s.recordIDs(e.UserID, e.AnonymousID)
 		st.ev.Greet()
 	}
 	st.evaluate(st.onMessage(membership.CauseImport))
 	if !e.Import.More {
-		st.answered(rest)
+		st.applyResponse(rest)
 	}
 	return nil
 }
@@ -57,38 +57,38 @@ func (st *step) beginImport() {
 	st.ev.Attribute(rules.ImportWait)
 }
 
-// importedPast is the events of an import message that belong to a link's user.
-type importedPast struct {
+// importedHistory is the events of an import message that belong to a link's user.
+type importedHistory struct {
 	state       *rules.State
 	link        rules.Link
-	way         route
+	route       route
 	first, last int64 // event times
 }
 
-// countSignedIn counts the imported events that each of the key's links covers, separately from the key's
+// countLinked counts the imported events that each of the key's links covers, separately from the key's
 // own. Events from before the oldest remembered link are dropped.
-func (st *step) countSignedIn(im *rules.Importer) (pasts []importedPast) {
+func (st *step) countLinked(im *rules.Importer) (histories []importedHistory) {
 	ls := st.s.links()
 	for first, ok := im.Next(); ok; first, ok = im.Next() {
-		l, way, signedIn := ls.along(st.s.key, first, route{})
-		if !signedIn && !ls.forgot(first) {
+		l, outgoing, merged := ls.follow(st.s.key, first, route{})
+		if !merged && !ls.dropped(first) {
 			break
 		}
 		until, last := l.At, first
-		if !signedIn {
-			until = ls.since
+		if !merged {
+			until = ls.droppedUntil
 		}
-		past := st.ev.Alone(func() {
+		history := st.ev.Alone(func() {
 			for at, ok := im.Next(); ok && at <= until; at, ok = im.Next() {
 				last = at
 				im.Count()
 			}
 		})
-		if signedIn {
-			pasts = append(pasts, importedPast{past, l, way, first, last})
+		if merged {
+			histories = append(histories, importedHistory{history, l, outgoing, first, last})
 		}
 	}
-	return pasts
+	return histories
 }
 
 // recognize is [rules.Evaluator.Recognize]. A call that sets traits or merges ids is never
@@ -100,7 +100,7 @@ func (st *step) recognize(e *rules.Event) (at int64, original *rules.ImportLedge
 	}
 	at, original, refused = st.ev.Recognize(e, id)
 	if refused != nil && (e.Call == audience.Identify || e.Call == audience.Alias) {
-		st.left, refused = refused, nil
+		st.rejected, refused = refused, nil
 	}
 	return at, original, refused
 }

@@ -38,13 +38,13 @@ const (
 // is never modified, so that a step can roll back.
 type links struct {
 	known []rules.Link // sorted by At
-	// since is the instant of the latest link that was dropped at linksMax, or 0. The key's owner until then
+	// droppedUntil is the instant of the latest link that was dropped at linksMax, or 0. The key's owner until then
 	// is unknown, so late events from that time are not forwarded.
-	since int64
-	rank  int64 // the highest rank seen in links and transfers
-	// givers are the keys whose history was merged into this one, oldest first.
-	givers []membership.UserKey
-	rename rename
+	droppedUntil int64
+	rank         int64 // the highest rank seen in links and transfers
+	// mergedKeys are the keys whose history was merged into this one, oldest first.
+	mergedKeys []membership.UserKey
+	rename     rename
 }
 
 // SignedInAs returns the user into which the key was last merged, or "" if it never was.
@@ -59,25 +59,25 @@ func (s *Session) SignedInAs() membership.UserKey {
 // was dropped, or 0.
 func (s *Session) Links() (known []rules.Link, since int64) {
 	ls := s.links()
-	return slices.Clone(ls.known), ls.since
+	return slices.Clone(ls.known), ls.droppedUntil
 }
 
 // Holder follows a key's last identity merge, and any later merges of that user, and returns the key that now
 // holds the history. It returns "" if that is the key itself, which was renamed back, or a user who has been
 // erased since.
 //
-// The function of returns a key's links, and the instant up to which its data is unknown.
-func Holder(key membership.UserKey, of func(membership.UserKey) ([]rules.Link, int64, error)) (membership.UserKey, error) {
-	known, _, err := of(key)
+// linksOf returns a key's links, and the instant up to which its data is unknown.
+func Holder(key membership.UserKey, linksOf func(membership.UserKey) ([]rules.Link, int64, error)) (membership.UserKey, error) {
+	known, _, err := linksOf(key)
 	if err != nil || len(known) == 0 {
 		return "", err
 	}
 	holder, l := key, known[len(known)-1]
-	way, onwards := route{}.along(key, l)
-	for ; onwards; l, way, onwards = (links{known: known}).along(holder, l.At, way) {
-		var nothing int64
+	outgoing, follows := route{}.extend(key, l)
+	for ; follows; l, outgoing, follows = (links{known: known}).follow(holder, l.At, outgoing) {
+		var unknownUntil int64
 		holder = l.User
-		if known, nothing, err = of(holder); err != nil || l.At <= nothing {
+		if known, unknownUntil, err = linksOf(holder); err != nil || l.At <= unknownUntil {
 			return "", err
 		}
 	}
@@ -88,30 +88,30 @@ func Holder(key membership.UserKey, of func(membership.UserKey) ([]rules.Link, i
 }
 
 // HolderAt returns the key that holds the events which key had at an instant; that may be key itself. It
-// returns "" if they no longer exist or their holder is unknown. See [Holder] for of.
-func HolderAt(key membership.UserKey, at int64, of func(membership.UserKey) ([]rules.Link, int64, error)) (membership.UserKey, error) {
-	for came, given := (route{}), at; ; {
-		known, nothing, err := of(key)
-		if err != nil || given <= nothing {
+// returns "" if they no longer exist or their holder is unknown. See [Holder] for linksOf.
+func HolderAt(key membership.UserKey, at int64, linksOf func(membership.UserKey) ([]rules.Link, int64, error)) (membership.UserKey, error) {
+	for incoming, linkedAt := (route{}), at; ; {
+		known, unknownUntil, err := linksOf(key)
+		if err != nil || linkedAt <= unknownUntil {
 			return "", err
 		}
-		l, way, onwards := (links{known: known}).along(key, at, came)
-		if !onwards {
+		l, outgoing, follows := (links{known: known}).follow(key, at, incoming)
+		if !follows {
 			return key, nil
 		}
-		key, came, given = l.User, way, l.At
+		key, incoming, linkedAt = l.User, outgoing, l.At
 	}
 }
 
-// givenBy returns a copy of the links that lists key as the newest merged key.
-func (ls links) givenBy(key membership.UserKey) *links {
-	ls.givers = append(slices.DeleteFunc(slices.Clone(ls.givers), func(k membership.UserKey) bool { return k == key }), key)
-	ls.givers = ls.givers[max(0, len(ls.givers)-linksMax):]
+// withMergedKey returns a copy of the links that lists key as the newest merged key.
+func (ls links) withMergedKey(key membership.UserKey) *links {
+	ls.mergedKeys = append(slices.DeleteFunc(slices.Clone(ls.mergedKeys), func(k membership.UserKey) bool { return k == key }), key)
+	ls.mergedKeys = ls.mergedKeys[max(0, len(ls.mergedKeys)-linksMax):]
 	return &ls
 }
 
-// meet records a rank seen in a transfer or backfill, so that no later link ranks below it (rule 17).
-func (s *Session) meet(rank int64) {
+// observeRank records a rank seen in a transfer or backfill, so that no later link ranks below it (rule 17).
+func (s *Session) observeRank(rank int64) {
 	if ls := s.links(); rank > ls.rank {
 		ls.rank = rank
 		s.linked = &ls
@@ -136,31 +136,31 @@ func (ls links) with(l rules.Link) *links {
 	}
 	known := slices.Concat(ls.known[:at], []rules.Link{l}, ls.known[at:])
 	if len(known) > linksMax {
-		gone := 0
-		for gone < linksMax && known[gone].User != known[gone+1].User {
-			gone++
+		drop := 0
+		for drop < linksMax && known[drop].User != known[drop+1].User {
+			drop++
 		}
-		if gone == linksMax {
-			gone, ls.since = 0, known[0].At
+		if drop == linksMax {
+			drop, ls.droppedUntil = 0, known[0].At
 		}
-		known = slices.Delete(known, gone, gone+1)
+		known = slices.Delete(known, drop, drop+1)
 	}
 	ls.known, ls.rank = known, max(ls.rank, l.Rank)
 	return &ls
 }
 
-// forgot reports whether the link that covered an instant may have been dropped.
-func (ls links) forgot(at int64) bool { return ls.since > 0 && at <= ls.since }
+// dropped reports whether the link that covered an instant may have been dropped.
+func (ls links) dropped(at int64) bool { return ls.droppedUntil > 0 && at <= ls.droppedUntil }
 
-// along returns the link along which key forwards history from an instant that arrived by a route, and the
+// follow returns the link along which key forwards history from an instant that arrived by a route, and the
 // extended route. It reports false if the history stays with key.
-func (ls links) along(key membership.UserKey, at int64, came route) (rules.Link, route, bool) {
+func (ls links) follow(key membership.UserKey, at int64, incoming route) (rules.Link, route, bool) {
 	for _, l := range ls.known {
-		if l.At < at || ls.forgot(at) {
+		if l.At < at || ls.dropped(at) {
 			continue
 		}
-		if way, onwards := came.along(key, l); onwards {
-			return l, way, true
+		if outgoing, follows := incoming.extend(key, l); follows {
+			return l, outgoing, true
 		}
 	}
 	return rules.Link{}, route{}, false
@@ -173,11 +173,11 @@ type route struct {
 	passed []membership.UserKey
 }
 
-// along extends the route by a link of key, and reports whether history follows that link. It follows any
+// extend extends the route by a link of key, and reports whether history follows that link. It follows any
 // link of a higher rank. Links of the same rank, such as those of one instant, lead to the end of their
 // chain, in whatever order they arrived. In a cycle the history rests at the first key by name, wherever it
 // entered.
-func (r route) along(key membership.UserKey, l rules.Link) (route, bool) {
+func (r route) extend(key membership.UserKey, l rules.Link) (route, bool) {
 	if l.Rank != r.rank {
 		return route{l.Rank, []membership.UserKey{key}}, l.Rank > r.rank
 	}
@@ -186,14 +186,14 @@ func (r route) along(key membership.UserKey, l rules.Link) (route, bool) {
 	return route{l.Rank, append(slices.Clip(r.passed), key)}, !stays
 }
 
-// isUsers marks the key as a user id, by dropping its public links: a browser cannot merge a user away.
-func (s *Session) isUsers() {
+// dropPublicLinks marks the key as a user id, by dropping its public links: a browser cannot merge a user away.
+func (s *Session) dropPublicLinks() {
 	public := func(l rules.Link) bool { return l.Public }
 	if s.linked == nil || !slices.ContainsFunc(s.linked.known, public) {
 		return
 	}
 	ls := *s.linked
-	ls.known, ls.since = slices.DeleteFunc(slices.Clone(ls.known), public), 0 // links that public ones displaced are lost
+	ls.known, ls.droppedUntil = slices.DeleteFunc(slices.Clone(ls.known), public), 0 // links that public ones displaced are lost
 	s.linked = &ls
 }
 
@@ -206,24 +206,24 @@ func (c Config) SignsIn(e *rules.Event) ([]membership.UserKey, *membership.Rejec
 	return e.Others()
 }
 
-// expect returns the other ids that a call merges, and makes the key wait for their history.
-func (st *step) expect(e *rules.Event, o int64) (others []membership.UserKey) {
-	others, st.left = Config{LinkCalls: st.s.linkCalls}.SignsIn(e)
+// awaitMerges returns the other ids that a call merges, and makes the key wait for their history.
+func (st *step) awaitMerges(e *rules.Event, eventTime int64) (others []membership.UserKey) {
+	others, st.rejected = Config{LinkCalls: st.s.linkCalls}.SignsIn(e)
 	for _, key := range others {
-		st.await(linkRef{key, o})
+		st.await(linkRef{key, eventTime})
 	}
 	return others
 }
 
-// signsIn sends a link to each id that the call merges.
-func (st *step) signsIn(e *rules.Event, others []membership.UserKey, o int64) {
-	l := rules.Link{User: st.s.key, At: o, Public: e.Public}
+// sendLinks sends a link to each id that the call merges.
+func (st *step) sendLinks(e *rules.Event, others []membership.UserKey, eventTime int64) {
+	l := rules.Link{User: st.s.key, At: eventTime, Public: e.Public}
 	for _, key := range others {
-		st.transfer(&rules.Transfer{Kind: rules.LinkTransfer, To: key, From: l.User, Link: l, Rename: renames(e, key)})
+		st.send(&rules.Transfer{Kind: rules.LinkTransfer, To: key, From: l.User, Link: l, Rename: renames(e, key)})
 	}
 }
 
-func (st *step) transfer(t *rules.Transfer) {
+func (st *step) send(t *rules.Transfer) {
 	t.Imported = st.importing && t.Kind != rules.AnswerTransfer
 	payload := st.s.set.AppendTransfer(nil, t)
 	for len(payload) > rules.TransferMax && st.ev.Halve(t) {
@@ -232,63 +232,63 @@ func (st *step) transfer(t *rules.Transfer) {
 	st.transfers = append(st.transfers, rules.EncodedTransfer{To: t.To, Payload: payload})
 }
 
-// late forwards a message that predates one of the key's links but was logged after it, and reports whether
+// forwardLate forwards a message that predates one of the key's links but was logged after it, and reports whether
 // it did. The messageId, if any, then counts for both the key and the user, because a producer's retry may
 // name either. If the message is a copy of an imported event, original lists that.
-func (st *step) late(o int64, messageID string, original *rules.ImportLedger, happen func()) bool {
-	l, way, signedIn := st.s.links().along(st.s.key, o, route{})
-	if !signedIn || st.s.without&RuleLate != 0 {
+func (st *step) forwardLate(eventTime int64, messageID string, original *rules.ImportLedger, apply func()) bool {
+	l, outgoing, merged := st.s.links().follow(st.s.key, eventTime, route{})
+	if !merged || st.s.without&RuleLate != 0 {
 		return false
 	}
 	var counted []uint64
 	if messageID != "" {
 		counted = []uint64{hashID(messageID)}
 	}
-	st.passOn(st.ev.Alone(happen), l, way, counted, original, true)
+	st.sendHistory(st.ev.Alone(apply), l, outgoing, counted, original, true)
 	return true
 }
 
-// passOn sends history to a link's user, with its messageIds and its ledger of imported events.
-func (st *step) passOn(past *rules.State, l rules.Link, way route, counted []uint64, imports *rules.ImportLedger, late bool) {
-	if past == nil {
+// sendHistory sends history to a link's user, with its messageIds and its ledger of imported events.
+func (st *step) sendHistory(history *rules.State, l rules.Link, outgoing route, counted []uint64, imports *rules.ImportLedger, late bool) {
+	if history == nil {
 		return
 	}
 	if l.Public {
-		st.s.set.Distrust(past)
+		st.s.set.Distrust(history)
 	}
-	t := rules.NewPast(st.s.key, l, past)
-	t.Counted, t.Late, t.Passed = counted, late, way.passed[:len(way.passed)-1]
-	t.Partial, t.Imports = st.owe(l), imports
-	st.transfer(t)
+	t := rules.NewPast(st.s.key, l, history)
+	t.Counted, t.Late, t.Passed = counted, late, outgoing.passed[:len(outgoing.passed)-1]
+	t.Partial, t.Imports = st.deferResponse(l), imports
+	st.send(t)
 }
 
-// take applies a transfer.
-func (st *step) take(t *rules.Transfer) {
+// applyTransfer applies a transfer.
+func (st *step) applyTransfer(t *rules.Transfer) {
 	from := linkRef{t.From, t.Link.At}
 	switch {
 	case t.Kind == rules.LinkTransfer && t.From == t.To:
-		st.forwarded(t.Link)
+		st.applySelfLink(t.Link)
 	case t.Kind == rules.LinkTransfer:
-		if !st.link(t) && !st.owe(t.Link) {
-			st.answer(from)
+		if !st.applyLink(t) && !st.deferResponse(t.Link) {
+			st.respond(from)
 		}
 	case t.Kind == rules.AnswerTransfer:
-		st.answered(from)
+		st.applyResponse(from)
 	case t.Recalled:
-		st.join(t)
+		st.mergeHistory(t)
 	case t.Partial:
 		st.await(from)
-		st.join(t)
+		st.mergeHistory(t)
 	default:
-		st.join(t)
-		st.answered(from)
+		st.mergeHistory(t)
+		st.applyResponse(from)
 	}
 }
 
-// join merges another key's history into this one, and forwards the parts that this key's own links cover.
-func (st *step) join(t *rules.Transfer) {
+// mergeHistory merges another key's history into this one, and forwards the parts that this key's own links cover.
+func (st *step) mergeHistory(t *rules.Transfer) {
 	s := st.s
-	if t.Recalled && (!s.state.Known() || s.forget > 0 && st.in.At-t.Link.At >= int64(s.forget)) {
+	if t.Recalled && (!s.state.Known() || s.retention > 0 && st.in.At-t.Link.At >= int64(s.retention)) {
 		return // it may be a duplicate of history that has expired together with its links
 	}
 	if t = t.For(s.set); s.without&RuleOvertaken != 0 {
@@ -299,34 +299,34 @@ func (st *step) join(t *rules.Transfer) {
 		st.ev.Divide(t, 0, known[len(known)-1].At)
 	}
 	if !t.Recalled {
-		s.isUsers()
-		s.see(string(s.key), "")
+		s.dropPublicLinks()
+		s.recordIDs(string(s.key), "")
 	}
-	if s.meet(t.Link.Rank); !t.Recalled {
-		st.forward(t.Link.At, t.Link.At)
+	if s.observeRank(t.Link.Rank); !t.Recalled {
+		st.forwardRenamed(t.Link.At, t.Link.At)
 	}
 	ls := s.links()
-	came := route{t.Link.Rank, append(slices.Clip(t.Passed), t.From)}
+	incoming := route{t.Link.Rank, append(slices.Clip(t.Passed), t.From)}
 	if s.without&RuleRank != 0 {
-		came = route{}
+		incoming = route{}
 	}
-	overlap := st.ev.JoinImports(t, s.counted.hashes)
+	overlap := st.ev.JoinImports(t, s.messageIDs.hashes)
 	for _, l := range ls.known {
-		if way, onwards := came.along(s.key, l); onwards && !t.Recalled {
-			st.passOn(st.ev.Divide(t, ls.since, l.At), l, way, t.Counted, t.Imports.Between(ls.since, l.At), t.Late)
+		if outgoing, follows := incoming.extend(s.key, l); follows && !t.Recalled {
+			st.sendHistory(st.ev.Divide(t, ls.droppedUntil, l.At), l, outgoing, t.Counted, t.Imports.Between(ls.droppedUntil, l.At), t.Late)
 		}
 	}
-	s.counted.hashes = slices.Clone(s.counted.hashes) // a rollback can undo only one add in place
+	s.messageIDs.hashes = slices.Clone(s.messageIDs.hashes) // a rollback can undo only one add in place
 	for _, id := range t.Counted {
-		if !s.counted.has(id) {
-			s.counted.add(id)
+		if !s.messageIDs.has(id) {
+			s.messageIDs.add(id)
 		}
 	}
-	if st.left = overlap; t.Nothing() {
+	if st.rejected = overlap; t.Nothing() {
 		return
 	}
 	if !t.Recalled {
-		s.linked = s.links().givenBy(t.From)
+		s.linked = s.links().withMergedKey(t.From)
 	}
 	old := !t.Late && st.imported(t.Link.At)
 	switch {
@@ -335,7 +335,7 @@ func (st *step) join(t *rules.Transfer) {
 	case old && !st.importing:
 		st.ev.Attribute(rules.OldEventWait)
 	}
-	st.left = cmp.Or(st.ev.Join(t), overlap)
+	st.rejected = cmp.Or(st.ev.Join(t), overlap)
 	on := st.onMessage(membership.CauseMerge)
 	if t.Late {
 		on.cause = membership.CauseEvent
@@ -347,45 +347,45 @@ func (st *step) join(t *rules.Transfer) {
 	st.evaluate(on)
 }
 
-// link handles a link from the user into whom this key is merged, and reports whether it sent history. A
+// applyLink handles a link from the user into whom this key is merged, and reports whether it sent history. A
 // public key cannot merge one user into another.
-func (st *step) link(t *rules.Transfer) (gave bool) {
+func (st *step) applyLink(t *rules.Transfer) (sent bool) {
 	s, l := st.s, t.Link
-	if l.User == s.key || s.links().forgot(l.At) {
+	if l.User == s.key || s.links().dropped(l.At) {
 		return false
 	}
 	if l.Public && s.userID != "" {
-		st.left = &membership.Rejection{Reason: membership.ReasonSignIn, Detail: fmt.Sprintf(
+		st.rejected = &membership.Rejection{Reason: membership.ReasonSignIn, Detail: fmt.Sprintf(
 			"a call with a public key cannot merge the user %q into %q: renaming a user requires a server key", s.key, l.User)}
 		return false
 	}
-	return st.handOver(l, t.Rename && st.renamed(l) && s.userID != "")
+	return st.handOver(l, t.Rename && st.recordRename(l) && s.userID != "")
 }
 
 // handOver sends the key's history up to a link to the link's user, and reports whether there was any. The
 // key keeps its later events, unless it is a renamed user id, which forwards those too.
-func (st *step) handOver(l rules.Link, renamed bool) (gave bool) {
-	s, since := st.s, st.s.links().since
-	l = s.remember(l)
-	way, _ := route{}.along(s.key, l)
+func (st *step) handOver(l rules.Link, renamed bool) (sent bool) {
+	s, since := st.s, st.s.links().droppedUntil
+	l = s.addLink(l)
+	outgoing, _ := route{}.extend(s.key, l)
 	if renamed {
-		st.forward(st.in.At, st.in.At)
+		st.forwardRenamed(st.in.At, st.in.At)
 	}
-	past := st.ev.Cut(since, l.At)
-	st.passOn(past, l, way, s.counted.inOrder(), st.ev.Ledger().Between(since, l.At), false)
+	history := st.ev.Cut(since, l.At)
+	st.sendHistory(history, l, outgoing, s.messageIDs.inOrder(), st.ev.Ledger().Between(since, l.At), false)
 	if s.without&RuleCounted != 0 {
-		s.counted = ring{}
+		s.messageIDs = dedupRing{}
 	}
 	on := st.onMessage(membership.CauseMerge)
-	if on.other = l.User; past == nil && s.wait != nil {
+	if on.other = l.User; history == nil && s.wait != nil {
 		on.trigger = trigger{} // nothing was merged
 	}
 	st.evaluate(on)
-	return past != nil
+	return history != nil
 }
 
-// remember ranks a link (rule 17) and stores it.
-func (s *Session) remember(l rules.Link) rules.Link {
+// addLink ranks a link (rule 17) and stores it.
+func (s *Session) addLink(l rules.Link) rules.Link {
 	ls := s.links()
 	if l.Rank = l.At; l.At < ls.rank {
 		l.Rank = ls.rank + 1

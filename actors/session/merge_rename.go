@@ -27,16 +27,16 @@ func renames(e *rules.Event, key membership.UserKey) bool {
 
 // noteAlias ends the key's rename if a later call renames another id to it. So renames
 // form no cycle, whatever the order in which calls and links arrive.
-func (s *Session) noteAlias(e *rules.Event, others []membership.UserKey, o int64) {
-	if o > s.links().rename.at && slices.ContainsFunc(others, func(key membership.UserKey) bool { return renames(e, key) }) {
+func (s *Session) noteAlias(e *rules.Event, others []membership.UserKey, eventTime int64) {
+	if eventTime > s.links().rename.at && slices.ContainsFunc(others, func(key membership.UserKey) bool { return renames(e, key) }) {
 		ls := s.links() // escapes, so it is declared only here
-		ls.rename = rename{at: o}
+		ls.rename = rename{at: eventTime}
 		s.linked = &ls
 	}
 }
 
-// renamed records the link of an alias call, and reports whether it is the key's latest.
-func (st *step) renamed(l rules.Link) bool {
+// recordRename records the link of an alias call, and reports whether it is the key's latest.
+func (st *step) recordRename(l rules.Link) bool {
 	ls := st.s.links()
 	if l.At < ls.rename.at {
 		return false
@@ -46,28 +46,28 @@ func (st *step) renamed(l rules.Link) bool {
 	return true
 }
 
-// forward makes a renamed key link itself to its new id up to the instant until, unless a link already covers
+// forwardRenamed makes a renamed key link itself to its new id up to the instant until, unless a link already covers
 // the instant at. Arriving history is forwarded only up to its own link's instant, which bounds its path even
 // if renames of one instant form a cycle.
-func (st *step) forward(at, until int64) {
+func (st *step) forwardRenamed(at, until int64) {
 	s := st.s
 	ls := s.links()
 	pending := func(ref linkRef) bool { return ref.key == s.key && ref.at >= at }
-	if ls.rename.to == "" || s.replayed || at <= ls.latest() || s.wait != nil && slices.ContainsFunc(s.wait.awaited, pending) {
+	if ls.rename.to == "" || s.inBackfill || at <= ls.latest() || s.wait != nil && slices.ContainsFunc(s.wait.awaited, pending) {
 		return
 	}
 	st.await(linkRef{s.key, until})
-	st.transfer(&rules.Transfer{Kind: rules.LinkTransfer, To: s.key, From: s.key, Link: rules.Link{User: ls.rename.to, At: until}})
+	st.send(&rules.Transfer{Kind: rules.LinkTransfer, To: s.key, From: s.key, Link: rules.Link{User: ls.rename.to, At: until}})
 }
 
-// forwarded handles a link that the key wrote to its own log.
-func (st *step) forwarded(l rules.Link) {
+// applySelfLink handles a link that the key wrote to its own log.
+func (st *step) applySelfLink(l rules.Link) {
 	ref := linkRef{st.s.key, l.At}
-	st.arrived(ref)
+	st.stopAwaiting(ref)
 	if l.At > st.s.links().latest() {
 		st.handOver(l, false)
 	}
-	st.answered(ref)
+	st.applyResponse(ref)
 }
 
 // latest returns the instant of the latest link, 0 if there is none.

@@ -63,7 +63,7 @@ func (p *people) give(out session.Output) session.Output {
 	return p.step(given.To, rules.Input{Kind: rules.TransferInput, Transfer: given})
 }
 
-// signsIn has a key learn that it was a user's until an instant.
+// sendLinks has a key learn that it was a user's until an instant.
 func (p *people) signsIn(key, user membership.UserKey, at int64) session.Output {
 	p.t.Helper()
 	return p.step(key, rules.Input{Kind: rules.TransferInput, Transfer: &rules.Transfer{

@@ -13,10 +13,10 @@ import (
 // covers a failover and an election of the NATS servers.
 const mergeTimeout = 10_000
 
-// wait is the state of a key between an identity merge and the arrival of the other id's history. Messages
+// mergeWait is the state of a key between an identity merge and the arrival of the other id's history. Messages
 // count as usual, but nothing is decided: the key is evaluated once, after the last response or at the
 // deadline. A stored value is never modified, so that a step can roll back.
-type wait struct {
+type mergeWait struct {
 	until   int64     // the deadline, which only an import's next message extends
 	awaited []linkRef // links whose response is outstanding
 	// owed are links along which this key may still forward history. It responds to them when its own wait
@@ -55,10 +55,10 @@ func (st *step) deadline() int64 {
 
 // await defers the key's decisions until a link's response arrives.
 func (st *step) await(ref linkRef) {
-	if st.s.replayed {
+	if st.s.inBackfill {
 		return
 	}
-	w := wait{until: st.in.At + mergeTimeout}
+	w := mergeWait{until: st.in.At + mergeTimeout}
 	if st.s.wait != nil {
 		w = *st.s.wait
 	}
@@ -66,9 +66,9 @@ func (st *step) await(ref linkRef) {
 	st.s.wait = &w
 }
 
-// owe postpones the response to a link while this key waits, and reports whether it did. A user for whom this
+// deferResponse postpones the response to a link while this key waits, and reports whether it did. A user for whom this
 // key is waiting gets the response at once, or the two would deadlock.
-func (st *step) owe(l rules.Link) bool {
+func (st *step) deferResponse(l rules.Link) bool {
 	isUser := func(ref linkRef) bool { return ref.key == l.User }
 	if st.s.wait == nil || len(st.s.wait.awaited) == 0 || slices.ContainsFunc(st.s.wait.awaited, isUser) {
 		return false
@@ -79,13 +79,13 @@ func (st *step) owe(l rules.Link) bool {
 	return true
 }
 
-// answer notifies a link's user that no further history will follow.
-func (st *step) answer(ref linkRef) {
-	st.transfer(&rules.Transfer{Kind: rules.AnswerTransfer, To: ref.key, From: st.s.key, Link: rules.Link{User: ref.key, At: ref.at}})
+// respond notifies a link's user that no further history will follow.
+func (st *step) respond(ref linkRef) {
+	st.send(&rules.Transfer{Kind: rules.AnswerTransfer, To: ref.key, From: st.s.key, Link: rules.Link{User: ref.key, At: ref.at}})
 }
 
-// arrived stops waiting for a link. Decisions stay deferred until [step.answered].
-func (st *step) arrived(ref linkRef) {
+// stopAwaiting stops waiting for a link. Decisions stay deferred until [step.applyResponse].
+func (st *step) stopAwaiting(ref linkRef) {
 	if st.s.wait == nil {
 		return
 	}
@@ -94,10 +94,10 @@ func (st *step) arrived(ref linkRef) {
 	st.s.wait = &w
 }
 
-// answered handles the response to a link. The last response ends the wait; one after the deadline has no
+// applyResponse handles the response to a link. The last response ends the wait; one after the deadline has no
 // effect.
-func (st *step) answered(ref linkRef) {
-	st.arrived(ref)
+func (st *step) applyResponse(ref linkRef) {
+	st.stopAwaiting(ref)
 	w := st.s.wait
 	if w == nil || len(w.awaited) > 0 {
 		return
@@ -106,7 +106,7 @@ func (st *step) answered(ref linkRef) {
 	on.imported = st.imported(ref.at)
 	st.resume(on)
 	for _, owed := range w.owed {
-		st.answer(owed)
+		st.respond(owed)
 	}
 }
 

@@ -17,7 +17,7 @@ func (s *Session) Silent() int64 {
 	}
 	silent := s.silentSince()
 	if expiry := s.anonymousExpiry(s.at, membership.Never); silent != membership.Never && expiry != membership.Never {
-		return min(silent, expiry-int64(s.forget))
+		return min(silent, expiry-int64(s.retention))
 	}
 	return silent
 }
@@ -27,17 +27,17 @@ func (s *Session) silentSince() int64 {
 	if s.next != membership.Never {
 		return membership.Never
 	}
-	return max(s.heard, s.state.FreeSince(s.set))
+	return max(s.lastMessageAt, s.state.FreeSince(s.set))
 }
 
-// forget resets the state if its retention has ended (see [Session.Silent]).
-func (st *step) forget() {
+// expireIfSilent resets the state if its retention has ended (see [Session.Silent]).
+func (st *step) expireIfSilent() {
 	s := st.s
-	if s.forget == 0 || st.in.At-s.heard < int64(s.forget) {
+	if s.retention == 0 || st.in.At-s.lastMessageAt < int64(s.retention) {
 		return
 	}
 	s.next = st.deadline()
-	if silent := s.silentSince(); silent == membership.Never || st.in.At-silent < int64(s.forget) {
+	if silent := s.silentSince(); silent == membership.Never || st.in.At-silent < int64(s.retention) {
 		return
 	}
 	st.reset()
@@ -47,30 +47,30 @@ func (st *step) forget() {
 func (st *step) reset() {
 	s := st.s
 	st.ev.Forget()
-	s.userID, s.anonymousID, s.counted, s.linked = "", "", ring{}, nil
+	s.userID, s.anonymousID, s.messageIDs, s.linked = "", "", dedupRing{}, nil
 	if s.state.Enrolled() {
-		s.heard = 0 // nothing is left to expire
+		s.lastMessageAt = 0 // nothing is left to expire
 	}
-	st.anew = true
+	st.wasReset = true
 }
 
 // expired reports whether an input at now would find the state expired.
 func (s *Session) expired(now int64) bool {
 	silent := s.Silent()
-	return silent != membership.Never && (s.forget > 0 && now-silent >= int64(s.forget) || s.anonymousExpiry(s.at, now) != membership.Never)
+	return silent != membership.Never && (s.retention > 0 && now-silent >= int64(s.retention) || s.anonymousExpiry(s.at, now) != membership.Never)
 }
 
 // withExpiry returns the next deadline, given that of the rules. An enrolled user's snapshot is never purged,
 // so a deadline must expire everything but the enrollments.
 func (s *Session) withExpiry(next int64) int64 {
-	if next != membership.Never || !s.state.Enrolled() || s.forget == 0 || s.heard == 0 {
+	if next != membership.Never || !s.state.Enrolled() || s.retention == 0 || s.lastMessageAt == 0 {
 		return next
 	}
 	free := s.state.FreeSince(s.set)
 	if free == membership.Never {
 		return next
 	}
-	return max(max(s.heard, free)+int64(s.forget), s.at+1)
+	return max(max(s.lastMessageAt, free)+int64(s.retention), s.at+1)
 }
 
 // An anonymous visitor expires at an instant that follows from their state and the rule set.
@@ -81,7 +81,7 @@ func (s *Session) withExpiry(next int64) int64 {
 // anonymous reports whether the key is subject to the retention of anonymous visitors. An id that
 // was merged into a user is not: its links and messageIds route and deduplicate late events.
 func (s *Session) anonymous() bool {
-	if s.set.ForgetAnonymous() == 0 || s.userID != "" || s.heard == 0 || s.wait != nil {
+	if s.set.ForgetAnonymous() == 0 || s.userID != "" || s.lastMessageAt == 0 || s.wait != nil {
 		return false
 	}
 	return len(s.links().known) == 0 && !s.state.HasServerTraits()
@@ -90,11 +90,11 @@ func (s *Session) anonymous() bool {
 // anonymousExpiry returns when an anonymous visitor expires, if that is at or before limit, and
 // otherwise membership.Never. The result is after last, the latest instant that was evaluated.
 func (s *Session) anonymousExpiry(last, limit int64) int64 {
-	at := max(s.heard+int64(s.set.ForgetAnonymous()), last+1)
+	at := max(s.lastMessageAt+int64(s.set.ForgetAnonymous()), last+1)
 	if at > limit || !s.anonymous() {
 		return membership.Never
 	}
-	if at = max(at, s.state.NeededUntil(s.set, s.heard+int64(s.idle))); at > limit {
+	if at = max(at, s.state.NeededUntil(s.set, s.lastMessageAt+int64(s.idle))); at > limit {
 		return membership.Never
 	}
 	return at

@@ -58,32 +58,32 @@ type Output struct {
 
 // Session is the state of one user, and its state machine. It is not safe for concurrent use.
 type Session struct {
-	key    membership.UserKey
-	idle   audience.Millis
-	forget audience.Millis
-	// passive is Config.NoActivity, or nil if that is empty.
-	passive   *rules.Names
-	linkCalls bool
-	without   Rule
-	replayed  bool // it belongs to a [Replay], in which links get no response
-	register
+	key       membership.UserKey
+	idle      audience.Millis
+	retention audience.Millis
+	// noActivity is Config.NoActivity, or nil if that is empty.
+	noActivity *rules.Names
+	linkCalls  bool
+	without    Rule
+	inBackfill bool // it belongs to a [Replay], in which links get no response
+	header
 	state rules.State
 }
 
-// register is the small part of the state, which a step copies so that it can roll back. The evaluator rolls
+// header is the small part of the state, which a step copies so that it can roll back. The evaluator rolls
 // back the rest.
-type register struct {
-	set         *rules.RuleSet
-	at          int64 // of the last applied input
-	seq         uint64
-	heard       int64 // ingestion time of the last event or trait update
-	next        int64
-	userID      string // as last seen
-	anonymousID string
-	counted     ring
-	linked      *links // nil if the key was never part of an identity merge
-	wait        *wait  // nil unless decisions are deferred
-	imported    *rules.ImportLedger
+type header struct {
+	set           *rules.RuleSet
+	at            int64 // of the last applied input
+	seq           uint64
+	lastMessageAt int64 // ingestion time of the last event or trait update
+	next          int64
+	userID        string // as last seen
+	anonymousID   string
+	messageIDs    dedupRing
+	linked        *links     // nil if the key was never part of an identity merge
+	wait          *mergeWait // nil unless decisions are deferred
+	imported      *rules.ImportLedger
 }
 
 // New returns the empty state of a key.
@@ -95,11 +95,11 @@ func New(key membership.UserKey, rs *rules.RuleSet, cfg Config) *Session {
 
 // Init initializes a zero Session like [New], for callers that allocate it themselves.
 func (s *Session) Init(key membership.UserKey, rs *rules.RuleSet, cfg Config) {
-	s.key, s.idle, s.forget = key, cfg.validate().Idle, cfg.Forget
+	s.key, s.idle, s.retention = key, cfg.validate().Idle, cfg.Forget
 	s.linkCalls, s.without = cfg.LinkCalls, cfg.Without
 	if len(cfg.NoActivity) > 0 {
 		names := rules.Names(cfg.NoActivity)
-		s.passive = &names
+		s.noActivity = &names
 	}
 	s.set, s.next = rs, membership.Never
 }
@@ -114,24 +114,24 @@ func (s *Session) Applied() (at int64, seq uint64) { return s.at, s.seq }
 func (s *Session) Next() int64 { return s.next }
 
 // Heard returns the ingestion time of the last event or trait update, or 0 if there was none.
-func (s *Session) Heard() int64 { return s.heard }
+func (s *Session) Heard() int64 { return s.lastMessageAt }
 
 // Rules returns the active rule set.
 func (s *Session) Rules() *rules.RuleSet { return s.set }
 
-// see records the ids that a message carries.
-func (s *Session) see(userID, anonymousID string) {
+// recordIDs records the ids that a message carries.
+func (s *Session) recordIDs(userID, anonymousID string) {
 	if userID != "" && userID != s.userID {
-		s.userID = s.own(userID)
+		s.userID = s.cloneID(userID)
 	}
 	if anonymousID != "" && anonymousID != s.anonymousID {
-		s.anonymousID = s.own(anonymousID)
+		s.anonymousID = s.cloneID(anonymousID)
 	}
 }
 
-// own returns a copy of id that does not keep the message's body alive. It reuses an equal string of the
+// cloneID returns a copy of id that does not keep the message's body alive. It reuses an equal string of the
 // state if there is one; the user id is usually the key.
-func (s *Session) own(id string) string {
+func (s *Session) cloneID(id string) string {
 	for _, held := range [...]string{string(s.key), s.userID, s.anonymousID} {
 		if id == held {
 			return held
@@ -142,9 +142,9 @@ func (s *Session) own(id string) string {
 
 // Copy returns an independent copy of the state, which can be stepped without affecting s.
 func (s *Session) Copy() (*Session, error) {
-	cfg := Config{Idle: s.idle, Forget: s.forget, LinkCalls: s.linkCalls, Without: s.without}
-	if s.passive != nil {
-		cfg.NoActivity = *s.passive
+	cfg := Config{Idle: s.idle, Forget: s.retention, LinkCalls: s.linkCalls, Without: s.without}
+	if s.noActivity != nil {
+		cfg.NoActivity = *s.noActivity
 	}
 	return Decode(s.key, s.Encode(nil), s.set, cfg)
 }

@@ -38,40 +38,40 @@ func (s *Session) StepIn(m *Scratch, ev *rules.Evaluator, in rules.Input) (out O
 	if rejection := s.set.Admit(&in); rejection != nil {
 		return Output{Next: s.next}, rejection
 	}
-	before := s.register
-	oldest := before.counted.oldest()
+	before := s.header
+	oldest := before.messageIDs.oldest()
 	ev.Begin(&s.state, s.key, s.set, s.idle)
-	if since := s.links().since; since > 0 {
+	if since := s.links().droppedUntil; since > 0 {
 		ev.Owned(since + 1)
 	}
 	ev.Imported(s.imported)
 	ev.At(s.at)
 	defer func() {
 		if cause := recover(); cause != nil {
-			err = &membership.Rejection{Reason: membership.ReasonPanic, Detail: fmt.Sprintf("%v at %s", cause, panicPlace())}
+			err = &membership.Rejection{Reason: membership.ReasonPanic, Detail: fmt.Sprintf("%v at %s", cause, panicLocation())}
 		}
 		if err != nil {
 			ev.Restore()
-			s.register = before
-			s.counted.undo(before.counted, oldest)
+			s.header = before
+			s.messageIDs.undo(before.messageIDs, oldest)
 			out = Output{Next: s.next}
 		}
 	}()
 	st := step{s: s, ev: ev, in: in, out: m.transitions[:0], reasons: m.reasons[:0], order: in.Order}
-	st.fire()
-	st.forget()
+	st.fireDeadlines()
+	st.expireIfSilent()
 	if rejection := st.applyWatching(); rejection != nil {
 		return Output{}, rejection
 	}
 	s.at, s.seq, s.imported = in.At, in.Seq, ev.Ledger()
 	s.next = s.withAnonymousExpiry(s.withExpiry(st.deadline()))
 	m.transitions, m.reasons = st.out, st.reasons
-	return Output{Transitions: st.out, HeldOut: st.heldOut, Transfers: st.transfers, Left: st.left, Order: st.order, Next: s.next, Duplicate: st.again, Anew: st.anew, Expired: st.expired}, nil
+	return Output{Transitions: st.out, HeldOut: st.heldOut, Transfers: st.transfers, Left: st.rejected, Order: st.order, Next: s.next, Duplicate: st.duplicate, Anew: st.wasReset, Expired: st.expired}, nil
 }
 
-// panicPlace returns the file and line that panicked. It must be called during recovery, when the panicking
+// panicLocation returns the file and line that panicked. It must be called during recovery, when the panicking
 // frame is the first after the runtime's own.
-func panicPlace() string {
+func panicLocation() string {
 	var pcs [32]uintptr
 	frames := runtime.CallersFrames(pcs[:runtime.Callers(2, pcs[:])])
 	panicking := false
@@ -98,15 +98,15 @@ type step struct {
 	reasons   []membership.Reason // backing array of all the transitions' reasons
 	order     int                 // of the next transition at the message's position
 	transfers []rules.EncodedTransfer
-	left      *membership.Rejection // see Output
-	anew      bool                  // the state was reset before the input
+	rejected  *membership.Rejection // see Output
+	wasReset  bool                  // the state was reset before the input
 	expired   int64                 // see Output
-	again     bool                  // the event is a duplicate
+	duplicate bool                  // the event is a duplicate
 	importing bool                  // the input is an import, or a transfer that one caused
 }
 
-// fire advances time to the input's ingestion time, with one evaluation at each deadline.
-func (st *step) fire() {
+// fireDeadlines advances time to the input's ingestion time, with one evaluation at each deadline.
+func (st *step) fireDeadlines() {
 	next := st.s.next
 	for fired := st.s.at; ; next = st.deadline() {
 		// A deadline is after the last applied input, unless Config.Idle was shortened since. It is then due
@@ -126,7 +126,7 @@ func (st *step) fire() {
 		st.ev.At(at)
 		e := evaluation{at: at}
 		if st.ev.Expire() {
-			e.cause, e.visit = membership.CauseSessionEnd, st.s.state.LatestVisit()
+			e.cause, e.sessionID = membership.CauseSessionEnd, st.s.state.LatestVisit()
 		}
 		if w := st.s.wait; w != nil && w.until <= at {
 			st.resume(e)
@@ -166,33 +166,33 @@ func (st *step) apply() *membership.Rejection {
 	st.ev.At(st.in.At)
 	switch st.in.Kind {
 	case rules.EventInput:
-		st.s.heard = st.in.At
+		st.s.lastMessageAt = st.in.At
 		if st.in.Event.Import != nil {
 			return st.importEvents(st.in.Event)
 		}
-		return st.event(st.in.Event)
+		return st.applyEvent(st.in.Event)
 	case rules.TraitsInput:
-		st.s.heard = st.in.At
-		return st.traits(st.in.Traits)
+		st.s.lastMessageAt = st.in.At
+		return st.applyTraits(st.in.Traits)
 	case rules.RulesInput:
-		st.rules(st.in.Rules, st.in.Backfill)
+		st.applyRules(st.in.Rules, st.in.Backfill)
 	case rules.TransferInput:
 		if !st.in.Transfer.Recalled {
-			st.s.heard = st.in.At
+			st.s.lastMessageAt = st.in.At
 		}
 		if st.in.Transfer.Imported {
 			st.beginImport()
 		}
-		st.take(st.in.Transfer)
+		st.applyTransfer(st.in.Transfer)
 	}
 	return nil
 }
 
-func (st *step) traits(u *rules.TraitUpdate) *membership.Rejection {
-	o := min(u.Timestamp, st.in.At)
+func (st *step) applyTraits(u *rules.TraitUpdate) *membership.Rejection {
+	eventTime := min(u.Timestamp, st.in.At)
 	if u.UserID != "" {
-		st.s.isUsers()
-		st.forward(o, st.in.At)
+		st.s.dropPublicLinks()
+		st.forwardRenamed(eventTime, st.in.At)
 	}
 	if u.Imported {
 		st.beginImport()
@@ -200,21 +200,21 @@ func (st *step) traits(u *rules.TraitUpdate) *membership.Rejection {
 		st.ev.Direct()
 	}
 	var refused *membership.Rejection
-	if st.late(o, "", nil, func() { refused = st.merge(u.Traits, u.Public, o) }) {
+	if st.forwardLate(eventTime, "", nil, func() { refused = st.mergeTraits(u.Traits, u.Public, eventTime) }) {
 		return refused
 	}
 	st.ev.Greet()
-	st.s.see(u.UserID, u.AnonymousID)
-	if rejection := st.merge(u.Traits, u.Public, o); rejection != nil {
+	st.s.recordIDs(u.UserID, u.AnonymousID)
+	if rejection := st.mergeTraits(u.Traits, u.Public, eventTime); rejection != nil {
 		return rejection
 	}
 	st.evaluate(st.onMessage(membership.CauseTraits))
 	return nil
 }
 
-// rules activates a rule set, unless a later one is already active. If it is the active one, no condition is
+// applyRules activates a rule set, unless a later one is already active. If it is the active one, no condition is
 // new, and the backfill is ignored.
-func (st *step) rules(rs *rules.RuleSet, b *rules.Backfill) {
+func (st *step) applyRules(rs *rules.RuleSet, b *rules.Backfill) {
 	switch {
 	case rs.Revision() < st.s.set.Revision():
 		return
@@ -222,7 +222,7 @@ func (st *step) rules(rs *rules.RuleSet, b *rules.Backfill) {
 		b = nil
 	}
 	if b != nil {
-		st.s.meet(b.Rank)
+		st.s.observeRank(b.Rank)
 		b = b.Beside(st.s.links().known)
 	}
 	st.ev.Heirless = st.s.without&RuleHeirs != 0
@@ -230,46 +230,46 @@ func (st *step) rules(rs *rules.RuleSet, b *rules.Backfill) {
 	st.ev.Attribute(rules.RuleChangeWait)
 	st.ev.Replace(rs, b)
 	if !known && st.s.state.Known() && rs.ForgetAnonymous() > 0 {
-		st.s.heard = st.in.At // the backfill revived the key, and its retention starts here
+		st.s.lastMessageAt = st.in.At // the backfill revived the key, and its retention starts here
 	}
 	st.s.set = rs
 	st.evaluate(st.onMessage(membership.CauseRuleChanged))
 }
 
-// event applies an event, unless it is a duplicate.
-func (st *step) event(e *rules.Event) *membership.Rejection {
+// applyEvent applies an event, unless it is a duplicate.
+func (st *step) applyEvent(e *rules.Event) *membership.Rejection {
 	s := st.s
-	if !s.counts(e.MessageID) || st.ev.Deduplicate(e, st.in.Seq, st.in.Partition) {
-		st.again = true
+	if !s.addMessageID(e.MessageID) || st.ev.Deduplicate(e, st.in.Seq, st.in.Partition) {
+		st.duplicate = true
 		return nil
 	}
-	o := min(e.Timestamp, st.in.At)
-	others := st.expect(e, o)
+	eventTime := min(e.Timestamp, st.in.At)
+	others := st.awaitMerges(e, eventTime)
 	if e.UserID != "" {
-		s.isUsers()
-		s.noteAlias(e, others, o)
-		st.forward(o, st.in.At)
+		s.dropPublicLinks()
+		s.noteAlias(e, others, eventTime)
+		st.forwardRenamed(eventTime, st.in.At)
 	}
-	active := st.in.At-o < int64(s.idle) && (s.passive == nil || !s.passive.Has(e.Name))
+	active := st.in.At-eventTime < int64(s.idle) && (s.noActivity == nil || !s.noActivity.Has(e.Name))
 	countsAt, original, refused := st.recognize(e)
 	if refused != nil {
 		return refused
 	}
-	if st.late(countsAt, e.MessageID, original, func() { _, refused = st.happen(e, o, active) }) {
-		st.signsIn(e, others, o) // the other id's history is forwarded along the same link
+	if st.forwardLate(countsAt, e.MessageID, original, func() { _, refused = st.countEvent(e, eventTime, active) }) {
+		st.sendLinks(e, others, eventTime) // the other id's history is forwarded along the same link
 		return refused
 	}
-	s.see(e.UserID, e.AnonymousID)
+	s.recordIDs(e.UserID, e.AnonymousID)
 	st.ev.Hold(string(s.key), s.userID, s.anonymousID)
-	if st.imported(o) {
+	if st.imported(eventTime) {
 		st.ev.Attribute(rules.OldEventWait)
 	} else {
 		st.ev.Direct()
 	}
 	st.ev.Greet()
 	on := st.onMessage(membership.CauseEvent)
-	on.messageID, on.eventName, on.imported = e.MessageID, e.Name, st.imported(o)
-	began, rejection := st.happen(e, o, active)
+	on.messageID, on.eventName, on.imported = e.MessageID, e.Name, st.imported(eventTime)
+	began, rejection := st.countEvent(e, eventTime, active)
 	if rejection != nil {
 		return rejection
 	}
@@ -277,29 +277,29 @@ func (st *step) event(e *rules.Event) *membership.Rejection {
 		on.cause = membership.CauseSessionStart
 	}
 	st.evaluate(on)
-	st.signsIn(e, others, o)
+	st.sendLinks(e, others, eventTime)
 	return nil
 }
 
-// happen counts an event and merges its traits. It reports whether the event started a session.
-func (st *step) happen(e *rules.Event, o int64, active bool) (began bool, rejection *membership.Rejection) {
+// countEvent counts an event and merges its traits. It reports whether the event started a session.
+func (st *step) countEvent(e *rules.Event, eventTime int64, active bool) (began bool, rejection *membership.Rejection) {
 	began = st.ev.Count(e, st.in.Seq, st.in.Partition, active)
 	if e.Call == audience.Identify {
-		rejection = st.ev.Identify(e, o, st.in.Seq, st.in.Partition)
+		rejection = st.ev.Identify(e, eventTime, st.in.Seq, st.in.Partition)
 	}
 	return began, rejection
 }
 
-func (st *step) merge(update map[string]any, public bool, o int64) *membership.Rejection {
-	return st.ev.Merge(update, public, o, st.in.Seq, st.in.Partition)
+func (st *step) mergeTraits(update map[string]any, public bool, eventTime int64) *membership.Rejection {
+	return st.ev.Merge(update, public, eventTime, st.in.Seq, st.in.Partition)
 }
 
 // evaluation is the position and cause of one evaluation.
 type evaluation struct {
-	at       int64
-	seq      uint64 // of the message; 0 for a deadline
-	visit    string // id of the session that just ended, which the transitions report
-	imported bool
+	at        int64
+	seq       uint64 // of the message; 0 for a deadline
+	sessionID string // id of the session that just ended, which the transitions report
+	imported  bool
 	trigger
 }
 
@@ -377,7 +377,7 @@ func (st *step) transition(t *membership.Transition, e *evaluation, c *rules.Cha
 	if !c.HeldOut {
 		st.ev.Carry(t, c)
 	}
-	if t.SessionID = e.visit; e.visit == "" {
+	if t.SessionID = e.sessionID; e.sessionID == "" {
 		t.SessionID = st.ev.SessionID()
 	}
 	if w := st.s.wait; w != nil {

@@ -73,11 +73,11 @@ func (s *Session) View() View {
 		SignedInAs:  s.SignedInAs(),
 		Links:       links,
 		LinksSince:  since,
-		Linked:      slices.Clone(s.links().givers),
+		Linked:      slices.Clone(s.links().mergedKeys),
 		Revision:    s.set.Revision(),
 		At:          s.at,
 		Seq:         s.seq,
-		Next:        instant(s.next),
+		Next:        optionalInstant(s.next),
 		Sessions:    s.state.Visits(),
 		Idle:        int64(s.idle),
 		Traits:      s.state.Traits.Map(),
@@ -95,13 +95,13 @@ func (s *Session) View() View {
 		v.Memberships = append(v.Memberships, Membership(m))
 	}
 	for _, c := range seen.Conditions {
-		v.Conditions = append(v.Conditions, ConditionCount{c.Condition, c.Observed, c.Needs, c.True, c.Inexact, instant(c.Changes)})
+		v.Conditions = append(v.Conditions, ConditionCount{c.Condition, c.Observed, c.Needs, c.True, c.Inexact, optionalInstant(c.Changes)})
 	}
 	return v
 }
 
-// instant returns a pointer to at, or nil for membership.Never.
-func instant(at int64) *int64 {
+// optionalInstant returns a pointer to at, or nil for membership.Never.
+func optionalInstant(at int64) *int64 {
 	if at == membership.Never {
 		return nil
 	}

@@ -23,8 +23,7 @@ func traced(t *testing.T) context.Context {
 
 func TestTraceGoesWithTheEvent(t *testing.T) {
 	c := &Client{propagator: propagation.TraceContext{}}
-	// The spelling is that of W3C Trace Context, not that of HTTP: NATS tells
-	// them apart.
+	// The name must keep its W3C spelling, because NATS headers are case-sensitive.
 	if got := c.trace(traced(t))["traceparent"]; len(got) != 1 || got[0] != traceparent {
 		t.Errorf("headers: got %v, want traceparent %s", c.trace(traced(t)), traceparent)
 	}
@@ -66,7 +65,7 @@ func TestTraceOfATransition(t *testing.T) {
 	}
 }
 
-// TestNoTraceNoCost holds what a client without a propagator pays.
+// TestNoTraceNoCost checks that a client without a propagator pays nothing for tracing.
 func TestNoTraceNoCost(t *testing.T) {
 	c := &Client{}
 	ctx := t.Context()

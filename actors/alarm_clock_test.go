@@ -19,8 +19,7 @@ func TestAlarmClockIsDue(t *testing.T) {
 	}
 }
 
-// TestDeadlineByTheServersClock: a machine whose clock is behind notices an exit
-// when it is due, and not later by the difference.
+// TestDeadlineByTheServersClock checks that a node whose clock is behind still fires an exit on time.
 func TestDeadlineByTheServersClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 1, soon)
@@ -37,9 +36,8 @@ func TestDeadlineByTheServersClock(t *testing.T) {
 	})
 }
 
-// TestLogAhead: a clock that was a day ahead for a moment leaves log time there,
-// and one alarm says so. Who comes after that enters by what happened lately, and
-// leaves by time.
+// TestLogAhead sets the clock a day ahead for a moment. Ingestion time stays there and raises one alarm, and
+// later users still enter by recent events and exit by time.
 func TestLogAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 1, soon)

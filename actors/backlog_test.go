@@ -16,8 +16,8 @@ func TestBacklogStaysOutOfMemory(t *testing.T) {
 	t.Parallel()
 	const (
 		visitors, sessionsMax = 5000, 100
-		// Beyond the cache, a partition holds the least pending work at which it pauses, as many
-		// deadlines as one message may fire beside it, and the users being saved for eviction.
+		// Beyond the cache, a partition holds the minimum pending work at which it pauses, the deadlines that
+		// one message may fire, and the users being saved for eviction.
 		usersMax = sessionsMax + 3*512
 	)
 	synctest.Test(t, func(t *testing.T) {

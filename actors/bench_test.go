@@ -14,8 +14,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// benchAudiences has every message looked at and about one in ten change
-// something.
+// benchAudiences matches every message, and about one in ten causes a transition.
 const benchAudiences = `
 audience: looking
 when: {event: Product Viewed, where: {brand: acme}, count: {gte: 3}, within: 1h}
@@ -29,8 +28,7 @@ when: {trait: lamp, eq: true}
 
 const benchKeys = 20_000
 
-// handBus hands over the messages of a benchmark one by one; all else is the
-// fake's.
+// handBus lets a benchmark deliver messages one by one. Everything else goes to the in-memory bus.
 type handBus struct {
 	*testBus
 	deliver func(partition.Input)
@@ -65,8 +63,8 @@ func (h *handBus) message(kind partition.MessageKind, payload []byte) *partition
 	return &partition.Message{Reading: 1, Seq: h.at, Time: time.Now().UnixNano(), Kind: kind, Payload: payload}
 }
 
-// next is the next message of the benchmark: nine events, then a trait that
-// changes a membership, each key in its turn.
+// next returns the benchmark's next message. Each key in turn gets nine events, then a trait update that
+// changes a membership.
 func (h *handBus) next(i int) (partition.MessageKind, []byte) {
 	if i%10 == 9 {
 		key := i % benchKeys
@@ -86,9 +84,9 @@ func newHandBus(b *testing.B) *handBus {
 	return h
 }
 
-// BenchmarkMessage takes messages from the reader's hand over the partition's
-// actor and the session's to their being done; publishes are answered at
-// once. Its time less BenchmarkMessageWithoutActors' is what the actors cost.
+// BenchmarkMessage measures a message from the log reader through the partition and user actors to
+// completion. Publishes are acknowledged at once. The difference from BenchmarkMessageWithoutActors is the
+// actors' overhead.
 func BenchmarkMessage(b *testing.B) {
 	h := newHandBus(b)
 	c := config(h, 1)
@@ -114,10 +112,9 @@ func BenchmarkMessage(b *testing.B) {
 	crashed(b, n)
 }
 
-// BenchmarkIdleSession holds b.N sessions of ten events and three traits each
-// and takes the heap that each of them costs: the machine's entry, timer and
-// registers, actor, session. Then each takes another event, and the pauses
-// that the garbage collector makes meanwhile are taken.
+// BenchmarkIdleSession reports the heap per user, for b.N users with ten events and three traits each: the
+// machine's entry, timer and membership records, the actor and its state. Each user then gets another event,
+// and the benchmark reports the garbage collector's pauses meanwhile.
 func BenchmarkIdleSession(b *testing.B) {
 	h := newHandBus(b)
 	c := config(h, 1)
@@ -142,7 +139,7 @@ func BenchmarkIdleSession(b *testing.B) {
 		h.send(partition.EventMessage, fmt.Appendf(nil, `{"type":"track","event":"Product Added","userId":"user-%d","messageId":"again%d"}`, i, i))
 	}
 	await(b, n, func(s PartitionStatus) bool { return s.Seq == h.at })
-	runtime.GC() // at least one that has all the sessions to mark
+	runtime.GC() // at least one cycle marks all users
 	made, p99 := pausesSince(began, pauses(b))
 	b.ReportMetric(float64(made), "GC-pauses")
 	b.ReportMetric(p99*1000, "ms-p99/GC-pause")
@@ -150,8 +147,7 @@ func BenchmarkIdleSession(b *testing.B) {
 	crashed(b, n)
 }
 
-// pauses returns all times for which the garbage collector has stopped the
-// program.
+// pauses returns the histogram of the garbage collector's stop-the-world pauses.
 func pauses(b *testing.B) *metrics.Float64Histogram {
 	b.Helper()
 	sample := []metrics.Sample{{Name: "/sched/pauses/total/gc:seconds"}}
@@ -163,8 +159,7 @@ func pauses(b *testing.B) *metrics.Float64Histogram {
 	return &metrics.Float64Histogram{Counts: slices.Clone(h.Counts), Buckets: slices.Clone(h.Buckets)}
 }
 
-// pausesSince counts pauses and returns the upper bound, in seconds, of the
-// bucket that holds their 99th percentile.
+// pausesSince counts the new pauses, and returns the upper bound of their p99 bucket, in seconds.
 func pausesSince(before, after *metrics.Float64Histogram) (made uint64, p99 float64) {
 	for i := range after.Counts {
 		made += after.Counts[i] - before.Counts[i]
@@ -205,8 +200,7 @@ func crashed(b testing.TB, n *Node) {
 	}
 }
 
-// BenchmarkMessageWithoutActors drives the same machine and sessions by plain
-// calls.
+// BenchmarkMessageWithoutActors drives the same machine and user states by direct calls.
 func BenchmarkMessageWithoutActors(b *testing.B) {
 	h := newHandBus(b)
 	d := &direct{
@@ -230,7 +224,7 @@ func BenchmarkMessageWithoutActors(b *testing.B) {
 	}
 }
 
-// direct carries out a machine's effects without actors.
+// direct executes a machine's effects without actors.
 type direct struct {
 	h        *handBus
 	m        *partition.Machine

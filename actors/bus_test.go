@@ -14,13 +14,13 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// testBus is a bus in memory for real actors on real goroutines.
+// testBus is an in-memory bus for real actors on real goroutines.
 type testBus struct {
 	*memory.Shared
 	partitions  int
 	delivered   atomic.Int64        // messages given to readers
-	latePublish func(answer func()) // if set, decides when publishes are answered
-	ahead       atomic.Int64        // of the machine's clock the bus's is, nanoseconds
+	latePublish func(answer func()) // if set, controls when publishes are acknowledged
+	ahead       atomic.Int64        // the bus clock's lead over the node's, in nanoseconds
 }
 
 func newTestBus(t testing.TB, partitions int, documents string) *testBus {
@@ -43,7 +43,7 @@ func (b *testBus) define(t testing.TB, documents string) {
 	b.Do(func(b *memory.Bus) { b.Define(defs) })
 }
 
-// versioned is the documents' definitions, each for the first time.
+// versioned returns the documents' definitions, each at its first version.
 func versioned(t testing.TB, documents string) (defs []audience.Versioned) {
 	t.Helper()
 	docs, err := rules.Parse("test.yaml", []byte(documents))
@@ -56,7 +56,7 @@ func versioned(t testing.TB, documents string) (defs []audience.Versioned) {
 	return defs
 }
 
-// compiled is a revision of the documents.
+// compiled compiles the documents as a revision.
 func compiled(t testing.TB, revision uint64, documents string) *rules.RuleSet {
 	t.Helper()
 	set, err := rules.Compile(revision, versioned(t, documents))
@@ -109,7 +109,7 @@ func (b *testBus) snapshot(p int, key membership.UserKey) (found partition.Snaps
 	return found
 }
 
-// snapshots is how many there are of p.
+// snapshots returns the number of snapshots in partition p.
 func (b *testBus) snapshots(p int) (n int) {
 	b.ScanSnapshots(p, partition.ScanSnapshots{}, func(in partition.SnapshotsScanned) { n += len(in.Heads) })
 	return n

@@ -13,8 +13,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// TestFailedPartitionIsRestarted breaks one of two partitions in the middle.
-// The other goes on; the broken one replays.
+// TestFailedPartitionIsRestarted fails one of two partitions midway. The other continues, and the failed one
+// replays.
 func TestFailedPartitionIsRestarted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		keys := userKeys(40)
@@ -52,9 +52,8 @@ func TestFailedPartitionIsRestarted(t *testing.T) {
 	})
 }
 
-// TestLateAnswersStayWithTheirLife has publishes answered after the machine
-// that asked was given up. The next machine counts its attempts from 1 again,
-// so that such an answer would pass for its own.
+// TestLateAnswersStayWithTheirLife acknowledges publishes after their machine has failed. The next machine
+// numbers its attempts from 1 again, so it would mistake such a response for its own.
 func TestLateAnswersStayWithTheirLife(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 1, toggle)
@@ -116,8 +115,7 @@ func TestPartitionThatKeepsFailing(t *testing.T) {
 	})
 }
 
-// TestPanicInStep is the session's to survive: the message is rejected, the
-// state kept, and the key goes on.
+// TestPanicInStep checks that a panic in a step rejects the message and keeps the user's state.
 func TestPanicInStep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 1, toggle)
@@ -125,7 +123,7 @@ func TestPanicInStep(t *testing.T) {
 			effects := m.Step(in)
 			for _, e := range effects {
 				if d, ok := e.(*partition.Deliver); ok && d.Input.Kind == rules.EventInput {
-					d.Input.Event = nil // which no session can take
+					d.Input.Event = nil // makes the step panic
 				}
 			}
 			return effects
@@ -147,8 +145,7 @@ func TestPanicInStep(t *testing.T) {
 	})
 }
 
-// TestSessionActorBreaks panics outside of a step, where nothing is to be
-// trusted any more.
+// TestSessionActorBreaks panics outside a step, after which no state can be trusted.
 func TestSessionActorBreaks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 1, toggle)
@@ -174,10 +171,9 @@ func TestSessionActorBreaks(t *testing.T) {
 	})
 }
 
-// TestNoSessionOutlivesItsPartition activates a key the moment it is told
-// that its session has ended. Told before the parent has taken note of that
-// end, the parent would take the new session for the old one, forget it, and
-// leave it over when it ends itself.
+// TestNoSessionOutlivesItsPartition reactivates a user as soon as their passivation is reported. If that were
+// reported before the parent had handled the termination, the parent would mistake the new actor for the old
+// one and leak it.
 func TestNoSessionOutlivesItsPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 1, "")
@@ -240,8 +236,8 @@ func TestStateThatCannotBeDecoded(t *testing.T) {
 	})
 }
 
-// TestAlarmsAreFewInTheLog raises an alarm for each of many memberships, as a lost stream
-// does: all count, and few are logged.
+// TestAlarmsAreFewInTheLog raises an alarm for each of many memberships, as a lost stream does. All are
+// counted, and few are logged.
 func TestAlarmsAreFewInTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder

@@ -18,7 +18,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// fakeCluster is a cluster of one that listens nowhere.
+// fakeCluster is a single-node cluster without a listener.
 type fakeCluster struct {
 	system     *actor.ActorSystem
 	partitions int
@@ -26,7 +26,7 @@ type fakeCluster struct {
 	left       int
 	holder     placement.Holder
 	unleased   atomic.Bool
-	byHand     bool // a test says who has what
+	byHand     bool // the test assigns the partitions
 }
 
 func newFakeCluster(partitions int) *fakeCluster {
@@ -77,9 +77,8 @@ func (c *fakeCluster) Locate(_, _ string) (*actor.PID, error) {
 	return c.system.NewLocalPID(c.door), nil
 }
 
-// toggle is an audience that a user is a member of while a trait is on: every
-// change of the trait is a transition, so that what is stored tells exactly
-// which messages were applied, and in which order.
+// toggle is an audience whose membership follows a trait. Every change of the trait is a transition, so the
+// stored transitions show exactly which messages were applied, and in which order.
 const toggle = `
 audience: switched-on
 when: {trait: lamp, eq: true}
@@ -111,11 +110,11 @@ func begin(t testing.TB, c Config) *Node {
 	return n
 }
 
-// deadLetterPause is how long the library keeps a goroutine after a message to
-// an actor that has ended. A bubble ends only when all its goroutines have.
+// deadLetterPause is how long the library keeps a goroutine after a message to a terminated actor. A bubble
+// ends only when all its goroutines have.
 const deadLetterPause = 2 * time.Second
 
-// drain drains a node; nothing must be left over.
+// drain drains a node, and fails the test unless that completes.
 func drain(t testing.TB, n *Node) {
 	t.Helper()
 	if err := n.Drain(context.Background()); err != nil {
@@ -124,7 +123,7 @@ func drain(t testing.TB, n *Node) {
 	pass(deadLetterPause)
 }
 
-// crash stops a node as it is.
+// crash stops a node without saving.
 func crash(t testing.TB, n *Node) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -156,8 +155,8 @@ func (b *testBus) partition(t testing.TB, key membership.UserKey) int {
 	return subject.Partition(token, b.partitions)
 }
 
-// checkToggled holds the stored transitions of each key against the messages
-// in the log: one transition for each, in the log's order, n counting from 1.
+// checkToggled compares each key's stored transitions with the log: one per message, in log order, with n
+// counting from 1.
 func (b *testBus) checkToggled(t testing.TB, keys []membership.UserKey, each int) {
 	t.Helper()
 	got := b.byKey()
@@ -192,13 +191,13 @@ func userKeys(n int) []membership.UserKey {
 	return keys
 }
 
-// pass lets time of the bubble pass, and what it brings happen.
+// pass advances the bubble's virtual time, and waits for the resulting work.
 func pass(d time.Duration) {
 	<-time.After(d)
 	synctest.Wait()
 }
 
-// wrapped is a machine that a test meddles with.
+// wrapped is a machine whose steps a test intercepts.
 type wrapped struct {
 	stepper
 	step func(m stepper, in partition.Input) []partition.Effect
@@ -206,8 +205,8 @@ type wrapped struct {
 
 func (w *wrapped) Step(in partition.Input) []partition.Effect { return w.step(w.stepper, in) }
 
-// startWrapped starts a node whose machines' steps go through step, which is
-// told how many lives the partition has had.
+// startWrapped starts a node whose machines' steps go through step, which also receives the number of
+// machines that the partition has had.
 func startWrapped(t testing.TB, c Config, step func(life int, m stepper, in partition.Input) []partition.Effect) *Node {
 	t.Helper()
 	c, err := c.validate()

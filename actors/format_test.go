@@ -18,8 +18,7 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write the examples of another evaluation version")
 
-// stored is what builds of one evaluation version write for each other to read, an
-// example of each format.
+// stored is an example of a format that builds of one evaluation version must read from each other.
 type stored struct {
 	name string
 	data []byte
@@ -27,10 +26,9 @@ type stored struct {
 	read func([]byte) ([]byte, error)
 }
 
-// TestFormats holds every stored format against an example that was written when its
-// evaluation version began, and is kept. Builds of one version take partitions over from
-// each other, and a later one takes over from those before: it goes on reading their
-// examples.
+// TestFormats checks every stored format against an example written when its evaluation version began. Builds
+// of one version take partitions over from each other, and a later version from earlier ones, so it must
+// still read their examples.
 func TestFormats(t *testing.T) {
 	now := examples(t)
 	if _, err := os.Stat(formatsFile(rules.EvaluationVersion)); err != nil && *rewrite {
@@ -78,7 +76,7 @@ func formats(t *testing.T, version int) map[string][]byte {
 	return known
 }
 
-// examples has somebody do a bit of everything, sign in and be saved.
+// examples gives a user state of every kind, merges and saves it.
 func examples(t *testing.T) []stored {
 	t.Helper()
 	set := compiled(t, 7, everyCondition())
@@ -135,7 +133,7 @@ func examples(t *testing.T) []stored {
 	return append(out, messages(user.Encode(nil))...)
 }
 
-// messages are the forms around a session, each with a value in every field.
+// messages returns the formats other than the user state, with a value in every field.
 func messages(state []byte) []stored {
 	same := func(data []byte) ([]byte, error) { return data, nil }
 	snapshot := &partition.Snapshot{
@@ -161,7 +159,7 @@ func messages(state []byte) []stored {
 	}
 }
 
-// everyCondition is an audience of each kind of condition that there is.
+// everyCondition has an audience for each kind of condition.
 func everyCondition() string {
 	text := "audience: buyers\nwhen: {event: Order Completed, within: lifetime}\n---\nattribute: views\nvalue: {event: Product Viewed}\n"
 	for i, example := range audience.Examples() {
@@ -170,7 +168,7 @@ func everyCondition() string {
 	return text
 }
 
-// deeds are events that the examples look for, first of a device.
+// deeds are the events that the examples match, starting with an anonymous device's.
 func deeds() []string {
 	const context = `"context":{"sessionId":"s1","page":{"path":"/p","referrer":"/r"},"campaign":{"source":"newsletter"},"device":{"type":"mobile"}}`
 	var out []string

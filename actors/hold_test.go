@@ -16,7 +16,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// byHand starts a node to which the test says what it has.
+// byHand starts a node whose partitions the test assigns.
 func byHand(t testing.TB, b *testBus, change func(*Config)) (*Node, *fakeCluster) {
 	t.Helper()
 	c := config(b, b.partitions)
@@ -33,7 +33,7 @@ func byHand(t testing.TB, b *testBus, change func(*Config)) (*Node, *fakeCluster
 	return n, own
 }
 
-// lateBus answers nobody's first question before it is told to.
+// lateBus holds back the responses to checkpoint reads until the test releases them.
 type lateBus struct {
 	*testBus
 	begin chan struct{}
@@ -105,8 +105,8 @@ func TestHandOver(t *testing.T) {
 	})
 }
 
-// TestHandOverSavesFirst has the partition served until nearly everything is
-// saved: reading stops with few sessions left to save.
+// TestHandOverSavesFirst checks that a partition is served until nearly everything is saved: reading stops
+// with few users left to save.
 func TestHandOverSavesFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 1, toggle)
@@ -135,7 +135,7 @@ func TestHandOverSavesFirst(t *testing.T) {
 	})
 }
 
-// TestComesBack takes a partition again while its last life still ends.
+// TestComesBack reassigns a partition while its previous actor is still stopping.
 func TestComesBack(t *testing.T) {
 	for name, goes := range map[string]func(h placement.Holder, l *letGo){
 		"handed over":             func(h placement.Holder, l *letGo) { h.HandOver(0, l.released) },
@@ -171,8 +171,7 @@ func TestComesBack(t *testing.T) {
 	}
 }
 
-// TestGoesWhileBroken takes a partition away between a failure and the restart
-// that is due.
+// TestGoesWhileBroken unassigns a partition between a failure and its restart.
 func TestGoesWhileBroken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 1, toggle)
@@ -207,8 +206,7 @@ func TestGoesWhileBroken(t *testing.T) {
 	})
 }
 
-// TestBreaksWhileHandedOver: a partition that fails while it is drained is let
-// go all the same, and not restarted.
+// TestBreaksWhileHandedOver checks that a partition that fails during its drain is released, not restarted.
 func TestBreaksWhileHandedOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 1, toggle)
@@ -243,7 +241,7 @@ func TestFenced(t *testing.T) {
 		c.holder.Take(0)
 		c.holder.Take(1)
 		synctest.Wait()
-		b.latePublish = func(func()) {} // so that it could not be drained
+		b.latePublish = func(func()) {} // so that a drain cannot finish
 		b.lamp(t, "user", true)
 		synctest.Wait()
 		cause := errors.New("evicted")
@@ -271,7 +269,7 @@ func TestFenced(t *testing.T) {
 	})
 }
 
-// TestSessionsAreDivided by the partitions that the node has at the time.
+// TestSessionsAreDivided checks that SessionsMax is split among the node's current partitions.
 func TestSessionsAreDivided(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 2, toggle)
@@ -307,7 +305,7 @@ func TestSessionsAreDivided(t *testing.T) {
 	})
 }
 
-// elsewhereCluster says that everything is at another member's.
+// elsewhereCluster locates every key on another node.
 type elsewhereCluster struct{ *fakeCluster }
 
 func (elsewhereCluster) Locate(_, _ string) (*actor.PID, error) {
@@ -340,9 +338,8 @@ func TestAnswersOnlyWhatItOwns(t *testing.T) {
 	})
 }
 
-// TestOrders gives three nodes orders at random, as a cluster never would:
-// several may have a partition, or none, and hand-overs are called off. What
-// is published must not show it.
+// TestOrders assigns partitions to three nodes at random, as a cluster never would: a partition may have
+// several owners or none, and handovers are cancelled. The published transitions must be unaffected.
 func TestOrders(t *testing.T) {
 	for seed := range uint64(30) {
 		synctest.Test(t, func(t *testing.T) {
@@ -356,7 +353,7 @@ func TestOrders(t *testing.T) {
 				n, c := byHand(t, b, func(c *Config) { c.SessionsMax = 6 })
 				nodes, holders = append(nodes, n), append(holders, c.holder)
 			}
-			for p := range partitions { // so that the rules are in force
+			for p := range partitions { // so that the rules are active
 				holders[0].Take(p)
 			}
 			synctest.Wait()

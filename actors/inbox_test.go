@@ -7,15 +7,15 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 )
 
-// TestInboxIsBounded: who brings more than there is room for waits until it is taken, in
-// order, or until nobody takes any more.
+// TestInboxIsBounded checks that a sender blocks on a full inbox until it is emptied or closed, and that the
+// order is kept.
 func TestInboxIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const most, messages = 3, 10
 		b := newInbox(most)
 		told, put := 0, 0
 		go func() {
-			m := new(partition.Message) // one for all, as a reader has it
+			m := new(partition.Message) // reused, as a reader does
 			for m.Seq < messages {
 				m.Seq++
 				if b.put(m) {

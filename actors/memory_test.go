@@ -8,8 +8,7 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 )
 
-// TestSessionKeepsNoMessage: what is kept of a user is no part of an event's body, which
-// would stay in memory with it.
+// TestSessionKeepsNoMessage checks that a user's state does not keep an event's body alive.
 func TestSessionKeepsNoMessage(t *testing.T) {
 	const users, size = 1000, 30_000
 	h := &handBus{testBus: newTestBus(t, 1, benchAudiences)}

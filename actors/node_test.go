@@ -11,8 +11,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// TestOrderWhilePassivating has far more keys than sessions, so that sessions
-// end and begin again all along, and holds every transition against the log.
+// TestOrderWhilePassivating has far more users than fit in memory, so that they are constantly evicted and
+// reloaded, and compares every transition with the log.
 func TestOrderWhilePassivating(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const partitions, rounds, burst = 3, 10, 2
@@ -50,7 +50,7 @@ func TestDrainSavesEverything(t *testing.T) {
 		for _, key := range keys {
 			b.lamp(t, key, true)
 		}
-		drain(t, n) // what was read is finished, the rest is the next owner's
+		drain(t, n) // finishes the messages already read; the next owner gets the rest
 		n = begin(t, config(b, 2))
 		drain(t, n)
 		for p := range b.partitions {
@@ -74,7 +74,7 @@ func TestDrainSavesEverything(t *testing.T) {
 	})
 }
 
-// TestSilenceIsSaved: a snapshot tells since when its key may be forgotten.
+// TestSilenceIsSaved checks that a snapshot records the start of its user's retention.
 func TestSilenceIsSaved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 1, toggle)
@@ -162,8 +162,8 @@ func TestCheckpointEvery(t *testing.T) {
 	})
 }
 
-// TestDeadlineIsKept needs the clock to ring, the tick to be appended and
-// read; the deadline lies farther away than one nap.
+// TestDeadlineIsKept needs the timer to fire, and the tick to be appended and read. The deadline is further
+// away than one sleep of the timer.
 func TestDeadlineIsKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 1, soon)
@@ -196,7 +196,7 @@ func TestDefinitionsTakeEffect(t *testing.T) {
 		b := newTestBus(t, 16, toggle)
 		n := begin(t, config(b, 16))
 		b.define(t, soon)
-		pass(time.Second) // what is read ahead leaves time for others
+		pass(time.Second) // the backfill is paced
 		for _, p := range n.Status().Partitions {
 			if p.Revision != 2 {
 				t.Errorf("partition %d: revision %d in force, want 2", p.Partition, p.Revision)
@@ -224,8 +224,7 @@ func TestConfigRefused(t *testing.T) {
 	}
 }
 
-// TestMailboxIsBounded has the machine stand still: the reader may put in so
-// much and no more, and a stop lets it go.
+// TestMailboxIsBounded blocks the machine. The reader must block at the limit, and a stop must release it.
 func TestMailboxIsBounded(t *testing.T) {
 	for _, stopped := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -247,8 +246,7 @@ func TestMailboxIsBounded(t *testing.T) {
 				b.lamp(t, "user", true)
 			}
 			synctest.Wait()
-			// At most as many as there is room for are with the machine, as many wait, and one
-			// waits for a place.
+			// At most one full batch is with the machine, one is queued, and one message waits for room.
 			if got := b.delivered.Load(); got < 1 || got > mailboxMax+mailboxMax+1 {
 				t.Errorf("got %d messages delivered, want at most %d", got, mailboxMax+mailboxMax+1)
 			}

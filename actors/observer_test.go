@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// changes counts what an observer is told, by partition.
+// changes counts an observer's calls, by partition.
 type changes struct {
 	mu         sync.Mutex
 	took, gave map[int]int

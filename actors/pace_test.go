@@ -7,12 +7,12 @@ import (
 	"time"
 )
 
-// TestPace: what can wait has its part of the processors, a smaller one while pieces begin
-// late, and the same as before once they do not.
+// TestPace checks that background work gets its share of the processors, a smaller one while batches start
+// late, and the original one afterwards.
 func TestPace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p pace
-		pause := func() time.Duration { // after a piece of a millisecond
+		pause := func() time.Duration { // after a batch of a millisecond
 			wait := p.after(time.Millisecond)
 			p.next = time.Time{}
 			return (wait * time.Duration(runtime.GOMAXPROCS(0))).Round(time.Microsecond)

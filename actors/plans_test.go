@@ -2,7 +2,7 @@ package actors
 
 import "testing"
 
-// TestPlansAreMadeOnce for all partitions that go from one rule set to another.
+// TestPlansAreMadeOnce checks that partitions share the plan for the same pair of rule sets.
 func TestPlansAreMadeOnce(t *testing.T) {
 	var p plans
 	none, first := compiled(t, 0, ""), compiled(t, 1, seen)

@@ -13,7 +13,7 @@ func TestPresence(t *testing.T) {
 			t.Errorf("in the minutes up to %d: %d, want %d", minute, got, want)
 		}
 	}
-	p.move(100, 106) // a's minute is counted no longer by then, but its place
+	p.move(100, 106) // a's old minute no longer counts, and its slot is reused
 	if got := p.count(106 * presenceMinute); got != 3 {
 		t.Errorf("after a came back: %d, want 3", got)
 	}

@@ -65,7 +65,7 @@ func TestUserProgress(t *testing.T) {
 	})
 }
 
-// TestInspectSeesWhatWasRead asks while the key's session is being loaded.
+// TestInspectSeesWhatWasRead queries a user while their snapshot is being loaded.
 func TestInspectSeesWhatWasRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 1, toggle)
@@ -88,7 +88,7 @@ func TestInspectSeesWhatWasRead(t *testing.T) {
 	})
 }
 
-// deafBus never gives a checkpoint, so that no partition is ever served.
+// deafBus never returns a checkpoint, so that no partition is ever served.
 type deafBus struct{ *testBus }
 
 func (deafBus) ReadCheckpoint(int, func(partition.CheckpointRead)) {}
@@ -123,8 +123,7 @@ func TestNobodysKey(t *testing.T) {
 	})
 }
 
-// TestQuestionDuringARestart breaks the partition that is asked: it says so, and
-// answers when it is there again.
+// TestQuestionDuringARestart fails the queried partition. It responds as unavailable until it has restarted.
 func TestQuestionDuringARestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 1, toggle)
@@ -155,7 +154,7 @@ func TestForget(t *testing.T) {
 		n := begin(t, config(b, 2))
 		b.lamp(t, "user", true)
 		b.lamp(t, "other", true)
-		pass(10 * time.Second) // over a checkpoint, so that there are snapshots
+		pass(10 * time.Second) // past a checkpoint, so that there are snapshots
 		if err := n.Forget(t.Context(), "user"); err != nil {
 			t.Fatal(err)
 		}
@@ -178,7 +177,7 @@ func TestForget(t *testing.T) {
 	})
 }
 
-// slowEraser takes its time, as a long log does.
+// slowEraser erases slowly, as with a long log.
 type slowEraser struct {
 	*testBus
 	erasures atomic.Int32
@@ -189,8 +188,7 @@ func (b *slowEraser) Erase(p int, e partition.Erase, done func(partition.Erased)
 	time.AfterFunc(20*time.Second, func() { b.testBus.Erase(p, e, done) })
 }
 
-// TestForgetTakesLong: whoever asked waits until the key is erased, and it is
-// erased once.
+// TestForgetTakesLong checks that the caller waits for a slow erasure, and that it runs once.
 func TestForgetTakesLong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &slowEraser{testBus: newTestBus(t, 1, toggle)}

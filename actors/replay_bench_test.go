@@ -10,8 +10,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// BenchmarkReplay is one recorded message of 5,000 users on its way through a
-// replay, reading it from the log left out.
+// BenchmarkReplay measures one recorded message in a backfill of 5,000 users, excluding the log read.
 func BenchmarkReplay(b *testing.B) {
 	m := partition.New(partition.Config{Partitions: 1})
 	m.Step(partition.Start{})
@@ -58,7 +57,7 @@ func BenchmarkReplay(b *testing.B) {
 	}
 }
 
-// BenchmarkReplayEnd is what 10,000 users begin with after a replay.
+// BenchmarkReplayEnd measures computing the initial state of 10,000 users after a backfill.
 func BenchmarkReplayEnd(b *testing.B) {
 	const users = 10_000
 	set := compiled(b, 1, seen)

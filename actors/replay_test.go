@@ -9,16 +9,15 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// seen is an audience of those who have been seen in the hour before it was
-// defined, or since.
+// seen is an audience with a backfill of one hour.
 const seen = `
 audience: seen
 when: {event: Seen, within: lifetime}
 backfill: {replay: 1h}
 `
 
-// TestBackfill defines an audience that reaches back an hour: whoever was seen
-// then is a member at once, active or not.
+// TestBackfill defines an audience that reaches back an hour. Users seen in that hour enter at once, active
+// or not.
 func TestBackfill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 2, soon)
@@ -35,7 +34,7 @@ func TestBackfill(t *testing.T) {
 		}
 		pass(time.Minute)
 		b.define(t, soon+"---"+seen)
-		pass(time.Second) // what is read ahead leaves time for others
+		pass(time.Second) // the backfill is paced
 		for _, p := range n.Status().Partitions {
 			if p.Revision != 2 {
 				t.Errorf("partition %d: revision %d in force, want 2", p.Partition, p.Revision)
@@ -43,7 +42,7 @@ func TestBackfill(t *testing.T) {
 		}
 		got := b.byKey()
 		for i, key := range append(early, late...) {
-			want := 2 // seen lately, and that has passed
+			want := 2 // an entry, and an exit when the window passed
 			if i >= len(early) {
 				want = 3
 			}
@@ -58,8 +57,7 @@ func TestBackfill(t *testing.T) {
 	})
 }
 
-// TestSuperseded lets a machine find that another owner is ahead of it: the
-// partition begins anew.
+// TestSuperseded checks that a partition restarts when its machine finds another owner ahead.
 func TestSuperseded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		keys := userKeys(10)

@@ -36,7 +36,7 @@ func (b *tracingBus) Publish(p partition.Publish, done func(partition.Published)
 	b.testBus.Publish(p, done)
 }
 
-// steps is a tracer that keeps what it is told.
+// steps is a tracer that records its calls.
 type steps struct {
 	mu   sync.Mutex
 	told []TracedStep
@@ -48,8 +48,8 @@ func (s *steps) Step(t TracedStep) {
 	s.mu.Unlock()
 }
 
-// TestStepsAreTraced follows traced messages to the steps that sessions take
-// with them, each once, and to the transitions that come of it.
+// TestStepsAreTraced follows traced messages to their steps, each reported once, and to the resulting
+// transitions.
 func TestStepsAreTraced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &tracingBus{testBus: newTestBus(t, 1, toggle), kind: partition.TraitsMessage}
@@ -57,10 +57,10 @@ func TestStepsAreTraced(t *testing.T) {
 		c := config(b, 1)
 		c.Tracer = tracer
 		n := begin(t, c)
-		b.lamp(t, "user", true)   // waits for the session to be loaded
+		b.lamp(t, "user", true)   // waits for the user to be loaded
 		b.event(t, "user", "Any") // not traced
 		b.lamp(t, "user", false)
-		b.append(0, partition.TraitsMessage, []byte("garbage")) // no session takes it
+		b.append(0, partition.TraitsMessage, []byte("garbage")) // reaches no user
 		b.lamp(t, "user", false)                                // changes nothing
 		synctest.Wait()
 		want := []TracedStep{{Seq: 2, Transitions: 1}, {Seq: 4, Transitions: 1}, {Seq: 6}}
@@ -83,8 +83,7 @@ func TestStepsAreTraced(t *testing.T) {
 	})
 }
 
-// TestTracedMessagesAreBounded forgets the oldest of those that no session
-// takes.
+// TestTracedMessagesAreBounded checks that the oldest trace is dropped if messages reach no user.
 func TestTracedMessagesAreBounded(t *testing.T) {
 	a := &partitionActor{node: &Node{config: Config{Tracer: &steps{}}}}
 	for seq := uint64(1); seq <= tracedMax+1; seq++ {
@@ -107,7 +106,7 @@ func TestTracedMessagesAreBounded(t *testing.T) {
 	}
 }
 
-// TestNoTraceNoCost holds what a message that is not traced costs.
+// TestNoTraceNoCost checks that an untraced message pays nothing for tracing.
 func TestNoTraceNoCost(t *testing.T) {
 	a := &partitionActor{node: &Node{config: Config{Tracer: &steps{}}}}
 	m := partition.Message{Seq: 1}
@@ -122,7 +121,7 @@ func TestNoTraceNoCost(t *testing.T) {
 	}
 }
 
-// TestRejectionsByReason counts what was unusable, by why.
+// TestRejectionsByReason checks the counters of rejected messages.
 func TestRejectionsByReason(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 1, toggle)
@@ -139,7 +138,7 @@ func TestRejectionsByReason(t *testing.T) {
 	})
 }
 
-// TestDuplicates counts what a producer sent twice, over the log's partitions.
+// TestDuplicates checks the counter of duplicate events, summed over partitions.
 func TestDuplicates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 1, toggle)

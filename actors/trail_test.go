@@ -9,8 +9,8 @@ import (
 	"github.com/usher-audiences/usher/rules"
 )
 
-// TestTrail adds messages of a growing log, some of them again, and wants the latest of
-// them back, stored or not.
+// TestTrail adds the positions of a growing log, some of them twice, and expects the latest back, also after
+// encoding.
 func TestTrail(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	var got trail

@@ -19,7 +19,7 @@ import (
 // inAndOut is an audience that an event enters, and another leaves.
 const inAndOut = "audience: carts\nwhen: {event: Added, since: Bought}\n"
 
-// told is what consumers were given, in order.
+// told records the transitions that consumers received, in order.
 type told struct {
 	mu   sync.Mutex
 	ns   map[usher.UserKey][]uint64
@@ -36,7 +36,7 @@ func (s *told) add(t usher.Transition) {
 	s.more = make(chan struct{})
 }
 
-// await waits until n transitions were told.
+// await waits until n transitions were received.
 func (s *told) await(t *testing.T, n int) {
 	t.Helper()
 	for {
@@ -57,7 +57,7 @@ func (s *told) await(t *testing.T, n int) {
 	}
 }
 
-// waitMax passes only when something hangs.
+// waitMax is reached only if a test hangs.
 const waitMax = time.Minute
 
 func publish(t *testing.T, i *ushertest.Installation, event string, key string) {
@@ -81,8 +81,8 @@ func consume(t *testing.T, c *usher.Client, do func(context.Context, usher.Trans
 	})
 }
 
-// TestConsume: replicas get each transition once between them and each person's
-// in order, whatever fails, and go on from where the last one ended.
+// TestConsume checks that replicas together get each transition once, in order per user and despite failures,
+// and resume from the previous replica's position.
 func TestConsume(t *testing.T) {
 	t.Parallel()
 	i := ushertest.Start(t)
@@ -117,7 +117,7 @@ func TestConsume(t *testing.T) {
 	for _, stop := range stops {
 		stop()
 	}
-	publish(t, i, "Bought", "before") // while nobody listens
+	publish(t, i, "Bought", "before") // while no replica runs
 	i.Await(usher.Exited, "carts", "before")
 	defer consume(t, i.Client, do, quick)()
 	told.await(t, 2+2*people)
@@ -128,8 +128,8 @@ func TestConsume(t *testing.T) {
 	}
 }
 
-// TestConsumeParks: what fails for good is parked, holds up nobody, and is given
-// out again when asked for.
+// TestConsumeParks checks that a permanent failure is dead-lettered, blocks no other transition, and can be
+// redriven.
 func TestConsumeParks(t *testing.T) {
 	t.Parallel()
 	i := ushertest.Start(t)
@@ -160,7 +160,7 @@ func TestConsumeParks(t *testing.T) {
 		if errors.Is(err, broken) && done == 0 {
 			break
 		}
-		if err != nil || done != 0 { // else the server has not noted it yet
+		if err != nil || done != 0 { // otherwise the server has not recorded it yet
 			t.Fatalf("while it fails: %d done, %v", done, err)
 		}
 	}
@@ -182,8 +182,8 @@ func TestConsumeParks(t *testing.T) {
 	}
 }
 
-// TestConsumeTakesOver: what a replica had in hand that is gone comes to
-// another, before the person's next transition.
+// TestConsumeTakesOver checks that a dead replica's pending transition reaches another, before the user's
+// next one.
 func TestConsumeTakesOver(t *testing.T) {
 	t.Parallel()
 	i := ushertest.Start(t)
@@ -227,7 +227,7 @@ func TestConsumeTakesOver(t *testing.T) {
 	}
 }
 
-// TestLookups asks as a service does that decides by audiences.
+// TestLookups uses the lookup methods as a backend service would.
 func TestLookups(t *testing.T) {
 	t.Parallel()
 	i := ushertest.Start(t)
@@ -238,7 +238,7 @@ func TestLookups(t *testing.T) {
 	}
 	publish(t, i, "Bought", "gone")
 	i.Await(usher.Exited, "carts", "gone")
-	for n := 0; n != 3; { // the owner hears a little later what is stored
+	for n := 0; n != 3; { // the owner's index lags the stream a little
 		var err error
 		if n, err = c.Count(ctx, "carts"); err != nil {
 			t.Fatal(err)
@@ -270,8 +270,8 @@ func TestLookups(t *testing.T) {
 	}
 }
 
-// TestConsumeRetriesDisplaced: a transition that later ones have displaced from the stream is
-// not taken for erased.
+// TestConsumeRetriesDisplaced checks that a transition displaced from the stream by later ones is not
+// mistaken for erased.
 func TestConsumeRetriesDisplaced(t *testing.T) {
 	t.Parallel()
 	i := ushertest.Start(t)

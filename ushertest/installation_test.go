@@ -10,7 +10,7 @@ import (
 	"github.com/usher-audiences/usher/ushertest"
 )
 
-// TestExample: what the documentation shows is what TestBigCart does.
+// TestExample checks that the documented example matches TestBigCart.
 func TestExample(t *testing.T) {
 	t.Parallel()
 	doc, err := os.ReadFile("doc.go")
@@ -32,8 +32,7 @@ func TestExample(t *testing.T) {
 	}
 }
 
-// TestApart: two installations know nothing of each other, and time goes by as
-// it is told to.
+// TestApart checks that two installations are isolated, and that the session timeout can be configured.
 func TestApart(t *testing.T) {
 	t.Parallel()
 	const visitors = "audience: visitors\nwhen: {event: \"*\", within: session}\n"

@@ -12,8 +12,7 @@ import (
 	"github.com/usher-audiences/usher/ushertest"
 )
 
-// TestAnyLanguage runs the programs of docs/any-language.md, which are told that
-// somebody has entered.
+// TestAnyLanguage runs the programs of docs/any-language.md, each of which must receive an entry.
 func TestAnyLanguage(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../docs/any-language.md")
@@ -24,7 +23,7 @@ func TestAnyLanguage(t *testing.T) {
 	i.Apply("audience: big-cart\nwhen: {event: Product Added, where: {price: {gte: 100}}}\n")
 	for language, run := range map[string]struct{ program, folder, file string }{
 		"python":     {"../bin/python/bin/python", "../bin/python", "page.py"},
-		"javascript": {"node", "../bin/node", "page.mjs"}, // a module finds others beside itself only
+		"javascript": {"node", "../bin/node", "page.mjs"}, // a module resolves imports only from its own directory
 	} {
 		_, rest, found := strings.Cut(string(page), "```"+language+"\n")
 		code, _, ended := strings.Cut(rest, "```\n")

@@ -73,7 +73,7 @@ func (c *churn) visit(n int) {
 	c.check(c.client.Flush(c.tb.Context()))
 }
 
-// churnLevel is what an installation holds.
+// churnLevel measures an installation's stored data.
 type churnLevel struct{ snapshots, records, members, timers, keys int }
 
 func (c *churn) level() (l churnLevel) {

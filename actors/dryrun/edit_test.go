@@ -29,8 +29,8 @@ when: {event: A, count: {gte: 3}, within: lifetime}
 backfill: {replay: 20s}
 `
 
-// TestReplaceEqualsSimple changes the rules in the middle of a log: a run
-// gives what sessions give that are stepped one by one.
+// TestReplaceEqualsSimple changes the rules in the middle of a log, and compares a run with user states that
+// are stepped individually.
 func TestReplaceEqualsSimple(t *testing.T) {
 	first := compile(t, twinRules)
 	defs, err := rules.Parse("replaced.yaml", []byte(replacedRules))
@@ -82,7 +82,7 @@ func TestReplaceEqualsSimple(t *testing.T) {
 	}
 }
 
-// before gives a log as the past.
+// before returns a log as the history for a backfill.
 func before(log []dryrun.Message) dryrun.Past {
 	return func(_ int64, each func(dryrun.Message)) error {
 		for _, m := range log {

@@ -14,7 +14,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// FuzzParseLine compares with the library's reading of the same object.
+// FuzzParseLine compares ParseLine with encoding/json's reading of the same object.
 func FuzzParseLine(f *testing.F) {
 	for _, line := range []string{
 		`{"t":"2026-01-01T00:00:00.000Z","kind":"event","body":{"type":"track","event":"A","userId":"u"}}`,
@@ -39,7 +39,7 @@ func FuzzParseLine(f *testing.F) {
 		_, typed := members["type"]
 		kind, enveloped := members["kind"]
 		if members["t"] != nil && members["body"] != nil && !enveloped && !typed && err != nil {
-			return // an envelope but for its kind
+			return // an envelope that lacks its kind
 		}
 		if !enveloped || typed || !bytes.Contains(line, []byte(`"kind"`)) {
 			if m.At != dryrun.FromTimestamp || m.Kind != rules.EventInput || err != nil || !bytes.Equal(m.Body, line) {
@@ -60,8 +60,7 @@ func FuzzParseLine(f *testing.F) {
 	})
 }
 
-// repeats tells whether an object names a member twice: it then has more
-// members than names.
+// repeats reports whether a JSON object has a duplicate field.
 func repeats(line []byte, names int) bool {
 	d := json.NewDecoder(bytes.NewReader(line))
 	if _, err := d.Token(); err != nil {
@@ -81,8 +80,7 @@ func repeats(line []byte, names int) bool {
 	return members != names
 }
 
-// TestAppendTransition compares what is written by hand with what the wire
-// form reads and writes.
+// TestAppendTransition compares the specialized encoder with a round trip of the wire format.
 func TestAppendTransition(t *testing.T) {
 	full := membership.Published{N: 3, Transition: membership.Transition{
 		Kind: membership.Entered, Audience: "a-1", Version: 2, Shadow: true, Key: "ü \"1\"", UserID: "ü \"1\"", AnonymousID: "d\u2028",

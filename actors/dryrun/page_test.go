@@ -11,8 +11,8 @@ import (
 	"github.com/usher-audiences/usher/rules/audience"
 )
 
-// TestPage runs every example of the page for those who write audiences: each
-// has tests, they pass, and nothing in it is doubtful.
+// TestPage runs every example in the guide to writing audiences. Each must have tests, pass them and raise no
+// warning.
 func TestPage(t *testing.T) {
 	runPage(t, "audiences.md", 20)
 	runPage(t, "attributes.md", 3)
@@ -75,7 +75,7 @@ func TestSituations(t *testing.T) {
 	}
 }
 
-// runBlocks runs the tests of definitions and returns how many they are.
+// runBlocks runs the definitions' test blocks, and returns their number.
 func runBlocks(t *testing.T, defs []*audience.Definition) (tests int) {
 	t.Helper()
 	versioned := make([]audience.Versioned, len(defs))

@@ -12,8 +12,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// TestLinesHoweverRead reads lines of all lengths, from readers that give much
-// and little at a time.
+// TestLinesHoweverRead reads lines of all lengths, from readers with large and small reads.
 func TestLinesHoweverRead(t *testing.T) {
 	const longest = 1 << 20 // with its end
 	var text strings.Builder

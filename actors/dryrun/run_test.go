@@ -27,8 +27,8 @@ audience: keen
 when: {all: [{audience: lately}, {trait: plan, eq: pro}]}
 `
 
-// TestRunEqualsSimple compares a run with one that looks at every key for the
-// next deadline before every message.
+// TestRunEqualsSimple compares a run with a naive one that scans all keys for the next deadline before every
+// message.
 func TestRunEqualsSimple(t *testing.T) {
 	set := compile(t, twinRules)
 	config := session.Config{Idle: 9000}

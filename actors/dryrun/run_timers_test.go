@@ -12,8 +12,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// TestTimersEqualSimple has users whose deadlines move at random, closer and
-// further away, and compares who is due with a look at all of them.
+// TestTimersEqualSimple moves deadlines earlier and later at random, and compares the due users with a full
+// scan.
 func TestTimersEqualSimple(t *testing.T) {
 	set, err := rules.Compile(1, nil)
 	if err != nil {
@@ -34,7 +34,7 @@ func TestTimersEqualSimple(t *testing.T) {
 		u := everybody[r.IntN(len(everybody))]
 		deadlines[u] = now + 1 + int64(r.IntN(20)) + int64(r.IntN(2)*r.IntN(1_000_000))
 		ts.set(u, deadlines[u])
-		if r.IntN(50) == 0 { // another run's from now on
+		if r.IntN(50) == 0 { // adopted by another run
 			ts.remove(u)
 			deadlines[u] = membership.Never
 		}

@@ -20,10 +20,9 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "rewrite the want sections of the scripts with what came out")
 
-// TestScripts runs testdata/*.txt. A script has sections that begin with
-// "-- NAME --": "rules" (YAML documents), "log" (lines as they stand in a
-// file), perhaps "end" (an instant), and "want": the transitions, without
-// what the session's own tests show, and the lines that were not used.
+// TestScripts runs testdata/*.txt. A script has sections that begin with "-- NAME --": "rules" (YAML
+// documents), "log" (the lines of a log file), an optional "end" (an instant), and "want": the rejected lines
+// and the transitions, without the fields that package session's tests cover.
 func TestScripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {

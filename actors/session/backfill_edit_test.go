@@ -11,8 +11,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// edit is an anonymous key under definitions, and the user whom it becomes under those that
-// follow: what is on its way between them is overtaken by the change.
+// edit is an anonymous key under the old definitions, and its user under the new ones: the change overtakes
+// the history in transit.
 type edit struct {
 	t      *testing.T
 	ev     *rules.Evaluator
@@ -41,7 +41,7 @@ func (e *edit) event(s *session.Session, at int64, name, more string) {
 	e.step(s, at, rules.Input{Event: decoded})
 }
 
-// signIn has a key give what it did until an instant.
+// signIn makes a key transfer its history up to an instant.
 func (e *edit) signIn(from, to *session.Session, until, at int64) session.Output {
 	e.t.Helper()
 	given := e.step(from, at, rules.Input{Kind: rules.TransferInput, Transfer: &rules.Transfer{
@@ -64,8 +64,8 @@ func entries(out session.Output) (names []string) {
 	return names
 }
 
-// TestEditOvertakesAPast signs somebody in while the definitions change: what the anonymous
-// key remembered for the conditions before is the new ones', as if it had come earlier.
+// TestEditOvertakesAPast merges during a definition change. The new conditions inherit the anonymous key's
+// state as if it had arrived earlier.
 func TestEditOvertakesAPast(t *testing.T) {
 	const hour = 3_600_000
 	for name, c := range map[string]struct {
@@ -82,8 +82,7 @@ func TestEditOvertakesAPast(t *testing.T) {
 			"audience: buyer\nwhen: {event: Bought, within: lifetime}\n---\naudience: lately\nwhen: {event: Bought, within: 30d}\n",
 			[]string{"buyer entered by merge", "lately entered by merge"},
 		},
-		// The key remembers nothing but for a condition that is gone, and who has been in an
-		// audience need not wait for it again.
+		// The key's only state is that of a removed condition, and a former member need not wait again.
 		"a membership alone": {
 			"audience: quiet\nwhen: {event: Bought, within: lifetime}\n",
 			"audience: quiet\nwhen: {event: Returned, count: 0, within: lifetime}\nhold_for: 48h\neveryone: true\n",
@@ -104,8 +103,8 @@ func TestEditOvertakesAPast(t *testing.T) {
 	}
 }
 
-// TestHoldForOvertakesAPast has an audience ask for `hold_for` while the past of somebody
-// is on its way whom the visit's end kept out: that waits from when it comes.
+// TestHoldForOvertakesAPast adds `hold_for` while a history is in transit whose session had ended before it
+// qualified. The wait starts at its arrival.
 func TestHoldForOvertakesAPast(t *testing.T) {
 	const hour = 3_600_000
 	const buyer = "audience: buyer\nwhen: {event: Bought, within: lifetime}\n"
@@ -123,8 +122,8 @@ func TestHoldForOvertakesAPast(t *testing.T) {
 	}
 }
 
-// TestRecalledLate gives a user what a change of rules has found in another log, when the
-// change is in force: it counts, and once, though it comes twice.
+// TestRecalledLate delivers history recalled from another log after the change is active. It counts once,
+// although it arrives twice.
 func TestRecalledLate(t *testing.T) {
 	set := compileYAML(t, 1, "audience: cart\nwhen: {event: Added, within: lifetime}\n---\naudience: carts\nwhen: {event: Added, count: 2, within: lifetime}\n")
 	plan := rules.NewReplay(compileYAML(t, 0, ""), set)
@@ -174,9 +173,8 @@ func TestRecalledLate(t *testing.T) {
 	}
 }
 
-// TestRecalledAndRenamed has an edit find in another log what a user is given by the sign-in
-// itself, too. An earlier call that is late renames her. In whatever order all that comes, one
-// of the two that she is has it, and not both.
+// TestRecalledAndRenamed recalls history that the user also gets from the merge itself, while a late, earlier
+// call renames the user. In every order of arrival, exactly one of the two ids holds it.
 func TestRecalledAndRenamed(t *testing.T) {
 	for _, order := range orders("past", "found", "renamed", "edit") {
 		t.Run(strings.Join(order, " "), func(t *testing.T) {
@@ -259,7 +257,7 @@ func recalledAndRenamed(t *testing.T, order []string) map[membership.UserKey]*se
 	return users
 }
 
-// orders returns the orders in which some things can come.
+// orders returns all permutations.
 func orders(of ...string) (all [][]string) {
 	if len(of) == 0 {
 		return [][]string{nil}

@@ -10,8 +10,7 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// backfill replays the lines before a change of rules, as far back as it asks
-// for.
+// backfill replays the lines before a definition change, as far back as the change requires.
 func (sc *script) backfill(change *rules.Input) *rules.Backfill {
 	plan := rules.NewReplay(sc.session.Rules(), change.Rules)
 	if plan == nil {
@@ -26,8 +25,8 @@ func (sc *script) backfill(change *rules.Input) *rules.Backfill {
 	return replay.End(change.At, change.Seq).Of("u")
 }
 
-// TestRecalledTooOld has a log read ahead of a change of rules that comes much later: what
-// was recalled then counts no longer, and nobody is known by it.
+// TestRecalledTooOld backfills for a change that comes much later. History recalled earlier no longer counts,
+// and introduces no user.
 func TestRecalledTooOld(t *testing.T) {
 	const minute = 60 * 1000
 	set := compileYAML(t, 1, "audience: cart\nwhen: {event: Product Added, within: lifetime}\n")
@@ -58,9 +57,8 @@ func TestRecalledTooOld(t *testing.T) {
 	}
 }
 
-// TestUserInReplay has a page say that a user signed in as somebody else. A replay for a
-// change of rules that looks back a few minutes knows him, as long as he was named as a user
-// in what is read for it.
+// TestUserInReplay merges a user into another with a public key. A backfill of a few minutes refuses that
+// too, provided that it reads a message with the key as a user id.
 func TestUserInReplay(t *testing.T) {
 	const minute = 60 * 1000
 	set := compileYAML(t, 1, "audience: cart\nwhen: {event: Product Added, within: lifetime}\nbackfill: {replay: 10m}\n")
@@ -85,9 +83,8 @@ func TestUserInReplay(t *testing.T) {
 	}
 }
 
-// TestSpansOfReplay has a key sign in as a user who is renamed back to it: what he did is
-// the key's then. A replay of all sees both; that another condition looks back ten minutes
-// only, and sees neither, takes nothing from it.
+// TestSpansOfReplay merges a key into a user who is then renamed back to it, so the key holds the user's
+// events. The longest span sees both calls. A span of ten minutes, which sees neither, must not affect it.
 func TestSpansOfReplay(t *testing.T) {
 	const minute = 60 * 1000
 	before := compileYAML(t, 0, "")
@@ -125,9 +122,8 @@ func TestSpansOfReplay(t *testing.T) {
 	}
 }
 
-// TestRecalledForAnotherChange has a log read in which stands what had been recalled for a
-// change before. The key's own links rank above that from that change on, as its session
-// learned of it, or from where it stands if it came later.
+// TestRecalledForAnotherChange backfills over a log that holds a recall for an earlier change. The key's own
+// links rank above the recall from that change on, as they did live, or from its position if it came later.
 func TestRecalledForAnotherChange(t *testing.T) {
 	const minute = 60 * 1000
 	set := compileYAML(t, 3, "audience: cart\nwhen: {event: Product Added, within: lifetime}\n")

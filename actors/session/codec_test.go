@@ -62,8 +62,8 @@ func TestEncodeAppends(t *testing.T) {
 	}
 }
 
-// FuzzDecode decodes nonsense: an error or a session that steps without a
-// panic and that encodes to bytes which decode to the same.
+// FuzzDecode decodes arbitrary bytes. The result must be an error, or a state that steps without a panic and
+// survives a round trip.
 func FuzzDecode(f *testing.F) {
 	rs := compileYAML(f, 1, richRules)
 	saved := richSession(f, rs).Encode(nil)

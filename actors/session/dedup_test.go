@@ -16,7 +16,7 @@ const orderValues = `
 - {audience: a, when: {event: Viewed}, goal: {event: Order, within: 30d, sum: total}}
 `
 
-// order returns the members of an order whose total is also its id.
+// order returns the JSON fields of an order whose total is also its id.
 func order(ids string, total int) string {
 	return fmt.Sprintf(`%s,"event":"Order","dedupId":"o%d","properties":{"total":%[2]d}`, ids, total)
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// TestEveryKindIsExplained wants of every kind of condition that it is named,
-// and that a false one says what it lacks.
+// TestEveryKindIsExplained checks that every kind of condition is named, and that a false one states its
+// unmet requirement.
 func TestEveryKindIsExplained(t *testing.T) {
 	for _, when := range audience.Examples() {
 		set := compileYAML(t, 1, "audience: a\nwhen: "+when+"\n---\naudience: buyers\nwhen: {event: Order Completed}\n---\nattribute: views\nvalue: {event: Product Viewed}\n")
@@ -34,8 +34,7 @@ func TestEveryKindIsExplained(t *testing.T) {
 	}
 }
 
-// TestLastingIsExplained wants of a sequence that lasts that its own end is told, and not
-// that of the visit.
+// TestLastingIsExplained checks that a sequence with `lasts` reports its own end, not the session's.
 func TestLastingIsExplained(t *testing.T) {
 	const minute = 60 * 1000
 	for when, ends := range map[string]int64{

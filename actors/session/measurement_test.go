@@ -19,7 +19,7 @@ const (
 	offerExpiry  = 100 * 60 * 60 * 1000
 )
 
-// trialRun steps sessions by hand, and reloads each from its snapshot before every step.
+// trialRun steps user states directly, and reloads each from its snapshot before every step.
 type trialRun struct {
 	t        *testing.T
 	set      *rules.RuleSet

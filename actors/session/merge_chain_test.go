@@ -12,22 +12,22 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// chain are keys that become each other, again and again, each with a log of its own.
+// chain is a set of keys, each with its own log, that are repeatedly merged into each other.
 type chain struct {
 	t     *testing.T
 	draw  *rand.Rand
 	ev    *rules.Evaluator
 	after *rules.RuleSet // the edit
 	users map[membership.UserKey]*session.Session
-	logs  map[membership.UserKey]*session.Replay // read for the edit
-	given []*rules.Transfer                      // on their way
-	found []session.Recalled                     // for the edit, on their way
+	logs  map[membership.UserKey]*session.Replay // backfills for the edit
+	given []*rules.Transfer                      // in transit
+	found []session.Recalled                     // recalls for the edit, in transit
 	at    int64
 	seq   uint64
 	told  strings.Builder
 }
 
-// newChain has each key do something that no other does.
+// newChain gives each key a unique event.
 func newChain(t *testing.T, seed uint64, keys []membership.UserKey, before, after *rules.RuleSet) *chain {
 	c := &chain{
 		t: t, draw: rand.New(rand.NewPCG(seed, 0)), ev: rules.NewEvaluator(), after: after, at: start,
@@ -60,7 +60,7 @@ func (c *chain) log(key membership.UserKey, in rules.Input) {
 		}
 		c.given = append(c.given, given)
 	}
-	if given := in.Transfer; given != nil && given.Kind == rules.PastTransfer { // a replay reads of it that it came
+	if given := in.Transfer; given != nil && given.Kind == rules.PastTransfer { // a backfill reads only that it arrived
 		head, err := rules.DecodeHead(c.after.AppendTransfer(nil, given))
 		if err != nil {
 			c.t.Fatal(err)
@@ -70,7 +70,7 @@ func (c *chain) log(key membership.UserKey, in rules.Input) {
 	c.found = append(c.found, c.logs[key].Step(key, in)...)
 }
 
-// signIn has one key become another since an instant, of which the log may hear late.
+// signIn merges one key into another as of an instant. The call may be logged late.
 func (c *chain) signIn(from, to membership.UserKey, since int64) {
 	fmt.Fprintf(&c.told, "%s is %s since %d\n", from, to, since)
 	c.log(from, rules.Input{Kind: rules.TransferInput, Transfer: &rules.Transfer{
@@ -78,7 +78,7 @@ func (c *chain) signIn(from, to membership.UserKey, since int64) {
 	}})
 }
 
-// arrive has something come that is on its way.
+// arrive delivers one transfer that is in transit.
 func (c *chain) arrive() {
 	i := c.draw.IntN(len(c.given))
 	x := c.given[i]
@@ -87,7 +87,7 @@ func (c *chain) arrive() {
 	c.log(x.To, rules.Input{Kind: rules.TransferInput, Transfer: x})
 }
 
-// edit puts the other rules in force for all, when all that was found for them is recorded.
+// edit activates the new rules for all keys, once all recalls are logged.
 func (c *chain) edit() {
 	for ; len(c.found) > 0; c.found = c.found[1:] {
 		x, err := c.after.DecodeTransfer(c.found[0].Payload)
@@ -106,7 +106,7 @@ func (c *chain) edit() {
 	}
 }
 
-// members are the keys by audience.
+// members returns the keys by audience.
 func (c *chain) members() map[membership.AudienceKey][]membership.UserKey {
 	out := make(map[membership.AudienceKey][]membership.UserKey)
 	for key, s := range c.users {
@@ -117,10 +117,9 @@ func (c *chain) members() map[membership.AudienceKey][]membership.UserKey {
 	return out
 }
 
-// history has keys become each other in any order, with calls that are late and what they
-// give each other on its way.
+// history merges keys in random order, with late calls and transfers in transit.
 func (c *chain) history(keys []membership.UserKey) {
-	c.at += 1000 // every call is of a while ago
+	c.at += 1000 // every call is dated in the past
 	instants := c.draw.Perm(100)
 	for i := range 4 + c.draw.IntN(8) {
 		pair := c.draw.Perm(len(keys))
@@ -134,9 +133,8 @@ func (c *chain) history(keys []membership.UserKey) {
 	}
 }
 
-// TestChains edits the audiences of keys that have become each other again and again. The log
-// is read for it, and must lead where the sign-ins did: who has what a key did is who had it
-// before, by a condition that was edited, and by a new one nobody else.
+// TestChains edits the audiences of keys that were merged repeatedly. The backfill must agree with the live
+// merges: in an edited condition each key's events keep their holder, and in a new one no other key has them.
 func TestChains(t *testing.T) {
 	keys := []membership.UserKey{"a", "b", "c", "d"}
 	var one, other strings.Builder

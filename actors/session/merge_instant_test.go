@@ -11,9 +11,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// TestSignInsOfOneInstant has keys do something and be renamed all at one instant, and
-// learn of it in any order: one of them has all of it, always the same one, and what comes
-// late as well.
+// TestSignInsOfOneInstant renames several keys at one instant, and delivers the links in any order. The same
+// key always ends with all events, including late ones.
 func TestSignInsOfOneInstant(t *testing.T) {
 	for name, c := range map[string]struct {
 		links map[membership.UserKey]membership.UserKey
@@ -46,7 +45,7 @@ func TestSignInsOfOneInstant(t *testing.T) {
 	}
 }
 
-// marks are audiences of what each key does.
+// marks has an audience for each key's event.
 var marks = func() string {
 	var docs []string
 	for _, key := range []string{"a", "b", "c", "d"} {
@@ -55,15 +54,14 @@ var marks = func() string {
 	return strings.Join(docs, "---\n")
 }()
 
-// instant are people who give each other things, which arrive in any order but that of
-// one giver.
+// instant is a set of users whose transfers arrive in any order, except that each sender's stay in order.
 type instant struct {
 	*people
 	source *rand.Rand
 	given  map[membership.UserKey][]*rules.Transfer
 }
 
-// run has each key do something and hear of its link, and all that follows arrive.
+// run gives each key an event and its link, and delivers all resulting transfers.
 func (w *instant) run(keys []membership.UserKey, links map[membership.UserKey]membership.UserKey) {
 	w.t.Helper()
 	var news []func()
@@ -105,7 +103,7 @@ func (w *instant) take(from membership.UserKey, given []rules.EncodedTransfer) {
 	}
 }
 
-// has returns who is in an audience.
+// has returns an audience's members.
 func (w *instant) has(audience string) (who []membership.UserKey) {
 	for key, s := range w.keys {
 		for _, m := range s.View().Memberships {

@@ -13,14 +13,14 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// people are sessions under one rule set, which step one message a second.
+// people is a set of user states under one rule set, stepped at one message a second.
 type people struct {
 	t    *testing.T
 	rs   *rules.RuleSet
 	ev   *rules.Evaluator
 	keys map[membership.UserKey]*session.Session
 	seq  uint64
-	late int64 // milliseconds that passed besides
+	late int64 // extra milliseconds that have passed
 }
 
 func newPeople(t *testing.T, rs *rules.RuleSet) *people {
@@ -50,7 +50,7 @@ func (p *people) event(key membership.UserKey, body string) session.Output {
 	return p.step(key, rules.Input{Event: e})
 }
 
-// give takes the one transfer of a step to its key.
+// give delivers a step's only transfer.
 func (p *people) give(out session.Output) session.Output {
 	p.t.Helper()
 	if len(out.Transfers) != 1 {
@@ -63,7 +63,7 @@ func (p *people) give(out session.Output) session.Output {
 	return p.step(given.To, rules.Input{Kind: rules.TransferInput, Transfer: given})
 }
 
-// sendLinks has a key learn that it was a user's until an instant.
+// signsIn gives a key a link to a user, up to an instant.
 func (p *people) signsIn(key, user membership.UserKey, at int64) session.Output {
 	p.t.Helper()
 	return p.step(key, rules.Input{Kind: rules.TransferInput, Transfer: &rules.Transfer{
@@ -71,8 +71,8 @@ func (p *people) signsIn(key, user membership.UserKey, at int64) session.Output 
 	}})
 }
 
-// TestSigningIn takes an anonymous key's cart to the user who signs in: one
-// leaves the audience, the other enters it, and each transition names the other.
+// TestSigningIn merges an anonymous key's cart into a user. The key exits, the user enters, and each
+// transition names the other.
 func TestSigningIn(t *testing.T) {
 	p := newPeople(t, compileYAML(t, 1, "audience: cart\nwhen: {event: Product Added, since: {event: Order Completed}}\n"))
 	p.event("a", `{"type":"track","event":"Product Added","anonymousId":"a"}`)
@@ -97,8 +97,8 @@ func TestSigningIn(t *testing.T) {
 	}
 }
 
-// TestSigningInJoinsVisits has somebody go on with another device in each pause of the
-// first: once it is known that both are one person's, all was one visit.
+// TestSigningInJoinsVisits uses a second device in each pause of the first. After the merge, all activity is
+// one session.
 func TestSigningInJoinsVisits(t *testing.T) {
 	const minute = 60 * 1000
 	p := newPeople(t, compileYAML(t, 1, `
@@ -142,8 +142,8 @@ when: {session: number, eq: 1}
 	}
 }
 
-// TestNoActivityAfterSigningIn has an id hear late of a call by which it signed in. What it
-// has sent since without being active is not the user's, and counts in its own next visit.
+// TestNoActivityAfterSigningIn delivers a link late. The id's passive events since then are not the user's,
+// and count in its own next session.
 func TestNoActivityAfterSigningIn(t *testing.T) {
 	p := newPeople(t, compileYAML(t, 1, "audience: two\nwhen: {session: events, eq: 2}\n"))
 	p.keys["a"] = session.New("a", p.rs, session.Config{NoActivity: []string{"Heartbeat"}})
@@ -159,9 +159,8 @@ func TestNoActivityAfterSigningIn(t *testing.T) {
 	}
 }
 
-// TestPastReadUnderOtherRules gives a session a past that was decoded under rules
-// which it does not have yet, or no longer: a partition reads ahead of its
-// sessions.
+// TestPastReadUnderOtherRules merges a history that was decoded under another rule set than the user's,
+// because a partition reads ahead of its users.
 func TestPastReadUnderOtherRules(t *testing.T) {
 	const cart = "audience: cart\nwhen: {event: Product Added, since: {event: Order Completed}}\n"
 	more := compileYAML(t, 1, "audience: a\nwhen: {event: Aa}\n---\naudience: b\nwhen: {event: Bb}\n---\n"+cart)
@@ -198,8 +197,8 @@ func TestPastReadUnderOtherRules(t *testing.T) {
 	}
 }
 
-// TestLeavingTurnsWhatRefers has a key leave an audience by signing in while it
-// goes on: who refers to that audience is decided anew.
+// TestLeavingTurnsWhatRefers checks that an exit by a merge re-evaluates the audiences that refer to that
+// audience.
 func TestLeavingTurnsWhatRefers(t *testing.T) {
 	p := newPeople(t, compileYAML(t, 1, "audience: cart\nwhen: {event: Product Added}\n---\naudience: none\nwhen: {audience: cart, is: not_member}\n"))
 	p.event("a", `{"type":"track","event":"Product Added","anonymousId":"a"}`)
@@ -213,8 +212,8 @@ func TestLeavingTurnsWhatRefers(t *testing.T) {
 	}
 }
 
-// TestRetryAfterPassingOn sends a visitor's event again under the user whom its
-// past reached by way of a guest id that had signed in before.
+// TestRetryAfterPassingOn retries a visitor's event under the user whom its history reached through a guest
+// id that was merged earlier.
 func TestRetryAfterPassingOn(t *testing.T) {
 	p := newPeople(t, compileYAML(t, 1, "audience: cart\nwhen: {event: Product Added}\n"))
 	p.event("browser", `{"type":"track","event":"Product Added","messageId":"m","anonymousId":"browser"}`)
@@ -225,8 +224,7 @@ func TestRetryAfterPassingOn(t *testing.T) {
 	}
 }
 
-// TestRetryOfLateEvent sends a visitor's event, which came after signing in and was
-// passed on, again under the user.
+// TestRetryOfLateEvent retries a visitor's late, forwarded event under the user's id.
 func TestRetryOfLateEvent(t *testing.T) {
 	p := newPeople(t, compileYAML(t, 1, "audience: twice\nwhen: {event: Product Added, count: 2}\n"))
 	p.signsIn("browser", "u", start+10_000)
@@ -236,8 +234,8 @@ func TestRetryOfLateEvent(t *testing.T) {
 	}
 }
 
-// TestTooManyTraits signs somebody in whose traits find no room beside the user's: the
-// last ones set are taken, and the others named.
+// TestTooManyTraits merges traits that do not fit beside the user's. The latest are kept, and the rejection
+// names the others.
 func TestTooManyTraits(t *testing.T) {
 	p := newPeople(t, compileYAML(t, 1, "audience: new\nwhen: {trait: new, exists: true}\n"))
 	set := func(key, name string, size int) {
@@ -255,8 +253,8 @@ func TestTooManyTraits(t *testing.T) {
 	}
 }
 
-// TestPastTooLarge signs somebody in of whom more is remembered than fits into a message:
-// the newest of it goes, and the reasons say that something is lacking.
+// TestPastTooLarge merges a history that does not fit into one message. The newest part is sent, and the
+// reasons are marked inexact.
 func TestPastTooLarge(t *testing.T) {
 	p := newPeople(t, compileYAML(t, 1, `audience: again
 when: {sequence: [{as: v, event: Viewed}, {event: Added, where: {id: {ref: v.id}}}]}
@@ -276,8 +274,7 @@ when: {sequence: [{as: v, event: Viewed}, {event: Added, where: {id: {ref: v.id}
 	}
 }
 
-// TestLateTraitsTooLarge sends traits that nobody has room for, after signing in: they are
-// refused where they come.
+// TestLateTraitsTooLarge sends oversized late traits after a merge. The receiving key rejects them.
 func TestLateTraitsTooLarge(t *testing.T) {
 	rs := compileYAML(t, 1, "audience: new\nwhen: {trait: new, exists: true}\n")
 	p := newPeople(t, rs)
@@ -294,9 +291,8 @@ func TestLateTraitsTooLarge(t *testing.T) {
 	}
 }
 
-// TestMemberOfWhomNothingIsRemembered signs somebody in of whom no condition
-// remembers an event, and who has waited to be in an audience and is: the user is in
-// at once.
+// TestMemberOfWhomNothingIsRemembered merges a member who has completed a wait, but whose conditions hold no
+// event. The user enters at once.
 func TestMemberOfWhomNothingIsRemembered(t *testing.T) {
 	p := newPeople(t, compileYAML(t, 1, "audience: quiet\nwhen: {event: Order Completed, count: 0, within: lifetime}\nhold_for: 3s\neveryone: true\n"))
 	p.event("a", `{"type":"page","anonymousId":"a","timestamp":"2025-12-31T20:00:00Z"}`)
@@ -310,8 +306,8 @@ func TestMemberOfWhomNothingIsRemembered(t *testing.T) {
 	}
 }
 
-// TestLinkFromBeforeItsTime has a key hear of a call after many visits, all of which came
-// after the call: nothing of them is the user's, and no membership ends.
+// TestLinkFromBeforeItsTime delivers a link that predates all of a key's many sessions. Nothing is
+// transferred, and no membership ends.
 func TestLinkFromBeforeItsTime(t *testing.T) {
 	rs := compileYAML(t, 1, "audience: cart\nwhen: {sum: price, of: Product Added, within: lifetime, gt: 1}\n")
 	ev, s := rules.NewEvaluator(), session.New("a", rs, session.Config{Idle: 500})
@@ -331,8 +327,8 @@ func TestLinkFromBeforeItsTime(t *testing.T) {
 	}
 }
 
-// TestPastDivided gives u what x did, a part of which is w's: how far x had come in
-// an audience stays with what stays, so that u need not wait again, and w must.
+// TestPastDivided merges x's history into u, which forwards a part to w. x's progress in an audience stays
+// with u's part, so u need not wait again, and w must.
 func TestPastDivided(t *testing.T) {
 	const hour = 3_600_000
 	rs := compileYAML(t, 1, "audience: cart\nwhen: {event: Product Added, within: lifetime}\nhold_for: 1h\n")
@@ -378,7 +374,7 @@ func TestPastDivided(t *testing.T) {
 	does("x", "Product Added", 0)
 	does("x", "Product Added", 2*hour)
 	does("y", "Product Viewed", 3*hour)
-	take(becomes("y", "u", 4*hour, 4*hour), 4*hour) // so that the next link ranks after what comes from x
+	take(becomes("y", "u", 4*hour, 4*hour), 4*hour) // so that the next link ranks above x's history
 	becomes("u", "w", hour, 4*hour)
 	stays := take(becomes("x", "u", 3*hour, 5*hour), 5*hour)
 	passed := take(stays, 5*hour)
@@ -390,9 +386,9 @@ func TestPastDivided(t *testing.T) {
 	}
 }
 
-// TestPageSignsInUsers has a page say that a user is somebody else, before anything is
-// known of the user and after: he stays who he is, and so does what comes late. A visitor
-// signs in by the same call, and a server may say it of anybody.
+// TestPageSignsInUsers merges a user into another with a public key, before and after the user is known. The
+// user and their late events stay separate. The same call merges a visitor, and a server key may merge any
+// id.
 func TestPageSignsInUsers(t *testing.T) {
 	const takes = `{"type":"alias","userId":"thief","anonymousId":"%s","origin":"%s"}`
 	for name, c := range map[string]struct {
@@ -427,8 +423,8 @@ func TestPageSignsInUsers(t *testing.T) {
 	}
 }
 
-// TestNobodySignsIn names an id that can be nobody's beside one that can: the one signs in,
-// the other is refused, and the call counts.
+// TestNobodySignsIn names an invalid id beside a valid one. The valid one is merged, the other is rejected,
+// and the call counts.
 func TestNobodySignsIn(t *testing.T) {
 	p := newPeople(t, compileYAML(t, 1, "audience: pro\nwhen: {trait: plan, eq: pro}\n"))
 	for i, wrong := range []string{`{"id":"a"}`, `["a"]`, `true`, `"` + strings.Repeat("a", 257) + `"`} {

@@ -72,8 +72,8 @@ func demandTransitions(t *testing.T, got []string, want ...string) {
 	}
 }
 
-// TestEveryLinkIsAnswered signs up with an id that has no history to give. The entry comes
-// with the answer, and names the call.
+// TestEveryLinkIsAnswered merges an id that has no history. The entry comes with the response, and names the
+// call.
 func TestEveryLinkIsAnswered(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ before, origin string }{
@@ -134,8 +134,8 @@ func TestEvaluatedOnceOnTheJoinedHistory(t *testing.T) {
 	}
 }
 
-// TestMergeTimeout never answers a link in time. The user is evaluated at the deadline, which
-// later calls do not move, and the late answer does not end the next wait.
+// TestMergeTimeout withholds a link's response. The user is evaluated at the deadline, which later calls do
+// not move, and the late response does not end the next wait.
 func TestMergeTimeout(t *testing.T) {
 	t.Parallel()
 	p := newPeople(t, compileYAML(t, 1, couponYAML))

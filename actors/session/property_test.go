@@ -164,9 +164,8 @@ func drawEvent(t *rapid.T, at int64) string {
 		call, id, membership.FormatTime(at-late), context, rapid.IntRange(0, 3).Draw(t, "n"))
 }
 
-// TestAnySessionRestoredGoesOnTheSame runs one session as it is, and another
-// that is encoded and decoded at random, given inputs twice and given inputs
-// that fail: both must say the same and end in the same state.
+// TestAnySessionRestoredGoesOnTheSame compares an undisturbed state with one that is reloaded at random and
+// given duplicate and failing inputs. Their outputs and final states must be equal.
 func TestAnySessionRestoredGoesOnTheSame(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		cfg := session.Config{Idle: audience.Millis(rapid.SampledFrom([]int{10_000, 20_000, 60_000, 1_800_000}).Draw(t, "idle"))}
@@ -203,8 +202,7 @@ func TestAnySessionRestoredGoesOnTheSame(t *testing.T) {
 	})
 }
 
-// checkOutput holds a step's transitions against what any must keep: rising
-// positions within the step, and entries and exits told apart by cause.
+// checkOutput checks the invariants of a step's transitions: rising positions, and later expiries.
 func checkOutput(t *rapid.T, out session.Output, in rules.Input) {
 	for i, tr := range out.Transitions {
 		if i > 0 && out.Transitions[i-1].Position.Compare(tr.Position) >= 0 {
@@ -235,15 +233,14 @@ func disturb(t *rapid.T, s *session.Session, ev *rules.Evaluator, cfg session.Co
 			t.Fatal("an input without an event was applied")
 		}
 	case 3:
-		// Time passes in more steps than one; the outcome is compared through
-		// the state.
+		// Time passes in several steps, so the outcome is compared through the state.
 		ev.Begin(&rules.State{}, "other", s.Rules(), cfg.Idle)
 	}
 	return s
 }
 
-// TestAnExpiryIsALowerBound lets only time pass after each transition: none
-// of the same audience may come before its expiresAt.
+// TestAnExpiryIsALowerBound lets only time pass after each transition. The audience's next transition must
+// not come before its expiresAt.
 func TestAnExpiryIsALowerBound(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		cfg := session.Config{Idle: 60_000}
@@ -262,7 +259,7 @@ func TestAnExpiryIsALowerBound(t *testing.T) {
 			}
 			expires := map[membership.AudienceKey]int64{}
 			for _, tr := range out.Transitions {
-				// Of an earlier evaluation, the message came after it.
+				// The transition is from an evaluation before the message.
 				if tr.Position.Seq == seq && tr.Cause != membership.CauseSessionEnd {
 					expires[tr.Audience] = tr.ExpiresAt
 				}

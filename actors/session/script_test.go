@@ -23,8 +23,8 @@ var rewrite = flag.Bool("rewrite", false, "rewrite the want sections of the scri
 const start int64 = 1767225600000
 
 // TestScripts runs testdata/*.txt. A script has sections that begin with
-// "-- NAME --": "rules" (YAML documents; "rules NAME" is another set, put in
-// force by the line "TIME rules NAME"), "timeline", and "want". A line of the
+// "-- NAME --": "rules" (YAML documents; "rules NAME" is another set,
+// activated by the line "TIME rules NAME"), "timeline", and "want". A line of the
 // timeline is
 //
 //	TIME track|page|screen NAME [JSON]    an event; JSON holds more fields

@@ -16,8 +16,8 @@ import (
 )
 
 // TestCases runs testdata/spec/*.txt: small cases whose wants were derived
-// from SPEC.md and written by hand; they cannot be rewritten. The index
-// testdata/spec.index says which sentence of SPEC.md each case stands for.
+// from SPEC.md, not from the output; they cannot be rewritten. The index
+// testdata/spec/index says which sentence of SPEC.md each case stands for.
 //
 //	=== NAME
 //	KEY: WHEN | MORE          an audience; MORE are further keys of the document
@@ -34,7 +34,7 @@ import (
 //	warned TEXT
 //
 // FIELDS are YAML. Where they are none of an event's, they are its
-// properties. o is the occurrence time, sid context.sessionId and start
+// properties. o is the event time, sid context.sessionId and start
 // context.sessionStart. An audience says everyone: true, unless MORE says
 // otherwise. Every timeline runs as it stands, with the session encoded and
 // decoded before every line, and with every line given twice.
@@ -161,7 +161,7 @@ func caseDocument(line string) string {
 	return fmt.Sprintf("{audience: %s, when: %s%s}", key, when, more)
 }
 
-// checkWarnings takes the lines that begin with warned out of the wants.
+// checkWarnings checks and removes the wanted lines that begin with "warned".
 func (c *specCase) checkWarnings(t *testing.T) []string {
 	var want, text []string
 	for _, line := range c.want {
@@ -200,7 +200,7 @@ type caseRun struct {
 	got []caseTransition
 }
 
-// caseTransition is a transition, or a rejection, as a case's want tells it.
+// caseTransition is a transition or rejection in the form of a case's want.
 type caseTransition struct {
 	head   string
 	fields map[string]string
@@ -325,8 +325,7 @@ func describeTransition(tr *membership.Transition) caseTransition {
 // caseTime writes an instant as a duration since 0s, in the longest units.
 func caseTime(at int64) string { return audience.Millis(at - start).String() }
 
-// compare demands the wanted transitions in their order, with the fields that
-// a want names.
+// compare checks the transitions against the wanted ones, in order and by the fields that each names.
 func (r *caseRun) compare(mode string, want []string) {
 	r.t.Helper()
 	for i := range max(len(want), len(r.got)) {

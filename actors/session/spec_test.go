@@ -81,7 +81,7 @@ func readIndex(t *testing.T) map[string][]string {
 	return index
 }
 
-// evidence is what the index may refer to.
+// evidence holds the cases, scripts and tests to which the index may refer.
 type evidence struct {
 	cases map[string]bool // used, by "FILE: NAME"
 	files map[string]string
@@ -97,7 +97,7 @@ func newEvidence(t *testing.T) *evidence {
 	return v
 }
 
-// find says why a piece of evidence does not exist, nothing if it does.
+// find returns why a reference is invalid, or nothing if it is valid.
 func (v *evidence) find(e string) string {
 	kind, what, _ := strings.Cut(e, " ")
 	switch kind {

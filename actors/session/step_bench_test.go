@@ -71,10 +71,10 @@ func benchmarkStep(b *testing.B, rs *rules.RuleSet) {
 	}
 }
 
-// BenchmarkSharedTurn turns a condition that all of 10,000 audiences share, "has not
-// bought": an order makes it false, and a minute later time makes it true again. One
-// operation is both steps. The user has viewed one product often enough, so that one
-// audience is left and entered each time; or none, and then nothing may be allocated.
+// BenchmarkSharedTurn flips a condition that all of 10,000 audiences share, "has not bought": an order makes
+// it false, and a minute later time makes it true again. One operation is both steps. Either the user has
+// viewed one product often enough to exit and enter one audience each time, or has viewed none, and then
+// nothing may be allocated.
 func BenchmarkSharedTurn(b *testing.B) {
 	const audiences = 10_000
 	rs := compileYAML(b, 1, strings.NewReplacer("within: 10m", "within: lifetime", "within: lifetime", "within: 1m").Replace(benchmarkRules(audiences)))
@@ -143,8 +143,7 @@ func BenchmarkCompile(b *testing.B) {
 	}
 }
 
-// BenchmarkIdleSession reports the memory of one shopper's session after ten
-// events, as heap bytes per session.
+// BenchmarkIdleSession reports the heap bytes of one shopper's state after ten events.
 func BenchmarkIdleSession(b *testing.B) {
 	rs := compileYAML(b, 1, shopperRules)
 	ev := rules.NewEvaluator()

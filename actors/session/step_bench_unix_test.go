@@ -69,8 +69,7 @@ func burstConditions() [][2]string {
 	}
 }
 
-// burst is the events of one person, 10 ms apart: a View and an Add of each product in
-// turn, or identify calls.
+// burst is one user's events, 10 ms apart: a View and an Add of each product in turn, or identify calls.
 type burst struct {
 	rs       *rules.RuleSet
 	bodies   []string

@@ -11,20 +11,19 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// keptMax is what SPEC.md says is kept per condition and user.
+// keptMax is SPEC.md's limit of occurrences per condition and user.
 const keptMax = 4096
 
-// TestBounds gives conditions as much as they keep, and one more: the oldest
-// goes, and the condition says that it is inexact until what went would have
-// left its window anyway.
+// TestBounds fills conditions to their limit, and adds one occurrence. The oldest is dropped, and the
+// condition is inexact until that would have left its window anyway.
 func TestBounds(t *testing.T) {
 	for name, c := range map[string]struct {
 		when  string
-		event string // of number %d
-		first string // in place of the first, if it is not empty
-		at    string // observed of keptMax
-		past  string // observed of one more
-		exact bool   // one more does no harm
+		event string // a format that takes the event's number
+		first string // replaces the first event, if set
+		at    string // the observed value at keptMax
+		past  string // the observed value after one more
+		exact bool   // the value stays exact after one more
 	}{
 		"a count over a window": {when: "{event: A, count: {gte: 5000}, within: 2h}", event: `"n":1`, at: "4096", past: "4097", exact: true},
 		"a count that is settled by what is kept": {
@@ -71,7 +70,7 @@ func TestBounds(t *testing.T) {
 	}
 }
 
-// observed is what a transition says of a condition.
+// observed is a condition's entry in a transition's reasons.
 type observed struct {
 	value   string
 	inexact bool
@@ -104,7 +103,7 @@ func (f *feeder) feed(at int64, name, properties string) []membership.Transition
 	return slices.Clone(out.Transitions)
 }
 
-// branch returns another that goes on from here.
+// branch returns an independent copy.
 func (f *feeder) branch() *feeder {
 	f.t.Helper()
 	s, err := session.Decode("u", f.session.Encode(nil), f.session.Rules(), session.Config{Idle: 24 * 3_600_000})
@@ -114,8 +113,7 @@ func (f *feeder) branch() *feeder {
 	return &feeder{t: f.t, session: s, ev: rules.NewEvaluator(), seq: f.seq}
 }
 
-// entry makes the user enter by B, and returns what the entry says of the
-// other condition.
+// entry makes the user enter by event B, and returns the entry's reason for the other condition.
 func (f *feeder) entry(at int64) observed {
 	f.t.Helper()
 	for _, tr := range f.feed(at, "B", "") {

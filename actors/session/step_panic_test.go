@@ -104,8 +104,8 @@ func poison(t *testing.T, rs *rules.RuleSet, name string, gap int64) {
 	}
 }
 
-// TestLateEventOfOneWhoSignedInPanics breaks the step while it looks at an event
-// apart from the key's own state, after a deadline has fired there.
+// TestLateEventOfOneWhoSignedInPanics panics while a late event is counted separately from the key's own
+// state, after a deadline has fired there.
 func TestLateEventOfOneWhoSignedInPanics(t *testing.T) {
 	rs := compileYAML(t, 1, "audience: a\nwhen: {event: A, within: 1m}\n")
 	ev := rules.NewEvaluator()

@@ -117,8 +117,8 @@ func heardOnce(t *testing.T, rs *rules.RuleSet, cfg session.Config) *session.Ses
 
 const never = "audience: never\nwhen: {event: B}\n"
 
-// TestFailedStepForgetsNothing: the message that cannot be applied is the one
-// that would have found the key forgotten.
+// TestFailedStepForgetsNothing checks that a rejected message does not expire the state, although a valid one
+// would have.
 func TestFailedStepForgetsNothing(t *testing.T) {
 	rs, ev := compileYAML(t, 0, never), rules.NewEvaluator()
 	s := heardOnce(t, rs, session.Config{Forget: 2_000_000})

@@ -40,7 +40,7 @@ func (r *valuesRun) step(in rules.Input) []membership.Transition {
 	return out.Transitions
 }
 
-// send applies an event with the given members.
+// send applies an event with the given JSON fields.
 func (r *valuesRun) send(format string, args ...any) []membership.Transition {
 	r.tb.Helper()
 	e, err := r.s.Rules().DecodeEvent(fmt.Appendf(nil, `{"userId":"u",`+format+`}`, args...), membership.JSON)

@@ -279,6 +279,30 @@ func (a *partitionActor) drained(ctx actor.Context) {
 	ctx.Poison(ctx.Self())
 }
 
+// handedOver records and reports a completed handover.
+func (a *partitionActor) handedOver() {
+	now := time.Now()
+	took := now.Sub(a.drainFrom)
+	stood := time.Duration(0) // stays 0 if reading had never started
+	if !a.stood.IsZero() {
+		stood = now.Sub(a.stood)
+	}
+	a.node.lastHandOver.Store(&HandOver{Partition: a.number, At: now.UnixMilli(), Took: took.Milliseconds(), Stood: stood.Milliseconds()})
+	a.node.log.Info("partition saved and released", "partition", a.number, "took", took.String(), "stood", stood.String())
+	if o := a.node.config.Observer; o != nil {
+		o.HandedOver(a.number, took, stood)
+	}
+}
+
+// superseded ends an actor whose machine cannot continue. The supervisor restarts the partition from the
+// stored checkpoint.
+func (a *partitionActor) superseded(ctx actor.Context) {
+	a.node.log.Warn("restarting partition from its checkpoint: another owner is ahead, or the log lost pending messages", "partition", a.number, "seq", a.machine.Status().Seq)
+	a.end()
+	a.gauge.set(broken)
+	ctx.Send(ctx.Parent(), partitionFailed{id: ctx.Self().Id, reason: "it must restart from its checkpoint"})
+}
+
 // end stops the reader and the timers, and fails the pending queries. It is idempotent.
 func (a *partitionActor) end() {
 	a.over = true

@@ -1,12 +1,15 @@
 package actors
 
 import (
+	"sync"
 	"time"
+	"weak"
 
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
+	"github.com/usher-audiences/usher/rules"
 )
 
 // onReplay executes the effects of a backfill, and reports whether e is one. A backfill's user states are not
@@ -38,15 +41,6 @@ func (a *partitionActor) onReplay(ctx actor.Context, e partition.Effect) bool {
 		return false
 	}
 	return true
-}
-
-// superseded ends an actor whose machine cannot continue. The supervisor restarts the partition from the
-// stored checkpoint.
-func (a *partitionActor) superseded(ctx actor.Context) {
-	a.node.log.Warn("restarting partition from its checkpoint: another owner is ahead, or the log lost pending messages", "partition", a.number, "seq", a.machine.Status().Seq)
-	a.end()
-	a.gauge.set(broken)
-	ctx.Send(ctx.Parent(), partitionFailed{id: ctx.Self().Id, reason: "it must restart from its checkpoint"})
 }
 
 const (
@@ -106,4 +100,27 @@ func (a *partitionActor) some(in partition.RangeRead) partition.RangeRead {
 	}
 	in.Messages, in.Done, in.More = in.Messages[:rangePart], false, true
 	return in
+}
+
+// plans shares the backfill plan of a definition change among the node's partitions. Planning takes a tenth
+// of a second for 10,000 audiences, and blocks the partition meanwhile. The pointers are weak, so the cache
+// keeps nothing alive that the partitions have dropped.
+type plans struct {
+	making   sync.Mutex
+	from, to weak.Pointer[rules.RuleSet]
+	last     weak.Pointer[rules.Replay]
+}
+
+// plan is a cached [rules.NewReplay].
+func (p *plans) plan(from, to *rules.RuleSet) *rules.Replay {
+	p.making.Lock()
+	defer p.making.Unlock()
+	if p.from == weak.Make(from) && p.to == weak.Make(to) {
+		if last := p.last.Value(); last != nil {
+			return last
+		}
+	}
+	plan := rules.NewReplay(from, to)
+	p.from, p.to, p.last = weak.Make(from), weak.Make(to), weak.Make(plan)
+	return plan
 }

@@ -1,7 +1,11 @@
 package actors
 
 import (
+	"slices"
 	"sync"
+	"sync/atomic"
+
+	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/usher-audiences/usher/actors/partition"
 )
@@ -94,4 +98,102 @@ func (b *inbox) close() {
 	defer b.mu.Unlock()
 	b.closed = true
 	b.room.Broadcast()
+}
+
+// takeLog feeds the inbox to the machine. Messages that were already requested when the machine paused are
+// deferred, because they take less memory than their users would.
+func (a *partitionActor) takeLog(ctx actor.Context) {
+	if a.over {
+		return
+	}
+	arrived := a.inbox.take()
+	defer clear(arrived)
+	if len(a.deferred) == 0 {
+		a.deferred = slices.Clone(a.takeUntilPaused(ctx, arrived))
+	} else {
+		a.deferred = a.takeUntilPaused(ctx, append(a.deferred, arrived...))
+		a.resumeReader()
+	}
+	a.tellStatus()
+}
+
+// takeUntilPaused returns the arrivals that the machine has no capacity for, or nil.
+func (a *partitionActor) takeUntilPaused(ctx actor.Context, arrived []arrival) []arrival {
+	for i := 0; i < len(arrived) && !a.over; i++ {
+		switch {
+		case a.paused:
+			return arrived[i:]
+		case arrived[i].other != nil:
+			a.feed(ctx, arrived[i].other)
+		default:
+			a.expect(&arrived[i].message)
+			a.advance(ctx, &arrived[i].message)
+		}
+	}
+	return nil
+}
+
+// resumeReader continues with the deferred messages, and with the log once there are none.
+func (a *partitionActor) resumeReader() {
+	switch {
+	case a.paused || a.over:
+	case len(a.deferred) > 0:
+		a.root.Send(a.self, logDue{})
+	default:
+		a.reader.Resume()
+	}
+}
+
+// scanBatchesMax is how many batches of snapshot scans may wait in a partition actor's mailbox.
+const scanBatchesMax = 8
+
+// scanThrottled starts a scan that proceeds no faster than the actor takes its batches.
+func (a *partitionActor) scanThrottled(e partition.ScanSnapshots) {
+	var started atomic.Bool // a bus that answers within the call may be on the actor's goroutine
+	a.node.config.Bus.ScanSnapshots(a.number, e, func(in partition.SnapshotsScanned) {
+		a.inbox.scanSent(started.Load())
+		a.post(in)
+	})
+	started.Store(true)
+}
+
+// turns is a partition actor's dispatcher. A mailbox run that the log reader triggers executes on the
+// reader's own goroutine, which is otherwise idle; waking another would add to the event's latency. Every
+// other run gets a new goroutine, because its sender also serves other partitions.
+type turns struct {
+	mu      sync.Mutex
+	reading bool   // the reader is sending to the actor
+	begun   func() // the run that was scheduled meanwhile
+}
+
+// turnMax is the number of messages after which a mailbox run yields the processor.
+const turnMax = 300
+
+// Throughput implements [actor.Dispatcher].
+func (t *turns) Throughput() int { return turnMax }
+
+// Schedule implements [actor.Dispatcher].
+func (t *turns) Schedule(turn func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.reading {
+		t.begun = turn
+		return
+	}
+	go turn()
+}
+
+// read calls send, and then executes the mailbox run that it scheduled, if any, on the caller's goroutine.
+func (t *turns) read(send func()) {
+	t.mu.Lock()
+	t.reading = true
+	t.mu.Unlock()
+	send()
+	t.mu.Lock()
+	turn := t.begun
+	t.reading, t.begun = false, nil
+	t.mu.Unlock()
+	if turn != nil {
+		turn()
+	}
 }

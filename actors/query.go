@@ -34,23 +34,6 @@ type unavailable struct{}
 // forgottenKey is the response to an erasure.
 type forgottenKey struct{ found bool }
 
-// Inspect returns a user's state after every message that their partition has read. The result is current,
-// because the node's lease is checked after the response.
-//
-// The error is [ErrUnavailable] while the partition is not being served, and [ErrElsewhere] if another node
-// owns it. Give ctx a deadline: a partition that is stopped meanwhile may never respond.
-func (n *Node) Inspect(ctx context.Context, key membership.UserKey) (*Inspection, error) {
-	answer, err := n.ask(ctx, &question{key: key})
-	if err != nil {
-		return nil, fmt.Errorf("inspect %q: %w", key, err)
-	}
-	in, ok := answer.(*Inspection)
-	if !ok {
-		return nil, fmt.Errorf("inspect %q: unexpected response %T", key, answer)
-	}
-	return in, nil
-}
-
 // Forget erases a user from the log, the membership records and the snapshots, and returns when that is
 // complete. The errors are those of [Node.Inspect].
 func (n *Node) Forget(ctx context.Context, key membership.UserKey) error {
@@ -221,4 +204,29 @@ func (a *partitionActor) question(id uint64) asked {
 	q := a.asked[id]
 	delete(a.asked, id)
 	return q
+}
+
+// listUnsaved asks a partition for its [partition.Unsaved].
+type listUnsaved struct{ partition int }
+
+// Unsaved returns the keys of a partition whose stored snapshots may be out of date.
+// The errors are those of [Node.Inspect].
+func (n *Node) Unsaved(ctx context.Context, number int) (*partition.Unsaved, error) {
+	response, err := n.request(ctx, n.door, &listUnsaved{number})
+	if err != nil {
+		return nil, fmt.Errorf("list the unsaved users of partition %d: %w", number, err)
+	}
+	u, ok := response.(*partition.Unsaved)
+	if !ok {
+		return nil, fmt.Errorf("list the unsaved users of partition %d: unexpected response %T", number, response)
+	}
+	return u, nil
+}
+
+func (a *partitionActor) listUnsaved(ctx actor.Context) {
+	if u := a.machine.Unsaved(); u != nil && !a.over {
+		ctx.Respond(u)
+		return
+	}
+	ctx.Respond(unavailable{})
 }

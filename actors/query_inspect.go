@@ -1,6 +1,9 @@
 package actors
 
 import (
+	"context"
+	"fmt"
+
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/actors/session"
 	"github.com/usher-audiences/usher/rules/membership"
@@ -41,6 +44,23 @@ type RegisterView struct {
 	Position string                 `json:"position"`
 	Cause    membership.Cause       `json:"cause,omitempty"`
 	Sequence uint64                 `json:"sequence"` // in the transitions stream
+}
+
+// Inspect returns a user's state after every message that their partition has read. The result is current,
+// because the node's lease is checked after the response.
+//
+// The error is [ErrUnavailable] while the partition is not being served, and [ErrElsewhere] if another node
+// owns it. Give ctx a deadline: a partition that is stopped meanwhile may never respond.
+func (n *Node) Inspect(ctx context.Context, key membership.UserKey) (*Inspection, error) {
+	answer, err := n.ask(ctx, &question{key: key})
+	if err != nil {
+		return nil, fmt.Errorf("inspect %q: %w", key, err)
+	}
+	in, ok := answer.(*Inspection)
+	if !ok {
+		return nil, fmt.Errorf("inspect %q: unexpected response %T", key, answer)
+	}
+	return in, nil
 }
 
 func inspection(v session.View, m *inspectSession) *Inspection {

@@ -355,3 +355,87 @@ func (c *tally[K]) all() map[K]uint64 {
 	defer c.mu.Unlock()
 	return maps.Clone(c.counts)
 }
+
+// presence counts recently active users, by the minute of ingestion time of their last event. The partition
+// actor writes it, and any goroutine may read it.
+type presence struct {
+	minutes [presenceMinutes + 1]struct{ minute, keys atomic.Int64 }
+}
+
+const (
+	// presenceMinute is a minute in milliseconds. A user counts as present for presenceMinutes after an
+	// event.
+	presenceMinute  = 60_000
+	presenceMinutes = 5
+)
+
+// move moves a user from one minute's count to another's. from is 0 for a new user.
+func (p *presence) move(from, to int64) {
+	if before := &p.minutes[from%int64(len(p.minutes))]; from > 0 && before.minute.Load() == from {
+		before.keys.Add(-1)
+	}
+	now := &p.minutes[to%int64(len(p.minutes))]
+	if now.minute.Load() != to {
+		now.keys.Store(0)
+		now.minute.Store(to)
+	}
+	now.keys.Add(1)
+}
+
+// clear resets the counts when a partition leaves the node.
+func (p *presence) clear() {
+	for i := range p.minutes {
+		p.minutes[i].minute.Store(0)
+	}
+}
+
+// count returns the number of users present at an instant, in Unix milliseconds.
+func (p *presence) count(at int64) int {
+	last, all := at/presenceMinute, int64(0)
+	for i := range p.minutes {
+		if m := &p.minutes[i]; m.minute.Load() > last-presenceMinutes && m.minute.Load() <= last {
+			all += m.keys.Load()
+		}
+	}
+	return int(max(0, all))
+}
+
+const (
+	// stallAfter is how long ticks must fail before a partition counts as stalled.
+	stallAfter = 2 * time.Second
+	// stallExpiry ends a stall when no tick has failed for this long: a due tick is
+	// retried every second at least, so none is due any more.
+	stallExpiry = 5 * time.Second
+)
+
+// stall detects a log that rejects ticks. Time advances only through the log, so
+// such a partition fires no timers. It is safe for concurrent use.
+type stall struct {
+	mu          sync.Mutex
+	first, last time.Time // of the current run of failures; zero if there is none
+}
+
+func (s *stall) observe(in partition.TickAppended, now time.Time) {
+	if in.Outcome == partition.Stored {
+		s.clear()
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if now.Sub(s.last) > stallExpiry {
+		s.first = now
+	}
+	s.last = now
+}
+
+func (s *stall) clear() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.first, s.last = time.Time{}, time.Time{}
+}
+
+func (s *stall) active(now time.Time) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.last.Sub(s.first) >= stallAfter && now.Sub(s.last) <= stallExpiry
+}

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/usher-audiences/usher/actors/partition"
 )
 
 // changes counts an observer's calls, by partition.
@@ -45,4 +47,51 @@ func TestChangesAreObserved(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestPresence(t *testing.T) {
+	var p presence
+	p.move(0, 100) // a
+	p.move(0, 100) // b
+	p.move(100, 103)
+	p.move(0, 104) // c
+	for minute, want := range map[int64]int{99: 0, 100: 1, 104: 3, 105: 2, 107: 2, 108: 1, 109: 0} {
+		if got := p.count(minute * presenceMinute); got != want {
+			t.Errorf("in the minutes up to %d: %d, want %d", minute, got, want)
+		}
+	}
+	p.move(100, 106) // a's old minute no longer counts, and its slot is reused
+	if got := p.count(106 * presenceMinute); got != 3 {
+		t.Errorf("after a came back: %d, want 3", got)
+	}
+}
+
+func TestStall(t *testing.T) {
+	t.Parallel()
+	const none = partition.Outcome(99)
+	var s stall
+	for _, step := range []struct {
+		second  int64
+		outcome partition.Outcome
+		want    bool
+	}{
+		{0, none, false},
+		{1, partition.Doubt, false},
+		{4, none, false}, // one failure is no stall
+		{10, partition.Doubt, false},
+		{11, partition.Doubt, false},
+		{12, partition.Doubt, true},
+		{13, partition.Stored, false},
+		{14, partition.Doubt, false},
+		{16, partition.Doubt, true},
+		{22, none, false}, // no tick is due any more
+	} {
+		now := time.Unix(step.second, 0)
+		if step.outcome != none {
+			s.observe(partition.TickAppended{Outcome: step.outcome}, now)
+		}
+		if got := s.active(now); got != step.want {
+			t.Errorf("second %d: stalled = %v, want %v", step.second, got, step.want)
+		}
+	}
 }

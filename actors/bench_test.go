@@ -28,44 +28,44 @@ when: {trait: lamp, eq: true}
 
 const benchKeys = 20_000
 
-// handBus lets a benchmark deliver messages one by one. Everything else goes to the in-memory bus.
-type handBus struct {
+// manualBus lets a benchmark deliver messages one by one. Everything else goes to the in-memory bus.
+type manualBus struct {
 	*testBus
 	deliver func(partition.Input)
 	at      uint64
 	bodies  [][]byte
 }
 
-func (h *handBus) Read(_ int, r partition.Read, deliver func(partition.Input)) partition.Reader {
+func (h *manualBus) Read(_ int, r partition.Read, deliver func(partition.Input)) partition.Reader {
 	h.deliver = deliver
 	deliver(partition.LogOpened{Reading: r.Reading, First: 1, Intact: true})
 	return h
 }
 
-func (h *handBus) Pause()  {}
-func (h *handBus) Resume() {}
-func (h *handBus) Stop()   {}
+func (h *manualBus) Pause()  {}
+func (h *manualBus) Resume() {}
+func (h *manualBus) Stop()   {}
 
-func (h *handBus) End() uint64 { return h.at }
+func (h *manualBus) End() uint64 { return h.at }
 
 // AppendRules reads the revision back at once.
-func (h *handBus) AppendRules(_ int, r partition.AppendRules, done func(partition.RulesAppended)) {
+func (h *manualBus) AppendRules(_ int, r partition.AppendRules, done func(partition.RulesAppended)) {
 	h.send(partition.RulesMessage, partition.EncodeRules(r.Revision, ""))
 	done(partition.RulesAppended{Revision: r.Revision, Outcome: partition.Stored})
 }
 
-func (h *handBus) send(kind partition.MessageKind, payload []byte) {
+func (h *manualBus) send(kind partition.MessageKind, payload []byte) {
 	h.deliver(h.message(kind, payload))
 }
 
-func (h *handBus) message(kind partition.MessageKind, payload []byte) *partition.Message {
+func (h *manualBus) message(kind partition.MessageKind, payload []byte) *partition.Message {
 	h.at++
 	return &partition.Message{Reading: 1, Seq: h.at, Time: time.Now().UnixNano(), Kind: kind, Payload: payload}
 }
 
 // next returns the benchmark's next message. Each key in turn gets nine events, then a trait update that
 // changes a membership.
-func (h *handBus) next(i int) (partition.MessageKind, []byte) {
+func (h *manualBus) next(i int) (partition.MessageKind, []byte) {
 	if i%10 == 9 {
 		key := i % benchKeys
 		return partition.TraitsMessage, fmt.Appendf(nil, `{"userId":"user-%d","traits":{"lamp":%t}}`, key, i/benchKeys%2 == 0)
@@ -73,8 +73,8 @@ func (h *handBus) next(i int) (partition.MessageKind, []byte) {
 	return partition.EventMessage, h.bodies[i%len(h.bodies)]
 }
 
-func newHandBus(b *testing.B) *handBus {
-	h := &handBus{testBus: newTestBus(b, 1, benchAudiences)}
+func newHandBus(b *testing.B) *manualBus {
+	h := &manualBus{testBus: newTestBus(b, 1, benchAudiences)}
 	for i := range benchKeys {
 		name := []string{"Product Viewed", "Product Added", "Cart Viewed"}[i%3]
 		h.bodies = append(h.bodies, fmt.Appendf(nil,
@@ -226,7 +226,7 @@ func BenchmarkMessageWithoutActors(b *testing.B) {
 
 // direct executes a machine's effects without actors.
 type direct struct {
-	h        *handBus
+	h        *manualBus
 	m        *partition.Machine
 	ev       *rules.Evaluator
 	sessions map[membership.UserKey]*session.Session

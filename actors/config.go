@@ -107,7 +107,7 @@ type Cluster interface {
 	// Join adds this process to the cluster as a node that hosts virtual actors of a kind. Each identity
 	// resolves to the actor named supervisor on the node that owns its partition. Join returns once the other
 	// nodes can see this one.
-	Join(ctx context.Context, kind string, props *actor.Props, door string) error
+	Join(ctx context.Context, kind string, props *actor.Props, supervisor string) error
 	// Hold starts reporting this node's partition assignments to h. Call it once, after Join.
 	Hold(h placement.Holder)
 	// Retire makes the holder hand over every partition, and returns when it has none. If ctx ends first,
@@ -134,5 +134,5 @@ type Observer interface {
 	TookOver(partition int, took time.Duration)
 	// HandedOver reports that a partition was saved and released. took is the time since the request, and
 	// paused the final part of it in which the partition read no messages.
-	HandedOver(partition int, took, stood time.Duration)
+	HandedOver(partition int, took, paused time.Duration)
 }

@@ -27,11 +27,11 @@ import (
 type fakeCluster struct {
 	system     *actor.ActorSystem
 	partitions int
-	door       string
+	supervisor string
 	left       int
 	holder     placement.Holder
 	unleased   atomic.Bool
-	byHand     bool // the test assigns the partitions
+	manual     bool // the test assigns the partitions
 }
 
 func newFakeCluster(partitions int) *fakeCluster {
@@ -40,8 +40,8 @@ func newFakeCluster(partitions int) *fakeCluster {
 		actor.WithLoggerFactory(func(*actor.ActorSystem) *slog.Logger { return logger }))}
 }
 
-func (c *fakeCluster) Join(_ context.Context, _ string, _ *actor.Props, door string) error {
-	c.door = door
+func (c *fakeCluster) Join(_ context.Context, _ string, _ *actor.Props, supervisor string) error {
+	c.supervisor = supervisor
 	return nil
 }
 
@@ -53,7 +53,7 @@ func (c *fakeCluster) Leased() bool               { return !c.unleased.Load() }
 func (c *fakeCluster) Hold(h placement.Holder) {
 	c.holder = h
 	for p := range c.partitions {
-		if !c.byHand {
+		if !c.manual {
 			h.Take(p)
 		}
 	}
@@ -79,7 +79,7 @@ func (c *fakeCluster) Retire(ctx context.Context) error {
 }
 
 func (c *fakeCluster) Locate(_, _ string) (*actor.PID, error) {
-	return c.system.NewLocalPID(c.door), nil
+	return c.system.NewLocalPID(c.supervisor), nil
 }
 
 // toggle is an audience whose membership follows a trait. Every change of the trait is a transition, so the
@@ -139,8 +139,8 @@ func crash(t testing.TB, n *Node) {
 	pass(deadLetterPause)
 }
 
-// lamp switches a key's trait, by a message in its partition's log.
-func (b *testBus) lamp(t testing.TB, key membership.UserKey, on bool) {
+// setTrait switches a key's trait, by a message in its partition's log.
+func (b *testBus) setTrait(t testing.TB, key membership.UserKey, on bool) {
 	t.Helper()
 	b.append(b.partition(t, key), partition.TraitsMessage, fmt.Appendf(nil, `{"userId":%q,"traits":{"lamp":%t}}`, key, on))
 }
@@ -212,7 +212,7 @@ func (w *wrapped) Step(in partition.Input) []partition.Effect { return w.step(w.
 
 // startWrapped starts a node whose machines' steps go through step, which also receives the number of
 // machines that the partition has had.
-func startWrapped(t testing.TB, c Config, step func(life int, m stepper, in partition.Input) []partition.Effect) *Node {
+func startWrapped(t testing.TB, c Config, step func(generation int, m stepper, in partition.Input) []partition.Effect) *Node {
 	t.Helper()
 	c, err := c.validate()
 	if err != nil {
@@ -222,8 +222,8 @@ func startWrapped(t testing.TB, c Config, step func(life int, m stepper, in part
 	lives := make([]int, c.Partitions)
 	n.newMachine = func(p int) stepper {
 		lives[p]++
-		life := lives[p]
-		return &wrapped{n.partitionMachine(p), func(m stepper, in partition.Input) []partition.Effect { return step(life, m, in) }}
+		generation := lives[p]
+		return &wrapped{n.partitionMachine(p), func(m stepper, in partition.Input) []partition.Effect { return step(generation, m, in) }}
 	}
 	if err := n.start(context.Background()); err != nil {
 		t.Fatal(err)

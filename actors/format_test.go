@@ -112,7 +112,7 @@ func examples(t *testing.T) []stored {
 		return step(to, rules.Input{Kind: rules.TransferInput, At: at.At, Seq: seq, Transfer: decoded})
 	}
 	var given []rules.EncodedTransfer
-	for i, body := range deeds() {
+	for i, body := range exampleEvents() {
 		e, err := set.DecodeEvent([]byte(body), membership.JSON)
 		if err != nil {
 			t.Fatal(err)
@@ -168,8 +168,8 @@ func everyCondition() string {
 	return text
 }
 
-// deeds are the events that the examples match, starting with an anonymous device's.
-func deeds() []string {
+// exampleEvents are the events that the examples match, starting with an anonymous device's.
+func exampleEvents() []string {
 	const context = `"context":{"sessionId":"s1","page":{"path":"/p","referrer":"/r"},"campaign":{"source":"newsletter"},"device":{"type":"mobile"}}`
 	var out []string
 	for i, who := range []string{`"anonymousId":"a_9"`, `"userId":"u_1"`} {

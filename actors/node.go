@@ -41,37 +41,37 @@ var ErrPartitionFailed = errors.New("partition failed")
 // ErrAudience is returned when the active rule set has no such audience.
 var ErrAudience = errors.New("no such audience")
 
-// restAfter is the idle time after which a user is passivated and compressed, in milliseconds.
-const restAfter = 10_000
+// passivateAfter is the idle time after which a user is passivated and compressed, in milliseconds.
+const passivateAfter = 10_000
 
 // stopMax bounds how long stopping waits for a partition that is in the middle of a step.
 const stopMax = 10 * time.Second
 
 // Node runs the partitions that the cluster assigns to this process. It is safe for concurrent use.
 type Node struct {
-	pace       pace
+	pacer      pacer
 	config     Config
 	log        *slog.Logger
 	props      *actor.Props
-	door       *actor.PID
+	supervisor *actor.PID
 	newMachine func(number int) stepper
-	plans      plans
+	plans      planCache
 	unwatch    func()
 
-	gauges  []gauge      // by partition
-	share   atomic.Int64 // each partition's share of Config.SessionsMax
-	alarms  *tally[partition.AlarmKind]
-	logged  sync.Map       // *rate.Sometimes, by kind of alarm
-	rejects *tally[string] // by reason
-	over    atomic.Bool    // fenced or draining
+	stats         []partitionStats // by partition
+	cacheShare    atomic.Int64     // each partition's share of Config.SessionsMax
+	alarms        *counterMap[partition.AlarmKind]
+	alarmLimiters sync.Map            // *rate.Sometimes, by kind of alarm
+	rejects       *counterMap[string] // by reason
+	stopping      atomic.Bool         // fenced or draining
 
 	lastHandOver atomic.Pointer[HandOver]
 
-	failure   chan error // buffers one
-	failOnce  sync.Once
-	ended     chan struct{} // closed when all partitions have stopped
-	endedOnce sync.Once
-	leaveOnce sync.Once
+	failure     chan error // buffers one
+	failOnce    sync.Once
+	stopped     chan struct{} // closed when all partitions have stopped
+	stoppedOnce sync.Once
+	leaveOnce   sync.Once
 }
 
 // Start joins the cluster and begins to run the partitions assigned to this node. It does not wait for them
@@ -91,16 +91,16 @@ func Start(ctx context.Context, c Config) (*Node, error) {
 
 func newNode(c Config) *Node {
 	return &Node{
-		config: c, log: c.Logger, props: sessionProps(),
-		gauges: make([]gauge, c.Partitions),
-		alarms: newTally[partition.AlarmKind](), rejects: newTally[string](),
-		failure: make(chan error, 1), ended: make(chan struct{}),
+		config: c, log: c.Logger, props: userProps(),
+		stats:  make([]partitionStats, c.Partitions),
+		alarms: newCounterMap[partition.AlarmKind](), rejects: newCounterMap[string](),
+		failure: make(chan error, 1), stopped: make(chan struct{}),
 	}
 }
 
 func (n *Node) start(ctx context.Context) error {
 	c := n.config.Cluster
-	if err := c.Join(ctx, SessionKind, n.props, doorName); err != nil {
+	if err := c.Join(ctx, SessionKind, n.props, supervisorName); err != nil {
 		c.Leave() // a failed Join may have started goroutines
 		return fmt.Errorf("join the cluster: %w", err)
 	}
@@ -111,14 +111,14 @@ func (n *Node) start(ctx context.Context) error {
 		}
 	}
 	root := c.System().Root
-	door, err := root.SpawnNamed(actor.PropsFromProducer(func() actor.Actor { return newDoor(n) }), doorName)
+	pid, err := root.SpawnNamed(actor.PropsFromProducer(func() actor.Actor { return newSupervisor(n) }), supervisorName)
 	if err != nil {
 		c.Leave()
 		return fmt.Errorf("start the partitions: %w", err)
 	}
-	n.door = door
-	n.unwatch = sync.OnceFunc(n.config.Bus.Watch(func(r partition.RevisionAvailable) { root.Send(door, r) }))
-	c.Hold(holder{n})
+	n.supervisor = pid
+	n.unwatch = sync.OnceFunc(n.config.Bus.Watch(func(r partition.RevisionAvailable) { root.Send(pid, r) }))
+	c.Hold(assignmentHandler{n})
 	return nil
 }
 
@@ -128,8 +128,8 @@ func (n *Node) partitionMachine(number int) stepper {
 	return partition.New(partition.Config{
 		ErasureList: erasureList, NoActivity: c.Session.NoActivity,
 		Partition: number, Partitions: c.Partitions,
-		SessionsMax: int(n.share.Load()), RestAfter: restAfter, RescanAfter: audience.Millis(c.RescanAfter.Milliseconds()), Keep: audience.Millis(c.Keep.Milliseconds()),
-		Plan: n.plans.plan, Moved: n.gauges[number].roster.move, Reconcile: c.Reconcile,
+		SessionsMax: int(n.cacheShare.Load()), RestAfter: passivateAfter, RescanAfter: audience.Millis(c.RescanAfter.Milliseconds()), Keep: audience.Millis(c.Keep.Milliseconds()),
+		Plan: n.plans.plan, Moved: n.stats[number].members.move, Reconcile: c.Reconcile,
 		RoundWorth: c.CheckpointWorth, RoundWait: audience.Millis(6 * c.CheckpointEvery.Milliseconds()),
 		RoundTime: audience.Millis(c.CheckpointEvery.Milliseconds() * 4 / 5),
 	})
@@ -162,24 +162,24 @@ func (n *Node) fail(err error) {
 func (n *Node) Drain(ctx context.Context) error {
 	n.unwatch()
 	var err error
-	if again := n.over.Swap(true); !again {
+	if wasStopping := n.stopping.Swap(true); !wasStopping {
 		err = n.handOver(ctx)
 	}
 	if stopErr := n.stop(); stopErr != nil {
 		err = errors.Join(err, stopErr)
 	}
 	n.leaveOnce.Do(func() {
-		n.config.Cluster.System().Root.Stop(n.door)
+		n.config.Cluster.System().Root.Stop(n.supervisor)
 		n.config.Cluster.Leave()
 	})
 	return err
 }
 
-// handOver asks the cluster to hand over every partition, and waits for that.
+// handOverPartition asks the cluster to hand over every partition, and waits for that.
 func (n *Node) handOver(ctx context.Context) error {
-	lost := n.which(failed)
+	lost := n.partitionsIn(failed)
 	if err := n.config.Cluster.Retire(ctx); err != nil {
-		return fmt.Errorf("%w: %w; stopped partitions %v", ErrNotDrained, err, n.which(starting, serving, draining, broken))
+		return fmt.Errorf("%w: %w; stopped partitions %v", ErrNotDrained, err, n.partitionsIn(starting, serving, draining, broken))
 	}
 	if lost != nil {
 		return fmt.Errorf("%w: partitions %v failed", ErrNotDrained, lost)
@@ -189,12 +189,12 @@ func (n *Node) handOver(ctx context.Context) error {
 
 // stop stops the remaining partitions without saving.
 func (n *Node) stop() error {
-	n.config.Cluster.System().Root.Send(n.door, stopAll{})
+	n.config.Cluster.System().Root.Send(n.supervisor, stopAll{})
 	select {
-	case <-n.ended:
+	case <-n.stopped:
 		return nil
 	case <-time.After(stopMax):
-		return fmt.Errorf("%w: %w: %v", ErrNotDrained, ErrRunning, n.which(starting, serving, draining, drained, broken))
+		return fmt.Errorf("%w: %w: %v", ErrNotDrained, ErrRunning, n.partitionsIn(starting, serving, draining, drained, broken))
 	}
 }
 

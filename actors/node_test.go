@@ -24,7 +24,7 @@ func TestOrderWhilePassivating(t *testing.T) {
 		for range rounds {
 			for i := range burst {
 				for _, key := range keys {
-					b.lamp(t, key, i%2 == 0)
+					b.setTrait(t, key, i%2 == 0)
 				}
 			}
 			synctest.Wait()
@@ -48,7 +48,7 @@ func TestDrainSavesEverything(t *testing.T) {
 		c := config(b, 2)
 		n := begin(t, c)
 		for _, key := range keys {
-			b.lamp(t, key, true)
+			b.setTrait(t, key, true)
 		}
 		drain(t, n) // finishes the messages already read; the next owner gets the rest
 		n = begin(t, config(b, 2))
@@ -79,9 +79,9 @@ func TestSilenceIsSaved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 1, toggle)
 		n := begin(t, config(b, 1))
-		b.lamp(t, "member", true)
-		b.lamp(t, "guest", true)
-		b.lamp(t, "guest", false)
+		b.setTrait(t, "member", true)
+		b.setTrait(t, "guest", true)
+		b.setTrait(t, "guest", false)
 		synctest.Wait()
 		heard := time.Now().UnixMilli()
 		pass(time.Hour) // the sessions end
@@ -101,7 +101,7 @@ func TestCrashIsReplayed(t *testing.T) {
 		n := begin(t, config(b, 2))
 		b.latePublish = func(func()) {} // acknowledgements are lost: nothing is done, nothing saved
 		for _, key := range keys {
-			b.lamp(t, key, true)
+			b.setTrait(t, key, true)
 		}
 		pass(time.Minute)
 		if s := n.Status().Total; s.Unacknowledged != len(keys) {
@@ -111,7 +111,7 @@ func TestCrashIsReplayed(t *testing.T) {
 		b.latePublish = nil
 		n = begin(t, config(b, 2))
 		for _, key := range keys {
-			b.lamp(t, key, false)
+			b.setTrait(t, key, false)
 		}
 		synctest.Wait()
 		b.checkToggled(t, keys, 2)
@@ -124,7 +124,7 @@ func TestCrashIsAnError(t *testing.T) {
 		b := newTestBus(t, 2, toggle)
 		n := begin(t, config(b, 2))
 		b.latePublish = func(func()) {}
-		b.lamp(t, "user", true)
+		b.setTrait(t, "user", true)
 		synctest.Wait()
 		ctx, cancel := contextFor(time.Second)
 		defer cancel()
@@ -143,7 +143,7 @@ func TestCheckpointEvery(t *testing.T) {
 		c := config(b, 1)
 		c.CheckpointEvery, c.CheckpointWorth = 3*time.Second, 1
 		n := begin(t, c)
-		b.lamp(t, "user", true)
+		b.setTrait(t, "user", true)
 		pass(2900 * time.Millisecond)
 		if got := b.checkpoint(0); got == nil || got.Seq != 1 {
 			t.Errorf("checkpoint before the second one's time: got %+v, want the first, of the definitions", got)
@@ -152,7 +152,7 @@ func TestCheckpointEvery(t *testing.T) {
 		if got := b.checkpoint(0); got == nil || got.Seq != 2 {
 			t.Errorf("checkpoint: got %+v, want one at 2", got)
 		}
-		b.lamp(t, "user", false)
+		b.setTrait(t, "user", false)
 		pass(3 * time.Second)
 		s := n.Status().Partitions[0]
 		if s.CheckpointSeq != 3 || s.CheckpointAge != 100 || s.Seq != 3 || s.Lag != 0 {
@@ -243,7 +243,7 @@ func TestMailboxIsBounded(t *testing.T) {
 			})
 			synctest.Wait()
 			for range messages {
-				b.lamp(t, "user", true)
+				b.setTrait(t, "user", true)
 			}
 			synctest.Wait()
 			// At most one full batch is with the machine, one is queued, and one message waits for room.

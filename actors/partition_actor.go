@@ -35,37 +35,37 @@ type partitionActor struct {
 	node    *Node
 	number  int
 	machine stepper
-	home    home
-	gauge   *gauge
+	shared  sharedState
+	stats   *partitionStats
 
 	root *actor.RootContext
 	self *actor.PID
 
-	sessions map[membership.UserKey]*actor.PID
-	leaving  map[string]membership.UserKey // by actor id: poisoned, not yet terminated
-	asked    map[uint64]asked              // queries that await the machine, by ID
-	asks     uint64
-	reader   partition.Reader
-	inbox    *inbox
-	paused   bool      // by the machine
-	deferred []arrival // taken from the inbox while paused
-	turns    *turns
-	alarm    alarmClock
-	answer   answers
-	stood    time.Time // when reading was last paused
-	over     bool      // drained or failed: further messages are ignored
+	users       map[membership.UserKey]*actor.PID
+	passivating map[string]membership.UserKey // by actor id: poisoned, not yet terminated
+	pending     map[uint64]pendingQuery       // queries that await the machine, by ID
+	lastQueryID uint64
+	reader      partition.Reader
+	inbox       *inbox
+	paused      bool        // by the machine
+	deferred    []inboxItem // taken from the inbox while paused
+	dispatcher  *dispatcher
+	timers      partitionTimers
+	callbacks   busCallbacks
+	pausedAt    time.Time // when reading was last paused
+	stopped     bool      // drained or failed: further messages are ignored
 
-	traced    traced
-	drainFrom time.Time // when the drain was requested
+	traced     pendingTraces
+	drainStart time.Time // when the drain was requested
 
-	replay *session.Replay // the running backfill, or nil
-	spent  time.Duration   // estimated CPU cost of the last batch of background work
+	backfill  *session.Replay // the running backfill, or nil
+	batchCost time.Duration   // estimated CPU cost of the last batch of background work
 
 	published int // transitions
 
 	// Reusable messages for user actors, which handle them synchronously.
-	step    stepSession
-	capture captureSession
+	step    stepUser
+	capture captureUser
 }
 
 // The partition actor's control messages. drainDue comes from the supervisor, checkpointDue and clockDue from
@@ -77,33 +77,33 @@ type (
 	clockDue      struct{}
 )
 
-func newPartitionActor(n *Node, number int, t *turns) *partitionActor {
+func newPartitionActor(n *Node, number int, d *dispatcher) *partitionActor {
 	return &partitionActor{
-		node: n, number: number, gauge: &n.gauges[number],
+		node: n, number: number, stats: &n.stats[number],
 		machine: n.newMachine(number),
-		home: home{
-			evaluator: rules.NewEvaluator(), gauge: &n.gauges[number], heldOut: n.config.PublishHeldOut,
+		shared: sharedState{
+			evaluator: rules.NewEvaluator(), stats: &n.stats[number], heldOut: n.config.PublishHeldOut,
 			updater: updater{publish: n.config.PublishAttributes, seed: maphash.MakeSeed()},
 		},
-		sessions: make(map[membership.UserKey]*actor.PID),
-		leaving:  make(map[string]membership.UserKey),
-		asked:    make(map[uint64]asked),
-		inbox:    newInbox(n.config.MailboxMax),
-		turns:    t,
+		users:       make(map[membership.UserKey]*actor.PID),
+		passivating: make(map[string]membership.UserKey),
+		pending:     make(map[uint64]pendingQuery),
+		inbox:       newInbox(n.config.MailboxMax),
+		dispatcher:  d,
 	}
 }
 
 // Receive handles one message. A panic is a broken invariant: it ends this actor, and the supervisor decides
 // whether to restart the partition.
 func (a *partitionActor) Receive(ctx actor.Context) {
-	defer a.failed(ctx)
+	defer a.recoverPanic(ctx)
 	switch m := ctx.Message().(type) {
 	case logDue:
-		a.takeLog(ctx)
+		a.readInbox(ctx)
 	case partition.RangeRead:
-		a.piece(ctx, a.some(m))
+		a.feedBackground(ctx, a.splitRange(m))
 	case partition.Rested:
-		a.piece(ctx, m)
+		a.feedBackground(ctx, m)
 	case partition.SnapshotsScanned:
 		a.inbox.scanTaken()
 		a.feed(ctx, m)
@@ -112,87 +112,87 @@ func (a *partitionActor) Receive(ctx actor.Context) {
 	case *actor.Terminated:
 		a.terminated(ctx, m.Who.Id)
 	case clockDue:
-		a.alarm.rang(ctx, a)
+		a.timers.fired(ctx, a)
 	case checkpointDue:
-		a.alarm.at, a.alarm.told = membership.Never, a.node.config.Now().UnixMilli()
-		a.feed(ctx, partition.Clock{Now: a.alarm.told})
+		a.timers.at, a.timers.reported = membership.Never, a.node.config.Now().UnixMilli()
+		a.feed(ctx, partition.Clock{Now: a.timers.reported})
 		a.feed(ctx, partition.CheckpointDue{})
 		a.compareClocks()
-		a.alarm.checkpointIn(a.node.config.CheckpointEvery)
-	case *question:
-		a.ask(ctx, m)
+		a.timers.checkpointIn(a.node.config.CheckpointEvery)
+	case *userQuery:
+		a.handleQuery(ctx, m)
 	case *reconcile:
-		a.compare(ctx)
-	case *progressQuestion:
+		a.startReconcile(ctx)
+	case *progressQuery:
 		a.transferProgress(ctx, m)
 	case *listUnsaved:
 		a.listUnsaved(ctx)
 	case drainDue:
-		a.drainFrom = time.Now()
+		a.drainStart = time.Now()
 		a.drain(ctx)
 	case *actor.Started:
-		a.begin(ctx)
+		a.start(ctx)
 	case *actor.Stopping:
-		a.end()
+		a.stop()
 	}
 }
 
-func (a *partitionActor) begin(ctx actor.Context) {
+func (a *partitionActor) start(ctx actor.Context) {
 	a.root, a.self = ctx.ActorSystem().Root, ctx.Self()
-	a.answer = a.answers()
-	a.alarm = newAlarmClock(a.root, a.self, a.node.config.Now)
+	a.callbacks = a.newCallbacks()
+	a.timers = newPartitionTimers(a.root, a.self, a.node.config.Now)
 	// Stagger the checkpoints, so that the partitions do not all save at once.
-	turn := a.node.config.CheckpointEvery * time.Duration(a.number+1) / time.Duration(a.node.config.Partitions)
-	a.alarm.checkpointIn(turn)
-	a.gauge.set(starting)
-	a.feed(ctx, partition.Start{Now: a.alarm.told})
+	offset := a.node.config.CheckpointEvery * time.Duration(a.number+1) / time.Duration(a.node.config.Partitions)
+	a.timers.checkpointIn(offset)
+	a.stats.set(starting)
+	a.feed(ctx, partition.Start{Now: a.timers.reported})
 }
 
 // feed gives the machine an input, and publishes its new status.
 func (a *partitionActor) feed(ctx actor.Context, in partition.Input) {
-	if a.over {
+	if a.stopped {
 		return
 	}
 	a.advance(ctx, in)
-	a.tellStatus()
+	a.publishStatus()
 }
 
 // advance gives the machine an input and executes its effects, until no user actor's response is left. User
 // actors respond synchronously, but their responses are queued until all effects of the step are executed,
 // because the machine's next step invalidates those effects.
 func (a *partitionActor) advance(ctx actor.Context, in partition.Input) {
-	a.gauge.count(in)
-	a.carryOut(ctx, a.machine.Step(in))
-	for i := 0; i < len(a.home.answers) && !a.over; i++ {
-		next := a.home.answers[i]
-		a.home.answers[i] = nil
-		a.carryOut(ctx, a.machine.Step(next))
+	a.stats.count(in)
+	a.execute(ctx, a.machine.Step(in))
+	for i := 0; i < len(a.shared.results) && !a.stopped; i++ {
+		next := a.shared.results[i]
+		a.shared.results[i] = nil
+		a.execute(ctx, a.machine.Step(next))
 	}
-	a.home.answers, a.home.stepped.used = a.home.answers[:0], 0
+	a.shared.results, a.shared.stepped.used = a.shared.results[:0], 0
 }
 
-// tellStatus publishes the machine's status for readers on other goroutines.
-func (a *partitionActor) tellStatus() {
+// publishStatus publishes the machine's status for readers on other goroutines.
+func (a *partitionActor) publishStatus() {
 	s := a.machine.Status()
-	a.gauge.tell(s, len(a.sessions))
-	a.gauge.roster.tell(s.Counted, a.machine.Rules())
+	a.stats.setMachineStatus(s, len(a.users))
+	a.stats.members.setRules(s.Counted, a.machine.Rules())
 }
 
-// piece feeds the machine a batch of background work, and records its cost for pacing.
-func (a *partitionActor) piece(ctx actor.Context, in partition.Input) {
+// feedBackground feeds the machine a batch of background work, and records its cost for pacing.
+func (a *partitionActor) feedBackground(ctx actor.Context, in partition.Input) {
 	began, published := time.Now(), a.published
 	a.feed(ctx, in)
-	a.spent = time.Since(began) + time.Duration(a.published-published)*publishCost
+	a.batchCost = time.Since(began) + time.Duration(a.published-published)*publishCost
 }
 
 // activate starts a user's actor. If the snapshot cannot be decoded, it only reports that to the machine.
 func (a *partitionActor) activate(ctx actor.Context, e partition.Activate) {
-	if pid, ok := a.sessions[e.Key]; ok {
+	if pid, ok := a.users[e.Key]; ok {
 		panic(fmt.Sprintf("activate %q: it is active as %s", e.Key, pid.Id))
 	}
 	s, err := a.node.decode(e)
 	if e.State != nil {
-		a.home.answers = append(a.home.answers, partition.Activated{Key: e.Key, Err: err})
+		a.shared.results = append(a.shared.results, partition.Activated{Key: e.Key, Err: err})
 	}
 	if err != nil {
 		return
@@ -205,14 +205,14 @@ func (a *partitionActor) activate(ctx actor.Context, e partition.Activate) {
 	if err != nil {
 		panic(fmt.Sprintf("activate %q: %v", e.Key, err))
 	}
-	a.sessions[e.Key] = pid
-	a.tell(ctx, e.Key, &beginSession{home: &a.home, session: s, trail: trailOf(e, s)})
-	a.gauge.activations.Add(1)
+	a.users[e.Key] = pid
+	a.sendToUser(ctx, e.Key, &initUser{shared: &a.shared, state: s, trail: trailOf(e, s)})
+	a.stats.activations.Add(1)
 }
 
-// tell sends a message to an active user's actor, which has handled it when tell returns.
-func (a *partitionActor) tell(ctx actor.Context, key membership.UserKey, message any) {
-	pid, ok := a.sessions[key]
+// sendToUser sends a message to an active user's actor, which has handled it when tell returns.
+func (a *partitionActor) sendToUser(ctx actor.Context, key membership.UserKey, message any) {
+	pid, ok := a.users[key]
 	if !ok {
 		panic(fmt.Sprintf("%T for %q, which has no session", message, key))
 	}
@@ -223,30 +223,30 @@ func (a *partitionActor) tell(ctx actor.Context, key membership.UserKey, message
 // an actor of the same name were spawned earlier, the library would remove it from the children together with
 // the old one.
 func (a *partitionActor) passivate(ctx actor.Context, key membership.UserKey) {
-	pid, ok := a.sessions[key]
+	pid, ok := a.users[key]
 	if !ok {
 		panic(fmt.Sprintf("passivate %q, which has no session", key))
 	}
-	delete(a.sessions, key)
-	a.leaving[pid.Id] = key
+	delete(a.users, key)
+	a.passivating[pid.Id] = key
 	ctx.Poison(pid)
 }
 
 func (a *partitionActor) terminated(ctx actor.Context, id string) {
-	if a.over {
+	if a.stopped {
 		return
 	}
-	key, ok := a.leaving[id]
+	key, ok := a.passivating[id]
 	if !ok {
 		panic(fmt.Sprintf("user actor %s stopped unexpectedly", id))
 	}
-	delete(a.leaving, id)
+	delete(a.passivating, id)
 	// The library shortens its slice of children without clearing the last element, which would keep a user
 	// actor in memory.
 	if left := ctx.Children(); len(left) < cap(left) {
 		clear(left[len(left) : len(left)+1])
 	}
-	a.gauge.passivations.Add(1)
+	a.stats.passivations.Add(1)
 	a.feed(ctx, partition.Passivated{Key: key})
 }
 
@@ -256,25 +256,25 @@ func (a *partitionActor) post(in partition.Input) { a.root.Send(a.self, in) }
 // deliver is the log reader's callback. It blocks while the inbox is full.
 func (a *partitionActor) deliver(in partition.Input) {
 	if a.inbox.put(in) {
-		a.turns.read(func() { a.root.Send(a.self, logDue{}) })
+		a.dispatcher.runInline(func() { a.root.Send(a.self, logDue{}) })
 	}
 }
 
 func (a *partitionActor) drain(ctx actor.Context) {
-	if a.over {
+	if a.stopped {
 		return
 	}
-	a.gauge.set(draining)
+	a.stats.set(draining)
 	a.feed(ctx, partition.Drain{})
 }
 
 // drained ends this actor after a drain. It notifies the supervisor first, so that the handover need not wait
 // for all user actors to terminate.
 func (a *partitionActor) drained(ctx actor.Context) {
-	a.end()
+	a.stop()
 	a.handedOver()
-	a.gauge.set(drained)
-	a.gauge.handOvers.Add(1)
+	a.stats.set(drained)
+	a.stats.handOvers.Add(1)
 	ctx.Send(ctx.Parent(), partitionDrained{id: ctx.Self().Id})
 	ctx.Poison(ctx.Self())
 }
@@ -282,15 +282,15 @@ func (a *partitionActor) drained(ctx actor.Context) {
 // handedOver records and reports a completed handover.
 func (a *partitionActor) handedOver() {
 	now := time.Now()
-	took := now.Sub(a.drainFrom)
-	stood := time.Duration(0) // stays 0 if reading had never started
-	if !a.stood.IsZero() {
-		stood = now.Sub(a.stood)
+	took := now.Sub(a.drainStart)
+	paused := time.Duration(0) // stays 0 if reading had never started
+	if !a.pausedAt.IsZero() {
+		paused = now.Sub(a.pausedAt)
 	}
-	a.node.lastHandOver.Store(&HandOver{Partition: a.number, At: now.UnixMilli(), Took: took.Milliseconds(), Stood: stood.Milliseconds()})
-	a.node.log.Info("partition saved and released", "partition", a.number, "took", took.String(), "stood", stood.String())
+	a.node.lastHandOver.Store(&HandOver{Partition: a.number, At: now.UnixMilli(), Took: took.Milliseconds(), Stood: paused.Milliseconds()})
+	a.node.log.Info("partition saved and released", "partition", a.number, "took", took.String(), "stood", paused.String())
 	if o := a.node.config.Observer; o != nil {
-		o.HandedOver(a.number, took, stood)
+		o.HandedOver(a.number, took, paused)
 	}
 }
 
@@ -298,29 +298,29 @@ func (a *partitionActor) handedOver() {
 // stored checkpoint.
 func (a *partitionActor) superseded(ctx actor.Context) {
 	a.node.log.Warn("restarting partition from its checkpoint: another owner is ahead, or the log lost pending messages", "partition", a.number, "seq", a.machine.Status().Seq)
-	a.end()
-	a.gauge.set(broken)
+	a.stop()
+	a.stats.set(broken)
 	ctx.Send(ctx.Parent(), partitionFailed{id: ctx.Self().Id, reason: "it must restart from its checkpoint"})
 }
 
-// end stops the reader and the timers, and fails the pending queries. It is idempotent.
-func (a *partitionActor) end() {
-	a.over = true
-	for _, q := range a.asked {
-		a.root.Send(q.by, unavailable{})
+// stop stops the reader and the timers, and fails the pending queries. It is idempotent.
+func (a *partitionActor) stop() {
+	a.stopped = true
+	for _, q := range a.pending {
+		a.root.Send(q.caller, unavailable{})
 	}
-	clear(a.asked)
+	clear(a.pending)
 	a.inbox.close()
-	a.alarm.stop()
+	a.timers.stop()
 	if a.reader != nil {
 		a.reader.Stop()
 		a.reader = nil
 	}
 }
 
-// failed recovers from a panic and reports it to the supervisor, which stops this actor and its user actors.
+// recoverPanic recovers from a panic and reports it to the supervisor, which stops this actor and its user actors.
 // Their unsaved state is discarded.
-func (a *partitionActor) failed(ctx actor.Context) {
+func (a *partitionActor) recoverPanic(ctx actor.Context) {
 	r := recover()
 	if r == nil {
 		return
@@ -328,10 +328,10 @@ func (a *partitionActor) failed(ctx actor.Context) {
 	s := a.machine.Status()
 	a.node.log.Error("partition failed", "partition", a.number, "seq", s.Seq, "reason", r,
 		"message", fmt.Sprintf("%T", ctx.Message()), "state", s, "stack", string(debug.Stack()))
-	if a.over {
+	if a.stopped {
 		return
 	}
-	a.end()
-	a.gauge.set(broken)
+	a.stop()
+	a.stats.set(broken)
 	ctx.Send(ctx.Parent(), partitionFailed{id: ctx.Self().Id, reason: fmt.Sprint(r)})
 }

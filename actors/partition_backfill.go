@@ -12,29 +12,29 @@ import (
 	"github.com/usher-audiences/usher/rules"
 )
 
-// onReplay executes the effects of a backfill, and reports whether e is one. A backfill's user states are not
+// onBackfill executes the effects of a backfill, and reports whether e is one. A backfill's user states are not
 // actors: they receive no messages, and end with it.
-func (a *partitionActor) onReplay(ctx actor.Context, e partition.Effect) bool {
+func (a *partitionActor) onBackfill(ctx actor.Context, e partition.Effect) bool {
 	switch e := e.(type) {
 	case partition.ReplayStep:
-		for _, given := range a.replay.Step(e.Key, e.Input) {
-			a.home.answers = append(a.home.answers, partition.Recalled{Revision: a.replay.Revision(), Seq: e.Input.Seq, Span: given.Span, EncodedTransfer: given.EncodedTransfer})
+		for _, given := range a.backfill.Step(e.Key, e.Input) {
+			a.shared.results = append(a.shared.results, partition.Recalled{Revision: a.backfill.Revision(), Seq: e.Input.Seq, Span: given.Span, EncodedTransfer: given.EncodedTransfer})
 		}
 	case partition.ReplayChange:
-		a.replay.Change(e.Revision, e.At, e.Seq)
+		a.backfill.Change(e.Revision, e.At, e.Seq)
 	case partition.ReadRange:
 		a.readRange(e)
 	case partition.ReplayBegin:
 		a.node.log.Info("backfilling for a definition change", "partition", a.number, "seq", a.machine.Status().Seq)
-		a.replay = session.NewReplay(e.Plan, e.Reach, a.node.config.Session)
+		a.backfill = session.NewReplay(e.Plan, e.Reach, a.node.config.Session)
 	case partition.ReplayDrop:
-		a.replay.Drop(e.Key)
+		a.backfill.Drop(e.Key)
 	case partition.ReplayEnd:
-		a.home.answers = append(a.home.answers, partition.Replayed{Backfill: a.replay.End(e.At, e.Seq)})
-		a.replay.Tell(a.home.evaluator)
-		a.replay = nil
+		a.shared.results = append(a.shared.results, partition.Replayed{Backfill: a.backfill.End(e.At, e.Seq)})
+		a.backfill.Tell(a.shared.evaluator)
+		a.backfill = nil
 	case partition.Rest:
-		a.later(partition.Rested{})
+		a.postPaced(partition.Rested{})
 	case partition.Superseded:
 		a.superseded(ctx)
 	default:
@@ -44,11 +44,11 @@ func (a *partitionActor) onReplay(ctx actor.Context, e partition.Effect) bool {
 }
 
 const (
-	// batchMax bounds the messages of one backfill read while live events are served, because those queue
+	// backfillReadMax bounds the messages of one backfill read while live events are served, because those queue
 	// behind it on the same connection.
-	batchMax = 1000
-	// batchCost estimates the server's CPU time for such a read.
-	batchCost = 6 * time.Millisecond
+	backfillReadMax = 1000
+	// backfillReadCost estimates the server's CPU time for such a read.
+	backfillReadCost = 6 * time.Millisecond
 )
 
 func (a *partitionActor) readRange(e partition.ReadRange) {
@@ -57,8 +57,8 @@ func (a *partitionActor) readRange(e partition.ReadRange) {
 		read()
 		return
 	}
-	e.Max = batchMax
-	a.afterPause(batchCost, read)
+	e.Max = backfillReadMax
+	a.afterPause(backfillReadCost, read)
 }
 
 // scanCost estimates the CPU time to read one snapshot's header, mostly the server's.
@@ -76,45 +76,45 @@ func (a *partitionActor) scan(e partition.ScanSnapshots) {
 		return
 	}
 	a.afterPause(time.Duration(s.Saved)*scanCost, func() {
-		if !a.inbox.ended() {
+		if !a.inbox.isClosed() {
 			begin()
 		}
 	})
 }
 
-// rangePart is the number of backfill messages per step. Live messages are handled between the steps.
-const rangePart = 50
+// backfillStepMax is the number of backfill messages per step. Live messages are handled between the steps.
+const backfillStepMax = 50
 
-// some returns the first rangePart messages of a read, and requeues the rest: after a pause, or at once if
+// splitRange returns the first backfillStepMax messages of a read, and requeues the rest: after a pause, or at once if
 // live messages wait for the backfill.
-func (a *partitionActor) some(in partition.RangeRead) partition.RangeRead {
-	if len(in.Messages) <= rangePart {
+func (a *partitionActor) splitRange(in partition.RangeRead) partition.RangeRead {
+	if len(in.Messages) <= backfillStepMax {
 		return in
 	}
 	rest := in
-	rest.Messages = in.Messages[rangePart:]
+	rest.Messages = in.Messages[backfillStepMax:]
 	if a.machine.Status().Replay.Ahead {
-		a.later(rest)
+		a.postPaced(rest)
 	} else {
 		a.post(rest)
 	}
-	in.Messages, in.Done, in.More = in.Messages[:rangePart], false, true
+	in.Messages, in.Done, in.More = in.Messages[:backfillStepMax], false, true
 	return in
 }
 
-// plans shares the backfill plan of a definition change among the node's partitions. Planning takes a tenth
+// planCache shares the backfill plan of a definition change among the node's partitions. Planning takes a tenth
 // of a second for 10,000 audiences, and blocks the partition meanwhile. The pointers are weak, so the cache
 // keeps nothing alive that the partitions have dropped.
-type plans struct {
-	making   sync.Mutex
+type planCache struct {
+	mu       sync.Mutex
 	from, to weak.Pointer[rules.RuleSet]
 	last     weak.Pointer[rules.Replay]
 }
 
 // plan is a cached [rules.NewReplay].
-func (p *plans) plan(from, to *rules.RuleSet) *rules.Replay {
-	p.making.Lock()
-	defer p.making.Unlock()
+func (p *planCache) plan(from, to *rules.RuleSet) *rules.Replay {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	if p.from == weak.Make(from) && p.to == weak.Make(to) {
 		if last := p.last.Value(); last != nil {
 			return last

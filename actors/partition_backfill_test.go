@@ -71,7 +71,7 @@ func TestSuperseded(t *testing.T) {
 		synctest.Wait()
 		for i := range 2 {
 			for _, key := range keys {
-				b.lamp(t, key, i == 0)
+				b.setTrait(t, key, i == 0)
 			}
 		}
 		pass(time.Second)
@@ -85,7 +85,7 @@ func TestSuperseded(t *testing.T) {
 
 // TestPlansAreMadeOnce checks that partitions share the plan for the same pair of rule sets.
 func TestPlansAreMadeOnce(t *testing.T) {
-	var p plans
+	var p planCache
 	none, first := compiled(t, 0, ""), compiled(t, 1, seen)
 	plan := p.plan(none, first)
 	if plan == nil || plan.Set != first {

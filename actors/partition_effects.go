@@ -11,8 +11,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// answers holds the callbacks for the bus. They are created once, so that a request allocates no closure.
-type answers struct {
+// busCallbacks holds the callbacks for the bus. They are created once, so that a request allocates no closure.
+type busCallbacks struct {
 	checkpoint      func(partition.CheckpointRead)
 	transition      func(partition.TransitionChecked)
 	rules           func(partition.RuleSetRead)
@@ -29,8 +29,8 @@ type answers struct {
 	compared        func(partition.RegistersCompared)
 }
 
-func (a *partitionActor) answers() answers {
-	return answers{
+func (a *partitionActor) newCallbacks() busCallbacks {
+	return busCallbacks{
 		checkpoint:      func(in partition.CheckpointRead) { a.post(in) },
 		transition:      func(in partition.TransitionChecked) { a.post(in) },
 		rules:           func(in partition.RuleSetRead) { a.post(in) },
@@ -48,17 +48,17 @@ func (a *partitionActor) answers() answers {
 	}
 }
 
-// carryOut executes the machine's effects in order. Storage effects complete asynchronously; a user actor
+// execute executes the machine's effects in order. Storage effects complete asynchronously; a user actor
 // responds before the next effect.
-func (a *partitionActor) carryOut(ctx actor.Context, effects []partition.Effect) {
+func (a *partitionActor) execute(ctx actor.Context, effects []partition.Effect) {
 	for _, e := range effects {
-		if !a.onSession(ctx, e) && !a.onStorage(e) && !a.onSelf(ctx, e) && !a.onReplay(ctx, e) && !a.onErasureList(e) {
+		if !a.onUser(ctx, e) && !a.onStorage(e) && !a.onSelf(ctx, e) && !a.onBackfill(ctx, e) && !a.onErasureList(e) {
 			panic(fmt.Sprintf("unknown effect %T", e))
 		}
 	}
 }
 
-func (a *partitionActor) onSession(ctx actor.Context, e partition.Effect) bool {
+func (a *partitionActor) onUser(ctx actor.Context, e partition.Effect) bool {
 	switch e := e.(type) {
 	case *partition.Deliver:
 		a.deliverTo(ctx, e)
@@ -66,7 +66,7 @@ func (a *partitionActor) onSession(ctx actor.Context, e partition.Effect) bool {
 		a.activate(ctx, e)
 	case partition.Capture:
 		a.capture.memberships = e.Memberships
-		a.tell(ctx, e.Key, &a.capture)
+		a.sendToUser(ctx, e.Key, &a.capture)
 	case partition.Passivate:
 		a.passivate(ctx, e.Key)
 	case partition.Inspect:
@@ -80,10 +80,10 @@ func (a *partitionActor) onSession(ctx actor.Context, e partition.Effect) bool {
 func (a *partitionActor) deliverTo(ctx actor.Context, e *partition.Deliver) {
 	a.step.input = e.Input
 	if trace := a.traced.take(e.Input); trace != nil {
-		a.tellTraced(ctx, e.Key, trace)
+		a.stepTraced(ctx, e.Key, trace)
 		return
 	}
-	a.tell(ctx, e.Key, &a.step)
+	a.sendToUser(ctx, e.Key, &a.step)
 }
 
 func (a *partitionActor) onStorage(e partition.Effect) bool {
@@ -91,37 +91,37 @@ func (a *partitionActor) onStorage(e partition.Effect) bool {
 	switch e := e.(type) {
 	case partition.Publish:
 		a.published++
-		bus.Publish(e, a.answer.published)
+		bus.Publish(e, a.callbacks.published)
 	case partition.ReadSnapshot:
-		a.gauge.loads.Add(1)
-		bus.ReadSnapshot(p, e, a.answer.snapshot)
+		a.stats.loads.Add(1)
+		bus.ReadSnapshot(p, e, a.callbacks.snapshot)
 	case partition.SaveSnapshot:
-		bus.SaveSnapshot(p, e, a.answer.snapshotSaved)
+		bus.SaveSnapshot(p, e, a.callbacks.snapshotSaved)
 	case partition.ReadRegister:
-		bus.ReadRegister(e, a.answer.register)
+		bus.ReadRegister(e, a.callbacks.register)
 	case partition.Reject:
 		a.node.rejects.add(e.Reason)
-		bus.Reject(p, e, a.answer.rejected)
+		bus.Reject(p, e, a.callbacks.rejected)
 	case partition.AppendTick:
-		bus.AppendTick(p, e, a.answer.tick)
+		bus.AppendTick(p, e, a.callbacks.tick)
 	case partition.AppendTransfer:
-		bus.AppendTransfer(e, a.answer.transfer)
+		bus.AppendTransfer(e, a.callbacks.transfer)
 	case partition.SaveCheckpoint:
-		bus.SaveCheckpoint(p, e, a.answer.checkpointSaved)
+		bus.SaveCheckpoint(p, e, a.callbacks.checkpointSaved)
 	case partition.AppendRules:
-		bus.AppendRules(p, e, a.answer.rulesAppended)
+		bus.AppendRules(p, e, a.callbacks.rulesAppended)
 	case partition.ReadCheckpoint:
-		bus.ReadCheckpoint(p, a.answer.checkpoint)
+		bus.ReadCheckpoint(p, a.callbacks.checkpoint)
 	case partition.CheckTransition:
-		bus.CheckTransition(e, a.answer.transition)
+		bus.CheckTransition(e, a.callbacks.transition)
 	case partition.ReadRuleSet:
-		bus.ReadRuleSet(e, a.answer.rules)
+		bus.ReadRuleSet(e, a.callbacks.rules)
 	case partition.ScanSnapshots:
 		a.scan(e)
 	case partition.CompareRegisters:
-		bus.CompareRegisters(p, e, a.answer.compared)
+		bus.CompareRegisters(p, e, a.callbacks.compared)
 	case partition.Erase:
-		bus.Erase(p, e, a.answer.erased)
+		bus.Erase(p, e, a.callbacks.erased)
 	default:
 		return false
 	}
@@ -131,9 +131,9 @@ func (a *partitionActor) onStorage(e partition.Effect) bool {
 func (a *partitionActor) onSelf(ctx actor.Context, e partition.Effect) bool {
 	switch e := e.(type) {
 	case partition.Arm:
-		a.alarm.arm(e.At)
+		a.timers.arm(e.At)
 	case partition.Pause:
-		a.stood, a.paused = time.Now(), true
+		a.pausedAt, a.paused = time.Now(), true
 		a.reader.Pause()
 	case partition.Resume:
 		a.paused = false
@@ -141,15 +141,15 @@ func (a *partitionActor) onSelf(ctx actor.Context, e partition.Effect) bool {
 	case partition.Read:
 		a.read(e)
 	case partition.Caught:
-		a.caught()
+		a.caughtUp()
 	case partition.Alarm:
-		a.report(e)
+		a.raiseAlarm(e)
 	case partition.LossNoticed:
 		a.node.config.Lost()
 	case partition.Forgotten:
-		a.forgotten(ctx, e)
+		a.respondErased(ctx, e)
 	case partition.Reconciled:
-		a.compared(ctx, e)
+		a.respondReconciled(ctx, e)
 	case partition.Drained:
 		a.drained(ctx)
 	default:
@@ -163,11 +163,11 @@ func (a *partitionActor) read(e partition.Read) {
 		a.reader.Stop()
 	}
 	a.reader = a.node.config.Bus.Read(a.number, e, a.deliver)
-	a.gauge.reads(a.reader)
+	a.stats.setReader(a.reader)
 }
 
-func (a *partitionActor) caught() {
-	took := a.gauge.caught()
+func (a *partitionActor) caughtUp() {
+	took := a.stats.caughtUp()
 	if o := a.node.config.Observer; o != nil {
 		o.TookOver(a.number, took)
 	}
@@ -179,18 +179,18 @@ func (a *partitionActor) caught() {
 // compareClocks raises an alarm if the log's ingestion time is ahead of the clock.
 func (a *partitionActor) compareClocks() {
 	s := a.machine.Status()
-	if lead, report := a.alarm.compare(s.LogTime); report {
-		a.report(partition.Alarm{Kind: partition.LogAhead, Seq: s.Seq, Detail: fmt.Sprintf(
+	if lead, report := a.timers.checkLead(s.LogTime); report {
+		a.raiseAlarm(partition.Alarm{Kind: partition.LogAhead, Seq: s.Seq, Detail: fmt.Sprintf(
 			"ingestion time is %v ahead of the clock; it runs at 90%% speed until the clock catches up, at about %s",
 			lead.Round(time.Second), membership.FormatTime(s.LogTime+9*lead.Milliseconds()))})
 	}
 }
 
-// report counts an alarm. It logs the first ten of a kind and then one a minute, because a data loss may
+// raiseAlarm counts an alarm. It logs the first ten of a kind and then one a minute, because a data loss may
 // raise one for each membership.
-func (a *partitionActor) report(e partition.Alarm) {
+func (a *partitionActor) raiseAlarm(e partition.Alarm) {
 	n := a.node.alarms.add(e.Kind)
-	sometimes, _ := a.node.logged.LoadOrStore(e.Kind, &rate.Sometimes{First: 10, Interval: time.Minute})
+	sometimes, _ := a.node.alarmLimiters.LoadOrStore(e.Kind, &rate.Sometimes{First: 10, Interval: time.Minute})
 	sometimes.(*rate.Sometimes).Do(func() {
 		a.node.log.Error("alarm", "partition", a.number, "alarm", e.Kind, "key", e.Key, "seq", e.Seq, "detail", e.Detail, "n", n, "help", "docs/operations.md#"+string(e.Kind))
 	})
@@ -210,9 +210,9 @@ func (a *partitionActor) onErasureList(e partition.Effect) bool {
 	case partition.Dropped:
 		switch e.Kind {
 		case partition.EventMessage:
-			a.gauge.erasedEvents.Add(1)
+			a.stats.erasedEvents.Add(1)
 		case partition.TraitsMessage:
-			a.gauge.erasedTraits.Add(1)
+			a.stats.erasedTraits.Add(1)
 		default: // a transfer, which no producer sent
 		}
 	default:

@@ -14,54 +14,54 @@ import (
 // then takes the whole queue. The actor's mailbox is unbounded, and would cost an allocation and a dispatch
 // per message.
 type inbox struct {
-	most int // capacity, in messages
+	capacity int // capacity, in messages
 
-	mu      sync.Mutex
-	room    sync.Cond // signalled when there is room, or the inbox is closed
-	waiting []arrival
-	spare   []arrival // the previous batch, whose memory is reused
-	told    bool      // the actor has been notified of the queued messages
-	closed  bool
-	scans   int // batches of snapshot scans in the actor's mailbox
+	mu       sync.Mutex
+	room     sync.Cond // signalled when there is room, or the inbox is closed
+	queue    []inboxItem
+	spare    []inboxItem // the previous batch, whose memory is reused
+	notified bool        // the actor has been notified of the queued messages
+	closed   bool
+	scans    int // batches of snapshot scans in the actor's mailbox
 }
 
-// arrival is a log message or another input from the log reader.
-type arrival struct {
+// inboxItem is a log message or another input from the log reader.
+type inboxItem struct {
 	message partition.Message
 	other   partition.Input // nil for a message
 }
 
-func newInbox(most int) *inbox {
-	b := &inbox{most: most}
+func newInbox(capacity int) *inbox {
+	b := &inbox{capacity: capacity}
 	b.room.L = &b.mu
 	return b
 }
 
 // put blocks until there is room, and reports whether the caller must notify the actor.
-func (b *inbox) put(in partition.Input) (tell bool) {
-	next := arrival{other: in}
+func (b *inbox) put(in partition.Input) (notify bool) {
+	next := inboxItem{other: in}
 	if m, ok := in.(*partition.Message); ok {
-		next = arrival{message: *m}
+		next = inboxItem{message: *m}
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for len(b.waiting) >= b.most && !b.closed {
+	for len(b.queue) >= b.capacity && !b.closed {
 		b.room.Wait()
 	}
 	if b.closed {
 		return false
 	}
-	b.waiting = append(b.waiting, next)
-	tell, b.told = !b.told, true
-	return tell
+	b.queue = append(b.queue, next)
+	notify, b.notified = !b.notified, true
+	return notify
 }
 
 // take returns all queued arrivals. The slice is valid until the next call, and the caller must clear it
 // before then, to release the payloads.
-func (b *inbox) take() []arrival {
+func (b *inbox) take() []inboxItem {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.waiting, b.spare, b.told = b.spare[:0], b.waiting, false
+	b.queue, b.spare, b.notified = b.spare[:0], b.queue, false
 	b.room.Broadcast()
 	return b.spare
 }
@@ -85,8 +85,8 @@ func (b *inbox) scanTaken() {
 	b.room.Broadcast()
 }
 
-// ended reports whether the inbox is closed.
-func (b *inbox) ended() bool {
+// isClosed reports whether the inbox is closed.
+func (b *inbox) isClosed() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.closed
@@ -100,10 +100,10 @@ func (b *inbox) close() {
 	b.room.Broadcast()
 }
 
-// takeLog feeds the inbox to the machine. Messages that were already requested when the machine paused are
+// readInbox feeds the inbox to the machine. Messages that were already requested when the machine paused are
 // deferred, because they take less memory than their users would.
-func (a *partitionActor) takeLog(ctx actor.Context) {
-	if a.over {
+func (a *partitionActor) readInbox(ctx actor.Context) {
+	if a.stopped {
 		return
 	}
 	arrived := a.inbox.take()
@@ -114,19 +114,19 @@ func (a *partitionActor) takeLog(ctx actor.Context) {
 		a.deferred = a.takeUntilPaused(ctx, append(a.deferred, arrived...))
 		a.resumeReader()
 	}
-	a.tellStatus()
+	a.publishStatus()
 }
 
 // takeUntilPaused returns the arrivals that the machine has no capacity for, or nil.
-func (a *partitionActor) takeUntilPaused(ctx actor.Context, arrived []arrival) []arrival {
-	for i := 0; i < len(arrived) && !a.over; i++ {
+func (a *partitionActor) takeUntilPaused(ctx actor.Context, arrived []inboxItem) []inboxItem {
+	for i := 0; i < len(arrived) && !a.stopped; i++ {
 		switch {
 		case a.paused:
 			return arrived[i:]
 		case arrived[i].other != nil:
 			a.feed(ctx, arrived[i].other)
 		default:
-			a.expect(&arrived[i].message)
+			a.rememberTrace(&arrived[i].message)
 			a.advance(ctx, &arrived[i].message)
 		}
 	}
@@ -136,7 +136,7 @@ func (a *partitionActor) takeUntilPaused(ctx actor.Context, arrived []arrival) [
 // resumeReader continues with the deferred messages, and with the log once there are none.
 func (a *partitionActor) resumeReader() {
 	switch {
-	case a.paused || a.over:
+	case a.paused || a.stopped:
 	case len(a.deferred) > 0:
 		a.root.Send(a.self, logDue{})
 	default:
@@ -157,43 +157,43 @@ func (a *partitionActor) scanThrottled(e partition.ScanSnapshots) {
 	started.Store(true)
 }
 
-// turns is a partition actor's dispatcher. A mailbox run that the log reader triggers executes on the
+// dispatcher is a partition actor's dispatcher. A mailbox run that the log reader triggers executes on the
 // reader's own goroutine, which is otherwise idle; waking another would add to the event's latency. Every
 // other run gets a new goroutine, because its sender also serves other partitions.
-type turns struct {
-	mu      sync.Mutex
-	reading bool   // the reader is sending to the actor
-	begun   func() // the run that was scheduled meanwhile
+type dispatcher struct {
+	mu        sync.Mutex
+	reading   bool   // the reader is sending to the actor
+	scheduled func() // the run that was scheduled meanwhile
 }
 
-// turnMax is the number of messages after which a mailbox run yields the processor.
-const turnMax = 300
+// throughput is the number of messages after which a mailbox run yields the processor.
+const throughput = 300
 
 // Throughput implements [actor.Dispatcher].
-func (t *turns) Throughput() int { return turnMax }
+func (d *dispatcher) Throughput() int { return throughput }
 
 // Schedule implements [actor.Dispatcher].
-func (t *turns) Schedule(turn func()) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.reading {
-		t.begun = turn
+func (d *dispatcher) Schedule(run func()) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.reading {
+		d.scheduled = run
 		return
 	}
-	go turn()
+	go run()
 }
 
-// read calls send, and then executes the mailbox run that it scheduled, if any, on the caller's goroutine.
-func (t *turns) read(send func()) {
-	t.mu.Lock()
-	t.reading = true
-	t.mu.Unlock()
+// runInline calls send, and then executes the mailbox run that it scheduled, if any, on the caller's goroutine.
+func (d *dispatcher) runInline(send func()) {
+	d.mu.Lock()
+	d.reading = true
+	d.mu.Unlock()
 	send()
-	t.mu.Lock()
-	turn := t.begun
-	t.reading, t.begun = false, nil
-	t.mu.Unlock()
-	if turn != nil {
-		turn()
+	d.mu.Lock()
+	run := d.scheduled
+	d.reading, d.scheduled = false, nil
+	d.mu.Unlock()
+	if run != nil {
+		run()
 	}
 }

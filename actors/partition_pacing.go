@@ -8,10 +8,10 @@ import (
 	"github.com/usher-audiences/usher/actors/partition"
 )
 
-// pace limits the background work of all partitions of a node to a share of the processors, by a pause after
+// pacer limits the background work of all partitions of a node to a share of the processors, by a pause after
 // each batch. If batches start late, the processors are overloaded and live events are late too, so the
 // pauses grow.
-type pace struct {
+type pacer struct {
 	mu   sync.Mutex
 	next time.Time     // earliest start of the next batch
 	late time.Duration // moving average of the batches' start delay
@@ -20,50 +20,50 @@ type pace struct {
 const (
 	// paceShare limits background work to 1/paceShare of the processors.
 	paceShare = 4
-	// lateShare replaces paceShare when batches start late by lateMuch or more. In between, the share is
+	// lateShare replaces paceShare when batches start late by delayMax or more. In between, the share is
 	// interpolated.
 	lateShare = 32
-	lateMuch  = 4 * time.Millisecond
+	delayMax  = 4 * time.Millisecond
 )
 
 // publishCost estimates the CPU time to store one transition, mostly the server's.
 const publishCost = 50 * time.Microsecond
 
-// after accounts for a batch of the given cost, and returns the pause before the next.
-func (p *pace) after(took time.Duration) time.Duration {
+// charge accounts for a batch of the given cost, and returns the pause before the next.
+func (p *pacer) charge(took time.Duration) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
 	if p.next.Before(now) {
 		p.next = now
 	}
-	share := paceShare + (lateShare-paceShare)*float64(p.late)/float64(lateMuch)
+	share := paceShare + (lateShare-paceShare)*float64(p.late)/float64(delayMax)
 	p.next = p.next.Add(time.Duration(float64(took) * share / float64(runtime.GOMAXPROCS(0))))
 	return p.next.Sub(now)
 }
 
-// began records how late a batch started.
-func (p *pace) began(late time.Duration) {
+// recordDelay records how late a batch started.
+func (p *pacer) recordDelay(late time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.late += (min(late, lateMuch) - p.late) / 8
+	p.late += (min(late, delayMax) - p.late) / 8
 }
 
-// later sends the machine an input after the pause that background work requires.
-func (a *partitionActor) later(in partition.Input) { a.afterPause(0, func() { a.post(in) }) }
+// postPaced sends the machine an input after the pause that background work requires.
+func (a *partitionActor) postPaced(in partition.Input) { a.afterPause(0, func() { a.post(in) }) }
 
 // afterPause calls begin after the pause for the previous batch. The cost estimates the CPU time that the
 // next batch will cause outside this actor.
 func (a *partitionActor) afterPause(cost time.Duration, begin func()) {
-	wait := a.node.pace.after(a.spent + cost)
-	a.spent = 0
+	wait := a.node.pacer.charge(a.batchCost + cost)
+	a.batchCost = 0
 	if wait <= 0 {
 		begin()
 		return
 	}
 	due := time.Now().Add(wait)
 	time.AfterFunc(wait, func() {
-		a.node.pace.began(time.Since(due))
+		a.node.pacer.recordDelay(time.Since(due))
 		begin()
 	})
 }

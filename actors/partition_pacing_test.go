@@ -11,9 +11,9 @@ import (
 // late, and the original one afterwards.
 func TestPace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var p pace
+		var p pacer
 		pause := func() time.Duration { // after a batch of a millisecond
-			wait := p.after(time.Millisecond)
+			wait := p.charge(time.Millisecond)
 			p.next = time.Time{}
 			return (wait * time.Duration(runtime.GOMAXPROCS(0))).Round(time.Microsecond)
 		}
@@ -21,13 +21,13 @@ func TestPace(t *testing.T) {
 			t.Errorf("on time: %v", got)
 		}
 		for range 100 {
-			p.began(time.Second)
+			p.recordDelay(time.Second)
 		}
 		if got := pause(); got < (lateShare-1)*time.Millisecond || got > lateShare*time.Millisecond {
 			t.Errorf("late: %v", got)
 		}
 		for range 100 {
-			p.began(0)
+			p.recordDelay(0)
 		}
 		if got := pause(); got > (paceShare+1)*time.Millisecond {
 			t.Errorf("on time again: %v", got)

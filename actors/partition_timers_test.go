@@ -11,10 +11,10 @@ import (
 )
 
 func TestAlarmClockIsDue(t *testing.T) {
-	c := alarmClock{at: 5000, told: 3000}
+	c := partitionTimers{at: 5000, reported: 3000}
 	for now, want := range map[int64]bool{3000: false, 4999: false, 5000: true, 9000: true, 2999: true} {
 		if got := c.due(now); got != want {
-			t.Errorf("at %d, told %d, armed for %d: due %v, want %v", now, c.told, c.at, got, want)
+			t.Errorf("at %d, told %d, armed for %d: due %v, want %v", now, c.reported, c.at, got, want)
 		}
 	}
 }

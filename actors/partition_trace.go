@@ -30,16 +30,16 @@ type TracedStep struct {
 // was probably rejected, or has waited too long for its trace to be useful.
 const tracedMax = 256
 
-// traced holds the traces of messages that have not reached their user's actor yet, in log order.
-type traced struct{ waiting []tracedMessage }
+// pendingTraces holds the traces of messages that have not reached their user's actor yet, in log order.
+type pendingTraces struct{ waiting []tracedMessage }
 
 type tracedMessage struct {
 	seq   uint64
 	trace *partition.Trace
 }
 
-// expect remembers a message's trace, if it has one.
-func (a *partitionActor) expect(m *partition.Message) {
+// rememberTrace remembers a message's trace, if it has one.
+func (a *partitionActor) rememberTrace(m *partition.Message) {
 	if m.Trace == nil || a.node.config.Tracer == nil {
 		return
 	}
@@ -50,7 +50,7 @@ func (a *partitionActor) expect(m *partition.Message) {
 }
 
 // take removes and returns the trace of an input's message, or nil if it has none.
-func (t *traced) take(in rules.Input) *partition.Trace {
+func (t *pendingTraces) take(in rules.Input) *partition.Trace {
 	if len(t.waiting) == 0 || in.Event == nil && in.Traits == nil {
 		return nil
 	}
@@ -66,13 +66,13 @@ func (t *traced) take(in rules.Input) *partition.Trace {
 	return nil
 }
 
-// tellTraced sends the pending step to a user's actor, and reports it to the tracer.
-func (a *partitionActor) tellTraced(ctx actor.Context, key membership.UserKey, trace *partition.Trace) {
+// stepTraced sends the pending step to a user's actor, and reports it to the tracer.
+func (a *partitionActor) stepTraced(ctx actor.Context, key membership.UserKey, trace *partition.Trace) {
 	s := TracedStep{Partition: a.number, Key: key, Seq: a.step.input.Seq, Trace: trace, Begin: time.Now()}
-	a.tell(ctx, key, &a.step)
+	a.sendToUser(ctx, key, &a.step)
 	s.End = time.Now()
-	if n := len(a.home.answers); n > 0 {
-		if stepped, ok := a.home.answers[n-1].(*partition.Stepped); ok {
+	if n := len(a.shared.results); n > 0 {
+		if stepped, ok := a.shared.results[n-1].(*partition.Stepped); ok {
 			s.Skipped, s.Rejected, s.Transitions = stepped.Skipped, stepped.Rejection != nil, len(stepped.Transitions)
 		}
 	}

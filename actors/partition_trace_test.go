@@ -57,11 +57,11 @@ func TestStepsAreTraced(t *testing.T) {
 		c := config(b, 1)
 		c.Tracer = tracer
 		n := begin(t, c)
-		b.lamp(t, "user", true)   // waits for the user to be loaded
-		b.event(t, "user", "Any") // not traced
-		b.lamp(t, "user", false)
+		b.setTrait(t, "user", true) // waits for the user to be loaded
+		b.event(t, "user", "Any")   // not traced
+		b.setTrait(t, "user", false)
 		b.append(0, partition.TraitsMessage, []byte("garbage")) // reaches no user
-		b.lamp(t, "user", false)                                // changes nothing
+		b.setTrait(t, "user", false)                            // changes nothing
 		synctest.Wait()
 		want := []TracedStep{{Seq: 2, Transitions: 1}, {Seq: 4, Transitions: 1}, {Seq: 6}}
 		if len(tracer.told) != len(want) {
@@ -87,7 +87,7 @@ func TestStepsAreTraced(t *testing.T) {
 func TestTracedMessagesAreBounded(t *testing.T) {
 	a := &partitionActor{node: &Node{config: Config{Tracer: &steps{}}}}
 	for seq := uint64(1); seq <= tracedMax+1; seq++ {
-		a.expect(&partition.Message{Seq: seq, Trace: &partition.Trace{}})
+		a.rememberTrace(&partition.Message{Seq: seq, Trace: &partition.Trace{}})
 	}
 	step := func(seq uint64) *partition.Trace {
 		return a.traced.take(rules.Input{Seq: seq, Event: &rules.Event{}})
@@ -112,7 +112,7 @@ func TestNoTraceNoCost(t *testing.T) {
 	m := partition.Message{Seq: 1}
 	in := rules.Input{Seq: 1, Event: &rules.Event{}}
 	if n := testing.AllocsPerRun(100, func() {
-		a.expect(&m)
+		a.rememberTrace(&m)
 		if a.traced.take(in) != nil {
 			t.Error("it is traced")
 		}

@@ -15,24 +15,24 @@ import (
 type reconcile struct{ partition int }
 
 // reconciled is the response to reconcile, with the number of records that differed.
-type reconciled struct{ ended int }
+type reconciled struct{ repaired int }
 
-// question is a request about one user. It goes from the owning node's supervisor to the user's partition.
+// userQuery is a request about one user. It goes from the owning node's supervisor to the user's partition.
 // Unless it is an erasure, it continues to the user's actor, which is activated if necessary. At most one of
 // the fields after key is set; with none, it is an inspection.
-type question struct {
+type userQuery struct {
 	key      membership.UserKey
-	forget   bool
-	explain  *explainQuestion
-	profile  *profileQuestion
-	progress *progressQuestion
+	erase    bool
+	explain  *explainQuery
+	profile  *profileQuery
+	progress *progressQuery
 }
 
 // unavailable is the response of a partition that is not being served.
 type unavailable struct{}
 
-// forgottenKey is the response to an erasure.
-type forgottenKey struct{ found bool }
+// erasedUser is the response to an erasure.
+type erasedUser struct{ found bool }
 
 // Forget erases a user from the log, the membership records and the snapshots, and returns when that is
 // complete. The errors are those of [Node.Inspect].
@@ -43,30 +43,30 @@ func (n *Node) Forget(ctx context.Context, key membership.UserKey) error {
 
 // Erase is like [Node.Forget], and also reports whether any data of the user was stored.
 func (n *Node) Erase(ctx context.Context, key membership.UserKey) (found bool, err error) {
-	answer, err := n.ask(ctx, &question{key: key, forget: true})
+	response, err := n.queryUser(ctx, &userQuery{key: key, erase: true})
 	if err != nil {
 		return false, fmt.Errorf("forget %q: %w", key, err)
 	}
-	forgotten, _ := answer.(forgottenKey)
-	return forgotten.found, nil
+	erased, _ := response.(erasedUser)
+	return erased.found, nil
 }
 
 // Reconcile compares a partition's membership records with its users' state. It returns the number of records
 // that differed and were repaired by a transition. The errors are those of [Node.Inspect].
-func (n *Node) Reconcile(ctx context.Context, number int) (ended int, err error) {
-	answer, err := n.request(ctx, n.door, &reconcile{number})
+func (n *Node) Reconcile(ctx context.Context, number int) (repaired int, err error) {
+	response, err := n.request(ctx, n.supervisor, &reconcile{number})
 	if err != nil {
 		return 0, fmt.Errorf("reconcile partition %d: %w", number, err)
 	}
-	r, ok := answer.(reconciled)
+	r, ok := response.(reconciled)
 	if !ok {
-		return 0, fmt.Errorf("reconcile partition %d: unexpected response %T", number, answer)
+		return 0, fmt.Errorf("reconcile partition %d: unexpected response %T", number, response)
 	}
-	return r.ended, nil
+	return r.repaired, nil
 }
 
-// ask sends a query to the user's partition, once. Retrying, also on another node, is up to the caller.
-func (n *Node) ask(ctx context.Context, q *question) (any, error) {
+// queryUser sends a query to the user's partition, once. Retrying, also on another node, is up to the caller.
+func (n *Node) queryUser(ctx context.Context, q *userQuery) (any, error) {
 	if _, err := subject.Encode(string(q.key)); err != nil {
 		return nil, err
 	}
@@ -83,21 +83,21 @@ func (n *Node) ask(ctx context.Context, q *question) (any, error) {
 // request sends a message and waits for its response, which it returns only if the lease is still valid.
 func (n *Node) request(ctx context.Context, pid *actor.PID, q any) (any, error) {
 	system := n.config.Cluster.System()
-	r := &reply{answer: make(chan any, 1)}
+	r := &reply{response: make(chan any, 1)}
 	self, _ := system.ProcessRegistry.Add(r, "reply"+system.ProcessRegistry.NextId())
 	defer system.ProcessRegistry.Remove(self)
 	system.Root.RequestWithCustomSender(pid, q, self)
 	select {
-	case answer := <-r.answer:
-		switch answer.(type) {
+	case response := <-r.response:
+		switch response.(type) {
 		case unavailable, *actor.DeadLetterResponse:
 			return nil, ErrUnavailable
 		}
 		if !n.config.Cluster.Leased() {
 			return nil, fmt.Errorf("%w: the lease has expired", ErrUnavailable)
 		}
-		return answer, nil
-	case <-n.ended:
+		return response, nil
+	case <-n.stopped:
 		return nil, ErrUnavailable
 	case <-ctx.Done():
 		return nil, fmt.Errorf("%w: %w", ErrUnavailable, context.Cause(ctx))
@@ -106,13 +106,13 @@ func (n *Node) request(ctx context.Context, pid *actor.PID, q any) (any, error) 
 
 // reply is the process that receives a response. The library's futures cannot be cancelled, and a second
 // message to one is a data race.
-type reply struct{ answer chan any }
+type reply struct{ response chan any }
 
 // SendUserMessage keeps the first message and drops any others.
 func (r *reply) SendUserMessage(_ *actor.PID, message any) {
-	_, answer, _ := actor.UnwrapEnvelope(message)
+	_, response, _ := actor.UnwrapEnvelope(message)
 	select {
-	case r.answer <- answer:
+	case r.response <- response:
 	default:
 	}
 }
@@ -123,10 +123,10 @@ func (r *reply) SendSystemMessage(*actor.PID, any) {}
 // Stop implements [actor.Process].
 func (r *reply) Stop(*actor.PID) {}
 
-// ask passes a query to the machine, which activates the user and emits an effect when the query can be
+// handleQuery passes a query to the machine, which activates the user and emits an effect when the query can be
 // answered.
-func (a *partitionActor) ask(ctx actor.Context, q *question) {
-	if a.over {
+func (a *partitionActor) handleQuery(ctx actor.Context, q *userQuery) {
+	if a.stopped {
 		ctx.Respond(unavailable{})
 		return
 	}
@@ -134,75 +134,75 @@ func (a *partitionActor) ask(ctx actor.Context, q *question) {
 		ctx.Respond(PartitionBehind)
 		return
 	}
-	a.asks++
-	_, active := a.sessions[q.key]
-	a.asked[a.asks] = asked{by: ctx.Sender(), question: q, read: a.machine.Status().Seq, active: active}
-	if q.forget {
-		a.feed(ctx, partition.Forget{Key: q.key, ID: a.asks})
+	a.lastQueryID++
+	_, active := a.users[q.key]
+	a.pending[a.lastQueryID] = pendingQuery{caller: ctx.Sender(), query: q, read: a.machine.Status().Seq, active: active}
+	if q.erase {
+		a.feed(ctx, partition.Forget{Key: q.key, ID: a.lastQueryID})
 		return
 	}
-	a.feed(ctx, partition.Query{Key: q.key, ID: a.asks})
+	a.feed(ctx, partition.Query{Key: q.key, ID: a.lastQueryID})
 }
 
 // inspect passes a pending query to the user's actor, which responds to the caller directly.
 func (a *partitionActor) inspect(ctx actor.Context, e partition.Inspect) {
-	q := a.question(e.ID)
+	q := a.takePending(e.ID)
 	if e.Unavailable {
-		ctx.Send(q.by, unavailable{})
+		ctx.Send(q.caller, unavailable{})
 		return
 	}
-	if progress := q.question.progress; progress != nil {
-		a.userProgress(ctx, e.Key, q.by, progress)
+	if progress := q.query.progress; progress != nil {
+		a.userProgress(ctx, e.Key, q.caller, progress)
 		return
 	}
-	a.tell(ctx, e.Key, &actor.MessageEnvelope{
-		Message: &inspectSession{
+	a.sendToUser(ctx, e.Key, &actor.MessageEnvelope{
+		Message: &inspectUser{
 			partition: a.number, node: a.node.config.Cluster.Name(), active: q.active,
 			read: q.read, registers: e.Registers, erased: e.Erased, blocked: e.Blocked,
-			explain: q.question.explain, profile: q.question.profile, now: a.node.config.Now().UnixMilli(),
+			explain: q.query.explain, profile: q.query.profile, now: a.node.config.Now().UnixMilli(),
 		},
-		Sender: q.by,
+		Sender: q.caller,
 	})
 }
 
-func (a *partitionActor) forgotten(ctx actor.Context, e partition.Forgotten) {
+func (a *partitionActor) respondErased(ctx actor.Context, e partition.Forgotten) {
 	if e.Unavailable {
-		ctx.Send(a.question(e.ID).by, unavailable{})
+		ctx.Send(a.takePending(e.ID).caller, unavailable{})
 		return
 	}
-	ctx.Send(a.question(e.ID).by, forgottenKey{e.Found})
+	ctx.Send(a.takePending(e.ID).caller, erasedUser{e.Found})
 }
 
-// compare starts a reconciliation.
-func (a *partitionActor) compare(ctx actor.Context) {
-	if a.over {
+// startReconcile starts a reconciliation.
+func (a *partitionActor) startReconcile(ctx actor.Context) {
+	if a.stopped {
 		ctx.Respond(unavailable{})
 		return
 	}
-	a.asks++
-	a.asked[a.asks] = asked{by: ctx.Sender()}
-	a.feed(ctx, partition.Reconcile{ID: a.asks})
+	a.lastQueryID++
+	a.pending[a.lastQueryID] = pendingQuery{caller: ctx.Sender()}
+	a.feed(ctx, partition.Reconcile{ID: a.lastQueryID})
 }
 
-func (a *partitionActor) compared(ctx actor.Context, e partition.Reconciled) {
+func (a *partitionActor) respondReconciled(ctx actor.Context, e partition.Reconciled) {
 	if e.Unavailable {
-		ctx.Send(a.question(e.ID).by, unavailable{})
+		ctx.Send(a.takePending(e.ID).caller, unavailable{})
 		return
 	}
-	ctx.Send(a.question(e.ID).by, reconciled{e.Ended})
+	ctx.Send(a.takePending(e.ID).caller, reconciled{e.Ended})
 }
 
-// asked is a query that awaits the machine's effect.
-type asked struct {
-	by       *actor.PID
-	question *question // nil for a reconciliation
-	read     uint64    // the partition's position when the query arrived
-	active   bool      // the user's actor was running before the query, which may start it
+// pendingQuery is a query that awaits the machine's effect.
+type pendingQuery struct {
+	caller *actor.PID
+	query  *userQuery // nil for a reconciliation
+	read   uint64     // the partition's position when the query arrived
+	active bool       // the user's actor was running before the query, which may start it
 }
 
-func (a *partitionActor) question(id uint64) asked {
-	q := a.asked[id]
-	delete(a.asked, id)
+func (a *partitionActor) takePending(id uint64) pendingQuery {
+	q := a.pending[id]
+	delete(a.pending, id)
 	return q
 }
 
@@ -212,7 +212,7 @@ type listUnsaved struct{ partition int }
 // Unsaved returns the keys of a partition whose stored snapshots may be out of date.
 // The errors are those of [Node.Inspect].
 func (n *Node) Unsaved(ctx context.Context, number int) (*partition.Unsaved, error) {
-	response, err := n.request(ctx, n.door, &listUnsaved{number})
+	response, err := n.request(ctx, n.supervisor, &listUnsaved{number})
 	if err != nil {
 		return nil, fmt.Errorf("list the unsaved users of partition %d: %w", number, err)
 	}
@@ -224,7 +224,7 @@ func (n *Node) Unsaved(ctx context.Context, number int) (*partition.Unsaved, err
 }
 
 func (a *partitionActor) listUnsaved(ctx actor.Context) {
-	if u := a.machine.Unsaved(); u != nil && !a.over {
+	if u := a.machine.Unsaved(); u != nil && !a.stopped {
 		ctx.Respond(u)
 		return
 	}

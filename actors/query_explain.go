@@ -9,8 +9,8 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// explainQuestion asks why a key is, or is not, a member of an audience.
-type explainQuestion struct {
+// explainQuery asks why a key is, or is not, a member of an audience.
+type explainQuery struct {
 	audience membership.AudienceKey
 	at       int64
 	copied   bool // also return a copy of the user's state
@@ -22,7 +22,7 @@ type explained struct {
 	session     *session.Session
 }
 
-// noAudience is the response to an explainQuestion about an audience that the active rule set lacks.
+// noAudience is the response to an explainQuery about an audience that the active rule set lacks.
 type noAudience struct{}
 
 // Explain explains a membership as of the instant at, in Unix milliseconds, after every message that the
@@ -30,40 +30,40 @@ type noAudience struct{}
 // deadline. The error wraps [ErrAudience] if the audience does not exist; the others are those of
 // [Node.Inspect].
 func (n *Node) Explain(ctx context.Context, key membership.UserKey, audience membership.AudienceKey, at int64) (*membership.Explanation, error) {
-	answer, err := n.ask(ctx, &question{key: key, explain: &explainQuestion{audience: audience, at: at}})
+	response, err := n.queryUser(ctx, &userQuery{key: key, explain: &explainQuery{audience: audience, at: at}})
 	if err != nil {
 		return nil, fmt.Errorf("explain %q for %q: %w", audience, key, err)
 	}
-	switch answer := answer.(type) {
+	switch response := response.(type) {
 	case *membership.Explanation:
-		return answer, nil
+		return response, nil
 	case noAudience:
 		return nil, fmt.Errorf("%w: %q", ErrAudience, audience)
 	default:
-		return nil, fmt.Errorf("explain %q for %q: unexpected response %T", audience, key, answer)
+		return nil, fmt.Errorf("explain %q for %q: unexpected response %T", audience, key, response)
 	}
 }
 
 // ExplainCopy is like [Node.Explain], and also returns a copy of the user's state, which the caller may step
 // to predict transitions.
 func (n *Node) ExplainCopy(ctx context.Context, key membership.UserKey, audience membership.AudienceKey, at int64) (*membership.Explanation, *session.Session, error) {
-	answer, err := n.ask(ctx, &question{key: key, explain: &explainQuestion{audience: audience, at: at, copied: true}})
+	response, err := n.queryUser(ctx, &userQuery{key: key, explain: &explainQuery{audience: audience, at: at, copied: true}})
 	if err != nil {
 		return nil, nil, fmt.Errorf("explain %q for %q: %w", audience, key, err)
 	}
-	switch answer := answer.(type) {
+	switch response := response.(type) {
 	case explained:
-		return answer.explanation, answer.session, nil
+		return response.explanation, response.session, nil
 	case noAudience:
 		return nil, nil, fmt.Errorf("%w: %q", ErrAudience, audience)
 	case error:
-		return nil, nil, fmt.Errorf("copy the session of %q: %w", key, answer)
+		return nil, nil, fmt.Errorf("copy the session of %q: %w", key, response)
 	default:
-		return nil, nil, fmt.Errorf("explain %q for %q: unexpected response %T", audience, key, answer)
+		return nil, nil, fmt.Errorf("explain %q for %q: unexpected response %T", audience, key, response)
 	}
 }
 
-func explanation(s *session.Session, m *inspectSession, by *rules.Evaluator) any {
+func explanation(s *session.Session, m *inspectUser, by *rules.Evaluator) any {
 	x, ok := s.Explain(m.explain.at, m.explain.audience, by)
 	if !ok {
 		return noAudience{}
@@ -72,9 +72,9 @@ func explanation(s *session.Session, m *inspectSession, by *rules.Evaluator) any
 	if !m.explain.copied {
 		return &x
 	}
-	alike, err := s.Copy()
+	clone, err := s.Copy()
 	if err != nil {
 		return err
 	}
-	return explained{&x, alike}
+	return explained{&x, clone}
 }

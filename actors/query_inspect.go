@@ -52,18 +52,18 @@ type RegisterView struct {
 // The error is [ErrUnavailable] while the partition is not being served, and [ErrElsewhere] if another node
 // owns it. Give ctx a deadline: a partition that is stopped meanwhile may never respond.
 func (n *Node) Inspect(ctx context.Context, key membership.UserKey) (*Inspection, error) {
-	answer, err := n.ask(ctx, &question{key: key})
+	response, err := n.queryUser(ctx, &userQuery{key: key})
 	if err != nil {
 		return nil, fmt.Errorf("inspect %q: %w", key, err)
 	}
-	in, ok := answer.(*Inspection)
+	in, ok := response.(*Inspection)
 	if !ok {
-		return nil, fmt.Errorf("inspect %q: unexpected response %T", key, answer)
+		return nil, fmt.Errorf("inspect %q: unexpected response %T", key, response)
 	}
 	return in, nil
 }
 
-func inspection(v session.View, m *inspectSession) *Inspection {
+func inspection(v session.View, m *inspectUser) *Inspection {
 	in := &Inspection{
 		Partition: m.partition, Node: m.node, Active: m.active, View: v,
 		Registers: make([]RegisterView, len(m.registers)), Erased: m.erased, TraitsBlocked: m.blocked,

@@ -36,19 +36,19 @@ func (c *AudienceCounts) Add(d AudienceCounts) {
 	c.Timed += d.Timed
 }
 
-// roster is one partition's in-memory index of audience members, updated by its machine. Any goroutine may
+// memberIndex is one partition's in-memory index of audience members, updated by its machine. Any goroutine may
 // read it without waiting for the partition actor.
-type roster struct {
-	mu       sync.RWMutex
-	complete bool           // the index has finished loading
-	set      *rules.RuleSet // the active rule set, or nil
-	told     attendance
-	shadows  attendance // shadow audiences, which only callers that ask for them see
-	copying  sync.Mutex // serializes snapshots, which are taken under the read lock
+type memberIndex struct {
+	mu         sync.RWMutex
+	complete   bool           // the index has finished loading
+	set        *rules.RuleSet // the active rule set, or nil
+	live       audienceMembers
+	shadows    audienceMembers // shadow audiences, which only callers that ask for them see
+	snapshotMu sync.Mutex      // serializes snapshots, which are taken under the read lock
 }
 
-// attendance holds the members of each audience, and its counts of entries and exits.
-type attendance struct {
+// audienceMembers holds the members of each audience, and its counts of entries and exits.
+type audienceMembers struct {
 	members map[membership.AudienceKey]*members
 	moves   map[membership.AudienceKey]AudienceCounts // Members is not used
 }
@@ -56,14 +56,14 @@ type attendance struct {
 // members maps each member's key to the time of their entry, in Unix milliseconds.
 type members = keyindex.Map
 
-func (a *attendance) reset() {
+func (a *audienceMembers) reset() {
 	a.members = make(map[membership.AudienceKey]*members)
 	if a.moves == nil {
 		a.moves = make(map[membership.AudienceKey]AudienceCounts)
 	}
 }
 
-func (a *attendance) counts(of membership.AudienceKey) AudienceCounts {
+func (a *audienceMembers) counts(of membership.AudienceKey) AudienceCounts {
 	c := a.moves[of]
 	if in := a.members[of]; in != nil {
 		c.Members = in.Len()
@@ -71,15 +71,15 @@ func (a *attendance) counts(of membership.AudienceKey) AudienceCounts {
 	return c
 }
 
-func (r *roster) reset() {
+func (r *memberIndex) reset() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.complete, r.set = false, nil
-	r.told.reset()
+	r.live.reset()
 	r.shadows.reset()
 }
 
-func (r *roster) tell(complete bool, set *rules.RuleSet) {
+func (r *memberIndex) setRules(complete bool, set *rules.RuleSet) {
 	r.mu.RLock()
 	same := r.complete == complete && r.set == set
 	r.mu.RUnlock()
@@ -91,10 +91,10 @@ func (r *roster) tell(complete bool, set *rules.RuleSet) {
 	r.mu.Unlock()
 }
 
-func (r *roster) move(m partition.Move) {
+func (r *memberIndex) move(m partition.Move) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	a := &r.told
+	a := &r.live
 	if m.Shadow {
 		a = &r.shadows
 	}
@@ -127,26 +127,26 @@ func (r *roster) move(m partition.Move) {
 	a.moves[m.Audience] = c
 }
 
-// in returns an audience's members. A shadow audience has none unless shadows is set.
-func (r *roster) in(audience membership.AudienceKey, shadows bool) *members {
+// membersOf returns an audience's members. A shadow audience has none unless shadows is set.
+func (r *memberIndex) membersOf(audience membership.AudienceKey, shadows bool) *members {
 	if in := r.shadows.members[audience]; in != nil && shadows {
 		return in
 	}
-	if in := r.told.members[audience]; in != nil {
+	if in := r.live.members[audience]; in != nil {
 		return in
 	}
 	return new(members)
 }
 
-// copied returns a snapshot of an audience's members, which stays valid after the lock is released.
-func (r *roster) copied(audience membership.AudienceKey, shadows bool) *members {
-	r.copying.Lock()
-	defer r.copying.Unlock()
-	return r.in(audience, shadows).Snapshot()
+// snapshot returns a snapshot of an audience's members, which stays valid after the lock is released.
+func (r *memberIndex) snapshot(audience membership.AudienceKey, shadows bool) *members {
+	r.snapshotMu.Lock()
+	defer r.snapshotMu.Unlock()
+	return r.membersOf(audience, shadows).Snapshot()
 }
 
-// common returns how many keys are in both sets.
-func common(a, b *members) (n int) {
+// intersectionSize returns how many keys are in both sets.
+func intersectionSize(a, b *members) (n int) {
 	if a.Len() > b.Len() {
 		a, b = b, a
 	}
@@ -158,16 +158,16 @@ func common(a, b *members) (n int) {
 	return n
 }
 
-// roster returns a partition's member index, locked for reading; the caller must unlock it. It fails unless
+// lockMembers returns a partition's member index, locked for reading; the caller must unlock it. It fails unless
 // this node serves the partition, the index is loaded and all the audiences exist.
-func (n *Node) roster(p int, audiences ...membership.AudienceKey) (*roster, error) {
+func (n *Node) lockMembers(p int, audiences ...membership.AudienceKey) (*memberIndex, error) {
 	switch {
-	case !n.gauges[p].is(serving) && !n.gauges[p].is(draining):
+	case !n.stats[p].is(serving) && !n.stats[p].is(draining):
 		return nil, ErrUnavailable
 	case !n.config.Cluster.Leased(): // another node may own it by now
 		return nil, fmt.Errorf("%w: the lease has expired", ErrUnavailable)
 	}
-	r := &n.gauges[p].roster
+	r := &n.stats[p].members
 	r.mu.RLock()
 	if !r.complete || r.set == nil {
 		r.mu.RUnlock()
@@ -189,12 +189,12 @@ func (n *Node) Member(audience membership.AudienceKey, key membership.UserKey) (
 	if err != nil {
 		return 0, err
 	}
-	r, err := n.roster(subject.Partition(token, len(n.gauges)), audience)
+	r, err := n.lockMembers(subject.Partition(token, len(n.stats)), audience)
 	if err != nil {
 		return 0, err
 	}
 	defer r.mu.RUnlock()
-	since, _ = r.in(audience, false).Get(string(key))
+	since, _ = r.membersOf(audience, false).Get(string(key))
 	return since, nil
 }
 
@@ -207,20 +207,20 @@ type Whom struct {
 
 // Page returns the number of selected members in the given partitions, and up to limit of them whose keys
 // sort after the given key, in order.
-func (n *Node) Page(partitions []int, whom Whom, after membership.UserKey, most int) (count int, page []Member, err error) {
+func (n *Node) Page(partitions []int, whom Whom, after membership.UserKey, limit int) (count int, page []Member, err error) {
 	audiences := []membership.AudienceKey{whom.Audience, whom.Except}
 	if whom.Except == "" {
 		audiences = audiences[:1]
 	}
 	for _, p := range partitions {
-		r, err := n.roster(p, audiences...)
+		r, err := n.lockMembers(p, audiences...)
 		if err != nil {
 			return 0, nil, err
 		}
-		in, others := r.copied(whom.Audience, whom.Shadows), r.copied(whom.Except, whom.Shadows)
+		in, others := r.snapshot(whom.Audience, whom.Shadows), r.snapshot(whom.Except, whom.Shadows)
 		r.mu.RUnlock()
-		count += in.Len() - common(in, others)
-		page = merge(page, in, others, after, most)
+		count += in.Len() - intersectionSize(in, others)
+		page = mergePage(page, in, others, after, limit)
 	}
 	return count, page, nil
 }
@@ -230,18 +230,18 @@ func (n *Node) Page(partitions []int, whom Whom, after membership.UserKey, most 
 func (n *Node) Attendance() map[membership.AudienceKey]AudienceCounts {
 	counts := make(map[membership.AudienceKey]AudienceCounts)
 	var newest *rules.RuleSet
-	for p := range n.gauges {
-		r := &n.gauges[p].roster
+	for p := range n.stats {
+		r := &n.stats[p].members
 		r.mu.RLock()
 		if r.set != nil && (newest == nil || r.set.Revision() > newest.Revision()) {
 			newest = r.set
 		}
-		for a, moves := range r.told.moves {
+		for a, moves := range r.live.moves {
 			c := counts[a]
 			c.Add(moves)
 			counts[a] = c
 		}
-		for a, in := range r.told.members {
+		for a, in := range r.live.members {
 			c := counts[a]
 			c.Members += in.Len()
 			counts[a] = c
@@ -258,13 +258,13 @@ func (n *Node) Attendance() map[membership.AudienceKey]AudienceCounts {
 	return counts
 }
 
-// merge adds the members of in that sort after a key and are not in others to a sorted page. It stops at the
+// mergePage adds the members of in that sort after a key and are not in others to a sorted page. It stops at the
 // first member that cannot fit.
-func merge(page []Member, in, others *members, after membership.UserKey, most int) []Member {
-	full, added := len(page) == most, 0
+func mergePage(page []Member, in, others *members, after membership.UserKey, limit int) []Member {
+	full, added := len(page) == limit, 0
 	for name, since := range in.From(string(after)) {
 		key := membership.UserKey(name)
-		if added == most || full && key > page[most-1].Key {
+		if added == limit || full && key > page[limit-1].Key {
 			break
 		}
 		if _, both := others.Get(name); !both && key != after {
@@ -273,13 +273,13 @@ func merge(page []Member, in, others *members, after membership.UserKey, most in
 		}
 	}
 	slices.SortFunc(page, func(a, b Member) int { return cmp.Compare(a.Key, b.Key) })
-	return page[:min(len(page), most)]
+	return page[:min(len(page), limit)]
 }
 
 // Rules returns the rule set of a revision if it is active in a partition of this node, and else nil.
 func (n *Node) Rules(revision uint64) *rules.RuleSet {
-	for p := range n.gauges {
-		r := &n.gauges[p].roster
+	for p := range n.stats {
+		r := &n.stats[p].members
 		r.mu.RLock()
 		set := r.set
 		r.mu.RUnlock()
@@ -295,13 +295,13 @@ func (n *Node) Rules(revision uint64) *rules.RuleSet {
 func (n *Node) Counts(partitions []int, shadows bool) (map[membership.AudienceKey]AudienceCounts, error) {
 	counts := make(map[membership.AudienceKey]AudienceCounts)
 	for _, p := range partitions {
-		r, err := n.roster(p)
+		r, err := n.lockMembers(p)
 		if err != nil {
 			return nil, err
 		}
 		for _, a := range r.set.Audiences() {
 			c := counts[a]
-			c.Add(r.told.counts(a))
+			c.Add(r.live.counts(a))
 			if shadows {
 				c.Add(r.shadows.counts(a))
 			}

@@ -9,25 +9,25 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// profileQuestion asks for a key's profile.
-type profileQuestion struct{ public bool }
+// profileQuery asks for a key's profile.
+type profileQuery struct{ public bool }
 
 // Profile returns a user's current attributes and memberships, after every message that their partition has
 // read. A public profile has only the data that a browser may see. The errors are those of [Node.Inspect].
 func (n *Node) Profile(ctx context.Context, key membership.UserKey, public bool) (*membership.Profile, error) {
-	answer, err := n.ask(ctx, &question{key: key, profile: &profileQuestion{public}})
+	response, err := n.queryUser(ctx, &userQuery{key: key, profile: &profileQuery{public}})
 	if err != nil {
 		return nil, fmt.Errorf("profile of %q: %w", key, err)
 	}
-	profile, ok := answer.(*membership.Profile)
+	profile, ok := response.(*membership.Profile)
 	if !ok {
-		return nil, fmt.Errorf("profile of %q: unexpected response %T", key, answer)
+		return nil, fmt.Errorf("profile of %q: unexpected response %T", key, response)
 	}
 	return profile, nil
 }
 
-func (a *sessionActor) profile(now int64, public bool) *membership.Profile {
-	profile := a.session.Profile(a.home.evaluator, now, public)
+func (a *userActor) profile(now int64, public bool) *membership.Profile {
+	profile := a.state.Profile(a.shared.evaluator, now, public)
 	return &profile
 }
 
@@ -48,17 +48,17 @@ type updater struct {
 
 // publishUpdate publishes the public attributes if the step just applied has changed them. A
 // definition change publishes nothing: it reaches every user at once, and gateways poll.
-func (a *sessionActor) publishUpdate(in *rules.Input) {
-	u := &a.home.updater
+func (a *userActor) publishUpdate(in *rules.Input) {
+	u := &a.shared.updater
 	if in.Kind == rules.RulesInput {
 		a.updated = lastUpdate{}
 		return
 	}
-	if u.publish == nil || !a.home.evaluator.PublicTouched() {
+	if u.publish == nil || !a.shared.evaluator.PublicTouched() {
 		return
 	}
-	values, attributes := a.home.evaluator.AppendPublic(u.values[:0])
-	attributes.Position, attributes.Identified = a.session.Position(), a.session.Identified()
+	values, attributes := a.shared.evaluator.AppendPublic(u.values[:0])
+	attributes.Position, attributes.Identified = a.state.Position(), a.state.Identified()
 	encoded, compared := attributes.AppendUpdate(u.encoded[:0], values)
 	u.values, u.encoded = values, encoded
 	update := lastUpdate{hash: maphash.Bytes(u.seed, u.encoded[:compared]), expires: membership.Never}

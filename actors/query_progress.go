@@ -23,8 +23,8 @@ const (
 	CaughtUp
 )
 
-// progressQuestion asks for the [Progress] of a log up to a sequence.
-type progressQuestion struct {
+// progressQuery asks for the [Progress] of a log up to a sequence.
+type progressQuery struct {
 	partition int // only if no user is named
 	seq       uint64
 	now       int64 // deadlines up to this instant must have fired
@@ -34,13 +34,13 @@ type progressQuestion struct {
 // up to seq, and their deadlines up to now, in Unix milliseconds. It does not wait for
 // either. The errors are those of [Node.Inspect].
 func (n *Node) UserProgress(ctx context.Context, key membership.UserKey, seq uint64, now int64) (Progress, error) {
-	return progressOf(n.ask(ctx, &question{key: key, progress: &progressQuestion{seq: seq, now: now}}))
+	return progressOf(n.queryUser(ctx, &userQuery{key: key, progress: &progressQuery{seq: seq, now: now}}))
 }
 
 // TransferProgress reports whether a partition has read its log up to seq, and has stored
 // the resulting transfers in other logs. The errors are those of [Node.Inspect].
 func (n *Node) TransferProgress(ctx context.Context, number int, seq uint64) (Progress, error) {
-	return progressOf(n.request(ctx, n.door, &progressQuestion{partition: number, seq: seq}))
+	return progressOf(n.request(ctx, n.supervisor, &progressQuery{partition: number, seq: seq}))
 }
 
 func progressOf(response any, err error) (Progress, error) {
@@ -51,8 +51,8 @@ func progressOf(response any, err error) (Progress, error) {
 	return progress, err
 }
 
-func (a *partitionActor) transferProgress(ctx actor.Context, q *progressQuestion) {
-	if !a.over && a.machine.HasTransferred(q.seq) {
+func (a *partitionActor) transferProgress(ctx actor.Context, q *progressQuery) {
+	if !a.stopped && a.machine.HasTransferred(q.seq) {
 		ctx.Respond(CaughtUp)
 		return
 	}
@@ -60,16 +60,16 @@ func (a *partitionActor) transferProgress(ctx actor.Context, q *progressQuestion
 }
 
 // userProgress is called once the user is active and has been given their inputs.
-func (a *partitionActor) userProgress(ctx actor.Context, key membership.UserKey, caller *actor.PID, q *progressQuestion) {
+func (a *partitionActor) userProgress(ctx actor.Context, key membership.UserKey, caller *actor.PID, q *progressQuery) {
 	if a.machine.Busy(key) {
 		ctx.Send(caller, UserBehind)
 		return
 	}
-	a.tell(ctx, key, &actor.MessageEnvelope{Message: q, Sender: caller})
+	a.sendToUser(ctx, key, &actor.MessageEnvelope{Message: q, Sender: caller})
 }
 
-func (a *sessionActor) progress(q *progressQuestion) Progress {
-	if a.session.Waiting() || a.session.Next() <= q.now {
+func (a *userActor) progress(q *progressQuery) Progress {
+	if a.state.Waiting() || a.state.Next() <= q.now {
 		return UserBehind
 	}
 	return CaughtUp

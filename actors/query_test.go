@@ -18,7 +18,7 @@ func TestInspect(t *testing.T) {
 		b := newTestBus(t, 4, toggle)
 		n := begin(t, config(b, 4))
 		for i := range 3 {
-			b.lamp(t, "user 1", i%2 == 0)
+			b.setTrait(t, "user 1", i%2 == 0)
 		}
 		synctest.Wait()
 		in, err := n.Inspect(t.Context(), "user 1")
@@ -49,7 +49,7 @@ func TestUserProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 1, toggle)
 		n := begin(t, config(b, 1))
-		b.lamp(t, "user", true)
+		b.setTrait(t, "user", true)
 		synctest.Wait()
 		read := n.Status().Partitions[0].Seq
 		for _, c := range []struct {
@@ -73,8 +73,8 @@ func TestInspectSeesWhatWasRead(t *testing.T) {
 		c.SessionsMax = 1
 		n := begin(t, c)
 		for i := range 20 {
-			b.lamp(t, "user", i%2 == 0)
-			b.lamp(t, "other", i%2 == 0)
+			b.setTrait(t, "user", i%2 == 0)
+			b.setTrait(t, "other", i%2 == 0)
 			synctest.Wait()
 			in, err := n.Inspect(t.Context(), "user")
 			if err != nil {
@@ -88,14 +88,14 @@ func TestInspectSeesWhatWasRead(t *testing.T) {
 	})
 }
 
-// deafBus never returns a checkpoint, so that no partition is ever served.
-type deafBus struct{ *testBus }
+// noCheckpointBus never returns a checkpoint, so that no partition is ever served.
+type noCheckpointBus struct{ *testBus }
 
-func (deafBus) ReadCheckpoint(int, func(partition.CheckpointRead)) {}
+func (noCheckpointBus) ReadCheckpoint(int, func(partition.CheckpointRead)) {}
 
 func TestQuestionsAreRefusedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, err := Start(t.Context(), config(deafBus{newTestBus(t, 1, toggle)}, 1))
+		n, err := Start(t.Context(), config(noCheckpointBus{newTestBus(t, 1, toggle)}, 1))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -134,7 +134,7 @@ func TestQuestionDuringARestart(t *testing.T) {
 			return m.Step(in)
 		})
 		synctest.Wait()
-		b.lamp(t, "user", true)
+		b.setTrait(t, "user", true)
 		synctest.Wait()
 		if in, err := n.Inspect(t.Context(), "user"); !errors.Is(err, ErrUnavailable) {
 			t.Errorf("while it breaks: got %+v, %v, want ErrUnavailable", in, err)
@@ -152,8 +152,8 @@ func TestForget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 2, toggle)
 		n := begin(t, config(b, 2))
-		b.lamp(t, "user", true)
-		b.lamp(t, "other", true)
+		b.setTrait(t, "user", true)
+		b.setTrait(t, "other", true)
 		pass(10 * time.Second) // past a checkpoint, so that there are snapshots
 		if err := n.Forget(t.Context(), "user"); err != nil {
 			t.Fatal(err)
@@ -193,7 +193,7 @@ func TestForgetTakesLong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &slowEraser{testBus: newTestBus(t, 1, toggle)}
 		n := begin(t, config(b, 1))
-		b.lamp(t, "user", true)
+		b.setTrait(t, "user", true)
 		synctest.Wait()
 		start := time.Now()
 		if err := n.Forget(t.Context(), "user"); err != nil {
@@ -211,7 +211,7 @@ func TestExplain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 4, toggle)
 		n := begin(t, config(b, 4))
-		b.lamp(t, "user 1", true)
+		b.setTrait(t, "user 1", true)
 		synctest.Wait()
 		x, err := n.Explain(t.Context(), "user 1", "switched-on", time.Now().UnixMilli())
 		if err != nil {
@@ -220,7 +220,7 @@ func TestExplain(t *testing.T) {
 		if x.Key != "user 1" || x.Partition != b.partition(t, "user 1") || !x.Member || !x.When.True || x.When.Observed != true {
 			t.Errorf("got %+v", x)
 		}
-		b.lamp(t, "user 1", false)
+		b.setTrait(t, "user 1", false)
 		synctest.Wait()
 		if x, err = n.Explain(t.Context(), "user 1", "switched-on", 0); err != nil || x.Member || x.When.Observed != false || x.At == 0 {
 			t.Errorf("after the lamp went out: got %+v, %v", x, err)

@@ -118,9 +118,9 @@ type PartitionCounts struct {
 	HandOvers      uint64 `json:"handOvers"` // saved and released
 }
 
-// gauge holds the status that a partition actor publishes for other goroutines: its counters, and the
+// partitionStats holds the status that a partition actor publishes for other goroutines: its counters, and the
 // machine's status after its last step. It outlives the actor.
-type gauge struct {
+type partitionStats struct {
 	state        atomic.Int32
 	messages     atomic.Uint64
 	transitions  atomic.Uint64
@@ -130,7 +130,7 @@ type gauge struct {
 	erasedTraits atomic.Uint64
 	refused      atomic.Uint64
 	doubts       atomic.Uint64
-	registers    atomic.Uint64
+	recordReads  atomic.Uint64
 	loads        atomic.Uint64
 	activations  atomic.Uint64
 	passivations atomic.Uint64
@@ -138,9 +138,9 @@ type gauge struct {
 	takeovers    atomic.Uint64
 	handOvers    atomic.Uint64
 
-	roster  roster
+	members memberIndex
 	present presence
-	stall   stall
+	stall   stallDetector
 
 	mu       sync.Mutex
 	machine  partition.Status
@@ -151,30 +151,30 @@ type gauge struct {
 	reader   partition.Reader
 }
 
-func (g *gauge) is(s State) bool { return State(g.state.Load()) == s }
+func (g *partitionStats) is(s State) bool { return State(g.state.Load()) == s }
 
-func (g *gauge) set(s State) { g.state.Store(int32(s)) }
+func (g *partitionStats) set(s State) { g.state.Store(int32(s)) }
 
-// take marks the partition as starting, before its actor exists.
-func (g *gauge) take() { g.state.CompareAndSwap(int32(elsewhere), int32(starting)) }
+// assign marks the partition as starting, before its actor exists.
+func (g *partitionStats) assign() { g.state.CompareAndSwap(int32(elsewhere), int32(starting)) }
 
 // begin resets the status for a new actor.
-func (g *gauge) begin() {
+func (g *partitionStats) begin() {
 	g.reset()
 	g.set(starting)
 }
 
 // leave resets the status of a partition that has left this node. The counters remain, and so does the state
 // failed.
-func (g *gauge) leave() {
+func (g *partitionStats) leave() {
 	g.reset()
 	if !g.is(failed) {
 		g.set(elsewhere)
 	}
 }
 
-func (g *gauge) reset() {
-	g.roster.reset()
+func (g *partitionStats) reset() {
+	g.members.reset()
 	g.present.clear()
 	g.stall.clear()
 	g.mu.Lock()
@@ -183,8 +183,8 @@ func (g *gauge) reset() {
 	g.began, g.took = time.Now(), -1
 }
 
-// caught records the end of a takeover, and returns its duration.
-func (g *gauge) caught() time.Duration {
+// caughtUp records the end of a takeover, and returns its duration.
+func (g *partitionStats) caughtUp() time.Duration {
 	g.state.CompareAndSwap(int32(starting), int32(serving))
 	g.takeovers.Add(1)
 	g.mu.Lock()
@@ -194,7 +194,7 @@ func (g *gauge) caught() time.Duration {
 }
 
 // count updates the counters for one input of the machine.
-func (g *gauge) count(in partition.Input) {
+func (g *partitionStats) count(in partition.Input) {
 	switch in := in.(type) {
 	case *partition.Message:
 		if in.Kind == partition.EventMessage || in.Kind == partition.TraitsMessage {
@@ -205,7 +205,7 @@ func (g *gauge) count(in partition.Input) {
 	case partition.Published:
 		g.published(in.Outcome)
 	case partition.RegisterRead:
-		g.registers.Add(1)
+		g.recordReads.Add(1)
 	case partition.RejectStored:
 		g.rejected.Add(1)
 	case partition.CheckpointSaved:
@@ -217,7 +217,7 @@ func (g *gauge) count(in partition.Input) {
 	}
 }
 
-func (g *gauge) published(o partition.Outcome) {
+func (g *partitionStats) published(o partition.Outcome) {
 	switch o {
 	case partition.Stored:
 		g.transitions.Add(1)
@@ -228,19 +228,19 @@ func (g *gauge) published(o partition.Outcome) {
 	}
 }
 
-func (g *gauge) tell(s partition.Status, sessions int) {
+func (g *partitionStats) setMachineStatus(s partition.Status, sessions int) {
 	g.mu.Lock()
 	g.machine, g.sessions = s, sessions
 	g.mu.Unlock()
 }
 
-func (g *gauge) reads(r partition.Reader) {
+func (g *partitionStats) setReader(r partition.Reader) {
 	g.mu.Lock()
 	g.reader = r
 	g.mu.Unlock()
 }
 
-func (g *gauge) status(number int, owner string) PartitionStatus {
+func (g *partitionStats) status(number int, owner string) PartitionStatus {
 	g.mu.Lock()
 	m, sessions, saved, reader, took := g.machine, g.sessions, g.saved, g.reader, g.took
 	g.mu.Unlock()
@@ -252,7 +252,7 @@ func (g *gauge) status(number int, owner string) PartitionStatus {
 			Sessions: sessions + m.Packed, Present: g.present.count(time.Now().UnixMilli()), Held: m.Held, Unacknowledged: m.Unacknowledged, Giving: m.Giving,
 			Messages: g.messages.Load(), Transitions: g.transitions.Load(), Rejected: g.rejected.Load(), Duplicates: g.duplicates.Load(),
 			ErasedEvents: g.erasedEvents.Load(), ErasedTraits: g.erasedTraits.Load(),
-			Refused: g.refused.Load(), Doubts: g.doubts.Load(), RegisterReads: g.registers.Load(),
+			Refused: g.refused.Load(), Doubts: g.doubts.Load(), RegisterReads: g.recordReads.Load(),
 			Loads: g.loads.Load(), Activations: g.activations.Load(), Passivations: g.passivations.Load(), Restarts: g.restarts.Load(),
 			Takeovers: g.takeovers.Load(), HandOvers: g.handOvers.Load(),
 		},
@@ -305,52 +305,52 @@ func (c *PartitionCounts) Add(d PartitionCounts) {
 // Ready reports whether the node is in the cluster and all its partitions have caught up with their logs,
 // except those being handed over. A node without partitions is ready.
 func (n *Node) Ready() bool {
-	return !n.over.Load() && n.which(starting, broken, failed) == nil
+	return !n.stopping.Load() && n.partitionsIn(starting, broken, failed) == nil
 }
 
 // Status returns the node's current status.
 func (n *Node) Status() Status {
 	s := Status{Member: n.config.Cluster.Name(), Ready: n.Ready(), Alarms: n.alarms.all(), RejectedBy: n.rejects.all()}
 	s.LastHandOver = n.lastHandOver.Load()
-	for p := range n.gauges {
-		ps := n.gauges[p].status(p, s.Member)
+	for p := range n.stats {
+		ps := n.stats[p].status(p, s.Member)
 		s.Total.Add(ps.PartitionCounts)
 		s.Ready = s.Ready && !ps.Stalled
-		if !n.gauges[p].is(elsewhere) {
+		if !n.stats[p].is(elsewhere) {
 			s.Partitions = append(s.Partitions, ps)
 		}
 	}
 	return s
 }
 
-// which lists the partitions that are in one of the states.
-func (n *Node) which(states ...State) []int {
+// partitionsIn lists the partitions that are in one of the states.
+func (n *Node) partitionsIn(states ...State) []int {
 	var found []int
-	for p := range n.gauges {
-		if slices.ContainsFunc(states, n.gauges[p].is) {
+	for p := range n.stats {
+		if slices.ContainsFunc(states, n.stats[p].is) {
 			found = append(found, p)
 		}
 	}
 	return found
 }
 
-// tally is a set of counters by key. It is safe for concurrent use.
-type tally[K comparable] struct {
+// counterMap is a set of counters by key. It is safe for concurrent use.
+type counterMap[K comparable] struct {
 	mu     sync.Mutex
 	counts map[K]uint64
 }
 
-func newTally[K comparable]() *tally[K] { return &tally[K]{counts: make(map[K]uint64)} }
+func newCounterMap[K comparable]() *counterMap[K] { return &counterMap[K]{counts: make(map[K]uint64)} }
 
 // add increments a counter and returns its new value.
-func (c *tally[K]) add(k K) uint64 {
+func (c *counterMap[K]) add(k K) uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.counts[k]++
 	return c.counts[k]
 }
 
-func (c *tally[K]) all() map[K]uint64 {
+func (c *counterMap[K]) all() map[K]uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return maps.Clone(c.counts)
@@ -408,14 +408,14 @@ const (
 	stallExpiry = 5 * time.Second
 )
 
-// stall detects a log that rejects ticks. Time advances only through the log, so
+// stallDetector detects a log that rejects ticks. Time advances only through the log, so
 // such a partition fires no timers. It is safe for concurrent use.
-type stall struct {
+type stallDetector struct {
 	mu          sync.Mutex
 	first, last time.Time // of the current run of failures; zero if there is none
 }
 
-func (s *stall) observe(in partition.TickAppended, now time.Time) {
+func (s *stallDetector) observe(in partition.TickAppended, now time.Time) {
 	if in.Outcome == partition.Stored {
 		s.clear()
 		return
@@ -428,13 +428,13 @@ func (s *stall) observe(in partition.TickAppended, now time.Time) {
 	s.last = now
 }
 
-func (s *stall) clear() {
+func (s *stallDetector) clear() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.first, s.last = time.Time{}, time.Time{}
 }
 
-func (s *stall) active(now time.Time) bool {
+func (s *stallDetector) active(now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.last.Sub(s.first) >= stallAfter && now.Sub(s.last) <= stallExpiry

@@ -69,7 +69,7 @@ func TestPresence(t *testing.T) {
 func TestStall(t *testing.T) {
 	t.Parallel()
 	const none = partition.Outcome(99)
-	var s stall
+	var s stallDetector
 	for _, step := range []struct {
 		second  int64
 		outcome partition.Outcome

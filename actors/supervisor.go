@@ -12,340 +12,342 @@ import (
 	"github.com/usher-audiences/usher/bus/subject"
 )
 
-// doorName is the supervisor's actor id. It is the same on every node.
-const doorName = "partitions"
+// supervisorName is the supervisor's actor id. It is the same on every node.
+const supervisorName = "partitions"
 
-// restartAfter is the delay before a failed partition's first restart. It doubles with each further one.
-const restartAfter = 100 * time.Millisecond
+// restartDelay is the delay before a failed partition's first restart. It doubles with each further one.
+const restartDelay = 100 * time.Millisecond
 
-// door is the parent actor of the node's partitions. It starts and stops them as the cluster decides, and
+// supervisor is the parent actor of the node's partitions. It starts and stops them as the cluster decides, and
 // restarts those that fail. It also routes each user's queries to the owning partition, so that the address
 // stays valid while partition actors come and go.
-type door struct {
-	node     *Node
-	self     *actor.PID
-	lives    map[int]*life
-	byID     map[string]*life // by actor id, until the actor terminates
-	revision uint64           // newest announced revision of the definitions
-	closed   bool             // no partition may start any more
+type supervisor struct {
+	node       *Node
+	self       *actor.PID
+	partitions map[int]*supervised
+	byID       map[string]*supervised // by actor id, until the actor terminates
+	revision   uint64                 // newest announced revision of the definitions
+	closed     bool                   // no partition may start any more
 }
 
-// life is the supervisor's record of a partition that this node owns or has owned. A partition has at most
+// supervised is the supervisor's record of a partition that this node owns or has owned. A partition has at most
 // one actor at a time: a new one, with a new name, starts only after the previous has terminated.
-type life struct {
-	number   int
-	count    int         // number of actors started, for unique names
-	pid      *actor.PID  // nil while it has no actor
-	wanted   bool        // the partition is assigned to this node
-	ending   bool        // the actor is draining or stopping
-	released []func()    // called once the partition is handed over
-	failure  string      // why the actor failed; empty if it did not
-	fails    []time.Time // recent failures
-	timer    *time.Timer // pending restart, or nil
+type supervised struct {
+	number     int
+	generation int         // number of actors started, for unique names
+	pid        *actor.PID  // nil while it has no actor
+	assigned   bool        // the partition is assigned to this node
+	stopping   bool        // the actor is draining or stopping
+	released   []func()    // called once the partition is handed over
+	failure    string      // why the actor failed; empty if it did not
+	failures   []time.Time // recent failures
+	timer      *time.Timer // pending restart, or nil
 }
 
 // The supervisor's control messages, from the cluster, the node, partition actors and restart timers.
 type (
-	take     struct{ number int }
-	handOver struct {
+	assignPartition   struct{ number int }
+	handOverPartition struct {
 		number   int
 		released func()
 	}
-	drop             struct{ number int }
+	dropPartition    struct{ number int }
 	stopAll          struct{}
 	partitionDrained struct{ id string } // id is the actor's
 	partitionFailed  struct{ id, reason string }
 	restartDue       struct{ number int }
 )
 
-func newDoor(n *Node) *door {
-	return &door{node: n, lives: make(map[int]*life), byID: make(map[string]*life)}
+func newSupervisor(n *Node) *supervisor {
+	return &supervisor{node: n, partitions: make(map[int]*supervised), byID: make(map[string]*supervised)}
 }
 
 // Receive handles one message. A panic here fails the node.
-func (d *door) Receive(ctx actor.Context) {
-	defer d.failed()
+func (s *supervisor) Receive(ctx actor.Context) {
+	defer s.recoverPanic()
 	switch m := ctx.Message().(type) {
-	case *question:
-		d.pass(ctx, m)
+	case *userQuery:
+		s.routeQuery(ctx, m)
 	case *reconcile:
-		d.forward(ctx, m.partition)
-	case *progressQuestion:
-		d.forward(ctx, m.partition)
+		s.forward(ctx, m.partition)
+	case *progressQuery:
+		s.forward(ctx, m.partition)
 	case *listUnsaved:
-		d.forward(ctx, m.partition)
+		s.forward(ctx, m.partition)
 	case partition.RevisionAvailable:
-		d.tellRevision(ctx, m)
-	case take:
-		d.take(ctx, d.life(m.number))
-	case handOver:
-		d.handOver(ctx, d.life(m.number), m.released)
-	case drop:
-		d.drop(ctx, d.life(m.number))
+		s.broadcastRevision(ctx, m)
+	case assignPartition:
+		s.assign(ctx, s.partition(m.number))
+	case handOverPartition:
+		s.handOver(ctx, s.partition(m.number), m.released)
+	case dropPartition:
+		s.drop(ctx, s.partition(m.number))
 	case partitionDrained:
-		d.drained(m)
+		s.drained(m)
 	case partitionFailed:
-		d.end(ctx, m)
+		s.stopFailed(ctx, m)
 	case restartDue:
-		d.restart(ctx, d.life(m.number))
+		s.restart(ctx, s.partition(m.number))
 	case *actor.Terminated:
-		d.terminated(ctx, m.Who.Id)
+		s.terminated(ctx, m.Who.Id)
 	case stopAll:
-		d.stopAll(ctx)
+		s.stopAll(ctx)
 	case *actor.Started:
-		d.self = ctx.Self()
+		s.self = ctx.Self()
 	}
 }
 
-func (d *door) failed() {
+func (s *supervisor) recoverPanic() {
 	if r := recover(); r != nil {
-		d.node.fail(fmt.Errorf("the partition supervisor panicked: %v\n%s", r, debug.Stack()))
+		s.node.fail(fmt.Errorf("the partition supervisor panicked: %v\n%s", r, debug.Stack()))
 	}
 }
 
-func (d *door) life(number int) *life {
-	l := d.lives[number]
-	if l == nil {
-		l = &life{number: number}
-		d.lives[number] = l
+func (s *supervisor) partition(number int) *supervised {
+	p := s.partitions[number]
+	if p == nil {
+		p = &supervised{number: number}
+		s.partitions[number] = p
 	}
-	return l
+	return p
 }
 
-// take starts a newly assigned partition. If its previous actor is still stopping, the start is deferred
+// assign starts a newly assigned partition. If its previous actor is still stopping, the start is deferred
 // until that has terminated.
-func (d *door) take(ctx actor.Context, l *life) {
-	if d.closed || l.wanted {
+func (s *supervisor) assign(ctx actor.Context, p *supervised) {
+	if s.closed || p.assigned {
 		return
 	}
-	l.wanted = true
-	d.divide(ctx)
-	if l.pid == nil {
-		d.begin(ctx, l)
+	p.assigned = true
+	s.divideCache(ctx)
+	if p.pid == nil {
+		s.spawn(ctx, p)
 	}
 }
 
-// handOver drains a partition and then calls released. A partition without an actor has nothing to save: the
+// handOverPartition drains a partition and then calls released. A partition without an actor has nothing to save: the
 // next owner replays its unfinished work.
-func (d *door) handOver(ctx actor.Context, l *life, released func()) {
-	l.leave()
-	l.released = append(l.released, released)
+func (s *supervisor) handOver(ctx actor.Context, p *supervised, released func()) {
+	p.unassign()
+	p.released = append(p.released, released)
 	switch {
-	case l.pid == nil:
-		d.gone(ctx, l)
-	case !l.ending:
-		l.ending = true
-		ctx.Send(l.pid, drainDue{})
+	case p.pid == nil:
+		s.cleanUp(ctx, p)
+	case !p.stopping:
+		p.stopping = true
+		ctx.Send(p.pid, drainDue{})
 	}
 }
 
 // drop stops a partition and its user actors without saving. Stop overtakes the messages in its mailbox.
-func (d *door) drop(ctx actor.Context, l *life) {
-	l.leave()
-	if l.pid == nil {
-		d.gone(ctx, l)
+func (s *supervisor) drop(ctx actor.Context, p *supervised) {
+	p.unassign()
+	if p.pid == nil {
+		s.cleanUp(ctx, p)
 		return
 	}
-	l.ending = true
-	ctx.Stop(l.pid)
+	p.stopping = true
+	ctx.Stop(p.pid)
 }
 
-// leave marks the partition as no longer assigned here, and cancels a pending restart.
-func (l *life) leave() {
-	l.wanted = false
-	if l.timer != nil {
-		l.timer.Stop()
-		l.timer = nil
+// unassign marks the partition as no longer assigned here, and cancels a pending restart.
+func (p *supervised) unassign() {
+	p.assigned = false
+	if p.timer != nil {
+		p.timer.Stop()
+		p.timer = nil
 	}
 }
 
 // release reports to the cluster that the partition has stopped working.
-func (l *life) release() {
-	for _, released := range l.released {
+func (p *supervised) release() {
+	for _, released := range p.released {
 		released()
 	}
-	l.released = nil
+	p.released = nil
 }
 
-// gone cleans up after an unassigned partition that has no actor.
-func (d *door) gone(ctx actor.Context, l *life) {
-	d.node.gauges[l.number].leave()
-	l.release()
-	d.divide(ctx)
+// cleanUp cleans up after an unassigned partition that has no actor.
+func (s *supervisor) cleanUp(ctx actor.Context, p *supervised) {
+	s.node.stats[p.number].leave()
+	p.release()
+	s.divideCache(ctx)
 }
 
-// divide splits Config.SessionsMax evenly among the node's partitions.
-func (d *door) divide(ctx actor.Context) {
+// divideCache splits Config.SessionsMax evenly among the node's partitions.
+func (s *supervisor) divideCache(ctx actor.Context) {
 	n := 0
-	for _, l := range d.lives {
-		if l.wanted || l.pid != nil {
+	for _, p := range s.partitions {
+		if p.assigned || p.pid != nil {
 			n++
 		}
 	}
-	share := max(1, d.node.config.SessionsMax/max(1, n))
-	if d.node.share.Swap(int64(share)) == int64(share) {
+	share := max(1, s.node.config.SessionsMax/max(1, n))
+	if s.node.cacheShare.Swap(int64(share)) == int64(share) {
 		return
 	}
-	for _, l := range d.byID {
-		ctx.Send(l.pid, partition.Resize{SessionsMax: share})
+	for _, p := range s.byID {
+		ctx.Send(p.pid, partition.Resize{SessionsMax: share})
 	}
 }
 
-func (d *door) begin(ctx actor.Context, l *life) {
-	l.count++
-	l.failure, l.ending = "", false
-	d.node.gauges[l.number].begin()
-	t := new(turns)
-	props := actor.PropsFromProducer(func() actor.Actor { return newPartitionActor(d.node, l.number, t) }, actor.WithDispatcher(t))
-	pid, err := ctx.SpawnNamed(props, strconv.Itoa(l.number)+"-"+strconv.Itoa(l.count))
+func (s *supervisor) spawn(ctx actor.Context, p *supervised) {
+	p.generation++
+	p.failure, p.stopping = "", false
+	s.node.stats[p.number].begin()
+	t := new(dispatcher)
+	props := actor.PropsFromProducer(func() actor.Actor { return newPartitionActor(s.node, p.number, t) }, actor.WithDispatcher(t))
+	pid, err := ctx.SpawnNamed(props, strconv.Itoa(p.number)+"-"+strconv.Itoa(p.generation))
 	if err != nil {
-		panic(fmt.Sprintf("partition %d: %v", l.number, err))
+		panic(fmt.Sprintf("partition %d: %v", p.number, err))
 	}
-	l.pid = pid
-	d.byID[pid.Id] = l
-	if d.revision > 0 {
-		ctx.Send(pid, partition.RevisionAvailable{Revision: d.revision})
+	p.pid = pid
+	s.byID[pid.Id] = p
+	if s.revision > 0 {
+		ctx.Send(pid, partition.RevisionAvailable{Revision: s.revision})
 	}
 }
 
 // drained releases a partition that has saved everything. Its actors have yet to terminate, but do no more
 // work.
-func (d *door) drained(m partitionDrained) {
-	if l := d.byID[m.id]; l != nil {
-		l.release()
+func (s *supervisor) drained(m partitionDrained) {
+	if p := s.byID[m.id]; p != nil {
+		p.release()
 	}
 }
 
-// end stops a failed partition's actor. That may have terminated already, because Terminated overtakes the
+// stopFailed stops a failed partition's actor. That may have terminated already, because Terminated overtakes the
 // messages that the actor sent before.
-func (d *door) end(ctx actor.Context, m partitionFailed) {
-	if l := d.byID[m.id]; l != nil {
-		l.failure = m.reason
-		ctx.Stop(l.pid)
+func (s *supervisor) stopFailed(ctx actor.Context, m partitionFailed) {
+	if p := s.byID[m.id]; p != nil {
+		p.failure = m.reason
+		ctx.Stop(p.pid)
 	}
 }
 
-// pass routes a query to the partition of its key.
-func (d *door) pass(ctx actor.Context, q *question) {
+// routeQuery routes a query to the partition of its key.
+func (s *supervisor) routeQuery(ctx actor.Context, q *userQuery) {
 	token, err := subject.Encode(string(q.key))
 	if err != nil {
 		ctx.Respond(unavailable{})
 		return
 	}
-	d.forward(ctx, subject.Partition(token, d.node.config.Partitions))
+	s.forward(ctx, subject.Partition(token, s.node.config.Partitions))
 }
 
 // forward passes the current message to a partition's actor, or responds with unavailable if it has none.
-func (d *door) forward(ctx actor.Context, number int) {
-	l := d.lives[number]
-	if l == nil || l.pid == nil {
+func (s *supervisor) forward(ctx actor.Context, number int) {
+	p := s.partitions[number]
+	if p == nil || p.pid == nil {
 		ctx.Respond(unavailable{})
 		return
 	}
-	ctx.Forward(l.pid)
+	ctx.Forward(p.pid)
 }
 
-func (d *door) tellRevision(ctx actor.Context, m partition.RevisionAvailable) {
-	if m.Revision <= d.revision {
+func (s *supervisor) broadcastRevision(ctx actor.Context, m partition.RevisionAvailable) {
+	if m.Revision <= s.revision {
 		return
 	}
-	d.revision = m.Revision
-	for _, l := range d.byID {
-		ctx.Send(l.pid, m)
+	s.revision = m.Revision
+	for _, p := range s.byID {
+		ctx.Send(p.pid, m)
 	}
 }
 
 // terminated handles the termination of a partition actor and all its user actors, after a handover, a drop
 // or a failure. A partition that was assigned again meanwhile is started anew.
-func (d *door) terminated(ctx actor.Context, id string) {
-	l := d.byID[id]
-	delete(d.byID, id)
-	l.pid = nil
+func (s *supervisor) terminated(ctx actor.Context, id string) {
+	p := s.byID[id]
+	delete(s.byID, id)
+	p.pid = nil
 	switch {
-	case d.closed:
-		l.release()
-		d.ended()
-	case !l.wanted:
-		d.gone(ctx, l)
-	case l.ending:
-		l.release()
-		d.begin(ctx, l)
-	case l.failure == "":
-		panic(fmt.Sprintf("partition %d stopped unexpectedly", l.number))
+	case s.closed:
+		p.release()
+		s.notifyIfStopped()
+	case !p.assigned:
+		s.cleanUp(ctx, p)
+	case p.stopping:
+		p.release()
+		s.spawn(ctx, p)
+	case p.failure == "":
+		panic(fmt.Sprintf("partition %d stopped unexpectedly", p.number))
 	default:
-		d.restartLater(l)
+		s.restartLater(p)
 	}
 }
 
 // restartLater schedules a failed partition's restart from its checkpoint. Too many failures fail the node,
 // because their cause is probably a message in the log that every replay meets again.
-func (d *door) restartLater(l *life) {
-	cfg := d.node.config
+func (s *supervisor) restartLater(p *supervised) {
+	cfg := s.node.config
 	now := time.Now()
-	l.fails = append(l.fails, now)
-	for now.Sub(l.fails[0]) > cfg.RestartsPer {
-		l.fails = l.fails[1:]
+	p.failures = append(p.failures, now)
+	for now.Sub(p.failures[0]) > cfg.RestartsPer {
+		p.failures = p.failures[1:]
 	}
-	if n := len(l.fails); n > cfg.RestartsMax {
-		d.node.gauges[l.number].set(failed)
-		d.node.fail(fmt.Errorf("%w: partition %d, %d times in %v: %s",
-			ErrPartitionFailed, l.number, n, cfg.RestartsPer, firstLine(l.failure)))
+	if n := len(p.failures); n > cfg.RestartsMax {
+		s.node.stats[p.number].set(failed)
+		s.node.fail(fmt.Errorf("%w: partition %d, %d times in %v: %s",
+			ErrPartitionFailed, p.number, n, cfg.RestartsPer, firstLine(p.failure)))
 		return
 	}
-	root, self := d.node.config.Cluster.System().Root, d.self
-	l.timer = time.AfterFunc(restartAfter<<(len(l.fails)-1), func() { root.Send(self, restartDue{l.number}) })
+	root, self := s.node.config.Cluster.System().Root, s.self
+	p.timer = time.AfterFunc(restartDelay<<(len(p.failures)-1), func() { root.Send(self, restartDue{p.number}) })
 }
 
-func (d *door) restart(ctx actor.Context, l *life) {
-	l.timer = nil
-	if d.closed || !l.wanted || l.pid != nil {
+func (s *supervisor) restart(ctx actor.Context, p *supervised) {
+	p.timer = nil
+	if s.closed || !p.assigned || p.pid != nil {
 		return
 	}
-	d.node.gauges[l.number].restarts.Add(1)
-	d.node.log.Warn("restarting partition from its checkpoint", "partition", l.number, "life", l.count+1)
-	d.begin(ctx, l)
+	s.node.stats[p.number].restarts.Add(1)
+	s.node.log.Warn("restarting partition from its checkpoint", "partition", p.number, "life", p.generation+1)
+	s.spawn(ctx, p)
 }
 
 // stopAll stops all partitions without saving, and prevents further starts.
-func (d *door) stopAll(ctx actor.Context) {
-	d.closed = true
-	for _, l := range d.lives {
-		l.leave()
-		if l.pid != nil {
-			ctx.Stop(l.pid)
+func (s *supervisor) stopAll(ctx actor.Context) {
+	s.closed = true
+	for _, p := range s.partitions {
+		p.unassign()
+		if p.pid != nil {
+			ctx.Stop(p.pid)
 		} else {
-			l.release()
+			p.release()
 		}
 	}
-	d.ended()
+	s.notifyIfStopped()
 }
 
-// ended notifies the node once no partition actor is left.
-func (d *door) ended() {
-	if len(d.byID) == 0 {
-		d.node.endedOnce.Do(func() { close(d.node.ended) })
+// notifyIfStopped notifies the node once no partition actor is left.
+func (s *supervisor) notifyIfStopped() {
+	if len(s.byID) == 0 {
+		s.node.stoppedOnce.Do(func() { close(s.node.stopped) })
 	}
 }
 
-// holder implements placement.Holder by forwarding the cluster's decisions to the supervisor. Take updates
+// assignmentHandler implements placement.Holder by forwarding the cluster's decisions to the supervisor. Take updates
 // the status at once, so that a node does not look ready before its partition actor has started.
-type holder struct{ node *Node }
+type assignmentHandler struct{ node *Node }
 
-func (h holder) tell(message any) {
-	h.node.config.Cluster.System().Root.Send(h.node.door, message)
+func (h assignmentHandler) send(message any) {
+	h.node.config.Cluster.System().Root.Send(h.node.supervisor, message)
 }
 
-func (h holder) Take(number int) {
-	h.node.gauges[number].take()
-	h.tell(take{number})
+func (h assignmentHandler) Take(number int) {
+	h.node.stats[number].assign()
+	h.send(assignPartition{number})
 }
 
-func (h holder) HandOver(number int, released func()) { h.tell(handOver{number, released}) }
+func (h assignmentHandler) HandOver(number int, released func()) {
+	h.send(handOverPartition{number, released})
+}
 
-func (h holder) Drop(number int) { h.tell(drop{number}) }
+func (h assignmentHandler) Drop(number int) { h.send(dropPartition{number}) }
 
-func (h holder) Fenced(cause error) {
-	h.node.over.Store(true)
-	h.tell(stopAll{})
+func (h assignmentHandler) Fenced(cause error) {
+	h.node.stopping.Store(true)
+	h.send(stopAll{})
 	h.node.fail(fmt.Errorf("%w: %w", ErrFenced, cause))
 }

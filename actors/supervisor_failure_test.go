@@ -32,7 +32,7 @@ func TestFailedPartitionIsRestarted(t *testing.T) {
 		synctest.Wait()
 		for i := range 4 {
 			for _, key := range keys {
-				b.lamp(t, key, i%2 == 0)
+				b.setTrait(t, key, i%2 == 0)
 			}
 		}
 		synctest.Wait()
@@ -70,9 +70,9 @@ func TestLateAnswersStayWithTheirLife(t *testing.T) {
 			return m.Step(in)
 		})
 		synctest.Wait()
-		b.lamp(t, "user", true)
+		b.setTrait(t, "user", true)
 		synctest.Wait()
-		b.lamp(t, "user", false)
+		b.setTrait(t, "user", false)
 		pass(time.Second)
 		if len(late) != 2 {
 			t.Fatalf("got %d publishes, want one of each life", len(late))
@@ -104,7 +104,7 @@ func TestPartitionThatKeepsFailing(t *testing.T) {
 			return m.Step(in)
 		})
 		synctest.Wait()
-		b.lamp(t, "user", true)
+		b.setTrait(t, "user", true)
 		err := <-n.Failed()
 		if !errors.Is(err, ErrPartitionFailed) || !strings.Contains(err.Error(), "poisoned") || lives != 3 {
 			t.Errorf("got %v after %d lives, want ErrPartitionFailed with the reason after 3", err, lives)
@@ -129,9 +129,9 @@ func TestPanicInStep(t *testing.T) {
 			return effects
 		})
 		synctest.Wait()
-		b.lamp(t, "user", true)
+		b.setTrait(t, "user", true)
 		b.event(t, "user", "Poison")
-		b.lamp(t, "user", false)
+		b.setTrait(t, "user", false)
 		synctest.Wait()
 		b.checkToggled(t, []membership.UserKey{"user"}, 2)
 		if len(b.rejected(0)) != 1 || b.rejected(0)[0].Reason != membership.ReasonPanic || b.rejected(0)[0].Seq != 3 {
@@ -161,7 +161,7 @@ func TestSessionActorBreaks(t *testing.T) {
 			return effects
 		})
 		synctest.Wait()
-		b.lamp(t, "user", true)
+		b.setTrait(t, "user", true)
 		pass(time.Second)
 		b.checkToggled(t, []membership.UserKey{"user"}, 1)
 		if got := n.Status().Total.Restarts; got != 1 {
@@ -189,7 +189,7 @@ func TestNoSessionOutlivesItsPartition(t *testing.T) {
 			return m.Step(in)
 		})
 		synctest.Wait()
-		b.lamp(t, "user", true)
+		b.setTrait(t, "user", true)
 		synctest.Wait()
 		registry := c.Cluster.System().ProcessRegistry
 		const id = "partitions/0-1/user"
@@ -207,7 +207,7 @@ func TestStateThatCannotBeDecoded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 1, toggle)
 		n := begin(t, config(b, 1))
-		b.lamp(t, "user", true)
+		b.setTrait(t, "user", true)
 		synctest.Wait()
 		drain(t, n)
 		saved := b.snapshot(0, "user")
@@ -244,11 +244,11 @@ func TestAlarmsAreFewInTheLog(t *testing.T) {
 		n := newNode(Config{Logger: slog.New(slog.NewTextHandler(&log, nil))})
 		a := &partitionActor{node: n}
 		for range 6000 {
-			a.report(partition.Alarm{Kind: partition.RegisterDiffered})
+			a.raiseAlarm(partition.Alarm{Kind: partition.RegisterDiffered})
 		}
-		a.report(partition.Alarm{Kind: partition.LogAhead})
+		a.raiseAlarm(partition.Alarm{Kind: partition.LogAhead})
 		pass(time.Minute + time.Second)
-		a.report(partition.Alarm{Kind: partition.RegisterDiffered})
+		a.raiseAlarm(partition.Alarm{Kind: partition.RegisterDiffered})
 		if got := strings.Count(log.String(), "alarm=register_differed"); got != 11 || !strings.Contains(log.String(), "n=6001") || !strings.Contains(log.String(), "alarm=log_ahead") {
 			t.Errorf("%d lines of one kind, want 11, the last with n=6001, and one of another kind:\n%s", got, log.String())
 		}

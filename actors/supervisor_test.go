@@ -16,12 +16,12 @@ import (
 	"github.com/usher-audiences/usher/rules/membership"
 )
 
-// byHand starts a node whose partitions the test assigns.
-func byHand(t testing.TB, b *testBus, change func(*Config)) (*Node, *fakeCluster) {
+// startManual starts a node whose partitions the test assigns.
+func startManual(t testing.TB, b *testBus, change func(*Config)) (*Node, *fakeCluster) {
 	t.Helper()
 	c := config(b, b.partitions)
 	own := newFakeCluster(b.partitions)
-	own.byHand = true
+	own.manual = true
 	c.Cluster = own
 	if change != nil {
 		change(&c)
@@ -46,8 +46,8 @@ func (l *lateBus) ReadCheckpoint(p int, done func(partition.CheckpointRead)) {
 	}()
 }
 
-// having lists the partitions in a node's status.
-func having(n *Node) []int {
+// ownedPartitions lists the partitions in a node's status.
+func ownedPartitions(n *Node) []int {
 	var have []int
 	for _, p := range n.Status().Partitions {
 		have = append(have, p.Partition)
@@ -55,20 +55,20 @@ func having(n *Node) []int {
 	return have
 }
 
-// letGo counts how often a partition was released.
-type letGo struct{ times int }
+// releaseCounter counts how often a partition was released.
+type releaseCounter struct{ times int }
 
-func (l *letGo) released() { l.times++ }
+func (l *releaseCounter) released() { l.times++ }
 
 func TestHandOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		keys := userKeys(40)
 		b := newTestBus(t, 2, toggle)
 		begin := make(chan struct{})
-		first, one := byHand(t, b, func(c *Config) { c.Bus = &lateBus{b, begin} })
-		second, two := byHand(t, b, nil)
-		if !first.Ready() || having(first) != nil {
-			t.Errorf("a member without partitions: ready %t, has %v, want true, none", first.Ready(), having(first))
+		first, one := startManual(t, b, func(c *Config) { c.Bus = &lateBus{b, begin} })
+		second, two := startManual(t, b, nil)
+		if !first.Ready() || ownedPartitions(first) != nil {
+			t.Errorf("a member without partitions: ready %t, has %v, want true, none", first.Ready(), ownedPartitions(first))
 		}
 		one.holder.Take(0)
 		one.holder.Take(1)
@@ -79,7 +79,7 @@ func TestHandOver(t *testing.T) {
 		synctest.Wait()
 		for i := range 4 {
 			for _, key := range keys {
-				b.lamp(t, key, i%2 == 0)
+				b.setTrait(t, key, i%2 == 0)
 			}
 			if i == 1 {
 				one.holder.HandOver(0, func() { two.holder.Take(0) })
@@ -87,10 +87,10 @@ func TestHandOver(t *testing.T) {
 		}
 		synctest.Wait()
 		b.checkToggled(t, keys, 4)
-		if got, want := having(first), []int{1}; !slices.Equal(got, want) || !first.Ready() {
+		if got, want := ownedPartitions(first), []int{1}; !slices.Equal(got, want) || !first.Ready() {
 			t.Errorf("the one that handed over: has %v, ready %t, want %v, true", got, first.Ready(), want)
 		}
-		if got, want := having(second), []int{0}; !slices.Equal(got, want) || !second.Ready() {
+		if got, want := ownedPartitions(second), []int{0}; !slices.Equal(got, want) || !second.Ready() {
 			t.Errorf("the one that took: has %v, ready %t, want %v, true", got, second.Ready(), want)
 		}
 		s := first.Status()
@@ -110,15 +110,15 @@ func TestHandOver(t *testing.T) {
 func TestHandOverSavesFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 1, toggle)
-		n, c := byHand(t, b, nil)
+		n, c := startManual(t, b, nil)
 		c.holder.Take(0)
 		synctest.Wait()
 		keys := userKeys(500)
 		for _, key := range keys {
-			b.lamp(t, key, true)
+			b.setTrait(t, key, true)
 		}
 		synctest.Wait()
-		var handed letGo
+		var handed releaseCounter
 		c.holder.HandOver(0, handed.released)
 		synctest.Wait()
 		if handed.times != 1 || b.snapshots(0) != len(keys) || b.checkpoint(0).Seq != uint64(len(b.log(0))) {
@@ -137,31 +137,31 @@ func TestHandOverSavesFirst(t *testing.T) {
 
 // TestComesBack reassigns a partition while its previous actor is still stopping.
 func TestComesBack(t *testing.T) {
-	for name, goes := range map[string]func(h placement.Holder, l *letGo){
-		"handed over":             func(h placement.Holder, l *letGo) { h.HandOver(0, l.released) },
-		"handed over twice":       func(h placement.Holder, l *letGo) { h.HandOver(0, func() {}); h.HandOver(0, l.released) },
-		"handed over and dropped": func(h placement.Holder, l *letGo) { h.HandOver(0, l.released); h.Drop(0) },
-		"dropped":                 func(h placement.Holder, l *letGo) { h.Drop(0); l.released() },
-		"dropped, handed over":    func(h placement.Holder, l *letGo) { h.Drop(0); h.HandOver(0, l.released) },
-		"taken and handed over":   func(h placement.Holder, l *letGo) { h.Drop(0); h.Take(0); h.HandOver(0, l.released) },
+	for name, goes := range map[string]func(h placement.Holder, l *releaseCounter){
+		"handed over":             func(h placement.Holder, l *releaseCounter) { h.HandOver(0, l.released) },
+		"handed over twice":       func(h placement.Holder, l *releaseCounter) { h.HandOver(0, func() {}); h.HandOver(0, l.released) },
+		"handed over and dropped": func(h placement.Holder, l *releaseCounter) { h.HandOver(0, l.released); h.Drop(0) },
+		"dropped":                 func(h placement.Holder, l *releaseCounter) { h.Drop(0); l.released() },
+		"dropped, handed over":    func(h placement.Holder, l *releaseCounter) { h.Drop(0); h.HandOver(0, l.released) },
+		"taken and handed over":   func(h placement.Holder, l *releaseCounter) { h.Drop(0); h.Take(0); h.HandOver(0, l.released) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				keys := userKeys(30)
 				b := newTestBus(t, 1, toggle)
-				n, c := byHand(t, b, nil)
+				n, c := startManual(t, b, nil)
 				c.holder.Take(0)
 				synctest.Wait()
 				for i := range 6 {
 					for _, key := range keys {
-						b.lamp(t, key, i%2 == 0)
+						b.setTrait(t, key, i%2 == 0)
 					}
-					var handed letGo
+					var handed releaseCounter
 					goes(c.holder, &handed)
 					c.holder.Take(0)
 					synctest.Wait()
-					if handed.times != 1 || !n.Ready() || !slices.Equal(having(n), []int{0}) {
-						t.Fatalf("released %d times, ready %t, has %v, want once, true, partition 0", handed.times, n.Ready(), having(n))
+					if handed.times != 1 || !n.Ready() || !slices.Equal(ownedPartitions(n), []int{0}) {
+						t.Fatalf("released %d times, ready %t, has %v, want once, true, partition 0", handed.times, n.Ready(), ownedPartitions(n))
 					}
 				}
 				b.checkToggled(t, keys, 6)
@@ -184,20 +184,20 @@ func TestGoesWhileBroken(t *testing.T) {
 		})
 		h := c.Cluster.(*fakeCluster).holder
 		synctest.Wait()
-		b.lamp(t, "user", true)
+		b.setTrait(t, "user", true)
 		synctest.Wait()
 		if got := n.Status().Partitions[0].State; got != "broken" {
 			t.Fatalf("state: got %s, want broken", got)
 		}
-		var handed letGo
+		var handed releaseCounter
 		h.HandOver(0, handed.released)
 		synctest.Wait()
-		if handed.times != 1 || having(n) != nil {
-			t.Errorf("released %d times, has %v, want once, none", handed.times, having(n))
+		if handed.times != 1 || ownedPartitions(n) != nil {
+			t.Errorf("released %d times, has %v, want once, none", handed.times, ownedPartitions(n))
 		}
 		pass(time.Minute)
-		if got := n.Status().Total.Restarts; got != 0 || having(n) != nil {
-			t.Errorf("restarted %d times after it was handed over; has %v", got, having(n))
+		if got := n.Status().Total.Restarts; got != 0 || ownedPartitions(n) != nil {
+			t.Errorf("restarted %d times after it was handed over; has %v", got, ownedPartitions(n))
 		}
 		h.Take(0)
 		synctest.Wait()
@@ -219,13 +219,13 @@ func TestBreaksWhileHandedOver(t *testing.T) {
 		})
 		h := c.Cluster.(*fakeCluster).holder
 		synctest.Wait()
-		b.lamp(t, "user", true)
+		b.setTrait(t, "user", true)
 		synctest.Wait()
-		var handed letGo
+		var handed releaseCounter
 		h.HandOver(0, handed.released)
 		pass(time.Minute)
-		if handed.times != 1 || having(n) != nil || n.Status().Total.Restarts != 0 {
-			t.Errorf("released %d times, has %v, restarted %d times, want once, none, never", handed.times, having(n), n.Status().Total.Restarts)
+		if handed.times != 1 || ownedPartitions(n) != nil || n.Status().Total.Restarts != 0 {
+			t.Errorf("released %d times, has %v, restarted %d times, want once, none, never", handed.times, ownedPartitions(n), n.Status().Total.Restarts)
 		}
 		h.Take(0)
 		synctest.Wait()
@@ -237,18 +237,18 @@ func TestBreaksWhileHandedOver(t *testing.T) {
 func TestFenced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 2, toggle)
-		n, c := byHand(t, b, nil)
+		n, c := startManual(t, b, nil)
 		c.holder.Take(0)
 		c.holder.Take(1)
 		synctest.Wait()
 		b.latePublish = func(func()) {} // so that a drain cannot finish
-		b.lamp(t, "user", true)
+		b.setTrait(t, "user", true)
 		synctest.Wait()
 		cause := errors.New("evicted")
 		c.holder.Fenced(cause)
 		synctest.Wait()
-		if n.Ready() || having(n) == nil {
-			t.Errorf("fenced: ready %t, shows %v, want false, and what it had", n.Ready(), having(n))
+		if n.Ready() || ownedPartitions(n) == nil {
+			t.Errorf("fenced: ready %t, shows %v, want false, and what it had", n.Ready(), ownedPartitions(n))
 		}
 		if err := <-n.Failed(); !errors.Is(err, ErrFenced) || !errors.Is(err, cause) {
 			t.Errorf("failed: got %v, want ErrFenced for the cause", err)
@@ -261,7 +261,7 @@ func TestFenced(t *testing.T) {
 			t.Errorf("left the cluster %d times, want 1", c.left)
 		}
 		b.latePublish = nil
-		n, c = byHand(t, b, nil)
+		n, c = startManual(t, b, nil)
 		c.holder.Take(b.partition(t, "user"))
 		synctest.Wait()
 		b.checkToggled(t, []membership.UserKey{"user"}, 1)
@@ -273,7 +273,7 @@ func TestFenced(t *testing.T) {
 func TestSessionsAreDivided(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestBus(t, 2, toggle)
-		n, c := byHand(t, b, func(c *Config) { c.SessionsMax = 20 })
+		n, c := startManual(t, b, func(c *Config) { c.SessionsMax = 20 })
 		keys := userKeys(200)
 		c.holder.Take(0)
 		synctest.Wait()
@@ -281,7 +281,7 @@ func TestSessionsAreDivided(t *testing.T) {
 			t.Helper()
 			for i := range 2 {
 				for _, key := range keys {
-					b.lamp(t, key, i%2 == 0)
+					b.setTrait(t, key, i%2 == 0)
 				}
 			}
 			synctest.Wait()
@@ -309,7 +309,7 @@ func TestSessionsAreDivided(t *testing.T) {
 type elsewhereCluster struct{ *fakeCluster }
 
 func (elsewhereCluster) Locate(_, _ string) (*actor.PID, error) {
-	return actor.NewPID("127.0.0.1:1", doorName), nil
+	return actor.NewPID("127.0.0.1:1", supervisorName), nil
 }
 
 func TestAnswersOnlyWhatItOwns(t *testing.T) {
@@ -350,17 +350,17 @@ func TestOrders(t *testing.T) {
 			var nodes []*Node
 			var holders []placement.Holder
 			for range 3 {
-				n, c := byHand(t, b, func(c *Config) { c.SessionsMax = 6 })
+				n, c := startManual(t, b, func(c *Config) { c.SessionsMax = 6 })
 				nodes, holders = append(nodes, n), append(holders, c.holder)
 			}
 			for p := range partitions { // so that the rules are active
 				holders[0].Take(p)
 			}
 			synctest.Wait()
-			var handed []*letGo
+			var handed []*releaseCounter
 			for round := range rounds {
 				for _, key := range keys {
-					b.lamp(t, key, round%2 == 0)
+					b.setTrait(t, key, round%2 == 0)
 				}
 				for range random.IntN(6) {
 					h, p := holders[random.IntN(3)], random.IntN(partitions)
@@ -368,7 +368,7 @@ func TestOrders(t *testing.T) {
 					case 0, 1, 2:
 						h.Take(p)
 					case 3:
-						l := &letGo{}
+						l := &releaseCounter{}
 						handed = append(handed, l)
 						h.HandOver(p, l.released)
 					default:
@@ -394,8 +394,8 @@ func TestOrders(t *testing.T) {
 					t.Errorf("seed %d: hand-over %d was released %d times", seed, i, l.times)
 				}
 			}
-			if !nodes[0].Ready() || len(having(nodes[0])) != partitions || having(nodes[1]) != nil || having(nodes[2]) != nil {
-				t.Errorf("seed %d: the nodes have %v, %v, %v", seed, having(nodes[0]), having(nodes[1]), having(nodes[2]))
+			if !nodes[0].Ready() || len(ownedPartitions(nodes[0])) != partitions || ownedPartitions(nodes[1]) != nil || ownedPartitions(nodes[2]) != nil {
+				t.Errorf("seed %d: the nodes have %v, %v, %v", seed, ownedPartitions(nodes[0]), ownedPartitions(nodes[1]), ownedPartitions(nodes[2]))
 			}
 			for _, n := range nodes {
 				drain(t, n)

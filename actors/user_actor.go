@@ -16,34 +16,34 @@ import (
 // SessionKind is the virtual actor kind of user actors.
 const SessionKind = "session"
 
-// sessionProps returns the props that all user actors of a node share.
-func sessionProps() *actor.Props {
+// userProps returns the props that all user actors of a node share.
+func userProps() *actor.Props {
 	return actor.PropsFromProducer(
-		func() actor.Actor { return new(sessionActor) },
-		actor.WithMailbox(newMailbox),
+		func() actor.Actor { return new(userActor) },
+		actor.WithMailbox(newSyncMailbox),
 	)
 }
 
-// home is the state that a partition's user actors share with their parent. They run on the parent's
-// goroutine (see mailbox), so it needs no lock, and one evaluator serves them all.
-type home struct {
+// sharedState is the state that a partition's user actors share with their parent. They run on the parent's
+// goroutine (see syncMailbox), so it needs no lock, and one evaluator serves them all.
+type sharedState struct {
 	evaluator *rules.Evaluator
-	gauge     *gauge
-	answers   []partition.Input // for the machine, in the order of its effects
+	stats     *partitionStats
+	results   []partition.Input // for the machine, in the order of its effects
 	encoded   []byte            // scratch buffer for snapshots
-	stepped   steppedAnswers
+	stepped   steppedPool
 	updater   updater
 	heldOut   func(*membership.Transition)
 }
 
-// steppedAnswers pools the result that every step produces. The values are reused once the machine has
+// steppedPool pools the result that every step produces. The values are reused once the machine has
 // consumed them.
-type steppedAnswers struct {
+type steppedPool struct {
 	all  []*partition.Stepped
 	used int
 }
 
-func (s *steppedAnswers) next() *partition.Stepped {
+func (s *steppedPool) next() *partition.Stepped {
 	if s.used == len(s.all) {
 		s.all = append(s.all, new(partition.Stepped))
 	}
@@ -51,11 +51,11 @@ func (s *steppedAnswers) next() *partition.Stepped {
 	return s.all[s.used-1]
 }
 
-// sessionActor is the virtual actor of one user. It queues its results for the machine, and never blocks or
+// userActor is the virtual actor of one user. It queues its results for the machine, and never blocks or
 // starts I/O.
-type sessionActor struct {
-	home    *home
-	session *session.Session
+type userActor struct {
+	shared  *sharedState
+	state   *session.Session
 	trail   trail
 	minute  int64 // the minute of ingestion time in which the user last counted as present
 	updated lastUpdate
@@ -64,14 +64,14 @@ type sessionActor struct {
 // The user actor's messages. Their values can be reused, because a send returns only after the actor has
 // handled it.
 type (
-	beginSession struct {
-		home    *home
-		session *session.Session
-		trail   trail
+	initUser struct {
+		shared *sharedState
+		state  *session.Session
+		trail  trail
 	}
-	stepSession    struct{ input rules.Input }
-	captureSession struct{ memberships bool }
-	inspectSession struct {
+	stepUser    struct{ input rules.Input }
+	captureUser struct{ memberships bool }
+	inspectUser struct {
 		partition int
 		node      string
 		active    bool
@@ -79,35 +79,35 @@ type (
 		registers []partition.Register
 		erased    int64
 		blocked   bool
-		explain   *explainQuestion // set for an explanation
-		profile   *profileQuestion // set for a profile; with neither, the query is an inspection
-		now       int64            // by the servers' clock
+		explain   *explainQuery // set for an explanation
+		profile   *profileQuery // set for a profile; with neither, the query is an inspection
+		now       int64         // by the servers' clock
 	}
 )
 
 // Receive handles one message. [session.Session.Step] recovers from its own panics. Any other panic is a
 // broken invariant: it propagates to the sender and fails the partition.
-func (a *sessionActor) Receive(ctx actor.Context) {
+func (a *userActor) Receive(ctx actor.Context) {
 	switch m := ctx.Message().(type) {
-	case *stepSession:
+	case *stepUser:
 		a.step(m.input)
-	case *beginSession:
-		a.home, a.session, a.trail, a.minute = m.home, m.session, m.trail, m.session.Heard()/presenceMinute
-	case *captureSession:
+	case *initUser:
+		a.shared, a.state, a.trail, a.minute = m.shared, m.state, m.trail, m.state.Heard()/presenceMinute
+	case *captureUser:
 		a.capture(m.memberships)
-	case *progressQuestion:
+	case *progressQuery:
 		ctx.Respond(a.progress(m))
-	case *inspectSession:
+	case *inspectUser:
 		if m.explain != nil {
-			ctx.Respond(explanation(a.session, m, a.home.evaluator))
+			ctx.Respond(explanation(a.state, m, a.shared.evaluator))
 			return
 		}
 		if m.profile != nil {
 			ctx.Respond(a.profile(m.now, m.profile.public))
 			return
 		}
-		in := inspection(a.session.View(), m)
-		if len(a.session.Rules().Attributes()) > 0 {
+		in := inspection(a.state.View(), m)
+		if len(a.state.Rules().Attributes()) > 0 {
 			in.Profile = &a.profile(m.now, false).Attributes
 		}
 		in.Recent, in.RecentSince, in.Read, in.Known = a.trail.all(), a.trail.since, m.read, slices.Clone(a.trail.known)
@@ -115,20 +115,20 @@ func (a *sessionActor) Receive(ctx actor.Context) {
 	}
 }
 
-func (a *sessionActor) step(in rules.Input) {
+func (a *userActor) step(in rules.Input) {
 	switch in.Kind {
 	case rules.EventInput:
 		if minute := in.At / presenceMinute; minute > a.minute && in.Event != nil && !in.Event.Inactive() {
-			a.home.gauge.present.move(a.minute, minute)
+			a.shared.stats.present.move(a.minute, minute)
 			a.minute = minute
 		}
-		a.follow(in.Seq)
+		a.addToTrail(in.Seq)
 	case rules.TraitsInput, rules.TransferInput:
-		a.follow(in.Seq)
+		a.addToTrail(in.Seq)
 	}
-	out, err := a.session.Step(a.home.evaluator, in)
+	out, err := a.state.Step(a.shared.evaluator, in)
 	if in.Kind == rules.RulesInput && !out.Skipped && err == nil && len(a.trail.known) > 0 {
-		a.remember(in.Seq + 1) // a backfill may have used messages from before the trail
+		a.saveToTrail(in.Seq + 1) // a backfill may have used messages from before the trail
 	}
 	if !out.Skipped && err == nil {
 		a.publishUpdate(&in)
@@ -138,53 +138,53 @@ func (a *sessionActor) step(in rules.Input) {
 		a.trail = trail{since: in.Seq + 1}
 	}
 	if out.Duplicate {
-		a.home.gauge.duplicates.Add(1)
+		a.shared.stats.duplicates.Add(1)
 	}
-	answer := a.home.stepped.next()
-	*answer = partition.Stepped{Key: a.session.Key(), Skipped: out.Skipped, Transitions: out.Transitions, Transfers: out.Transfers, Left: out.Left, Next: out.Next}
+	result := a.shared.stepped.next()
+	*result = partition.Stepped{Key: a.state.Key(), Skipped: out.Skipped, Transitions: out.Transitions, Transfers: out.Transfers, Left: out.Left, Next: out.Next}
 	if err != nil {
-		if !errors.As(err, &answer.Rejection) {
-			panic(fmt.Sprintf("step of %q: %v is not a rejection", a.session.Key(), err))
+		if !errors.As(err, &result.Rejection) {
+			panic(fmt.Sprintf("step of %q: %v is not a rejection", a.state.Key(), err))
 		}
-		answer.Next = a.session.Next()
+		result.Next = a.state.Next()
 	}
-	a.home.answers = append(a.home.answers, answer)
+	a.shared.results = append(a.shared.results, result)
 }
 
-// follow adds a message's position to the trail.
-func (a *sessionActor) follow(seq uint64) {
+// addToTrail adds a message's position to the trail.
+func (a *userActor) addToTrail(seq uint64) {
 	if a.trail.due(seq) {
-		a.remember(seq)
+		a.saveToTrail(seq)
 	}
 	a.trail.add(seq)
 }
 
-// remember stores the user's state before the message at seq in the trail.
-func (a *sessionActor) remember(seq uint64) {
-	a.home.encoded = a.trail.remember(a.session, seq, a.home.encoded)
+// saveToTrail stores the user's state before the message at seq in the trail.
+func (a *userActor) saveToTrail(seq uint64) {
+	a.shared.encoded = a.trail.saveState(a.state, seq, a.shared.encoded)
 }
 
-func (a *sessionActor) capture(memberships bool) {
-	s := a.session
+func (a *userActor) capture(memberships bool) {
+	s := a.state
 	at, seq := s.Applied()
-	a.home.encoded = s.Encode(a.home.encoded[:0])
+	a.shared.encoded = s.Encode(a.shared.encoded[:0])
 	captured := partition.Captured{
-		Key: s.Key(), State: slices.Clone(a.home.encoded),
+		Key: s.Key(), State: slices.Clone(a.shared.encoded),
 		AppliedAt: at, AppliedSeq: seq, Next: s.Next(), Silent: s.Silent(), Revision: s.Rules().Revision(), Trail: a.trail.encode(),
 	}
 	if memberships {
 		captured.Memberships = s.Memberships()
 	}
-	a.home.answers = append(a.home.answers, captured)
+	a.shared.results = append(a.shared.results, captured)
 }
 
 // publishHeldOut publishes the transitions of a held-out user. They bypass the partition, so no membership
 // record, checkpoint or destination sees them.
-func (a *sessionActor) publishHeldOut(transitions []membership.Transition) {
-	if a.home.heldOut == nil {
+func (a *userActor) publishHeldOut(transitions []membership.Transition) {
+	if a.shared.heldOut == nil {
 		return
 	}
 	for i := range transitions {
-		a.home.heldOut(&transitions[i])
+		a.shared.heldOut(&transitions[i])
 	}
 }

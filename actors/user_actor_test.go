@@ -11,7 +11,7 @@ import (
 // TestSessionKeepsNoMessage checks that a user's state does not keep an event's body alive.
 func TestSessionKeepsNoMessage(t *testing.T) {
 	const users, size = 1000, 30_000
-	h := &handBus{testBus: newTestBus(t, 1, benchAudiences)}
+	h := &manualBus{testBus: newTestBus(t, 1, benchAudiences)}
 	n, err := Start(t.Context(), config(h, 1))
 	if err != nil {
 		t.Fatal(err)

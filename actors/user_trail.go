@@ -12,11 +12,11 @@ import (
 // trail records the log positions of a user's latest messages, so that past instants can be explained
 // although the log has no index by key. It never affects a membership.
 type trail struct {
-	since uint64 // the trail has all of the user's messages from this sequence on
-	last  uint64 // the latest; 0 if there is none
-	count int
-	steps []byte // uvarints: the first sequence, then each one's distance from the previous
-	known []Known
+	since  uint64 // the trail has all of the user's messages from this sequence on
+	last   uint64 // the latest; 0 if there is none
+	count  int
+	deltas []byte // uvarints: the first sequence, then each one's distance from the previous
+	known  []Known
 }
 
 // Known is a user's saved state at a position of their trail. An explanation of a later instant starts from
@@ -34,10 +34,10 @@ const (
 	// are dropped.
 	trailMax = 1024
 	trailCut = trailMax / 4
-	// knownMax bounds a trail's saved states. One is saved every trailCut messages, so at least the last
-	// trailCut messages can be explained. A state larger than knownSizeMax is not saved.
-	knownMax     = 3
-	knownSizeMax = 32 << 10
+	// savedStatesMax bounds a trail's saved states. One is saved every trailCut messages, so at least the last
+	// trailCut messages can be explained. A state larger than savedStateSizeMax is not saved.
+	savedStatesMax    = 3
+	savedStateSizeMax = 32 << 10
 )
 
 func (t *trail) add(seq uint64) {
@@ -52,7 +52,7 @@ func (t *trail) add(seq uint64) {
 		}
 		*t = kept
 	}
-	t.steps = binary.AppendUvarint(t.steps, seq-t.last)
+	t.deltas = binary.AppendUvarint(t.deltas, seq-t.last)
 	t.last, t.count = seq, t.count+1
 }
 
@@ -61,14 +61,14 @@ func (t *trail) due(seq uint64) bool {
 	return seq > t.last && (t.count == trailMax-trailCut || t.count == trailMax)
 }
 
-// remember saves a state that reflects all messages before seq. It returns scratch for reuse.
-func (t *trail) remember(s *session.Session, seq uint64, scratch []byte) []byte {
+// saveState saves a state that reflects all messages before seq. It returns scratch for reuse.
+func (t *trail) saveState(s *session.Session, seq uint64, scratch []byte) []byte {
 	scratch = s.Encode(scratch[:0])
-	if len(scratch) > knownSizeMax {
+	if len(scratch) > savedStateSizeMax {
 		return scratch
 	}
 	at, _ := s.Applied()
-	if len(t.known) == knownMax {
+	if len(t.known) == savedStatesMax {
 		t.known = slices.Delete(t.known, 0, 1)
 	}
 	t.known = append(t.known, Known{Seq: seq - 1, At: at, Revision: s.Rules().Revision(), Evaluation: s.Rules().Evaluation(), State: slices.Clone(scratch)})
@@ -78,9 +78,9 @@ func (t *trail) remember(s *session.Session, seq uint64, scratch []byte) []byte 
 // all returns the sequences, the latest last.
 func (t *trail) all() []uint64 {
 	all, last := make([]uint64, 0, t.count), uint64(0)
-	for rest := t.steps; len(rest) > 0; {
-		step, n := binary.Uvarint(rest)
-		last, rest = last+step, rest[n:]
+	for rest := t.deltas; len(rest) > 0; {
+		delta, n := binary.Uvarint(rest)
+		last, rest = last+delta, rest[n:]
 		all = append(all, last)
 	}
 	return all
@@ -89,11 +89,11 @@ func (t *trail) all() []uint64 {
 // encode encodes the trail for storage beside the user's snapshot. The saved states follow a delta of 0,
 // which cannot otherwise occur. A build that predates them fails to decode it, and starts a new trail.
 func (t *trail) encode() []byte {
-	size := binary.MaxVarintLen64 + len(t.steps)
+	size := binary.MaxVarintLen64 + len(t.deltas)
 	for i := range t.known {
 		size += 5*binary.MaxVarintLen64 + len(t.known[i].State)
 	}
-	out := append(binary.AppendUvarint(make([]byte, 0, size), t.since), t.steps...)
+	out := append(binary.AppendUvarint(make([]byte, 0, size), t.since), t.deltas...)
 	for i := range t.known {
 		k := &t.known[i]
 		if i == 0 {
@@ -115,22 +115,22 @@ func decodeTrail(data []byte) (trail, error) {
 		return trail{}, errTrail
 	}
 	t := trail{since: since}
-	steps := data[n:]
-	for rest := steps; len(rest) > 0; {
-		step, n := binary.Uvarint(rest)
-		if n == 1 && step == 0 && t.count > 0 {
-			steps = steps[:len(steps)-len(rest)]
+	deltas := data[n:]
+	for rest := deltas; len(rest) > 0; {
+		delta, n := binary.Uvarint(rest)
+		if n == 1 && delta == 0 && t.count > 0 {
+			deltas = deltas[:len(deltas)-len(rest)]
 			if t.known = decodeKnown(rest[1:]); t.known == nil {
 				return trail{}, errTrail
 			}
 			break
 		}
-		if n <= 0 || step == 0 || t.count == trailMax {
+		if n <= 0 || delta == 0 || t.count == trailMax {
 			return trail{}, errTrail
 		}
-		t.last, t.count, rest = t.last+step, t.count+1, rest[n:]
+		t.last, t.count, rest = t.last+delta, t.count+1, rest[n:]
 	}
-	t.steps = slices.Clone(steps)
+	t.deltas = slices.Clone(deltas)
 	return t, nil
 }
 
@@ -157,7 +157,7 @@ func decodeKnown(rest []byte) []Known {
 			rest = rest[n:]
 		}
 		size := head[4]
-		if size > uint64(len(rest)) || len(all) == knownMax {
+		if size > uint64(len(rest)) || len(all) == savedStatesMax {
 			return nil
 		}
 		all = append(all, Known{head[0], int64(head[1]), head[2], int(head[3]), slices.Clone(rest[:size])})

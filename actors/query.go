@@ -54,13 +54,9 @@ func (n *Node) Erase(ctx context.Context, key membership.UserKey) (found bool, e
 // Reconcile compares a partition's membership records with its users' state. It returns the number of records
 // that differed and were repaired by a transition. The errors are those of [Node.Inspect].
 func (n *Node) Reconcile(ctx context.Context, number int) (repaired int, err error) {
-	response, err := n.request(ctx, n.supervisor, &reconcile{number})
+	r, err := responseAs[reconciled](n.request(ctx, n.supervisor, &reconcile{number}))
 	if err != nil {
 		return 0, fmt.Errorf("reconcile partition %d: %w", number, err)
-	}
-	r, ok := response.(reconciled)
-	if !ok {
-		return 0, fmt.Errorf("reconcile partition %d: unexpected response %T", number, response)
 	}
 	return r.repaired, nil
 }
@@ -102,6 +98,15 @@ func (n *Node) request(ctx context.Context, pid *actor.PID, q any) (any, error) 
 	case <-ctx.Done():
 		return nil, fmt.Errorf("%w: %w", ErrUnavailable, context.Cause(ctx))
 	}
+}
+
+// responseAs converts the result of a request to the expected type of response.
+func responseAs[T any](response any, err error) (T, error) {
+	typed, ok := response.(T)
+	if err == nil && !ok {
+		err = fmt.Errorf("unexpected response %T", response)
+	}
+	return typed, err
 }
 
 // reply is the process that receives a response. The library's futures cannot be cancelled, and a second
@@ -212,13 +217,9 @@ type listUnsaved struct{ partition int }
 // Unsaved returns the keys of a partition whose stored snapshots may be out of date.
 // The errors are those of [Node.Inspect].
 func (n *Node) Unsaved(ctx context.Context, number int) (*partition.Unsaved, error) {
-	response, err := n.request(ctx, n.supervisor, &listUnsaved{number})
+	u, err := responseAs[*partition.Unsaved](n.request(ctx, n.supervisor, &listUnsaved{number}))
 	if err != nil {
 		return nil, fmt.Errorf("list the unsaved users of partition %d: %w", number, err)
-	}
-	u, ok := response.(*partition.Unsaved)
-	if !ok {
-		return nil, fmt.Errorf("list the unsaved users of partition %d: unexpected response %T", number, response)
 	}
 	return u, nil
 }

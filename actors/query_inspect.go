@@ -52,13 +52,9 @@ type RegisterView struct {
 // The error is [ErrUnavailable] while the partition is not being served, and [ErrElsewhere] if another node
 // owns it. Give ctx a deadline: a partition that is stopped meanwhile may never respond.
 func (n *Node) Inspect(ctx context.Context, key membership.UserKey) (*Inspection, error) {
-	response, err := n.queryUser(ctx, &userQuery{key: key})
+	in, err := responseAs[*Inspection](n.queryUser(ctx, &userQuery{key: key}))
 	if err != nil {
 		return nil, fmt.Errorf("inspect %q: %w", key, err)
-	}
-	in, ok := response.(*Inspection)
-	if !ok {
-		return nil, fmt.Errorf("inspect %q: unexpected response %T", key, response)
 	}
 	return in, nil
 }

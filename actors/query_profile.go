@@ -15,13 +15,9 @@ type profileQuery struct{ public bool }
 // Profile returns a user's current attributes and memberships, after every message that their partition has
 // read. A public profile has only the data that a browser may see. The errors are those of [Node.Inspect].
 func (n *Node) Profile(ctx context.Context, key membership.UserKey, public bool) (*membership.Profile, error) {
-	response, err := n.queryUser(ctx, &userQuery{key: key, profile: &profileQuery{public}})
+	profile, err := responseAs[*membership.Profile](n.queryUser(ctx, &userQuery{key: key, profile: &profileQuery{public}}))
 	if err != nil {
 		return nil, fmt.Errorf("profile of %q: %w", key, err)
-	}
-	profile, ok := response.(*membership.Profile)
-	if !ok {
-		return nil, fmt.Errorf("profile of %q: unexpected response %T", key, response)
 	}
 	return profile, nil
 }

@@ -2,7 +2,6 @@ package actors
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/asynkron/protoactor-go/actor"
 
@@ -34,21 +33,13 @@ type progressQuery struct {
 // up to seq, and their deadlines up to now, in Unix milliseconds. It does not wait for
 // either. The errors are those of [Node.Inspect].
 func (n *Node) UserProgress(ctx context.Context, key membership.UserKey, seq uint64, now int64) (Progress, error) {
-	return progressOf(n.queryUser(ctx, &userQuery{key: key, progress: &progressQuery{seq: seq, now: now}}))
+	return responseAs[Progress](n.queryUser(ctx, &userQuery{key: key, progress: &progressQuery{seq: seq, now: now}}))
 }
 
 // TransferProgress reports whether a partition has read its log up to seq, and has stored
 // the resulting transfers in other logs. The errors are those of [Node.Inspect].
 func (n *Node) TransferProgress(ctx context.Context, number int, seq uint64) (Progress, error) {
-	return progressOf(n.request(ctx, n.supervisor, &progressQuery{partition: number, seq: seq}))
-}
-
-func progressOf(response any, err error) (Progress, error) {
-	progress, ok := response.(Progress)
-	if err == nil && !ok {
-		err = fmt.Errorf("unexpected response %T", response)
-	}
-	return progress, err
+	return responseAs[Progress](n.request(ctx, n.supervisor, &progressQuery{partition: number, seq: seq}))
 }
 
 func (a *partitionActor) transferProgress(ctx actor.Context, q *progressQuery) {

@@ -2,6 +2,7 @@ package actors
 
 import (
 	"fmt"
+	"math"
 	"runtime/debug"
 	"strconv"
 	"time"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/usher-audiences/usher/actors/partition"
 	"github.com/usher-audiences/usher/bus/subject"
+	"github.com/usher-audiences/usher/internal/retry"
 )
 
 // supervisorName is the supervisor's actor id. It is the same on every node.
@@ -293,7 +295,8 @@ func (s *supervisor) restartLater(p *supervised) {
 		return
 	}
 	root, self := s.node.config.Cluster.System().Root, s.self
-	p.timer = time.AfterFunc(restartDelay<<(len(p.failures)-1), func() { root.Send(self, restartDue{p.number}) })
+	delay := retry.Backoff(len(p.failures)-1, restartDelay, math.MaxInt64) // bounded by RestartsMax
+	p.timer = time.AfterFunc(delay, func() { root.Send(self, restartDue{p.number}) })
 }
 
 func (s *supervisor) restart(ctx actor.Context, p *supervised) {

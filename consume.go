@@ -161,8 +161,8 @@ func durableName(name string, audience AudienceKey) (string, error) {
 	return name + "_" + string(audience), nil
 }
 
-// ensureConsumer returns the JetStream consumer, and creates it if necessary. Only creation sets the start position;
-// the ack wait follows the latest caller.
+// ensureConsumer returns the JetStream consumer, and creates it if necessary. Only creation sets the start
+// position; the ack wait follows the latest caller.
 func (c *Client) ensureConsumer(ctx context.Context, name string, audience AudienceKey, cfg *consumeConfig) (jetstream.Consumer, error) {
 	ctx = withDefaultTimeout(ctx)
 	want := jetstream.ConsumerConfig{
@@ -202,8 +202,8 @@ func (c *Client) ensureConsumer(ctx context.Context, name string, audience Audie
 // audienceCheckTimeout bounds the check that a new consumer's audience exists.
 const audienceCheckTimeout = 2 * time.Second
 
-// checkAudience returns [ErrNoAudience] for an unknown audience, whose consumer would wait forever. It ignores other
-// errors, so that a consumer can start while no node runs.
+// checkAudience returns [ErrNoAudience] for an unknown audience, whose consumer would wait forever. It
+// ignores other errors, so that a consumer can start while no node runs.
 func (c *Client) checkAudience(ctx context.Context, audience AudienceKey) error {
 	if audience == AllAudiences {
 		return nil
@@ -414,8 +414,8 @@ func (c *dispatcher) awaitsPredecessor(ctx context.Context, d *delivery) bool {
 // errStopping reports that shutdown interrupted the handling of a transition.
 var errStopping = errors.New("the consumer is stopping")
 
-// handleWithRetries calls the handler with backoff until it succeeds. It returns errStopping at shutdown, or else the
-// error for which the transition must be dead-lettered.
+// handleWithRetries calls the handler with backoff until it succeeds. It returns errStopping at shutdown, or
+// else the error for which the transition must be dead-lettered.
 func (c *dispatcher) handleWithRetries(ctx context.Context, d *delivery) error {
 	wait := c.cfg.backoffMin
 	for n := 1; ; n++ {

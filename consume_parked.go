@@ -23,8 +23,8 @@ type Parked struct {
 	Since time.Time
 }
 
-// deadLetterAdvisory is the server's advisory that records a dead letter. It refers to the transition by its stream
-// sequence.
+// deadLetterAdvisory is the server's advisory that records a dead letter. It refers to the transition by its
+// stream sequence.
 type deadLetterAdvisory struct {
 	Sequence uint64    `json:"stream_seq"`
 	Time     time.Time `json:"timestamp"`

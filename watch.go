@@ -179,7 +179,8 @@ type recordKey struct {
 	key      UserKey
 }
 
-// currentEntries returns the last transition of each membership record that matches the pattern, if it is an entry.
+// currentEntries returns the last transition of each membership record that matches the pattern, if it is an
+// entry.
 func (c *Client) currentEntries(ctx context.Context, pattern string) ([]Transition, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
@@ -317,8 +318,8 @@ func (c *Client) watchStream(ctx context.Context, audience AudienceKey) (*Watche
 	return &Watcher{next: next, stop: r.messages.stop}, nil
 }
 
-// withDefaultTimeout applies attemptTimeout to a context without a deadline. It is for short calls: the timer is
-// released when it fires, so there is no cancel function.
+// withDefaultTimeout applies attemptTimeout to a context without a deadline. It is for short calls: the timer
+// is released when it fires, so there is no cancel function.
 func withDefaultTimeout(ctx context.Context) context.Context {
 	if _, ok := ctx.Deadline(); ok {
 		return ctx

@@ -102,7 +102,7 @@ func orDefault[T int | time.Duration](field *T, value T) {
 }
 
 // Cluster is this process's membership in the cluster, implemented by package cluster. It assigns partitions
-// and locates virtual actors, without knowing what they do.
+// and locates virtual actors, and is independent of their behaviour.
 type Cluster interface {
 	// Join adds this process to the cluster as a node that hosts virtual actors of a kind. Each identity
 	// resolves to the actor named supervisor on the node that owns its partition. Join returns once the other

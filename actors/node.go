@@ -175,7 +175,7 @@ func (n *Node) Drain(ctx context.Context) error {
 	return err
 }
 
-// handOverPartition asks the cluster to hand over every partition, and waits for that.
+// handOver asks the cluster to hand over every partition, and waits for that.
 func (n *Node) handOver(ctx context.Context) error {
 	lost := n.partitionsIn(failed)
 	if err := n.config.Cluster.Retire(ctx); err != nil {

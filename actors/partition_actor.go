@@ -210,7 +210,7 @@ func (a *partitionActor) activate(ctx actor.Context, e partition.Activate) {
 	a.stats.activations.Add(1)
 }
 
-// sendToUser sends a message to an active user's actor, which has handled it when tell returns.
+// sendToUser sends a message to an active user's actor, which has handled it on return.
 func (a *partitionActor) sendToUser(ctx actor.Context, key membership.UserKey, message any) {
 	pid, ok := a.users[key]
 	if !ok {
@@ -318,7 +318,7 @@ func (a *partitionActor) stop() {
 	}
 }
 
-// recoverPanic recovers from a panic and reports it to the supervisor, which stops this actor and its user actors.
+// recoverPanic reports a panic to the supervisor, which stops this actor and its user actors.
 // Their unsaved state is discarded.
 func (a *partitionActor) recoverPanic(ctx actor.Context) {
 	r := recover()

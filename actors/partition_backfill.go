@@ -44,8 +44,8 @@ func (a *partitionActor) onBackfill(ctx actor.Context, e partition.Effect) bool 
 }
 
 const (
-	// backfillReadMax bounds the messages of one backfill read while live events are served, because those queue
-	// behind it on the same connection.
+	// backfillReadMax bounds the messages of one backfill read while live events are served, because those
+	// queue behind it on the same connection.
 	backfillReadMax = 1000
 	// backfillReadCost estimates the server's CPU time for such a read.
 	backfillReadCost = 6 * time.Millisecond
@@ -85,8 +85,8 @@ func (a *partitionActor) scan(e partition.ScanSnapshots) {
 // backfillStepMax is the number of backfill messages per step. Live messages are handled between the steps.
 const backfillStepMax = 50
 
-// splitRange returns the first backfillStepMax messages of a read, and requeues the rest: after a pause, or at once if
-// live messages wait for the backfill.
+// splitRange returns the first backfillStepMax messages of a read, and requeues the rest: after a pause, or
+// at once if live messages wait for the backfill.
 func (a *partitionActor) splitRange(in partition.RangeRead) partition.RangeRead {
 	if len(in.Messages) <= backfillStepMax {
 		return in

@@ -158,8 +158,8 @@ func intersectionSize(a, b *members) (n int) {
 	return n
 }
 
-// lockMembers returns a partition's member index, locked for reading; the caller must unlock it. It fails unless
-// this node serves the partition, the index is loaded and all the audiences exist.
+// lockMembers returns a partition's member index, locked for reading; the caller must unlock it. It fails
+// unless this node serves the partition, the index is loaded and all the audiences exist.
 func (n *Node) lockMembers(p int, audiences ...membership.AudienceKey) (*memberIndex, error) {
 	switch {
 	case !n.stats[p].is(serving) && !n.stats[p].is(draining):
@@ -258,8 +258,8 @@ func (n *Node) Attendance() map[membership.AudienceKey]AudienceCounts {
 	return counts
 }
 
-// mergePage adds the members of in that sort after a key and are not in others to a sorted page. It stops at the
-// first member that cannot fit.
+// mergePage adds the members of in that sort after a key and are not in others to a sorted page. It stops at
+// the first member that cannot fit.
 func mergePage(page []Member, in, others *members, after membership.UserKey, limit int) []Member {
 	full, added := len(page) == limit, 0
 	for name, since := range in.From(string(after)) {

@@ -32,8 +32,8 @@ type supervisor struct {
 	closed     bool                   // no partition may start any more
 }
 
-// supervised is the supervisor's record of a partition that this node owns or has owned. A partition has at most
-// one actor at a time: a new one, with a new name, starts only after the previous has terminated.
+// supervised is the supervisor's record of a partition that this node owns or has owned. A partition has at
+// most one actor at a time: a new one, with a new name, starts only after the previous has terminated.
 type supervised struct {
 	number     int
 	generation int         // number of actors started, for unique names
@@ -127,7 +127,7 @@ func (s *supervisor) assign(ctx actor.Context, p *supervised) {
 	}
 }
 
-// handOverPartition drains a partition and then calls released. A partition without an actor has nothing to save: the
+// handOver drains a partition and then calls released. A partition without an actor has nothing to save: the
 // next owner replays its unfinished work.
 func (s *supervisor) handOver(ctx actor.Context, p *supervised, released func()) {
 	p.unassign()
@@ -169,7 +169,7 @@ func (p *supervised) release() {
 	p.released = nil
 }
 
-// cleanUp cleans up after an unassigned partition that has no actor.
+// cleanUp releases an unassigned partition that has no actor, and redistributes its cache share.
 func (s *supervisor) cleanUp(ctx actor.Context, p *supervised) {
 	s.node.stats[p.number].leave()
 	p.release()
@@ -218,8 +218,8 @@ func (s *supervisor) drained(m partitionDrained) {
 	}
 }
 
-// stopFailed stops a failed partition's actor. That may have terminated already, because Terminated overtakes the
-// messages that the actor sent before.
+// stopFailed stops a failed partition's actor. That may have terminated already, because Terminated overtakes
+// the messages that the actor sent before.
 func (s *supervisor) stopFailed(ctx actor.Context, m partitionFailed) {
 	if p := s.byID[m.id]; p != nil {
 		p.failure = m.reason
@@ -227,7 +227,7 @@ func (s *supervisor) stopFailed(ctx actor.Context, m partitionFailed) {
 	}
 }
 
-// routeQuery routes a query to the partition of its key.
+// routeQuery forwards a query to the partition of its key.
 func (s *supervisor) routeQuery(ctx actor.Context, q *userQuery) {
 	token, err := subject.Encode(string(q.key))
 	if err != nil {
@@ -258,7 +258,7 @@ func (s *supervisor) broadcastRevision(ctx actor.Context, m partition.RevisionAv
 }
 
 // terminated handles the termination of a partition actor and all its user actors, after a handover, a drop
-// or a failure. A partition that was assigned again meanwhile is started anew.
+// or a failure. A partition that was assigned again meanwhile is started again.
 func (s *supervisor) terminated(ctx actor.Context, id string) {
 	p := s.byID[id]
 	delete(s.byID, id)
@@ -330,8 +330,8 @@ func (s *supervisor) notifyIfStopped() {
 	}
 }
 
-// assignmentHandler implements placement.Holder by forwarding the cluster's decisions to the supervisor. Take updates
-// the status at once, so that a node does not look ready before its partition actor has started.
+// assignmentHandler implements placement.Holder by forwarding the cluster's decisions to the supervisor. Take
+// updates the status at once, so that a node does not look ready before its partition actor has started.
 type assignmentHandler struct{ node *Node }
 
 func (h assignmentHandler) send(message any) {

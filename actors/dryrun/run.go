@@ -169,8 +169,8 @@ func (r *Run) step(u *user, in rules.Input) error {
 	return errors.Join(err, r.applyTransfers(out.Transfers, in))
 }
 
-// applyTransfers applies transfers directly to their recipients, and then the transfers that follow from them. A log
-// that holds all keys needs no messages for them.
+// applyTransfers applies transfers directly to their recipients, and then the transfers that follow from
+// them. A log that holds all keys needs no messages for them.
 func (r *Run) applyTransfers(ts []rules.EncodedTransfer, after rules.Input) error {
 	in := rules.Input{Kind: rules.TransferInput, At: after.At, Seq: after.Seq, Partition: after.Partition, Follows: true, Order: after.Order}
 	var left error

@@ -111,7 +111,8 @@ func (c *Course) Tell(x *membership.Explanation) {
 	})
 }
 
-// walkConditions calls f for every condition with its path, which consists of the text of its ancestors and its own.
+// walkConditions calls f for every condition with its path, which consists of the text of its ancestors and
+// its own.
 func walkConditions(x *membership.Explained, parent string, f func(path string, x *membership.Explained)) {
 	path := parent + "/" + x.Condition
 	f(path, x)

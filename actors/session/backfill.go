@@ -134,8 +134,8 @@ func (r *Replay) Change(revision uint64, at int64, seq uint64) {
 	})
 }
 
-// rankRaised reports whether a history's link ranks above its instant, because its key had received history by a
-// later link.
+// rankRaised reports whether a history's link ranks above its instant, because its key had received history
+// by a later link.
 func rankRaised(payload []byte) bool {
 	t, err := rules.DecodeHead(payload)
 	return err == nil && t.Link.Rank > t.Link.At

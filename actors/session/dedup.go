@@ -8,8 +8,8 @@ const messageIDsMax = 1024
 // messageIDsInitial is the ring's initial capacity.
 const messageIDsInitial = 4
 
-// dedupRing deduplicates events by the last messageIDsMax messageIds. It keeps 64-bit FNV-1a hashes, so a collision
-// drops an event with a probability of 1 in 2^54. Memory grows with use, up to 8 KB.
+// dedupRing deduplicates events by the last messageIDsMax messageIds. It keeps 64-bit FNV-1a hashes, so a
+// collision drops an event with a probability of 1 in 2^54. Memory grows with use, up to 8 KB.
 type dedupRing struct {
 	hashes []uint64
 	head   uint16 // of the oldest, once full

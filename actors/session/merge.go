@@ -38,8 +38,8 @@ const (
 // is never modified, so that a step can roll back.
 type links struct {
 	known []rules.Link // sorted by At
-	// droppedUntil is the instant of the latest link that was dropped at linksMax, or 0. The key's owner until then
-	// is unknown, so late events from that time are not forwarded.
+	// droppedUntil is the instant of the latest link that was dropped at linksMax, or 0. The key's owner
+	// until then is unknown, so late events from that time are not forwarded.
 	droppedUntil int64
 	rank         int64 // the highest rank seen in links and transfers
 	// mergedKeys are the keys whose history was merged into this one, oldest first.
@@ -232,9 +232,9 @@ func (st *step) send(t *rules.Transfer) {
 	st.transfers = append(st.transfers, rules.EncodedTransfer{To: t.To, Payload: payload})
 }
 
-// forwardLate forwards a message that predates one of the key's links but was logged after it, and reports whether
-// it did. The messageId, if any, then counts for both the key and the user, because a producer's retry may
-// name either. If the message is a copy of an imported event, original lists that.
+// forwardLate forwards a message that predates one of the key's links but was logged after it, and reports
+// whether it did. The messageId, if any, then counts for both the key and the user, because a producer's
+// retry may name either. If the message is a copy of an imported event, original lists that.
 func (st *step) forwardLate(eventTime int64, messageID string, original *rules.ImportLedger, apply func()) bool {
 	l, outgoing, merged := st.s.links().follow(st.s.key, eventTime, route{})
 	if !merged || st.s.without&RuleLate != 0 {
@@ -285,7 +285,8 @@ func (st *step) applyTransfer(t *rules.Transfer) {
 	}
 }
 
-// mergeHistory merges another key's history into this one, and forwards the parts that this key's own links cover.
+// mergeHistory merges another key's history into this one, and forwards the parts that this key's own links
+// cover.
 func (st *step) mergeHistory(t *rules.Transfer) {
 	s := st.s
 	if t.Recalled && (!s.state.Known() || s.retention > 0 && st.in.At-t.Link.At >= int64(s.retention)) {

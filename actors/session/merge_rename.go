@@ -46,9 +46,9 @@ func (st *step) recordRename(l rules.Link) bool {
 	return true
 }
 
-// forwardRenamed makes a renamed key link itself to its new id up to the instant until, unless a link already covers
-// the instant at. Arriving history is forwarded only up to its own link's instant, which bounds its path even
-// if renames of one instant form a cycle.
+// forwardRenamed makes a renamed key link itself to its new id up to the instant until, unless a link already
+// covers the instant at. Arriving history is forwarded only up to its own link's instant, which bounds its
+// path even if renames of one instant form a cycle.
 func (st *step) forwardRenamed(at, until int64) {
 	s := st.s
 	ls := s.links()

@@ -66,8 +66,8 @@ func (st *step) await(ref linkRef) {
 	st.s.wait = &w
 }
 
-// deferResponse postpones the response to a link while this key waits, and reports whether it did. A user for whom this
-// key is waiting gets the response at once, or the two would deadlock.
+// deferResponse postpones the response to a link while this key waits, and reports whether it did. A user for
+// whom this key is waiting gets the response at once, or the two would deadlock.
 func (st *step) deferResponse(l rules.Link) bool {
 	isUser := func(ref linkRef) bool { return ref.key == l.User }
 	if st.s.wait == nil || len(st.s.wait.awaited) == 0 || slices.ContainsFunc(st.s.wait.awaited, isUser) {

@@ -212,8 +212,8 @@ func (st *step) applyTraits(u *rules.TraitUpdate) *membership.Rejection {
 	return nil
 }
 
-// applyRules activates a rule set, unless a later one is already active. If it is the active one, no condition is
-// new, and the backfill is ignored.
+// applyRules activates a rule set, unless a later one is already active. If it is the active one, no
+// condition is new, and the backfill is ignored.
 func (st *step) applyRules(rs *rules.RuleSet, b *rules.Backfill) {
 	switch {
 	case rs.Revision() < st.s.set.Revision():

@@ -214,7 +214,7 @@ func (a *partitionActor) activate(ctx actor.Context, e partition.Activate) {
 func (a *partitionActor) sendToUser(ctx actor.Context, key membership.UserKey, message any) {
 	pid, ok := a.users[key]
 	if !ok {
-		panic(fmt.Sprintf("%T for %q, which has no session", message, key))
+		panic(fmt.Sprintf("%T for %q, which has no actor", message, key))
 	}
 	ctx.Send(pid, message)
 }
@@ -225,7 +225,7 @@ func (a *partitionActor) sendToUser(ctx actor.Context, key membership.UserKey, m
 func (a *partitionActor) passivate(ctx actor.Context, key membership.UserKey) {
 	pid, ok := a.users[key]
 	if !ok {
-		panic(fmt.Sprintf("passivate %q, which has no session", key))
+		panic(fmt.Sprintf("passivate %q, which has no actor", key))
 	}
 	delete(a.users, key)
 	a.passivating[pid.Id] = key

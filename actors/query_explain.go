@@ -57,7 +57,7 @@ func (n *Node) ExplainCopy(ctx context.Context, key membership.UserKey, audience
 	case noAudience:
 		return nil, nil, fmt.Errorf("%w: %q", ErrAudience, audience)
 	case error:
-		return nil, nil, fmt.Errorf("copy the session of %q: %w", key, response)
+		return nil, nil, fmt.Errorf("copy the state of %q: %w", key, response)
 	default:
 		return nil, nil, fmt.Errorf("explain %q for %q: unexpected response %T", audience, key, response)
 	}

@@ -34,7 +34,7 @@ func (m *syncMailbox) UserMessageCount() int { return 0 }
 // PostUserMessage invokes the actor at once.
 func (m *syncMailbox) PostUserMessage(message any) {
 	if m.busy {
-		panic(fmt.Sprintf("a session is sent %T while it takes another message", message))
+		panic(fmt.Sprintf("a user actor received %T while handling another message", message))
 	}
 	m.busy = true
 	defer m.clearBusy()
